@@ -10,15 +10,17 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Most changes to a machine are found through indexes that exist anyway: a new machine by its
+// Changes finds most changed machines through indexes that exist anyway: a new machine by its
 // number, and an append by the position of its event. An append therefore updates no indexed column
 // of the table machines, and PostgreSQL can update the row within its page.
 //
 // Any other write sets machines.changed to the number of its transaction, state.writes. Earlier
-// releases do not, so a writer that does also increments state.tracked. If the difference between
-// the two counters has grown, the changes are unknown.
+// releases of this package do not set that column. To detect their writes, each transaction of the
+// current release also increments state.tracked. If the difference between state.writes and
+// state.tracked has grown, an earlier release has written, and the changes are unknown.
 
-// leavesEvent reports whether a change is certain to be found through the table events.
+// leavesEvent reports whether c is certain to leave a new row in the table events. Changes can then
+// find the machine through that row, so machines.changed need not be updated.
 func (c *change) leavesEvent() bool { return len(c.added) > 0 && c.trimTo == 0 && c.restore == nil }
 
 // startTracking makes the writer maintain machines.changed and state.tracked.
@@ -34,17 +36,20 @@ func (w *writer) startTracking(ctx context.Context) error {
 	return nil
 }
 
-// A mark identifies a state of the shard for Changes.
+// A mark is the decoded form of engine.Changes.Mark. It holds the shard's counters at one call to
+// Changes, so that the next call can find what was written since.
 type mark struct {
-	// origin changes if the counters may have been rolled back, as by a restore or a failover.
+	// origin identifies the server's start time, the state table and the latest era. If it has
+	// changed, the counters may have been rolled back, for example by a restore or a failover.
 	origin                         string
 	writes, untracked, pos, number int64
 }
 
 const markFormat = "%q %d %d %d %d"
 
-// Reading all heads is cheaper than reading the events if there are more than eventsPerHead for
-// each machine, plus eventsAnyway.
+// Changes finds the changed machines by reading the new events. If there are more new events than
+// eventsPerHead for each machine, plus eventsAnyway, it reports the changes as unknown instead,
+// because reading all heads is then cheaper for the caller.
 const (
 	eventsPerHead = 10
 	eventsAnyway  = 10_000
@@ -100,5 +105,6 @@ func (r *reader) changes(ctx context.Context, prefix, since string) (out engine.
 	return out, nil
 }
 
-// horizon returns the last position up to which the changes after m are worth finding.
+// horizon returns the highest last position of the shard at which Changes still looks for the
+// changes since m. Beyond it there are too many new events; see eventsPerHead.
 func (m *mark) horizon() int64 { return m.pos + eventsPerHead*m.number + eventsAnyway }

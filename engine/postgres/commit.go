@@ -55,7 +55,8 @@ func (w *writer) commit(ctx context.Context, steps []engine.Step, out []engine.R
 	return false, nothingStored(err)
 }
 
-// send stores a plan in one implicit transaction.
+// send executes the statements of p in one batch, which PostgreSQL runs as one implicit
+// transaction.
 func (w *writer) send(ctx context.Context, c *pgx.Conn, p *plan) (r receipt, err error) {
 	if one := p.single(); one != nil {
 		if r, err = w.sendSingle(ctx, c, p.positions, one); err != nil || r.wrote {
@@ -68,8 +69,8 @@ func (w *writer) send(ctx context.Context, c *pgx.Conn, p *plan) (r receipt, err
 	return r, c.SendBatch(ctx, &b).Close()
 }
 
-// examineAndSend reads the heads of the group's machines while other writers are locked out, and
-// stores the steps that are consistent with them.
+// examineAndSend is the slow path of commit. In one transaction, it locks out other writers, reads
+// the heads of the group's machines, and stores the steps that do not conflict with those heads.
 func (w *writer) examineAndSend(ctx context.Context, c *pgx.Conn, steps []engine.Step, out []engine.Result, limits engine.Limits) (r receipt, p *plan, err error) {
 	p = &plan{places: make([][]place, len(steps)), examined: true}
 	for i := range steps {

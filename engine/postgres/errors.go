@@ -30,8 +30,8 @@ const (
 	codeProtocol  = "08P01" // also used by pgbouncer
 )
 
-// unreachableCodes lists the SQLSTATEs, and classes of them, with which a server closes or rejects
-// connections temporarily.
+// unreachableCodes lists the SQLSTATE codes and classes (two-character prefixes) that mean that the
+// server is temporarily closing or refusing connections.
 var unreachableCodes = []string{"08", "57P01", "57P02", "57P03", "57P05"}
 
 // codeOf returns the SQLSTATE of a server error, or "" for any other error.
@@ -78,14 +78,15 @@ func (s *shard) explain(err error) error {
 	return fmt.Errorf("shard %q: %w", s.name, err)
 }
 
-// needs describes how many connections a pgbouncer must provide.
+// needs returns a hint for error messages, which says how large a pgbouncer's pool must be.
 func (s *shard) needs() string {
 	return fmt.Sprintf("if the URL points to pgbouncer, its pool (default_pool_size) needs %d connections for each shard, or one for each shard and %d for each process",
 		s.reads+2, poolFactor*s.reads+2)
 }
 
-// behind is the error of an owner whose server has reverted to an earlier point in time. The
-// owner's in-memory state then contains writes that the store has lost.
+// behind is the error that a shard's owner gets if the server has lost acknowledged writes, for
+// example after a failover to an asynchronous standby. The owner must stop, because its in-memory
+// state still contains those writes.
 type behind struct{}
 
 func (behind) Error() string {

@@ -13,7 +13,9 @@ import (
 // recordPage is the number of records that Feed and Query read per statement.
 const recordPage = 512
 
-// A recording delivers pages of records in position order.
+// A recording is the state of one call to Feed or Query. It passes the records to the caller's
+// function fn, one page of rows at a time, and keeps track of the limit and the last position
+// delivered.
 type recording struct {
 	fn    func(engine.Record) error
 	left  int // records left before the limit; negative means no limit
@@ -39,7 +41,8 @@ func (o *recording) page() int {
 	return recordPage
 }
 
-// take passes the rows of a page to fn. A row without bytes stands for trimmed events.
+// take passes the rows of one page to o.fn as records. A row whose bytes are NULL represents
+// trimmed events, and is delivered with ErrTrimmed.
 func (o *recording) take(rows pgx.Rows) error {
 	for rows.Next() {
 		var key []byte
@@ -70,7 +73,7 @@ func (o *recording) take(rows pgx.Rows) error {
 	return rows.Err()
 }
 
-// err returns fn's error, or nil if that was Stop.
+// err returns the error that o.fn has returned, or nil if there was none or it was engine.Stop.
 func (o *recording) err() error {
 	if errors.Is(o.ended, engine.Stop) {
 		return nil
@@ -78,8 +81,9 @@ func (o *recording) err() error {
 	return o.ended
 }
 
-// feed implements Feed of engine.Feeder. A writer locks the row that holds the last position until
-// its transaction ends. So once a position is visible, so is every record up to it.
+// feed implements the Feed method of engine.Feeder. It cannot miss a record that commits late,
+// because each writer keeps the row with the last position locked until its transaction ends. So
+// once a position is visible, so is every record before it.
 func (r *reader) feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	o := newRecording(limit, fn)
 	o.last = after

@@ -13,9 +13,10 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A lease gives a node the exclusive right to write to the shard. The database itself rejects
-// writes from other nodes, so writes are safe even if the lease is inaccurate. Reads depend on it:
-// the in-memory state is current only as long as no other process writes.
+// A lease gives one engine the exclusive right to write to the shard. The database itself rejects
+// writes from other engines, so writes are safe even if this process misjudges when its lease
+// expires. Reads do depend on the lease. They are served from memory, which is current only as long
+// as no other process writes.
 //
 // The methods microseconds and renew accept a nil lease.
 type lease struct {
@@ -34,7 +35,8 @@ func (l *lease) microseconds() int64 {
 	return l.length.Microseconds()
 }
 
-// renew records that the database renewed the lease at some time after at.
+// renew records that the database has renewed the lease, in response to a request that was sent at
+// the given time.
 func (l *lease) renew(at time.Time) {
 	if l != nil {
 		l.last.Store(int64(at.Sub(l.began)))
@@ -44,7 +46,8 @@ func (l *lease) renew(at time.Time) {
 // age returns how long ago the latest renewal was sent.
 func (l *lease) age() time.Duration { return time.Since(l.began) - time.Duration(l.last.Load()) }
 
-// end ends the lease permanently, and returns the reason given to its first call.
+// end marks the lease as permanently lost, for the reason why. It returns the reason that was
+// passed to the first call.
 func (l *lease) end(why error) error {
 	l.once.Do(func() {
 		l.why = why
@@ -53,7 +56,8 @@ func (l *lease) end(why error) error {
 	return l.why
 }
 
-// held implements Held of engine.Owner.
+// held implements the Held method of engine.Owner. It returns an error if the lease is lost, or has
+// not been renewed for three quarters of its duration.
 func (l *lease) held() error {
 	select {
 	case <-l.lost:
@@ -66,10 +70,12 @@ func (l *lease) held() error {
 	return nil
 }
 
-// seenEvery is the heartbeat interval of a node that shares the shard.
+// seenEvery is how often a writer with Options.Shared, which has no lease, records in the table
+// nodes that it is still alive.
 const seenEvery = 20 * time.Second
 
-// keep renews the lease while the writer is idle, until ctx is done or the lease is lost.
+// keep periodically renews the lease, unless a recent write has renewed it. A writer without a
+// lease sends heartbeats instead. keep runs until ctx is done or the lease is lost.
 func (w *writer) keep(ctx context.Context) {
 	every := seenEvery
 	if w.lease != nil {
@@ -90,8 +96,9 @@ func (w *writer) keep(ctx context.Context) {
 	}
 }
 
-// renewOnce renews the lease or, without one, sends a heartbeat. After an error, the next tick
-// retries.
+// renewOnce makes one attempt to renew the lease. A writer without a lease sends a heartbeat
+// instead, by updating its row in the table nodes. If the attempt fails, keep tries again at its
+// next tick.
 func (w *writer) renewOnce(ctx context.Context) error {
 	if err := w.acquire(ctx); err != nil {
 		return err
@@ -112,8 +119,8 @@ func (w *writer) renewOnce(ctx context.Context) error {
 	return err
 }
 
-// holding describes a shard's owner, as recorded in the shard. It changes with every write and
-// every renewal.
+// holding is a reading of the columns of the table state that describe the shard's owner and its
+// lease. If writes or renewals differs between two readings, the owner was active in between.
 type holding struct {
 	owner            *[16]byte
 	addr             string
@@ -136,8 +143,9 @@ func (h holding) String() string {
 	return fmt.Sprintf("the shard is owned by process %x at %q, whose lease expires in %v", *h.owner, h.addr, max(h.left, 0).Round(time.Millisecond))
 }
 
-// take makes this node the owner of the shard or, in shared mode, lets all nodes write. It waits up
-// to wait for another owner, and reports whether the previous owner closed the shard cleanly.
+// take makes this engine the owner of the shard or, with Options.Shared, clears the owner so that
+// all engines may write. If the shard has another owner, take waits for at most the duration wait.
+// It reports whether the previous owner closed the shard cleanly.
 //
 // A live owner writes or renews its lease several times per lease period. So an owner that has done
 // neither for an entire period, by this process's clock, is dead. It is presumed dead earlier if
@@ -173,8 +181,9 @@ func (w *writer) take(ctx context.Context, addr string, wait time.Duration) (cle
 	}
 }
 
-// takeFrom replaces the owner, unless the owner has written or renewed its lease since h was read.
-// It records how much the previous owner has written in that owner's row of the table nodes.
+// takeFrom replaces the shard's owner, unless that owner has written or renewed its lease since h
+// was read. It saves the previous owner's count of writes in the table nodes, so that the previous
+// owner can still find out whether its last transaction committed.
 func (w *writer) takeFrom(ctx context.Context, h *holding, addr string) (taken bool, err error) {
 	began := time.Now()
 	var b pgx.Batch

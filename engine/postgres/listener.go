@@ -22,7 +22,8 @@ type listener struct {
 	interrupt context.CancelFunc // tells run that byChannel has changed
 }
 
-// A subscription is one call of Listen.
+// A subscription connects one call of Listen to the listener, which collects the notifications on
+// the shard's channel for it.
 type subscription struct {
 	channel string
 	signal  chan struct{} // receives a value when inbox has changed
@@ -38,12 +39,12 @@ type inbox struct {
 }
 
 const (
-	maxPayloads  = 1000             // in an inbox
-	refusedAgain = 30 * time.Second // until the next attempt, if the server rejects LISTEN
+	maxPayloads  = 1000             // maximum number of payloads in an inbox
+	refusedAgain = 30 * time.Second // wait before the next attempt, if the server rejects LISTEN
 )
 
-// subscribe starts to collect a channel's notifications. The first signal reports whether that
-// works.
+// subscribe starts to collect the notifications on a channel. The subscription is first signaled
+// when it is known whether LISTEN has succeeded; inbox.listening then holds the result.
 func (l *listener) subscribe(channel string) *subscription {
 	s := &subscription{channel: channel, signal: make(chan struct{}, 1)}
 	l.mu.Lock()
@@ -96,8 +97,10 @@ func (s *subscription) wake() {
 	}
 }
 
-// publish tells the subscriptions which channels are being listened to. It returns the channels
-// that are wanted, and a context that is canceled when they change.
+// publish updates each subscription's inbox.listening from listening, the set of channels on which
+// the connection is listening. That set is nil if there is no connection. publish returns the
+// channels that have subscriptions, and a context that is canceled when a subscription is added or
+// removed.
 func (l *listener) publish(ctx context.Context, listening map[string]bool) (wanted map[string]bool, unchanged context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,7 +161,8 @@ func (l *listener) listen(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// commands returns a statement for each channel that is in some but not in except.
+// commands returns SQL that runs verb (LISTEN or UNLISTEN) for each channel that is in the set some
+// but not in the set except.
 func commands(verb string, some, except map[string]bool) (sql string) {
 	for channel := range some {
 		if !except[channel] {

@@ -16,10 +16,10 @@ const (
 	eventPage    = 512
 )
 
-// loading is the state of a Load. The first batch reads the head, the snapshots and the events, and
-// is enough for most machines. Further pages are read in one transaction, for as long as the
-// connection lasts. The Load fails with ErrChanged if anything is removed from the machine in
-// between.
+// loading is the state of one call to Load. The first round trip reads the head and a page each of
+// snapshots and events, which is enough for most machines. Further pages are read in one
+// transaction, or in a new one if the connection is lost. Load fails with ErrChanged if data of the
+// machine is removed between two transactions.
 type loading struct {
 	shard   *shard
 	machine string
@@ -56,7 +56,8 @@ func (r *reader) load(ctx context.Context, machine string, want engine.LoadRange
 	return l.row.head(), nil
 }
 
-// run delivers the remaining items.
+// run reads and delivers the items that have not been delivered yet. If the connection is lost, it
+// can be called again with a new one.
 func (l *loading) run(ctx context.Context, c *pgx.Conn) error {
 	more, err := l.page(ctx, c, false)
 	if err != nil || !more {
@@ -73,8 +74,9 @@ func (l *loading) run(ctx context.Context, c *pgx.Conn) error {
 	return err
 }
 
-// page reads the next items, and reports whether there may be more. Outside a transaction, it reads
-// both snapshots and events.
+// page reads and delivers the next page of items, and reports whether there may be more. The first
+// call, which is outside a transaction, reads both snapshots and events to save a round trip.
+// Within a transaction, each call reads only snapshots or only events.
 func (l *loading) page(ctx context.Context, c *pgx.Conn, inTransaction bool) (more bool, err error) {
 	var b pgx.Batch
 	l.queueHead(&b)
@@ -100,7 +102,7 @@ func (l *loading) page(ctx context.Context, c *pgx.Conn, inTransaction bool) (mo
 	return full || l.want.Events && !events && l.floor < l.ceiling, nil
 }
 
-// left returns how many items to read, at most page.
+// left returns how many items to read next: the page size, or fewer if the Load's limit is closer.
 func (l *loading) left(page int) int {
 	if l.want.Limit > 0 {
 		page = min(page, l.want.Limit-l.given)
@@ -108,8 +110,8 @@ func (l *loading) left(page int) int {
 	return page
 }
 
-// queueHead queues a read of the head. On later pages, it checks that the items still belong to the
-// head that was read first.
+// queueHead adds a read of the machine's head to b. The first such read sets l.row. Later ones end
+// the Load with ErrChanged if data that remains to be delivered may have been removed or replaced.
 func (l *loading) queueHead(b *pgx.Batch) {
 	b.Queue(l.shard.sql("SELECT number, seq, pos, token, head, crc, cuts, drops FROM @.machines WHERE key = $1"), []byte(l.machine)).Query(func(rows pgx.Rows) error {
 		var h headRow
@@ -172,7 +174,8 @@ func (l *loading) queueSnapshots(b *pgx.Batch, limit int, full *bool) {
 	})
 }
 
-// queueEvents reads the events that follow the snapshots of the same batch.
+// queueEvents adds a read of the next page of events to b. If only the latest snapshot is wanted,
+// and b also reads that snapshot, the page starts after it.
 func (l *loading) queueEvents(b *pgx.Batch, full *bool) {
 	limit, order := l.left(eventPage), " ORDER BY seq LIMIT $4"
 	if l.want.Newest {

@@ -16,10 +16,9 @@ import (
 // Listeners are notified after the transaction, on another connection. A NOTIFY inside the
 // transaction would serialize the commits of all shards in a cluster. If a process dies between the
 // commit and the notification, listeners discover the write by polling the write count.
-//
-// A notifier sends the keys of the machines that this process has written to.
 
-// notifier sends the keys of machines that this process has written to.
+// A notifier tells other processes, through PostgreSQL's NOTIFY, which machines this process has
+// written to.
 type notifier struct {
 	reader *reader
 	wake   chan struct{}
@@ -38,7 +37,7 @@ func newNotifier(r *reader) *notifier {
 	return &notifier{reader: r, wake: make(chan struct{}, 1), keys: map[string]struct{}{}}
 }
 
-// add queues the machines of the steps that were stored.
+// add queues a notification for each machine in the steps that were stored successfully.
 func (n *notifier) add(steps []engine.Step, out []engine.Result) {
 	n.mu.Lock()
 	for i := range steps {
@@ -53,8 +52,9 @@ func (n *notifier) add(steps []engine.Step, out []engine.Result) {
 	}
 }
 
-// take empties the queue and returns the payloads for its machines. Each payload starts with the
-// node's ID.
+// take empties the queue, and returns NOTIFY payloads that list the queued machines. Each payload
+// starts with node, the ID of this engine's writer, so that the engine can ignore its own
+// notifications.
 func (n *notifier) take(node [16]byte) (payloads []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -101,8 +101,9 @@ const (
 	listenAgain = listenedFor / 3
 )
 
-// listen implements Listen of engine.Listener. It passes on what the pool's listener receives, and
-// polls the number of writes: rarely while writers notify it, and often otherwise.
+// listen implements the Listen method of engine.Listener. It passes on the notifications that the
+// pool's listener receives. To catch writes whose notification was missed, it also polls the
+// shard's count of writes: rarely while notifications work, and often otherwise.
 func (e *Engine) listen(ctx context.Context, heard func(machine string)) error {
 	if e.isClosed() {
 		return engine.ErrClosed
@@ -133,15 +134,18 @@ func (e *Engine) listen(ctx context.Context, heard func(machine string)) error {
 	return ctx.Err()
 }
 
-// A watch is what a call of Listen has learned since it last may have missed a notification.
+// A watch is the polling state of one call of Listen. It is reset whenever a notification may have
+// been missed.
 type watch struct {
 	listening bool      // the pool's listener receives the shard's notifications
 	announced time.Time // when writers were last asked to notify
 	polled    bool
-	writes    int64 // at the last poll
+	writes    int64 // the shard's count of writes at the last poll
 }
 
-// look reports writes since the last poll, and returns the time until the next one.
+// look polls the shard's count of writes, and calls heard("") on the first poll and whenever the
+// count has changed. It also periodically asks the writers to send notifications. It returns the
+// time until the next poll.
 func (e *Engine) look(ctx context.Context, w *watch, heard func(machine string)) time.Duration {
 	if w.listening && time.Since(w.announced) > listenAgain {
 		if lost, err := e.once(ctx, e.announce); err == nil {
@@ -164,15 +168,17 @@ func (e *Engine) look(ctx context.Context, w *watch, heard func(machine string))
 	return lookEvery
 }
 
-// announce asks writers to send notifications. It gives up if a writer holds the row for long,
-// because other shards need the connection.
+// announce asks the shard's writers to send notifications for the duration listenedFor, by updating
+// the table state. It fails if a writer keeps that table's row locked for a second, because other
+// shards need the connection.
 func (e *Engine) announce(ctx context.Context, c *pgx.Conn) error {
 	_, err := c.PgConn().Exec(ctx, e.shard.sql(fmt.Sprintf(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED, READ WRITE; SET LOCAL lock_timeout = '1s';
 		UPDATE @.state SET listened = now() + interval '%d microseconds'`, listenedFor.Microseconds()))).ReadAll()
 	return err
 }
 
-// hear passes on the machines in the notifications from other processes.
+// hear calls heard for each machine that the notification payloads list. It skips this engine's own
+// notifications.
 func (e *Engine) hear(payloads []string, heard func(machine string)) {
 	own := ""
 	if e.writer != nil {
@@ -185,7 +191,7 @@ func (e *Engine) hear(payloads []string, heard func(machine string)) {
 		}
 		for coded := range strings.SplitSeq(keys, ",") {
 			key, err := base64.RawURLEncoding.DecodeString(coded)
-			if err != nil { // as for anyMachine
+			if err != nil { // anyMachine is not valid base64, and is reported as ""
 				key = nil
 			}
 			heard(string(key))

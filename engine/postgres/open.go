@@ -69,7 +69,7 @@ func (e *Engine) open(ctx context.Context, o *Options) (err error) {
 		err = e.shard.findAdditions(ctx, c)
 	}
 	if err == nil {
-		err = e.pool.connect(e.shard.config) // It connects while the writer waits for the shard.
+		err = e.pool.connect(e.shard.config) // The pool connects while the writer waits for the shard.
 	}
 	if err != nil || o.ReadOnly {
 		closeConn(c)
@@ -120,8 +120,9 @@ func (w *writer) dialFirst(ctx context.Context) (c *pgx.Conn, err error) {
 	}
 }
 
-// within runs one stage of Open with the usual call timeout, extended by more. A pgbouncer whose
-// pool is exhausted accepts connections but never responds.
+// within runs do, one stage of Open, with a timeout: the longer of Options.Timeout and the connect
+// timeout, plus the duration more. The timeout is needed because a pgbouncer whose pool is
+// exhausted accepts connections but never responds.
 func (w *writer) within(ctx context.Context, more time.Duration, do func(context.Context) error) error {
 	limit := max(w.timeout, w.shard.config.ConnConfig.ConnectTimeout) + max(0, more)
 	within, cancel := context.WithTimeout(ctx, limit)
@@ -147,8 +148,10 @@ func (w *writer) open(ctx context.Context, c *pgx.Conn, o *Options) (clean bool,
 	return clean, err
 }
 
-// beginEra records that positions are assigned under a new era ID from now on, unless other nodes
-// are assigning positions too. It also deletes the rows of dead nodes.
+// beginEra starts a new era (see engine.Era) for the positions that are assigned from now on. With
+// Options.Shared, it continues the current era instead if other engines are still writing to the
+// same copy of the shard. It also cleans up old rows, such as the rows of long-dead writers in the
+// table nodes.
 func (w *writer) beginEra(ctx context.Context) error {
 	place := w.place(ctx)
 	var b pgx.Batch
@@ -162,7 +165,8 @@ func (w *writer) beginEra(ctx context.Context) error {
 	return w.conn.SendBatch(ctx, &b).Close()
 }
 
-// inherit replaces the eras before the current one.
+// inherit implements [Engine.Inherit]. It replaces all eras before the current one with the given
+// eras, and makes the current era start at the shard's last position.
 func (w *writer) inherit(ctx context.Context, eras []engine.Era) error {
 	ids, after := make([]int64, len(eras)), make([]int64, len(eras))
 	for i, era := range eras {

@@ -26,11 +26,12 @@ type plan struct {
 	uncertain bool
 }
 
-// place is the position of a write, either as an offset into the group's positions or as an
-// absolute position.
+// place is the position that a write will get. If offset is not 0, the position is that far after
+// the last position assigned before the group, which is not known until the commit. Otherwise it is
+// pos.
 type place struct{ offset, pos uint64 }
 
-// end is the head of a machine after the writes planned so far.
+// end is the head that a machine will have after the writes that are planned so far.
 type end struct {
 	seq     uint64
 	token   [16]byte
@@ -42,13 +43,15 @@ type end struct {
 	assumed *assumption
 }
 
-// assumption is the assumed head of a machine before the group.
+// assumption is the seq and token that a plan expects a machine's head to have. The database
+// verifies them when it executes the plan.
 type assumption struct {
 	seq   uint64
 	token [16]byte // the zero value is not compared
 }
 
-// change describes what one stage changes in one machine.
+// change describes the modifications to one machine in one stage of a plan. It may combine several
+// writes. A stage is a set of changes that the same SQL statements can execute together.
 type change struct {
 	machine string
 	create  uint64 // offset of a new machine's number; 0 if the machine exists
@@ -69,8 +72,9 @@ type addedEvent struct {
 	event       *engine.Event
 }
 
-// maxBlind is the maximum number of positions that a group may take without checking how many are
-// left.
+// maxBlind is the maximum number of positions that a group may take on the fast path. A larger
+// group first reads the shard's last position, to check that positions will not exceed
+// engine.MaxSeq.
 const maxBlind = 1 << 40
 
 // head is a machine's head as stored in the database.
@@ -80,8 +84,9 @@ type head struct {
 	damaged  bool // the head is corrupt, so the token is unknown
 }
 
-// newPlan decides which steps to store, and sets the errors of the others. heads contains the heads
-// of the group's machines, or is nil if they were not read. given is the last assigned position.
+// newPlan decides which steps to store, and puts the errors for the other steps in out. heads
+// contains the stored heads of the group's machines, or is nil if they were not read. The argument
+// given is the last position that the shard has assigned.
 func newPlan(steps []engine.Step, out []engine.Result, limits engine.Limits, heads map[string]head, given uint64) *plan {
 	p := &plan{ends: map[string]*end{}, places: make([][]place, len(steps)), examined: heads != nil}
 	for i := range steps {
@@ -112,7 +117,8 @@ func breaksRule(s *engine.Step, limits engine.Limits) error {
 	return limits.Check(s)
 }
 
-// refuse returns an error if the step cannot be stored after the preceding ones.
+// refuse returns an error if the step cannot be stored after the steps that are already in the
+// plan, for example because of a conflict.
 func (p *plan) refuse(s *engine.Step, heads map[string]head, given uint64) error {
 	positions := p.positions
 	for i := range s.Writes {
@@ -138,7 +144,9 @@ func (p *plan) refuse(s *engine.Step, heads map[string]head, given uint64) error
 	return nil
 }
 
-// end returns the planned head of w's machine.
+// end returns the head that w's machine will have after the writes planned so far. For a machine
+// that is new to the plan, that is its stored head or, if the heads were not read, the head that w
+// expects.
 func (p *plan) end(w *engine.Write, heads map[string]head) *end {
 	if e := p.ends[w.Machine]; e != nil {
 		return e
@@ -211,7 +219,8 @@ func (p *plan) addSnapshots(c *change, w *engine.Write) {
 	}
 }
 
-// change starts a new change to a machine, in the stage after its previous one.
+// change adds an empty change for a machine to the plan, and returns it. The change goes into the
+// stage after the machine's previous change.
 func (p *plan) change(e *end, machine string) *change {
 	c := &change{machine: machine, from: assumption{seq: e.seq}}
 	if e.stage == 0 {
@@ -226,8 +235,8 @@ func (p *plan) change(e *end, machine string) *change {
 	return c
 }
 
-// results sets the positions of the stored steps. last is the last assigned position after the
-// group.
+// results fills in out with the positions of the steps that were stored. last is the shard's last
+// position after the commit.
 func (p *plan) results(out []engine.Result, last uint64) {
 	for i, places := range p.places {
 		if places == nil {

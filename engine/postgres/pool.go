@@ -13,19 +13,21 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// A pool contains the connections that all engines of this process with the same URL share: those
-// for reads, and the listener. Only the connection for writes belongs to a single engine.
+// A pool contains the connections that are shared by all engines of this process with the same URL:
+// the connections for reads, and the listener's connection. Only the connection for writes belongs
+// to a single engine.
 //
-// The pool keeps one connection for reads, and adds more while reads are waiting. It stays within
-// its share of the server, which is what other connections leave of four fifths of max_connections,
-// divided by the number of pools.
+// The pool keeps one connection for reads, and adds more while reads are waiting, up to its share
+// of the server's connections. To compute the share, it takes 80% of max_connections, subtracts the
+// connections that are not for reads, and divides the rest by the number of pools that use the
+// server.
 type pool struct {
 	key     string
 	engines int // guarded by pools.mu
 	name    string
 	config  atomic.Pointer[pgx.ConnConfig] // from the latest Open, which may have read new certificates
 
-	least, most int // connections for reads
+	least, most int // minimum and maximum number of connections for reads
 
 	start    sync.Once
 	conns    *pgxpool.Pool // set by connect
@@ -45,8 +47,8 @@ type pool struct {
 
 const (
 	poolFactor   = 4                // a pool has up to this many times the connections of one shard
-	readerPrefix = "savepoint-read" // of application_name
-	measureEvery = 5 * time.Second  // while reads are concurrent
+	readerPrefix = "savepoint-read" // prefix of the application_name of connections for reads
+	measureEvery = 5 * time.Second  // interval of calls to measure while reads are concurrent
 	stalledAfter = time.Second
 )
 
@@ -113,11 +115,13 @@ func (p *pool) connect(config *pgxpool.Config) error {
 	return p.startErr
 }
 
-// again marks the context of a read that has lost its connection. The pool's other connections may
-// be lost too, so they are pinged before use. On a first attempt that would waste a round trip.
+// again is a context key that marks the retry of a read whose connection was lost. The pool's other
+// connections may be lost too, so a retry pings its connection before using it. A first attempt
+// does not, to save a round trip.
 type again struct{}
 
-// measure sets the pool's share. If the server does not reveal its connections, there is no limit.
+// measure asks the server how many connections are in use, and computes from that how many this
+// pool may open (p.share). If the query fails, the pool may open its maximum, p.most.
 func (p *pool) measure(ctx context.Context, c *pgx.Conn) {
 	var share int
 	err := c.QueryRow(ctx, `SELECT (current_setting('max_connections')::int * 4 / 5 - count(*) FILTER (WHERE reader IS NOT TRUE))
@@ -145,9 +149,10 @@ func (p *pool) established() int {
 	return int(s.TotalConns() - s.ConstructingConns())
 }
 
-// admit lets waiting reads proceed. The caller holds p.mu.
+// admit lets waiting reads proceed, as far as p.share allows. The caller holds p.mu.
 //
-// The pool grows by one connection at a time, because each new one corrects an outdated share.
+// The pool grows by only one connection at a time, because each new connection measures the share
+// again, and may find that it has shrunk.
 func (p *pool) admit() {
 	for len(p.waiting) > 0 && p.busy < p.share {
 		if n := p.established(); n > 0 && p.busy > n {
@@ -159,7 +164,8 @@ func (p *pool) admit() {
 	}
 }
 
-// enter waits until a read is admitted.
+// enter waits until the pool's limit on concurrent reads allows another read. If no read has been
+// admitted for the duration stalledAfter, it raises the limit by one.
 func (p *pool) enter(ctx context.Context) error {
 	p.mu.Lock()
 	if p.busy == 0 {

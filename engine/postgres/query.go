@@ -12,10 +12,12 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A query returns events in the order of their positions, but their times can be in any order. The
-// index of times is best if few events lie in the query's window, and the index of positions is
-// best if a page fills quickly. A generic plan cannot tell which applies, so the query alternates
-// between the two, with a budget that grows until one succeeds.
+// A query returns events in the order of their positions, but their times can be in any order. For
+// a query with a time range, the index on times is best if few events lie in that range. The index
+// on positions is best if matches are so frequent that a page of results fills quickly.
+// PostgreSQL's generic plan cannot tell which case applies, so query tries the two indexes
+// alternately. Each try may read a limited number of entries, its budget, which grows until one of
+// them succeeds.
 const (
 	firstBudget  = 512 // positions to read
 	budgetGrowth = 4
@@ -67,7 +69,7 @@ func hasWindow(q *engine.Query) bool {
 	return (q.MinTime != 0 || q.MaxTime != 0) && (q.MinTime > math.MinInt64 || q.MaxTime < math.MaxInt64)
 }
 
-// A window describes the events whose time matches a query.
+// A window is the result of probe. It describes the events whose time lies in a query's time range.
 type window struct {
 	indexed  bool   // the shard has the time index; otherwise nothing else is set
 	end      uint64 // last position of the shard
@@ -77,7 +79,9 @@ type window struct {
 	first, last uint64 // their lowest and highest position
 }
 
-// probe examines at most limit entries of the time index.
+// probe counts the events in the query's time range, and finds their lowest and highest position.
+// It reads at most limit entries of the time index, and leaves w.complete false if that is not
+// enough.
 func (r *reader) probe(ctx context.Context, q *engine.Query, limit uint64) (w window, err error) {
 	before := engine.All
 	if q.Before > 0 {
@@ -94,7 +98,8 @@ func (r *reader) probe(ctx context.Context, q *engine.Query, limit uint64) (w wi
 	return w, err
 }
 
-// queryPages passes the events that q selects to o. It finds them by time, or else by position.
+// queryPages reads the events that q selects page by page, and passes them to o. It uses the index
+// on times if byTime is set, and otherwise the index on positions.
 func (r *reader) queryPages(ctx context.Context, q engine.Query, o *recording, byTime bool) error {
 	for {
 		want := 0

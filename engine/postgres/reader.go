@@ -67,7 +67,8 @@ func (r *reader) read(ctx context.Context, do func(ctx context.Context, c *pgx.C
 	}
 }
 
-// once calls do with a connection. lost reports whether another attempt may succeed.
+// once makes one attempt to call do with a pooled connection. If it fails, lost reports whether the
+// cause may be temporary, such as a lost connection, so that a retry may succeed.
 func (r *reader) once(ctx context.Context, do func(ctx context.Context, c *pgx.Conn) error) (lost bool, err error) {
 	if r.writer != nil {
 		if err := r.writer.settle(ctx); err != nil {
@@ -91,15 +92,15 @@ func (r *reader) once(ctx context.Context, do func(ctx context.Context, c *pgx.C
 	return c.Conn().IsClosed() || temporary(err), err
 }
 
-// one reads a single row.
+// one runs a query that returns a single row, and scans the row into the destinations in into.
 func (r *reader) one(ctx context.Context, sql string, args []any, into ...any) error {
 	return r.read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		return c.QueryRow(ctx, r.shard.sql(sql), args...).Scan(into...)
 	})
 }
 
-// stored converts n to a bigint, capping it just above MaxSeq, the largest value that can be
-// stored.
+// stored converts a seq or position to a bigint for use as a bound in a query. Values above
+// engine.MaxSeq, such as engine.All, become MaxSeq+1, which is larger than any stored value.
 func stored(n uint64) int64 { return int64(min(n, engine.MaxSeq+1)) }
 
 // note implements Note of engine.Engine.
@@ -222,7 +223,7 @@ func (r *reader) history(ctx context.Context) (h engine.History, err error) {
 	return h, err
 }
 
-// heading is a machine with its head.
+// heading is a machine's key together with its head.
 type heading struct {
 	machine string
 	head    engine.Head
@@ -294,7 +295,8 @@ func (r *reader) headings(ctx context.Context, prefix, after string, limit int) 
 	return r.headRows(ctx, "key > $1 AND key >= $2"+within+" ORDER BY key LIMIT $3", args...)
 }
 
-// headRows returns the heads that a condition selects.
+// headRows returns the keys and heads of the rows in the table machines that the SQL condition
+// where selects.
 func (r *reader) headRows(ctx context.Context, where string, args ...any) (page []heading, err error) {
 	err = r.read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		page = nil

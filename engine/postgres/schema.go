@@ -11,8 +11,8 @@ import (
 )
 
 // migrations create and change the tables of a shard. A shard's format is the number of migrations
-// that have run on it. Never change a released migration. Earlier releases reject a later format,
-// so prefer an addition (upgrade.go).
+// that have run on it. Never change a released migration. Earlier releases reject a shard with a
+// later format, so where possible use an addition (see upgrade.go) instead of a new migration.
 //
 // Keys, terms and names are bytea, because text cannot contain zero bytes. Unsigned integers are
 // stored as a bigint with the same bits.

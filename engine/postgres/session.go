@@ -13,9 +13,9 @@ import (
 )
 
 // Session settings. They are applied with a statement, because pgbouncer does not forward them as
-// startup parameters. Statements are planned only once, so they must use the indexes even while the
-// tables are small; otherwise their plans would be wrong once the tables have grown. The role's
-// timeouts are disabled, because they would preempt the engine's own.
+// startup parameters. Each statement is planned only once, so the settings force the planner to use
+// indexes even while the tables are small. Otherwise the plans would be slow once the tables have
+// grown. The role's timeouts are disabled, because they would preempt the engine's own.
 var (
 	everySetting = map[string]string{
 		"enable_seqscan": "off", "enable_hashjoin": "off", "enable_mergejoin": "off", "jit": "off", "plan_cache_mode": "force_generic_plan",
@@ -68,8 +68,9 @@ func closeConn(c *pgx.Conn) {
 	_ = c.Close(ctx)
 }
 
-// dial returns a new connection for the writer. The first connection is checked before anything is
-// changed.
+// dial opens a new connection for the writer, and applies its session settings. If first is set,
+// dial begins by verifying that the connection has its own server session, so that no setting leaks
+// to other clients of a pgbouncer.
 func (w *writer) dial(ctx context.Context, first bool) (*pgx.Conn, error) {
 	config := w.shard.config.ConnConfig.Copy()
 	config.OnNotice = w.notice
@@ -90,9 +91,10 @@ func (w *writer) dial(ctx context.Context, first bool) (*pgx.Conn, error) {
 	return c, nil
 }
 
-// begin applies the writer's settings to its session. It returns an error if the server may lose
-// acknowledged writes. It pins synchronous_commit, because the server-wide value can change at any
-// time and takes effect at commit.
+// begin applies the writer's settings to the session of c. Unless Options.AcceptLoss is set, it
+// returns an error if the server is configured so that it may lose acknowledged writes. Without
+// AcceptLoss, it also sets synchronous_commit for the session, so that a later change of the
+// server-wide value cannot affect its commits.
 func (w *writer) begin(ctx context.Context, c *pgx.Conn, first bool) error {
 	settings := with(writingSettings, map[string]string{"application_name": application(w.node)})
 	if w.durable {
@@ -168,8 +170,8 @@ func (s *shard) checkSession(ctx context.Context, c *pgx.Conn) error {
 
 var errPooled = errors.New("the URL points to a pgbouncer that shares server connections between clients: set pool_mode = session in pgbouncer, or connect to the server directly")
 
-// notice records a warning from the server. A warning during a commit means that the standby may
-// not have the transaction.
+// notice is the callback for notices on the writer's connection. It saves warnings for warned,
+// because a warning during a commit means that the standby may not have the transaction.
 func (w *writer) notice(_ *pgconn.PgConn, n *pgconn.Notice) {
 	if n.SeverityUnlocalized == "WARNING" {
 		w.warning.Store(&n.Message)

@@ -28,7 +28,7 @@ const (
 	deadAfter      = 20 * time.Second // a connection is dropped after this much silence, whether sending or receiving
 	statementCache = 2048             // per connection; each shard has its own statements
 	defaultReads   = 4                // concurrent reads of a shard, unless the URL has pool_max_conns
-	idleTime       = 10 * time.Second // after which the pool closes an additional connection
+	idleTime       = 10 * time.Second // idle time after which the pool closes an additional connection
 )
 
 func newShard(url, name string) (*shard, error) {

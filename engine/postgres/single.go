@@ -10,10 +10,11 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// appendRecord is the fast path for appending one record to one machine, which is what most
-// transactions of a single writer do. It is faster than the statements for groups, and must follow
-// a fence. If the head is not what the writer expects, the machine's number is NULL, which the
-// table rejects.
+// appendRecord is the SQL for the fast path that appends one record to one machine, which is what
+// most transactions of a single writer do. It is faster than the general statements in
+// statements.go. It is incomplete, and must be appended to the result of fenceText. If the
+// machine's head is not what the writer expects, the statement tries to insert an event with a NULL
+// machine number, and so fails.
 const appendRecord = `, m AS (
 		UPDATE @.machines AS m SET token = $6, head = $7, seq = $8::bigint, pos = s.pos, crc = $9 FROM s
 		WHERE key = $10 AND seq = $11::bigint AND ($12::bytea = '' OR token = $12::bytea) AND kind = $13 AND schema = $14 AND phase = $15 AND deleted = $16 RETURNING number
@@ -22,22 +23,24 @@ const appendRecord = `, m AS (
 	SELECT (SELECT number FROM m), $8::bigint, s.pos, $13::bigint, $17::smallint, $18::bigint, $19::bytea, $20::bytea, $21::bytea, $22::bytea, $23::bytea, $24::integer FROM s
 	RETURNING pos, (SELECT heard FROM s)`
 
-// counted identifies a machine's row in the table counts. It is cached in the Memo, because
-// appendRecord does not update the counts.
+// counted identifies the row of the table counts that a machine is counted in. It is cached in the
+// machine's engine.Memo. appendRecord does not update the counts, so it may be used only if the
+// write leaves the machine in the same row.
 type counted engine.Count
 
 func countedOf(w *engine.Write) counted {
 	return counted{Kind: w.Kind, Schema: w.Schema, Phase: w.Phase, Deleted: w.Deleted}
 }
 
-// isCounted reports whether, according to the Memo, the machine is already counted in the row that
-// w implies.
+// isCounted reports whether, according to w.Memo, the machine is already counted under the kind,
+// schema version, phase and deleted flag of w. In that case, w does not change the counts.
 func isCounted(w *engine.Write) bool {
 	known, ok := w.Memo.Known.(counted)
 	return ok && known == countedOf(w)
 }
 
-// remember caches the counts row of each machine in a plan that has been stored.
+// remember saves in each machine's engine.Memo which row of the table counts the machine is now
+// counted in. It is called after the plan has been committed.
 func (p *plan) remember() {
 	for _, stage := range p.stages {
 		for _, c := range stage {
@@ -84,8 +87,9 @@ func (p *parameters) add(b []byte) {
 
 var binaryFormat = []int16{pgx.BinaryFormatCode}
 
-// sendSingle stores a change that single returned. If the node may not write, it stores nothing and
-// returns no error.
+// sendSingle uses appendRecord to store the change that plan.single returned. If this writer is no
+// longer allowed to write, it stores nothing, and returns a nil error and a receipt whose wrote
+// field is false.
 func (w *writer) sendSingle(ctx context.Context, c *pgx.Conn, positions uint64, one *change) (r receipt, err error) {
 	last, event := one.last, one.added[0].event
 	terms, was := &event.Terms, []byte{}

@@ -7,7 +7,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// queue adds the statements of a plan to a transaction that has started with fence.
+// queue adds the SQL statements that execute p to the batch b. The batch must already contain the
+// statement from writer.fence.
 func (s *shard) queue(b *pgx.Batch, p *plan, tracking bool) {
 	for _, stage := range p.stages {
 		s.queuePurges(b, stage)
@@ -41,7 +42,8 @@ func (s *shard) queuePurges(b *pgx.Batch, stage []*change) {
 // column is a list of bytea values. pgx encodes a plain [][]byte several times more slowly.
 type column = pgtype.FlatArray[[]byte]
 
-// heads holds columns for the table machines.
+// heads holds rows for the table machines as one slice per column, so that a single statement can
+// take them all as array parameters.
 type heads struct {
 	keys, tokens, phases, heads column
 	seqs, offsets               []int64
@@ -60,7 +62,8 @@ func (h *heads) add(c *change) {
 	h.crcs = append(h.crcs, headChecksum(c.machine, w.Seq, w.Token[:], w.Head))
 }
 
-// queueNew creates machines. If one already exists, the unique index reports an error.
+// queueNew adds to b the statement that inserts the stage's new machines. If a machine already
+// exists, the statement fails with a unique violation.
 func (s *shard) queueNew(b *pgx.Batch, p *plan, stage []*change) {
 	var h heads
 	var numbers []int64
@@ -85,8 +88,8 @@ func (s *shard) queueNew(b *pgx.Batch, p *plan, stage []*change) {
 		h.keys, h.tokens, h.phases, h.heads, h.seqs, h.offsets, h.kinds, h.schemas, h.deleted, h.crcs, numbers, int64(p.positions), int64(p.numbers))
 }
 
-// queueHeads updates the heads of existing machines. It aborts the transaction unless every head is
-// what the writer expects.
+// queueHeads adds to b the statement that updates the heads of the stage's existing machines. The
+// statement aborts the transaction unless every head is what the writer expects.
 func (s *shard) queueHeads(b *pgx.Batch, p *plan, stage []*change, tracking bool) {
 	var h heads
 	var expects []int64
@@ -142,7 +145,8 @@ func number(is bool) int32 {
 	return 0
 }
 
-// events holds columns for the table events.
+// events holds rows for the table events as one slice per column, so that a single statement can
+// take them all as array parameters.
 type events struct {
 	keys, names, froms, tos, actors, bytes column
 	seqs, places, kinds, times             []int64
@@ -159,8 +163,9 @@ func (e *events) add(w *engine.Write, seq, place uint64, ev *engine.Event) {
 	e.crcs = append(e.crcs, checksum(w.Machine, seq, ev.Bytes))
 }
 
-// insert stores the events. positions is the number of positions that the group takes, and the
-// places are offsets into them. If it is 0, the places are absolute positions.
+// insert adds to b the statement that inserts the events. positions is the number of positions that
+// the group takes, and e.places holds each event's offset within those positions. If positions is
+// 0, e.places holds absolute positions instead.
 func (e *events) insert(s *shard, b *pgx.Batch, positions uint64) {
 	if e.keys == nil {
 		return
@@ -183,8 +188,9 @@ func (s *shard) queueEvents(b *pgx.Batch, p *plan, stage []*change) {
 	e.insert(s, b, p.positions)
 }
 
-// queueTrims removes events, and records their seqs and positions in the table trimmed. A restore
-// first removes the events up to its last one.
+// queueTrims adds to b the statement that deletes trimmed events, and records their seqs and
+// positions in the table trimmed. For a write with Restore, it deletes the events up to the last
+// restored seq, which queueRestored then replaces.
 func (s *shard) queueTrims(b *pgx.Batch, stage []*change) {
 	var keys column
 	var upTo []int64
@@ -207,7 +213,8 @@ func (s *shard) queueTrims(b *pgx.Batch, stage []*change) {
 		INSERT INTO @.trimmed SELECT number, max(seq), max(pos), array_agg(seq ORDER BY seq), array_agg(pos ORDER BY seq) FROM gone GROUP BY number`), keys, upTo)
 }
 
-// queueRestored reinserts restored events, and removes them from the table trimmed.
+// queueRestored adds to b the statements that insert restored events, and remove their entries from
+// the table trimmed.
 func (s *shard) queueRestored(b *pgx.Batch, stage []*change) {
 	var e events
 	for _, c := range stage {

@@ -20,7 +20,8 @@ type addition struct {
 	index      bool
 }
 
-// The indexes of additions, in the order in which they are added.
+// These constants index the array additions. They are in the order in which a writer adds the
+// columns and indexes.
 const (
 	changedColumn = iota
 	trackedColumn
@@ -28,7 +29,8 @@ const (
 	timeIndex
 )
 
-// The first three are explained in changes.go.
+// additions lists all optional columns and indexes. The first three support Changes, as changes.go
+// explains.
 var additions = [...]addition{
 	changedColumn: {table: "machines", name: "changed", definition: "bigint"},
 	trackedColumn: {table: "state", name: "tracked", definition: "bigint NOT NULL DEFAULT 0"},
@@ -36,7 +38,7 @@ var additions = [...]addition{
 	timeIndex:     {table: "events", name: "events_by_time", definition: "(at, pos)", index: true},
 }
 
-// create returns the statement for an addition to a table that is not in use yet.
+// create returns the statement that adds the column or index to a table that is not in use yet.
 func (a *addition) create() string {
 	if a.index {
 		return fmt.Sprintf("CREATE INDEX %s ON @.%s %s", a.name, a.table, a.definition)
@@ -44,7 +46,8 @@ func (a *addition) create() string {
 	return fmt.Sprintf("ALTER TABLE @.%s ADD COLUMN %s %s", a.table, a.name, a.definition)
 }
 
-// createOnline returns the statements for an addition to a table that is in use.
+// createOnline returns the statements that add the column or index to a table that is in use,
+// without blocking writers for long.
 func (a *addition) createOnline() []string {
 	if a.index { // An interrupted build leaves an invalid index behind.
 		return []string{
@@ -78,7 +81,8 @@ func (s *shard) findAdditions(ctx context.Context, c *pgx.Conn) error {
 	return c.SendBatch(ctx, &b).Close()
 }
 
-// has reports whether the shard has an addition. Another process may add it at any time.
+// has reports whether the shard has the given element of additions. Until it does, has queries the
+// catalog on every call, because another process may add it at any time.
 func (s *shard) has(ctx context.Context, c *pgx.Conn, addition int) (bool, error) {
 	if s.added[addition].Load() {
 		return true, nil
@@ -136,8 +140,8 @@ func (e *Engine) tryUpgrade(ctx context.Context) error {
 		return err
 	}
 	defer closeConn(c)
-	// A statement that waited for the lock would hold a snapshot, and the other build would wait
-	// for that.
+	// Do not wait for the lock. A waiting statement would hold a snapshot, and the index build of
+	// the process that has the lock would wait for that snapshot.
 	const key = "(hashtext('savepoint-upgrade'))"
 	var locked bool
 	if err := c.QueryRow(ctx, "SELECT pg_try_advisory_lock"+key).Scan(&locked); err != nil {

@@ -33,8 +33,8 @@ func damage(machine, part string, seq uint64) error {
 	return &engine.Damage{Machine: machine, Part: part, Seq: seq, Why: errChecksum}
 }
 
-// storedPhase returns the phase as Counts reports it. Names that are too long for an index are
-// counted together.
+// storedPhase returns the phase under which a machine is stored and counted. A name of more than
+// 255 bytes is too long for an index, and is replaced by engine.OtherPhases.
 func storedPhase(phase string) []byte {
 	if len(phase) > 255 {
 		phase = engine.OtherPhases

@@ -15,13 +15,17 @@ import (
 )
 
 // A writer runs all transactions that change the shard, one at a time, on a dedicated connection.
+// Each writer has a random ID, and is called a node in the tables.
 //
-// Each transaction increments a write count, and the database rejects transactions from older
-// connections. After a connection is lost, its replacement first increments the epoch, which is in
-// the same row as the count. That waits for any transaction that the old connection has started,
-// and fences off any statement from it that arrives later. The count then shows whether the
-// transaction was committed. The epoch and the count are in the table state if the node owns the
-// shard, and otherwise in the node's row of the table nodes.
+// If the connection is lost, the writer must find out whether its last transaction committed. Two
+// counters in one row serve that purpose: a count of write transactions, and an epoch that numbers
+// the writer's connections. The database rejects transactions with an old epoch. A new connection
+// first increments the epoch. That update waits for any transaction that the old connection has
+// started, and makes the database reject any that arrives later. The count then shows whether the
+// transaction committed.
+//
+// The counters are in the table state if the writer owns the shard, and otherwise in its row of the
+// table nodes.
 type writer struct {
 	shard   *shard
 	node    [16]byte
@@ -138,7 +142,8 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// refused returns the error for a writer that is not allowed to write.
+// refused returns the error to report when the database rejects a write because another process
+// owns the shard. If the writer had a lease, refused also marks it as lost.
 func (w *writer) refused() error {
 	if w.lease == nil {
 		return fmt.Errorf("%w: the shard is owned by another process, and only its owner may write", engine.ErrLocked)
@@ -148,8 +153,9 @@ func (w *writer) refused() error {
 
 func (w *writer) connected() bool { return w.conn != nil && !w.conn.IsClosed() }
 
-// once runs the transaction once. If the response is lost, *sent stays set until the next
-// connection has determined the outcome.
+// once makes one attempt to run the transaction, and reconnects first if necessary. It sets *sent
+// if the connection is lost before the response arrives. If *sent is already set, once first
+// determines whether the earlier attempt committed, and runs the transaction only if it did not.
 func (w *writer) once(ctx context.Context, size int, sent *bool, try attempt) (receipt, error) {
 	if !w.connected() {
 		stored, r, err := w.connect(ctx, *sent)
@@ -189,11 +195,12 @@ func (w *writer) once(ctx context.Context, size int, sent *bool, try attempt) (r
 	return r, err
 }
 
-// application returns the application_name of a node's connections.
+// application returns the application_name for the connections of the writer with the given ID.
+// endSessions finds them by that name.
 func application(node [16]byte) string { return fmt.Sprintf("savepoint %x", node) }
 
-// connect replaces the connection. If a transaction was sent without a response, it reports whether
-// that transaction was committed.
+// connect replaces the writer's connection with a new one. sent means that a transaction on the old
+// connection got no response. In that case, stored reports whether the transaction committed.
 func (w *writer) connect(ctx context.Context, sent bool) (stored bool, r receipt, err error) {
 	ctx, cancel := context.WithTimeout(ctx, txTimeout)
 	defer cancel()
@@ -204,7 +211,8 @@ func (w *writer) connect(ctx context.Context, sent bool) (stored bool, r receipt
 	return w.use(ctx, c, sent)
 }
 
-// use makes c the writer's connection. It closes c on failure.
+// use makes c the writer's connection, and makes the database reject transactions from its earlier
+// connections. sent and stored have the same meaning as for connect. use closes c on failure.
 func (w *writer) use(ctx context.Context, c *pgx.Conn, sent bool) (stored bool, r receipt, err error) {
 	defer func() {
 		if err != nil {
@@ -236,8 +244,9 @@ func (w *writer) use(ctx context.Context, c *pgx.Conn, sent bool) (stored bool, 
 	return stored, receipt{pos: uint64(pos), heard: true}, nil
 }
 
-// nextEpoch makes the database reject transactions from older connections. It returns the new
-// epoch, the number of write transactions, and the last position after them.
+// nextEpoch increments the writer's epoch, so that the database rejects transactions from its older
+// connections. It returns the new epoch, the writer's count of committed write transactions, and
+// the shard's last position after the latest of those transactions.
 func (w *writer) nextEpoch(ctx context.Context, c *pgx.Conn) (epoch, writes, pos int64, err error) {
 	if w.lease != nil {
 		err = c.QueryRow(ctx, w.shard.sql("UPDATE @.state SET epoch = epoch + 1 WHERE owner = $1 RETURNING epoch, writes, pos"), w.node).Scan(&epoch, &writes, &pos)
@@ -253,13 +262,16 @@ func (w *writer) nextEpoch(ctx context.Context, c *pgx.Conn) (epoch, writes, pos
 	return epoch, writes, pos, err
 }
 
-// endSessions terminates the node's write connections, other than c.
+// endSessions terminates the server sessions of the writer with the ID node, except for the session
+// of c.
 func endSessions(ctx context.Context, c *pgx.Conn, node [16]byte) error {
 	_, err := c.Exec(ctx, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = $1 AND pid <> pg_backend_pid()", application(node))
 	return err
 }
 
-// settle waits until no transaction that is in doubt can still commit.
+// settle makes sure that a transaction that was reported as in doubt can no longer commit, so that
+// later reads show its final outcome. If there is such a transaction, settle replaces the
+// connection.
 func (w *writer) settle(ctx context.Context) error {
 	if !w.unsettled.Load() {
 		return nil
@@ -275,9 +287,10 @@ func (w *writer) settle(ctx context.Context) error {
 	return err
 }
 
-// fenceText returns the start of the first statement of each write transaction. It allocates
-// positions ($1) and machine numbers ($2), renews the lease ($3), and counts the transaction. s has
-// one row, or none if the node ($4) or its epoch ($5) may not write.
+// fenceText returns the WITH clause that starts the first statement of each write transaction. The
+// clause allocates positions ($1) and machine numbers ($2), renews the lease ($3), and increments
+// the count of writes. It defines a table s, which has one row if the writer with the ID $4 and the
+// epoch $5 may write, and is empty otherwise.
 func (w *writer) fenceText() string {
 	update := "UPDATE @.state SET pos = pos + $1, number = number + $2, writes = writes + 1, until = now() + $3::bigint * interval '1 microsecond'"
 	if w.tracking {
@@ -297,7 +310,9 @@ func (w *writer) fenceText() string {
 		)`
 }
 
-// fence queues the first statement of a write transaction, which rejects a node that may not write.
+// fence adds the first statement of a write transaction to b. The statement allocates the given
+// numbers of positions and machine numbers, and its result is stored in r. It aborts the
+// transaction if another process owns the shard, or if a newer connection has replaced this one.
 func (w *writer) fence(b *pgx.Batch, positions, numbers uint64, r *receipt) {
 	b.Queue(w.shard.sql(w.fenceText()+`
 		SELECT pos, heard FROM s UNION ALL
@@ -311,7 +326,8 @@ func (w *writer) fence(b *pgx.Batch, positions, numbers uint64, r *receipt) {
 	})
 }
 
-// close stops the work in progress, and removes the node from the shard.
+// close stops further retries, releases the shard if the writer owns it, deletes the writer's row
+// in the table nodes, and closes the connection.
 func (w *writer) close() {
 	close(w.closing)
 	ctx, cancel := context.WithTimeout(context.Background(), connectTimeout)
