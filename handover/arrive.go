@@ -16,7 +16,7 @@ import (
 
 const (
 	extractTimeout = 10 * time.Minute
-	maxAttempts    = 20 // to take over from processes that exit in the meantime
+	maxAttempts    = 20 // limits the retries when the old process exits during a takeover
 )
 
 // begin starts serving, in place of the old process if there is one.
@@ -59,8 +59,9 @@ func (p *process) begin(ctx context.Context) error {
 	}
 }
 
-// openUnlessServed opens the file. It returns ErrLocked as soon as another process creates a
-// handover socket, as one that was started at the same time does.
+// openUnlessServed opens the database file, waiting for its lock if necessary. It returns ErrLocked
+// as soon as another process listens on the handover socket. That happens when two processes start
+// at the same time and the other one opens the file first.
 func (p *process) openUnlessServed(ctx context.Context) (*savepoint.DB, error) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -74,7 +75,7 @@ func (p *process) openUnlessServed(ctx context.Context) (*savepoint.DB, error) {
 		}
 	})
 	db, err := savepoint.OpenContext(ctx, p.Path, p.DB)
-	if err == nil && p.served() { // That process has released the file for a third one.
+	if err == nil && p.served() { // The listening process released the file for its successor, not for us.
 		return nil, errors.Join(savepoint.ErrLocked, giveBack(db))
 	}
 	return db, err
@@ -82,16 +83,17 @@ func (p *process) openUnlessServed(ctx context.Context) (*savepoint.DB, error) {
 
 // served reports whether a process listens on the handover socket.
 func (p *process) served() bool {
-	old, _ := dial(p.socket, p.Timeout) // begin reports an error.
+	old, _ := dial(p.socket, p.Timeout) // begin dials again and reports any error.
 	if old != nil {
 		old.close()
 	}
 	return old != nil
 }
 
-// beginAlone serves a file that no process has handed over.
+// beginAlone starts serving db when there is no old process to take over from. After an error, db
+// is closed.
 func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
-	atomicfile.RemoveTemp(filepath.Dir(p.socket)) // The extract of a process that was killed.
+	atomicfile.RemoveTemp(filepath.Dir(p.socket)) // Remove any extract that a killed process left behind.
 	err := p.listen()
 	// The previous owner of the file may close its listener a moment after the file.
 	for deadline := time.Now().Add(p.Timeout); addressInUse(err) && time.Now().Before(deadline) && sleep(ctx, 10*time.Millisecond); {
@@ -110,7 +112,9 @@ func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
 	return nil
 }
 
-// resume serves db when no other process depends on the handover socket.
+// resume runs the application's register and start functions on db, creates the handover socket,
+// and begins to serve. It is used when no other process is waiting to forward requests over that
+// socket, so a failure to create the socket is only logged.
 func (p *process) resume(ctx context.Context, db *savepoint.DB) error {
 	t, err := p.newTerm(ctx, db)
 	if err != nil {
@@ -142,8 +146,9 @@ func (p *process) listen() (err error) {
 	return p.front.setListener(l)
 }
 
-// takeOver runs the protocol as the new process. again is set if this process has already waited
-// for another one.
+// takeOver runs the handover protocol as the new process. again is set if this process has already
+// waited for another process. In that case, takeOver fails if old was started later than this
+// process.
 func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 	old.startReceiving()
 	p.step("connected")
@@ -217,12 +222,14 @@ func (p *process) arrive(ctx context.Context, old *peer) error {
 	return nil
 }
 
-// follow handles what old sends after it has released the file, until it disconnects.
+// follow handles the messages that the old process sends after it has released the file, until that
+// process disconnects. It calls finish once the old process has finished its backup, or is no
+// longer worth waiting for.
 func (p *process) follow(old *peer, finish func()) {
 	defer finish()
 	defer old.close()
-	// A strict backup makes Open wait for old, so a frozen one must be killed before arrive gives
-	// up.
+	// If the backup is strict, Open waits until the old process has finished. A frozen old process
+	// must therefore be killed before arrive times out.
 	_, err := old.awaitWith(p.ended, msgFinished, p.Timeout/2, 3*p.Timeout+closeTimeout, p.adopt)
 	if errors.Is(err, errHung) {
 		p.Logger.Error("handover: the old process did not finish shutting down in time, so its last changes may not be backed up yet; this process takes over the continuous backup without waiting longer", "error", err)

@@ -14,15 +14,17 @@ func (p *peer) call(ctx context.Context, m message, reply string, limit time.Dur
 	return p.await(ctx, reply, limit)
 }
 
-// await waits for a message from a peer that sends alive messages.
+// await waits up to limit for a message of the type want. The peer must send heartbeats meanwhile:
+// await kills a peer that is silent for p.timeout. See awaitWith.
 func (p *peer) await(ctx context.Context, want string, limit time.Duration) (message, error) {
 	return p.awaitWith(ctx, want, p.timeout, limit, nil)
 }
 
-// awaitWith waits for a message of the type want, and passes others to other, which may be nil. It
-// kills a peer that sends nothing for the duration silence, or does not send want within limit.
+// awaitWith waits for a message of the type want. It passes all other messages to the function
+// other, which may be nil. It kills the peer if the peer sends nothing for the duration silence, or
+// does not send the wanted message within limit.
 //
-// The error matches errGone if the peer has exited or was killed, and errHung if it cannot be
+// The error matches errGone if the peer has exited or was killed, and errHung if the peer cannot be
 // killed.
 func (p *peer) awaitWith(ctx context.Context, want string, silence, limit time.Duration, other func(message)) (message, error) {
 	// Time is counted in ticks, so that a process that was itself suspended does not blame its

@@ -8,7 +8,7 @@ import (
 )
 
 // A plainConn is an unencrypted HTTP/1 connection, which can move to another process between two
-// requests. Closing it instead could cross with a request that the client has just sent.
+// requests. Closing the connection instead would lose any request that the client has just sent.
 type plainConn struct {
 	net.Conn
 	peeked []byte // returned by the next Read
@@ -40,8 +40,9 @@ func (c *plainConn) setIdle(idle bool) {
 	c.idle = idle && !c.unanswered
 }
 
-// Read returns io.EOF once the connection has moved, and the server then closes only its
-// descriptor.
+// Read reads from the connection, or passes the connection to the new process if moveTo was called
+// and the connection is idle. Once the connection has moved, Read returns io.EOF. The HTTP server
+// then closes only this process's descriptor, and the client stays connected.
 func (c *plainConn) Read(b []byte) (int, error) {
 	if len(c.peeked) > 0 {
 		n := copy(b, c.peeked)
@@ -104,7 +105,7 @@ func newConnQueue() *connQueue {
 	return &connQueue{conns: make(chan net.Conn), accepting: make(chan struct{}), closed: make(chan struct{})}
 }
 
-// push reports whether the server has taken c.
+// push passes c to a call of Accept. It returns false if the queue is closed first.
 func (l *connQueue) push(c net.Conn) bool {
 	select {
 	case l.conns <- c:

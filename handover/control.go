@@ -11,13 +11,15 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// An offer lends the database to a candidate's goroutine until ctx is done.
+// An offer lends the open database to a goroutine that answers a candidate. A candidate is a new
+// process that has connected to the handover socket but has not yet asked for the file. The
+// goroutine may use db until ctx is done.
 type offer struct {
 	ctx context.Context
 	db  *savepoint.DB
 }
 
-// A successor is a candidate that has asked for the file.
+// A successor is a new process that has finished its rehearsal and has asked for the database file.
 type successor struct {
 	*peer
 	wantsListener bool
@@ -47,8 +49,9 @@ func (p *process) openControl() error {
 	return nil
 }
 
-// closeControl closes the handover socket and disconnects all candidates. Only the holder of the
-// file's lock may remove the socket's file.
+// closeControl closes the handover socket and disconnects all new processes that have not yet asked
+// for the database file. If remove is set, it also removes the socket's file. Only the process that
+// holds the lock on the database file may do that.
 func (p *process) closeControl(remove bool) {
 	if p.control != nil {
 		if remove {
@@ -59,8 +62,9 @@ func (p *process) closeControl(remove bool) {
 	p.retire()
 }
 
-// awaitSuccessor serves candidates until one asks for the file. It returns the zero successor if
-// ctx is done or the listener has failed.
+// awaitSuccessor waits until a new process asks for the database file. Meanwhile it lends the
+// database to the goroutines that answer new processes (see borrow). It returns the zero successor
+// if ctx is done or the HTTP listener has failed.
 func (p *process) awaitSuccessor(ctx context.Context) (successor, error) {
 	lent, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -111,8 +115,9 @@ func (p *process) answer(c *net.UnixConn) {
 
 var errRetired = errors.New("this process has stopped serving requests")
 
-// answerCandidate answers a new process until it asks for the file, and then passes it to run.
-// Candidates do not wait for each other, so one that hangs blocks nothing.
+// answerCandidate answers the messages of a new process until that process asks for the database
+// file, and then passes the process to p.run. Several new processes can be answered at once, so one
+// that hangs does not block the others.
 func (p *process) answerCandidate(c *peer) (err error) {
 	stopBeating := c.startBeating()
 	var dir string
@@ -156,7 +161,8 @@ func (p *process) answerCandidate(c *peer) (err error) {
 	}
 }
 
-// borrow waits until no handover is in progress.
+// borrow waits until no handover is in progress, and returns the open database as an offer. It
+// returns errRetired if this process will not serve again.
 func (p *process) borrow() (offer, error) {
 	select {
 	case o := <-p.offers:

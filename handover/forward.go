@@ -67,8 +67,10 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.proxy.ServeHTTP(w, r.WithContext(context.WithValue(ctx, originKey{}, origin)))
 }
 
-// dialSuccessor returns a connection for one request. It retries, because the socket is replaced by
-// each handover, and nothing has been sent until the other process accepts.
+// dialSuccessor connects to the handover socket, to forward one request. origin describes the
+// client's connection. dialSuccessor retries until p.Timeout, because each handover replaces the
+// socket. Retrying is safe, because the request is not sent until the other process has accepted
+// the connection.
 func (p *process) dialSuccessor(ctx context.Context, origin message) (net.Conn, error) {
 	for deadline := time.Now().Add(p.Timeout); ; {
 		next, err := dial(p.socket, p.Timeout)
@@ -87,7 +89,8 @@ func (p *process) dialSuccessor(ctx context.Context, origin message) (net.Conn, 
 	}
 }
 
-// acceptForwarded serves the request that a predecessor sends after m.
+// acceptForwarded serves one HTTP request that the old process forwards over the connection from. m
+// is the "forward" message that precedes the request.
 func (p *process) acceptForwarded(from *peer, m message) error {
 	state, err := m.TLS.decode()
 	if err != nil {

@@ -29,22 +29,23 @@ type front struct {
 	movable         bool         // connections are plainConns
 
 	mu        sync.Mutex
-	conns     map[net.Conn]connKind // below TLS
+	conns     map[net.Conn]connKind // for TLS, the key is the underlying connection
 	successor *peer
 }
 
-// A connKind tells how a connection can be ended without failing a request.
+// A connKind classifies a connection by how the server can end it without failing a request.
 type connKind int
 
 const (
 	connNew   connKind = iota // its first request may be on the way
-	connHTTP1                 // only by a response with "Connection: close"
-	connHTTP2                 // by GOAWAY at any time
+	connHTTP1                 // can be ended only by a response with "Connection: close"
+	connHTTP2                 // can be ended by GOAWAY at any time
 )
 
 type connKey struct{}
 
-// newFront starts s without a listener, so that invalid settings are found before a takeover.
+// newFront returns a front that serves with s. It starts s at once, before there is a real
+// listener, so that invalid settings in s are found before this process takes over.
 func newFront(s *http.Server, log *slog.Logger) (*front, error) {
 	if s == nil || s.Handler != nil {
 		return nil, errors.New("Options.Server must return a server without a Handler: return the handler from the start function passed to Serve")
@@ -73,7 +74,8 @@ func newFront(s *http.Server, log *slog.Logger) (*front, error) {
 	return f, nil
 }
 
-// observe installs the front's hooks in s, ahead of the application's own.
+// observe makes f the handler of s, and wraps the ConnState and ConnContext hooks of s so that f
+// can track connections. The application's own hooks are still called.
 func (f *front) observe(s *http.Server) {
 	connState, connContext := s.ConnState, s.ConnContext
 	s.Handler = f
@@ -171,7 +173,8 @@ func (f *front) setState(c net.Conn, state http.ConnState) {
 	}
 }
 
-// none reports whether all connections are of a later kind than the given one.
+// none reports whether no tracked connection has the kind upTo or a lower one. For example,
+// none(connHTTP1) is true if only HTTP/2 connections remain.
 func (f *front) none(upTo connKind) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -183,7 +186,8 @@ func (f *front) none(upTo connKind) bool {
 	return true
 }
 
-// serve passes a tracked connection to the server of l.
+// serve passes c, which must be tracked, to the HTTP server that accepts from l. It closes c if
+// that server has stopped.
 func (f *front) serve(l *connQueue, c net.Conn) {
 	if !l.push(c) {
 		c.Close()
@@ -191,8 +195,9 @@ func (f *front) serve(l *connQueue, c net.Conn) {
 	}
 }
 
-// adopt serves an idle connection of the predecessor. The server gets it only with the first byte
-// of a request, because it would apply ReadHeaderTimeout instead of IdleTimeout until then.
+// adopt serves an idle connection that the old process has passed to this one. The HTTP server
+// receives the connection only when the first byte of a request arrives. Otherwise the server would
+// treat the connection as new, and limit the wait by ReadHeaderTimeout instead of IdleTimeout.
 func (f *front) adopt(raw net.Conn) {
 	if !f.movable {
 		raw.Close()
@@ -216,8 +221,9 @@ func (f *front) adopt(raw net.Conn) {
 	}()
 }
 
-// leave winds down after next has taken over. It forwards requests until all connections have moved
-// or ended, for linger at most. awaitPeers waits until no other process can send more work.
+// leave shuts down the HTTP side after the process next has taken over. It passes requests to
+// forward until all HTTP/1 connections have moved or ended, but for no longer than linger.
+// awaitPeers must block until no other process can send this one more requests or connections.
 func (f *front) leave(ctx context.Context, forward http.Handler, next *peer, linger time.Duration, awaitPeers func()) {
 	f.gate.exit()
 	f.gate.open(forward)
@@ -243,7 +249,7 @@ func (f *front) leave(ctx context.Context, forward http.Handler, next *peer, lin
 	f.finish(next.timeout)
 }
 
-// shutdown winds down without a successor.
+// shutdown gracefully stops serving HTTP when no new process takes over.
 func (f *front) shutdown(drain, timeout time.Duration) {
 	f.closeListener()
 	// Server.Shutdown would drop the first request of a connection that was just accepted.

@@ -18,7 +18,8 @@ const (
 	hijackGrace = time.Second
 )
 
-// spread calls f after a random delay that suits n such calls.
+// spread calls f after a random delay, so that n such calls do not all run at once. The maximum
+// delay grows with n, up to maxSpread.
 func spread(n int, f func()) {
 	time.AfterFunc(rand.N(min(time.Duration(n+1)*spreadEach, maxSpread)), f)
 }
@@ -97,8 +98,9 @@ func (g *gate) filter(keep func(*request) bool) (found []*request) {
 	return found
 }
 
-// awaitSlow waits for the requests that would make a pause fail: those that cannot be repeated and
-// have already run for longer than age.
+// awaitSlow waits for the running requests that cannot be repeated and have already run for longer
+// than age. Such requests would probably outlast a pause of the gate, so the pause begins only
+// after they have finished.
 func (g *gate) awaitSlow(ctx context.Context, age time.Duration) {
 	for _, q := range g.filter(func(q *request) bool { return q.blocks() && time.Since(q.began) > age }) {
 		select {
@@ -108,9 +110,11 @@ func (g *gate) awaitSlow(ctx context.Context, age time.Duration) {
 	}
 }
 
-// awaitRunning waits up to limit for the running requests, or up to drain if ctx is done, and
-// returns how many still block the handover. A request that can be repeated is awaited only until
-// it has run for drain.
+// awaitRunning waits for the running requests to finish, and returns how many still block the
+// handover (see request.blocks).
+//
+// It waits up to limit. An earlier deadline of ctx shortens the wait, but not below drain. For a
+// request that can be repeated, it waits only until that request has run for the duration drain.
 func (g *gate) awaitRunning(ctx context.Context, drain, limit time.Duration) (late int) {
 	began := time.Now()
 	if deadline, ok := ctx.Deadline(); ok {
@@ -136,7 +140,8 @@ func (g *gate) retire() {
 	})
 }
 
-// endRetired ends the streams and overdue requests of a closed database.
+// endRetired ends the requests that retire has marked and that are still running: streams, and
+// requests that did not finish before their database closed.
 func (g *gate) endRetired() {
 	retired := g.filter(func(q *request) bool { return q.retired })
 	for _, q := range retired {
@@ -158,7 +163,8 @@ func (g *gate) endStreams(drain time.Duration) {
 	})
 }
 
-// exit makes streams that begin from now on end soon.
+// exit records that the process is exiting. Any stream that begins afterwards is ended after
+// hijackGrace.
 func (g *gate) exit() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -10,11 +10,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/succession"
 )
 
-// killGrace is how long a successor has to give up by itself after its timeout.
+// killGrace is how long the old process waits, after the new process's timeout, before it kills the
+// new process. This gives the new process time to close the file and exit by itself.
 const killGrace = time.Second
 
-// handOver runs the rest of the protocol as the old process. If the process is serving afterwards,
-// p.term is set.
+// handOver runs the rest of the protocol as the old process, once next has asked for the file. If
+// the handover fails and this process serves again, p.term is non-nil afterwards.
 func (p *process) handOver(ctx context.Context, next successor) error {
 	defer next.stopBeating()
 	p.step("asked")
@@ -39,8 +40,9 @@ func (p *process) handOver(ctx context.Context, next successor) error {
 	return nil
 }
 
-// release passes the listener to next, drains the requests and closes the file. The channel is
-// closed when the backup is finished too. After an error the process is serving as before.
+// release passes the listener to next, waits for the running requests, and closes the database
+// file. The returned channel is closed once the continuous backup has finished too. After an error,
+// this process is serving as before.
 func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 	var socket passable
 	if next.wantsListener {
@@ -103,8 +105,9 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 	return done, nil
 }
 
-// drain holds back new requests and waits for the running ones. It returns when the pause began. If
-// next exits in the meantime, drain resumes serving and returns an error.
+// drain holds back new requests and waits for the running ones. The result paused is the time from
+// which requests have been held back. If next exits in the meantime, drain resumes serving and
+// returns an error.
 func (p *process) drain(next successor) (paused time.Time, err error) {
 	g := &p.front.gate
 	ctx, cancel := context.WithTimeout(next.gone, next.timeout)

@@ -47,7 +47,8 @@ func (f *front) inheritListener(file *os.File) error {
 	return f.setListener(l)
 }
 
-// startAccepting passes new connections to the server, unless it already does.
+// startAccepting starts the goroutine that accepts connections and passes them to the HTTP server.
+// It does nothing if that goroutine is already running.
 func (f *front) startAccepting() {
 	if f.accepting != nil {
 		return
@@ -75,7 +76,8 @@ func (f *front) startAccepting() {
 	}()
 }
 
-// stopAccepting leaves new connections in the socket's backlog.
+// stopAccepting stops the goroutine that accepts connections. The listener stays open, so new
+// connections wait in the socket's backlog.
 func (f *front) stopAccepting() {
 	if f.accepting != nil {
 		_ = f.listener.SetDeadline(time.Unix(1, 0)) // See startAccepting.

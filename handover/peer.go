@@ -79,14 +79,14 @@ type peer struct {
 	cancel   context.CancelFunc
 
 	buffer []byte     // received, not yet parsed
-	files  []*os.File // likewise
+	files  []*os.File // received, not yet attached to a message
 
 	sending sync.Mutex
 	sendErr error // after an error, the stream may end in a partial message
 }
 
-// newPeer checks the user at the other end of c. It returns a peer even with an error, so that the
-// caller can report it.
+// newPeer returns a peer for c, and checks that the other process runs as the same user. It returns
+// the peer even with an error, so that the caller can send the error to the other process.
 func newPeer(c *net.UnixConn, timeout time.Duration) (*peer, error) {
 	p := &peer{conn: c, timeout: timeout}
 	p.closed, p.cancel = context.WithCancel(context.Background())
@@ -98,7 +98,7 @@ func newPeer(c *net.UnixConn, timeout time.Duration) (*peer, error) {
 	return p, checkUser(uid)
 }
 
-// currentUser is replaced in tests.
+// currentUser returns the effective user ID of this process. Tests replace it.
 var currentUser = os.Geteuid
 
 func checkUser(uid int) error {
@@ -134,7 +134,8 @@ func (p *peer) fail(err error) {
 	p.close()
 }
 
-// failure returns the error for an error message, or for the zero message of a closed channel.
+// failure returns an error that explains why the peer has stopped. m is either the peer's "error"
+// message, or the zero message if the peer has disconnected.
 func (p *peer) failure(m message) error {
 	if m.Type == msgError {
 		return fmt.Errorf("process %d reports: %s", p.pid, m.Error)
@@ -144,7 +145,7 @@ func (p *peer) failure(m message) error {
 
 func (p *peer) send(m message) error { return p.sendWith(m, nil) }
 
-// sendWith sends m and, unless it is nil, a duplicate of the socket's descriptor.
+// sendWith sends m. If socket is not nil, it also sends a duplicate of the socket's descriptor.
 func (p *peer) sendWith(m message, socket passable) error {
 	m.FD = socket != nil
 	line, err := json.Marshal(m)
@@ -196,7 +197,8 @@ func (p *peer) receive() (m message, err error) {
 	}
 }
 
-// receiveFirst reads one message within the timeout, before startReceiving.
+// receiveFirst reads one message, waiting up to p.timeout. It must not be called after
+// startReceiving.
 func (p *peer) receiveFirst() (message, error) {
 	_ = p.conn.SetReadDeadline(time.Now().Add(p.timeout)) // It fails only if the read does.
 	defer p.conn.SetReadDeadline(time.Time{})

@@ -14,7 +14,8 @@ import (
 
 const extractName = "rehearsal.db"
 
-// rehearse tries this program on an extract of the old process's database.
+// rehearse asks the old process for an extract of its database, and checks that this program can
+// register its kinds there and replay the games.
 func (p *process) rehearse(ctx context.Context, old *peer) error {
 	dir, err := atomicfile.NewTempDir(filepath.Dir(p.socket))
 	if err != nil {
@@ -25,8 +26,8 @@ func (p *process) rehearse(ctx context.Context, old *peer) error {
 		return err
 	}
 	p.step("has extract")
-	// Backup stays set. A read-only database does not write to it, but its URL supplies the
-	// archive.
+	// The Backup option stays set, because the location of the archive comes from the backup's URL.
+	// A read-only database does not write to the backup.
 	o := *p.DB
 	o.ReadOnly, o.AdoptCopy, o.ScrubEvery, o.VacuumAtOpen = true, false, -1, 0
 	o.Hooks, o.Mirrors = nil, nil
@@ -50,8 +51,9 @@ func (p *process) rehearse(ctx context.Context, old *peer) error {
 	return nil
 }
 
-// extract writes the database for c's rehearsal into dir, a directory next to the file. It starts
-// again if another candidate's handover interrupts it and fails.
+// extract writes the extract for the new process c into dir, a directory next to the database file.
+// A handover to another new process interrupts the writing. If that handover fails, extract starts
+// again.
 func (p *process) extract(c *peer, dir string) error {
 	if !filepath.IsLocal(dir) {
 		return fmt.Errorf("%q is not a directory next to the database", dir)
@@ -79,8 +81,9 @@ func (p *process) extract(c *peer, dir string) error {
 	}
 }
 
-// removeExtract removes dir if the candidate that created it has died. A process can disconnect a
-// moment before it loses its lock on the directory.
+// removeExtract removes dir, the directory of an extract, if the new process that created dir has
+// died. It retries for up to p.Timeout, because a dying process can disconnect shortly before it
+// loses its lock on the directory.
 func (p *process) removeExtract(dir string) {
 	ctx, cancel := context.WithTimeout(p.retired, p.Timeout)
 	defer cancel()

@@ -13,7 +13,8 @@ import (
 
 var errAbandoned = errors.New("handover: the request was canceled in this process, and will be repeated in the new process")
 
-// A request is one call of a handler, and the ResponseWriter through which the gate observes it.
+// A request represents one running call of an HTTP handler. It is also the ResponseWriter that the
+// handler receives, so that the gate can tell when the response begins or becomes a stream.
 type request struct {
 	http.ResponseWriter
 	gate      *gate
@@ -62,7 +63,8 @@ func (q *request) serve(h http.Handler, r *http.Request) (repeat bool) {
 	return false
 }
 
-// finish records that the handler has returned, and reports whether the request was abandoned.
+// finish records that the handler has returned. It reports whether the request was abandoned, which
+// means that its response was discarded and the request must be repeated.
 func (q *request) finish() bool {
 	q.cancel()
 	return q.locked(func() bool {
@@ -87,7 +89,8 @@ func (q *request) locked(f func() bool) bool {
 // gate.mu.
 func (q *request) blocks() bool { return !q.stream && !q.repeatable && !q.retired }
 
-// await reports whether the request settles by the deadline.
+// await waits until the handler returns or the request becomes a stream. It returns false if the
+// deadline passes first.
 func (q *request) await(deadline time.Time) bool {
 	select {
 	case <-q.settled:
@@ -97,7 +100,8 @@ func (q *request) await(deadline time.Time) bool {
 	}
 }
 
-// end cancels the request's context, and closes a hijacked connection that stays open regardless.
+// end cancels the request's context. If the request has a hijacked connection that is still open
+// after hijackGrace, end closes that connection.
 func (q *request) end() {
 	q.cancel()
 	time.AfterFunc(hijackGrace, q.closeHijacked)
@@ -112,7 +116,9 @@ func (q *request) closeHijacked() {
 	}
 }
 
-// respond records that the response has begun. It returns false if the request was abandoned.
+// respond records that the response has begun, so the request can no longer be repeated. If stream
+// is set, it also marks the request as a stream. It returns false if the request was abandoned, in
+// which case the caller must not write the response.
 func (q *request) respond(stream bool) bool {
 	return q.locked(func() bool {
 		if q.abandoned {
@@ -170,8 +176,8 @@ func (q *request) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return c, buffered, nil
 }
 
-// A hijackedConn keeps its request registered until it is closed, which may be long after the
-// handler has returned.
+// A hijackedConn is a connection that a handler has hijacked. The gate counts its request as
+// running until the connection is closed, which may be long after the handler has returned.
 type hijackedConn struct {
 	net.Conn
 	request *request

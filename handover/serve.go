@@ -112,8 +112,8 @@ type process struct {
 	control *net.UnixListener // the handover socket, or nil
 	peers   sync.WaitGroup    // goroutines that talk to other processes
 
-	offers     chan offer      // ready while no handover is in progress
-	successors chan successor  // likewise
+	offers     chan offer      // run sends on it while no handover is in progress
+	successors chan successor  // run receives from it while no handover is in progress
 	retired    context.Context // done when the process will not serve the file again
 	retire     context.CancelFunc
 	ended      context.Context // done when Serve returns
@@ -179,7 +179,7 @@ func (p *process) run(ctx context.Context) error {
 	}
 }
 
-// stop shuts down without a successor.
+// stop shuts down the server and closes the database when no new process takes over.
 func (p *process) stop() error {
 	p.closeControl(true)
 	p.front.shutdown(p.Drain, p.Timeout)

@@ -19,7 +19,8 @@ const (
 	lockTimeout  = time.Minute      // default wait for a process that cannot hand over
 )
 
-// A term lasts from opening the database to closing it.
+// A term is one period in which this process has the database open, with the application's handler
+// for that period. A process begins another term if it reopens the file after a failed handover.
 type term struct {
 	db      *savepoint.DB
 	handler http.Handler
@@ -37,8 +38,9 @@ func (t *term) stop() error {
 	return nil
 }
 
-// openReleased opens the file that another process, or this one, has just released. The backup
-// continues when finished is closed.
+// openReleased opens the database file that another process, or this one, has just released. The
+// previous owner may still be completing its continuous backup, so the returned database takes over
+// the backup only once the channel finished is closed.
 func (p *process) openReleased(ctx context.Context, finished <-chan struct{}) (*savepoint.DB, error) {
 	o := *p.DB
 	o.MustExist, o.AdoptCopy = true, false
@@ -50,7 +52,8 @@ func (p *process) openReleased(ctx context.Context, finished <-chan struct{}) (*
 	}
 }
 
-// newTerm runs the application's register and start.
+// newTerm calls the application's register and start functions on db, and returns a term with the
+// resulting handler.
 func (p *process) newTerm(ctx context.Context, db *savepoint.DB) (*term, error) {
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	t := &term{db: db, cancel: cancel}
@@ -97,7 +100,8 @@ func (p *process) tooSlow(what string) error {
 	return fmt.Errorf("%s took more than %v: look for a hang, or raise Options.Timeout", what, p.Timeout)
 }
 
-// serveTerm directs requests to t.
+// serveTerm makes t the current term: it notifies systemd, directs requests to the handler of t,
+// and starts accepting connections.
 func (p *process) serveTerm(t *term) {
 	p.term = t
 	if err := notifySystemd(); err != nil {
@@ -107,14 +111,16 @@ func (p *process) serveTerm(t *term) {
 	p.front.startAccepting()
 }
 
-// shutdownLeaving closes db for another process, which inherits the lease of the backup.
+// shutdownLeaving closes db so that another process can open the file. That process inherits the
+// lease of the continuous backup.
 func shutdownLeaving(db *savepoint.DB, timeout time.Duration, l succession.Leaving) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return db.Shutdown(succession.WithLeaving(ctx, l))
 }
 
-// giveBack closes db for a process that is already waiting for it.
+// giveBack closes db without serving it, so that another process that is waiting for the file can
+// open it.
 func giveBack(db *savepoint.DB) error {
 	return shutdownLeaving(db, closeTimeout, succession.Leaving{LastCall: func() error { return nil }, Released: func() {}})
 }

@@ -20,17 +20,18 @@ var headers = http.Header{
 	"Cross-Origin-Resource-Policy": {"same-origin"},
 }
 
-// foreign reports whether a page of another site, or of another server on this host, makes a
-// request other than by opening a link. Such a page cannot read the response, but it could keep the
-// server busy or start a download from a frame. Browsers send these headers only to localhost and
-// over HTTPS.
+// foreign reports whether r was made by a web page of another site, or of another server on this
+// host. Following a link from such a page does not count. The page cannot read the response, but it
+// could keep the server busy or start a download from a frame. Browsers send the Sec-Fetch headers
+// that foreign relies on only to localhost and over HTTPS.
 func foreign(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	link := r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
 	return (site == "cross-site" || site == "same-site") && !link
 }
 
-// guardOf returns the function that admits requests. Its error is shown to the client.
+// guardOf returns the function that decides whether a request may use the inspector. That function
+// calls allow, or checkLocal if allow is nil. Its error is shown to the client.
 func guardOf(allow func(*http.Request) bool) func(*http.Request) error {
 	return func(r *http.Request) error {
 		if allow != nil {
@@ -46,12 +47,13 @@ func guardOf(allow func(*http.Request) bool) func(*http.Request) error {
 	}
 }
 
-// checkLocal accepts a request from a process on this host that could read the file anyway, because
-// it runs as the server's user or as root. The Host header must name this host too. Otherwise a
-// site whose name resolves to 127.0.0.1 could read the games through a visitor's browser.
+// checkLocal accepts a request only from a process on this host that runs as the server's user or
+// as root. Such a process could read the database file anyway. The Host header must name this host
+// too. Otherwise a site whose name resolves to 127.0.0.1 could read the games through a visitor's
+// browser.
 //
-// Only its user distinguishes a local proxy from a local browser: by default, nginx adds no header
-// and sets Host to the server's address.
+// The check of the user is all that distinguishes a local proxy from a local browser: by default,
+// nginx adds no header and sets Host to the server's address.
 func checkLocal(r *http.Request) error {
 	for _, proxied := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip", "Via"} {
 		if r.Header.Get(proxied) != "" {

@@ -152,7 +152,8 @@ func (a *action) options() []savepoint.WriteOption {
 	return []savepoint.WriteOption{savepoint.By(a.actor), savepoint.Because(a.Reason), savepoint.OriginAdmin}
 }
 
-// signed returns the reason followed by the actor, for places that do not store an actor.
+// signed returns the reason for the action, followed by the actor in parentheses. It is for
+// snapshots and backups, which have no separate field for the actor.
 func (a *action) signed() string {
 	if a.actor == "" {
 		return a.Reason
@@ -176,7 +177,8 @@ func (a *action) snapshot(ctx context.Context) (outcome, error) {
 	return said("The state after move %d is stored as a snapshot.", s.Seq), err
 }
 
-// keepsRecords reports whether the kind stores records, which can hold a reason.
+// keepsRecords reports whether the machine's kind stores records. If it does not, the reason for an
+// action must be stored in a snapshot instead.
 func (a *action) keepsRecords(ctx context.Context) bool {
 	for _, err := range a.h.db.Events(ctx, a.Kind, a.ID, savepoint.EventRange{Limit: 1}) {
 		return !errors.Is(err, savepoint.ErrUnsupported)
@@ -212,7 +214,8 @@ func (a *action) fork(ctx context.Context) (outcome, error) {
 	return said("%q begins with the state after move %d.", a.NewID, a.At), err
 }
 
-// revert uses Recover, so that it also ends a quarantine.
+// revert rolls the machine back to the state after move a.At. It uses Store.Recover, so that it
+// also ends a quarantine.
 func (a *action) revert(ctx context.Context) (outcome, error) {
 	if a.DryRun {
 		return a.wouldRevert(ctx)

@@ -45,7 +45,8 @@ var files = func() map[string]file {
 	return all
 }()
 
-// types lists the media types that the system may not know, or may name differently.
+// types maps file extensions to media types. It overrides the operating system's table, which may
+// lack these types or name them differently.
 var types = map[string]string{".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", ".html": "text/html; charset=utf-8", ".svg": "image/svg+xml"}
 
 func (f file) serve(w http.ResponseWriter, r *http.Request) {
@@ -97,7 +98,8 @@ func seqOf(q url.Values, name string) (uint64, error) {
 	return seq, nil
 }
 
-// limitOf returns the number of items that the query parameter n asks for.
+// limitOf parses the query parameter "n", the number of items to return. The default is usual, and
+// the maximum is most.
 func limitOf(q url.Values, usual, most int) (int, error) {
 	n, err := strconv.Atoi(cmp.Or(q.Get("n"), strconv.Itoa(usual)))
 	if err != nil || n < 1 || n > most {

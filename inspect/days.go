@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// countTime limits the time spent counting records, so that opening the view does not read an
-// entire large file. The parameter all removes the limit.
+// countTime limits the time that the Days view spends counting records, so that opening the view
+// does not read an entire large file. The query parameter "all" removes the limit.
 const countTime = 2 * time.Second
 
 // counts holds the results of package analysis for one kind.
@@ -30,7 +30,8 @@ type counts struct {
 	Actors   []counted `json:"actors"`
 }
 
-// counted is a number of records, with percentiles of the seconds since the previous record.
+// counted holds the statistics of one group of records, such as the records of one day: their
+// number, and percentiles of the seconds between each record and the previous one.
 type counted struct {
 	Name    string  `json:"name,omitempty"`
 	From    string  `json:"from,omitempty"` // for a path: the phase that precedes Name
@@ -43,8 +44,8 @@ func countedOf(name, from string, n int, took *report.Latency) counted {
 	return counted{name, from, n, took.P50.Seconds(), took.P95.Seconds()}
 }
 
-// days serves the counts and durations of a kind's records. The default is the first kind that has
-// machines.
+// days serves the Days view: the number of a kind's records, and the time between them. If the
+// request names no kind, days uses the first kind that has machines.
 func (h *handler) days(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	since, until, err := windowOf(q)
@@ -88,8 +89,8 @@ func (h *handler) days(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, c)
 }
 
-// recordsOf yields the records of the machines that were written since the given time, until ctx is
-// done. It reports what it skips in c.
+// recordsOf yields the records of the machines of c.Kind that were written since the given time. It
+// skips unreadable data and counts it in c.Lost. If ctx is done first, it stops and sets c.Partial.
 func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) iter.Seq2[savepoint.AnyRecord, error] {
 	return func(yield func(savepoint.AnyRecord, error) bool) {
 		pass := func(rec savepoint.AnyRecord, err error) bool {

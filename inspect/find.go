@@ -40,8 +40,9 @@ func (r *runs) add(seq uint64) {
 	}
 }
 
-// find serves the moves of a game, after a given record, that match an event, an actor and
-// conditions on the state.
+// find serves a search for moves within one game. A move matches if it has the requested event and
+// actor, and the state after it satisfies the conditions in the parameter "where". The search
+// starts after the seq in the parameter "after".
 func (h *handler) find(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	conditions, err := parseWhere(q.Get("where"))
@@ -132,8 +133,8 @@ func (h *handler) findStates(ctx context.Context, f *finding, conditions where) 
 	return nil
 }
 
-// storedAfter returns the first record after seq whose full state is stored, in a snapshot or in
-// the log. It returns head.Seq+1 if there is none.
+// storedAfter returns the seq of the first record after seq for which a full state is stored, in a
+// snapshot or in the log. It returns head.Seq+1 if there is none.
 func (h *handler) storedAfter(ctx context.Context, head *savepoint.Head, seq uint64) uint64 {
 	next := head.Seq + 1
 	for s, err := range h.db.Snapshots(ctx, head.Kind, head.ID, savepoint.SnapshotRange{}) {

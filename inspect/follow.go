@@ -15,9 +15,10 @@ func (h *handler) followEvery() time.Duration {
 	return min(max(time.Duration(len(h.streams))*25*time.Millisecond, 100*time.Millisecond), 3*time.Second)
 }
 
-// follow sends a machine's timeline after a record, and then each addition to it. A client that is
-// more than one timeline behind, or that has records which no longer exist, gets the event "reset"
-// with the latest seq, and the stream continues from there.
+// follow streams the timeline of a machine, starting after the seq in the parameter "after", and
+// then each new record. A client may be more than mostRecords records behind, or may have records
+// that no longer exist. Such a client gets the event "reset" with the latest seq, and the stream
+// continues from that seq.
 func (h *handler) follow(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	kind, id := q.Get("kind"), q.Get("id")
@@ -47,7 +48,8 @@ func (h *handler) follow(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// news returns the events that bring a client up to date, from the seq after to head.
+// news returns the server-sent events that bring a client up to date with head. after is the last
+// seq that the client has.
 func (h *handler) news(ctx context.Context, head *savepoint.Head, after uint64) ([]event, error) {
 	switch {
 	case head.Seq == after:

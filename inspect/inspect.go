@@ -48,8 +48,8 @@ type Options struct {
 // views for the same state type.
 func Handler(db *savepoint.DB, opts Options) http.Handler {
 	h := &handler{db: db, admit: guardOf(opts.Allow), actor: opts.Actions, backups: opts.BackupDirectory, players: byKind(opts.Views), pictures: picturesOf(opts.Views), streams: make(chan struct{}, maxStreams)}
-	// All views are names in one directory, so neither the handler nor a proxy in front of it needs
-	// to know where it is mounted.
+	// All addresses are in one directory and only the last path element is matched, so neither the
+	// handler nor a proxy in front of it needs to know where the handler is mounted.
 	h.views = map[string]address{
 		"":           {page: true, data: h.overview},
 		"machines":   {page: true, data: h.machines},

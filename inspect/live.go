@@ -22,8 +22,9 @@ type sample struct {
 	Queue  int     `json:"queue"` // writes waiting for the disk
 }
 
-// live sends a sample each second, and the overview with the latest machines every other second. A
-// poll gets the most recent version of each.
+// live streams server-sent events for the overview page. It sends a sample each second, and the
+// overview with the most recently written machines every other second. A request with the parameter
+// "poll" instead gets the most recent event of each name.
 func (h *handler) live(w http.ResponseWriter, r *http.Request) error {
 	if isPoll(r) {
 		_, current, err := h.beat(r.Context())
@@ -43,18 +44,20 @@ func (h *handler) live(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// pulse caches the events of live for one second. The first client in each second computes them, so
-// nothing runs while no page is open.
+// pulse caches the server-sent events of handler.live for one second. The first request in each
+// second computes the events, so nothing runs while no page is open.
 type pulse struct {
 	mu      sync.Mutex
 	at      time.Time
 	stats   report.Stats
 	fresh   []event   // computed in this second
 	current []event   // the most recent event of each name
-	latest  time.Time // when the latest machines are due
+	latest  time.Time // when to send the most recently written machines again
 }
 
-// beat returns the events of this second, and the most recent event of each name.
+// beat returns the server-sent events for the overview page, computing them at most once a second.
+// fresh holds the events computed in this second, for streams. current holds the most recent event
+// of each name, for polls.
 func (h *handler) beat(ctx context.Context) (fresh, current []event, err error) {
 	p := &h.pulse
 	p.mu.Lock()
@@ -87,8 +90,9 @@ func (h *handler) beat(ctx context.Context) (fresh, current []event, err error) 
 	return fresh, current, nil
 }
 
-// overviewEvents returns the overview and, once *due has passed, the latest machines. The longer
-// those take to find, the later they are due again.
+// overviewEvents returns the server-sent event with the overview. If the time *due has passed, it
+// adds an event with the most recently written machines, and sets *due to the time of the next such
+// event. The longer the machines took to find, the later that time is.
 func (h *handler) overviewEvents(ctx context.Context, due *time.Time) ([]event, error) {
 	o, err := h.overviewOf(ctx)
 	if err != nil {
@@ -118,8 +122,9 @@ func sampleOf(before, now *report.Stats, at time.Time, seconds float64) sample {
 		P50: quantile(took[:], all, 0.5), P99: quantile(took[:], all, 0.99), Queue: now.Queue.Steps}
 }
 
-// quantile estimates the given quantile of the operations' latency, in milliseconds. within holds
-// the cumulative count for each histogram bound.
+// quantile estimates a latency quantile in milliseconds from a histogram. part selects the
+// quantile, such as 0.99. all is the number of operations, and within[i] is the number that took at
+// most histogram.Bounds[i].
 func quantile(within []int64, all int64, part float64) float64 {
 	want, low, below := part*float64(all), 0.0, 0.0
 	if all <= 0 {

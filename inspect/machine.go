@@ -26,8 +26,8 @@ const (
 	statesBytes     = 1 << 20 // a list of states ends once it exceeds this size
 )
 
-// A state is a machine's state with the forms in which it is displayed, including a document that
-// preserves the order of its fields.
+// A state is a machine's state, together with the forms in which the inspector displays it. The
+// field ordered holds the state as a document whose fields keep their stored order.
 type state struct {
 	savepoint.State[savepoint.Doc]
 	text    map[string]any // Value, with UUIDs, decimals and the like as text
@@ -38,8 +38,8 @@ type state struct {
 	picture picture
 }
 
-// statesFrom is like DB.States, but also preserves the order of fields, and applies the view of the
-// player that the query names.
+// statesFrom is like DB.States, but prepares each state for display. It preserves the order of
+// fields, and applies the view of the player that the parameter "as" names.
 func (h *handler) statesFrom(ctx context.Context, texts *readable.Reader, q url.Values, p savepoint.Point) iter.Seq2[state, error] {
 	return func(yield func(state, error) bool) {
 		var stored bridge.Stored
@@ -64,8 +64,9 @@ func (h *handler) statesFrom(ctx context.Context, texts *readable.Reader, q url.
 	}
 }
 
-// machine serves the state of a machine at the point at, with the record that produced it. With the
-// parameter from, it adds the differences from the state at that point.
+// machine serves the state of a machine at the point in the parameter "at", with the record that
+// produced the state. If the parameter "from" names a second point, the response also lists the
+// differences between the two states.
 func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	at, err := momentOf(q.Get("at"))
@@ -100,8 +101,8 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 	return writeBytes(w, b)
 }
 
-// states serves up to n consecutive states, starting at the point at. They share one replay, which
-// makes it cheap to play a game back.
+// states serves consecutive states of a machine. The parameter "at" selects the first state, and
+// "n" limits their number. All the states come from one replay, so playing a game back is cheap.
 func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	n, err := limitOf(q, 1, mostStates)
@@ -131,8 +132,9 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 	return writeBytes(w, at.append(append(b, "]}"...)))
 }
 
-// appendProblem appends a record whose state cannot be rebuilt, with the cause. It returns problem
-// if the record does not exist.
+// appendProblem appends a JSON object to b in place of a state that cannot be rebuilt. The object
+// holds the error problem and the record that the parameter "at" names. If that record cannot be
+// read, appendProblem appends nothing and returns problem.
 func (h *handler) appendProblem(ctx context.Context, texts *readable.Reader, b []byte, q url.Values, problem error) ([]byte, error) {
 	seq, _ := strconv.ParseUint(q.Get("at"), 10, 63) // 0 matches no record
 	rec, ok := h.record(ctx, texts, q.Get("kind"), q.Get("id"), seq)
@@ -147,9 +149,12 @@ func (h *handler) appendProblem(ctx context.Context, texts *readable.Reader, b [
 	return append(jsonform.Form{}.Record(append(b, `,"record":`...), &rec), '}'), nil
 }
 
-// appendMoment appends a state as a JSON object with its head, the record that produced it, and its
-// document. If the document is older than the requested point, the other members describe that
-// point, and "behind" is the number of records between the two.
+// appendMoment appends st to b as a JSON object with the head, the state's document, and the record
+// that produced the state.
+//
+// If the kind is not registered, the document may be a stored state from before the requested
+// point. The head and the record still describe the requested point, and the member "behind" is the
+// number of records between the two.
 func (h *handler) appendMoment(ctx context.Context, texts *readable.Reader, b []byte, st *state) []byte {
 	head := st.Head
 	head.Seq += head.Behind
@@ -234,8 +239,8 @@ func momentOf(text string) (moment, error) {
 	return moment{savepoint.AtTime(t), t}, nil
 }
 
-// append adds the resolved time to a JSON object, because an input such as 08:30 does not specify
-// the day.
+// append adds the moment's full time to the JSON object in b, as the member "at", if the moment was
+// given as a time. The client needs this because an input such as 08:30 does not specify the day.
 func (m moment) append(b []byte) []byte {
 	if m.time.IsZero() {
 		return b

@@ -26,7 +26,7 @@ const (
 	searchTime   = 60 * time.Millisecond
 	machinesPage = 50
 	mostMachines = 1000
-	mostSorted   = 20_000 // up to this many machines are sorted by their heads; more are found through the latest records
+	mostSorted   = 20_000 // with more machines than this, a search reads the latest records instead of sorting all heads
 )
 
 // A search is a request for machines.
@@ -88,8 +88,9 @@ const (
 	fewMachines    = 1000
 )
 
-// latest returns the machines that the overview lists. On a busy server the last few records name
-// them.
+// latest returns the most recently written machines, which the overview lists. In a large database
+// it first looks at the last few records, which on a busy server belong to enough different
+// machines. Otherwise it runs a search.
 func (h *handler) latest(ctx context.Context, kinds []kind) ([]json.RawMessage, error) {
 	var machines int64
 	for i := range kinds {
@@ -117,7 +118,8 @@ func (h *handler) latest(ctx context.Context, kinds []kind) ([]json.RawMessage, 
 	return s.found[:min(len(s.found), latestMachines)], err
 }
 
-// The prefix of a cursor identifies the order of the list.
+// A cursor starts with one of these prefixes, which identifies the method that continues the
+// search: search.list, search.fromRecords or search.fromHeads, respectively.
 const (
 	byID       = "id:"
 	byRecord   = "record:"
@@ -148,13 +150,15 @@ type latestHeads struct {
 	all []listed
 }
 
-// listed is a head, with the error if it cannot be read.
+// listed is a machine's head as DB.List returns it. problem is the error if the head could not be
+// read.
 type listed struct {
 	savepoint.Head
 	problem error
 }
 
-// heads returns all heads, or nil if there are too many. The result is at most a second old.
+// heads returns the heads of all machines, most recently written first, or nil if there are more
+// than mostSorted machines. The result is cached for a second.
 func (n *latestHeads) heads(ctx context.Context, db *savepoint.DB) ([]listed, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -193,8 +197,9 @@ func (n *latestHeads) forget() {
 	n.all = nil
 }
 
-// fromHeads lists machines in the order of their latest records. Corrupt heads are all on one page,
-// because they share a position.
+// fromHeads adds one page of matching machines to s.found, and returns the cursor of the next page.
+// heads must be sorted most recently written first. All corrupt heads go on one page, because they
+// all have position 0 and a cursor could not separate them.
 func (s *search) fromHeads(heads []listed) (next string) {
 	before, err := strconv.ParseUint(strings.TrimPrefix(s.next, byPosition), 10, 64)
 	for i := range heads {
@@ -214,8 +219,9 @@ func (s *search) fromHeads(heads []listed) (next string) {
 // full reports whether the page of results is full or the time is up.
 func (s *search) full() bool { return len(s.found) >= s.most || time.Now().After(s.deadline) }
 
-// fromRecords reads the records of all machines backward, and lists each machine at its latest
-// record.
+// fromRecords adds one page of matching machines to s.found, most recently written first, and
+// returns the cursor of the next page. It reads the database's records backward, and adds a machine
+// when it reaches that machine's latest record.
 func (s *search) fromRecords(cursor string) (next string, err error) {
 	seen := map[string]bool{}
 	for !s.full() {
@@ -233,7 +239,8 @@ func (s *search) fromRecords(cursor string) (next string, err error) {
 				}
 			}
 		}
-		// The query cannot filter corrupt records, so the heads of their machines are filtered here.
+		// The query cannot apply its filters to corrupt records, so the filters are applied here to
+		// the heads of those records' machines.
 		for _, err := range page.Damaged {
 			if c, ok := errors.AsType[*savepoint.CorruptError](err); ok && c.Part == "event" && (s.kind == "" || c.Kind == s.kind) {
 				if head, ok := s.handler.head(s.ctx, c.Kind, c.ID); ok && head.Seq == c.Seq && !head.Deleted && s.matches(&head) {
@@ -252,7 +259,8 @@ func (s *search) fromRecords(cursor string) (next string, err error) {
 	return byRecord + cursor, nil
 }
 
-// list reads the heads in order of kind and ID.
+// list adds one page of matching machines to s.found, in order of kind and ID, and returns the
+// cursor of the next page.
 func (s *search) list() (next string, err error) {
 	kinds, err := s.handler.db.Kinds(s.ctx)
 	if err != nil {

@@ -4,9 +4,10 @@ import "net/http"
 
 // checkOrigin rejects a request that a page of another origin has sent.
 //
-// Browsers send Sec-Fetch-Site only over HTTPS and to localhost. Without it, Origin is compared
-// with Host, so a proxy that replaces Host makes the inspector's own requests look foreign. The
-// server cannot tell these from an attack, and explains the fix instead.
+// Browsers send Sec-Fetch-Site only over HTTPS and to localhost. Without that header, the check
+// compares the Origin header with the Host header. A proxy that replaces Host therefore makes the
+// inspector's own requests look cross-origin. The server cannot tell such requests from an attack,
+// so it rejects them with an error that explains how to configure the proxy.
 func checkOrigin(r *http.Request) error {
 	err := new(http.CrossOriginProtection).Check(r)
 	switch {

@@ -127,13 +127,14 @@ func (h *handler) overviewOf(ctx context.Context) (*overview, error) {
 	return o, nil
 }
 
-// server is a running server whose database is read over its admin socket.
+// server is implemented by an engine that reads the database of a running server over the server's
+// admin socket.
 type server interface {
 	Status(context.Context) (admin.Status, error)
 }
 
-// status returns the statistics and health of the database. Over an admin socket, it returns the
-// server's.
+// status returns the statistics and health of the database. If the database is read over an admin
+// socket, status asks the running server for them.
 func (h *handler) status(ctx context.Context) (report.Stats, report.Health, error) {
 	server, ok := contract.As[server](bridge.Of(h.db).Engine())
 	if !ok {
@@ -143,8 +144,8 @@ func (h *handler) status(ctx context.Context) (report.Stats, report.Health, erro
 	return s.Stats, s.Health, err
 }
 
-// phaseOrders holds the phases of each kind, in the order in which its first machines reached them.
-// This gives each phase a stable position and color.
+// phaseOrders caches the phases of each kind, in the order in which the phases first appear in the
+// kind's records. This order gives each phase a stable position and color on the page.
 type phaseOrders struct {
 	mu    sync.Mutex
 	kinds map[string][]string

@@ -35,7 +35,8 @@ func PictureOf[S any](draw func(state *S) string) View {
 	return View{state: reflect.TypeFor[*S](), draw: func(state any) string { return draw(state.(*S)) }}
 }
 
-// pictures are the drawing functions, by the type of their argument.
+// pictures holds the drawing functions that were passed to [PictureOf], keyed by the type of their
+// argument.
 type pictures map[reflect.Type]func(state any) string
 
 func picturesOf(views []View) pictures {
@@ -59,7 +60,8 @@ type picture struct {
 	took time.Duration
 }
 
-// of draws a state.
+// of draws the given state with the function for its type. It returns the zero picture if there is
+// no such function.
 func (all pictures) of(stored *bridge.Stored) (p picture) {
 	draw := all[stored.Type]
 	if draw == nil {

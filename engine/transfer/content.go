@@ -10,12 +10,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// content copies the contents of one machine. The machine already exists in the target, with the
-// right seq and position.
+// content copies the records and snapshots of one machine. The machine already exists in the
+// target, with the right seq and position.
 //
-// Records are restored from the latest to the oldest, because a restore replaces everything before
-// it. Only the last write carries the source's token, so a machine whose copy was interrupted is
-// copied again.
+// Records are restored from the latest to the oldest, because restoring a record replaces
+// everything before it. Only the last write carries the token of the source's head
+// (engine.Head.Token). If the copy is interrupted, the tokens therefore differ, and the next Copy
+// copies the machine again.
 type content struct {
 	*copying
 	machine string
@@ -75,7 +76,7 @@ func (m *content) begin() {
 	m.write, m.size = engine.Write{Machine: m.machine, Expect: m.head.Seq, Seq: m.head.Seq, Token: m.token()}, 0
 }
 
-// take adds an item to the write.
+// take adds a record or snapshot from the source to the write that is being built.
 func (m *content) take(it engine.Item) {
 	own := bytes.Clone(it.Bytes)
 	m.size += len(own)
@@ -99,9 +100,10 @@ func (m *content) send(ctx context.Context) (err error) {
 	return err
 }
 
-// end queues the last write, which carries the source's head. If records were trimmed from the
-// machine, end first restores a placeholder for the last of them and then trims it, so that readers
-// of the target's feed learn that records are missing.
+// end queues the machine's last write, which carries the source's head. If the machine's oldest
+// records were trimmed (removed) in the source, end first writes an empty placeholder for the last
+// trimmed record, and then trims that placeholder. Readers of the target's feed thus learn that
+// records are missing.
 func (m *content) end(ctx context.Context, head []byte) (err error) {
 	if lost, is := m.lost[m.machine]; is && (len(m.write.Restore) == 0 || lost.Seq < m.write.Restore[len(m.write.Restore)-1].Seq) {
 		m.write.Restore = append(m.write.Restore, engine.StoredEvent{Seq: lost.Seq, Pos: lost.Pos})
@@ -120,7 +122,7 @@ func (m *content) end(ctx context.Context, head []byte) (err error) {
 	return m.add(ctx, w, 0)
 }
 
-// termsOf extracts the terms from an encoded record.
+// termsOf extracts from an encoded record the fields by which queries find the record.
 func termsOf(b []byte) engine.Terms {
 	t, _ := record.PeekTerms(b)
 	return engine.Terms{Name: string(t.Name), From: string(t.From), To: string(t.To), Actor: string(t.Actor), Origin: t.Origin, Time: t.Time}

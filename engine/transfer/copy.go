@@ -76,10 +76,13 @@ func Copy(ctx context.Context, from Source, to Target, seen func(Report)) (Repor
 	return c.rep, nil
 }
 
-// filler is the key of a temporary machine that consumes the positions of purged machines.
+// filler is the key of a temporary machine in the target. Writes to this machine use up the
+// positions that belonged to purged machines in the source, so that all other records keep their
+// positions.
 const filler = "\x00savepoint transfer"
 
-// examine reads the heads of both stores, and finds the records that were trimmed in the source.
+// examine reads the heads of all machines in the source and the target. It also finds the machines
+// whose oldest records were trimmed (removed) in the source, and records them in c.lost.
 func (c *copying) examine(ctx context.Context) error {
 	read := func(e engine.Engine, into map[string]engine.Head) error {
 		return e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
@@ -129,7 +132,8 @@ func (c *copying) remove(ctx context.Context) error {
 	return c.flush(ctx)
 }
 
-// place advances every machine to the seq and position that it has in the source.
+// place advances every machine in the target to the seq and position that the machine has in the
+// source. It copies no records yet; see advance.
 func (c *copying) place(ctx context.Context) error {
 	var all []advance
 	for machine, h := range c.heads {
@@ -173,8 +177,8 @@ func (c *copying) place(ctx context.Context) error {
 	return c.flush(ctx)
 }
 
-// token returns a token that no application's machine has. It marks a machine as incompletely
-// copied.
+// token returns a new token for a write to the target (see engine.Write.Token). No machine of an
+// application has such a token, so it marks the written machine as incompletely copied.
 func (c *copying) token() (t [16]byte) {
 	c.tokens++
 	copy(t[:], "transfer")
@@ -233,8 +237,8 @@ func (c *copying) copyNotes(ctx context.Context) error {
 	return nil
 }
 
-// An heir is a target that can adopt the source's history of positions, so that feed readers can
-// resume where they left off.
+// An heir is a target that can adopt the source's [engine.History]. Feed readers can then continue
+// in the target from the positions that they saved in the source.
 type heir interface {
 	Inherit(ctx context.Context, h engine.History) error
 }
@@ -293,7 +297,8 @@ func (c *copying) flush(ctx context.Context) error {
 	return nil
 }
 
-// phaseOf extracts the fields that Counts needs from a machine's head.
+// phaseOf extracts from a machine's encoded head its phase and whether it is deleted. The engine
+// needs both to count machines in its Counts method.
 func phaseOf(head []byte) (phase string, deleted bool) {
 	b, deleted, _ := record.PeekPhase(head)
 	return string(b), deleted

@@ -7,35 +7,37 @@ import (
 	"slices"
 )
 
-// The engine assigns the position of a machine's latest record: a write that adds n records takes
-// the next n positions. To preserve positions, the target first receives writes without records,
-// which consume the same positions as in the source.
+// An advance describes how far a machine in the target must be moved forward to reach the seq and
+// position that it has in the source.
 //
-// Each machine has one fixed position: the position of its latest record. Before it, the machine
-// must consume one position for each of its other records. It does not matter which ones, because
-// the records are later restored with their original positions. So the free positions are handed
-// out in the order of the machines' fixed positions, earliest first. There are always enough,
+// A write cannot choose its positions: the engine gives the next n positions to a write that raises
+// a seq by n. To preserve positions, the target first receives writes without records, which only
+// raise seqs and so use up positions.
+//
+// Each machine has one fixed position: the position of its latest record. Before that position, the
+// machine must use up one position for each of its other records. It does not matter which
+// positions these are, because the records are later restored with their original positions. So the
+// free positions go first to the machine whose fixed position is earliest. There are always enough,
 // because the source had enough.
-//
-// An advance describes how far a machine must be moved forward.
 type advance struct {
 	machine  string
 	from, to uint64 // seqs
-	place    uint64 // the position of record to
+	place    uint64 // the position of the record whose seq is to
 }
 
-// A piece is one write without records.
+// A piece is one write without records. It raises a machine's seq in the target, and so uses up
+// positions; see advance.
 type piece struct {
 	machine  string // "" if the positions belong to no machine
 	from, to uint64 // seqs
-	place    uint64 // the position of record to
+	place    uint64 // the position of the record whose seq is to
 }
 
 // errPlaces means that the target has already used positions that the source's records need.
 var errPlaces = errors.New("the target has already used positions that the source's records need: copy to an empty target")
 
-// pieces returns, in order, the writes that consume the positions after last, up to and including
-// end.
+// pieces plans the writes that carry out the advances in all, and returns the writes in order.
+// Together they use up the positions after last, up to and including end.
 func pieces(all []advance, last, end uint64) (out []piece, err error) {
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b advance) int { return cmp.Compare(a.place, b.place) })
