@@ -57,7 +57,9 @@ func byKind(views []View) map[string]View {
 	return all
 }
 
-// show adds the viewers to a state. If name is one of them, it replaces the state with their view.
+// show sets st.viewers to the names of the players whose views are available. If name is not empty,
+// show also replaces the state in st with what that player sees, or fails if there is no such
+// player.
 func (v View) show(st *state, stored *bridge.Stored, name string) (err error) {
 	defer func() {
 		if p := recover(); p != nil && name != "" { // the full state can be shown without the list of viewers

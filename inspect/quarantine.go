@@ -15,13 +15,14 @@ type diagnosis struct {
 	Cause     string    `json:"cause,omitempty"`
 	Since     time.Time `json:"since,omitzero"`              // start of the quarantine; zero if the application is at fault or has not loaded the machine yet
 	Head      uint64    `json:"head,omitempty"`              // the latest record
-	Good      uint64    `json:"good,omitempty"`              // the last record of the good prefix
+	Good      uint64    `json:"good,omitempty"`              // the last record that can be replayed
 	Intact    uint64    `json:"intact,omitempty"`            // the number of readable records after Good
 	Snapshots []uint64  `json:"damaged_snapshots,omitempty"` // the seqs of corrupt snapshots
 }
 
-// quarantine serves a machine's diagnosis, using only reads. A dry run of Recover would lock the
-// machine, call the application's hooks, and might restore an entire backup.
+// quarantine serves the diagnosis of a machine, which it computes from reads alone. It does not use
+// a dry run of Recover, because that would lock the machine, call the application's hooks, and
+// might restore an entire backup.
 func (h *handler) quarantine(w http.ResponseWriter, r *http.Request) error {
 	ctx, kind, id := r.Context(), r.URL.Query().Get("kind"), r.URL.Query().Get("id")
 	head, ok := h.head(ctx, kind, id)
@@ -55,8 +56,8 @@ func (h *handler) quarantine(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, d)
 }
 
-// goodPrefix returns the last record that a replay reaches from the latest intact stored state, or
-// 0 if there is none.
+// goodPrefix returns the seq of the last good move: the last record that can be replayed, starting
+// from the latest intact stored state. It returns 0 if there is none.
 func (h *handler) goodPrefix(ctx context.Context, head *savepoint.Head) (good uint64) {
 	reached := func(seq uint64) bool {
 		_, err := h.docAt(ctx, head.Kind, head.ID, savepoint.AtSeq(seq))

@@ -108,8 +108,8 @@ func appendTexts(texts []any, errs []error) []any {
 	return texts
 }
 
-// download sends all matching records as a file, oldest first. For a single machine, it also
-// includes the state at the point at.
+// download sends all matching records as a file, oldest first. For a single machine, the file also
+// includes the state at the point in the parameter "at".
 func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	query, err := queryOf(q)

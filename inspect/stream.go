@@ -16,8 +16,8 @@ const maxStreams = 256
 
 var errStreams = errors.New("too many inspector pages are open")
 
-// stream replies with the server-sent events that run sends. It returns an error only if the
-// stream cannot be opened.
+// stream responds with a stream of server-sent events, and calls run to send the events. It returns
+// an error only if the stream cannot be opened.
 func (h *handler) stream(w http.ResponseWriter, r *http.Request, run func(*sse.Stream)) error {
 	if r.Method != http.MethodGet {
 		return wrongf("use GET: this is a stream")
@@ -46,7 +46,8 @@ func wait(s *sse.Stream, every time.Duration) bool {
 	}
 }
 
-// An event is one update of a live view.
+// An event is one server-sent event, which updates a live view. It is unrelated to the events of a
+// machine.
 type event struct {
 	name string
 	data []byte // JSON

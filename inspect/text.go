@@ -22,8 +22,8 @@ func textOf(ctx context.Context, texts *readable.Reader, st *savepoint.State[sav
 	return texts.State(ctx, &st.Head, stored.Typed, st.Value).(map[string]any)
 }
 
-// textStates is like DB.States, but also sets the text of each state. It is for states that are
-// searched or compared rather than displayed.
+// textStates is like DB.States, but also sets the text field of each state. Use it for states that
+// are searched or compared, and statesFrom for states that are displayed.
 func (h *handler) textStates(ctx context.Context, texts *readable.Reader, kind, id string, p savepoint.Point) iter.Seq2[state, error] {
 	return func(yield func(state, error) bool) {
 		var stored bridge.Stored
@@ -35,7 +35,7 @@ func (h *handler) textStates(ctx context.Context, texts *readable.Reader, kind, 
 	}
 }
 
-// textAt returns the first value of textStates.
+// textAt returns the state at p, prepared as by textStates.
 func (h *handler) textAt(ctx context.Context, texts *readable.Reader, kind, id string, p savepoint.Point) (st state, err error) {
 	for st, err = range h.textStates(ctx, texts, kind, id, p) {
 		break

@@ -12,8 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/jsonform"
 )
 
-// A long history is served at two levels of detail: one part record by record, and an outline of
-// the entire history. The cost of each is independent of the history's length.
+// A long history is served at two levels of detail. One range of up to mostRecords records is
+// listed record by record. The entire history is summarized by an outline, which is the phase at
+// outlinePoints evenly spaced records. The cost of both is independent of the history's length.
 const (
 	mostRecords   = 10_000 // in one part
 	outlinePoints = 200
@@ -46,7 +47,8 @@ type timeline struct {
 	last  int64
 }
 
-// mark is an error mark.
+// A mark describes a record that Store.Mark has added. The record at Seq marks the record at Marked
+// as the cause of an error.
 type mark struct {
 	Seq    uint64 `json:"seq"`
 	Marked uint64 `json:"marked"`
@@ -66,8 +68,9 @@ func newTimeline(head *savepoint.Head) *timeline {
 		Snapshots: []uint64{}, Marks: []mark{}, Gaps: []gap{}, names: map[string]map[string]int{"event": {}, "actor": {}, "phase": {}}}
 }
 
-// timeline serves a part of a machine's history: the part after a record, the part around a record,
-// or the latest part.
+// timeline serves up to mostRecords records of a machine's history. They follow the seq in the
+// parameter "after", or surround the seq in the parameter "around". With neither parameter, they
+// are the latest records.
 func (h *handler) timeline(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	after, err := seqOf(q, "after")
@@ -108,7 +111,8 @@ func (h *handler) base(ctx context.Context, head *savepoint.Head) uint64 {
 	return min(base, head.Seq)
 }
 
-// outline samples the phase at even intervals. It reports whether the machine keeps records.
+// outline fills t.Outline with the machine's phase at evenly spaced records. It returns false if
+// the machine's kind stores no records.
 func (h *handler) outline(ctx context.Context, t *timeline, head *savepoint.Head) bool {
 	for i := range uint64(outlinePoints) {
 		seq, phase := t.Base+(head.Seq-t.Base)*i/outlinePoints, -1
@@ -124,7 +128,8 @@ func (h *handler) outline(ctx context.Context, t *timeline, head *savepoint.Head
 	return true
 }
 
-// fill adds the records and snapshots after a record, up to t.To.
+// fill adds to t the machine's records and snapshots whose seq is greater than after, up to and
+// including t.To.
 func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, after uint64) error {
 	kind, id := head.Kind, head.ID
 	if t.After = after; after >= t.To {
@@ -179,7 +184,8 @@ func index(list *[]string, known map[string]int, name string) int {
 	return i
 }
 
-// phaseOrder returns the phases of a kind in their order.
+// phaseOrder returns the phases of the named kind in the order in which the inspector displays
+// them; see phaseOrders.
 func (h *handler) phaseOrder(ctx context.Context, name string) []string {
 	kinds, err := h.db.Kinds(ctx)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// checkUser returns an error unless the end from of a local TCP connection is known to belong to
-// this process's user or to root.
+// checkUser returns an error unless the client of a local TCP connection is known to run as this
+// process's user or as root. from is the client's address, and to is the server's.
 func checkUser(from, to netip.AddrPort) error {
 	uid, err := userOf(from, to)
 	if err != nil {
@@ -24,7 +24,8 @@ func checkUser(from, to netip.AddrPort) error {
 
 var errNoProcess = errors.New("no process on this host has the client's end of the connection open")
 
-// userOf asks the kernel who owns the end from of a connection. The lookup takes constant time.
+// userOf asks the kernel which user owns the client's socket of a local TCP connection. from is the
+// client's address, and to is the server's. The lookup takes constant time.
 func userOf(from, to netip.AddrPort) (uint32, error) {
 	s, err := syscall.Socket(syscall.AF_NETLINK, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, syscall.NETLINK_INET_DIAG)
 	if err != nil {
@@ -58,7 +59,8 @@ const (
 	tcpListen = 10 // TCP_LISTEN
 )
 
-// question returns a message with a struct inet_diag_req_v2 that names one TCP connection.
+// question returns the netlink request (a struct inet_diag_req_v2) that asks the kernel about one
+// TCP connection.
 func question(from, to netip.AddrPort) []byte {
 	family := byte(syscall.AF_INET)
 	if from.Addr().Is6() {

@@ -4,5 +4,6 @@ package inspect
 
 import "net/netip"
 
-// checkUser accepts every local connection, because only Linux reports its user.
+// checkUser accepts every local connection, because the user who opened a connection can be
+// determined only on Linux.
 func checkUser(_, _ netip.AddrPort) error { return nil }

@@ -25,7 +25,8 @@ const (
 // describes the syntax.
 type where []*condition
 
-// changed is the operator of a name that stands alone.
+// changed is the operator of a condition that is only a field name, such as "Piles". The condition
+// holds if the move changed that field.
 const changed = ""
 
 type condition struct {
@@ -39,8 +40,8 @@ type condition struct {
 	before map[string]any // for changed: the values in the previous state, by path
 }
 
-// term matches a name followed by an operator and a value, by a number as in "round 3", or by
-// nothing.
+// term matches one condition at the start of a search. A condition is a field name with an operator
+// and a value ("Round=3"), a name and a number ("round 3"), or a name alone ("Piles").
 var term = regexp.MustCompile(`^("[^"]+"|[^\s,"=!<>~]+)(?:\s*(==?|!=|<=?|>=?|~)\s*("(?:[^"\\]|\\.)*"|[^\s,"=<>~][^\s,"]*)|\s+(-?[0-9]+))?(?:[\s,]+|$)`)
 
 // parseWhere parses a search. It returns nil if text has no conditions.
@@ -85,8 +86,8 @@ func numberOf(text string) any {
 	return nil
 }
 
-// holds reports whether a state matches. Changes are detected relative to the state passed to the
-// previous call.
+// holds reports whether a state satisfies all conditions. A condition with the operator changed
+// compares the state with the state passed to the previous call.
 func (w where) holds(state map[string]any) bool {
 	all := true
 	for _, c := range w {
@@ -157,8 +158,11 @@ func walk(v any, path []step, visit func([]step, any)) {
 	}
 }
 
-// names reports whether path ends with the condition's path, which may omit indexes. An index alone
-// matches nothing, because it is what remains of an unquoted value such as Name=Bot 1.
+// names reports whether the condition refers to the value at path, that is, whether path ends with
+// c.path. c.path may omit indexes, so Players.Score matches Players.2.Score.
+//
+// A condition that is only an index matches nothing. Such a condition is the remainder of an
+// unquoted value, like the 1 in Name=Bot 1.
 func (c *condition) names(path []step) bool {
 	left := len(c.path)
 	for i := len(path) - 1; i >= 0 && left > 0; i-- {
@@ -183,8 +187,8 @@ func withoutNumber(text string) string {
 	return text
 }
 
-// matches compares a value, or each element of a list, with the condition. It treats != like =, and
-// holds negates the result.
+// matches reports whether v satisfies the condition. If v is a list, one matching element is
+// enough. matches treats the operator != like =; the caller, condition.holds, negates the result.
 func (c *condition) matches(v any) bool {
 	var order int
 	switch v := v.(type) {
@@ -220,8 +224,8 @@ func (c *condition) matches(v any) bool {
 	return strings.IndexByte(c.op, "<=>"[order+1]) >= 0
 }
 
-// longNumber parses a number that may have as many digits as a search. It returns nil if the text
-// is longer, or is not a number.
+// longNumber parses a number with enough precision for all the digits that fit in a search. It
+// returns nil if text is longer than mostWhereBytes, or is not a number.
 func longNumber(text string) *big.Float {
 	if len(text) > mostWhereBytes {
 		return nil

@@ -1,5 +1,6 @@
 // Package advice defines sentinel errors that tell an operator what to do. The library wraps them
-// in its own errors, and the command recognizes them in order to give advice in its own terms.
+// in its own errors. The command-line tool recognizes them, so that it can give advice that names
+// its own commands and flags instead of Go APIs.
 package advice
 
 import "errors"

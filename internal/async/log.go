@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// maxLines is the maximum number of lines that may be queued for the handler; further lines are
-// dropped. The library logs only what an operator needs to know, so a burst of lines adds little to
-// its first ones.
+// maxLines is the maximum number of log lines that may be queued for the handler; further lines are
+// dropped. Little is lost by that, because the library logs rarely, and the first lines of a burst
+// usually tell an operator enough.
 const maxLines = 1024
 
 // NewLog returns a logger that passes its lines through a queue to the handler of l. If l is nil,

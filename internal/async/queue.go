@@ -33,8 +33,8 @@ type counts struct {
 	failed  int64 // the function panicked or called runtime.Goexit
 }
 
-// NewQueue returns a queue that holds up to most calls. tell receives the numbers of calls lost
-// since it was last called.
+// NewQueue returns a queue that holds up to most calls. After calls are lost, the queue calls tell
+// with the numbers that were dropped and that failed since the previous report; see [Queue.Lost].
 func NewQueue(most int, tell func(dropped, failed int64)) *Queue {
 	return &Queue{most: most, tell: tell}
 }
@@ -128,7 +128,8 @@ func (q *Queue) run() {
 	}
 }
 
-// next dequeues the first call. If there is none, the goroutine must exit.
+// next dequeues the first call. If there is none, it marks the queue as idle and returns false, and
+// the queue's goroutine must exit.
 func (q *Queue) next() (call func(), ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

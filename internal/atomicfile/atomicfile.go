@@ -11,11 +11,13 @@ import (
 	"strings"
 )
 
-// Sync is SyncFile. Tests replace it.
+// Sync is the function that this package calls to sync a file. It is a variable so that tests can
+// replace it.
 var Sync = SyncFile
 
-// SyncFile syncs a file, or the entries of a directory. Windows cannot sync a directory, so there
-// SyncFile does nothing for one and relies on the file system's own journal.
+// SyncFile syncs a file, or the entries of a directory. Windows cannot sync a directory, so on
+// Windows SyncFile succeeds for a directory without syncing it, and relies on the file system's own
+// journal.
 func SyncFile(f *os.File) error {
 	err := f.Sync()
 	if err != nil && runtime.GOOS == "windows" {
@@ -26,7 +28,8 @@ func SyncFile(f *os.File) error {
 	return err
 }
 
-// Unfinished is the prefix of a file's name while it is being written. The final name follows it.
+// Unfinished is the prefix of a file's temporary name while the file is being written. The file's
+// final name follows the prefix.
 const Unfinished = ".new-"
 
 // Write creates or replaces the file at path with the data that fill writes. It writes to a

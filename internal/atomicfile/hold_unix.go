@@ -17,7 +17,8 @@ func flock(f *os.File) error {
 }
 
 // hold locks a file, and returns false if another process holds the lock. On a file system without
-// locks it returns true, and left never does.
+// locks, hold always returns true and the function left always returns false, so no file is treated
+// as abandoned.
 func hold(f *os.File) bool { return !errors.Is(flock(f), syscall.EWOULDBLOCK) }
 
 // left reports whether a file is abandoned, that is, not locked by any process. If so, the caller

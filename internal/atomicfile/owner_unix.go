@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// OtherOwner returns the user and group that own want. other is false if they also own have, or if
-// the system does not report owners.
+// OtherOwner returns the user and group that own the file want. The result other reports whether
+// the file have has a different user or group. It is false if the system does not report owners.
 func OtherOwner(have, want os.FileInfo) (uid, gid int, other bool) {
 	h, ok1 := have.Sys().(*syscall.Stat_t)
 	w, ok2 := want.Sys().(*syscall.Stat_t)

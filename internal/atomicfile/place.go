@@ -17,8 +17,9 @@ func Abs(path string) string {
 	return path
 }
 
-// Belong gives the new file or directory at path the same owner as to, if the process runs as root.
-// That way, whatever root creates in another user's directory remains usable by that user.
+// Belong gives the new file or directory at path the same owner as the file or directory named by
+// to. It does so only if the process runs as root. That way, whatever root creates in another
+// user's directory remains usable by that user.
 func Belong(path, to string) {
 	if os.Geteuid() != 0 {
 		return

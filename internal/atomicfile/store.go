@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// Store keeps named values as files under the directory Dir. Package is the prefix of the error for
-// an invalid name. Its methods may be called concurrently, but not for the same name.
+// Store keeps named values as files under the directory Dir. Package is the name of the calling
+// package, with which the error for an invalid name begins. The methods of Store may be called
+// concurrently, but not for the same name.
 type Store struct{ Dir, Package string }
 
 // Path returns the path of a value's file.
@@ -22,7 +23,7 @@ func (s Store) Path(name string) (string, error) {
 	return filepath.Join(s.Dir, local), nil
 }
 
-// Put stores a value as Write does.
+// Put stores a value atomically and durably, using [Write].
 func (s Store) Put(_ context.Context, name string, value []byte) error {
 	path, err := s.Path(name)
 	if err != nil {
@@ -43,7 +44,7 @@ func (s Store) Get(_ context.Context, name string) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-// Delete removes a value as Remove does.
+// Delete removes a value durably, using [Remove].
 func (s Store) Delete(_ context.Context, name string) error {
 	path, err := s.Path(name)
 	if err != nil {

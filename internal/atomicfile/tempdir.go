@@ -25,8 +25,8 @@ const (
 	oldAge    = 24 * time.Hour
 )
 
-// NewTempDir creates a temporary directory in parent, so that it is on the same disk. It first
-// removes any abandoned ones there.
+// NewTempDir creates a temporary directory in parent, so that its files are on the same disk as
+// parent. It first removes any abandoned temporary directories in parent.
 func NewTempDir(parent string) (*TempDir, error) {
 	RemoveTemp(parent)
 	for try := 1; ; try++ {
@@ -65,8 +65,9 @@ func newTempDir(parent string) (*TempDir, error) {
 // Remove removes the directory and its contents.
 func (d *TempDir) Remove() error { return errors.Join(d.lock.Close(), os.RemoveAll(d.Path)) }
 
-// RemoveTemp removes the temporary directories in parent that no process has locked, which killed
-// processes leave behind. Anything that cannot be removed is left for the next call.
+// RemoveTemp removes the temporary directories in parent that no process has locked. Such
+// directories are left behind by processes that were killed. Anything that cannot be removed is
+// left for the next call.
 func RemoveTemp(parent string) {
 	entries, err := os.ReadDir(parent)
 	if err != nil {

@@ -31,7 +31,8 @@ var (
 	Errors []error
 )
 
-// DB is the unexported side of a *savepoint.DB. Its methods are safe for concurrent use.
+// DB provides the unexported operations of a *savepoint.DB. Its methods are safe for concurrent
+// use.
 type DB interface {
 	Inspection
 	Import
@@ -39,13 +40,15 @@ type DB interface {
 	Views
 	Testing
 
-	// Options returns the *savepoint.Options with their defaults, which must not be modified.
+	// Options returns the database's *savepoint.Options, with the defaults filled in. The caller
+	// must not modify them.
 	Options() any
 	// Logger returns the logger of the database.
 	Logger() *slog.Logger
 	// Closing returns a channel that is closed when the database begins to close.
 	Closing() <-chan struct{}
-	// Extract writes a file on which Rehearse can be called in place of the database.
+	// Extract writes a new database file with a copy of the machines in play. A new release can
+	// call Rehearse on that file instead of on this database.
 	Extract(ctx context.Context, path string) error
 	// OpenProjection returns the projection.Source[savepoint.AnyRecord] of a named projection.
 	OpenProjection(name string) (any, error)

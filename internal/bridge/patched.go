@@ -5,29 +5,33 @@ import (
 	"reflect"
 )
 
-// Patched is what the root package must know about a kind of package keep, whose states are
-// documents of package graph and whose events are patches.
+// Patched is what the root package must know about a kind that package keep has registered. The
+// state of such a kind is the application's struct, encoded as a document by package graph. Its
+// events are patches, which list the changes to that document.
 type Patched struct {
-	// Untyped means that the kind is registered without the application's types, by the command.
-	// Then the other fields are zero.
+	// Untyped means that the command-line tool has registered the kind without the application's
+	// types. In that case the other fields are zero.
 	Untyped bool
-	// Type is *T, for the game type T.
+	// Type is *T, where T is the game type: the struct that the application saves.
 	Type reflect.Type
 	// Game decodes a *keep.Document into a new value of Type, without calling Attach.
 	Game func(document any) (any, error)
 	// Shape describes the game type.
 	Shape string
-	// Losses compares a stored Shape with the type that reads it. That is the input of the
-	// migration between two packed versions or, if they are 0, the game type.
+	// Losses returns the stored data that would be lost if games with the given stored Shape were
+	// read now. If from and to are 0, the games are read into the game type. Otherwise they are
+	// read into the input type of the migration between those two versions, each packed into a
+	// uint64.
 	Losses func(stored string, from, to uint64) ([]Loss, error)
-	// AcceptLoss permits the named Loss.
+	// AcceptLoss allows the data of the Loss with the given name to be dropped when games are read.
 	AcceptLoss func(name string)
-	// Normalize returns the result of migrations as the game type encodes it, or an error if it
-	// does not fit that type.
+	// Normalize re-encodes doc, a document that migrations have produced, the way the game type
+	// encodes it. It returns an error if doc does not fit the game type.
 	Normalize func(doc []byte) ([]byte, error)
 }
 
-// A Loss is something that stored games may contain and the game type cannot hold.
+// A Loss describes data that stored games may contain but that the current game type cannot hold,
+// such as a removed field.
 type Loss struct {
 	Name    string // "" if the loss cannot be accepted
 	Problem string
@@ -35,7 +39,8 @@ type Loss struct {
 
 // Package keep sets these functions.
 var (
-	// PatchedOf returns the Patched that the prototype of an event carries, or nil.
+	// PatchedOf takes an event value from Kind.Events. It returns the kind's Patched if package
+	// keep created that event, and otherwise nil.
 	PatchedOf = func(prototype any) *Patched { return nil }
 	// KeepKind converts a keep.Kind to a savepoint.Kind[keep.Document].
 	KeepKind func(kind any) (any, error)
@@ -51,11 +56,12 @@ type Keep interface {
 	// RunTimers is Store.RunTimers for a kind of package keep. It calls expire for each passed
 	// deadline.
 	RunTimers(ctx context.Context, kind string, expire func(ctx context.Context, id string) error) error
-	// LogStart returns the encoded state at which the log of a game starts, even if the game was
-	// deleted there, and the seq of that state. It fails as Store.Redact does for a kind without a
-	// log.
+	// LogStart returns the encoded state at which the log of a game starts, and the seq of that
+	// state. It returns the state even if the game was deleted at that seq. For a kind without a
+	// log, it returns the same error as Store.Redact.
 	LogStart(ctx context.Context, kind, id string) (state []byte, base uint64, err error)
-	// RedactFrom is like Store.Redact, for record from and all later records that exist when the
-	// game is locked. There may be none. It passes a *savepoint.AnyRecord to fn.
+	// RedactFrom is like Store.Redact, but redacts a range of records: from the seq from to the
+	// latest record at the time the game is locked. The range may be empty. fn receives each record
+	// as a *savepoint.AnyRecord.
 	RedactFrom(ctx context.Context, kind, id string, from uint64, fn func(rec any) error) error
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Record is either one record of a machine, with all of its metadata, or a snapshot.
+// Record is one item to import with [Import.Put]: either a record of a machine, with all of its
+// metadata, or a snapshot.
 type Record struct {
 	// After is the seq that the machine must be at, or 0 if the machine must not exist. The record
 	// is stored as number Seq. Any records in between are missing; in that case the record must
@@ -17,7 +18,8 @@ type Record struct {
 	// different encoding than the kind does. A Version of 0 means the kind's version. A nil Seed is
 	// set to the seed that Apply drew from.
 	record.Envelope
-	// Unsummed means that KeySum is unknown. It is then computed as for an Append.
+	// Unsummed means that Envelope.KeySum, the checksum that is stored with an idempotency key, is
+	// unknown. Put then computes it as an Append does.
 	Unsummed bool
 	// First is the encoded state before record 1, or nil for the state that New returns.
 	First []byte
@@ -25,8 +27,9 @@ type Record struct {
 	// snapshot at After, and a nil State means the machine's current state. Otherwise the machine's
 	// log starts with this snapshot, at Seq.
 	Snapshot *record.Snapshot
-	// Initial is the snapshot from before record 1, if the machine still has it although its log
-	// begins later, with Snapshot. Only its Version, Phase and State are set.
+	// Initial is the snapshot from before record 1. It is set if the machine still has that
+	// snapshot, although the machine's log begins later, at Snapshot. Only its Version, Phase and
+	// State are set.
 	Initial *record.Snapshot
 	// History means that a savepoint database has already accepted the record. Check is not called
 	// for it, and it may belong to a version of the kind that the application cannot read.
@@ -34,12 +37,11 @@ type Record struct {
 	// AfterGap means that earlier records are missing, so that the state before this one is not
 	// known. An event is stored without being applied, and a Snapshot supplies the state again.
 	AfterGap bool
-	// Prunable means that a Snapshot at which the log begins is not pinned, because the kind is
-	// usually under SnapshotOnly.
+	// Prunable means that a Snapshot at which the log begins may be pruned later, instead of being
+	// pinned. It is set for a kind that normally uses the strategy SnapshotOnly.
 	Prunable bool
 	// Unknown is non-nil while the application cannot compute the machine's state, and gives the
-	// reason. The caller passes the value that Put left in the machine's previous Record, and Put
-	// updates it.
+	// reason. Put updates the field, and the caller must copy it to the machine's next Record.
 	Unknown error
 }
 
@@ -48,10 +50,12 @@ type Import interface {
 	// Put adds a record to a machine of a registered kind, or returns an error if the record is
 	// rejected. The result is a *savepoint.Ack.
 	Put(ctx context.Context, kind, id string, r *Record) (any, error)
-	// Stage makes any number of writes atomic. It copies the database file, opens the copy with
-	// options, a *savepoint.Options, and calls fn with that *savepoint.DB. If fn reports a change
-	// and no error, the copy replaces the file and the original database is closed. After an error
-	// or a crash the file is unchanged, except that after an error a newly created file that is
-	// still empty is removed.
+	// Stage makes any number of writes atomic, by making them in a copy of the database file. It
+	// opens the copy with options, a *savepoint.Options, and calls fn with the resulting
+	// *savepoint.DB. If fn reports a change and no error, the copy replaces the file and the
+	// original database is closed.
+	//
+	// After an error or a crash, the original file is unchanged. There is one exception: after an
+	// error, a file that was newly created and is still empty is removed.
 	Stage(ctx context.Context, options any, fn func(staged any) (changed bool, err error)) error
 }

@@ -14,8 +14,9 @@ type Stored struct {
 	Typed  any             // the same state as a borrowed *S; nil if the kind is not registered
 	Record record.Envelope // as it was stored
 
-	// Copy returns the state as a new value of Type, which is *S, or the *T of a kind of package
-	// keep. Both are nil if the kind is not registered.
+	// Copy returns a new copy of the state, whose type is Type. Type is *S for the state type S.
+	// For a kind of package keep, it is a pointer to the struct that the application saves. Copy
+	// and Type are nil if the kind is not registered.
 	Copy func() (any, error)
 	Type reflect.Type
 }

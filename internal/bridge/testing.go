@@ -2,21 +2,22 @@ package bridge
 
 import "context"
 
-// Testing is for the tests and for package savepointtest.
+// Testing holds the operations that only this module's tests and package savepointtest use.
 type Testing interface {
 	// VerifyAll runs the first pass of the background verification immediately and without pauses.
 	VerifyAll(ctx context.Context) error
-	// EvictAll evicts all machines that are not in use from the cache, and keeps no digests of
-	// them.
+	// EvictAll evicts all machines that are not in use from the cache. It also discards the digests
+	// that the cache keeps of evicted machines.
 	EvictAll()
 	// ScrubOnce scrubs the entire file once, without pauses.
 	ScrubOnce()
 	// CheckNormalized makes a registered kind check Kind.Normalized after every event.
 	CheckNormalized(kind string)
-	// SetLargeKind sets the number of machines at which a kind is treated as large. Call it before
-	// Register.
+	// SetLargeKind sets the number of machines from which a kind counts as large, so that a test
+	// can reach the code for large kinds with few machines. Call it before Register.
 	SetLargeKind(machines int64)
-	// FixSeed derives the seeds of new records from seed. Nil makes them random again.
+	// FixSeed makes the random seeds of new records deterministic, by deriving them from *seed. If
+	// seed is nil, they are random again.
 	FixSeed(seed *uint64)
 }
 
@@ -24,10 +25,12 @@ type Testing interface {
 // key in a settings file, and the option. The root package sets it.
 var Variables func() [][3]string
 
-// DeferChecks makes Open treat every file like a large original whose process was killed or closed
-// it, so that crash tests reach the checks on first use. Set it before any file is opened.
+// DeferChecks makes Open postpone its checks of a file until the data is first used, so that crash
+// tests reach those deferred checks. Open then treats every file as if it were large, were the
+// original rather than a copy, and had been left by a process that was killed or that closed it.
+// Set DeferChecks before any file is opened.
 var DeferChecks bool
 
-// IsLarge, if set, reports whether Open treats the file at a path as large. Set it before any file
-// is opened.
+// IsLarge lets tests make Open treat a small file as large, and so skip checking all of its pages.
+// If IsLarge is not nil, Open calls it with the file's path. Set it before any file is opened.
 var IsLarge func(path string) bool

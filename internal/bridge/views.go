@@ -13,11 +13,17 @@ type Subscription struct {
 	Stop    func()
 }
 
-// A Source reads one machine for its watchers. It is not safe for concurrent use.
+// A Source reads the latest state of one machine for the watchers of a view. It is not safe for
+// concurrent use.
+//
+// To avoid copying a large state after every move, a Source may return a replica: one copy of the
+// state, to which each Read applies the new records.
 type Source interface {
-	// Read is like Store.Load, but does not fail because a queued write does.
+	// Read is like Store.Load. However, if a queued write to the machine fails and is rolled back,
+	// Read reads again instead of failing.
 	Read(ctx context.Context) (Latest, error)
-	// Abandon gives up the replica that the last Read returned: it is never modified again.
+	// Abandon makes the Source stop using the replica that the last Read returned, so that the
+	// replica is never modified again.
 	Abandon()
 	// Close releases the Source.
 	Close()
@@ -26,19 +32,22 @@ type Source interface {
 // Latest is the latest durable state of a machine.
 type Latest struct {
 	State   any    // a *savepoint.State
-	Encoded []byte // for Decode; nil with Replica
-	// Replica reports that the next Read modifies State. Otherwise State belongs to the caller.
+	Encoded []byte // for Views.Decode; nil if Replica is set
+	// Replica reports that State is a replica, which the next Read modifies; see [Source].
+	// Otherwise State belongs to the caller.
 	Replica bool
 	Version Version
 }
 
-// A Version tells apart states that have the same position.
+// A Version distinguishes states of a machine that differ although their latest record has the same
+// position.
 type Version struct {
 	Digest      [16]byte // of the records; a redaction changes it although it adds no record
 	Corrections int      // how often a replica was found to differ from the machine
 }
 
-// A Reader is a function of the application that must not modify the states that it reads.
+// A Reader wraps an application function that reads states and must not modify them, such as the
+// see function of a view. It records the results of checking that rule.
 type Reader struct {
 	Func      any
 	Calls     atomic.Uint32 // counts the first calls, all of which are checked
@@ -46,27 +55,31 @@ type Reader struct {
 	NoReplica atomic.Bool   // Func must not be given a replica
 }
 
-// Views is what package view needs from a database: when a machine has changed, and whether a
-// function has modified a state. The kind must be registered.
+// Views is what package view needs from a database: to learn when a machine has changed, to read
+// its state, and to check whether a function has modified a state. The kind passed to each method
+// must be registered.
 type Views interface {
 	// Subscribe subscribes to a machine. A read that starts afterwards sees all earlier writes.
 	Subscribe(kind, id string) Subscription
 	// OpenSource returns a Source whose states will be passed to see.
 	OpenSource(kind, id string, see *Reader) Source
-	// Decode returns a new *savepoint.State, without its head.
+	// Decode decodes an encoded state into a new *savepoint.State, whose head is not set.
 	Decode(kind string, encoded []byte) (any, error)
-	// MayWait returns ErrNested inside a callback, where waiting would keep a machine locked.
+	// MayWait reports whether the caller may block. It returns ErrNested if the caller is inside a
+	// callback, where waiting would keep a machine locked.
 	MayWait() error
-	// CheckReader runs call, which passes state, a *S, to r. If that modifies the state,
-	// CheckReader sets r.Caught and reports the mutation in the log, Stats and Health.
+	// CheckReader runs call, and checks whether it modifies state. state is a *S, and call must
+	// pass it to r.Func. If the state is modified, CheckReader sets r.Caught and reports the
+	// mutation in the log, Stats and Health.
 	CheckReader(kind, id string, r *Reader, state any, call func())
 }
 
-// CheckDue reports whether the next call of r belongs to the sample that is checked. The root
-// package sets it.
+// CheckDue reports whether the next call of r.Func should be checked with CheckReader. The first
+// calls are all checked, and later ones at random. The root package sets this variable.
 var CheckDue func(r *Reader) bool
 
-// View returns the kind of a *view.View and a function that applies it. Package view sets it.
+// View takes a *view.View, and returns the name of its kind and a function that computes what a
+// viewer sees. Package view sets this variable.
 var View func(v any) (kind string, see See)
 
 // See returns the part of a machine's encoded state that a viewer is allowed to see.

@@ -21,13 +21,15 @@ import (
 	"time"
 )
 
-// ErrNested is returned by a nested call that would wait for its own callback.
+// ErrNested is returned by a call from inside a callback if the call would deadlock, because it has
+// to wait for that callback to return.
 var ErrNested = errors.New("savepoint: nested call")
 
 // nestedCheckDelay is how long a call waits before it checks whether it is nested.
 const nestedCheckDelay = 10 * time.Millisecond
 
-// numbers tracks which database numbers are in use.
+// numbers tracks which numbers are assigned to open databases. Each open database has a different
+// number, which identifies its callbacks on a stack; see marked.
 var numbers struct {
 	mu   sync.Mutex
 	used []bool
@@ -66,7 +68,8 @@ func (m *Marks) End() {
 	numbers.used[m.number] = false
 }
 
-// Run calls fn, which calls application functions while holding a lock.
+// Run calls fn, and marks the stack so that calls into the database from inside fn are recognized
+// as nested. Use it for a function that calls application code while holding a lock.
 func (m *Marks) Run(fn func() error) error { return marked(m.number, fn) }
 
 // marked calls fn under a chain of stack frames that encodes number, with one or two frames per
@@ -87,8 +90,9 @@ func marked(number int, fn func() error) error {
 //go:noinline
 func even(number int, fn func() error) error { return marked(number, fn) }
 
-// spelled decodes the number from the frames of marked at the start of stack. It also returns how
-// many frames those are.
+// spelled decodes the database number that the function marked has encoded in stack frames. stack
+// lists function names, innermost first, and must start with a frame of marked. spelled also
+// returns how many frames the encoding takes.
 func spelled(stack []string) (number, frames int) {
 	for frames = 1; frames < len(stack); frames++ {
 		switch stack[frames] {
@@ -104,8 +108,9 @@ func spelled(stack []string) (number, frames int) {
 	return number, len(stack)
 }
 
-// RunAlone is like Run, for a callback during which no write can complete. A call inside it that
-// needs a write would deadlock.
+// RunAlone is like Run, for a callback that blocks all writes to the database while it runs. Any
+// call inside the callback that waits for a write would deadlock; [Marks.CheckAlone] detects such
+// calls.
 func (m *Marks) RunAlone(fn func() error) error {
 	m.alone.Add(1)
 	defer m.alone.Add(-1)
@@ -132,9 +137,9 @@ func (m *Marks) CheckAlone() error {
 // the database.
 func (m *Marks) Check() error { return findNested(stack(), m.number, 0) }
 
-// Await calls wait, which must return when its context is done. If wait takes longer than patience,
-// Await interrupts it and checks the stack. Inside a callback it then returns ErrNested; otherwise
-// it calls wait again.
+// Await calls wait, which must return when its context is done. If wait takes longer than
+// nestedCheckDelay, Await interrupts it and checks whether the caller is inside a callback. If so,
+// Await returns ErrNested; otherwise it calls wait again.
 func (m *Marks) Await(ctx context.Context, wait func(context.Context) error) error {
 	short, cancel := context.WithTimeoutCause(ctx, nestedCheckDelay, errCheckNested)
 	err := wait(short)
@@ -178,12 +183,13 @@ var (
 // that ranges over it, such as "main.play.(*Store[...]).Events.1".
 var inlined = regexp.MustCompile(`^.+\.(\(\*(?:Store\[\.\.\.\]|View\[\.\.\.\]|DB)\)\.\w+)\.\d+$`)
 
-// findNested returns an error if stack contains a callback of the database with the given number.
-// It ignores the innermost own callbacks, which belong to the caller itself.
+// findNested returns an error that matches ErrNested if stack contains a callback of the database
+// with the given number. own is the number of callbacks that the caller itself is running, and
+// findNested ignores that many, starting with the innermost.
 func findNested(stack []string, number, own int) error {
 	call := ""     // the library method that the application called last
 	function := "" // the application's callback, which made that call
-	found := false // function is final
+	found := false // the search for function is over
 	for i := 0; i < len(stack); i++ {
 		name := inlined.ReplaceAllString(stack[i], module+".$1")
 		if method, ok := strings.CutPrefix(name, module+"/view."); ok { // view calls the root for the application
@@ -224,8 +230,9 @@ func outermost(stack []string) (call string) {
 	return call
 }
 
-// isBetween reports whether a function belongs to neither the application nor the root package, but
-// to another package of the library, the runtime, or the code that encodes states.
+// isBetween reports whether the named function is an intermediate frame, which belongs to neither
+// the application nor the root package. Such functions belong to the library's internal and engine
+// packages, the runtime, or the code that encodes states.
 func isBetween(name string) bool {
 	for _, prefix := range []string{module + "/internal/", module + "/engine", "runtime.", "reflect.", "github.com/vmihailenco/"} {
 		if strings.HasPrefix(name, prefix) {

@@ -31,7 +31,7 @@ const (
 	lockWanted // held, possibly with waiters; Release hands it over
 )
 
-// turn holds what a call needs while it waits for a lock.
+// A turn represents one call that is waiting for a Lock.
 type turn struct {
 	came  chan struct{} // receives a value when the call has the lock
 	timer *time.Timer

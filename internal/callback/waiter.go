@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// ErrGaveWay is returned from a wait that would have blocked other calls. The caller must release
-// all its locks, wait for the one that it did not get, and start over.
+// ErrGaveWay is returned when a caller that holds locks must stop waiting for another lock, because
+// the wait would deadlock or would block other calls for too long. The caller must release all its
+// locks, wait for the lock that it did not get, and start over.
 var ErrGaveWay = fmt.Errorf("%w: this call is blocking others: return this error so that the callback is retried", ErrBusy)
 
 // errTooLong is the ErrGaveWay for a wait that timed out.
@@ -20,15 +21,16 @@ var errTooLong = fmt.Errorf("%w", ErrGaveWay)
 const maxHold = time.Second
 
 // Waiter identifies the caller of [Lock.Acquire]. It is [Call], [Library], or a result of
-// [Marks.NewWaiter], which may wait for a lock while holding others.
+// [Marks.NewWaiter]. Only the last of these may wait for a lock while holding others.
 //
 // A waiter waits for one lock at a time, and a lock has one holder. A deadlock can therefore be
 // found by following the chain from a lock to its holder, then to the lock that the holder is
-// waiting for, and so on. If a new wait closes a cycle, the youngest waiter in the cycle gives way.
-// The oldest waiter never does, so every waiter eventually gets its locks.
+// waiting for, and so on. If a new wait closes a cycle, the youngest waiter in the cycle gives way:
+// its Acquire fails with [ErrGaveWay]. The oldest waiter never gives way, so every waiter
+// eventually gets its locks.
 type Waiter struct {
 	unlimited bool // exempt from the limit on waiting calls
-	own       int  // number of callbacks around Acquire that are its own
+	own       int  // how many of the callbacks around Acquire the waiter itself is running
 
 	number uint64                  // higher for younger waiters
 	holds  int                     // number of locks held; see Hold
@@ -38,7 +40,7 @@ type Waiter struct {
 	giveWay context.CancelCauseFunc // cancels the wait; guarded by waits.mu
 }
 
-// The waiters that hold no other lock.
+// Call and Library are shared by all callers of [Lock.Acquire] that hold no other lock.
 var (
 	Call    = &Waiter{}                // a call from the application
 	Library = &Waiter{unlimited: true} // the library itself
@@ -50,8 +52,9 @@ type waits struct {
 	youngest atomic.Uint64 // number of the youngest waiter
 }
 
-// NewWaiter returns a waiter that may hold several locks, for a call that runs one
-// callback and takes the locks in it. It is younger than all others.
+// NewWaiter returns a waiter that may hold several locks. It is for a call that runs one callback
+// and takes the locks from inside that callback. The new waiter is younger than all existing ones,
+// so it is the first to give way in a deadlock.
 func (m *Marks) NewWaiter() *Waiter {
 	return &Waiter{own: 1, number: m.waits.youngest.Add(1), limits: map[*Lock]time.Duration{}}
 }
