@@ -88,8 +88,8 @@ func (all pictures) of(stored *bridge.Stored) (p picture) {
 	return picture{svg: svg}
 }
 
-// checkSVG explains why a browser would not display a document. It is not a sanitizer: the page is
-// protected by showing the document as an image.
+// checkSVG returns an error if svg is too large, or if a browser would not display it. It is not a
+// sanitizer: the page is safe because it shows the document as an image.
 func checkSVG(svg string) error {
 	if len(svg) > maxPictureBytes {
 		return fmt.Errorf("%d bytes, but the limit is %d: make the SVG smaller", len(svg), maxPictureBytes)

@@ -6,8 +6,8 @@ import "context"
 type Testing interface {
 	// VerifyAll runs the first pass of the background verification immediately and without pauses.
 	VerifyAll(ctx context.Context) error
-	// EvictAll evicts all machines that are not in use from the cache. It also discards the digests
-	// that the cache keeps of evicted machines.
+	// EvictAll evicts all machines that are not in use from the cache. Unlike a normal eviction, it
+	// does not keep the digests of those machines.
 	EvictAll()
 	// ScrubOnce scrubs the entire file once, without pauses.
 	ScrubOnce()

@@ -33,7 +33,8 @@ func (w *writer) adapted(b []byte, p *plan, x slot) []byte {
 	return b
 }
 
-// adapted reads a document and passes it to p's adapter. Nil is the zero value.
+// adapted decodes the document at r.b[i] into x, using p's adapter. A stored nil leaves x at its
+// zero value.
 func (r *reader) adapted(p *plan, i int, x slot) (next int, failed *ShapeError) {
 	if r.b[i] == 0xc0 {
 		return i + 1, nil

@@ -16,8 +16,9 @@ type Auditor struct {
 	selfCoded  reflect.Type // one of the types with untrusted encoding methods; nil if there is none
 	interfaces bool
 
-	// registered caches whether a registered type has untrusted encoding methods: twice the size of
-	// the registry when that was computed, plus 1 if so.
+	// registered caches whether any registered type has untrusted encoding methods. The lowest bit
+	// holds the answer. The other bits hold the number of registered types when the answer was
+	// computed, so that a new registration invalidates it.
 	registered atomic.Int64
 }
 
@@ -80,7 +81,8 @@ func registrySize() int {
 	return 0
 }
 
-// Encoder names an encoding method on which the bytes of a value depend, for use in messages.
+// Encoder returns text for messages that names one encoding method that the audited type uses, such
+// as "MarshalBinary of game.Deck".
 func (a *Auditor) Encoder() string {
 	if a.selfCoded == nil {
 		return "the encoding method of a registered type"
@@ -119,8 +121,8 @@ type Finding struct {
 	Inside         string // if Lossy, the path of the difference within the value
 }
 
-// Audit examines what the pointer v points to, which it does not modify. It returns the first
-// finding for each fault and type.
+// Audit examines the value that v points to, without modifying it. It returns the first finding for
+// each combination of fault and type.
 func (a *Auditor) Audit(v any, scope Scope) []Finding {
 	w := auditing{scope: scope}
 	w.walk(a.plan, reflect.ValueOf(v).Elem())
@@ -131,7 +133,7 @@ func (a *Auditor) Audit(v any, scope Scope) []Finding {
 type auditing struct {
 	scope Scope
 	depth int
-	cycle bool // the value is too deep to be stored, which others report
+	cycle bool // the value is too deep to be stored; Marshal and Settle report that
 	found []Finding
 }
 
@@ -141,8 +143,8 @@ func (w *auditing) add(f Finding) {
 	}
 }
 
-// within prepends a step to the paths of the findings from index first on. Paths are built on the
-// way out so that values without findings need none.
+// within prepends step, such as ".Name" or "[2]", to the paths of w.found[first:]. Paths are built
+// as the recursion returns, so that no path is built for a value without findings.
 func (w *auditing) within(first int, step string) {
 	for i := first; i < len(w.found); i++ {
 		w.found[i].Path = step + w.found[i].Path
@@ -237,7 +239,8 @@ func (w *auditing) dynamic(v reflect.Value) {
 	}
 }
 
-// roundTrip encodes and decodes a value that has methods for that.
+// roundTrip encodes and decodes v, whose type has its own encoding methods. It adds a finding if
+// that fails or produces a different value.
 func (w *auditing) roundTrip(p *auditPlan, v reflect.Value) {
 	if w.scope&Methods == 0 || v.Kind() == reflect.Pointer && v.IsNil() {
 		return
@@ -275,7 +278,8 @@ func (p *auditPlan) roundTrip(v reflect.Value) (back reflect.Value, err error) {
 	return back, methodError(err)
 }
 
-// methodError strips from err the context that refers to the holder of a value.
+// methodError unwraps err until its text no longer mentions holderField. The holder struct exists
+// only for the audit, so it should not appear in a message.
 func methodError(err error) error {
 	for err != nil && strings.Contains(err.Error(), holderField) {
 		wrapper, ok := err.(interface{ Unwrap() error })

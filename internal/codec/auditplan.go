@@ -12,7 +12,7 @@ type auditPlan struct {
 	fields    []auditField
 
 	selfCoded bool         // the type has encoding methods that are not trusted
-	whole     bool         // they are MarshalMsg and UnmarshalMsg, which only a root uses
+	whole     bool         // the methods are MarshalMsg and UnmarshalMsg, which only a root type uses
 	holder    reflect.Type // a struct whose only field has the type, unless whole is set
 }
 
@@ -23,7 +23,8 @@ type auditField struct {
 	plan      *auditPlan
 }
 
-// holderField is the name of the field in auditPlan.holder.
+// holderField is the name of the only field of auditPlan.holder, the struct in which an audit wraps
+// a value to encode it as a field.
 const holderField = "AuditedValue"
 
 var auditPlans sync.Map // reflect.Type -> *auditPlan
@@ -68,7 +69,8 @@ func (all auditPlanner) of(t reflect.Type) *auditPlan {
 	return p
 }
 
-// needsAudit reports whether a t can contain an interface or a type with untrusted methods.
+// needsAudit reports whether a value of type t can contain an interface, or a type with untrusted
+// encoding methods.
 func needsAudit(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if seen[t] || trusted(indirect(t)) {
 		return false
@@ -155,7 +157,8 @@ func trusted(t reflect.Type) bool {
 	return t.PkgPath() == KeepPackage || AdapterOf(t) != nil
 }
 
-// isDocumentLeaf reports whether a t in an any keeps its type and contains nothing to examine.
+// isDocumentLeaf reports whether t is one of the document types that contain no other values. A
+// value of such a type keeps its type when it is stored in an any, so an audit can skip it.
 func isDocumentLeaf(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Bool, reflect.Int64, reflect.Uint64, reflect.Float64, reflect.String:
@@ -170,8 +173,8 @@ func isDocumentContainer(t reflect.Type) bool {
 		t == reflect.TypeFor[map[int64]any]() || t == reflect.TypeFor[map[uint64]any]()
 }
 
-// faultInAny returns what happens to a value of the unregistered type t in an any, and whether that
-// is worth reporting.
+// faultInAny returns what a round trip does to a value of the unregistered type t that is held in
+// an any. report is false if an audit should not report the fault.
 func faultInAny(t reflect.Type) (fault Fault, report bool) {
 	for range maxDepth {
 		if t.PkgPath() == KeepPackage || AdapterOf(t) != nil {

@@ -8,10 +8,11 @@ import (
 	"sync"
 )
 
-// A cause is a reason why a type cannot be stored, with its fix.
+// A cause is a reason why a type cannot be stored, with advice on how to fix the type.
 //
-// A fix must be possible and harmless. It never asks for a change in generated code or in another
-// module, and it states the side effects of exporting a field and of the tag "-".
+// The advice must be possible to follow, and must do no harm. It never asks for a change in
+// generated code or in another module. If it suggests exporting a field or tagging it "-", it also
+// states the side effects.
 type cause struct{ what, fix string }
 
 const (
@@ -128,8 +129,8 @@ var mainModule = sync.OnceValue(func() string {
 	return ""
 })
 
-// isForeign reports whether a package is outside the program's main module. It only selects advice,
-// never whether a type is accepted.
+// isForeign reports whether a package is outside the program's main module. The result affects only
+// the advice in a message, never whether a type is accepted.
 func isForeign(pkg string) bool {
 	pkg = strings.TrimSuffix(pkg, "_test")
 	switch main := mainModule(); {

@@ -15,6 +15,17 @@
 // int64).
 //
 // All functions are safe for concurrent use.
+//
+// The comments in this package use these terms:
+//
+//   - package msgpack: the third-party library to which this package delegates some types.
+//   - round trip: encoding a value and decoding the result.
+//   - root: the outermost value or type, such as a state or an event, as opposed to its parts.
+//   - encodes itself: describes a type with its own encoding methods, such as MarshalBinary.
+//   - trusted: describes a type whose encoding methods are known to lose nothing in a round trip.
+//   - registered type, or variant: a concrete type that an interface may hold; see [RegisterType].
+//   - plan: instructions for processing the values of one type, which are computed once and cached.
+//   - settle: to change a value in place into what a round trip would produce; see [Settler].
 package codec
 
 import (
@@ -125,7 +136,8 @@ type (
 
 const spareLimit = 256 << 10 // larger buffers are not kept
 
-// appendValue appends the encoding of v. The scratch may be nil; it is not released.
+// appendValue appends the encoding of v to dst. s provides reusable buffers, and may be nil. If it
+// is not nil, the caller must release it.
 func appendValue(dst []byte, v any, s *scratch) (b []byte, err error) {
 	if v == nil {
 		return append(dst, 0xc0), nil

@@ -9,10 +9,11 @@ import (
 	"strings"
 )
 
-// FirstDifference compares a, a value of a type that encodes itself, with b, the result of encoding
-// and decoding a. It returns the path of the first thing that did not come back, in a form that can
-// be appended to the path of a, such as ".Hand[2].rank". The path is empty if the values differ as
-// a whole. Both values must be addressable or obtained through exported fields only.
+// FirstDifference checks that a value survived a round trip. a is a value of a type that encodes
+// itself, and b is the result of encoding and decoding a. FirstDifference returns the path of the
+// first part that differs, in a form that can be appended to the path of a, such as
+// ".Hand[2].rank". The path is empty if the values differ as a whole. Both values must be
+// addressable or obtained through exported fields only.
 //
 // Unexported fields are compared too, and cycles are allowed. These are not differences:
 //
@@ -45,7 +46,8 @@ func SameValues(a, b any) bool {
 // maxPathSteps limits the length of a reported path, which a linked list could make very long.
 const maxPathSteps = 32
 
-// joinReversed returns the path whose steps are listed from the innermost to the outermost.
+// joinReversed joins steps, which are listed from the innermost to the outermost, into a path such
+// as ".Hand[2].rank". It shortens a path of more than maxPathSteps steps.
 func joinReversed(steps []string) string {
 	slices.Reverse(steps)
 	if n := len(steps); n > maxPathSteps {
@@ -78,7 +80,8 @@ type comparer struct {
 	visited map[visited]bool      // deeper references that are being compared or were found equal
 }
 
-// visited identifies a pair of pointers, maps or slices.
+// visited identifies a pair of pointers, maps or slices under comparison, so that a comparer can
+// detect cycles.
 type visited struct {
 	a, b uintptr
 	n    int
@@ -88,7 +91,8 @@ type visited struct {
 // shallowDepth is the number of nested references that are tracked without allocating a map.
 const shallowDepth = 3
 
-// same reports whether a and b, which are addressable, are equal. If not, it extends c.path.
+// same reports whether a and b, which are addressable, are equal. If they differ, it appends the
+// location of the difference to c.path.
 func (c *comparer) same(r *compareRule, a, b reflect.Value) bool {
 	switch {
 	case r.ignored:
@@ -209,7 +213,7 @@ func (c *comparer) sameElements(r *compareRule, a, b reflect.Value) bool {
 	return true
 }
 
-// sameEntries compares two maps of equal length. Of several entries that differ it reports the one
+// sameEntries compares two maps of equal length. If several entries differ, it reports the entry
 // whose key sorts first, so that the path does not depend on the order of iteration.
 func (c *comparer) sameEntries(r *compareRule, a, b reflect.Value) bool {
 	var first []string
@@ -251,8 +255,9 @@ func entriesNotIn(m, other reflect.Value) (entries []comparedEntry) {
 	return entries
 }
 
-// takeEntry removes the entry whose key is equivalent to key, and returns its value. It finds the
-// keys that == does not: pointers, times and NaNs.
+// takeEntry finds the entry whose key is equivalent to key. It returns that entry's value, or the
+// zero Value if there is none, and the remaining entries. It is for keys that a map lookup misses
+// because they are equivalent but not ==, such as pointers, times and NaNs.
 func (c *comparer) takeEntry(r *compareRule, key reflect.Value, entries []comparedEntry) (reflect.Value, []comparedEntry) {
 	key = accessible(key)
 	for i, e := range entries {

@@ -30,7 +30,7 @@ type compareField struct {
 	rule  *compareRule
 }
 
-// equivalent calls r.equal. A method that panics has not shown that the values are equal.
+// equivalent reports whether r.equal considers a and b equal. It returns false if r.equal panics.
 func (r *compareRule) equivalent(a, b reflect.Value) (same bool) {
 	defer func() { _ = recover() }()
 	return r.equal(accessible(a).Addr().Interface(), accessible(b).Addr().Interface())
@@ -105,7 +105,8 @@ func holdsNoData(t reflect.Type) bool {
 var cacheName = regexp.MustCompile(
 	`(^_?(cached?|memo|memoized|scratch|dirty)|Cached?|Memo|Memoized|Scratch|Dirty)($|[^a-z])`)
 
-// derivedChessFields are the fields that notnil/chess and its forks derive from the moves.
+// derivedChessFields lists fields of the library notnil/chess and its forks that only cache what
+// can be derived from the moves. They need not survive a round trip.
 var derivedChessFields = map[string]bool{"Position.validMoves": true, "Move.number": true}
 
 // isTransient reports whether field f of struct t is not expected to survive encoding.
@@ -123,8 +124,8 @@ func isTransient(t reflect.Type, f reflect.StructField) bool {
 	return cacheName.MatchString(f.Name)
 }
 
-// opaqueEqual returns the comparison for a type whose fields are known to differ between equivalent
-// values, or nil.
+// opaqueEqual returns a function that compares two pointers to t, if t is a type whose fields are
+// known to differ between equivalent values, such as time.Time. For any other type it returns nil.
 func opaqueEqual(t reflect.Type) func(a, b any) bool {
 	if adapter := AdapterOf(t); adapter != nil {
 		return func(a, b any) bool {
@@ -168,9 +169,12 @@ func entriesOf(m *sync.Map) reflect.Value {
 	return reflect.ValueOf(entries)
 }
 
-// equalMethod returns a comparison that calls the Equal, Equals or Cmp method of t, or nil. Cmp
-// counts only for numbers, which also have a Sign method: the Cmp of a playing card may well ignore
-// its suit. The method names are constants so that the linker can still remove unused methods.
+// equalMethod returns a comparison that calls the Equal, Equals or Cmp method of t, or nil if t has
+// none. Cmp is used only for numbers, which are recognized by their Sign method, because Cmp on
+// other types need not mean equality. For example, the Cmp method of a playing card may ignore its
+// suit.
+//
+// The method names are constants so that the linker can still remove unused methods.
 func equalMethod(t reflect.Type) func(a, b any) bool {
 	ptr := reflect.PointerTo(t)
 	if m, ok := ptr.MethodByName("Equal"); ok && compares(m, t, reflect.Bool) {
@@ -187,9 +191,12 @@ func equalMethod(t reflect.Type) func(a, b any) bool {
 	return nil
 }
 
-// compares reports whether m takes another t and returns one value of the given kind. A method that
-// is promoted from an embedded field knows nothing of the other fields; its parameter gives it away
-// unless that is an any.
+// compares reports whether the method m can compare two values of type t: it must take another t,
+// and return one value of the kind result.
+//
+// A method that is promoted from an embedded field must not qualify, because it ignores the other
+// fields. Such a method usually has a parameter of the wrong type. If the parameter is an any,
+// compares accepts the method only if t has no embedded fields.
 func compares(m reflect.Method, t reflect.Type, result reflect.Kind) bool {
 	if m.Type.NumIn() != 2 || m.Type.NumOut() != 1 || m.Type.Out(0).Kind() != result {
 		return false

@@ -53,17 +53,17 @@ type parser struct {
 
 	ordered bool // maps become Fields
 
-	// With typed, the stored forms of registered types become values of those types, and b must
-	// have been scanned.
+	// If typed is set, a map that is the stored form of a registered type is decoded as a value of
+	// that type. In that case b must have been scanned.
 	typed  bool
 	object bool // the outermost map is a map[string]any, whatever its keys are
 	armed  bool // see extensions
 	drop   func(path string) bool
 }
 
-// shared is the largest input whose strings are sliced from a single copy of the input. That halves
-// the number of allocations, but a string that outlives its document keeps the entire copy in
-// memory.
+// shared is the size limit, in bytes, for an input whose decoded strings are all sliced from a
+// single copy of the input. Sharing the copy halves the number of allocations, but a string that
+// outlives its document keeps the entire copy in memory.
 const shared = 4 << 10
 
 func newParser(b []byte) parser {
@@ -208,7 +208,8 @@ func (p *parser) array(n int) (any, error) {
 	return list, nil
 }
 
-// enter opens a container of n values. Each of them occupies at least one byte.
+// enter starts a map or array of n values. It fails if the nesting is too deep, or if fewer than n
+// bytes remain, since each value occupies at least one byte.
 func (p *parser) enter(n int) error {
 	if p.depth++; p.depth > maxDepth {
 		return fmt.Errorf("byte %d: nested deeper than %d levels of maps and arrays", p.i-1, maxDepth)
@@ -434,8 +435,8 @@ func timeOf(kind int8, body []byte) (t time.Time, ok bool) {
 }
 
 // checkKeys returns an error if the value at b[i] contains a map whose keys are not valid in a
-// document. Whatever Marshal writes for an any must decode into a document. b must have been
-// scanned. end is the index after the value.
+// document. Marshal needs this check because whatever it writes for an any must decode into a
+// document. b must have been scanned. end is the index after the value.
 func checkKeys(b []byte, i int) (end int, err error) {
 	c := b[i]
 	i++

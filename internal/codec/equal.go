@@ -142,7 +142,8 @@ type differ struct {
 	lines []string
 }
 
-// absent is the value of an element that one side does not have.
+// absent stands for a map entry or list element that is missing from one of the two documents that
+// Diff compares.
 type absent struct{}
 
 func (d *differ) compare(path string, a, b any) {

@@ -5,7 +5,8 @@ import (
 	"reflect"
 )
 
-// textKey appends the key in pair as a string, and returns the length of its text.
+// textKey appends pair.key, a map key, to b as a msgpack string. n is the length of the string's
+// text, without its header.
 func (w *writer) textKey(b []byte, k *keyPlan, pair *mapPair) (_ []byte, n int) {
 	var err error
 	if pair.text, err = k.encode(pair.text[:0], pair.key, pair.spare); err != nil {
@@ -15,7 +16,8 @@ func (w *writer) textKey(b []byte, k *keyPlan, pair *mapPair) (_ []byte, n int) 
 	return appendText(b, string(pair.text)), len(pair.text)
 }
 
-// textKey reads the string at b[i] into key, which is zero.
+// textKey decodes a map key from the string at r.b[i] into key, which must hold its zero value. It
+// returns the index after the string.
 func (r *reader) textKey(k *keyPlan, i int, key reflect.Value) (int, *ShapeError) {
 	text, next, ok := readText(r.b, i)
 	if !ok {
@@ -27,8 +29,9 @@ func (r *reader) textKey(k *keyPlan, i int, key reflect.Value) (int, *ShapeError
 	return next, nil
 }
 
-// textKeys returns an error if the map m, whose plan is p, has a key that cannot be stored. A state
-// is not encoded after every event, so the encoder would find such a key too late.
+// textKeys returns an error if the map m, whose plan is p, has a key that cannot be stored. Settle
+// checks this because a state is not encoded after every event, so the encoder would find a bad key
+// only after the event that added it was accepted.
 func (w *settling) textKeys(p *plan, m reflect.Value) error {
 	pair := p.pair()
 	defer pair.release(p)

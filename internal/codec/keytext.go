@@ -13,12 +13,13 @@ import (
 	"unicode/utf8"
 )
 
-// A keyPlan converts the keys of a map to strings and back, because the keys of a document can only
-// be strings or integers.
+// A keyPlan converts the keys of a map to strings and back. This is needed because the keys of a
+// document can only be strings or integers.
 //
-// A key with MarshalText is its text. A key with MarshalBinary, or a byte array, is its bytes in
-// lower-case hexadecimal. Any other key is JSON without white space: a struct is an object with its
-// fields sorted by name, in which the types above are JSON strings.
+// A key with MarshalText is stored as its text. A key with MarshalBinary, or a byte array, is
+// stored as its bytes in lower-case hexadecimal. Any other key is stored as JSON without white
+// space. In that JSON, a struct is an object with its fields sorted by name, and values of the
+// types above are JSON strings.
 type keyPlan struct {
 	form   keyForm
 	typ    reflect.Type
@@ -54,8 +55,8 @@ func isPlainKey(t reflect.Type) bool {
 	return (op == opText || op >= opInt && op <= opUint64) && !encodesItself(t) && decodedBy(t) == byShape
 }
 
-// keyPlanOf returns the plan for map keys of type t. It returns nil if they are stored as they are,
-// or cannot be stored.
+// keyPlanOf returns the plan for map keys of type t. It returns nil if such keys need no conversion
+// (see isPlainKey), or if they cannot be stored.
 func keyPlanOf(t reflect.Type) *keyPlan {
 	if isPlainKey(t) {
 		return nil
@@ -101,7 +102,8 @@ func keyPartOf(t reflect.Type) *keyPlan {
 	return k
 }
 
-// hasMethods reports whether a pointer to t has both methods of a pair.
+// hasMethods reports whether a pointer to t has both the encoding and the decoding method that m
+// stands for.
 func hasMethods(t reflect.Type, m method) bool {
 	ptr := reflect.PointerTo(t)
 	return ptr.Implements(encodings[m].encode) && ptr.Implements(encodings[m].decode)
@@ -127,8 +129,8 @@ func (k *keyPlan) structure() *keyPlan {
 }
 
 // encode appends the text of the key v, which is addressable. It fails unless the text decodes to
-// an equal key, which also means that no two keys have the same text. It overwrites spare, a second
-// addressable value of the same type.
+// an equal key, so no two keys can have the same text. spare must be a second addressable value of
+// the same type, which encode overwrites for that check.
 func (k *keyPlan) encode(b []byte, v, spare reflect.Value) ([]byte, error) {
 	start := len(b)
 	b, err := k.append(b, v, false)
@@ -150,7 +152,8 @@ func (k *keyPlan) encode(b []byte, v, spare reflect.Value) ([]byte, error) {
 	return b, nil
 }
 
-// append appends the text of v. Inside an array or a struct (nested), text is quoted.
+// append appends the text of the key v to b. nested means that v is inside an array or a struct,
+// where strings are written as quoted JSON strings.
 func (k *keyPlan) append(b []byte, v reflect.Value, nested bool) (_ []byte, err error) {
 	switch k.form {
 	case keyBool:
@@ -250,7 +253,7 @@ func (k *keyPlan) decode(text string, v reflect.Value) (err error) {
 	return nil
 }
 
-// setText is the inverse of text.
+// setText sets v from text. It is the inverse of keyPlan.text.
 func (k *keyPlan) setText(text string, v reflect.Value) error {
 	switch k.form {
 	case keyMarshaled:
@@ -272,7 +275,8 @@ func (k *keyPlan) setText(text string, v reflect.Value) error {
 	return nil
 }
 
-// A keyParser reads the JSON of a key. Its recursion follows the key's type, not the input.
+// A keyParser reads the JSON form of a map key. The depth of its recursion is bounded by the key's
+// type, so a deeply nested input cannot overflow the stack.
 type keyParser struct{ rest string }
 
 func (in *keyParser) value(k *keyPlan, v reflect.Value) error {

@@ -102,17 +102,17 @@ func (e *libraryWriter) WriteByte(c byte) error {
 	return nil
 }
 
-// nesting returns an error if the bytes written so far are nested too deeply. A cyclic value would
-// otherwise overflow the stack, which is fatal. nesting is called each time the output doubles, so
-// all calls together cost about one extra scan.
+// nesting returns an error if the bytes written so far are nested too deeply. Without this check, a
+// cyclic value would overflow the stack, which is fatal. nesting is called each time the output
+// doubles, so all calls together cost about one extra scan.
 func (e *libraryWriter) nesting() error {
 	e.check = e.start + 2*(len(e.b)-e.start)
 	_, err := scan(e.b[e.start:], e.depth, maxElements, true)
 	return err
 }
 
-// A libraryReader is a msgpack.Decoder together with its input, the encoding of a type that decodes
-// itself.
+// A libraryReader is a msgpack.Decoder together with its input. The input is one encoded value of a
+// type that decodes itself.
 type libraryReader struct {
 	dec  *msgpack.Decoder
 	maps func(*msgpack.Decoder) (any, error)
@@ -203,8 +203,9 @@ func (d *libraryReader) UnreadByte() error {
 	return nil
 }
 
-// A method is a pair of methods that package msgpack uses to encode and decode a type. The
-// constants are in that package's order of preference.
+// A method identifies the pair of methods, such as MarshalText and UnmarshalText, that package
+// msgpack uses to encode and decode a type. The constants are in that package's order of
+// preference.
 type method int
 
 const (
@@ -231,9 +232,9 @@ type (
 	textUnmarshaler   interface{ UnmarshalText([]byte) error }
 )
 
-// encodedBy returns how package msgpack encodes a t, and whether the method has a pointer receiver.
-// For time.Time it wrongly returns byBinary, although times are encoded as an extension, so callers
-// check for a time first.
+// encodedBy returns the method with which package msgpack encodes a value of type t, and whether
+// that method has a pointer receiver. For time.Time the result is byBinary, which is wrong because
+// times are encoded as a msgpack extension. Callers must therefore check for time.Time first.
 func encodedBy(t reflect.Type) (m method, ptr bool) {
 	if AdapterOf(t) != nil {
 		return byAdapter, true
@@ -257,7 +258,7 @@ func encodedBy(t reflect.Type) (m method, ptr bool) {
 	return byShape, false
 }
 
-// decodedBy returns how package msgpack decodes a t.
+// decodedBy returns the method with which package msgpack decodes a value of type t.
 func decodedBy(t reflect.Type) method {
 	if AdapterOf(t) != nil {
 		return byAdapter

@@ -8,8 +8,8 @@ import (
 )
 
 // MemoryOf estimates the memory in bytes used by the value that v points to, including the slices,
-// maps, strings and pointers in it. Shared memory is counted once per reference. Unexported fields
-// count only with their own size.
+// maps, strings and pointers in it. Shared memory is counted once per reference. For an unexported
+// field, it counts the field itself but not the memory that the field refers to.
 func MemoryOf(v any) int64 {
 	p := reflect.ValueOf(v)
 	t := p.Type().Elem()
@@ -36,8 +36,9 @@ func allocatedText(n int) int64 {
 	return Allocated(int64(n))
 }
 
-// allocatedMap estimates the size of a map with n entries of pair bytes each. The number of slots
-// is a power of two, and at most seven eighths of them are used.
+// allocatedMap estimates the memory used by a map with n entries. pair is the size of one key and
+// one value. The estimate assumes that the number of slots is a power of two, and that at most
+// seven eighths of them are used.
 func allocatedMap(n int, pair uintptr) int64 {
 	const header = 48
 	places := 8
@@ -54,8 +55,8 @@ func allocatedMap(n int, pair uintptr) int64 {
 // their average to the rest.
 const measured = 16
 
-// A memoryPlan describes how to measure the memory that a value of one type refers to. It is nil
-// for a type that refers to none.
+// A memoryPlan describes how to measure the memory that a value of one type refers to. The plan is
+// nil for a type that refers to no other memory.
 type memoryPlan struct {
 	kind   reflect.Kind
 	typ    reflect.Type
@@ -176,8 +177,8 @@ func (p *memoryPlan) mapping(x slot) int64 {
 	return allocatedMap(n, p.size) + size*int64(n)/int64(max(1, looked))
 }
 
-// memoryOfAny returns the size of the memory that an any refers to. A value of an unregistered type
-// counts as a number.
+// memoryOfAny estimates the size of the memory that an any refers to. A value of an unregistered
+// type is assumed to be as small as a number.
 func memoryOfAny(v any) int64 {
 	switch v := v.(type) {
 	case nil, bool:

@@ -9,10 +9,12 @@ import (
 	"strings"
 )
 
-// An Opaque stores the values of a type that an adapter handles or that has a pair of encoding
-// methods, for package graph. It follows the rules of Marshal, with two differences. Text methods
-// come before binary ones, so that the value is readable without its type. And a value that would
-// not come back equal is an error.
+// An Opaque encodes and decodes the values of one type for package graph. The type must have an
+// adapter, or a pair of encoding methods.
+//
+// An Opaque follows the rules of Marshal, with two differences. It prefers MarshalText to
+// MarshalBinary, so that the stored value is readable without its type. And encoding fails for a
+// value that would not survive a round trip.
 type Opaque struct {
 	typ          reflect.Type
 	document     bool // Marshal and Unmarshal do the work
@@ -21,7 +23,8 @@ type Opaque struct {
 	trusted      bool // its values need no round trip
 }
 
-// exactTypes are common types whose methods are known to lose nothing, by package name and name.
+// exactTypes lists common types whose encoding methods are known to lose nothing. Each key is the
+// result of reflect.Type.String.
 var exactTypes = map[string]bool{
 	"netip.Addr": true, "netip.AddrPort": true, "netip.Prefix": true, "big.Int": true,
 	"uuid.UUID": true, "ulid.ULID": true, "xid.ID": true,
@@ -42,10 +45,12 @@ func OpaqueOf(t reflect.Type) *Opaque {
 	return o
 }
 
-// IsText reports whether AppendText may be called.
+// IsText reports whether the type is stored as the result of its MarshalText method. AppendText may
+// be called only in that case.
 func (o *Opaque) IsText() bool { return o.text && !o.document }
 
-// Append appends *ptr. The keys of maps in the result are in ascending order.
+// Append appends the encoding of the value that ptr points to. The keys of maps in the result are
+// in ascending order.
 func (o *Opaque) Append(dst []byte, ptr reflect.Value) (b []byte, err error) {
 	switch {
 	case o.document:
@@ -72,7 +77,8 @@ func (o *Opaque) Append(dst []byte, ptr reflect.Value) (b []byte, err error) {
 	return b, o.check(b[len(dst):], ptr)
 }
 
-// AppendText appends *ptr as a string.
+// AppendText appends the value that ptr points to as a msgpack string, using its MarshalText
+// method.
 func (o *Opaque) AppendText(dst []byte, ptr reflect.Value) ([]byte, error) {
 	marshaler := ptr.Interface().(textMarshaler)
 	if o.ip {

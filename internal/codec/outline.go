@@ -7,9 +7,10 @@ import (
 	"sync"
 )
 
-// An Outline tells which type wrote each byte string of a document. It is built from a Go type,
-// or from a shape by a program that does not have the type. A nil Outline describes nothing.
-// Outlines are immutable.
+// An Outline records which Go type each byte string in a document came from, so that a tool can
+// display a UUID, for example, as text instead of bytes. An Outline is built from a Go type or, in
+// a program that does not have the type, from a shape. A nil Outline describes nothing. Outlines
+// are immutable.
 type Outline struct {
 	leaf    *Leaf
 	fields  map[string]*Outline // of a struct
@@ -22,9 +23,9 @@ type Outline struct {
 
 // A Leaf describes a type whose values may be stored as byte strings.
 type Leaf struct {
-	// Name is the name of a type that encodes itself, and empty for a slice or array of bytes. It
-	// has the import path, as in "net/url.URL", except that a shape records only "url.URL" for a
-	// pointer.
+	// Name is the name of a type that encodes itself, and is empty for a slice or array of bytes.
+	// The name includes the import path, as in "net/url.URL". However, if the outline was built
+	// from the shape of a pointer, it has only the package name, as in "url.URL".
 	Name string
 	// Type is nil if the outline was built from a shape. It is not a pointer type.
 	Type reflect.Type
@@ -43,8 +44,9 @@ func OutlineOfShape(text string) *Outline {
 
 type shapeOutliner map[*shape]*Outline
 
-// of returns the outline of s. outer lists the containers around the struct that s is in, and
-// inner those between that struct and s, both from the outside in.
+// of returns the outline of s. outer and inner list the slices, arrays and maps that enclose s,
+// from the outside in. inner holds the containers inside the nearest enclosing struct, and outer
+// holds the containers outside that struct.
 func (seen shapeOutliner) of(s *shape, outer, inner []*Outline) *Outline {
 	if o := seen[s]; o != nil {
 		return o
@@ -54,8 +56,9 @@ func (seen shapeOutliner) of(s *shape, outer, inner []*Outline) *Outline {
 	case '*':
 		return seen.of(s.elem, outer, inner)
 	case '^':
-		// The number counts named containers, which a shape does not mark. Only a cycle through a
-		// struct can hold bytes, so the inner containers are not candidates.
+		// s refers to an enclosing container, and s.len counts the named containers up to that one.
+		// A shape does not mark which containers are named. But a cycle can hold bytes only if it
+		// passes through a struct, so only the containers in outer are candidates.
 		if s.len < 1 || s.len > len(outer) {
 			return nil
 		}
@@ -149,9 +152,12 @@ func (b typeOutliner) of(t reflect.Type) *Outline {
 	return o
 }
 
-// ReplaceBytes returns doc with each byte string that the outline describes replaced by the result
-// of fn, unless that is nil. Parts that do not match the outline stay as they are. doc may contain
-// [Fields]. It is not modified, and the result shares its unchanged parts.
+// ReplaceBytes calls fn for each byte string in doc that the outline describes, and returns doc
+// with those byte strings replaced by the results. If fn returns nil, the byte string is kept.
+// Parts that do not match the outline are kept too.
+//
+// doc may contain [Fields]. ReplaceBytes does not modify doc, and the result shares the unchanged
+// parts with it.
 func (o *Outline) ReplaceBytes(doc any, fn func(*Leaf, []byte) any) any {
 	if v := o.replace(doc, fn); v != nil {
 		return v
@@ -200,7 +206,8 @@ func (o *Outline) replace(doc any, fn func(*Leaf, []byte) any) any {
 	return nil
 }
 
-// child returns the outline of the value under a key. typeName is the map's value for TypeKey.
+// child returns the outline of the value that a map in a document holds under key. typeName is the
+// value that the same map holds under TypeKey, or nil.
 func (o *Outline) child(key string, typeName any) *Outline {
 	switch name, named := typeName.(string); {
 	case o.fields != nil:
@@ -217,8 +224,8 @@ func (o *Outline) child(key string, typeName any) *Outline {
 	return o
 }
 
-// replaceElements returns a copy of list with the elements for which replace returns true
-// replaced, or nil if there are none.
+// replaceElements calls replace for each index of list, and returns a copy of list with the new
+// elements for which replace returned true. It returns nil if no element was replaced.
 func replaceElements[S ~[]E, E any](list S, replace func(i int) (E, bool)) any {
 	var out S
 	for i := range list {

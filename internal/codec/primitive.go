@@ -49,8 +49,8 @@ func readUint(b []byte, i int) (n uint64, next int, ok bool) {
 	return uint64(s), next, ok && s >= 0
 }
 
-// readFloat reads a number that a float with the given bits of precision can hold exactly. It reads
-// nil as 0.
+// readFloat reads a float, or an integer that a float can hold exactly. precision is the size of
+// that float's mantissa in bits. It reads nil as 0.
 func readFloat(b []byte, i, precision int) (f float64, next int, ok bool) {
 	if c := b[i]; c == 0xca || c == 0xcb {
 		f, next = readFloatBits(b, i)
@@ -95,8 +95,8 @@ func readBits(b []byte, i, width int) (n uint64, next int) {
 	return n, i + width
 }
 
-// readTime reads a time. The caller must already have rejected any other extension that the scan of
-// b found.
+// readTime reads a time. It assumes that any msgpack extension at b[i] is a time, so the caller
+// must have rejected other extensions after scanning b.
 func readTime(b []byte, i int) (t time.Time, next int, ok bool) {
 	switch b[i] {
 	case 0xd6:
@@ -123,7 +123,8 @@ func readText(b []byte, i int) (text []byte, next int, ok bool) {
 	return nil, i, false
 }
 
-// readCounted returns the body of a string or of bytes, which follows a length of 1, 2 or 4 bytes.
+// readCounted returns the contents of the string or byte string at b[i], which must be in a format
+// with a length field of 1, 2 or 4 bytes.
 func readCounted(b []byte, i int) (body []byte, next int, ok bool) {
 	w := int(leads[b[i]].width)
 	from := i + 1 + w
@@ -131,8 +132,9 @@ func readCounted(b []byte, i int) (body []byte, next int, ok bool) {
 	return b[from:next], next, true
 }
 
-// readCount returns the number of elements of an array or entries of a map, as selected by class.
-// If ok is false, the other results are meaningless.
+// readCount reads the header of an array or map at b[i], and returns the number of its elements or
+// entries. class is the expected container, array or mapping. If b[i] starts anything else, ok is
+// false and the other results are meaningless.
 func readCount(b []byte, i int, class uint8) (n, next int, ok bool) {
 	c, short := b[i], uint8(mapping)
 	if c >= 0x90 {

@@ -49,8 +49,8 @@ func Describe(problems []Problem) (lines []string) {
 // found by encoding their zero value.
 func Examine(t reflect.Type) []Problem { return examine(t, true) }
 
-// examine implements Examine. root means that t is a state or an event itself, the only place where
-// MarshalMsg is used.
+// examine implements Examine. root means that t is the type of a state or event, not of a value
+// inside one. Only such a type is encoded with its MarshalMsg method.
 func examine(t reflect.Type, root bool) []Problem {
 	if t == nil {
 		return nil
@@ -81,7 +81,8 @@ func examine(t reflect.Type, root bool) []Problem {
 	return c.list
 }
 
-// knownProblems caches problemsInAny, whose result also depends on the registered types.
+// knownProblems caches the results of problemsInAny. They also depend on the registered types, so
+// each entry records the typeTable for which it is valid.
 var knownProblems sync.Map // reflect.Type -> *examined
 
 type examined struct {
@@ -106,8 +107,9 @@ type checker struct {
 	list []Problem
 	seen map[reflect.Type]bool // structs, interfaces and named containers: each is examined once
 
-	// foreign is the place at which the walk left the program's own types, or empty. The user
-	// cannot change the declarations below it.
+	// foreign is the path of the field at which the walk entered a type from another module, or
+	// empty while the walk is in the program's own types. The user cannot change the declarations
+	// below that field.
 	foreign string
 }
 
@@ -125,7 +127,9 @@ func (c *checker) report(path string, detail any, why cause) {
 	}
 }
 
-// reportEdit adds a problem whose fix changes the declaration of the current type.
+// reportEdit is like report, for a problem whose fix is to edit the declaration of the current
+// type. If that type belongs to another module, reportEdit reports foreignType instead, at the
+// field where the program uses the type.
 func (c *checker) reportEdit(path string, detail any, why cause) {
 	if c.foreign != "" {
 		path, detail, why = c.foreign, nil, foreignType
@@ -133,7 +137,8 @@ func (c *checker) reportEdit(path string, detail any, why cause) {
 	c.report(path, detail, why)
 }
 
-// enter records whether the application can edit the declaration of t, which is at path.
+// enter updates c.foreign as the walk enters the type t at path, according to whether the
+// application can edit the declaration of t.
 func (c *checker) enter(t reflect.Type, path string) {
 	if t.Kind() == reflect.Pointer && t.Name() == "" {
 		t = t.Elem()
@@ -141,7 +146,7 @@ func (c *checker) enter(t reflect.Type, path string) {
 	switch {
 	case t.PkgPath() == "":
 	case t.Kind() == reflect.Chan || t.Kind() == reflect.Func || t.Kind() == reflect.UnsafePointer:
-		// The fix changes the field that has the type, whoever declares the type.
+		// The fix edits the field, so it does not matter which module declares the field's type.
 	case !isForeign(t.PkgPath()):
 		c.foreign = ""
 	case c.foreign == "":
@@ -288,7 +293,8 @@ func (c *checker) fields(t reflect.Type, path string) {
 	}
 }
 
-// known reports a struct with unexported fields for which there is specific advice.
+// known adds a problem for t, a struct with unexported fields, if knownCause has specific advice
+// for it. It reports whether it added one.
 func (c *checker) known(t reflect.Type, path string) bool {
 	why, ok := knownCause(t)
 	switch {
@@ -302,8 +308,8 @@ func (c *checker) known(t reflect.Type, path string) bool {
 	return true
 }
 
-// inField calls visit with the path and type of a field of struct t. The field may belong to
-// embedded structs, whose names lead to it: `Base.ID`.
+// inField calls visit with the path and type of a field of struct t. A field of an embedded struct
+// is named with the embedded struct's name, as in `Base.ID`.
 func (c *checker) inField(t reflect.Type, path, field string, visit func(path string, t reflect.Type)) {
 	defer func(outer string) { c.foreign = outer }(c.foreign)
 	names := strings.Split(field, ".")
@@ -354,8 +360,8 @@ func (c *checker) keyMethods(k *keyPlan, path string) {
 	}
 }
 
-// inherited reports a struct whose encoding method is promoted from an embedded field: it writes
-// only that field.
+// inherited adds a problem if the struct t gets its encoding method from an embedded field and has
+// other fields too. The promoted method would write only the embedded field.
 func (c *checker) inherited(t reflect.Type, path, name string, iface reflect.Type) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -377,8 +383,8 @@ func (c *checker) inherited(t reflect.Type, path, name string, iface reflect.Typ
 	}
 }
 
-// try reports a type that writes several values for its zero value. Other errors are ignored,
-// because they may be specific to the zero value.
+// try encodes the zero value of t, and adds a problem if the encoding method writes more than one
+// value. Other errors are ignored, because they may be specific to the zero value.
 func (c *checker) try(t reflect.Type, path string, m method) {
 	if m != byCodec && m != byMsgpack { // msgpack writes the other methods' results as one value
 		return
@@ -395,8 +401,9 @@ func (c *checker) try(t reflect.Type, path string, m method) {
 	}
 }
 
-// ownMethod reports whether the method is declared on t itself. The wrapper that the compiler
-// generates for a promoted method has no source file.
+// ownMethod reports whether the named method is declared on t itself, and not promoted from an
+// embedded field. It recognizes a promoted method by its compiler-generated wrapper, which has no
+// source file.
 func ownMethod(t reflect.Type, name string) bool {
 	for _, t := range []reflect.Type{t, reflect.PointerTo(t)} {
 		if m, ok := methodOf(t, name); ok {
@@ -409,8 +416,9 @@ func ownMethod(t reflect.Type, name string) bool {
 	return false
 }
 
-// methodOf returns a method by its name. The names are constants, because for a variable name the
-// linker would keep every exported method of the program.
+// methodOf returns the encoding method of t with the given name. It passes only constants to
+// MethodByName, because a variable argument would make the linker keep every exported method of the
+// program.
 func methodOf(t reflect.Type, name string) (reflect.Method, bool) {
 	switch name {
 	case "MarshalMsg":

@@ -189,7 +189,8 @@ func (r *reader) document(p *plan, i int, x slot) (int, *ShapeError) {
 	return end, nil
 }
 
-// list reads a slice or an array. An array may have more elements than are stored.
+// list reads a slice or an array. The array type may be longer than the stored list, in which case
+// the remaining elements stay zero.
 func (r *reader) list(p *plan, i int, x slot) (int, *ShapeError) {
 	n, next, ok := readCount(r.b, i, array)
 	if !ok {
@@ -230,10 +231,12 @@ func (r *reader) list(p *plan, i int, x slot) (int, *ShapeError) {
 	return i, nil
 }
 
-// strings is a fast path that reads n short strings into the slice whose elements are at x. They
-// become substrings of one string, which uses less memory than many small ones, and the elements of
-// a slice usually have the same lifetime. It returns the index after the strings, or 0, without
-// reading anything, if the fast path does not apply.
+// strings is a fast path that reads n short strings into the slice whose elements are at x. It
+// returns the index after the strings. If the fast path does not apply, it reads nothing and
+// returns 0.
+//
+// The strings become substrings of one allocation, which uses less memory than many small ones.
+// That rarely retains extra memory, because the elements of a slice usually have the same lifetime.
 func (r *reader) strings(i int, x slot, n int) int {
 	end := i
 	for range n {
@@ -420,7 +423,8 @@ func (e *ShapeError) under(format string, args ...any) *ShapeError {
 	return e
 }
 
-// done finishes the path and wraps e in an error about decoding a t.
+// done removes the leading dot from e.Path, and returns e wrapped in an error that names t, the
+// type that was being decoded.
 func (e *ShapeError) done(t reflect.Type) error {
 	e.Path = strings.TrimPrefix(e.Path, ".")
 	return fmt.Errorf("decode %v: %w", t, e)
@@ -428,7 +432,7 @@ func (e *ShapeError) done(t reflect.Type) error {
 
 const noSuchField = "stored, but the type has no such field"
 
-// misfit returns the error for the value at b[i], which a t cannot hold.
+// misfit returns the error for the stored value at b[i], which does not fit the type t.
 func misfit(b []byte, i int, t reflect.Type) *ShapeError {
 	p := parser{b: b, i: i}
 	v, err := p.value()

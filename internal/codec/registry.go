@@ -18,8 +18,9 @@ const (
 )
 
 // DocumentsOnly lists the library's own state and event types in which an any always holds a
-// document. Programs that do not have the registrations, such as the stock command, register and
-// replay these types too, and must get the same results. Only init functions write to it.
+// document, never a value of a registered type. These types must replay to the same results in
+// programs that lack the application's RegisterType calls, such as the standard command-line tool.
+// Only init functions write to this map.
 var DocumentsOnly = map[reflect.Type]bool{}
 
 // A typeTable holds the concrete types that interface values may have. It is never modified: a
@@ -88,8 +89,10 @@ func RegisteredTypes() map[string]reflect.Type {
 	return types
 }
 
-// nameInAny returns the name under which an any stores a value of type t. Registrations of
-// predeclared types and of the types of documents do not apply: documents must stay as they are.
+// nameInAny returns the registered name under which a value of type t is stored when it is held in
+// an any. ok is false if t is not registered. It is also false for predeclared types and document
+// types, even if they are registered, so that a registration cannot change how documents are
+// stored.
 func nameInAny(t reflect.Type) (name string, ok bool) {
 	if name, ok = NameOfType(t); !ok {
 		return "", false
@@ -116,9 +119,11 @@ type variant struct {
 	typ  reflect.Type
 }
 
-// variantsOf returns the variants of an interface type, sorted by name. Every type implements any,
-// including those that are registered only for package keep, so for an any the result omits the
-// types that have problems. Writing such a value fails.
+// variantsOf returns the registered types that implement an interface type, sorted by name.
+//
+// For an any, the result omits types that this package cannot store (see Problems). Every type
+// implements any, so the result would otherwise include types that are registered only for package
+// keep. Writing a value of an omitted type fails.
 func variantsOf(iface reflect.Type) (list []variant) {
 	types := RegisteredTypes()
 	for _, name := range slices.Sorted(maps.Keys(types)) {

@@ -36,7 +36,8 @@ const (
 	maxElements = 4_000_000
 )
 
-// The class of a value's first byte determines what follows it.
+// These are the classes of the first byte of a msgpack value. The comment on each class says what
+// follows that byte; width comes from the table leads.
 const (
 	whole     = iota // nothing
 	fixed            // width bytes of body
@@ -156,9 +157,10 @@ func scan(b []byte, depth, elements int, partial bool) (exts extensions, err err
 	}
 }
 
-// scanRest reads the rest of the value that starts with b[i-1], whose class in leads is not whole.
-// It returns the index of the next byte, and the number of values that a container declares, or -1
-// for any other value. short reports that the error is due to b ending early.
+// scanRest reads the rest of the value that starts with b[i-1]; for a container, it reads only the
+// header. The class of b[i-1] in leads must not be the constant whole. next is the index of the
+// next byte. claimed is the number of values that a container declares, or -1 for any other value.
+// short reports that the error is due to b ending early.
 func scanRest(b []byte, i int, exts *extensions) (next, claimed int, short bool, err error) {
 	c := b[i-1]
 	l := leads[c]
@@ -205,19 +207,22 @@ func length(b []byte, w int) int {
 	return int(min(uint64(binary.BigEndian.Uint32(b)), math.MaxInt/4))
 }
 
-// extensions records which extensions a scan has found.
+// extensions records which msgpack extensions a scan has found, so that the decoder can avoid a
+// flaw in package msgpack.
 //
-// When package msgpack expects a map and finds an extension, it skips the extension's header and
-// decodes the body as the map. A field whose type changed from time.Time to a map may then appear
-// to have billions of entries, which causes a fatal out-of-memory error for one in 250 times with
-// fractional seconds. The package is therefore only given extensions that are times, and only times
-// whose body does not start like a map.
+// When that package expects a map and finds an extension, it skips the extension's header and
+// decodes the body as the map. If a field's type has changed from time.Time to a map, the stored
+// time may then look like a map with billions of entries, which causes a fatal out-of-memory error.
+// This happens for one in 250 time values that have fractional seconds. The package is therefore
+// given no extensions except times, and only times whose body does not start like a map (see
+// defused).
 type extensions struct {
 	armed   bool // there is a time whose body starts like a map
 	foreign int  // index of the first extension that is not a time, plus one; 0 if all are times
 }
 
-// note records an extension, given its first byte c, which is b[at], its type kind and its body.
+// note records an extension that a scan has found. at is the index of its first byte, and c is that
+// byte. kind is the extension's type.
 func (e *extensions) note(at int, c, kind byte, body []byte) {
 	isTime := int8(kind) == timeExtension && (c == 0xd6 || c == 0xd7 || c == 0xc7 && len(body) == 12 && body[0] < 0x80)
 	switch {
@@ -246,8 +251,9 @@ func (e *extensions) err(b []byte) error {
 // map.
 func likeMap(c byte) bool { return c >= 0x80 && c < 0x90 || c == 0xc0 || c|1 == 0xdf }
 
-// defused returns a copy of b in which every time whose body starts like a map is rewritten in its
-// long form, whose body does not. b must have been scanned.
+// defused returns a copy of b that is safe to pass to package msgpack; see extensions. Each time
+// whose body starts like a map is rewritten in the 12-byte form, which never starts like a map. b
+// must have been scanned.
 func defused(b []byte) []byte {
 	out := make([]byte, 0, len(b)+64)
 	last := 0

@@ -10,9 +10,9 @@ import (
 
 var schemas = map[*Adapter]func(reflect.Type) string{}
 
-// SetSchema sets the function that describes the documents that a produces for a type. It is for
-// adapters whose documents can change while the Go type keeps its name, and so its shape. It must
-// be called from an init function.
+// SetSchema sets the function that describes the documents that the adapter a produces for a type;
+// see [Schema]. An adapter needs this if its documents can change while the Go type keeps its name,
+// because [Shape] records only that name. SetSchema must be called from an init function.
 func SetSchema(a *Adapter, describe func(reflect.Type) string) { schemas[a] = describe }
 
 // Schema returns a hash of the descriptions of all adapted types that a value of type t can

@@ -25,9 +25,10 @@ type settlePlans struct {
 	root     bool // pointers or slices in a value can point into the value itself
 }
 
-// KeepSettled lists the library's own event types that cannot unsettle a state. They only insert
-// parts of their own decoded data, each part once and nested no deeper than it was, so the state
-// need not be walked after them. Only init functions write to it.
+// KeepSettled lists the library's own event types that leave a settled state settled, so that
+// Settle need not run after them. These events only move parts of their own decoded data into the
+// state. They insert each part once, and nest it no deeper than it was in the event. Only init
+// functions write to this map.
 var KeepSettled = map[reflect.Type]bool{}
 
 // SettlerOf returns the Settler for type t, for which Problems must report nothing. It returns nil
@@ -91,9 +92,12 @@ func (s *Settler) run(v any, keep, strict bool) error {
 	return err
 }
 
-// A settling is the state of one call to Settle. The first walk settles what it can in place and
-// detects whether anything is left. Only in that case do two more walks follow: one collects the
-// memory regions that the value refers to, and one repairs the value.
+// A settling is the state of one call to Settle, which walks the value up to three times.
+//
+// The first walk settles what it can in place, and is usually the only one. If it finds shared
+// memory or anything else that it cannot handle, two more walks follow. The second walk collects
+// the memory regions that the value refers to. The third walk, the repair, fixes the value or
+// reports an error with its path.
 type settling struct {
 	*settlePlans
 	spans      spans
@@ -107,7 +111,8 @@ type settling struct {
 
 var settlings = sync.Pool{New: func() any { return new(settling) }}
 
-// errUnsettled aborts any walk but the last.
+// errUnsettled aborts the first or second walk of Settle, so that the third walk deals with the
+// problem; see settling.
 var errUnsettled = errors.New("the value is not normalized")
 
 var errShared = errors.New("two parts of the value share memory: " + unshare)
@@ -147,8 +152,9 @@ func (w *settling) reset() {
 	w.collection, w.repair, w.depth, w.changed = nil, nil, 0, false
 }
 
-// wouldChange is called for a value that Settle changes, and returns an error in a strict walk. The
-// second walk continues, because it must collect all memory.
+// wouldChange is called for a value that Settle would change. It returns an error if w.strict is
+// set, as it is for Settler.Unsettled, and otherwise nil. During the second walk it always returns
+// nil, because that walk must continue to collect all memory regions.
 func (w *settling) wouldChange(format string, args ...any) error {
 	if !w.strict || w.collection != nil && w.repair == nil {
 		return nil
@@ -208,7 +214,9 @@ func (w *settling) walk(p *settlePlan, x slot) error {
 	return nil
 }
 
-// enter opens a map, an array or a struct, and leave closes it.
+// enter increments the nesting depth for a map, an array or a struct, and leave decrements it.
+// below is the number of further levels inside the value that the walk skips. enter fails if the
+// total exceeds maxDepth.
 func (w *settling) enter(below int) error {
 	if w.depth++; w.depth+below > maxDepth {
 		return w.fail("is %v", errTooDeep)
@@ -245,9 +253,10 @@ func (w *settling) structure(p *settlePlan, x slot) error {
 	return nil
 }
 
-// plainSlice is a shortcut of the first walk for the most common fields: slices that are nil, and
-// slices whose elements need no walk. It reports whether the field at x is done. If the slice
-// overlaps other memory it returns false, so that the regular path finds and reports the overlap.
+// plainSlice is a fast path of the first walk for the most common fields: slices that are nil, and
+// slices whose elements need no walk. It reports whether the field at x needs no further work. If
+// the slice overlaps other memory, it returns false, so that the regular path finds and reports the
+// overlap.
 func (w *settling) plainSlice(f *settlePart, x slot) bool {
 	start := x.address()
 	if start == 0 {
@@ -425,7 +434,8 @@ func (w *settling) any(x any) (settled any, changed bool, err error) {
 	return settled, changed, err
 }
 
-// held implements any.
+// held computes the results of settling.any, but without the error that a strict walk returns for a
+// value that would be replaced.
 func (w *settling) held(x any) (settled any, changed bool, err error) {
 	switch v := x.(type) {
 	case nil, bool, int64, float64, string:
@@ -474,7 +484,8 @@ func (w *settling) held(x any) (settled any, changed bool, err error) {
 	return w.convert(x)
 }
 
-// convert is like any, for a value that is not a document.
+// convert is like settling.any, for a value that is not a document. It returns the value that the
+// any would hold after a round trip.
 func (w *settling) convert(x any) (any, bool, error) {
 	_, tagged := nameInAny(reflect.TypeOf(x)) // Then it becomes a map, whatever its kind.
 	if k := reflect.TypeOf(x).Kind(); tagged || k == reflect.Pointer || k == reflect.Struct || k == reflect.Slice || k == reflect.Array || k == reflect.Map {
@@ -504,7 +515,7 @@ func (w *settling) convert(x any) (any, bool, error) {
 	return settled, true, err
 }
 
-// bytes is like any, for a byte slice. x holds v.
+// bytes is like settling.any, for a byte slice. v is the slice that x holds.
 func (w *settling) bytes(x any, v []byte) (any, bool, error) {
 	if v == nil {
 		return nil, true, nil
@@ -521,7 +532,7 @@ func (w *settling) bytes(x any, v []byte) (any, bool, error) {
 
 var anySize = anyType.Size()
 
-// list is like any, for a []any. x holds v.
+// list is like settling.any, for a []any. v is the slice that x holds.
 func (w *settling) list(x any, v []any) (any, bool, error) {
 	if v == nil {
 		return nil, true, nil

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// A region is the memory that a pointer, slice or map refers to. A map's region stands for the
-// entire map.
+// A region is the range of memory that a pointer, slice or map refers to. The region of a map is a
+// single byte at the map's address, which stands for the entire map.
 type region struct {
 	start, end uintptr // for a slice, up to its capacity
 	live       uintptr // total size of a slice's elements, up to its length
@@ -17,8 +17,8 @@ type region struct {
 	kind       reflect.Kind
 }
 
-// A collection holds the regions of a value that has shared memory, and the results of comparing
-// them.
+// A collection is the state of the second walk of Settle. It holds all memory regions that the
+// value refers to, and records which of them overlap.
 type collection struct {
 	met     []region
 	enough  int        // number of regions at which to compare them next
@@ -26,11 +26,13 @@ type collection struct {
 	fatal   *[2]region // two overlapping regions that copying cannot separate
 }
 
-// compareFirst is the number of regions after which they are first compared during the walk. The
-// walk of a cyclic value would otherwise never end.
+// compareFirst is the number of regions that the second walk collects before it first checks them
+// for overlaps. The check cannot wait until the walk ends, because the walk of a cyclic value would
+// never end.
 const compareFirst = 1024
 
-// add records a region. It returns an error to end the walk once enough is known.
+// add records a region. It returns errUnsettled to end the walk early if it finds an overlap that
+// copying cannot fix, or if most regions are repeats, as in a cyclic value.
 func (c *collection) add(r region) error {
 	c.met = append(c.met, r)
 	if len(c.met) < max(c.enough, compareFirst) {
@@ -76,9 +78,10 @@ func (c *collection) compare() {
 	}
 }
 
-// conflict reports whether two overlapping regions cannot be separated, because a pointer or a map
-// is reachable twice, or a pointer points to an element of a slice. A slice of an array that a
-// pointer points to is copied, like any other slice.
+// conflict reports whether two overlapping regions cannot be separated by copying a slice. That is
+// the case if a pointer or a map is reachable twice, or if a pointer points to an element of a
+// slice. It is not the case for a slice of an array that a pointer points to: that slice can be
+// copied, like any other.
 func conflict(a, b *region) bool {
 	if a.kind == reflect.Slice && b.kind == reflect.Slice {
 		return false
@@ -92,7 +95,8 @@ func conflict(a, b *region) bool {
 	return b.item <= a.item && b.start < a.start+a.live && a.start < b.end
 }
 
-// isCrowded reports whether a slice shares memory.
+// isCrowded reports whether r, the region of a slice, overlaps memory that several parts of the
+// value share.
 func (c *collection) isCrowded(r region) bool {
 	i, _ := slices.BinarySearchFunc(c.crowded, r.start, func(x region, at uintptr) int {
 		if x.end <= at {
@@ -103,8 +107,8 @@ func (c *collection) isCrowded(r region) bool {
 	return i < len(c.crowded) && c.crowded[i].start < r.end
 }
 
-// meet records the memory that a pointer, slice or map refers to. own means that a slice must be
-// copied.
+// meet records r, the memory that a pointer, slice or map refers to. The result own is true if r
+// belongs to a slice that shares memory, and the caller must replace that slice with a copy.
 func (w *settling) meet(r region) (own bool, err error) {
 	if w.collection == nil {
 		if !w.spans.add(r.start, r.end) {
@@ -218,8 +222,9 @@ func (w *settling) fail(format string, args ...any) error {
 	return w.repair.fail(format, args...)
 }
 
-// spans detects overlaps between ranges of memory. A few ranges are kept in a list and sorted.
-// Beyond that it uses a bitmap with one bit per byte, so that the cost per range stays constant.
+// spans detects overlaps between ranges of memory. It keeps up to fewSpans ranges in a list, which
+// it sorts to find overlaps. With more ranges it uses a bitmap with one bit per byte of memory, so
+// that the cost per range stays constant.
 type spans struct {
 	few   []span
 	table []block // hash table by number, with linear probing; its length is a power of two
@@ -240,8 +245,9 @@ const (
 	blockShift = 9
 )
 
-// add records a non-empty range. It returns false if the range is already known to overlap an
-// earlier one.
+// add records a non-empty range. It returns false if it finds that the range overlaps an earlier
+// one. While there are few ranges, add does not look for overlaps, so the caller must finally call
+// separate.
 func (s *spans) add(start, end uintptr) bool {
 	if len(s.few) < fewSpans {
 		s.few = append(s.few, span{start, end})

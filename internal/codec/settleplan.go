@@ -20,7 +20,7 @@ type settlePlan struct {
 	pairs     *plan        // of a map: provides scratch space for a key and a value
 }
 
-// A settlePart is a field of a struct.
+// A settlePart is the plan for settling one field of a struct.
 type settlePart struct {
 	path  string
 	at    offset
@@ -76,7 +76,7 @@ func (all *settlePlanner) of(t reflect.Type) *settlePlan {
 	return p
 }
 
-// needed reports whether the plan does anything.
+// needed reports whether a walk with the plan has anything to check or change.
 func (p *settlePlan) needed() bool {
 	switch p.op {
 	case settleNothing:
@@ -203,8 +203,9 @@ func heightOf(t reflect.Type) int {
 	return 0
 }
 
-// emptyIsNotZero reports whether omitempty can omit a non-zero value of t, which would be decoded
-// as the zero value. The fields of a struct are considered separately.
+// emptyIsNotZero reports whether omitempty can omit a value of t that is not the zero value, such
+// as an empty non-nil slice. Such a value changes in a round trip, because it is decoded as the
+// zero value. The function does not look at the fields of a struct, which have their own plans.
 func emptyIsNotZero(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Slice, reflect.Map, reflect.Float32, reflect.Float64: // -0 is empty
@@ -213,8 +214,9 @@ func emptyIsNotZero(t reflect.Type) bool {
 	return t != timeType && t.Implements(zeroerType)
 }
 
-// sites counts the pointer, slice and map types that can occur in a value of the root type. The
-// counts determine which of them can share memory.
+// sites counts, for each pointer, slice and map type, the places where that type can occur in a
+// value of the root type. The counts determine which of those types can share memory, and so must
+// be tracked by Settle.
 type sites struct {
 	root  reflect.Type
 	count map[reflect.Type]int // 2 means 2 or more
@@ -234,7 +236,8 @@ func sitesOf(root reflect.Type, typed bool) sites {
 	return s
 }
 
-// add records the sites in a value of t. many means that there may be several such values.
+// add counts the pointers, slices and maps that a value of type t can contain. many means that the
+// root value can contain several values of t.
 func (s *sites) add(t reflect.Type, many bool, open map[reflect.Type]bool) {
 	switch t.Kind() {
 	case reflect.Interface:
@@ -277,19 +280,20 @@ func (s *sites) add(t reflect.Type, many bool, open map[reflect.Type]bool) {
 	}
 }
 
-// opaque reports whether walks stop at a t, because its own methods are responsible for its
-// contents.
+// opaque reports whether Settle must not look inside a value of type t, because the type's own
+// encoding methods are responsible for its contents.
 func opaque(t reflect.Type) bool {
 	return t == timeType || t.Kind() != reflect.Pointer && encodesItself(t)
 }
 
-// documentTypes lists the types that a document holds by reference.
+// documentTypes lists the slice and map types of documents. Any interface may hold them, and their
+// memory can be shared.
 var documentTypes = []reflect.Type{
 	reflect.TypeFor[[]byte](), reflect.TypeFor[[]any](), reflect.TypeFor[map[string]any](), reflect.TypeFor[map[int64]any](),
 }
 
-// shared reports whether the memory that a t refers to can also be reached from elsewhere in the
-// root value.
+// shared reports whether the memory that a value of type t refers to can also be reached from
+// elsewhere in the root value.
 func (s *sites) shared(t reflect.Type) bool {
 	if s.count[t] == 2 {
 		return true
@@ -349,7 +353,8 @@ func within(t, u reflect.Type) bool {
 	return false
 }
 
-// alike reports whether a pointer to a t can be converted to a pointer to a u.
+// alike reports whether the type *t can be converted to *u, so that pointers of both types can
+// refer to the same memory.
 func alike(t, u reflect.Type) bool {
 	return t == u || t.Kind() == u.Kind() && reflect.PointerTo(t).ConvertibleTo(reflect.PointerTo(u))
 }

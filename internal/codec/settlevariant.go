@@ -5,7 +5,8 @@ import (
 	"sync"
 )
 
-// A settleVariant is how a Settler walks through interface values of one registered type.
+// A settleVariant is the plan for settling a value of one registered type that is held in an
+// interface.
 type settleVariant struct {
 	name   string
 	plan   *settlePlan // nil if the type never needs settling
@@ -52,8 +53,8 @@ func (w *settling) iface(p *settlePlan, x slot) error {
 	return err
 }
 
-// variant is like any for a value of a registered type. The value in an interface cannot be
-// modified, so it settles a copy.
+// variant is like settling.any, for a value of a registered type. It settles a copy of x, because a
+// value in an interface cannot be modified.
 func (w *settling) variant(v *settleVariant, x any) (settled any, changed bool, err error) {
 	if v.err != nil {
 		return nil, false, w.fail("%v", v.err)

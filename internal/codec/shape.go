@@ -130,13 +130,15 @@ type shaper struct {
 	documentsOnly bool // see DocumentsOnly
 }
 
-// number gives t the next number.
+// number assigns the next number to t, a struct or interface type. Later occurrences of t in the
+// shape are written as that number, as in "#2".
 func (s *shaper) number(t reflect.Type) {
 	s.numbered++
 	s.seen[t] = s.numbered
 }
 
-// fieldName writes what precedes the shape of field number i.
+// fieldName writes the name and alias of a struct's field, followed by a colon. i is the field's
+// index; every field but the first is preceded by a space.
 func (s *shaper) fieldName(i int, name, alias string) {
 	if i > 0 {
 		s.printf(" ")
@@ -386,7 +388,7 @@ func widens(a, b *shape) bool {
 }
 
 // sameName reports whether two Go type names denote the same type. One of them may lack its import
-// path.
+// path, as "url.URL" does compared with "net/url.URL".
 func sameName(a, b string) bool {
 	return a == b || strings.HasSuffix(a, "/"+b) || strings.HasSuffix(b, "/"+a)
 }
@@ -567,8 +569,8 @@ func (p *shapeParser) fields(s *shape, end byte) error {
 	}
 }
 
-// opaque reads the name of a type that encodes itself and, if it has MarshalMsg, its fields. s.text
-// begins at start.
+// opaque parses the rest of the shape of a type that encodes itself: the type's name and, if the
+// type has MarshalMsg, its fields. start is the index in p.text at which that shape begins.
 func (p *shapeParser) opaque(s *shape, start int) (*shape, error) {
 	for open := 1; open > 0; p.i++ {
 		if p.i == len(p.text) {

@@ -73,8 +73,9 @@ func (s *shape) variant(name string) *shape {
 	return nil
 }
 
-// variants compares the registered types of two interfaces. Paths start again at each type, so a
-// change is reported once, however many fields can hold the type.
+// variants compares the registered types of two interfaces. The path of each change starts at the
+// registered type, not at the field that holds the interface. A change is therefore reported once,
+// however many fields can hold the type.
 func (c *comparison) variants(a, b *shape) {
 	if slices.Contains(c.interfaces, [2]*shape{a, b}) {
 		return
