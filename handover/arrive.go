@@ -75,7 +75,8 @@ func (p *process) openUnlessServed(ctx context.Context) (*savepoint.DB, error) {
 		}
 	})
 	db, err := savepoint.OpenContext(ctx, p.Path, p.DB)
-	if err == nil && p.served() { // The listening process released the file for its successor, not for us.
+	// If a process is listening, it has released the file for its successor, not for this process.
+	if err == nil && p.served() {
 		return nil, errors.Join(savepoint.ErrLocked, giveBack(db))
 	}
 	return db, err
@@ -93,7 +94,8 @@ func (p *process) served() bool {
 // beginAlone starts serving db when there is no old process to take over from. After an error, db
 // is closed.
 func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
-	atomicfile.RemoveTemp(filepath.Dir(p.socket)) // Remove any extract that a killed process left behind.
+	// Remove any extract that a killed process left behind.
+	atomicfile.RemoveTemp(filepath.Dir(p.socket))
 	err := p.listen()
 	// The previous owner of the file may close its listener a moment after the file.
 	for deadline := time.Now().Add(p.Timeout); addressInUse(err) && time.Now().Before(deadline) && sleep(ctx, 10*time.Millisecond); {

@@ -37,7 +37,8 @@ func dialPrivate(path string) (*net.UnixConn, error) {
 
 // writeWithSocket writes a prefix of b together with the descriptor of socket.
 func writeWithSocket(c *net.UnixConn, b []byte, socket passable) (n int, err error) {
-	raw, err := socket.SyscallConn() // The File method could switch the socket to blocking mode in both processes.
+	// The File method could switch the socket to blocking mode in both processes.
+	raw, err := socket.SyscallConn()
 	if err != nil {
 		return 0, err
 	}

@@ -26,7 +26,9 @@ const (
 	searchTime   = 60 * time.Millisecond
 	machinesPage = 50
 	mostMachines = 1000
-	mostSorted   = 20_000 // with more machines than this, a search reads the latest records instead of sorting all heads
+	// With more than mostSorted machines, a search reads the latest records instead of sorting all
+	// heads.
+	mostSorted = 20_000
 )
 
 // A search is a request for machines.
