@@ -5,11 +5,13 @@ import (
 	"strings"
 )
 
-// A SharingCheck finds pointers and maps that a value reaches in two ways, and that would come back
-// as two copies. Unlike a Settler, it accepts everything else.
+// A SharingCheck finds pointers and maps that a value reaches by two different paths. Encoding and
+// decoding the value would turn such shared memory into two separate copies. A Settler also reports
+// other differences that encoding would cause; a SharingCheck ignores them.
 type SharingCheck struct{ settler *Settler }
 
-// SharingCheckOf returns the check for values of type t, or nil if they cannot share anything.
+// SharingCheckOf returns the check for values of type t, or nil if such values need no check, for
+// example because they contain no pointers, maps or interfaces.
 func SharingCheckOf(t reflect.Type) *SharingCheck {
 	refers := func(t reflect.Type) bool {
 		return t.Kind() == reflect.Pointer || t.Kind() == reflect.Map || t.Kind() == reflect.Interface
@@ -23,7 +25,8 @@ func SharingCheckOf(t reflect.Type) *SharingCheck {
 	return nil
 }
 
-// Check returns an error with both paths if what the pointer v points to shares a pointer or a map.
+// Check returns an error if the value that v points to reaches the same pointer or map by two
+// paths. The error names both paths.
 func (c *SharingCheck) Check(v any) error {
 	err := c.settler.Check(v)
 	if err == nil {

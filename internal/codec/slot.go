@@ -13,7 +13,7 @@ import (
 // A slot is the location in memory of a value whose type is known.
 type slot struct{ p unsafe.Pointer }
 
-// target returns the slot of what v points to.
+// target returns the slot of the value that the pointer v points to.
 func target(v reflect.Value) slot { return slot{v.UnsafePointer()} }
 
 // at returns a pointer to the value at x, whose type or underlying type is T.
@@ -37,7 +37,8 @@ func offsetOf(t reflect.Type, index []int) offset {
 
 func (x slot) field(at offset) slot { return slot{unsafe.Add(x.p, at)} }
 
-// bytes returns the slice at x, whose element type may be any kind of byte.
+// bytes returns the slice at x as a []byte. Its element type may be byte or a named type based on
+// byte.
 func (x slot) bytes() []byte { return *(*[]byte)(x.p) }
 
 // len returns the length of the slice at x, or -1 for a nil slice.
@@ -48,11 +49,12 @@ func (x slot) len() int {
 	return -1
 }
 
-// boxOf returns a read-only slot for the value in v. It is for types whose plan does not have
-// copied set.
+// boxOf returns a read-only slot for the value that the interface v holds, without copying the
+// value. It must not be used for a type whose plan.copied is true.
 func boxOf(v any) slot { return slot{(*[2]unsafe.Pointer)(unsafe.Pointer(&v))[1]} }
 
-// elements returns the slot of the elements of the slice at x.
+// elements returns the slot at which the elements of the slice at x start. Call element on the
+// result to reach one of them.
 func (x slot) elements() slot { return slot{*(*unsafe.Pointer)(x.p)} }
 
 // element returns the slot of element i of an array at x, whose elements have the given size.

@@ -7,7 +7,7 @@ import "reflect"
 // A slot is the location in memory of a value whose type is known.
 type slot struct{ v reflect.Value }
 
-// target returns the slot of what v points to.
+// target returns the slot of the value that the pointer v points to.
 func target(v reflect.Value) slot { return slot{v.Elem()} }
 
 // at returns a pointer to the value at x, whose type or underlying type is T.
@@ -30,7 +30,8 @@ func (x slot) field(at offset) slot {
 	return slot{x.v.FieldByIndex(at)}
 }
 
-// bytes returns the slice at x, whose element type may be any kind of byte.
+// bytes returns the slice at x as a []byte. Its element type may be byte or a named type based on
+// byte.
 func (x slot) bytes() []byte { return x.v.Bytes() }
 
 // len returns the length of the slice at x, or -1 for a nil slice.
@@ -41,17 +42,18 @@ func (x slot) len() int {
 	return x.v.Len()
 }
 
-// boxOf returns a read-only slot for the value in v.
+// boxOf returns a read-only slot for the value that the interface v holds.
 func boxOf(v any) slot {
 	c := reflect.New(reflect.TypeOf(v)).Elem()
 	c.Set(reflect.ValueOf(v))
 	return slot{c}
 }
 
-// elements returns the slot of the elements of the slice at x.
+// elements returns the slot at which the elements of the slice at x start. Call element on the
+// result to reach one of them.
 func (x slot) elements() slot { return x }
 
-// element returns the slot of element i of an array at x, whose elements have the given size.
+// element returns the slot of element i of the array or slice at x.
 func (x slot) element(i int, _ uintptr) slot { return slot{x.v.Index(i)} }
 
 // address returns the address that the pointer, slice or map at x refers to, or 0 for nil.

@@ -2,11 +2,13 @@ package codec
 
 import "time"
 
-// This file exports the rules for single values, so that packages graph and patch store leaf values
-// exactly as Marshal does. The functions that read take an index into bytes that Scan has accepted,
-// and return the index of what follows.
+// This file exports the functions that encode and decode single values, so that packages graph and
+// patch store numbers, strings and times exactly as Marshal does. The Read functions take b, which
+// Scan must have accepted, and the index i of a value in b. They return the index after that value
+// as next.
 
-// The limits of Marshal and Unmarshal.
+// Marshal and Unmarshal reject a value that is nested more than MaxDepth levels deep, or that has
+// more than MaxElements elements in total.
 const (
 	MaxDepth    = maxDepth
 	MaxElements = maxElements
@@ -15,7 +17,7 @@ const (
 // A Class is the general type of an encoded value.
 type Class uint8
 
-// The classes. Other stands for nil, booleans, floats and times.
+// The classes of encoded values. Other stands for nil, booleans, floats and times.
 const (
 	Other Class = iota
 	Integer
@@ -65,10 +67,10 @@ func AppendFloat(b []byte, f float64) []byte { return appendFloat(b, f) }
 // AppendString appends a string.
 func AppendString(b []byte, s string) []byte { return appendText(b, s) }
 
-// AppendBinary appends bytes, or nil for a nil slice.
+// AppendBinary appends v as a msgpack binary value. If v is nil, it appends the encoding of nil.
 func AppendBinary(b, v []byte) []byte { return appendBytes(b, v) }
 
-// AppendTime appends an instant.
+// AppendTime appends t as a msgpack timestamp, which has no time zone.
 func AppendTime(b []byte, t time.Time) []byte { return appendTime(b, t) }
 
 // AppendArray appends the header of an array of n elements.
@@ -77,13 +79,13 @@ func AppendArray(b []byte, n int) []byte { return appendCount(b, n, 0x90) }
 // AppendMap appends the header of a map of n entries.
 func AppendMap(b []byte, n int) []byte { return appendCount(b, n, 0x80) }
 
-// ReadInt reads a number that an int64 holds exactly.
+// ReadInt reads the number at b[i]. ok is false unless an int64 can represent it exactly.
 func ReadInt(b []byte, i int) (n int64, next int, ok bool) { return readInt(b, i) }
 
-// ReadUint reads a number that a uint64 holds exactly.
+// ReadUint reads the number at b[i]. ok is false unless a uint64 can represent it exactly.
 func ReadUint(b []byte, i int) (n uint64, next int, ok bool) { return readUint(b, i) }
 
-// ReadFloat reads a number that a float64 holds exactly.
+// ReadFloat reads the number at b[i]. ok is false unless a float64 can represent it exactly.
 func ReadFloat(b []byte, i int) (f float64, next int, ok bool) { return readFloat(b, i, 53) }
 
 // ReadString returns the bytes of a string, without copying them.
@@ -97,7 +99,7 @@ func ReadBytes(b []byte, i int) (s []byte, next int, ok bool) {
 	return readText(b, i)
 }
 
-// ReadTime reads an instant, in UTC.
+// ReadTime reads the timestamp at b[i] and returns it in UTC.
 func ReadTime(b []byte, i int) (t time.Time, next int, ok bool) {
 	switch c := b[i]; {
 	case (c == 0xd6 || c == 0xd7) && b[i+1] == 0xff, c == 0xc7 && b[i+1] == 12 && b[i+2] == 0xff:
@@ -106,10 +108,12 @@ func ReadTime(b []byte, i int) (t time.Time, next int, ok bool) {
 	return t, i, false
 }
 
-// ReadArray reads the header of an array. For any other value, n is 0.
+// ReadArray reads the header of the array at b[i]. It returns the number of elements and the index
+// of the first element. If the value is not an array, ok is false and n is 0.
 func ReadArray(b []byte, i int) (n, next int, ok bool) { return readHeader(b, i, array) }
 
-// ReadMap reads the header of a map. For any other value, n is 0.
+// ReadMap reads the header of the map at b[i]. It returns the number of entries and the index of
+// the first key. If the value is not a map, ok is false and n is 0.
 func ReadMap(b []byte, i int) (n, next int, ok bool) { return readHeader(b, i, mapping) }
 
 func readHeader(b []byte, i int, class uint8) (n, next int, ok bool) {
@@ -119,7 +123,7 @@ func readHeader(b []byte, i int, class uint8) (n, next int, ok bool) {
 	return n, next, true
 }
 
-// Lookup returns the index of the value that the map at b[i] has under a string key.
+// Lookup finds a string key in the map at b[i], and returns the index in b of the key's value.
 func Lookup(b []byte, i int, key string) (at int, ok bool) {
 	n, i, ok := ReadMap(b, i)
 	for ; ok && n > 0; n-- {
@@ -131,8 +135,8 @@ func Lookup(b []byte, i int, key string) (at int, ok bool) {
 	return 0, false
 }
 
-// fixedSizes maps the first byte of a value to its size, or to 0 if that byte does not determine
-// it.
+// fixedSizes maps the first byte of an encoded value to the size of the entire value in bytes. An
+// entry is 0 if the first byte alone does not determine the size.
 var fixedSizes = func() (t [256]uint8) {
 	for c := range t {
 		switch l := leads[c]; {
@@ -145,7 +149,8 @@ var fixedSizes = func() (t [256]uint8) {
 	return t
 }()
 
-// Skip returns the index after n values.
+// Skip skips n consecutive encoded values, starting at b[i], and returns the index after the last
+// one.
 func Skip(b []byte, i, n int) int {
 	for ; n > 0; n-- {
 		switch c := b[i]; {

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// TypeNameOf returns the registered name in doc, if doc is the stored form of an interface value.
-// Otherwise it returns "".
+// TypeNameOf returns the registered name of the concrete type, if doc is the stored form of an
+// interface value: a map with the keys TypeKey and ValueKey. Otherwise it returns "".
 func TypeNameOf(doc any) string {
 	m, _ := doc.(map[string]any)
 	if len(m) != 2 {
@@ -21,10 +21,12 @@ func TypeNameOf(doc any) string {
 	return name
 }
 
-// variantPath returns how paths name the value of a registered type: `(fireball)`.
+// variantPath returns the element of a field path that stands for a value of the type registered
+// under name. It is the name in parentheses, such as "(fireball)".
 func variantPath(name string) string { return "(" + name + ")" }
 
-// VariantOfPath returns the name in a Change.Path that refers to a registered type as a whole.
+// VariantOfPath returns the name of a registered type if path, a Change.Path, refers to the type
+// itself and not to one of its fields. For "(fireball)" it returns "fireball".
 func VariantOfPath(path string) (name string, ok bool) {
 	if !strings.HasPrefix(path, "(") || !strings.HasSuffix(path, ")") {
 		return "", false
@@ -32,7 +34,8 @@ func VariantOfPath(path string) (name string, ok bool) {
 	return path[1 : len(path)-1], true
 }
 
-// unregisteredError returns the error for an interface with methods that holds a t.
+// unregisteredError returns the error for an interface with methods that holds a value of the
+// unregistered type t.
 func unregisteredError(t reflect.Type) error {
 	other := reflect.PointerTo(t)
 	if t.Kind() == reflect.Pointer {
@@ -52,7 +55,8 @@ func checkVariant(t reflect.Type) error {
 	return nil
 }
 
-// iface appends the value of an interface with methods.
+// iface appends the value at x, whose type is an interface with methods. The concrete type must be
+// registered.
 func (w *writer) iface(b []byte, p *plan, x slot) []byte {
 	v := p.value(x).Interface()
 	if v == nil {
@@ -67,7 +71,8 @@ func (w *writer) iface(b []byte, p *plan, x slot) []byte {
 	return w.variant(b, name, v)
 }
 
-// variant appends v, whose type is registered under name.
+// variant appends v in the stored form of an interface value: a map with the registered name of v's
+// type under TypeKey, and v under ValueKey.
 func (w *writer) variant(b []byte, name string, v any) []byte {
 	p := planOf(reflect.TypeOf(v))
 	if err := checkVariant(p.typ); err != nil {
@@ -84,15 +89,17 @@ func (w *writer) variant(b []byte, name string, v any) []byte {
 	return b
 }
 
-// A tagged is the stored form of an interface value.
+// A tagged describes the stored form of an interface value, which is a map with the registered name
+// of the concrete type under TypeKey and the concrete value under ValueKey.
 type tagged struct {
 	name  string
 	value int // the index of the concrete value
 	end   int // the index after the map
 }
 
-// readTagged reports whether the value at b[i] is a map with exactly the keys TypeKey, which holds
-// a string, and ValueKey. b has been scanned.
+// readTagged parses the value at b[i] as the stored form of an interface value. ok is false unless
+// the value is a map with exactly the keys TypeKey and ValueKey, and TypeKey holds a string. Scan
+// must have accepted b.
 func readTagged(b []byte, i int) (t tagged, ok bool) {
 	n, i, ok := readCount(b, i, mapping)
 	if !ok || n != 2 {
@@ -119,7 +126,8 @@ func readTagged(b []byte, i int) (t tagged, ok bool) {
 	return t, true
 }
 
-// iface reads the value of an interface with methods.
+// iface decodes the value at r.b[i] into x, whose type is an interface with methods. It returns the
+// index after the value.
 func (r *reader) iface(p *plan, i int, x slot) (int, *ShapeError) {
 	if r.b[i] == 0xc0 {
 		return i + 1, nil
@@ -148,9 +156,10 @@ func (r *reader) iface(p *plan, i int, x slot) (int, *ShapeError) {
 	return tag.end, nil
 }
 
-// variant reads the concrete value of tag, whose type is t.
+// variant decodes the concrete value that tag locates into a new value of type t.
 func (r *reader) variant(t reflect.Type, tag tagged) (reflect.Value, *ShapeError) {
-	// The path that Drop gets starts at the registered type, wherever the value is.
+	// The path that is passed to Decoder.Drop starts at the registered type, regardless of where
+	// the value is nested.
 	in := reader{b: r.b, exts: r.exts, drop: r.drop, typed: r.typed}
 	if r.drop != nil {
 		in.open = []openField{{name: variantPath(tag.name)}}
@@ -182,9 +191,12 @@ func (p *parser) variant(at int) (_ any, ok bool, _ error) {
 	return v.Interface(), true, nil
 }
 
-// untagged is called after the value at b[i] failed to fit p. It accepts the stored form of an
-// interface value whose concrete type is p's: that is what a migration produces when it puts a
-// value of a registered type into a document. For any other value it returns failed.
+// untagged makes a second attempt after the value at r.b[i] could not be decoded into p's type.
+// failed is the error of the first attempt.
+//
+// If the value is the stored form of an interface value, and its concrete type is p's type,
+// untagged decodes the concrete value into x. A migration produces this form when it puts a value
+// of a registered type into a document. For any other value, untagged returns failed.
 func (r *reader) untagged(p *plan, i int, x slot, failed *ShapeError) (int, *ShapeError) {
 	tag, ok := readTagged(r.b, i)
 	// The first attempt must have stopped before the concrete value. Otherwise nested values would
@@ -212,7 +224,8 @@ func mapsToInterfaces(p *plan) bool {
 	return p.typ.Kind() == reflect.Map && planOf(p.typ).holdsAny
 }
 
-// normalizeAny returns the document of an any that holds v.
+// normalizeAny converts v, the value in an any, to a document. A value of a registered type keeps
+// the name of its type.
 func normalizeAny(v any, depth int) (any, error) {
 	if _, ok := nameInAny(reflect.TypeOf(v)); ok {
 		held := v // Only this copy escapes to the heap.
@@ -221,16 +234,17 @@ func normalizeAny(v any, depth int) (any, error) {
 	return normalize(v, depth)
 }
 
-// normalizeInterface returns the document of v, an interface that has methods or holds a
-// registered type.
+// normalizeInterface converts the interface value v to a document that includes the name of the
+// concrete type. It is for interfaces that have methods or hold a registered type.
 func normalizeInterface(v reflect.Value, depth int) (any, error) {
 	ptr := reflect.New(v.Type())
 	ptr.Elem().Set(v)
 	return throughBytes(ptr.Interface(), depth)
 }
 
-// memoryOfVariant estimates the memory of an interface value from the size of its encoding. Unlike
-// a walk through the value, that ends even if a type that encodes itself hides a cycle.
+// memoryOfVariant estimates how many bytes of memory the value in an interface uses, from the size
+// of its encoding. It does not traverse the value, because a type with its own encoding methods may
+// contain a pointer cycle, and the traversal would never end.
 func memoryOfVariant(v any) int64 {
 	t := reflect.TypeOf(v)
 	if _, ok := NameOfType(t); !ok {

@@ -18,14 +18,14 @@ import (
 type writer struct {
 	err   error
 	path  string // where err occurred
-	depth int    // maps and arrays that are open
-	hops  int    // pointers and anys that are open
+	depth int    // number of enclosing maps and arrays
+	hops  int    // number of enclosing pointers and anys
 	odd   bool   // a map may have keys that are not valid in a document
 
 	scratch *scratch // taken from the pool at the first map
 }
 
-// write appends the value at x, which is of the type of p.
+// write appends the encoding of the value at x. p is the plan for the value's type.
 func (w *writer) write(b []byte, p *plan, x slot) []byte {
 	switch p.op {
 	case opBool:
@@ -93,7 +93,8 @@ func (w *writer) write(b []byte, p *plan, x slot) []byte {
 // under prepends the enclosing field or element to the error's path.
 func (w *writer) under(format string, args ...any) { w.path = fmt.Sprintf(format, args...) + w.path }
 
-// enter opens a map or an array.
+// enter records that the writer has entered a map or an array, and reports whether encoding can
+// continue. It sets w.err if the nesting is too deep. The caller decrements w.depth afterwards.
 func (w *writer) enter() bool {
 	w.depth++
 	if w.depth > maxDepth && w.err == nil {
@@ -102,8 +103,9 @@ func (w *writer) enter() bool {
 	return w.err == nil
 }
 
-// hop enters a pointer or an any. Its limit stops cycles that do not pass through a map or an
-// array, which enter would not catch.
+// hop records that the writer follows a pointer or enters an any, and reports whether encoding can
+// continue. It sets w.err after too many nested hops. This stops cycles that pass through no map or
+// array, which enter would not catch. The caller decrements w.hops afterwards.
 func (w *writer) hop() bool {
 	w.hops++
 	if w.hops > 16*maxDepth && w.err == nil {
@@ -120,7 +122,7 @@ func (w *writer) pointer(b []byte, p *plan, v reflect.Value) []byte {
 	return b
 }
 
-// any appends the value in v.
+// any appends the encoding of the value that the interface v holds.
 func (w *writer) any(b []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
@@ -152,7 +154,8 @@ func (w *writer) any(b []byte, v any) []byte {
 	return b
 }
 
-// boxed appends the value in v, which has p's type.
+// boxed appends the encoding of the value that the interface v holds. p is the plan for the value's
+// concrete type.
 func (w *writer) boxed(b []byte, p *plan, v any) []byte {
 	switch {
 	case p.op == opPointer:
@@ -203,7 +206,7 @@ func (w *writer) structure(b []byte, p *plan, x slot) []byte {
 	return b
 }
 
-// some appends a struct whose fields may be omitted.
+// some appends a struct that has omitempty fields, and leaves out the ones that are empty.
 func (w *writer) some(b []byte, p *plan, x slot) []byte {
 	n, start := 0, len(b)
 	b = append(b, 0)
@@ -222,9 +225,9 @@ func (w *writer) some(b []byte, p *plan, x slot) []byte {
 
 type zeroer interface{ IsZero() bool }
 
-// isEmpty reports whether omitempty omits the value at x. It follows package msgpack, where a
-// struct is empty if all its fields are omitted. The exception is a type that encodes itself, which
-// may have no exported fields and is not judged by them.
+// isEmpty reports whether the omitempty option omits the value at x. As in package msgpack, a
+// struct is empty if all its fields are omitted. That rule does not apply to a type with its own
+// encoding methods, because such a type may have no exported fields at all.
 func (p *plan) isEmpty(x slot) bool {
 	if p.op == opText && !p.zeroer {
 		return *at[string](x) == ""
@@ -328,7 +331,8 @@ func (w *writer) mapping(b []byte, p *plan, x slot) []byte {
 	return b
 }
 
-// sort sorts the entries of a map by key. They take up all of b[start:].
+// sort reorders the encoded entries of a map by key, in place. The entries must take up all of
+// b[start:].
 func (w *writer) sort(b []byte, start int, entries []mapEntry) []byte {
 	order := func(e, f mapEntry) int {
 		if e.number != f.number {
@@ -357,25 +361,27 @@ func (w *writer) sort(b []byte, start int, entries []mapEntry) []byte {
 	return b
 }
 
-// A mapEntry locates a key and its value in the output. The key starts at from, the bytes that it
-// is sorted by at text, and the value at value.
+// A mapEntry holds the indexes of one map entry in the output. The entry spans from:to, and its
+// value starts at value. The bytes text:value are the part of the key by which entries are sorted.
 type mapEntry struct {
 	number                uint64 // the sort key, if the key is an integer
 	from, text, value, to int
 }
 
-// A mapPair is scratch space for a key and its value.
+// A mapPair holds reusable variables for one key and one value of a map, which are used while the
+// map is encoded or decoded.
 type mapPair struct {
 	key, elem     reflect.Value
 	keyAt, elemAt slot
 	iter          reflect.MapIter
 
-	// For keys that are converted to strings.
+	// These fields are used only for keys that are converted to strings.
 	spare reflect.Value // a second key
 	text  []byte
 }
 
-// pair returns a pair for the map type of p, both zero. Call release after the last use.
+// pair returns a mapPair for the map type of p, with a zero key and a zero value. It comes from a
+// pool, so call its release method after the last use.
 func (p *plan) pair() *mapPair {
 	if m, ok := p.pairs.Get().(*mapPair); ok {
 		return m

@@ -1,6 +1,6 @@
-// Package contract detects an engine that violates the contract documented in package engine. The
-// result of such a call is discarded, and the call fails with an error that matches
-// engine.ErrContract and names the violated rule.
+// Package contract detects when an engine violates the contract documented in package engine. It
+// discards the result of the offending call, and returns an error that matches engine.ErrContract
+// and names the violated rule.
 package contract
 
 import (
@@ -22,21 +22,23 @@ type Checked struct {
 // New wraps e in a Checked. Use As to reach its optional interfaces.
 func New(e engine.Engine) *Checked { return &Checked{Engine: e} }
 
-// Begin sets the last position that was assigned before the first Commit.
+// Begin tells c the last position that the store has assigned so far, so that c can check the
+// positions of new records. Call it before the first Commit.
 func (c *Checked) Begin(pos uint64) { c.pos = pos }
 
 // Layer is an engine that wraps another engine.
 type Layer interface {
 	engine.Engine
 	Inner() engine.Engine
-	// Around wraps ability, an optional interface of the inner engine, in the layer's behavior.
-	// want is a pointer to a variable of that interface type.
+	// Around returns a wrapper that adds the layer's behavior to ability, which implements an
+	// optional interface of the inner engine, such as engine.Feeder. The type of want tells which
+	// interface is meant: for example, want is an *engine.Feeder.
 	Around(want, ability any) any
 }
 
-// As returns an engine's optional interface T, such as engine.Feeder. If e is a Checked, the
-// results are validated. If e is a Layer, As returns the inner engine's interface, wrapped by the
-// layer.
+// As returns e as the optional interface T, such as engine.Feeder, and reports whether e supports
+// T. If e is a Checked, the returned value validates the engine's results. If e is a Layer, As
+// returns the inner engine's T, wrapped by Layer.Around.
 func As[T any](e engine.Engine) (ability T, ok bool) {
 	if l, layered := e.(Layer); layered {
 		if ability, ok = As[T](l.Inner()); ok {
@@ -68,8 +70,8 @@ func broken(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", engine.ErrContract, fmt.Errorf(format, args...))
 }
 
-// Commit implements engine.Engine. An invalid result leaves it unknown what was stored, so the
-// error matches engine.ErrInDoubt.
+// Commit implements engine.Engine. If the engine returns an invalid result, it is unknown what was
+// stored, so the error matches engine.ErrInDoubt.
 func (c *Checked) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	clear(out)
 	err := c.Engine.Commit(ctx, steps, out)
@@ -145,7 +147,8 @@ func (c *Checked) Load(ctx context.Context, machine string, want engine.LoadRang
 	return head, err
 }
 
-// items tracks the items that one Load has delivered.
+// items validates the snapshots and events that one call of Load delivers: their order, their range
+// and their number.
 type items struct {
 	want     engine.LoadRange
 	wrong    error
@@ -185,7 +188,8 @@ func (o *items) next(it *engine.Item) error {
 	return nil
 }
 
-// end checks the head against the delivered items.
+// end returns an error if the head that Load returned is invalid, or contradicts the items that
+// Load delivered.
 func (o *items) end(h *engine.Head) error {
 	switch {
 	case h.Number == 0 && (o.n > 0 || h.Seq != 0 || h.Pos != 0 || len(h.Bytes) > 0):
@@ -281,7 +285,8 @@ func (q querier) Query(ctx context.Context, want engine.Query, fn func(engine.Re
 	return err
 }
 
-// positions tracks the positions of the records that a call has delivered.
+// positions validates the positions of the records that one call of Feed or Query delivers: their
+// order, their range and their number.
 type positions struct {
 	after, before uint64
 	newest        bool

@@ -1,8 +1,9 @@
 // Package csvfile reads tables with a header row, as spreadsheets and database tools save them.
 //
-// The separator may be a comma, a semicolon, a tab or a pipe, or the one that a first line such as
-// "sep=;" declares. Lines may end in LF, CRLF or CR. Titles above the header, blank rows, repeated
-// headers, and the rule and row count that psql prints are skipped.
+// The separator may be a comma, a semicolon, a tab or a pipe, or the character that a first line
+// such as "sep=;" declares. Lines may end in LF, CRLF or CR. Title lines above the header, blank
+// rows and repeated headers are skipped. So are the line of dashes and the row count that psql
+// prints.
 package csvfile
 
 import (
@@ -43,10 +44,12 @@ func (r *Reader) Has(name string) bool {
 // Header returns the column names as the file spells them.
 func (r *Reader) Header() []string { return r.header }
 
-// psqlDecoration matches the rule below the header and the row count in the output of psql.
+// psqlDecoration matches two lines that psql adds to a table: the dashes below the header, and the
+// row count, such as "(3 rows)".
 var psqlDecoration = regexp.MustCompile(`^(-+(\+-+)+|\([0-9]+ rows?\))$`)
 
-// Read returns the cells of the next row by the names that were passed to ReadHeader, or io.EOF.
+// Read returns the cells of the next row, keyed by the column names that were passed to ReadHeader.
+// After the last row it returns io.EOF.
 func (r *Reader) Read() (map[string]string, error) {
 	for {
 		cells, err := r.rows.next()

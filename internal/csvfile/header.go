@@ -28,12 +28,14 @@ var separatorLine = regexp.MustCompile(`^"?(?i:sep)=([\t !#-~])"?[,;\t]*[\r\n]`)
 type candidate struct {
 	line, offset int
 	separator    byte
-	matches      int // expected names
-	filled       int // non-blank cells
+	matches      int // number of expected column names in the line
+	filled       int // number of non-blank cells
 }
 
-// beats reports whether c is more likely the header than an earlier candidate. A title may
-// consist of a column's name, so a single cell loses a tie.
+// beats reports whether c is more likely to be the header than an earlier candidate. The candidate
+// that matches more column names wins. In a tie, c wins if it has more non-blank cells and the
+// earlier candidate is either the same line or a single cell. A single cell is probably a title
+// that happens to equal a column name.
 func (c candidate) beats(earlier candidate) bool {
 	if c.matches != earlier.matches {
 		return c.matches > earlier.matches
@@ -41,9 +43,10 @@ func (c candidate) beats(earlier candidate) bool {
 	return c.filled > earlier.filled && (c.line == earlier.line || earlier.filled == 1)
 }
 
-// ReadHeader finds the header and the separator: the line and separator that yield the most of
-// the given column names. A name that no column has exactly may differ in case, spaces,
-// underscores and hyphens. It is an error if one of the names fits two columns.
+// ReadHeader finds the header line and the separator. It chooses the combination that yields the
+// most of the given column names. If no column has exactly a given name, a column also matches if
+// it differs only in case, spaces, underscores and hyphens. It is an error if a name matches two
+// columns.
 func (r *Reader) ReadHeader(names []string) error {
 	head, readErr := r.in.Peek(headSize)
 	separators, first := []byte(",;\t|"), 0
@@ -82,7 +85,9 @@ func (r *Reader) ReadHeader(names []string) error {
 	return r.readColumns(names)
 }
 
-// whyNoHeader prefers an encoding or read error to ErrNoHeader.
+// whyNoHeader returns the error for a file in which no header was found. If the text is wrongly
+// encoded or could not be read, it returns that error, which is the likely cause. Otherwise it
+// returns ErrNoHeader.
 func (r *Reader) whyNoHeader(lines []headLine, readErr error) error {
 	for n, line := range lines {
 		truncated := readErr == nil && line.offset+len(line.text) == headSize
@@ -97,7 +102,8 @@ func (r *Reader) whyNoHeader(lines []headLine, readErr error) error {
 	return ErrNoHeader
 }
 
-// count sets matches and filled from the first row of text. A malformed row has neither.
+// count parses the first row of text, and sets c.matches and c.filled from its cells. Both stay 0
+// if the row is malformed.
 func (c *candidate) count(text []byte, expected map[string]bool) {
 	cells, _ := newSplitter(bufio.NewReader(bytes.NewReader(text)), c.separator, 1, headSize).next()
 	matched := map[string]bool{}
@@ -158,7 +164,7 @@ type headLine struct {
 
 var lineEnd = regexp.MustCompile(`\r\n?|\n`)
 
-// linesOf returns the first headLines lines of head.
+// linesOf splits head, the start of the file, into lines. It returns at most headLines lines.
 func linesOf(head []byte) (lines []headLine) {
 	offset := 0
 	for _, end := range lineEnd.FindAllIndex(head, headLines) {

@@ -11,11 +11,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
-// maxColumns bounds the memory for a row that consists of separators.
+// maxColumns is the maximum number of cells in a row. It limits the memory needed for a row that
+// consists only of separators.
 const maxColumns = 16384
 
-// A splitter passes one row at a time to encoding/csv, which has no size limit, does not accept
-// CR as a line ending, and cannot allow quotes inside a cell without also allowing unclosed ones.
+// A splitter finds the end of each row itself, and passes one row at a time to encoding/csv. That
+// works around three limitations of encoding/csv: it has no size limit, it does not accept CR as a
+// line ending, and it cannot allow quotes inside a cell without also allowing unclosed quotes.
 type splitter struct {
 	line     int // where the latest row starts, or where the latest error is
 	nextLine int
@@ -24,7 +26,7 @@ type splitter struct {
 	separator byte
 	limit     int
 	row       []byte
-	source    bytes.Reader // of parser
+	source    bytes.Reader // the input of parser
 	parser    *csv.Reader
 }
 
@@ -35,7 +37,8 @@ func newSplitter(in *bufio.Reader, separator byte, line, limit int) *splitter {
 	return s
 }
 
-// next returns the cells of the next row, none for an empty line, or io.EOF.
+// next returns the cells of the next row. It returns no cells for an empty line, and io.EOF at the
+// end of the input.
 func (s *splitter) next() ([]string, error) {
 	s.line = s.nextLine
 	if err := s.scan(); err != nil || len(s.row) == 0 {
@@ -54,7 +57,7 @@ func (s *splitter) next() ([]string, error) {
 	return s.parser.Read()
 }
 
-// The positions within a cell.
+// The states of splitter.scan while it reads a cell.
 const (
 	atStart   = iota // nothing but spaces so far
 	unquoted         // a quote is an ordinary character
@@ -65,7 +68,7 @@ const (
 
 // scan reads a row into s.row, without its line ending and without spaces around quoted cells.
 func (s *splitter) scan() error {
-	if s.peekIs("\uFEFF") { // of a concatenated file
+	if s.peekIs("\uFEFF") { // the byte order mark of a concatenated file
 		s.in.Discard(len("\uFEFF"))
 	}
 	s.row = s.row[:0]

@@ -14,10 +14,9 @@ import (
 
 // Engine wraps another engine. It encrypts the machines of selected kinds, each with its own key,
 // and decrypts them on reads.
-//
-//   - The head, events and snapshots of such a machine are encrypted, and the only event term
-//     passed to the inner engine is the time. The phase, the version, and the number and size of
-//     the values remain visible.
+//   - The head, events and snapshots of such a machine are encrypted. Of an event's searchable
+//     fields (engine.Terms), only the time is passed to the inner engine. The phase, the version,
+//     and the number and size of the values remain visible.
 //   - A machine that was stored before its kind was selected is read as it is, and is encrypted
 //     from its next write on.
 //   - If a key is missing, the error matches keystore.ErrNoKey, and nothing is stored.
@@ -25,9 +24,10 @@ type Engine struct {
 	engine.Engine
 	keys *Keyring
 
-	// readsTerms is set if the inner engine reads the terms of events from their bytes, in which
-	// case encrypted events match every query. For any other engine, the terms are removed from
-	// queries.
+	// readsTerms is set if the inner engine reads the searchable fields of an event (engine.Terms)
+	// from the event's bytes. Such an engine treats an encrypted event as matching every query. Any
+	// other engine would miss encrypted events, so the conditions on those fields are removed from
+	// its queries.
 	readsTerms bool
 
 	kinds sync.Map // the names of the kinds whose machines are encrypted
@@ -42,16 +42,17 @@ func New(e engine.Engine, s keystore.Store, readsTerms bool) *Engine {
 	return &Engine{Engine: e, keys: newKeyring(s), readsTerms: readsTerms}
 }
 
-// Erase enables encryption for the machines of a kind. Each machine needs a key before its first
-// Commit; see MakeKey.
+// Erase makes the machines of a kind erasable by enabling encryption for them. It deletes nothing.
+// Each machine needs a key before its first Commit; see MakeKey.
 func (e *Engine) Erase(kind string) { e.kinds.Store(kind, true) }
 
-// Belong sets the database that owns the engine. No key may be created or deleted before it is
-// called.
+// Belong sets the database that owns the engine's keys. It must be called before any key is created
+// or deleted.
 func (e *Engine) Belong(o Owner) { e.keys.owner = o }
 
-// MakeKey creates a key for a machine, unless it has one. begins means that the write creates the
-// machine, in which case a cached key may belong to a purged machine with the same ID.
+// MakeKey creates a key for a machine, unless the machine already has one. begins reports whether
+// the upcoming write creates the machine. In that case a cached key may be left over from a purged
+// machine with the same ID, so it is used only if the key store still has it.
 func (e *Engine) MakeKey(ctx context.Context, machine string, begins bool) error {
 	s, known := e.keys.known(machine)
 	switch {
@@ -99,8 +100,9 @@ func (e *Engine) endPurges(steps []engine.Step) {
 	}
 }
 
-// purged reports whether the machine whose values were encrypted with a secret no longer exists. A
-// reader can copy a value just before a purge, and look for its key just after.
+// purged reports whether the machine that was encrypted with the secret id has been purged. This
+// explains a missing key: a reader may copy a value just before a purge, and look for its key just
+// after.
 func (e *Engine) purged(ctx context.Context, machine string, id record.SecretID) bool {
 	head, err := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil)
 	now, _ := record.SecretOfHead(head.Bytes)
@@ -137,8 +139,9 @@ func secretOf(it *engine.Item) (id record.SecretID, encrypted bool) {
 // Inner returns the wrapped engine.
 func (e *Engine) Inner() engine.Engine { return e.Engine }
 
-// Around wraps ability, an optional interface of the inner engine, so that its results are
-// decrypted. want is a pointer to a variable of that interface type.
+// Around implements contract.Layer. ability is an optional interface of the inner engine, such as
+// engine.Feeder, and Around wraps it so that its results are decrypted. The type of want tells
+// which interface is meant: for example, want is an *engine.Feeder.
 func (e *Engine) Around(want, ability any) any {
 	switch want.(type) {
 	case *engine.Feeder:
@@ -186,7 +189,8 @@ func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 	return e.commitOthers(ctx, encrypted, out, refused)
 }
 
-// commitOthers commits the steps that were not rejected.
+// commitOthers commits the steps whose indexes are not in refused. The result of each refused step
+// is its error from refused.
 func (e *Engine) commitOthers(ctx context.Context, steps []engine.Step, out []engine.Result, refused map[int]error) (err error) {
 	var others []engine.Step
 	for i := range steps {
@@ -208,8 +212,8 @@ func (e *Engine) commitOthers(ctx context.Context, steps []engine.Step, out []en
 	return err
 }
 
-// sealAll returns a copy of a step's writes in which those to erasable machines are encrypted. It
-// returns nil if there are no such writes.
+// sealAll returns a copy of a step's writes, with the writes to erasable machines encrypted. It
+// returns nil if no write needs encryption.
 func (e *Engine) sealAll(ctx context.Context, writes []engine.Write) (sealed []engine.Write, err error) {
 	for i := range writes {
 		w := &writes[i]
@@ -261,8 +265,8 @@ func sealEvent(machine string, seq uint64, ev *engine.Event, s *record.Secret) e
 	return engine.Event{Bytes: s.SealEvent(machine, seq, ev.Bytes), Terms: engine.Terms{Time: ev.Terms.Time}}
 }
 
-// SealSnapshot returns a snapshot in the form that the inner engine would receive, for storage
-// elsewhere.
+// SealSnapshot encrypts a snapshot as Commit would, so that it can be stored outside the database.
+// If no secret is cached for the machine, it returns b unchanged.
 func (e *Engine) SealSnapshot(machine string, b []byte) []byte {
 	if s, _ := e.keys.known(machine); s != nil {
 		return s.SealSnapshot(machine, b)
@@ -278,8 +282,8 @@ func (e *Engine) SealEvent(machine string, seq uint64, b []byte) []byte {
 	return b
 }
 
-// OpenSnapshot decrypts a snapshot that was stored elsewhere. An unencrypted snapshot is returned
-// unchanged.
+// OpenSnapshot decrypts a snapshot that was stored outside the database. An unencrypted snapshot is
+// returned unchanged.
 func (e *Engine) OpenSnapshot(ctx context.Context, machine string, b []byte) ([]byte, error) {
 	if !record.Encrypted(b) {
 		return b, nil
@@ -297,7 +301,8 @@ func (e *Engine) OpenEvent(ctx context.Context, machine string, seq uint64, b []
 	return e.open(ctx, machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenEvent(machine, seq, b) })
 }
 
-// open decrypts a value with the secret that it was encrypted with.
+// open finds the machine's secret with the given ID, and returns the result of calling decrypt with
+// it.
 func (e *Engine) open(ctx context.Context, machine string, id record.SecretID, decrypt func(*record.Secret) ([]byte, error)) (b []byte, err error) {
 	s, _ := e.keys.known(machine)
 	if s == nil || s.ID() != id { // another process may have purged and recreated the machine
@@ -310,7 +315,7 @@ func (e *Engine) open(ctx context.Context, machine string, id record.SecretID, d
 	return decrypt(s)
 }
 
-// errOtherKey means that a value is encrypted with a key other than its machine's.
+// errOtherKey means that a value was not encrypted with the key that its machine has now.
 var errOtherKey = errors.New("the data is encrypted with a different key than the one in the key store: the machine has since been purged, or this is the wrong key store")
 
 func otherKey(machine string) error {
@@ -351,7 +356,8 @@ func (e *Engine) secretToRead(ctx context.Context, machine string) (*record.Secr
 	return s, err
 }
 
-// Load implements engine.Engine. If the key is missing, the head is returned without its bytes.
+// Load implements engine.Engine. If the machine's key is missing, Load returns an error together
+// with the head, whose Bytes are nil.
 func (e *Engine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	passed := false
 	pass := func(it engine.Item) error { passed = true; return fn(it) }
@@ -362,7 +368,8 @@ func (e *Engine) Load(ctx context.Context, machine string, want engine.LoadRange
 	return head, err
 }
 
-// load is like Load, but uses the cached key if there is one. On errOtherKey it evicts that key.
+// load makes one attempt for Load, with the cached key if there is one. If it fails with
+// errOtherKey, it removes that key from the cache, so that the next attempt asks the key store.
 func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	s, err := e.secretToRead(ctx, machine)
 	if errors.Is(err, fs.ErrNotExist) { // The machine may have been purged and created again just now.
@@ -394,7 +401,8 @@ func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange
 	return head, err
 }
 
-// openItem decrypts an item. It returns an error if s is not the item's secret.
+// openItem decrypts a snapshot or an event. It returns an error if the item was encrypted with a
+// secret other than s.
 func openItem(machine string, it engine.Item, s *record.Secret) (engine.Item, error) {
 	part, encrypted := "event", record.EncryptedEvent(it.Bytes)
 	if it.Part == engine.PartSnapshot {
@@ -439,7 +447,8 @@ func openHead(machine string, head *engine.Head, s *record.Secret) (err error) {
 	return nil
 }
 
-// Scan implements engine.Engine. If a head's key is missing, that is reported in the head's Err.
+// Scan implements engine.Engine. If a machine's encryption key is missing, Scan reports that in the
+// Err field of the machine's head.
 func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	for {
 		most := page

@@ -9,13 +9,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// heading is a machine with its head.
+// heading is a machine's name together with its head.
 type heading struct {
 	machine string
 	head    engine.Head
 }
 
-// collectHeads returns a callback that adds copies of the heads to a page.
+// collectHeads returns a callback for Scan or Heads that appends a copy of each head to *to.
 func collectHeads(to *[]heading) func(machine string, h engine.Head) error {
 	return func(machine string, h engine.Head) error {
 		h.Bytes = slices.Clone(h.Bytes)

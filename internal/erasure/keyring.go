@@ -1,5 +1,8 @@
 // Package erasure encrypts each machine's stored data with a key that belongs to that machine
 // alone. Once the key is deleted, the machine is unreadable in every copy of the file.
+//
+// The code calls such a key a secret; see record.Secret. To seal a value is to encrypt it, and to
+// open a value is to decrypt it.
 package erasure
 
 import (
@@ -21,14 +24,15 @@ const (
 	mostKeys  = 1 << 16          // maximum number of keys in one generation of the cache
 )
 
-// errSlow is the cause when the key store calls for a group of writes time out.
+// errSlow is the error for a group of writes whose calls to the key store together take longer than
+// storeTime.
 var errSlow = fmt.Errorf("the key store did not respond within %v", storeTime)
 
-// Owner is the database that keys belong to.
+// Owner describes the database that creates and deletes the keys.
 type Owner struct {
-	Tag [4]byte // the tag in the IDs of its keys
-	// Refuses returns an error if the database must not delete keys that lack its tag, because
-	// another database may need them.
+	Tag [4]byte // the start of the ID of each key that the database creates
+	// Refuses is called before a key is deleted whose ID does not contain Tag. It returns an error
+	// if the key must be kept, because another database may need it.
 	Refuses func() error
 }
 
@@ -43,7 +47,8 @@ type Keyring struct {
 	changing   map[string]bool           // names for which a Put or Delete has not returned
 
 	// purging holds the secrets that were deleted from the key store while their machines are still
-	// stored. They are for reading only, so that a reader sees the machine until it is gone.
+	// stored. They are used only for reading, so that a machine stays readable until its purge is
+	// committed.
 	purging map[string]*record.Secret
 }
 
@@ -51,7 +56,8 @@ func newKeyring(s keystore.Store) *Keyring {
 	return &Keyring{store: s, young: map[string]*record.Secret{}, changing: map[string]bool{}, purging: map[string]*record.Secret{}}
 }
 
-// known looks up a secret in the cache.
+// known looks up a machine's secret in the cache. If ok is true and s is nil, the machine is known
+// to be unencrypted.
 func (r *Keyring) known(machine string) (s *record.Secret, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,9 +84,9 @@ func (r *Keyring) set(machine string, s *record.Secret) {
 	r.mu.Unlock()
 }
 
-// setPlain records that a machine was found unencrypted, and returns nil. If a write has created
-// its secret in the meantime, it returns that instead: the next write would otherwise create a
-// second one.
+// setPlain records in the cache that a machine is not encrypted, and returns nil. But if a
+// concurrent write has just created a secret for the machine, setPlain keeps that secret and
+// returns it. Otherwise the next write would create a second secret.
 func (r *Keyring) setPlain(machine string) *record.Secret {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,8 +105,8 @@ func (r *Keyring) forget(machine string) {
 	r.mu.Unlock()
 }
 
-// beginPurge keeps the secret of a machine for readers until endPurge, whatever the key store
-// holds.
+// beginPurge sets aside the cached secret of a machine that is about to be purged. Readers can use
+// the secret until endPurge, even after it has been deleted from the key store.
 func (r *Keyring) beginPurge(machine string) {
 	if s, _ := r.known(machine); s != nil {
 		r.mu.Lock()
@@ -115,7 +121,7 @@ func (r *Keyring) endPurge(machine string) {
 	r.mu.Unlock()
 }
 
-// ofPurging returns the secret that beginPurge has kept, or nil.
+// ofPurging returns the secret that beginPurge has set aside for a machine, or nil.
 func (r *Keyring) ofPurging(machine string) *record.Secret {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -130,8 +136,8 @@ func nameOf(machine string, secret record.SecretID) string {
 	return safename.Path(kind, fmt.Sprintf("%s\x00%x", id, secret))
 }
 
-// firstNameOf returns the name that the first release gave to a machine's secret. It is the same
-// for every database.
+// firstNameOf returns the name under which the first release of savepoint kept a machine's secret
+// in the key store. Unlike the result of nameOf, this name is the same for every database.
 func firstNameOf(machine string) string {
 	kind, id, _ := record.SplitMachineKey(machine)
 	return safename.FirstPath(kind, id)
@@ -144,7 +150,8 @@ func noKey(machine string, why error) error {
 	return fmt.Errorf("%w: %s %q: %w", keystore.ErrNoKey, kind, id, why)
 }
 
-// get returns a secret of a machine from the key store. The error matches keystore.ErrNoKey.
+// get reads a machine's secret from the key store and caches it. Any error matches
+// keystore.ErrNoKey.
 func (r *Keyring) get(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
 	s, _, err := r.find(ctx, machine, id)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -157,7 +164,8 @@ func (r *Keyring) get(ctx context.Context, machine string, id record.SecretID) (
 	return s, nil
 }
 
-// find returns a secret and its name in the key store.
+// find reads a machine's secret from the key store, and also returns the name under which it is
+// stored. It tries nameOf first, and then firstNameOf.
 func (r *Keyring) find(ctx context.Context, machine string, id record.SecretID) (s *record.Secret, name string, err error) {
 	for _, name = range []string{nameOf(machine, id), firstNameOf(machine)} {
 		if s, err = r.read(ctx, name); err == nil && s.ID() != id {
@@ -216,8 +224,9 @@ func (r *Keyring) has(ctx context.Context, machine string, id record.SecretID) b
 	return err == nil
 }
 
-// call calls the key store. That is application code, so it may block, panic or call
-// runtime.Goexit.
+// call runs fn, which calls the given method of the key store, and waits at most storeTime for it.
+// fn runs in its own goroutine, because the key store is application code and may block, panic or
+// call runtime.Goexit.
 func (r *Keyring) call(ctx context.Context, method string, fn func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, storeTime, fmt.Errorf("the key store's %s did not return within %v", method, storeTime))
 	defer cancel()
@@ -229,8 +238,9 @@ func (r *Keyring) call(ctx context.Context, method string, fn func(ctx context.C
 	}
 }
 
-// change is like call, for a Put or Delete of a name. It fails while an earlier, abandoned call for
-// that name is still running, because the earlier call could take effect after this one.
+// change is like call, for a Put or Delete of the key with the given name. It fails if an earlier
+// Put or Delete of that name has timed out but is still running, because the earlier call could
+// take effect after this one.
 func (r *Keyring) change(ctx context.Context, method, name string, fn func(ctx context.Context) error) error {
 	r.mu.Lock()
 	running := r.changing[name]
@@ -249,7 +259,8 @@ func (r *Keyring) change(ctx context.Context, method, name string, fn func(ctx c
 	})
 }
 
-// make creates the secret for a machine that has none yet or is being recreated.
+// make creates a new secret for a machine, stores it in the key store and caches it. The machine
+// either has no secret yet, or is being recreated.
 func (r *Keyring) make(ctx context.Context, machine string) error {
 	b := record.NewSecret(r.owner.Tag)
 	s, err := record.ParseSecret(b)

@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// collect returns a callback that copies records.
+// collect returns a callback for Feed or Query that appends a copy of each record to *to.
 func collect(to *[]engine.Record) func(engine.Record) error {
 	return func(r engine.Record) error {
 		r.Bytes = slices.Clone(r.Bytes)
@@ -18,7 +18,7 @@ func collect(to *[]engine.Record) func(engine.Record) error {
 	}
 }
 
-// pass decrypts a record, calls fn and counts the call in passed. It skips a record whose machine
+// pass decrypts a record, calls fn with it and increments *passed. It skips a record whose machine
 // has just been purged.
 func (e *Engine) pass(ctx context.Context, r engine.Record, passed *int, fn func(engine.Record) error) error {
 	if r.Err == nil {

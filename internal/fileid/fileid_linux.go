@@ -7,7 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// of avoids requesting the file's change time; see lookUp in package bolt.
+// of returns the ID of an open file. It does not request the file's timestamp of last change,
+// because since Linux 6.13 that would force the next write to modify the inode; see lookUp in
+// package bolt.
 func of(f *os.File) ID { return ask(int(f.Fd()), "", unix.AT_EMPTY_PATH, f.Stat) }
 
 func at(path string) ID {

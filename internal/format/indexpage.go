@@ -26,16 +26,17 @@ import (
 // For the first entry, the previous position is the page's first one, and the
 // previous time is 0.
 
-// IndexEntry locates the record at one position and holds the terms that queries filter on.
+// IndexEntry is one entry of an index page. It identifies the record at one position by machine
+// number and seq, and holds the record's terms.
 type IndexEntry struct {
 	Pos, Number, Seq uint64
 	Time             int64
 	Terms            TermHashes
 }
 
-// TermHashes holds hashes of the terms of a record. Records with equal terms have
-// equal hashes; records with equal hashes may have different terms. The zero value
-// is for a record whose terms are not known.
+// TermHashes holds hashes of the terms of a record, which are the fields that queries filter on.
+// Records with equal terms have equal hashes, but records with equal hashes may have different
+// terms. The zero value stands for a record whose terms are not known.
 type TermHashes struct {
 	Known          bool   // all fields are set; otherwise only Kind is
 	Kind           uint32 // the number of the kind
@@ -44,7 +45,7 @@ type TermHashes struct {
 	Actor          uint16
 }
 
-// HashTerm returns the hash of a name or a phase.
+// HashTerm returns the hash of an event name or a phase, for TermHashes.
 func HashTerm(term []byte) uint32 { return crc32.Checksum(term, castagnoli) }
 
 // HashActor returns the hash of an actor.
@@ -70,9 +71,9 @@ type PageBuilder struct {
 	max     int64                 // highest time
 }
 
-// Append appends the index page of entries, at most MaxPageEntries, with ascending
-// positions. first is the page's first position, at or before that of the first
-// entry.
+// Append encodes entries as an index page and appends the page to dst. There may be at most
+// MaxPageEntries entries, and their positions must ascend. first is the first position that the
+// page covers, and must not exceed entries[0].Pos.
 func (m *PageBuilder) Append(dst []byte, first uint64, entries []IndexEntry) []byte {
 	m.count(entries)
 	b := append(dst, pageShape)
@@ -102,7 +103,7 @@ func (m *PageBuilder) Append(dst []byte, first uint64, entries []IndexEntry) []b
 	return AppendNoFields(b)
 }
 
-// Summary appends the summary of the index page that was appended last.
+// Summary appends to dst the summary of the index page that the latest call of Append encoded.
 func (m *PageBuilder) Summary(dst []byte) []byte {
 	b := append(dst, pageShape)
 	b = binary.AppendVarint(b, m.min)
@@ -127,8 +128,8 @@ func (m *PageBuilder) Summary(dst []byte) []byte {
 	return AppendNoFields(b)
 }
 
-// ParsePage appends the entries of the index page b, whose first position is first,
-// to dst. After an error it returns dst with its old length.
+// ParsePage decodes the index page b and appends its entries to dst. first is the first position
+// that the page covers. After an error, ParsePage returns dst with its old length.
 func ParsePage(b []byte, first uint64, dst []IndexEntry) ([]IndexEntry, error) {
 	r := wire.Reader{B: b}
 	shape := r.Byte()
@@ -183,7 +184,8 @@ func ParsePage(b []byte, first uint64, dst []IndexEntry) ([]IndexEntry, error) {
 //	uv number of actors, for each, ascending: uv actor - previous
 //	fields
 
-// PageSummary summarizes the entries of one index page.
+// PageSummary holds the time range and the distinct terms and actors of one index page, so that a
+// query can skip a page in which nothing matches.
 type PageSummary struct {
 	MinTime, MaxTime int64
 	Terms            []TermHashes // distinct, without actors
@@ -229,14 +231,15 @@ func (c *PageSummary) Parse(b []byte) error {
 	return nil
 }
 
-// In shape 1, which format 1 files use, index pages and summaries do not end with extension fields.
+// The first byte of an index page or summary is its shape, or layout number. In shape 1, which
+// format 1 files use, neither ends with extension fields.
 const (
 	pageShapeOld = 1
 	pageShape    = 2
 	termsLen     = 18
 )
 
-// count collects the terms, actors and times of entries.
+// count resets m and fills it with the distinct terms, the actors and the time range of entries.
 func (m *PageBuilder) count(entries []IndexEntry) {
 	if m.numbers == nil {
 		m.numbers = map[TermHashes]uint16{}

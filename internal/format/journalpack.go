@@ -8,9 +8,10 @@ import (
 	"github.com/golang/snappy"
 )
 
-// These replace stepShape as the first byte of a group. packedShape is followed by the compressed
-// group, as one snappy block. sealedShape is followed by the encrypted group, which may also be
-// compressed, laid out like an encrypted payload.
+// A compressed or encrypted journal group starts with one of these bytes instead of stepShape.
+// packedShape is followed by the compressed group, as one snappy block. sealedShape is followed by
+// the encrypted group, in the layout of an encrypted payload. The group may have been compressed
+// before it was encrypted.
 const (
 	packedShape = 2
 	sealedShape = 4
@@ -23,8 +24,8 @@ func PackGroup(dst, group []byte) []byte {
 	return dst[:at+len(snappy.Encode(dst[at:cap(dst)], group))]
 }
 
-// AppendGroup encrypts the group that fill appends, which may be compressed, and appends the result
-// to dst. If s is nil, the group is appended unencrypted.
+// AppendGroup appends an encrypted journal group to dst. It calls fill to append the plain or
+// compressed group, and encrypts those bytes in place. If s is nil, the group is left unencrypted.
 func (s *Sealer) AppendGroup(dst []byte, fill func(dst []byte) []byte) []byte {
 	if s == nil {
 		return fill(dst)
@@ -32,8 +33,8 @@ func (s *Sealer) AppendGroup(dst []byte, fill func(dst []byte) []byte) []byte {
 	return s.seal(append(dst, sealedShape), &Header{Type: typeGroup}, fill)
 }
 
-// UnpackGroup reverses [Sealer.AppendGroup] and then PackGroup. A group that is neither encrypted
-// nor compressed is returned unchanged.
+// UnpackGroup decrypts and decompresses a journal group, which reverses [Sealer.AppendGroup] and
+// [PackGroup]. A group that is neither encrypted nor compressed is returned unchanged.
 func (k *Keyring) UnpackGroup(b []byte, limit int64) ([]byte, error) {
 	if len(b) == 0 || b[0] != sealedShape {
 		return UnpackGroup(b, limit)

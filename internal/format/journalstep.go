@@ -8,14 +8,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// StepWrite is one machine's part of a step as the journal stores it, with the
-// machine number and the position that were assigned to it. Its slices are borrowed.
+// StepWrite is one machine's part of a step as the journal stores it, with the machine number and
+// the position that the engine assigned to it. Its slices refer to memory that the StepWrite does
+// not own.
 type StepWrite struct {
 	Machine []byte
 	Kind    uint32
 	Schema  uint64
-	Number  uint64 // of the machine
-	Pos     uint64 // of the record Seq
+	Number  uint64 // the machine number
+	Pos     uint64 // the position of record Seq
 	Expect  uint64
 	Seq     uint64
 	Token   []byte // 16 bytes
@@ -37,7 +38,8 @@ type StepEvent struct {
 	Bytes []byte
 }
 
-// StepRestored is one event that a step stores again.
+// StepRestored is an event that was trimmed from a log earlier, and that a step puts back with its
+// original seq and position.
 type StepRestored struct {
 	Seq, Pos uint64
 	StepEvent
@@ -95,7 +97,8 @@ func CutStepLen(b []byte) (writes int, rest []byte, err error) {
 	return int(n), b[k:], nil
 }
 
-// CutWrite splits the first write off b. Both results alias b.
+// CutWrite splits b, a sequence of encoded writes, into the first write and the rest. Both results
+// alias b.
 func CutWrite(b []byte) (write, rest []byte, err error) {
 	if len(b) < 4 {
 		return nil, nil, errStep
@@ -144,7 +147,8 @@ func (w *StepWrite) Parse(b []byte) error {
 	return SkipFields(r.B)
 }
 
-// PeekSeqs returns Expect and Seq of the write b, which CutWrite has returned.
+// PeekSeqs returns the fields Expect and Seq of an encoded write without parsing all of it. b is a
+// result of CutWrite.
 func PeekSeqs(b []byte) (expect, seq uint64) {
 	r := wire.Reader{B: b}
 	r.Bytes()
@@ -155,8 +159,9 @@ func PeekSeqs(b []byte) (expect, seq uint64) {
 	return expect, expect + r.Uvarint()
 }
 
-// AppendHead appends to dst the part of the write b that describes the machine's head, with empty
-// lists in place of the rest. b is a result of CutWrite.
+// AppendHead appends to dst a shortened copy of the encoded write b, which is a result of CutWrite.
+// The copy keeps the fields up to Head. Its lists of dropped snapshots, events, snapshots and
+// extension fields are empty.
 func AppendHead(dst, b []byte) []byte {
 	r := wire.Reader{B: b}
 	r.Bytes()
@@ -234,7 +239,8 @@ func (w *StepWrite) appendFields(b []byte) []byte {
 	return append(binary.AppendUvarint(b, n), fields...)
 }
 
-// parseField reads a field that appendFields has written.
+// parseField decodes one extension field of a write into w. It reports whether the field is known
+// and valid.
 func (w *StepWrite) parseField(number uint64, b []byte) bool {
 	r := wire.Reader{B: b}
 	switch number {
@@ -252,7 +258,8 @@ func (w *StepWrite) parseField(number uint64, b []byte) bool {
 	return !r.Bad
 }
 
-// The numbers of the fields of a write.
+// The numbers of the extension fields of a write. In the layouts below, uv is a uvarint and ± is a
+// zigzag varint.
 const (
 	fieldPurge   = 2 // empty
 	fieldTrimTo  = 4 // uv
@@ -266,9 +273,9 @@ func appendBytes(b, v []byte) []byte {
 
 var errStep = errors.New("a step in the journal is malformed: its fields do not match its length")
 
-// The first byte of a group is its shape. The numbers are part of the format and are never reused.
-// In shape 1, which format 1 files use, neither the header nor the writes end with extension
-// fields.
+// The first byte of a journal group is its shape, or layout number. The numbers are part of the
+// format and are never reused. In shape 1, which format 1 files use, neither the header nor the
+// writes end with extension fields.
 const (
 	stepShapeOld = 1
 	stepShape    = 3

@@ -93,9 +93,9 @@ func (k *Keyring) Key(id uint32) (encryption.Key, error) {
 }
 
 // Open decrypts the payload of a value that is not split into pieces, and clears FlagEncrypted in
-// its header. An unencrypted payload is returned unchanged. An encrypted one is decrypted into
-// scratch, so the result aliases newScratch, the buffer for the next call. bound is the data that
-// was authenticated in addition to the header.
+// h. An unencrypted payload is returned unchanged. An encrypted one is decrypted into scratch, so
+// the result aliases newScratch, the buffer for the next call. bound must be the same additional
+// authenticated data that was passed to Sealer.Seal.
 func (k *Keyring) Open(scratch []byte, h *Header, payload []byte, bound ...[]byte) (opened, newScratch []byte, err error) {
 	if h.Flags&FlagEncrypted == 0 {
 		return payload, scratch, nil
@@ -133,7 +133,8 @@ func KeyID(b []byte) (id uint32, ok bool) {
 	return binary.BigEndian.Uint32(b[at:]), true
 }
 
-// OpenHeadLen is the length of the plaintext prefix of an encrypted head's payload.
+// OpenHeadLen is the number of bytes at the start of a head's payload that stay in plaintext when
+// the head is encrypted.
 const OpenHeadLen = 28
 
 // Sealer encrypts the values of one transaction or one journal group. Its first nonce is random,
@@ -167,9 +168,10 @@ func (k *Keyring) Sealer() *Sealer {
 	return s
 }
 
-// Seal encrypts the concatenation of payload and more for storage under the header h, and sets
-// FlagEncrypted in h. The result is valid until the next use of s, which must not be nil.
-// Decryption requires the same header and the same bound.
+// Seal encrypts the concatenation of payload and more, and sets FlagEncrypted in h, the header with
+// which the result will be stored. bound is additional data that is authenticated but not included
+// in the result. Decryption requires the same header and the same bound. The result is valid until
+// the next use of s, which must not be nil.
 func (s *Sealer) Seal(h *Header, payload, more []byte, bound ...[]byte) []byte {
 	s.buf = s.seal(s.buf[:0], h, func(dst []byte) []byte { return append(append(dst, payload...), more...) }, bound...)
 	h.Flags |= FlagEncrypted
@@ -184,12 +186,13 @@ func (s *Sealer) AppendValue(dst []byte, h Header, payload, more []byte, bound .
 	return AppendValue(dst, &h, payload, more)
 }
 
-// sealersOfCipher is the number of sealers that share one cipher, since deriving a cipher takes as
-// long as encrypting a small group. The sealers start at random points among the cipher's 2^96
-// nonces, so the chance of an overlap is negligible.
+// sealersOfCipher is the number of Sealers that share one derived cipher. They share it because
+// deriving a cipher takes as long as encrypting a small journal group. Each Sealer starts at a
+// random one of the cipher's 2^96 nonces, so the chance that two use the same nonce is negligible.
 const sealersOfCipher = 1 << 16
 
-// seal appends the encrypted form of what fill appends.
+// seal appends an encrypted payload to dst. It calls fill to append the plaintext, and encrypts
+// those bytes in place.
 func (s *Sealer) seal(dst []byte, h *Header, fill func(dst []byte) []byte, bound ...[]byte) []byte {
 	b := binary.BigEndian.AppendUint32(dst, s.id)
 	b = append(b, s.nonce[:]...)
@@ -220,8 +223,8 @@ type derivedCipher struct {
 	sealers atomic.Int64 // number of sealers created with this cipher
 }
 
-// ask calls fn, which is application code, and converts its panics and errors to errors that match
-// ErrKey.
+// ask calls fn, a method of the application's key source. It converts a panic or an error of fn to
+// an error that matches ErrKey.
 func ask(fn func() (encryption.Key, error)) (key encryption.Key, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -234,7 +237,8 @@ func ask(fn func() (encryption.Key, error)) (key encryption.Key, err error) {
 	return key, err
 }
 
-// cipher returns the cipher identified by head, the start of an encrypted payload.
+// cipher returns the cipher that decrypts a payload. head is the start of the encrypted payload,
+// which holds the key ID and the nonce prefix.
 func (k *Keyring) cipher(head []byte) (cipher.AEAD, error) {
 	id, prefix := binary.BigEndian.Uint32(head), [encryption.PrefixLen]byte(head[keyIDLen:])
 	if k != nil {
@@ -275,9 +279,9 @@ func (k *Keyring) open(h *Header, sealed []byte, bound ...[]byte) ([]byte, error
 	return payload, nil
 }
 
-// appendBound appends the additional data that a payload's tag authenticates: type, codec, kind,
-// machine, seq, schema and raw length, followed by bound. As a result, a value cannot be decrypted
-// if it is moved to a different key in its bucket.
+// appendBound appends the additional authenticated data for a payload: the header's type, codec,
+// kind, machine, seq, schema and raw length, followed by bound. Because of this data, a value
+// cannot be decrypted after it has been moved to a different bbolt key.
 func appendBound(dst []byte, h *Header, bound [][]byte) []byte {
 	b := append(dst, byte(h.Type), byte(h.Codec))
 	b = binary.BigEndian.AppendUint32(b, h.Kind)
