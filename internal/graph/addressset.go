@@ -5,10 +5,10 @@ import "math/bits"
 // An occupancy is a set of address ranges, as a bitmap with one bit for each byte. The zero value
 // is empty.
 type occupancy struct {
-	index  map[uintptr]int32 // of a page's bitmap, by the number of the page
+	index  map[uintptr]int32 // maps a page number to its index in pages
 	pages  []pageBitmap
 	recent [256]struct { // a cache of index, because consecutive nodes are seldom on one page
-		number uintptr // plus 1
+		number uintptr // the page number plus 1; 0 if the entry is unused
 		index  int32
 	}
 }
@@ -35,10 +35,11 @@ func (o *occupancy) page(address uintptr) *pageBitmap {
 	return &o.pages[r.index]
 }
 
-// mark adds a range, and reports whether it overlaps the set.
+// mark adds the address range from start up to end to the set. It reports whether the range
+// overlaps what was already in the set.
 func (o *occupancy) mark(start, end uintptr) bool { return o.visit(start, end, ^uint64(0)) }
 
-// any reports whether a range overlaps the set.
+// any reports whether the address range from start up to end overlaps the set.
 func (o *occupancy) any(start, end uintptr) bool { return o.visit(start, end, 0) }
 
 func (o *occupancy) visit(start, end uintptr, set uint64) (overlaps bool) {
@@ -74,7 +75,8 @@ func (f *addressFilter) add(address uintptr) {
 	*word |= mask
 }
 
-// mayHave returns true for each address that was added, and for some others.
+// mayHave reports whether an address may have been added. It can return false positives, but no
+// false negatives.
 func (f *addressFilter) mayHave(address uintptr) bool {
 	word, mask := f.bit(address)
 	return *word&mask != 0

@@ -7,9 +7,10 @@ import (
 	"slices"
 )
 
-// findAliases sets node.within for the nodes that lie within others, such as the target of a
-// pointer to a field or to a slice element. Slices that overlap in part get a new node for their
-// union. It reports whether there are any.
+// findAliases finds the nodes whose memory lies within another node, such as the target of a
+// pointer to a field or to a slice element, and sets their field within. For slices that overlap
+// only in part, it creates a union node that contains them all. It reports whether any nodes
+// overlap.
 func (e *encoder) findAliases() (found bool) {
 	for rest := e.overlapping(); len(rest) > 0; {
 		end, count := rest[0].end(), 1
@@ -25,8 +26,9 @@ func (e *encoder) findAliases() (found bool) {
 	return found
 }
 
-// overlapping returns, by address, the nodes that overlap another. Sorting
-// all nodes would be the slowest part of encoding, and most graphs have few overlaps or none.
+// overlapping returns the nodes that overlap another node, sorted by address. It finds them with a
+// bitmap first, because sorting all nodes would be the slowest part of encoding, and most graphs
+// have few overlaps or none.
 func (e *encoder) overlapping() (nodes []*node) {
 	var contested [][2]uintptr
 	for _, n := range e.queue {
@@ -50,7 +52,8 @@ func (e *encoder) overlapping() (nodes []*node) {
 	return nodes
 }
 
-// rank orders nodes of the same memory: one can contain only nodes of lower rank.
+// rank decides which of several nodes at the same address contains the others, as with a struct and
+// its first field. A node can contain only nodes of lower rank.
 func (n *node) rank() int {
 	if n.len == pointerNode {
 		return 2 * n.plan.height
@@ -58,7 +61,9 @@ func (n *node) rank() int {
 	return 2*n.plan.height + 1
 }
 
-// merge makes one node the container of overlapping nodes, which end at end.
+// merge chooses the node that contains all the overlapping nodes in group, and marks the others as
+// lying within it. If no node of the group covers all of them, it creates a union. group is sorted
+// by address, and its memory ends at end.
 func (e *encoder) merge(group []*node, end uintptr) {
 	var outer, widest *node
 	for _, n := range group {
@@ -92,7 +97,8 @@ func (e *encoder) failOverlap(n, other *node) {
 	e.fail(n.home, fmt.Errorf("shares memory with %s in a way that cannot be restored, for example because the memory belongs to a skipped field or is used as two different types: store a copy, or list the field in Kind.Skip", e.pathTo(other.home)))
 }
 
-// checkContainers fails if a node lies within one that the second scan did not reach.
+// checkContainers fails the encoding if the graph points into a node, but the second scan found no
+// way to that node itself. The outer node would then have no home, and would never be written.
 func (e *encoder) checkContainers() {
 	for _, n := range e.nodes.list {
 		if n.within != nil && n.within.shared && !n.within.visited {
@@ -101,13 +107,15 @@ func (e *encoder) checkContainers() {
 	}
 }
 
-// A step selects a field, or an element if field is nil.
+// A step is one element of a path into a value. It selects a struct field or, if field is nil, the
+// element at index.
 type step struct {
 	field *field
 	index int
 }
 
-// descend returns the part of a p that contains an offset, and the offset within that part.
+// descend finds the field or array element that contains a byte offset in a value of p's type. It
+// returns the step that selects this part, the part's plan, and the offset within the part.
 func descend(p *plan, offset uintptr) (s step, part *plan, rest uintptr, ok bool) {
 	switch {
 	case p.op == opArray && p.elem.size > 0:
@@ -122,9 +130,10 @@ func descend(p *plan, offset uintptr) (s step, part *plan, rest uintptr, ok bool
 	return s, nil, 0, false
 }
 
-// locate returns the steps from outer to the start of inner.
+// locate returns the fields and indexes that lead from the node outer to the start of inner. ok is
+// false if inner does not correspond to a stored part of outer.
 func locate(outer *node, inner nodeKey) (steps []step, ok bool) {
-	p, offset, following := outer.plan, inner.start-outer.start, 0 // elements from the current one on
+	p, offset, following := outer.plan, inner.start-outer.start, 0 // following counts the array elements from the current one to the end
 	if outer.len != pointerNode {
 		i := int(offset / p.size)
 		steps, offset, following = append(steps, step{index: i}), offset%p.size, outer.len-i

@@ -19,16 +19,17 @@ type decoder struct {
 	objects map[uint32]*object
 	reuse   map[uint32]identity // the resources that Restore fills instead of creating new ones
 	stored  map[uint32]int      // the index of each value in the table of objects
-	pending []pendingObject     // of those, the ones that are allocated and not filled yet
-	unions  []pendingObject     // references that may be the only ones to an object of the table
+	pending []pendingObject     // objects of the table that are allocated but not filled yet
+	unions  []pendingObject     // references into objects of the table that may be unions
 	pass    int                 // 1 or 2
 	forward bool                // a reference in the first pass came before its target
 	path    []pathStep
-	place   place  // of the value that is being decoded
+	place   place  // the place of the value that is being decoded
 	hosts   []bool // see Identities
 }
 
-// A pathStep is a field, an index, or the position of a map key in the document.
+// A pathStep is one element of the path to the value that is being decoded, for error messages. It
+// is a struct field, an element's index or, if key is set, the index in the document of a map key.
 type pathStep struct {
 	field *field
 	index int
@@ -43,9 +44,10 @@ func (c *Codec) Decode(b []byte, root any, ids *Identities) error {
 	return c.decode(b, root, ids, nil)
 }
 
-// Restore is like Decode for a graph that is in use, with the Identities of its latest encoding or
-// decoding. The skipped fields of *root keep their values. Resources that the document also has
-// keep theirs too, and remain the same objects. After an error the graph is unchanged.
+// Restore is like Decode, but overwrites a graph that is in use. ids must be the Identities of the
+// graph's latest encoding or decoding. The skipped fields of *root keep their values. A resource
+// that also occurs in the document is updated in place, so it remains the same object and keeps its
+// skipped fields too. After an error the graph is unchanged.
 func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
 	if err := c.Decode(b, reflect.New(c.root.typ).Interface(), new(Identities)); err != nil {
 		return err
@@ -60,7 +62,7 @@ func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
 	}
 	ids.known = nil
 	err := c.decode(b, root, ids, reuse)
-	for _, i := range reuse { // They may come back with a later Restore.
+	for _, i := range reuse { // A later Restore may bring back the resources that were not reused.
 		ids.known = append(ids.known, i)
 	}
 	return err
@@ -113,7 +115,7 @@ func (d *decoder) failf(format string, args ...any) {
 	panic(&Error{d.where(), fmt.Errorf(format, args...)})
 }
 
-// mismatch fails because the value at b[i] does not fit p.
+// mismatch aborts the decoding with an error, because the value at d.b[i] does not fit p's type.
 func (d *decoder) mismatch(p *plan, i int) {
 	what := [...]string{codec.String: "a string", codec.Binary: "bytes", codec.Array: "a list", codec.Map: "a map"}[codec.ClassOf(d.b[i])]
 	if what == "" {
@@ -123,7 +125,8 @@ func (d *decoder) mismatch(p *plan, i int) {
 	d.failf("is stored as %s, which does not fit %v", what, p.typ)
 }
 
-// part decodes a field, an element or a map value.
+// part is like value, for a field, an element, or a key or value of a map. It adds s to the path
+// for error messages while it decodes.
 func (d *decoder) part(s pathStep, p *plan, a address, i int) int {
 	d.path = append(d.path, s)
 	i = d.value(p, a, i)
@@ -131,7 +134,8 @@ func (d *decoder) part(s pathStep, p *plan, a address, i int) int {
 	return i
 }
 
-// value overwrites the value at a, except for its skipped fields.
+// value decodes the value at d.b[i] into the memory at a, whose plan is p. Skipped fields keep
+// their values.
 func (d *decoder) value(p *plan, a address, i int) (next int) {
 	if d.b[i] == codec.Nil {
 		reset(p, a)
@@ -270,7 +274,8 @@ func (d *decoder) fields(p *plan, a address, start int) int {
 	return i
 }
 
-// length returns the number of elements that the slice or array p is stored with.
+// length returns the number of elements in the stored slice or array at d.b[i]. p is the plan of
+// its type.
 func (d *decoder) length(p *plan, i int) int {
 	if raw, _, ok := codec.ReadBytes(d.b, i); ok && p.elem.op == opUint && p.elem.size == 1 {
 		return len(raw)
@@ -282,7 +287,8 @@ func (d *decoder) length(p *plan, i int) int {
 	return n
 }
 
-// elements fills the size elements at data of the slice or array p.
+// elements decodes the slice or array at d.b[i] into the memory at data, which has room for size
+// elements. It zeroes any elements that are left over.
 func (d *decoder) elements(p *plan, data address, size, i int) int {
 	n := d.length(p, i)
 	if n > size {
@@ -302,7 +308,7 @@ func (d *decoder) elements(p *plan, data address, size, i int) int {
 	return i
 }
 
-// fillMap replaces the entries of the map m.
+// fillMap clears the map m, and fills it with the entries of the stored map at d.b[i].
 func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
 	m.Clear()
 	count := 0
@@ -316,7 +322,8 @@ func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
 	return next
 }
 
-// entries calls set with each entry of the map p.
+// entries decodes the stored map at d.b[start], whose plan is p, and calls set with each key and
+// value.
 func (d *decoder) entries(p *plan, start int, set func(k, v reflect.Value)) int {
 	n, i, isMap := codec.ReadMap(d.b, start)
 	if !isMap {
@@ -351,7 +358,7 @@ func (d *decoder) entries(p *plan, start int, set func(k, v reflect.Value)) int 
 	return i
 }
 
-// dynamic decodes an interface.
+// dynamic decodes the value at d.b[i] into the interface at a.
 func (d *decoder) dynamic(p *plan, a address, i int) int {
 	next := codec.Skip(d.b, i, 1)
 	if d.externalRef(p, a, i) {

@@ -1,27 +1,41 @@
 // Package graph converts an object graph to a msgpack document and back. Unlike package codec it
-// stores unexported fields, and it preserves cycles and shared memory. docs/FORMAT.md specifies the
-// document.
+// stores unexported fields, and it preserves cycles and shared memory. Package keep uses it to save
+// games. docs/FORMAT.md specifies the document.
 //
 // Encoding takes three steps. The scan visits the graph breadth first and creates a node for each
 // pointer target, slice and map. The first reference to a node is its home, where its value is
-// written; later ones become references by ID. Next, nodes whose memory lies within another node
-// are found. Then the document is written, with all map keys in ascending order.
+// written; later ones become references by ID. Next, the encoder finds the nodes whose memory lies
+// within another node. Then it writes the document, with all map keys in ascending order.
 //
 // Usually the first two steps can be skipped; see onePass.
 //
 // A small change of the graph must be a small change of the document. So IDs and homes are
 // remembered from one encoding to the next; see Identities.
+//
+// # Terms
+//   - root: the struct at which the graph starts, that is, the game.
+//   - reference: a pointer, slice or map value, which refers to a node.
+//   - plan: the description of how one Go type is stored.
+//   - leaf: a value that is stored through its own encoding methods or an adapter.
+//   - skipped field: a field that is not stored, such as a lock or a connection.
+//   - resource: a pointer target that has skipped fields, such as a player with a connection.
+//   - external value: a pointer or map in Options.External. Only its name is stored.
+//   - table of objects: the map under the root's key "$objects". It holds the detached nodes, which
+//     are written there instead of at their homes.
+//   - inner node: a node whose memory lies within another node, such as the target of a pointer to
+//     a field.
+//   - union: a node that the encoder creates to cover several slices that overlap in part.
 package graph
 
 import "github.com/liap-tui/savepoint/internal/patch"
 
-// The keys that the format adds to the graph's own. A map key of the graph that starts with "$"
-// gets a second "$".
+// These are the special keys that the document format uses. To avoid collisions with them, a map
+// key of the graph that starts with "$" is stored with a second "$".
 const (
 	// MetaKey holds a value that the caller of Encode supplies. It is the first key of a document.
 	MetaKey = patch.MetaKey
 
-	objectsKey  = "$objects" // of the root: the nodes that are stored apart from their home, by ID
+	objectsKey  = "$objects" // the root's key for the table of objects
 	idKey       = patch.IDKey
 	valueKey    = patch.ValueKey
 	refKey      = "$ref"
@@ -31,8 +45,10 @@ const (
 )
 
 const (
-	// detachDepth is the nesting at which a node is moved to the table of objects.
+	// detachDepth is the nesting depth from which a node is written to the table of objects instead
+	// of its home.
 	detachDepth = 32
-	// maxDepth is the deepest nesting of a document. It leaves room for the operators of a patch.
+	// maxDepth is the maximum nesting depth of a document. It is below the limit of package codec,
+	// because a patch of the document needs a few more levels for its operators.
 	maxDepth = 56
 )

@@ -21,20 +21,20 @@ type encoder struct {
 	root  *node
 	nodes nodeSet
 	boxes map[address]box
-	used  map[uint32]bool // IDs; nil until a random one is needed
+	used  map[uint32]bool // the IDs in use; nil until a random ID is needed
 
 	queue    []*node           // the visited nodes, in order
 	deferred [last + 1][]claim // by priority
-	place    place             // of the value that is being scanned
+	place    place             // the place of the value that is being scanned
 	hosts    []bool            // see Identities
 	occupied occupancy
 	notable  addressFilter // the nodes that have an ID or lie within another; only they are looked up
 	detached []*node       // nodes to be written to the table of objects
 	scratch  []byte
 
-	assuming      bool          // there has been no scan; see onePass
-	values        int64         // in the graph, so far
-	limit         int           // of the length of the output
+	assuming      bool          // onePass is running, so there has been no scan
+	values        int64         // the number of values found in the graph so far
+	limit         int           // the maximum length of the output
 	recent        *concreteType // the latest result of concreteOf
 	recentPointer *concreteType // the latest pointer type that dynamic has written
 	recentWord    address       // the first word of that interface, which identifies the type
@@ -51,8 +51,9 @@ const defaultMaxBytes = 1 << 30
 // use.
 func (c *Codec) SetMaxBytes(n int) { c.maxBytes = n }
 
-// Encode appends the document of the graph at root, a pointer to the Codec's type. meta is an
-// encoded value that is stored under MetaKey. The graph is only read. The error is an *Error.
+// Encode appends to dst the document of the graph at root, which is a pointer to the Codec's type.
+// meta is an encoded value that is stored under MetaKey. Encode does not modify the graph. The
+// error is an *Error.
 func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []byte, err error) {
 	ids.mu.Lock()
 	defer ids.mu.Unlock()
@@ -84,7 +85,7 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 		if e.root.within != nil {
 			e.fail(e.root.within.home, errors.New("refers to memory that contains the game itself: add the value that contains the game to Kind.External, or list the field in Kind.Skip"))
 		}
-		e.scan() // Homes must lie outside of the nodes that are now references.
+		e.scan() // Choose the homes again, because an inner node is only a reference and cannot hold one.
 		e.checkContainers()
 	}
 	e.assignIDs()
@@ -93,7 +94,7 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 	return b, nil
 }
 
-// reset makes e forget the graph, and keeps its memory.
+// reset clears e for reuse. It drops all references to the graph, but keeps the allocated buffers.
 func (e *encoder) reset() {
 	e.nodes.reset()
 	clear(e.boxes)
@@ -140,7 +141,9 @@ func (e *encoder) document(b, meta []byte) []byte {
 	return append(b[:start], append(doc, b[fields:end]...)...)
 }
 
-// enter accounts for a map or array of n values that is nested in depth others.
+// enter is called before a map or array of n values is written at the given nesting depth. It fails
+// the encoding if the document has too many values, is too deep or is too long. a is the address of
+// the value, for the error.
 func (e *encoder) enter(b []byte, a address, n, depth int) {
 	if e.values += int64(n); e.values > codec.MaxElements || depth >= maxDepth || len(b) > e.limit {
 		e.failLimit(b, a, depth)
@@ -165,7 +168,7 @@ func (e *encoder) failLeaf(a address, p *plan, err error) {
 	e.fail(a, fmt.Errorf("is a %v that could not be loaded again: %w; to store it field by field, list %q in Kind.Packages, or omit it with Kind.Skip", p.typ, err, p.typ.PkgPath()))
 }
 
-// value appends the value at a, which is nested in depth maps and arrays.
+// value appends the encoding of the value at a. depth is the number of enclosing maps and arrays.
 func (e *encoder) value(b []byte, p *plan, a address, depth int) []byte {
 	switch p.op {
 	case opBool:
@@ -226,7 +229,8 @@ func (e *encoder) fields(b []byte, p *plan, a address, depth int) []byte {
 	return b
 }
 
-// elements appends the n elements at data of the slice or array p. where is its place, for errors.
+// elements appends a slice or array whose plan is p and whose n elements start at data. where is
+// the address of the slice or array itself, for error messages.
 func (e *encoder) elements(b []byte, p *plan, where, data address, n, depth int) []byte {
 	if p.packed {
 		if n > e.limit-len(b) {
@@ -252,7 +256,8 @@ func (e *encoder) elements(b []byte, p *plan, where, data address, n, depth int)
 	return b
 }
 
-// opaque appends the values that are not stored according to their kind.
+// opaque appends a value that has a special encoding: an atomic, a time or a leaf. For a type that
+// cannot be stored, it fails the encoding.
 func (e *encoder) opaque(b []byte, p *plan, a address, depth int) []byte {
 	var err error
 	switch start := len(b); p.op {
@@ -279,7 +284,9 @@ func (e *encoder) opaque(b []byte, p *plan, a address, depth int) []byte {
 	return b
 }
 
-// checkLeaf returns an error if the document of a leaf could be mistaken for something else.
+// checkLeaf validates b, the output of a type's own encoding methods. It returns an error if b is
+// malformed or too deep, or if the decoder would mistake b for nil or for a map with a special key
+// such as "$ref".
 func checkLeaf(b []byte, depth int) error {
 	if b[0] == codec.Nil {
 		return errors.New("the type's encoding methods encode it as nil")
@@ -324,7 +331,8 @@ func (e *encoder) reference(b []byte, p *plan, a address, depth int) []byte {
 	return e.body(b, n, n.id, depth)
 }
 
-// body appends the value of a node. If id is not 0, it is written with the value.
+// body appends the contents of a node: the pointer's target, the slice's elements or the map's
+// entries. If id is not 0, the ID is written with the contents.
 func (e *encoder) body(b []byte, n *node, id uint32, depth int) []byte {
 	if n.len == pointerNode {
 		return e.target(b, n.plan, n.at, id, depth)
@@ -374,7 +382,8 @@ func (e *encoder) appendExternal(b []byte, name string) []byte {
 	return codec.AppendString(codec.AppendString(codec.AppendMap(b, 1), externalKey), name)
 }
 
-// appendInnerRef appends a reference to a node that lies within another.
+// appendInnerRef appends a reference to n, which lies within another node. The reference consists
+// of the outer node's ID and the fields and indexes that lead to n.
 func (e *encoder) appendInnerRef(b []byte, n *node) []byte {
 	outer := n.within
 	if outer.via == nil && outer.detached { // A union is written with the first reference to it.
@@ -400,7 +409,7 @@ func (e *encoder) appendInnerRef(b []byte, n *node) []byte {
 	return codec.AppendUint(codec.AppendString(b, refKey), uint64(outer.id))
 }
 
-// entries appends a map.
+// entries appends the keys and values of the map node n.
 func (e *encoder) entries(b []byte, n *node, depth int) []byte {
 	if e.assuming {
 		e.copyEntries(n)
@@ -429,7 +438,7 @@ func (e *encoder) entries(b []byte, n *node, depth int) []byte {
 	return b
 }
 
-// dynamic appends the interface at a.
+// dynamic appends the value that the interface at a holds.
 func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	if ct := e.recentPointer; ct != nil && *at[address](a) == e.recentWord { // This avoids reflection.
 		return e.typed(b, ct, box{ct.plan, a.interfaceData()}, a, depth)
@@ -459,7 +468,8 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	return e.typed(b, ct, e.box(v, ct, a), a, depth)
 }
 
-// typed appends the value of the interface at a with the name of its type.
+// typed appends v, the value in the interface at a, wrapped in a map that also names its concrete
+// type.
 func (e *encoder) typed(b []byte, ct *concreteType, v box, a address, depth int) []byte {
 	e.enter(b, a, 4, depth)
 	return e.value(append(b, ct.prefix...), v.plan, v.at, depth+1)

@@ -1,9 +1,11 @@
 package graph
 
-// This file chooses the home of a node among the references to it. Moving a home moves the whole
-// value in the document, so a node stays where it was for as long as it is referred to from there.
+// This file chooses the home of a node among the references to it. Changing the home moves the
+// node's entire value in the document, which makes the patch large. So a node keeps its home for as
+// long as that reference exists.
 
-// A place is where a reference is.
+// A place identifies where in the graph a reference is located, by its containing node and struct
+// field. It ignores slice indexes and map keys.
 type place struct {
 	container uintptr // the start of the node whose memory has the reference
 	field     *field  // the innermost field that leads to it
@@ -15,14 +17,16 @@ func (p place) is(other place) bool {
 	return p.container == other.container && p.local == other.local && (!p.local || p.field == other.field)
 }
 
-// enterNode moves e.place from a home into its node, and returns the home.
+// enterNode updates e.place as the encoder follows a reference into the node whose memory begins at
+// start. It returns the previous place, which is the node's home.
 func (e *encoder) enterNode(start uintptr) (home place) {
 	home, e.place = e.place, place{container: start, field: e.place.field}
 	return home
 }
 
-// hostIndex returns the index in Identities.hosts for a reference of type via. A field can be the
-// home of its slice or map without being the home of what the pointers in it refer to.
+// hostIndex returns the index in Identities.hosts for a reference of type via at the place p. Each
+// field has two entries: one for pointers, and one for slices and maps. For example, a field of
+// type []*Player can be the home of its slice, while the players have their homes elsewhere.
 func hostIndex(p place, via *plan) int {
 	if via.op == opPointer {
 		return 2*p.field.number + 1
@@ -30,7 +34,8 @@ func hostIndex(p place, via *plan) int {
 	return 2 * p.field.number
 }
 
-// A claim is a reference to a node, which becomes its home if it is the first.
+// A claim is a reference that is a candidate for the home of a node. The first claim that the scan
+// handles for a node wins.
 type claim struct {
 	node  *node
 	slot  address
@@ -39,7 +44,8 @@ type claim struct {
 	link  bool // the reference is a field of a struct of the node's own type
 }
 
-// The priorities of claims. Claims of equal priority are handled in the order they were found.
+// The priorities of claims, from highest to lowest. Claims of equal priority are handled in the
+// order in which they were found.
 const (
 	now = iota
 	soon
@@ -47,7 +53,9 @@ const (
 	last
 )
 
-// priority returns when a claim is handled. direct says that the reference is a field of a struct.
+// priority returns the priority of a claim. It favors the reference that was the node's home in the
+// previous encoding. direct reports whether the reference is itself a field of a struct, and not,
+// say, an element of a slice.
 func (e *encoder) priority(c *claim, direct bool) int {
 	known := c.node.known
 	remembered := known != nil && known.home.container != 0
@@ -63,7 +71,7 @@ func (e *encoder) priority(c *claim, direct bool) int {
 	case direct && c.via.op == opPointer && c.via.elem.listed:
 		return last // The elements of a collection belong in it, not in a field that points to the current one.
 	case remembered, e.ids.hosts != nil && !e.ids.hosts[hostIndex(c.place, c.via)]:
-		return later // A node without an ID had its only reference in a field that had homes.
+		return later // The old home is probably elsewhere: it is remembered, or this field held no homes last time.
 	}
 	return now
 }

@@ -11,17 +11,18 @@ import (
 // encoding uses them again and Restore can find the objects. It does not keep the graph alive. The
 // zero value is ready to use.
 //
-// A struct that has skipped fields and that a pointer refers to is a resource: typically a player
-// with a connection. Restore must never give one player's connection to another, even when it goes
-// back past a restart or a migration. So a resource gets a random ID, which no other object in the
+// A resource is a pointer target that has skipped fields, typically a player with a connection.
+// Restore must never give one player's connection to another, even when it restores a document from
+// before a restart or a migration. So a resource gets a random ID, which no other object in the
 // game's history has. Other nodes get small IDs, which take less space.
 type Identities struct {
-	// Deterministic derives the IDs of new resources from the document that was decoded last, so
-	// that a conversion of a document always has the same result.
+	// Deterministic derives the IDs of new resources from the most recently decoded document,
+	// instead of choosing them at random. Decoding, converting and encoding a given document then
+	// always has the same result.
 	Deterministic bool
 
 	mu     sync.Mutex
-	codec  *Codec // that the fields in known and hosts belong to
+	codec  *Codec // the Codec whose plans and fields known and hosts refer to
 	known  []identity
 	hosts  []bool // by hostIndex: whether a field led to the home of a node
 	inner  []innerNode
@@ -33,15 +34,15 @@ type Identities struct {
 type identity struct {
 	nodeKey
 	id       uint32
-	object   weakAddress // of a resource with a random ID
+	object   weakAddress // set for a resource with a random ID
 	home     place
 	detached bool
 }
 
-// An innerNode is a node that lies within another.
+// An innerNode records that the memory of the node key lies within the node outer.
 type innerNode struct{ key, outer nodeKey }
 
-// Random IDs are from minRandomID to maxID.
+// Random IDs are in the range from minRandomID to maxID. Lower IDs are assigned sequentially.
 const (
 	minRandomID = 1 << 24
 	maxID       = 1<<31 - 1
@@ -49,11 +50,11 @@ const (
 
 func (k nodeKey) isResource() bool { return k.len == pointerNode && k.plan.resource }
 
-// resourceIDs holds the ID of each resource in memory by its weakAddress, so that it keeps the ID
-// when it is saved as part of a different root.
+// resourceIDs maps the weakAddress of each live resource to its ID. It is global, so that a
+// resource keeps its ID when it is saved as part of a different root.
 var resourceIDs sync.Map
 
-// seed makes the IDs that a Deterministic encoding draws depend on a document.
+// seed seeds the generator of random IDs with a hash of doc, if ids.Deterministic is set.
 func (ids *Identities) seed(doc []byte) {
 	if ids.Deterministic {
 		h := fnv.New64a()
@@ -70,7 +71,7 @@ func (ids *Identities) randomID() uint32 {
 	return minRandomID + uint32(draw()%(maxID-minRandomID))
 }
 
-// remember adds a node whose memory is at a.
+// remember records the identity of the node at address a for the next encoding.
 func (ids *Identities) remember(i identity, a address) {
 	if i.id < minRandomID {
 		ids.last = max(ids.last, i.id)
@@ -83,10 +84,12 @@ func (ids *Identities) remember(i identity, a address) {
 	ids.known = append(ids.known, i)
 }
 
-// recall creates a node for each remembered ID. If other data has taken a node's place in memory,
-// it inherits the ID, which is harmless except for a resource.
+// recall creates a node for each identity that was remembered from the previous encoding or
+// decoding. Nodes are matched by address, so a new value that reuses an old node's memory inherits
+// its ID. That is harmless except for a resource, so recall leaves out resources that have been
+// garbage collected.
 func (e *encoder) recall() {
-	if e.ids.codec != e.Codec { // A migration changes it.
+	if e.ids.codec != e.Codec { // A migration switches to another Codec.
 		e.ids.codec, e.ids.hosts, e.ids.inner = e.Codec, nil, nil
 		for j := range e.ids.known {
 			if i := &e.ids.known[j]; i.plan != nil {
@@ -105,7 +108,7 @@ func (e *encoder) recall() {
 	}
 }
 
-// assignIDs gives an ID to each node that needs one.
+// assignIDs gives an ID to each node that is shared, detached or a resource, and that has none yet.
 func (e *encoder) assignIDs() {
 	for _, n := range e.queue {
 		if n.shared || n.detached || n.isResource() {
@@ -141,8 +144,9 @@ func (e *encoder) assignID(n *node) {
 	}
 }
 
-// rememberAll replaces the remembered IDs with this encoding's IDs. A resource that has left the
-// graph stays known, because a failed save or an undo may bring it back.
+// rememberAll replaces the identities in e.ids with the identities from this encoding. A resource
+// that is no longer in the graph stays remembered, because a failed save or an undo may bring it
+// back.
 func (e *encoder) rememberAll() {
 	e.ids.known, e.ids.hosts = make([]identity, 0, len(e.ids.known)), e.hosts
 	e.ids.inner = e.ids.inner[:0]

@@ -36,7 +36,7 @@ func loadFloat(a address, size uintptr) float64 {
 	return *at[float64](a)
 }
 
-// storeBits stores the low bytes of n.
+// storeBits writes n to the integer of size bytes at a, truncating n if necessary.
 func storeBits(a address, size uintptr, n uint64) {
 	switch size {
 	case 8:
@@ -88,15 +88,16 @@ func readInto[T any](b []byte, store func(T)) error {
 	return err
 }
 
-// Layouts of RFC 3339. Only historical offsets have seconds.
+// The RFC 3339 layouts for stored times. The second is for zone offsets that include seconds, which
+// occur only in historical dates.
 const (
 	timeLayout        = "2006-01-02T15:04:05.999999999Z07:00"
 	timeLayoutSeconds = timeLayout + ":00"
 )
 
-// appendTime appends a time in UTC as package codec does, and any other as text with its zone, in
-// the form of RFC 9557: "2030-05-01T12:00:00+02:00[Europe/Berlin]". The name of a fixed zone
-// starts with "=".
+// appendTime appends a time. A UTC time is encoded as in package codec. Any other time becomes text
+// that includes its zone, in the form of RFC 9557: "2030-05-01T12:00:00+02:00[Europe/Berlin]". The
+// name of a fixed zone is prefixed with "=".
 func appendTime(b []byte, t time.Time) ([]byte, error) {
 	if t.Location() == time.UTC {
 		return codec.AppendTime(b, t), nil

@@ -17,18 +17,21 @@ func addressOf(v reflect.Value) address { return address{v.UnsafePointer()} }
 
 func (a address) isNil() bool { return a.p == nil }
 
-// number returns a for comparisons. Objects on the heap do not move.
+// number returns a as an integer, for comparisons and hashing. The integer stays valid because Go
+// does not move objects on the heap.
 func (a address) number() uintptr { return uintptr(a.p) }
 
 func (a address) add(offset uintptr) address { return address{unsafe.Add(a.p, offset)} }
 
-// element returns the address of element i of an array of p that starts at a.
+// element returns the address of element i of the array that starts at a. p is the plan of the
+// element type.
 func (a address) element(p *plan, i int) address { return a.add(uintptr(i) * p.size) }
 
-// pointer returns a as a *t, through which unexported fields can be set too.
+// pointer returns a as a reflect.Value of type *t. Its target can be set even if it is an
+// unexported field.
 func (a address) pointer(t reflect.Type) reflect.Value { return reflect.NewAt(t, a.p) }
 
-// value returns the t at a.
+// value returns a settable reflect.Value for the value of type t at a.
 func (a address) value(t reflect.Type) reflect.Value { return a.pointer(t).Elem() }
 
 // interfaceData returns the address of the second word of the interface at a. If the interface
@@ -50,7 +53,8 @@ type sliceHeader struct {
 // allocate returns the address of a new zero value.
 func allocate(p *plan) address { return addressOf(reflect.New(p.typ)) }
 
-// allocateArray returns the address of n new zero values. It is never nil.
+// allocateArray allocates an array of n zero values of p's type, and returns its address. The
+// address is not nil, even if n is 0.
 func allocateArray(p *plan, n int) address { return addressOf(reflect.MakeSlice(p.sliceType, n, n)) }
 
 // A weakAddress refers to an object without keeping it alive.

@@ -8,7 +8,7 @@ type node struct {
 	nodeKey
 	at     address
 	home   address   // the reference at which the node is written; nil for the root and for a union
-	place  place     // of home
+	place  place     // the place of home
 	via    *plan     // the type of that reference
 	table  *table    // the entries of a map
 	within *node     // the node whose memory contains this one
@@ -22,8 +22,8 @@ type node struct {
 
 type nodeKey struct {
 	start uintptr
-	plan  *plan // of the target, of an element, or the identity of a map
-	len   int   // of a slice, or one of the constants below
+	plan  *plan // the plan of a pointer's target or a slice's element, or a map's plan.identity
+	len   int   // the length of a slice, or pointerNode or mapNode
 }
 
 const (
@@ -31,7 +31,8 @@ const (
 	mapNode     = -2
 )
 
-// end returns the address after a pointer target or the elements of a slice.
+// end returns the address just past the node's memory. It is for pointer targets and slices, not
+// for maps.
 func (k nodeKey) end() uintptr { return k.start + uintptr(max(k.len, 1))*k.plan.size }
 
 // A nodeSet is a hash table of nodes. It is several times faster than a Go map for this purpose,
@@ -47,7 +48,8 @@ const (
 	hashFactor = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
 )
 
-// find returns the node with key k, or nil and the slot for it.
+// find returns the node with key k, or nil if there is none. It also returns the index in s.slots
+// where that node is or would be inserted.
 func (s *nodeSet) find(k nodeKey) (*node, int) {
 	mask := len(s.slots) - 1
 	i := int((uint64(k.start) + uint64(k.len)<<40) * hashFactor >> bits.LeadingZeros64(uint64(mask)))
@@ -59,7 +61,7 @@ func (s *nodeSet) find(k nodeKey) (*node, int) {
 	return nil, i
 }
 
-// get returns the node with key k, which it adds if necessary.
+// get returns the node with key k, and adds a new one if there is none.
 func (s *nodeSet) get(k nodeKey) *node {
 	if 2*len(s.list) >= len(s.slots) {
 		s.slots = make([]int32, max(64, 4*len(s.slots)))

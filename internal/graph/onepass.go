@@ -2,18 +2,22 @@ package graph
 
 import "slices"
 
-// Most changes to a game leave it with the same shared nodes in the same homes. Then the scan is
-// not needed: the document is written in one pass, with the nodes that Identities remembers, and
-// all others are taken to be unshared. The pass checks these assumptions as it goes. If one is
-// wrong, or anything fails, it gives up, and Encode starts again with a scan.
+// Most changes to a game leave it with the same shared nodes in the same homes. In that case the
+// scan is not needed, and the document can be written in a single pass. The pass assumes that the
+// nodes that Identities remembers have the same homes as before, and that no other node is shared.
+// It checks these assumptions as it goes. If one is wrong, or anything fails, it gives up, and
+// Encode starts again with a scan.
 
-// abandoned is the panic that ends the pass.
+// abandoned is the panic value with which onePass gives up, so that Encode falls back to a scan.
 type abandoned struct{}
 
-// maxMisses is after how many failed passes in a row they are tried only once in so many encodings.
+// maxMisses limits the time wasted on graphs for which onePass keeps failing. Once more than
+// maxMisses encodings in a row have needed a scan, onePass is tried only on every maxMisses-th
+// encoding.
 const maxMisses = 4
 
-// onePass appends the document if the assumptions hold.
+// onePass tries to append the document without a scan, by assuming that the graph shares the same
+// nodes as in the previous encoding. If ok is false, the caller must scan the graph.
 func (e *encoder) onePass(dst, meta []byte) (b []byte, ok bool) {
 	ids := e.ids
 	if ids.hosts == nil || ids.misses > maxMisses && ids.misses%maxMisses != 0 {
@@ -46,7 +50,8 @@ func (e *encoder) onePass(dst, meta []byte) (b []byte, ok bool) {
 	return b, true
 }
 
-// occupy gives up if a node shares memory with one that has been written.
+// occupy records the memory of a node that onePass is about to write. It abandons the pass if that
+// memory overlaps a node that was already written, or if the node holds other games.
 func (e *encoder) occupy(k nodeKey) {
 	end := k.start + 1 // A map is identified by the address of its header.
 	if k.len != mapNode {
@@ -57,7 +62,9 @@ func (e *encoder) occupy(k nodeKey) {
 	}
 }
 
-// assumedReference appends the reference at a to the node k, whose memory is at target.
+// assumedReference does the work of encoder.reference during onePass. It appends the reference at
+// a, which refers to the node with key k and address target. A node that Identities does not
+// remember is assumed to be unshared, and is written in place.
 func (e *encoder) assumedReference(b []byte, p *plan, a address, k nodeKey, target address, depth int) []byte {
 	if e.notable.mayHave(k.start) {
 		if n, _ := e.nodes.find(k); n != nil {
@@ -67,7 +74,7 @@ func (e *encoder) assumedReference(b []byte, p *plan, a address, k nodeKey, targ
 	if depth >= detachDepth || k.isResource() || e.place.local && e.place.field.link { // It needs an ID.
 		panic(abandoned{})
 	}
-	if p.op != opSyncMap { // That one is part of its container.
+	if p.op != opSyncMap { // A sync.Map lies within the memory of its container.
 		e.occupy(k)
 	}
 	e.hosts[hostIndex(e.place, p)] = true

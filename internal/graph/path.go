@@ -14,14 +14,15 @@ var ErrTooLarge = errors.New("exceeds a limit")
 // An Error reports a value that cannot be stored or loaded.
 type Error struct {
 	Path string // such as Table.players[2].hand
-	Err  error  // the rest of the sentence
+	Err  error  // the problem, worded to follow Path in a sentence
 }
 
 func (e *Error) Error() string { return e.Path + " " + e.Err.Error() }
 func (e *Error) Unwrap() error { return e.Err }
 
-// asError returns the error for a recovered panic, which is either an *Error that ends the work of
-// this package or a panic of an encoding method.
+// asError converts a recovered panic to an *Error. This package aborts encoding and decoding by
+// panicking with an *Error, which is returned as it is. Any other panic comes from a type's
+// encoding method, and is reported at path().
 func asError(recovered any, path func() string) error {
 	if err, ok := recovered.(*Error); ok {
 		return err
@@ -29,7 +30,7 @@ func asError(recovered any, path func() string) error {
 	return &Error{path(), fmt.Errorf("caused a panic: %v", recovered)}
 }
 
-// joinPath joins the steps of a path. The middle of a long one is omitted.
+// joinPath joins the steps of a path for an error message. It omits the middle of a long path.
 func joinPath(steps []string) string {
 	if len(steps) > 24 {
 		steps = slices.Concat(steps[:12], []string{"..."}, steps[len(steps)-8:])
@@ -44,7 +45,7 @@ func (s step) String() string {
 	return fmt.Sprintf("[%d]", s.index)
 }
 
-// fail ends the encoding with an error about the value at a.
+// fail aborts the encoding with an error about the value at a. It does not return.
 func (e *encoder) fail(a address, err error) {
 	if e.assuming { // Only a scan finds the path.
 		panic(abandoned{})
@@ -52,7 +53,8 @@ func (e *encoder) fail(a address, err error) {
 	panic(&Error{e.pathTo(a), err})
 }
 
-// A span is an array of values whose place in the graph is known.
+// A span is a range of memory that holds len consecutive values of one type. home is the address of
+// the reference that leads to it. pathTo uses spans to turn an address into a path.
 type span struct {
 	start uintptr
 	plan  *plan
@@ -61,7 +63,7 @@ type span struct {
 	label func(index int) string
 }
 
-// spans returns all memory that the scan has seen, by address.
+// spans returns a span for each piece of memory that the scan has seen, sorted by address.
 func (e *encoder) spans() (spans []span) {
 	for _, n := range e.nodes.list {
 		switch t, p := n.table, n.via; {
@@ -94,7 +96,9 @@ func keyLabel(p *plan, a address) string {
 	return "[...]"
 }
 
-// pathTo returns the path of the value at a. It is slow, which keeps encoding free of bookkeeping.
+// pathTo returns the path from the root to the value at a, such as Table.players[2].hand. It
+// reconstructs the path from addresses. That is slow, but it is needed only for errors, and saves
+// the encoder from tracking paths.
 func (e *encoder) pathTo(a address) string {
 	spans := e.spans()
 	var steps []string // innermost first

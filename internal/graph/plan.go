@@ -11,7 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// Options are what New cannot tell from a type. Package keep documents them.
+// Options holds the settings that New cannot derive from the type. They are documented as fields of
+// keep.Kind.
 type Options struct {
 	Skip     []string
 	Without  []string
@@ -55,18 +56,18 @@ type plan struct {
 	typ       reflect.Type
 	sliceType reflect.Type
 	size      uintptr
-	len       int   // of an array
+	len       int   // the length of an array
 	key, elem *plan // elem is also the target of a pointer
-	identity  *plan // of a map: the same for all map types that can refer to one map
+	identity  *plan // for a map, the plan of its unnamed type, which convertible map types share
 	leaf      *codec.Opaque
 
-	fields    []field  // of a struct, in the order of their stored names
+	fields    []field  // a struct's stored fields, sorted by stored name
 	refFields []*field // those that may contain references
 	byName    map[string]int
 	skipped   []field
-	name      string // of a struct, as Options.Skip has it
+	name      string // a struct's name, as used in Options.Skip
 
-	games    string // of a struct: its field that holds other games, or ""
+	games    string // the name of a struct's field that holds other games, or ""
 	problem  string // why no value can be stored, as the predicate of a sentence
 	packed   bool   // a slice or array of bytes, which is stored as one value
 	refs     bool   // a value may contain pointers, slices, maps or interfaces
@@ -83,8 +84,8 @@ type field struct {
 	goName   string
 	key      []byte   // name, encoded
 	shortKey [16]byte // the start of key
-	number   int      // among all fields of the Codec
-	link     bool     // it points to a struct of the type that has it
+	number   int      // unique among all fields of the Codec
+	link     bool     // it points to its own struct type, as in a linked list
 	offset   uintptr
 	typ      reflect.Type
 	plan     *plan  // nil if it is skipped
@@ -112,8 +113,8 @@ const (
 	opInterface
 )
 
-// New returns the Codec for a struct type. It takes the types that interfaces may hold from the
-// registry of package codec. Problems reports whether the Codec can be used.
+// New returns the Codec for a struct type. The concrete types that interfaces may hold come from
+// the registry of package codec. Call Problems to find out whether the Codec can be used.
 func New(t reflect.Type, o Options) *Codec {
 	c := &Codec{
 		plans: map[reflect.Type]*plan{}, concrete: map[reflect.Type]*concreteType{}, byName: map[string]*concreteType{},
@@ -154,7 +155,8 @@ func (c *Codec) addConcrete(name string, t reflect.Type, builtin bool) {
 	}
 }
 
-// plan returns the plan for t. where names the field that has it, for a struct type without a name.
+// plan returns the plan for t, and creates it on first use. where is the name of the field in which
+// t occurs, and serves as the name of an anonymous struct type.
 func (c *Codec) plan(t reflect.Type, where string) *plan {
 	if p := c.plans[t]; p != nil {
 		return p
@@ -198,7 +200,8 @@ func (c *Codec) plan(t reflect.Type, where string) *plan {
 	return p
 }
 
-// planSpecial plans the types that are not stored according to their kind.
+// planSpecial fills in p if its type has a special encoding: a time, a sync.Map, an atomic or a
+// leaf. It reports whether it did.
 func (c *Codec) planSpecial(p *plan, where string) bool {
 	t := p.typ
 	switch name := typeName(t); {
@@ -302,7 +305,8 @@ func (c *Codec) derive() {
 	}
 }
 
-// deriveInline sets the properties that depend on what a value contains without indirection.
+// deriveInline sets p.refs, p.resource, p.fallible and p.height. They depend on the fields and
+// array elements that a value contains directly, not on anything behind a reference.
 func (p *plan) deriveInline() {
 	var parts []*plan
 	switch {
@@ -324,13 +328,14 @@ func (p *plan) deriveInline() {
 	}
 }
 
-// plainKeys reports whether a map is stored as a map. Other maps are arrays of pairs.
+// plainKeys reports whether the keys of the map type p are strings, integers or encoded as text.
+// Such a map is stored as a msgpack map. Any other map is stored as an array of key-value pairs.
 func (p *plan) plainKeys() bool {
 	k := p.key
 	return k.op == opString || k.op == opInt || k.op == opUint || k.op == opLeaf && k.leaf.IsText()
 }
 
-// implementations returns the concrete types that the interface p may hold, by name.
+// implementations returns the concrete types that the interface type p may hold, sorted by name.
 func (c *Codec) implementations(p *plan) (types []*concreteType) {
 	for _, name := range slices.Sorted(maps.Keys(c.byName)) {
 		if ct := c.byName[name]; ct.plan.typ.Implements(p.typ) {

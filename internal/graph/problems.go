@@ -8,10 +8,14 @@ import (
 	"strings"
 )
 
-// walk calls visit for each field of each struct type that a graph may contain, and for each plan
-// that the field leads to before the next struct. If visit returns false, the plan is not entered.
-// name is the field as Options.Skip has it. own is that name too, unless the struct belongs to
-// another module: then it is the field of your own that leads there.
+// walk visits each stored field of each struct type that a graph may contain. It calls visit with
+// the plan of the field's type, and then with the plans inside that type, such as elements, keys
+// and pointer targets, down to the next struct. If visit returns false, walk does not descend into
+// that plan.
+//
+// name is the field's name in the form that Options.Skip uses, such as "Player.conn". own equals
+// name, unless the struct belongs to another module. In that case own names the application's field
+// through which the struct is reached.
 func (c *Codec) walk(visit func(name, own string, p *plan) bool) {
 	structs, from := []*plan{c.root}, map[*plan]string{c.root: ""}
 	for i := 0; i < len(structs); i++ {
@@ -46,7 +50,8 @@ func (c *Codec) walk(visit func(name, own string, p *plan) bool) {
 	}
 }
 
-// Problems returns a sentence for each reason why graphs cannot be stored, with the way out.
+// Problems returns the reasons why graphs of the Codec's type cannot be stored. Each is a sentence
+// that also says how to fix the problem.
 func (c *Codec) Problems() (problems []string) {
 	report := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	switch t := c.root.typ; {
@@ -99,8 +104,9 @@ func (c *Codec) hasExternal(iface reflect.Type) bool {
 	return false
 }
 
-// gamesIn returns the name of a field of p that is a collection of pointers to roots, or "". Such a
-// struct is a server or a lobby.
+// gamesIn returns the name of a field of the struct p that is a slice or map of pointers to the
+// root type, or "" if there is none. A struct with such a field is a server or a lobby, and must
+// not be stored as part of one game.
 func (c *Codec) gamesIn(p *plan) string {
 	isRoot := func(p *plan) bool { return p != nil && p.op == opPointer && p.elem == c.root }
 	for _, f := range p.fields {
@@ -114,10 +120,12 @@ func (c *Codec) gamesIn(p *plan) string {
 	return ""
 }
 
-// Matches reports whether an entry of Options.Skip names a field.
+// Matches reports whether skip, an entry of Options.Skip, names a field that exists.
 func (c *Codec) Matches(skip string) bool { return c.matched[skip] }
 
-// FieldLike returns a field whose name differs from skip only in case or by a package name, or "".
+// FieldLike suggests a correction for skip, an entry of Options.Skip that matches no field. It
+// returns the name of a field that differs from skip only in case or by a package prefix, or "" if
+// there is none.
 func (c *Codec) FieldLike(skip string) (like string) {
 	c.walk(func(name, _ string, _ *plan) bool {
 		if strings.HasSuffix("."+strings.ToLower(skip), "."+strings.ToLower(name)) {
@@ -128,7 +136,8 @@ func (c *Codec) FieldLike(skip string) (like string) {
 	return like
 }
 
-// Skipped returns the fields that are not stored, as "Player.conn (connection)", in order.
+// Skipped returns a sorted list of the fields that are not stored, each with the reason, such as
+// "Player.conn (connection)".
 func (c *Codec) Skipped() (skipped []string) {
 	add := func(p *plan) {
 		for _, f := range p.skipped {

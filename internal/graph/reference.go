@@ -9,30 +9,32 @@ import (
 // This file decodes pointers, slices and maps, which may refer to objects elsewhere in the
 // document.
 
-// An object is the memory of a node that has an ID.
+// An object is the decoder's counterpart of a node: the memory that it has allocated for a pointer
+// target, slice or map.
 type object struct {
 	nodeKey
 	at       address
 	home     place
 	detached bool
-	pass     int // in which it was last filled or queued
+	pass     int // the decoding pass in which it was last filled or queued
 }
 
-// A pendingObject is an object of the table, and the type and place of a reference to it.
+// A pendingObject identifies an entry in the table of objects that has yet to be decoded. via and
+// place are the type and the place of a reference to it.
 type pendingObject struct {
 	id    uint32
 	via   *plan
 	place place
 }
 
-// indexObjects finds the values in the table of objects.
+// indexObjects fills d.stored with the index of each value in the table of objects.
 func (d *decoder) indexObjects() {
 	d.stored = map[uint32]int{}
 	n, i, ok := codec.ReadMap(d.b, 0)
 	if !ok {
 		d.mismatch(d.root, 0)
 	}
-	for range min(n, 2) { // It can only follow MetaKey.
+	for range min(n, 2) { // Only MetaKey can come before objectsKey.
 		if key, value, _ := codec.ReadString(d.b, i); string(key) == objectsKey {
 			count, i, ok := codec.ReadMap(d.b, value)
 			if !ok {
@@ -47,8 +49,9 @@ func (d *decoder) indexObjects() {
 	}
 }
 
-// drop skips a value that the types no longer have. Other fields may still refer to the objects in
-// it, so these are treated as if they were in the table.
+// drop skips a stored value whose field or type no longer exists. Other fields may still refer to
+// objects inside that value, so drop adds those objects to d.stored, as if they were in the table
+// of objects.
 func (d *decoder) drop(i int) (next int) {
 	n, next, isMap := codec.ReadMap(d.b, i)
 	if isMap {
@@ -73,8 +76,8 @@ func (d *decoder) id(i int) uint32 {
 	return uint32(id)
 }
 
-// firstKey returns the first key of the map at b[i] and the index of its value, and the size of the
-// map.
+// firstKey returns the first key of the map at d.b[i], the index of that key's value, and the
+// number of entries in the map. It returns zero values if there is no map, or if the map is empty.
 func (d *decoder) firstKey(i int) (key []byte, value, size int) {
 	size, i, ok := codec.ReadMap(d.b, i)
 	if !ok || size == 0 {
@@ -84,8 +87,8 @@ func (d *decoder) firstKey(i int) (key []byte, value, size int) {
 	return key, value, size
 }
 
-// identified returns the ID that the value at b[i] has, and the index of the value without its
-// wrapper.
+// identified returns the ID of the value at d.b[i]; ok is false if the value has none. If the value
+// is wrapped as {"$id": id, "$value": v}, body is the index of v. Otherwise body is i.
 func (d *decoder) identified(i int) (id uint32, body int, ok bool) {
 	key, value, size := d.firstKey(i)
 	if string(key) != idKey {
@@ -99,7 +102,8 @@ func (d *decoder) identified(i int) (id uint32, body int, ok bool) {
 	return d.id(value), i, true
 }
 
-// externalRef sets the value at a if b[i] names an external value.
+// externalRef reports whether d.b[i] is the name of an external value. If so, it stores that value
+// at a.
 func (d *decoder) externalRef(p *plan, a address, i int) bool {
 	key, value, _ := d.firstKey(i)
 	if string(key) != externalKey {
@@ -153,7 +157,8 @@ func (d *decoder) reference(p *plan, a address, i int) int {
 	return codec.Skip(d.b, i, 1)
 }
 
-// keyFor returns the type and length of the object that a p refers to if its value is at b[i].
+// keyFor returns the nodeKey, without an address, for the stored value at d.b[i]. p is the plan of
+// the pointer, slice or map that refers to the value.
 func (d *decoder) keyFor(p *plan, i int) nodeKey {
 	switch p.op {
 	case opPointer:
@@ -164,7 +169,8 @@ func (d *decoder) keyFor(p *plan, i int) nodeKey {
 	return nodeKey{plan: p.elem, len: d.length(p, i)}
 }
 
-// create allocates the object whose value is at b[i].
+// create allocates memory for the stored value at d.b[i], without decoding it. During Restore, it
+// reuses the existing resource with the same ID, if there is one.
 func (d *decoder) create(p *plan, id uint32, i int) *object {
 	o := &object{nodeKey: d.keyFor(p, i)}
 	switch o.len {
@@ -186,7 +192,8 @@ func (d *decoder) create(p *plan, id uint32, i int) *object {
 	return o
 }
 
-// enter moves d.place from a home into its node, which starts at a. It returns the home.
+// enter updates d.place as the decoder follows a reference of type via into the node at a. It
+// returns the previous place, which is the node's home.
 func (d *decoder) enter(via *plan, a address) (home place) {
 	home, d.place = d.place, place{container: a.number(), field: d.place.field}
 	d.hosts[hostIndex(home, via)] = true
@@ -195,7 +202,7 @@ func (d *decoder) enter(via *plan, a address) (home place) {
 
 func (d *decoder) leave(home place) { d.place = home }
 
-// fill decodes the value of an object whose home is d.place.
+// fill decodes the value at d.b[i] into the object o, and records d.place as the object's home.
 func (d *decoder) fill(p *plan, o *object, i int) int {
 	o.home = d.enter(p, o.at)
 	defer d.leave(o.home)
@@ -216,7 +223,8 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 	return d.elements(p, o.at, o.len, i)
 }
 
-// bind makes the reference at a refer to o, which is nil if it is not known yet.
+// bind makes the pointer, slice or map at a refer to o. o is nil if the first pass has not reached
+// the object yet, in which case the reference is set to nil.
 func (d *decoder) bind(p *plan, a address, o *object) {
 	switch {
 	case o == nil:
@@ -230,8 +238,9 @@ func (d *decoder) bind(p *plan, a address, o *object) {
 	}
 }
 
-// resolve returns the object with an ID, or nil if the first pass has not come to it. An object of
-// the table takes its type from the first reference, p.
+// resolve returns the object with the given ID, or nil if the first pass has not reached it yet. An
+// entry in the table of objects has no type of its own, so it is allocated at the first reference
+// to it. p is the plan of that reference.
 func (d *decoder) resolve(p *plan, id uint32) *object {
 	o := d.objects[id]
 	i, inTable := d.stored[id]
@@ -251,8 +260,9 @@ func (d *decoder) resolve(p *plan, id uint32) *object {
 	return o
 }
 
-// resolveInner returns the part of an object that the reference at b[i] selects by the steps at
-// b[steps].
+// resolveInner resolves the reference at d.b[i], which points to a field or to elements inside
+// another object. d.b[steps] is the list of field names and indexes that lead there. It returns nil
+// if the first pass has not reached the outer object yet.
 func (d *decoder) resolveInner(p *plan, i, steps int) *object {
 	ref, hasRef := codec.Lookup(d.b, i, refKey)
 	count, steps, isList := codec.ReadArray(d.b, steps)
@@ -267,7 +277,7 @@ func (d *decoder) resolveInner(p *plan, i, steps int) *object {
 	if outer == nil {
 		return nil
 	}
-	part, a, following := outer.plan, outer.at, 0 // elements from the selected one on
+	part, a, following := outer.plan, outer.at, 0 // following counts the array elements from the selected one to the end
 	if outer.len >= 0 {
 		part = &plan{op: opArray, elem: outer.plan, len: outer.len}
 	}
@@ -294,11 +304,11 @@ func (d *decoder) resolveInner(p *plan, i, steps int) *object {
 	return o
 }
 
-// fillPending fills the objects of the table that have been referred to. It does not recurse, so a
-// chain of objects may have any length.
+// fillPending decodes the entries in the table of objects for which a reference has been found. It
+// uses a queue instead of recursion, so a chain of objects may have any length.
 func (d *decoder) fillPending() {
 	for len(d.pending) > 0 || len(d.unions) > 0 {
-		if len(d.pending) == 0 { // An object that only slices of it refer to is an array of their elements.
+		if len(d.pending) == 0 { // An object that is referred to only in part is a union. Decode it as a slice.
 			u := d.unions[0]
 			d.unions, d.place = d.unions[1:], u.place
 			if o := d.objects[u.id]; o == nil || o.pass != d.pass {

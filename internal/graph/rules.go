@@ -47,7 +47,8 @@ func builtinName(t reflect.Type) string {
 	return strings.ReplaceAll(t.String(), "interface {}", "any")
 }
 
-// openPackages are the packages of the standard library whose unexported fields are plain data.
+// openPackages are the standard library packages whose types can be stored field by field, because
+// their unexported fields are plain data.
 var openPackages = []string{"container/list", "container/ring", "math/rand", "bytes", "strings"}
 
 // rules decide which fields are skipped, and which types are stored field by field.
@@ -64,7 +65,8 @@ func newRules(root reflect.Type, o Options) rules {
 	return r
 }
 
-// ownModules returns the main module and the module that contains the package pkg.
+// ownModules returns the import path prefixes that count as the application's own code. They
+// include the main module and the module that contains the package pkg.
 func ownModules(pkg string) []string {
 	pkg = strings.TrimSuffix(pkg, "_test")
 	own, module := []string{"main", pkg}, ""
@@ -83,13 +85,14 @@ func ownModules(pkg string) []string {
 	return append(own, module)
 }
 
-// within reports whether the import path pkg is prefix or lies below it.
+// within reports whether the import path pkg equals prefix or is a package below it.
 func within(pkg, prefix string) bool {
 	rest, ok := strings.CutPrefix(strings.TrimSuffix(pkg, "_test"), prefix)
 	return ok && prefix != "" && (rest == "" || rest[0] == '/')
 }
 
-// foreign reports whether the unexported fields of a package are off limits.
+// foreign reports whether pkg is outside the packages whose unexported fields may be stored. Those
+// are the application's own packages, Options.Packages and openPackages.
 func (r rules) foreign(pkg string) bool {
 	return pkg != "" && !slices.ContainsFunc(r.packages, func(prefix string) bool { return within(pkg, prefix) })
 }
@@ -106,8 +109,9 @@ func hiddenProblem(t reflect.Type, pkg string) string {
 
 const protobufProblem = `is part of a protobuf message; add the import _ "github.com/liap-tui/savepoint/protobuf"`
 
-// encodesItself reports whether t is stored through its methods or an adapter. The methods of your
-// own types are ignored: they are often written for clients, and omit what clients must not see.
+// encodesItself reports whether t is stored through its own encoding methods or an adapter. The
+// methods of the application's own types are ignored, because they are often written for clients
+// and omit what clients must not see.
 func (r rules) encodesItself(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Struct, reflect.Array, reflect.Slice:
@@ -116,7 +120,8 @@ func (r rules) encodesItself(t reflect.Type) bool {
 	return false
 }
 
-// transient returns what t is if its values make no sense after a restart, or "".
+// transient returns a word that describes t, such as "channel" or "lock", if values of t make no
+// sense after a restart. Fields of such types are skipped. For all other types it returns "".
 func (r rules) transient(t reflect.Type) string {
 	for range 16 { // A type such as "type list []list" has no last element type.
 		if what := r.transientValue(t); what != "" {
@@ -124,7 +129,8 @@ func (r rules) transient(t reflect.Type) string {
 		}
 		switch t.Kind() {
 		case reflect.Map:
-			// If only the keys are transient, the values would be lost. That is a problem instead.
+			// A map with transient keys is skipped only if it is a set. Any other map would lose
+			// its values, so Problems reports it instead.
 			if e := t.Elem(); e.Size() == 0 || e.Kind() == reflect.Bool {
 				t = t.Key()
 				continue
@@ -164,7 +170,8 @@ func (r rules) transientValue(t reflect.Type) string {
 	return ""
 }
 
-// revive gives a skipped field that is nil a usable value, where there is an obvious one.
+// revive initializes the skipped field at a if it is nil and has an obvious initial value. A map
+// becomes an empty map, and a pointer to a type such as sync.Mutex points to a new zero value.
 func revive(f *field, a address) {
 	switch t := f.typ; {
 	case t.Kind() == reflect.Map && at[address](a).isNil():

@@ -7,9 +7,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// A box is the value in an interface. Unless it is a pointer or a map, it is a copy: several
-// interfaces may share one immutable value, but the references in it need an address for each of
-// them.
+// A box gives an address to the value in an interface. For a pointer or a map, that is the
+// interface's own data word. Any other value is copied. Several interfaces may share one immutable
+// value, but the encoder identifies references by their addresses, so each interface needs its own
+// copy.
 type box struct {
 	plan *plan
 	at   address
@@ -22,7 +23,7 @@ func (e *encoder) scan() {
 	}
 	e.root.visited, e.values = true, 0
 	e.queue, e.hosts = append(e.queue[:0], e.root), make([]bool, 2*e.fieldCount)
-	var handled [last + 1]int // of each priority
+	var handled [last + 1]int // the number of nodes or claims handled so far, by priority
 	for i := range e.deferred {
 		clear(e.deferred[i])
 		e.deferred[i] = e.deferred[i][:0]
@@ -46,7 +47,7 @@ func (e *encoder) scanNode(n *node) {
 	e.place = place{container: n.start, field: n.place.field}
 	switch n.len {
 	case pointerNode:
-		if n.plan.games != "" { // Register has let it pass because other values of the type are external.
+		if n.plan.games != "" { // Register accepted the type only because some of its values are external.
 			e.fail(n.home, fmt.Errorf("leads to %s, which holds other games that would be stored with this one: name this value in Kind.External too, like the other values of its type", n.plan.games))
 		}
 		e.count(1, n.home)
@@ -67,7 +68,8 @@ func (e *encoder) scanNode(n *node) {
 	}
 }
 
-// count fails as soon as the graph is known to have too many values.
+// count adds n to the number of values found so far, and fails the encoding if the graph has too
+// many. where is the address to report in the error.
 func (e *encoder) count(n int, where address) {
 	if e.values += int64(n); e.values > codec.MaxElements {
 		e.failTooMany(where)
@@ -86,8 +88,8 @@ func (e *encoder) scanElements(p *plan, a address, n, depth int) {
 	}
 }
 
-// scanValue claims the nodes that the value at a refers to. owner is the struct of which it is a
-// field, or nil. depth counts the interfaces around it.
+// scanValue creates a claim for each node that the value at a refers to. owner is the plan of the
+// struct if the value is a field, and otherwise nil. depth is the number of enclosing interfaces.
 func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 	switch p.op {
 	case opStruct:
@@ -122,8 +124,9 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 	}
 }
 
-// keyOf returns the key and the address of the node that the reference at a refers to. It returns
-// false if there is none: the reference is nil or external, or it refers to no memory.
+// keyOf returns the key and the address of the node that the reference at a refers to. ok is false
+// if there is no such node, because the reference is nil, is an external value, or refers to zero
+// bytes of memory.
 func (e *encoder) keyOf(p *plan, a address) (k nodeKey, target address, ok bool) {
 	if p.op == opSyncMap {
 		return nodeKey{a.number(), p.identity, mapNode}, a, true
@@ -175,7 +178,7 @@ func (e *encoder) box(v reflect.Value, ct *concreteType, a address) box {
 	if !ok {
 		b = box{ct.plan, allocate(ct.plan)}
 		b.at.value(ct.typ).Set(v)
-		if ct.plan.refs || ct.plan.fallible { // Others are needed neither again nor for an error's path.
+		if ct.plan.refs || ct.plan.fallible { // Other boxes are not needed again, not even for an error's path.
 			e.boxes[a] = b
 		}
 	}

@@ -10,20 +10,22 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// A shape describes the documents of a Codec without the names of Go types, which may change.
+// A shape describes the structure of the documents that a Codec writes. It omits the names of
+// struct types, so that they can be renamed.
 type shape struct {
 	Types    []shapeType `json:"types"` // the first is the root
 	External []string    `json:"external,omitempty"`
 }
 
-// A shapeType is one type of a shape. It refers to others by their index.
+// A shapeType describes one type in a shape. Key, Elem and Fields refer to other types by their
+// indexes in shape.Types.
 type shapeType struct {
 	Kind   string         `json:"kind"`
-	Name   string         `json:"name,omitempty"` // of a type that encodes itself
+	Name   string         `json:"name,omitempty"` // set for a type that encodes itself
 	Len    int            `json:"len,omitempty"`
 	Key    int            `json:"key,omitempty"`
 	Elem   int            `json:"elem,omitempty"`
-	Fields map[string]int `json:"fields,omitempty"` // of a struct, or the types that an interface may hold
+	Fields map[string]int `json:"fields,omitempty"` // a struct's fields, or the types that an interface may hold
 }
 
 // kind returns the shapeType.Kind of p.
@@ -42,7 +44,7 @@ func (p *plan) kind() string {
 		opArray: "array", opSlice: "slice", opMap: "map", opSyncMap: "map", opPointer: "pointer", opInterface: "interface"}[p.op]
 }
 
-// bits returns the size of a number. An int counts as 64 bits on all platforms.
+// bits returns the size of a numeric type in bits. int and uint count as 64 bits on all platforms.
 func (p *plan) bits() int {
 	if k := p.typ.Kind().String(); k == "int" || k == "uint" {
 		return 64
@@ -50,7 +52,8 @@ func (p *plan) bits() int {
 	return p.typ.Bits()
 }
 
-// Shape returns a text that describes the documents of c, for the Losses of a later Codec.
+// Shape returns a description of the documents that c writes. It is stored, so that a later version
+// of the application can pass it to Losses.
 func (c *Codec) Shape() string {
 	s := shape{External: slices.Sorted(maps.Keys(c.external))}
 	numbers := map[*plan]int{}
@@ -84,16 +87,18 @@ func (c *Codec) Shape() string {
 	return string(b)
 }
 
-// A Loss is something that stored documents may contain and that a Codec cannot decode.
+// A Loss is a field, type or external value that stored documents may contain, but that the current
+// Codec cannot decode.
 type Loss struct {
 	Name    string // as Options.Without would list it; "" if it cannot be dropped
-	Problem string // a sentence with the way out
+	Problem string // a sentence that describes the loss and how to fix it
 }
 
 // AcceptLoss adds a name to Options.Without. It must be called before the Codec is in use.
 func (c *Codec) AcceptLoss(name string) { c.dropped[name] = true }
 
-// Losses compares c with the Shape of an earlier Codec.
+// Losses returns what c would fail to decode in the documents of an earlier Codec. stored is the
+// Shape of that Codec.
 func (c *Codec) Losses(stored string) ([]Loss, error) {
 	cmp := comparison{Codec: c, seen: map[comparedPair]bool{}}
 	if err := json.Unmarshal([]byte(stored), &cmp.old); err != nil {
@@ -132,7 +137,8 @@ func (c *comparison) gone(name, problem string) {
 	}
 }
 
-// compare compares a stored type with p, the type of the field where or of a part of it.
+// compare adds to c.losses whatever p cannot hold of the stored type c.old.Types[index]. where
+// names the field in which the type occurs, for messages.
 func (c *comparison) compare(index int, p *plan, where string) {
 	old, kind := c.old.Types[index], p.kind()
 	pair := comparedPair{index, p}
@@ -184,8 +190,8 @@ func (t shapeType) describe() string {
 	return t.Kind
 }
 
-// widens reports whether each value of one basic kind is a value of another, by the rules of
-// package codec.
+// widens reports whether the basic type named to can hold every value of the basic type named from,
+// as int64 can for int32. It follows the rules of package codec.
 func widens(from, to string) bool {
 	changes, err := codec.CompareShapes(from, to)
 	return err == nil && len(changes) == 0

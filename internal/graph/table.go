@@ -13,20 +13,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// A table holds copies of the entries of a map, which have addresses and an order.
+// A table holds copies of the keys and values of a Go map. Unlike the map's own entries, the copies
+// have addresses and can be sorted. It is unrelated to the table of objects.
 type table struct {
 	keys, values address // arrays
 	order        []entry
 }
 
-// An entry is the position of a map entry in a table, and what it is sorted by.
+// An entry holds the index of one key and value in a table, and the sort key for them.
 type entry struct {
 	index  int
-	number uint64 // orders integer keys, and most others before text is needed
+	number uint64 // an integer key, or the first 8 bytes of text for a fast comparison
 	text   string
 }
 
-// tableOf returns the table of a map node, in order.
+// tableOf returns the sorted table of a map node, and creates it if necessary.
 func (e *encoder) tableOf(n *node) *table {
 	p := n.via
 	if n.table == nil {
@@ -34,7 +35,8 @@ func (e *encoder) tableOf(n *node) *table {
 	} else if e.count(2*len(n.table.order), n.home); !p.key.refs {
 		return n.table
 	}
-	// Pointer keys are ordered by their IDs. New ones get IDs in the order of their contents.
+	// Keys that contain pointers are sorted by the IDs of their targets. The first sort orders the
+	// targets that have no ID by their contents, and the second assigns IDs in that order.
 	e.sort(n, false)
 	if p.key.refs {
 		e.sort(n, true)
@@ -113,7 +115,8 @@ func (e *encoder) sort(n *node, assignIDs bool) {
 	}
 }
 
-// escape returns the stored form of a map key.
+// escape returns the stored form of a map key. A leading "$" is doubled, to distinguish the key
+// from special keys such as "$ref".
 func escape(key string) string {
 	if strings.HasPrefix(key, "$") {
 		return "$" + key
@@ -128,7 +131,9 @@ func unescape(key []byte) []byte {
 	return key
 }
 
-// appendOrder appends the bytes by which a map key is sorted. With follow it considers pointers.
+// appendOrder appends the bytes by which the map key at a is sorted. If follow is false, it ignores
+// the pointers and interfaces in the key. If assignIDs is true, pointer targets that have no ID are
+// given one.
 func (e *encoder) appendOrder(b []byte, p *plan, a address, assignIDs, follow bool) []byte {
 	switch p.op {
 	case opStruct:

@@ -26,8 +26,8 @@ type Head struct {
 // concurrent use.
 //
 // A machine takes about 65 bytes plus its key. Each of its labels adds 25 bytes if many machines
-// share it, 60 if ten do, and 230 if it is unique. A million machines with two labels each, one of
-// which names a player who is in ten games, take 175 MB.
+// share the label, 60 if ten do, and 230 if the label is unique. For example, a million machines
+// take 175 MB if each has two labels, and one of the two names a player who is in ten games.
 type Index struct {
 	mu      sync.RWMutex
 	all     list
@@ -59,7 +59,8 @@ func (x *Index) Read(h *Head) {
 	}
 }
 
-// ReadDamaged is like Read, for a head that is unreadable.
+// ReadDamaged is like Read, for a machine whose stored head is corrupt. Every Query returns that
+// machine until the next Put.
 func (x *Index) ReadDamaged(id string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -68,7 +69,7 @@ func (x *Index) ReadDamaged(id string) {
 	}
 }
 
-// Complete marks that all stored heads have been read.
+// Complete tells the index that all stored heads have been passed to Read or ReadDamaged.
 func (x *Index) Complete() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -103,7 +104,8 @@ func (x *Index) Doubt(id string) {
 	x.doubt(id)
 }
 
-// Asked sets the labels of a machine, if they are still unknown.
+// Asked records the labels that the caller has computed for a machine that was added with
+// Head.Unasked. It does nothing if the labels have become known in the meantime.
 func (x *Index) Asked(id string, labels []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -154,7 +156,8 @@ func (x *Index) doubt(id string) {
 	}
 }
 
-// putAs adds a machine to the lists in set, and removes it from any other lists that it was in.
+// putAs stores the stamp s for a machine, adds the machine to the lists in set, and removes it from
+// the other lists that it was in. The machine always stays in x.all.
 func (x *Index) putAs(id string, s stamp, set []*list) {
 	for _, l := range x.all.setOf(id) {
 		if !slices.Contains(set, l) {
@@ -175,7 +178,8 @@ func (x *Index) leave(l *list, id string) {
 	}
 }
 
-// set returns the lists that a machine with these labels belongs to, in the order of the labels.
+// set returns the list for each of the labels, in the same order, and creates the missing lists. If
+// unasked is true, it returns only the list of machines whose labels are not known.
 func (x *Index) set(labels []string, unasked bool) []*list {
 	if unasked {
 		return []*list{&x.unasked}
@@ -243,7 +247,9 @@ func (x *Index) Find(q *Query, from string, after bool, n int) []string {
 	return ids[:min(n, len(ids))]
 }
 
-// search returns up to n IDs that match f. It gets the list by calling of, which may return nil.
+// search returns up to n IDs that match f, starting from the place at. The function of returns the
+// list to search, or nil if that list does not exist. It is called again whenever the lock has been
+// released.
 func (x *Index) search(of func() *list, f *filter, at place, n int) (ids []string) {
 	for more := true; more && len(ids) < n; {
 		x.mu.RLock() // relock for each batch, so that writers are not starved
@@ -257,8 +263,8 @@ func (x *Index) search(of func() *list, f *filter, at place, n int) (ids []strin
 	return ids
 }
 
-// stamp is the compact form of a head that searches examine. Different heads can have the same time
-// or phase value.
+// stamp is the compact form of a head that searches examine. It is lossy: the time is rounded and
+// the phase is hashed, so different heads can have the same stamp.
 type stamp struct {
 	time  uint32 // see timeOf
 	phase uint32 // hash of the phase; the lowest bit is set if the machine is deleted
@@ -276,15 +282,16 @@ func (x *Index) stampOf(h *Head) stamp {
 	return s
 }
 
-// timeOf converts a time to units of 2^16 microseconds, about a fifteenth of a second. The index's
-// creation time maps to the middle of the range.
+// timeOf converts a time to the form that stamps use, in units of 2^16 microseconds, or about a
+// fifteenth of a second. The index's creation time maps to the middle of the uint32 range.
 func (x *Index) timeOf(micros int64) uint32 {
 	return uint32(min(max(micros>>unit-x.begun+1<<31, 0), math.MaxUint32))
 }
 
 const unit = 16
 
-// anyPhase is the hash of an unknown phase. phaseOf never returns it.
+// anyPhase is the value of stamp.phase for a machine whose phase is not known. phaseOf never
+// returns it.
 const anyPhase = 2
 
 func phaseOf(phase string) uint32 {
@@ -295,14 +302,15 @@ func phaseOf(phase string) uint32 {
 	return max((h^h>>16)&^1, anyPhase+2)
 }
 
-// filter is a Query translated for matching stamps.
+// filter is a Query in a form that can be compared with stamps.
 type filter struct {
 	low, span   uint32 // the time range
 	phase, care uint32 // the phase hash, and a mask of the bits to compare
 	classes     uint64 // bit set of the matching phase classes
 }
 
-// filter returns the filter for q. If q selects a phase, the filter matches the given hash.
+// filter returns the filter for q. If q selects a phase, the filter matches the stamps whose phase
+// hash equals the argument phase.
 func (x *Index) filter(q *Query, phase uint32) filter {
 	f := filter{low: x.timeOf(q.Since)}
 	if high := x.timeOf(q.Until); high >= f.low {

@@ -13,7 +13,8 @@ type list struct {
 	pieces []piece
 }
 
-// piece holds consecutive machines of a list, and a summary that lets searches skip it.
+// piece holds consecutive machines of a list. It also summarizes their times and phases, so that a
+// search can skip a piece in which nothing matches.
 type piece struct {
 	ids    []string
 	stamps []stamp
@@ -25,7 +26,7 @@ type piece struct {
 
 const longestPiece = 512
 
-// summarize recomputes the summary.
+// summarize recomputes p.low, p.high and p.classes from the stamps.
 func (p *piece) summarize() {
 	p.low, p.high, p.classes = p.stamps[0].time, p.stamps[0].time, 0
 	for _, s := range p.stamps {
@@ -38,7 +39,7 @@ func (p *piece) include(s stamp) {
 	p.classes |= 1 << (s.phase & 63)
 }
 
-// set changes the stamp of a machine.
+// set changes the stamp of the piece's machine i, and updates the summary.
 func (p *piece) set(i int, s stamp) {
 	old := p.stamps[i]
 	p.stamps[i] = s
@@ -49,7 +50,8 @@ func (p *piece) set(i int, s stamp) {
 	}
 }
 
-// find returns the piece, and the index within it, where id is or would be inserted.
+// find returns where id is or would be inserted: the index of a piece, and the index within that
+// piece.
 func (l *list) find(id string) (piece, i int, found bool) {
 	if n := len(l.pieces); n == 0 || l.last() < id {
 		return n, 0, false
@@ -71,7 +73,8 @@ func (l *list) last() string {
 	return p.ids[len(p.ids)-1]
 }
 
-// put adds a machine or updates its stamp, and returns its location.
+// put adds a machine or updates its stamp. It returns the index of the machine's piece, and the
+// index within that piece.
 func (l *list) put(id string, s stamp) (at, i int) {
 	at, i, found := l.find(id)
 	if found {
@@ -108,7 +111,8 @@ func (l *list) put(id string, s stamp) (at, i int) {
 	return at, i
 }
 
-// cut removes the machines from index at onward and returns them.
+// cut splits p in two. It removes the machines from index at onward, and returns them as a new
+// piece.
 func (p *piece) cut(at int) piece {
 	rest := piece{ids: slices.Clone(p.ids[at:]), stamps: slices.Clone(p.stamps[at:])}
 	p.ids, p.stamps = slices.Delete(p.ids, at, len(p.ids)), p.stamps[:at]
@@ -157,8 +161,8 @@ type place struct {
 // batchPieces is the number of pieces that a search reads before it releases the lock.
 const batchPieces = 128
 
-// search appends matching IDs to ids until there are n. If it stops early and there may be more, it
-// returns where to resume.
+// search appends the IDs that match f to ids, until ids has n elements. It reads at most
+// batchPieces pieces. If it stops for that reason, more is true and next is where to resume.
 func (l *list) search(f *filter, ids []string, from place, n int) (_ []string, next place, more bool) {
 	at, i, found := l.find(from.id)
 	if found && from.after {

@@ -7,13 +7,13 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// maxBehind is how long a change may wait for the continuous backup. It is twice the largest
-// Options.Backup.Delay.
+// maxBehind is how far the continuous backup may fall behind before the health check reports it. It
+// is twice the largest allowed Options.Backup.Delay.
 const maxBehind = time.Minute
 
-// continuous judges whether the continuous backup can restore a recent point. Most reasons are only
-// Degraded, so that a server without its first full copy, or without its target, still gets
-// players.
+// continuous checks whether the continuous backup can restore a recent point in time. Most problems
+// count only as Degraded, not Failing. A server should still be sent players while its first full
+// copy is unfinished or its backup is unreachable.
 func (v *verdict) continuous() {
 	const retried = "the backup keeps retrying, and writes continue"
 	c := &v.now.Continuous
@@ -34,7 +34,8 @@ func (v *verdict) continuous() {
 	}
 }
 
-// lease judges the lease of a backup with a URL.
+// lease checks whether this server still holds the lease on its backup. Only a backup that is set
+// with Options.Backup.URL has a lease.
 func (v *verdict) lease() {
 	switch c := &v.now.Continuous; c.Lease {
 	case "uncertain":

@@ -9,7 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// feeds judges the projections. None of its reasons is Failing, because writes still succeed.
+// feeds checks for projections that have stopped, lag behind or have missed records. These problems
+// count as Degraded, never as Failing, because writes still succeed.
 func (v *verdict) feeds() {
 	limit := cmp.Or(v.limits.ProjectionLag, time.Minute)
 	for _, name := range slices.Sorted(maps.Keys(v.now.Feeds)) {

@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Counts is the input of a health check.
+// Counts holds the statistics and settings of a database from which a Judge evaluates its health.
 type Counts struct {
 	report.Stats
 	Commits       histogram.Histogram // the latencies of all commits
@@ -54,8 +54,8 @@ const (
 	sizeFor   = 24 * time.Hour
 	minSizes  = 4 // minimum number of samples for estimating a file's growth
 	soon      = 24 * time.Hour
-	hangs     = 10 * time.Second // how long a commit may take
-	silent    = 5 * time.Second  // how long a store may be unresponsive
+	hangs     = 10 * time.Second // a commit that takes longer is reported as hanging
+	silent    = 5 * time.Second  // a store that is unresponsive for longer is Failing
 	minErrors = 10               // minimum number of errors that is worth reporting
 )
 
@@ -97,7 +97,8 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 	return v.Health
 }
 
-// before records a sample and returns the baseline to compare it with.
+// before records the sample s, and returns the earlier sample to compare s with. Except shortly
+// after Open, the earlier sample is at least minWindow old.
 func (j *Judge) before(s sample) sample {
 	if s.at.Sub(j.latest.at) >= minWindow {
 		j.last, j.latest = j.latest, s
@@ -106,8 +107,8 @@ func (j *Judge) before(s sample) sample {
 }
 
 // diskFull estimates the time until the disk is full, from the file's growth over the last day. It
-// returns 0 if the file is not growing. The first half hour is ignored, because a file grows
-// quickly at first and its journal grows only once.
+// returns 0 if the file is not growing. The first half hour is ignored, because a new file grows
+// unusually quickly, for example while its journal reaches its full size.
 func (j *Judge) diskFull(c *Counts, now time.Time) time.Duration {
 	if n := len(j.sizes); n == 0 || now.Sub(j.sizes[n-1].at) >= sizeEvery {
 		j.sizes = append(j.sizes, size{now, c.FileBytes})
@@ -129,7 +130,8 @@ func (j *Judge) diskFull(c *Counts, now time.Time) time.Duration {
 // duration converts nanoseconds to a positive Duration.
 func duration(ns float64) time.Duration { return time.Duration(min(max(1, ns), 1<<62)) }
 
-// verdict collects reasons.
+// verdict is the result of one health check while it is being built. Each of its checks compares
+// now with before, and adds a reason for every problem that it finds.
 type verdict struct {
 	report.Health
 	limits      *report.HealthLimits
@@ -141,8 +143,8 @@ func (v *verdict) add(s report.HealthStatus, what, format string, args ...any) {
 	v.Reasons = append(v.Reasons, report.HealthReason{Status: s, What: what, Text: fmt.Sprintf(format, args...)})
 }
 
-// available checks whether the store responds. An outage of a few seconds is only Degraded, because
-// calls wait for the store and players need not be sent elsewhere.
+// available checks whether the store responds. An outage of a few seconds counts only as Degraded,
+// because calls wait for the store, so there is no need to send players to another server.
 func (v *verdict) available() {
 	const advice = "calls that need it are waiting, and will continue when it responds: check its server and the network"
 	status := report.Degraded
@@ -225,8 +227,8 @@ func (v *verdict) failures() {
 	part(v.limits.FailedRecoveries, "failed_recoveries", "rebuilds and recoveries", recoveries, rebuilt+recoveries)
 }
 
-// cache checks the hit rate. If no machine was evicted, the misses were first uses, so a low rate
-// is not reported.
+// cache checks the hit rate of the machine cache. A low rate is not reported if no machine was
+// evicted, because the misses were then first uses, which a larger cache would not prevent.
 func (v *verdict) cache() {
 	a, b := &v.now.Cache, &v.before.Cache
 	hits, misses := a.Hits+a.SecondHits-b.Hits-b.SecondHits, a.Misses-b.Misses
@@ -241,7 +243,8 @@ func (v *verdict) cache() {
 	v.add(report.Degraded, "hit_rate", "the cache hit rate is %.0f%% over %d lookups (the minimum is %.0f%%): raise %s", 100*float64(hits)/float64(uses), uses, 100*v.limits.HitRate, limit)
 }
 
-// data checks the stored data and how the application uses it.
+// data checks for problems with the stored data, such as corruption and failing mirrors, and for
+// mistakes of the application, such as a nondeterministic Apply.
 func (v *verdict) data() {
 	if n := v.now.Quarantined; n > 0 {
 		v.add(report.Degraded, "quarantine", "%d machines are quarantined because they cannot be rebuilt: list them with DB.Quarantined, and repair them with Store.Recover", n)

@@ -12,8 +12,8 @@ import (
 // sizeTimeout is how long Read waits for the store.
 const sizeTimeout = 50 * time.Millisecond
 
-// localSizeTimeout replaces sizeTimeout for an in-process store. Such a store is late only because
-// the processors are busy, so reporting a stale size would be wrong.
+// localSizeTimeout replaces sizeTimeout for a store in this process. Such a store answers late only
+// when the processors are busy, so Read waits longer instead of reporting a stale size.
 const localSizeTimeout = 5 * time.Second
 
 // A SizeGauge reads the size of a store for monitoring, without blocking on a store that is
@@ -31,10 +31,12 @@ type SizeGauge struct {
 	last         engine.Size
 }
 
-// Read returns the current size, or the last known size if the store does not answer promptly.
-// silent is how long the store has been unresponsive, or 0 if it is responding. A store counts as
-// slow, not unresponsive, while a call has taken less than least, or if its previous call was slow
-// and this one has taken less than three times as long.
+// Read calls size and returns the result, or the last known size if the store does not answer
+// promptly. silent is how long the store has been unresponsive, or 0 if it is responding.
+//
+// A call that is still running makes the store unresponsive only once it has lasted for the
+// duration least. If the previous call was slow too, this call must also have lasted three times as
+// long as that one.
 func (g *SizeGauge) Read(size func(context.Context) (engine.Size, error), least time.Duration) (s engine.Size, silent time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -52,8 +54,9 @@ func (g *SizeGauge) Read(size func(context.Context) (engine.Size, error), least 
 	return g.last, silent
 }
 
-// refresh waits at most sizeTimeout for the result of a call that starts after refresh does. It
-// returns immediately if a call in flight has already taken that long. The caller must hold mu.
+// refresh tries to update g.last with the result of a new call to the store. It waits at most
+// sizeTimeout, or localSizeTimeout for a local store. It returns immediately if a call in flight
+// has already taken that long. The caller must hold g.mu.
 func (g *SizeGauge) refresh(size func(context.Context) (engine.Size, error)) {
 	timeout := sizeTimeout
 	if g.Local {
@@ -85,7 +88,8 @@ func (g *SizeGauge) refresh(size func(context.Context) (engine.Size, error)) {
 	}
 }
 
-// begin starts a call to the store, with no timeout.
+// begin calls the store in a new goroutine, with no timeout, and records the result when the call
+// returns.
 func (g *SizeGauge) begin(size func(context.Context) (engine.Size, error)) {
 	g.begun++
 	g.asked = time.Now()

@@ -39,10 +39,11 @@ type Form struct {
 	ByteLists bool
 }
 
-// Append appends a document. Integers are written with all their digits, so a reader that uses
-// floats for numbers, as JavaScript does, must treat those above 2^53 as strings. The inspector
-// does that with the source text that JSON.parse passes to its reviver. codec.Fields keep their
-// order.
+// Append appends the document v as JSON. A codec.Fields keeps the order of its keys.
+//
+// Integers are written with all their digits. A reader that parses numbers as floats, as JavaScript
+// does, must therefore read integers above 2^53 as strings. The inspector does so in a reviver for
+// JSON.parse, which receives the source text of each number.
 func (f Form) Append(dst []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
@@ -115,7 +116,8 @@ func (f Form) Comma(dst []byte, i int) []byte {
 	return dst
 }
 
-// marked appends a value, wrapped in an object with the key mark if f.Exact is set.
+// marked calls value to append a JSON value. If f.Exact is set, it wraps that value in an object
+// whose only key is mark, as in {"$time": "..."}.
 func (f Form) marked(dst []byte, mark string, value func([]byte) []byte) []byte {
 	if !f.Exact {
 		return value(dst)
@@ -217,8 +219,8 @@ func String(dst []byte, s string) []byte {
 	return append(append(append(dst, '"'), s...), '"')
 }
 
-// appendEscaped appends JSON with DEL, C1 and bidirectional control characters escaped. JSON allows
-// them unescaped, but terminals act on them.
+// appendEscaped appends the JSON text, and escapes DEL, C1 and bidirectional control characters in
+// it. JSON allows these characters unescaped, but a terminal would interpret them.
 func appendEscaped(dst, text []byte) []byte {
 	for _, r := range string(text) {
 		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
@@ -281,7 +283,8 @@ func (f Form) Record(dst []byte, r *savepoint.AnyRecord) []byte {
 	return append(dst, '}')
 }
 
-// Head appends a head as a JSON object.
+// Head appends a head as a JSON object. If err is not nil, the object has only the machine's kind
+// and ID, and the error as "problem".
 func Head(dst []byte, h *savepoint.Head, err error) []byte {
 	f := Form{}
 	dst = f.Text(append(dst, `{"kind":`...), h.Kind)

@@ -14,13 +14,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// Reads returns the name and type with which the application reads an event that was stored by the
-// given version. An empty event means the state. The type is nil if migrations transform the value
-// first, or if it cannot be read.
+// Reads is a function that tells how the application decodes an event that the given version of the
+// kind has stored. It returns the event's current name and Go type. An empty event name means the
+// state. The type is nil if migrations transform the value first, or if the application cannot read
+// the value.
 type Reads func(event string, version uint64) (string, reflect.Type)
 
-// LostFields compares the shapes that the file may contain for the kind with the application's
-// types. It returns the fields that would be lost and that Kind.Without does not list.
+// LostFields compares the kind's stored shapes with the application's current types. It returns the
+// stored fields that these types would lose, except the removed fields that are listed in without,
+// which holds Kind.Without.
 func (n *Note) LostFields(reads Reads, without map[string]bool) (lost []LostField, err error) {
 	seen := map[string]bool{}
 	for i, s := range n.Shapes {
@@ -48,8 +50,8 @@ func (n *Note) LostFields(reads Reads, without map[string]bool) (lost []LostFiel
 	return lost, nil
 }
 
-// LostField is a field that the file may contain and that the application either lacks or declares
-// with a type that cannot hold its values.
+// LostField is a field that may occur in stored data, but that the application cannot load. Either
+// its type no longer has the field, or the field's new type cannot hold the stored values.
 type LostField struct {
 	event string // the event's name in the application
 	codec.Change
@@ -68,8 +70,8 @@ func fieldName(event, path string) string {
 	return event + "." + path
 }
 
-// renamedField returns the name of the new field that gone may have been renamed to, if there is
-// exactly one candidate.
+// renamedField guesses the new name of the removed field gone. If changes adds exactly one field of
+// the same type to the same struct, it returns that field's name. Otherwise it returns "".
 func renamedField(gone codec.Change, changes []codec.Change) (name string) {
 	if _, isType := codec.VariantOfPath(gone.Path); isType {
 		return ""
@@ -112,8 +114,8 @@ func (f *LostField) Problem() string {
 	return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: list a migration, or list %q in Kind.Without if it may be lost", what, at, f.From, f)
 }
 
-// whyUnregistered says why the type that was stored under name can no longer be loaded, and how to
-// change that.
+// whyUnregistered returns the part of an error message that says why the type stored under name can
+// no longer be loaded, and how to fix that.
 func whyUnregistered(name string) string {
 	t := codec.TypeOfName(name)
 	if t == nil {
@@ -142,13 +144,14 @@ func AcceptsLoss() (bool, error) {
 	return on, nil
 }
 
-// Fields decides how a kind handles stored fields that its types lack.
+// Fields decides what happens when a kind loads a stored field that its Go types no longer have:
+// whether the field may be dropped, or is an error.
 type Fields struct {
 	Without map[string]bool        // fields that may be lost, by fieldName
 	Stored  []Shape                // shapes of the states and events in the file
 	Old     bool                   // see Note.Old
 	Accept  bool                   // see Options.AcceptLostFields
-	Lossy   bool                   // fields of a newer application are being lost, as accepted
+	Lossy   bool                   // stored fields are being dropped because of Accept
 	Drop    func(path string) bool // for fields of the state; nil if none may be dropped
 	Log     *slog.Logger
 
@@ -156,8 +159,8 @@ type Fields struct {
 	ignored []string // format 1 fields that were dropped
 }
 
-// Shapes returns the shapes in which a version of the kind stored an event, or the state
-// if event is empty.
+// Shapes returns the shapes in which the given version of the kind has stored an event. An empty
+// event name means the state.
 func (f *Fields) Shapes(event string, version uint64) (texts []string) {
 	for _, s := range f.Stored {
 		if s.Event == event && slices.Contains(s.Versions, version) {
@@ -185,9 +188,11 @@ func (f *Fields) Dropper(kind, event string) func(path string) bool {
 	}
 }
 
-// MayLose reports whether a field in the result of migrations may be dropped. before is the
-// migrations' input. A document from format 1 may contain fields that no recorded shape has, and
-// that the migrations passed through unchanged.
+// MayLose reports whether the field at path may be dropped from the output of migrations, when the
+// application's type lacks that field. before is the migrations' input. A field may be dropped if
+// Kind.Without lists it. If the kind dates from file format 1, a field may also be dropped if
+// before already had it: such data can contain fields that no recorded shape has, and migrations
+// pass them through unchanged.
 func (f *Fields) MayLose(event, path string, before any) bool {
 	return f.Without[fieldName(event, path)] || f.Old && hasField(before, strings.Split(path, "."))
 }
@@ -215,15 +220,16 @@ func hasField(doc any, path []string) bool {
 	return false
 }
 
-// Left returns the format 1 fields that have been dropped.
+// Left returns the fields that have been dropped while reading data from file format 1; see
+// Note.Old.
 func (f *Fields) Left() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.ignored)
 }
 
-// ignore records a field that the application had already removed while the file was in format 1.
-// It logs the first such field of a kind.
+// ignore records that a field was dropped from data written in file format 1, because the
+// application no longer has that field. It logs a warning for the first such field of a kind.
 func (f *Fields) ignore(kind, field string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

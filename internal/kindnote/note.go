@@ -41,14 +41,16 @@ type Note struct {
 	encoded []byte // the bytes that were read; nil if the note did not exist
 }
 
-// Shape is a shape in which the file may contain a kind's states, or its events of one type.
+// Shape describes one form in which a kind's states, or its events of one name, may be stored.
 type Shape struct {
 	Event    string   // the event's name, or empty for the state
 	Text     string   // see codec.Shape
 	Versions []uint64 // the versions of the kind that used this shape
 
-	// Schema is the codec.Schema of a state. Renaming a protobuf field changes the digests of
-	// states but not Text, and digests are compared only if they have the same shape number.
+	// Schema is the codec.Schema of a state's type. Renaming a protobuf field changes the digests
+	// of states, but does not change Text. It does change Schema, so the state gets a new shape
+	// number. That prevents false mismatches, because digests are compared only if they have the
+	// same shape number.
 	Schema string `msgpack:",omitempty"`
 }
 
@@ -67,10 +69,11 @@ func Read(ctx context.Context, eng engine.Engine, kind string) (n Note, there bo
 	return n, b != nil, err
 }
 
-// Name returns the engine's name for the note of a kind.
+// Name returns the name under which the engine stores the note of a kind.
 func Name(kind string) string { return record.NoteKind + kind }
 
-// decodeNote decodes the note of a kind. An unknown field means that a newer release wrote it.
+// decodeNote decodes the note of a kind. If the note has an unknown field, a newer release must
+// have written it, so the error matches engine.ErrNewer.
 func decodeNote(b []byte, n *Note) error {
 	err := codec.Unmarshal(b, n)
 	if err == nil {
@@ -83,8 +86,8 @@ func decodeNote(b []byte, n *Note) error {
 	return fmt.Errorf("%w: decode kind metadata: %w", why, err)
 }
 
-// fillLast fills in Last for a note from an older release, by assuming that every event was still
-// registered in the kind's highest version.
+// fillLast fills in Last for a note from an older release, which did not record it. It assumes that
+// every event was still registered in the kind's highest version.
 func (n *Note) fillLast() {
 	if n.Last == nil {
 		n.Last = map[string]uint64{}
@@ -130,15 +133,15 @@ func (n *Note) Add(version uint64, state reflect.Type, events map[string]reflect
 	return shape, changed
 }
 
-// AddGraph records the shape of the games of a kind of package keep, and reports whether it is new
-// in that version.
+// AddGraph is like Add for a kind of package keep. text is the shape of its games, from
+// graph.Codec.Shape. AddGraph reports whether the note changed.
 func (n *Note) AddGraph(text string, version uint64) bool {
 	_, changed := n.addShape(record.GraphShape, text, "", version)
 	return changed
 }
 
-// addShape returns the number of a shape, adding it if necessary. The note changes if it did not
-// yet list the shape for this version.
+// addShape records that a version uses a shape, and returns the shape's number. changed is false if
+// the note already listed that shape for that version.
 func (n *Note) addShape(event, text, schema string, version uint64) (number uint32, changed bool) {
 	i := slices.IndexFunc(n.Shapes, func(s Shape) bool { return s.Event == event && s.Text == text && s.Schema == schema })
 	if i < 0 {
@@ -157,8 +160,8 @@ func (n *Note) shape(event, text string) int {
 	return slices.IndexFunc(n.Shapes, func(s Shape) bool { return s.Event == event && s.Text == text })
 }
 
-// ShapeOf returns the shape of a type as it appears in notes. Pointers are removed, because a state
-// or an event is stored without its pointer.
+// ShapeOf returns the shape of a type as it appears in notes. A pointer type has the same shape as
+// its target, because a state or an event is stored without its pointer.
 func ShapeOf(t reflect.Type) string {
 	for t.Kind() == reflect.Pointer && t.Name() == "" {
 		t = t.Elem()

@@ -12,9 +12,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Pending holds the notes of kinds that have changed but are not stored yet. Each is stored just
-// before the first write to a machine of its kind. That way the file never lists a shape that is
-// not in use, and Register does not reject an older application because of one.
+// Pending holds the notes of kinds that have changed but are not stored yet. Each note is stored
+// just before the first write to a machine of its kind, so the file never lists a shape that was
+// not used. An unused shape could make Register reject an older version of the application for no
+// reason.
 type Pending struct {
 	mu    sync.Mutex
 	notes map[uint32]namedNote // by the number of the kind
@@ -26,7 +27,8 @@ type namedNote struct {
 	old, value []byte
 }
 
-// Add holds the changed note of a kind. kind is the name under which the file stores it.
+// Add adds the changed note of a kind to the pending notes. kind is the name under which the file
+// stores the kind.
 func (u *Pending) Add(kind string, n *Note) error {
 	b, err := codec.Marshal(n)
 	if err != nil {
@@ -41,9 +43,9 @@ func (u *Pending) Add(kind string, n *Note) error {
 	return nil
 }
 
-// Store stores the pending notes of the kinds that the steps write to. Any error matches
-// engine.ErrNothingStored, because none of the steps has been sent. If it is unknown whether a note
-// was stored, the next write reads it back.
+// Store stores the pending notes of the kinds that the steps write to. It is called before the
+// steps are committed, so any error matches engine.ErrNothingStored. If it is unknown whether a
+// note was stored, the note stays pending, and the next write reads it back to find out.
 func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.Step) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -67,15 +69,17 @@ func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.S
 	return nil
 }
 
-// onlyDerives reports whether a write just caches derived values in a head. It stores nothing in a
-// new shape, so it must not keep an older program from registering the kind.
+// onlyDerives reports whether a write only caches a computed phase and labels in a machine's head;
+// see record.Derived. Such a write stores nothing in a new shape. It therefore does not cause the
+// pending note to be stored, which could keep an older program from registering the kind.
 func onlyDerives(w *engine.Write) bool {
 	var h record.Head
 	return w.Seq == w.Expect && len(w.Snapshots) == 0 && len(w.Restore) == 0 && h.Parse(w.Head, w.Machine) == nil && h.Derived != nil
 }
 
-// StoreKind stores the note of a kind if it has changed. The error matches ErrChanged if another
-// process changed it first, in which case the note must be read again.
+// StoreKind stores the pending note of the kind with the given number, if there is one. The error
+// matches ErrChanged if another process changed the note first, in which case the note must be read
+// again.
 func (u *Pending) StoreKind(ctx context.Context, eng engine.Engine, swap SwapFunc, number uint32) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
