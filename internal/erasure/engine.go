@@ -14,6 +14,7 @@ import (
 
 // Engine wraps another engine. It encrypts the machines of selected kinds, each with its own key,
 // and decrypts them on reads.
+//
 //   - The head, events and snapshots of such a machine are encrypted. Of an event's searchable
 //     fields (engine.Terms), only the time is passed to the inner engine. The phase, the version,
 //     and the number and size of the values remain visible.

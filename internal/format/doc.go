@@ -34,11 +34,14 @@
 //   - machine counts: a value of type 11 under the key "versions", without phases.
 //   - index page and page summary: shape 1, no extension fields.
 //   - caller's part of a head: shape 1, which ends after the gaps.
-//   - snapshot: shape 1, in which idempotency keys lack the field life (the number of times that the machine was deleted), and the state directly follows the keys.
+//   - snapshot: shape 1, in which idempotency keys lack the field life (the number of times that
+//     the machine was deleted), and the state directly follows the keys.
 //   - event: the error field also holds a recovery's report, as JSON, and the reason for a Save.
-//   - the journal's ring: format 1, whose blocks have no stamps. A record consists of magic (4 bytes), length (4), LSN (8), a CRC
-//     of these and the payload (4), a CRC of the preceding 20 bytes (4), and the payload.
+//   - the journal's ring: format 1, without stamps in its disk blocks. A record consists of magic
+//     (4 bytes), length (4), LSN (8), a CRC of these and the payload (4), a CRC of the preceding 20
+//     bytes (4), and the payload.
 //   - journal group: shape 1, no extension fields.
-//   - note kind/NAME: State and Events hold only the latest type descriptions; Old marks such a kind.
+//   - note kind/NAME: State and Events hold only the latest type descriptions; Old marks such a
+//     kind.
 //   - note feed/NAME: only the position, in 8 bytes.
 package format

@@ -13,6 +13,7 @@
 // remembered from one encoding to the next; see Identities.
 //
 // # Terms
+//
 //   - root: the struct at which the graph starts, that is, the game.
 //   - reference: a pointer, slice or map value, which refers to a node.
 //   - plan: the description of how one Go type is stored.

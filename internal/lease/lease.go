@@ -1,8 +1,9 @@
-// Package lease lets one process at a time hold a name in a shared store.
+// Package lease lets one process at a time hold a named lock in a shared store.
 //
-// A lease is a value that its holder keeps changing. Another process may take it after watching the
-// same value for Expiry, and the holder gives up earlier than that. Each process measures only
-// durations on its own monotonic clock, so their wall clocks need not agree.
+// A lease is a stored value that its holder keeps changing. Another process may take the lease once
+// it has seen the same value for the duration Expiry. A holder that cannot renew the lease gives it
+// up earlier than that. Each process measures only durations on its own monotonic clock, so their
+// wall clocks need not agree.
 package lease
 
 import (
@@ -28,13 +29,15 @@ const (
 // ErrLost means that the lease has expired or that another process has taken it.
 var ErrLost = errors.New("the lease has expired, and another process may have taken over")
 
-// A Cell is the stored value of a lease. A nil value means that the lease is free.
+// A Cell reads and compare-and-swaps the stored value of a lease. A nil value means that the lease
+// is free.
 type Cell struct {
 	Read func(ctx context.Context) ([]byte, error)
 	Swap func(ctx context.Context, old, value []byte) (swapped bool, err error)
 }
 
-// A Lease is one contender for a Cell. It can be acquired again after it is lost.
+// A Lease represents one contender, that is, one process that holds or wants the lease in a Cell.
+// It can be acquired again after it is lost.
 type Lease struct {
 	cell    Cell
 	holder  []byte                    // the prefix of every value that this contender writes
@@ -44,8 +47,8 @@ type Lease struct {
 // New returns a contender that does not hold the lease yet.
 func New(cell Cell) *Lease { return &Lease{cell: cell, holder: []byte(rand.Text())} }
 
-// Acquire waits until it holds the lease. It calls waiting each time it sees that another process
-// has acquired or renewed it.
+// Acquire waits until l holds the lease. It calls waiting each time it sees that another process
+// has acquired or renewed the lease.
 func (l *Lease) Acquire(ctx context.Context, waiting func()) error {
 	var seen []byte
 	var since time.Time
@@ -68,8 +71,9 @@ func (l *Lease) Acquire(ctx context.Context, waiting func()) error {
 	}
 }
 
-// Keep renews an acquired lease until ctx is done. If the lease is lost, Keep calls lost without
-// waiting for a store that hangs, and returns. lost may be called more than once.
+// Keep renews an acquired lease until ctx is done. If the lease is lost, Keep calls lost and
+// returns. lost is called on time even while a call to the store hangs, and may be called more than
+// once.
 func (l *Lease) Keep(ctx context.Context, lost func()) {
 	expiry := time.AfterFunc(l.left(), lost)
 	defer expiry.Stop()
@@ -125,7 +129,8 @@ func (l *Lease) read(ctx context.Context) ([]byte, error) {
 	return value, err
 }
 
-// write replaces old with a value that has never been stored before.
+// write takes or renews the lease, by replacing the stored value old with a new, unique value. It
+// reports whether it succeeded.
 func (l *Lease) write(ctx context.Context, old []byte) (bool, error) {
 	began := time.Now()
 	swapped, err := l.cell.Swap(ctx, old, append(bytes.Clone(l.holder), rand.Text()...))

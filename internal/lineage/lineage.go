@@ -9,17 +9,23 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A Tip is the latest point in time of a history.
+// A Tip is the latest point in time that can be restored from one history in a backup. Text
+// describes that point for messages.
 type Tip struct {
 	Time time.Time
 	Text string
 }
 
-// Compare returns the tip of the backup's current history if that has records or edits which the
-// file lacks, and nil otherwise. The file is described by its ID and by its history just after it
-// was opened for writing; target is a backup.Target. The error matches backup.ErrOther if the
+// Compare checks whether a backup has changes that a database file lacks. Changes are records, and
+// edits such as purges, which add no record. If there are such changes, Compare returns the tip of
+// the backup's current history; otherwise it returns nil. The error matches backup.ErrOther if the
 // backup belongs to another database. Package backup sets this variable.
 //
-// Opening a file without adding records leaves no era, so edits from that time may be the file's
-// own. They count only if otherWriter reports that a server on another disk wrote last.
+// target is a backup.Target. id is the file's ID, and file is its history just after it was opened
+// for writing.
+//
+// If a file was opened and closed without adding records, its history does not show that session.
+// Edits in the backup that the history does not explain may therefore be the file's own. They count
+// as missing only if otherWriter is true, which means that a server on another disk was the last to
+// write to the backup.
 var Compare func(ctx context.Context, target any, id string, file engine.History, otherWriter bool) (*Tip, error)

@@ -25,9 +25,9 @@ const (
 	SeedVariable = "SAVEPOINT_SEED"
 )
 
-// N returns the number of rounds, operations or files that a test should use. That is quick if
-// SAVEPOINT_LONG is unset, and otherwise the requested fraction of full, rounded up and never less
-// than quick. N fails the test if the variable is invalid or full is less than quick.
+// N returns the number of rounds, operations or files that a test should use. If SAVEPOINT_LONG is
+// unset, N returns quick. Otherwise it returns full multiplied by SAVEPOINT_LONG, rounded up and
+// never less than quick. N fails the test if the variable is invalid or full is less than quick.
 func N(t testing.TB, quick, full int) int {
 	t.Helper()
 	if full < quick {
@@ -66,11 +66,11 @@ func fraction(s string) (float64, error) {
 	return f, nil
 }
 
-// Quick reports whether this is a quick run.
+// Quick reports whether this is a quick run, that is, whether SAVEPOINT_LONG is unset.
 func Quick() bool { return os.Getenv(Variable) == "" }
 
-// Pick returns quick in a quick run, and all otherwise. It is for sizes that make check does not
-// scale down.
+// Pick returns quick in a quick run, and all otherwise. Unlike N, it ignores the fraction in
+// SAVEPOINT_LONG, so "make check" always gets the full value.
 func Pick[T any](quick, all T) T {
 	if Quick() {
 		return quick
@@ -78,7 +78,8 @@ func Pick[T any](quick, all T) T {
 	return all
 }
 
-// Sample skips t, one of several cases, in a quick run, unless it is chosen to represent them all.
+// Sample skips t in a quick run, unless chosen is true. Use it in a table of test cases, so that a
+// quick run tests only a few representative ones.
 func Sample(t testing.TB, chosen bool) {
 	t.Helper()
 	if !chosen && Quick() {
@@ -144,7 +145,7 @@ func Repeats() bool {
 	return s != "" && s != "new"
 }
 
-// repeat returns the command that repeats a round of a test.
+// repeat returns a log message with the command that reruns a test with the given seed.
 func repeat(test string, seed uint64) string {
 	command := fmt.Sprintf("%s=%d", SeedVariable, seed)
 	if size := os.Getenv(Variable); size != "" {

@@ -12,14 +12,15 @@ import (
 )
 
 // Copy is a part of a machine's log that is held outside the engine: in a mirror, a backup or an
-// archive segment. As a Source it has no head, and can only be read oldest first and without a
-// limit.
+// archive segment. It implements Source, but has no head, and can only be read oldest first and
+// without a limit.
 type Copy struct {
 	Snapshot []byte
 	Records  []archive.Record
 }
 
-// Copy returns the records of a range and its last snapshot. It fails at the first corrupt value.
+// Copy reads a range into memory, and returns its records and its last snapshot. It fails at the
+// first corrupt value.
 func (l Log) Copy(ctx context.Context, r Range) (*Copy, error) {
 	c := new(Copy)
 	_, err := l.Walk(ctx, r.Raw(), func(e *Entry) error {
@@ -66,9 +67,10 @@ func (c *Copy) Load(_ context.Context, machine string, want engine.LoadRange, fn
 	return none, unlessStop(err)
 }
 
-// Paged returns a Log whose Walk callback may call the engine or run for a long time. It supports
-// only walks over records, oldest first. It copies n records at a time, so the records may come
-// from different points in time. If pause is not nil, it is called after each page is read.
+// Paged returns a Log whose Walk callback may call the engine or run for a long time. Its Walk
+// copies a page of n records at a time, and runs the callback between reads, so different pages may
+// reflect different points in time. It supports only walks over records, oldest first. If pause is
+// not nil, it is called after each page is read.
 func (l Log) Paged(n int, pause func() error) Log { return Log{paged{l.Source, n, pause}, l.Key} }
 
 type paged struct {

@@ -31,7 +31,8 @@ func (l Log) Snapshot(ctx context.Context, seq uint64) (s *record.Snapshot, err 
 	return s, err
 }
 
-// Last returns the seq of the latest readable record in r that matches, or 0 if there is none.
+// Last returns the seq of the latest readable record in r for which matches returns true, or 0 if
+// there is none.
 func (l Log) Last(ctx context.Context, r Range, matches func(*Entry) bool) (seq uint64, err error) {
 	_, err = l.Walk(ctx, r.Backward(true), func(e *Entry) error {
 		if e.Record == nil || !matches(e) {

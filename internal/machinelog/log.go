@@ -38,16 +38,16 @@ type Log struct {
 	Key    string
 }
 
-// Entry is a snapshot, a record, or a report that some of them cannot be read. An Entry is valid
-// only until the callback that receives it returns, and so are Bytes, the state of Snapshot and the
-// payload of Record.
+// Entry is a snapshot, a record, or a report that a snapshot or some records cannot be read. An
+// Entry is valid only until the callback that receives it returns. The same applies to Bytes,
+// Snapshot.State and Record.Payload.
 type Entry struct {
 	IsSnapshot bool
 	Seq, Last  uint64 // Last equals Seq, unless several records are corrupt or missing
 	Pos        uint64 // position of a record
 	Bytes      []byte // nil if the engine has no intact bytes
 
-	// One of these three is set; in a raw range only Err can be.
+	// Exactly one of these three is set, except that Range.Raw leaves Snapshot and Record nil.
 	Snapshot *record.Snapshot
 	Record   *record.Envelope
 	Err      error
@@ -97,7 +97,8 @@ func NewestSnapshot(to uint64) Range {
 	return Range{load: engine.LoadRange{Snapshot: engine.NewestSnapshot, SnapshotTo: to}}
 }
 
-// AndRecords adds the records up to record to: all of them, or those after the NewestSnapshot.
+// AndRecords adds to r the records with seq <= to. If r comes from NewestSnapshot, it adds only the
+// records after that snapshot.
 func (r Range) AndRecords(to uint64) Range { r.load.Events, r.load.To = true, to; return r }
 
 // Backward reverses the order, to latest first, if on is true.
@@ -106,19 +107,19 @@ func (r Range) Backward(on bool) Range { r.load.Newest = on; return r }
 // Limit ends the walk after n stored values.
 func (r Range) Limit(n int) Range { r.load.Limit = n; return r }
 
-// Consecutive makes the walk report missing records that precede a stored record. The log may end
-// before the range does.
+// Consecutive makes the walk report holes in the log, as entries with ErrMissing. It reports only
+// missing records that precede a stored record, so the log may end before the range does.
 func (r Range) Consecutive() Range { r.consecutive = true; return r }
 
 // Complete is like Consecutive, but also reports records that are missing at the end of the range,
 // unless the range ends at engine.All.
 func (r Range) Complete() Range { r.consecutive, r.complete = true, true; return r }
 
-// Gaps specifies the records that recoveries have discarded, for Entry.GivenUp. An entry for
-// missing records never crosses the boundary of a gap.
+// Gaps tells the walk which records recoveries have discarded, so that it can set Entry.GivenUp. An
+// entry for missing records then lies either entirely inside or entirely outside a gap.
 func (r Range) Gaps(gaps record.Gaps) Range { r.gaps = gaps; return r }
 
-// Raw leaves the entries unparsed.
+// Raw makes the walk skip parsing, so that the entries have Bytes but no Snapshot or Record.
 func (r Range) Raw() Range { r.raw = true; return r }
 
 // DespiteHead makes Walk report a corrupt head in the head's Err field instead of failing.
@@ -182,7 +183,8 @@ var walks = sync.Pool{New: func() any {
 	return w
 }}
 
-// take passes an item to fn, after reporting any records that are missing since the previous item.
+// take converts an item from the Source to an Entry, and passes it to w.fn. If the range is
+// consecutive, it first reports any records that are missing since the previous item.
 func (w *walk) take(it *engine.Item) (err error) {
 	last, isSnapshot := max(it.Seq, it.Last), it.Part == engine.PartSnapshot
 	switch {
@@ -233,7 +235,8 @@ func (w *walk) parseSnapshot(it *engine.Item) error {
 	return nil
 }
 
-// missing reports the records with after < seq <= to as missing, split at the boundaries of gaps.
+// missing passes entries with ErrMissing to w.fn for the records with after < seq <= to. It starts
+// a new entry wherever a gap begins or ends.
 func (w *walk) missing(after, to uint64) error {
 	var runs []Entry
 	for after < to && to != engine.All {

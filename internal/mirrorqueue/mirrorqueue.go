@@ -36,7 +36,7 @@ const (
 // ErrFull is returned by Remove if too many removals are queued.
 var ErrFull = errors.New("too many removals are queued for the mirror")
 
-// Counts holds the statistics of an outbox.
+// Counts holds the statistics of a Queue.
 type Counts struct {
 	Waiting int   // values and removals not yet delivered
 	Stored  int64 // values that the store accepted
@@ -76,8 +76,8 @@ type item struct {
 	tries  int
 }
 
-// New returns an outbox for a store. failed is called on the outbox's goroutine when the store
-// starts failing.
+// New returns a Queue for a store. failed is called on the Queue's goroutine when the store starts
+// failing.
 func New(s Store, failed func(err error)) *Queue {
 	o := &Queue{store: s, failed: failed, most: mostWaiting, gets: make(chan struct{}, maxGets), byName: map[string]*list.Element{}, changed: make(chan struct{})}
 	o.ctx, o.end = context.WithCancel(context.Background())
@@ -114,8 +114,8 @@ func (o *Queue) Remove(name string) error {
 	return nil
 }
 
-// add queues an item for a name that has none, and starts the goroutine if necessary. o.mu must be
-// held, as for take and withoutValue.
+// add queues an item, and starts the delivering goroutine if necessary. No item with the same name
+// may be queued. The caller must hold o.mu, and so must the callers of take and withoutValue.
 func (o *Queue) add(it *item) {
 	if it.value != nil {
 		o.byName[it.name] = o.values.PushBack(it)
@@ -142,7 +142,8 @@ func (o *Queue) take(el *list.Element) *item {
 	return it
 }
 
-// withoutValue requeues the removal, if any, of an item whose value is being dropped.
+// withoutValue is called for an item whose value is being dropped. If the item was also meant to
+// delete the previously stored value, withoutValue queues that removal again.
 func (o *Queue) withoutValue(it *item) {
 	if it.remove {
 		o.add(&item{name: it.name, remove: true})
@@ -190,7 +191,8 @@ func (o *Queue) next() *item {
 	return o.current
 }
 
-// deliver performs an item's removal and put.
+// deliver sends an item to the store. It first deletes the stored value if it.remove is set, and
+// then puts it.value if there is one.
 func (o *Queue) deliver(it *item) error {
 	if it.remove {
 		if err := o.call("Delete", func(ctx context.Context) error { return o.store.Delete(ctx, it.name) }); err != nil {
@@ -203,8 +205,8 @@ func (o *Queue) deliver(it *item) error {
 	return o.call("Put", func(ctx context.Context) error { return o.store.Put(ctx, it.name, it.value) })
 }
 
-// call calls the store and waits until it returns, even after the timeout, so that a later call
-// cannot overtake it.
+// call runs fn, which calls the given method of the store. It waits until fn returns, even after
+// the timeout, so that a later call cannot take effect before this one.
 func (o *Queue) call(method string, fn func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(o.ctx, callTime)
 	defer cancel()
@@ -297,8 +299,8 @@ func (o *Queue) latestItem(name string) *item {
 // Has reports whether a put or removal is pending for a name.
 func (o *Queue) Has(name string) bool { return o.latestItem(name) != nil }
 
-// Await waits until nothing is pending for a name, and reports whether it got that far. It returns
-// false when ctx is done, and immediately if the store is failing.
+// Await waits until nothing is pending for a name, and then returns true. It returns false when ctx
+// is done, and immediately if the store is failing.
 func (o *Queue) Await(ctx context.Context, name string) bool {
 	for {
 		if o.latestItem(name) == nil {

@@ -16,10 +16,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/parallel"
 )
 
-// archivePrefix begins the names of archived segments below the URL of a backup.
+// archivePrefix is the prefix of the names of archived segments at the backup location.
 const archivePrefix = "archive/"
 
-// Archive returns the archive below the URL of a backup. It does not check the lease.
+// Archive returns the archive that is stored at the backup location url. Unlike Site.UseArchive, it
+// does not check the lease.
 func Archive(url string) (archive.Archive, error) {
 	t, err := backup.At(url)
 	if err != nil {
@@ -28,8 +29,9 @@ func Archive(url string) (archive.Archive, error) {
 	return archive.In(values{t, archivePrefix}), nil
 }
 
-// UseArchive returns the archive at the location, which changes only under the lease. It must be
-// called before Join, which then uploads an archive that is beside the file.
+// UseArchive returns the archive that is stored at the backup location. The archive can be modified
+// only while this process holds the lease. Call UseArchive before Join, so that Join uploads any
+// local archive directory next to the database file.
 func (s *Site) UseArchive() archive.Archive {
 	s.archives = true
 	return archive.In(values{s.Target(), archivePrefix})
@@ -38,7 +40,8 @@ func (s *Site) UseArchive() archive.Archive {
 // uploadWorkers is the number of segments that are uploaded at the same time.
 const uploadWorkers = 16
 
-// uploadArchive copies the default archive beside the file to the location, and renames it.
+// uploadArchive copies the local archive directory next to the database file, if there is one, to
+// the backup location. It then renames the directory to mark it as uploaded.
 func (s *Site) uploadArchive(ctx context.Context) error {
 	local := s.path + ".archive"
 	if _, err := os.Stat(local); errors.Is(err, fs.ErrNotExist) {

@@ -1,17 +1,25 @@
-// Package offsite ties a database file to the location that Options.Backup.URL names: it holds the
-// lease, restores a missing file, rejects a file that is older than the backup, and keeps the
-// archive and the key store at URLs.
+// Package offsite ties a database file to its backup location, which Options.Backup.URL names. It
+// holds the lease on the backup, restores a missing file, and rejects a file that is older than the
+// backup. It also provides an archive and a key store that are identified by URLs.
 //
-// savepoint.Open calls [New], [Site.Restore], opens the file with a continuous backup on
+// savepoint.Open calls [New] and [Site.Restore], opens the file with a continuous backup on
 // [Site.Target], and calls [Site.Join]. Close calls [Site.Leave].
+//
+// # Terms
+//
+//   - location, target, store: in this package, the bucket or directory that holds the backup.
+//   - join: to take the lease and check that the file may write to the backup.
+//   - term: a number in the lease that increases with each new holder.
+//   - seat: a local file that records that this database file was the last to hold the lease.
+//   - predecessor: in a handover, the process that had the file open before this one.
 //
 // # Format
 //
 // In addition to the objects of package backup, the location contains:
 //
 //   - lease: one line of JSON; see leaseRecord.
-//   - probe: any content. It is written to test whether the store honors conditions.
+//   - probe: any content. It is written to test whether the store honors conditional writes.
 //   - archive/...: the files of archive.Dir.
 //
-// The last holder of the lease has a file with the suffix .lease next to its database; see seat.
+// The seat is stored next to the database file, with the suffix .lease.
 package offsite

@@ -6,12 +6,13 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// pager is the optional method of a backup.Target that lists one page.
+// pager is an optional interface of a backup.Target, for listing objects one page at a time.
 type pager interface {
 	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
 }
 
-// Target returns the location as a target that rejects changes unless [Site.Held] returns nil.
+// Target returns the backup location as a backup.Target whose Put and Delete fail unless
+// [Site.Held] returns nil.
 func (s *Site) Target() backup.Target {
 	f := fenced{s.target, s}
 	if pages, ok := s.target.(pager); ok {
@@ -42,7 +43,8 @@ func (f fenced) Delete(ctx context.Context, name string) error {
 	return f.Target.Delete(ctx, name)
 }
 
-// LeaseTerm tells package backup under which term it begins a generation.
+// LeaseTerm returns the term of the lease, or 0 if no lease is used. Package backup calls it when
+// it starts a new generation of the backup. It fails unless [Site.Held] returns nil.
 func (f fenced) LeaseTerm() (uint64, error) {
 	if err := f.site.Held(); err != nil || f.site.lease == nil {
 		return 0, err

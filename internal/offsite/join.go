@@ -18,24 +18,26 @@ import (
 type File struct {
 	ID      string
 	History engine.History
-	// Chosen is when the file was last restored, salvaged or repaired. Doing that after the
-	// backup's last change is how an operator says that the file replaces the backup's history.
+	// Chosen is when the file was last restored, salvaged or repaired. If that was after the
+	// backup's last change, the operator is taken to have chosen this file deliberately. Join then
+	// accepts the file even though it lacks changes that the backup has.
 	Chosen time.Time
 }
 
-// startTimeout is how long a file that may start without the store waits for it.
+// startTimeout is how long startup waits for the store when it can also proceed without the store.
 const startTimeout = 3 * time.Second
 
-// Join takes the lease and checks that the open file may continue the backup. The error matches
-// engine.ErrLocked, backup.ErrOther or backup.ErrStale if it may not, and engine.ErrUnavailable if
-// the store is down.
+// Join takes the lease and checks that the open file may continue the backup. If the file may not,
+// the error matches engine.ErrLocked, backup.ErrOther or backup.ErrStale. If the store is down, the
+// error matches engine.ErrUnavailable.
 //
-// The last holder's own file does not need the store, unless Options.Strict is set: Join then
-// returns nil and keeps trying in the background. If it learns there that the file may not continue
-// the backup, it closes [Site.Lost].
+// A file that was the last to hold the lease may start while the store is down, unless
+// Options.Strict is set. Join then returns nil and keeps trying in the background. If a later
+// attempt shows that the file may not continue the backup, [Site.Lost] is closed.
 //
-// After a handover, predecessor is closed when the previous server has stopped using the backup.
-// The lease then passes over in the background, if the file may start without the store.
+// predecessor is nil except after a handover. It is closed when the previous server has stopped
+// using the backup. If the file may start without the store, Join does not wait for that, and takes
+// over the lease in the background.
 func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) error {
 	j := &joining{Site: s, file: f, predecessor: predecessor, result: make(chan error)}
 	if s.lease != nil && !s.holding() {
@@ -79,12 +81,14 @@ func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) er
 	return nil
 }
 
-// refused reports whether an error means that the backup belongs to another file.
+// refused reports whether err means that this file may not use the backup: another server holds the
+// lease, the backup belongs to another database, or the file is older than the backup.
 func refused(err error) bool {
 	return slices.ContainsFunc([]error{engine.ErrLocked, backup.ErrOther, backup.ErrStale}, func(why error) bool { return errors.Is(err, why) })
 }
 
-// unavailable explains the error of a start that needs the store, if it is due to an outage.
+// unavailable wraps a startup error in engine.ErrUnavailable, with advice, if the error is due to
+// an outage of the store. It returns other errors unchanged.
 func unavailable(err error) error {
 	if err == nil || permanent(err) || refused(err) || errors.Is(err, context.Canceled) {
 		return err
@@ -92,17 +96,19 @@ func unavailable(err error) error {
 	return fmt.Errorf("%w: the backup is unreachable (check the URL and the store): %w", engine.ErrUnavailable, err)
 }
 
-// joining is the state of [Site.Join].
+// joining holds the state of one call of [Site.Join], and of its retries in the background.
 type joining struct {
 	*Site
 	file        File
 	predecessor <-chan struct{} // nil without a handover
-	seated      bool            // the file was the last holder, as far as this machine knows
+	seated      bool            // the file was the last holder, as far as this host knows
 	contested   atomic.Bool     // the store has shown another holder
-	result      chan error      // of the first attempt
+	result      chan error      // receives the result of each attempt until Join returns
 }
 
-// run tries to join until it succeeds or is refused. The channel gone is closed when Join returns.
+// run waits for the predecessor, if there is one, and then tries to join. If repeat is true, it
+// retries every second until it succeeds or is refused. It sends each result to j.result until gone
+// is closed, which happens when Join returns.
 func (j *joining) run(repeat bool, gone <-chan struct{}) {
 	if j.predecessor != nil {
 		select {
@@ -141,8 +147,9 @@ func (j *joining) attempt(ctx context.Context) error {
 	switch {
 	case j.holding() || compared:
 	case j.seated:
-		// A restart takes the lease without waiting. It is compared first, so that a clone of a
-		// running machine cannot take the lease from it with an older file.
+		// After a restart, the lease is taken without waiting. So compare the file with the backup
+		// first. Otherwise a clone of a running host, with an older file, could take the lease from
+		// that host.
 		r, err := j.lease.read(ctx)
 		if compared = err == nil && !r.Free && j.lease.restarted(&r); compared {
 			err = j.check(ctx)
@@ -194,7 +201,8 @@ func (j *joining) check(ctx context.Context) error {
 	return nil
 }
 
-// otherError is backup.ErrOther with the advice that suits a URL.
+// otherError matches backup.ErrOther, and has a message with advice for a backup that is configured
+// by URL.
 type otherError struct{}
 
 func (otherError) Unwrap() error { return backup.ErrOther }

@@ -24,8 +24,9 @@ func KeyStore(url string) (keystore.Store, error) {
 	return values{t, ""}, nil
 }
 
-// CheckKeyStore returns an error if a key store that [KeyStore] has returned is misconfigured, or
-// would keep a purged key. If that cannot be determined, it logs a warning.
+// CheckKeyStore checks a key store that [KeyStore] has returned. It returns an error if the key
+// store is misconfigured, or if its bucket uses versioning and would therefore keep deleted keys.
+// If it cannot find out, it logs a warning and returns nil.
 func CheckKeyStore(ctx context.Context, store keystore.Store, log *slog.Logger) error {
 	v, ok := store.(values)
 	if !ok {
@@ -74,8 +75,8 @@ func contains(dir, path string) bool {
 	return err == nil && filepath.IsLocal(rel)
 }
 
-// FenceKeys returns a key store that deletes keys only under the lease, so that a server that has
-// been replaced cannot erase a game that its successor still has.
+// FenceKeys wraps a key store so that Delete fails unless this process holds the lease. That way, a
+// server that has been replaced cannot erase a game that its successor still has.
 func (s *Site) FenceKeys(store keystore.Store) keystore.Store { return fencedKeys{store, s} }
 
 type fencedKeys struct {

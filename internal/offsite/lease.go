@@ -23,8 +23,9 @@ const (
 	leaseFormat = "1"
 )
 
-// A leaseRecord is the content of the lease object. No two records are ever equal, so a store that
-// derives versions from content never repeats a version.
+// A leaseRecord is the content of the lease object at the backup location. No two records are ever
+// equal. This matters for a store that derives an object's version from its content, because such a
+// store would otherwise repeat a version.
 type leaseRecord struct {
 	Object     string        `json:"object"`
 	Term       uint64        `json:"term"`   // increases with each holder
@@ -35,17 +36,18 @@ type leaseRecord struct {
 	Lasts      time.Duration `json:"lasts"`
 	Free       bool          `json:"free,omitempty"`
 	Challenged bool          `json:"challenged,omitempty"`
-	Time       time.Time     `json:"time"` // for people only: clocks of different machines are never compared
+	Time       time.Time     `json:"time"` // for people only: clocks of different hosts are never compared
 
 	version string // empty if the object does not exist
 }
 
-// A lease makes one process the only writer of a target.
+// A lease makes one process the only writer of a backup.
 //
-// A process that wants the lease marks it as challenged, and takes it if the mark stays for Lasts.
-// The holder reads the lease three times in that period and removes any mark. Having read the lease
-// without a mark, it therefore knows that no other process can take it for Lasts. Reads cost a
-// twelfth of what renewals would.
+// A process that wants the lease marks the leaseRecord as challenged, and takes the lease if the
+// mark stays for the duration Lasts. The holder reads the record three times in that period, and
+// removes any mark. After reading a record without a mark, the holder knows that no other process
+// can take the lease for Lasts. The holder reads instead of renewing the record, because a read
+// costs a twelfth as much as a write.
 type lease struct {
 	store backup.Swapper
 	mine  leaseRecord // used by one goroutine at a time
@@ -55,7 +57,7 @@ type lease struct {
 
 	mu        sync.Mutex
 	term      uint64
-	confirmed time.Time // when the last request began that showed this process as the holder
+	confirmed time.Time // the start of the latest request that showed this process as the holder
 }
 
 func newLease(store backup.Swapper, lasts time.Duration) *lease {
@@ -84,8 +86,9 @@ func (l *lease) read(ctx context.Context) (leaseRecord, error) {
 	})
 }
 
-// swap replaces the lease if it still has the given version. If an attempt succeeded but its answer
-// was lost, the error matches backup.ErrChanged too, so callers read the lease again.
+// swap replaces the lease object if it still has the given version. Otherwise the error matches
+// backup.ErrChanged. That error also results if an attempt succeeded but its response was lost, so
+// callers must read the lease again.
 func (l *lease) swap(ctx context.Context, version string, r leaseRecord) error {
 	b, err := json.Marshal(r)
 	if err != nil {
@@ -97,7 +100,7 @@ func (l *lease) swap(ctx context.Context, version string, r leaseRecord) error {
 	return err
 }
 
-// write stores this process's record in place of the given version.
+// write stores this process's record as the lease, if the lease object still has the given version.
 func (l *lease) write(ctx context.Context, version string) error {
 	began := time.Now()
 	l.mine.Beat, l.mine.Time = l.mine.Beat+1, began.UTC()
@@ -114,14 +117,17 @@ func (l *lease) confirmAt(t time.Time) {
 	l.term, l.confirmed = l.mine.Term, t
 }
 
-// restarted reports whether a record was written by an earlier process with the same seat on this
-// host. The caller holds the lock of the database file, so that process has ended.
+// restarted reports whether r was written by an earlier process that used the same database file.
+// That requires the same seat, and either the same host or a handover. The earlier process no
+// longer uses the file, because the caller holds the file's lock.
 func (l *lease) restarted(r *leaseRecord) bool {
 	return r.Seat == l.mine.Seat && (l.handedOver || r.Host == l.mine.Host && r.Host != "")
 }
 
-// acquire takes the lease. It waits for a holder that answers until wait has passed, and for one
-// that does not until its lease has expired; in both cases it calls contested first.
+// acquire takes the lease. If another process holds it, acquire calls contested with that process's
+// host name, and challenges the holder. If the holder does not respond, acquire takes the lease
+// when it expires. If the holder responds, acquire keeps trying for the duration wait, and then
+// fails with engine.ErrLocked.
 func (l *lease) acquire(ctx context.Context, wait time.Duration, contested func(holder string)) error {
 	var seen leaseRecord
 	var since time.Time
@@ -159,9 +165,9 @@ func (l *lease) acquire(ctx context.Context, wait time.Duration, contested func(
 	}
 }
 
-// confirm checks that this process still holds the lease, answers a challenge, and recreates the
-// object if it has been removed. If l.mine.Free is set, it releases the lease instead. The error
-// matches engine.ErrLost if another process holds it.
+// confirm checks that this process still holds the lease. It removes another process's challenge,
+// and recreates the lease object if it has been deleted. If l.mine.Free is set, confirm releases
+// the lease instead. The error matches engine.ErrLost if another process holds the lease.
 func (l *lease) confirm(ctx context.Context) error {
 	for {
 		began := time.Now()
@@ -191,8 +197,8 @@ func (l *lease) release(ctx context.Context) error {
 }
 
 // state returns the term, which is 0 until the lease has been acquired, and the time since the
-// lease was last confirmed. It uses both clocks, because the monotonic one stops while a machine
-// sleeps.
+// lease was last confirmed. That time is the greater of the monotonic and wall clock readings,
+// because the monotonic clock stops while the host sleeps.
 func (l *lease) state() (term uint64, age time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,8 +10,9 @@ import (
 
 const probeName = "probe"
 
-// probe checks that the target accepts writes. If there is a lease, it also makes two conditional
-// writes that must fail, because a store that ignores conditions would give the lease to everyone.
+// probe checks that the target accepts writes. If a lease is used, probe also checks that the
+// target rejects two conditional writes whose conditions are false. A store that ignores conditions
+// would give the lease to every server.
 func (s *Site) probe(ctx context.Context) error {
 	data := []byte("savepoint tests its permissions with this object.\n")
 	_, err := retrySmall(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, s.target.Put(ctx, probeName, data) })

@@ -24,9 +24,9 @@ func (s *Site) missing() bool {
 	return errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0
 }
 
-// Restore does nothing if the file exists. Otherwise it takes the lease and restores the latest
-// state. It succeeds without creating a file only if the store has responded that there is no
-// backup.
+// Restore restores a missing database file from the backup, and does nothing if the file exists. It
+// takes the lease first, and restores the latest state. If the store confirms that there is no
+// backup, Restore returns nil without creating a file. An unreachable store is an error.
 func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 	if !s.missing() {
 		return nil
@@ -63,8 +63,9 @@ func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 	return nil
 }
 
-// checkNotNested returns an error if the URL names what was Options.Directory, in which the backup
-// is one level further down.
+// checkNotNested is called when there is no backup at the URL. It returns an error if there is a
+// backup one level down, in a subdirectory named after the file. That happens when the URL was
+// copied from the backup's Options.Directory.
 func (s *Site) checkNotNested(ctx context.Context) error {
 	name := filepath.Base(s.path)
 	nested, err := values{target: s.target}.List(ctx, name+"/generations/")
@@ -77,7 +78,7 @@ func (s *Site) checkNotNested(ctx context.Context) error {
 	return err
 }
 
-// progressEvery is the interval at which a long step of the start is logged.
+// progressEvery is the interval between progress messages while a slow part of startup is running.
 const progressEvery = 5 * time.Second
 
 // download restores the file, and logs its progress.
@@ -98,7 +99,7 @@ func (s *Site) download(ctx context.Context, keys encryption.Keys) (backup.Resto
 	return backup.Restore(ctx, t, s.path, backup.Moment{}, keys)
 }
 
-// logEvery calls log at intervals until stop is called.
+// logEvery calls log every progressEvery, until stop is called.
 func (s *Site) logEvery(log func()) (stop func()) {
 	ctx, cancel := context.WithCancel(s.background)
 	var logging sync.WaitGroup
@@ -110,7 +111,8 @@ func (s *Site) logEvery(log func()) (stop func()) {
 	return func() { cancel(); logging.Wait() }
 }
 
-// progress counts the objects that a restore reads.
+// progress wraps a target and counts the objects that a restore reads from it, for progress
+// messages.
 type progress struct {
 	backup.Target
 	begin          func()
@@ -131,18 +133,21 @@ func (p *progress) Get(ctx context.Context, name string) (io.ReadCloser, error) 
 	return r, err
 }
 
-// Created reports whether there was neither a file nor a backup.
+// Created reports whether Restore found neither a file nor a backup, so that Open creates a new
+// database.
 func (s *Site) Created() bool { return s.created }
 
-// RemoveFile removes a new database whose Open has failed.
+// RemoveFile removes the database file and its seat. It is for a newly created database whose Open
+// has failed.
 func (s *Site) RemoveFile() error {
 	s.removeSeat()
 	return os.Remove(s.path)
 }
 
-// AwaitFirstCopy is called once the continuous backup of a new or restored file is running. It
-// returns when the file's changes can be restored, so that no write is acknowledged before that. If
-// the store fails first, a restored file starts regardless, and a new one gets an error.
+// AwaitFirstCopy waits until the backup has a full copy from which the file's changes can be
+// restored, so that no write is acknowledged earlier. Call it once the continuous backup of a new
+// or restored file is running. If the store fails during the wait, AwaitFirstCopy returns an error
+// for a new file, but nil for a restored one.
 func (s *Site) AwaitFirstCopy(ctx context.Context, stats func() report.ContinuousStats) error {
 	if s.created {
 		s.log.Warn("found neither a database file nor a backup: creating a new database", "file", s.path, "backup", s.Location())
@@ -168,7 +173,8 @@ func (s *Site) AwaitFirstCopy(ctx context.Context, stats func() report.Continuou
 	return nil
 }
 
-// AwaitChanges returns when everything that has been committed so far can be restored.
+// AwaitChanges waits until everything that has been committed so far can be restored from the
+// backup.
 func (s *Site) AwaitChanges(ctx context.Context, stats func() report.ContinuousStats) error {
 	for began := time.Now(); ; {
 		waited, now := time.Since(began), stats()

@@ -14,15 +14,17 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
-// A player or a start waits for the requests of this package, so they are retried only briefly.
+// These constants control retries. A player or a starting server is waiting for each request of
+// this package, so requests are retried only briefly.
 const (
 	attempts     = 4
-	firstLimit   = 2 * time.Second // of the first attempt; each further one may take three times as long
+	firstLimit   = 2 * time.Second // timeout of the first attempt; it triples with each further attempt
 	firstPause   = 100 * time.Millisecond
-	slowestSpeed = 64 << 10 // bytes a second
+	slowestSpeed = 64 << 10 // the slowest upload speed that timeouts allow for, in bytes a second
 )
 
-// retry makes a request that sends size bytes, and repeats it if it fails or hangs.
+// retry calls request, and repeats the call if it fails or hangs. size is the number of bytes that
+// the request sends; a larger request gets a longer timeout.
 func retry[T any](ctx context.Context, size int, request func(context.Context) (T, error)) (T, error) {
 	limit, pause := firstLimit+time.Duration(size/slowestSpeed)*time.Second, firstPause
 	for n := 1; ; n, limit, pause = n+1, 3*limit, 3*pause {
@@ -33,18 +35,20 @@ func retry[T any](ctx context.Context, size int, request func(context.Context) (
 	}
 }
 
-// smallLimit is the total time for a request whose object is known to be tiny.
+// smallLimit is the time limit for all attempts of retrySmall together.
 const smallLimit = 15 * time.Second
 
-// retrySmall is retry for the lease and the probe. A start that needs a store that hangs would
-// otherwise wait for over a minute before it reports anything.
+// retrySmall is like retry, but gives up after smallLimit. It is for the tiny lease and probe
+// objects. Without this limit, a hanging store would block startup for over a minute before an
+// error is reported.
 func retrySmall[T any](ctx context.Context, request func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, smallLimit)
 	defer cancel()
 	return retry(ctx, 0, request)
 }
 
-// attempt makes one request. It returns after limit even if the target ignores its context.
+// attempt calls request once. It returns after limit at the latest, even if request ignores its
+// context.
 func attempt[T any](ctx context.Context, limit time.Duration, request func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -61,8 +65,8 @@ func attempt[T any](ctx context.Context, limit time.Duration, request func(conte
 	}
 }
 
-// permanent reports whether the store has answered, so that another attempt would fail the same
-// way.
+// permanent reports whether err is a definite answer from the store, such as a missing object or a
+// denied permission, so that a retry would fail the same way.
 func permanent(err error) bool {
 	return slices.ContainsFunc([]error{
 		fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported,

@@ -10,9 +10,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/ownership"
 )
 
-// A seat records that the database file next to it was the last to hold the lease, as far as this
-// host knows. That file may start while the store is down, and after a crash it need not wait for
-// the lease to expire. Nothing else depends on the seat, so it is safe to remove.
+// A seat is the content of the .lease file next to a database file. It records that the database
+// file was the last to hold the lease, as far as this host knows. With a seat, the database may
+// start while the store is down, and after a crash it need not wait for the lease to expire.
+// Nothing else depends on the seat, so it is safe to remove.
 type seat struct {
 	ID        string          `json:"id"`
 	Location  string          `json:"location"`

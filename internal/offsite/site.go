@@ -17,11 +17,12 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Site is one process's use of the location that Options.Backup.URL names.
+// Site manages one process's access to the backup location that Options.Backup.URL names, including
+// the lease.
 type Site struct {
 	path   string
 	opt    backup.Options
-	wait   time.Duration // for a holder of the lease that answers
+	wait   time.Duration // how long to wait for a running server to release the lease
 	log    *slog.Logger
 	target backup.Target
 	lease  *lease // nil if there is none
@@ -62,7 +63,8 @@ func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*
 	return s, nil
 }
 
-// Location returns a URL without its parameters, which only say how to reach it.
+// Location returns a backup URL without its query parameters and trailing slashes. The parameters
+// only say how to reach the location, so they are not part of its identity.
 func Location(url string) string {
 	location, _, _ := strings.Cut(url, "?")
 	return strings.TrimRight(location, "/")
@@ -71,8 +73,8 @@ func Location(url string) string {
 // Location returns the location of the backup.
 func (s *Site) Location() string { return Location(s.opt.URL) }
 
-// reachable returns an error if the location is a directory that is missing, which a list would
-// take for an empty backup.
+// reachable returns an error if the location is a directory that does not exist, such as an
+// unmounted disk. Without this check, listing the directory would suggest an empty backup.
 func (s *Site) reachable() error {
 	if _, ok := atomicfile.PathOfURL(s.opt.URL); !ok {
 		return nil
@@ -90,7 +92,8 @@ func (s *Site) holding() bool {
 	return term > 0
 }
 
-// acquire takes the lease, if there is one, and keeps it until Leave.
+// acquire takes the lease, if one is used, and starts a goroutine that keeps it until Leave. It
+// calls contested once if another server holds the lease.
 func (s *Site) acquire(ctx context.Context, contested func()) error {
 	if s.lease == nil || s.holding() {
 		return nil
@@ -141,7 +144,8 @@ func (s *Site) noteFailure(err error) {
 	s.failure = err
 }
 
-// lose records that another server owns the backup.
+// lose records that another server has taken over the backup. It removes the seat, stops all writes
+// to the location and closes [Site.Lost].
 func (s *Site) lose(why error) {
 	s.removeSeat()
 	if s.end(why) {
@@ -160,12 +164,14 @@ func (s *Site) end(why error) bool {
 	return true
 }
 
-// certainFor is how long after its last confirmation a request may begin under the lease. The rest
-// of the lease's time is for that request to end.
+// certainFor returns how long after the last confirmation of the lease a write to the location may
+// start. It is three quarters of the lease's duration, which leaves a quarter for the write to
+// finish.
 func (s *Site) certainFor() time.Duration { return s.opt.Lease / 4 * 3 }
 
-// Held returns nil if the file may write to the location. Otherwise the error matches
-// engine.ErrUnavailable while that is uncertain, and engine.ErrLost once it is final.
+// Held returns nil if this process may write to the location. The error matches
+// engine.ErrUnavailable if that is currently uncertain, for example during an outage. It matches
+// engine.ErrLost if this process may never write there again.
 func (s *Site) Held() error { return s.heldWithin(s.certainFor()) }
 
 func (s *Site) heldWithin(limit time.Duration) error {
@@ -192,11 +198,12 @@ func (s *Site) heldWithin(limit time.Duration) error {
 	return fmt.Errorf("%w: %s", engine.ErrUnavailable, what)
 }
 
-// passGrace is how long the lease may take to pass from a predecessor before that counts as an
-// outage.
+// passGrace is how long the takeover of the lease may take after a handover. A longer delay counts
+// as an outage of the backup.
 const passGrace = 10 * time.Second
 
-// passing reports whether the lease is passing from a predecessor, with no sign of trouble so far.
+// passing reports whether this process is still taking over the lease after a handover. That is the
+// case until the first attempt to join has ended, but for at most passGrace.
 func (s *Site) passing() bool {
 	select {
 	case <-s.tried:
@@ -208,21 +215,24 @@ func (s *Site) passing() bool {
 	return s.ended == nil && time.Now().Before(s.passBy)
 }
 
-// awaitHeld is like Held, but waits for a lease that is passing, so that a handover fails no Purge.
+// awaitHeld is like Held, but first waits while the lease is being taken over after a handover.
+// Otherwise a Purge would fail during that time.
 func (s *Site) awaitHeld(ctx context.Context) error {
 	for s.passing() && pace.Rest(ctx, pollEvery) == nil {
 	}
 	return s.Held()
 }
 
-// Exclusive reports whether the lease shows that no other copy of the database is in use.
+// Exclusive reports whether this process holds the lease, which shows that no other copy of the
+// database is in use. It returns false if no lease is used.
 func (s *Site) Exclusive() bool { return s.lease != nil && s.Held() == nil }
 
-// Lost returns a channel that is closed when another server owns the backup.
+// Lost returns a channel that is closed when another server has taken over the backup.
 func (s *Site) Lost() <-chan struct{} { return s.lost }
 
-// CommitStrictly calls commit, which stores writes in the file, only under the lease. It does not
-// report success at a time when another server may have taken over.
+// CommitStrictly calls commit, which stores writes in the file, only if this process holds the
+// lease. It checks the lease again afterwards, so that it never reports success when another server
+// may have taken over.
 func (s *Site) CommitStrictly(ctx context.Context, commit func() error) error {
 	if err := s.Held(); err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
@@ -238,7 +248,8 @@ func (s *Site) CommitStrictly(ctx context.Context, commit func() error) error {
 	}
 }
 
-// pollEvery is the interval at which conditions in memory are checked.
+// pollEvery is the polling interval of the loops that wait for a change in this process's own
+// state. Those loops send no requests to the store.
 const pollEvery = 10 * time.Millisecond
 
 // Count adds the state of the lease to the statistics of the backup.
@@ -260,11 +271,12 @@ func (s *Site) Count(stats *report.ContinuousStats) {
 
 var errLeft = fmt.Errorf("%w: the database has been closed", engine.ErrLost)
 
-// releaseLimit is how long Leave waits for the store. An unreleased lease expires.
+// releaseLimit is how long Leave waits for the store to release the lease. If that fails, the lease
+// simply expires.
 const releaseLimit = 2 * time.Second
 
-// PassOn stops using the location, and leaves the lease in place for the next process that opens
-// the file, so that no other server can get in between.
+// PassOn stops using the location without releasing the lease. The next process that opens the file
+// takes the lease over, so that no other server can acquire it in between.
 func (s *Site) PassOn() {
 	s.cancel()
 	s.running.Wait()

@@ -11,13 +11,15 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// values keeps archived segments or keys in a target, below a prefix.
+// values is a key-value store on top of a backup target, for archived segments and encryption keys.
+// It adds prefix to each name, and retries failed requests.
 type values struct {
 	target backup.Target
 	prefix string
 }
 
-// Put stores a value. A target may keep what it is given, and the value is only lent.
+// Put stores a value. It passes a copy to the target, because the target may retain the slice and
+// the caller may reuse it.
 func (v values) Put(ctx context.Context, name string, value []byte) error {
 	value = slices.Clone(value)
 	_, err := retry(ctx, len(value), func(ctx context.Context) (struct{}, error) {
@@ -26,7 +28,8 @@ func (v values) Put(ctx context.Context, name string, value []byte) error {
 	return err
 }
 
-// maxValue is the size above which an object cannot be a segment or a key.
+// maxValue is the maximum size of an object that Get reads. No archived segment or key is that
+// large.
 const maxValue = 1 << 30
 
 // Get returns a value. If there is none, the error matches fs.ErrNotExist.

@@ -1,6 +1,7 @@
-// Package ownership tracks which database owns the data that is kept outside a database file: machine
-// keys, archived records and mirrored snapshots. A copy of a file can read all of the original's
-// external data, and both files may remain in use.
+// Package ownership tracks which database owns the data that is kept outside a database file: the
+// encryption keys of machines, archived records and mirrored snapshots. Ownership matters because a
+// copy of a file can read all of the original's external data, and both files may remain in use.
+// Each database therefore marks the external data that it creates with a random tag.
 package ownership
 
 import (
@@ -50,7 +51,7 @@ type Claim struct {
 	// belong to it.
 	Untagged bool
 	// Older holds the tags of the databases that this one was copied from, which may still be in
-	// use. Other describes the last of them, for messages.
+	// use. Other describes the most recent of those databases, for messages.
 	Older [][4]byte
 	Other string
 }
@@ -66,12 +67,13 @@ func Parse(b []byte) (c Claim, err error) {
 // Bytes encodes the claim for Parse.
 func (c *Claim) Bytes() ([]byte, error) { return codec.Marshal(*c) }
 
-// MoveTo updates the claim for the place at which the database is now open, and reports whether it
-// changed. taken reports whether a file exists at a path.
+// MoveTo updates the claim for the place at which the database is now open, and reports whether the
+// claim changed. taken reports whether a file exists at a path.
 //
-// A file at the recorded location has replaced the original, as a restored backup does, and keeps
-// the tag. Any other copy shares the existing external data with the original, which may still be
-// in use, so it gets a new tag. So does a renamed file, if another file has taken its old name.
+// A file at the recorded location keeps the tag, because it has replaced the original, as a
+// restored backup does. Any other copy gets a new tag, because it shares the existing external data
+// with the original, which may still be in use. A renamed file keeps the tag, unless another file
+// has taken its old name.
 func (c *Claim) MoveTo(now Place, taken func(path string) bool) (changed bool) {
 	was := c.Place
 	if c.Tag == ([4]byte{}) {
@@ -96,9 +98,12 @@ func (c *Claim) MoveTo(now Place, taken func(path string) bool) (changed bool) {
 	return true
 }
 
-// Inherit makes the file at now the successor of the database with the given tag, which is no
-// longer in use, and reports whether the claim changed. If the file has been treated as a copy in
-// the meantime, the data that it created under its own tag may be shared with further copies.
+// Inherit gives the claim the tag of an earlier database that is no longer in use, so that this
+// database owns that one's external data. now is the file's current place. Inherit reports whether
+// the claim changed.
+//
+// The file may have been treated as a copy in the meantime, and have a tag of its own. That tag
+// moves to Older, because the data created under it may be shared with further copies.
 func (c *Claim) Inherit(tag [4]byte, now Place) (changed bool) {
 	changed, c.Place = c.Place != now || c.Tag != tag, now
 	if c.Tag != tag {

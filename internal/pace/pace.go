@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Rest sleeps for d. If ctx is done first, it returns the cause.
+// Rest sleeps for d and returns nil. If ctx is done first, it returns context.Cause(ctx).
 func Rest(ctx context.Context, d time.Duration) error {
 	if d <= 0 || ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -30,6 +30,6 @@ func Due(rate, bytes int64, began time.Time) time.Duration {
 	return max(0, time.Duration(float64(bytes)/float64(rate)*float64(time.Second))-time.Since(began))
 }
 
-// Share returns how long to sleep after working for the given time, so that work takes 1/parts of
-// the total.
+// Share returns how long to sleep after working for the given time, so that the work takes 1/parts
+// of the total time. For example, with 4 parts it returns three times worked.
 func Share(worked time.Duration, parts int) time.Duration { return worked * time.Duration(parts-1) }

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// InBubble reports whether the caller runs under testing/synctest, whose fake clock has no
-// monotonic reading. The real clock has one until the year 2157.
+// InBubble reports whether the caller runs in a testing/synctest bubble. It detects the bubble's
+// fake clock, whose times have no monotonic reading. Times from the real clock have one until the
+// year 2157.
 func InBubble() bool {
 	now := time.Now()
 	return now == now.Round(0)

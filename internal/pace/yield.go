@@ -6,16 +6,18 @@ import (
 )
 
 const (
-	yieldSlice = time.Millisecond       // of work, and of the sleep that follows it
-	yieldQuiet = 100 * time.Millisecond // without activity, after which work runs at full speed
+	yieldSlice = time.Millisecond       // the length of a period of work, and of the sleep that follows it
+	yieldQuiet = 100 * time.Millisecond // after this long without activity, work runs at full speed
 )
 
-// A Yielder keeps a long computation from delaying short ones. The runtime lets a goroutine run for
-// 10 ms, and hardly polls the network while all processors are busy. A request that passes through
-// several goroutines waits that long at each of them, and runtime.Gosched does not help with the
-// network. So a Yielder sleeps for half of the time, as long as a counter of activity is rising.
+// A Yielder keeps a long computation from delaying requests, by making it sleep for half of the
+// time while the process has other activity.
 //
-// It is safe for concurrent use. A nil Yielder never sleeps.
+// The Go runtime lets a goroutine run for 10 ms, and rarely polls the network while all processors
+// are busy. A request that passes through several goroutines can wait that long at each of them.
+// runtime.Gosched is not enough, because it does not make the runtime poll the network.
+//
+// A Yielder is safe for concurrent use. A nil Yielder never sleeps.
 type Yielder struct {
 	activity *atomic.Int64
 	began    time.Time
@@ -24,14 +26,15 @@ type Yielder struct {
 	resumed, activeUntil atomic.Int64
 }
 
-// NewYielder returns a Yielder that sleeps while activity is rising.
+// NewYielder returns a Yielder that sleeps only while the counter activity keeps increasing.
 func NewYielder(activity *atomic.Int64) *Yielder {
 	y := &Yielder{activity: activity, began: time.Now()}
 	y.seen.Store(activity.Load())
 	return y
 }
 
-// Yield sleeps briefly if it is time to. Call it between small units of work.
+// Yield sleeps for yieldSlice if the caller has worked at least that long since the last sleep, and
+// there has been recent activity. Call it between small units of work.
 func (y *Yielder) Yield() {
 	if y == nil {
 		return

@@ -8,23 +8,25 @@ import (
 
 const (
 	nearby = 4   // align tries all alignments within this many elements
-	enough = 512 // an alignment that this many equal bytes follow is as good as any
-	probe  = 32  // bytes that a search looks for
+	enough = 512 // align compares at most this many bytes after an alignment, which is enough to trust it
+	probe  = 32  // the minimum number of bytes that search tries to match
 
-	// maxFailedSearches limits the searches in one Diff, each of which may read a whole document.
+	// maxFailedSearches limits how often one Diff may search long arrays for an alignment without
+	// finding a good one. Each such search may read an entire document.
 	maxFailedSearches = 16
 )
 
-// An alignment is a pair of positions from which two arrays are equal again.
+// An alignment is a point after a difference from which the old and the new array are equal again.
 type alignment struct {
 	p, q  int // elements before it in the old and the new array
 	score int // equal bytes that follow, minus the new bytes before it
 	found bool
 }
 
-// align is called at the first elements in which two arrays differ; na and nb elements are left.
-// It returns after how many elements the arrays agree again, or end. It is a heuristic: a poor
-// result makes the patch larger, never wrong.
+// align finds where two arrays become equal again after a difference. The differing elements start
+// at d.a[i] in the old array and d.b[j] in the new one, and na and nb elements remain. After p old
+// and q new elements, the arrays either agree again or both end. align is a heuristic: a poor
+// result makes the patch larger, but never wrong.
 func (d *differ) align(i, j, na, nb int) (p, q int, ok bool) {
 	if na == 1 && nb == 1 {
 		return 1, 1, true
@@ -85,7 +87,8 @@ func (d *differ) align(i, j, na, nb int) (p, q int, ok bool) {
 	return best.p, best.q, best.found
 }
 
-// starts returns the indexes of the first elements of n, and the index after them.
+// starts returns the indexes in b of consecutive array elements, beginning with the element at
+// b[i]. It covers min(n, nearby) elements, and adds the index after the last of them.
 func starts(b []byte, i, n int) (at [nearby + 1]int) {
 	at[0] = i
 	for k := range min(n, nearby) {
@@ -94,8 +97,9 @@ func starts(b []byte, i, n int) (at [nearby + 1]int) {
 	return at
 }
 
-// search finds the first of n elements, other than the one at b[i], at which b continues like
-// other.
+// search looks through the n array elements that start at b[i] for the first one whose bytes match
+// the start of other. It skips the element at b[i] itself. It returns the number of the matching
+// element and its index in b.
 func search(b []byte, i, n int, other []byte) (element, at int, ok bool) {
 	want := other[:min(len(other), max(probe, codec.Skip(other, 0, 1)))]
 	for element = 1; element < n; element++ {

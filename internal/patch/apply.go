@@ -23,7 +23,7 @@ func (e *Error) Error() string {
 
 func errorf(format string, args ...any) *Error { return &Error{Problem: fmt.Sprintf(format, args...)} }
 
-// under prefixes the path with the key at b[i].
+// under prepends the map key or array index at b[i] to the error's path, and returns e.
 func (e *Error) under(b []byte, i int) *Error {
 	if s, _, ok := codec.ReadString(b, i); ok {
 		quoted := strconv.Quote(string(s[:min(len(s), 60)]))
@@ -34,8 +34,8 @@ func (e *Error) under(b []byte, i int) *Error {
 	return e
 }
 
-// Apply returns the document that results from applying patch to doc, in new memory. codec.Scan
-// must have accepted doc; patch may be any bytes.
+// Apply applies patch to doc, and returns the resulting document in newly allocated memory.
+// codec.Scan must have accepted doc. Apply validates patch itself, so patch may be any bytes.
 func Apply(doc, patch []byte) ([]byte, error) { return Outline{}.Apply(doc, patch) }
 
 // Apply is like the function Apply. It is faster if o and patch are the results of DiffOutlined for
@@ -59,11 +59,14 @@ type applier struct {
 	outline         Outline
 }
 
-// unknownEnd stands for the end of a value that has not been determined. Finding an end means
-// parsing the value, which is avoided for the last value of the document.
+// unknownEnd is passed in place of the index at which a value ends, when that index is not known
+// yet. Finding it requires parsing the value. Where the end is known, as for the last value of the
+// document, that work is saved.
 const unknownEnd = -1
 
-// skip returns the index after n values of the document, which is end if that is known.
+// skip returns the index after the n values that start at a.doc[i]. If the caller already knows
+// that index, it passes it as end, and skip returns it without parsing. Otherwise end is
+// unknownEnd.
 func (a *applier) skip(i, n, end int) int {
 	if end != unknownEnd {
 		return end
@@ -90,8 +93,8 @@ func (a *applier) operator(p int) (op string, operand int) {
 	return "", 0
 }
 
-// replacement returns the value that the edit at patch[p] sets, or nil if it is another kind of
-// edit.
+// replacement returns the new value if the edit at patch[p] replaces a value entirely. For any
+// other edit it returns nil.
 func (a *applier) replacement(p int) []byte {
 	if op, operand := a.operator(p); op == opSet {
 		p = operand
@@ -101,7 +104,8 @@ func (a *applier) replacement(p int) []byte {
 	return a.patch[p:codec.Skip(a.patch, p, 1)]
 }
 
-// edit applies the edit at patch[p] to the value at doc[i:end], and returns the end of that value.
+// edit applies the edit at patch[p] to the value at doc[i:end], and appends the result to a.out.
+// end may be unknownEnd. It returns the index in doc after the value.
 func (a *applier) edit(i, p, end int) (int, *Error) {
 	if v := a.replacement(p); v != nil {
 		a.out = append(a.out, v...)
@@ -147,7 +151,7 @@ func (a *applier) rewrap(op string, i, p, end int) (int, *Error) {
 	return end, nil
 }
 
-// entries edits the map at doc[i:end].
+// entries is like edit, for a map whose entries the patch changes.
 func (a *applier) entries(i, p, end int) (int, *Error) {
 	left, body, _ := codec.ReadMap(a.doc, i)
 	edits, p, _ := codec.ReadMap(a.patch, p)
@@ -206,7 +210,9 @@ func (a *applier) entries(i, p, end int) (int, *Error) {
 	return end, nil
 }
 
-// endOfLast returns the end of the next value in a container that ends at end and has left values.
+// endOfLast returns the end of the next value in a map or array, if that is known without parsing.
+// left is the number of values that remain, and end is where the container ends. The last value
+// ends with its container; for any other value the result is unknownEnd.
 func endOfLast(left, end int) int {
 	if left == 1 {
 		return end
@@ -214,7 +220,7 @@ func endOfLast(left, end int) int {
 	return unknownEnd
 }
 
-// elements edits the array at doc[i:end].
+// elements is like edit, for an array whose elements the patch changes.
 func (a *applier) elements(i, p, end int) (int, *Error) {
 	n, body, _ := codec.ReadArray(a.doc, i)
 	edits, p, _ := codec.ReadMap(a.patch, p)
@@ -254,7 +260,7 @@ func (a *applier) elements(i, p, end int) (int, *Error) {
 	return end, nil
 }
 
-// bytes edits the string or binary value at doc[i].
+// bytes is like edit, for a string or binary value in which the patch inserts or removes bytes.
 func (a *applier) bytes(i, p int) (int, *Error) {
 	class := codec.ClassOf(a.doc[i])
 	old, end, _ := codec.ReadBytes(a.doc, i)
@@ -279,7 +285,8 @@ func (a *applier) bytes(i, p int) (int, *Error) {
 	return end, nil
 }
 
-// index reads the key at patch[p], which must be an index from least to most.
+// index reads the key at patch[p], which must be an integer in the range from least to most. It
+// returns that integer, and the index in patch of the key's edit.
 func (a *applier) index(p, least, most int) (index, edit int, err *Error) {
 	n, edit, ok := codec.ReadInt(a.patch, p)
 	if !ok || codec.ClassOf(a.patch[p]) != codec.Integer || n < int64(least) || n > int64(most) {
@@ -288,13 +295,15 @@ func (a *applier) index(p, least, most int) (index, edit int, err *Error) {
 	return int(n), edit, nil
 }
 
-// A splice removes elements or bytes, and inserts others.
+// A splice is a parsed edit with the operators $remove and $insert. It removes array elements or
+// bytes at one index, and inserts others there.
 type splice struct {
 	remove, insert int
 	body           []byte // what is inserted, without its header
 }
 
-// splice reads the edit at patch[p] if it is a splice. It may remove up to most elements.
+// splice parses the edit at patch[p]; ok is false if the edit is not a splice. class is the class
+// of the value being edited. It is an error if the splice removes more elements than most.
 func (a *applier) splice(p int, class codec.Class, most int) (s splice, ok bool, err *Error) {
 	if op, _ := a.operator(p); op != opInsert && op != opRemove {
 		return s, false, nil
