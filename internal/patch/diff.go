@@ -9,14 +9,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// Diff returns the patch that turns the document a into b, or nil if they are equal. codec.Scan
-// must have accepted both.
+// Diff returns the patch that turns the document a into b, or nil if they are equal. Both must be
+// valid documents, as checked by codec.Scan.
 func Diff(a, b []byte) []byte {
 	patch, _ := DiffOutlined(a, b)
 	return patch
 }
 
-// DiffOutlined is like Diff, and also returns an Outline of a that is valid for this patch.
+// DiffOutlined is like Diff, but also returns an Outline of document a, which speeds up applying
+// the returned patch to that document. The Outline is valid only for this patch.
 func DiffOutlined(a, b []byte) ([]byte, Outline) {
 	if bytes.Equal(a, b) {
 		return nil, Outline{}
@@ -26,15 +27,18 @@ func DiffOutlined(a, b []byte) ([]byte, Outline) {
 	return d.out, Outline{&a[0], d.runs}
 }
 
-// A differ compares two documents in one pass. Its methods take the indexes of an old value in a
-// and a new one in b, append an edit unless the values are equal, and return the ends of both.
+// A differ compares the old document a with the new document b in one pass, and builds the patch in
+// out. Its comparing methods take the offset i of a value in a and the offset j of a value in b.
+// They append an edit to out unless the two values are equal, and return the offsets at which the
+// two values end.
 type differ struct {
 	a, b, out []byte
 	runs      []run
 	searches  int // how many more searches may fail; see align
 }
 
-// minSplice is the length from which strings and binary values are edited instead of replaced.
+// minSplice is the minimum length in bytes of a string or binary value that a patch may edit with
+// $insert and $remove. A shorter value is replaced entirely.
 const minSplice = 48
 
 func (d *differ) value(i, j int) (endA, endB int) {
@@ -62,8 +66,9 @@ func (d *differ) set(v []byte) {
 	d.out = append(d.out, v...)
 }
 
-// edit compares two values part by part. If they have no comparable parts, it appends nothing and
-// returns false.
+// edit appends the edits that turn the value at a[i] into the value at b[j], comparing them entry
+// by entry, element by element or byte by byte. If the values cannot be compared that way, for
+// example because their types differ, it appends nothing and returns false.
 func (d *differ) edit(i, j int) (endA, endB int, ok bool) {
 	_, oldValue, wasWrapped := unwrap(d.a, i)
 	id, newValue, isWrapped := unwrap(d.b, j)
@@ -97,7 +102,8 @@ func (d *differ) rewrap(op string, id []byte, i, j int) (endA, endB int) {
 	return endA, endB
 }
 
-// An editMap is a map of edits that is being appended.
+// An editMap is an unfinished map of edits at the end of differ.out. start is the offset of the
+// map's header, and count is the number of entries so far.
 type editMap struct{ start, count int }
 
 func (d *differ) begin() editMap {
@@ -105,7 +111,8 @@ func (d *differ) begin() editMap {
 	return editMap{start: len(d.out) - 1}
 }
 
-// end writes the header of m, or removes m if it is empty.
+// end finishes m by writing its header with the final number of entries. If m has no entries, end
+// removes it from the patch.
 func (d *differ) end(m editMap) {
 	if m.count == 0 {
 		d.out = d.out[:m.start]
@@ -115,7 +122,9 @@ func (d *differ) end(m editMap) {
 	d.out = setHeader(d.out, m.start, m.start+1, codec.AppendMap(buf[:0], m.count))
 }
 
-// under adds the edit of a value to m, under the key that the caller has appended at out[key:].
+// under compares the values at a[i] and b[j], and adds their edit to m as one entry. The caller has
+// already appended the entry's key, at out[key:]. If the values are equal, under removes that key
+// again.
 func (d *differ) under(m *editMap, key, i, j int) (endA, endB int) {
 	start := len(d.out)
 	if endA, endB = d.value(i, j); len(d.out) == start {
@@ -126,8 +135,9 @@ func (d *differ) under(m *editMap, key, i, j int) (endA, endB int) {
 	return endA, endB
 }
 
-// skipEqual skips up to n items that are equal in both documents, and returns their number. An item
-// consists of width values.
+// skipEqual skips up to n consecutive items that are equal in both documents, starting at a[i] and
+// b[j]. It returns the offsets after those items and how many it skipped. An item consists of width
+// values: 1 for an array element, and 2 for a map entry.
 func (d *differ) skipEqual(i, j, n, width int) (nextA, nextB, skipped int) {
 	start, shift, equal := i, j-i, i // a[i:equal] is known to be in b too
 	for ; skipped < n; skipped++ {
@@ -146,8 +156,9 @@ func (d *differ) skipEqual(i, j, n, width int) (nextA, nextB, skipped int) {
 	return i, i + shift, skipped
 }
 
-// smallMap is the size up to which a map is probably a struct. Its values may be large, so they are
-// compared directly; skipping them first would parse a changed one twice.
+// smallMap is the number of entries up to which a map is probably an encoded struct. Such a map is
+// compared entry by entry, without first calling skipEqual. Its values may be large, and with
+// skipEqual a changed value would be parsed twice.
 const smallMap = 64
 
 func (d *differ) entries(i, j int) (endA, endB int, ok bool) {
@@ -233,7 +244,8 @@ func (d *differ) elements(i, j int) (endA, endB int) {
 	return i, j
 }
 
-// splice adds a splice at an index to m. appendInserted appends the operand of $insert.
+// splice adds an edit to m that removes and inserts elements at the given index. remove and insert
+// are the numbers of elements. appendInserted must append the encoded value of $insert.
 func (d *differ) splice(m *editMap, index, remove, insert int, appendInserted func([]byte) []byte) {
 	m.count++
 	d.out = codec.AppendMap(codec.AppendInt(d.out, int64(index)), min(remove, 1)+min(insert, 1))
@@ -245,8 +257,9 @@ func (d *differ) splice(m *editMap, index, remove, insert int, appendInserted fu
 	}
 }
 
-// spliceOverhead is about the size of a splice without the bytes that it inserts. Changes that are
-// closer than that share a splice.
+// spliceOverhead is the approximate size in bytes of a splice (an $insert and $remove edit),
+// without the bytes that it inserts. Two changes that are fewer bytes apart than this are combined
+// into one splice.
 const spliceOverhead = 24
 
 func (d *differ) bytes(class codec.Class, i, j int) (endA, endB int, ok bool) {
@@ -291,7 +304,9 @@ func (d *differ) bytes(class codec.Class, i, j int) (endA, endB int, ok bool) {
 	return endA, endB, true
 }
 
-// endOfChange returns the end of the changed run that starts at from, in two slices of one length.
+// endOfChange returns the end of the range of changed bytes that starts at index from. The range
+// continues across stretches of fewer than spliceOverhead equal bytes. a and b must have the same
+// length.
 func endOfChange(a, b []byte, from int) int {
 	end := from + 1
 	for i := end; i < len(a) && i < end+spliceOverhead; i++ {

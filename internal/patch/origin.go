@@ -2,22 +2,26 @@ package patch
 
 import "github.com/liap-tui/savepoint/internal/codec"
 
-// A patch applies only to a document of the version that it was made for. So a document that
-// migrations have converted in memory carries its origin: the document as it is stored. The origin
-// is a binary value under the first key, and is never written to a database.
+// originKey is the key under which a migrated document holds its origin: the document as it is
+// stored, before migrations converted it in memory. The origin is needed because a patch applies
+// only to a document of the version that the patch was made for. The origin is a binary value in
+// the document's first entry, and is never written to a database.
 const originKey = "$before"
 
-// MetaKey is the key under which a document has the phase, the labels and the version of its game.
+// MetaKey is the key of the document entry in which package keep stores a game's phase, labels and
+// version.
 const MetaKey = "$keep"
 
-// WithOrigin returns doc, a map, with an origin.
+// WithOrigin returns a copy of doc that also holds origin, the same document before it was
+// migrated; see originKey. doc must be a map.
 func WithOrigin(doc, origin []byte) []byte {
 	n, body, _ := codec.ReadMap(doc, 0)
 	b := codec.AppendMap(make([]byte, 0, len(doc)+len(origin)+24), n+1)
 	return append(codec.AppendBinary(codec.AppendString(b, originKey), origin), doc[body:]...)
 }
 
-// SplitOrigin is the inverse of WithOrigin. The origin is nil if b has none.
+// SplitOrigin is the inverse of WithOrigin: it separates b into the migrated document and the
+// document before the migration. If b holds no origin, it returns b and nil.
 func SplitOrigin(b []byte) (doc, origin []byte) {
 	n, i, ok := codec.ReadMap(b, 0)
 	if !ok || n == 0 {

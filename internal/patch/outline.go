@@ -1,19 +1,22 @@
 package patch
 
-// An Outline records where long runs of values end in one document. Diff finds that as it parses
-// the document, and Apply then need not parse it again. The zero Outline has no runs.
+// An Outline records where the long runs of unchanged values in one document start and end. Diff
+// finds these runs while it parses the document, so that Apply can copy them without parsing them
+// again. The zero Outline has no runs.
 type Outline struct {
 	doc  *byte // the start of the document
-	runs []run // by start
+	runs []run // sorted by start
 }
 
-// A run is a number of consecutive values that Diff has found unchanged.
+// A run is a sequence of consecutive values that Diff has found unchanged. start and end are byte
+// offsets in the old document, and values is the number of values.
 type run struct{ start, values, end int }
 
-// minRun is the size in bytes from which a run is recorded.
+// minRun is the minimum size in bytes of a run that an Outline records.
 const minRun = 256
 
-// take returns the run that starts at i, and forgets those before it.
+// take returns the run that starts at offset i, if there is one. It removes all earlier runs from
+// o.
 func (o *Outline) take(i int) (r run, ok bool) {
 	for len(o.runs) > 0 && o.runs[0].start < i {
 		o.runs = o.runs[1:]

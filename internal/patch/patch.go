@@ -35,7 +35,8 @@ const (
 	opUnwrap = "$unwrap"
 )
 
-// The keys of a wrapper, which gives an ID to a value that has no fields of its own.
+// The keys of a wrapper, which is the map {"$id": id, "$value": value}. A wrapper attaches an ID to
+// a value that has no fields in which to store one.
 const (
 	IDKey    = "$id"
 	ValueKey = codec.ValueKey
@@ -49,7 +50,8 @@ func appendOperator(b []byte, op string) []byte {
 	return codec.AppendString(codec.AppendMap(b, 1), op)
 }
 
-// unwrap returns the indexes of the ID and of the value in the wrapper at b[i].
+// unwrap returns the offsets of the ID and of the value in the {"$id": ..., "$value": ...} wrapper
+// at b[i]. ok is false if the value at b[i] is not a wrapper.
 func unwrap(b []byte, i int) (id, value int, ok bool) {
 	if b[i] != 0x82 {
 		return 0, 0, false
@@ -62,8 +64,8 @@ func unwrap(b []byte, i int) (id, value int, ok bool) {
 	return id, value, string(key) == ValueKey
 }
 
-// compareKeys compares the map keys at a[i] and b[j], and reports whether both are strings or both
-// are integers.
+// compareKeys compares the map keys at a[i] and b[j], and returns their order like cmp.Compare. ok
+// is false unless both keys are strings or both are integers.
 func compareKeys(a []byte, i int, b []byte, j int) (order int, ok bool) {
 	if x, _, ok := codec.ReadString(a, i); ok {
 		y, _, ok := codec.ReadString(b, j)
@@ -83,7 +85,8 @@ func compareKeys(a []byte, i int, b []byte, j int) (order int, ok bool) {
 	return 1, true
 }
 
-// setHeader replaces the header at b[from:to].
+// setHeader replaces the msgpack header at b[from:to] with header, and returns the updated slice.
+// If the lengths differ, it moves the bytes that follow.
 func setHeader(b []byte, from, to int, header []byte) []byte {
 	if grow := len(header) - (to - from); grow != 0 {
 		end := len(b)
@@ -95,7 +98,8 @@ func setHeader(b []byte, from, to int, header []byte) []byte {
 	return b
 }
 
-// appendLike appends s as a string or as a binary value.
+// appendLike appends s to b as a msgpack string if class is codec.String, and otherwise as a binary
+// value.
 func appendLike(b []byte, class codec.Class, s []byte) []byte {
 	if class == codec.String {
 		return codec.AppendString(b, string(s))

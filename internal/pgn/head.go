@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// known returns the value of the first of the named tags that has a real value. Programs write ? or
-// - for unknown values.
+// known returns the value of the first of the named tags that is neither missing nor a placeholder,
+// or "" if there is none. Chess programs write placeholders such as ? or - for unknown values.
 func known(tags map[string]any, names ...string) string {
 	for _, name := range names {
 		if text, _ := tags[name].(string); strings.Trim(text, "?-.: ") != "" {
@@ -27,8 +27,8 @@ func or(tags map[string]any, name string) string {
 
 // nameOf returns a name that distinguishes a game from others: the date, the players and the round.
 // If the round is unknown it uses the time of day, because online games have no rounds and the same
-// players meet often. A chapter of a study has no players, so the event takes their place. The name
-// is "" if the header has neither players nor an event.
+// players meet often. If the header names no players, as in a chapter of an online study, the Event
+// tag is used instead. The name is "" if the header has neither players nor an event.
 func nameOf(tags map[string]any) string {
 	_, white := tags["White"]
 	_, black := tags["Black"]

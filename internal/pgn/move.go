@@ -9,7 +9,8 @@ import (
 // suffixes maps move suffix annotations to their numeric annotation glyphs (NAGs).
 var suffixes = map[string]string{"!": "$1", "?": "$2", "!!": "$3", "??": "$4", "!?": "$5", "?!": "$6"}
 
-// signs maps position evaluations that are written as separate symbols to their NAGs.
+// signs maps the symbols that evaluate a position, such as +- or ±, to their numeric annotation
+// glyphs (NAGs). These symbols are written as separate words, not as suffixes of a move.
 var signs = map[string]string{
 	"=": "$10", "∞": "$13", "+=": "$14", "+/=": "$14", "⩲": "$14", "=+": "$15", "=/+": "$15", "⩱": "$15", "+/-": "$16", "±": "$16", "-/+": "$17", "∓": "$17",
 	"+-": "$18", "-+": "$19", "RR": "$145", "N": "$146",
@@ -40,8 +41,9 @@ type position struct {
 	black  bool
 }
 
-// positionOf returns the position in a FEN string. The second field is the side to move. The move
-// number is the last number, because variants have additional fields.
+// positionOf returns the move number and the side to move from a position in Forsyth-Edwards
+// Notation (FEN). The side to move is the second field. The move number is taken from the last
+// numeric field, because chess variants add fields.
 func positionOf(fen string) position {
 	p := position{number: 1}
 	for i, field := range strings.Fields(fen) {

@@ -13,12 +13,14 @@ import (
 type numbers struct {
 	next  int64 // twice the next move's number, plus 1 if it is the second move with that number
 	moves int   // number of moves read
-	// plain means that the last move was such a second move, and was numbered without the three
-	// periods. The next move must then have a number.
+	// plain reports that the last move was the second move with its number, but was numbered like a
+	// first move: "1." instead of "1...". The next move must then have a number too.
 	plain bool
 }
 
-// check validates the next move, given the number and the count of periods that precede it.
+// check counts the next move, and returns an error if the move number before it is wrong. number is
+// "" if the move has no number. periods is the count of periods after the number, such as 3 in
+// "12... e5".
 func (c *numbers) check(number string, periods int, move string) error {
 	dotted := periods > 1
 	if c.plain && c.moves == 1 && (number == "" || dotted) { // Black moves first, and Black's moves carry the numbers

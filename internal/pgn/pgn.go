@@ -83,7 +83,8 @@ type game struct {
 	name, time string // "" if the header does not provide it
 }
 
-// object is an Object that can still receive comments, variations and annotations.
+// object is an Object under construction. The comments, variations and annotations that follow it
+// in the file are still being added.
 type object struct {
 	line       int
 	fields     map[string]any
@@ -164,8 +165,9 @@ func (r *reader) begin(line int) {
 	}
 }
 
-// tag adds a tag to the header of a game. After a move or a result it starts the next game. So does
-// a tag that is already in the header, because a game may consist of only a header.
+// tag adds a tag to the header of the current game. A tag that follows a move or a result starts
+// the next game. A tag that is already in the header can also start the next game, because a game
+// may consist of only a header.
 func (r *reader) tag(t token) error {
 	if r.game != nil && (r.game.ply > 0 || r.game.ended) {
 		if err := r.finish(t.line); err != nil {
@@ -295,8 +297,9 @@ func (r *reader) word(t token) error {
 	return r.hold(t.line, map[string]any{"ply": g.ply, "number": g.start.number + n/2, "colour": colour, "player": g.tags[player], "move": t.text})
 }
 
-// position returns the starting position of a game, and starts counting its moves. In a game
-// fragment without a FEN tag, the only clue is the number of the first move.
+// position returns the move number and side with which the current game starts, and initializes the
+// check of its move numbers. If the game has no FEN tag, both are inferred from the number before
+// its first move.
 func (r *reader) position() (position, error) {
 	n, p := int64(1), position{number: 1}
 	if r.number != "" {
@@ -319,7 +322,8 @@ func (r *reader) position() (position, error) {
 	return p, nil
 }
 
-// result ends a game. Whatever follows belongs to the result, up to the next header or move.
+// result handles a result such as 1-0, which ends the game. Any comments and annotations that
+// follow, up to the next header or move, are attached to the result's object.
 func (r *reader) result(line int, result string) error {
 	r.number, r.periods = "", 0
 	if r.game != nil && r.game.ended {
@@ -335,7 +339,8 @@ func (r *reader) result(line int, result string) error {
 	return err
 }
 
-// finish emits the last object of a game.
+// finish ends the current game, if any, and emits its last object. If the moves did not end with a
+// result, finish first adds one from the Result tag.
 func (r *reader) finish(line int) error {
 	if r.game == nil {
 		return nil
@@ -354,14 +359,15 @@ func (r *reader) finish(line int) error {
 	return err
 }
 
-// hold emits the previous object and holds a new one.
+// hold emits the object in r.held, and replaces it with a new object that has the given fields. The
+// new object is held back until the comments and annotations that follow it have been read.
 func (r *reader) hold(line int, fields map[string]any) error {
 	err := r.pass()
 	r.held = object{line: line, fields: fields}
 	return err
 }
 
-// pass emits the held object.
+// pass completes the fields of the object in r.held, and yields it to the caller of Objects.
 func (r *reader) pass() error {
 	o, g := &r.held, r.game
 	if g.count == 0 {

@@ -35,8 +35,8 @@ type token struct {
 	apart bool   // preceded by a blank line
 }
 
-// longest is the maximum size in bytes of a token, and of everything attached to one move. No event
-// can be larger.
+// longest is the maximum size in bytes of a token. It also limits the total size of one move's
+// comments, variations and annotations, since a larger move could not be stored as an event.
 const longest = 1 << 20
 
 // scanner reads tokens.
@@ -144,8 +144,8 @@ func (s *scanner) token(b byte, t *token) (err error) {
 	return err
 }
 
-// until returns the text up to the byte last. The end of the file is accepted only in place of a
-// newline.
+// until reads up to and including the delimiter last, and returns the text before it. If the file
+// ends first, that is an error unless last is a newline.
 func (s *scanner) until(last byte, line int) (string, error) {
 	var text []byte
 	begin, seen := 0, 0 // start of the line; end of the text searched for moves
@@ -180,8 +180,9 @@ func (s *scanner) until(last byte, line int) (string, error) {
 // headLine matches a line that starts with a tag.
 var headLine = regexp.MustCompile(`^[ \t]*\[[ \t]*[\pL\pN_]+[ \t]*"`)
 
-// moveIn looks in part of a comment for something that resembles a move of the game: one that
-// follows a number, or comes last. It returns "" if there is none.
+// moveIn helps to detect a comment that lacks its closing brace. It returns a word of text that
+// looks like a move of the game, or "" if there is none. The word must have the form of a move, and
+// either follow a move number or be the last word.
 func moveIn(text []byte) string {
 	words := strings.FieldsFunc(string(text), func(c rune) bool { return strings.ContainsRune(blanks+".!?()", c) })
 	isMark := func(word string) bool { return word[0] == '$' || signs[word] != "" || results[word] != "" }
@@ -197,7 +198,8 @@ func moveIn(text []byte) string {
 	return ""
 }
 
-// annotation reads an annotation and returns it as a NAG, including the $.
+// annotation reads the annotation that starts with b, such as $1 or !?. It returns the annotation
+// as a numeric annotation glyph (NAG), including the $.
 func (s *scanner) annotation(b byte) string {
 	text := []byte{b}
 	for len(text) < 20 {
@@ -273,7 +275,8 @@ func (s *scanner) tag(t *token) error {
 	}
 }
 
-// closes reports whether a ] follows after skipping n bytes and any blanks.
+// closes looks ahead in the input, and reports whether a ] comes after the next n bytes and any
+// blanks.
 func (s *scanner) closes(n int) bool {
 	for s.peek(n) == ' ' || s.peek(n) == '\t' {
 		n++
@@ -281,7 +284,8 @@ func (s *scanner) closes(n int) bool {
 	return s.peek(n) == ']'
 }
 
-// lineEnds reports whether the line ends after the next ], which follows n bytes and any blanks.
+// lineEnds looks ahead in the input for the first ] after the next n bytes, and reports whether
+// only blanks follow that ] on its line.
 func (s *scanner) lineEnds(n int) bool {
 	for s.peek(n) != ']' {
 		n++

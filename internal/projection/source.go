@@ -12,21 +12,23 @@ import (
 // A Source is the database as one projection sees it. R is savepoint.AnyRecord. Its methods are
 // called from one goroutine.
 type Source[R any] interface {
-	// Lead waits until no other process runs the projection, and then calls fn. The context of fn
-	// is canceled when the database closes, or with lease.ErrLost when another process may take
-	// over.
+	// Lead waits until no other process runs the projection, and then calls fn. The context passed
+	// to fn is canceled when the database closes. It is also canceled, with the cause
+	// lease.ErrLost, once another process may take the projection over.
 	Lead(ctx context.Context, fn func(context.Context) error) error
-	// Leading reports whether fn may still deliver records. Unlike the context, it is exact even
-	// right after the process was suspended.
+	// Leading reports whether this process still has the right to run the projection. Unlike the
+	// context that Lead provides, Leading is up to date even right after the process was suspended.
 	Leading() bool
-	// Enroll makes retention and Purge take the saved position into account from now on.
+	// Enroll registers the projection with the database. From then on, retention and Purge take
+	// into account which records the projection has not read yet.
 	Enroll(ctx context.Context) error
-	// Announce calls report once for each restore or import that the enrolled projection has not
-	// been told about. saved is its position. If report fails, Announce returns the error, and the
-	// next call reports the same restore or import again.
+	// Announce calls report once for each restore or import of the database that the projection has
+	// not been told about. Call Enroll first. saved is the projection's saved position. If report
+	// fails, Announce returns the error, and the next call reports the same restore or import
+	// again.
 	Announce(ctx context.Context, saved uint64, report func(error) error) error
-	// Save stores the position. It returns lease.ErrLost instead of overwriting the position of a
-	// process that has taken over.
+	// Save stores the position up to which the projection has processed the feed. If another
+	// process has taken the projection over, Save stores nothing and returns lease.ErrLost.
 	Save(ctx context.Context, pos uint64) error
 	// Next reads and decodes about limit records after a position, and calls fn with them. If there
 	// are none, it calls fn with an empty page and then waits for a write.
@@ -37,7 +39,7 @@ type Source[R any] interface {
 	Registered(kind string) bool
 	// Closed reports whether Close has been called on the database.
 	Closed() bool
-	// Report updates what DB.Stats shows for the projection.
+	// Report calls update to modify the projection's Status, which DB.Stats shows.
 	Report(update func(*Status))
 }
 
@@ -48,7 +50,8 @@ type Page[R any] struct {
 	More  bool      // the page is full, so more records may be waiting
 }
 
-// An Item is a record, or what is known of a record that cannot be delivered.
+// An Item is one record of the feed. If the record cannot be delivered, State gives the reason, and
+// Record holds only what is still known about it.
 type Item[R any] struct {
 	Record R
 	State  State
@@ -67,8 +70,8 @@ const (
 	Purged             // it was the last record of a purged machine
 )
 
-// Status is the source of a projection's report.FeedStats.
+// Status holds the statistics of a projection, from which DB.Stats computes its report.FeedStats.
 type Status struct {
 	report.FeedStats
-	BusySince time.Time // when Lag began; zero if there is none
+	BusySince time.Time // when the projection fell behind; zero if it is up to date
 }

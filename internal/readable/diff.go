@@ -21,7 +21,8 @@ func Diff(a, b Document, limit int) []string {
 	return codec.Diff(x, y, limit)
 }
 
-// distinguish returns a.Text and b.Text with the bytes restored where only they differ.
+// distinguish returns the readable forms of a and b, prepared for comparison. Wherever two values
+// have equal text but different stored bytes, it substitutes the bytes for the text.
 func distinguish(a, b Document) (x, y any) {
 	switch stored := a.Stored.(type) {
 	case []byte:

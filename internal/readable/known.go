@@ -14,8 +14,9 @@ import (
 // A decoder returns the text of a stored value, or nil if b is not a valid encoding.
 type decoder func(b []byte) any
 
-// decoders has the well-known types, by package and type name without the import path. The text of
-// a url.URL, and of any type that only has MarshalText, is stored as it is and needs no entry.
+// decoders maps well-known types to their decoders. A key is the package and type name, without the
+// import path. url.URL, and any type that only has MarshalText, need no entry because they are
+// already stored as text.
 var decoders = map[string]decoder{
 	"uuid.UUID":           uuidText, // google, gofrs and satori
 	"uuid.NullUUID":       uuidText,
@@ -30,7 +31,8 @@ var decoders = map[string]decoder{
 	"netip.Prefix":        netipText[netip.Prefix],
 }
 
-// decoderOf returns the decoder for a [codec.Leaf] name, or nil.
+// decoderOf returns the decoder for a type, or nil if there is none. name is the type's name
+// including its import path, as in [codec.Leaf].
 func decoderOf(name string) decoder {
 	dot := strings.LastIndexByte(name, '.')
 	if dot < 0 {
@@ -65,7 +67,7 @@ func ulidText(b []byte) any {
 	return string(out[:])
 }
 
-// Limits that keep the cost of a decimal's text proportional to its stored size.
+// These limits keep the time and memory for formatting a decimal proportional to its stored size.
 const (
 	maxCoefficient = 4 << 10 // bytes; a longer decimal is shown as bytes
 	maxZeros       = 1000    // beyond this exponent a decimal is shown in scientific notation
@@ -103,7 +105,8 @@ func decimalText(b []byte) any {
 
 var number = regexp.MustCompile(`^-?[0-9]+(\.[0-9]+)?(e[-+]?[0-9]+)?$`)
 
-// numberText accepts a number that is stored as text. It does not parse it, which is not linear.
+// numberText is the decoder for numbers that are stored as text. It checks only the syntax, because
+// parsing a long number would take more than linear time.
 func numberText(b []byte) any {
 	if !number.Match(b) {
 		return nil

@@ -24,9 +24,10 @@ import (
 // A Reader converts the documents of one database. It reads each kind's note once, so it should
 // not outlive a request or command. It is not safe for concurrent use.
 type Reader struct {
-	// Types, if not nil, returns the application's type for an event that a version of a kind
-	// stored, or for the state if event is empty. It returns nil if there is none. Types
-	// supplements the note for kinds that the application knows but has not registered.
+	// Types, if not nil, returns the Go type of the named event in the given version of a kind, or
+	// the type of the state if event is empty. It returns nil if the type is unknown. Set Types for
+	// kinds that the application knows but has not registered. The Reader uses these types in
+	// addition to the shapes in the kind's note.
 	Types func(kind, event string, version savepoint.Version) reflect.Type
 
 	eng      engine.Engine
@@ -34,7 +35,8 @@ type Reader struct {
 	outlines map[source][]*codec.Outline
 }
 
-// A source identifies the type that wrote a document.
+// A source identifies the Go type from which a document was encoded: the state or one event of a
+// kind, in a given version.
 type source struct {
 	kind    string
 	event   string // empty for the state
@@ -46,26 +48,27 @@ func New(db *savepoint.DB) *Reader {
 	return &Reader{eng: bridge.Of(db).Engine(), notes: map[string]*kindnote.Note{}, outlines: map[source][]*codec.Outline{}}
 }
 
-// Forget discards the notes that r has read, which a running server may have changed since.
+// Forget clears r's cache of the kinds' notes. Call it if a running server may have changed the
+// notes since r read them.
 func (r *Reader) Forget() {
 	clear(r.notes)
 	clear(r.outlines)
 }
 
-// State converts the document of a state. typed is the Go value that doc was encoded from, or nil
-// if the kind is not registered.
+// State returns the readable form of doc, the document of a state with head h. typed is the Go
+// value that doc was encoded from, or nil if the kind is not registered.
 func (r *Reader) State(ctx context.Context, h *savepoint.Head, typed, doc any) any {
 	if typed != nil {
 		return ofType(typed, doc)
 	}
 	s := source{kind: h.Kind, version: h.Version}
-	if h.Upcast { // by the server that rebuilt it
+	if h.Upcast { // The server that rebuilt the state has migrated it to its own version.
 		s.version = savepoint.V(record.SplitVersion(r.note(ctx, h.Kind).Version))
 	}
 	return r.state(ctx, s, doc)
 }
 
-// Event converts doc, which is the document of rec.Event.
+// Event returns the readable form of doc, which is the document of rec.Event.
 func (r *Reader) Event(ctx context.Context, rec *savepoint.AnyRecord, doc any) any {
 	switch rec.Event.(type) {
 	case nil:
@@ -76,7 +79,8 @@ func (r *Reader) Event(ctx context.Context, rec *savepoint.AnyRecord, doc any) a
 	return ofType(rec.Event, doc)
 }
 
-// Stored converts the stored data of a record with the given event name and version.
+// Stored returns the readable form of doc, which is the data of a record as it is stored. event and
+// version are the record's event name and version.
 func (r *Reader) Stored(ctx context.Context, kind, event string, version savepoint.Version, doc any) any {
 	if event == record.Replaced {
 		return r.state(ctx, source{kind: kind, version: version}, doc)
@@ -95,8 +99,8 @@ func plain(doc any) any {
 	return doc
 }
 
-// state converts a state, which may be stored as an earlier state and the events that follow it.
-// Package statedoc describes that form.
+// state returns the readable form of a state's document. It also handles a state that is stored as
+// an earlier state and the events that follow it; package statedoc describes that form.
 func (r *Reader) state(ctx context.Context, s source, doc any) any {
 	outer, _ := plain(doc).(map[string]any)
 	parts, _ := outer["_tail"].(map[string]any)
@@ -145,8 +149,9 @@ func (r *Reader) convert(ctx context.Context, s source, doc any) any {
 	return doc
 }
 
-// outlinesOf returns the outlines that may describe a document, the most informative first. One
-// version has several if fields were added or removed without a migration.
+// outlinesOf returns the outlines that may describe the documents of s, the most informative first.
+// An outline gives the type of each byte string in a document. One version of a kind has several
+// outlines if fields were added or removed without a migration.
 func (r *Reader) outlinesOf(ctx context.Context, s source) (outlines []*codec.Outline) {
 	if r.Types != nil {
 		if t := r.Types(s.kind, s.event, s.version); t != nil {
@@ -164,8 +169,9 @@ func (r *Reader) outlinesOf(ctx context.Context, s source) (outlines []*codec.Ou
 	return outlines
 }
 
-// note returns the note of a kind. If it cannot be read it has no shapes, and bytes stay bytes:
-// the rest of the document is still worth showing.
+// note returns the note of a kind, which holds the shapes of its types. If the note cannot be read,
+// the result has no shapes, so byte strings are left unconverted. That is not an error, because the
+// rest of the document is still worth showing.
 func (r *Reader) note(ctx context.Context, kind string) *kindnote.Note {
 	if n := r.notes[kind]; n != nil {
 		return n

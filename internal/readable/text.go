@@ -12,11 +12,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// A Number is the text of a decimal or of a number of package math/big. Searches compare it as a
-// number.
+// A Number is the text of a decimal or of a math/big value. It is a separate type so that searches
+// can compare it numerically, not as a string.
 type Number string
 
-// text returns the text of a byte string as a string or Number, or nil if it has none.
+// text returns the readable form of the byte string b, whose type leaf describes. The result is a
+// string or a Number, or nil if b has no readable form.
 func text(leaf *codec.Leaf, b []byte) any {
 	var known any
 	if decode := decoderOf(leaf.Name); decode != nil {

@@ -7,8 +7,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// Derived is the phase and the labels that one version of a kind has computed for a machine that it
-// did not write. It is a cache: other versions ignore it, and the next record removes it.
+// Derived caches the phase and labels of a machine in its head, as computed by a version of the
+// kind other than the one that wrote the machine. Only the version in the field Version uses the
+// cache. The machine's next record removes it.
 type Derived struct {
 	Version uint64
 	Phase   string
@@ -21,7 +22,7 @@ func (d *Derived) Equal(o *Derived) bool {
 		(d.Labels == nil) == (o.Labels == nil) && slices.Equal(d.Labels, o.Labels)
 }
 
-// appendField adds d to the fields of a head, unless d is nil.
+// appendField adds d to list, the extension fields of a head. It does nothing if d is nil.
 func (d *Derived) appendField(list fieldList) fieldList {
 	if d == nil {
 		return list
@@ -33,7 +34,8 @@ func (d *Derived) appendField(list fieldList) fieldList {
 	return list.add(fieldDerived, b)
 }
 
-// parseDerived returns nil if value is malformed.
+// parseDerived decodes the extension field that Derived.appendField wrote. It returns nil if value
+// is malformed.
 func parseDerived(value []byte) *Derived {
 	r := wire.Reader{B: value}
 	d := &Derived{Version: r.Uvarint(), Phase: r.String()}

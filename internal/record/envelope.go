@@ -32,8 +32,9 @@ type Envelope struct {
 	Error        string   // message of an error mark; before format 2 it also held Because and Report
 	Report       string   // recovery report, as JSON
 	State        StateSum // digest of the state after the record
-	// Salt is random. It is set where the records' digest must not be usable to confirm a guess at
-	// their contents. Parse skips it.
+	// Salt holds random bytes, which make the record's digest unpredictable. It is set for erasable
+	// kinds, so that no one can use a digest to confirm a guess at the contents of the records.
+	// Parse skips it.
 	Salt      []byte
 	Seed      []byte // seed of the random numbers that Apply drew; empty if it drew none
 	Joint     bool   // the transaction that wrote the record also wrote to another machine
@@ -212,14 +213,15 @@ func (e *Envelope) Parse(b []byte, like *Envelope) error {
 	return nil
 }
 
-// Terms returns the parts of the record that an engine may index.
+// Terms returns the record's metadata that an engine may index for queries.
 func (e *Envelope) Terms() engine.Terms {
 	return engine.Terms{Name: e.Name, From: e.From, To: e.To, Actor: e.Actor, Origin: e.Origin, Time: e.Time}
 }
 
-// Renew moves the strings of a format 1 record to the fields that hold them now. In format 1, Error
-// held the reason for a saved state and the report for a restored state, and Cause held the reason
-// for a restored state.
+// Renew converts an envelope that was read from file format 1, by moving its strings to the fields
+// that hold them now. Format 1 had no Because or Report. A record with a saved state used Error in
+// place of Because. A record with a restored state used Cause in place of Because, and Error in
+// place of Report.
 func (e *Envelope) Renew() {
 	if e.Reason == "" || e.Error == "" { // an error mark has no Reason
 		return
@@ -240,7 +242,7 @@ type Terms struct {
 	Time                  int64 // microseconds since 1970
 }
 
-// PeekTerms reads the terms of an encoded envelope and skips the rest; ok is false
+// PeekTerms decodes only the fields that queries filter on from the encoded envelope b. ok is false
 // if b does not start with an envelope.
 func PeekTerms(b []byte) (t Terms, ok bool) {
 	r := wire.Reader{B: b}
@@ -265,8 +267,8 @@ func PeekTerms(b []byte) (t Terms, ok bool) {
 	return t, !r.Bad
 }
 
-// The optional fields, each a bit of the envelope's field set. The bits are part
-// of the format and are never used for other fields.
+// An encoded envelope starts with a bit mask of the optional fields that it contains. These are the
+// bits. They are part of the file format, and must never be reused for other fields.
 const (
 	hasTo           = 1 << 0 // To differs from From
 	hasActor        = 1 << 1

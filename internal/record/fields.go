@@ -2,10 +2,11 @@ package record
 
 import "encoding/binary"
 
-// Fields are pairs of a number and bytes, with which later releases extend an event, a head or a
-// snapshot. A release skips an odd number that it does not know, and rejects an even one.
+// Extension fields let later releases add data to an event, a head or a snapshot. Each field is a
+// number and a byte string. A release skips an unknown field if its number is odd, and rejects the
+// entire value if the number is even.
 
-// The fields of an event.
+// The numbers of an event's extension fields.
 const (
 	fieldSeed      = 2 // even, because the event cannot be replayed without it
 	fieldSalt      = 3
@@ -14,20 +15,21 @@ const (
 	fieldUnwalked  = 9
 )
 
-// The fields of a head. A snapshot may have fieldTiming too.
+// The numbers of a head's extension fields. A snapshot may have fieldTiming too.
 const (
 	fieldLabels  = 7
 	fieldTiming  = 9
 	fieldDerived = 11
 )
 
-// A fieldList is an encoding that ends with a list of fields.
+// A fieldList is a partly encoded event, head or snapshot, to which extension fields are being
+// appended.
 type fieldList struct {
 	b     []byte
 	count int // the index in b of the number of fields
 }
 
-// beginFields appends an empty list of fields to b.
+// beginFields appends an empty list of extension fields to b.
 func beginFields(b []byte) fieldList { return fieldList{append(b, 0), len(b)} }
 
 func (l fieldList) add(number uint64, value []byte) fieldList {
@@ -37,7 +39,7 @@ func (l fieldList) add(number uint64, value []byte) fieldList {
 	return l
 }
 
-// appendFields appends the fields of an event that are set.
+// appendFields appends the list of e's extension fields to b, omitting fields that are not set.
 func (e *Envelope) appendFields(b []byte) []byte {
 	list := beginFields(b)
 	if len(e.Seed) > 0 {

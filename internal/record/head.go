@@ -9,7 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// Head is the library's part of a machine's head.
+// Head is the data about a machine that the root package stores in the machine's head. The engine
+// stores it as opaque bytes, alongside its own data such as the seq.
 type Head struct {
 	Deleted      bool
 	Version      uint64 // schema version of the latest record
@@ -33,8 +34,8 @@ type Head struct {
 	Derived      *Derived // nil unless another version has cached its phase and labels
 }
 
-// Follow updates h for the next record, which is size bytes long. It does not change the digest,
-// the snapshot fields or the gaps.
+// Follow updates h to account for e, the machine's next record, whose encoding is size bytes long.
+// It does not change the digest, the snapshot fields or the gaps.
 func (h *Head) Follow(e *Envelope, size int) {
 	h.FollowTime(e)
 	h.Phase, h.Version, h.Derived = e.To, e.Version, nil
@@ -48,8 +49,10 @@ func (h *Head) Follow(e *Envelope, size int) {
 	}
 }
 
-// FollowLife updates Deleted and Life for the next record. A deletion ends a life of the machine.
-// A recovery or a migration of a deleted machine continues that life, with its idempotency keys.
+// FollowLife updates Deleted and Life to account for e, the machine's next record. A life of a
+// machine lasts from its creation to its deletion, so a deletion increments Life. A recovery or a
+// migration of a deleted machine undoes that increment: the earlier life continues, and keeps its
+// idempotency keys.
 func (h *Head) FollowLife(e *Envelope) {
 	switch e.Name {
 	case Deleted:
@@ -186,13 +189,15 @@ func (g Gaps) Has(seq uint64) bool {
 	return ok
 }
 
-// HeadToken identifies a machine's history to the engine, which rejects a write that is based on a
-// different history.
+// HeadToken computes a machine's token: a value that the engine stores with the head, and that
+// changes with every write. The engine uses the token to reject a write that is based on an
+// outdated or different history of the machine.
 //
-// A token is the digest of the machine's records, with the first 8 bytes XORed with edits. Only
-// writes that add no record change edits. Each such write sets the low 40 bits to a random number,
-// so a writer that missed it does not arrive at the right token by chance, even if it adds the same
-// record. The high 24 bits count the writes that removed or replaced records.
+// A token is the digest of the machine's records, with its first 8 bytes XORed with the field
+// edits. That field changes only in writes that add no record. Each such write sets the low 40 bits
+// to a random number. A writer that missed the write therefore does not compute the right token by
+// chance, even if it adds the same record. The high 24 bits count the writes that removed or
+// replaced records.
 type HeadToken struct {
 	Token [16]byte // the token stored in the engine's head
 	edits uint64   // 0 until the first in-place write
@@ -201,7 +206,8 @@ type HeadToken struct {
 // randomBits is the number of random bits in HeadToken.edits.
 const randomBits = 40
 
-// Set initializes t from the token of the engine's head and the digest that the head contains.
+// Set initializes t from a stored head. token is the token that the engine stores with the head,
+// and digest is Head.Digest.
 func (t *HeadToken) Set(token [16]byte, digest Digest) {
 	t.Token = token
 	t.edits = binary.BigEndian.Uint64(token[:]) ^ binary.BigEndian.Uint64(digest[:])
@@ -218,7 +224,7 @@ func (t *HeadToken) InPlace(digest Digest) [16]byte { return inPlace(digest, t.R
 func (t *HeadToken) Rewritten(digest Digest) [16]byte { return inPlace(digest, t.Rewrites()+1) }
 
 // Rewrites returns a number that changes whenever records are removed or replaced. Releases up to
-// 0.2.0 set it to a random number in every write that adds no record.
+// 0.2.0 also changed the number, at random, in every other write that adds no record.
 func (t *HeadToken) Rewrites() uint32 { return uint32(t.edits >> randomBits) }
 
 func inPlace(digest Digest, rewrites uint32) [16]byte {
@@ -235,13 +241,13 @@ func combine(digest Digest, edits uint64) [16]byte {
 	return digest
 }
 
-// The encoding versions (shapes) of a head. In shape 1, which file format 1 uses, a head ends with
-// the gaps.
+// The versions of a head's encoding. In this package they are called shapes, but they are unrelated
+// to the shapes of Go types. File format 1 uses version 1, in which Gaps is the last field.
 const (
 	headShapeOld = 1
 	headShape    = 2
 )
 
-// latestHeadShape is the highest shape whose status, version and phase are where
-// PeekPhase expects them.
+// latestHeadShape is the highest version of the head encoding that PeekPhase can read. All versions
+// up to this one start with the deleted flag, the schema version and the phase.
 const latestHeadShape = encryptedShape

@@ -28,7 +28,7 @@ func OriginName(origin uint8) string {
 	return fmt.Sprintf("origin(%d)", origin)
 }
 
-// SplitVersion returns the parts of an envelope's Version.
+// SplitVersion unpacks a version that is stored as one integer, as in Envelope.Version.
 func SplitVersion(version uint64) (major, minor, patch uint16) {
 	return uint16(version >> 32), uint16(version >> 16), uint16(version)
 }

@@ -28,31 +28,32 @@ const (
 )
 
 // SealedForm is the first byte of a value that is stored in an archive or a mirror and encrypted
-// with a database-wide key; see package internal/sealing. No snapshot uses this number as its
-// shape.
+// with a database-wide key; see package internal/sealing. An unsealed snapshot never starts with
+// this byte, because no version of the snapshot encoding has this number.
 const SealedForm = 4
 
 // Sealed reports whether b starts with SealedForm.
 func Sealed(b []byte) bool { return len(b) > 0 && b[0] == SealedForm }
 
-// ErrOtherSecret means that a value was encrypted with a different secret, one from an earlier life
-// of the machine.
+// ErrOtherSecret means that a value was encrypted with a different secret: one that the machine had
+// before it was recreated.
 var ErrOtherSecret = errors.New("encrypted with a different key")
 
-// Secret is the data key of one machine.
+// Secret is the key that encrypts the events, snapshots and head of one erasable machine.
 type Secret struct {
 	id   SecretID
 	aead cipher.AEAD
 }
 
-// SecretID identifies a secret. It starts with the tag of the database that created the secret,
-// except that IDs created by the first release are entirely random.
+// SecretID identifies a secret. Its first four bytes are a tag that identifies the database that
+// created the secret. The IDs that the first release created have no tag, and are entirely random.
 type SecretID [secretIDLen]byte
 
-// Tag returns the tag of the database that created the secret.
+// Tag returns the first four bytes of id, which identify the database that created the secret.
 func (id SecretID) Tag() [4]byte { return [4]byte(id[:]) }
 
-// NewSecret returns a new random secret, encoded for ParseSecret. tag is the database's tag.
+// NewSecret returns a new random secret, encoded for ParseSecret. tag identifies the database, and
+// becomes the start of the secret's ID.
 func NewSecret(tag [4]byte) []byte {
 	b := make([]byte, 1+secretIDLen+secretKeyLen)
 	rand.Read(b)
@@ -96,7 +97,7 @@ func SecretOfHead(b []byte) (id SecretID, ok bool) {
 	return SecretID(r.B), true
 }
 
-// ParseSecret reads a secret.
+// ParseSecret decodes a secret that NewSecret returned.
 func ParseSecret(b []byte) (*Secret, error) {
 	if len(b) != 1+secretIDLen+secretKeyLen || b[0] != 1 {
 		return nil, fmt.Errorf("unrecognized key format (%d bytes)", len(b))
@@ -110,7 +111,7 @@ func ParseSecret(b []byte) (*Secret, error) {
 	return s, err
 }
 
-// SealEvent encrypts event number seq; owner is the machine's key.
+// SealEvent encrypts b, the encoded event with the given seq; owner is the machine's key.
 func (s *Secret) SealEvent(owner string, seq uint64, b []byte) []byte {
 	dst := binary.AppendUvarint(make([]byte, 0, len(b)+3+secretIDLen+nonceLen+16), encryptedEvent)
 	return s.seal(dst, b, additional(owner, sortEvent, seq))
@@ -128,7 +129,7 @@ func EncryptedEvent(b []byte) bool {
 	return n > 0 && set == encryptedEvent
 }
 
-// SealSnapshot encrypts a snapshot of owner.
+// SealSnapshot encrypts the encoded snapshot b; owner is the machine's key.
 func (s *Secret) SealSnapshot(owner string, b []byte) []byte {
 	dst := append(make([]byte, 0, len(b)+2+secretIDLen+nonceLen+16+4), encryptedShape, b[1]&snapshotPinned)
 	return seal(s.seal(dst, b, additional(owner, sortSnapshot, 0)), 0, owner)
@@ -146,8 +147,8 @@ func (s *Secret) OpenSnapshot(owner string, b []byte) ([]byte, error) {
 // Encrypted reports whether b is an encrypted snapshot or head.
 func Encrypted(b []byte) bool { return len(b) > 0 && b[0] == encryptedShape }
 
-// SealHead encrypts a head of owner. The status, version and phase stay in plaintext, because the
-// engine counts machines by them.
+// SealHead encrypts the encoded head b; owner is the machine's key. The deleted flag, the version
+// and the phase stay in plaintext, because the engine counts machines by these fields.
 func (s *Secret) SealHead(owner string, b []byte) []byte {
 	r := wire.Reader{B: b[2:]}
 	r.Uvarint()

@@ -7,9 +7,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// StateTail represents a state as an earlier state plus its tail, the records that follow it. It
-// lets an application store a state from an older version of its kind, which only that version's
-// Apply can compute. It is stored in place of an encoded state.
+// StateTail represents a state as an earlier state plus its tail: the records that must be replayed
+// on it. It is stored in place of an encoded state. An application uses it to store a state that it
+// cannot compute, because only the Apply methods of an older version of the kind could replay those
+// records.
 type StateTail struct {
 	Seq     uint64 // State is the state right after this record
 	Version uint64 // schema version of State

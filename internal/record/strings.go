@@ -11,13 +11,14 @@ const (
 	Marked   = "_marked"
 )
 
-// Names that package keep stores.
+// Event names that package keep stores.
 const (
 	Changed    = "changed" // the event that holds a patch
-	GraphShape = "_graph"  // in a kind's note, the event name of the shapes of its games
+	GraphShape = "_graph"  // a kind's note lists the game type's shapes under this event name
 )
 
-// Reasons of a record. Restored, Rebuilt, Forked and Migrated are also reasons of snapshots.
+// Values of Envelope.Reason, which tells why the library wrote one of its own records. Restored,
+// Rebuilt, Forked and Migrated are also used in Snapshot.Reason.
 const (
 	Saved    = "saved"
 	Restored = "restored"
@@ -28,7 +29,8 @@ const (
 	Redacted = "redacted"
 )
 
-// Reasons of a snapshot, unless the caller gives one.
+// Values of Snapshot.Reason, which tells why a snapshot was taken. They are used when the caller
+// gives no reason of its own.
 const (
 	SnapshotBase            = "base"
 	SnapshotCompacted       = "compacted"
@@ -47,8 +49,9 @@ const (
 	SnapshotBeforeRollback  = "before a rollback"
 )
 
-// Points, as the field To of a recovery report stores them. Redo recognizes undos and redos by
-// PointBeforeLast and PointBeforeUndo. Those with a verb are formats for fmt.Sprintf.
+// Values of the field To of a stored recovery report, which names the point that the machine went
+// back to. Redo recognizes earlier undos and redos by PointBeforeLast and PointBeforeUndo. The
+// strings that contain a % are formats for fmt.Sprintf.
 const (
 	PointBeforeLast   = "before the last event"
 	PointBeforeUndo   = "before the last undo"
@@ -61,8 +64,8 @@ const (
 	PointRevisionName = "revision %q"
 )
 
-// Where a replay started, as the field Source of a recovery report stores it. SourceMirror and
-// SourceBackup are also reasons of snapshots.
+// Values of the field Source of a stored recovery report, which tells where the replay started.
+// SourceMirror and SourceBackup are also used in Snapshot.Reason.
 const (
 	SourceSnapshot = "snapshot"
 	SourceNew      = "new"
@@ -71,22 +74,23 @@ const (
 	SourceBackup   = "backup"
 )
 
-// Metadata that the library and its command add to their own writes.
+// Metadata that the library and the savepoint command add to their own writes.
 const (
 	TagRollback         = "rollback"         // of the snapshot before a rollback
-	TagNondeterministic = "nondeterministic" // and reason, of a snapshot that no replay reproduces
+	TagNondeterministic = "nondeterministic" // tag and reason of a snapshot that no replay reproduces
 	BecauseRecoverAll   = "recover all"
 	ActorAdmin          = "admin"
 )
 
-// Causes of the records that migrations write, as formats for fmt.Sprintf. After a rollback with
-// Restore, CauseRestored and a seq follow CauseMigrated; undo reads that seq.
+// Texts for Envelope.Cause in the records that migrations write. CauseMigrated is a format for
+// fmt.Sprintf. If a rollback with Restore wrote the record, the text continues with CauseRestored
+// and the seq of the restored record. Undo reads that seq.
 const (
 	CauseMigrated = "from version %s to %s"
 	CauseRestored = ": restored from record "
 )
 
-// Names of notes.
+// Names of the notes in which the database keeps its own metadata.
 const (
 	NoteKinds   = "kinds"
 	NoteKind    = "kind/" // followed by the name of the kind

@@ -7,21 +7,24 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// Timing is the part of a head or a snapshot that keeps timers fair. It follows from the records,
-// and is zero for most machines. All values are in microseconds.
+// Timing is the part of a head or a snapshot that keeps maintenance and rollbacks from changing how
+// much time a player has left on a timer. It is derived from the records, and is zero for most
+// machines. All values are in microseconds.
 type Timing struct {
-	// Idle is the time from the last activity to the latest record, which is maintenance unless
-	// Idle is 0.
+	// Idle is the time between the latest record that counts as activity and the latest record of
+	// any type. It is 0 unless the latest record is maintenance, such as a migration; see
+	// Envelope.IsActivity.
 	Idle int64
-	// A timer that is due by Resumed, when the machine went back to an earlier state, fires
-	// Postponed later.
+	// Resumed is the time at which the machine went back to an earlier state. A timer that was
+	// already due at that time is delayed by the duration Postponed.
 	Resumed, Postponed int64
 }
 
-// Active returns the time of the latest record that is not maintenance.
+// Active returns the time of the machine's last activity. It ignores maintenance records, such as
+// migrations; see Envelope.IsActivity.
 func (h *Head) Active() int64 { return h.Updated - h.Timing.Idle }
 
-// FollowTime updates Updated and Timing for the next record.
+// FollowTime updates Updated and Timing to account for e, the machine's next record.
 func (h *Head) FollowTime(e *Envelope) {
 	switch {
 	case e.Name == "" || e.Name[0] != '_' || h.Updated == 0 && e.Postponed == 0:
@@ -43,8 +46,9 @@ func (e *Envelope) IsMaintenance() bool {
 	return e.Name == Marked || e.Name == Replaced && (e.Reason == Migrated || e.Reason == Rebuilt)
 }
 
-// IsActivity reports whether e restarts its machine's timer clock. Maintenance records do not,
-// unless they postpone a timer. A tombstone that a migration rewrites does not either.
+// IsActivity reports whether e counts as activity, which restarts the clock for its machine's
+// timer. A maintenance record (see IsMaintenance) counts only if it postpones a timer. A deletion
+// record does not count if a migration wrote it.
 func (e *Envelope) IsActivity() bool {
 	if e.Name == Deleted {
 		prefix, _, _ := strings.Cut(CauseMigrated, "%")
@@ -53,7 +57,7 @@ func (e *Envelope) IsActivity() bool {
 	return !e.IsMaintenance() || e.Postponed != 0
 }
 
-// appendField appends t to a list of fields, unless it is zero.
+// appendField adds t to a list of extension fields. It does nothing if t is zero.
 func (t Timing) appendField(list fieldList) fieldList {
 	if t == (Timing{}) {
 		return list

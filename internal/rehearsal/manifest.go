@@ -8,18 +8,20 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// manifestNote is the name of the note that only an extract has.
+// manifestNote is the name of the note that holds an extract's Manifest. An ordinary database has
+// no such note.
 const manifestNote = "extract"
 
-// A Manifest is what an extract knows about its source, apart from the machines in play. An older
-// or newer release reads it, so fields may only be added.
+// A Manifest is stored in an extract, and describes the database from which the extract was made.
+// Older and newer releases read it too, so fields may be added, but not changed or removed.
 type Manifest struct {
 	Counts   []engine.Count      // of all machines, including the finished ones
 	Unsteady map[string][]string // events that are not deterministic, by the stored name of their kind
 	Omitted  []Omission
 }
 
-// An Omission is a machine in play that the server itself cannot load.
+// An Omission is a machine in play that was left out of an extract, because the server that made
+// the extract could not load it.
 type Omission struct{ Kind, ID, Why string }
 
 // ReadManifest returns the manifest of an extract, or nil if e is an ordinary database.
@@ -35,8 +37,9 @@ func ReadManifest(ctx context.Context, e engine.Engine) (*Manifest, error) {
 	return m, nil
 }
 
-// WithSourceCounts returns an engine that is like e, except that an extract reports the counts of
-// its source. Register then rejects a release that lacks a version or phase of finished machines.
+// WithSourceCounts wraps e. If e is an extract, the wrapper's Counts method returns the machine
+// counts of the original database, which include finished machines. Register can then reject a
+// release that lacks a version or phase that only finished machines use.
 func WithSourceCounts(e engine.Engine) engine.Engine { return sourceCounts{e} }
 
 type sourceCounts struct{ engine.Engine }

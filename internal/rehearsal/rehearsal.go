@@ -1,5 +1,6 @@
-// Package rehearsal contains the findings of DB.Rehearse, so that the command line can print all
-// of them, and the format of an extract: a database file with only the machines in play.
+// Package rehearsal supports DB.Rehearse, which tests a release on stored machines. It defines the
+// full report of a rehearsal, so that the savepoint command can print every problem. It also
+// defines the format of an extract: a copy of a database that contains only the machines in play.
 package rehearsal
 
 import (
@@ -31,13 +32,14 @@ func ReportOf(ctx context.Context) *Report {
 	return new(Report)
 }
 
-// A Problem concerns one machine, or an entire kind if ID is empty.
+// A Problem is an error that a rehearsal found in one machine, or in an entire kind if ID is empty.
 type Problem struct {
 	Kind, ID string
 	Err      error
 }
 
-// Problems is an error that counts the problems, and lists and wraps the first ten.
+// Problems is a list of problems that serves as an error. Its message gives their number and lists
+// the first ten. It wraps those ten.
 type Problems []Problem
 
 const listed = 10
@@ -58,7 +60,7 @@ func (p Problems) Error() string {
 	return b.String()
 }
 
-// Unwrap returns the listed problems.
+// Unwrap returns the errors of the first ten problems, each prefixed with its kind and ID.
 func (p Problems) Unwrap() (errs []error) {
 	for _, p := range p[:min(len(p), listed)] {
 		if p.ID == "" {

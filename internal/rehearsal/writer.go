@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// groupBytes is roughly how much a Writer holds in memory before it commits.
+// groupBytes is roughly how many bytes a Writer buffers before it commits them to the extract.
 const groupBytes = 4 << 20
 
 // A Writer copies machines into an extract. Their records keep their bytes and seqs, but not their
@@ -25,7 +25,7 @@ type Writer struct {
 // NewWriter returns a Writer that copies into an empty engine.
 func NewWriter(from, to engine.Engine) *Writer { return &Writer{from: from, to: to} }
 
-// A Machine describes what to copy.
+// A Machine describes a machine for Writer.Copy to copy.
 type Machine struct {
 	Key     string
 	Kind    uint32
@@ -36,8 +36,8 @@ type Machine struct {
 	Token  [16]byte         // of the head from which Latest was taken
 }
 
-// Copy copies a machine, unless it no longer exists. After an error of the source, the extract
-// contains nothing of that machine.
+// Copy copies a machine into the extract, unless the machine no longer exists. If reading the
+// machine from the source database fails, Copy removes the parts that it has already copied.
 func (w *Writer) Copy(ctx context.Context, m *Machine) error {
 	var snapshots []engine.Snapshot
 	next := engine.Write{Machine: m.Key, Kind: m.Kind, Schema: m.Schema, Events: make([]engine.Event, 0, min(m.Records, 1024))}
@@ -88,8 +88,8 @@ func (w *Writer) Copy(ctx context.Context, m *Machine) error {
 	return w.add(ctx, &next)
 }
 
-// takesLatest reports whether m.Latest belongs to the machine with this head. It does not if the
-// machine has been written to since.
+// takesLatest reports whether the snapshot m.Latest can be added to the copy of the machine, whose
+// current head is given. It cannot if the machine has been written to since the snapshot was taken.
 func (m *Machine) takesLatest(head *engine.Head) bool {
 	return m.Latest != nil && head.Token == m.Token && record.Encrypted(head.Bytes) == record.Encrypted(m.Latest.Bytes)
 }
@@ -99,7 +99,8 @@ func termsOf(event []byte) engine.Terms {
 	return engine.Terms{Name: string(t.Name), From: string(t.From), To: string(t.To), Actor: string(t.Actor), Origin: t.Origin, Time: t.Time}
 }
 
-// add queues a write, and resets it for the machine's next one.
+// add buffers a copy of write, and commits the buffer if it is full. It resets *write, so that the
+// caller can reuse it for the next part of the same machine.
 func (w *Writer) add(ctx context.Context, write *engine.Write) error {
 	w.steps = append(w.steps, engine.Step{Writes: []engine.Write{*write}})
 	w.bytes += len(write.Head)
@@ -129,7 +130,8 @@ func (w *Writer) flush(ctx context.Context) error {
 	return err
 }
 
-// Finish stores the remaining machines, those of the named notes that exist, and the manifest.
+// Finish completes the extract. It commits the buffered machines, copies the named notes if the
+// source database has them, and stores the manifest m.
 func (w *Writer) Finish(ctx context.Context, notes []string, m *Manifest) error {
 	if err := w.flush(ctx); err != nil {
 		return err

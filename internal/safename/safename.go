@@ -26,8 +26,8 @@ var reserved = func() map[string]bool {
 	return all
 }()
 
-// FirstOf is Of as implemented in the first release, for finding the files that release stored. It
-// does not escape device names.
+// FirstOf is like Of, but returns the name that savepoint's first release used, so that the files
+// of that release can be found. It does not escape the device names that Windows reserves.
 func FirstOf(s string) string {
 	var b strings.Builder
 	for _, c := range []byte(s) {
@@ -47,7 +47,7 @@ func FirstOf(s string) string {
 // 256 subdirectories, so that no directory grows too large.
 func Path(kind, id string) string { return path(kind, id, Of) }
 
-// FirstPath is like Path, but uses the names of the first release.
+// FirstPath is like Path, but returns the path that savepoint's first release used; see FirstOf.
 func FirstPath(kind, id string) string { return path(kind, id, FirstOf) }
 
 func path(kind, id string, of func(string) string) string {

@@ -41,14 +41,15 @@ type Scrub struct {
 	unsaved  bool
 }
 
-// progress is stored so that a pass can resume after a restart.
+// progress holds the position and the findings of the scrub. It is saved in a note, so that a pass
+// over the file can resume after a restart.
 type progress struct {
 	Place string `json:",omitempty"` // how far the pass has got; "" if none is in progress
 	report.ScrubStats
 	Found report.ScrubStats // findings of the pass in progress
 }
 
-// The names of the notes.
+// The names of the notes that hold the scrub's progress and the corrupt values that it has found.
 const (
 	noteProgress = record.NoteScrub
 	noteDamages  = record.NoteDamages
@@ -63,8 +64,8 @@ const (
 	maxBytes   = 1 << 20 // maximum total size of the corrupt values that are kept
 )
 
-// Stats returns the findings of the last completed pass, or of the pass in progress if it has found
-// more.
+// Stats returns the findings of the last completed pass over the file. If the pass in progress has
+// already found more corruption, Stats reports that corruption instead.
 func (s *Scrub) Stats() report.ScrubStats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +107,8 @@ func (s *Scrub) load(ctx context.Context, db Store) {
 	s.saved = time.Now()
 }
 
-// pass starts or resumes a pass and runs it to the end.
+// pass scrubs the file once. If an earlier pass was interrupted, it continues from where that pass
+// stopped.
 func (s *Scrub) pass(ctx context.Context, db Store) error {
 	began, slept := time.Now(), time.Now()
 	read := int64(0)
@@ -148,7 +150,8 @@ func (s *Scrub) pass(ctx context.Context, db Store) error {
 	return nil
 }
 
-// found records a corrupt value and keeps a copy of its bytes.
+// found logs and counts a corrupt value that the engine has reported, and saves a copy of its bytes
+// for later inspection.
 func (s *Scrub) found(ctx context.Context, db Store, d *engine.Damage, stored []byte) {
 	if d.Part == "event" && d.Machine != "" && db.GivenUp(ctx, d.Machine, d.Seq) {
 		return
@@ -181,7 +184,8 @@ func (s *Scrub) found(ctx context.Context, db Store, d *engine.Damage, stored []
 	}
 }
 
-// Damages returns the corrupt values that have been found and not yet forgotten.
+// Damages returns the corrupt values that the scrub has recorded. They stay recorded until Forget
+// or ForgetMachine removes them.
 func (s *Scrub) Damages(ctx context.Context, db Store) (all []report.Damage, err error) {
 	b, err := db.Note(ctx, noteDamages)
 	if err == nil && b != nil {
@@ -218,7 +222,8 @@ func (s *Scrub) Forget(ctx context.Context, db Store) error {
 	return db.Save(ctx, noteDamages, nil)
 }
 
-// save stores the progress. Unless now is set, it does nothing if it has saved recently.
+// save writes the scrub's progress to its note. If now is false, save does so at most once per
+// saveEvery.
 func (s *Scrub) save(ctx context.Context, db Store, now bool) {
 	s.mu.Lock()
 	if db.Save == nil || !s.unsaved || !now && time.Since(s.saved) < saveEvery {

@@ -18,22 +18,23 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Keys encrypts and decrypts values that are stored outside the file. A sealed value has this
-// layout, with big-endian numbers:
+// Keys encrypts and decrypts values that are stored outside the file. A sealed (encrypted) value
+// has this layout, with sizes in bytes and big-endian numbers:
 //
 //	+--------+----------+----------+-------------------+--------+
 //	| form 1 | key id 4 | nonce 24 | encrypted value   | tag 16 |
 //	+--------+----------+----------+-------------------+--------+
 //
-// The form is [record.SealedForm]. The tag also covers the type of the value and the machine. A nil
-// *Keys encrypts nothing, and fails to open a sealed value with an error that matches
-// encryption.ErrKey. Keys is safe for concurrent use.
+// The form byte is always [record.SealedForm]. The authentication tag also covers the machine's key
+// and whether the value is a snapshot or an archive segment. A nil *Keys encrypts nothing, and
+// fails to open a sealed value with an error that matches encryption.ErrKey. Keys is safe for
+// concurrent use.
 type Keys struct {
 	ring    *format.Keyring
 	current atomic.Pointer[encryption.Key]
 }
 
-// The types of sealed values.
+// The types of encrypted values. The type is part of the authenticated data.
 const (
 	sortSnapshot = 's'
 	sortSegment  = 'a'
@@ -50,7 +51,8 @@ func New(source encryption.Keys) (*Keys, error) {
 	return k, k.Renew()
 }
 
-// Renew switches to the source's current key for new values.
+// Renew fetches the current key from the encryption.Keys that was passed to New, and encrypts with
+// that key from now on.
 func (k *Keys) Renew() error {
 	if k == nil {
 		return nil

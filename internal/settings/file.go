@@ -32,7 +32,9 @@ const (
 	Null
 )
 
-// The limits of a file. Each key is compared with all earlier ones, and contains its parents' keys.
+// The maximum size in bytes and the maximum number of keys of a settings file. They bound the cost
+// of parsing, which is quadratic: each key is compared with all earlier keys, and includes the
+// names of the enclosing objects.
 const (
 	maxFile = 64 << 10
 	maxKeys = 1000
@@ -100,8 +102,9 @@ func (p *parser) next() (json.Token, error) {
 	return t, nil
 }
 
-// wrong returns the index of the character that a syntax error refers to. It is either just before
-// offset, or after offset and any white space.
+// wrong returns the index in the file of the character that caused a JSON syntax error, given the
+// error's offset and text. The character is either the one just before offset, or the first one
+// from offset on that is not white space.
 func (p *parser) wrong(offset int, text string) int {
 	offset = min(offset, len(p.file))
 	if offset > 0 && strings.HasPrefix(text, fmt.Sprintf("invalid character %q", rune(p.file[offset-1]))) {

@@ -10,8 +10,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// Index lists a machine's snapshots, including queued ones, for pruning. It is immutable: its
-// methods return a new Index, so that a write that is rolled back can restore the old one.
+// Index lists a machine's snapshots, including snapshots whose writes are still queued, in order to
+// decide which to remove. It is immutable: its methods return a new Index, so that a write that is
+// rolled back can restore the old one.
 type Index struct {
 	All []Entry // ordered by seq
 }
@@ -39,7 +40,7 @@ func (x *Index) Find(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(x.All, seq, func(e Entry, seq uint64) int { return cmp.Compare(e.Seq, seq) })
 }
 
-// With returns the index with e, which replaces an entry of the same seq.
+// With returns a copy of x with e added. If x has an entry with the same seq, e replaces it.
 func (x *Index) With(e Entry) *Index {
 	i, found := x.Find(e.Seq)
 	if found {
@@ -50,7 +51,7 @@ func (x *Index) With(e Entry) *Index {
 	return &Index{slices.Insert(slices.Clip(x.All), i, e)}
 }
 
-// Without returns the index without the snapshots in drop.
+// Without returns a copy of x without the snapshots whose seqs are in drop.
 func (x *Index) Without(drop ...uint64) *Index {
 	return &Index{slices.DeleteFunc(slices.Clone(x.All), func(e Entry) bool { return slices.Contains(drop, e.Seq) })}
 }
@@ -81,16 +82,19 @@ func (x *Index) Prune(p Policy, base uint64, now int64) (drop []uint64) {
 	return drop
 }
 
-// The log is divided into stretches, which get longer toward the past.
+// With Policy.Spread, the log is divided into ranges of records, called stretches, and the first
+// snapshot in each stretch is kept. Older stretches are longer. These constants determine the
+// lengths.
 const (
 	shortestStretch = 1024 // in records; replaying this many takes a millisecond or two
 	stretchesBack   = 8    // a longer stretch lies at least this many of its lengths before the latest snapshot
 	costlyBack      = 32   // the same for a costly snapshot, whose stretch has no minimum length
 )
 
-// opensStretch reports whether snapshot i is the first in its stretch of the log. A stretch's
-// length is a power of two, and it starts at a multiple of its length. As the log grows, two
-// stretches therefore merge into one, whose first snapshot has been kept.
+// opensStretch reports whether snapshot i is the first in its stretch, the range of records in
+// which Policy.Spread keeps one snapshot. A stretch's length is a power of two, and it starts at a
+// multiple of its length. As the log grows, two stretches therefore merge into one, and the first
+// snapshot of the merged stretch is one that was kept before.
 func (x *Index) opensStretch(i int) bool {
 	seq := x.All[i].Seq
 	back := x.All[len(x.All)-1].Seq - seq

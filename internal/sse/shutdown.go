@@ -10,7 +10,8 @@ import (
 	"weak"
 )
 
-// shutdowns contains one context per server, because a function that is passed to
+// shutdowns holds a context for each HTTP server, which is canceled when that server shuts down.
+// All streams of a server share the context, because a function that is passed to
 // RegisterOnShutdown cannot be removed. An entry is deleted when its server is garbage collected.
 var shutdowns = struct {
 	sync.Mutex

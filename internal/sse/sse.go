@@ -19,7 +19,7 @@ const (
 	closeTimeout = time.Second      // the same, once the stream has ended
 )
 
-// A Stream is a response of server-sent events.
+// A Stream is an HTTP response that sends server-sent events.
 type Stream struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -27,7 +27,7 @@ type Stream struct {
 	ctrl   *http.ResponseController
 
 	background sync.WaitGroup
-	detach     func() bool // from the server's shutdown
+	detach     func() bool // stops watching for the server's shutdown
 
 	writing  sync.Mutex // held during a write
 	deadline sync.Mutex // held while the write deadline is set
@@ -105,9 +105,10 @@ func (s *Stream) write(b []byte) error {
 	return s.ctrl.Flush()
 }
 
-// limitWrite sets the write deadline, replacing Server.WriteTimeout. Zero clears it, which is
-// needed between writes because HTTP/2 resets even an idle stream at its deadline. Once the stream
-// has ended the limit is always closeTimeout, which also covers the end of the response.
+// limitWrite sets the write deadline to limit from now, overriding Server.WriteTimeout. A limit of
+// zero clears the deadline. That is needed between writes, because HTTP/2 resets even an idle
+// stream at its deadline. Once the stream has ended, limitWrite always uses closeTimeout, which
+// then also applies to writing the end of the response.
 func (s *Stream) limitWrite(limit time.Duration) {
 	s.deadline.Lock()
 	defer s.deadline.Unlock()

@@ -81,7 +81,8 @@ func EncodeTail(doc any) (b []byte, err error) {
 	return t.Append(nil), nil
 }
 
-// meta is what a replay reads of a record in a tail, apart from the event's data.
+// meta is the metadata of a record in a record.StateTail, as it appears in the document. It has the
+// fields that a replay needs, other than the event's data.
 type meta struct {
 	Event       string    `msgpack:"event"`
 	Time        time.Time `msgpack:"time"`

@@ -2,10 +2,12 @@ package succession
 
 import "context"
 
-// File is what a DB needs from the engine of a file, in addition to its exported methods.
+// File provides the operations of the bbolt engine that a DB needs for a quick handover, and that
+// the engine does not export.
 type File interface {
-	// Prepare does part of Close's work while commits continue, mainly a checkpoint of the journal.
-	// If leaving is set, a successor is waiting, so it also does what saves only milliseconds.
+	// Prepare does part of Close's work in advance, while commits continue. That work is mainly a
+	// checkpoint of the journal. leaving means that another process is waiting for the file;
+	// Prepare then also does the work that shortens Close by only milliseconds.
 	Prepare(ctx context.Context, leaving bool) error
 	// KeepSpace makes Close leave the journal and the file at their current sizes.
 	KeepSpace()
@@ -14,11 +16,12 @@ type File interface {
 	RunningCheckpoint() (await func())
 }
 
-// Package bolt sets these variables, which keeps them out of its API.
+// Package bolt sets these variables, so that it does not have to export the functions.
 var (
 	// FileOf returns the File of an engine of package bolt, and nil for anything else.
 	FileOf func(engine any) File
-	// OpenReleased is a function of the same type as bolt.Open, for a file that a server has just
-	// released. It opens the file like a large one, whatever its size.
+	// OpenReleased is a function of the same type as bolt.Open, for a file that another server has
+	// just closed. To start quickly, it defers the checks of the file's pages, which bolt.Open does
+	// only for large files.
 	OpenReleased any
 )

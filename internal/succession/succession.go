@@ -1,4 +1,5 @@
-// Package succession lets one server pass a database file and its backup to the next without a gap.
+// Package succession lets a server hand a database file and its continuous backup over to the next
+// server process, without an interruption of service.
 package succession
 
 import "context"
@@ -7,10 +8,11 @@ import "context"
 // the continuous backup after it has closed the file, does not release the backup's lease, and does
 // not shorten the file.
 type Leaving struct {
-	// LastCall is called after the work that can be done while writes still succeed. If it returns
-	// an error, Shutdown returns that error and the database stays open.
+	// LastCall is the last chance to cancel the shutdown. Shutdown calls it after doing all the
+	// work that is possible while the database still accepts writes. If LastCall returns an error,
+	// Shutdown returns that error and the database stays open.
 	LastCall func() error
-	// Released is called when the file has been closed, even if that has failed.
+	// Released is called after the file has been closed, even if closing it failed.
 	Released func()
 }
 
@@ -19,7 +21,8 @@ type (
 	arrivingKey struct{}
 )
 
-// WithLeaving returns a context for DB.Shutdown.
+// WithLeaving returns a context that carries l. Pass it to DB.Shutdown when another process is
+// waiting for the file.
 func WithLeaving(ctx context.Context, l Leaving) context.Context {
 	return context.WithValue(ctx, leavingKey{}, &l)
 }
@@ -30,10 +33,13 @@ func LeavingOf(ctx context.Context) *Leaving {
 	return l
 }
 
-// WithArriving returns a context for savepoint.OpenContext, which says that a server has just
-// released the file. The channel finished must be closed when that server's Shutdown has returned
-// or its process has died. The continuous backup waits for that, but Open does not, unless the
-// backup is strict. Open checks the file like a large one: each page before its first use.
+// WithArriving returns a context that tells savepoint.OpenContext that another server has just
+// released the file. The caller must close the channel finished when that server's Shutdown has
+// returned or its process has died. The continuous backup waits for the channel. Open waits for it
+// only if the backup is strict.
+//
+// To start quickly, Open then checks each page of the file just before its first use, as it does
+// for large files.
 func WithArriving(ctx context.Context, finished <-chan struct{}) context.Context {
 	return context.WithValue(ctx, arrivingKey{}, finished)
 }

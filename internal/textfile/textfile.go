@@ -177,9 +177,11 @@ type Line struct {
 }
 
 // Lines iterates over the non-blank lines of a stream. It ends with an error if the text is neither
-// UTF-8 nor UTF-16, or if a line is too long, in which case the rest is not read. The length limit,
-// in bytes, is what most returns for the first 64 KiB of the line. Errors do not include the line
-// number.
+// UTF-8 nor UTF-16, or if a line is too long, in which case the rest is not read. Errors do not
+// include the line number.
+//
+// When a line exceeds 64 KiB, Lines calls the function most with the first 64 KiB. The result is
+// the maximum length in bytes for that line.
 func Lines(in io.Reader, most func(begin []byte) int) iter.Seq2[Line, error] {
 	return func(yield func(Line, error) bool) {
 		lines := bufio.NewReaderSize(NewReader(in), 1<<16)

@@ -27,14 +27,16 @@ var (
 	digitDate = regexp.MustCompile(`^((?:19|20)[0-9]{6})(?:([0-9]{4})(?:([0-9]{2})([0-9]{3})?)?)?$`)
 )
 
-// Logged reads a time from a log. It accepts the dates that Date accepts, and these formats:
+// Logged parses a time from another program's log. It accepts the dates that Date accepts. The
+// format argument determines how other text is read:
 //
 //   - "s", "ms", "us", "ns": a number of that unit since 1970.
 //   - "spreadsheet": a number of days, where 25569 is the start of 1970.
 //   - "dmy", "mdy": a date that ends with the year.
 //
-// Otherwise a number is a date in digits, such as 20250722192255, or a count since 1970 in the
-// unit that puts it between 1990 and a year after now. Any other number is an *AmbiguousError.
+// If format names no unit, a number is read as a date without separators, such as 20250722192255.
+// Failing that, it is read as a Unix time, in whichever unit gives a time between 1990 and one year
+// after now. For any other number, Logged returns an *AmbiguousError.
 func Logged(text, format string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if part := yearLast.FindStringSubmatch(text); part != nil {
@@ -63,7 +65,8 @@ func Logged(text, format string, now time.Time) (time.Time, error) {
 
 var microsPer = map[string]float64{"s": 1e6, "ms": 1e3, "us": 1, "ns": 1e-3, "spreadsheet": 86400e6}
 
-// counted returns the time of a number in a known unit of the given length in microseconds.
+// counted converts a number to a time, given the digits before and after its decimal point. format
+// names the unit that the number counts, and micros is the length of that unit in microseconds.
 func counted(integer, fraction, format string, micros float64) (time.Time, error) {
 	n, err := strconv.ParseInt(integer, 10, 64)
 	if err != nil || math.Abs(float64(n)*micros) > 1<<62 {
@@ -93,7 +96,8 @@ func dateInDigits(integer, fraction string) (time.Time, bool) {
 	return t, err == nil
 }
 
-// dateWithYearLast reads a match of yearLast.
+// dateWithYearLast parses a date that ends with the year, such as 22/07/2025, given the submatches
+// of yearLast. format must be "dmy" or "mdy", to tell the day from the month.
 func dateWithYearLast(part []string, format string) (time.Time, error) {
 	text, day, month, year, clock, half := part[0], part[1], part[2], part[3], part[4], part[5]
 	if format == "mdy" {

@@ -46,7 +46,9 @@ func Until(text string, now time.Time) (time.Time, error) {
 	return t.Add(max(0, unit-time.Microsecond)), err
 }
 
-// read parses a time. It also returns the unit of the last digit, or 0 if the time has no seconds.
+// read parses a time in the forms that Past accepts. It also returns the precision of the text,
+// such as a second for 08:30:05 and a millisecond for 08:30:05.123. The precision is 0 if the text
+// has no seconds.
 func read(text string, now time.Time) (t time.Time, unit time.Duration, err error) {
 	if ago, err := Duration(strings.TrimPrefix(text, "-")); err == nil {
 		return now.Add(-ago).UTC(), 0, nil
@@ -65,8 +67,9 @@ func read(text string, now time.Time) (t time.Time, unit time.Duration, err erro
 	return t, w.unit, err
 }
 
-// Next returns the first occurrence after the given time of the time of day in text, which is
-// parsed as by Until. ok is false if text is not a time of day.
+// Next parses text as a time of day, and returns its first occurrence that is later than the time
+// after. As in Until, the result is extended to the end of the last digit. ok is false if text is
+// not a time of day.
 func Next(text string, after time.Time) (t time.Time, ok bool) {
 	w, err := readWritten(text)
 	if err != nil || w == nil || w.date {

@@ -141,8 +141,9 @@ func (w *written) last(now time.Time) (time.Time, error) {
 	}
 }
 
-// only returns the single element of all, the occurrences of a wall clock time. It returns an error
-// if that time was skipped or is ambiguous.
+// only returns the one point in time at which the clocks showed wall. The argument all lists every
+// such point. If it is empty or has two elements, as happens when daylight saving time starts or
+// ends, only returns an error.
 func (w *written) only(wall time.Time, all []time.Time) (time.Time, error) {
 	switch len(all) {
 	case 0:
@@ -154,9 +155,10 @@ func (w *written) only(wall time.Time, all []time.Time) (time.Time, error) {
 		all[0].Format(time.RFC3339Nano), all[1].Format(time.RFC3339Nano))
 }
 
-// shown returns, in order, the points in time at which the clocks of a zone show wall: none if they
-// are set forward past it, and two if they are set back. unchanged is when the clocks would show
-// wall if they were not set forward.
+// shown returns, in order, the points in time at which the clocks of a zone show the reading wall.
+// Usually there is one. There is none if the clocks skip that reading when they are set forward,
+// and there are two if the clocks repeat it when they are set back. For a skipped reading,
+// unchanged is when the clocks would have shown it had they not been set forward.
 func shown(wall time.Time, zone *time.Location) (all []time.Time, unchanged time.Time) {
 	for _, days := range []int{1, -1} {
 		_, offset := wall.AddDate(0, 0, days).In(zone).Zone()

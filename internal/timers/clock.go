@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Micros returns the first microsecond since 1970 that is not before a time, and for a time that no
-// int64 can hold the nearest one that it can.
+// Micros converts a time to microseconds since 1970, rounding up. A result outside the range of an
+// int64 is clamped to that range.
 func Micros(at time.Time) int64 {
 	us := at.UnixMicro()
 	switch sec := at.Unix(); {
@@ -20,17 +20,19 @@ func Micros(at time.Time) int64 {
 	return us
 }
 
-// Jumps finds out that the wall clock has got ahead of the time that has passed, as after the
-// computer has slept.
+// Jumps detects forward jumps of the wall clock, such as after the computer has slept. It compares
+// the wall clock with the monotonic clock.
 type Jumps struct {
 	clock, real time.Time
-	until       time.Time // by real time
+	until       time.Time // when Held stops reporting the last jump, on the monotonic clock
 }
 
-// jump is by how much the clock gets ahead, and for how long Held then holds.
+// jump is the size above which a change of the wall clock counts as a jump. It is also how long
+// Jumps.Held keeps reporting a jump.
 const jump = time.Minute
 
-// Held reports whether the clock, which shows now, has jumped ahead less than a minute ago.
+// Held reports whether the wall clock has jumped forward within the last minute. now is the current
+// reading of that clock.
 func (j *Jumps) Held(now time.Time) bool {
 	now, real := now.Round(0), time.Now()
 	if !j.clock.IsZero() && now.Sub(j.clock)-real.Sub(j.real) > jump {

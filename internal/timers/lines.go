@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Lines keeps a log from being filled: it lets ten lines a minute pass.
+// Lines is a rate limiter for log messages. It allows ten lines per minute.
 type Lines struct {
 	mu      sync.Mutex
 	since   time.Time
@@ -15,7 +15,8 @@ type Lines struct {
 
 const linesAMinute = 10
 
-// Pass reports whether a line may be written, and how many were not before it.
+// Pass reports whether a line may be logged now. If so, it also returns the number of lines that
+// were suppressed since the last one that was allowed.
 func (l *Lines) Pass() (pass bool, dropped int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

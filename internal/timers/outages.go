@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// MaxOutages is the greatest length of Outages.
+// MaxOutages is the maximum number of elements in an Outages list.
 const MaxOutages = 256
 
 // An Outage is a period in which no server ran, in Unix microseconds.
 type Outage struct{ From, To int64 }
 
-// Outages are in ascending order and do not overlap.
+// Outages is a list of outages. They are in ascending order and do not overlap.
 type Outages []Outage
 
 // Since returns the total length of the outages after t.
@@ -23,12 +23,13 @@ func (all Outages) Since(t time.Time) time.Duration {
 	return time.Duration(min(sum, math.MaxInt64/1000)) * time.Microsecond
 }
 
-// Ended returns a copy of the outages with one more, which ends now. It began at the latest of the
-// times at which the previous server is known to have run; 0 stands for an unknown time.
+// Ended returns a copy of the list with a new outage that ends now. ran lists times at which the
+// previous server is known to have been running, with 0 for an unknown time. The new outage begins
+// at the latest of those times.
 //
-// If the clock was set back, Ended ignores the times after now, and drops the outages that the
-// clock has yet to reach again. If the result would be too long, it moves the first outage forward
-// to join the second, so that Since never returns too little.
+// If the clock was set back, Ended ignores the times after now, and drops the outages that now lie
+// in the future. If the list would exceed MaxOutages, Ended removes the oldest outage and adds its
+// length to the start of the next one, so that Since never returns too little.
 func (all Outages) Ended(now int64, ran ...int64) Outages {
 	from := int64(math.MinInt64)
 	for _, t := range ran {

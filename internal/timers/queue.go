@@ -9,9 +9,10 @@ import (
 	"time"
 )
 
-// A Queue holds the machines of a kind in the order in which their timers must be checked. A check
-// is never later than the timer, but may be earlier: a write that makes a timer later does not move
-// its check, because the write may fail. A Queue ignores all machines until Start.
+// A Queue schedules checks for the machines of one kind. A check looks at a machine to see whether
+// its timer is due, and fires the timer if so. A check is never scheduled later than the timer, but
+// may be earlier: a write that postpones a timer does not postpone its check, because the write may
+// fail. A Queue ignores all machines until Start is called.
 //
 // Checks that have fallen behind, for example after downtime, wait in a backlog. They are served in
 // rotation and alternate with the checks that are on time, so no machine can starve another.
@@ -28,12 +29,13 @@ type Queue struct {
 	trouble     map[string]*trouble
 	wake        chan struct{}
 
-	stopped         time.Time // by Stop; zero before the first Start
-	latest          int64     // at least the greatest Timer.Written of the checks
+	stopped         time.Time // when Stop was last called; zero if never
+	latest          int64     // an upper bound on the Timer.Written of all checks
 	fired, rejected int64
 }
 
-// A Timer is what is known about the timer of a state. Times are in microseconds since 1970.
+// A Timer describes the timer of a machine in one particular state. Times are in microseconds since
+// 1970.
 type Timer struct {
 	At      int64  // when it is due
 	Since   int64  // when it counts as overdue, if that is after At
@@ -41,7 +43,7 @@ type Timer struct {
 	State   uint64 // identifies the state; 0 if the machine is checked for another reason
 }
 
-// A Check is a machine in a Queue.
+// A Check is an entry of a Queue: a machine whose timer must be looked at, at the time Timer.At.
 type Check struct {
 	ID string
 	Timer
@@ -49,7 +51,7 @@ type Check struct {
 	index int // in Queue.future; -1 in the backlog, and while the machine is held
 }
 
-// late is how long after its time a check moves to the backlog.
+// late is how long a check may be overdue before it moves to the queue's backlog.
 const late = 100 * time.Millisecond
 
 // Start makes the queue accept machines. It returns false if it is already running. If
@@ -69,7 +71,8 @@ func (q *Queue) Start(exclusive bool) bool {
 	return true
 }
 
-// Stop forgets all machines. Every check that Next has returned must be finished.
+// Stop empties the queue, and makes it ignore machines until the next Start. The caller must first
+// finish every check that Next has returned.
 func (q *Queue) Stop() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -168,7 +171,8 @@ func (q *Queue) Next(now time.Time) *Check {
 	return c
 }
 
-// finish ends an active check, and releases the one that has waited for it.
+// finish marks c, a check that Next returned, as finished. In an exclusive queue, it also schedules
+// the machine's next check if one was held back while c was running.
 func (q *Queue) finish(c *Check) {
 	delete(q.active, c)
 	delete(q.held, c.ID)
@@ -178,10 +182,12 @@ func (q *Queue) finish(c *Check) {
 	}
 }
 
-// Wake returns a channel that receives a value when the first check has become earlier.
+// Wake returns a channel that receives a value when the time of the next check has moved earlier,
+// so that a caller who is sleeping until then can wake up.
 func (q *Queue) Wake() <-chan struct{} { return q.wake }
 
-// Pause returns the time until the next check, up to a limit. Next must have returned nil.
+// Pause returns how long the caller can sleep before the next check is due, but at most limit. Call
+// it only after Next has returned nil.
 func (q *Queue) Pause(now time.Time, limit time.Duration) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()

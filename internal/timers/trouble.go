@@ -7,7 +7,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// trouble is the state of a timer that has failed, or whose events follow each other immediately.
+// trouble tracks a machine whose timer needs special handling. Either firing the timer has failed,
+// or the timer keeps coming due again immediately after it fires.
 type trouble struct {
 	since int64  // when the failed timer became overdue
 	state uint64 // see Timer.State
@@ -20,7 +21,7 @@ type trouble struct {
 
 func (t *trouble) failed() bool { return t.since != math.MaxInt64 }
 
-// The pauses after a rejection.
+// The shortest and the longest pause before a timer whose event was rejected is tried again.
 const (
 	firstRetry = time.Minute
 	lastRetry  = time.Hour
@@ -35,7 +36,8 @@ func (q *Queue) troubleOf(id string) *trouble {
 	return t
 }
 
-// Accepted finishes a check that has appended the given number of events, which may be 0.
+// Accepted finishes a check that succeeded. events is the number of events that the check appended,
+// which may be 0.
 func (q *Queue) Accepted(c *Check, events int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -48,7 +50,8 @@ func (q *Queue) Accepted(c *Check, events int) {
 	}
 }
 
-// Delayed finishes a check that has failed through no fault of the timer, and repeats it later.
+// Delayed finishes a check that failed for a reason unrelated to the timer or its event. It
+// schedules another check after pause.
 func (q *Queue) Delayed(c *Check, now time.Time, pause time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -81,14 +84,16 @@ func (q *Queue) retry(c *Check, at int64) { q.set(c.ID, Timer{At: at, Written: m
 
 func (t *Timer) overdueSince() int64 { return max(t.At, t.Since) }
 
-// Update replaces the timer of an active check by the one that the machine turned out to have.
+// Update sets the Timer of c, a check that Next returned and that is not finished yet. Call it when
+// the machine turns out to have a different timer than c was scheduled for.
 func (q *Queue) Update(c *Check, t Timer) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	c.Timer = t
 }
 
-// Allowed returns the number that was last passed to Allow, or initial if that was negative, or a
+// Allowed returns how many more events a machine's timer may fire in immediate succession, as last
+// set by Allow. It returns initial if Allow was not called, was passed a negative number, or a
 // check has failed since.
 func (q *Queue) Allowed(id string, initial int) int {
 	q.mu.Lock()
@@ -99,8 +104,9 @@ func (q *Queue) Allowed(id string, initial int) int {
 	return initial
 }
 
-// Allow records how many more events of a machine may follow each other immediately. A negative
-// number means that the series has ended.
+// Allow records how many more events a machine's timer may fire in immediate succession. The limit
+// stops a timer that would fire endlessly. A negative number means that the series of events has
+// ended.
 func (q *Queue) Allow(id string, events int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -143,8 +149,9 @@ func (q *Queue) Stats(now, opened time.Time) report.TimerStats {
 	return s
 }
 
-// Ahead returns how far the last activity of a machine with a timer is after now, if that is more
-// than a minute. The clock has been set back then.
+// Ahead detects a clock that has been set back. It finds the latest activity of any machine with a
+// timer, and returns how far that time lies after now. It returns 0 if the difference is a minute
+// or less.
 func (q *Queue) Ahead(now time.Time) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -24,7 +24,8 @@ func Listen(path string) (l *net.UnixListener, err error) {
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() != fs.ModeSocket {
 		return nil, fmt.Errorf("%s exists and is not a socket: move or remove it", path)
 	}
-	// No other user can enter this directory, and so connect before the mode is set.
+	// Create the socket in a directory that no other user can enter, so that none can connect
+	// before the socket's mode is set.
 	private, err := atomicfile.NewTempDir(filepath.Dir(path))
 	if err != nil {
 		return nil, err
@@ -58,8 +59,10 @@ func Dial(ctx context.Context, path string) (c *net.UnixConn, err error) {
 	return c, err
 }
 
-// withAddress calls use with an address that refers to path. On Linux, a long path is reached
-// through a descriptor of its directory, which needs no writable temporary directory.
+// withAddress calls use with a socket address that refers to path, even if path is too long to be
+// an address. On Linux, it shortens a long path with /proc/self/fd and a file descriptor for the
+// directory. Unlike the symbolic link that is used otherwise, this needs no writable temporary
+// directory.
 func withAddress(path string, use func(address string) error) error {
 	if len(path) <= maxAddress {
 		return use(path)

@@ -90,8 +90,9 @@ func (r *Reader) Bytes() []byte { return r.Take(r.Uvarint()) }
 // String is like Bytes, but returns a copy as a string.
 func (r *Reader) String() string { return string(r.Bytes()) }
 
-// Text sets *s to the next string, or to "" without reading anything if there is false. A string
-// equal to like shares its memory, and *s is not assigned if it already holds the value.
+// Text reads an optional string into *s. If the argument there is false, the string is absent: Text
+// reads nothing and sets *s to "". To avoid allocating, Text leaves *s alone if it already equals
+// the string, and reuses the argument like if that equals the string.
 func (r *Reader) Text(s *string, there bool, like string) {
 	var v []byte
 	if there {
@@ -106,7 +107,8 @@ func (r *Reader) Text(s *string, there bool, like string) {
 	}
 }
 
-// Count reads the number of elements in a list, each of which must take at least one byte.
+// Count reads the number of elements in a list. Every element takes at least one byte, so Count
+// fails if the number exceeds the remaining bytes.
 func (r *Reader) Count() uint64 {
 	n := r.Uvarint()
 	if n > uint64(len(r.B)) {
