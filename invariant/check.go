@@ -29,7 +29,8 @@ func (v Violation) String() string {
 	return fmt.Sprintf("%s %q at %d: %s, but %s", v.Kind, v.ID, v.Seq, v.Rule, v.Found)
 }
 
-// A checker holds parsed rules. It is immutable.
+// A checker holds the rules of one kind, parsed into claims, and tests states against them. It is
+// immutable.
 type checker struct {
 	kind, version      string
 	terms              *terms
@@ -62,8 +63,9 @@ func (r *Rules) compile() (*checker, error) {
 	return c, nil
 }
 
-// violations yields the rules that a state breaks, each with a function that describes the
-// violation. A missing field is reported once, instead of every rule about it.
+// violations yields the text of each rule that the state f breaks, with a function that describes
+// the offending values. If the state lacks a required field, violations reports that once, and
+// skips the rules about the field.
 func (c *checker) violations(f *frame) iter.Seq2[string, func() string] {
 	return func(yield func(string, func() string) bool) {
 		var missing []*term
@@ -90,7 +92,8 @@ func (p *probe) needs(field *term) bool {
 	return p.per.under(field) || slices.ContainsFunc(p.terms, func(t *term) bool { return t.under(field) })
 }
 
-// lacking describes a missing field, and lists the object's fields that no rule names.
+// lacking returns the message for a field t that is missing from object. The message lists the
+// object's fields that no rule mentions, since one of them may be t under a new name.
 func (c *checker) lacking(t *term, object map[string]any) string {
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(object)), func(name string) bool { return c.terms.byKey[termKey{t.parent, opField, name}] != nil })
 	text := "the state lacks it"
@@ -217,7 +220,7 @@ func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
 		if err != nil {
 			return conceal.Error{Err: err}
 		}
-		if same(doc, first) { // Replays start from it, and no record produces it.
+		if same(doc, first) { // The initial state is exempt: replays start from it, and no record produces it.
 			return nil
 		}
 		var at cell
@@ -231,8 +234,9 @@ func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
 	}, nil
 }
 
-// fits returns an error if the rules do not match a kind with this initial state and version.
-// Fields are checked only for a struct, because other states do not reveal which fields exist.
+// fits returns an error if the rules do not match a kind with the initial state first and the
+// version v. It checks for missing fields only if the state is a struct, because the initial value
+// of another type, such as a map, does not show which fields exist.
 func (c *checker) fits(first map[string]any, isStruct bool, v savepoint.Version) error {
 	var errs []error
 	f := new(frame).set(c.terms, first, cell{})
@@ -250,8 +254,8 @@ func (c *checker) fits(first map[string]any, isStruct bool, v savepoint.Version)
 	return errors.Join(errs...)
 }
 
-// document converts a state to the form that DB.States returns. names lists its fields if it is
-// stored as a list.
+// document converts a state to a document like the ones that DB.States returns. If the state is a
+// struct that is stored as a list, names holds the names of its fields.
 func document(state any, names []string) (map[string]any, error) {
 	v, err := codec.Normalize(state)
 	if doc, ok := v.(map[string]any); ok || err != nil {

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// A form is the type of measurement that a probe takes. Claims are pruned and listed in this order.
+// A form is the type of a rule, such as an equation or a range. It determines what a probe measures
+// in a state, as listed below. Claims are pruned and listed in the order of their forms.
 type form uint8
 
 const (
@@ -42,8 +43,9 @@ func (s span) within(t span) bool { return s.lo >= t.lo && s.hi <= t.hi }
 func (s span) union(t span) span  { return span{min(s.lo, t.lo), max(s.hi, t.hi)} }
 func (s span) cut(t span) span    { return span{max(s.lo, t.lo), min(s.hi, t.hi)} }
 
-// A probe turns a state into numbers. Learning finds the span that contains those numbers, and
-// checking tests them against it.
+// A probe is a measurement that turns a state into numbers, such as the sum of `Pot` and `Chips.*`.
+// Learn finds the interval that contains those numbers in all states. Checking a rule means testing
+// that the numbers are within that interval.
 type probe struct {
 	form   form
 	terms  []*term
@@ -61,8 +63,9 @@ func (p probe) with(values ...any) probe {
 	return p
 }
 
-// A reading is the span that a probe measured, with the locations of its extremes among the values
-// of the first term. It is empty if there was nothing to measure.
+// A reading is the result of measuring one state: the interval that contains the measured numbers.
+// It is empty if there was nothing to measure. loAt and hiAt tell which values of the probe's first
+// term gave the lowest and the highest number; see item.at.
 type reading struct {
 	span
 	loAt, hiAt uint64
@@ -147,8 +150,9 @@ func (p *probe) measureItem(r *reading, f *frame, i int, it item) {
 	}
 }
 
-// beside returns the value of t that corresponds to value i of another term in the same scope, or
-// the only value of t if it has just one.
+// beside returns the value of t that pairs with value i of another term, such as the
+// `Players.*.Chips` of the same player as a `Players.*.Bet`. Both terms must range over the same *.
+// If t has only one value, beside returns that value for every i.
 func (f *frame) beside(t *term, i int) item {
 	if t.single() {
 		i = 0
@@ -207,12 +211,13 @@ func same(a, b any) bool {
 	return identity(a) == identity(b)
 }
 
-// begins reports whether v contains all elements of start at the same indexes or keys.
+// begins reports whether the list or map v contains every element of start, each at the same index
+// or key as in start.
 func begins(v, start any) bool {
 	return includes(v, start, func(k key, e any) uint64 { return k.below(mix(identity(e))) })
 }
 
-// contains reports whether v contains all elements of part, in any order.
+// contains reports whether the list or map v contains every element of part, in any order.
 func contains(v, part any) bool {
 	return includes(v, part, func(_ key, e any) uint64 { return identity(e) })
 }
@@ -228,7 +233,8 @@ func includes(v, part any, id func(key, any) uint64) bool {
 	return all
 }
 
-// An axis is the property that a condition tests: the phase, the event or the previous phase.
+// An axis is the property of a state that a rule's condition tests: the phase, the event that
+// produced the state, or the previous phase.
 type axis uint8
 
 const (
@@ -240,7 +246,8 @@ const (
 
 var axisWords = [...]string{inPhase: "in", withEvent: "with", fromPhase: "coming from"}
 
-// on returns the cell's name on an axis, if it has one.
+// on returns the phase, event or previous phase of c, whichever the axis selects. ok is false for
+// the last two if no event produced the state.
 func (c cell) on(a axis) (name string, ok bool) {
 	return [...]string{"", c.phase, c.event, c.from}[a], a <= inPhase || c.event != ""
 }
@@ -256,16 +263,17 @@ func (w *condition) covers(c cell) bool {
 	return w.axis == always || ok && slices.Contains(w.names, name) != w.except
 }
 
-// A claim states that a probe stays within a span whenever a condition holds. A rule is one claim,
-// or several that share a sentence.
+// A claim is the internal form of a rule. It states that the numbers that a probe measures stay
+// within an interval, in every state that meets a condition. A rule is one claim, or several claims
+// that share a sentence.
 type claim struct {
 	probe
 	when condition
 	span span
 }
 
-// miss returns how far a reading is outside the span. The result is 0 at the limit and negative
-// inside.
+// miss returns how far the measured numbers in r lie outside the interval that c allows. The result
+// is 0 if they just reach a limit, and negative if they are strictly inside.
 func (c *claim) miss(r reading) float64 {
 	if r.span == anything {
 		return inf

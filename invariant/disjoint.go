@@ -2,9 +2,9 @@ package invariant
 
 import "slices"
 
-// disjointLists finds lists that draw on the same values but never contain one twice between them,
-// such as a deck, the hands and the board. Unlike a pool, they may lose values, as when a card is
-// discarded.
+// disjointLists proposes "hold no value twice" rules for groups of lists that take their elements
+// from the same set of values, such as a deck, the hands and the board. Unlike the lists that
+// findPools finds, these lists may lose values, as when a card is discarded.
 func (p *proposer) disjointLists() {
 	var groups [][]*term
 	for _, t := range p.elements() {
@@ -26,8 +26,9 @@ func (p *proposer) disjointLists() {
 	}
 }
 
-// competes reports whether t could plausibly have repeated a value of the group. It considers only
-// states in which both contain values, and requires that they use mostly the same values there.
+// competes reports whether t takes its values from the same set as the terms in group. Only then is
+// it significant that they never share a value. competes considers the states in which both t and
+// the group have values, and requires that the two use mostly the same values across those states.
 func (p *proposer) competes(t *term, group []*term) bool {
 	own, others := map[uint64]bool{}, map[uint64]bool{}
 	for _, e := range p.states {

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// A limit is accepted only if at least one in limitShare machines reaches it. An extreme that few
-// machines reach is just the highest or lowest so far, and is likely to be exceeded.
+// The highest or lowest value seen becomes the limit of a rule only if at least one in limitShare
+// machines reaches it. An extreme that few machines reach is just the record so far, and is likely
+// to be exceeded.
 const (
 	limitShare    = 10
 	narrowerShare = 2 // replaces limitShare for a limit within one phase
@@ -18,14 +19,15 @@ type setting struct {
 	name string
 }
 
-// An extent is the span that a probe measured in a setting, with the number of machines that
-// reached each end.
+// An extent is the interval of the numbers that a probe measured across machines, in the states
+// that one setting selects. It also counts the machines, and how many of them reached each end of
+// the interval.
 type extent struct {
 	span
 	machines, atLo, atHi int
 }
 
-// add adds the span of one machine.
+// add extends e with s, the interval that was measured in one more machine.
 func (e *extent) add(s span) {
 	if e.machines == 0 || s.lo < e.lo {
 		e.lo, e.atLo = s.lo, 0
@@ -42,7 +44,8 @@ func (e *extent) add(s span) {
 	e.machines++
 }
 
-// limits returns the span without the ends that too few machines reach.
+// limits returns the interval of e, but leaves an end unbounded if too few machines reached it. An
+// end must be reached by one in share machines, and by at least minSupport machines.
 func (e extent) limits(share int) span {
 	s, least := anything, max(minSupport, (e.machines+share-1)/share)
 	if e.atLo >= least {
@@ -54,7 +57,8 @@ func (e extent) limits(share int) span {
 	return s
 }
 
-// readings holds the span that each candidate measured over a set of states.
+// readings summarizes the measurements of a set of states. For each candidate, it holds the
+// interval that contains all measured numbers.
 type readings struct {
 	states int64
 	spans  []span
@@ -74,7 +78,8 @@ func (r *readings) add(more *readings) {
 	}
 }
 
-// A fitter turns the measurements of candidates into claims.
+// A fitter collects the measurements of all candidates from many machines. It then derives the
+// claims that fit those measurements, with their limits and conditions.
 type fitter struct {
 	candidates []*candidate
 	cells      map[cell]*readings
@@ -84,7 +89,8 @@ type fitter struct {
 	claims     []*learned
 }
 
-// learned is a claim that may become a rule.
+// learned is a claim that Learn has derived, together with the results of testing it. It becomes a
+// rule if it passes the test and does not follow from other claims.
 type learned struct {
 	claim
 	cells []cell // the cells in which the claim applies
@@ -92,7 +98,7 @@ type learned struct {
 	evidence
 }
 
-// add adds one machine.
+// add adds the measurements of one machine to the totals.
 func (f *fitter) add(machine map[cell]*readings) {
 	n, settings := len(f.candidates), map[setting]*readings{}
 	for c, r := range machine {
@@ -162,8 +168,10 @@ func (f *fitter) claim(i int, when condition, s span) {
 	}
 }
 
-// split returns the names on an axis for which enough machines keep candidate i within s, and the
-// names for which some machine does not.
+// split sorts the phases, events or previous phases (whichever the axis selects) by whether
+// candidate i stays within s in their states. yes lists the names for which the candidate always
+// stays within s, and was measured in at least minSupport machines. no lists the names for which it
+// leaves s in some machine.
 func (f *fitter) split(i int, a axis, s span) (yes, no []string) {
 	for _, name := range f.names[a] {
 		if e := f.extents[setting{a, name}][i]; e.machines > 0 && !e.within(s) {
@@ -175,7 +183,9 @@ func (f *fitter) split(i int, a axis, s span) (yes, no []string) {
 	return yes, no
 }
 
-// grouped makes one claim for all settings that have the same span.
+// grouped adds conditional claims for candidate i. For each phase or event on the axis, spanOf
+// returns the interval to claim, or false for none. Phases or events with the same interval share
+// one claim, as in "in 'turn' or 'scoring', ...".
 func (f *fitter) grouped(i int, a axis, spanOf func(string, extent) (span, bool)) {
 	var order []span
 	groups := map[span][]string{}
@@ -218,8 +228,9 @@ func (f *fitter) ranges(i int) {
 	f.grouped(i, withEvent, func(event string, e extent) (span, bool) { return e.span, e.exact() && f.sets(i, event) })
 }
 
-// sets reports whether an event changes the term of a range candidate to a value that the resulting
-// phase does not already determine.
+// sets reports whether a rule such as "with 'dealt', `Seat` is 0" is worth stating for candidate i.
+// That is the case if the event changes the candidate's term, and the term's value is not already
+// constant in the resulting phase.
 func (f *fitter) sets(i int, event string) bool {
 	delta := slices.IndexFunc(f.candidates, func(c *candidate) bool { return c.form == formDelta && c.terms[0] == f.candidates[i].terms[0] })
 	for c, r := range f.cells {
@@ -248,8 +259,10 @@ func (f *fitter) changes(i int) {
 	}
 }
 
-// oneWay claims that a term moves in one direction, if the events that move it that way are more
-// frequent than the events that move it back.
+// oneWay adds a claim that the term of candidate i changes in only one direction, such as "never
+// falls". The events that change it in the other direction are listed as exceptions. The claim is
+// added only if those events are less frequent than the events that change it in the claimed
+// direction.
 func (f *fitter) oneWay(i int, way span) {
 	yes, no := f.split(i, withEvent, way)
 	var lead int64
@@ -266,7 +279,8 @@ func (f *fitter) oneWay(i int, way span) {
 	}
 }
 
-// successors claims which phases follow each phase.
+// successors adds a claim for each phase, which lists the phases that were seen to follow it. t is
+// the term for the phase.
 func (f *fitter) successors(t *term) {
 	if len(f.names[inPhase]) < 2 {
 		return

@@ -68,7 +68,8 @@ func isMove(m *savepoint.Meta) bool {
 	return m.Name != record.Marked && (m.Name != record.Replaced || m.Reason == record.Saved)
 }
 
-// cursor reads consecutive states with one replay.
+// cursor reads consecutive states of one machine. It keeps a single replay open, instead of
+// starting a new one for each state.
 type cursor struct {
 	ctx      context.Context
 	db       *savepoint.DB
@@ -90,8 +91,8 @@ func (c *cursor) after(seq uint64) (*state, error) {
 	return s, err
 }
 
-// read returns the state at p. Unless the cursor was closed, p must be the point after the last
-// state read.
+// read returns the state at p. While the cursor is open, it just continues its replay, so p must be
+// the point that follows the previous state. To read any other point, close the cursor first.
 func (c *cursor) read(p savepoint.Point) (*state, error) {
 	for range 2 { // a replay stops at the records that existed when it started
 		if c.next == nil {
@@ -114,8 +115,8 @@ func (c *cursor) close() {
 	}
 }
 
-// A framer builds the frames of consecutive states. It alternates between two frames, so each stays
-// valid until the second call after it.
+// A framer builds a frame for each of a machine's consecutive states. It reuses two frames in turn,
+// so only the latest frame and the one before it are valid.
 type framer struct {
 	terms *terms
 	two   [2]frame

@@ -176,8 +176,8 @@ func (l *learner) read(ctx context.Context, i int, fn func(*state) error) error 
 	return nil
 }
 
-// study is like read, but also passes a frame for each state. It adds the machine to the totals, so
-// it must be called once per machine.
+// study is like read, but also passes fn a frame for each state. It adds the machine and its states
+// to the counts in l.rules, so it must be called only once per machine.
 func (l *learner) study(ctx context.Context, i int, fn func(*state, *frame) error) error {
 	frames, optional, states := framer{terms: l.terms}, make([]bool, len(l.terms.all)), 0
 	err := l.read(ctx, i, func(s *state) error {
@@ -198,7 +198,8 @@ func (l *learner) study(ctx context.Context, i int, fn func(*state, *frame) erro
 	return err
 }
 
-// survey finds the terms and the candidates in a sample of the first half.
+// survey is the first stage of learning. It samples states from the first half of the machines,
+// discovers their fields, and returns the candidates for rules that the sample suggests.
 func (l *learner) survey(ctx context.Context) ([]*candidate, error) {
 	drawn := sample{cells: map[cell][]sampled{}, actors: map[string]bool{}, quota: perCell}
 	for i, n := 0, 0; i < l.half && (i < surveyMachines || n < surveyStates); i++ {
@@ -227,7 +228,8 @@ func (l *learner) survey(ctx context.Context) ([]*candidate, error) {
 	return p.found, nil
 }
 
-// fit measures the candidates in the first half.
+// fit is the second stage of learning. It measures the candidates in every state of the first half
+// of the machines, and returns the claims that fit the measurements.
 func (l *learner) fit(ctx context.Context, candidates []*candidate) ([]*learned, error) {
 	all := fitter{candidates: candidates, cells: map[cell]*readings{}, extents: map[setting][]extent{}, states: map[setting]int64{}}
 	err := parallel.Do(ctx, runtime.GOMAXPROCS(0), l.half, func(i int) (map[cell]*readings, error) {
@@ -254,13 +256,15 @@ func (l *learner) fit(ctx context.Context, candidates []*candidate) ([]*learned,
 	return all.fit(l.terms), nil
 }
 
-// support counts machines and their states.
+// support is a number of machines and a number of their states, such as the ones to which a claim
+// applied.
 type support struct {
 	machines int
 	states   int64
 }
 
-// evidence is the result of testing a claim on the second half.
+// evidence is the result of testing a claim on the second half of the machines, which were not used
+// to derive it.
 type evidence struct {
 	support      // where the claim applies
 	breakers int // how many machines break it
@@ -268,21 +272,22 @@ type evidence struct {
 	nearest  example
 }
 
-// An example is a state that comes close to breaking a claim. The zero value means that there is
-// none.
+// An example is a state that illustrates a claim, for Rule.Nearest. The state either just reaches
+// the claim's limit, or exceeds the limit but is exempt because of the claim's condition. The zero
+// value means that there is no example.
 type example struct {
 	miss    float64 // 0 at the limit
 	machine int
 	text    string
 }
 
-// before reports whether e is a better example than o. The smallest positive miss is best, and an
-// example at the limit is used only if there is no other.
+// before reports whether e is a better example than o. The best example is the one that exceeds the
+// claim's limit by the least. An example exactly at the limit is used only if there is no other.
 func (e example) before(o example) bool {
 	return e.text != "" && (o.text == "" || cmp.Or(cmp.Compare(unless(e.miss > 0), unless(o.miss > 0)), cmp.Compare(e.miss, o.miss), e.machine-o.machine) < 0)
 }
 
-// A trial holds the evidence from one machine.
+// A trial holds the results of testing all claims on one machine.
 type trial struct {
 	machine  int
 	evidence []evidence

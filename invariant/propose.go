@@ -14,7 +14,8 @@ const (
 	maxSums       = 32      // sums that one search returns
 )
 
-// candidate is a probe that is worth measuring in all states.
+// candidate is a measurement that may lead to a rule, judging by the sampled states. Learn then
+// takes the measurement in all states.
 type candidate struct {
 	probe
 	want   span     // for forms whose span is determined by the sample
@@ -22,7 +23,7 @@ type candidate struct {
 	most   int      // for formCount: the largest number of values in a state
 }
 
-// proposer looks for candidates in a sample.
+// proposer searches the sampled states for candidates, the measurements that may lead to rules.
 type proposer struct {
 	*schema
 	found  []*candidate
@@ -87,13 +88,15 @@ func (p *proposer) add(pr probe, want span) *candidate {
 	return c
 }
 
-// holds reports whether a probe measures something, and stays within want in all states.
+// holds reports whether the numbers that pr measures are within want in all of p.states. It returns
+// false if there was nothing to measure in any state.
 func (p *proposer) holds(pr probe, want span) bool {
 	seen := nothing
 	return p.each(func(f *frame) bool { seen = seen.union(pr.measure(f).span); return seen.within(want) }) && !seen.empty()
 }
 
-// try adds a probe if it holds, and reports whether it does.
+// try adds pr as a candidate if its measurements are within want in all of p.states, and reports
+// whether they are.
 func (p *proposer) try(pr probe, want span) bool {
 	if !p.holds(pr, want) {
 		return false
@@ -104,7 +107,8 @@ func (p *proposer) try(pr probe, want span) bool {
 
 func about(f form, terms ...*term) probe { return probe{form: f, terms: terms} }
 
-// plain adds the probes of a term that need no search.
+// plain adds the candidates that involve only the term t, such as its range and how it changes.
+// Unlike relations between terms, these need no search.
 func (p *proposer) plain(t *term) {
 	class, ok := p.class[t]
 	if !ok || t.op > opLength {
@@ -141,7 +145,7 @@ func (p *proposer) those(good func(*term, class) bool) (out []*term) {
 	return out
 }
 
-// takes reports whether a term has at least n different values.
+// takes reports whether t has at least n different values across p.states.
 func (p *proposer) takes(t *term, n int) bool {
 	seen := map[uint64]bool{}
 	return !p.each(func(f *frame) bool {
@@ -177,8 +181,9 @@ func (p *proposer) relations() {
 	}
 }
 
-// values returns the sorted values of terms, if they appear to be a closed set. It returns nil if
-// there are too many, if one is so rare that more are likely, or if one is a player's name.
+// values returns the distinct values of the terms in p.states, sorted, if they appear to be a fixed
+// set such as the four suits. It returns nil if there are too many values, if one is so rare that
+// there are probably others, or if one is a player's name.
 func (p *proposer) values(terms ...*term) (out []any) {
 	type seen struct{ machines, last int }
 	all := map[uint64]seen{}
@@ -216,8 +221,9 @@ func (p *proposer) set(t *term) {
 	}
 }
 
-// equations relates each number to at most one earlier number, because its other relations follow
-// from that one. It prefers a positive factor, and then the smallest offset.
+// equations proposes linear equations between pairs of the numeric terms. It relates each term to
+// at most one earlier term, because its other equations follow from that one. It prefers an
+// equation with a positive factor, and then the one with the smallest offset.
 func (p *proposer) equations(numbers []*term) {
 	computed := func(t *term) bool { return t.op == opTotal || t.op == opSum }
 	for i, a := range numbers {
@@ -248,7 +254,9 @@ func (p *proposer) equations(numbers []*term) {
 // proportional reports whether an equation has a positive factor and no offset.
 func (c *claim) proportional() bool { return c.factor > 0 && c.span == zero }
 
-// equation returns the line through the first two points, and reports whether all states lie on it.
+// equation looks for an equation a = factor*b + offset, with an integer factor. It computes the
+// factor and offset from the first two different values of b, and reports whether the equation
+// holds in all of p.states.
 func (p *proposer) equation(a, b *term) (claim, bool) {
 	if !pairable(a, b) {
 		return claim{}, false
@@ -272,14 +280,17 @@ func (p *proposer) equation(a, b *term) (claim, bool) {
 	return claim{}, false
 }
 
-// elements returns the list and map elements that could be cards or pieces.
+// elements returns the terms for list and map elements that could be cards or pieces: integers,
+// strings and objects.
 func (p *proposer) elements() []*term {
 	return p.those(func(t *term, c class) bool {
 		return t.op == opEach && (c == classWhole || c == classText || c == classObject)
 	})
 }
 
-// findPools finds lists whose elements only move between them.
+// findPools finds pools, and adds them to p.pools. A pool is a group of lists that together always
+// hold the same elements, such as a deck and the hands: elements only move from one list to
+// another.
 func (p *proposer) findPools() {
 	for _, pool := range p.conserved(p.elements(), func(f *frame, t *term) (sum uint64) {
 		for _, id := range f.ids(t) {
@@ -298,9 +309,12 @@ func (p *proposer) pooled(t *term) bool {
 	return slices.ContainsFunc(p.pools, func(pool []*term) bool { return slices.Contains(pool, t) })
 }
 
-// conserved returns the minimal sets of terms whose weights have the same sum in all states. Each
-// term gets a fingerprint: a random linear combination of the differences between its weight in
-// each state and in the first state. The fingerprints of a conserved set add up to 0.
+// conserved returns the minimal sets of terms whose weights add up to the same total in all of
+// p.states. The function weight returns the number to add for one term in one state.
+//
+// To search quickly, conserved gives each term a fingerprint: a random linear combination of the
+// differences between the term's weight in each state and in the first state. If a set has a
+// constant total, its fingerprints add up to 0.
 func (p *proposer) conserved(terms []*term, weight func(*frame, *term) uint64) (sets [][]*term) {
 	var moving []*term
 	var prints []uint64
@@ -344,8 +358,9 @@ func subset[T comparable](part, all []T) bool {
 	return !slices.ContainsFunc(part, func(v T) bool { return !slices.Contains(all, v) })
 }
 
-// counts adds probes for how often each value occurs in a pool, or in a list that belongs to no
-// pool.
+// counts adds candidates that count how often each value occurs, for rules such as "hold 4 of
+// 'ace'". It counts across all lists of a pool (see findPools), and separately in each list that
+// belongs to no pool.
 func (p *proposer) counts() {
 	var groups [][]*term
 	for _, pool := range p.pools {

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// facts holds the kept claims, indexed by the cells in which they hold.
+// facts holds the claims that prune has kept so far. It lists them under each combination of
+// previous phase, event and phase in which they apply.
 type facts map[cell][]*learned
 
 // prune returns the claims that do not follow from others, ordered by form.
@@ -37,8 +38,8 @@ func prune(claims []*learned) (kept []*learned) {
 	})
 }
 
-// summed reports whether c claims only that a total does not change, while another claim gives its
-// value in most states.
+// summed reports whether c is a redundant "keep their total" claim. It is redundant if one of the
+// others states what that total is, and applies in more than half as many states as c.
 func summed(c *learned, others known) bool {
 	return c.form == formKept && others.has(formSum, func(d *learned) bool {
 		everywhere := slices.DeleteFunc(slices.Clone(others), func(e *learned) bool { return e.when.axis != always })
@@ -46,7 +47,8 @@ func summed(c *learned, others known) bool {
 	})
 }
 
-// joinEnds merges the claims for the two ends of a range into one.
+// joinEnds merges the separate claims for a lower and an upper limit, such as "at least 0" and "at
+// most 3", into one claim for the range.
 func joinEnds(claims []*learned) (out []*learned) {
 	for _, c := range claims {
 		if n := len(out) - 1; n >= 0 && (c.form == formRange || c.form == formCount) && c.when.axis == always && out[n].sameProbe(c) {
@@ -87,7 +89,8 @@ func (f facts) inPhase(phase string) (k known) {
 	return k
 }
 
-// known is a set of claims that hold together.
+// known is a set of claims that all hold in the same states. Its methods deduce what follows from
+// those claims.
 type known []*learned
 
 // A line states that a term equals factor times another term, plus offset.
@@ -98,7 +101,8 @@ func (l line) of(s span) span {
 	return span{min(a, b), max(a, b)}
 }
 
-// lines expresses t as a linear function of each term that equations link it to, including itself.
+// lines returns the terms that the equations in k link to t, directly or indirectly, including t
+// itself. For each such term u, it gives the factor and offset for which t = factor*u + offset.
 func (k known) lines(t *term) map[*term]line {
 	lines := map[*term]line{t: {1, 0}}
 	for n := 0; n < len(lines); {
@@ -118,7 +122,8 @@ func (k known) lines(t *term) map[*term]line {
 	return lines
 }
 
-// bounds returns the span that a term is known to be in.
+// bounds returns the interval that contains the values of t, as far as the claims in k determine
+// it.
 func (k known) bounds(t *term) span {
 	s := k.stated(t)
 	for u, l := range k.lines(t) {
@@ -129,7 +134,8 @@ func (k known) bounds(t *term) span {
 	return s
 }
 
-// stated is like bounds, but uses only ranges, sets and equations.
+// stated is like bounds, but uses only the claims about ranges, sets and equations. Unlike bounds,
+// it does not deduce that the sum of an empty list is 0.
 func (k known) stated(t *term) span {
 	s, lines := anything, k.lines(t)
 	for u, l := range lines {
@@ -209,7 +215,8 @@ func (k known) implies(c *learned) bool {
 	return k.bounds(t).within(c.span)
 }
 
-// counted reports whether the values of a term are known, apart from their order.
+// counted reports whether the claims in k determine all values of t, apart from their order. An
+// example is a list of 4 distinct numbers from 0 to 3. The sum of those values then needs no rule.
 func (k known) counted(t *term) bool {
 	if t.single() || !t.scope.parent.single() {
 		return false
@@ -226,8 +233,9 @@ func (k known) counted(t *term) bool {
 	return k.size(t) == span{n, n}
 }
 
-// addends returns a key that sums share if they differ only by equal or constant terms. The number
-// that a sum scales with counts as one of its terms.
+// addends returns a string that identifies the terms that the claim c adds up. Two sums get the
+// same string if they differ only in constant terms, or in terms that equations link to each other.
+// c.per, the number of which the sum is a multiple, counts as one of the terms.
 func (k known) addends(c *learned) string {
 	var indexes []int
 	for _, t := range append(slices.Clip(c.terms), c.per) {
@@ -304,7 +312,8 @@ func merge(claims []*learned) (groups [][]*learned) {
 	return groups
 }
 
-// ruleOf returns the rule for a group of merged claims, with the weakest support among them.
+// ruleOf returns the Rule for a group of claims that share a sentence. The Rule's counts of
+// machines and states are the lowest among the claims.
 func ruleOf(group []*learned) Rule {
 	var parts []*claim
 	e := group[0].evidence

@@ -24,8 +24,9 @@ var corePerTopic = [...]int{topicConserved: 4, topicUnique: 2, topicMatching: 3,
 // everything, the rule is long and protects little.
 const maxCoreFields = 5
 
-// rank returns the rules for the claims: the strongest of each topic as core rules, and then the
-// others in their given order.
+// rank converts the claims to rules, and orders them. The best few rules of each topic, according
+// to compareStrength, are marked as core rules and come first. The others follow in their original
+// order.
 func rank(claims []*learned, tested support) []Rule {
 	for _, c := range claims {
 		// A rule that rarely applies reveals little about the game, and is more likely an accident.
@@ -54,8 +55,8 @@ func rank(claims []*learned, tested support) []Rule {
 	return rules
 }
 
-// compareStrength orders claims by topic, then by how many fields they tie together, and then by
-// their evidence.
+// compareStrength orders claims so that the best choices for core rules come first. It compares
+// their topics, then how many fields they relate, and then how many tested states they applied to.
 func compareStrength(a, b *learned) int {
 	evidence := cmp.Compare(b.states, a.states)
 	if a.topic == topicOneEvent {
@@ -65,7 +66,8 @@ func compareStrength(a, b *learned) int {
 	return cmp.Or(cmp.Compare(a.topic, b.topic), len(b.terms)-len(a.terms), evidence)
 }
 
-// topicOf classifies one of the claims by its form. It never looks at names.
+// topicOf returns the topic of c, which is one of claims, or topicNone if c cannot be a core rule.
+// The result depends on the claim's form, and never on the names of fields or events.
 func topicOf(c *learned, claims known) topic {
 	switch c.form {
 	case formSum, formKept:

@@ -20,8 +20,9 @@ const (
 	maxText      = 64 // the length in bytes of a string in a closed set
 )
 
-// A sample is the set of states that is searched for candidates. Each cell has its own quota, so
-// that rare events are represented.
+// A sample is a subset of the states, which is searched for possible rules. Each cell (a
+// combination of previous phase, event and phase) has its own quota of states, so that rare events
+// are represented.
 type sample struct {
 	cells  map[cell][]sampled // sorted by lot, a pseudorandom key
 	actors map[string]bool    // of all states seen, sampled or not
@@ -57,7 +58,8 @@ func (s *sample) add(machine int, st *state) {
 	}
 }
 
-// elements counts the values nested in v, each of which takes memory in a column.
+// elements counts the values nested in v at any depth. The count is used to estimate how much
+// memory a frame for v needs.
 func elements(v any) (n int64) {
 	each(v, func(_ key, e any) { n += 1 + elements(e) })
 	return n
@@ -81,7 +83,8 @@ func (s *sample) all() []sampled {
 	return all
 }
 
-// A class is the type of a term's values.
+// A class is the type of the values that a term has in the sampled states, such as integer, string
+// or list.
 type class uint8
 
 const (
@@ -128,7 +131,8 @@ func (c class) and(d class) class {
 	return classMixed
 }
 
-// A schema holds the terms that occur in the states of a sample.
+// A schema describes the structure of the sampled states: the terms that occur in them, and the
+// type of each term's values.
 type schema struct {
 	*terms
 	class   map[*term]class
@@ -142,13 +146,15 @@ type occurrence struct {
 	v       any
 }
 
-// node is a path, and its values in the sample.
+// node is a field path that discover has yet to visit, with the values at that path in the sampled
+// states.
 type node struct {
 	termKey
 	values []occurrence
 }
 
-// discover finds the terms of the states breadth first, so that any omitted paths are the deepest.
+// discover returns the schema of the sampled states. It visits at most maxPaths field paths,
+// breadth first, so that any omitted paths are the deepest.
 func discover(states []sampled, actors map[string]bool) *schema {
 	s := &schema{terms: newTerms(), class: map[*term]class{}, texts: map[string]bool{}, actors: actors}
 	var docs []occurrence
@@ -175,8 +181,8 @@ func (s *schema) noteTexts(v any) {
 	each(v, func(_ key, e any) { s.noteTexts(e) })
 }
 
-// visit classifies a path, adds the terms that are computed from it, and returns the paths below
-// it.
+// visit determines the type of the field path t from its sampled values. It adds the terms that can
+// be computed from t, such as its length or sum, and returns the paths of t's fields or elements.
 func (s *schema) visit(t *term, values []occurrence) (below []node) {
 	class := classNone
 	for _, o := range values {

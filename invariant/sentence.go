@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// A predicate is a fixed sentence ending, without parameters.
+// A predicate is a sentence ending that has no parameters, such as "never changes", with the form
+// and interval that it stands for. one is the singular wording, and many is the plural.
 type predicate struct {
 	one, many string
 	form      form
@@ -26,8 +27,8 @@ var predicates = []predicate{
 	{"keeps its total", "keep their total", formKept, zero},
 }
 
-// joint reports whether a form is about all subjects together. Other forms have a claim per
-// subject.
+// joint reports whether a rule of this form constrains all its subjects together, as a sum does. A
+// rule of any other form has a separate claim for each subject.
 func (f form) joint() bool {
 	return f == formSum || f == formDistinct || f == formCount || f == formKept
 }
@@ -190,7 +191,8 @@ func parseSentence(ts *terms, text string) ([]*claim, error) {
 	return claims, p.err
 }
 
-// pairable reports whether each value of a has a corresponding value of b.
+// pairable reports whether the values of a and b can be compared in pairs. They can if b has a
+// single value, or if both terms range over the same *.
 func pairable(a, b *term) bool { return b.single() || a.scope == b.scope }
 
 func (p *parser) want(what string) {
@@ -348,7 +350,8 @@ func (p *parser) path() *term {
 	return t
 }
 
-// predicate parses what follows the subjects. For formCount it parses only the verb.
+// predicate parses the part of a sentence that follows the subjects, and stores the result in c.
+// For formCount it parses only the verb, and leaves the counts to the caller.
 func (p *parser) predicate(c *claim) {
 	for _, fixed := range predicates {
 		if p.take(fixed.one, fixed.many) {

@@ -5,11 +5,13 @@ import (
 	"slices"
 )
 
-// maxScales limits the numbers that totals are divided by, because each needs its own search.
+// maxScales limits the number of terms that findScales selects, because each one needs its own
+// search for sums.
 const maxScales = 6
 
-// findScales selects the numbers that totals may scale with. Like a player count, such a number
-// differs between states but takes few values within one machine. Lengths win ties.
+// findScales sets p.scales to the numeric terms of which a sum may be a multiple, such as the
+// number of players in "add up to 100 times the length of `Chips`". Such a term differs between
+// states, but has few values within one machine. Among equally good terms, lengths are preferred.
 func (p *proposer) findScales() {
 	p.scales = p.those(func(t *term, c class) bool {
 		return c == classWhole && t.single() && t.op <= opLength && p.varies(t)
@@ -26,16 +28,20 @@ func (p *proposer) findScales() {
 	p.scales = p.scales[:min(len(p.scales), maxScales)]
 }
 
-// addends returns the numbers that may be part of a sum.
+// addends returns the numeric terms that may be part of a sum.
 func (p *proposer) addends() []*term {
 	return p.those(func(t *term, c class) bool {
 		return c == classWhole && t.op <= opLength && !p.pooled(t.scope) && p.varies(t)
 	})
 }
 
-// sums finds numbers whose total is constant, or a multiple of a scale. It returns the computed
-// totals that are such multiples by themselves. Equations about those would only restate the sum,
-// or relate it to something else that happens to depend on the same scale.
+// sums proposes rules for numeric terms whose total is constant, or is a multiple of one of
+// p.scales.
+//
+// If the values of a single term add up to such a multiple, the result includes the term for that
+// total, such as the sum of `Chips`. The caller leaves these totals out of equations. An equation
+// about one would only restate the sum, or relate it to something else that happens to depend on
+// the same scale.
 func (p *proposer) sums() (explained []*term) {
 	numbers := p.addends()
 	for _, terms := range p.conserved(numbers, wholeTotal) {
@@ -58,7 +64,8 @@ func (p *proposer) sums() (explained []*term) {
 
 func wholeTotal(f *frame, t *term) uint64 { return uint64(int64(total(f.items(t)))) }
 
-// multiples returns the sums of numbers that appear to be a positive integer multiple of per.
+// multiples returns a probe for each set of terms in numbers whose total appears to be a positive
+// integer multiple of the term per.
 func (p *proposer) multiples(numbers []*term, per *term) (sums []probe) {
 	// A ratio is evident only from two different nonzero values of per.
 	var base *frame

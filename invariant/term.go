@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// An op is the operation that derives a term from its parent.
+// An op is the operation that derives a term from its parent term, such as selecting a field or
+// taking the length.
 type op uint8
 
 const (
@@ -24,7 +25,8 @@ const (
 
 var opWords = [...]string{opLength: "the length of", opSum: "the sum of", opTotal: "the total of", opKeys: "the keys of", opPhase: "the phase"}
 
-// A term is an expression that has zero or more values in a state.
+// A term is an expression that a rule can refer to, such as `Players.*.Score` or the length of
+// `Deck`. It has zero or more values in a state.
 type term struct {
 	termKey
 	index  int
@@ -52,10 +54,11 @@ func (t *term) String() string {
 // single reports whether t has exactly one value in a state.
 func (t *term) single() bool { return t.scope.op == opRoot }
 
-// under reports whether t is u or is derived from u.
+// under reports whether t is u or is derived from u, as `Players.*.Score` is from `Players`.
 func (t *term) under(u *term) bool { return t != nil && (t == u || t.parent.under(u)) }
 
-// terms interns terms, so that the values of each are computed once per state.
+// terms is a set of terms in which each expression occurs only once, so that its values are
+// computed only once per state.
 type terms struct {
 	root  *term
 	all   []*term
@@ -105,7 +108,7 @@ func escape(s, special string) string {
 	return s
 }
 
-// item is one value of a term.
+// item is one value of a term in a state, with its location.
 type item struct {
 	at uint64 // a hash of the indexes and keys that lead to it
 	v  any
@@ -120,7 +123,8 @@ type column struct {
 	has    bool           // some object has the field
 }
 
-// A frame is a state with the columns that have been computed for it so far.
+// A frame is a state that is being measured. It caches the values of each term, which are computed
+// when they are first needed.
 type frame struct {
 	cell
 	doc     map[string]any
@@ -128,8 +132,8 @@ type frame struct {
 	before  *frame // the previous state; nil if no event produced this one
 }
 
-// A cell holds the properties of a state that conditions can test. Without an event, only phase is
-// set.
+// A cell holds the properties of a state that a rule's condition can test: the previous phase, the
+// event that produced the state, and the phase. If no event produced the state, only phase is set.
 type cell struct{ from, event, phase string }
 
 // set resets f for another state, reusing its memory.
@@ -172,8 +176,9 @@ func (f *frame) fill(c *column, t *term) {
 
 func (c *column) add(at uint64, v any) { c.items = append(c.items, item{at, v}) }
 
-// derive adds the values that are derived from one value of the parent. Terms with the same scope
-// get their values in the same order.
+// derive applies the operation of t to one value of t's parent term, and appends the results to c.
+// Terms that range over the same * get their values in the same order, so that they can be paired
+// by index.
 func (c *column) derive(t *term, of item) {
 	switch t.op {
 	case opField:
@@ -223,7 +228,8 @@ func total(items []item) (sum float64) {
 	return sum
 }
 
-// name formats a term for one of its values, replacing each * with that value's index or key.
+// name returns the name of one value of t, for a message. The argument at identifies the value.
+// Each * in the path is replaced with the value's index or key, as in `Players.2.Score`.
 func (f *frame) name(t *term, at uint64) string {
 	if t.op == opKeys {
 		return "a key of `" + t.path + "`"

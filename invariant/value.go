@@ -141,7 +141,7 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// hashText is FNV-1a.
+// hashText returns the 64-bit FNV-1a hash of s.
 func hashText[T string | []byte](s T) uint64 {
 	h := uint64(14695981039346656037)
 	for i := range len(s) {

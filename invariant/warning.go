@@ -2,17 +2,19 @@ package invariant
 
 import "fmt"
 
-// Learn warns if more than one correct machine in warnOneIn may break a rule. It recommends enough
-// machines for one in aimOneIn, so that following the advice usually removes the warning.
+// Learn warns if it estimates that more than one in warnOneIn correct machines would break a
+// learned rule. The warning recommends enough machines to lower that rate to one in aimOneIn, so
+// that following the advice usually removes the warning.
 const (
 	warnOneIn = 50
 	aimOneIn  = 100
 	margin    = 2 // outliers assumed beyond those seen, because a sample may miss them by luck
 )
 
-// outliers counts the machines of the second half that are the only one to break some claim. Each
-// would have raised a false alarm if the rules had been learned without it, so their share
-// estimates the false alarm rate for new machines (leave-one-out cross-validation).
+// outliers counts the tested machines that are the only machine to break some claim. Each would
+// have raised a false alarm if the rules had been learned without it. Their share of the tested
+// machines therefore estimates the false alarm rate for new machines (leave-one-out
+// cross-validation).
 func outliers(claims []*learned) int {
 	machines := map[int]bool{}
 	for _, c := range claims {

@@ -144,7 +144,8 @@ func (w *Watcher) Run(ctx context.Context, db *savepoint.DB) error {
 	return context.Cause(ctx)
 }
 
-// A pacer sleeps in proportion to the time spent working.
+// A pacer limits the processor time that Watcher.Run uses, by sleeping in proportion to the time
+// spent working.
 type pacer struct {
 	since  time.Time
 	worked time.Duration
@@ -207,8 +208,8 @@ func (w *Watcher) check(s *state, f *frame) {
 	w.stats.Checked++
 }
 
-// add lists a violation unless its machine is already listed for that rule, and reports whether it
-// did.
+// add adds v to the violations that List returns, and reports whether it did. It does nothing if
+// the same machine is already listed for the same rule.
 func (w *Watcher) add(v Violation) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -265,8 +266,9 @@ func (w *Watcher) health() []report.HealthReason {
 	return []report.HealthReason{{Status: report.Degraded, What: "invariant", Text: text}}
 }
 
-// violations returns the rules that a state breaks. It includes no values from the state, because
-// the report is stored where Redact cannot reach it.
+// violations implements Hooks.Violations. It returns the rules that a recovered state breaks. The
+// result includes no values from the state, because it is stored in the recovery report, which
+// Redact cannot rewrite.
 func (w *Watcher) violations(s savepoint.State[savepoint.Doc]) (rules []string) {
 	if s.Kind == w.rules.kind && s.Seq > 0 {
 		for rule := range w.rules.violations(new(frame).set(w.rules.terms, s.Value, cell{phase: s.Phase})) {

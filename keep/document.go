@@ -40,7 +40,8 @@ func (d *Document) bytes() []byte {
 	return d.b
 }
 
-// current returns the document as the registered version has it.
+// current returns the encoded game in the registered version of the kind. A document that was
+// migrated in memory also carries its form before the migration, which current omits.
 func (d *Document) current() []byte {
 	doc, _ := patch.SplitOrigin(d.bytes())
 	return doc
@@ -49,8 +50,9 @@ func (d *Document) current() []byte {
 // empty reports whether d is the state before the first save.
 func (d *Document) empty() bool { return len(d.current()) == 1 }
 
-// meta is what the functions of a Kind returned for a game. It is stored in the document, so that
-// writes need not decode the game, and tools that lack its type know it too.
+// meta holds the results of a Kind's Deadline, Labels and Phase functions for a game, and the
+// Kind's version. It is stored in the game's document, so that writes need not decode the game, and
+// so that tools without the game's type can read these values.
 type meta struct {
 	Deadline time.Time `msgpack:"deadline"`
 	Labels   []string  `msgpack:"labels"`
@@ -58,7 +60,7 @@ type meta struct {
 	Version  string    `msgpack:"version"` // of the Kind; "" after a migration by a different version
 }
 
-// append appends m as a map without its zero fields.
+// append appends m to b as a msgpack map, omitting the fields that are zero.
 func (m meta) append(b []byte) []byte {
 	header := len(b)
 	b = codec.AppendMap(b, 0)
@@ -84,7 +86,8 @@ func (m meta) append(b []byte) []byte {
 	return b
 }
 
-// storedMeta returns the meta in d, or the zero meta if it has no valid one.
+// storedMeta returns the phase, labels, deadline and version that are stored in d. It returns the
+// zero meta if they are missing or malformed.
 func (d *Document) storedMeta() (m meta) {
 	b := d.bytes()
 	if i, ok := codec.Lookup(b, 0, graph.MetaKey); !ok || codec.Unmarshal(b[i:codec.Skip(b, i, 1)], &m) != nil {
@@ -98,8 +101,10 @@ func (d *Document) storedMeta() (m meta) {
 // [savepoint.DB.Events] and [savepoint.DB.Feed] return that document.
 type Patch struct {
 	b       []byte
-	outline patch.Outline   // of the document that b was just computed from
-	kind    *bridge.Patched // set only in the prototype, which takes it to savepoint.Register
+	outline patch.Outline // of the document that b was just computed from
+	// kind is set only in the Patch that is listed in savepoint.Kind.Events. That Patch carries the
+	// description of the game's type to savepoint.Register.
+	kind *bridge.Patched
 }
 
 // MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not

@@ -99,7 +99,8 @@ func init() {
 	}
 }
 
-// documentKind returns a kind whose phases and labels are those that metaOf returns.
+// documentKind returns a savepoint.Kind whose states are Documents and whose events are Patches.
+// The kind gets the phase, labels and deadline of a state from metaOf.
 func documentKind(name string, p *bridge.Patched, metaOf func(*Document) meta) savepoint.Kind[Document] {
 	return savepoint.Kind[Document]{
 		Name:   name,
@@ -120,7 +121,8 @@ type gameType[T any] struct {
 	migrations []migration
 }
 
-// compile checks k. The error is a *savepoint.KindError.
+// compile validates k, and returns the gameType that encodes and decodes its games. Any error is a
+// *savepoint.KindError.
 func (k Kind[T]) compile() (*gameType[T], error) {
 	k.Version = cmp.Or(k.Version, savepoint.V(1, 0, 0))
 	options := graph.Options{Skip: k.Skip, Without: k.Without, Packages: k.Packages, External: k.External}
@@ -169,7 +171,8 @@ func (k Kind[T]) machineKind() (savepoint.Kind[Document], error) {
 	return g.machines(), nil
 }
 
-// machines returns the kind under which the documents are stored.
+// machines returns the savepoint.Kind that stores the games, with one Document as the state of each
+// machine.
 func (g *gameType[T]) machines() savepoint.Kind[Document] {
 	k := documentKind(g.Name, &bridge.Patched{
 		Type:  reflect.TypeFor[*T](),
@@ -197,7 +200,8 @@ func (g *gameType[T]) machines() savepoint.Kind[Document] {
 	return k
 }
 
-// resume calls Kind.Resume on the game of a document. savepoint turns a panic into an error.
+// resume decodes the game in d, calls Kind.Resume on it, and encodes the result back into d. It
+// panics on failure, and package savepoint turns the panic into an error.
 func (g *gameType[T]) resume(d *Document, paused time.Duration) {
 	ids := &graph.Identities{Deterministic: true}
 	game, err := g.decode(d.current(), ids)
@@ -210,7 +214,8 @@ func (g *gameType[T]) resume(d *Document, paused time.Duration) {
 	}
 }
 
-// reachable returns for each phase the phases that any number of legal changes lead to.
+// reachable returns the transitive closure of legal: for each phase, all phases that a series of
+// legal changes can reach.
 func reachable(legal map[string][]string) map[string][]string {
 	if legal = maps.Clone(legal); legal != nil && legal[""] == nil { // "" is the phase before the first save.
 		legal[""] = slices.Sorted(maps.Keys(legal))
@@ -230,7 +235,8 @@ func reachable(legal map[string][]string) map[string][]string {
 	return all
 }
 
-// checkMove returns an error unless one move may lead from a machine's state to a document.
+// checkMove returns an error if Kind.Legal does not allow a direct change from the current phase of
+// m to the phase in doc.
 func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte) error {
 	if g.Legal == nil || m.State().empty() {
 		return nil
@@ -242,19 +248,20 @@ func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte) erro
 	return nil
 }
 
-// encode appends the document of a game.
+// encode encodes a game as a document, and appends it to dst.
 func (g *gameType[T]) encode(dst []byte, game *T, ids *graph.Identities) ([]byte, error) {
 	var buf [128]byte
 	return g.codec.Encode(dst, game, g.describe(game).append(buf[:0]), ids)
 }
 
-// decode returns the game of a document, without calling Attach.
+// decode decodes a document into a new game. It does not call Kind.Attach.
 func (g *gameType[T]) decode(doc []byte, ids *graph.Identities) (*T, error) {
 	game := new(T)
 	return game, g.codec.Decode(doc, game, ids)
 }
 
-// describe calls the functions of the Kind.
+// describe calls the Kind's Phase, Labels and Deadline functions on a game, and returns their
+// results.
 func (g *gameType[T]) describe(game *T) meta {
 	m := meta{Version: g.version}
 	if g.Phase != nil {
@@ -269,8 +276,9 @@ func (g *gameType[T]) describe(game *T) meta {
 	return m
 }
 
-// metaOf returns what describe returns for the game of a document. That is stored in the document,
-// unless a different version wrote it.
+// metaOf returns the phase, labels and deadline of the game in d. It uses the values that are
+// stored in d, unless a different version of the kind wrote them. In that case it decodes the game
+// and computes them again.
 func (g *gameType[T]) metaOf(d *Document) meta {
 	stored := d.storedMeta()
 	if stored.Version == g.version || d.empty() {

@@ -9,20 +9,22 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// A life lasts from the creation of a stored game until a new game takes its ID. It lets Send tell
-// a game that was deleted from its successor.
+// A life represents one stored game, from its creation until a new game takes its ID. It lets Send
+// distinguish a deleted game from a later game with the same ID.
 type life struct {
 	id    string
 	ended atomic.Bool
 }
 
-// lives holds the current life of each ID, for as long as a game in memory belongs to it.
+// lives maps each ID to the life of the latest game that was stored under it. An entry is removed
+// when no game in memory refers to that life anymore.
 type lives struct {
 	mu   sync.Mutex
 	byID map[string]weak.Pointer[life]
 }
 
-// of returns the current life of an ID. If created is set, that is a new one.
+// of returns the current life of an ID. created means that a new game is being stored under the ID;
+// the previous life then ends, and a new one is returned.
 func (ls *lives) of(id string, created bool) *life {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -45,7 +47,8 @@ func (ls *lives) of(id string, created bool) *life {
 	return l
 }
 
-// A link ties a game in memory to the life that it was loaded from or saved to.
+// A link records which stored game (which life of an ID) a game in memory was loaded from or saved
+// to.
 type link struct {
 	life *life
 	ack  *savepoint.Ack // of the save, unless that is known to have succeeded
@@ -64,7 +67,9 @@ func (k *link) result() (done, ok bool) {
 	}
 }
 
-// join records a load or a save of the game. l is nil if the save has not reached the stored game.
+// join records that the game in memory was loaded from or saved to the stored game l. ack belongs
+// to the save, and is nil for a load or a finished save. l is nil if a save ended before it got to
+// write; join then does nothing.
 func (t *tracked) join(l *life, ack *savepoint.Ack) {
 	if l == nil {
 		return

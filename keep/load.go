@@ -131,7 +131,8 @@ func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.P
 
 var errNoGame = errors.New("there is no game before the first save")
 
-// game converts the result of a read.
+// game takes the results of reading a stored document, and returns them with the document decoded
+// into a new game. It calls Kind.Attach on that game.
 func (s *Store[T]) game(state savepoint.State[Document], err error) (savepoint.State[*T], error) {
 	result := savepoint.State[*T]{Head: state.Head}
 	if err != nil {
@@ -158,7 +159,7 @@ func (s *Store[T]) decode(id string, d *Document, ids *graph.Identities) (*T, er
 	return game, nil
 }
 
-// misfit returns the error for a stored game that does not fit T.
+// misfit returns the error for a stored game that cannot be decoded into T.
 func (s *Store[T]) misfit(id string, err error) error {
 	return s.errorf("load", id, classified{classified{err, savepoint.ErrShape}, savepoint.ErrProgram})
 }

@@ -35,7 +35,8 @@ type Migration struct {
 	Down any
 }
 
-// A migration is a Migration that works on documents.
+// A migration is a Migration whose Up and Down have been converted to functions on documents, as
+// package savepoint requires.
 type migration struct {
 	savepoint.Migration
 	input *graph.Codec // of Up; nil if it takes a Doc
@@ -56,7 +57,8 @@ func (m Migration) compile(codecOf func(reflect.Type) *graph.Codec) (compiled mi
 	return compiled, nil
 }
 
-// converter returns an Up or a Down as a function of documents, and the codec of its argument.
+// converter wraps fn, which is a Migration's Up or Down, as a function on documents. It also
+// returns the codec for fn's argument type, or nil if fn already takes a document.
 func converter(fn any, codecOf func(reflect.Type) *graph.Codec) (_ docFunc, input *graph.Codec, err error) {
 	v := reflect.ValueOf(fn)
 	if v.Kind() == reflect.Func && !v.IsNil() {
@@ -72,7 +74,9 @@ func converter(fn any, codecOf func(reflect.Type) *graph.Codec) (_ docFunc, inpu
 	return nil, nil, fmt.Errorf("is a %T: use a func(*Old) (*New, error) or a func(savepoint.Doc) (savepoint.Doc, error)", fn)
 }
 
-// keepingMeta hides a document's meta from convert, and marks it as outdated in the result.
+// keepingMeta wraps convert so that it does not see the document's meta entry, which holds the
+// phase, labels and deadline. The wrapper puts the entry back into the result without its version,
+// so that the values are computed again.
 func keepingMeta(convert docFunc) docFunc {
 	return func(d savepoint.Doc) (savepoint.Doc, error) {
 		if len(d) == 0 { // the state before the first save
@@ -117,7 +121,8 @@ func structConverter(fn reflect.Value, input, output *graph.Codec) docFunc {
 	}
 }
 
-// normalize implements bridge.Patched.Normalize.
+// normalize implements bridge.Patched.Normalize. It decodes a migrated document into a T and
+// encodes it again, which fails if the document does not fit T.
 func (g *gameType[T]) normalize(doc []byte) (_ []byte, err error) {
 	if len(doc) == 1 { // the state before the first save
 		return doc, nil
@@ -135,7 +140,9 @@ func (g *gameType[T]) normalize(doc []byte) (_ []byte, err error) {
 	return g.encode(nil, game, ids)
 }
 
-// losses implements bridge.Patched.Losses.
+// losses implements bridge.Patched.Losses. It lists the data that games with the stored shape may
+// contain, and that the type that reads them cannot hold. That type is the argument of the
+// migration between the versions from and to, or T if there is no such migration.
 func (g *gameType[T]) losses(stored string, from, to uint64) (losses []bridge.Loss, err error) {
 	reader, prefix := g.codec, ""
 	for _, m := range g.migrations {
@@ -153,7 +160,8 @@ func (g *gameType[T]) losses(stored string, from, to uint64) (losses []bridge.Lo
 	return losses, err
 }
 
-// acceptLoss implements bridge.Patched.AcceptLoss.
+// acceptLoss implements bridge.Patched.AcceptLoss. It allows decoding to drop the named data, both
+// for T and for the arguments of the migrations.
 func (g *gameType[T]) acceptLoss(name string) {
 	g.codec.AcceptLoss(name)
 	for _, m := range g.migrations {

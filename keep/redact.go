@@ -45,7 +45,9 @@ func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta 
 	})
 }
 
-// A redaction follows the stored and the redacted history of a game side by side.
+// A redaction is the state of one Redact call. As it goes through a game's records, it keeps both
+// the original and the redacted state, so that it can compute each new patch from the previous
+// redacted state.
 type redaction[T any] struct {
 	store    *Store[T]
 	id       string
@@ -54,7 +56,8 @@ type redaction[T any] struct {
 	redacted []byte
 }
 
-// record rewrites the next record.
+// record redacts the game's next record. It applies the record to the original state, redacts the
+// result, and replaces the record's event with one that produces the redacted state.
 func (r *redaction[T]) record(rec *savepoint.AnyRecord) error {
 	if err := rec.Event.(savepoint.Event[Document]).Apply(&r.stored, rec.Meta); err != nil {
 		return err
@@ -72,7 +75,8 @@ func (r *redaction[T]) record(rec *savepoint.AnyRecord) error {
 	return nil
 }
 
-// redact returns the stored state after fn, and whether fn has changed it.
+// redact calls the caller's function fn on a copy of the game in r.stored. It returns the encoded
+// result, and reports whether fn changed the game.
 func (r *redaction[T]) redact(meta *savepoint.Meta) (doc []byte, changed bool, err error) {
 	ids := &graph.Identities{Deterministic: true}
 	game, err := r.store.decode(r.id, &r.stored, ids)

@@ -21,8 +21,8 @@ import (
 // lock is the lock that guards the game. You may call Send with or without holding it. The Store
 // takes the lock to read the game and to call send, so send must not take it. The Store does not
 // hold the lock while it waits for the disk. The send functions of one game are called in order,
-// and those of several moves may share one save. Encode the message before you call Send, because
-// the game may have changed when send runs. If send is nil, the game is only saved.
+// and one save may cover several moves. Encode the message before you call Send, because the game
+// may have changed when send runs. If send is nil, the game is only saved.
 //
 // lock may be nil, for example if a single goroutine owns the game. Send then does not save the
 // game, and send waits for your next [Store.Save]. So call Save after the game's last Send. With or
@@ -65,8 +65,9 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 
 const maxWaiting = 1 << 16
 
-// An outbox holds the sends of one game. They are numbered from 0, and are called in order, by one
-// goroutine at a time that holds the game's lock. That may be a read lock.
+// An outbox holds the sends of one game: the functions that were passed to Store.Send, and that
+// wait for a save. Sends are numbered from 0. They are called in order, by one goroutine at a time.
+// That goroutine holds the game's lock, which may be a read lock.
 type outbox struct {
 	mu       sync.Mutex
 	id       string // of the latest Send
@@ -79,24 +80,27 @@ type outbox struct {
 	emptied  chan struct{} // see whenEmpty
 
 	ack     *savepoint.Ack // of the latest save by flush
-	covered uint64         // the sends before this number wait for ack only
+	covered uint64         // the save of ack includes the sends before this number
 }
 
-// latest returns the ID of the latest send, and the number of the next.
+// latest returns the game ID that was passed to the latest Store.Send, and the number that the next
+// send function will get.
 func (o *outbox) latest() (id string, end uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.id, o.done + uint64(len(o.waiting))
 }
 
-// idle reports whether no send is waiting.
+// idle reports whether no send function is waiting to be called.
 func (o *outbox) idle() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.waiting) == 0
 }
 
-// release makes the sends before end due, and reports whether the caller is the one to call them.
+// release marks the send functions with numbers below end as due, because their save is durable. It
+// reports whether the caller must now call them. The result is false if none is due, or if another
+// goroutine is already calling them.
 func (o *outbox) release(end uint64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -107,7 +111,8 @@ func (o *outbox) release(end uint64) bool {
 	return true
 }
 
-// next removes the first send if it is due. If not, the caller must stop calling.
+// next removes and returns the first send function if it is due, which means that its save is
+// durable. Otherwise ok is false, and the caller must stop calling send functions.
 func (o *outbox) next() (send func(), ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -122,7 +127,7 @@ func (o *outbox) next() (send func(), ok bool) {
 	return send, true
 }
 
-// discard removes the sends that are not due.
+// discard drops the send functions that are still waiting for a save, without calling them.
 func (o *outbox) discard() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -143,7 +148,7 @@ func (o *outbox) reset() {
 	o.waiting, o.overflow, o.emptied = nil, 0, nil
 }
 
-// whenEmpty returns a channel that is closed once no send is waiting.
+// whenEmpty returns a channel that is closed once no send function is waiting.
 func (o *outbox) whenEmpty() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -154,7 +159,8 @@ func (o *outbox) whenEmpty() <-chan struct{} {
 	return c
 }
 
-// stopFlushing ends the flush unless there is more to do, and reports whether it has.
+// stopFlushing reports whether the goroutine that runs Store.flush must exit, because no send
+// function is waiting. If so, it clears o.flushing, so that the next Send starts a new goroutine.
 func (o *outbox) stopFlushing() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -162,9 +168,9 @@ func (o *outbox) stopFlushing() bool {
 	return !o.flushing
 }
 
-// deliver calls the sends before end. The caller holds the game's lock. A panic in one of them,
-// such as for a connection that has gone in the meantime, must not cost the other players their
-// messages.
+// deliver calls the waiting send functions with numbers below end. The caller holds the game's
+// lock. If a function panics, for example because its connection has been closed, deliver logs the
+// panic and continues, so that the other players still get their messages.
 func (s *Store[T]) deliver(id string, o *outbox, end uint64) {
 	if !o.release(end) {
 		return
@@ -189,8 +195,9 @@ func recovered(fn func()) (err error) {
 	return nil
 }
 
-// settle calls the sends whose save has succeeded, and discards those whose changes are being taken
-// back. The caller holds the game's lock, and has waited for the game's writes.
+// settle empties the outbox when a game is reloaded. It calls the send functions whose save has
+// succeeded, and discards the others, because the reload undoes their moves. The caller holds the
+// game's lock, and has waited for the game's pending writes.
 func (s *Store[T]) settle(id string, o *outbox) {
 	o.mu.Lock()
 	ack, covered := o.ack, o.covered
@@ -201,13 +208,14 @@ func (s *Store[T]) settle(id string, o *outbox) {
 	o.discard()
 }
 
-// The pauses between the attempts to save a game.
+// The shortest and the longest pause before a failed save is retried.
 const (
 	firstRetry = 100 * time.Millisecond
 	lastRetry  = 10 * time.Second
 )
 
-// flush saves a game and calls its sends until none is left.
+// flush runs in a goroutine that Send starts. It repeatedly saves the game and calls the waiting
+// send functions, until none is left.
 func (s *Store[T]) flush(game *T, lock sync.Locker) {
 	t := s.track(game)
 	for pause := firstRetry; !t.outbox.stopFlushing(); {
@@ -233,7 +241,8 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 	}
 }
 
-// flushOnce saves a game under the ID of its latest send, which it returns.
+// flushOnce saves a game, waits until the save is durable, and calls the send functions that waited
+// for it. It saves the game under the ID that was passed to the latest Send, and returns that ID.
 func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, err error) {
 	ctx, o := context.Background(), &t.outbox
 	var ack *savepoint.Ack

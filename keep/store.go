@@ -104,7 +104,8 @@ func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint
 	return s.start(ctx, id, game, true, opts...)
 }
 
-// start implements Go. Unless revive is set, it stores nothing for a game that has been deleted.
+// start implements Go. If the game has been deleted since it was loaded or saved, start creates it
+// again if revive is set, and otherwise stores nothing.
 func (s *Store[T]) start(ctx context.Context, id string, game *T, revive bool, opts ...savepoint.WriteOption) *savepoint.Ack {
 	t := s.track(game)
 	v, err := s.read(id, game, t)
@@ -133,7 +134,7 @@ type saving[T any] struct {
 	life    *life   // set by write
 }
 
-// read begins a save.
+// read begins a save by encoding the game. The write method of the result stores that encoding.
 func (s *Store[T]) read(id string, game *T, t *tracked) (saving[T], error) {
 	v := saving[T]{store: s, id: id, game: game, tracked: t, number: t.reads.Add(1), buf: s.buffers.Get().(*[]byte)}
 	if err := s.encode(v.buf, game, t); err != nil {
@@ -178,7 +179,8 @@ func (s *Store[T]) encode(buf *[]byte, game *T, t *tracked) error {
 	return nil
 }
 
-// classified is an error that also matches one of package savepoint, without repeating its text.
+// classified wraps an error so that errors.Is also matches class, a sentinel error such as
+// savepoint.ErrShape. The message does not include the text of class.
 type classified struct {
 	error
 	class error
@@ -186,7 +188,9 @@ type classified struct {
 
 func (c classified) Unwrap() []error { return []error{c.error, c.class} }
 
-// write makes doc the state of a machine.
+// write stores doc as the new state of m. It normally appends a patch against the current state,
+// and stores nothing if the game is unchanged. It saves the full document if the game is new, or if
+// the patch is too large or does not reproduce doc.
 func (s *Store[T]) write(m *savepoint.Machine[Document], doc []byte) error {
 	if old := m.State(); !old.empty() {
 		p, outline := patch.DiffOutlined(old.current(), doc)
@@ -194,7 +198,8 @@ func (s *Store[T]) write(m *savepoint.Machine[Document], doc []byte) error {
 			return nil
 		}
 		if len(p) <= s.maxPatch {
-			// The patch has been applied as a load would apply it, so the comparison covers both.
+			// Append applies the patch as a load would, so comparing the result with doc verifies
+			// both computing and applying the patch.
 			if err := m.Append(Patch{b: p, outline: outline}); err != nil || bytes.Equal(m.State().b, doc) {
 				return err
 			}
@@ -203,8 +208,9 @@ func (s *Store[T]) write(m *savepoint.Machine[Document], doc []byte) error {
 	return m.Save(Document{doc})
 }
 
-// onlyMeta reports whether a patch leaves all fields of the game as they are. Against a document of
-// another version, such a patch is no change, and must not become a step of undo.
+// onlyMeta reports whether the patch p changes only the document's meta entry, and no field of the
+// game. If another version of the kind wrote the stored document, such a patch is not stored: the
+// game is unchanged, and an undo would count the patch as a save.
 func onlyMeta(p []byte) bool {
 	n, _, _ := codec.ReadMap(p, 0)
 	_, found := codec.Lookup(p, 0, graph.MetaKey)

@@ -8,7 +8,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/graph"
 )
 
-// tracked is what a Store knows about a game in memory. It is released together with the game.
+// tracked holds the data that a Store keeps for each game in memory. It is released when the game
+// is garbage collected.
 type tracked struct {
 	ids    graph.Identities // from the latest save or load
 	outbox outbox
@@ -16,7 +17,7 @@ type tracked struct {
 	reads  atomic.Uint64        // counts the saves that have begun to read the game
 }
 
-// track returns the tracked of a game, which it creates if necessary.
+// track returns the Store's data for a game in memory, creating it on first use.
 func (s *Store[T]) track(game *T) *tracked {
 	key, all := weak.Make(game), s.tracked
 	t, known := all.Load(key)

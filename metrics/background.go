@@ -2,7 +2,8 @@ package metrics
 
 import "github.com/liap-tui/savepoint/report"
 
-// feeds adds the metrics for feed readers. Most of them describe projections.
+// feeds adds the metrics for the readers of the change feed. Most of these metrics apply only to
+// projections.
 func (c *collection) feeds(all map[string]report.FeedStats) {
 	add := adder(c, "reader", all)
 	add("savepoint_feed_behind_records", "Upper bound on the number of records after a feed reader's saved position.", Gauge,

@@ -37,8 +37,9 @@ func LabelsOf[S Source](databases []S) []string {
 	return labelValues(paths)
 }
 
-// labelValues returns names as valid UTF-8 and without duplicates, either of which would make
-// Prometheus reject a scrape. The first use of a valid name keeps it.
+// labelValues converts names to label values that are valid UTF-8 and distinct, because Prometheus
+// would otherwise reject the scrape. The first occurrence of a valid name is unchanged. Duplicates
+// get a suffix such as #2.
 func labelValues(names []string) []string {
 	values, taken := make([]string, len(names)), make(map[string]bool, len(names))
 	var rest []int
@@ -186,8 +187,8 @@ func (c *collection) histograms(name, help, label string, all map[string]report.
 	c.add(m)
 }
 
-// operations lists the keys of report.Stats.Errors. Each has a sample from the start, because
-// Prometheus would miss the first error if the series only appeared with it.
+// operations lists the keys of report.Stats.Errors. Each operation is reported even while its count
+// is 0, because Prometheus would miss the first error if the series only appeared with that error.
 var operations = []string{"append", "at", "compact", "delete", "flush", "fork", "load", "mark", "migrate", "recover", "save", "snapshot",
 	"unarchive", "update", "view"}
 

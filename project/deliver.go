@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/projection"
 )
 
-// failure is what Run remembers of failed calls of the handler.
+// failure records the recent failures of the handler, which determine how Run retries the records.
 type failure struct {
 	batchEnd uint64 // a batch that ended here failed transiently, and is retried as it was
 	singly   uint64 // records up to here are delivered one at a time
@@ -20,7 +20,8 @@ type failure struct {
 	err      error  // its last error
 }
 
-// handle passes the items of a page to the handler and to Aside.
+// handle processes one page of the feed. It passes the records to the handler in batches, or to
+// Options.Aside if they cannot be processed, and saves the position after each batch.
 func (r *run) handle(ctx context.Context, p page) error {
 	if len(p.Items) > 0 {
 		r.busy()
@@ -50,8 +51,9 @@ func (r *run) handle(ctx context.Context, p page) error {
 	return nil
 }
 
-// nextBatch returns the records for the next call of the handler, and how many items they cover,
-// including ignored ones. n is 0 if the first item cannot be delivered.
+// nextBatch returns the records for the next call of the handler, taken from the start of items. n
+// is the number of items consumed, including the ones that the projection ignores. n is 0 if the
+// first item cannot be delivered.
 func (r *run) nextBatch(items []item) (n int, records []savepoint.AnyRecord) {
 	f := &r.failure
 	for ; n < len(items); n++ {
@@ -71,7 +73,8 @@ func (r *run) nextBatch(items []item) (n int, records []savepoint.AnyRecord) {
 	return n, records
 }
 
-// reads reports whether the projection wants a kind. The kind of a corrupt record may be unknown.
+// reads reports whether the projection receives the records of a kind. It returns true for "",
+// which is the kind of a corrupt record whose real kind is unknown.
 func (r *run) reads(kind string) bool {
 	return len(r.Kinds) == 0 || kind == "" || slices.Contains(r.Kinds, kind)
 }
@@ -111,7 +114,8 @@ func (r *run) call(ctx context.Context, records []savepoint.AnyRecord) (err erro
 	return r.fn(ctx, records)
 }
 
-// reject deals with an item that cannot go to the handler. If it returns nil, the item is skipped.
+// reject deals with an item that cannot be passed to the handler, usually by passing it to
+// Options.Aside. If reject returns nil, the projection skips the item.
 func (r *run) reject(ctx context.Context, it *item) error {
 	why := it.Err
 	switch it.State {
@@ -142,7 +146,8 @@ func (r *run) reject(ctx context.Context, it *item) error {
 	return nil
 }
 
-// setAside passes a record to Aside. Without one, it returns why.
+// setAside passes a record that cannot be processed to Options.Aside, with the reason why. If Aside
+// is nil, setAside returns that reason as its error.
 func (r *run) setAside(ctx context.Context, record savepoint.AnyRecord, why error) (err error) {
 	if r.Aside == nil {
 		return describe(&record.Meta, why)
@@ -154,7 +159,8 @@ func (r *run) setAside(ctx context.Context, record savepoint.AnyRecord, why erro
 	return r.Aside(record, why)
 }
 
-// describe adds to err which record it is about, if any.
+// describe prefixes err with the seq, machine and position of the record m. It returns err
+// unchanged if m has no position.
 func describe(m *savepoint.Meta, err error) error {
 	if m.Pos == 0 {
 		return err

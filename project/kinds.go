@@ -20,14 +20,15 @@ const (
 
 var errUnregistered = errors.New("not registered")
 
-// takesDocuments reports whether the program has turned out to work without registered kinds.
+// takesDocuments reports whether the handler receives events as documents instead of Go types. That
+// is the case if the application has registered no kind at all, even after a wait of documentWait.
 func (r *run) takesDocuments() bool {
 	r.documents = r.documents && len(r.source.Kinds()) == 0
 	return r.documents
 }
 
-// awaitListed waits until all of Options.Kinds are registered. Before that, the records of a
-// renamed kind still carry its former name and would be ignored.
+// awaitListed waits until every kind in Options.Kinds is registered. Until a renamed kind is
+// registered, its records carry the former name, so the projection would wrongly ignore them.
 func (r *run) awaitListed(ctx context.Context) error {
 	for _, kind := range r.Kinds {
 		registered, err := r.await(ctx, kind, func(time.Duration) bool {
@@ -42,7 +43,8 @@ func (r *run) awaitListed(ctx context.Context) error {
 }
 
 // awaitKind waits for the kind of a record to be registered. It returns errReread if the record can
-// be delivered now, and errUnregistered if it cannot. Each kind is waited for only once.
+// now be read again and delivered, and errUnregistered if the wait timed out. It waits only once
+// for each kind.
 func (r *run) awaitKind(ctx context.Context, kind string) error {
 	if !r.absent[kind] {
 		ready, err := r.await(ctx, kind, func(waited time.Duration) bool {
@@ -63,7 +65,9 @@ func (r *run) awaitKind(ctx context.Context, kind string) error {
 	return fmt.Errorf("kind %q is %w: register it, or skip its records with Options.Kinds or Options.Aside", kind, errUnregistered)
 }
 
-// await polls ready for up to registerWait, and shows the wait in the log and in Health.
+// await waits for a kind to be registered, by polling ready until it returns true or registerWait
+// has passed. It returns whether ready returned true. The wait is reported in the log and in
+// DB.Health.
 func (r *run) await(ctx context.Context, kind string, ready func(waited time.Duration) bool) (bool, error) {
 	if ready(0) {
 		return true, nil
@@ -82,7 +86,8 @@ func (r *run) await(ctx context.Context, kind string, ready func(waited time.Dur
 	return false, nil
 }
 
-// reportEventless reports each registered kind that keeps no events, once.
+// reportEventless reports the kinds whose writes the projection cannot see because they store no
+// events. It reports each such kind once per Run.
 func (r *run) reportEventless(ctx context.Context) error {
 	for kind, keepsEvents := range r.source.Kinds() {
 		if keepsEvents || r.eventless[kind] || !r.reads(kind) {

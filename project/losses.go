@@ -11,8 +11,9 @@ import (
 
 type machine struct{ kind, id string }
 
-// removal is the extent of a reported compaction. Some engines return an item for every removed
-// record, and one report covers them all.
+// removal describes the records of one machine that a compaction removed, and whose loss has
+// already been reported. Some engines return an item for every removed record, and this prevents a
+// separate report for each.
 type removal struct {
 	lastSeq uint64
 	headPos uint64 // later positions may belong to a new machine with the same ID
@@ -27,7 +28,9 @@ func (r *run) alreadyReported(it *item) bool {
 	return it.Record.Seq <= removed.lastSeq && it.Record.Pos <= removed.headPos
 }
 
-// forgetPassed drops the removals that end within items.
+// forgetPassed deletes the entries of r.compacted that are no longer needed, because the last
+// removed record of their machine has now been processed. items are the items that were just
+// processed.
 func (r *run) forgetPassed(items []item) {
 	for i := range items {
 		m := &items[i].Record.Meta
@@ -37,8 +40,8 @@ func (r *run) forgetPassed(items []item) {
 	}
 }
 
-// reportCompacted reports that first was removed, along with any removed records that follow it in
-// the same machine.
+// reportCompacted reports that a compaction removed the record first before the projection read it.
+// The same report covers any later removed records of that machine.
 func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) error {
 	head, base, err := bridge.Of(r.db).DurableHead(ctx, first.Kind, first.ID)
 	if err != nil && (ctx.Err() != nil || transient(err) || fatal(err)) { // otherwise base is 0, and each record is reported
@@ -55,8 +58,9 @@ func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) er
 	return nil
 }
 
-// reportPurged reports the loss of a purged machine. Without Aside it does not end Run, because a
-// purge is deliberate and nothing can bring the records back.
+// reportPurged reports that a machine was purged before the projection had read all its records.
+// Run continues even if Options.Aside is nil, because a purge is deliberate and nothing can bring
+// the records back.
 func (r *run) reportPurged(ctx context.Context, it *item) error {
 	if r.Aside != nil {
 		if err := r.setAside(ctx, it.Record, it.Err); err != nil {
@@ -67,8 +71,10 @@ func (r *run) reportPurged(ctx context.Context, it *item) error {
 	return nil
 }
 
-// reportTimeline reports a restore or an import. Without Aside it does not end Run, because results
-// in the same database are still right. With Resume the exact position decides instead.
+// reportTimeline reports that the database was restored from a backup, or that records were
+// imported. Run continues even if Options.Aside is nil, because results that are stored in the same
+// database are still correct. If Options.Resume is set, nothing is reported here: the position that
+// Resume returns shows whether the projection is affected.
 func (r *run) reportTimeline(ctx context.Context, why error) error {
 	if r.Resume != nil {
 		return nil

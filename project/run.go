@@ -35,7 +35,7 @@ type run struct {
 	fn     func(context.Context, []savepoint.AnyRecord) error
 	source projection.Source[savepoint.AnyRecord]
 
-	saved uint64 // the position in the database
+	saved uint64 // the position that is saved in the database
 	done  uint64 // the position of the last finished record; ahead of saved until a save succeeds
 	read  uint64 // where the next read starts: done, or later if no records lie in between
 	pause time.Duration
@@ -47,13 +47,15 @@ type run struct {
 	documents bool                // the wait for a first Register is over
 }
 
-// errReread ends the work on a page that is out of date.
+// errReread tells the run to abandon the current page of records and read them again, without a
+// pause.
 var errReread = errors.New("this batch is out of date: read the records again")
 
 // retryable marks an error after which Run pauses and tries again, although it is not transient.
 type retryable struct{ error }
 
-// untilStopped runs the projection whenever this process may, and publishes why it ends.
+// untilStopped runs the projection whenever this process holds its lease, until ctx is done or an
+// error stops it. It records such an error in the log and in the projection's statistics.
 func (r *run) untilStopped(ctx context.Context) error {
 	r.source.Report(func(s *projection.Status) { s.Stopped, s.Error, s.Eventless, s.BusySince = false, "", "", time.Time{} })
 	err := r.retry(ctx, func() error {
@@ -74,7 +76,7 @@ func (r *run) untilStopped(ctx context.Context) error {
 	return err
 }
 
-// lead delivers records for as long as this process is the one that runs the name.
+// lead delivers records for as long as this process holds the lease to run the projection.
 func (r *run) lead(ctx context.Context) error {
 	if err := r.retry(ctx, func() error { return r.begin(ctx) }); err != nil {
 		return err
@@ -87,8 +89,8 @@ func (r *run) lead(ctx context.Context) error {
 	}
 }
 
-// begin finds the position to start from. It saves that position before the first record, so that
-// the handler does not run if its progress cannot be saved.
+// begin determines the position at which the projection starts. It saves that position before any
+// record is delivered, so that the handler does not run if its progress cannot be saved.
 func (r *run) begin(ctx context.Context) error {
 	r.busy() // Resume may hang
 	saved, err := r.db.FeedPos(ctx, r.name)
@@ -162,7 +164,7 @@ func (r *run) retry(ctx context.Context, try func() error) error {
 	return context.Cause(ctx)
 }
 
-// advance records and saves that everything up to the last of items is finished.
+// advance marks the items as processed, and saves the position of the last one.
 func (r *run) advance(ctx context.Context, items []item) error {
 	r.forgetPassed(items)
 	r.done = items[len(items)-1].Record.Pos
@@ -174,7 +176,8 @@ func (r *run) advance(ctx context.Context, items []item) error {
 	return nil
 }
 
-// save stores the position even if ctx is canceled, so that a clean stop repeats nothing.
+// save stores the projection's position in the database. It does so even if ctx is canceled, so
+// that no record is delivered again after a clean stop.
 func (r *run) save(ctx context.Context) error {
 	if r.done == r.saved {
 		return nil
@@ -188,7 +191,8 @@ func (r *run) save(ctx context.Context) error {
 	return err
 }
 
-// mayDeliver returns an error if the program's functions must not be called anymore.
+// mayDeliver returns an error if the handler and Options.Aside must no longer be called, because
+// this process has lost the projection's lease or ctx is done.
 func (r *run) mayDeliver(ctx context.Context) error {
 	if !r.source.Leading() {
 		return lease.ErrLost
@@ -196,20 +200,21 @@ func (r *run) mayDeliver(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// stalled publishes why the projection is not making progress.
+// stalled records in the projection's statistics why it is not making progress.
 func (r *run) stalled(why error) {
 	text := why.Error()
 	r.busy()
 	r.source.Report(func(s *projection.Status) { s.Error = text })
 }
 
-// progressed ends a series of failures.
+// progressed resets the pause between retries, and clears the error in the projection's statistics.
 func (r *run) progressed() {
 	r.pause = 0
 	r.source.Report(func(s *projection.Status) { s.Error = "" })
 }
 
-// busy starts to measure the lag, unless that is already under way.
+// busy records the current time as the moment when the projection fell behind, unless it is behind
+// already. DB.Stats measures the lag from that time.
 func (r *run) busy() {
 	r.source.Report(func(s *projection.Status) {
 		if s.BusySince.IsZero() {

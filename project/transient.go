@@ -33,7 +33,8 @@ type sqlError interface {
 	SQLState() string
 }
 
-// fatal reports whether err is not the fault of a record, and will not go away by itself either.
+// fatal reports whether err must end Run: the database is closed, has stopped, or has a different
+// history. Neither retrying nor skipping a record would help.
 func fatal(err error) bool {
 	_, otherTimeline := errors.AsType[*savepoint.HistoryError](err)
 	return otherTimeline || errors.Is(err, savepoint.ErrClosed) || errors.Is(err, savepoint.ErrStopped)

@@ -28,8 +28,9 @@ func toDocument(ptr any) (any, error) {
 	var e encoder
 	doc, err := e.message(m, 1)
 	if err == nil && e.unparsed {
-		// Loading parses such fields. Store the result of that, so that a message has the same
-		// document before and after it is loaded.
+		// The message has unknown fields that its type declares, and loading would parse those.
+		// Store the parsed form, so that the message has the same document before and after it is
+		// loaded.
 		m = m.New()
 		if err = decodeMessage(doc, m); err == nil {
 			doc, err = new(encoder).message(m, 1)

@@ -12,7 +12,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// decodeMessage sets the empty message m from doc. The codec has limited the depth of doc.
+// decodeMessage fills the empty message m from the document doc. It needs no recursion limit,
+// because package codec has already limited the depth of doc.
 func decodeMessage(doc any, m protoreflect.Message) error {
 	md := m.Descriptor()
 	fields, ok := doc.(map[string]any)
@@ -62,7 +63,7 @@ func decodeField(doc any, m protoreflect.Message, fd protoreflect.FieldDescripto
 		return mismatch(doc, "a map")
 	case fd.IsList():
 		elements, ok := doc.([]any)
-		if !ok { // The field was singular.
+		if !ok { // The field was not repeated when the value was stored.
 			elements = []any{doc}
 		}
 		list := m.Mutable(fd).List()
@@ -118,8 +119,9 @@ func decodeKey(key any, fd protoreflect.FieldDescriptor) (protoreflect.MapKey, e
 	return v.MapKey(), nil
 }
 
-// decodeValue converts a singular field, a list element, or a map key or value. newMessage is
-// called if that is a message.
+// decodeValue converts doc to a value of the type of fd. The value is a singular field, a list
+// element, or a map key or value. If the type is a message, decodeValue calls newMessage to
+// allocate it.
 func decodeValue(doc any, fd protoreflect.FieldDescriptor, newMessage func() protoreflect.Value) (protoreflect.Value, error) {
 	if fd.Message() != nil {
 		v := newMessage()
@@ -192,7 +194,8 @@ func float(doc any) (float64, bool) {
 	return f, ok
 }
 
-// integer returns an integer or the number of an enum value, and whether it is in a range.
+// integer returns the number in doc, which is an integer or a stored enum value such as "HEARTS#1".
+// It returns false if doc is neither, or if the number is outside the range from low to high.
 func integer(doc any, low, high int64) (int64, bool) {
 	n, ok := doc.(int64)
 	if s, isEnum := doc.(string); isEnum {

@@ -8,8 +8,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// The codec's limits. It applies them to the finished document; checking them here too stops a
-// cyclic or heavily shared message before it exhausts the stack or the memory.
+// These limits are the same as in package codec, which applies them to the finished document.
+// Checking them here too stops a cyclic or heavily shared message before it exhausts the stack or
+// the memory.
 const (
 	maxDepth  = 64
 	maxValues = 4_000_000
@@ -103,7 +104,7 @@ func entries[K comparable](e *encoder, fd protoreflect.FieldDescriptor, m protor
 	return doc, err
 }
 
-// value converts a singular field, a list element or a map value.
+// value converts a singular field, a list element or a map value to its form in a document.
 func (e *encoder) value(fd protoreflect.FieldDescriptor, v protoreflect.Value, depth int) (any, error) {
 	if e.values++; e.values > maxValues {
 		return nil, errTooLarge

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// A pathError is an error at a value inside a message.
+// A pathError is an error about a value inside a message, with the path to that value, such as
+// cards#21[3].rank#1.
 type pathError struct {
 	steps []string // from the value outward
 	err   error

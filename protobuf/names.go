@@ -11,7 +11,8 @@ import (
 // unknownKey is the key of a message's unknown fields, which are stored in wire format.
 const unknownKey = "#unknown"
 
-// fieldKey returns "name#number", or "[full.name]#number" for an extension.
+// fieldKey returns the key under which a field is stored: "name#number", or "[full.name]#number"
+// for an extension.
 func fieldKey(fd protoreflect.FieldDescriptor) string {
 	if fd.IsExtension() {
 		return numbered("["+string(fd.FullName())+"]", int32(fd.Number()))
@@ -21,7 +22,7 @@ func fieldKey(fd protoreflect.FieldDescriptor) string {
 
 func numbered(name string, number int32) string { return name + "#" + strconv.Itoa(int(number)) }
 
-// numberIn returns the number in a result of numbered.
+// numberIn returns the number in a text of the form "name#number".
 func numberIn(text string) (number int32, ok bool) {
 	_, digits, _ := strings.Cut(text, "#")
 	n, err := strconv.ParseInt(digits, 10, 32)
@@ -36,7 +37,7 @@ func fieldByKey(md protoreflect.MessageDescriptor, key string) protoreflect.Fiel
 	return md.Fields().ByName(protoreflect.Name(key))
 }
 
-// fieldByNumber returns a field or a registered extension, or nil.
+// fieldByNumber returns the field or registered extension of md that has the number n, or nil.
 func fieldByNumber(md protoreflect.MessageDescriptor, n protoreflect.FieldNumber) protoreflect.FieldDescriptor {
 	if fd := md.Fields().ByNumber(n); fd != nil || !md.ExtensionRanges().Has(n) {
 		return fd
@@ -48,8 +49,8 @@ func fieldByNumber(md protoreflect.MessageDescriptor, n protoreflect.FieldNumber
 	return xt.TypeDescriptor()
 }
 
-// escapeKey keeps a map key from starting with "$", which the codec reserves. Removing one leading
-// backslash reverses it.
+// escapeKey prefixes a map key with a backslash if it starts with "$" or with a backslash. Package
+// codec reserves the keys that start with "$". Removing one leading backslash restores the key.
 func escapeKey(key string) string {
 	if strings.HasPrefix(key, "$") || strings.HasPrefix(key, `\`) {
 		return `\` + key

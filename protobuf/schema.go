@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
-// schemaOf describes everything in the .proto files that the documents of the message type t
-// depend on. The order of declarations does not affect it.
+// schemaOf returns a text that lists every field and enum value in the .proto files that affects
+// how the message type t is stored. The text does not depend on the order of the declarations.
 func schemaOf(t reflect.Type) string {
 	s := schema{seen: map[protoreflect.FullName]bool{}}
 	s.message(reflect.New(t).Interface().(proto.Message).ProtoReflect().Descriptor())

@@ -8,7 +8,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// eachUnknown calls fn with each field of raw, and whether md declares that field's number.
+// eachUnknown calls fn for each field in raw, which holds a message's unknown fields in wire
+// format. The argument declared tells whether md has a field with that number.
 func eachUnknown(md protoreflect.MessageDescriptor, raw []byte, fn func(field []byte, declared bool) error) error {
 	for len(raw) > 0 {
 		number, _, n := protowire.ConsumeField(raw)
@@ -23,8 +24,8 @@ func eachUnknown(md protoreflect.MessageDescriptor, raw []byte, fn func(field []
 	return nil
 }
 
-// mergeUnknown adds stored unknown fields to m. It parses those that m declares by now, and keeps
-// the others byte for byte.
+// mergeUnknown adds raw, the stored unknown fields of a message, to m. A field that m's type has
+// since declared is parsed into that field. The others are kept byte for byte as unknown fields.
 func mergeUnknown(m protoreflect.Message, raw []byte) error {
 	return eachUnknown(m.Descriptor(), raw, func(field []byte, declared bool) error {
 		if declared {

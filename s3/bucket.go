@@ -34,7 +34,7 @@ func New(client *awss3.Client, bucket, prefix string) (backup.Target, error) {
 	return newBucket(client, bucket, prefix, defaultVariables)
 }
 
-// A bucket is the part of an S3 bucket below a prefix.
+// A bucket is a backup target that stores its objects under a prefix in an S3 bucket.
 type bucket struct {
 	client      *awss3.Client
 	credentials aws.CredentialsProvider // nil for anonymous requests
@@ -78,7 +78,8 @@ func newBucket(client *awss3.Client, name, prefix, variables string) (backup.Tar
 	}, nil
 }
 
-// String returns the location. With GoString, it keeps package fmt from printing credentials.
+// String returns the s3:// URL of the bucket and prefix. Having String and GoString methods keeps
+// package fmt from printing the credentials in b.
 func (b *bucket) String() string { return strings.TrimSuffix("s3://"+b.name+"/"+b.prefix, "/") }
 
 // GoString is the same as String.

@@ -31,13 +31,15 @@ func (c *fixedCredentials) Retrieve(context.Context) (aws.Credentials, error) {
 	return c.Credentials, nil
 }
 
-// keyVariables names the two required environment variables that begin with prefix.
+// keyVariables returns the names of the environment variables for the access key ID and the secret
+// key, as a phrase for error messages. Both names begin with prefix.
 func keyVariables(prefix string) string {
 	return fmt.Sprintf("%s_ACCESS_KEY_ID and %[1]s_SECRET_ACCESS_KEY", prefix)
 }
 
-// credentialsFromVariables reads the environment variables that begin with prefix. It never falls
-// back to other credentials.
+// credentialsFromVariables reads credentials from the environment variables that begin with prefix,
+// such as KEYS_ACCESS_KEY_ID. If they are not set, it returns an error and never falls back to
+// other credentials.
 func credentialsFromVariables(prefix string) (aws.CredentialsProvider, error) {
 	c := aws.Credentials{
 		AccessKeyID:     os.Getenv(prefix + "_ACCESS_KEY_ID"),
@@ -57,11 +59,13 @@ func credentialsFromVariables(prefix string) (aws.CredentialsProvider, error) {
 		"the environment variables that credentials= in the URL refers to are missing: set %s", keyVariables(prefix))
 }
 
-// credentialFetchTime limits a request to a service that issues credentials. Tests shorten it.
+// credentialFetchTime is the timeout for a request to a service that issues credentials. Tests
+// shorten it.
 var credentialFetchTime = 30 * time.Second
 
-// limitCredentialFetch applies credentialFetchTime. The SDK shares one fetch among all callers and
-// ignores their deadlines, so a fetch that hangs would otherwise block every later request.
+// limitCredentialFetch adds SDK middleware that times out a request for credentials after
+// credentialFetchTime. The SDK shares one such request among all callers and ignores their
+// deadlines, so a request that hangs would otherwise block every later one.
 func limitCredentialFetch(stack *middleware.Stack) error {
 	limit := func(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (
 		middleware.InitializeOutput, middleware.Metadata, error,
@@ -73,7 +77,8 @@ func limitCredentialFetch(stack *middleware.Stack) error {
 	return stack.Initialize.Add(middleware.InitializeMiddlewareFunc("LimitFetch", limit), middleware.Before)
 }
 
-// retrieveCredentials sets x.credentials, unless the client is anonymous.
+// retrieveCredentials gets the credentials for the request from the bucket's provider, and stores
+// them in x.credentials. It does nothing if the client is anonymous.
 func (x *exchange) retrieveCredentials(ctx context.Context) error {
 	if x.bucket.credentials == nil {
 		return nil
@@ -94,8 +99,8 @@ func (x *exchange) retrieveCredentials(ctx context.Context) error {
 	return nil
 }
 
-// credentialSetting describes where the request's credentials came from. If that is the
-// environment, it returns the variable that ends with suffix.
+// credentialSetting tells the user where the request's credentials came from, for an error message.
+// If they came from the environment, it returns the name of the variable that ends with suffix.
 func (x *exchange) credentialSetting(suffix string) string {
 	if x.credentials.Source != config.CredentialsSourceName {
 		return "the credentials of the profile, role or client"
@@ -103,9 +108,10 @@ func (x *exchange) credentialSetting(suffix string) string {
 	return x.bucket.variables + "_" + suffix
 }
 
-// credentialsUnavailable translates a provider's error. It is a refusal only if there is evidence
-// of a wrong setting. A service that does not respond is an outage, even the instance metadata
-// service: a host that has none cannot be told from one whose network is down.
+// credentialsUnavailable converts an error from the credentials provider to an error of this
+// package. The result matches fs.ErrPermission only if there is evidence of a wrong setting. A
+// service that does not respond counts as a temporary outage. That includes the instance metadata
+// service, because a host without that service looks the same as a host whose network is down.
 func (x *exchange) credentialsUnavailable(err error) error {
 	var (
 		kind      error

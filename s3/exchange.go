@@ -17,7 +17,7 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// An operation is a kind of request.
+// An operation describes one type of S3 request, such as reading or deleting an object.
 type operation struct {
 	verb     string // what it does, for messages
 	action   string // the permission that it requires
@@ -33,12 +33,13 @@ var (
 	opVersioning = operation{"check the versioning of", "s3:GetBucketVersioning", "VersioningConfiguration"}
 )
 
-// maxDocument limits a response that is not an object. A page of a list has about 300 KB.
+// maxDocument is the maximum size in bytes of a response body, other than the contents of an
+// object. For comparison, one page of a bucket listing has about 300 KB.
 const maxDocument = 16 << 20
 
-// An exchange is one request and its response. It acts as the SDK's HTTP client, and passes on only
-// responses that report success in the S3 protocol. The SDK alone would take an empty body or a web
-// page for an empty list, or for a successful write.
+// An exchange is one request and its response. It acts as the SDK's HTTP client, and passes a
+// response on to the SDK only if it is a successful S3 response. The SDK alone would mistake an
+// empty body or a web page for an empty listing or a successful write.
 type exchange struct {
 	bucket      *bucket
 	op          operation
@@ -50,7 +51,8 @@ type exchange struct {
 
 func (b *bucket) begin(op operation) *exchange { return &exchange{bucket: b, op: op} }
 
-// call runs a method of the SDK's client within x, and translates its error.
+// call calls a method of the SDK's client, with x as its HTTP client. It converts any error to an
+// error of this package.
 func call[In, Out any](ctx context.Context, x *exchange,
 	method func(context.Context, *In, ...func(*awss3.Options)) (*Out, error), input *In,
 ) (output *Out, err error) {
@@ -70,7 +72,8 @@ func (x *exchange) attach(o *awss3.Options) {
 	}
 }
 
-// translate returns the failure for any error during the exchange.
+// translate converts any error that occurred during the exchange to a *failure, this package's
+// error type.
 func (x *exchange) translate(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return failf(errors.Join(ctx.Err(), context.Cause(ctx)),
@@ -115,7 +118,8 @@ func (x *exchange) Do(request *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-// unreachable translates the error of a request that got no response.
+// unreachable returns this package's error for a request that failed with err before it got a
+// response.
 func (x *exchange) unreachable(err error) error {
 	if inner, ok := errors.AsType[*url.Error](err); ok {
 		err = inner.Err
@@ -132,7 +136,8 @@ func (x *exchange) unreachable(err error) error {
 		"region= in the URL", x.host(), x.redact(err.Error()))
 }
 
-// acceptObject checks the response that contains an object, without reading its body.
+// acceptObject returns an error unless the response to a GET of an object looks like a valid S3
+// response. It checks only the headers, and does not read the body.
 func (x *exchange) acceptObject(response *http.Response) error {
 	if !hasS3Headers(response) || isHTML(response) {
 		return x.notS3(response)
@@ -144,7 +149,8 @@ func (x *exchange) acceptObject(response *http.Response) error {
 	return nil
 }
 
-// acceptDocument reads and checks any other response.
+// acceptDocument reads the body of a response that does not contain an object, such as a listing or
+// the reply to a write. It returns an error unless the response is a successful S3 response.
 func (x *exchange) acceptDocument(response *http.Response) error {
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxDocument))
 	// Go and nginx respond like this on a TLS port, and may then reset the connection.
@@ -196,7 +202,7 @@ func rootElement(document []byte) string {
 	}
 }
 
-// objectBody translates the errors of reading an object.
+// objectBody is the body of a downloaded object. It converts read errors to errors of this package.
 type objectBody struct {
 	io.ReadCloser
 	x *exchange

@@ -7,14 +7,15 @@ import (
 	"strings"
 )
 
-// The settings that errors refer to.
+// The names of settings, as they appear in error messages.
 const (
 	endpointSetting = "endpoint= in the URL (or AWS_ENDPOINT_URL)"
 	regionSetting   = "region= in the URL (or AWS_REGION)"
 )
 
-// A failure is an error of this package. It never wraps an error of the SDK, which can contain
-// credentials, or match fs.ErrNotExist because a configuration file is missing.
+// A failure is an error of this package. It never wraps an error of the SDK, for two reasons. Such
+// an error can contain credentials. It can also match fs.ErrNotExist because a configuration file
+// is missing, which callers would mistake for a missing object.
 type failure struct {
 	text string
 	kind error // nil for an outage
@@ -27,7 +28,7 @@ func failf(kind error, format string, args ...any) error {
 func (f *failure) Error() string { return f.text }
 func (f *failure) Unwrap() error { return f.kind }
 
-// mask replaces what may be a credential.
+// mask is the text that replaces a possible credential in an error message.
 const mask = "[redacted]"
 
 // longWord matches what could be a key, token or signature, in any common encoding.

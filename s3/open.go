@@ -46,7 +46,8 @@ func open(address string) (backup.Target, error) {
 	return newBucket(client, l.bucket, l.prefix, cmp.Or(l.credentials, defaultVariables))
 }
 
-// loadConfig combines a location with the environment and the shared configuration files.
+// loadConfig returns the SDK's configuration for a parsed s3:// URL. Settings that are not in the
+// URL come from the environment and the shared AWS configuration files.
 func loadConfig(l location) (aws.Config, error) {
 	options := []func(*config.LoadOptions) error{
 		config.WithRegion(l.region),

@@ -16,20 +16,21 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// A rejection is a response that reports an error. Its Code is empty unless it is in S3's format.
+// A rejection is an HTTP response that reports an error. Code, Message and Region are empty unless
+// the body is an S3 error document.
 type rejection struct {
 	XMLName               xml.Name `xml:"Error"`
 	Code, Message, Region string
 	*http.Response        `xml:"-"`
 }
 
-// busy reports whether an HTTP status describes a condition that passes by itself.
+// busy reports whether an HTTP status indicates a temporary condition, so that a retry may succeed.
 func busy(status int) bool {
 	return status >= 500 || status == http.StatusRequestTimeout || status == http.StatusConflict ||
 		status == http.StatusTooManyRequests
 }
 
-// rejected translates a response that reports an error.
+// rejected converts an HTTP response that reports an error to an error of this package.
 func (x *exchange) rejected(response *http.Response, body []byte) error {
 	var r rejection
 	if xml.Unmarshal(body, &r) != nil {
@@ -54,7 +55,8 @@ func (x *exchange) rejected(response *http.Response, body []byte) error {
 	return x.notS3(response)
 }
 
-// quote returns the store's own description of an error.
+// quote returns the status, error code and message of r for use in an error message, with any
+// credentials removed.
 func (x *exchange) quote(r rejection) string {
 	text := cmp.Or(r.Code, http.StatusText(r.StatusCode))
 	if r.Message != "" {
@@ -63,9 +65,11 @@ func (x *exchange) quote(r rejection) string {
 	return fmt.Sprint(r.StatusCode, " ", x.redact(text))
 }
 
-// outcome translates the rejections that callers handle, and returns nil for others. A 409
-// ConditionalRequestConflict is not among them: the concurrent write may fail too, so the object
-// has not necessarily changed, and the request must be retried.
+// outcome returns the error for a rejection that callers expect and handle: a missing object, a
+// failed condition, or an unsupported feature. It returns nil for any other rejection.
+//
+// A 409 ConditionalRequestConflict does not count as a failed condition. The concurrent write may
+// fail too, so the object has not necessarily changed, and the request must be retried.
 func (x *exchange) outcome(r rejection) error {
 	missing := r.Code == "NoSuchKey" && r.StatusCode == http.StatusNotFound
 	unsupported := r.Code == "NotImplemented" || r.StatusCode == http.StatusNotImplemented
@@ -82,8 +86,8 @@ func (x *exchange) outcome(r rejection) error {
 	return nil
 }
 
-// wrongLocation translates the rejections of a bucket, endpoint or region, and returns nil for
-// others.
+// wrongLocation returns an error with advice if r shows that the bucket name, endpoint or region is
+// wrong. Otherwise it returns nil.
 func (x *exchange) wrongLocation(r rejection) error {
 	region := cmp.Or(r.Header.Get("X-Amz-Bucket-Region"), r.Region)
 	known := region != x.region && regionName.MatchString(region)
@@ -114,7 +118,8 @@ func (x *exchange) wrongLocation(r rejection) error {
 		x.bucket.name, x.region, regionSetting, x.redact(region))
 }
 
-// wrongCredentials translates the rejections of a signature, and returns nil for others.
+// wrongCredentials returns an error if r rejects the request's signature, because the credentials
+// are wrong or expired, or the request's time is off. Otherwise it returns nil.
 func (x *exchange) wrongCredentials(r rejection) error {
 	rejects := func(what, suffix string) error {
 		return failf(fs.ErrPermission, "%s rejects the %s for %s: correct %s",
@@ -147,7 +152,8 @@ func (x *exchange) wrongCredentials(r rejection) error {
 
 var kmsAction = regexp.MustCompile(`\bkms:[A-Z][A-Za-z]+`)
 
-// denied translates a 401 or 403 that does not blame the signature.
+// denied returns the error for a 401 or 403 response that is not about the request's signature. The
+// error names the permission that is probably missing.
 func (x *exchange) denied(r rejection) error {
 	b := x.bucket
 	arn := "arn:aws:s3:::" + b.name
@@ -167,8 +173,9 @@ func (x *exchange) denied(r rejection) error {
 	return failf(fs.ErrPermission, "the credentials may not %s %s: in their access policy, allow %s", x.op.verb, b, allow)
 }
 
-// notS3 translates a response that is not in the S3 protocol. If the endpoint has worked before,
-// this is an outage: many proxies respond with 404 or a web page while the store is down.
+// notS3 returns the error for a response that does not follow the S3 protocol. If the endpoint has
+// worked before, the error counts as a temporary outage, because many proxies respond with 404 or a
+// web page while the store is down.
 func (x *exchange) notS3(response *http.Response) error {
 	text := fmt.Sprintf("the response from %s (status %d) is not from an S3 store", x.host(), response.StatusCode)
 	if x.bucket.proven.Load() {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// filledDepth is the depth to which values are filled. Deeper values stay zero, so that filling a
-// recursive type terminates.
+// filledDepth is the nesting depth up to which filled sets values. Deeper values stay zero, so that
+// filling a recursive type terminates.
 const filledDepth = 6
 
 // filled returns a value of type t with all exported fields set, always to the same

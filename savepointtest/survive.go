@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// survives uses the current kind to read what an older version stored, and returns the problems
-// that it finds. Decoding is strict, so a value that can be read has lost no data.
+// survives reads the state and events of the golden file old with the current kind k, and returns
+// the problems that it finds. Decoding is strict, so a value that can be read has lost no data.
 func survives[S any](k savepoint.Kind[S], old *golden) (problems []string) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -53,8 +53,8 @@ func survives[S any](k savepoint.Kind[S], old *golden) (problems []string) {
 	return problems
 }
 
-// store writes two machines as the old version would have: one with the state and one with the
-// events.
+// store writes the data of the golden file old directly to e, as version v of the kind would have
+// stored it. It creates two machines: "state" with the state, and "events" with the named events.
 func store(e engine.Engine, kind string, v savepoint.Version, old *golden, names []string) error {
 	packed := uint64(v.Major)<<32 | uint64(v.Minor)<<16 | uint64(v.Patch)
 	write := func(id string, base uint64, events []engine.Event) engine.Write {

@@ -14,18 +14,21 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// A call is a client's request: an addition, or a read of the state if what is empty.
+// A call is a client's request for the ledger with the given id. It adds the text in the field what
+// to the ledger. If that field is empty, the call only reads the ledger.
 type call struct{ id, what string }
 
-// An answer is the response to a call. For an addition, it holds the state before the addition.
+// An answer is the response to a call: the count and hash that the client saw in the ledger. For a
+// call that adds to the ledger, they are the values before the addition.
 type answer struct {
 	unknown bool // the addition may or may not be stored
 	n       int
 	hash    uint64
 }
 
-// A history records the calls of all clients on all servers, with their answers. The check uses
-// only the observed states, and assumes nothing about the order in which writes are stored.
+// A history records the calls of all clients on all servers, with their answers. The
+// linearizability check uses only the observed states, and assumes nothing about the order in which
+// writes are stored.
 type history struct {
 	start time.Time
 
@@ -44,7 +47,8 @@ func (h *history) note(c call, a answer, from, to time.Duration) {
 	h.mu.Unlock()
 }
 
-// add adds to a ledger. If it fails, nothing was added, unless the error matches ErrInDoubt.
+// add appends ev to a ledger, and records the call in h. If it fails, nothing was appended, unless
+// the error matches ErrInDoubt.
 func (h *history) add(ctx context.Context, s *savepoint.Store[ledger], id string, ev added) error {
 	from := time.Since(h.start)
 	var a answer
@@ -58,7 +62,7 @@ func (h *history) add(ctx context.Context, s *savepoint.Store[ledger], id string
 	return err
 }
 
-// load reads a ledger.
+// load reads a ledger, and records the call in h.
 func (h *history) load(ctx context.Context, s *savepoint.Store[ledger], id string) error {
 	from := time.Since(h.start)
 	st, err := s.Load(ctx, id)
@@ -81,7 +85,8 @@ func (h *history) requireLinearizable(t *testing.T) {
 	require.Equal(t, porcupine.Ok, porcupine.CheckOperationsTimeout(model, h.ops, time.Minute), "the history of %d calls is not linearizable", len(h.ops))
 }
 
-// model is the sequential specification of one ledger.
+// model specifies how a ledger behaves when calls run one at a time. The linearizability checker
+// compares the recorded calls with it.
 var model = porcupine.Model{
 	Partition: func(ops []porcupine.Operation) (parts [][]porcupine.Operation) {
 		of := map[string]int{}

@@ -6,8 +6,8 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// ledger is the state of the machines that the servers write to. A count and a hash summarize all
-// additions and their order.
+// ledger is the state type of the machines in these tests. N and Hash summarize all events that
+// were appended to the machine, and their order.
 type ledger struct {
 	N    int
 	Hash uint64
@@ -26,7 +26,7 @@ func (a added) Apply(l *ledger, _ savepoint.Meta) error {
 	return nil
 }
 
-// after returns the hash of a ledger after an addition.
+// after returns the new Hash of a ledger, given its previous hash and the text that an event adds.
 func after(hash uint64, what string) uint64 {
 	h := fnv.New64a()
 	for range 8 {

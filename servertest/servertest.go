@@ -45,13 +45,13 @@ func Run(t *testing.T, open Open) {
 	}
 }
 
-// servers opens databases that share one store.
+// servers simulates several servers in one test, by opening databases that share the same storage.
 type servers struct {
 	*testing.T
 	engine func() engine.Engine
 }
 
-// A server is one of those databases, with its Store of ledgers.
+// A server is one simulated server: a database on the shared storage, and its Store of ledgers.
 type server struct {
 	db *savepoint.DB
 	*savepoint.Store[ledger]
@@ -79,7 +79,8 @@ func (s *servers) two() (a, b server) {
 	return s.serve(k), s.serve(k)
 }
 
-// requireSound verifies all stored data of a machine from a third server.
+// requireSound opens another server, and fails the test unless the machine loads there with n
+// events applied and all its stored data is intact. It returns the machine's state.
 func (s *servers) requireSound(k savepoint.Kind[ledger], id string, n int) ledger {
 	s.Helper()
 	c := s.serve(k)
@@ -197,7 +198,7 @@ func testGo(s *servers) {
 	s.requireSound(kindOf("ledger", savepoint.Hybrid), "m", 4)
 }
 
-// testNews checks that one server can follow the writes of another.
+// testNews checks that Feed and Watch on one server deliver the writes of another server.
 func testNews(s *servers) {
 	a, b := s.two()
 	ctx, cancel := context.WithTimeout(s.Context(), 20*time.Second)

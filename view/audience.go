@@ -7,15 +7,19 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// Unless the state is a replica, each viewer gets a private copy of it, so that a see function that
-// modifies it cannot affect another viewer. Only a crowd that exceeds both of these limits shares
-// one.
+// Each viewer normally gets a private copy of the state, so that a see function that modifies the
+// state cannot affect another viewer. Further viewers share one copy once the copies would exceed
+// both of these limits. The limits do not apply if the state is a replica (see audience), which all
+// viewers share.
 const (
 	privateCopies = 8
 	privateBytes  = 16 << 10 // total encoded size of the copies
 )
 
 // An audience computes the views of one state for the viewers who watch it.
+//
+// The state may be a replica: a single copy that all viewers share, and that is updated in place
+// after each move, so that a large state need not be copied every time.
 type audience[S, V any] struct {
 	view    *View[S, V]
 	id      string
@@ -31,8 +35,8 @@ type audience[S, V any] struct {
 	shown map[string]func() (V, error) // by viewer
 }
 
-// show returns what a viewer may see. It calls see once per viewer, however many of their loops
-// ask; a panic is repeated in each of them.
+// show returns what a viewer may see of the state. It calls see only once per viewer, even if that
+// viewer has several Watch loops. If see panics, each of those loops panics.
 func (a *audience[S, V]) show(viewer string) (V, error) {
 	a.mu.Lock()
 	show := a.shown[viewer]
@@ -53,7 +57,8 @@ func (a *audience[S, V]) compute(viewer string) (seen V, err error) {
 		return v.call(a.id, a.first, viewer, check), nil
 	}
 	if !check && n > privateCopies && n*int64(len(a.encoded)) > privateBytes {
-		// The crowd waits until see has been checked on this very state.
+		// The remaining viewers share one copy. They first wait for a check that see does not
+		// modify this particular state.
 		checked := false
 		a.share.Do(func() {
 			checked = true
@@ -70,8 +75,9 @@ func (a *audience[S, V]) compute(viewer string) (seen V, err error) {
 	return seen, err
 }
 
-// fromReplica returns a view that shares no memory with the replica. If the view cannot be copied,
-// it keeps the replica instead: once NoReplica is set, no replica is modified again.
+// fromReplica calls see on the replica, the shared state that the next move will modify, and
+// returns a deep copy of the result. If the result cannot be copied, fromReplica returns it as it
+// is and sets NoReplica. That is safe, because no replica is modified once NoReplica is set.
 func (a *audience[S, V]) fromReplica(viewer string) V {
 	v := a.view
 	seen := v.see(a.first, viewer)
@@ -86,7 +92,8 @@ func (a *audience[S, V]) fromReplica(viewer string) V {
 	return seen
 }
 
-// private calls see with a new copy of the state.
+// private calls see with a new copy of the state, and returns both the copy and the view. If check
+// is set, it also detects whether see modifies the copy.
 func (a *audience[S, V]) private(viewer string, check bool) (state *S, seen V, err error) {
 	if state, err = a.view.decode(a.encoded); err == nil {
 		seen = a.view.call(a.id, state, viewer, check)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// maxDepth ends the copying of a map or slice that contains itself.
+// maxDepth is the deepest nesting that detach copies. It stops the recursion in a map or slice that
+// contains itself.
 const maxDepth = 1000
 
 // detach returns a deep copy of a view. It fails if the view contains anything but plain data,
@@ -26,8 +27,8 @@ func detach[V any](seen V) (V, error) {
 
 // A copier makes one deep copy.
 type copier struct {
-	// The copy of each pointer, so that equal pointers stay equal. Most views have too few for a
-	// map.
+	// These fields map each pointer to its copy, so that equal pointers stay equal. The first n
+	// entries are in few, because most views have too few pointers to be worth a map.
 	few      [4]copied
 	n        int
 	pointers map[any]reflect.Value
@@ -145,7 +146,8 @@ func (c *copier) entries(v reflect.Value, depth int) error {
 	return nil
 }
 
-// traits describe the memory of a type, without what it refers to.
+// traits describes the values of a type. It covers their own fields and array elements, but not the
+// values that they point to.
 type traits struct {
 	refers  bool // it can refer to memory that may change
 	private bool // it has unexported fields
@@ -153,7 +155,8 @@ type traits struct {
 
 var knownTraits sync.Map // traits by reflect.Type
 
-// flat reports whether an assignment makes a deep copy of a type.
+// flat reports whether a plain assignment copies a value of type t completely, because the value
+// cannot refer to memory that may change.
 func flat(t reflect.Type) bool { return !traitsOf(t).refers }
 
 func traitsOf(t reflect.Type) (all traits) {

@@ -10,12 +10,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// seeWait is how long a read waits for calls of see that still use the replica. After that it
-// makes a new replica, so that one slow viewer does not hold up the others.
+// seeWait is how long a read of a new state waits for calls of see that still use the replica, the
+// shared copy of the state that the read would modify. After that time the read makes a new
+// replica, so that one slow viewer does not hold up the others.
 const seeWait = 100 * time.Millisecond
 
-// A table is a machine that is being watched. The first watcher who needs a newer state reads it
-// for all who are waiting, so there is no goroutine besides the watchers.
+// A table coordinates the watchers of one machine, which are its running Watch loops. The first
+// watcher that needs a newer state reads it on behalf of all that are waiting, so the table needs
+// no goroutine of its own.
 type table[S, V any] struct {
 	view     *View[S, V]
 	id       string
@@ -30,7 +32,8 @@ type table[S, V any] struct {
 	sub    bridge.Subscription
 }
 
-// A read is one read of the state, shared by the watchers of a machine.
+// A read is one attempt to read a machine's latest state. All watchers of the machine share its
+// result.
 type read[S, V any] struct {
 	number int
 	sub    bridge.Subscription // from before the read
@@ -72,7 +75,8 @@ func (v *View[S, V]) leave(id string, t *table[S, V]) {
 	}
 }
 
-// reads returns the number of the latest read.
+// reads returns how many reads of the state have begun, which is also the number of the latest
+// read.
 func (t *table[S, V]) reads() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -82,8 +86,9 @@ func (t *table[S, V]) reads() int {
 	return t.latest.number
 }
 
-// after returns a successful read that began after the one with the given number. The read is
-// pinned: the caller must call show or unpin.
+// after returns a successful read of the state that began later than the read with the given
+// number. It performs the read itself if no other watcher does. The result is pinned, which marks
+// its state as in use; the caller must release it with show or unpin.
 func (t *table[S, V]) after(ctx context.Context, number int) (*read[S, V], error) {
 	for {
 		r, mine := t.next(number)
@@ -112,8 +117,10 @@ func (t *table[S, V]) after(ctx context.Context, number int) (*read[S, V], error
 	}
 }
 
-// next pins and returns the latest read if it is in progress, or if it began after the one with the
-// given number and is still current. Otherwise it returns a new one, which the caller must perform.
+// next returns the read that the caller should use, and pins it to mark it as in use. That is the
+// latest read if it is still in progress, or if it began after the read with the given number and
+// is still up to date. Otherwise next creates a new read and sets mine, and the caller must perform
+// that read.
 func (t *table[S, V]) next(number int) (r *read[S, V], mine bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -144,7 +151,8 @@ func closed(c <-chan struct{}) bool {
 	}
 }
 
-// read performs r. If ctx interrupts it, r is void and another watcher reads again.
+// read reads the machine's latest state into r. If ctx interrupts it, read sets r.void, so that
+// another watcher reads again.
 func (t *table[S, V]) read(ctx context.Context, r *read[S, V]) {
 	defer close(r.done)
 	if t.lent != nil && !t.awaitUnpinned(ctx, t.lent) {
@@ -164,7 +172,8 @@ func (t *table[S, V]) read(ctx context.Context, r *read[S, V]) {
 	}
 }
 
-// show returns what a viewer may see of a pinned read, and unpins it.
+// show returns what a viewer may see of the state in r. It then releases the caller's pin on r,
+// which after has taken.
 func (t *table[S, V]) show(r *read[S, V], viewer string) (V, error) {
 	defer t.unpin(r)
 	return r.audience.show(viewer)
@@ -178,8 +187,9 @@ func (t *table[S, V]) unpin(r *read[S, V]) {
 	}
 }
 
-// awaitUnpinned reports whether all watchers finish with r within seeWait. r is not the latest
-// read, so it gets no further pins.
+// awaitUnpinned waits up to seeWait until no watcher uses the state in r anymore, and reports
+// whether that happened. r must not be the latest read, so that no further watcher can start to use
+// it.
 func (t *table[S, V]) awaitUnpinned(ctx context.Context, r *read[S, V]) bool {
 	t.mu.Lock()
 	if r.pins == 0 {
@@ -197,7 +207,7 @@ func (t *table[S, V]) awaitUnpinned(ctx context.Context, r *read[S, V]) bool {
 	return false
 }
 
-// await waits until the state may have changed since r.
+// await waits until the machine's state may have changed since the read r.
 func (t *table[S, V]) await(ctx context.Context, r *read[S, V]) error {
 	if r.sub.Ended != nil {
 		return r.sub.Ended

@@ -61,7 +61,8 @@ func (v *View[S, V]) At(ctx context.Context, id, viewer string, p savepoint.Poin
 	return v.show(&st, viewer, err)
 }
 
-// show converts the result of a read, which belongs to this viewer alone.
+// show takes the results of Store.Load or Store.At, and returns what the viewer may see of the
+// state. st is a copy that no other viewer uses.
 func (v *View[S, V]) show(st *savepoint.State[S], viewer string, err error) (savepoint.State[V], error) {
 	if err != nil {
 		return savepoint.State[V]{}, err
@@ -69,7 +70,8 @@ func (v *View[S, V]) show(st *savepoint.State[S], viewer string, err error) (sav
 	return savepoint.State[V]{Head: st.Head, Value: v.call(st.ID, &st.Value, viewer, bridge.CheckDue(&v.reader))}, nil
 }
 
-// call calls see. If check is set, it detects a modification of the state.
+// call returns the result of the see function for a state and a viewer. If check is set, it also
+// detects and reports whether see modifies the state.
 func (v *View[S, V]) call(id string, state *S, viewer string, check bool) (seen V) {
 	if !check {
 		return v.see(state, viewer)
@@ -87,8 +89,8 @@ func (v *View[S, V]) decode(encoded []byte) (*S, error) {
 	return &st.(*savepoint.State[S]).Value, nil
 }
 
-// Package inspect shows many consecutive states as a player sees them, which At would replay one by
-// one.
+// init gives package inspect a way to compute a view from an encoded state. The inspector shows
+// many consecutive states as a player sees them, and View.At would need a separate replay for each.
 func init() {
 	bridge.View = func(v any) (string, bridge.See) { return v.(inspectable).forInspector() }
 }

@@ -71,15 +71,16 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 	}
 }
 
-// A revision identifies a state that was shown. Each new record and each redaction changes the
-// digest. The position tells a purged machine from a new one with the same records.
+// A revision identifies a state that Watch has yielded, so that Watch does not yield it twice.
+// version contains the digest of the records, which changes with each new record and each
+// redaction. pos distinguishes a purged machine from a new one with the same records.
 type revision struct {
 	pos     uint64
 	version bridge.Version
 }
 
-// same reports whether two revisions are equal. The position is 0 if the read itself had to store
-// the state, and is ignored then.
+// same reports whether two revisions identify the same state. It ignores a position of 0, which
+// occurs when the state was not stored until the read itself stored it.
 func (r revision) same(other revision) bool {
 	return r.version == other.version && (r.pos == other.pos || r.pos == 0 || other.pos == 0)
 }

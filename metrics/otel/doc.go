@@ -23,7 +23,8 @@ import (
 // scope is the instrumentation scope, which OpenTelemetry shows as the source of a metric or span.
 const scope = "github.com/liap-tui/savepoint/metrics/otel"
 
-// attributesOf returns the attributes of a sample.
+// attributesOf returns the OpenTelemetry attributes of a sample: its database, and its label if the
+// metric has one.
 func attributesOf(database string, m *metrics.Metric, s *metrics.Sample) attribute.Set {
 	all := []attribute.KeyValue{attribute.String("database", database)}
 	if m.Label != "" {

@@ -41,8 +41,9 @@ type source struct {
 	start, last time.Time // the start of the series, and the time of the previous collection
 }
 
-// collect returns the statistics and the start time of their series. A different start time would
-// mean that the counts were reset, so it changes only if the database was opened again.
+// collect returns the database's statistics, and the time from which they are counted.
+// OpenTelemetry takes a new start time to mean that the counts were reset, so the time changes only
+// if the database was opened again.
 func (s *source) collect() (report.Stats, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

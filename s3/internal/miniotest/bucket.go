@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Client returns an administrator's client, which does not depend on the environment.
+// Client returns an S3 client with the administrator's credentials. It ignores the AWS environment
+// variables.
 func (s *Server) Client() *s3.Client {
 	return s3.New(s3.Options{
 		BaseEndpoint:     &s.Endpoint,
@@ -47,5 +48,5 @@ func (s *Server) SetVersioning(t testing.TB, bucket string, enabled bool) {
 // parameters can be appended with "&".
 func (s *Server) URL(location string) string { return URL(s.Endpoint, location) }
 
-// URL returns the s3:// URL for a location behind any endpoint, such as a proxy.
+// URL is like Server.URL, but for any endpoint, such as a proxy in front of the server.
 func URL(endpoint, location string) string { return "s3://" + location + "?endpoint=" + endpoint }

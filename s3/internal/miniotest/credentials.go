@@ -12,7 +12,7 @@ import (
 // Credentials are static credentials. Only temporary ones have a Token.
 type Credentials struct{ ID, Secret, Token string }
 
-// Root are the made-up credentials of every server's administrator.
+// Root holds the made-up administrator credentials that every test server uses.
 var Root = Credentials{ID: "MADEUPROOTKEYID", Secret: "made-up/root+secret"}
 
 // Retrieve implements [aws.CredentialsProvider].

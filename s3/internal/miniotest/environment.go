@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// isolation keeps the SDK away from the instance metadata service and the user's own files.
+// isolation lists the environment variables that stop the SDK from using the instance metadata
+// service and the user's AWS configuration files.
 var isolation = []string{
 	"AWS_EC2_METADATA_DISABLED=true",
 	"AWS_CONFIG_FILE=" + os.DevNull,
@@ -16,7 +17,8 @@ var isolation = []string{
 
 func forSDK(variable string) bool { return strings.HasPrefix(variable, "AWS_") }
 
-// variables returns what a client of the server needs in addition to its URL.
+// variables returns the environment variables that a client needs to use the server: the
+// credentials, the region and the certificate.
 func (s *Server) variables() []string {
 	return append(Root.Env("AWS"), "AWS_REGION="+Region, "AWS_CA_BUNDLE="+s.CABundle)
 }
@@ -27,7 +29,7 @@ func (s *Server) Environ() []string {
 	return slices.Concat(slices.DeleteFunc(os.Environ(), forSDK), isolation, s.variables())
 }
 
-// Setenv gives the test's own process the environment of Environ until the test ends.
+// Setenv is like Environ, but sets the variables in the current process until the test ends.
 func (s *Server) Setenv(t testing.TB) {
 	Isolate(t)
 	Setenv(t, s.variables()...)
