@@ -37,7 +37,8 @@ func (db *DB) serveAdmin() {
 	db.admin = s
 }
 
-// servedStore is a Store without its type parameter.
+// servedStore is the part of a Store that the admin socket calls. It is an interface because the
+// state type of the Store is not known here.
 type servedStore interface {
 	Verify(ctx context.Context, id string) (*report.Verify, error)
 }
@@ -68,8 +69,9 @@ func (db *DB) statesForAdmin(ctx context.Context, kind, id string, m admin.Momen
 	return cmp.Or(failed, err)
 }
 
-// statesOfServer calls give with states that a running server rebuilds. It is used when db reads
-// that server's database over the admin socket.
+// statesOfServer asks a running server to rebuild the states of a machine, starting at point p, and
+// calls give with each head and encoded state. It is used when db reads that server's database over
+// the admin socket.
 func (db *DB) statesOfServer(ctx context.Context, server statesServer, k *kind, id string, p Point, give func(*Head, []byte) error) (head Head, err error) {
 	if _, err := db.awaitDurable(ctx, k, id); err != nil {
 		return head, err

@@ -13,16 +13,19 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// An archived segment is stale if its records have been redacted or purged since it was stored. It
-// holds text that was meant to be forgotten, and the machine can never use it again.
-//
-// Segments are judged by their digest, not by their position relative to the base of the log: a
-// segment after the base may belong to a compaction that is about to commit.
+// An archived segment is stale if its records have been redacted or purged since it was stored. A
+// stale segment holds data that was meant to be erased, and the machine can never use it again. To
+// find out whether a segment is stale, its digest is compared with the machine's records. Its
+// position relative to the base of the log proves nothing: a segment after the base may belong to a
+// compaction that is about to commit.
 
-// checkRedactable returns an error if the archive cannot delete individual segments and holds one
-// that contains record first or a later one. Such an archive cannot be listed either, so
-// checkRedactable looks up the segments that end at a snapshot. Unarchive leaves a snapshot at the
-// end of each segment.
+// checkRedactable returns an error if a redaction that starts at record first would leave
+// unredacted records in the archive. That happens if the archive holds that record or a later one,
+// and does not implement archive.Lister, which is needed to delete a single segment.
+//
+// Such an archive cannot list its segments either. Unarchive leaves a snapshot at the end of each
+// segment, so checkRedactable asks the archive for a segment that ends at each of the machine's
+// snapshots.
 func (db *DB) checkRedactable(ctx context.Context, k *kind, id string, first uint64) error {
 	if _, lists := db.opt.Archive.(archive.Lister); lists || db.opt.Archive == nil {
 		return nil
@@ -53,8 +56,9 @@ func (db *DB) checkRedactable(ctx context.Context, k *kind, id string, first uin
 	return nil
 }
 
-// redactArchive deletes the segments made stale by a redaction that starts at record first. before
-// is the machine's history before the redaction.
+// redactArchive deletes the archived segments that a redaction has made stale. first is the seq of
+// the first redacted record. before holds the digests of the machine's records from before the
+// redaction, which help to identify the segments that belong to this database.
 func (db *DB) redactArchive(ctx context.Context, k *kind, id string, first uint64, before *outsideHistory) (err error) {
 	l, ok := db.opt.Archive.(archive.Lister)
 	if !ok {
@@ -123,11 +127,11 @@ func (db *DB) isStale(ctx context.Context, k *kind, s *archive.Segment) (stale b
 			var digest string
 			digest, err = u.digestAt(ctx, base, s.To)
 			stale = err == nil && !strings.HasPrefix(digest, s.Digest)
-			if errors.Is(err, archive.ErrNotFound) { // Later records were dropped unarchived, so nothing is known.
+			if errors.Is(err, archive.ErrNotFound) { // Later records were removed without being archived, so the digest is unknown.
 				return nil
 			}
 		}
-		if stale { // A redaction while the digest was computed would have falsified it.
+		if stale { // A concurrent redaction would have made the computed digest wrong.
 			err = log.unchanged(ctx, seen)
 			stale = err == nil
 		}

@@ -13,29 +13,32 @@ import (
 )
 
 // Register can tell from a type whether its fields are stored, but not what its encoding methods do
-// or what an any holds. Writes therefore audit states and events of such types:
+// or what an any holds. Writes therefore audit states and events of such types, that is, test
+// whether the values would survive being stored and loaded:
 //
 //  1. A state that cannot be decoded is rejected, on every write.
-//  2. A value that its own methods restore differently is reported, on every write.
+//  2. A value that its own encoding methods do not preserve is reported, on every write.
 //  3. A value that loses its type inside an any is reported, in a sample of the writes.
 //
-// Other kinds have no auditors and pay nothing. An event that skips its walk because of
-// Kind.Normalized skips the audit of the state too.
+// Other kinds have no auditors and pay nothing. If Kind.Normalized lets an event skip the
+// normalization of the state, the audit of the state is skipped too.
 
-// The sample of writes in which the contents of interfaces are audited.
+// These constants select the writes in which the contents of interface values are audited. Saves
+// and the events of each type are counted separately.
 const (
-	auditedFirst = 256 // of Save, and of each event type
-	auditedLater = 64  // one in this many
+	auditedFirst = 256 // this many writes at the start are all audited
+	auditedLater = 64  // after those, one write in this many is audited
 )
 
-// kindAudit holds the checks of one kind. It is set by Register.
+// kindAudit holds the auditors of one kind, which test whether its states and events survive being
+// stored and loaded. It is set by Register.
 type kindAudit struct {
 	state  *codec.Auditor // nil if every state survives a round trip
 	saves  sampler
 	events []eventAudit // by eventType.place
 }
 
-// eventAudit holds the checks of one event type.
+// eventAudit holds the auditors of one event type; see kindAudit.
 type eventAudit struct {
 	auditor *codec.Auditor      // nil if every event survives a round trip
 	sharing *codec.SharingCheck // nil if no event can share a pointer
@@ -93,7 +96,8 @@ func (db *DB) hasMachines(k *kind) bool {
 // selfCoded reports whether the encoding of a state can depend on methods of the application.
 func (k *kind) selfCoded() bool { return k.mutations.audit.state.Scope()&codec.Methods != 0 }
 
-// stateScope returns what an audit can find in a state. A Doc is meant to hold documents.
+// stateScope returns the sorts of problems that an audit can find in the kind's states. If the
+// state is a Doc, interface values are not audited, because a Doc is meant to hold untyped values.
 func (k *kind) stateScope() codec.Scope {
 	scope := k.mutations.audit.state.Scope()
 	if k.state == reflect.TypeFor[Doc]() {
@@ -102,7 +106,8 @@ func (k *kind) stateScope() codec.Scope {
 	return scope
 }
 
-// sampleInterfaces returns the scope codec.Interfaces for the writes that are in the sample.
+// sampleInterfaces counts a write. It returns codec.Interfaces if the interface values of this
+// write are to be audited, and 0 otherwise.
 func sampleInterfaces(writes *sampler) codec.Scope {
 	if n := writes.calls.Add(1); n <= auditedFirst || n%auditedLater == 0 {
 		return codec.Interfaces
@@ -110,9 +115,9 @@ func sampleInterfaces(writes *sampler) codec.Scope {
 	return 0
 }
 
-// auditEvent rejects an event that reaches a pointer or a map twice, and reports the parts of it
-// that would change when stored and loaded. It returns the scope in which to audit the state after
-// Apply.
+// auditEvent returns an error if two parts of an event share a pointer or a map, because decoding
+// would separate them. It also logs the parts of the event that would change when stored and
+// loaded. The result after tells what to audit in the state once the event has been applied.
 func (d *draft) auditEvent(t *eventType, ev any) (after codec.Scope, err error) {
 	k := d.m.kind
 	a := &k.mutations.audit.events[t.place]
@@ -147,8 +152,9 @@ func (d *draft) auditEvent(t *eventType, ev any) (after codec.Scope, err error) 
 	return after, nil
 }
 
-// normalizeAudited is like kind.normalize for the live state, but first audits it while values in
-// interfaces still have the types that Apply gave them.
+// normalizeAudited normalizes the live state, like kind.normalize, but audits the state first. The
+// audit must come first because normalizing changes the types of the values that Apply put in
+// interfaces.
 func (d *draft) normalizeAudited(t *eventType, scope codec.Scope) (err error) {
 	k := d.m.kind
 	if scope == 0 {
@@ -174,9 +180,10 @@ func (d *draft) encodeSaved(value any) ([]byte, error) {
 	return enc, err
 }
 
-// auditResult rejects a write whose events leave a state that cannot be decoded. Earlier releases
-// accepted such writes, so a machine that is already in such a state may take any number of events
-// to get out of it.
+// auditResult returns an error if the draft's events leave a state that cannot be decoded. It makes
+// an exception if the state was already undecodable before the write. Earlier releases of the
+// library allowed that, and such a machine may need several events to reach a decodable state
+// again.
 func (d *draft) auditResult() error {
 	m, k := d.m, d.m.kind
 	if !d.state.appended || !k.selfCoded() {
@@ -209,7 +216,8 @@ func (db *DB) auditState(k *kind, id string, value any, scope codec.Scope) (err 
 	return nil
 }
 
-// roundTrips reports whether the encoding methods in a state, a *S, restore all of it.
+// roundTrips reports whether a state, a *S, survives a round trip through the custom encoding
+// methods of the values in it.
 func (k *kind) roundTrips(value any) (intact bool) {
 	var panicked error
 	defer guard("a method of the state", &panicked)
@@ -255,8 +263,8 @@ func pathIn(t reflect.Type, path string) string {
 	return t.Name() + path
 }
 
-// lossLog remembers the values that were found to change when stored and loaded, once per kind and
-// type.
+// lossLog remembers which types were found to change when stored and loaded, so that each problem
+// is reported only once per kind and type.
 type lossLog struct {
 	seen    sync.Map // keys of type lossKey
 	mu      sync.Mutex
@@ -280,7 +288,8 @@ type lossKey struct {
 	typ   reflect.Type // nil for codec.Converted, which is logged once per kind
 }
 
-// maxLossReasons limits the length of a health report. The log has the others.
+// maxLossReasons is the maximum number of audit findings in a health report. Further findings are
+// only logged.
 const maxLossReasons = 20
 
 // reportLosses logs new findings in an event of type t, or in a state if t is nil.

@@ -116,8 +116,8 @@ func (r endingReader) Read(b []byte) (int, error) {
 	return r.Reader.Read(b)
 }
 
-// newContinuous creates the continuous backup and returns it as the subscriber to the file engine's
-// changes. It returns nil if none is configured.
+// newContinuous creates the continuous backup and returns it as an engine.Subscriber, to which the
+// file engine passes its changes. It returns nil if no continuous backup is configured.
 func (db *DB) newContinuous() engine.Subscriber {
 	if o := &db.opt.Backup; db.opt.ReadOnly || o.Target == nil && o.Directory == "" {
 		return nil
@@ -135,8 +135,9 @@ func (db *DB) runContinuous() { // Runs even if db is already closed: Close need
 	}
 }
 
-// awaitTurn waits, after a handover, until the backup can be continued without a gap. It reports
-// false if ctx is done first.
+// awaitTurn waits, after a handover, until the previous server has finished its part of the
+// continuous backup, so that this server can continue the backup without a gap. It reports false if
+// ctx is done first.
 func (db *DB) awaitTurn(ctx context.Context) bool {
 	turn := db.predecessor
 	if turn == nil {
@@ -153,7 +154,7 @@ func (db *DB) awaitTurn(ctx context.Context) bool {
 	}
 }
 
-// closeWaitBackup is how long Close waits for the target of a continuous backup.
+// closeWaitBackup is how long Close waits for the continuous backup to catch up.
 const closeWaitBackup = 5 * time.Second
 
 // closeContinuous completes the continuous backup, or returns an error if it is behind. The file
@@ -174,8 +175,9 @@ func (db *DB) closeContinuous(ctx context.Context) error {
 	return err
 }
 
-// countContinuous adds the statistics of the continuous backup. Each of its periods counts as a
-// backup, even if the full copy was postponed.
+// countContinuous adds the statistics of the continuous backup to s. Each periodic check of the
+// backup (see report.ContinuousStats.Checked) advances s.Backup, the time of the latest backup,
+// even if the full copy was postponed.
 func (db *DB) countContinuous(s *report.Stats) {
 	if db.continuous == nil {
 		return

@@ -15,13 +15,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// onRequest is a context key. It marks a call that may take as long as restoring the entire
-// database.
+// onRequest is a context key that Store.Recover sets. It allows a rebuild to read from the
+// continuous backup, which takes as long as restoring the entire database.
 type onRequest struct{}
 
-// backedUp makes the continuous backup a source for rebuilds. It restores the database to a
-// temporary file next to the original, which is slow, so only a recovery uses it. The file is kept
-// for the next machine, until Close.
+// backedUp lets a rebuild read a machine from the continuous backup; it implements source. It
+// restores the entire database to a temporary file next to the original. That is slow, so only
+// Store.Recover uses it. The temporary file is kept for the recovery of further machines, and is
+// removed at Close.
 type backedUp struct {
 	db *DB
 
@@ -52,8 +53,9 @@ func (db *DB) backups() []source {
 // Name implements source.
 func (b *backedUp) Name() string { return record.SourceBackup }
 
-// Find implements source. If the latest point in time has corrupt or missing values, because the
-// last full copy was made after the corruption or after a salvage, it tries earlier points.
+// Find implements source. It first restores the latest point in time. The machine's data may be
+// corrupt or missing there, if the latest full copy was made after the corruption or after a
+// salvage. Find then tries earlier points in time.
 func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (c *machinelog.Copy, err error) {
 	if ctx.Value(onRequest{}) == nil {
 		return nil, errors.New("only Store.Recover reads from the continuous backup")
@@ -87,13 +89,16 @@ func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (c *mac
 	return c, err
 }
 
-// errPartialCopy accompanies a machine from a restored file that lacks some of its records.
+// errPartialCopy is returned together with a machine's data if the restored file lacks some of the
+// machine's records.
 var errPartialCopy = errors.New("records are missing from the backup")
 
-// timesToTry returns the points in time to restore, latest first. The first is the zero time, which
-// stands for the latest point. The others are the times of the full copies, and the end of each log
-// that the next generation does not continue, because that generation's first full copy may still
-// be missing or may contain the corruption.
+// timesToTry returns the points in time that Find tries to restore, latest first:
+//   - the zero time, which stands for the latest point in the backup;
+//   - the time of each full copy;
+//   - the end of each backup.Generation that the next generation does not continue. The next
+//     generation then starts with its own full copy, which may still be missing or may contain the
+//     corruption.
 func timesToTry(generations []backup.Generation) []time.Time {
 	times := []time.Time{{}}
 	for i, g := range slices.Backward(generations) {

@@ -55,8 +55,9 @@ func (db *DB) openURLs(ctx context.Context) (err error) {
 	return db.backupError(db.site.Restore(ctx, o.Encryption))
 }
 
-// checkKeyStoreLate does the check of the key store that Open skips after a handover, when players
-// are waiting.
+// checkKeyStoreLate checks the key store in the background, and logs an error if it is
+// misconfigured. Open normally makes this check, but skips it after a handover, because players are
+// waiting.
 func (db *DB) checkKeyStoreLate() {
 	store, err := offsite.KeyStore(db.opt.KeyStoreURL)
 	if err == nil {
@@ -75,15 +76,18 @@ func (db *DB) backupError(err error) error {
 	return fmt.Errorf("backup %s: %w", settings.Redact(db.opt.Backup.URL), err)
 }
 
-// noteChosen records when a restored or copied file was put in place, before the first write makes
-// it an ordinary file. See offsite.File.
+// noteChosen stores the modification time that a restored or copied file had before Open. That time
+// shows when the operator put the file in place, which decides whether the file may replace the
+// history in the backup; see offsite.File. It has to be stored now, because after the first write
+// the file no longer looks like a restored one.
 func (db *DB) noteChosen(ctx context.Context) {
 	if err := db.setNote(ctx, noteChosen, []byte(db.modified.UTC().Format(time.RFC3339Nano))); err != nil {
 		db.log.Warn("cannot record when the database file was restored, so a later Open may mistake the file for an outdated one and fail with backup.ErrStale; to keep this file's data in that case, copy the file with `savepoint backup` and use the copy instead", "error", err)
 	}
 }
 
-// joinBackup takes the lease of the backup, and checks that the file may continue it.
+// joinBackup takes the lease of the backup at Options.Backup.URL, and checks that this database
+// file may add its changes to that backup.
 func (db *DB) joinBackup(ctx context.Context) error {
 	if db.site == nil {
 		return nil
@@ -100,8 +104,10 @@ func (db *DB) joinBackup(ctx context.Context) error {
 	return db.backupError(db.site.Join(ctx, f, db.predecessor))
 }
 
-// inheritedTag returns the tag under which the file, or the one that it was restored from, last
-// used this backup, provided that the lease shows every other copy to be out of use.
+// inheritedTag returns the ownership tag (see ownership.Claim) that the database had when it last
+// used the current backup URL. A restored file can thus keep the tag of its original. ok is false
+// if no tag is stored for this URL, or if the backup's lease does not prove that all other copies
+// of the database are out of use.
 func (db *DB) inheritedTag() (tag [4]byte, ok bool) {
 	if db.site == nil || !db.site.Exclusive() {
 		return tag, false
@@ -113,8 +119,9 @@ func (db *DB) inheritedTag() (tag [4]byte, ok bool) {
 	return [4]byte(note), true
 }
 
-// noteLocations records the locations of the backup and of the key store, for inheritedTag and to
-// warn when one of them changes.
+// noteLocations stores the locations of the backup and of the key store in notes, and logs a
+// warning if either has changed. The note for the backup also holds the tag that inheritedTag
+// reads.
 func (db *DB) noteLocations() error {
 	var errs []error
 	note := func(name string, tag []byte, url, warning string) {
@@ -139,8 +146,9 @@ func (db *DB) noteLocations() error {
 	return errors.Join(errs...)
 }
 
-// awaitFirstCopy returns when the changes of a new or restored file can be restored. After an error
-// the database is closed, and a new file is removed.
+// awaitFirstCopy waits until the backup of a new or restored file has its first full copy, without
+// which later changes could not be restored. If that fails, it closes the database, and removes the
+// file if Open has just created it.
 func (db *DB) awaitFirstCopy(ctx context.Context) error {
 	if db.site == nil || !db.site.Created() && !db.report.Identity.Backup || db.report.ReadOnly != nil {
 		return nil

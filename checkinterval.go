@@ -16,16 +16,17 @@ const (
 	bytesPerRecord = 64       // each record pays for encoding this much of a large state
 	bytesPerWeight = 4 << 10  // see weightOf
 
-	// replayBudget is how long the records after a snapshot may take to replay, for each MiB of
-	// the state but at least once. That is roughly what a snapshot costs.
+	// replayBudget is how long replaying the records after a snapshot may take, per MiB of encoded
+	// state. A state below 1 MiB counts as 1 MiB. The budget is roughly what a snapshot costs.
 	replayBudget  = 25 * time.Millisecond
 	replayPerByte = 10 * time.Nanosecond // to read, check and decode a record
 	maxBudgets    = 2                    // the largest factor by which a slow host raises the budget
 	minRecords    = 4                    // between two snapshots, however slow Apply is
 )
 
-// digestInterval returns the number of records between the digests of a state of an encoded size.
-// It is a power of two, so the multiples of a longer interval are multiples of all shorter ones.
+// digestInterval returns the number of records between two state digests, for a state whose
+// encoding has size bytes. The result is a power of two, so a seq that is a multiple of a longer
+// interval is also a multiple of all shorter ones.
 func digestInterval(size int) uint64 {
 	if size <= smallState {
 		return sumEvery
@@ -33,8 +34,8 @@ func digestInterval(size int) uint64 {
 	return 1 << bits.Len(uint(size-1)/bytesPerRecord)
 }
 
-// weightOf returns the factor by which sampled comparisons are rarer for a state of an encoded
-// size.
+// weightOf returns how many times less often a state is checked for mutations (see mutation.go) if
+// its encoding has size bytes. The result is 1 for a small state, and grows with the size.
 func weightOf(size int) uint32 {
 	if size <= smallState {
 		return 1
@@ -50,12 +51,13 @@ func (d *draft) stateSize() int {
 	return len(d.m.encoded.state)
 }
 
-// spacing is what a machine with a large state remembers between encodings.
+// spacing holds the measurements that determine how often a machine with a large state is encoded,
+// for a snapshot, a size check or the cache.
 type spacing struct {
 	sinceSnapshot, sinceEncoded replayCost
 	measureAt                   uint64 // the seq from which the size must be checked again
 
-	encodeTook, digestTook time.Duration // the last time that the state was encoded, and digested
+	encodeTook, digestTook time.Duration // how long the latest encoding and the latest digest took
 }
 
 // encodeLive encodes the live state, and records how long that takes for a large one.
@@ -76,9 +78,12 @@ func (d *draft) digest(enc []byte) (record.StateSum, error) {
 
 func timeInto(took *time.Duration, start time.Time) { *took = time.Since(start) }
 
-// budget returns how long the records after a state of an encoded size may take to replay. An
-// overloaded host makes Apply seem slow, and more snapshots would add to the load. Encoding is slow
-// there too, so the budget is at least what the last snapshot took.
+// budget returns how long replaying the records after a snapshot may take, for a state whose
+// encoding has size bytes.
+//
+// On an overloaded host Apply seems slow, and the extra snapshots that this causes would add to the
+// load. Encoding is slow on such a host too, so the budget rises to the time that the latest
+// encoding and digest took, up to maxBudgets times the usual budget.
 func (s *spacing) budget(size int) time.Duration {
 	usual := replayBudget * time.Duration(max(1, size>>20))
 	return min(max(usual, s.encodeTook+s.digestTook), maxBudgets*usual)
@@ -92,15 +97,16 @@ func (m *machine) spacing() *spacing {
 	return m.spaced
 }
 
-// A replayCost estimates how long the records after a seq take to replay, from how long they took
-// when they were written.
+// A replayCost estimates how long it takes to replay a machine's records that follow the seq in the
+// field after. The estimate is based on how long the records took to apply when they were written.
 type replayCost struct {
 	after   uint64
 	apply   time.Duration // in Apply
 	library time.Duration // in reading, decoding full states and normalizing
 }
 
-// since returns c for the records after seq. It starts from zero if it counted from another record.
+// since makes c count the records after seq, and returns c. If c was counting from a different seq,
+// its times are reset to zero.
 func (c *replayCost) since(seq uint64) *replayCost {
 	if c.after != seq {
 		*c = replayCost{after: seq}
@@ -108,8 +114,9 @@ func (c *replayCost) since(seq uint64) *replayCost {
 	return c
 }
 
-// exceeds returns a snapshot reason if n records of this cost exceed a budget, or "". Only Apply
-// can make the interval shorter than for a small state.
+// exceeds returns the reason to store in a new snapshot if replaying the n records that c counts
+// would exceed budget, and "" otherwise. Only the time spent in Apply can make a snapshot due
+// sooner than it would be for a small state.
 func (c *replayCost) exceeds(n uint64, budget time.Duration) string {
 	total := c.apply+c.library >= budget && n >= uint64(defaultSnapshotPolicy.Events)
 	switch {
@@ -121,7 +128,8 @@ func (c *replayCost) exceeds(n uint64, budget time.Duration) string {
 	return ""
 }
 
-// addReplayCost accounts for a record that the draft adds to a machine with a large state.
+// addReplayCost adds the times of the draft's new record to the machine's estimates of replay cost.
+// It is for machines with a large state.
 func (d *draft) addReplayCost(apply, library time.Duration) {
 	s := d.m.spacing()
 	for _, c := range [...]*replayCost{s.sinceSnapshot.since(d.h.Snapshot), s.sinceEncoded.since(d.m.encoded.seq)} {
@@ -130,8 +138,10 @@ func (d *draft) addReplayCost(apply, library time.Duration) {
 	}
 }
 
-// noteFullState accounts for a record that contains a full state of an encoded size. Such a record
-// costs as much as a snapshot, so it is no reason to save on snapshots.
+// noteFullState updates the estimates of replay cost for a record that contains a full state of
+// size bytes. If the state is large, the record uses up the entire replay budget: writing it
+// already costs as much as a snapshot, so there is little to gain by delaying snapshots.
+// noteFullState also makes the next size check due.
 func (d *draft) noteFullState(size int) {
 	if size > smallState {
 		d.addReplayCost(0, d.m.spacing().budget(size))
@@ -145,8 +155,9 @@ func (d *draft) noteFullState(size int) {
 func (d *draft) dueByEvents() string {
 	m, size, n := d.m, d.stateSize(), d.seq-d.h.Snapshot
 	if events := m.kind.policy.Events; events > 0 && n >= uint64(events) {
-		// By default a large state waits for its next digest, which shares the encoding. The first
-		// write after a load does not: the load cost as much, and the next one may come soon.
+		// With the default policy, the snapshot of a large state waits until the next state digest
+		// is due, so that one encoding serves both. The first write after a load does not wait: the
+		// load has cost as much as a snapshot, and the machine may soon be loaded again.
 		interval := digestInterval(size)
 		if !m.kind.adaptive || size <= smallState || m.seq == m.loaded || d.seq/interval > d.h.Snapshot/interval {
 			return record.SnapshotEvents
@@ -158,9 +169,10 @@ func (d *draft) dueByEvents() string {
 	return m.spaced.sinceSnapshot.since(d.h.Snapshot).exceeds(n, m.spaced.budget(size))
 }
 
-// slowTail reports whether a large state should be encoded again because replaying the records
-// after it is slow, or was just necessary and may be again. A write that Apply rejects causes such
-// a replay.
+// slowTail reports whether the cached encoding of a large state should be renewed. The cache holds
+// that encoding and the records after it, and replays them whenever Apply rejects a write. A new
+// encoding is worthwhile if that replay would be slow, or if a replay of at least sumEvery records
+// has just happened and so may happen again.
 func (m *machine) slowTail() bool {
 	e := &m.encoded
 	if m.spaced == nil || len(e.state) <= smallState {
@@ -172,16 +184,18 @@ func (m *machine) slowTail() bool {
 	return again || m.spaced.sinceEncoded.since(e.seq).exceeds(n, m.spaced.budget(len(e.state))) != ""
 }
 
-// sizeCheckDue reports whether a large state must be compared with Options.MaxState after the
-// draft's latest record, where a small one would be encoded for its digest.
+// sizeCheckDue reports whether the size of a large state must be checked against Options.MaxState
+// after the draft's latest record. A check can be due only every sumEvery records, which is when a
+// small state is encoded for its digest and so checked anyway.
 func (d *draft) sizeCheckDue() bool {
 	return d.seq%sumEvery == 0 && d.stateSize() > smallState && d.m.kind.strategy.keepsEvents() &&
 		d.seq >= d.m.spacing().measureAt
 }
 
-// planSizeCheck schedules the next size check of a state that was just encoded: for when, at its
-// recent rate of growth, it will have doubled or used up half of the room below Options.MaxState.
-// Above half of the limit no check is skipped.
+// planSizeCheck schedules the next size check of a large state whose encoding now has size bytes.
+// From the state's recent rate of growth, it estimates when the state will have doubled, or will
+// have used up half of the room left below Options.MaxState. The check is due at the earlier of the
+// two. Once the state exceeds half of MaxState, no check is skipped.
 func (d *draft) planSizeCheck(size int) {
 	if size <= smallState {
 		return

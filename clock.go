@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// timeOfRecords returns the timestamp for a write's records, in stored form. It comes from
-// Options.Now. If that is time.Now, the earlier clock reading in read is reused, unless the machine
-// has a later record, so the reuse never makes a machine's times go backward.
+// timeOfRecords returns the timestamp for a write's records, in microseconds since 1970. It
+// normally calls Options.Now. If Options.Now is time.Now, it saves that call by using read, a
+// recent clock reading. It does not use read if the machine already has a record with a later time,
+// because the machine's timestamps would go backward.
 func (db *DB) timeOfRecords(m *machine, read time.Time) (int64, error) {
 	if db.opt.wallClock && !read.IsZero() {
 		if now, err := storedNow(read); err == nil && now >= m.h.Updated {

@@ -98,7 +98,8 @@ func (db *DB) Shutdown(ctx context.Context) error {
 	return outward(errors.Join(errs...))
 }
 
-// closeEngine closes the engine and the continuous backup. A successor gets the file first.
+// closeEngine closes the engine and the continuous backup. In a handover (leaving is not nil) it
+// closes the engine first, so that the next server can open the file while the backup catches up.
 func (db *DB) closeEngine(ctx context.Context, leaving *succession.Leaving) error {
 	if leaving == nil {
 		behind := db.closeContinuous(ctx)
@@ -123,9 +124,10 @@ func (db *DB) closeEngine(ctx context.Context, leaving *succession.Leaving) erro
 // done.
 const commitGrace = time.Second
 
-// lastSnapshots stores a snapshot of each machine whose policy requires one at close, and a digest
-// of the state of the others. Machines that were only read get no snapshot: an older or faulty
-// release may have read them, and the next one needs them unchanged.
+// lastSnapshots stores the snapshots that are due at Close, according to each machine's
+// SnapshotPolicy. For the other machines it stores a digest of the state. A machine that this
+// process has only read gets no snapshot: this process may be an older or faulty release, and the
+// next release must find the machine unchanged.
 func (db *DB) lastSnapshots(ctx context.Context, machines []*machine) error {
 	return db.writeAll(ctx, machines, true, func(m *machine) (*Ack, error) {
 		if !m.tryAcquire() { // the machine is in use
@@ -167,8 +169,9 @@ func dueAtClose(m *machine) bool {
 	return m.known && !m.failed.Load() && m.exists() && !m.kind.upcasts(m.h.Version) && (m.snapshotAtClose() || m.sumAtClose())
 }
 
-// awaitTasks waits for the background tasks. It first waits for any running Register, which may
-// start one. A later Register finds the database closed and starts none.
+// awaitTasks waits for the background tasks to end. It first waits for any running Register call,
+// because that call may start a task. A later Register call finds the database closed and starts
+// none.
 func (db *DB) awaitTasks() {
 	if db.kinds.registering.Acquire(context.Background(), db.callbacks, callback.Library) == nil {
 		db.kinds.registering.Release()
@@ -177,7 +180,8 @@ func (db *DB) awaitTasks() {
 	db.upkeep.running.Wait()
 }
 
-// abandonAll fails the unsaved writes of all machines.
+// abandonAll fails all writes that are still only in memory, because no snapshot has stored them
+// (see unsavedWrites).
 func (db *DB) abandonAll(ctx context.Context) {
 	why := db.writable()
 	if why == nil {

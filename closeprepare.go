@@ -11,19 +11,23 @@ import (
 
 const (
 	prepareLimit = time.Minute // for all rounds together
-	earlyStores  = 2           // per machine; more would push its older snapshots out of the policy's Keep
+	earlyStores  = 2           // snapshots per machine; more would displace older ones under SnapshotPolicy.Keep
 
-	// Machines are queued in batches, so that a move waits behind only one of them. Each batch
-	// waits for the disk, so they grow while no moves arrive.
+	// A round queues the machines in batches, so that a player's move has to wait for at most one
+	// batch. Each batch costs a wait for the disk, so the batch size grows from minBatch to
+	// maxBatch as long as no moves arrive.
 	minBatch, maxBatch = 64, 4096
 
-	// Work is counted in machines. A state counts once more for each workBytes of its size.
+	// The work of a round is measured in units: each machine counts as one unit, plus one for each
+	// workBytes of its encoded state.
 	workBytes = 16 << 10
-	shortWork = 32 // not worth a round
+	shortWork = 32 // this many units or fewer are not worth a round
 )
 
-// prepareClose runs the rounds, for at most half of the time that ctx has left. It returns only
-// errors that the rest of Shutdown would not find again. The database remains fully usable.
+// prepareClose is the first stage of Shutdown. It stores pending writes, snapshots and digests in
+// rounds, while the database remains fully usable. It takes at most half of the time that ctx has
+// left. It returns only errors that the rest of Shutdown would not run into again. leaving reports
+// whether another server is waiting to take over.
 func (db *DB) prepareClose(ctx context.Context, leaving bool) error {
 	limit := prepareLimit
 	if deadline, ok := ctx.Deadline(); ok {
@@ -47,15 +51,15 @@ func (db *DB) prepareClose(ctx context.Context, leaving bool) error {
 	return nil
 }
 
-// A preparation is one call of prepareClose.
+// A preparation holds the state of one call of prepareClose.
 type preparation struct {
 	db      *DB
 	leaving bool             // a successor is waiting, so even short work is worth doing early
 	stores  map[*machine]int // how many rounds have included a machine
 }
 
-// run repeats rounds until the remaining work is short or no longer halves. Because it must halve,
-// writers cannot keep the rounds going.
+// run repeats rounds until little work remains, or until a round fails to halve the remaining work.
+// The second condition ensures that the rounds end even if writers keep adding work.
 func (p *preparation) run(ctx context.Context) error {
 	for before, first := math.MaxInt, true; ctx.Err() == nil; first = false {
 		machines, work := p.due()
@@ -63,7 +67,7 @@ func (p *preparation) run(ctx context.Context) error {
 		if last && !first {
 			break
 		}
-		if last { // The journal may be long all the same.
+		if last { // Skip the machines, but still prepare the file, whose journal may be long.
 			machines = nil
 		}
 		if err := p.storeMachines(ctx, machines); err != nil {
@@ -82,8 +86,8 @@ func (p *preparation) run(ctx context.Context) error {
 	return nil
 }
 
-// due returns the machines for the next round, and the work that they and the late digests amount
-// to. It omits machines that are in use.
+// due returns the machines that the next round has to store, omitting those that are in use. It
+// also returns the amount of work in that round (see workBytes), including the digests in lateSums.
 func (p *preparation) due() (machines []*machine, work int) {
 	for _, m := range p.db.cache.machines() {
 		if !m.tryAcquire() {
@@ -97,13 +101,15 @@ func (p *preparation) due() (machines []*machine, work int) {
 	return machines, work + p.db.late.count()
 }
 
-// storeMachines stores the unsaved writes and closing snapshots of machines, and the late digests.
+// storeMachines stores the unsaved writes of the given machines and the snapshots that are due at
+// Close, in batches. It then stores the digests in lateSums, unless there are only a few.
 func (p *preparation) storeMachines(ctx context.Context, machines []*machine) error {
 	db := p.db
 	for size := minBatch; len(machines) > 0; {
 		batch, writes := machines[:min(size, len(machines))], db.upkeep.writes.Load()
 		machines = machines[len(batch):]
-		// The last flush reports a failed write, unless that write has stopped the database.
+		// Shutdown flushes again later and reports a failed write then. The error must be returned
+		// here only if it has stopped the database.
 		if err := db.flushMachines(ctx, batch); err != nil && db.writable() != nil {
 			return err
 		}

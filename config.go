@@ -127,8 +127,9 @@ func FromFile(path string, base *Options) (*Options, error) {
 	return configure(base, found, func(s *settings.Setting) string { return fmt.Sprintf("%s, line %d", path, s.Line) })
 }
 
-// configure returns a copy of base with the settings from one source applied. from returns the
-// exact location of a setting.
+// configure returns a copy of base with the settings in found applied, which all come from one file
+// or from the environment. from describes where a setting was given, such as "savepoint.json, line
+// 3".
 func configure(base *Options, found []settings.Setting, from func(*settings.Setting) string) (*Options, error) {
 	var o Options
 	if base != nil {
@@ -244,7 +245,7 @@ func named(s *settings.Setting) string {
 	return fmt.Sprintf("%s is %q: ", s.Key, settings.Redact(s.Text))
 }
 
-// configuration applies the settings from one source.
+// configuration applies the settings from one file, or from the environment, to an Options.
 type configuration struct {
 	o   *Options
 	all []settings.Setting
@@ -252,7 +253,8 @@ type configuration struct {
 	recovery bool // one of the two recovery settings has been applied
 }
 
-// apply applies a setting. sets names the field that the setting always assigns, if there is one.
+// apply applies one setting. If the setting always assigns one particular field of Options, sets is
+// the name of that field, so that Sources can credit the setting even if the value did not change.
 func (c *configuration) apply(s *settings.Setting) (sets string, err error) {
 	switch s.Key {
 	case "preset":
@@ -306,9 +308,9 @@ func unknownSetting(key string) string {
 	return "unknown setting: use one of " + strings.Join(known, ", ")
 }
 
-// mirrors sets Options.Mirrors from a list of directories. A bare name is rejected, because it
-// would depend on the working directory, and because "memory" or "filesystem" is not meant as a
-// directory.
+// mirrors sets Options.Mirrors from a list of directories. It rejects a name without a path
+// separator. Such a path would depend on the working directory, and a user who writes "memory" or
+// "filesystem" does not mean a directory.
 func (c *configuration) mirrors(s *settings.Setting) error {
 	paths := s.List
 	if strings.Contains(s.Text, "://") { // SplitList would cut it at the colon.
@@ -346,8 +348,9 @@ func checkURL(text string) error {
 	return nil
 }
 
-// checkPath rejects a value that is unlikely to be the intended path, such as one with a tilde or
-// quotes. No shell has expanded or unquoted it.
+// checkPath rejects a value that is unlikely to be the intended path, such as one that starts with
+// a tilde or a quote. Settings do not pass through a shell, so those characters would become part
+// of the name.
 func checkPath(path string) error {
 	switch first := path[:min(1, len(path))]; {
 	case strings.Contains(path, "://"):
@@ -367,8 +370,9 @@ func checkPath(path string) error {
 	return nil
 }
 
-// eventSourcing selects a strategy that does or does not store events, unless the same file sets
-// the strategy.
+// eventSourcing applies the setting event_sourcing.enabled, by selecting a strategy that does or
+// does not store events. If the same file also sets the strategy, it only checks that the two
+// settings agree.
 func (c *configuration) eventSourcing(s *settings.Setting) error {
 	on, err := strconv.ParseBool(s.Text)
 	if err != nil {
@@ -388,8 +392,9 @@ func (c *configuration) eventSourcing(s *settings.Setting) error {
 	return nil
 }
 
-// recoveryStrategies accepts the list of ways to rebuild a machine, whose order is fixed. The last
-// one discards records, so it is enabled only if it is listed.
+// recoveryStrategies applies the setting recovery.strategies, a list of ways to rebuild a machine.
+// The list must follow the fixed order "latest", "snapshot", "before_error". The first two are
+// always used. "before_error" discards records, so it is enabled only if it is listed.
 func (c *configuration) recoveryStrategies(s *settings.Setting) error {
 	if s.Is != settings.List {
 		return errors.New(`use a list: ["latest", "snapshot"]`)
@@ -489,8 +494,8 @@ func (o *Options) texts() map[string]string {
 	return texts
 }
 
-// note records from as the origin of the field named by sets, and of every field that differs from
-// before.
+// note records where fields of o were set, for Sources. It records from as the origin of the field
+// named sets, and of every field whose value differs from before, an earlier result of o.texts.
 func (o *Options) note(before map[string]string, sets, from string) {
 	for name, v := range o.fields() {
 		if text := fieldText(v); name == sets || text != before[name] {
@@ -499,7 +504,8 @@ func (o *Options) note(before map[string]string, sets, from string) {
 	}
 }
 
-// fields yields the exported fields, and those of the structs in them, as "Snapshot.Every".
+// fields yields the name and value of each exported field of o. For a field that is a struct, it
+// yields the struct's fields instead, with names such as "Snapshot.Every".
 func (o *Options) fields() iter.Seq2[string, reflect.Value] {
 	return func(yield func(string, reflect.Value) bool) {
 		v := reflect.ValueOf(o).Elem()

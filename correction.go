@@ -9,8 +9,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// A correction replays a log from its base without trusting the states that earlier code derived
-// from it: snapshots, and the records of undos, recoveries, migrations and rebuilds.
+// A correction recomputes a machine's states with the current code, by replaying the log from its
+// base. Store.Rebuild uses it after a bug in Apply has been fixed. It ignores the states that the
+// earlier code computed and stored: snapshots, and the full states in the records of undos,
+// recoveries, migrations and rebuilds.
 type correction struct {
 	kind *kind
 	id   string
@@ -19,23 +21,28 @@ type correction struct {
 	head       record.Head
 	base       record.Snapshot
 	drop       []uint64                    // the snapshots that a Rebuild removes
-	tagged     []record.Snapshot           // the snapshots that it takes again
-	older      map[uint64]*record.Snapshot // the snapshots of other versions, which it keeps
-	latestKept uint64                      // the latest snapshot that it does not remove
+	tagged     []record.Snapshot           // the tagged snapshots, which a Rebuild recomputes
+	older      map[uint64]*record.Snapshot // the snapshots of other versions, which a Rebuild keeps
+	latestKept uint64                      // the latest snapshot that a Rebuild does not remove
 
-	states   map[uint64][]byte // encoded, after the records that are needed later
+	// states holds, by seq, the encoded states that are needed later, such as the state to which an
+	// undo returns. An entry is nil until the replay reaches its seq.
+	states   map[uint64][]byte
 	replay   replay
 	version  uint64 // of the last record that was replayed
 	replayed int
 
-	// stale is set if a derived state that stays in the log differs from the replay, and no Rebuild
-	// has been recorded after it.
+	// stale is set if a stored state that stays in the log differs from the replay's state, and the
+	// replay has not passed the record of a Rebuild since.
 	stale bool
-	// trusted holds the outcomes of nondeterministic events, if the replay uses them.
+	// trusted supplies the stored states after nondeterministic events, which a replay cannot
+	// reproduce. If it is nil, those events are applied again like any others.
 	trusted *outcomes
 }
 
-// correct replaces the state in s with the corrected one, if a Rebuild has been recorded since.
+// correct recomputes the past state in s if Store.Rebuild has been called on the machine since that
+// state was written. s may have been rebuilt from data that still contains the mistakes that
+// Rebuild corrected.
 func (db *DB) correct(ctx context.Context, k *kind, id string, s *rebuiltState) error {
 	if k.patched != nil || s.seq >= s.stored.Seq || s.seq < s.latest.Base {
 		return nil
@@ -66,8 +73,9 @@ func (db *DB) correct(ctx context.Context, k *kind, id string, s *rebuiltState) 
 	return err
 }
 
-// correctIfPossible is like correct, but leaves the state as it was stored if the log cannot be
-// replayed. It is for operators, who may have no other state to go back to.
+// correctIfPossible is like correct, but if the log cannot be replayed, it logs a warning and
+// leaves s as it was stored. It is for operations such as Fork, where an uncorrected state is
+// better than none: an operator may have no other state to go back to.
 func (db *DB) correctIfPossible(ctx context.Context, k *kind, id string, s *rebuiltState) error {
 	err := db.correct(ctx, k, id, s)
 	if !unreadable(err) && !errors.Is(err, ErrCompacted) {
@@ -77,8 +85,8 @@ func (db *DB) correctIfPossible(ctx context.Context, k *kind, id string, s *rebu
 	return nil
 }
 
-// readLog reads what the replay needs to know in advance: the base, the snapshots, and the records
-// that later ones go back to.
+// readLog reads what the replay needs to know in advance: the base, the snapshots, and the seqs of
+// the states that later records restore, as an undo does.
 func (c *correction) readLog(ctx context.Context, log storedLog) error {
 	c.states, c.older = map[uint64][]byte{}, map[uint64]*record.Snapshot{}
 	var snaps []record.Snapshot
@@ -139,7 +147,8 @@ func (c *correction) replayTo(ctx context.Context, log storedLog, to uint64) err
 	})
 }
 
-// next applies a record. If it holds a derived state, that state is computed again.
+// next applies a record to the replay. If the record holds a full state that was computed from
+// earlier records, next recomputes that state instead of using the stored one.
 func (c *correction) next(ctx context.Context, e *machinelog.Entry) error {
 	env := e.Record
 	switch rep, restored := restoredBy(e); {
@@ -168,8 +177,8 @@ func (c *correction) next(ctx context.Context, e *machinelog.Entry) error {
 	return c.replay.pass(e)
 }
 
-// compare sets stale if a stored state differs from the replay. One that cannot be read does not
-// count, because nothing can go back to it.
+// compare sets c.stale if a stored state differs from the replay's current state. It ignores a
+// stored state that cannot be decoded, because no undo or recovery can return to such a state.
 func (c *correction) compare(seq, version uint64, state []byte) {
 	stored := replay{kind: c.kind, id: c.id}
 	if c.stale || c.kind.patched != nil || stored.start(&record.Snapshot{Seq: seq, Version: version, State: state}) != nil {
@@ -179,7 +188,8 @@ func (c *correction) compare(seq, version uint64, state []byte) {
 	c.stale = a != nil && b != nil && len(c.kind.stateDifferences(a, b)) > 0
 }
 
-// keep keeps the state after record seq if it is needed later.
+// keep stores the replay's current state, the state after record seq, in c.states if there is an
+// entry for seq.
 func (c *correction) keep(seq uint64) error {
 	if _, needed := c.states[seq]; !needed {
 		return nil

@@ -17,7 +17,7 @@ import (
 // there is no snapshot:
 //
 //   - A record holds the digest of the state after it if its seq is a multiple of digestInterval,
-//     if it contains a full state, or if it is a tombstone.
+//     if it contains a full state, or if it is a deletion.
 //   - The head holds the latest digest. Close stores one for every machine in memory, and for every
 //     machine that was written to and then evicted (see lateSums).
 
@@ -60,9 +60,10 @@ func (d *draft) sumRecord(env *record.Envelope) (err error) {
 	return err
 }
 
-// headNeedsSum reports whether a head lacks a digest of the latest state, at seq, and one can be
-// added. A kind without its types adds none, because a digest vouches for the phase in the head;
-// see [DB.correctPhases].
+// headNeedsSum reports whether h, a machine's head at seq, lacks a digest of the latest state, and
+// this process can add one. It cannot if another version wrote the head, or if the kind's Go types
+// are not available. Without the types the phase in the head cannot be checked, and
+// [DB.correctPhases] assumes that a head with a digest has the correct phase.
 func headNeedsSum(k *kind, seq uint64, h *record.Head) bool {
 	return h.StateSeq < seq && h.Version == k.packed && !k.untyped()
 }
@@ -78,7 +79,7 @@ func (d *draft) sumHead(enc []byte) (err error) {
 	return err
 }
 
-// Limits for late digests; see lateSums.
+// Limits for the state digests of evicted machines; see lateSums.
 const (
 	lateBatch = 1024    // this many are stored without waiting for a sweep
 	lateStep  = 64      // per group; each occupies a cache entry while it is stored
@@ -86,11 +87,13 @@ const (
 	lateBytes = 256     // size of one, including its key and map entry
 )
 
-// lateSums holds the digests of machines that were written to and then evicted. Storing each one
-// immediately would double the writes with a small cache, so they are stored in batches: after a
-// sweep of the cache, when lateBatch have accumulated, and at Close. If machines are evicted faster
-// than the digests are stored, those beyond maxLate are dropped. Such a machine has no digest of
-// its latest state until its next write.
+// lateSums holds "late digests": the state digests of machines that were written to and then
+// evicted, until those digests are stored in the machines' heads. Storing each one immediately
+// would double the number of writes if the cache is small. They are therefore stored in batches:
+// after a sweep of the cache, when lateBatch of them have accumulated, and at Close.
+//
+// If machines are evicted faster than their digests are stored, the digests beyond maxLate are
+// dropped. Such a machine has no digest of its latest state until its next write.
 type lateSums struct {
 	mu      sync.Mutex
 	all     map[string]lateSum // by the machine's key
@@ -107,12 +110,15 @@ type lateSum struct {
 	sum    record.StateSum
 }
 
-// leavesSum reports whether a digest must be kept for a machine that is being evicted.
+// leavesSum reports whether a machine that is being evicted needs an entry in lateSums: this
+// process has written to it, and its head lacks a digest of the latest state.
 func leavesSum(m *machine) bool {
 	return m.known && m.seq > m.loaded && m.exists() && !m.failed.Load() && headNeedsSum(m.kind, m.seq, &m.h)
 }
 
-// keepSums keeps the digests of evicted machines. swept is set after a sweep of the cache.
+// keepSums computes the state digests of the evicted machines in left, and adds them to db.late. It
+// starts storing the digests in the background if there are enough for a batch, or if swept is set,
+// which means that the cache has just been swept for expired machines.
 func (db *DB) keepSums(left []*machine, swept bool) {
 	s := &db.late
 	for _, m := range left {
@@ -182,8 +188,8 @@ func (db *DB) lateSumOf(m *machine) (l lateSum, err error) {
 	return l, err
 }
 
-// storeSums stores the late digests. It continues after an error, unless writing has stopped or ctx
-// is done, and returns all errors.
+// storeSums stores the digests that db.late holds for evicted machines. It continues after an
+// error, unless writing has stopped or ctx is done, and returns all errors.
 func (db *DB) storeSums(ctx context.Context) error {
 	s := &db.late
 	s.mu.Lock()
@@ -221,8 +227,8 @@ func (db *DB) storeSums(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// storeSum queues a write that adds a late digest to the head of its machine. It returns a nil Ack
-// if there is nothing to write, because the machine has been written to since.
+// storeSum queues a write that adds the state digest l to the head of its machine. It returns a nil
+// Ack if there is nothing to write, because the machine has been written to since it was evicted.
 func (db *DB) storeSum(ctx context.Context, l *lateSum) (*machine, *Ack, error) {
 	return db.amendHead(ctx, l.kind.at(l.id), func(h *record.Head, seq uint64) bool {
 		fits := l.fits(h, seq)
@@ -242,13 +248,14 @@ func (s *lateSums) remove(some []lateSum) {
 	}
 }
 
-// fits reports whether h, a head at seq, is the head that this digest belongs to and still lacks
-// it.
+// fits reports whether l should be added to h, a machine's head at seq: h describes the same
+// records as l, and has no digest of the latest state yet.
 func (l *lateSum) fits(h *record.Head, seq uint64) bool {
 	return l.seq == seq && l.digest == h.Digest && headNeedsSum(l.kind, seq, h)
 }
 
-// addTo puts the late digest of a machine, if there is one, into h, its head at seq.
+// addTo copies the state digest that s holds for a machine, if there is one and it still fits, into
+// h, the machine's head at seq.
 func (s *lateSums) addTo(h *record.Head, key string, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -257,7 +264,7 @@ func (s *lateSums) addTo(h *record.Head, key string, seq uint64) {
 	}
 }
 
-// close stops storing digests in the background. Close stores the remaining ones.
+// close stops the storing of digests in the background. DB.Close stores the remaining ones itself.
 func (s *lateSums) close() {
 	s.mu.Lock()
 	s.closed = true

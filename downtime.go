@@ -53,8 +53,9 @@ func (db *DB) Downtime(since time.Time) time.Duration {
 	return 0
 }
 
-// creditSince returns by how much the outages after a time may have moved a timer, in microseconds.
-// It is 0 for an application that does not use Downtime. Call Kind.Timer first.
+// creditSince returns the most that DB.Downtime can have added to a deadline that was set at the
+// time at. Both values are in microseconds. The result is 0 if the application has never called
+// Downtime. Call Kind.Timer first, because that is where the application would call Downtime.
 func (db *DB) creditSince(at int64) int64 {
 	if !db.downtime.used.Load() {
 		return 0
@@ -62,14 +63,15 @@ func (db *DB) creditSince(at int64) int64 {
 	return db.Downtime(stored(at)).Microseconds()
 }
 
-// downtime tracks when no server ran.
+// downtime tracks the outages that DB.Downtime reports: the periods in which no server was running
+// timers.
 type downtime struct {
 	outages atomic.Pointer[timers.Outages] // nil until the note is read
 	used    atomic.Bool                    // Downtime has been called
 	storing pace.Mutex                     // held while the note is prepared and stored
 
 	mu      pace.Mutex
-	stored  downtimeNote // by the previous server
+	stored  downtimeNote // the note that the previous server stored
 	serving bool         // RunTimers has been called
 	running int          // calls of RunTimers that have not returned
 	stopped int64        // when the last one returned
@@ -79,13 +81,13 @@ type downtime struct {
 type downtimeNote struct {
 	Outages timers.Outages
 	Up      int64  // the last time at which the server is known to have run, in Unix microseconds
-	Era     uint64 // the ID of the era in which it wrote its records
+	Era     uint64 // the ID of the engine.Era in which it wrote its records
 
 	lastRecord int64 // the time of the last of those records, or 0
 }
 
-// loadDowntime reads the outages, unless it has already done so. Until timers start, the current
-// outage counts as having ended now.
+// loadDowntime reads the stored list of outages, unless it has already done so. The latest outage
+// really ends only when RunTimers is called, but until then it counts as having ended now.
 func (db *DB) loadDowntime(ctx context.Context) error {
 	d := &db.downtime
 	if db.opt.Shared || d.outages.Load() != nil {
@@ -104,7 +106,8 @@ func (db *DB) loadDowntime(ctx context.Context) error {
 	return nil
 }
 
-// endOutage publishes the stored outages and the one that ends now. The caller holds downtime.mu.
+// endOutage sets the list of outages that DB.Downtime uses: the stored outages, plus the outage
+// from the previous server's end until now. The caller holds downtime.mu.
 func (db *DB) endOutage() {
 	note := &db.downtime.stored
 	outages := note.Outages
@@ -138,8 +141,9 @@ func (db *DB) readDowntimeNote(ctx context.Context) (note downtimeNote, err erro
 	return note, context.Cause(ctx) // Without the record, the outage begins at Up.
 }
 
-// positionsOfServer returns the range of positions that the server which stored a note has written.
-// Later records come from tools. Without a note, any record may be a server's.
+// positionsOfServer returns the range of positions (after, last] that were written by the server
+// that stored note. Later records were written by programs that run no timers, such as the
+// command-line tool. If no note was stored, the range covers all positions before Open.
 func (db *DB) positionsOfServer(note *downtimeNote) (after, last uint64) {
 	i := slices.IndexFunc(db.eras, func(e engine.Era) bool { return e.ID == note.Era })
 	switch {
@@ -171,9 +175,10 @@ func (db *DB) timeOfLastRecord(ctx context.Context, after, last uint64) (at int6
 	return at, err
 }
 
-// beginUptime makes this process a server. The first call ends the outage and stores the note in
-// the background. If the process dies before that, the next server sees one longer outage. Each
-// successful call must be followed by endUptime.
+// beginUptime records that this process is running timers, which makes it a server in the sense of
+// DB.Downtime. The first call ends the current outage, and stores the downtimeNote in the
+// background. If the process dies before the note is stored, the next server sees one longer
+// outage. Each successful call must be followed by endUptime.
 func (db *DB) beginUptime(ctx context.Context) error {
 	if err := db.loadDowntime(ctx); err != nil {
 		return err
@@ -198,7 +203,8 @@ func (db *DB) endUptime() {
 	}
 }
 
-// storeDowntime stores the outages, and until when this server has run.
+// storeDowntime stores the downtimeNote, with the list of outages and the latest time at which this
+// server was running timers.
 func (db *DB) storeDowntime(ctx context.Context) error {
 	d := &db.downtime
 	d.storing.Lock()
@@ -222,8 +228,9 @@ func (db *DB) storeDowntime(ctx context.Context) error {
 	return db.setNote(ctx, record.NoteDowntime, value)
 }
 
-// beginOutage records that a server has run until now. Shutdown calls it while writes still
-// succeed. Those writes need no second note, since the next server also looks at the last record.
+// beginOutage stores the time at which this server stopped, which is where the next outage begins.
+// Shutdown calls it while writes are still accepted. The time need not be stored again after such
+// writes, because the next server also looks at the time of the last record.
 func (db *DB) beginOutage(ctx context.Context) {
 	db.downtime.mu.Lock()
 	serving := db.downtime.serving

@@ -66,9 +66,9 @@ func (db *DB) encryptMachines(path string) {
 	}
 }
 
-// newSalt returns a salt for a record of an erasable machine. Without it, the digest of the
-// records, which is part of every head token, could be used to confirm a guess at the contents of a
-// short record.
+// newSalt returns random bytes to include in a record of an erasable machine. The digest of a
+// machine's records is part of its record.HeadToken. Without the salt, anyone who sees a token
+// could use that digest to confirm a guess at the contents of a short record.
 func newSalt() []byte {
 	b := make([]byte, 16)
 	rand.Read(b)
