@@ -18,15 +18,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/rehearsal"
 )
 
-// extract writes a new database file on which another release can rehearse. It contains:
-//
-//   - the machines in play of the registered kinds, encrypted as they are here;
-//   - a snapshot of each machine's latest state, so that the most recent moves are compared too;
+// extract writes a new database file at path, with which another release can test that it handles
+// the current games; see DB.Rehearse. The file contains:
+//   - the machines in play of all registered kinds, encrypted as they are in this database;
+//   - a snapshot of each machine's latest state, so that the test also checks the latest moves;
 //   - the notes that Register and a replay need;
 //   - a [rehearsal.Manifest].
 //
-// Each machine is consistent, but different machines may be from different times. A write waits at
-// most while the state of its own machine is encoded.
+// Each machine is consistent, but different machines may be copied at different times. extract
+// delays a write at most for as long as it takes to encode the state of that write's machine.
 func (db *DB) extract(ctx context.Context, path string) error {
 	if db.closed.Load() {
 		return ErrClosed
@@ -53,7 +53,8 @@ func (db *DB) extract(ctx context.Context, path string) error {
 	return nil
 }
 
-// sealedEngine returns the engine that yields erasable machines without decrypting them.
+// sealedEngine returns the engine below the layer that encrypts erasable machines. Reading from it
+// returns those machines still encrypted.
 func (db *DB) sealedEngine() engine.Engine {
 	if db.erasure != nil {
 		return db.erasure.Inner()
@@ -61,7 +62,7 @@ func (db *DB) sealedEngine() engine.Engine {
 	return db.eng
 }
 
-// An extractor is one call of extract.
+// An extractor holds the state of one call of extract.
 type extractor struct {
 	db       *DB
 	out      *rehearsal.Writer
@@ -70,7 +71,7 @@ type extractor struct {
 
 func (x *extractor) run(ctx context.Context) error {
 	db := x.db
-	kinds, _ := db.kinds.named(nil) // It only fails for a name.
+	kinds, _ := db.kinds.named(nil) // named fails only for an unknown name.
 	x.manifest.Unsteady = map[string][]string{}
 	notes := map[string]bool{noteKinds: true, noteClaim: true, record.NoteDowntime: true}
 	for _, k := range kinds {
@@ -106,8 +107,8 @@ func (x *extractor) kind(ctx context.Context, k *kind) error {
 		return err
 	}
 	for len(ids) > 0 {
-		// A function of the kind may end the goroutine. Starting one for each machine would be
-		// slow.
+		// Contain runs the loop in its own goroutine, because a function of the kind may call
+		// runtime.Goexit. One goroutine handles many machines, as one for each would be slow.
 		err := parallel.Contain(func() error {
 			for ; len(ids) > 0; ids = ids[1:] {
 				if err := x.machine(ctx, k, ids[0]); err != nil {
@@ -129,8 +130,9 @@ func (x *extractor) kind(ctx context.Context, k *kind) error {
 	return nil
 }
 
-// machine copies a machine if it is in play. If this release cannot load the machine, it returns
-// that error instead: the next release is not to blame.
+// machine copies a machine to the new file if the machine is in play. If the running release cannot
+// load the machine, machine returns that error and copies nothing, so that the release under test
+// is not blamed for the failure.
 func (x *extractor) machine(ctx context.Context, k *kind, id string) error {
 	db := x.db
 	m := rehearsal.Machine{Key: k.keyOf(id), Kind: k.number, Schema: k.packed}
@@ -153,8 +155,9 @@ func (x *extractor) machine(ctx context.Context, k *kind, id string) error {
 	}
 }
 
-// latestSnapshot returns the snapshot that Close would store for a machine whose head at seq is h,
-// or nil if there is none. It returns an error if the machine cannot be loaded.
+// latestSnapshot returns a snapshot of a machine's latest state, like the one that Close would
+// store. h is the machine's head and seq its latest seq. The result is nil if no snapshot is needed
+// or none can be made. It returns an error if the machine cannot be loaded.
 func (db *DB) latestSnapshot(ctx context.Context, k *kind, id string, seq uint64, h *record.Head) (*engine.Snapshot, error) {
 	var enc []byte
 	err := db.withStateAt(ctx, k, id, seq, h.Digest, func(state any) {
@@ -175,9 +178,10 @@ func (db *DB) latestSnapshot(ctx context.Context, k *kind, id string, seq uint64
 	return &engine.Snapshot{Seq: seq, Bytes: b}, nil
 }
 
-// withStateAt calls fn with the state of a machine after record seq, whose digest is given. It
-// takes the state from the cache if possible, and never adds to the cache. It does not call fn if
-// the machine has changed too much since.
+// withStateAt calls fn with the state of a machine after record seq. digest is the digest of the
+// records up to seq. It takes the state from the cache if possible, and never adds to the cache. It
+// does not call fn if that state no longer exists, for example because the log has been compacted
+// or redacted since.
 func (db *DB) withStateAt(ctx context.Context, k *kind, id string, seq uint64, digest record.Digest, fn func(state any)) error {
 	if m := k.machines.find(id); m != nil {
 		if done, err := db.withLiveState(ctx, m, seq, digest, fn); done || err != nil {

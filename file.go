@@ -17,7 +17,8 @@ import (
 // version followed by "-dev".
 const libraryVersion = "0.3.0-dev"
 
-// openFile opens the engine of the file at path. s may be nil.
+// openFile opens the bbolt file at path as an engine. If s is not nil, it receives the file's
+// changes, for the continuous backup.
 func openFile(path string, o *Options, s engine.Subscriber) (engine.Engine, error) {
 	return openFileBy(bolt.Open, path, o, s)
 }
@@ -41,11 +42,13 @@ func openFileBy(open boltOpener, path string, o *Options, s engine.Subscriber) (
 	return hidden, nil
 }
 
-// lockSlice is how long openFileWithin waits for the lock before it checks its context.
+// lockSlice is how long openFileWithin waits for the file lock at a time, between checks of its
+// context.
 const lockSlice = 200 * time.Millisecond
 
-// openFileWithin is like openFile, but stops waiting for the lock when ctx is done. In a handover
-// it defers the checks that would read the entire file.
+// openFileWithin is like openFile, but stops waiting for the file lock when ctx is done. If this
+// process is taking over from another server (package handover), it postpones the checks that would
+// read the entire file.
 func openFileWithin(ctx context.Context, path string, o Options, s engine.Subscriber) (engine.Engine, error) {
 	open := bolt.Open
 	if succession.Arriving(ctx) != nil {

@@ -14,15 +14,22 @@ import (
 )
 
 const (
-	timerBatch   = 64      // events of one machine in one write, and in a row before lookAhead is called
-	maxImmediate = 100_000 // events that may follow each other immediately
-	maxExpires   = 1000    // the same for package keep, whose calls cannot be tried on a copy
-	immediately  = 1000    // microseconds within which a timer counts as due immediately
+	// timerBatch is the maximum number of timer events in one write. It is also how many events a
+	// machine's timer may produce in a row before lookAhead checks that the series ends.
+	timerBatch = 64
+	// maxImmediate is the maximum number of timer events in a row that are each due immediately.
+	maxImmediate = 100_000
+	// maxExpires is the same limit for the RunTimers callback of package keep. It is lower because
+	// lookAhead cannot try that callback on a copy of the state.
+	maxExpires = 1000
+	// immediately is the number of microseconds within which a timer counts as due immediately.
+	immediately = 1000
 )
 
 var timerOptions = newWriteOptions([]WriteOption{OriginTimeout})
 
-// A firing is one check of a machine whose timer may be due.
+// A firing holds the state of one attempt to fire a machine's timer. The attempt begins by checking
+// whether the timer is really due.
 type firing struct {
 	*timerRun
 	*timers.Check
@@ -30,9 +37,10 @@ type firing struct {
 
 	overdue time.Time // the deadline for which expire has to be called; zero if there is none
 
-	// An undo may bring back the deadline that expire has just replaced. So the writes to the
-	// machine report that they have replaced it.
-	deadline time.Time // the first overdue; the machine's lock guards it
+	// After the expire callback of package keep has returned, the stored deadline should be a new
+	// one. But an undo may have brought back the very deadline that the callback replaced. To tell
+	// that from a callback that did nothing, a write that replaces deadline sets replaced.
+	deadline time.Time // the first value of overdue; guarded by the machine's lock
 	replaced atomic.Bool
 }
 
@@ -70,7 +78,8 @@ func (r *timerRun) fire(ctx context.Context, c *timers.Check) {
 	err = failed
 }
 
-// write runs append as a write to the machine.
+// write locks the machine, calls f.append to add the timer's events, and waits until they are
+// durable.
 func (f *firing) write(ctx context.Context) error {
 	_, err := waitForWrite(ctx, func() *Ack {
 		return f.db.write(ctx, request{f.kind.at(f.ID), opUpdate, timerOptions}, func(d *draft) error { return f.append(ctx, d) })
@@ -78,8 +87,10 @@ func (f *firing) write(ctx context.Context) error {
 	return err
 }
 
-// callExpire lets the application handle a deadline, and checks that it has saved a different one.
-// The machine is not locked during the call, which takes the game's own lock first.
+// callExpire calls the RunTimers callback of package keep for the deadline f.overdue. It then
+// checks that the callback has saved the game with a different deadline. The machine is not locked
+// during the call, because the callback locks the game's own mutex, which must be taken before the
+// machine's lock.
 func (f *firing) callExpire(ctx context.Context) (err error) {
 	defer guard("the RunTimers callback", &err)
 	deadline, called := f.overdue, f.db.opt.Now()
@@ -95,7 +106,7 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 	}
 	f.events = 1
 	switch next := f.overdue; {
-	case next.IsZero(), next.After(deadline) && next.Before(called): // The game waits, or is catching up.
+	case next.IsZero(), next.After(deadline) && next.Before(called): // No deadline is overdue, or the game is working through missed ones.
 		allowed = 0
 	case next.Equal(deadline) && !f.replaced.Load():
 		return fmt.Errorf("the deadline %s is still stored after the RunTimers callback returned: before the callback returns, it must save the game with a later deadline, or none", deadline)
@@ -106,7 +117,9 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 	return nil
 }
 
-// append appends the event of a timer that is due, and the further events for the same time.
+// append adds the event of the machine's timer to the draft if the timer is due. It keeps adding
+// events as long as Kind.Timer returns a time that is no later than the times already handled. For
+// package keep it adds no event, and sets f.overdue instead.
 func (f *firing) append(ctx context.Context, d *draft) error {
 	f.events, f.overdue = 0, time.Time{}
 	d.state.lent = true
@@ -176,7 +189,8 @@ func (d *draft) appendTimed(ev any) error {
 	return d.append(ev)
 }
 
-// notDue schedules the check for a timer that is not due yet.
+// notDue schedules the next check of a timer that is not due until the time at. It logs an error if
+// Kind.Timer has returned a different time for the same state before.
 func (f *firing) notDue(at time.Time, h *record.Head) {
 	t := timerAt(at, h)
 	if f.State == t.State && f.At != t.At && f.deadline.IsZero() {
@@ -187,9 +201,11 @@ func (f *firing) notDue(at time.Time, h *record.Head) {
 	f.queue.Set(f.ID, t)
 }
 
-// lookAhead applies the timer's events to a copy of the draft's state while the clock stands still.
-// It returns how many are due by the horizon, or an error if they do not end. An event that fails
-// ends them too: it is reported when it is really appended.
+// lookAhead detects a timer that would fire endlessly. It repeatedly calls Kind.Timer on a copy of
+// the draft's state and applies the event, without advancing the clock. It returns the number of
+// events that are due at or before horizon, a time in microseconds, or an error if there are more
+// than maxImmediate. An event that fails also ends the count; its error is reported later, when the
+// event is really appended.
 func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err error) {
 	k, h := d.m.kind, d.head()
 	enc, err := k.encode(d.value())

@@ -18,8 +18,10 @@ func (s *fixedSeed) get() *uint64 {
 	return s.value.Load()
 }
 
-// deriveSeed returns the seed for the method Apply or Check of m's record. It does not depend on
-// the order in which machines are written to. Applications' tests rely on the exact result.
+// deriveSeed derives the seed of Meta.Rand from the fixed seed of a test. method is "Apply" or
+// "Check", and m is the Meta of the event. The seed does not depend on the order in which machines
+// are written to. The formula must not change, because the tests of applications rely on the exact
+// random numbers.
 func deriveSeed(fixed uint64, method string, m *Meta) []byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d\x00%s\x00%s\x00%s\x00%d", fixed, method, m.Kind, m.ID, m.Seq))
 	return sum[:seedLen]

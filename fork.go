@@ -42,7 +42,7 @@ func (db *DB) fork(ctx context.Context, k *kind, id string, p Point, newID strin
 	if err := db.correctIfPossible(ctx, k, id, r); err != nil {
 		return Head{}, err
 	}
-	if r.head.Phase, err = db.phaseOfRebuilt(k, id, &r.st); err != nil { // The fork belongs to this version.
+	if r.head.Phase, err = db.phaseOfRebuilt(k, id, &r.st); err != nil { // The stored phase may be another version's.
 		return Head{}, err
 	}
 	saved, err := db.savedRevision(ctx, k, id, r.seq)
@@ -72,7 +72,7 @@ func (d *draft) startFork(ctx context.Context, id string, r *rebuiltState, saved
 	d.seq, d.snaps.based = r.seq, true
 	d.h = record.Head{Phase: r.head.Phase, Version: m.kind.packed, Created: d.now, Updated: d.now, Base: r.seq,
 		Revision: r.head.Revision, RevisionName: r.head.RevisionName}
-	if resumed.postponed != 0 { // RevertTo can return to the base, which no record describes.
+	if resumed.postponed != 0 { // RevertTo can return to the base, so the base must keep the timer's postponement.
 		d.h.Timing = record.Timing{Resumed: d.now, Postponed: resumed.postponed}
 	}
 	if m.kind.strategy.keepsEvents() {

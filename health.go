@@ -33,8 +33,9 @@ func (db *DB) Health() report.Health {
 	return db.health.Health(c, time.Now())
 }
 
-// slowness returns how long the store may take to report its size. A local disk under load can be
-// slow, whereas a server that does not respond counts as unreachable.
+// slowness returns how long Stats and Health allow the engine to be slow in reporting its size. For
+// a local file it is 10 seconds, because a disk under load can be slow. For a database server it is
+// 0: no extra time is allowed, and a server that does not respond counts as unreachable.
 func (db *DB) slowness() time.Duration {
 	if db.owner != nil || db.opt.Shared {
 		return 0

@@ -56,8 +56,8 @@ type Hooks struct {
 	Violations func(State[Doc]) []string
 }
 
-// maxHookCalls is the maximum number of pending hook calls. It is more than one group of writes
-// produces.
+// maxHookCalls is the maximum number of pending hook calls. It is larger than the number of calls
+// that one group commit can cause.
 const maxHookCalls = 1 << 16
 
 // hooks calls the application's Hooks. It is nil if the database has none, and all methods do
@@ -80,7 +80,8 @@ func newHooks(o *Options, log *slog.Logger, machineOf func(string) (string, stri
 	})}
 }
 
-// writeOf attaches the hook argument for one machine to the Ack of a write.
+// writeOf adds a report.Write for machine m to a.told. The hook Committed or Refused receives that
+// value once the write has finished.
 func (x *hooks) writeOf(a *Ack, m *machine, events []engine.Event) {
 	if x == nil {
 		return
@@ -109,7 +110,8 @@ func withFirst(migration *engine.Write, events []engine.Event) []engine.Event {
 	return slices.Concat(migration.Events, events)
 }
 
-// resolved reports the outcome of a write.
+// resolved queues the calls of the Committed or Refused hooks for a write that has finished with
+// err.
 func (x *hooks) resolved(a *Ack, err error, now time.Time) {
 	if x == nil || a.told == nil || err != nil && a.decidedAgain() {
 		return
@@ -125,7 +127,8 @@ func (x *hooks) resolved(a *Ack, err error, now time.Time) {
 	}
 }
 
-// refused reports a write to a locked machine that was not queued.
+// refused queues the calls of the Refused hooks for a write that was rejected before it was queued.
+// m must be locked.
 func (x *hooks) refused(m *machine, o op, start time.Time, err error) {
 	if x != nil {
 		now := time.Now()
@@ -134,7 +137,7 @@ func (x *hooks) refused(m *machine, o op, start time.Time, err error) {
 	}
 }
 
-// stored reports the snapshots of a durable step.
+// stored queues the calls of the Snapshot hooks for the snapshots in a durable step.
 func (x *hooks) stored(s *step) {
 	if x == nil {
 		return
@@ -181,7 +184,8 @@ func askHook[T any](log *slog.Logger, name string, hook func() []T) []T {
 	return hook()
 }
 
-// callHooks queues a call with arg to the selected hook in each of the Hooks.
+// callHooks queues one call of the named hook, with arg, for each element of Options.Hooks that
+// sets it. The function hook picks that hook's field from a Hooks.
 func callHooks[T any](x *hooks, name string, hook func(*Hooks) func(T), arg T) {
 	often := name == "Committed" || name == "Refused" || name == "Snapshot"
 	for i := range x.all {

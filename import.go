@@ -13,7 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/snapshots"
 )
 
-// put adds a record that was written by another database or application. See [bridge.Record].
+// put imports one record or snapshot that was written by another database or application. See
+// [bridge.Record].
 func (db *DB) put(ctx context.Context, kind, id string, r *bridge.Record) (*Ack, error) {
 	kinds, err := db.kinds.named([]string{kind})
 	if err != nil {
@@ -96,8 +97,9 @@ func (d importer) fill(ctx context.Context) error {
 	return nil
 }
 
-// verbatim reports whether data written by the given version of the kind must be stored unchanged.
-// Replacing it with data of the current version would make it unreadable after a rollback.
+// verbatim reports whether imported data of the given version of the kind must be stored unchanged.
+// Converting it to the current version would make it unreadable for the older release after a
+// rollback.
 func (d importer) verbatim(version uint64) bool {
 	k := d.m.kind
 	return k.upcasts(version) || d.r.History && version != k.packed || d.detached()
@@ -128,8 +130,9 @@ func (d importer) importRecord(env *record.Envelope) error {
 	return d.importEvent(env)
 }
 
-// add adds a record other than an event of the current version. It keeps the record's phase if the
-// current version may have a different name for it.
+// add adds any imported record except an event of the current version, for which see importEvent.
+// Normally the record's phase is computed from the state. If the current version may have a
+// different name for the phase, add keeps the imported name.
 func (d importer) add(env *record.Envelope) error {
 	r := d.r
 	d.h.Follow(env, 0)
@@ -154,8 +157,9 @@ func (d importer) add(env *record.Envelope) error {
 	return d.ownPhase()
 }
 
-// ownPhase sets the phase in a head of the current version to that version's name for it. A
-// rollback may have stored the newer version's name, which Register would not accept in a new file.
+// ownPhase recomputes the phase in the draft's head with Kind.Phase, if the head belongs to the
+// current version. The imported record may come from a rollback, which may have stored the newer
+// version's name for the phase. In a new file, Register would reject that unknown name.
 func (d importer) ownPhase() (err error) {
 	if !d.verbatim(d.h.Version) && !d.h.Deleted && !d.m.kind.untyped() {
 		d.h.Phase, err = d.m.kind.phaseOf(d.value())
@@ -163,9 +167,11 @@ func (d importer) ownPhase() (err error) {
 	return err
 }
 
-// tolerate returns err, a failure to compute a state of the given version, unless the import can do
-// without that state. Like the original database, an import of a history can, provided that a full
-// state follows which the application can read.
+// tolerate decides whether the import can continue after err, a failure to compute a state of the
+// given version. It can if the record comes from a savepoint database (Record.History) and is
+// stored verbatim. tolerate then sets Record.Unknown to err and returns nil. As in the original
+// database, the machine is usable as long as a later record holds a full state that the application
+// can read. In all other cases tolerate clears Record.Unknown and returns err.
 func (d importer) tolerate(version uint64, err error) error {
 	if d.r.History && d.verbatim(version) {
 		d.r.Unknown = err
@@ -221,9 +227,9 @@ func (d importer) importEvent(env *record.Envelope) error {
 	return d.checkGrowth()
 }
 
-// keepsUnwalked reports whether an event skips its walk, as it did in the database that accepted
-// it. It must not if the state is known not to be normalized, or may just have been stored in that
-// form.
+// keepsUnwalked reports whether an imported event keeps its Unwalked mark, so that the state is not
+// normalized after it, just as in the original database; see normalize.go. The mark is dropped if
+// the state is known not to be normalized, or may just have been stored without being normalized.
 func (d importer) keepsUnwalked() bool {
 	return d.r.History && d.r.Unwalked && (d.m.walked || !d.m.unwalked)
 }
@@ -278,7 +284,7 @@ func (d importer) importState(env *record.Envelope) error {
 	d.state.setEncoded(len(d.made.records), enc)
 	reason := reasonMigrated
 	switch {
-	case gap: // No replay can cross the gap.
+	case gap: // A replay cannot cross the gap, so a snapshot must follow it.
 		reason = reasonRestored
 	case !migrated || k.strategy == EventSourced:
 		return nil
@@ -291,7 +297,8 @@ func (d importer) importState(env *record.Envelope) error {
 }
 
 // stateOf decodes a state stored by the given version, and also returns its encoding in the current
-// version. If it sets Unknown, it returns the state of a new machine as a placeholder.
+// version. If the state cannot be decoded but the import can continue (see tolerate), stateOf
+// returns the state of a new machine as a placeholder.
 func (d importer) stateOf(seq, version uint64, stored []byte) (st any, enc []byte, err error) {
 	k := d.m.kind
 	up := upcaster{kind: k, id: d.m.id}
@@ -312,7 +319,9 @@ func (d importer) stateOf(seq, version uint64, stored []byte) (st any, enc []byt
 	return st, enc, err
 }
 
-// startFrom starts the machine with a state other than the one that New returns.
+// startFrom sets the initial state of a new machine whose first record has the given version. The
+// state is Record.First if that is set. Otherwise it is the result of New, converted back to that
+// version.
 func (d importer) startFrom(version uint64) error {
 	m, k, r := d.m, d.m.kind, d.r
 	if d.seq != 0 {
@@ -351,15 +360,15 @@ func (d importer) startFrom(version uint64) error {
 	return nil
 }
 
-// addFirst adds the snapshot from before record 1.
+// addFirst adds the snapshot at seq 0, which holds the machine's state before its first record.
 func (d importer) addFirst(version uint64, phase string, created int64, state []byte) {
 	s := newSnapshot(d.m, 0, version, &record.Head{Phase: phase, Created: created, Updated: created}, state)
 	s.Time, s.Reason, s.Pinned = created, record.SnapshotBase, true
 	d.addSnapshot(s)
 }
 
-// startAt starts the log of a machine with a state. The machine must have no records, only earlier
-// states.
+// startAt makes the imported snapshot s, at seq, the base of the machine's log. The machine must
+// not have any records yet, but earlier snapshots may have been imported.
 func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 	m, k := d.m, d.m.kind
 	if m.seq != d.h.Base {
@@ -408,7 +417,8 @@ func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 	return nil
 }
 
-// importSnapshot stores a snapshot of the latest record.
+// importSnapshot stores an imported snapshot of the state after the machine's latest record. If s
+// has no State, that state is computed from the machine.
 func (d importer) importSnapshot(ctx context.Context, s *record.Snapshot) error {
 	m, k := d.m, d.m.kind
 	d.now = s.Time

@@ -18,29 +18,32 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// A machine is in play unless it is deleted or in a phase of Kind.Final. A kind with many finished
-// machines keeps the others in a playSet, and stores their IDs from time to time (inplaystorage.go).
+// A machine is in play unless it is deleted or in a phase of Kind.Final. So that listing the
+// machines in play does not have to read all finished ones, a kind with many finished machines
+// keeps those in play in a playSet. Their IDs are stored from time to time; see inplaystorage.go.
 //
-// The stored IDs are only a hint. They are combined with the machines in the feed since then, and
-// the result is compared with the engine's counts of machines per version and phase. If a machine
-// is missing, for whatever reason, all heads are read once.
+// The stored IDs are only a hint. When they are loaded, the machines that the feed shows were
+// written since are added. The result is then compared with the engine's counts of machines per
+// version and phase. If a machine is missing, for whatever reason, all heads are read once.
 
 const (
 	maxInPlay  = 1 << 18         // a kind with more machines in play has no playSet
-	censusWait = 2 * time.Second // for the commit in progress
+	censusWait = 2 * time.Second // how long takeCensus waits for a running commit
 )
 
-// inPlay returns the heads of the machines in play, with the same errors as List. Its cost does not
-// depend on the number of finished machines, except that the first call after a new migration has
-// to find out whether that reopens any. They are ordered as in List, except with HideIDs.
+// inPlay returns the heads of the machines in play, with the same errors as List. They are ordered
+// as in List, except with HideIDs. The cost does not depend on the number of finished machines,
+// with one exception: the first call after a new migration has to find out whether the migration
+// moves any finished machine to a phase that is not final.
 func (db *DB) inPlay(ctx context.Context, k *kind) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) {
 		(&listing{db: db, kind: k, size: listPage, inPlay: true}).all(ctx, yield)
 	}
 }
 
-// inPlaySoFar is like inPlay, but omits the machines that an older version has finished and a
-// migration reopens, unless the survey has already found them.
+// inPlaySoFar is like inPlay, but does not wait to find out whether a migration puts finished
+// machines back in play. It includes such a machine only if the background survey (see survey) has
+// already found it.
 func (db *DB) inPlaySoFar(ctx context.Context, k *kind) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) {
 		(&listing{db: db, kind: k, size: listPage, inPlay: true, soFar: true}).all(ctx, yield)
@@ -55,7 +58,8 @@ type playIndex struct {
 	tooMany atomic.Bool             // a set has grown beyond maxInPlay
 }
 
-// A phaseGroup is the machines that were last written by one version, in one stored phase.
+// A phaseGroup identifies the machines whose stored heads have a given version and phase. The
+// engine counts machines per such group.
 type phaseGroup struct {
 	Version uint64
 	Phase   string
@@ -64,20 +68,24 @@ type phaseGroup struct {
 // finalPhases returns Kind.Final, sorted.
 func (k *kind) finalPhases() []string { return slices.Sorted(maps.Keys(k.final)) }
 
-// renames reports whether Load may report a different phase for the machines in g.
+// renames reports whether a migration may rename the phase of the machines in g, so that Load would
+// report a phase other than the stored one.
 func (k *kind) renames(g phaseGroup) bool {
 	return !phaseKnown(k, &record.Head{Version: g.Version, Phase: g.Phase})
 }
 
-// A playSet contains the machines in play, and those whose phase is unknown.
+// A playSet is an in-memory index of a kind's machines that are in play. It also contains the
+// machines whose phase is not known yet, because they may be in play.
 type playSet struct {
 	index  *heads.Index
-	loaded atomic.Bool // nothing is missing, except as described by partial
+	loaded atomic.Bool // the set is complete, apart from what partial describes
 
 	mu      sync.Mutex
 	members map[string]playMember
 	touched map[string]bool // written while heads are being read, so the head read may be outdated
-	partial bool            // unmigrated machines with a stored phase in Final have not been surveyed
+	// partial is set while the set may lack machines that an older version stored as finished, but
+	// that a migration puts back in play. The survey finds those machines.
+	partial bool
 	playStored
 
 	// These are guarded by playIndex.reading.
@@ -88,7 +96,7 @@ type playSet struct {
 type playMember struct {
 	phaseGroup
 	unreadable bool // the group is unknown
-	based      bool // the ID is in the stored base
+	based      bool // the ID is in the base notes; see inplaystorage.go
 }
 
 func (s *playSet) ids() []string {
@@ -115,8 +123,9 @@ func (s *playSet) setPartial(partial bool) {
 	s.partial = partial
 }
 
-// put adds or removes a machine according to its head, which is nil if it is unreadable. It reports
-// whether the machine was added. s.mu is held.
+// put adds a machine to the set or removes it, depending on whether its head h shows that it is in
+// play. h is nil if the head is unreadable; such a machine is kept in the set. put reports whether
+// the machine is a new member. s.mu is held.
 func (s *playSet) put(k *kind, id string, h *record.Head) (added bool) {
 	m, known := s.members[id]
 	if h == nil {
@@ -148,8 +157,9 @@ func (s *playSet) remove(id string) {
 	}
 }
 
-// follow applies a committed write, and reports whether it has added a machine. h is nil for a
-// purge and if the outcome is unknown.
+// follow updates the set after a write to a machine has been committed, and reports whether the
+// machine is a new member. h is the machine's new head. It is nil for a purge, and if the write is
+// in doubt.
 func (s *playSet) follow(k *kind, id string, h *record.Head, purged bool) (added bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -163,7 +173,8 @@ func (s *playSet) follow(k *kind, id string, h *record.Head, purged bool) (added
 	return s.put(k, id, h)
 }
 
-// watch records the machines that are written until stop is called.
+// watch starts recording in s.touched which machines are written to, until stop is called. While
+// heads are read from the engine, this keeps an outdated head from replacing a later one.
 func (s *playSet) watch() (stop func()) {
 	set := func(touched map[string]bool) {
 		s.mu.Lock()
@@ -174,7 +185,9 @@ func (s *playSet) watch() (stop func()) {
 	return func() { set(nil) }
 }
 
-// playSetOf returns the up-to-date playSet of a kind, or nil if the kind is better off without one.
+// playSetOf returns the up-to-date playSet of a kind, loading it if necessary. It returns nil if
+// the kind cannot have one, or has too few finished machines or too many unfinished ones to
+// benefit.
 func (db *DB) playSetOf(ctx context.Context, k *kind) (*playSet, error) {
 	p := &k.play
 	if s := p.set.Load(); s != nil && s.loaded.Load() && !db.othersWrite() {
@@ -289,8 +302,10 @@ func (db *DB) refreshPlaySet(ctx context.Context, k *kind, s *playSet) (*playSet
 	return db.scanPlaySet(ctx, k)
 }
 
-// catchUp reads the machines that were written after s.pos, unless that is more work than reading
-// the given number of heads. It reports whether s is then complete.
+// catchUp updates s with the machines that the feed shows were written after s.pos. It skips that
+// step if the feed is too long, compared with the alternative of reading the heads of all machines,
+// whose number is given. It then checks s against the engine's counts, and reports whether s is
+// complete.
 func (db *DB) catchUp(ctx context.Context, k *kind, s *playSet, machines int64) (complete bool, err error) {
 	last, err := db.lastPosition(ctx)
 	if err != nil {
@@ -318,7 +333,8 @@ func (db *DB) catchUp(ctx context.Context, k *kind, s *playSet, machines int64) 
 	}
 	missing, unsurveyed := c.compare(k, s.settled, caughtUp)
 	if missing > 0 && caughtUp && db.othersWrite() {
-		// Each machine that was written during the census can explain a difference in two groups.
+		// Another process may have written machines during the census. Each of them can make two
+		// counts differ: the counts of its old and its new phaseGroup.
 		if last, err = db.lastPosition(ctx); err != nil {
 			return false, err
 		}
@@ -366,7 +382,8 @@ func (db *DB) scanPlaySet(ctx context.Context, k *kind) (s *playSet, err error) 
 	return s, err
 }
 
-// read is like put, for a head that was read from the store.
+// read is like put, for a head that was read from the engine rather than just committed. It ignores
+// the head if the machine has been written to since watch was called. It locks s.mu.
 func (s *playSet) read(k *kind, id string, h *record.Head) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -407,8 +424,8 @@ func (db *DB) readInto(ctx context.Context, k *kind, s *playSet, ids []string) (
 	return len(absent) > 0, nil
 }
 
-// reclassify is like readInto, for machines whose phases have been derived. It acquires
-// k.play.reading.
+// reclassify is like readInto, but acquires k.play.reading itself. The survey calls it for machines
+// whose phases it has just recomputed.
 func (db *DB) reclassify(ctx context.Context, k *kind, s *playSet, ids []string) error {
 	if err := k.play.reading.Acquire(ctx, db.callbacks, callback.Library); err != nil {
 		return err
@@ -418,7 +435,8 @@ func (db *DB) reclassify(ctx context.Context, k *kind, s *playSet, ids []string)
 	return err
 }
 
-// A census compares a playSet with the engine's counts.
+// A census is the result of comparing a playSet with the engine's counts of machines per version
+// and phase. It shows whether the set lacks any machine in play.
 type census struct {
 	pos     uint64
 	outside map[phaseGroup]int64 // machines that are neither deleted nor in the set
@@ -428,8 +446,9 @@ type census struct {
 
 var errCommitting = errors.New("a commit is taking too long")
 
-// takeCensus counts the machines outside s, between two commits of this process. It fails with
-// errCommitting rather than wait for a commit that is blocked, for example by DB.Pause.
+// takeCensus counts the machines that are not in s, per phaseGroup. It holds off this process's
+// commits while it counts. If a running commit is blocked, for example by DB.Pause, it gives up
+// after censusWait and returns errCommitting.
 func (db *DB) takeCensus(ctx context.Context, k *kind, s *playSet) (census, error) {
 	var c census
 	done := make(chan error, 1)
@@ -483,12 +502,15 @@ func (c *census) take(ctx context.Context, db *DB, k *kind, s *playSet) (err err
 	return err
 }
 
-// compare returns how many machines that may be in play are unaccounted for. unsurveyed means that
-// a migration may also reopen machines that were stored as finished.
+// compare returns how many machines are outside the playSet although they may be in play.
+// unsurveyed reports whether there are also machines that were stored as finished, but that a
+// migration may put back in play.
 //
-// An unmigrated machine is accounted for if it is among the settled ones. Their number drops as
-// they are migrated or purged. That could hide a new machine of an older version, so it is accepted
-// only if all writes were seen in the feed.
+// settled holds the number of unmigrated machines in each group that are known to be finished. They
+// do not count as missing. A group may have fewer machines than settled says, because some were
+// migrated or purged since. But that decrease could hide a new machine written by an older version.
+// It is therefore accepted only if sawWrites is set, which means that all writes were seen in the
+// feed.
 func (c *census) compare(k *kind, settled map[phaseGroup]int64, sawWrites bool) (missing int64, unsurveyed bool) {
 	for g, n := range c.outside {
 		renames := k.renames(g)

@@ -17,10 +17,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// A playSet is stored in numbered notes. Notes 1 and up are the base, which is rewritten only when
-// much of it is outdated. Note 0 lists the machines that came into play since, so the usual save
-// writes one small note however many machines are in play. The notes are not written atomically:
-// an ID that a crash loses is noticed like any other.
+// A playSet is stored in numbered notes. Notes 1 and up, called the base, list the IDs that were in
+// play at some time. The base is rewritten only when much of it is outdated. Note 0 lists the
+// machines that have come into play since. A typical save therefore writes one small note, however
+// many machines are in play.
+//
+// The notes are not written atomically. If a crash loses an ID, the comparison with the engine's
+// counts detects the missing machine; see inplay.go.
 
 const (
 	playNoteBytes = 256 << 10   // the size of the IDs in one note
@@ -28,7 +31,8 @@ const (
 	savePlayShare = 50          // saving takes at most 1/savePlayShare of the time
 )
 
-// playNote is one of those notes. The notes of the base contain only IDs.
+// playNote is the content of one of the notes in which a playSet is stored. Only note 0 uses the
+// fields other than IDs.
 type playNote struct {
 	IDs     []string
 	Pos     uint64         // all writes up to this position are reflected
@@ -48,12 +52,13 @@ type playStored struct {
 	note    []byte // note 0
 	baseLen int    // IDs in the base
 	rebase  bool   // the base must be rewritten
-	scanned bool   // the stored form was useless; constant once the set is loaded
+	scanned bool   // the set was built by reading all heads; constant once the set is loaded
 }
 
 func playNoteName(k *kind, i int) string { return fmt.Sprintf("%s%d/%s", record.NotePlay, i, k.stored) }
 
-// setStored records what was read from the notes.
+// setStored records what the notes of s contain: note is the encoded note 0, and base lists the IDs
+// in the other notes. rebase reports whether those other notes must be rewritten.
 func (s *playSet) setStored(note []byte, base []string, rebase bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,8 +112,9 @@ func (db *DB) readPlayNotes(ctx context.Context, k *kind) (first playNote, base 
 	return first, base, stored, err
 }
 
-// formerlyInPlay returns the stored IDs if Kind.Final has changed since they were stored. Finding
-// the machines in play can then take long, and most of them are among these.
+// formerlyInPlay returns the IDs of the stored playSet if Kind.Final has changed since the set was
+// stored, and nil otherwise. After such a change, finding all machines in play can take long, and
+// these IDs are a quick way to find most of them.
 func (db *DB) formerlyInPlay(ctx context.Context, k *kind) []string {
 	note, base, _, err := db.readPlayNotes(ctx, k)
 	if err != nil || slices.Equal(note.Final, k.finalPhases()) {
@@ -117,11 +123,12 @@ func (db *DB) formerlyInPlay(ctx context.Context, k *kind) []string {
 	return slices.Concat(base, note.IDs)
 }
 
-// savePlayEvery returns the number of records between two saves of the sets. It bounds how much of
-// the feed is read at startup after a crash.
+// savePlayEvery returns the number of records after which the playSets of all kinds are stored
+// again. It limits how much of the feed has to be read at startup after a crash.
 func (db *DB) savePlayEvery() int64 { return 4 * db.largeKind() }
 
-// countWrites schedules a save after every savePlayEvery records.
+// countWrites counts the records in committed steps, and schedules a save of the playSets after
+// every savePlayEvery records.
 func (db *DB) countWrites(steps []engine.Step) {
 	var n int64
 	for i := range steps {
@@ -134,7 +141,7 @@ func (db *DB) countWrites(steps []engine.Step) {
 	}
 }
 
-// savePlaySoon stores the sets of all kinds in the background.
+// savePlaySoon stores the playSets of all kinds in the background.
 func (db *DB) savePlaySoon() {
 	db.upkeep.start(db, upkeepTask{nil, "store the list of machines in play"}, func(ctx context.Context) error {
 		if db.writable() != nil {
@@ -148,10 +155,12 @@ func (db *DB) savePlaySoon() {
 	})
 }
 
-// savePlay stores the sets of all kinds. At Close it builds a missing set only for a kind whose
-// machines were all written by this process: then they are few, or the set would exist.
+// savePlay stores the playSets of all kinds, and builds those that are not in memory yet. At Close
+// (closing is set), building a set could take too long, so it is done only for a kind whose
+// machines were all written by this process. Such a kind has few machines, because otherwise an
+// earlier save would have built its set.
 func (db *DB) savePlay(ctx context.Context, closing bool) error {
-	kinds, _ := db.kinds.named(nil) // It only fails for a name.
+	kinds, _ := db.kinds.named(nil) // named fails only for an unknown name.
 	var errs []error
 	for _, k := range kinds {
 		errs = append(errs, db.extendCorrected(ctx, k))
@@ -219,7 +228,7 @@ func (db *DB) savePlaySet(ctx context.Context, k *kind, s *playSet, closing bool
 	return nil
 }
 
-// describePlaySet returns note 0 without its IDs.
+// describePlaySet returns the playNote to store as note 0 of s, with all fields set except IDs.
 func (db *DB) describePlaySet(ctx context.Context, k *kind, s *playSet) (note playNote, err error) {
 	if err := k.play.reading.Acquire(ctx, db.callbacks, callback.Library); err != nil {
 		return note, err
@@ -247,8 +256,8 @@ func (db *DB) describePlaySet(ctx context.Context, k *kind, s *playSet) (note pl
 	return note, nil
 }
 
-// playNoteLimit returns how many bytes of IDs one note may contain. The margin is for their
-// encoding.
+// playNoteLimit returns how many bytes of IDs one playNote may contain. It stays well below the
+// engine's limit on a step, to leave room for the overhead of encoding.
 func (db *DB) playNoteLimit() int {
 	if limit := db.eng.Limits().MaxStep; limit > 0 {
 		return min(playNoteBytes, limit/4)
@@ -256,14 +265,14 @@ func (db *DB) playNoteLimit() int {
 	return playNoteBytes
 }
 
-// requireRebase makes the next save replace the base.
+// requireRebase makes the next save rewrite all notes of the set, not only note 0.
 func (s *playSet) requireRebase() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rebase = true
 }
 
-// storeBase replaces the base.
+// storeBase replaces notes 1 and up of a kind's playSet by notes that list ids.
 func (db *DB) storeBase(ctx context.Context, k *kind, ids []string) error {
 	last := 0
 	if err := db.eachPlayNote(ctx, k, func(i int, _ []byte) error {

@@ -155,8 +155,9 @@ func flat(t reflect.Type) bool {
 	return false
 }
 
-// customCoding reports whether t has methods that encode or decode it. The names must be constants:
-// for a variable, the linker keeps every exported method in the program.
+// customCoding reports whether t has methods that encode or decode it. The arguments of
+// MethodByName must be constants. With a variable name, the linker could not tell which methods are
+// used, and would keep every exported method in the program.
 func customCoding(t reflect.Type) bool {
 	p, found := reflect.PointerTo(t), func(_ reflect.Method, ok bool) bool { return ok }
 	return found(p.MethodByName("MarshalMsg")) || found(p.MethodByName("UnmarshalMsg")) ||

@@ -25,10 +25,12 @@ func checkLabels(labels []string) ([]string, error) {
 	return labels, nil
 }
 
-// setLabels stores the labels of the state in the draft's head. It leaves them unknown, to be
-// computed when a List needs them, if the kind has no Labels or if a different version wrote the
-// state. It does the same if Labels fails on a state that this write did not change, because the
-// write is not at fault.
+// setLabels stores the labels of the state in the draft's head. In the following cases it stores
+// none, and List computes them when it needs them:
+//   - The kind has no Labels function.
+//   - A different version of the kind wrote the state.
+//   - Labels fails on a state that this write did not change. The write is not at fault, so it is
+//     not rejected.
 func (d *draft) setLabels() error {
 	k := d.m.kind
 	d.h.Labels, d.h.Derived = nil, nil
@@ -43,7 +45,8 @@ func (d *draft) setLabels() error {
 	return err
 }
 
-// labelsOfState calls Kind.Labels for a state, which it must not modify.
+// labelsOfState calls Kind.Labels for *st. If Labels is caught modifying the state, *st is replaced
+// by an unmodified copy.
 func (db *DB) labelsOfState(k *kind, id string, st *any) (labels []string, err error) {
 	err = db.readOnly(k, id, st, "Labels", func(st any) (err error) {
 		labels, err = k.labels(st)

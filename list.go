@@ -71,7 +71,8 @@ func (db *DB) List(ctx context.Context, kind string, o ListOptions) iter.Seq2[He
 	return func(yield func(Head, error) bool) { db.list(ctx, db.kinds.any(kind), o, yield) }
 }
 
-// indexed reports whether the options use a filter that the index serves.
+// indexed reports whether the options filter by label, phase or time. The in-memory index of heads
+// speeds up those filters.
 func (o *ListOptions) indexed() bool {
 	return o.Label != "" || o.Phase != "" || !o.Since.IsZero() || !o.Until.IsZero()
 }
@@ -116,16 +117,18 @@ type listing struct {
 	page  []listed
 }
 
-// listed is a candidate for the list.
+// listed is a machine in the current page of a listing. Whether it matches the filters may not be
+// known yet; see pending.
 type listed struct {
 	Head
 	problem error
-	unasked bool // Kind.Labels has to be called to find out whether it has the label
-	upcast  bool // Head.Phase is as an older version stored it
-	without bool // it turned out not to match
+	unasked bool // Kind.Labels must be called to find out whether it has the wanted label
+	upcast  bool // Head.Phase was stored by an older version, and must be recomputed
+	without bool // it does not match after all, and is skipped
 }
 
-// pending reports whether the machine's state is needed before it can be listed.
+// pending reports whether the machine's state must be rebuilt, to compute its phase or labels,
+// before the machine can be listed.
 func (m *listed) pending() bool { return m.unasked || m.upcast }
 
 // has reports whether a machine matches, apart from its labels.
@@ -231,7 +234,8 @@ func (l *listing) playIndex(ctx context.Context) (*heads.Index, error) {
 	}
 }
 
-// scan reads the next page of all heads.
+// scan fills l.page by reading the next stored heads in key order, without an index. It reports
+// whether more heads may follow.
 func (l *listing) scan(ctx context.Context) (more bool, err error) {
 	n := 0
 	err = l.db.eng.Scan(ctx, l.kind.keyOf(l.o.Prefix), l.last, l.size, func(key string, stored engine.Head) error {
@@ -243,7 +247,8 @@ func (l *listing) scan(ctx context.Context) (more bool, err error) {
 	return n == l.size, err
 }
 
-// find reads the heads of the next page that the index has found.
+// find fills l.page with the help of the index. It asks the index for the next IDs that match the
+// query, and reads the stored heads of those machines. It reports whether more IDs may follow.
 func (l *listing) find(ctx context.Context) (more bool, err error) {
 	ids := l.index.Find(&l.query, l.last, l.last != "", l.size)
 	if len(ids) == 0 {
@@ -316,7 +321,8 @@ func (db *DB) headsOf(ctx context.Context, keys []string, fn func(key string, st
 	return nil
 }
 
-// ask computes the phases and labels that the stored heads of some machines do not provide.
+// ask calls resolve, concurrently, for each of the machines that is pending, and updates those
+// elements of machines.
 func (l *listing) ask(ctx context.Context, machines []listed) error {
 	var pending []*listed
 	for i := range machines {
@@ -342,7 +348,8 @@ func (l *listing) ask(ctx context.Context, machines []listed) error {
 	})
 }
 
-// resolve completes a pending machine and decides whether it matches.
+// resolve rebuilds a pending machine to compute its phase and labels. It returns m updated, with
+// m.without set if the machine does not match the filters.
 func (l *listing) resolve(ctx context.Context, m listed) (listed, error) {
 	h, labels, err := l.db.derive(ctx, l.kind, m.ID)
 	switch {
@@ -372,7 +379,8 @@ func (l *listing) resolve(ctx context.Context, m listed) (listed, error) {
 	return m, nil
 }
 
-// learnPhase passes the phase of an unmigrated machine to the index.
+// learnPhase tells the index the phase that the current version computes for an unmigrated machine,
+// so that later queries can filter on it.
 func (l *listing) learnPhase(h *Head) {
 	if l.index != nil {
 		l.index.SetPhase(h.ID, h.Phase)

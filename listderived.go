@@ -10,18 +10,20 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// A head contains the phase and the labels as the version that wrote it computed them. After a
-// version bump they have to be derived from the state again. The result is cached in memory and,
-// for a large kind, stored in a field of the head that other versions ignore. Storing it adds no
-// record and migrates nothing.
+// A stored head contains the phase and the labels as computed by the version of the kind that wrote
+// it. After the version is raised, the current version has to compute them again from the state.
+// The results are called derived values. They are cached in memory. For a large kind they are also
+// stored in the head, in a field that other versions ignore. Storing them adds no record and does
+// not migrate the machine.
 
 const (
 	derivedBatch   = 1024     // heads that are queued before waiting for them
 	derivedAtClose = 16 << 10 // the most that Close stores
 )
 
-// phaseKnown reports whether Head.Phase is the phase that Load would report. Otherwise the machine
-// has not been migrated yet, and a migration may rename its phase.
+// phaseKnown reports whether the stored h.Phase is certain to be the phase that Load would report.
+// It is not certain if the machine has yet to be migrated, because a migration may rename the
+// phase.
 func phaseKnown(k *kind, h *record.Head) bool {
 	return !k.upcasts(h.Version) || h.Deleted || k.untyped() || !k.phases && h.Phase == ""
 }
@@ -65,14 +67,16 @@ func (k *kind) derivedIn(h *record.Head) *record.Derived {
 	return h.Derived
 }
 
-// derivedCache holds the derived values that are not stored in heads.
+// derivedCache holds the phases and labels that were recomputed for machines of an older version,
+// and that are not stored in the machines' heads.
 type derivedCache struct {
 	mu       sync.Mutex
 	byID     map[string]derivedEntry
 	unstored []string // IDs that have not been considered for storing
 }
 
-// A derivedEntry contains the values after the records with the given digest.
+// A derivedEntry holds the recomputed phase and labels of one machine. They are valid only as long
+// as the digest of the machine's records equals digest.
 type derivedEntry struct {
 	digest record.Digest
 	values *record.Derived
@@ -119,8 +123,9 @@ func (c *derivedCache) done(n int, stored map[string]*record.Derived) {
 	}
 }
 
-// derive rebuilds a machine outside the cache, and returns its head as Load would, and its labels.
-// The labels are nil if the kind has none or Kind.Labels fails.
+// derive rebuilds a machine, bypassing the cache, to compute its phase and labels with the current
+// version. It returns the head that Load would return, and the labels. The labels are nil if the
+// kind has none or Kind.Labels fails.
 func (db *DB) derive(ctx context.Context, k *kind, id string) (h Head, labels []string, err error) {
 	r, err := db.reach(ctx, k, id, Latest())
 	if err != nil {
@@ -142,8 +147,8 @@ func (db *DB) derive(ctx context.Context, k *kind, id string) (h Head, labels []
 	return h, d.Labels, nil
 }
 
-// deriveFrom computes the values for st, the state at head h. An error means that only the labels
-// are missing.
+// deriveFrom computes the phase and labels of the state *st, whose head is h. If Kind.Labels fails,
+// it returns the error together with a result that has only the phase.
 func (db *DB) deriveFrom(k *kind, id string, h *record.Head, st *any) (d *record.Derived, err error) {
 	named := publicHead(k, id, 0, h)
 	db.renamePhase(k, &named, st)
@@ -161,7 +166,8 @@ func (db *DB) warnUnlabeled(k *kind, id string, why error) {
 	db.log.Warn("cannot compute the labels of a machine, so List will not find it by label", "kind", k.name, "id", id, "error", why)
 }
 
-// remember caches the values for head h, and has them stored in the background.
+// remember caches d, the recomputed phase and labels of the machine with head h, and starts a
+// background task that stores them. It does nothing if h already contains them.
 func (db *DB) remember(k *kind, id string, h *record.Head, d *record.Derived) {
 	if d.Equal(k.derivedIn(h)) {
 		return
@@ -172,9 +178,11 @@ func (db *DB) remember(k *kind, id string, h *record.Head, d *record.Derived) {
 	})
 }
 
-// checkDerived compares the derived values in head h with st, the machine's latest state. They
-// differ if a release has changed Phase, Labels or a migration but kept its version, typically to
-// replace a faulty one. The other machines are probably affected too, so all are derived again.
+// checkDerived recomputes the phase and labels of *st, a machine's latest state, and compares them
+// with the values in h.Derived. They differ if a release has changed Phase, Labels or a migration
+// without raising the version, typically to replace a faulty release. Other machines are then
+// probably affected too, so checkDerived starts a survey that recomputes the values of all
+// machines.
 func (db *DB) checkDerived(k *kind, id string, h *record.Head, st *any) {
 	stored := k.derivedIn(h)
 	if stored == nil || h.Deleted {
@@ -193,8 +201,9 @@ func (db *DB) checkDerived(k *kind, id string, h *record.Head, st *any) {
 	}
 }
 
-// storeDerived stores up to limit cached values in their heads, or all if limit is negative.
-// Reading a small kind writes nothing, so its values stay in the cache.
+// storeDerived stores cached phases and labels in the heads of their machines. It handles about
+// limit machines, or all if limit is negative. For a small kind it stores nothing and the values
+// stay in the cache, so that reading such a kind never causes a write.
 func (db *DB) storeDerived(ctx context.Context, k *kind, limit int) error {
 	if err := k.derivedStoring.Acquire(ctx, db.callbacks, callback.Library); err != nil {
 		return err
@@ -220,7 +229,8 @@ func (db *DB) storeDerived(ctx context.Context, k *kind, limit int) error {
 	return nil
 }
 
-// storeDerivedOf stores the cached values of some machines, and returns those that it has stored.
+// storeDerivedOf stores the cached phases and labels of the given machines in their heads. It
+// returns the values that it has stored, by machine ID.
 func (db *DB) storeDerivedOf(ctx context.Context, k *kind, ids []string) (stored map[string]*record.Derived, err error) {
 	type queued struct {
 		machine *machine
@@ -238,7 +248,7 @@ func (db *DB) storeDerivedOf(ctx context.Context, k *kind, ids []string) (stored
 			h.Derived = w.values
 			return true
 		})
-		if unreadable(err) { // The calls that need the machine report that.
+		if unreadable(err) { // Calls that need the machine will report the error.
 			err = nil
 		}
 		if err != nil {

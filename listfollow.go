@@ -26,7 +26,7 @@ type followedIndex struct {
 
 	// Guarded by updating.
 	finished uint64 // number of the last successful update
-	mark     string // the mark of the last changes that were applied
+	mark     string // the engine's bookmark after the last changes that were applied
 	build    *followedBuild
 
 	mu      sync.Mutex
@@ -43,7 +43,8 @@ type followedBuild struct {
 	number   uint64 // highest machine number seen
 }
 
-// followedSlack is how many machines can be created before a small index is rebuilt.
+// followedSlack keeps a small followedIndex from being rebuilt too often. An index is rebuilt once
+// the machines created since its scan outnumber the scanned ones by more than this.
 const followedSlack = 4096
 
 // get returns an index that includes every write that returned before the call. It returns nil if
@@ -71,15 +72,18 @@ func (f *followedIndex) get(ctx context.Context, db *DB, k *kind) (*heads.Index,
 	return f.build.Index, nil
 }
 
-// update brings f.build up to date, or discards it. After an error the next call resumes.
+// update applies the changes that the engine reports to f.build, creating that index if necessary.
+// If the engine cannot tell what has changed, it discards the index. After an error, the next call
+// continues where this one stopped.
 func (f *followedIndex) update(ctx context.Context, db *DB, k *kind, tracker engine.ChangeTracker) error {
 	changes, err := tracker.Changes(ctx, k.keyOf(""), f.mark)
 	if err != nil {
 		return err
 	}
 	if changes.Unknown && f.mark != "" {
-		// The next List rebuilds the index, unless the changes are unknown again. That can last
-		// for a rolling deploy, and a scan is cheaper than an index that is used once.
+		// Discard the index, but do not rebuild it yet. The changes may stay unknown throughout a
+		// rolling deploy, and a plain scan is cheaper than an index that is used only once. The
+		// next List rebuilds the index if the changes are known again.
 		f.mark, f.build = changes.Mark, nil
 		return nil
 	}
@@ -133,8 +137,9 @@ func (b *followedBuild) put(k *kind, key string, stored *engine.Head) {
 	_, id, _ := splitKey(key)
 	var h record.Head
 	if stored.Err == nil && h.Parse(stored.Bytes, key) == nil {
-		// If another version wrote the head, a concurrent List may be computing the labels or the
-		// phase of the previous state. The index would accept them for this one.
+		// If another version wrote the head, its labels or phase must be recomputed. A concurrent
+		// List may be doing that for the machine's previous state, and the index would accept the
+		// result for the new state. So such a machine is marked as unknown instead.
 		if entry := indexHead(k, id, &h); !b.complete || !entry.Unasked && !entry.AnyPhase {
 			b.Put(entry)
 			return

@@ -22,10 +22,11 @@ type headIndex struct {
 	followed followedIndex // used instead if other processes write
 }
 
-// inUse reports whether a List has already paid for the index.
+// inUse reports whether an earlier List has already built the index, so that using it costs little.
 func (i *headIndex) inUse() bool { return i.known.Load() || i.followed.started.Load() > 0 }
 
-// get returns the index once it contains all machines. If ctx is done first, the next call resumes.
+// get returns the index, after reading any heads that it lacks. If ctx is done first, the next call
+// continues the reading.
 func (i *headIndex) get(ctx context.Context, db *DB, k *kind) (*heads.Index, error) {
 	if db.othersWrite() {
 		return i.followed.get(ctx, db, k)
@@ -76,8 +77,9 @@ func indexHead(k *kind, id string, h *record.Head) *heads.Head {
 	return out
 }
 
-// followHeads updates the indexes and the sets of stale heads after a Commit, before the writes
-// return.
+// followHeads is called with the results of each engine Commit, before the writes return to their
+// callers. It updates the in-memory data that depends on the machines' heads: each kind's
+// headIndex, playSet and staleHeads.
 func (db *DB) followHeads(steps []engine.Step, results []engine.Result, err error) {
 	defer db.countWrites(steps)
 	if !db.kinds.indexed.Load() && !db.kinds.stale.Load() {
@@ -124,10 +126,11 @@ func (db *DB) followHead(w *engine.Write, doubt bool) {
 	default:
 		x.Put(indexHead(k, id, h))
 	}
-	if play == nil || db.othersWrite() && !purged { // The feed has the writes of all processes in order.
+	if play == nil || db.othersWrite() && !purged { // With several writers, the set is updated from the feed instead.
 		return
 	}
-	// After a crash, the feed does not show which machines without records came into play.
+	// Under SnapshotOnly there are no records, so after a crash the feed would not show that the
+	// machine has come into play. Store the set soon instead.
 	if play.follow(k, id, h, purged) && !k.strategy.keepsEvents() {
 		db.savePlaySoon()
 	}

@@ -16,17 +16,19 @@ import (
 )
 
 // List, RunTimers and retention read a machine's phase and labels from its stored head. If
-// Kind.Phase or Kind.Labels changes without a new version, those values are stale, and only the
-// machine's state can reveal it. So they are compared whenever the latest state is rebuilt.
+// Kind.Phase or Kind.Labels changes without a new version, the stored values are out of date, and
+// the head is called stale. Only the machine's state can reveal that, so the head is compared with
+// the state whenever the latest state is rebuilt.
 //
 // Stale heads are reported, not repaired. A process that only reads a machine must not change it:
-// it may be a faulty release, or share the store with one that computes different values.
+// the process may be a faulty release, or may share the store with a release that computes
+// different values.
 
 const (
 	staleLogged = 10  // stale machines that are logged per kind
 	keepChecks  = 128 // rebuilds that are checked per kind of package keep; see checkRebuilt
 
-	sampleAfter    = 5 * time.Second // from Register to the sample
+	sampleAfter    = 5 * time.Second // delay from Register to sampleStale
 	sampleHeads    = 4096            // heads from which the sample is chosen
 	samplePerPhase = 8
 	sampleSize     = 64
@@ -68,7 +70,8 @@ func (l *listedAs) problem(k *kind, h *record.Head) string {
 	return strings.Join(found, "; ") + ": " + remedy
 }
 
-// listedAs calls Phase for st, the state after record seq, and Labels if h has labels to compare.
+// listedAs computes the phase and labels that the head h should contain. *st is the state after
+// record seq. It calls Kind.Labels only if h has stored labels to compare the result with.
 func (db *DB) listedAs(k *kind, id string, seq uint64, h *record.Head, st *any) (l listedAs, err error) {
 	if k.patched != nil { // The document contains what the functions returned when it was saved.
 		if st, err = k.redescribed(*st); err != nil {
@@ -82,7 +85,9 @@ func (db *DB) listedAs(k *kind, id string, seq uint64, h *record.Head, st *any) 
 	return l, err
 }
 
-// redescribed returns a copy of a state of package keep as the game would be saved now.
+// redescribed returns a copy of st, a state of package keep, in the form in which the current code
+// would save the game. Such a state includes the game's phase and labels, so the copy has
+// up-to-date ones.
 func (k *kind) redescribed(st any) (*any, error) {
 	enc, err := k.encode(k.value(st))
 	if err == nil {
@@ -97,13 +102,15 @@ func (k *kind) redescribed(st any) (*any, error) {
 // listedByState reports whether the kind has a Phase or a Labels function.
 func (k *kind) listedByState() bool { return k.phases || k.labels != nil }
 
-// canBeStale reports whether List trusts values in h that the kind's functions may contradict.
+// canBeStale reports whether h could be a stale head: List uses the phase or labels in h as they
+// are stored, although Kind.Phase or Kind.Labels might now return something else.
 func canBeStale(k *kind, h *record.Head) bool {
 	return (k.listedByState() || h.Phase != "") && !h.Deleted && !k.upcasts(h.Version) && !k.untyped()
 }
 
-// checkRebuilt calls checkHead for a machine's latest state. For package keep that means decoding
-// and encoding the game once more, so only the first rebuilds are checked.
+// checkRebuilt checks whether the phase and labels in a machine's head agree with r, its freshly
+// rebuilt latest state. For package keep, the check costs an extra decoding and encoding of the
+// game, so only the kind's first keepChecks rebuilds are checked.
 func (db *DB) checkRebuilt(k *kind, id string, r *rebuiltState) {
 	db.checkDerived(k, id, &r.latest, &r.st)
 	if k.stale.watching.Load() && canBeStale(k, &r.latest) && (k.patched == nil || k.stale.rebuilds.first(keepChecks)) {
@@ -111,8 +118,9 @@ func (db *DB) checkRebuilt(k *kind, id string, r *rebuiltState) {
 	}
 }
 
-// checkHead compares a stored head with st, the state after its last record seq, and records the
-// result. It returns the problem, or "" if there is none.
+// checkHead compares the phase and labels in a stored head h with the values computed from *st, the
+// state after the machine's latest record seq. It updates k.stale accordingly. It returns a
+// description of the difference, or "" if there is none.
 func (db *DB) checkHead(k *kind, id string, seq uint64, h *record.Head, st *any) string {
 	if !canBeStale(k, h) {
 		return ""
@@ -137,7 +145,8 @@ func (db *DB) checkHead(k *kind, id string, seq uint64, h *record.Head, st *any)
 	return problem
 }
 
-// add records a stale machine. It returns how many have been found, or 0 if this one was known.
+// add records that a machine has a stale head. It returns the number of stale machines found so
+// far, or 0 if this machine was already recorded.
 func (s *staleHeads) add(id string, want listedAs, description string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,8 +176,8 @@ func (s *staleHeads) remove(id string, fixed func(listedAs) bool) {
 	}
 }
 
-// follow forgets a stale machine if head, its new stored head, makes the entry obsolete. head is
-// empty for a purged machine.
+// follow removes a machine from s if its new stored head, at seq, is no longer known to be stale.
+// head is empty for a purged machine.
 func (s *staleHeads) follow(k *kind, id string, seq uint64, head []byte) {
 	s.remove(id, func(l listedAs) bool {
 		var h record.Head
@@ -178,7 +187,7 @@ func (s *staleHeads) follow(k *kind, id string, seq uint64, head []byte) {
 
 // staleMachines returns the number of stale machines, and a description for each affected kind.
 func (db *DB) staleMachines() (total int, problems []string) {
-	kinds, _ := db.kinds.named(nil) // It only fails for a name.
+	kinds, _ := db.kinds.named(nil) // named fails only for an unknown name.
 	for _, k := range kinds {
 		k.stale.mu.Lock()
 		if n := len(k.stale.byID); n > 0 {
@@ -215,12 +224,12 @@ func (db *DB) sampleStale(ctx context.Context, k *kind) {
 	}
 }
 
-// checkStored rebuilds a machine outside the cache and checks its head. Errors are left to the
-// calls that need the machine.
+// checkStored rebuilds a machine, bypassing the cache, to check whether its head is stale. It
+// ignores errors, which the calls that need the machine will report.
 func (db *DB) checkStored(ctx context.Context, k *kind, id string) {
 	_ = parallel.Contain(func() error {
 		r, err := db.reach(ctx, k, id, Latest())
-		if err == nil && k.patched != nil { // The rebuild has checked other kinds.
+		if err == nil && k.patched != nil { // For other kinds, the rebuild has already called checkHead.
 			db.checkHead(k, id, r.seq, &r.latest, &r.st)
 		}
 		return err

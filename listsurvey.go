@@ -15,16 +15,17 @@ import (
 )
 
 const (
-	surveyDelay = 5 * time.Second // from the reason for a survey to its start
+	surveyDelay = 5 * time.Second // how long a background survey waits before it starts
 	surveyShare = 4               // a background survey works for 1/surveyShare of the time
 
-	veryLarge    = 25  // times DB.largeKind; see awaitSurvey
-	surveySample = 256 // finished machines
+	veryLarge    = 25  // a very large kind has this many times DB.largeKind machines
+	surveySample = 256 // finished machines that awaitSurvey checks in a very large kind
 )
 
-// A survey derives the phases and labels of all machines that an older version of a large kind has
-// written. It runs once per version, in the background unless a List needs its result. After a
-// restart it reads the heads again, but rebuilds only the machines that have no derived values yet.
+// A survey is a pass over all machines of a large kind that recomputes the phases and labels of
+// those that an older version has written; see listderived.go. It runs once per version, in the
+// background unless a List needs its result. After a restart it reads all heads again, but rebuilds
+// only the machines whose values have not been recomputed and stored yet.
 type survey struct {
 	listing  atomic.Bool  // a List has derived values since the last page
 	distrust atomic.Bool  // stored values may be wrong; see checkDerived
@@ -33,7 +34,7 @@ type survey struct {
 
 	stepping callback.Lock // guards the fields below
 	set      *playSet      // the set that the pages so far were reported to, or nil
-	again    bool          // the pages so far were checked despite their stored values
+	again    bool          // this pass also recomputes values that are already stored
 	after    string        // key of the last machine
 	done     bool
 }
@@ -72,7 +73,8 @@ func (db *DB) startSurvey(k *kind) {
 	})
 }
 
-// needsSurvey reports whether many machines of k may lack derived values.
+// needsSurvey reports whether k needs a survey: many of its machines may lack a recomputed phase
+// and labels, the stored values have proved wrong, or its playSet is incomplete without one.
 func (db *DB) needsSurvey(ctx context.Context, k *kind) (bool, error) {
 	counts, err := db.eng.Counts(ctx)
 	if err != nil {
@@ -94,9 +96,10 @@ func (db *DB) needsSurvey(ctx context.Context, k *kind) (bool, error) {
 	return err == nil && p.Surveyed != k.packed, err
 }
 
-// awaitSurvey continues the survey without pausing until s contains all machines in play. For a
-// very large kind that would block the lobby for minutes, so it stops after a sample in which the
-// migration has reopened no finished machine.
+// awaitSurvey runs the survey at full speed until s contains all machines in play, including
+// finished machines that a migration puts back in play. For a very large kind, that would block a
+// lobby's List for minutes. So for such a kind it returns early if the migration has put none of
+// the first surveySample finished machines back in play.
 func (db *DB) awaitSurvey(ctx context.Context, k *kind, s *playSet) error {
 	for v := &k.survey; s.isPartial() && k.play.set.Load() == s; {
 		if v.sampled.Load() >= surveySample && !v.reopens.Load() {
@@ -143,8 +146,9 @@ func (db *DB) surveyPage(ctx context.Context, k *kind, workers int) (done bool, 
 	return v.done, nil
 }
 
-// surveyNext derives what is missing for the next page of machines, and tells the timers and set,
-// which may be nil, about their phases. It returns the last key and the number of machines.
+// surveyNext recomputes the missing phases and labels for the next page of machines. It passes the
+// new phases on to the kind's timers, and to set unless that is nil. It returns the key of the last
+// machine in the page, and the number of machines in it.
 func (db *DB) surveyNext(ctx context.Context, k *kind, set *playSet, workers int) (last string, n int, err error) {
 	type surveyed struct {
 		id, phase string
@@ -175,7 +179,7 @@ func (db *DB) surveyNext(ctx context.Context, k *kind, set *playSet, workers int
 		}
 		return h, err
 	}, func(i int, h Head, err error) error {
-		if err != nil && !unreadable(err) && !errors.Is(err, ErrNotFound) { // Those are left to the calls that need it.
+		if err != nil && !unreadable(err) && !errors.Is(err, ErrNotFound) { // Calls that need an unreadable machine will report it.
 			return err
 		}
 		m, inPlay := &page[i], err != nil || !k.final[h.Phase]
