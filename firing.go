@@ -38,8 +38,9 @@ type firing struct {
 	overdue time.Time // the deadline for which expire has to be called; zero if there is none
 
 	// After the expire callback of package keep has returned, the stored deadline should be a new
-	// one. But an undo may have brought back the very deadline that the callback replaced. To tell
-	// that from a callback that did nothing, a write that replaces deadline sets replaced.
+	// one. But an undo may have brought back the very deadline that the callback replaced. That
+	// would look as if the callback had done nothing, so any write that changes the deadline sets
+	// the field replaced.
 	deadline time.Time // the first value of overdue; guarded by the machine's lock
 	replaced atomic.Bool
 }

@@ -33,9 +33,9 @@ func (db *DB) Health() report.Health {
 	return db.health.Health(c, time.Now())
 }
 
-// slowness returns how long Stats and Health allow the engine to be slow in reporting its size. For
-// a local file it is 10 seconds, because a disk under load can be slow. For a database server it is
-// 0: no extra time is allowed, and a server that does not respond counts as unreachable.
+// slowness returns how long the engine may take to report its size before the store counts as
+// unreachable; see health.SizeGauge. A local file gets 10 seconds, because a disk under load can be
+// slow. For a database server the result is 0, so that only the gauge's own short timeout applies.
 func (db *DB) slowness() time.Duration {
 	if db.owner != nil || db.opt.Shared {
 		return 0

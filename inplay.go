@@ -22,8 +22,8 @@ import (
 // machines in play does not have to read all finished ones, a kind with many finished machines
 // keeps those in play in a playSet. Their IDs are stored from time to time; see inplaystorage.go.
 //
-// The stored IDs are only a hint. When they are loaded, the machines that the feed shows were
-// written since are added. The result is then compared with the engine's counts of machines per
+// The stored IDs are only a hint. After they are loaded, the feed supplies the machines that have
+// been written to since. The result is then compared with the engine's counts of machines per
 // version and phase. If a machine is missing, for whatever reason, all heads are read once.
 
 const (
@@ -302,7 +302,7 @@ func (db *DB) refreshPlaySet(ctx context.Context, k *kind, s *playSet) (*playSet
 	return db.scanPlaySet(ctx, k)
 }
 
-// catchUp updates s with the machines that the feed shows were written after s.pos. It skips that
+// catchUp updates s with the machines that have records in the feed after s.pos. It skips that
 // step if the feed is too long, compared with the alternative of reading the heads of all machines,
 // whose number is given. It then checks s against the engine's counts, and reports whether s is
 // complete.

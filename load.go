@@ -66,7 +66,7 @@ func (r *rebuiltState) outside() string {
 	return r.source
 }
 
-// rebuildResult is the combined result of all attempts.
+// rebuildResult is the combined result of all attempts to rebuild one state; see attempt.
 type rebuildResult struct {
 	state *rebuiltState    // nil if no attempt reached the target
 	best  *rebuiltState    // the furthest good state of all attempts; nil if no attempt had one
@@ -77,13 +77,17 @@ type rebuildResult struct {
 	replacedErr error    // why the attempt from a replaced record failed; nil if there was none
 }
 
-// rebuild returns the state right after record to (engine.All = the latest). Every read of a point
-// uses it. It replays from the latest good snapshot at or before the point. If that fails, it tries
-// each older snapshot, then the latest replaced record, then the result of New, and finally the
-// mirrors and, for Recover, the continuous backup. It never skips an unreadable record, and it
-// starts over if the log is rewritten while it reads.
+// rebuild returns the state right after record to, or the latest state if to is engine.All. Every
+// read of a point uses it. It replays from the latest good snapshot at or before the point. If that
+// fails, it tries these starting points in order:
+//   - each older snapshot;
+//   - the latest record that holds a full state (a "replaced record"; see Replaced);
+//   - the result of New;
+//   - the mirrors and, for Recover, the continuous backup.
 //
-// best is the furthest good state of all attempts, and tried lists those that failed.
+// rebuild never skips an unreadable record, and it starts over if the log is rewritten while it
+// reads. best is the good state with the highest seq that any attempt reached, and tried lists the
+// attempts that failed.
 func (db *DB) rebuild(ctx context.Context, k *kind, id string, to uint64, limit int) (r, best *rebuiltState, tried []report.Attempt, err error) {
 	t := rebuildTarget{kind: k, id: id, to: to, limit: limit}
 	var res rebuildResult
@@ -108,9 +112,11 @@ func (db *DB) rebuildOnce(ctx context.Context, t rebuildTarget) (rebuildResult, 
 }
 
 // tryInOrder makes attempts until one reaches the target: from each snapshot, latest first, then
-// from the latest replaced record, then from the result of New. If all fail, it returns the cause
-// of ctx if ctx is done, otherwise the application's error if one stopped a replay from a snapshot,
-// and otherwise the error of the first attempt.
+// from the latest record that holds a full state, then from the result of New. If all attempts
+// fail, it returns the first of these errors that applies:
+//   - the cause of ctx, if ctx is done;
+//   - the application's error, if its code failed during a replay from a snapshot;
+//   - the error of the first attempt.
 func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResult, err error) {
 	a := newAttempt(db, t)
 	defer a.free()
@@ -160,9 +166,9 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 	return res, first
 }
 
-// fromSnapshotOf makes an attempt from the latest snapshot at or before snapTo. If this build
-// cannot read that snapshot or a record after it, it tries again from the latest full state after
-// the snapshot.
+// fromSnapshotOf makes an attempt from the latest snapshot at or before snapTo. If the application
+// cannot read that snapshot or a record after it, fromSnapshotOf tries again, starting at the
+// latest later record that holds a full state.
 func (a *attempt) fromSnapshotOf(ctx context.Context, snapTo uint64) (*rebuiltState, error) {
 	state, err := a.fromSnapshot(ctx, snapTo, attemptOptions{})
 	if err == nil || !isProgramError(err) {
@@ -179,9 +185,10 @@ func (a *attempt) fromSnapshotOf(ctx context.Context, snapTo uint64) (*rebuiltSt
 	return nil, err
 }
 
-// fromSources rebuilds a state that could not be rebuilt from the file because of err, using the
-// first source that has the missing data. It returns nil if none does. Sources are consulted only
-// for corruption; if the application cannot apply a record, the application must be fixed.
+// fromSources rebuilds a state with the help of a mirror or the backup, after the rebuild from the
+// file has failed with err. It uses the first source that has the missing data, and returns nil if
+// none does. Sources are consulted only for corruption; if the application cannot apply a record,
+// the application must be fixed.
 func (db *DB) fromSources(ctx context.Context, t rebuildTarget, res *rebuildResult, err error) *rebuiltState {
 	if len(db.sources) == 0 || !damaged(err) || damagedHead(err) || ctx.Err() != nil {
 		return nil
@@ -202,9 +209,10 @@ func (db *DB) fromSources(ctx context.Context, t rebuildTarget, res *rebuildResu
 	return nil
 }
 
-// fromSource rebuilds a state from a source's snapshot, the source's later records, and then the
-// file's. The digest of all records must match the head, which proves that the snapshot belongs to
-// this machine and to its current life.
+// fromSource rebuilds a state from a mirror or the backup. It starts at the source's snapshot,
+// applies the source's later records, and then the remaining records from the file. The digest of
+// all records must match the machine's head. That proves that the snapshot belongs to this machine,
+// and not to an earlier one with the same ID.
 func fromSource(ctx context.Context, a *attempt, s source) (*rebuiltState, error) {
 	a.start(s.Name())
 	head, err := a.log.Walk(ctx, machinelog.Range{}.DespiteHead(), nil)
@@ -233,7 +241,8 @@ func fromSource(ctx context.Context, a *attempt, s source) (*rebuiltState, error
 	return a.result()
 }
 
-// fromCopy replays a copy, and then the file, up to the point.
+// fromCopy replays the snapshot and the records in c, which come from a source, and then the file's
+// later records up to the attempt's target.
 func (a *attempt) fromCopy(ctx context.Context, c *machinelog.Copy) error {
 	got, err := a.read(ctx, a.log.in(c), machinelog.NewestSnapshot(a.lastSeq()), attemptOptions{})
 	switch {
@@ -257,8 +266,10 @@ func (a *attempt) fromCopy(ctx context.Context, c *machinelog.Copy) error {
 	return a.readOn(ctx, a.log, attemptOptions{})
 }
 
-// proveChain checks the digest of all records against the head when the target is an earlier point.
-// For the latest point, attempt.result does that.
+// proveChain verifies an attempt that has stopped at an earlier point than the latest record. It
+// extends the attempt's digest over the remaining records, and compares the result with the digest
+// in the head. If the attempt has reached the latest record, attempt.result makes that comparison
+// instead.
 func proveChain(ctx context.Context, a *attempt) error {
 	if a.out.seq >= a.stored.Seq {
 		return nil

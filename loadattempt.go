@@ -14,14 +14,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// An attempt rebuilds a state from one starting point: a snapshot, a replaced record, or the result
-// of New. One value is reused for successive attempts, so that they share memory. Its invariants
-// are:
+// An attempt rebuilds a state from one starting point: a snapshot, a record that holds a full
+// state, or the result of New. One value is reused for successive attempts, so that they share
+// memory. Its invariants are:
 //
 //   - out shows how far the attempt got, even if it fails.
 //   - No record is skipped: a corrupt or missing one ends the attempt. Records before a full state
 //     at which the replay starts are not applied, but they are checked and included in the digest.
-//   - stored is the head that the first load returned. Records appended later are not read.
+//   - stored is the head as the attempt first read it. Records appended later are not read.
 type attempt struct {
 	rebuildTarget
 	db  *DB
@@ -37,18 +37,19 @@ type attempt struct {
 
 // attemptOptions control how an attempt reads the log.
 type attemptOptions struct {
-	// skipToFullState starts the attempt at the latest full state after the snapshot, because this
-	// build cannot read what precedes it.
+	// skipToFullState starts the attempt at the latest record after the snapshot that holds a full
+	// state, because the application cannot read the data before that record.
 	skipToFullState bool
 	// fullSeq is the seq of the record with that state. Earlier records are checked but not
 	// applied. If it is 0, every record is applied.
 	fullSeq uint64
-	// compare makes the replay compare the phases of each record.
+	// compare makes the replay check the phases and the state digest in each record; see
+	// compareRecord.
 	compare bool
 }
 
-// reading is one load of an attempt: its options and where it ended. It is part of
-// the attempt so that the engine's callback can fill it without an allocation.
+// reading describes one call of attempt.read: its options, and how it ended. It is a field of the
+// attempt so that the engine's callback can fill it in without an allocation.
 type reading struct {
 	attemptOptions
 	head engine.Head
@@ -123,9 +124,10 @@ func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOpti
 	return a.result()
 }
 
-// read applies a range of a log. Entries are valid only during the callback, so they are decoded
-// and applied as they arrive; each record is copied once, into the tail. The returned error comes
-// from the engine. Problems with an entry or the head are reported in the reading.
+// read reads a range of a log and replays it. Entries are valid only during the engine's callback,
+// so they are decoded and applied as they arrive. Each record is copied once, into a.tail. The
+// returned error comes from the engine. Problems with an entry or the head are reported in the
+// returned reading.
 func (a *attempt) read(ctx context.Context, log storedLog, want machinelog.Range, o attemptOptions) (reading, error) {
 	a.tail.reset()
 	a.reading = reading{attemptOptions: o}
@@ -141,7 +143,8 @@ func (a *attempt) read(ctx context.Context, log storedLog, want machinelog.Range
 	return a.reading, err
 }
 
-// take processes the next entry of a reading.
+// take is the callback of read. It processes one snapshot or record, and returns engine.Stop if the
+// reading must end.
 func (a *attempt) take(e *machinelog.Entry) error {
 	r := &a.reading
 	switch {
@@ -282,10 +285,12 @@ func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
 	}
 }
 
-// maxTail is how many bytes of records a rebuild keeps at most, unless the state is large.
+// maxTail is how many bytes of replayed records a rebuild keeps in its tail before it calls
+// shortenTail. For a large state, the limit is longestTail if that is higher.
 const maxTail = 1 << 20
 
-// shortenTail replaces the tail by the encoded state after it.
+// shortenTail frees the records that the attempt has kept in its tail. It encodes the current
+// state, which replaces both those records and the earlier encoded state.
 func (a *attempt) shortenTail() error {
 	if err := a.catchUp(); err != nil {
 		return err
@@ -299,7 +304,8 @@ func (a *attempt) shortenTail() error {
 	return nil
 }
 
-// setStored sets the head that the attempt has to reach.
+// setStored validates the machine's stored head and saves it in a. The head determines the latest
+// record that the attempt may read, and the digest that the records must match.
 func (a *attempt) setStored(head engine.Head) error {
 	damage := head.Err
 	a.stored, a.out.stored = head, head
@@ -327,8 +333,8 @@ func (a *attempt) setStored(head engine.Head) error {
 // lastSeq returns the seq that the attempt has to reach.
 func (a *attempt) lastSeq() uint64 { return min(a.to, a.stored.Seq) }
 
-// deletedByNewer reports whether the target is the latest point of a machine that was deleted by a
-// newer version of the kind, whose state this build cannot read.
+// deletedByNewer reports whether the attempt is for the latest state of a machine that a newer
+// version of the kind has deleted. This application cannot read that version's state.
 func (a *attempt) deletedByNewer() bool {
 	h := &a.out.latest
 	if !h.Deleted || a.lastSeq() != a.stored.Seq {
@@ -338,8 +344,8 @@ func (a *attempt) deletedByNewer() bool {
 	return errors.Is(err, ErrNewer)
 }
 
-// deleted returns a state for a deleted machine, from which a new life can start, without reading
-// the stored state.
+// deleted returns the result for a deleted machine without reading its stored state, and uses the
+// result of New in its place. That is enough for a later write to recreate the machine.
 func (a *attempt) deleted() (*rebuiltState, error) {
 	r, err := a.absent()
 	if err != nil {
@@ -368,9 +374,10 @@ func (a *attempt) absent() (*rebuiltState, error) {
 	return a.out, nil
 }
 
-// fromOlder continues from a snapshot of an older version. The snapshot's state is upcast only if
-// no record between it and the point contains a full state. Otherwise, the records up to that full
-// state are only checked.
+// fromOlder continues an attempt whose snapshot was written by an older version. If a record
+// between the snapshot and the target holds a full state, the replay starts at the latest such
+// record, and the records before it are only checked. Otherwise the snapshot's state is upcast, and
+// the replay starts there.
 func (a *attempt) fromOlder(ctx context.Context) error {
 	fullSeq, err := a.log.Last(ctx, machinelog.Records(a.snap.Seq, a.lastSeq()).DespiteHead(), (*machinelog.Entry).Whole)
 	if err != nil {
@@ -384,7 +391,7 @@ func (a *attempt) fromOlder(ctx context.Context) error {
 	return a.readOn(ctx, a.log, attemptOptions{fullSeq: fullSeq})
 }
 
-// readOn continues the attempt from out.seq to the point.
+// readOn continues the replay with the records after a.out.seq, up to the attempt's target.
 func (a *attempt) readOn(ctx context.Context, log storedLog, o attemptOptions) error {
 	if a.out.seq >= a.lastSeq() {
 		return nil
@@ -456,8 +463,9 @@ func (a *attempt) result() (*rebuiltState, error) {
 	return nil, a.corrupt("state", out.seq, programFault{err})
 }
 
-// lacksTombstone reports whether the attempt has stopped just before a deletion that was never
-// stored. Up to 0.2.0, that is how Migrate left a deleted machine under SnapshotOnly.
+// lacksTombstone reports whether the only record that the attempt lacks is a deletion that was
+// never stored. In releases up to 0.2.0, Migrate left deleted machines like that under
+// SnapshotOnly.
 func (a *attempt) lacksTombstone() bool {
 	s, h := &a.snap, &a.out.latest
 	return h.Deleted && s.Reason == reasonMigrated && !s.Pinned && s.Seq == h.Base && s.Seq+1 == a.stored.Seq && s.Seq == a.out.seq
@@ -467,19 +475,21 @@ func (a *attempt) corrupt(part string, seq uint64, why error) error {
 	return corrupt(a.kind, a.id, part, seq, why)
 }
 
-// replacedRecord is the latest readable replaced record of a machine.
+// replacedRecord is a machine's latest readable record that holds a full state (see Replaced), with
+// the data from earlier records that a replay from there needs.
 type replacedRecord struct {
 	machinelog.Entry
 	keys []knownKey // from the records before it, latest first
 
-	revision     uint64 // the latest one before it, or 0
+	revision     uint64 // the latest revision saved before the record, or 0
 	revisionName string
 }
 
-// latestReplaced starts an attempt and finds the record that it can start at.
+// latestReplaced starts a new attempt, and finds the latest readable record up to the target that
+// holds a full state. fromReplaced continues the attempt from there.
 func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err error) {
 	a.start(record.SourceReplaced)
-	ended := false // Keys from here on belong to an earlier life, so only those of deletions count.
+	ended := false // The backward walk has passed a deletion, so only the keys of Delete calls count.
 	head, err := a.log.Walk(ctx, machinelog.Records(0, a.to).Backward(true).DespiteHead(), func(e *machinelog.Entry) error {
 		switch env := e.Record; {
 		case found.Record == nil && e.Whole():
@@ -511,8 +521,9 @@ func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err
 	return found, err
 }
 
-// findRevision sets the revision before a record from what follows it, for a log in which the
-// record of that revision has been compacted. Its name is known only if it is still the latest.
+// findRevision sets found.revision if compaction has removed the record that saved that revision.
+// It infers the number from the next revision in the log, or from the head if there is no later
+// revision. The revision's name is known only in the latter case.
 func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error {
 	found.revision, found.revisionName = a.out.latest.Revision, a.out.latest.RevisionName
 	_, err := a.log.Walk(ctx, machinelog.Records(found.Seq-1, a.stored.Seq), func(e *machinelog.Entry) error {
@@ -525,7 +536,8 @@ func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error
 	return err
 }
 
-// fromReplaced rebuilds the state from a replaced record, which latestReplaced has found.
+// fromReplaced rebuilds the state, starting at the record with a full state that latestReplaced has
+// found.
 func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*rebuiltState, error) {
 	a.out.from = found.Seq
 	a.out.head = record.Head{Created: a.out.latest.Created, Revision: found.revision, RevisionName: found.revisionName}
@@ -544,8 +556,10 @@ func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*rebu
 	return a.result()
 }
 
-// followTimes sets the last activity and the postponement of the timer as of a record, since a
-// full-state record contains neither. It skips what cannot be read.
+// followTimes reads the log up to record to, and sets the time fields in the attempt's head: when
+// the machine was last active, and by how much its timer is postponed. An attempt that starts at a
+// record with a full state needs this, because such a record contains neither value. Unreadable
+// entries are skipped.
 func (a *attempt) followTimes(ctx context.Context, to uint64) error {
 	h, base := &a.out.head, a.out.latest.Base
 	_, err := a.log.Walk(ctx, machinelog.NewestSnapshot(base).AndRecords(to).DespiteHead(), func(e *machinelog.Entry) error {
@@ -577,7 +591,8 @@ func (a *attempt) fromNew(ctx context.Context) (*rebuiltState, error) {
 	return a.replayFromNew(ctx)
 }
 
-// replayFromNew replays up to the attempt's point, and compares each record.
+// replayFromNew replays the records from the result of New up to the attempt's target, and checks
+// each with compareRecord.
 func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 	a.start(record.SourceNew)
 	k := a.kind
@@ -631,8 +646,8 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 	return a.result()
 }
 
-// compareRecord checks a record that was just applied against the states before and after it.
-// before is the replay's phase before the record.
+// compareRecord checks that the replay agrees with the phases and the state digest stored in e, the
+// record that was just applied. before is the replay's phase before that record.
 func (a *attempt) compareRecord(e *record.Envelope, before string) error {
 	if a.kind.upcasts(e.Version) {
 		return fmt.Errorf("the record was written by version %s of the kind, so there is no way to verify that New still returns the same initial state as in that version", unpackVersion(e.Version))
@@ -647,8 +662,8 @@ func (a *attempt) compareRecord(e *record.Envelope, before string) error {
 	return a.compareState(e.State)
 }
 
-// compareState compares the replay's state with a stored digest of it, if there is one
-// that can be compared.
+// compareState returns an error if the replay's state does not match a stored state digest. It does
+// nothing if the digest is zero, or was computed for a different shape of the state.
 func (a *attempt) compareState(stored record.StateSum) error {
 	if stored == (record.StateSum{}) || stored.Shape != a.kind.shape {
 		return nil

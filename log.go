@@ -23,13 +23,14 @@ type storedLog struct {
 	id   string
 }
 
-// logOf returns the log of a machine in the engine, which presents the file and its journal as one.
+// logOf returns the stored log of a machine. It includes the records that are so far only in the
+// journal.
 func (db *DB) logOf(k *kind, id string) storedLog { return storedLog{db.logAt(k.keyOf(id)), k, id} }
 
 // logAt is like logOf, but takes the machine's engine key.
 func (db *DB) logAt(key string) machinelog.Log { return machinelog.Log{Source: db.eng, Key: key} }
 
-// in returns the log of the same machine in a copy.
+// in returns a storedLog for the same machine that reads from c instead of the engine.
 func (l storedLog) in(c *machinelog.Copy) storedLog {
 	l.Source = c
 	return l
@@ -55,7 +56,8 @@ func (l storedLog) readHead(ctx context.Context) (engine.Head, record.Head, erro
 	return l.read(ctx, machinelog.Range{}, nil)
 }
 
-// base returns the snapshot at which the log starts, after record seq.
+// base returns the snapshot with which the log starts. seq is the seq of that snapshot, as given by
+// the head's Base.
 func (l storedLog) base(ctx context.Context, seq uint64) (*record.Snapshot, error) {
 	s, err := l.Snapshot(ctx, seq)
 	if err != nil || s != nil {
@@ -105,8 +107,9 @@ func (l storedLog) restorable(ctx context.Context, records []archive.Record) (ev
 	return events, size, err
 }
 
-// rebuildable reports whether a rebuild that failed with err may succeed in another way. That is
-// the case if stored bytes were corrupt or missing, or if the application cannot use them.
+// rebuildable reports whether a rebuild that failed with err may succeed from a different starting
+// point. That is the case if stored bytes were corrupt or missing, or if the application cannot use
+// them.
 func rebuildable(err error) bool {
 	var p *ProgramError
 	return damaged(err) || errors.As(err, &p)
@@ -156,18 +159,19 @@ type source interface {
 }
 
 // openSources returns the sources in the order in which a rebuild tries them. This is the only
-// place where a new source has to be added. Ordinary loads use the sources too, so see onRequest if
-// yours is slow.
+// place where a new source has to be added. Ordinary loads use the sources too, so a slow source
+// should respond only if the context has the key onRequest.
 func (db *DB) openSources() []source { return slices.Concat(db.mirrors.sources(), db.backups()) }
 
-// The limits on the number and the total size of the records in one page.
+// The limits on the number and the total size of the records in one page of a logPages.
 const (
 	eventsPage  = 512
 	eventsBytes = 256 << 10
 )
 
-// logPages reads a machine's records for the iterators, page by page in one direction. It returns
-// every seq after the base, either as a record or as part of a gap.
+// logPages reads a machine's records for iterators such as Store.Events, page by page, forward or
+// backward. It accounts for every seq after the base of the log, either as a record or as part of a
+// gap.
 type logPages struct {
 	storedLog
 	db       *DB
@@ -188,7 +192,8 @@ type logPages struct {
 	previous *logEntry   // the record returned last; nil after a gap
 }
 
-// logEntry is one record, or a gap.
+// logEntry is one item that logPages returns: a record or, if gap is not nil, a range of records
+// that are unreadable or were discarded.
 type logEntry struct {
 	seq, pos      uint64
 	env           record.Envelope
@@ -324,10 +329,10 @@ func (r *logPages) begin(ctx context.Context) error {
 	return nil
 }
 
-// full reports whether the limit is reached.
+// full reports whether r has returned as many records as EventRange.Limit allows.
 func (r *logPages) full() bool { return r.want.Limit > 0 && r.returned >= r.want.Limit }
 
-// add appends an entry of the log.
+// add converts an entry of the log to a record or a gap, appends it to out, and advances r past it.
 func (r *logPages) add(out []logEntry, it *machinelog.Entry) []logEntry {
 	from, last := it.Seq, min(it.Last, r.top)
 	if r.next = last + 1; r.want.Newest {
@@ -379,8 +384,9 @@ func (r *logPages) addGap(out []logEntry, from, to uint64, why error) []logEntry
 // isMissing reports whether an entry is a gap of records that should exist but do not.
 func isMissing(e logEntry) bool { return e.gap != nil && e.gap.Why == machinelog.ErrMissing }
 
-// dropCompacted removes from the gaps of a page the records that a compaction has removed since the
-// reading began. base is the base of the log at the time the page was read.
+// dropCompacted corrects a page that was read during a compaction. Records that were compacted
+// since the reading began look as if they were missing, so it removes them from the page's gaps.
+// base is the base of the log at the time the page was read.
 func (r *logPages) dropCompacted(base uint64, out []logEntry) []logEntry {
 	if base <= r.head.Base {
 		return out

@@ -54,8 +54,9 @@ func (v logVersion) check(head *engine.Head, h *record.Head) error {
 	return nil
 }
 
-// explain returns the error to report for a read that began at version seen and failed with err.
-// That is errRewritten if the log has been rewritten since, and err otherwise.
+// explain returns the error to report for a read that began at version seen of the log and failed
+// with err. If the log has been rewritten since, the failure may be due to the rewrite, so explain
+// returns errRewritten. Otherwise it returns err.
 func (l storedLog) explain(ctx context.Context, seen logVersion, err error) error {
 	if errors.Is(err, engine.ErrChanged) {
 		return errRewritten

@@ -62,9 +62,9 @@ func (db *DB) openMirrors() error {
 	if err := codec.Unmarshal(b, &x.owed); err != nil {
 		return fmt.Errorf("%w: cannot decode the list of purged machines to remove from mirrors: %w", ErrCorrupt, err)
 	}
-	for _, key := range x.owed { // If the machine was recreated since, the mirror gets its next snapshot.
+	for _, key := range x.owed { // A machine recreated since is mirrored again with its next snapshot.
 		for _, o := range x.all {
-			_ = o.Remove(x.name(key)) // The note holds fewer keys than the outbox can queue.
+			_ = o.Remove(x.name(key)) // The note holds fewer keys than a mirror's queue can take.
 		}
 	}
 	return nil
@@ -114,8 +114,10 @@ func (x *mirrors) stored(s *step) {
 	}
 }
 
-// wrote forwards the snapshot of a write's latest record. It removes the machine from the mirrors
-// if the machine is deleted, or if its snapshot may have been deleted manually.
+// wrote updates the mirrors after a durable write. If the write stores a snapshot at the machine's
+// latest seq, wrote sends that snapshot to the mirrors. It removes the machine from the mirrors if
+// the machine is deleted, or if the write only removes snapshots, because the mirrored snapshot may
+// be one of those removed.
 func (x *mirrors) wrote(w *engine.Write) {
 	i := slices.IndexFunc(w.Snapshots, func(s engine.Snapshot) bool { return s.Seq == w.Seq })
 	gone := w.Deleted || len(w.Drop) > 0 && len(w.Snapshots) == 0
@@ -128,20 +130,21 @@ func (x *mirrors) wrote(w *engine.Write) {
 	}
 	for _, o := range x.all {
 		if gone {
-			_ = o.Remove(name) // If the outbox is full, the mirror keeps it until the machine is purged.
+			_ = o.Remove(name) // If the queue is full, the mirror keeps the snapshot until a purge.
 		} else {
 			o.Put(name, value)
 		}
 	}
 }
 
-// name returns a machine's name in the mirrors. It includes the database's tag, so that names from
-// two databases never collide.
+// name returns the name under which the mirrors store a machine. It includes the database's
+// ownership tag (see ownership.Claim), so that names from two databases never collide.
 func (x *mirrors) name(key string) string { return taggedName(key, x.claim.Tag) }
 
 // otherNames returns the names that a machine may have had in the mirrors before the database got
-// its current tag. These are the names used by the databases that this one was copied from, most
-// recent first, and the name used by the first release.
+// its current ownership tag. First come the names with the tags of the databases that this one was
+// copied from, latest first. Last comes the name without a tag, which the first release of the
+// library used.
 func (x *mirrors) otherNames(key string) (names []string) {
 	for _, tag := range slices.Backward(x.claim.Older) {
 		names = append(names, taggedName(key, tag))
@@ -215,8 +218,8 @@ func (db *DB) noteOwed(owed []string) (err error) {
 	return nil
 }
 
-// closeMirrors waits until the mirrors are up to date, for as long as they accept data, and then
-// stops them.
+// closeMirrors waits until the mirrors have received all queued snapshots, and then stops their
+// queues. It does not keep waiting for a mirror that no longer accepts data.
 func (db *DB) closeMirrors(ctx context.Context) {
 	x := db.mirrors
 	if x == nil {

@@ -34,7 +34,7 @@ import (
 // calls are compared.
 
 const (
-	comparedFirst = 16   // the first calls of each sort that are always compared
+	comparedFirst = 16   // this many calls of each sort are always compared at first
 	comparedWrite = 1024 // one in this many later writes
 	comparedView  = 256  // one in this many later measured Views
 	comparedSee   = 64   // one in this many later calls of a view's see function
@@ -43,17 +43,21 @@ const (
 	encodedAgain  = 16   // how often each of the first two differing states is encoded again
 )
 
-// sampler counts the first calls of one sort.
+// A sampler decides which calls of one sort, such as the writes of one event type, get an expensive
+// check. It counts the first calls, which are all checked.
 type sampler struct{ calls atomic.Uint32 }
 
-// A weightedSampler samples calls with states whose size is unknown until they are encoded. Each
-// comparison pays for itself by making the next one rarer.
+// A weightedSampler is a sampler for calls on states whose size is unknown until they are encoded.
+// The larger the last state that it compared, the less often it selects a call, so that the average
+// cost of the comparisons stays the same.
 type weightedSampler struct {
 	sampler
 	weight atomic.Uint32 // of the state that was compared last
 }
 
-// lend returns the encoded state if the call is to be compared, or nil.
+// lend decides whether to check the next call of an application function for mutations of st. If
+// so, it returns the encoded state, to be compared with the state after the call. Otherwise it
+// returns nil.
 func (s *weightedSampler) lend(k *kind, st any) []byte {
 	if !s.due(k, comparedWrite*max(1, s.weight.Load())) {
 		return nil
@@ -63,7 +67,8 @@ func (s *weightedSampler) lend(k *kind, st any) []byte {
 	return before
 }
 
-// kindMutations tracks what is known about the behavior of a kind's functions.
+// kindMutations tracks whether a kind's functions have been caught mutating a state or behaving
+// nondeterministically, and holds the samplers that decide which calls are checked.
 type kindMutations struct {
 	updates, views, states, rejected sampler
 	phases, timers, labels           weightedSampler
@@ -79,8 +84,9 @@ type kindMutations struct {
 	resaves               resaves
 }
 
-// due reports whether a call should be compared. The first calls are, and then one in oneIn, or all
-// of them once the kind is known to mutate states.
+// due reports whether a call should be checked for mutations. The first comparedFirst calls are all
+// checked, and after them a random one in oneIn. Once the kind has had a mutation, every call is
+// checked.
 func (s *sampler) due(k *kind, oneIn uint32) bool {
 	if s.calls.Load() < comparedFirst {
 		s.calls.Add(1)
@@ -92,8 +98,9 @@ func (s *sampler) due(k *kind, oneIn uint32) bool {
 // callbackSamplers holds a *sampler for each callback, by the address of its code.
 type callbackSamplers struct{ byCode sync.Map }
 
-// first reports whether a call is among the first of its callback, so that every place in the
-// application that mutates a state is found early.
+// first reports whether this is one of the first comparedFirst calls of the given callback.
+// Counting each callback separately ensures that a mutation is found early wherever in the
+// application it is.
 func (c *callbackSamplers) first(callback any) bool {
 	v := reflect.ValueOf(callback)
 	if v.Kind() != reflect.Func {
@@ -122,8 +129,9 @@ func (d *draft) checkEvent(t *eventType, ev any) error {
 	return err
 }
 
-// lend must be called before an application function sees the live state. If the draft's calls are
-// being compared, it returns the encoded state for reclaim.
+// lend must be called before an application function sees the live state. If this write was
+// selected to be checked for mutations, lend returns the encoded state, which the caller passes to
+// reclaim after the function has returned. Otherwise it returns nil.
 func (d *draft) lend() []byte {
 	d.state.lent = true
 	if !d.state.compared {
@@ -132,7 +140,9 @@ func (d *draft) lend() []byte {
 	return encodeOrNil(d.m.kind, d.m.live)
 }
 
-// reclaim undoes any change that a function has made since lend returned before.
+// reclaim undoes and reports any change that an application function has made to the live state.
+// before is the result of lend; if it is nil, reclaim does nothing. function and event name the
+// function in the report.
 func (d *draft) reclaim(before []byte, function, event string) {
 	if before == nil {
 		return
@@ -143,8 +153,9 @@ func (d *draft) reclaim(before []byte, function, event string) {
 	d.m.live = d.db.revertMutation(d.m.kind, d.m.id, d.m.live, before, function)
 }
 
-// revertMutation returns st if the function has left it unchanged. Otherwise it reports the
-// mutation, and returns the state decoded from before.
+// revertMutation checks whether the named application function has modified the state st. before is
+// the encoding of st from before the call. If st is unchanged, revertMutation returns it. Otherwise
+// it reports the mutation, and returns the state decoded from before.
 func (db *DB) revertMutation(k *kind, id string, st any, before []byte, function string) any {
 	after := encodeOrNil(k, st)
 	if after != nil && !changed(k, before, after) {
@@ -184,9 +195,10 @@ const (
 	orderRandom
 )
 
-// changed reports whether two encoded states differ. If a kind's states do not even survive being
-// decoded and encoded again, they are never reported as changed. This is tested when the first
-// difference is seen.
+// changed reports whether two encoded states differ. The first time that it sees a difference, it
+// tests whether the kind's encoding is stable, by decoding both states and encoding them again. If
+// that alone produces a difference, comparisons prove nothing for this kind, and changed always
+// returns false from then on.
 func changed(k *kind, a, b []byte) bool {
 	o := &k.mutations.order
 	if k.sameStates(a, b) || o.Load() == orderRandom {
@@ -205,8 +217,9 @@ func changed(k *kind, a, b []byte) bool {
 	return o.Load() == orderFixed
 }
 
-// mutated reports that a function has changed a field of a machine's state, and that the change was
-// undone. The other machines of the kind are rebuilt from their records at their next use.
+// mutated logs and counts a mutation that has been undone: the function named by has changed the
+// given field of a machine's state. After the kind's first mutation, its other cached machines may
+// be affected too, so they are rebuilt from their records at their next use.
 func (db *DB) mutated(k *kind, id, by, field string) {
 	if !k.mutations.found.Swap(true) {
 		k.mutations.epoch.Add(1)
@@ -256,7 +269,8 @@ func (db *DB) readOnly(k *kind, id string, st *any, function string, fn func(st 
 	return err
 }
 
-// lendToCallback is lend for an Update callback that requests the state.
+// lendToCallback is like lend, and is called when the callback of an Update asks for the state. It
+// keeps the encoded state in d.state.before, for reclaimFromCallback.
 func (d *draft) lendToCallback() {
 	s, k := &d.state, d.m.kind
 	if d.h.Deleted || s.before != nil {
@@ -271,7 +285,8 @@ func (d *draft) lendToCallback() {
 	}
 }
 
-// reclaimFromCallback is reclaim for the callback of an Update.
+// reclaimFromCallback is like reclaim: it undoes any change that the callback of an Update has made
+// to the live state since lendToCallback.
 func (d *draft) reclaimFromCallback() {
 	before := d.state.before
 	if before == nil {
@@ -296,8 +311,9 @@ func inSource(callback any) string {
 	return fmt.Sprintf(" (%s, %s:%d)", path.Base(f.Name()), path.Base(file), line)
 }
 
-// lendToView is lend for the callback of a View. measured is set for one View in
-// sampleViews.
+// lendToView is like draft.lend, for the callback of a View: it returns the encoded state if this
+// call is to be checked for mutations, and nil otherwise. measured is set if the View is being
+// timed; see sampleViews.
 func lendToView(m *machine, measured bool) []byte {
 	s := &m.kind.mutations
 	if s.views.calls.Load() >= comparedFirst && !measured && !s.found.Load() || !s.views.due(m.kind, comparedView*weightOf(len(m.encoded.state))) {
@@ -306,7 +322,8 @@ func lendToView(m *machine, measured bool) []byte {
 	return encodeOrNil(m.kind, m.live)
 }
 
-// reclaimFromView is reclaim for the callback of a View.
+// reclaimFromView undoes any change that the callback of a View has made to the live state. before
+// is the result of lendToView.
 func reclaimFromView(db *DB, m *machine, before []byte, callback any) {
 	if before != nil {
 		m.live = db.revertMutation(m.kind, m.id, m.live, before, "the callback of a View"+inSource(callback))
@@ -327,8 +344,8 @@ func (db *DB) validRebuilt(k *kind, id string, st *any) error {
 	return err
 }
 
-// phaseOfRebuilt is like validRebuilt, but for Phase. A replay may call it after every record, so
-// only a sample of the calls is compared.
+// phaseOfRebuilt calls Kind.Phase on a replayed state, and undoes a mutation as validRebuilt does.
+// A replay may call it after every record, so only a sample of the calls is checked.
 func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (string, error) {
 	var before []byte
 	if k.phases {
@@ -341,9 +358,10 @@ func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (string, error) {
 	return phase, err
 }
 
-// comparesRejected reports whether the live state is compared after the draft was rejected. A large
-// state is compared only if the rejection is among the first with its Check or callback, counting
-// those of small states, or in a sample.
+// comparesRejected reports whether to check the live state for mutations now that the draft's write
+// has been rejected. A small state is always checked. A large state is checked in a sample of the
+// rejections, and in the first comparedFirst rejections that involve a given Check method or Update
+// callback. Rejections with small states count toward that number too.
 func (d *draft) comparesRejected() bool {
 	k, s, weight := d.m.kind, &d.state, weightOf(len(d.m.encoded.state))
 	sampled := k.mutations.rejected.due(k, comparedWrite*weight)
@@ -352,9 +370,12 @@ func (d *draft) comparesRejected() bool {
 	return weight == 1 || sampled || newCheck || newCallback
 }
 
-// revertMutations undoes what the functions of a rejected write have changed, or leaves that to
-// encodeProven. It compares the state with a replay, whose result it keeps in encoded form, so that
-// further rejected writes cost one encoding each.
+// revertMutations undoes any change that the functions of a rejected write have made to the live
+// state. If comparesRejected returns false, it only marks the machine as unproven, and encodeProven
+// checks the state before it is next stored.
+//
+// A change is found by comparing the live state with a replay. The encoded result of the replay is
+// cached, so that each further rejected write costs only one encoding.
 func (d *draft) revertMutations() {
 	m := d.m
 	if m.live == nil || !m.known {
@@ -383,9 +404,12 @@ func (d *draft) revertMutations() {
 	}
 }
 
-// encodeProven returns the encoded live state, to be stored. In a sample, and whenever there is
-// reason for doubt, it compares the state with a replay, which wins if they differ. d is the draft
-// whose records follow those of m, and next is the record that it is adding; both may be nil.
+// encodeProven returns the encoded live state, for storing. In a sample of the calls, and whenever
+// there is reason to suspect a mutation, it compares the state with a replay of the records. If
+// they differ, the result of the replay replaces the live state.
+//
+// The replay covers the records of m, then the records of the draft d, and then next, the record
+// that d is adding. d and next may be nil.
 func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, error) {
 	k, oneIn := m.kind, provenState
 	if d != nil { // a long draft is compared less often, because each time all of its records are replayed
@@ -405,15 +429,16 @@ func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, 
 	if m.live, err = k.decode(replayed); err != nil {
 		return nil, err
 	}
-	if normalized { // Otherwise the false declaration explains the difference, and is reported.
+	if normalized { // Otherwise the cause is a wrong Kind.Normalized, which is reported separately.
 		db.mutated(m.kind, m.id, "a function that saw the state in an earlier call", changedField(k, replayed, enc))
 	}
 	return replayed, nil
 }
 
-// replayedState returns the encoded result of a replay, or nil if that proves nothing because it
-// fails or an Apply is not deterministic. d and next are as in encodeProven. A result that differs
-// from live must be confirmed by further replays.
+// replayedState replays a machine's records and returns the encoded result, for comparison with
+// live, the encoded live state. d and next are as in encodeProven. If the result differs from live,
+// the replay is repeated several times to confirm it. replayedState returns nil if the replay
+// proves nothing, because it fails or an Apply is not deterministic.
 func replayedState(db *DB, m *machine, d *draft, next *record.Envelope, live []byte) []byte {
 	first, err := replayAgain(m, d, next)
 	if err != nil {
@@ -422,7 +447,7 @@ func replayedState(db *DB, m *machine, d *draft, next *record.Envelope, live []b
 	if m.kind.sameStates(first, live) {
 		return live // The caller's next comparison is then trivial, even for maps.
 	}
-	if unsteady(db, m.kind) { // Replays within one second agree even if Apply reads a clock with a resolution of seconds.
+	if unsteady(db, m.kind) { // Repeated replays would agree if Apply reads a clock that counts only seconds.
 		return nil
 	}
 	for range confirmations {

@@ -18,14 +18,17 @@ import (
 )
 
 // A replay cannot reproduce an event whose Apply is not deterministic. Once an event type is known
-// to be like that, the state after each of its events is stored in the same transaction, as a
-// snapshot with the tag record.TagNondeterministic. Rebuilds start at the latest snapshot, and
-// tagged snapshots are never pruned, so that Apply is not run again. Every release reads this.
+// to be nondeterministic, the state after each of its events is stored in the same transaction.
+// That state is called the event's outcome, and is stored as a snapshot with the tag
+// record.TagNondeterministic. Rebuilds start at the latest snapshot, and tagged snapshots are never
+// pruned, so that Apply is never run again for the event. Outcomes are ordinary snapshots, so every
+// release can read them.
 //
-// What is known about event types lasts until the database is closed, so that the snapshots end
-// when the Apply is fixed.
+// Which event types are nondeterministic is remembered only until the database is closed. Once the
+// Apply is fixed, no more outcomes are stored.
 
-// maxOutcomeBytes limits the size of a write to which further outcomes are added.
+// maxOutcomeBytes is the size of a write above which it does not get a further snapshot for each
+// nondeterministic event; see makeRoomForOutcome.
 const maxOutcomeBytes = 64 << 20
 
 // markNondeterministic records that the Apply of t is nondeterministic, and reports whether that
@@ -40,8 +43,9 @@ func (k *kind) markNondeterministic(t *eventType) bool {
 	return true
 }
 
-// storeOutcome makes sure that the draft's latest record is never replayed. It does not reject the
-// write: if the state cannot be stored, the event is stored without it.
+// storeOutcome adds a snapshot of the state after the draft's latest record, a nondeterministic
+// event, so that the event never has to be replayed. It never rejects the write: if the state
+// cannot be stored, the event is stored without it.
 func (d *draft) storeOutcome() {
 	k, s := d.m.kind, &d.state
 	if k.undecodable(d.value()) != nil {
@@ -61,8 +65,10 @@ func (d *draft) storeOutcome() {
 	}
 }
 
-// makeRoomForOutcome reports whether a state of the given size fits into the write. In a write that
-// grows too large, each outcome replaces the one before it, so that the final state is preserved.
+// makeRoomForOutcome reports whether the write has room for the snapshot after a nondeterministic
+// event, whose state has size bytes. If the write is getting too large, it first removes the
+// previous snapshot from the write. Each snapshot then replaces the one before it, so that at least
+// the final state is stored.
 func (d *draft) makeRoomForOutcome(size int) bool {
 	limits, most := d.db.eng.Limits(), int64(maxOutcomeBytes)
 	if limits.MaxStep > 0 {
@@ -87,8 +93,10 @@ func (d *draft) makeRoomForOutcome(size int) bool {
 	return fits(1 << 62)
 }
 
-// rescue protects the events that a machine in memory took before their type was known to be
-// nondeterministic: a rejected write no longer replays them, and the next write stores the state.
+// rescue protects a cached machine after an event type has been found to be nondeterministic. The
+// machine may already have applied such events without storing the states after them. rescue
+// encodes the live state, so that a rejected write does not replay those events, and makes the next
+// write store a snapshot.
 func (m *machine) rescue() {
 	k := m.kind
 	known := uint8(k.mutations.nondeterministicTypes.Load())
@@ -105,7 +113,8 @@ func (m *machine) rescue() {
 	}
 }
 
-// tagsFor returns the tags of a snapshot that a write stores for a reason.
+// tagsFor returns the tags for a snapshot that a write stores for the given reason. Only the
+// snapshot after a nondeterministic event gets a tag, which keeps it from being pruned.
 func tagsFor(reason string) []string {
 	if reason == record.TagNondeterministic {
 		return []string{reason}
@@ -113,17 +122,20 @@ func tagsFor(reason string) []string {
 	return nil
 }
 
-// isOutcome reports whether a snapshot with these tags holds a state that no replay reproduces.
+// isOutcome reports whether a snapshot with these tags holds the state after a nondeterministic
+// event, which a replay cannot reproduce.
 func isOutcome(tags []string) bool { return slices.Contains(tags, record.TagNondeterministic) }
 
-// outcomes lets a replay of many records use the stored outcomes of a machine.
+// outcomes finds the snapshots that were stored after a machine's nondeterministic events. A replay
+// that passes such an event uses the snapshot instead of applying the event again.
 type outcomes struct {
 	log    storedLog
 	seqs   []uint64
 	listed uint64 // the seq of the machine when seqs was read
 }
 
-// apply is like r.apply, but takes the state after the record from its outcome if it has one.
+// apply is like r.apply, but if record seq is a nondeterministic event with a stored snapshot, it
+// takes the state from that snapshot.
 func (o *outcomes) apply(ctx context.Context, r *replay, seq uint64, env *record.Envelope) error {
 	if seq > o.listed {
 		o.seqs = o.seqs[:0]
@@ -245,7 +257,8 @@ const (
 	maxKept       = 32 << 10 // bytes that may be kept for the later run
 )
 
-// repeats tracks the second runs of one event type.
+// repeats tracks the second runs of one event type. A second run applies an event again, to a copy
+// of the state, to test whether Apply is deterministic.
 type repeats struct {
 	tried sampler                      // events for which a second run was prepared
 	made  atomic.Int32                 // runs
@@ -260,7 +273,8 @@ func (r *repeats) end() {
 	r.kept.Store(nil)
 }
 
-// appliedEvent is an event that was applied once.
+// appliedEvent holds an event that has been applied once, with the states before and after it, so
+// that a second run can be compared with the first.
 type appliedEvent struct {
 	typ           *eventType
 	id            string
@@ -270,8 +284,9 @@ type appliedEvent struct {
 	at            time.Time
 }
 
-// beforeSecondRun returns the encoded state before an event is applied, or nil if the event gets no
-// second run.
+// beforeSecondRun decides whether the event about to be applied will be applied a second time, to
+// test that Apply is deterministic. If so, it returns the encoded state before the event. Otherwise
+// it returns nil.
 func (d *draft) beforeSecondRun(t *eventType) []byte {
 	k := d.m.kind
 	if t.again.made.Load() >= secondRuns || !k.strategy.keepsEvents() && !d.state.unsaved || len(d.m.encoded.state) > maxSecondRun || !t.again.tried.first(comparedFirst) {
@@ -283,8 +298,9 @@ func (d *draft) beforeSecondRun(t *eventType) []byte {
 	return encodeOrNil(k, d.m.live)
 }
 
-// runAgain performs the second run of the event that the draft has just added. before is the result
-// of beforeSecondRun.
+// runAgain applies the event that the draft has just added a second time, to test that Apply is
+// deterministic. before is the result of beforeSecondRun; if it is nil, the event gets no second
+// run. runAgain also repeats the event that was kept for a later run, once laterRun has passed.
 func (d *draft) runAgain(t *eventType, before []byte) {
 	k, r := d.m.kind, &t.again
 	if a := r.kept.Load(); a != nil && time.Since(a.at) >= laterRun && r.kept.CompareAndSwap(a, nil) {
@@ -335,8 +351,8 @@ func applyAgain(db *DB, k *kind, a *appliedEvent) (same bool) {
 	return false
 }
 
-// unsteady reports whether an Apply of the kind is nondeterministic. It first runs the events that
-// were kept for a later run.
+// unsteady reports whether an Apply of the kind is known to be nondeterministic. Before it answers,
+// it repeats the events that were kept to be run again after laterRun.
 func unsteady(db *DB, k *kind) bool {
 	for _, t := range k.types {
 		if a := t.again.kept.Load(); a != nil {
@@ -346,7 +362,8 @@ func unsteady(db *DB, k *kind) bool {
 	return k.mutations.unsteady.Load()
 }
 
-// nondeterministic reports an event whose second run produced a different state, again, or failed
+// nondeterministic marks the type of event a as nondeterministic, and logs that once. Either the
+// event's second run produced the encoded state again, which differs from a.after, or it failed
 // with the error fails.
 func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails error) {
 	if !k.markNondeterministic(a.typ) || !k.strategy.keepsEvents() { // SnapshotOnly does not ask for determinism.
