@@ -80,16 +80,16 @@ func newHooks(o *Options, log *slog.Logger, machineOf func(string) (string, stri
 	})}
 }
 
-// writeOf adds a report.Write for machine m to a.told. The hook Committed or Refused receives that
-// value once the write has finished.
+// writeOf adds a report.Write for machine m to a.hookArgs. The hook Committed or Refused receives
+// that value once the write has finished.
 func (x *hooks) writeOf(a *Ack, m *machine, events []engine.Event) {
 	if x == nil {
 		return
 	}
-	if a.told == nil {
-		a.told = new([]report.Write)
+	if a.hookArgs == nil {
+		a.hookArgs = new([]report.Write)
 	}
-	*a.told = append(*a.told, report.Write{Kind: m.kind.name, ID: m.id, Op: a.op.String(), Seq: m.seq, Events: eventsOf(events)})
+	*a.hookArgs = append(*a.hookArgs, report.Write{Kind: m.kind.name, ID: m.id, Op: a.op.String(), Seq: m.seq, Events: eventsOf(events)})
 }
 
 func eventsOf(events []engine.Event) []report.Event {
@@ -113,10 +113,10 @@ func withFirst(migration *engine.Write, events []engine.Event) []engine.Event {
 // resolved queues the calls of the Committed or Refused hooks for a write that has finished with
 // err.
 func (x *hooks) resolved(a *Ack, err error, now time.Time) {
-	if x == nil || a.told == nil || err != nil && a.decidedAgain() {
+	if x == nil || a.hookArgs == nil || err != nil && a.decidedAgain() {
 		return
 	}
-	for _, w := range *a.told {
+	for _, w := range *a.hookArgs {
 		w.Took, w.Ended = now.Sub(a.start), now
 		if err == nil {
 			callHooks(x, "Committed", func(h *Hooks) func(report.Write) { return h.Committed }, w)

@@ -31,7 +31,7 @@ const (
 type tails struct {
 	last, pos, lsn uint64 // the number, position and LSN of the latest change
 	switches       []tailSwitch
-	copying        bool
+	enabled        bool // set by trackTails
 }
 
 // A tailSwitch is a change that is an edit after a record, or a record after an edit.
@@ -53,7 +53,7 @@ func (t *tails) add(c *engine.Change, repeated uint64) {
 	if c.Edit {
 		now = tailEdit
 	}
-	if !t.copying {
+	if !t.enabled {
 		t.switches = t.switches[:0]
 	}
 	if n := len(t.switches); n == 0 || t.switches[n-1].tail != now {
@@ -77,7 +77,7 @@ func (t *tails) after(change uint64) tail {
 func (k *Continuous) trackTails() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.tails.copying = true
+	k.tails.enabled = true
 }
 
 // describeEnd sets h.Tail, which says whether a full copy ends with a record or an edit. If the

@@ -25,7 +25,7 @@ func TestTails(t *testing.T) {
 		{7, false, tailRecord},
 		{8, true, tailEdit}, // a record and an edit in one group
 	}
-	all := tails{copying: true}
+	all := tails{enabled: true}
 	for i, c := range changes {
 		all.add(&engine.Change{Number: uint64(i + 1), Pos: c.pos, Edit: c.edit}, 1)
 	}

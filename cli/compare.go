@@ -86,12 +86,12 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uin
 		}
 		for _, f := range []struct {
 			name, have, want string
-			said             bool
+			present          bool
 		}{
 			{"tags", fmt.Sprintf("%q", s.Tags), fmt.Sprintf("%q", l.Tags), true}, {"reason", reason, l.Reason, true}, {"to", s.Phase, l.To, l.To != ""},
 			{"version", s.Version.String(), versionText(l.Version), l.Version != 0}, {"time", timeText(at.UnixMicro()), timeText(l.Time), l.timed},
 		} {
-			if f.said && f.have != f.want {
+			if f.present && f.have != f.want {
 				return fmt.Sprintf("has a state with %s %s, not %s", f.name, f.have, f.want), true, nil
 			}
 		}
@@ -187,7 +187,7 @@ func (m *importedMachine) difference(l *importedLine, r *existingRecord, text fu
 	}
 	for _, f := range []struct {
 		name, have, want string
-		said             bool // false if the line omits this optional field
+		present          bool // false if the line omits this optional field
 	}{
 		{"from", r.From, l.From, l.From != ""}, {"to", r.To, l.To, l.To != ""}, {"version", versionText(r.Version), versionText(l.Version), l.Version != 0},
 		{"actor", r.Actor, l.Actor, true}, {"origin", savepoint.Origin(r.Origin).String(), savepoint.Origin(l.Origin).String(), true},
@@ -198,7 +198,7 @@ func (m *importedMachine) difference(l *importedLine, r *existingRecord, text fu
 		{"marked", strconv.FormatUint(r.Mark, 10), strconv.FormatUint(l.marked(r.seq), 10), true},
 		{"error", r.Error, l.Error, true}, {"report", r.Report, l.Report, true}, {"seed", string(r.Seed), string(l.Seed), l.Seed != nil},
 	} {
-		if f.said && f.have != f.want {
+		if f.present && f.have != f.want {
 			return fmt.Sprintf("has %s %q, not %q", f.name, shorten(f.have, 200), shorten(f.want, 200))
 		}
 	}

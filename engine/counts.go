@@ -36,16 +36,16 @@ const OtherPhases = "\x00"
 // Versions counts the machines of a kind by schema version. The result maps each version to the
 // number of machines whose latest write used that version. The caller owns the map.
 //
-// Pass the application's own schema version as newest. Deleted machines with a higher version are
+// Pass the application's own schema version as latest. Deleted machines with a higher version are
 // not counted, because the application never needs to read them.
-func Versions(ctx context.Context, e Engine, kind uint32, newest uint64) (map[uint64]int64, error) {
+func Versions(ctx context.Context, e Engine, kind uint32, latest uint64) (map[uint64]int64, error) {
 	counts, err := e.Counts(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out := map[uint64]int64{}
 	for i := range counts {
-		if counts[i].Kind == kind && (!counts[i].Deleted || counts[i].Schema <= newest) {
+		if counts[i].Kind == kind && (!counts[i].Deleted || counts[i].Schema <= latest) {
 			out[counts[i].Schema] += counts[i].Machines
 		}
 	}

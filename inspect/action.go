@@ -63,7 +63,7 @@ type outcome struct {
 	Head        uint64   `json:"head,omitempty"`        // the latest record before the action
 }
 
-func said(format string, args ...any) outcome { return outcome{Text: fmt.Sprintf(format, args...)} }
+func outcomef(format string, args ...any) outcome { return outcome{Text: fmt.Sprintf(format, args...)} }
 
 var actions = map[string]struct {
 	do func(*action, context.Context) (outcome, error)
@@ -111,7 +111,7 @@ func (h *handler) action(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if out.Head = a.head.Seq; !a.DryRun {
-		h.newest.forget()
+		h.heads.forget()
 	}
 	return writeJSON(w, out)
 }
@@ -163,18 +163,18 @@ func (a *action) signed() string {
 
 func (a *action) snapshot(ctx context.Context) (outcome, error) {
 	reason := a.signed()
-	newest, _ := a.h.head(ctx, a.Kind, a.ID)
+	latest, _ := a.h.head(ctx, a.Kind, a.ID)
 	for s := range a.h.db.Snapshots(ctx, a.Kind, a.ID, savepoint.SnapshotRange{}) {
-		if s.Seq == newest.Seq && len(s.Tags) > 0 && s.Reason != "" { // the new snapshot replaces it
+		if s.Seq == latest.Seq && len(s.Tags) > 0 && s.Reason != "" { // the new snapshot replaces it
 			reason = s.Reason + "; " + reason
 		}
 	}
 	if a.DryRun {
 		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.Latest())
-		return said("Stores the latest state, currently the one after move %d, as a snapshot that is never pruned. The game does not change.", a.head.Seq), err
+		return outcomef("Stores the latest state, currently the one after move %d, as a snapshot that is never pruned. The game does not change.", a.head.Seq), err
 	}
 	s, err := a.store.Snapshot(ctx, a.ID, savepoint.Because(reason), savepoint.Tag(snapshotTag))
-	return said("The state after move %d is stored as a snapshot.", s.Seq), err
+	return outcomef("The state after move %d is stored as a snapshot.", s.Seq), err
 }
 
 // keepsRecords reports whether the machine's kind stores records. If it does not, the reason for an
@@ -205,13 +205,13 @@ func (a *action) fork(ctx context.Context) (outcome, error) {
 	}
 	if a.DryRun {
 		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.AtSeq(a.At))
-		return said("Creates the machine %q, which begins with the state after move %d. This game does not change.", a.NewID, a.At), err
+		return outcomef("Creates the machine %q, which begins with the state after move %d. This game does not change.", a.NewID, a.At), err
 	}
 	_, err := a.store.Fork(ctx, a.ID, savepoint.AtSeq(a.At), a.NewID, a.options()...)
 	if err == nil && !a.keepsRecords(ctx) {
 		err = a.note(ctx, a.NewID, "forked")
 	}
-	return said("%q begins with the state after move %d.", a.NewID, a.At), err
+	return outcomef("%q begins with the state after move %d.", a.NewID, a.At), err
 }
 
 // revert rolls the machine back to the state after move a.At. It uses Store.Recover, so that it
@@ -229,7 +229,7 @@ func (a *action) revert(ctx context.Context) (outcome, error) {
 	} else if err == nil && !a.keepsRecords(ctx) {
 		err = a.note(ctx, a.ID, "taken back")
 	}
-	return said("The game is back at the state after move %d, stored as move %d.", a.At, r.Restored), err
+	return outcomef("The game is back at the state after move %d, stored as move %d.", a.At, r.Restored), err
 }
 
 func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
@@ -245,7 +245,7 @@ func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
 	case 1:
 		moves = fmt.Sprint("move ", a.head.Seq)
 	}
-	out := said("Rolls back %s: the game continues from the state after move %d. Nothing is removed from the history.", moves, a.At)
+	out := outcomef("Rolls back %s: the game continues from the state after move %d. Nothing is removed from the history.", moves, a.At)
 	r, err := a.store.Recover(ctx, a.ID, savepoint.RecoverOptions{To: savepoint.AtSeq(a.At), DryRun: true})
 	if err != nil {
 		return outcome{}, err
@@ -265,10 +265,10 @@ func (a *action) mark(ctx context.Context) (outcome, error) {
 	}
 	if a.DryRun {
 		_, err := a.h.docAt(ctx, a.Kind, a.ID, savepoint.Latest())
-		return said("Adds a record that marks move %d as the cause of an error, with your reason as the message. The state does not change.", a.At), err
+		return outcomef("Adds a record that marks move %d as the cause of an error, with your reason as the message. The state does not change.", a.At), err
 	}
 	_, err := a.store.Mark(ctx, a.ID, a.At, errors.New(a.Reason), a.options()...)
-	return said("Move %d is marked.", a.At), err
+	return outcomef("Move %d is marked.", a.At), err
 }
 
 func (a *action) rebuild(ctx context.Context) (out outcome, err error) {
@@ -277,14 +277,14 @@ func (a *action) rebuild(ctx context.Context) (out outcome, err error) {
 	switch {
 	case err != nil:
 	case a.DryRun && len(r.Differences) == 0:
-		out = said(would+"The state stays the same.", r.Head)
+		out = outcomef(would+"The state stays the same.", r.Head)
 	case a.DryRun:
-		out = said(would+"The state changes.", r.Head)
+		out = outcomef(would+"The state changes.", r.Head)
 	case r.Rebuilt > 0:
-		out = said("The rebuilt state is stored as move %d.", r.Rebuilt)
+		out = outcomef("The rebuilt state is stored as move %d.", r.Rebuilt)
 	default:
 		err = a.note(ctx, a.ID, "rebuilt")
-		out = said("The rebuilt state is the same. It is stored as a snapshot.")
+		out = outcomef("The rebuilt state is the same. It is stored as a snapshot.")
 	}
 	out.Differences = r.Differences
 	return out, err
@@ -303,7 +303,7 @@ func (a *action) backup(ctx context.Context) (outcome, error) {
 		return outcome{}, fmt.Errorf("cannot use inspect.Options.BackupDirectory: create the directory, or mount its disk: %w", err)
 	}
 	if a.DryRun {
-		return said("Copies the database, up to %.1f MB, to a new file in %s, with your reason in a text file next to it. Games continue during the backup.", float64(db.Stats().FileBytes)/1e6, dir), nil
+		return outcomef("Copies the database, up to %.1f MB, to a new file in %s, with your reason in a text file next to it. Games continue during the backup.", float64(db.Stats().FileBytes)/1e6, dir), nil
 	}
 	path := filepath.Join(dir, filepath.Base(db.Path())+time.Now().UTC().Format(".20060102-150405.000")+".backup")
 	note, err := os.OpenFile(path+".txt", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) // created first, to reserve the name
@@ -319,7 +319,7 @@ func (a *action) backup(ctx context.Context) (outcome, error) {
 		return outcome{}, errors.Join(err, os.Remove(note.Name()))
 	}
 	if r.Damaged > 0 {
-		return said("The backup is %s. It contains the database's %d corrupt values unchanged.", path, r.Damaged), nil
+		return outcomef("The backup is %s. It contains the database's %d corrupt values unchanged.", path, r.Damaged), nil
 	}
-	return said("The backup is %s.", path), nil
+	return outcomef("The backup is %s.", path), nil
 }

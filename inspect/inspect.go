@@ -79,7 +79,7 @@ type handler struct {
 	views    map[string]address
 	streams  chan struct{} // a semaphore that limits open streams
 	phases   phaseOrders
-	newest   latestHeads
+	heads    latestHeads
 }
 
 // An address is one endpoint of the inspector.

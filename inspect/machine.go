@@ -69,7 +69,7 @@ func (h *handler) statesFrom(ctx context.Context, texts *readable.Reader, q url.
 // differences between the two states.
 func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	at, err := momentOf(q.Get("at"))
+	at, err := parsePoint(q.Get("at"))
 	if err != nil {
 		return err
 	}
@@ -78,9 +78,9 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	b := at.append(h.appendMoment(r.Context(), texts, nil, &st))
+	b := at.append(h.appendPoint(r.Context(), texts, nil, &st))
 	if from := q.Get("from"); from != "" {
-		from, err := momentOf(from)
+		from, err := parsePoint(from)
 		if err != nil {
 			return err
 		}
@@ -109,7 +109,7 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	at, err := momentOf(q.Get("at"))
+	at, err := parsePoint(q.Get("at"))
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 	for st, err := range h.statesFrom(r.Context(), texts, q, at.Point) {
 		switch {
 		case err == nil:
-			b = h.appendMoment(r.Context(), texts, jsonform.Form{}.Comma(b, given), &st)
+			b = h.appendPoint(r.Context(), texts, jsonform.Form{}.Comma(b, given), &st)
 		case given == 0: // an error after the first state only shortens the list
 			if b, err = h.appendProblem(r.Context(), texts, b, q, err); err != nil {
 				return err
@@ -149,13 +149,13 @@ func (h *handler) appendProblem(ctx context.Context, texts *readable.Reader, b [
 	return append(jsonform.Form{}.Record(append(b, `,"record":`...), &rec), '}'), nil
 }
 
-// appendMoment appends st to b as a JSON object with the head, the state's document, and the record
+// appendPoint appends st to b as a JSON object with the head, the state's document, and the record
 // that produced the state.
 //
 // If the kind is not registered, the document may be a stored state from before the requested
 // point. The head and the record still describe the requested point, and the member "behind" is the
 // number of records between the two.
-func (h *handler) appendMoment(ctx context.Context, texts *readable.Reader, b []byte, st *state) []byte {
+func (h *handler) appendPoint(ctx context.Context, texts *readable.Reader, b []byte, st *state) []byte {
 	head := st.Head
 	head.Seq += head.Behind
 	rec, ok := h.record(ctx, texts, st.Kind, st.ID, head.Seq)
@@ -163,8 +163,8 @@ func (h *handler) appendMoment(ctx context.Context, texts *readable.Reader, b []
 		head.Pos, head.Phase, head.Version, head.Updated = rec.Pos, rec.To, rec.Version, rec.Time
 	}
 	if st.Seq == 0 && head.Behind > 0 { // the state is from before the first record
-		newest, _ := h.head(ctx, st.Kind, st.ID)
-		head.Created = newest.Created
+		latest, _ := h.head(ctx, st.Kind, st.ID)
+		head.Created = latest.Created
 	}
 	b = jsonform.Head(b, &head, nil)
 	b = b[:len(b)-1] // remove the closing brace
@@ -224,8 +224,8 @@ var lostPlus = regexp.MustCompile(`(:[0-9.]+) ([0-9]{2}:?[0-9]{2})$`)
 
 func withPlus(text string) string { return lostPlus.ReplaceAllString(text, "$1+$2") }
 
-// momentOf parses a seq or a time. An empty string or "latest" means the latest record.
-func momentOf(text string) (moment, error) {
+// parsePoint parses a seq or a time. An empty string or "latest" means the latest record.
+func parsePoint(text string) (moment, error) {
 	if text == "" || text == "latest" {
 		return moment{Point: savepoint.Latest()}, nil
 	}

@@ -135,7 +135,7 @@ func (s *search) run() (next string, err error) {
 	case strings.HasPrefix(s.next, byRecord):
 		return s.fromRecords(strings.TrimPrefix(s.next, byRecord))
 	}
-	heads, err := s.handler.newest.heads(s.ctx, s.handler.db)
+	heads, err := s.handler.heads.get(s.ctx, s.handler.db)
 	if err == nil && heads == nil {
 		next, err := s.fromRecords("")
 		if errors.Is(err, savepoint.ErrUnsupported) || err == nil && next == "" && len(s.found) == 0 { // the engine cannot query, or the kinds keep no records
@@ -161,7 +161,7 @@ type listed struct {
 
 // heads returns the heads of all machines, most recently written first, or nil if there are more
 // than mostSorted machines. The result is cached for a second.
-func (n *latestHeads) heads(ctx context.Context, db *savepoint.DB) ([]listed, error) {
+func (n *latestHeads) get(ctx context.Context, db *savepoint.DB) ([]listed, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.all != nil {

@@ -121,7 +121,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	}
 	b, damaged, texts := []byte("{"), []any{}, readable.New(h.db)
 	if query.ID != "" {
-		at, err := momentOf(q.Get("at"))
+		at, err := parsePoint(q.Get("at"))
 		if err != nil {
 			return err
 		}
@@ -130,7 +130,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 		}
 		b = append(b, `"machine":`...)
 		if st, err := h.stateAt(ctx, texts, q, at); err == nil {
-			b = h.appendMoment(ctx, texts, b, &st)
+			b = h.appendPoint(ctx, texts, b, &st)
 		} else {
 			b = jsonform.Head(b, &savepoint.Head{Kind: query.Kind, ID: query.ID}, err)
 		}
@@ -138,7 +138,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	}
 	last := query // stop at the record that is latest now, however fast new ones are written
 	last.Newest, last.Limit = true, 1
-	newest, err := h.db.Query(ctx, last)
+	latest, err := h.db.Query(ctx, last)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 		query.Cursor, more, damaged = page.Next, page.Next != "", appendTexts(damaged, page.Damaged)
 		for i := range page.Records {
 			rec := &page.Records[i]
-			if len(newest.Records) > 0 && rec.Pos > newest.Records[0].Pos {
+			if len(latest.Records) > 0 && rec.Pos > latest.Records[0].Pos {
 				more = false
 				break
 			}

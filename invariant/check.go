@@ -157,7 +157,7 @@ func (c *checking) fail(ctx context.Context, id string, err error) bool {
 }
 
 func (c *checking) machine(ctx context.Context, id string) bool {
-	told := map[string]bool{}
+	reported := map[string]bool{}
 	for s, err := range history(ctx, c.db, c.kind, id, savepoint.EventRange{}) {
 		if err != nil {
 			if !errors.Is(err, savepoint.ErrNotFound) && !c.fail(ctx, id, err) { // it may have been purged since it was listed
@@ -168,10 +168,10 @@ func (c *checking) machine(ctx context.Context, id string) bool {
 		f := c.frames.frame(s)
 		c.unseen = slices.DeleteFunc(c.unseen, func(t *term) bool { return f.column(t).has })
 		for rule, found := range c.violations(f) {
-			if !told[rule] && !c.yield(Violation{c.kind, id, s.head.Seq, rule, found()}, nil) {
+			if !reported[rule] && !c.yield(Violation{c.kind, id, s.head.Seq, rule, found()}, nil) {
 				return false
 			}
-			told[rule] = true
+			reported[rule] = true
 		}
 	}
 	return true

@@ -209,13 +209,13 @@ func (f *fitter) ranges(i int) {
 	if c.form == formCount && !all.exact() && all.hi >= float64(c.most) {
 		all.hi = inf
 	}
-	said := func(s span) span { // a lower bound of 0 on a length or count is trivial
+	nontrivial := func(s span) span { // a lower bound of 0 on a length or count is trivial
 		if (c.form == formCount || c.terms[0].op == opLength) && s.lo == 0 && s.hi > 0 {
 			s.lo = -inf
 		}
 		return s
 	}
-	f.claim(i, condition{}, span{said(all).lo, inf}) // each end is confirmed or dropped separately
+	f.claim(i, condition{}, span{nontrivial(all).lo, inf}) // each end is confirmed or dropped separately
 	f.claim(i, condition{}, span{-inf, all.hi})
 	if c.form == formCount {
 		f.grouped(i, inPhase, func(_ string, e extent) (span, bool) { return e.span, e.exact() && e.lo > 0 && !everywhere.exact() })
@@ -223,7 +223,7 @@ func (f *fitter) ranges(i int) {
 	}
 	f.grouped(i, inPhase, func(_ string, e extent) (span, bool) {
 		s := e.limits(narrowerShare).cut(all)
-		return said(s), s != all
+		return nontrivial(s), s != all
 	})
 	f.grouped(i, withEvent, func(event string, e extent) (span, bool) { return e.span, e.exact() && f.sets(i, event) })
 }

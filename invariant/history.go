@@ -152,11 +152,11 @@ func kindInfo(ctx context.Context, db *savepoint.DB, kind string) (savepoint.Kin
 }
 
 func latestVersion(k savepoint.KindInfo) string {
-	var newest savepoint.Version
+	var latest savepoint.Version
 	for v, machines := range k.Versions {
-		if machines > 0 && v.Compare(newest) > 0 {
-			newest = v
+		if machines > 0 && v.Compare(latest) > 0 {
+			latest = v
 		}
 	}
-	return newest.String()
+	return latest.String()
 }

@@ -13,7 +13,7 @@ import (
 // Their ranges do not overlap.
 type span struct {
 	first, last    uint64
-	oldest, newest int64 // the range of the events' times
+	oldest, latest int64 // the range of the events' times
 	runs           []run
 	damage         error // if set, only last is valid
 }
@@ -29,9 +29,9 @@ type run struct {
 // add adds an event. A machine's events must be added in order.
 func (s *span) add(machine string, number, seq, pos uint64, time int64) {
 	if len(s.runs) == 0 {
-		s.oldest, s.newest = time, time
+		s.oldest, s.latest = time, time
 	}
-	s.oldest, s.newest = min(s.oldest, time), max(s.newest, time)
+	s.oldest, s.latest = min(s.oldest, time), max(s.latest, time)
 	if n := len(s.runs); n > 0 {
 		if r := &s.runs[n-1]; r.number == number && r.seq+1 == seq && r.pos+1 == pos {
 			r.seq, r.pos, r.events = seq, pos, r.events+1
@@ -51,7 +51,7 @@ func (s *span) has(number, seq, pos uint64) bool {
 func (s *span) encode() string {
 	b := binary.AppendUvarint(nil, s.last-s.first)
 	b = binary.AppendUvarint(b, uint64(s.oldest))
-	b = binary.AppendUvarint(b, uint64(s.newest-s.oldest))
+	b = binary.AppendUvarint(b, uint64(s.latest-s.oldest))
 	for i := range s.runs {
 		r := &s.runs[i]
 		b = appendBytes(b, r.machine)
@@ -66,7 +66,7 @@ func decodeSpan(last uint64, value []byte) *span {
 	body, err := unseal(of(spanKey, last), value)
 	f := fields{rest: body}
 	s := &span{first: last - f.number(), last: last, oldest: int64(f.number())}
-	s.newest = s.oldest + int64(f.number())
+	s.latest = s.oldest + int64(f.number())
 	for f.more() {
 		s.runs = append(s.runs, run{string(f.bytes()), f.number(), f.number(), last - f.number(), f.number()})
 	}
@@ -81,7 +81,7 @@ func decodeSpan(last uint64, value []byte) *span {
 
 // within reports whether the span may contain events in the given time range.
 func (s *span) within(from, to int64) bool {
-	return from == 0 && to == 0 || s.damage != nil || s.newest >= from && s.oldest <= to
+	return from == 0 && to == 0 || s.damage != nil || s.latest >= from && s.oldest <= to
 }
 
 // decodeSpans decodes the spans in the response to a read.

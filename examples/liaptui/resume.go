@@ -38,7 +38,7 @@ func seat(ctx context.Context, c *config, store *savepoint.Store[game.Game]) ([]
 			continue
 		}
 		t := tables[number-1]
-		t.newest = max(t.newest, n)
+		t.latest = max(t.latest, n)
 		switch {
 		case err != nil:
 			f.damaged = append(f.damaged, fmt.Sprintf("%s: %v", head.ID, err))

@@ -108,7 +108,7 @@ func TestSeat_DeletedAndOther(t *testing.T) {
 	assert.Equal(t, 1, f.others)
 	assert.Equal(t, 3, f.toPlay)
 	assert.Equal(t, []*table{tables[0], tables[1]}, f.resumed)
-	assert.Equal(t, []int{2, 1, 4, 4}, []int{tables[0].newest, tables[0].resume, tables[1].newest, tables[1].resume})
+	assert.Equal(t, []int{2, 1, 4, 4}, []int{tables[0].latest, tables[0].resume, tables[1].latest, tables[1].resume})
 
 	// Other players have taken seats: the bots take the free ones.
 	var y tally

@@ -24,7 +24,7 @@ type table struct {
 	number int
 
 	finished int    // number of its finished games in the file
-	newest   int    // number of its latest game in the file; 0 = none
+	latest   int    // number of its latest game in the file; 0 = none
 	resume   int    // number of its latest unfinished game; 0 = none
 	at       uint64 // the latest move of that game
 }
@@ -34,8 +34,8 @@ func (t *table) play(ctx context.Context, y *tally) error {
 	for t.wants() && ctx.Err() == nil {
 		number, by := t.resume, ""
 		if number == 0 {
-			t.newest++
-			number, by = t.newest, "system"
+			t.latest++
+			number, by = t.latest, "system"
 		}
 		t.resume = 0
 		result, err := t.playGame(ctx, number, by, y)

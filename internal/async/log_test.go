@@ -76,7 +76,7 @@ func TestQueue_BadHandler(t *testing.T) {
 		require.Equal(t, failed, lost)
 		require.Zero(t, dropped)
 		var lines []string
-		told := int64(0)
+		reported := int64(0)
 		for _, l := range h.lines {
 			if !strings.Contains(l, "were dropped") {
 				lines = append(lines, l)
@@ -85,9 +85,9 @@ func TestQueue_BadHandler(t *testing.T) {
 			var d, f int64
 			_, err := fmt.Sscanf(l[strings.Index(l, "dropped="):], "dropped=%d failed=%d", &d, &f)
 			require.NoError(t, err)
-			told += f
+			reported += f
 		}
-		assert.Equal(t, failed, told, "what the handler was told")
+		assert.Equal(t, failed, reported, "what the handler was told")
 		assert.True(t, slices.IsSorted(lines))
 		assert.Less(t, len(lines), 501)
 		assert.Equal(t, "9999", lines[len(lines)-1])

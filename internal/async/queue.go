@@ -16,15 +16,15 @@ import (
 // Queue runs calls one at a time, in order. Its goroutine exists only while there are calls to run.
 // A Queue is safe for concurrent use.
 type Queue struct {
-	most int                         // maximum number of queued calls; further ones are dropped
-	tell func(dropped, failed int64) // called on the queue's goroutine after calls were lost; may panic
+	most   int                         // maximum number of queued calls; further ones are dropped
+	onLost func(dropped, failed int64) // called on the queue's goroutine after calls were lost; may panic
 
-	mu      sync.Mutex
-	calls   []func()
-	running bool
-	idle    chan struct{} // closed when the goroutine exits; nil unless Flush has waited
-	lost    counts
-	told    counts // the part of lost that was reported
+	mu       sync.Mutex
+	calls    []func()
+	running  bool
+	idle     chan struct{} // closed when the goroutine exits; nil unless Flush has waited
+	lost     counts
+	reported counts // the part of lost that was reported
 }
 
 // counts holds the numbers of lost calls.
@@ -35,8 +35,8 @@ type counts struct {
 
 // NewQueue returns a queue that holds up to most calls. After calls are lost, the queue calls tell
 // with the numbers that were dropped and that failed since the previous report; see [Queue.Lost].
-func NewQueue(most int, tell func(dropped, failed int64)) *Queue {
-	return &Queue{most: most, tell: tell}
+func NewQueue(most int, onLost func(dropped, failed int64)) *Queue {
+	return &Queue{most: most, onLost: onLost}
 }
 
 // Lost returns the total numbers of calls that were dropped because the queue was full, and that
@@ -123,7 +123,7 @@ func (q *Queue) run() {
 			return
 		}
 		if q.make(call) {
-			q.tellLost()
+			q.reportLost()
 		}
 	}
 }
@@ -161,14 +161,14 @@ func (q *Queue) make(call func()) (returned bool) {
 	return true
 }
 
-// tellLost reports how many calls were lost since the last report.
-func (q *Queue) tellLost() {
+// reportLost reports how many calls were lost since the last report.
+func (q *Queue) reportLost() {
 	q.mu.Lock()
-	lost, told := q.lost, q.told
+	lost, reported := q.lost, q.reported
 	q.mu.Unlock()
-	if lost != told && q.make(func() { q.tell(lost.dropped-told.dropped, lost.failed-told.failed) }) {
+	if lost != reported && q.make(func() { q.onLost(lost.dropped-reported.dropped, lost.failed-reported.failed) }) {
 		q.mu.Lock()
-		q.told = lost
+		q.reported = lost
 		q.mu.Unlock()
 	}
 }

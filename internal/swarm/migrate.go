@@ -121,11 +121,11 @@ func migrateStore(s store, o sp.MigrateOptions) error {
 
 // opDeploy replaces the application with a different version, which need not be the next one.
 func (w *world) opDeploy(name) {
-	newest := 2
+	latest := 2
 	if w.on("version3") {
-		newest = 3
+		latest = 3
 	}
-	to := 1 + (w.Version+w.rng.IntN(2)%(newest-1))%newest
+	to := 1 + (w.Version+w.rng.IntN(2)%(latest-1))%latest
 	if to < w.Version {
 		if !w.on("rollback") {
 			return

@@ -351,7 +351,7 @@ func (l *reading) points(s *savepoint.Store[game], id, name string, m *seen) err
 		}
 		return nil
 	}
-	head, newest := m.head.Seq, uint64(0)
+	head, latest := m.head.Seq, uint64(0)
 	for info, err := range s.Snapshots(ctx, id, savepoint.SnapshotRange{}) {
 		if err == nil {
 			err = info.Err
@@ -365,10 +365,10 @@ func (l *reading) points(s *savepoint.Store[game], id, name string, m *seen) err
 		if err := at(savepoint.AtSnapshot(info.Seq), info.Seq); err != nil {
 			return err
 		}
-		newest = info.Seq
+		latest = info.Seq
 	}
-	if m.records == nil && newest != head {
-		return fmt.Errorf("the latest state is at seq %d, but the head is at %d", newest, head)
+	if m.records == nil && latest != head {
+		return fmt.Errorf("the latest state is at seq %d, but the head is at %d", latest, head)
 	}
 	tags, err := tagged(s, id)
 	if err != nil {
