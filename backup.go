@@ -231,7 +231,7 @@ func (db *DB) Pause(ctx context.Context, fn func() error) error {
 // cp, rsync or tar made while the original was open for writing. Copies from [DB.BackupFile] do not
 // need AdoptCopy.
 //
-// Such a copy may have missed writes that were made during the copying. The database resumes from
+// The tool may have missed writes that were made while it was copying. The database resumes from
 // the latest point in time for which the copy is complete, and the report identifies that point.
 // AdoptCopy checks the entire contents for corruption. A copy that fails the check is left
 // unchanged, and the error matches ErrCorrupt. On success, the file is an ordinary closed database.

@@ -28,14 +28,14 @@ const closeWait = 30 * time.Second
 // [Store.Verify] can later check a replay against that checksum. Shutdown may be called more than
 // once.
 //
-// Shutdown works in two stages. The first does most of the work while the database still accepts
-// reads and writes. It takes at most half of the time until ctx's deadline, however busy the
-// writers are. The second stage rejects new calls with ErrClosed and stores the rest. A machine
-// that is written to during the first stage may need another snapshot, and can get up to three in
-// all.
+// Shutdown works in two stages. The first stores most of these snapshots and checksums while the
+// database still accepts reads and writes. This stage takes at most half of the time until ctx's
+// deadline, however busy the writers are. The second stage rejects new calls with ErrClosed and
+// stores the rest. If a machine is written to after its snapshot in the first stage, it may need
+// another snapshot. Shutdown stores at most three for each machine.
 //
 // If ctx is done first, Shutdown returns an error and skips the remaining work. Acknowledged writes
-// are not lost, but writes that [Store.Go] has queued and that are not yet acknowledged may be. The
+// are safe. Writes that [Store.Go] has queued may be lost if they are not yet acknowledged. The
 // file is closed once the running callbacks and the current commit have finished, and the next Open
 // may find that it was not closed cleanly.
 //

@@ -63,14 +63,14 @@ func (o *Options) Sources() string {
 //	PERSISTENCE_STRATEGY            snapshot_only, event_sourced, hybrid or versioned
 //	SNAPSHOT_INTERVAL_SECONDS       Snapshot.Every
 //	MAX_SNAPSHOTS_PER_STATE         Snapshot.Keep
-//	SNAPSHOT_COMPRESSION            true or false: NoCompression
+//	SNAPSHOT_COMPRESSION            true or false; false sets NoCompression
 //	SNAPSHOT_RETENTION_DAYS         Snapshot.MaxAge
 //	SNAPSHOT_STORES                 Mirrors: directories, separated as in PATH
 //	MAX_EVENTS_PER_STATE            Retention.MaxRecords
 //	EVENT_COMPACT_THRESHOLD         Retention.Batch
 //	EVENT_RETENTION_DAYS            Retention.MaxAge
 //	COMPLETED_GAME_RETENTION_HOURS  Retention.ArchiveAfter
-//	CACHE_ENABLED                   true or false: Cache.Off
+//	CACHE_ENABLED                   true or false; false sets Cache.Off
 //	CACHE_SIZE                      Cache.Machines
 //	CACHE_TTL_SECONDS               Cache.TTL
 //	SCRUB_INTERVAL_HOURS            ScrubEvery
@@ -89,10 +89,11 @@ func (o *Options) Sources() string {
 //	BACKUP_DIRECTORY                Backup.Directory
 //	BACKUP_INTERVAL_SECONDS         Backup.Every
 //	BACKUP_RETENTION_DAYS           Backup.KeepFor
-//	RECOVERY_ENABLED, AUTO_RECOVERY false in either: NoRecoverAll
+//	RECOVERY_ENABLED, AUTO_RECOVERY true or false; false in either sets NoRecoverAll
 //
-// Numbers must be positive, and must be integers except for VACUUM_AT_OPEN. No variable disables
-// rebuilding a machine when it is used. docs/CONFIG.md describes each variable.
+// Numbers must be positive, and must be integers except for VACUUM_AT_OPEN. The last two variables
+// control only the background check after a crash: a machine is always rebuilt when it is used.
+// docs/CONFIG.md describes each variable.
 func FromEnv(base *Options) (*Options, error) {
 	var found []settings.Setting
 	for _, s := range configurable {

@@ -15,15 +15,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/timers"
 )
 
-// Downtime returns how long no server was running between the given time and now. Each such period
-// is called an outage. Add it to the deadline in [Kind.Timer], so that a deploy or a crash costs
-// the players none of their time:
+// Downtime returns how long no server was running between the given time and now. Add the result to
+// the deadline in [Kind.Timer], so that a deploy or a crash costs the players none of their time:
 //
 //	return s.Updated.Add(30*time.Second + db.Downtime(s.Updated)), Passed{}
 //
-// A server is a process that calls [Store.RunTimers], so running a command-line tool does not end
-// an outage. An outage begins when a server stops its timers or closes the database, and ends at
-// the next server's first RunTimers. Times come from Options.Now.
+// A server is a process that calls [Store.RunTimers], and an outage is a period without a server.
+// An outage begins when a server stops its timers or closes the database, and ends at the next
+// server's first RunTimers. Running a command-line tool therefore does not end an outage. Times
+// come from Options.Now.
 //
 // If the start of an outage is unknown, the result is too long rather than too short. That happens
 // after a server crashes or loses its lease (its lock on shared storage), and after a backup is
@@ -37,9 +37,9 @@ import (
 // result: pass the duration in the event instead. For package keep, see its Store.RunTimers.
 //
 // The result is 0 until a kind with a Timer is registered. With Options.ReadOnly, the result covers
-// only the outages that had ended before that registration. With Options.Shared, the result is
-// always 0, because other processes keep serving while one restarts. It is also 0 if db is nil, so
-// that you can declare a Kind without a database for packages cli and savepointtest.
+// only the outages that had ended before the first such kind was registered. With Options.Shared,
+// the result is always 0, because other processes keep serving while one restarts. It is also 0 if
+// db is nil, so that you can declare a Kind without a database for packages cli and savepointtest.
 func (db *DB) Downtime(since time.Time) time.Duration {
 	if db == nil {
 		return 0
