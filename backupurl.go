@@ -82,7 +82,7 @@ func (db *DB) backupError(err error) error {
 // the file no longer looks like a restored one.
 func (db *DB) noteChosen(ctx context.Context) {
 	if err := db.setNote(ctx, noteChosen, []byte(db.modified.UTC().Format(time.RFC3339Nano))); err != nil {
-		db.log.Warn("cannot record when the database file was restored, so a later Open may mistake the file for an outdated one and fail with backup.ErrStale; to keep this file's data in that case, copy the file with `savepoint backup` and use the copy instead", "error", err)
+		db.log.Warn("cannot record when the database file was restored, so a later Open may mistake the file for an outdated one and fail with backup.ErrStale; if that happens and you want to keep this file's data, copy the file with `savepoint backup` and open the copy, which counts as newly restored", "error", err)
 	}
 }
 

@@ -334,7 +334,7 @@ func (c *configuration) mirrors(s *settings.Setting) error {
 	return nil
 }
 
-var errURLForPath = errors.New("this setting takes a path, not a URL: only BACKUP_URL and KEY_STORE_URL take one")
+var errURLForPath = errors.New("this setting takes a path, not a URL: only BACKUP_URL and KEY_STORE_URL take a URL")
 
 // checkURL returns an error if the text of a setting is not shaped like a URL.
 func checkURL(text string) error {
