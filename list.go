@@ -39,21 +39,24 @@ type ListOptions struct {
 // regardless of the filters, and then continues. That error is a *CorruptError, or matches ErrNewer
 // or keystore.ErrNoKey. An error that ends the list comes with the zero Head.
 //
-// A machine is finished if its phase is in Kind.Final. Listing any other Phase, as a lobby does,
-// stays fast however many machines are finished, because a kind with 1,000 or more finished
-// machines stores an index of its unfinished ones. Such a List may omit errors about finished
-// machines.
+// To filter by Label, Phase, Since or Until, List normally uses an in-memory index of all machines.
+// The first such call builds the index by reading all heads, which takes a few seconds for a
+// million. The index needs 100 to 200 bytes per machine and some CPU time at each write; an
+// application that never uses these filters does not pay for it. If other processes write to the
+// store, each List first reads the heads that they have changed, or all heads if the engine is not
+// an [engine.ChangeTracker].
 //
-// A new migration may reopen finished machines, by moving them to a phase that is not final. In a
-// kind with 25,000 machines or more, listing that phase may omit the reopened machines until a
-// background scan has found one of them.
+// Listing a Phase that is not in Kind.Final, as a lobby does, stays fast however many machines are
+// finished (in a final phase). A kind with 1,000 or more finished machines stores a separate index
+// of its unfinished ones, so List does not have to read all heads. Such a List may omit errors
+// about finished machines.
 //
-// Any other List with a Label, a Phase, Since or Until uses an in-memory index of all machines. The
-// first such call builds it by reading all heads, which takes a few seconds for a million. The
-// index needs 100 to 200 bytes per machine and some CPU time at each write; an application that
-// never lists in this way does not pay for it. If other processes write to the store, each List
-// first reads the heads that they have changed, or all heads if the engine is not an
-// [engine.ChangeTracker].
+// A new migration may reopen finished machines, by moving them to a phase that is not final.
+// Listing that phase normally waits for a scan that finds all reopened machines. In a kind with
+// 25,000 machines or more, List stops waiting if none of the first 256 or so finished machines is
+// reopened, and may then omit reopened machines. Unless the database is read-only, the scan
+// continues in the background. Once it finds a reopened machine, later calls wait for the entire
+// scan, and so return complete results.
 //
 // List reports the phase and labels that the current version of the kind computes. If an older
 // version wrote a machine, List may have to rebuild the machine to recompute these values. For a
