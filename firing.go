@@ -196,7 +196,7 @@ func (f *firing) notDue(at time.Time, h *record.Head) {
 	t := timerAt(at, h)
 	if f.State == t.State && f.At != t.At && f.deadline.IsZero() {
 		f.logFailure("Timer returned a different time for the same state, so it may never fire: it must depend only on the state, not on a clock", f.ID,
-			fmt.Errorf("the time changed from %s to %s", stored(f.At), at))
+			fmt.Errorf("the deadline that Timer returns changed from %s to %s", stored(f.At), at))
 	}
 	f.queue.Allow(f.ID, -1)
 	f.queue.Set(f.ID, t)

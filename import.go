@@ -125,7 +125,7 @@ func (d importer) importRecord(env *record.Envelope) error {
 	case d.verbatim(env.Version):
 		return d.importOther(env)
 	case d.seq > 0 && (k.upcasts(d.h.Version) || env.Version != k.packed && env.Version != d.h.Version):
-		return fmt.Errorf("%w: the machine is at version %s: migrate it first", ErrConflict, unpackVersion(d.h.Version))
+		return fmt.Errorf("%w: the machine is at version %s: migrate it to the kind's current version before importing this event", ErrConflict, unpackVersion(d.h.Version))
 	}
 	return d.importEvent(env)
 }

@@ -147,7 +147,7 @@ func (l *listing) all(ctx context.Context, yield func(Head, error) bool) {
 // run yields the machines. It returns an error that ends the list.
 func (l *listing) run(ctx context.Context, yield func(Head, error) bool) error {
 	if l.o.Label != "" && l.kind.labels == nil {
-		return fmt.Errorf("%w: the kind has no Labels, or is not registered", ErrUnsupported)
+		return fmt.Errorf("%w: cannot filter by label: the kind has no Labels function, or is not registered", ErrUnsupported)
 	}
 	if err := l.begin(ctx); err != nil {
 		return err

@@ -136,7 +136,7 @@ func (db *DB) checkHead(k *kind, id string, seq uint64, h *record.Head, st *any)
 	}
 	db.kinds.stale.Store(true)
 	if n := k.stale.add(id, want, fmt.Sprintf("%s %q: %s", k.name, id, problem)); n > 0 && n <= staleLogged {
-		db.log.Error("List is stale for a machine, and possibly for others of its kind: the stored phase or labels differ from what the code computes, so Store.List, timers and retention may be wrong for this kind", "kind", k.name, "id", id, "problem", problem)
+		db.log.Error("a machine's stored phase or labels differ from what Kind.Phase and Kind.Labels now compute: Store.List is stale, and timers and retention may be wrong, for this machine and possibly others of its kind", "kind", k.name, "id", id, "problem", problem)
 	}
 	// The machine is not locked, so a write may have replaced h before the entry was added.
 	if now, err := db.logAt(k.keyOf(id)).Head(db.background); err == nil {

@@ -629,7 +629,7 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 	h := &a.out.latest
 	switch {
 	case h.Base > 0:
-		return nil, a.corrupt("snapshot", h.Base, fmt.Errorf("the records before %d are not kept", h.Base+1))
+		return nil, a.corrupt("snapshot", h.Base, fmt.Errorf("cannot replay from Kind.New, because the log has no records before seq %d", h.Base+1))
 	case got.stop == stopFailed:
 		return nil, got.err
 	case a.assumedSeq > 0:
