@@ -21,9 +21,10 @@ func (db *DB) PositionText(pos uint64) string {
 }
 
 // ParsePosition decodes a string from [DB.PositionText] and returns the position from which
-// [DB.Feed] continues. The error is a [*HistoryError] if this file has different records up to that
-// position, because a backup has been restored or the string comes from another file. The error
-// matches ErrBadCursor if the string is invalid.
+// [DB.Feed] continues. The error is a [*HistoryError] if the records up to that position are not
+// the ones that existed when the string was made. This happens if a backup has been restored since,
+// or if the string comes from another file. The error matches ErrBadCursor if the string is
+// invalid.
 func (db *DB) ParsePosition(ctx context.Context, text string) (uint64, error) {
 	if db.closed.Load() {
 		return 0, ErrClosed
@@ -50,8 +51,8 @@ type HistoryError struct {
 	// At is the reader's saved position.
 	At uint64
 	// Common is the last position up to which this file still contains the records that the reader
-	// saw. Undo whatever was built from later records, and resume reading from there. If Common is
-	// 0, that position is unknown, and you must read again from the start.
+	// saw. Undo whatever was built from the records after Common, and resume reading after Common.
+	// A value of 0 means that no such position is known, and you must read again from the start.
 	Common uint64
 }
 
