@@ -176,7 +176,7 @@ func (db *DB) forgetInMirrors(ctx context.Context, key string) error {
 	name, removed := x.name(key), true
 	for _, o := range x.all {
 		if err := o.Remove(name); err != nil {
-			return fmt.Errorf("nothing was removed: %w: repair the mirror, or open the database without it", err)
+			return fmt.Errorf("nothing was removed from the database, because the machine must also be removed from a mirror: %w: repair the mirror, or open the database without it", err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
@@ -191,7 +191,7 @@ func (db *DB) forgetInMirrors(ctx context.Context, key string) error {
 	defer x.mu.Unlock()
 	owed := append(x.stillOwed(), key)
 	if len(owed) > maxOwed {
-		return fmt.Errorf("nothing was removed: a mirror is failing, and %d purged machines are already waiting to be removed from it: repair the mirror, or open the database without it", maxOwed)
+		return fmt.Errorf("nothing was removed from the database: a mirror is failing, and the limit of %d purged machines waiting to be removed from that mirror has been reached: repair the mirror, or open the database without it", maxOwed)
 	}
 	return db.noteOwed(owed)
 }

@@ -61,7 +61,7 @@ func (d *draft) storeOutcome() {
 	}
 	d.ensureBase()
 	if err := d.snapshot(record.TagNondeterministic, tagsFor(record.TagNondeterministic)); err != nil {
-		d.db.log.Warn("the state after a nondeterministic event was not stored: the event is stored without it, so a replay may produce a different state", "kind", k.name, "id", d.m.id, "error", err)
+		d.db.log.Warn("cannot take a snapshot after a nondeterministic event: only the event is stored, so a replay may produce a different state", "kind", k.name, "id", d.m.id, "error", err)
 	}
 }
 
@@ -378,7 +378,7 @@ func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails err
 	l.again.Kind, l.again.Event, l.again.Field = k.name, a.typ.name, field
 	l.mu.Unlock()
 	if fails != nil {
-		db.log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so from now on the full state is stored with each such event: Apply may depend only on the state, the event and its Meta", k.name, a.typ.name),
+		db.log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time to test that it is deterministic, so from now on the full state is stored with each event of this type: make Apply depend only on the state, the event and its Meta", k.name, a.typ.name),
 			"kind", k.name, "id", a.id, "record", a.seq, "error", fails)
 		return
 	}

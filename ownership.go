@@ -60,7 +60,7 @@ func (db *DB) readClaim() {
 	}
 	if err != nil {
 		db.claim.Other = "another database"
-		db.log.Warn("cannot record which data in the key store, archive and mirrors belongs to this database, so existing data there will not be deleted", "error", err)
+		db.log.Warn("cannot record which data in the key store, archive and mirrors belongs to this database, so Purge will not delete the data that is already stored there", "error", err)
 	}
 	if db.erasure != nil {
 		db.erasure.Belong(erasure.Owner{Tag: db.claim.Tag, Refuses: db.mayBelongToOthers})
