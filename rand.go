@@ -21,9 +21,11 @@ import (
 // that you have read, and in a test that calls Apply directly. Rand panics during the replay of a
 // record whose Apply did not call Rand when it was appended.
 //
-// A test can fix the seeds with savepointtest.FixSeed. If a database may move between CPU
-// architectures, prefer IntN, Perm and Shuffle: Int, Uint, NormFloat64, ExpFloat64 and
-// floating-point arithmetic can give different results there. See docs/FORMAT.md.
+// A test can fix the seeds with savepointtest.FixSeed.
+//
+// Int, Uint, NormFloat64, ExpFloat64 and floating-point arithmetic can give different results on
+// different CPU architectures. If a database may move between architectures, prefer IntN, Perm and
+// Shuffle. See docs/FORMAT.md.
 func (m Meta) Rand() *rand.Rand {
 	if m.draws != nil {
 		switch m.draws.state.Load() {

@@ -17,20 +17,20 @@ import (
 // Redact rewrites records of a machine, for example to erase a player's data from a game that
 // continues to exist. It calls fn for each record whose seq is in seqs, oldest first. fn may change
 // Event, Because, Cause, Correlation, Key, Tags and Error, and may clear Actor. The records keep
-// their seq, position and time, and those that contain one of the kind's events get the Reason
-// "redacted". Later states are recomputed from the changed events.
+// their seq, position and time. If a record contains one of the kind's events, its Meta.Reason
+// becomes "redacted". Later states are recomputed from the changed events.
 //
 // The redaction is one atomic write. It also removes all snapshots at or after the first redacted
-// record, including tagged ones, and recomputes the digest of the machine's records. A record that
-// contains a full state, such as a saved or restored one, may repeat the data that you are erasing
-// from earlier records, so list that record in seqs too. Records up to the base of the log cannot
-// be redacted; the error matches ErrCompacted.
+// record, including tagged ones, and recomputes the digest of the machine's records. Some records
+// contain a full state, such as those that Save and Recover append. That state may repeat the data
+// that you are erasing from earlier records, so list such records in seqs too. Records that
+// compaction has removed from the log cannot be redacted; the error matches ErrCompacted.
 //
-// To redact archived records, call [Store.Unarchive] first. Redact then deletes the segments
-// (batches of records) that hold them from Options.Archive, so a backup from before the call can no
-// longer unarchive them. If the deletion fails, Redact returns an error and can be called again.
-// Only an archive that implements archive.Lister can delete single segments. If a segment would
-// have to be deleted from any other archive, Redact returns ErrUnsupported and changes nothing.
+// To redact archived records, call [Store.Unarchive] first. Redact then deletes from
+// Options.Archive the segments (batches of records) that hold those records. A database that is
+// restored from an earlier backup can therefore no longer unarchive them. If the deletion fails,
+// Redact returns an error and can be called again. If a segment must be deleted but the archive
+// does not implement archive.Lister, Redact returns ErrUnsupported and changes nothing.
 //
 // As after [Store.Purge], the old bytes remain in the file's free space, and in backups.
 //

@@ -32,14 +32,15 @@ import (
 //   - the migrations of a state and of its events disagree;
 //   - a kind with machines in play is not registered.
 //
-// A corrupt machine is skipped, and a warning is logged. So is a machine whose encryption key (see
-// [Kind.Erasable]) is missing, unless most keys of the kind are missing, which counts as a problem.
-// If the key store fails, the error matches keystore.ErrNoKey.
+// Rehearse skips a machine, and logs a warning, if the machine is corrupt or its encryption key
+// (see [Kind.Erasable]) is missing. If most keys of a kind are missing, that counts as a problem
+// instead. If the key store fails, the error matches keystore.ErrNoKey.
 //
-// Events that are known to be nondeterministic are not compared. In a backup of a running server,
-// or after a crash, a machine may have records after its latest snapshot or stored state hash.
-// Those records are replayed, but there is nothing to compare the result with; the number of such
-// machines is logged. The Check methods of events are not called.
+// If the library has found an event's Apply to be nondeterministic, the result of replaying that
+// event is not compared. In a backup of a running server, or after a crash, a machine may have
+// records after its latest snapshot or stored state hash. Those records are replayed, but there is
+// nothing to compare the result with; the number of such machines is logged. The Check methods of
+// events are not called.
 func (db *DB) Rehearse(ctx context.Context) error {
 	if db.closed.Load() {
 		return ErrClosed

@@ -15,14 +15,18 @@ type SnapshotPolicy struct {
 	//
 	// The default is 100 for a state of up to 16 KiB. A larger state costs more to store, so its
 	// default interval grows with its size: one record for every 32 to 64 bytes of state, such as
-	// 16,384 records for 1 MiB. The snapshot is stored sooner if replaying the records would take
-	// more than about 25 ms, or 25 ms per MiB for a state above 1 MiB. If encoding the state takes
-	// longer than that, the time limit rises to the encoding time, but at most doubles.
+	// 16,384 records for 1 MiB.
+	//
+	// The default also limits the time that replaying the records since the latest snapshot would
+	// take: a snapshot is stored sooner if that time exceeds about 25 ms, or 25 ms per MiB for a
+	// state above 1 MiB. If encoding the state takes longer than this limit, the limit is raised to
+	// the encoding time, but to no more than twice its usual value.
 	Events int
-	// Every is the time between snapshots, as measured by Options.Now. The first write after this
-	// time has passed since the latest snapshot stores a new one. So does a write after the clock
-	// has been set back by as much. Under SnapshotOnly, Every is also how long a write made by
-	// [Store.Go] may stay in memory without being stored. Default 5 minutes.
+	// Every is the time between snapshots, as measured by Options.Now. A write stores a snapshot if
+	// the latest one is at least this old. It also stores one if the clock has been set back, so
+	// that the latest snapshot lies at least this far in the future. Under SnapshotOnly, Every is
+	// also how long a write made by [Store.Go] may stay in memory without being stored. Default 5
+	// minutes.
 	Every time.Duration
 	// OnPhase stores a snapshot with each write in which a record changes the phase, even if a
 	// later record of the same write changes the phase back. Default Off.
@@ -35,15 +39,16 @@ type SnapshotPolicy struct {
 	// Keep is the number of snapshots to keep. Three sorts of snapshot are never pruned and do not
 	// count: tagged ones, the base of the log, and the last one of each earlier schema version.
 	//
-	// By default, the latest 10 are kept. If events are stored, older snapshots are also kept at
-	// growing intervals, so that old states can be rebuilt quickly: at first one per 1,024 records,
-	// and then eight more each time the log doubles in length. A log of 100,000 records keeps fewer
-	// than 50 snapshots in all.
+	// By default, the latest 10 are kept. If events are stored, some older snapshots are kept too,
+	// so that old states can be rebuilt quickly. Near the end of the log, one is kept per 1,024
+	// records. Further back they lie further apart, so doubling the length of a log adds only eight
+	// snapshots. A log of 100,000 records keeps fewer than 50 in all.
 	//
 	// A large state with a slow Apply gets extra snapshots to shorten replays (see Events). By
-	// default, the latest 64 of these are kept, plus about 32 each time the log doubles in length.
+	// default, the latest 64 extra snapshots are kept. Older ones are thinned out, so doubling the
+	// length of the log adds about 32.
 	//
-	// If you set Keep, these older snapshots are not kept, only the latest Keep.
+	// If you set Keep, only the latest Keep snapshots are kept, without a selection of older ones.
 	Keep int
 	// MaxAge prunes snapshots that are older than this, as measured by Options.Now, but never the
 	// latest one. Default: no limit. If events are stored, a pruned state can still be rebuilt.
