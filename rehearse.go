@@ -189,7 +189,7 @@ func (r *rehearser) judge(k *kind, ids []string, trials []trial, unsteady map[st
 		}
 	}
 	if len(keyless) > withKey {
-		r.problem(k.name, "", fmt.Errorf("the keys of %d of %d machines in play cannot be read; check Options.KeyStore or KEY_STORE_URL: %w",
+		r.problem(k.name, "", fmt.Errorf("the encryption keys of %d of %d machines in play cannot be read; check Options.KeyStore or KEY_STORE_URL: %w",
 			len(keyless), len(keyless)+withKey, trials[keyless[0]].err))
 		return
 	}
