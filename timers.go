@@ -20,18 +20,21 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// RunTimers fires the timers of the kind's machines until ctx is done, and returns the cause of
-// ctx. Run it in its own goroutine; no timer fires without it. When the time that Kind.Timer
-// returns for a state arrives, RunTimers appends the timer's event with OriginTimeout. Timers that
-// came due while the server was down fire immediately, unless Kind.Timer adds [DB.Downtime] to the
-// time that it returns.
+// RunTimers fires the timers of the kind's machines until ctx is done, and then returns
+// context.Cause(ctx). Run it in its own goroutine; no timer fires without it. When the time that
+// Kind.Timer returns for a state arrives, RunTimers appends the timer's event with OriginTimeout.
+// Timers that came due while the server was down fire immediately, unless Kind.Timer adds
+// [DB.Downtime] to the time that it returns.
 //
 // A timer is not stored but derived from the state, so it survives crashes, and changes with the
-// state after a Recover, a Fork, a RevertTo or a migration. Each event is appended exactly once,
-// because Timer is called again while the machine is locked. A timer may be a few milliseconds
-// late, but is never early according to Options.Now. If that clock jumps ahead by more than a
-// minute, as it does after a computer has slept, nothing fires for a minute. A machine with many
-// overdue events does not hold up the others: machines take turns firing.
+// state after a Recover, a Fork, a RevertTo or a migration. Each event is appended exactly once:
+// right before it appends the event, RunTimers locks the machine and calls Kind.Timer again to
+// confirm that the timer is still due.
+//
+// A timer may be a few milliseconds late, but is never early according to Options.Now. If that
+// clock jumps ahead by more than a minute, as it does after a computer has slept, nothing fires for
+// a minute. A machine with many overdue events does not hold up the others: machines take turns
+// firing.
 //
 // A rejected event is retried after a minute, then at growing intervals of up to an hour, and
 // whenever a write makes the timer due again. The same applies to a machine that cannot be read,
@@ -40,17 +43,18 @@ import (
 // the engine is unreachable or the disk is full, all timers wait.
 //
 // RunTimers guards against a timer that fires endlessly. When a machine's timer has fired 64 times
-// back to back, RunTimers simulates the following events on a copy of the state before it stores
-// more. If the timer is still due after 100,000 simulated events, RunTimers rejects the write.
+// back to back, RunTimers simulates the timer's next events on a copy of the state before it stores
+// more. If the timer is still due after 100,000 simulated events, its next event is rejected, and
+// retried as described above.
 //
 // On startup, RunTimers finds the pending timers by reading the machines that are not in a phase of
 // Kind.Final, bypassing the cache. A new migration may move a finished machine back to an
 // unfinished phase; in a kind with many machines, the timers of such machines are found later, in
 // the background.
 //
-// With Options.Shared, any number of processes may call RunTimers, but one or two are enough,
-// because each process also sees the writes of the others. Under SnapshotOnly, it looks for those
-// writes once a minute.
+// With Options.Shared, any number of processes may call RunTimers. One or two are enough, because
+// RunTimers also fires the timers of machines that other processes write to. Under SnapshotOnly,
+// RunTimers checks for the writes of other processes once a minute.
 //
 // The error matches ErrUnsupported if the kind has no Timer, ErrBusy if its timers are already
 // running, ErrReadOnly if the database is read-only, and ErrClosed once it is closed. It matches

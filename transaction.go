@@ -36,34 +36,37 @@ type Tx struct {
 //
 // Inside fn, call [Store.In] for each machine to read or write. The machine stays locked until
 // Update has queued its write, so fn must use only the machines of tx, and must not call any method
-// of a Store or of the DB except In. Such a call returns ErrNested if it would block for more than
-// a moment. Machines that fn only reads are not written, but the states that fn saw are durable
-// when Update returns.
+// of a Store or of the DB except In. Any other method returns ErrNested if it would block for more
+// than a moment. Machines that fn only reads are not written, but the states that fn saw are
+// durable when Update returns.
 //
 // Updates on different machines run concurrently, and fn may acquire its machines in any order.
 // However, fn must have no side effects outside tx, because it may run again. It runs again if
-// another process writes to one of the machines, as [Store.Update] describes, and when this Update
-// has to back off, that is, release its machines and start over. In that case [Store.In] returns an
-// error that matches ErrBusy, and fn should return promptly. Update then releases its machines,
-// waits for the one that was in use, and runs fn on the new states. An Update backs off in two
-// cases:
+// another process writes to one of the machines, as [Store.Update] describes. It also runs again if
+// this Update has to back off.
+//
+// To back off is to release all machines and start over. First, [Store.In] returns an error that
+// matches ErrBusy, and fn should return promptly. Update then releases its machines, waits for the
+// one that was in use, and runs fn on the new states. An Update backs off in two cases:
 //
 //   - Two Updates are deadlocked, each waiting for a machine of the other, and this one started
 //     later. This cannot happen if all Updates acquire machines in the same order.
-//   - A call of [Store.In] has waited for more than a second while tx holds other machines. This
-//     ensures that a stuck callback blocks only the callers that need its machines.
+//   - A call of [Store.In] has waited for more than a second while tx holds other machines. Backing
+//     off frees those machines, so a stuck callback elsewhere blocks only the callers that need
+//     that callback's own machines.
 //
 // If fn writes to more than one machine, its records have Meta.Joint set, so that your code can
 // reject an undo that would revert only one side of a trade.
 //
 // The options By, Because, Tag, Cause, Correlation, NoWait and an Origin apply to all machines. So
-// does a [Key]: every machine that the Update writes to remembers the key. If a later Update with
-// the same key acquires one of those machines, In returns an error, nothing is stored, and Update
-// returns the result of the first Update.
+// does a [Key]: every machine that the Update writes to remembers the key. A later Update with the
+// same key counts as a repeat once it acquires one of those machines, and stores nothing. In then
+// returns an error to stop fn, but Update ignores that error and returns the result of the first
+// Update.
 //
-// IfSeq and MustExist are rejected with ErrUnsupported. So is a second machine, if the engine
-// cannot write to several machines atomically. Otherwise, Update returns the same errors as
-// [Store.Append].
+// Update rejects IfSeq and MustExist with ErrUnsupported; pass them to In instead. If the engine
+// cannot write to several machines atomically, adding a second machine also fails with
+// ErrUnsupported. Otherwise, Update returns the same errors as [Store.Append].
 func (db *DB) Update(ctx context.Context, fn func(*Tx) error, opts ...WriteOption) error {
 	_, err := waitForWrite(ctx, func() *Ack {
 		ack, err := db.updateAcross(ctx, fn, opts)

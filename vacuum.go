@@ -12,10 +12,10 @@ import (
 // records, which is otherwise only reused by later writes. Stats.FileFree shows in advance how much
 // can be reclaimed.
 //
-// Vacuum copies the contents to a new file next to the old one, so it needs that much free disk
-// space. It renames the new file once it is complete and verified. Options.BackupRate limits the
-// copy rate. Reads and writes continue during the copy, including reads that take minutes. Writes
-// block for a few milliseconds at the end; the report includes that time.
+// Vacuum copies the contents to a new file next to the old one, so it needs enough free disk space
+// for that copy. It renames the new file once it is complete and verified. Options.BackupRate
+// limits the copy rate. Reads and writes continue during the copy, including reads that take
+// minutes. Writes block for a few milliseconds at the end; the report includes that time.
 //
 // After an error, the old file remains in use. The exception is an error that matches ErrStopped:
 // the new file is complete and in use, but the disk has not confirmed the rename, and nothing more

@@ -5,13 +5,15 @@
 // [Register] registers a kind of machine, and [Store.FSM] replaces fsm.NewFSM. The rest of your
 // code stays the same.
 //
-// For each machine, savepoint stores the current state and the metadata keys that you list. It logs
-// each transition as a [Fired] event, which holds the FSM event and its arguments. A machine's
-// phase is its FSM state.
+// For each machine, savepoint stores the current state and the metadata under the keys that you
+// pass to [Store.FSM]. It logs each transition as a [Fired] event, which holds the FSM event and
+// its arguments. A machine's phase is its FSM state.
 //
 // A [Store] is also a savepoint store, so Events, At and Query show a machine's history. To store
-// and restore metadata, list its keys after the callbacks: doors.FSM(ctx, "heaven", events,
-// callbacks, "opened by").
+// and restore metadata, list its keys as the last arguments of Store.FSM. This call lists the key
+// "opened by":
+//
+//	doors.FSM(ctx, "heaven", events, callbacks, "opened by")
 //
 // # What is promised
 //

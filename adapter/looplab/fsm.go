@@ -76,7 +76,8 @@ func (s *Store) FSM(ctx context.Context, id string, events fsm.Events, callbacks
 //
 // The event is also canceled if ctx is done before the transition is stored. Once the transition is
 // stored, canceling ctx has no effect. The callbacks receive a separate context, which has no
-// Deadline and from then on stays active until Event returns.
+// Deadline. Until the transition is stored, that context is canceled when ctx is. Afterwards, it
+// stays active until Event returns.
 //
 // Concurrent calls run one at a time. A callback may itself call Event, and that nested call runs
 // without waiting for the outer call. If a callback starts a goroutine that calls Event on the same
