@@ -122,7 +122,7 @@ func (d *draft) stateAt(ctx context.Context, p Point) (*rebuiltState, error) {
 		}
 		return &rebuiltState{seq: m.seq, head: m.h, st: r.st, source: record.SourceSnapshot, from: m.seq}, nil
 	}
-	notKept := fmt.Errorf("%w: the states between seq %d and seq %d were not kept", ErrNoPoint, m.queued, m.seq)
+	notKept := fmt.Errorf("%w: the states between seq %d and seq %d were not kept, because SnapshotOnly does not store every state", ErrNoPoint, m.queued, m.seq)
 	if m.queued == 0 {
 		return nil, notKept
 	}
