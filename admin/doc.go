@@ -2,18 +2,20 @@
 // to its file.
 //
 // Enable it with savepoint.Options.Admin. The tool's read-only commands and its backup command then
-// work while the game server has the file open. Their calls are forwarded to the server's engine,
+// work while the game server has the file open. The tool sends its reads to the server's engine,
 // and the server rebuilds states using its own types. A client cannot change the database, but it
 // can make the server write a new file: either a backup, or a copy of the machines in play (see
 // [Client.Extract]).
 //
 // The socket is named after the file, with ".admin" appended. Only the user who runs the server may
-// connect.
+// connect. Server and client must use the same protocol version.
 //
 // A socket left by a crash is replaced at the next start. If the socket cannot be created, the
-// database works without it. Server and client must use the same protocol version. A path that is
-// too long for a socket is reached through /proc/self/fd on Linux, and through a temporary symbolic
-// link on other systems. The socket is not available on Windows.
+// database works without it. The socket is not available on Windows.
+//
+// Operating systems limit the length of a socket's path. If the path is too long, the package
+// reaches the socket by a shorter one: through /proc/self/fd on Linux, and through a temporary
+// symbolic link on other systems.
 package admin
 
 import "path/filepath"

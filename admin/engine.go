@@ -144,8 +144,9 @@ func (c *Client) Feed(ctx context.Context, after uint64, limit int, fn func(engi
 	return last, unlessStopped(err)
 }
 
-// History implements [engine.Feeder]. A reader of the change feed uses the result to check that a
-// position that it saved earlier is still valid in this database.
+// History implements [engine.Feeder]. It returns the ranges of positions that the database has
+// assigned; see [engine.History]. A reader of the change feed uses them to check that its saved
+// position came from this database, and not from a copy that has diverged.
 func (c *Client) History(ctx context.Context) (h engine.History, err error) {
 	err = c.get(ctx, &request{Call: "history"}, &h)
 	return h, err

@@ -45,8 +45,11 @@ type State struct {
 	Phase, Version   string
 	Created, Updated time.Time
 	Encoded          []byte // the state as it is encoded in the file
-	Behind           uint64 // the number of records by which this state lags behind the requested point
-	Head             []byte // the entire savepoint.Head, as JSON
+	// Behind is the number of records between this state and the requested point. It is 0 unless
+	// the kind is not registered in the server. Such a server cannot replay events, so it returns
+	// the latest stored state at or before the point.
+	Behind uint64
+	Head   []byte // the entire savepoint.Head, as JSON
 }
 
 // frame is a message from the server. A response consists of any number of frames with items, heads

@@ -29,7 +29,7 @@ type Report struct {
 	UniquePaths  int // distinct phase changes
 	UniquePhases int // distinct phases that a machine was in before or after a record
 	Paths        []PathCount
-	Phases       []NameCount // for each phase, the number of records that left a machine in it
+	Phases       []NameCount // for each phase, the number of records whose Meta.To is that phase
 	Events       []EventCount
 	Actors       []NameCount
 	Origins      []NameCount

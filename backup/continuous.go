@@ -95,7 +95,8 @@ func (k *Continuous) opened() bool {
 
 // Restore restores the database that k backs up to a new file at path. It restores the state at the
 // given time, or the latest state if the time is zero. Changes that have not reached the target yet
-// are not included. The keys and the errors are the same as for the function [Restore].
+// are not included. If the database is encrypted, pass its encryption keys as keys. The errors are
+// the same as for the function [Restore].
 //
 // If the backup contains several histories (see [History]), Restore selects the history of the open
 // database, even if nothing has been backed up since the database was opened. Restore learns that

@@ -50,24 +50,17 @@
 // A generation is named after its number and the ID of its era, as in 000012-9f3c5a1200b7d4e8. The
 // target contains these objects:
 //
-//   - generations/NAME/start: the start of a generation. The header gives the ID of the database
-//     file, its position, and the generation and change that this generation continues. "next" is
-//     the LSN of the first group after that change. "copied" is the time of the full copy before
-//     that change. "term" is the sequence number of the lease that the server held. "made" is the
-//     time at which the file was created, or last rescued by package salvage. The body has one line
-//     per era, with the era's ID and the last position before the era.
+//   - generations/NAME/start: the start of a generation. The body has one line per era, with the
+//     era's ID and the last position before the era. The header is described below.
 //   - generations/NAME/log/FIRST-LAST-pPOSITION-TIME-TIME: a segment with the changes FIRST to
 //     LAST. POSITION is the position after the last change. The two TIMEs are the times of the
 //     earliest and the latest change.
-//   - generations/NAME/copies/CHANGE-pPOSITION-TIME: the manifest of a full copy. The header gives
-//     the copy's last change, position and time. "tail" is "edit" if an edit followed the copy's
-//     last record, "record" if no edit did, and absent if that is unknown. "lsn", if present, is
-//     the LSN of the copy's last change; the next generation can continue from there. "edited", if
-//     present, is the time of the first copy after the latest edit; earlier copies may contain
-//     purged data. The body has one line per chunk, with the chunk's ID. Concatenating the chunks
-//     yields the file.
+//   - generations/NAME/copies/CHANGE-pPOSITION-TIME: the manifest of a full copy. The body has one
+//     line per chunk, with the chunk's ID. Concatenating the chunks yields the file. The header is
+//     described below.
 //   - unedited/NAME: an optional object that Close writes. It states that none of the generation's
-//     changes from "first" to "last" is an edit, which spares the next generation a full copy.
+//     changes from "first" to "last" is an edit. Without this object, the next generation has to
+//     assume an edit, and makes extra full copies so that purged data can expire.
 //   - chunks/9f/9f86...: a chunk of at most 131,072 bytes, named by its ID.
 //   - writer: the name of a generation. Each server that has no lease writes the name of its own
 //     generation here. If it later reads a different name, another server is using the same backup.
@@ -80,15 +73,41 @@
 // type and format, as in "savepoint backup copy 2". An unknown format is reported as
 // engine.ErrNewer. Segments and manifests are written in format 2, and read in formats 1 and 2.
 //
+// The header of a start object includes these fields:
+//
+//   - "store": the ID of the database file.
+//   - "pos": the position of the database at the start of the generation.
+//   - "follows": present if this generation continues an earlier one. Within it, "generation" and
+//     "change" identify the change after which this generation continues, and "next" is the LSN of
+//     the first group after that change.
+//   - "copied": the time of the latest full copy from which the change in "follows" can be
+//     restored.
+//   - "term": the sequence number of the lease that the server held.
+//   - "made": the time at which the file was created, or last rescued by package salvage.
+//
+// The header of a manifest includes these fields:
+//
+//   - "change", "pos" and "time": the copy's last change, position and time.
+//   - "bytes": the size of the copied file.
+//   - "chunk": the length of each chunk except the last, which contains the rest of the file.
+//   - "tail": "edit" if the copy includes an edit that was made after its last record, and "record"
+//     if it does not. The field is absent if this is unknown.
+//   - "lsn" (optional): the LSN of the copy's last change. The next generation can continue from
+//     that change.
+//   - "edited" (optional): the time of the first full copy that was made after the latest edit.
+//     Copies from before this time may still contain purged data.
+//
 // A chunk has one of two kinds of ID, which determines how the chunk is stored:
 //
 //   - If the ID is SHA-256(content), the object is the uncompressed content. A manifest of format 1
-//     lists only such chunks, and later copies reuse them.
-//   - If the ID is SHA-256(SHA-256(content)), the object may be compressed. It is uncompressed if
-//     it has the chunk length that follows from the manifest. A shorter object consists of the byte
-//     d (DEFLATE) or s (Snappy's block format), followed by the compressed content.
+//     lists only such chunks. A manifest of format 2 may reuse them.
+//   - If the ID is SHA-256(SHA-256(content)), the object may be compressed. The manifest's fields
+//     "bytes" and "chunk" determine the length of the content. An object of exactly that length is
+//     uncompressed. A shorter object consists of the byte d (DEFLATE) or s (Snappy's block format),
+//     followed by the compressed content.
 //
 // A full-size chunk that contains only zeros has the first kind of ID, and need not be stored.
+//
 // Prune removes no chunks if it cannot read a manifest, so an older release of savepoint never
 // removes the chunks of a newer format.
 //

@@ -25,8 +25,8 @@ type Generation struct {
 	Copies  []Moment // the full copies, oldest first
 	Newest  *Moment  // the generation's latest point in time; nil if there is none yet
 	// Gaps lists the ranges of changes that are missing from the generation's log because the
-	// target failed for too long. Points in time between the first gap and the next full copy
-	// cannot be restored.
+	// target failed for too long. After each gap, no point in time can be restored until the next
+	// full copy.
 	Gaps []Gap
 	// Database is the ID of the database that wrote the generation. DB.OpenReport returns the same
 	// ID as Identity.ID. Database is "" if the object that records the start of the generation is
