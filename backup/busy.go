@@ -46,7 +46,7 @@ func (m *copier) release(ctx context.Context) {
 	if err == nil {
 		m.busy = ""
 	} else if !errors.Is(ctx.Err(), context.Canceled) { // Otherwise Close tries again.
-		m.k.log.Warn("the continuous backup could not delete the marker object that blocks cleanup while a full copy of the database is uploaded; nothing is lost, but unused data stays in the backup until a retry succeeds", "error", err)
+		m.k.log.Warn("the continuous backup could not delete its marker object for a full copy in progress; nothing is lost, but the marker blocks cleanup, so unused data stays in the backup until a retry succeeds", "error", err)
 	}
 }
 
