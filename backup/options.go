@@ -42,12 +42,15 @@ type Options struct {
 	// copy. The default is 1 hour.
 	//
 	// Full copies keep restores fast, because a restore replays all changes since the latest copy.
-	// A copy is made when those changes amount to both 1/32 of the file's size and 64 MiB. If Every
-	// is below an hour, the 64 MiB shrink in proportion.
+	// A new copy is made in either of these cases:
 	//
-	// With fewer changes, the copy is postponed until the previous copy reaches a maximum age. That
-	// age is the shortest of 24*Every, one day, KeepFor/7 and KeepFor/Keep, but at least Every. A
-	// database without changes gets no new copies, unless Every is below a second.
+	//   - The changes since the latest copy take up at least 1/32 of the file's size and at least
+	//     64 MiB. If Every is below an hour, the 64 MiB threshold is lower in proportion: 32 MiB
+	//     for 30 minutes.
+	//   - The latest copy has reached its maximum age. That age is the shortest of 24*Every, one
+	//     day, KeepFor/7 and KeepFor/Keep, but at least Every.
+	//
+	// A database without changes gets no new copies, unless Every is below a second.
 	Every time.Duration
 	// Keep is the number of latest full copies that are kept regardless of their age. Default 3.
 	Keep int

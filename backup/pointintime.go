@@ -18,24 +18,27 @@ import (
 //
 //   - The zero Moment selects the latest state.
 //   - Moment{Time: t} selects the state after the last change that was committed at or before t.
-//     This refers to the server's clock, not to the times in the records. If t is after the end of
-//     the backup ([Restored].Newest), the latest state is selected. Writes that never reached the
-//     backup, such as the last ones before a crash, are then missing without an error.
+//     Commit times come from the server's clock, not from the times in the records. If t is after
+//     the end of the backup ([Restored].Newest), the latest state is selected. Writes that never
+//     reached the backup, such as the last ones before a crash, are then missing without an error.
 //   - Moment{Pos: p} selects the state right after the write that stored the record at position p.
-//     Operations such as Purge, Redact, Compact and Snapshot add no record, so they leave the
-//     position at p; their effects are not included. There is one exception: if p can be restored
-//     only from a full copy made at position p, the state may include the snapshots and the
-//     positions of feed readers that were saved after the write.
+//     The state excludes later operations, even those that add no record and so leave the position
+//     at p, such as Purge, Redact, Compact and Snapshot.
 //   - Moment{Pos: p, Time: t} is like Moment{Pos: p}, but also includes the operations that left
 //     the position at p, up to time t.
+//
+// Moment{Pos: p} has one exception. Sometimes the only way to restore p is a full copy that was
+// made while the position was still p. The state may then include snapshots, and positions of feed
+// readers, that were saved between the write and that copy.
 //
 // A Moment that this package returns can be passed to Restore to get exactly the state that it
 // describes.
 type Moment struct {
 	// Generation is the name of the generation that contains the state. If it is set in an
 	// argument, Restore searches only that generation and the earlier generations that it
-	// continues. If it is "", Restore uses the latest generation that contains the state, or fails
-	// with a [HistoriesError] if the state differs between several histories.
+	// continues. If it is "", Restore uses the latest generation that contains the state. If
+	// Generation is "" and several histories have different states at the requested time or
+	// position, Restore fails with a [HistoriesError].
 	Generation string
 	Pos        uint64
 	Time       time.Time

@@ -35,11 +35,11 @@ type Pruned struct {
 //     that period.
 //   - Of the copies that are more than a day old, only one per day stays, provided that the states
 //     in between can be restored from the log.
-//   - If the backup has several histories (see [History]), keep also applies to each history
-//     separately. This protection ends 30 days after the history's last change, or after keepFor if
-//     that is longer.
-//   - If the database file was rescued with package salvage, the last copies made before the rescue
-//     have the same protection.
+//   - If the backup has several histories (see [History]), the latest copies of each history also
+//     stay, up to keep of them. They stay for 30 days after that history's last change, or for
+//     keepFor if that is longer.
+//   - If the database file was rescued with package salvage, the time before the rescue counts as
+//     a separate history in the previous rule, so its latest copies stay too.
 //
 // Prune also removes log segments whose changes are duplicated in a longer segment. It never
 // removes objects that belong neither to the log nor to a full copy, such as an archive or a lease.

@@ -48,12 +48,13 @@ type Restored struct {
 // the latest state, the new generation continues the previous one. Otherwise the new generation
 // starts with a full copy.
 //
-// Restore either produces exactly the requested state or creates no file. The error is a
-// [*MomentError] if the point in time is not in the backup, falls in the middle of a transaction,
-// or needs an object that is missing or corrupt. That error names the nearest earlier point that
-// can be restored. A time after the end of the backup is not an error; see [Moment]. The error
-// matches [ErrEmpty] only if the target is reachable and contains no backup, not even an incomplete
-// one.
+// Restore either produces exactly the requested state or creates no file. A time after the end of
+// the backup selects the latest state; see [Moment].
+//
+// The error is a [*MomentError] if the point in time is not in the backup, falls in the middle of a
+// transaction, or needs an object that is missing or corrupt. The MomentError names the nearest
+// earlier point that can be restored. The error matches [ErrEmpty] only if the target is reachable
+// and contains no backup, not even an incomplete one.
 //
 // The backup of an encrypted database is encrypted with the database's keys, so pass the value of
 // savepoint.Options.Encryption as keys. Without the keys, the error matches encryption.ErrKey.

@@ -29,25 +29,25 @@ import (
 //
 // # Optional methods
 //
-// A Target for an object store should also have the method
+// A Target for an object store should also have ListPage. Any Target may have Versioned and Expect.
 //
 //	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
 //
-// which returns one page of the result of List. token is "" for the first page, and next is "" for
-// the last. Each page then has its own time limit and retries. If ListPage fails with
+// ListPage returns one page of the result of List, so that each page has its own time limit and
+// retries. token is "" for the first page, and next is "" for the last. If ListPage fails with
 // errors.ErrUnsupported, List is used.
 //
 //	Versioned(ctx context.Context) (bool, error)
 //
-// reports whether the store keeps deleted objects, as an S3 bucket does if its versioning is
-// enabled or suspended. Such a store cannot erase an encryption key, so it is rejected as a key
+// Versioned reports whether the store keeps deleted objects, as an S3 bucket does if its versioning
+// is enabled or suspended. Such a store cannot erase an encryption key, so it is rejected as a key
 // store.
 //
 //	Expect(objects int)
 //
-// lets a Target report progress. Restore and Check call it with the maximum number of objects that
-// they are about to read. Restore calls it again if it has to start over from a different full
-// copy.
+// Expect lets a Target report progress. Restore and Check call it with the maximum number of
+// objects that they are about to read. Restore calls Expect again if the restore has to start over
+// from a different full copy.
 //
 // To support a lease (see Options.Lease), a Target must also implement [Swapper].
 type Target interface {

@@ -1,9 +1,9 @@
 // Package cli implements the savepoint command-line tool. The tool shows machines as they were at
 // any point in time, and checks, backs up and repairs database files.
 //
-// The savepoint binary is this package with no options. It can rebuild the states of kinds that use
-// package document or keep. For other kinds it lacks the Go types, so it can only show the stored
-// records and snapshots. To use every command on your own kinds, build your own binary:
+// The standard savepoint binary calls [Main] with no options. It can rebuild the states of kinds
+// that use package document or keep. For other kinds it lacks the Go types, so it can only show the
+// stored records and snapshots. To use every command on your own kinds, build your own binary:
 //
 //	func main() {
 //		cli.Main(cli.Kind(tableKind()))

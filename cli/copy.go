@@ -16,11 +16,12 @@ import (
 	"github.com/liap-tui/savepoint/engine/transfer"
 )
 
-// Shards is the type of the function with which the copy command (see [Copies]) opens a shard. A
-// shard is one savepoint database that is stored on a database server, such as PostgreSQL. place is
-// the server's URL, as the user gave it. name is the name of the shard, or "" if the user gave
-// none. If write is false, the command only reads the shard, and a running game server may be using
-// the shard at the same time.
+// A Shards function opens a shard for the copy command; see [Copies]. A shard is one savepoint
+// database that is stored on a database server, such as PostgreSQL.
+//
+// The parameter place is the database server's URL, as the user gave it. The parameter name is the
+// name of the shard, or "" if the user gave none. If write is false, the command only reads the
+// shard, and a running game server may be using the shard at the same time.
 type Shards func(ctx context.Context, place, name string, write bool) (transfer.Target, error)
 
 // Copies returns an Option that replaces all of the tool's commands with a single copy command.
