@@ -192,7 +192,7 @@ func (o *copier) source(ctx context.Context, place string) (e transfer.Source, d
 func (o *copier) backupLive(ctx context.Context, file, to string) error {
 	live, err := admin.Dial(ctx, file)
 	if err != nil {
-		return fmt.Errorf("a server has %s open without savepoint.Options.Admin: stop it, or copy a backup: %w", file, err)
+		return fmt.Errorf("a server has %s open without savepoint.Options.Admin, so this command cannot ask the server for a copy: stop the server, or copy a backup: %w", file, err)
 	}
 	defer newFile(to, 0).show(o.c)()
 	_, err = live.Backup(ctx, to, engine.BackupOptions{Temporary: true})

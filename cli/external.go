@@ -207,7 +207,7 @@ func (k *externalCheck) segments(ctx context.Context, keys *erasure.Engine, l *l
 			err = base.Parse(s.Base, machine)
 		}
 		if err == nil && base.Seq >= to {
-			err = fmt.Errorf("the archive segment that should contain these records starts too late, after record %d", base.Seq)
+			err = fmt.Errorf("the archive returned a segment that contains none of the requested records: it starts after record %d", base.Seq)
 		}
 		if err != nil {
 			l.Why = fmt.Sprintf("its archived records up to %d cannot be read: %v", to, err)

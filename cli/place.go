@@ -127,7 +127,7 @@ func (i *importer) unsure() error {
 	const advice = "if they continue a log, add their times, or seq numbers that continue from it"
 	if short.id != "" {
 		m := i.seen[short]
-		return fmt.Errorf("line %d: %s/%s has %d records, and the lines up to here look like duplicates of some of them, so none of these lines was stored (they have no seq or time to show that they are new): %s",
+		return fmt.Errorf("line %d: %s/%s has %d records, and the lines up to here look like duplicates of some of them; no seq or time shows that the lines are new, so the lines were not stored: %s",
 			m.last, short.kind, short.id, m.had, advice)
 	}
 	if alike > 0 {
