@@ -14,11 +14,11 @@ var ErrKey = errors.New("savepoint: encryption key")
 
 // Keys supplies a database's encryption keys.
 //
-// The methods may be slow, because only these operations wait for them:
+// A slow method does not delay ordinary reads and writes. Only these operations wait for the
+// methods:
 //
-//   - DB.Rekey and the functions that open a file, which call the methods in the caller's
-//     goroutine. Those functions are savepoint.Open, backup.Restore, salvage.File, and
-//     Store.Recover when it restores a backup.
+//   - savepoint.Open, DB.Rekey, backup.Restore, salvage.File, and Store.Recover when it restores a
+//     backup. They call the methods in the caller's goroutine.
 //   - The first read that needs an earlier key to decrypt data from an archive or a mirror.
 //
 // A panic in a method is returned as an error that matches ErrKey.

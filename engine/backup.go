@@ -12,11 +12,13 @@ type Backuper interface {
 	// everything that was committed before the call. Commits continue during the backup, and the
 	// copy contains each of those later steps either entirely or not at all.
 	//
-	// The copy is renamed to path only once it is complete, verified and durable. An existing file
-	// at path is replaced only if it is a backup of the same store that has never been written to.
-	// That old backup is kept under another name if it contains records that the store lacks, or if
-	// it was made before the store was salvaged. After an error, or if ctx is canceled, there is no
-	// copy and the file at path is unchanged.
+	// The copy is renamed to path only once it is complete, verified and durable. After an error,
+	// or if ctx is canceled, there is no copy and the file at path is unchanged.
+	//
+	// If a file already exists at path, it must be an unmodified backup of the same store, or
+	// Backup fails. The old backup is normally overwritten. It is renamed instead (see
+	// BackupReport.Kept) if it contains records that the store lacks, or if it was made before the
+	// store was salvaged.
 	Backup(ctx context.Context, path string, o BackupOptions) (BackupReport, error)
 }
 
@@ -28,8 +30,10 @@ type BackupOptions struct {
 	// Stream, if not nil, is a writer to which the engine may send the copy instead of creating a
 	// file, which saves disk space. An engine may also ignore Stream. If the engine uses Stream,
 	// BackupReport.Path is empty. The copy is verified only after it has been sent, so discard it
-	// if Backup returns an error. [Vacuumer.Vacuum] waits until the last call to Stream.Write has
-	// returned.
+	// if Backup returns an error.
+	//
+	// A slow Stream delays any concurrent call to [Vacuumer.Vacuum], which waits until the last
+	// call to Stream.Write has returned.
 	Stream io.Writer
 }
 

@@ -3,9 +3,10 @@ package engine
 import "context"
 
 // A ChangeTracker is an Engine that can report which machines have been written to, by any process.
-// savepoint.Store.List relies on an index of machines. When other processes write to the store,
-// savepoint uses the ChangeTracker to keep that index up to date. Without a ChangeTracker, each
-// call to List must then read the heads of all machines of the kind.
+//
+// It is useful when several processes write to one store. savepoint uses it to update the index of
+// machines on which savepoint.Store.List relies. If the engine of such a store is not a
+// ChangeTracker, each call to List must read the heads of all machines of the kind.
 type ChangeTracker interface {
 	// Changes returns the machines that have been written to since an earlier call, limited to
 	// those whose key starts with prefix. since is the Mark from the result of that earlier call.

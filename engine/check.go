@@ -16,8 +16,8 @@ type Checker interface {
 	//
 	// Check reads in chunks of a few megabytes. A concurrent commit waits for at most one chunk,
 	// and does not make the comparison fail. If ctx is done, Check returns ctx.Err() and a report
-	// on the part that it has read. The error matches ErrUnsupported if the store has no checksums
-	// yet.
+	// on the part that it has read. If the store's running checksums are missing or unreadable,
+	// there is nothing to compare with, and the error matches ErrUnsupported.
 	Check(ctx context.Context) (CheckReport, error)
 }
 

@@ -42,16 +42,18 @@ type CopyReport struct {
 	Replayed int64     // number of records that were recovered from the copy's journal
 	// Beyond is the number of groups (batches of writes) that were found in the copy's journal but
 	// not replayed, because an earlier group is missing from the copy. These groups were committed
-	// while the copy was being made. BeyondPos is the last position that was assigned before the
-	// latest of these groups.
+	// while the copy was being made.
+	//
+	// BeyondPos shows how far the original database had advanced. It is the highest position that
+	// had been assigned when the last of these groups began.
 	Beyond    int64
 	BeyondPos uint64
 }
 
 // A Pauser is an Engine that can temporarily stop modifying its files.
 type Pauser interface {
-	// Pause flushes everything that was committed to the store's files, calls fn, and returns fn's
-	// error. Nothing is written to the files while fn runs; commits wait. ctx can cancel the wait
-	// before fn starts, but does not interrupt fn.
+	// Pause first brings the store's files up to date with all commits so far. It then calls fn,
+	// and returns fn's error. Nothing is written to the files while fn runs; commits wait. ctx can
+	// cancel the wait before fn starts, but does not interrupt fn.
 	Pause(ctx context.Context, fn func() error) error
 }

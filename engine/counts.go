@@ -28,16 +28,17 @@ func (c Count) Compare(o Count) int {
 	return cmp.Or(cmp.Compare(c.Kind, o.Kind), cmp.Compare(c.Schema, o.Schema), cmp.Compare(c.Phase, o.Phase), deleted)
 }
 
-// OtherPhases is a placeholder for Count.Phase, not a real phase. An engine may limit the number of
-// phases that it counts separately, to no fewer than 256 per schema version. It counts the machines
-// in all remaining phases together, under OtherPhases.
+// OtherPhases is a placeholder for Count.Phase, not a real phase. An engine must keep separate
+// counts for up to 256 phases of each schema version. It may count the machines in any further
+// phases together, under OtherPhases.
 const OtherPhases = "\x00"
 
 // Versions counts the machines of a kind by schema version. The result maps each version to the
 // number of machines whose latest write used that version. The caller owns the map.
 //
-// Pass the application's own schema version as latest. Deleted machines with a higher version are
-// not counted, because the application never needs to read them.
+// A deleted machine is counted only if its version is at most latest. Pass the application's own
+// schema version as latest, so that deleted machines from a newer release do not prevent an older
+// release from registering the kind. Pass [All] to count every machine.
 func Versions(ctx context.Context, e Engine, kind uint32, latest uint64) (map[uint64]int64, error) {
 	counts, err := e.Counts(ctx)
 	if err != nil {
