@@ -39,7 +39,7 @@ func unmark(mark string, v any) (any, error) {
 	case mark == "$numbered" && isMap:
 		return numbered(fields)
 	}
-	return nil, fmt.Errorf("unknown type tag %s: if it is an ordinary key, wrap its object in {\"$map\": ...}", mark)
+	return nil, fmt.Errorf("unknown type tag %s: a JSON object whose only key starts with $ is read as a typed value, such as a $time; to keep it as an ordinary object, wrap it in {\"$map\": ...}", mark)
 }
 
 // numbered converts the keys of a map to integers.

@@ -106,7 +106,7 @@ func (v *validation) checkLatest(ctx context.Context) error {
 		stop := v.b.read.progress().show(v.c)
 		defer stop()
 		return v.b.withLatest(ctx, func(generation string) {
-			v.c.warn("the backup has several histories, because several copies of the database were written to, so a restore must choose one with -generation; this command checks keys and archived records only for generation " + generation)
+			v.c.warn("the backup has several histories, because several copies of the database were written to; a restore must choose a history with -generation; this command checks encryption keys and archived records only for the history that began last, selected by -generation " + generation)
 		}, func(path string, r backup.Restored) error {
 			stop()
 			pos = r.Moment.Pos
