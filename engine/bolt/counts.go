@@ -88,7 +88,8 @@ func (c headCounts) addGroup(g engine.Count, n int64) {
 	}
 }
 
-// full reports whether the schema version of g has no room for another phase.
+// full reports whether c already has counts for maxPhases phases with the kind and schema version
+// of g, which is the limit.
 func (c headCounts) full(g engine.Count) bool {
 	if len(c) < maxPhases {
 		return false

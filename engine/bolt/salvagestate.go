@@ -185,9 +185,9 @@ func (m *salvagedMachine) makeHead() error {
 	return err
 }
 
-// chooseSnapshots selects the snapshots for the new file. It keeps the live ones. A snapshot that
-// is not live may have been removed deliberately, so it is kept only if it may be needed to rebuild
-// the machine.
+// chooseSnapshots selects the snapshots for the new file. It keeps the live ones, which are in
+// pages that the latest transaction still refers to. Any other snapshot may have been removed
+// deliberately, so it is kept only if it may be needed to rebuild the machine.
 func (m *salvagedMachine) chooseSnapshots() error {
 	var others []*foundVersion
 	for i := range m.snapshots {

@@ -109,9 +109,10 @@ func hiddenProblem(t reflect.Type, pkg string) string {
 
 const protobufProblem = `is part of a protobuf message; add the import _ "github.com/liap-tui/savepoint/protobuf"`
 
-// encodesItself reports whether t is stored through its own encoding methods or an adapter. The
-// methods of the application's own types are ignored, because they are often written for clients
-// and omit what clients must not see.
+// encodesItself reports whether t is stored as a single value, not field by field. That is the case
+// if t has an adapter, or if t is declared outside the application and has encoding methods.
+// Encoding methods that the application declares do not count, because they are often written for
+// clients and omit what clients must not see.
 func (r rules) encodesItself(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Struct, reflect.Array, reflect.Slice:
