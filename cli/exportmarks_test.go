@@ -97,7 +97,7 @@ func TestImport_Incomplete(t *testing.T) {
 	type input struct{ text, wantText, flag string }
 	inputs := []input{
 		{join(ab[:5]) + ab[5][:20], "line 6: unexpected end of JSON: the export that began on line 1 is truncated", ""},
-		{join(ab[1:]), "line 1: this is record 2 of purse/a, but the database has 0: the start of the export", ""},
+		{join(ab[1:]), "line 1: this is record 2 of purse/a, but the database has 0 of its records: the start of the export", ""},
 		{join(ab[:2], ab[3:]), "line 3: record 4 of purse/a follows record 2: lines of the export are missing", ""},
 		{join(ab[4:]), "line 2: an export ends here, but its first line is missing", ""},
 		{join(ab[:2], ab[4:]), "line 4: the export that ends here had 6 lines, but the input has 4", ""},

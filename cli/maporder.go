@@ -60,7 +60,7 @@ func (c *orderChecker) check(l *importedLine) error {
 		// less than jitter.
 		c.late.add(l.number)
 	default:
-		return fmt.Errorf("its time is %v before line %d of %s/%s, so the lines of that machine are not in time order: sort the log, oldest line first; %s", back, g.latestLine, l.kind, l.id, toleranceHelp)
+		return fmt.Errorf("its time is %v earlier than the time on line %d of %s/%s, so the lines of that machine are not in time order: sort the log, oldest line first; %s", back, g.latestLine, l.kind, l.id, toleranceHelp)
 	}
 	return nil
 }

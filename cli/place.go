@@ -61,7 +61,7 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 	case l.mapped && m.had == 0:
 		return 1, nil
 	case l.History:
-		return 0, fmt.Errorf("this is record %d of %s/%s, but the database has %d: the start of the export, or of this machine's lines, is missing; import the entire export, or its earlier part first",
+		return 0, fmt.Errorf("this is record %d of %s/%s, but the database has %d of its records: the start of the export, or of this machine's lines, is missing; import the entire export, or its earlier part first",
 			l.Seq, l.kind, l.id, m.had)
 	}
 	return 0, fmt.Errorf("this is record %d of %s/%s, but the database has only %d records of that machine: import the records in between first, or remove seq from the lines to renumber them",
@@ -151,7 +151,7 @@ func (i *importer) again(ctx context.Context, m *importedMachine, l *importedLin
 	case !known:
 		return errTwice(l)
 	case differs != "":
-		return fmt.Errorf("%w: an earlier line has a different record %d of %s/%s, which %s: the input uses the same id for two different machines", savepoint.ErrConflict, l.Seq, l.kind, l.id, differs)
+		return fmt.Errorf("%w: record %d of %s/%s is already on an earlier line, where it %s: the input uses the same id for two different machines", savepoint.ErrConflict, l.Seq, l.kind, l.id, differs)
 	}
 	i.passed++
 	return nil

@@ -623,9 +623,9 @@ func TestExtensions(t *testing.T) {
 			require.NoError(t, codec.Scan(ext, codec.Limits{}))
 			in := append([]byte{0x81, 0xa1, 'F'}, ext...)
 			var a struct{ F map[string]any }
-			require.ErrorContains(t, codec.Unmarshal(in, &a), "byte 3: an extension of type")
+			require.ErrorContains(t, codec.Unmarshal(in, &a), "byte 3: the msgpack data has an extension of type")
 			_, err := codec.Marshal(map[string]any{"F": msgpack.RawMessage(ext)})
-			require.ErrorContains(t, err, "byte 0: an extension of type")
+			require.ErrorContains(t, err, "byte 0: the msgpack data has an extension of type")
 		})
 	}
 }
