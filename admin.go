@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/internal/bridge"
@@ -86,7 +85,7 @@ func (db *DB) statesOfServer(ctx context.Context, server statesServer, k *kind, 
 			return err
 		}
 		if head.Deleted && head.Behind == 0 {
-			return fmt.Errorf("%w: the machine was in the deleted state at this point in its history", ErrDeleted)
+			return errDeletedAtPoint
 		}
 		return give(&head, st.Encoded)
 	})

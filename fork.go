@@ -34,7 +34,7 @@ func (db *DB) fork(ctx context.Context, k *kind, id string, p Point, newID strin
 		return Head{}, err
 	}
 	if r.head.Deleted {
-		return Head{}, fmt.Errorf("%w: the machine was in the deleted state at this point in its history", ErrDeleted)
+		return Head{}, errDeletedAtPoint
 	}
 	if err := k.checkSaved(r.st); err != nil {
 		return Head{}, err

@@ -237,7 +237,7 @@ func (r *storedReader) first() error {
 	case r.lost != nil:
 		return r.lost
 	case head.Deleted && head.Behind == 0:
-		return fmt.Errorf("%w: the machine was deleted at or before the requested point", ErrDeleted)
+		return errDeletedAtPoint
 	}
 	return r.give(&head, r.enc)
 }

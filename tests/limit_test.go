@@ -13,7 +13,8 @@ import (
 )
 
 // TestLimit_SameWords finds every field named Limit in the root package. All must have the same
-// comment, and their types must be listed here. TestLimit_ZeroIsAll tests the documented behavior.
+// comment, except in Query, where Limit is the size of a page. Their types must be listed here.
+// TestLimit_ZeroIsAll tests the documented behavior.
 func TestLimit_SameWords(t *testing.T) {
 	var found []string
 	for _, f := range houseFiles(t) {
@@ -32,7 +33,9 @@ func TestLimit_SameWords(t *testing.T) {
 			for _, field := range st.Fields.List {
 				if len(field.Names) == 1 && field.Names[0].Name == "Limit" {
 					found = append(found, spec.Name.Name)
-					assert.Contains(t, field.Comment.Text(), "at most this many; 0 = all", spec.Name.Name)
+					if spec.Name.Name != "Query" {
+						assert.Contains(t, field.Comment.Text(), "at most this many; 0 = all", spec.Name.Name)
+					}
 				}
 			}
 			return true
