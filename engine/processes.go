@@ -15,11 +15,11 @@ import (
 
 // A Listener is an Engine that is notified of writes by other processes. With a Listener, the
 // change feed delivers another process's writes immediately; without one, savepoint polls the store
-// every second. An engine may implement Listen by polling the store itself and reporting an empty
-// key, which means that any machine may have changed.
+// every second. An engine may also implement Listen by polling the store itself. It then passes an
+// empty machine key to Listen's callback, which means that any machine may have changed.
 type Listener interface {
 	// Listen calls heard with the key of each machine that another process has written to, once the
-	// write is visible to readers. Several writes may be reported in one call, and this process's
+	// write is visible to readers. One call to heard may stand for several writes. This process's
 	// own writes may be reported too.
 	//
 	// An empty key means that any machine may have been written to. Listen calls heard with an

@@ -29,9 +29,11 @@ type SalvageReport struct {
 	Purged int64
 	// Encrypted is the number of machines whose values the salvage could not decode, because the
 	// encryption key is unavailable or because a newer version of savepoint wrote them. The values
-	// were copied to the new file unchanged. For these machines, the salvage infers the lost
-	// records from the pages that are missing. It does not mark those records as gaps in the new
-	// file.
+	// were copied to the new file unchanged.
+	//
+	// The report still includes the lost records of these machines. The salvage identifies them
+	// from the file's B+tree, which shows the range of records that each lost page held. It does
+	// not mark those records as gaps in the new file.
 	Encrypted int64
 	// Nameless is the number of machines that were left out of the new file although some of their
 	// records were found. This happens if a machine's name (its kind and ID) is lost. It also

@@ -6,18 +6,21 @@ import "context"
 // corruption is found while backups still contain the intact data.
 type Scrubber interface {
 	// Scrub reads every page and value, bypassing the operating system's caches where possible. It
-	// verifies each against its own checksum. Like [Checker.Check], it also compares them with the
-	// store's running checksums, to detect lost or stale values. It reads a few pages at a time,
-	// and a write waits for at most one such read. If ctx is done or Pass.Rest returns an error,
-	// Scrub returns that error and a report on the part that it has read.
+	// verifies each against its own checksum. To detect lost or stale values, it also verifies the
+	// checksums that cover many values each, as [Checker.Check] does.
+	//
+	// Scrub reads a few pages at a time, and a write waits for at most one such read. If ctx is
+	// done or Pass.Rest returns an error, Scrub returns that error and a report on the part that it
+	// has read.
 	Scrub(ctx context.Context, p Pass) (CheckReport, error)
 }
 
 // A Pass configures one run of Scrub.
 type Pass struct {
-	// From tells the scrub where to start. It is "" for the beginning of the store. To resume an
-	// earlier scrub, set From to a place string which that scrub passed to Rest. The scrub may
-	// start before that place if it needs the earlier data to compare checksums.
+	// From tells the scrub where to start. It is "" for the beginning of the store. A scrub reports
+	// its progress in the place argument of the callback Rest. To resume that scrub, set From to
+	// one of those strings. The new scrub may start before that place if it needs the earlier data
+	// to compare checksums.
 	From string
 	// Rest is called after each chunk that the scrub reads, with no locks held. It may sleep to
 	// slow the scrub down. place tells how far the scrub has got, and can be used as From to resume

@@ -13,10 +13,12 @@ type Subscriber interface {
 	Committed(Change)
 }
 
-// Origin describes the state of the store before the first [Change] that a [Subscriber] receives.
-// The Subscriber uses it to tell whether the new changes continue those from before the store was
-// reopened. In the descriptions of the fields, an opening is the period from one Open of the store
-// to its Close.
+// Origin describes the state of the store before the first [Change] that a [Subscriber] receives. A
+// Subscriber may already have changes from the last time that the store was open. Origin tells it
+// whether the new changes continue where those ended.
+//
+// In the descriptions of the fields, an opening is the period from one Open of the store to its
+// Close.
 type Origin struct {
 	Store   [16]byte // the store's ID, which its copies share
 	Opening uint64   // a random ID for the period from this Open of the store to its Close
@@ -40,11 +42,12 @@ type Origin struct {
 	// Made is when the store was created. A copy of the store has the same Made. A file that was
 	// salvaged from the store has a new Made, but the same ID in Store.
 	Made time.Time
-	// Restored is nonzero if the store was restored from a backup and has not been written to
-	// since. Before and Restored then identify the last change that the restored store contains.
-	// Before is the ID of the opening (the period from Open to Close) in which that change was
-	// committed, and Restored is its Change.Number. The first Change delivered continues from that
-	// change. Origin.LSN is unrelated to that change's LSN.
+	// Restored is the Change.Number of the last change in the backup from which the store was
+	// restored. It is 0 if the store was not restored, or has been written to since.
+	//
+	// If Restored is nonzero, the first Change delivered continues from the backup's last change.
+	// Before is then the ID of the opening (the period from Open to Close) in which that last
+	// change was committed. Origin.LSN is unrelated to that change's LSN.
 	Restored uint64
 	// Logged reports whether the engine is using a journal (a write-ahead log). If so, every write
 	// to a machine advances Change.LSN, the log sequence number. Otherwise Change.LSN is always 0.
@@ -65,12 +68,12 @@ type Change struct {
 	// if the engine cannot encode the change. An existing copy of the store then cannot be kept up
 	// to date, and the Subscriber needs a new copy that was made after this change.
 	Bytes []byte
-	// Edit reports that the change ended by removing or rewriting stored data without adding a
-	// record, as a purge or a trim does. Such an edit does not advance Pos, so Pos alone does not
-	// identify the store's contents after the change.
+	// Edit reports that the change contains an edit: a removal or rewrite of stored data, such as a
+	// purge or a trim. An edit does not advance Pos, so Pos alone does not identify the store's
+	// contents after the change. Storing a snapshot does not count as an edit.
 	//
-	// Edit is false if the editing step, or a later step in the same change, advanced Pos. Storing
-	// a snapshot does not count as an edit. Edit is also false in the changes that the engine
-	// delivers again after the store is reopened (see Origin.Repeated).
+	// A change can contain several steps. An edit is not reported if its own step, or a later step
+	// of the change, advanced Pos by adding a record. Edit is also false in the changes that the
+	// engine delivers again after the store is reopened (see Origin.Repeated).
 	Edit bool
 }

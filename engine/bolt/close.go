@@ -6,10 +6,12 @@ import (
 	"os"
 )
 
-// Close closes the file, after waiting for bbolt transactions that are in progress. It first
-// checkpoints the journal, marks the file as cleanly closed, and truncates the free pages at the
-// end of the file. It skips these three actions if an earlier failure has stopped all writing. If
-// the file was removed, renamed or replaced while it was open, the error matches engine.ErrStopped.
+// Close waits for the bbolt transactions that are in progress, and closes the file.
+//
+// Before it closes the file, Close checkpoints the journal, marks the file as cleanly closed, and
+// truncates the free pages at the end of the file. It skips these three actions if an earlier
+// failure has stopped all writing. If the file was removed, renamed or replaced while it was open,
+// the error matches engine.ErrStopped.
 func (e *Engine) Close() error {
 	e.vacuums.stop()
 	e.writing.Lock()
