@@ -114,7 +114,7 @@ func (l Limits) Check(s *Step) error {
 		size += w.size()
 	}
 	if l.MaxItems > 0 && items > l.MaxItems {
-		return fmt.Errorf("%w: step has %d items, the limit is %d", ErrTooLarge, items, l.MaxItems)
+		return fmt.Errorf("%w: step has %d items (events, snapshots and heads), the limit is %d", ErrTooLarge, items, l.MaxItems)
 	}
 	if l.MaxStep > 0 && size > l.MaxStep {
 		return fmt.Errorf("%w: step has %d bytes, the limit is %d", ErrTooLarge, size, l.MaxStep)

@@ -322,7 +322,7 @@ func (h *copyHold) abandon(n int, why string) {
 		return
 	}
 	h.counts.GivenUp += int64(n)
-	h.e().opt.logger.Warn("another program has the file open and may be copying it; no longer retaining the old pages that such a copy needs, so the copy may be unusable; use Backup or Pause to copy the file",
+	h.e().opt.logger.Warn("another program has the file open and may be copying it; the database can no longer avoid overwriting the pages that the program has yet to read, so the copy may be unusable; use Backup or Pause to copy the file",
 		"file", h.e().path, "reason", why, "bytes", h.counts.Bytes)
 	h.release(n)
 }
@@ -450,5 +450,5 @@ func (o copyOpening) explain(err error) error {
 	if !o.e.opt.adoptCopy && (!o.found.copied || ofJournal) || !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
-	return fmt.Errorf("%w (the file is a copy, and is inconsistent because the original reused its pages, or was reopened, before the copying finished; copy the original again, using Backup if the original is in use)", err)
+	return fmt.Errorf("%w (the file is a copy, and is inconsistent because the original was partly overwritten by new commits, or was reopened, while it was being copied; copy the original again, using Backup if the original is in use)", err)
 }
