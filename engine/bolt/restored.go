@@ -27,18 +27,21 @@ const restoredLockWait = 3 * time.Second
 // see [MarkRestored] for the two fields. The zero value means unknown.
 type restoredFrom struct{ opening, change uint64 }
 
-// MarkRestored records in a restored backup which state of the original database it contains, so
-// that continuous backup can resume from that state. The file at path must have been written by
-// [Engine.Backup] or [Apply], and must not be open.
+// MarkRestored prepares a restored file so that continuous backup can resume from it. It stores in
+// the file which commit of the original database was the last to be restored. The file at path must
+// have been written by [Engine.Backup] or [Apply], and must not be open.
 //
-// Two arguments identify the state. Each time the original is opened, it gets a random ID,
-// [engine.Origin].Opening, and it numbers its commits as [engine.Change] values. change is the
-// Number of the last Change that the backup contains. opening is the ID that the original had when
-// it made that Change. When the backup is next opened for writing, its [engine.Subscriber] receives
-// opening as Origin.Before and change as Origin.Restored.
+// Two arguments identify that commit:
+//   - change is the commit's number, [engine.Change].Number.
+//   - opening is the ID that the original database had when it made the commit. A database gets a
+//     new random ID, [engine.Origin].Opening, each time it is opened.
 //
-// MarkRestored also begins a new [engine.Era] in the file. If change is 0, it does nothing else. It
-// needs no encryption keys, even if the file is encrypted.
+// When the restored file is next opened for writing, its [engine.Subscriber] receives opening as
+// Origin.Before and change as Origin.Restored.
+//
+// MarkRestored always begins a new [engine.Era] in the file. If change is 0, it only begins the
+// era, and stores neither argument. MarkRestored needs no encryption keys, even if the file is
+// encrypted.
 func MarkRestored(path string, opening, change uint64) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

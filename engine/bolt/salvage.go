@@ -39,11 +39,12 @@ type SalvageOptions struct {
 	Progress func(done, total int64)
 }
 
-// Salvage reads the corrupt file at the path from, and creates a new file at the path to, which
-// must not exist. The new file receives all intact data that Salvage finds, including data in freed
-// pages, in the journal, and in leaf pages that bbolt's tree no longer points to. Salvage does not
-// modify the corrupt file, and reads it without using bbolt. Applications should call Salvage
-// through package salvage.
+// Salvage copies the intact data of a corrupt file into a new file. The argument from is the path
+// of the corrupt file. The argument to is the path of the new file, which must not exist yet.
+//
+// Salvage also looks for data in freed pages, in the journal, and in leaf pages that bbolt's tree
+// no longer points to. It does not modify the corrupt file, and reads that file without using
+// bbolt. Applications should call Salvage through package salvage.
 func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*engine.SalvageReport, error) {
 	s := &salvage{from: from, to: to, opt: config{logger: o.Logger, keys: format.NewKeyring(o.Keys)}.withDefaults(), progress: o.Progress, started: time.Now()}
 	s.dictionaries.keys = s.opt.keys
