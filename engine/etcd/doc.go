@@ -15,9 +15,9 @@
 // even if clocks are wrong.
 //
 // The owner serves reads from memory. If it has been unable to renew its lease for three quarters
-// of the lease's duration, reads block. If the owner dies, another process can open the shard when
-// the lease expires. If the owner calls Close, another process can open the shard immediately.
-// [OwnerOf] returns the owner's address.
+// of the lease's duration, reads block, because another process may be about to take over. If the
+// owner dies, another process can open the shard when the lease expires. If the owner calls Close,
+// another process can open the shard immediately. [OwnerOf] returns the owner's address.
 //
 // With Options.Shared, several processes write to a shard concurrently, and their transactions are
 // serialized. Before each use of a cached machine, a process asks the cluster whether the machine
@@ -25,15 +25,18 @@
 //
 // # Transactions
 //
-// A savepoint commit becomes one etcd transaction, or several if it exceeds etcd's limits. With the
-// default limits, a transaction holds about 58 machines, with any number of events each. Each
-// machine takes two keys: its head, and a block with its new events. Each shard also has a state
-// key, which holds the position of the last record. Every transaction compares and updates the
-// state key, so positions are assigned in the order in which writes are acknowledged.
+// A savepoint commit becomes one etcd transaction, or several if it exceeds etcd's limits. A
+// transaction writes two keys for each machine: its head, and one block with all its new events.
+// With the default limits, a transaction therefore holds about 58 machines. A single step has its
+// own limits; see the section Limits.
+//
+// Each shard also has a state key, which holds the position of the last record. Every transaction
+// compares and updates the state key, so positions are assigned in the order in which writes are
+// acknowledged.
 //
 // If a response is lost, the engine resends the same transaction. At most one of the two attempts
 // can commit. The state key records each writer's latest transaction, so the engine can tell
-// whether the first attempt did. A write is therefore either acknowledged or reported as not
+// whether the first attempt committed. A write is therefore either acknowledged or reported as not
 // stored. It is in doubt only if the database is closed while the cluster is not responding.
 //
 // # Limits
@@ -46,15 +49,15 @@
 // # Cluster requirements
 //
 // The cluster must compact its history automatically (--auto-compaction-retention), because etcd
-// keeps every old value until then. If the revision that a long read uses is compacted, the read
-// continues at the latest revision. The quota (--quota-backend-bytes, 2 GiB by default) must be
-// large enough for all data plus that history; Size reports how much is left. A full cluster
-// rejects writes with ErrDiskFull, and accepts them again once there is space.
+// keeps every old value until it is compacted. If etcd compacts the revision that a long read is
+// using, the read continues at the latest revision. The quota (--quota-backend-bytes, 2 GiB by
+// default) must be large enough for all data plus that history; Size reports how much is left. A
+// full cluster rejects writes with ErrDiskFull, and accepts them again once there is space.
 //
 // A snapshot of the cluster (etcdctl snapshot save) is a backup of all shards. After such a
 // snapshot is restored, the next owner of a shard begins a new era. An era is a range of record
-// positions with its own ID. From the eras, readers of the change feed can tell that records they
-// have already seen may be gone.
+// positions with its own ID. A reader of the change feed uses these IDs to notice the restore,
+// which may have removed records that the reader has already seen.
 //
 // # Settings
 //   - --auto-compaction-mode=periodic --auto-compaction-retention=10m: without these, the cluster
@@ -65,27 +68,30 @@
 //   - --max-txn-ops is 128 by default. For servers with hundreds of concurrent writes, set it to
 //     1024, and set Options.MaxTxnOps to the same value.
 //   - --max-request-bytes is 1.5 MiB by default. If you raise it, set Options.MaxRequestBytes to
-//     the same value, and set the client's MaxCallSendMsgSize (2 MiB by default) 1 MiB higher.
+//     the same value, and set the client's MaxCallSendMsgSize (2 MiB by default) to that value
+//     plus 1 MiB.
 //
 // Open detects if the cluster or the client has lower limits than the options specify, and the
 // engine then sends smaller transactions.
 //
 // Give the client a DialKeepAliveTime of 10 seconds, which is the minimum that gRPC allows, and a
 // DialKeepAliveTimeout of 3 seconds. An unresponsive member is then detected after 13 seconds.
-// Until then, the engine resends requests after a second, to another member if the client has
-// several endpoints. With a single endpoint, set Options.Lease to 20 seconds, so that reads
-// continue in the meantime.
+// During those 13 seconds, the engine resends each request that has had no response for a second.
+// If the client has several endpoints, the request goes to another member. If it has only one, the
+// lease cannot be renewed during that time. In that case set Options.Lease to 20 seconds, so that
+// reads do not block.
 //
 // # Moving a file
 //
-// Package engine/transfer copies a file to a shard and back, as the example shows. If both sides
-// have the same contents, transfer.Digest returns the same hash for them. A file cannot be copied
-// to the cluster if any single record or state exceeds Limits().MaxStep bytes.
+// Package engine/transfer copies a file to a shard and back, as this package's transfer example
+// shows. If both sides have the same contents, transfer.Digest returns the same hash for them. A
+// file cannot be copied to the cluster if any single record or state exceeds Limits().MaxStep
+// bytes.
 //
 // # What is stored
 //
-// Every key of a shard starts with the shard's name and a zero byte. The next letter says what the
-// key holds:
+// Every key of a shard starts with the shard's name and a zero byte. The letter after the zero byte
+// says what the key holds:
 //
 //	c  the shard's state (the state key)
 //	o  the owner

@@ -7,24 +7,25 @@
 // # Shards
 //
 // A shard is a PostgreSQL schema with its own tables. One process at a time owns it by holding a
-// lease, and serves its machines from memory, as it would with a file. A deployment should have
-// more shards than processes. engine.ShardOf maps a machine to its shard, and OwnerOf returns the
-// process that serves the shard, so that a gateway can route requests to it.
+// lease, and serves its machines from memory, as it would with a file. Shards can move between
+// processes, but machines cannot move between shards, so start with more shards than processes.
+// engine.ShardOf maps a machine to its shard, and OwnerOf returns the process that serves the
+// shard, so that a gateway can route requests to it.
 //
-// The lease is stored in a row that every write updates anyway. The database therefore rejects
-// writes from a process that no longer owns the shard, even if that process believes that it does.
-// If an owner dies, another process can take over within one lease period; after Close, it can do
-// so immediately.
+// Each shard has a table named "state" with a single row, which holds the lease. Every write checks
+// and updates that row. PostgreSQL therefore rejects writes from a process that no longer owns the
+// shard, even if that process believes that it does. If an owner dies, another process can take
+// over within one lease period; after Close, it can do so immediately.
 //
 // With Options.Shared, several processes write to a shard concurrently. With Options.ReadOnly, a
 // process is a follower: it only reads what others write.
 //
 // # What is stored
 //
-// A write is acknowledged once PostgreSQL has committed it. Open rejects a server with fsync or
-// synchronous_commit off, and an open shard guards against either being turned off later. A group
-// of writes takes one transaction and one round trip, however many machines it touches. A machine
-// that is not in memory is read in one round trip.
+// A write is acknowledged once PostgreSQL has committed it. This relies on the settings fsync and
+// synchronous_commit; see the section Durability. A group of writes takes one transaction and one
+// round trip, however many machines it touches. A machine that is not in memory is read in one
+// round trip.
 //
 // When a connection is lost, the engine determines whether the latest transaction was committed,
 // and resends it if not. No write is lost or stored twice. While the database is unreachable, calls
@@ -33,12 +34,15 @@
 //
 // # Leases
 //
-// docs/SCALING.md explains when to use this engine and how it handles failures. If the previous
-// owner has died, Open waits for its lease to expire. Even if the lease has already expired, Open
-// first waits a third of the lease period to make sure that the owner is no longer active. So call
-// Open as soon as a server goes missing. The new owner reads each machine when the machine is first
-// used. Changing the database's clock is harmless: a live owner keeps its shard, and a dead owner
-// loses it after one lease period. This query shows who owns a shard:
+// docs/SCALING.md explains when to use this engine and how it handles failures.
+//
+// If the previous owner has died, Open waits for its lease to expire. Open also watches the shard
+// for at least a third of the lease period, even if the lease has already expired, to make sure
+// that the owner is no longer active. Call Open as soon as an owner stops responding, so that the
+// two waits overlap. The new owner reads each machine when the machine is first used.
+//
+// Changing the database's clock is harmless: a live owner keeps its shard, and a dead owner loses
+// it after one lease period. This query shows who owns a shard:
 //
 //	SELECT addr, owner, until > now() AS alive, pos, writes FROM "eu-17".state;
 //
@@ -48,82 +52,89 @@
 // Watch, Load, List and queries. Its URL may point to a standby, which lags slightly. On a standby
 // it polls for changes ten times a second; otherwise writers notify it.
 //
-// The first List by label, phase or time reads all heads of the kind. Later ones read only the
-// heads that have changed, and the same holds with Options.Shared. All heads are read again after a
-// new owner has opened the shard or the server has restarted, and for as long as an older release
-// of this package, without [Engine.Changes], writes to the shard.
+// In a follower or with Options.Shared, the first List by label, phase or time reads all heads of
+// the kind. Later calls read only the heads that have changed. List reads all heads again if one of
+// the following has happened since the previous call:
+//
+//   - a new owner has opened the shard;
+//   - the PostgreSQL server has restarted;
+//   - an older release of this package, which lacks [Engine.Changes], has written to the shard.
 //
 // # Privileges
 //
 // Open creates the shard's schema, which requires the CREATE privilege on the database.
 // Alternatively, create the schema yourself and make the role its owner: CREATE SCHEMA "eu-17"
 // AUTHORIZATION game. Followers and gateways need USAGE on the schema and SELECT on its tables. A
-// follower is notified only if it may also UPDATE the table state; otherwise it polls for changes.
+// follower is notified of writes only if it may also UPDATE the "state" table; otherwise it polls
+// for changes.
 //
 // # Connections
 //
 // A process has one connection for each shard that it writes to. In addition, all its engines with
 // the same URL share one connection for reads. They share another one for notifications if any of
-// the engines is a follower or uses Options.Shared. So 64 shards on up to 16 servers fit the
-// default max_connections of 100. docs/SCALING.md has a table.
+// the engines is a follower or uses Options.Shared. So 64 shards, divided among up to 16 processes,
+// fit PostgreSQL's default max_connections of 100. docs/SCALING.md has a table.
 //
 // When reads have to wait, a process opens more connections for them: by default up to 4 for each
 // shard, and up to 16 in total. If the latency to the database is high, raise the limit for each
-// shard with pool_max_conns in the URL; the total is always four times that limit. The processes
-// also try to keep the server below 80% of max_connections, and divide the connections available
-// under that level equally. A process exceeds its share only if none of its reads has finished for
-// a second. Additional connections are closed after 10 idle seconds (pool_max_conn_idle_time). If
-// the server has no connection left, reads use those that are open, and Open returns ErrUnavailable
-// after Options.Timeout.
+// shard with pool_max_conns in the URL; the limit on the total is always four times pool_max_conns.
+//
+// The processes also try to keep the PostgreSQL server below 80% of max_connections. Each process
+// gets an equal share of the connections that this leaves for reads. A process exceeds its share
+// only if none of its reads has finished for a second. Additional connections are closed after 10
+// idle seconds (pool_max_conn_idle_time). If the server has no connection left, reads use those
+// that are open, and Open returns ErrUnavailable after Options.Timeout.
 //
 // TLS, timeouts and multiple servers are configured in the URL, as for psql:
 //
 //	postgres://game@db1.example,db2.example/games?sslmode=verify-full&sslrootcert=/etc/ca.pem&target_session_attrs=read-write&pool_max_conns=32
 //
 // pgbouncer must be in session mode (pool_mode = session), because the engine uses prepared
-// statements, session settings and LISTEN. Open rejects other modes before it sets anything. The
-// engine cannot see the size of pgbouncer's pool (default_pool_size, 20 by default), so allow for
-// the maximum: one connection for each shard and 18 for each process, or 6 for each shard if that
-// is fewer. If the pool is smaller, connections have to wait: Open returns ErrUnavailable after
-// Options.Timeout, and an owner that has lost its connection may not get another one within its
-// lease.
+// statements, session settings and LISTEN. Open rejects other modes before it sets anything.
+//
+// The engine cannot see the size of pgbouncer's pool (default_pool_size, 20 by default), so make
+// the pool large enough for the most connections that all processes can open. By default, a process
+// with n shards opens at most n+18 or 6*n connections, whichever is fewer. If the pool is too
+// small, connections have to wait: Open returns ErrUnavailable after Options.Timeout, and an owner
+// that has lost its connection may not get another one within its lease.
 //
 // # Standby
 //
-// Set synchronous_standby_names on both servers, because a promoted standby uses its own setting.
-// Without it, the next failover loses acknowledged writes. List both servers in the URL, with
-// target_session_attrs=read-write. The engine then finds the new primary automatically after a
-// promotion. Writes block while no standby responds. If an operator cancels such a wait
-// (pg_cancel_backend), the write is not acknowledged; the engine waits again until a standby has
-// received it.
+// Set synchronous_standby_names on both the primary and the standby, because a promoted standby
+// uses its own configuration. If the setting is missing there, the next failover loses acknowledged
+// writes. List both servers in the URL, with target_session_attrs=read-write. The engine then finds
+// the new primary automatically after a promotion. Writes block while no standby responds. If an
+// operator cancels a blocked write (pg_cancel_backend), the engine does not acknowledge it yet, but
+// waits again until a standby has received it.
 //
 // # Durability
 //
 // Open rejects a server with fsync or synchronous_commit off, unless Options.AcceptLoss is set. An
 // open shard keeps the synchronous_commit level that was in effect when it connected, and never
-// uses off. To apply a stronger level, such as remote_apply, terminate the shard's connections, and
-// it reconnects. Each new connection checks fsync; while that is off, writes return ErrUnavailable.
-// The engine ignores the role's timeouts, such as statement_timeout, and uses Options.Timeout
-// instead.
+// uses off. To apply a stronger level, such as remote_apply, terminate the shard's connections; the
+// engine reconnects with the new level. Each new connection checks fsync; while fsync is off,
+// writes return ErrUnavailable. The engine ignores the role's timeouts, such as statement_timeout,
+// and uses Options.Timeout instead.
 //
 // # Backups
 //
 // Use PostgreSQL's own backups: pg_dump -n '"eu-17"' copies one shard, and a base backup with its
-// WAL restores all shards to any point in time. DB.BackupFile returns ErrUnsupported, but
-// savepoint-copy exports a shard to a file, which every command of the command-line tool can read.
-// Encryption is also left to the database and its disks, because savepoint.Options.Encryption
-// applies only to files. Per-machine keys (Kind.Erasable) work as they do with a file.
+// WAL restores all shards to any point in time. DB.BackupFile returns ErrUnsupported, but the
+// command savepoint-copy exports a shard to a file, which savepoint's command-line tool can read
+// like any other database file. Encryption is also left to the database and its disks, because
+// savepoint.Options.Encryption applies only to files. Per-machine keys (Kind.Erasable) work as they
+// do with a file.
 //
 // # Vacuum
 //
-// The table state has a single row, which every write updates. Autovacuum keeps the table small as
-// long as no transaction stays open for hours. Check pg_stat_activity for such transactions.
+// The "state" table has a single row, which every write updates. Autovacuum keeps the table small
+// as long as no transaction stays open for hours. Check pg_stat_activity for such transactions.
 //
 // # Queries
 //
-// Queries by time use an index, whatever the order of the timestamps. Queries by actor or name scan
-// the records in position order, within the query's time range if it has one. If they are frequent
-// in a large shard, add an index, which the engine's statements will use:
+// Queries by time use an index, whatever the order of the timestamps. Queries by actor or event
+// name scan the records in position order, within the query's time range if it has one. If such
+// queries are frequent in a large shard, add an index, which the engine's statements will use:
 //
 //	CREATE INDEX CONCURRENTLY ON "eu-17".events (actor, pos);
 //
@@ -132,9 +143,9 @@
 // A shard created by an earlier release may lack two columns and two indexes. The next process to
 // open the shard for writing adds them in the background, over one extra connection. Only one shard
 // of a database is upgraded at a time. Writes continue, except for up to 100 ms in each attempt to
-// add a column. The indexes wait for older transactions, such as a running pg_dump. Until the
-// indexes exist, queries by time read all records and a follower's List reads all heads. Earlier
-// releases can still read and write the shard, even concurrently.
+// add a column. Creating the indexes has to wait for older transactions to end, such as a running
+// pg_dump. Until the indexes exist, queries by time read all records and a follower's List reads
+// all heads. Earlier releases can still read and write the shard, even concurrently.
 //
 // The upgrade needs the role that owns the tables. With any other role the shard works without the
 // indexes, and the engine logs a warning to slog.Default.

@@ -112,8 +112,8 @@ func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
 	return err
 }
 
-// SwapNote implements [engine.Engine]. It stores value under name only if the current value is old,
-// and reports whether it was.
+// SwapNote implements [engine.Engine]. It is a compare-and-swap: it stores value under name only if
+// the current value equals old, and reports whether it stored value.
 func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
 	return e.setNote(ctx, name, value, true, old)
 }
