@@ -232,7 +232,7 @@ func (s *salvage) nextIdentity() fileIdentity {
 			return id
 		}
 	}
-	s.opt.logger.Warn("the database's ID is lost, so its backups will not accept the salvaged file; use a new backup directory and path", "file", s.from)
+	s.opt.logger.Warn("the database's ID is lost, so its backups will not accept the salvaged file; choose a new target for continuous backup, and a new path for backup files", "file", s.from)
 	return id
 }
 

@@ -164,7 +164,7 @@ func refusal(err error) error {
 	}
 	switch {
 	case errors.Is(err, rpctypes.ErrNoSpace):
-		return fmt.Errorf("%w: %w: compact and defragment the cluster, disarm its alarm, or raise its --quota-backend-bytes", engine.ErrDiskFull, err)
+		return fmt.Errorf("%w: %w: compact and defragment the cluster or raise its --quota-backend-bytes, then run etcdctl alarm disarm", engine.ErrDiskFull, err)
 	case code == codes.PermissionDenied:
 		return fmt.Errorf("%w: the etcd user needs read and write permission for all keys that start with the shard's name: %w", fs.ErrPermission, err)
 	case errors.Is(err, rpctypes.ErrTooManyOps):
