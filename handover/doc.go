@@ -38,24 +38,31 @@
 // # Failures
 //
 // Several new processes may rehearse at the same time, so a rehearsal that hangs does not block
-// other deploys. The new processes take over one after another. However, a process that had to wait
-// for its turn fails if the process that is serving by then was started later.
+// other deploys. Only one of them takes over at a time. The others then try again, to take over
+// from the process that is now serving. On such a retry, a process does not replace one that was
+// started after it; its Serve returns [savepoint.ErrLocked] instead. For example, if A is started
+// before B but B takes over first, A fails and B keeps serving.
 //
 // If the new process fails after the old one has closed the file, the old process opens the file
 // again. The new process has Options.Timeout to begin serving. If it takes longer, it closes the
-// file and its Serve returns an error. A second after the timeout, the old process kills it.
+// file and its Serve returns an error. If the new process hangs instead, the old process kills it a
+// second after the timeout.
 //
 // Likewise, if the old process is unresponsive for Options.Timeout, the new process kills it and
-// serves. Once the old process has released the file, this limit is halved. If the old process dies
-// before it has written the extract, the new one serves without a rehearsal. Killing needs the
-// other process's PID, which is available on Linux, within one PID namespace, and on macOS.
+// serves. After the old process has closed the file, half of Options.Timeout without a response is
+// enough, so that the new process still has time to begin serving. To kill the other process,
+// either side needs its PID. The PID is available on macOS, and on Linux if both processes are in
+// the same PID namespace.
+//
+// If the old process dies before it has written the extract, the new one serves without a
+// rehearsal.
 //
 // The old release can still use the file after the new one has opened it and registered its kinds.
-// That ends with the first write under a newer version of a kind. The start function passed to
-// [Serve], or one of its goroutines, may make such a write. If the new process then fails before it
-// serves, the old process cannot continue, and its Serve returns [savepoint.ErrNewer]. In start,
-// therefore, first do everything that can fail, and only then begin timers and migrations. Once the
-// new process serves, the old one never takes the file back.
+// It can no longer do so once the new release has written under a newer version of a kind. The
+// start function passed to [Serve], or one of its goroutines, may make such a write. If the new
+// process then fails before it serves, the old process cannot continue, and its Serve returns
+// [savepoint.ErrNewer]. In start, therefore, first do everything that can fail, and only then begin
+// timers and migrations. Once the new process serves, the old one never takes the file back.
 //
 // A handover is not possible on Windows, or if the old process has no handover socket (see Protocol
 // below). In those cases you must stop the old process yourself. Serve waits until the file is
@@ -74,18 +81,26 @@
 // ID, by peer credentials on Linux, macOS and FreeBSD. Each message is a line of JSON with a
 // "type". Unknown fields and types are ignored. The first message carries the protocol version,
 // which is 1; a different version is answered with an error. The table lists the messages in order,
-// each with its sender and type:
+// each with its sender, its type and its meaning:
 //
-//	new: hello      with the version and Options.Timeout
-//	old: welcome    with Options.Addr and its start time, once no other handover is in progress
-//	new: extract    with a temporary directory next to the file
-//	old: extracted  the new process opens the extract read-only, registers and rehearses
-//	new: take       if its address differs, the new process is already listening
-//	old: accepted   with the listening socket; the old process prepares, drains and closes
-//	old: released   the new process opens the file, starts, and replaces the handover socket
-//	new: serving    the old process forwards requests and ends its streams
-//	old: connection with the descriptor of an idle connection; repeated
-//	old: finished   any time after released: its backup is complete, and the new process continues it
+//	new: hello       Carries the protocol version and Options.Timeout.
+//	old: welcome     Carries the old process's Options.Addr and start time. It is sent once no
+//	                 other handover is in progress.
+//	new: extract     Asks for the extract, and names a temporary directory for it next to the file.
+//	old: extracted   The extract is written. The new process opens it read-only, registers its
+//	                 kinds and rehearses.
+//	new: take        Asks for the database file. If both processes have the same address, it also
+//	                 asks for the listening socket. Otherwise the new process starts listening on
+//	                 its own address before it sends this message.
+//	old: accepted    Carries the listening socket, if "take" asked for it. The old process then
+//	                 waits for the running requests and closes the file.
+//	old: released    The file is closed. The new process opens it, calls register and start, and
+//	                 replaces the handover socket with its own.
+//	new: serving     The new process is serving. The old one forwards requests and ends its streams.
+//	old: connection  Carries the descriptor of an idle connection. One is sent for each connection.
+//	old: finished    The old process has finished shutting down its database. If continuous backup
+//	                 is enabled (savepoint.Options.Backup), the new process now takes it over.
+//	                 This message may arrive at any time after "released".
 //
 // The old process also sends "alive" as a heartbeat, ten times per Options.Timeout. Either side may
 // send "error" and disconnect. To forward a request, the old process connects to the handover

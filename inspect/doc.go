@@ -12,9 +12,9 @@
 //   - Machines: the most recently written machines, or a search by ID, phase, age and field values.
 //   - A game: its timeline, and the state after any move, with the changes that the move made. You
 //     can play the game back, compare two moves, search it, follow it live, and see it as a player
-//     does ([ViewOf]). Above 10,000 moves, a slider over the entire game selects the part that the
-//     timeline shows. If the latest state cannot be rebuilt, the inspector shows the cause and the
-//     last good move.
+//     does ([ViewOf]). If a game has more than 10,000 moves, the timeline shows only a part of
+//     them, which you select with a slider. If the latest state cannot be rebuilt, the inspector
+//     shows the cause and the last good move.
 //   - Records: the records of all machines, with the filters of [savepoint.Query].
 //   - Days: the number of records, and the time between them, for each UTC day. Counting stops
 //     after two seconds; the inspector then says so and offers to count everything.
@@ -50,7 +50,7 @@
 // The inspector uses only relative URLs, so it works under any host name and path prefix. Set
 // [Options.Allow], because the default admits local requests only. For actions over plain HTTP, the
 // proxy must forward the Host header with its port; otherwise the actions are rejected as
-// cross-site requests, with a message that names this setting. For nginx:
+// cross-site requests, with a message that explains how to configure the proxy. For nginx:
 //
 //	location /games/ {
 //		proxy_pass http://127.0.0.1:8080/; # The final slash strips the prefix.
@@ -83,9 +83,9 @@
 //	action    calls           the reason and the actor are stored in
 //	snapshot  Store.Snapshot  the snapshot, which is tagged "inspect" and so is not pruned
 //	fork      Store.Fork      the first record of the new machine
-//	revert    Store.Recover   the record with the earlier state
+//	revert    Store.Recover   the new record that restores the earlier state
 //	mark      Store.Mark      the mark
-//	rebuild   Store.Rebuild   the record with the new state, or a snapshot if it is unchanged
+//	rebuild   Store.Rebuild   a record with the rebuilt state, or a snapshot if the state is the same
 //	backup    DB.BackupFile   a text file next to the backup; old backups are not removed
 //
 // A revert is rejected if the game has continued since the preview. For a kind that keeps no
@@ -101,7 +101,8 @@
 //
 // The parameters "at" and "from" take a point in time, which is a record's seq or a time. A time
 // may be relative: 10m means ten minutes ago. The parameter "as" selects a player's view, and "n"
-// limits the number of results.
+// limits the number of results. The parameters "within" and "idle" take a duration, and select the
+// machines that have or have not been written to in that time, respectively.
 //
 // Long results come in pages. If a response has a value in "next", repeat the request with that
 // value as the parameter "next". If a response has "more" set to true, repeat the request with
@@ -111,7 +112,8 @@
 //
 //	./          the overview
 //	machines    kind, id (a prefix), phase, within, idle, where, n, next
-//	machine     kind, id, at, from, as, picture, bytes: a state, and its differences from another
+//	machine     kind, id, at, from, as, picture, bytes: the state at the point "at", and its
+//	            differences from the state at the point "from"
 //	states      kind, id, at, as, n, picture, bytes: up to 500 consecutive states
 //	timeline    kind, id, after or around: up to 10,000 records, as one array per field; for a
 //	            longer game, also its phase at even intervals
@@ -119,7 +121,8 @@
 //	quarantine  kind, id: a report on a machine that cannot be rebuilt, or {} for any other
 //	records     kind, id, event, actor, from and to (phases), origin, tag, correlation, since,
 //	            until, n, next; records over 8 KB are listed without their data
-//	download    the filters of records, and at: all matching records, as a file
+//	download    the same filters as "records": all matching records, as a file; with id, the
+//	            file also has the machine's state at the point "at"
 //	days        kind, since, until, all
 //	live        server-sent events for the overview
 //	follow      kind, id, after: server-sent events for a game; "reset" tells a client that

@@ -17,15 +17,17 @@ import (
 // reads; pool_max_conns limits the concurrent reads of each shard, and defaults to 4.
 //
 // The result is a *Shared if Options.Shared or Options.ReadOnly is set, and otherwise an *Owned. If
-// you pass it to savepoint.Open as Options.Engine, the database closes it; otherwise you must close
-// it.
+// you pass it to savepoint.Open as Options.Engine, savepoint.DB.Close closes it; otherwise you must
+// close it.
 //
 // If the url points to pgbouncer, it must be in session mode. Open checks this before it changes
 // anything.
 //
 // Errors match engine.ErrUnavailable, engine.ErrLocked (the message includes the owner's address),
-// engine.ErrForeign, engine.ErrNewer, fs.ErrPermission, or fs.ErrNotExist if a shard that is opened
-// read-only does not exist. ctx applies only to Open, not to the lifetime of the engine.
+// engine.ErrForeign, engine.ErrNewer or fs.ErrPermission. If Options.ReadOnly is set and the shard
+// does not exist, the error matches fs.ErrNotExist.
+//
+// ctx applies only to Open, not to the lifetime of the engine.
 func Open(ctx context.Context, url string, o Options) (engine.Engine, error) {
 	if err := o.complete(); err != nil {
 		return nil, fmt.Errorf("postgres: %w", err)

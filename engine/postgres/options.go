@@ -37,7 +37,7 @@ type Options struct {
 	//
 	// Timeout also limits how long Open waits for its first connection, including when the server
 	// has no free connections. If the URL's connect_timeout (5 seconds by default) is longer than
-	// Timeout, Open waits that long for a response instead.
+	// Timeout, Open waits up to connect_timeout for the server to respond.
 	Timeout time.Duration
 	// MaxStep is the maximum size of a step in bytes. All other writes wait while a large step is
 	// being sent. At most 256 MiB, default 64 MiB.
