@@ -103,7 +103,7 @@ func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
 	}
 	if addressInUse(err) {
 		path, _ := filepath.Abs(p.Path) // It fails only without a working directory.
-		err = fmt.Errorf("%w; no server has %s open, so the address is used by some other server: to take over from that server, use its Path (its database file) as Options.Path", err, cmp.Or(path, p.Path))
+		err = fmt.Errorf("%w; the server at that address is not using the database file %s: to take over from that server, use its Path (its database file) as Options.Path", err, cmp.Or(path, p.Path))
 	}
 	if err == nil {
 		err = p.resume(ctx, db)

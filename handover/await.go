@@ -81,7 +81,7 @@ func (p *peer) kill() error {
 				return nil
 			}
 		case <-timeout:
-			return fmt.Errorf("the other process is still connected to the handover socket %v after it was sent SIGKILL", p.timeout)
+			return fmt.Errorf("sent SIGKILL to the other process and waited %v, but it is still connected to the handover socket", p.timeout)
 		}
 	}
 }

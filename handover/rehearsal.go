@@ -75,7 +75,7 @@ func (p *process) extract(c *peer, dir string) error {
 			return c.send(message{Type: msgExtracted})
 		}
 		if o.ctx.Err() == nil {
-			return fmt.Errorf("write the extract (a copy of the active machines) for the new process's rehearsal: %w", err)
+			return fmt.Errorf("write the extract (a copy of the games in play) for the new process's rehearsal: %w", err)
 		}
 		_ = os.Remove(path) // Usually it does not exist.
 	}

@@ -114,7 +114,7 @@ func (e *Engine) upgrade(ctx context.Context) {
 		}
 		forbidden := codeOf(err) == codeForbidden
 		if forbidden {
-			err = fmt.Errorf("this role may not alter the shard's tables: open the shard with the role that owns its tables until the indexes have been added: %w", err)
+			err = fmt.Errorf("this role may not alter the shard's tables: to add the missing indexes, open the shard with the role that owns its tables, and keep it open until they are built: %w", err)
 		}
 		if forbidden || wait == time.Minute && !warned && !errors.Is(err, errUpgradeBusy) {
 			slog.Warn("postgres: cannot add missing indexes to the shard; no data is affected, but queries by time stay slow, and so does Store.List in processes that do not own the shard", "shard", e.shard.name, "error", err)
