@@ -17,7 +17,7 @@ func checkUser(from, to netip.AddrPort) error {
 		return fmt.Errorf("the operating system user who opened the connection is unknown (%w)", err)
 	}
 	if uid != 0 && int(uid) != os.Geteuid() {
-		return errors.New("the request comes from another user, such as a proxy")
+		return errors.New("the client, possibly a proxy, runs as a different operating system user than this server")
 	}
 	return nil
 }

@@ -205,7 +205,7 @@ func findNested(stack []string, number, own int) error {
 			if own--; own >= 0 {
 				continue
 			}
-			return fmt.Errorf("%w: %s was called from %s, which %s is running as a callback, so the call would deadlock: move the call out of the callback",
+			return fmt.Errorf("%w: %s was called from %s, a callback which %s is running; the call would deadlock, so move it out of the callback",
 				ErrNested, call, function, outermost(stack[i+1:]))
 		case strings.HasPrefix(name, module+"."):
 			if found = function != ""; !found {

@@ -471,7 +471,7 @@ func checkKeys(b []byte, i int) (end int, err error) {
 			kind := keyKindOf(b[i:])
 			kinds |= kind
 			if kind == noKey || kinds&textKey != 0 && kinds != textKey || kinds&(negativeKey|largeKey) == negativeKey|largeKey {
-				return i, fmt.Errorf("byte %d: a map in an any value must have only string keys or only int64 keys: %s", i, useDocumentKeys)
+				return i, fmt.Errorf("byte %d: a map in an any (interface{}) value must have only string keys or only int64 keys: %s", i, useDocumentKeys)
 			}
 			if i, err = checkKeys(b, i); err != nil {
 				return i, err

@@ -74,7 +74,7 @@ func (r *Reader) ReadHeader(names []string) error {
 		title := candidate{separator: best.separator}
 		if title.count(lines[n].text, nil); title.filled > 2 && title.filled >= best.filled {
 			r.Line = n + 1
-			return fmt.Errorf("it looks like data, but the header is on line %d, further down: move this line below the header, or remove it", best.line)
+			return fmt.Errorf("it looks like data, but the header is on line %d: move the data below the header, or remove the data", best.line)
 		} else if title.filled > 0 {
 			r.Titles++
 		}

@@ -102,7 +102,7 @@ func (e *encoder) failOverlap(n, other *node) {
 func (e *encoder) checkContainers() {
 	for _, n := range e.nodes.list {
 		if n.within != nil && n.within.shared && !n.within.visited {
-			e.fail(n.home, errors.New("points to a field or element inside an outer value, which the game reaches only through such inner pointers: keep a pointer to the outer value in the game too"))
+			e.fail(n.home, errors.New("is an inner pointer (such as &v.Field or &v[i]) into a value v that the game reaches only through such inner pointers: keep a pointer to v itself in the game too"))
 		}
 	}
 }

@@ -83,7 +83,7 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 	e.scan()
 	if e.findAliases() {
 		if e.root.within != nil {
-			e.fail(e.root.within.home, errors.New("refers to memory that contains the game itself: add the value that contains the game to Kind.External, or list the field in Kind.Skip"))
+			e.fail(e.root.within.home, errors.New("refers to an outer value that has the game itself as a field or element: add the outer value to Kind.External, or list the field in Kind.Skip"))
 		}
 		e.scan() // Choose the homes again, because an inner node is only a reference and cannot hold one.
 		e.checkContainers()
@@ -161,11 +161,11 @@ func (e *encoder) failLimit(b []byte, a address, depth int) {
 }
 
 func (e *encoder) failTooDeep(a address) {
-	e.fail(a, fmt.Errorf("%w: values are nested too deeply without a pointer, slice or map between them; where an interface holds a nested value, store a pointer to the value instead", ErrTooLarge))
+	e.fail(a, fmt.Errorf("%w: too many levels of values are nested directly, rather than through pointers, slices or maps; if an interface holds one of these values, make it hold a pointer to the value instead", ErrTooLarge))
 }
 
 func (e *encoder) failLeaf(a address, p *plan, err error) {
-	e.fail(a, fmt.Errorf("is a %v that could not be loaded again: %w; to store it field by field, list %q in Kind.Packages, or omit it with Kind.Skip", p.typ, err, p.typ.PkgPath()))
+	e.fail(a, fmt.Errorf("is a %v that could not be loaded again if it were saved: %w; to store it field by field, list %q in Kind.Packages, or omit it with Kind.Skip", p.typ, err, p.typ.PkgPath()))
 }
 
 // value appends the encoding of the value at a. depth is the number of enclosing maps and arrays.
@@ -450,7 +450,7 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case (ct == nil || ct.plan.external) && isReference(v) && e.externalName(v.Type(), addressOf(v)) != "":
 		return e.appendExternal(b, e.externalName(v.Type(), addressOf(v)))
 	case ct == nil && v.Type() == reflect.PointerTo(e.Codec.root.typ):
-		e.fail(a, errors.New("holds a game, so the path probably leads through a server that holds all games, and saving one game must not store the others: name the pointer to the server in Kind.External, or list the field that holds that pointer in Kind.Skip"))
+		e.fail(a, errors.New("holds a game, so the path probably leads through a server from the game being saved to other games, which must be saved separately: name the pointer to the server in Kind.External, or list the field that holds that pointer in Kind.Skip"))
 	case ct == nil:
 		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, or list the field in Kind.Skip", v.Type()))
 	case ct.builtin && ct.name == "bool":

@@ -48,7 +48,7 @@ func (e *encoder) scanNode(n *node) {
 	switch n.len {
 	case pointerNode:
 		if n.plan.games != "" { // Register accepted the type only because some of its values are external.
-			e.fail(n.home, fmt.Errorf("leads to %s, which holds other games that would be stored with this one: name this value in Kind.External too, like the other values of its type", n.plan.games))
+			e.fail(n.home, fmt.Errorf("leads to %s, which holds other games that would be stored with this one: name this value in Kind.External too (so far, Kind.External names only other values of its type)", n.plan.games))
 		}
 		e.count(1, n.home)
 		e.scanValue(n.plan, n.at, nil, 0)

@@ -193,10 +193,10 @@ func (j *joining) check(ctx context.Context) error {
 		return err
 	}
 	if !j.file.Chosen.After(left.Time) {
-		return fmt.Errorf("%w, up to %v: to get those changes, move the file aside and restart the server, which then restores the backup; "+
-			"to continue without those changes, copy the file with `savepoint backup` and replace the file with the copy, which the server accepts as a deliberate rollback", backup.ErrStale, left.Text)
+		return fmt.Errorf("%w (the backup's latest restore point is %v): to get the missing changes, move the file aside and restart the server, which then restores the backup; "+
+			"to continue without them, copy the file with `savepoint backup` and replace the file with the copy; the server treats such a copy as a deliberate rollback", backup.ErrStale, left.Text)
 	}
-	j.log.Warn("this file replaces the history in the backup: the backup has changes that this file lacks, and future restores will omit those changes; until they are pruned, you can get them back with `savepoint restore -generation`, using the generation that is logged here as replaced",
+	j.log.Warn("this file replaces the history in the backup: the backup has changes that this file lacks, and future restores will omit those changes; to get them back before they are pruned, run `savepoint restore -generation` with the generation in this log entry's `replaced` attribute",
 		"file", j.path, "replaced", left.Text)
 	return nil
 }

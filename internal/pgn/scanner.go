@@ -159,7 +159,7 @@ func (s *scanner) until(last byte, line int) (string, error) {
 		}
 		if last == '}' && err == nil && b == '{' {
 			if move := moveIn(text[seen:]); move != "" {
-				return "", fmt.Errorf("a comment is missing its closing }: it contains the move %s and another {", move)
+				return "", fmt.Errorf("a comment is missing its closing }: it contains the move %s and another {, which probably starts the next comment", move)
 			}
 			seen = len(text)
 		}
