@@ -117,9 +117,10 @@ func (c *checker) advice() string {
 //
 // You can continue the loop after an error for a single machine.
 //
-// If Rules.Version differs from the latest stored version of the kind, Check also looks for fields
-// that may have been renamed. Its last value is then an error if a field in Rules.Optional occurred
-// in none of the states.
+// If Rules.Version differs from the latest stored version of the kind, a field may have been
+// renamed. The rules about a renamed optional field (see Rules.Optional) would then pass without
+// testing anything. So if the versions differ and an optional field occurs in none of the states,
+// Check ends by yielding an error.
 func (r *Rules) Check(ctx context.Context, db *savepoint.DB, o savepoint.ListOptions) iter.Seq2[Violation, error] {
 	return func(yield func(Violation, error) bool) {
 		c, err := r.compile()
@@ -177,13 +178,13 @@ func (c *checking) machine(ctx context.Context, id string) bool {
 	return true
 }
 
-// Validator returns a function to assign to k.Validate. The function calls the existing k.Validate,
-// and then rejects a state that breaks a rule. The function sees a single state, so rules about the
-// event or the previous state do not apply.
+// Validator returns a validation function to assign to k.Validate. The returned function first
+// calls the existing k.Validate, and then rejects a state that breaks a rule. It sees only one
+// state at a time, so it skips the rules about the event or the previous state.
 //
-// The error of a rejected write names the rule and the values that break it, and is meant for the
-// log. That error is a [savepoint.RefusedError]. Its Why field contains neither the rule nor the
-// values, and is safe to send to a player.
+// A rejected write fails with a [savepoint.RefusedError]. The error's message names the rule and
+// the values that break it, and is meant for your log. The error's Why field contains neither the
+// rule nor the values, and is safe to send to a player.
 //
 // The database also calls k.Validate when it rebuilds a stored machine. A stored machine that
 // breaks a rule can therefore no longer be loaded, so run [Rules.Check] first.

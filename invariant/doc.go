@@ -16,9 +16,9 @@
 // value that the rule constrains. It has one of these forms:
 //
 //	`Players.*.Score`               fields by their stored names; * is each element of a list or map
-//	the length of `Players.*.Hand`  of each list or map
-//	the sum of `Players.*.Points`   of each list or map
-//	the total of `Players.*.Bet`    of all of them together
+//	the length of `Players.*.Hand`  one number for each player: the length of that player's Hand
+//	the sum of `Players.*.Points`   one number for each player: the sum of that player's Points list
+//	the total of `Players.*.Bet`    a single number: the Bets of all players, added up
 //	the keys of `Players`
 //	the phase
 //
@@ -34,6 +34,9 @@
 //	`Deck.*` and `Hands.*.*` hold 4 of 'ace' and at most 2 of 'joker'
 //	`Deck.*` and `Hands.*.*` hold no value twice
 //
+// The last two sentences count values across all of their subjects. For example, the deck and the
+// hands together contain exactly 4 aces.
+//
 // These sentences compare a state with the previous one:
 //
 //	`Name` never changes
@@ -46,6 +49,9 @@
 //	`Log` grows only at the end
 //	`Deck` gains no element
 //	`Pot` and `Chips.*` keep their total
+//
+// Here 'scored' is an event, and 'scoring' is the phase of the previous state. "Changes in 1 place"
+// means that exactly one of the subject's values differs from the previous state.
 //
 // A sentence may have several subjects. It may also begin with a condition, which limits the rule
 // to certain phases ("in"), events ("with") or previous phases ("coming from"):

@@ -45,11 +45,12 @@ type Rule struct {
 	// any subject.
 	Machines int   `json:"machines"`
 	States   int64 `json:"states"`
-	// Nearest describes an example state that helps you judge the rule. For a rule with a
-	// condition, such as "in 'turn'", it is a state that does not meet the condition and would
-	// otherwise break the rule. Learn picks the state that would break it by the smallest amount.
-	// If there is no such state, Nearest is a state with a value at the limit of the rule's range.
-	// If there is neither, Nearest is empty.
+	// Nearest describes an example state that helps you judge the rule. Learn uses the first of
+	// these that exists, and otherwise leaves Nearest empty:
+	//   - A state that shows why the rule needs its condition. For a rule that begins with "in
+	//     'turn'", this is a state in another phase, for which the rest of the rule is false. Of
+	//     all such states, Learn picks the one that comes closest to satisfying the rule.
+	//   - A state with a value at the limit of the rule's range.
 	Nearest string `json:"nearest,omitempty"`
 }
 

@@ -11,9 +11,12 @@
 //	}
 //	t.broadcast()
 //
-// If your rules send messages in the middle of a move, wrap the sends in [Store.Send] instead. At
-// startup, [Store.Active] loads the games that are in play; [Open] does all of the startup in one
-// call. docs/ADOPTING.md is a guide.
+// If your rules send messages to players in the middle of a move, call [Store.Send] for each
+// message instead of calling Save. Send saves the game once the move has released the game's lock,
+// and only then sends the message.
+//
+// At startup, [Store.Active] loads the games that are in play. [Open] opens the database, registers
+// the kind and loads those games in one call. docs/ADOPTING.md is a guide.
 //
 // Each save stores a patch with the fields that changed, and nothing if none did. Loading applies
 // patches and runs none of your rules. Your rules may therefore use clocks and random numbers, and

@@ -37,9 +37,11 @@ type Kind[T any] struct {
 	// module is stored through its encoding methods, or by its fields if they are all exported.
 	Packages []string
 	// Attach sets the skipped fields of a game that has just been loaded: it creates channels, for
-	// example, or looks up connections. Attach should not start goroutines, because it can run many
-	// times for one game: it also runs for past states, and after Reload and Revert. In those last
-	// two cases, some of the skipped fields are still set.
+	// example, or looks up connections.
+	//
+	// Attach can run many times for one game, so it should not start goroutines. It also runs on
+	// copies of past states, and after Store.Reload and Store.Revert. Those two methods update a
+	// game that is already in memory, so Attach may find skipped fields that are already set.
 	Attach func(id string, game *T)
 
 	// Phase returns the phase of a game. Phase, Labels and Deadline must depend only on the stored
@@ -49,8 +51,9 @@ type Kind[T any] struct {
 	// phase fails with savepoint.ErrIllegal. A game may start in any phase. Nil allows every
 	// change.
 	//
-	// Store.Send may combine several moves in one save. While it has messages waiting, a save may
-	// therefore change to any phase that a series of legal changes can reach.
+	// The check is looser while messages that were passed to Store.Send are waiting for a save,
+	// because that save may cover several moves. The game may then change to any phase that a
+	// series of legal changes can reach.
 	Legal map[string][]string
 	// Final lists the phases in which a game is finished. Store.Active omits such games.
 	Final []string
@@ -58,14 +61,18 @@ type Kind[T any] struct {
 	// these labels. See savepoint.Kind.Labels.
 	Labels func(*T) []string
 	// Deadline returns the time at which a game's timer expires, or the zero time if the game has
-	// no timer. At that time, Store.RunTimers calls the expire function that you passed to it. The
-	// result is stored with the game, so do not add DB.Downtime to it. Store.RunTimers explains how
-	// to allow for the time that the server was down.
+	// no timer. At that time, Store.RunTimers calls the expire function that you passed to it.
+	//
+	// Do not add DB.Downtime to the result. The deadline is computed when the game is saved and is
+	// stored with it, so it would not include a later outage. Store.RunTimers explains how to allow
+	// for the time that the server was down.
 	Deadline func(*T) time.Time
 	// Resume adjusts the deadlines in a game when Store.Revert, a recovery or a fork restores an
-	// earlier state. Add paused to each deadline, so that the players get the time that they had
-	// left; see Resume in [savepoint.Kind]. The game argument is a copy of the stored fields, on
-	// which Attach has not been called.
+	// earlier state. Add paused to each deadline, so that the players get back the time that they
+	// had left. For example, if a move is undone a minute after it was made, paused is one minute;
+	// see Resume in [savepoint.Kind] for details.
+	//
+	// The game argument is a copy of the stored fields, on which Attach has not been called.
 	Resume func(game *T, paused time.Duration)
 
 	// Version is the version of T. The default is 1.0.0. Adding a field needs no new version.

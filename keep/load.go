@@ -54,9 +54,11 @@ func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], er
 // Watch yields a new copy of a game now, and again after each change has become durable. If the
 // caller's loop is slow, Watch skips states, but never the latest.
 //
-// Only durable states are yielded. Under savepoint.SnapshotOnly, watching a game therefore makes
-// the database store the writes of [Store.Go] without waiting for the snapshot interval. The errors
-// are the same as for [view.View.Watch].
+// Only durable states are yielded. Under savepoint.SnapshotOnly, the writes of [Store.Go] normally
+// stay in memory until the snapshot interval ends. While a game is watched, the database stores
+// them without that delay, so that Watch can yield them.
+//
+// The errors are the same as for [view.View.Watch].
 func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.State[*T], error] {
 	return func(yield func(savepoint.State[*T], error) bool) {
 		for doc, err := range s.watcher.Watch(ctx, id, "") {
@@ -100,9 +102,9 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 // save, and [savepoint.BeforeUndo] to redo it. Hold the game's lock during the call. The undone
 // saves stay in the history; see [savepoint.Machine.RevertTo]. The first save cannot be undone.
 //
-// A state that an older version of the kind saved has to be migrated. In that case Revert may
+// If an older version of the kind saved the state at p, Revert migrates that state. It may then
 // replace structs such as your players with new ones, instead of updating them in place.
-// Kind.Attach must then set their skipped fields, such as connections, again.
+// Kind.Attach must set the skipped fields of the new structs, such as their connections.
 //
 // Revert undoes saves, not moves: [Store.Send] may store several moves in one save, or may not have
 // saved the latest move yet. To undo single moves, call Save after each.

@@ -12,10 +12,12 @@ import (
 // database at path, registers the kind, and returns the games in play (see [Store.Active]) in a map
 // keyed by ID.
 //
-// The database has Options.Admin set, so that the savepoint command can read it while the server
-// runs, and takes its other settings from the environment; see [savepoint.FromEnv]. Every save is
-// durable, so the database need not be closed. To get the database, call Machines().DB() on the
-// Store. For other options or several kinds, use [savepoint.Open] and [Register].
+// Open sets Options.Admin, so that the savepoint command can read the database while the server
+// runs. It takes the other settings from the environment; see [savepoint.FromEnv]. For other
+// options or several kinds, use [savepoint.Open] and [Register].
+//
+// Every save is durable, so the database need not be closed. To get the database, call
+// Machines().DB() on the Store.
 //
 // A game whose stored data is corrupt, or whose encryption key is missing, is logged and omitted.
 // If a game cannot be loaded because of your code, such as a failing migration, Open fails instead.

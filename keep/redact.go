@@ -20,10 +20,13 @@ import (
 // If the game is in memory, hold its lock during the call and [Store.Reload] it afterwards.
 // Otherwise its next save stores the removed data again. Kind.Attach is not called for the copies.
 //
-// The log of a fork, or of a compacted game, starts with a state that cannot be rewritten. If fn
-// would change that state, Redact fails with savepoint.ErrCompacted. Archived records are not
-// passed to fn; call Unarchive first to rewrite them too. The other errors and limits are the same
-// as for savepoint.Store.Redact.
+// The log of a fork, or of a compacted game, starts with a snapshot that cannot be rewritten. If fn
+// would change the state in that snapshot, Redact fails with savepoint.ErrCompacted.
+//
+// Records that compaction has moved to an archive are not passed to fn. To rewrite them too, first
+// copy them back into the log with Machines().Unarchive.
+//
+// The other errors and limits are the same as for savepoint.Store.Redact.
 func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta *savepoint.Meta) error) error {
 	state, base, err := bridge.Of(s.machines.DB()).LogStart(ctx, s.typ.Name, id)
 	if err != nil {

@@ -12,11 +12,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// Send saves a game as soon as lock is free, and calls send once the save is durable. Send returns
-// immediately. Call it from the function that sends messages to your players, and do the actual
-// sending in send. That way, no player sees a move that a crash could lose. And because the save
-// waits for the lock, it never stores half a move, even if your rules call Send in the middle of
-// the move.
+// Send delays a message to your players until the game has been saved, so that no player sees a
+// move that a crash could lose. Call it wherever you would send a message, and pass a function that
+// does the actual sending as send.
+//
+// Send returns immediately. In the background, the Store saves the game as soon as lock is free,
+// and calls send once the save is durable. Because the save waits for the lock, it never stores
+// half a move, even if your rules call Send in the middle of the move.
 //
 // lock is the lock that guards the game. You may call Send with or without holding it. The Store
 // takes the lock to read the game and to call send, so send must not take it. The Store does not
@@ -30,10 +32,11 @@ import (
 // function is still running.
 //
 // If a save fails, the error is logged, the send functions keep waiting, and the save is retried.
-// Waiting functions are discarded by Reload and Revert, and when the database has stopped or is
-// closed. At most 65,536 can wait for one game; any more are discarded. Send does not save a game
-// that has been deleted, even if a new game has taken its ID. The deleted game's send functions are
-// still called.
+// Waiting functions are discarded by Reload and Revert, and when the database is closed or has
+// stopped accepting writes. At most 65,536 can wait for one game; any more are discarded.
+//
+// If the game has been deleted from the database, Send saves nothing, but send is still called.
+// Send therefore neither recreates a deleted game nor overwrites a new game that has the same ID.
 //
 // On a nil Store, Send calls send immediately, so that the tests of your rules need no database.
 func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {

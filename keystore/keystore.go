@@ -19,12 +19,15 @@
 // mirrored snapshots as the original. What Purge does with this shared data depends on where the
 // copy is opened:
 //   - A copy with the original's host name and path is assumed to replace the original, as a
-//     restored backup does, so Purge deletes the shared data. The same is true of a file on any
-//     host that has taken over the original's continuous backup (the lease at Options.Backup.URL).
-//   - In a copy anywhere else, Purge keeps the shared data, and returns an error that lists what it
-//     kept. If no other database needs that data, set OUTSIDE_ONLY_USER=true and purge again.
+//     restored backup does, so Purge deletes the shared data.
+//   - A copy on any host also replaces the original if it has taken over the original's continuous
+//     backup, that is, if it holds the lease on the backup at Options.Backup.URL. Purge then
+//     deletes the shared data too.
+//   - In any other copy, Purge keeps the shared data, and returns an error that lists what it kept.
+//     If no other database needs that data, declare this with Options.OnlyUser
+//     (OUTSIDE_ONLY_USER=true in the environment), and purge again.
 //
-// Purge also keeps the data of machines stored by savepoint 0.1.0 unless OUTSIDE_ONLY_USER is set,
+// Purge also keeps the data of machines stored by savepoint 0.1.0 unless Options.OnlyUser is set,
 // because that version did not record which database the data belongs to.
 //
 // A copy can be mistaken for the original while the original is still in use. This happens to a
