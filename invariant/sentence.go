@@ -180,7 +180,7 @@ func parseSentence(ts *terms, text string) ([]*claim, error) {
 			one := c
 			one.terms = append([]*term{t}, c.terms...)
 			if p.err == nil && c.form == formEqual && !pairable(t, c.terms[0]) {
-				return nil, fmt.Errorf("%s must be one number, or its path must go through the same * as the path of %s, so that their values can be compared in pairs (like `Players.*.Bet` and `Players.*.Chips`)", c.terms[0], t)
+				return nil, fmt.Errorf("%s has several values that cannot be paired with the values of %s: compare with a single number, or use two paths that go through the same *, such as `Players.*.Bet` and `Players.*.Chips`", c.terms[0], t)
 			}
 			claims = append(claims, &one)
 		}
