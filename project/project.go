@@ -53,8 +53,8 @@ type Options struct {
 	//     writes. Once per Run, Aside receives a record with only Kind set. The error matches
 	//     [savepoint.ErrUnsupported].
 	//   - The file was restored from a backup, or records were imported into it, and Resume is not
-	//     set. Aside receives an empty record. The error is a [*savepoint.HistoryError], and Run
-	//     continues after the position in its Common field.
+	//     set. Aside receives an empty record. The error is a [*savepoint.HistoryError]. Its Common
+	//     field is the position after which Run continues.
 	//
 	// If Aside is nil, Run skips nothing: it stops and returns the error. In three cases, however,
 	// Run only reports the problem in the log and in DB.Health, and continues:
@@ -73,8 +73,9 @@ type Options struct {
 	// the last position that is still valid. Undo the results that came from later records, store
 	// Common as your position, and call Run again.
 	//
-	// If Resume is nil, Run uses the position that it saved in the database. It then reports a
-	// restore or an import only if savepoint has a record of it.
+	// If Resume is nil, Run uses the position that it saved in the database. Run then notices only
+	// an import, or a restore from one of savepoint's own backups. It does not notice a file that
+	// another program has copied back, or a restored PostgreSQL or etcd.
 	Resume func(context.Context) (position string, err error)
 	// Logger receives warnings about failures, waits and skipped records. Default slog.Default().
 	Logger *slog.Logger
@@ -101,19 +102,20 @@ const maxBatch = 100_000
 // other error as transient. ErrClosed, ErrStopped and a HistoryError end Run without skipping the
 // record.
 //
-// fn receives each event as the Go type that its kind has registered. Run waits for a kind that is
-// not registered yet. If the application has registered no kind at all after 5 seconds, fn receives
-// events as generic values instead, such as maps and slices. An undo arrives as a
-// [*savepoint.Replaced] event with the restored state.
+// fn receives each event as the Go type that its kind has registered. If a record's kind is not
+// registered yet, Run waits up to 30 seconds for it. As an exception, if Options.Kinds is empty and
+// no kind at all is registered after 5 seconds, Run stops waiting and passes events to fn as
+// generic values, such as maps and slices. An undo arrives as a [*savepoint.Replaced] event with
+// the restored state.
 //
 // If several processes share the database (savepoint.Options.Shared), only one at a time runs the
 // projection with a given name, and the others wait. A waiting process takes over as soon as the
 // active Run returns, or 10 seconds after the active process crashes. The context of fn is canceled
 // if its process loses the right to run the projection.
 //
-// A retention policy keeps records that the projection has not read yet, but waits no longer than
-// savepoint.Options.RetainUnread. DB.Stats and DB.Health report a projection that lags, is stuck or
-// has stopped.
+// A retention policy postpones the removal of records that the projection has not read yet, for at
+// most savepoint.Options.RetainUnread. DB.Stats and DB.Health report a projection that lags, is
+// stuck or has stopped.
 func Run(ctx context.Context, db *savepoint.DB, name string, fn func(context.Context, []savepoint.AnyRecord) error, o *Options) error {
 	return fmt.Errorf("project %.60q: %w", name, start(ctx, db, name, fn, o))
 }

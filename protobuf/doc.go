@@ -25,13 +25,15 @@
 //
 // Loading identifies fields and enum values by their numbers, not their names. You can add fields
 // and enum values, rename them, make a field repeated, and change its type between string and bytes
-// or among integers and enums, as long as the stored values fit. If a field was stored as an
-// unknown field and you later declare it in the .proto file, it is loaded as a normal field.
+// or among integers and enums, as long as the stored values fit. A stored message may have unknown
+// fields, which the .proto file did not declare at the time. Once you declare such a field, it is
+// loaded as a normal field.
 //
 // If a stored message has a value for a field that you have removed, loading fails with an error
 // that names the field. Reserving the field's number does not prevent this. Either keep the field
-// and mark it as deprecated, or raise Kind.Version and delete the stored field in a migration. A
-// migration may write a field or enum value by its name alone, as in "rank" or "HEARTS".
+// and mark it as deprecated, or raise Kind.Version and delete the stored field in a migration. When
+// a migration sets a field or an enum value, it may omit the number: "rank" instead of "rank#1", or
+// "HEARTS" instead of "HEARTS#1".
 //
 // You also need a migration if you rename or move the Go type of a message that a state or event
 // refers to directly. That migration does not have to change the stored data.

@@ -21,10 +21,10 @@ type ContinuousStats struct {
 	Copy         time.Time // the latest full copy holds the database as of this time
 	Error        string    // why changes cannot be stored now; "" if they can
 	CopyError    string    // why the last full copy failed; "" if it succeeded
-	// Checked is the latest time at which the backup was confirmed to be complete. Storing a full
-	// copy of the database confirms this. When no new copy is needed yet, the uploaded log of
-	// changes is read back and checked instead. Checked is zero until the first confirmation after
-	// Open.
+	// Checked is the latest time at which the backup was confirmed to be complete. It advances when
+	// a full copy of the database is stored. Between full copies, it also advances when a periodic
+	// check has read back the uploaded changes and found them intact. Checked is zero until the
+	// first confirmation after Open.
 	Checked time.Time
 	// Lease is the state of the backup's lease, a lock that lets only one server at a time write to
 	// the backup. Only a backup that is configured with a URL has a lease. The values are:

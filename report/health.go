@@ -10,9 +10,10 @@ import (
 type Health struct {
 	Status  HealthStatus
 	Reasons []HealthReason // worst first; empty if Status is Good
-	// Window is the length of the period over which rates and latencies were measured. The period
-	// starts at an earlier call of DB.Health that was at least a minute ago, or at Open if there is
-	// no such call.
+	// Window is the length of the period over which rates and latencies were measured. DB.Health
+	// saves its counters at most once a minute, when it is called. The period runs from the latest
+	// saved counters that are at least a minute old until now. If there are none, it starts at
+	// Open.
 	Window time.Duration
 	// DiskFull and QueueFull estimate the time until the disk and the write queue are full, at the
 	// current rate. They are 0 if usage is not growing.

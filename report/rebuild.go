@@ -14,5 +14,5 @@ type Rebuild struct {
 	Differences []string
 	Rebuilt     uint64        // seq of the record that stores the new state; 0 if none
 	Snapshots   int           // snapshots removed
-	Took        time.Duration // how long the replay took, without the write
+	Took        time.Duration // how long the replay took, excluding the time to store its result
 }

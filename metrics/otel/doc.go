@@ -6,8 +6,8 @@
 // described there work whether the metrics reach Prometheus through OTLP or through an exporter.
 // Each metric has a "database" attribute with the path of the database. If several databases have
 // the same path, as in-memory ones do, the second gets the suffix #2, and so on; see
-// [metrics.LabelsOf]. To keep these numbers consistent, pass all such databases in one call to
-// Register, and in the same order in one call to NewProducer.
+// [metrics.LabelsOf]. For a database to have the same suffix in all its metrics, pass all such
+// databases in one call to Register, and in the same order in one call to NewProducer.
 //
 // The histograms need a producer because OpenTelemetry has no instrument for a histogram that is
 // already aggregated. A span records the operation, kind, ID, seq and events of its write, and the
