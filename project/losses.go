@@ -48,7 +48,7 @@ func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) er
 		return err
 	}
 	removed := removal{max(base, first.Seq), head.(savepoint.Head).Pos}
-	why := fmt.Errorf("%w: the machine's records up to %d were removed before the projection had read them all; "+
+	why := fmt.Errorf("%w: the machine's records up to seq %d were removed before the projection had read them all; "+
 		"to accept the loss, return nil from Options.Aside; to restore archived records with Store.Unarchive, see docs/PROJECTIONS.md", savepoint.ErrCompacted, removed.lastSeq)
 	if err := r.setAside(ctx, first, why); err != nil {
 		return err

@@ -36,7 +36,7 @@ func (e *encoder) message(m protoreflect.Message, depth int) (_ any, err error) 
 	m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		key := fieldKey(fd)
 		if fd.IsExtension() && fieldByNumber(m.Descriptor(), fd.Number()) == nil {
-			err = errors.New("the extension is not registered, so it could not be loaded: add it to protoregistry.GlobalTypes")
+			err = errors.New("the extension is not registered, so the message could not be loaded once stored: add the extension to protoregistry.GlobalTypes")
 		} else {
 			doc[key], err = e.field(fd, v, depth+1)
 		}
