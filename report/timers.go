@@ -19,8 +19,8 @@ type TimerStats struct {
 
 	// Overdue is how late the most overdue timer is, among the timers that have not fired yet.
 	Overdue time.Duration
-	// Ahead detects a clock that has been set back. The last write of a machine with a timer then
-	// appears to be in the future, and the timer fires that much too late. Ahead is the largest
-	// such difference from the current time. It is 0 unless the difference exceeds a minute.
+	// Ahead is how far in the future the latest write to a machine with a timer appears to be. A
+	// write appears to be in the future if the clock has since been set back, and the machine's
+	// timer then fires late. Values of a minute or less are reported as 0.
 	Ahead time.Duration
 }

@@ -5,11 +5,13 @@ import "time"
 // Write describes a write to one machine, as passed to hooks.
 type Write struct {
 	Kind, ID string
-	Op       string  // "append", "update", "save" and others
-	Seq      uint64  // the machine's seq after the write, or before it if it was rejected; 0 after a Purge
-	Events   []Event // the records that the write adds
-	Took     time.Duration
-	Ended    time.Time // when the write became durable or failed
+	Op       string // "append", "update", "save" and others
+	// Seq is the machine's seq after the write. A rejected write leaves the seq unchanged. After a
+	// Purge, Seq is 0.
+	Seq    uint64
+	Events []Event // the records that the write adds
+	Took   time.Duration
+	Ended  time.Time // when the write became durable or failed
 	// Err is why the write was rejected or not stored, or nil if the write is durable. It matches
 	// savepoint.ErrInDoubt if the outcome is unknown.
 	Err error

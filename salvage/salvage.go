@@ -15,9 +15,12 @@
 // savepoint treats it as a copy, which does not own the original's data in the archive, mirrors and
 // key store. Purge, for example, would then not delete that data.
 //
-// Backups continue with the new file, but earlier backups remain available.
-// The continuous backup keeps its last state from before the salvage for 30 days, and DB.BackupFile
-// keeps the previous backup under another name.
+// Backups continue with the new file. Backups from before the salvage may contain data that the new
+// file has lost, so they are protected:
+//
+//   - The continuous backup keeps the last state that it stored before the salvage for 30 days.
+//   - If DB.BackupFile would overwrite a backup from before the salvage, it keeps that backup under
+//     another name.
 package salvage
 
 import (
@@ -50,9 +53,10 @@ type Options struct {
 	// that matches savepoint.ErrKey. Default none.
 	Encryption encryption.Keys
 	// KeyStore supplies the per-machine encryption keys of kinds that set savepoint.Kind.Erasable.
-	// Without these keys, File copies the encrypted data of such machines unchanged. The report
-	// still lists their lost records. To turn those records into a gap in the log, call
-	// Store.Recover with RecoverOptions.Partial on the new database. Default none.
+	// Without these keys, File copies the encrypted data of such machines unchanged. If one of
+	// these machines has lost records, the report still lists them, but File does not repair the
+	// machine's log. Call Store.Recover with RecoverOptions.Partial on the new database to mark the
+	// lost records as a gap in the log. Default none.
 	KeyStore keystore.Store
 	// Progress is called periodically, from a single goroutine, with the amount of work done and
 	// the total. Each byte of the corrupt file counts twice: once when it is read, and once when
@@ -68,10 +72,10 @@ type Options struct {
 // done, no file is created at to. The directory needs free space for three times the size of the
 // corrupt file.
 //
-// If File finds the latest transaction of the corrupt file, it sets Report.Tree, and deleted data
-// stays deleted: neither purged machines nor records that were removed from a log reappear.
-// Otherwise a recently purged machine may reappear. Nothing is invented: a record is kept only if
-// its bytes are exactly those that were written.
+// File sets Report.Tree if it finds bbolt's tree of pages for the latest transaction. That tree
+// shows which values are current, so purged machines and records that were removed from a log do
+// not reappear. Without the tree, a recently purged machine may reappear. In either case, a record
+// is kept only if its bytes are exactly those that were written.
 //
 // A machine may have lost records in the middle of its log. If a later snapshot survives, the
 // machine keeps its latest state, and the lost records become a gap in its history. If none
@@ -79,8 +83,8 @@ type Options struct {
 // set to false. Call Store.Recover with RecoverOptions.Partial to roll such a machine back to its
 // last state before the loss, or DB.RecoverAll with Partial to roll back all such machines.
 //
-// File uses at most about 300 MB of memory for a file of any size, plus 150 bytes for each stored
-// value of the largest machine. The report is never nil.
+// File uses at most about 300 MB of memory, plus 150 bytes for each stored value of the largest
+// machine. The report is never nil.
 func File(ctx context.Context, from, to string, o *Options) (*Report, error) {
 	if from == "" || to == "" {
 		return &Report{}, errors.New("savepoint: salvage: a path is empty: specify both the corrupt file and the new file")

@@ -37,12 +37,14 @@ type View[S, V any] struct {
 // parameter. Package view has no list of players, so see must handle unknown viewers. A map lookup
 // such as state.Hands[viewer], for example, returns an empty hand for them.
 //
-// Calls of see run concurrently. see must not modify the state, and must not retain references to
-// it outside of its result. A sample of the calls is checked for modifications, which are reported
-// in the log, Stats.Mutations and DB.Health. A modification never reaches the stored state.
+// The function see must not modify the state. Its result may share memory with the state, but see
+// must keep no other reference to the state after it returns. A sample of the calls is checked for
+// modifications, which are reported in the log, Stats.Mutations and DB.Health. A modification never
+// reaches the stored state.
 //
-// The result of see may share memory with the state. Do not modify the result either, because
-// several watchers may receive it. If see panics, the panic reaches only the method call or Watch
+// Several watchers may receive the same result of see, so they must not modify it.
+//
+// Calls of see run concurrently. If see panics, the panic reaches only the method call or Watch
 // loop of the viewer for whom see was called.
 func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	return &View[S, V]{games: games, see: see, reader: bridge.Reader{Func: see}, watched: map[string]*table[S, V]{}}
