@@ -55,7 +55,7 @@ func newBucket(client *awss3.Client, name, prefix, variables string) (backup.Tar
 		// Stores and proxies normalize other paths in different ways.
 		if prefix == "." || !fs.ValidPath(prefix) || strings.ContainsFunc(prefix, unicode.IsControl) {
 			return nil, failf(fs.ErrInvalid, `the prefix is not valid: `+
-				`use UTF-8 without control characters, "//", or "." and ".." as directories`)
+				`it must be UTF-8, and must not contain control characters, "//", or a directory named "." or ".."`)
 		}
 		prefix += "/"
 	}

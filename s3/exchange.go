@@ -129,7 +129,7 @@ func (x *exchange) unreachable(err error) error {
 			"to the file with the certificate of the issuing CA, or correct %s", x.host(), x.redact(bad.Err.Error()), endpointSetting)
 	}
 	if errors.Is(err, http.ErrSchemeMismatch) {
-		return failf(fs.ErrInvalid, "%s does not use TLS: correct the port in %s, or begin it with "+
+		return failf(fs.ErrInvalid, "%s does not use TLS: correct the port in %s, or begin the endpoint with "+
 			"http://", x.host(), endpointSetting)
 	}
 	return failf(nil, "cannot reach %s (%s): unless this is an outage, correct endpoint= or "+

@@ -167,8 +167,8 @@ func (x *exchange) denied(r rejection) error {
 		allow += ", and s3:ListBucket on " + arn + " so that a missing object is reported as missing"
 	}
 	if r.Code != "AccessDenied" {
-		return failf(fs.ErrPermission, "%s rejected a request to %s %s with %s: correct the endpoint or the "+
-			"credentials, or allow %s", x.host(), x.op.verb, b, x.quote(r), allow)
+		return failf(fs.ErrPermission, "%s rejected a request to %s %s, and responded %s: correct the endpoint or the "+
+			"credentials, or change their access policy to allow %s", x.host(), x.op.verb, b, x.quote(r), allow)
 	}
 	return failf(fs.ErrPermission, "the credentials may not %s %s: in their access policy, allow %s", x.op.verb, b, allow)
 }

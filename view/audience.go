@@ -86,7 +86,7 @@ func (a *audience[S, V]) fromReplica(viewer string) V {
 		return detached
 	}
 	if !v.reader.NoReplica.Swap(true) {
-		bridge.Of(v.games.DB()).Logger().Info("the result of the view's see function cannot be deep-copied, so the entire state is copied for each watched move (a write to a machine that has watchers), which is slower: return only plain data with exported fields",
+		bridge.Of(v.games.DB()).Logger().Info("the function passed to view.New returned a value that cannot be deep-copied, so each watched move (a write to a machine that has watchers) now copies the entire state, which is slower: make the function return only plain data with exported fields",
 			"kind", v.games.Kind(), "error", err)
 	}
 	return seen
