@@ -18,7 +18,8 @@
 // Backups continue with the new file. Backups from before the salvage may contain data that the new
 // file has lost, so they are protected:
 //
-//   - The continuous backup keeps the last state that it stored before the salvage for 30 days.
+//   - The continuous backup keeps the last state that it stored before the salvage for at
+//     least 30 days after its last change.
 //   - If DB.BackupFile would overwrite a backup from before the salvage, it keeps that backup under
 //     another name.
 package salvage
