@@ -151,7 +151,7 @@ func (i *importer) again(ctx context.Context, m *importedMachine, l *importedLin
 	case !known:
 		return errTwice(l)
 	case differs != "":
-		return fmt.Errorf("%w: record %d of %s/%s is already on an earlier line, where it %s: the input uses the same id for two different machines", savepoint.ErrConflict, l.Seq, l.kind, l.id, differs)
+		return fmt.Errorf("%w: record %d of %s/%s appears twice with different content: the earlier line %s: the input uses the same id for two different machines", savepoint.ErrConflict, l.Seq, l.kind, l.id, differs)
 	}
 	i.passed++
 	return nil

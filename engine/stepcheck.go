@@ -94,9 +94,10 @@ func (w *Write) Items() int {
 	return 1 + len(w.Events) + len(w.Snapshots) + len(w.Drop) + len(w.Restore)
 }
 
-// Check returns an error that matches ErrTooLarge or ErrUnsupported if the step exceeds the limits.
-// It checks the number of writes and items, the length of the keys, and the total size of the
-// events, snapshots and heads.
+// Check returns an error if the step exceeds the limits. The error matches ErrUnsupported if the
+// step writes to several machines and AtomicAcross is false. It matches ErrTooLarge if a key is too
+// long, if there are too many items (see [Write.Items]), or if the events, snapshots and heads are
+// too large in total.
 func (l Limits) Check(s *Step) error {
 	if len(s.Writes) > 1 && !l.AtomicAcross {
 		return fmt.Errorf("this engine cannot write to %d machines in one atomic step: %w", len(s.Writes), ErrUnsupported)

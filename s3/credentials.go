@@ -93,7 +93,7 @@ func (x *exchange) retrieveCredentials(ctx context.Context) error {
 	} {
 		if value != strings.TrimSpace(value) {
 			return failf(fs.ErrPermission, "a credential for %s begins or ends with a space or "+
-				"newline: remove it from %s", x.bucket, x.credentialSetting(suffix))
+				"newline: remove the white space from %s", x.bucket, x.credentialSetting(suffix))
 		}
 	}
 	return nil

@@ -38,7 +38,7 @@ func mistakes(t *testing.T, s *miniotest.Server) map[string]mistake {
 		"wrong secret":        {good, []string{"AWS_SECRET_ACCESS_KEY=" + madeUp.Secret}, fs.ErrPermission, "correct AWS_SECRET_ACCESS_KEY"},
 		"wrong named secret":  {good + "&credentials=KEYS", miniotest.Credentials{ID: root.ID, Secret: madeUp.Secret}.Env("KEYS"), fs.ErrPermission, "correct KEYS_SECRET_ACCESS_KEY"},
 		"wrong token":         {good, temporary.Env("AWS"), fs.ErrPermission, "correct AWS_SESSION_TOKEN"},
-		"newline":             {good, []string{"AWS_ACCESS_KEY_ID=" + root.ID + "\n"}, fs.ErrPermission, "newline: remove it from AWS_ACCESS_KEY_ID"},
+		"newline":             {good, []string{"AWS_ACCESS_KEY_ID=" + root.ID + "\n"}, fs.ErrPermission, "newline: remove the white space from AWS_ACCESS_KEY_ID"},
 		"another bucket only": {good, s.Restricted(t, policy("other", "ListBucket", "GetObject")).Env("AWS"), fs.ErrPermission, "allow s3:"},
 		"certificate":         {good, []string{"AWS_CA_BUNDLE="}, fs.ErrInvalid, "set AWS_CA_BUNDLE"},
 		"without TLS":         {strings.Replace(good, "https", "http", 1), nil, fs.ErrInvalid, "with https://"},

@@ -71,7 +71,7 @@ func (e *Engine) storeNote(ctx context.Context, name string, value []byte, allow
 		return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
 	}
 	if len(name) > maxKey || len(value) > e.opt.maxStep {
-		return fmt.Errorf("%w: %w: a note of %d bytes with a name of %d bytes exceeds the size limits, which are %d bytes for a note and %d for its name", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name), maxStep, maxKey)
+		return fmt.Errorf("%w: %w: a note of %d bytes with a name of %d bytes exceeds the size limits, which are %d bytes for a note and %d for its name", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name), e.opt.maxStep, maxKey)
 	}
 	return exclusively(e, func() error {
 		var stored []byte

@@ -92,7 +92,7 @@ func readDisk(f *os.File, at int64, b []byte) (err error) {
 		return err
 	}
 	if same, err := sameFile(info, f); err != nil || !same {
-		return fmt.Errorf("read %s bypassing the page cache: %w", f.Name(), errors.Join(err, errors.ErrUnsupported))
+		return fmt.Errorf("cannot read %s bypassing the page cache, because the path may no longer refer to the open file: %w", f.Name(), errors.Join(err, errors.ErrUnsupported))
 	}
 	n, err := d.ReadAt(block, at)
 	if copy(b, block[:n]) < len(b) {
