@@ -23,9 +23,11 @@ import (
 // unredacted records in the archive. That happens if the archive holds that record or a later one,
 // and does not implement archive.Lister, which is needed to delete a single segment.
 //
-// Such an archive cannot list its segments either. Unarchive leaves a snapshot at the end of each
-// segment, so checkRedactable asks the archive for a segment that ends at each of the machine's
-// snapshots.
+// Such an archive cannot list its segments either, so checkRedactable has to probe for them. Only
+// records in the log can be redacted, and the archive keeps its copy of the records that Unarchive
+// has put back there. Unarchive leaves a snapshot at the end of each segment that it restores. So
+// for each snapshot from seq first on, checkRedactable asks the archive whether a segment ends
+// there.
 func (db *DB) checkRedactable(ctx context.Context, k *kind, id string, first uint64) error {
 	if _, lists := db.opt.Archive.(archive.Lister); lists || db.opt.Archive == nil {
 		return nil

@@ -117,7 +117,7 @@ func sampleInterfaces(writes *sampler) codec.Scope {
 
 // auditEvent returns an error if two parts of an event share a pointer or a map, because decoding
 // would separate them. It also logs the parts of the event that would change when stored and
-// loaded. The result after tells what to audit in the state once the event has been applied.
+// loaded. The returned scope selects what to audit in the state once the event has been applied.
 func (d *draft) auditEvent(t *eventType, ev any) (after codec.Scope, err error) {
 	k := d.m.kind
 	a := &k.mutations.audit.events[t.place]

@@ -175,9 +175,10 @@ func (db *DB) closeContinuous(ctx context.Context) error {
 	return err
 }
 
-// countContinuous adds the statistics of the continuous backup to s. Each periodic check of the
-// backup (see report.ContinuousStats.Checked) advances s.Backup, the time of the latest backup,
-// even if the full copy was postponed.
+// countContinuous adds the statistics of the continuous backup to s. It also advances s.Backup, the
+// time of the latest backup, to the time at which the continuous backup was last confirmed to be
+// complete (see report.ContinuousStats.Checked). s.Backup thus stays recent even while no new full
+// copy is needed.
 func (db *DB) countContinuous(s *report.Stats) {
 	if db.continuous == nil {
 		return

@@ -97,8 +97,9 @@ func (m *machine) spacing() *spacing {
 	return m.spaced
 }
 
-// A replayCost estimates how long it takes to replay a machine's records that follow the seq in the
-// field after. The estimate is based on how long the records took to apply when they were written.
+// A replayCost estimates how long it takes to replay a machine's records after a given seq, which
+// is stored in replayCost.after. The estimate is based on how long the records took to apply when
+// they were written.
 type replayCost struct {
 	after   uint64
 	apply   time.Duration // in Apply
@@ -114,9 +115,10 @@ func (c *replayCost) since(seq uint64) *replayCost {
 	return c
 }
 
-// exceeds returns the reason to store in a new snapshot if replaying the n records that c counts
-// would exceed budget, and "" otherwise. Only the time spent in Apply can make a snapshot due
-// sooner than it would be for a small state.
+// exceeds decides whether a snapshot is due because replaying the n records that c counts would
+// exceed budget. It returns the snapshot's Reason, or "" if none is due. If the time in Apply alone
+// exceeds budget, minRecords records are enough. Otherwise n must also have reached the default of
+// SnapshotPolicy.Events, as for a small state.
 func (c *replayCost) exceeds(n uint64, budget time.Duration) string {
 	total := c.apply+c.library >= budget && n >= uint64(defaultSnapshotPolicy.Events)
 	switch {
@@ -139,9 +141,11 @@ func (d *draft) addReplayCost(apply, library time.Duration) {
 }
 
 // noteFullState updates the estimates of replay cost for a record that contains a full state of
-// size bytes. If the state is large, the record uses up the entire replay budget: writing it
-// already costs as much as a snapshot, so there is little to gain by delaying snapshots.
-// noteFullState also makes the next size check due.
+// size bytes, and makes the next size check due.
+//
+// Snapshots of a large state are normally delayed until the replay would exceed its budget. A
+// record with a large full state is charged that entire budget, which ends the delay. Writing such
+// a record already costs as much as a snapshot, so the delay would save little.
 func (d *draft) noteFullState(size int) {
 	if size > smallState {
 		d.addReplayCost(0, d.m.spacing().budget(size))
@@ -170,9 +174,10 @@ func (d *draft) dueByEvents() string {
 }
 
 // slowTail reports whether the cached encoding of a large state should be renewed. The cache holds
-// that encoding and the records after it, and replays them whenever Apply rejects a write. A new
-// encoding is worthwhile if that replay would be slow, or if a replay of at least sumEvery records
-// has just happened and so may happen again.
+// that encoding and the records after it (the tail). When Apply rejects a write, it may already
+// have changed the live state, so the state is rebuilt by replaying the tail. A new encoding is
+// worthwhile if that replay would be slow, or if a replay of at least sumEvery records has just
+// happened and so may happen again.
 func (m *machine) slowTail() bool {
 	e := &m.encoded
 	if m.spaced == nil || len(e.state) <= smallState {

@@ -13,6 +13,7 @@ const (
 	prepareLimit = time.Minute // for all rounds together
 	earlyStores  = 2           // snapshots per machine; more would displace older ones under SnapshotPolicy.Keep
 
+	// prepareClose works in rounds, each of which stores the machines that have something pending.
 	// A round queues the machines in batches, so that a player's move has to wait for at most one
 	// batch. Each batch costs a wait for the disk, so the batch size grows from minBatch to
 	// maxBatch as long as no moves arrive.

@@ -128,9 +128,9 @@ func FromFile(path string, base *Options) (*Options, error) {
 	return configure(base, found, func(s *settings.Setting) string { return fmt.Sprintf("%s, line %d", path, s.Line) })
 }
 
-// configure returns a copy of base with the settings in found applied, which all come from one file
-// or from the environment. from describes where a setting was given, such as "savepoint.json, line
-// 3".
+// configure applies the given settings to a copy of base, and returns the copy. The settings all
+// come from one file, or all from the environment. The function from describes where a setting was
+// given, such as "savepoint.json, line 3".
 func configure(base *Options, found []settings.Setting, from func(*settings.Setting) string) (*Options, error) {
 	var o Options
 	if base != nil {
@@ -495,8 +495,10 @@ func (o *Options) texts() map[string]string {
 	return texts
 }
 
-// note records where fields of o were set, for Sources. It records from as the origin of the field
-// named sets, and of every field whose value differs from before, an earlier result of o.texts.
+// note records, for Sources, which fields of o a setting has set. The argument from describes where
+// the setting was given. It becomes the origin of these fields:
+//   - the field whose name is in the argument sets;
+//   - every field that has changed since o.texts returned the map before.
 func (o *Options) note(before map[string]string, sets, from string) {
 	for name, v := range o.fields() {
 		if text := fieldText(v); name == sets || text != before[name] {

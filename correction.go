@@ -32,8 +32,9 @@ type correction struct {
 	version  uint64 // of the last record that was replayed
 	replayed int
 
-	// stale is set if a stored state that stays in the log differs from the replay's state, and the
-	// replay has not passed the record of a Rebuild since.
+	// stale reports that the log still holds a state that was computed by the earlier code. It is
+	// set when a stored state differs from the replay's state, and cleared when the replay reaches
+	// the record of a Rebuild, which has replaced the wrong state.
 	stale bool
 	// trusted supplies the stored states after nondeterministic events, which a replay cannot
 	// reproduce. If it is nil, those events are applied again like any others.

@@ -54,8 +54,9 @@ func (db *DB) Downtime(since time.Time) time.Duration {
 }
 
 // creditSince returns the most that DB.Downtime can have added to a deadline that was set at the
-// time at. Both values are in microseconds. The result is 0 if the application has never called
-// Downtime. Call Kind.Timer first, because that is where the application would call Downtime.
+// given time. The argument and the result are in microseconds. The result is 0 if the application
+// has never called Downtime. Call Kind.Timer first, because that is where the application would
+// call Downtime.
 func (db *DB) creditSince(at int64) int64 {
 	if !db.downtime.used.Load() {
 		return 0
@@ -229,8 +230,8 @@ func (db *DB) storeDowntime(ctx context.Context) error {
 }
 
 // beginOutage stores the time at which this server stopped, which is where the next outage begins.
-// Shutdown calls it while writes are still accepted. The time need not be stored again after such
-// writes, because the next server also looks at the time of the last record.
+// Shutdown calls it while writes are still accepted, so more records may follow. The stored time
+// need not be updated for them, because the next server also looks at the time of the last record.
 func (db *DB) beginOutage(ctx context.Context) {
 	db.downtime.mu.Lock()
 	serving := db.downtime.serving
