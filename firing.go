@@ -37,11 +37,13 @@ type firing struct {
 
 	overdue time.Time // the deadline for which expire has to be called; zero if there is none
 
-	// After the expire callback of package keep has returned, the stored deadline should be a new
-	// one. But an undo may have brought back the very deadline that the callback replaced. That
-	// would look as if the callback had done nothing, so any write that changes the deadline sets
-	// the field replaced.
-	deadline time.Time // the first value of overdue; guarded by the machine's lock
+	// deadline is the first overdue deadline that this firing found. It is guarded by the machine's
+	// lock. replaced is set as soon as any write stores a different deadline.
+	//
+	// The RunTimers callback of package keep must store a new deadline. If the old one is still
+	// stored afterwards, either the callback did nothing, or an undo has brought that deadline
+	// back. replaced tells these two cases apart.
+	deadline time.Time
 	replaced atomic.Bool
 }
 
@@ -118,9 +120,9 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 	return nil
 }
 
-// append adds the event of the machine's timer to the draft if the timer is due. It keeps adding
-// events as long as Kind.Timer returns a time that is no later than the times already handled. For
-// package keep it adds no event, and sets f.overdue instead.
+// append adds the event of the machine's timer to the draft if the timer is due. It then calls
+// Kind.Timer on the new state, and keeps adding events until the timer's time is later than that of
+// the first event. For package keep it adds no event, and sets f.overdue instead.
 func (f *firing) append(ctx context.Context, d *draft) error {
 	f.events, f.overdue = 0, time.Time{}
 	d.state.lent = true

@@ -158,8 +158,9 @@ func (d importer) add(env *record.Envelope) error {
 }
 
 // ownPhase recomputes the phase in the draft's head with Kind.Phase, if the head belongs to the
-// current version. The imported record may come from a rollback, which may have stored the newer
-// version's name for the phase. In a new file, Register would reject that unknown name.
+// current version. The imported name of the phase cannot be trusted: a record that rolled the
+// machine back from a newer version may still carry that version's name for the phase. In a new
+// file, Register would reject that unknown name.
 func (d importer) ownPhase() (err error) {
 	if !d.verbatim(d.h.Version) && !d.h.Deleted && !d.m.kind.untyped() {
 		d.h.Phase, err = d.m.kind.phaseOf(d.value())
@@ -228,8 +229,12 @@ func (d importer) importEvent(env *record.Envelope) error {
 }
 
 // keepsUnwalked reports whether an imported event keeps its Unwalked mark, so that the state is not
-// normalized after it, just as in the original database; see normalize.go. The mark is dropped if
-// the state is known not to be normalized, or may just have been stored without being normalized.
+// normalized after it, just as in the original database; see normalize.go.
+//
+// The mark is dropped if normalization was skipped for earlier events, and the live state has just
+// been rebuilt or has just failed a check. After a failed check, the state is known not to be
+// normalized. After a rebuild, a snapshot may have been stored at this point without normalizing
+// it.
 func (d importer) keepsUnwalked() bool {
 	return d.r.History && d.r.Unwalked && (d.m.walked || !d.m.unwalked)
 }

@@ -302,10 +302,10 @@ func (db *DB) refreshPlaySet(ctx context.Context, k *kind, s *playSet) (*playSet
 	return db.scanPlaySet(ctx, k)
 }
 
-// catchUp updates s with the machines that have records in the feed after s.pos. It skips that
-// step if the feed is too long, compared with the alternative of reading the heads of all machines,
-// whose number is given. It then checks s against the engine's counts, and reports whether s is
-// complete.
+// catchUp updates s with the machines that have records in the feed after s.pos. It skips that step
+// if reading the feed would cost much more than reading the heads of all machines. The argument
+// machines is the number of those heads. catchUp then checks s against the engine's counts, and
+// reports whether s is complete.
 func (db *DB) catchUp(ctx context.Context, k *kind, s *playSet, machines int64) (complete bool, err error) {
 	last, err := db.lastPosition(ctx)
 	if err != nil {
@@ -507,10 +507,10 @@ func (c *census) take(ctx context.Context, db *DB, k *kind, s *playSet) (err err
 // migration may put back in play.
 //
 // settled holds the number of unmigrated machines in each group that are known to be finished. They
-// do not count as missing. A group may have fewer machines than settled says, because some were
-// migrated or purged since. But that decrease could hide a new machine written by an older version.
-// It is therefore accepted only if sawWrites is set, which means that all writes were seen in the
-// feed.
+// do not count as missing. A group may now have fewer machines than that, because some were
+// migrated or purged since. Its count then proves nothing: if two machines have left the group and
+// an older version has added one, the new machine goes unnoticed. So a shortfall counts as missing
+// machines unless sawWrites is set, which means that all writes were seen in the feed.
 func (c *census) compare(k *kind, settled map[phaseGroup]int64, sawWrites bool) (missing int64, unsurveyed bool) {
 	for g, n := range c.outside {
 		renames := k.renames(g)

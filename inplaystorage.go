@@ -31,8 +31,9 @@ const (
 	savePlayShare = 50          // saving takes at most 1/savePlayShare of the time
 )
 
-// playNote is the content of one of the notes in which a playSet is stored. Only note 0 uses the
-// fields other than IDs.
+// playNote is the content of one of the numbered notes in which a playSet is stored. Notes 1 and up
+// hold only IDs. Note 0 holds the IDs that were added since those notes were written, and all other
+// fields.
 type playNote struct {
 	IDs     []string
 	Pos     uint64         // all writes up to this position are reflected
@@ -95,8 +96,8 @@ func (db *DB) eachPlayNote(ctx context.Context, k *kind, fn func(i int, value []
 	}
 }
 
-// readPlayNotes returns note 0, both decoded and as stored, and the IDs in the base. It treats a
-// corrupt note as empty.
+// readPlayNotes reads the stored playSet of a kind. It returns note 0 both decoded (first) and
+// encoded (stored), and the IDs in all other notes (base). It treats a corrupt note as empty.
 func (db *DB) readPlayNotes(ctx context.Context, k *kind) (first playNote, base []string, stored []byte, err error) {
 	err = db.eachPlayNote(ctx, k, func(i int, value []byte) error {
 		var n playNote

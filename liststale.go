@@ -34,7 +34,8 @@ const (
 	sampleSize     = 64
 )
 
-// staleHeads tracks the machines of one kind that are known to have a stale head.
+// staleHeads tracks the machines of one kind that are known to have a stale head. A head is stale
+// if its stored phase or labels differ from what Kind.Phase or Kind.Labels now returns.
 type staleHeads struct {
 	watching atomic.Bool // set once Register has corrected the phases that a rollback left
 	rebuilds sampler
@@ -85,9 +86,9 @@ func (db *DB) listedAs(k *kind, id string, seq uint64, h *record.Head, st *any) 
 	return l, err
 }
 
-// redescribed returns a copy of st, a state of package keep, in the form in which the current code
-// would save the game. Such a state includes the game's phase and labels, so the copy has
-// up-to-date ones.
+// redescribed returns a copy of st, a state of package keep, with an up-to-date phase and labels.
+// Package keep stores those values inside the state, so redescribed decodes the game and encodes it
+// again, as the current code would save it.
 func (k *kind) redescribed(st any) (*any, error) {
 	enc, err := k.encode(k.value(st))
 	if err == nil {

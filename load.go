@@ -167,8 +167,8 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 }
 
 // fromSnapshotOf makes an attempt from the latest snapshot at or before snapTo. If the application
-// cannot read that snapshot or a record after it, fromSnapshotOf tries again, starting at the
-// latest later record that holds a full state.
+// cannot read that snapshot or a record after it, fromSnapshotOf tries again. The second attempt
+// skips ahead from the snapshot to the latest record that holds a full state.
 func (a *attempt) fromSnapshotOf(ctx context.Context, snapTo uint64) (*rebuiltState, error) {
 	state, err := a.fromSnapshot(ctx, snapTo, attemptOptions{})
 	if err == nil || !isProgramError(err) {

@@ -521,9 +521,10 @@ func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err
 	return found, err
 }
 
-// findRevision sets found.revision if compaction has removed the record that saved that revision.
-// It infers the number from the next revision in the log, or from the head if there is no later
-// revision. The revision's name is known only in the latter case.
+// findRevision sets found.revision, the latest revision saved before the record in found. It is
+// needed when compaction has removed the record that saved this revision. It infers the number from
+// the next revision in the log, or from the head if there is no later revision. The revision's name
+// is known only in the latter case.
 func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error {
 	found.revision, found.revisionName = a.out.latest.Revision, a.out.latest.RevisionName
 	_, err := a.log.Walk(ctx, machinelog.Records(found.Seq-1, a.stored.Seq), func(e *machinelog.Entry) error {
