@@ -88,7 +88,7 @@ func (l storedLog) lost(e *machinelog.Entry) error {
 	return corrupt(l.kind, l.id, "event", e.Seq, e.Err)
 }
 
-// missing returns the error for the missing records with seqs from through to.
+// missing returns the error for missing records, whose seqs are the range [from, to].
 func (l storedLog) missing(from, to uint64) error {
 	return corrupt(l.kind, l.id, "event", from, &GapError{From: from, To: to, Why: machinelog.ErrMissing})
 }

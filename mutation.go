@@ -217,9 +217,10 @@ func changed(k *kind, a, b []byte) bool {
 	return o.Load() == orderFixed
 }
 
-// mutated logs and counts a mutation that has been undone: the function named by has changed the
-// given field of a machine's state. After the kind's first mutation, its other cached machines may
-// be affected too, so they are rebuilt from their records at their next use.
+// mutated logs and counts a mutation that has been undone. The argument by names the application
+// function that changed a machine's state, and field names what it changed. After the kind's first
+// mutation, its other cached machines may be affected too, so they are rebuilt from their records
+// at their next use.
 func (db *DB) mutated(k *kind, id, by, field string) {
 	if !k.mutations.found.Swap(true) {
 		k.mutations.epoch.Add(1)

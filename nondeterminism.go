@@ -27,8 +27,8 @@ import (
 // Which event types are nondeterministic is remembered only until the database is closed. Once the
 // Apply is fixed, no more outcomes are stored.
 
-// maxOutcomeBytes is the size of a write above which it does not get a further snapshot for each
-// nondeterministic event; see makeRoomForOutcome.
+// maxOutcomeBytes limits how large a write grows by storing a snapshot after each nondeterministic
+// event. Above this size, each new snapshot replaces the previous one; see makeRoomForOutcome.
 const maxOutcomeBytes = 64 << 20
 
 // markNondeterministic records that the Apply of t is nondeterministic, and reports whether that
@@ -235,8 +235,8 @@ func changedField(k *kind, before, after []byte) string {
 // and the results are compared.
 //
 // Some applications have an Apply with side effects, such as counting, logging or sending. A replay
-// repeats those, and so does a second run, possibly in an application that has never seen a replay.
-// To limit the harm:
+// repeats those, and so does a second run. If the application has never had to replay an event, the
+// second run is the first time that its side effects are repeated. To limit the harm:
 //
 //   - Second runs are few. There are none for a rejected event. Under SnapshotOnly, only events
 //     that stay in memory get one, since no others are replayed.
@@ -298,9 +298,12 @@ func (d *draft) beforeSecondRun(t *eventType) []byte {
 	return encodeOrNil(k, d.m.live)
 }
 
-// runAgain applies the event that the draft has just added a second time, to test that Apply is
-// deterministic. before is the result of beforeSecondRun; if it is nil, the event gets no second
-// run. runAgain also repeats the event that was kept for a later run, once laterRun has passed.
+// runAgain tests that Apply is deterministic, by applying the draft's latest event a second time.
+// before is the result of beforeSecondRun; if it is nil, the event gets no second run.
+//
+// An immediate second run would miss an Apply that reads a clock in seconds. So runAgain keeps the
+// first tested event of each type, unless it takes more than maxKept bytes. A later call applies
+// that event once more, when laterRun has passed.
 func (d *draft) runAgain(t *eventType, before []byte) {
 	k, r := d.m.kind, &t.again
 	if a := r.kept.Load(); a != nil && time.Since(a.at) >= laterRun && r.kept.CompareAndSwap(a, nil) {
@@ -352,7 +355,8 @@ func applyAgain(db *DB, k *kind, a *appliedEvent) (same bool) {
 }
 
 // unsteady reports whether an Apply of the kind is known to be nondeterministic. Before it answers,
-// it repeats the events that were kept to be run again after laterRun.
+// it tests the events that runAgain has kept for a delayed run, without waiting for laterRun to
+// pass.
 func unsteady(db *DB, k *kind) bool {
 	for _, t := range k.types {
 		if a := t.again.kept.Load(); a != nil {
@@ -362,9 +366,10 @@ func unsteady(db *DB, k *kind) bool {
 	return k.mutations.unsteady.Load()
 }
 
-// nondeterministic marks the type of event a as nondeterministic, and logs that once. Either the
-// event's second run produced the encoded state again, which differs from a.after, or it failed
-// with the error fails.
+// nondeterministic marks the type of the event in a as nondeterministic, and logs that once. It is
+// called after a second run of the event has disagreed with the first. If the second run failed,
+// fails is its error. Otherwise the argument again is the encoded state that it produced, which
+// differs from a.after.
 func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails error) {
 	if !k.markNondeterministic(a.typ) || !k.strategy.keepsEvents() { // SnapshotOnly does not ask for determinism.
 		return

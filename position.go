@@ -70,9 +70,13 @@ func (e *HistoryError) Error() string {
 const positionEras = 11
 
 // appendPosition appends to b a position and a sample of the eras (see [engine.Era]) up to it,
-// latest first. The layout is the position and the number of eras as uvarints, and then for each
-// era its ID in 8 bytes and a uvarint. That uvarint is the last position that the next era in the
-// list assigned. For the final era in the list, it is the last position assigned before that era.
+// latest first. The layout is:
+//   - the position, as a uvarint;
+//   - the number of eras, as a uvarint;
+//   - for each era, its ID in 8 bytes, and then a boundary as a uvarint.
+//
+// The boundary is the last position of the next older era in the sample. The oldest era has no such
+// neighbor, so its boundary is the last position assigned before it began.
 func (db *DB) appendPosition(b []byte, pos uint64) []byte {
 	var eras []engine.Era
 	list := func(era engine.Era, end uint64) {
@@ -153,9 +157,9 @@ func (db *DB) checkPosition(ctx context.Context, pos uint64, eras []engine.Era) 
 	return nil
 }
 
-// commonPosition compares two histories: the one in which pos was assigned, described by eras, and
-// the file's own, have. It returns the last position, at most pos, up to which they are known to
-// have the same records, or 0 if none is known. eras is the list that appendPosition encodes.
+// commonPosition compares the file's own history (have) with the history in which pos was assigned
+// (eras, the list that appendPosition encodes). It returns the last position, at most pos, up to
+// which the two are known to have the same records, or 0 if none is known.
 func commonPosition(have engine.History, pos uint64, eras []engine.Era) uint64 {
 	if len(eras) == 0 && pos <= have.Last {
 		return pos

@@ -79,9 +79,9 @@ func (db *DB) updateProgress(ctx context.Context, k *kind, change func(*kindProg
 	}
 }
 
-// continueSweep visits the next sweepSize machines of a sweep, and stores its progress. The
-// function which selects the sweep from the kind's progress. visit is called with the IDs, a page
-// at a time. continueSweep reports whether the sweep has ended.
+// continueSweep visits the next sweepSize machines of a sweep, stores its progress, and reports
+// whether the sweep has ended. The argument "which" is a function that selects the sweep from the
+// kind's progress. visit is called with the IDs, a page at a time.
 func (db *DB) continueSweep(ctx context.Context, k *kind, which func(*kindProgress) *sweep, visit func(ids []string) error) (ended bool, err error) {
 	page := int(db.largeKind())
 	for left := int(db.sweepSize()); ; left -= page {
@@ -114,9 +114,9 @@ func (db *DB) continueSweep(ctx context.Context, k *kind, which func(*kindProgre
 	}
 }
 
-// moveSweep advances a sweep to the machine that follows the ID last, provided that the sweep's
-// next ID is still from. The caller must hold k.noting, so that the ID of a purged machine is not
-// stored.
+// moveSweep advances a sweep past a range of machines. The arguments from and last are the first
+// and the last ID of that range. moveSweep does nothing if the sweep's next ID no longer equals
+// from. The caller must hold k.noting, so that the ID of a purged machine is not stored.
 func (db *DB) moveSweep(ctx context.Context, k *kind, which func(*kindProgress) *sweep, from, last string) error {
 	next, err := db.idsAfter(ctx, k, last, 1)
 	if err != nil {
@@ -149,7 +149,8 @@ func (db *DB) moveSweepsPast(ctx context.Context, k *kind, id string) error {
 	return err
 }
 
-// idsAfter returns up to n IDs that follow after in the engine's order. after may be empty.
+// idsAfter returns up to n IDs that follow the given ID in the engine's order. If that ID is empty,
+// it starts with the kind's first machine.
 func (db *DB) idsAfter(ctx context.Context, k *kind, after string, n int) (ids []string, err error) {
 	if after != "" {
 		after = k.keyOf(after)
