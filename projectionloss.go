@@ -12,9 +12,10 @@ import (
 // reportPassed is called before archived records are restored to the log. It logs and counts a loss
 // for each projection whose position lies among those records.
 //
-// This is needed for an engine whose feed leaves a marker only for the last of a range of removed
-// records. Such a projection has skipped the earlier records without noticing. Restoring the
-// records removes the marker, so the projection would never learn of the loss.
+// When a range of records is removed, some engines leave a marker in the feed only at the position
+// of the last one. A projection whose position is within the range has then skipped records, but
+// does not find out until it reaches the marker. Restoring the records removes the marker, so
+// without reportPassed the loss would go unnoticed.
 func (db *DB) reportPassed(ctx context.Context, k *kind, id string, records []archive.Record) error {
 	feed, ok := contract.As[engine.Feeder](db.eng)
 	if !ok || len(records) < 2 {

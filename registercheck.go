@@ -218,8 +218,8 @@ func (r *kindRegister) checkFields(_ context.Context, u *kind, n *kindnote.Note)
 }
 
 // checkPhases rejects a kind whose Legal omits a phase that machines are in, because they could
-// never leave it. After a rollback to this version, the engine still counts phases under the newer
-// version's names; those are not checked.
+// never leave it. After a rollback to this version, it ignores the machines of this and older
+// versions, because the engine may still count them under the newer version's phase names.
 func (r *kindRegister) checkPhases(ctx context.Context, u *kind, n *kindnote.Note) (problems []string, err error) {
 	if u.legal == nil {
 		return nil, nil

@@ -58,10 +58,13 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 }
 
 // lostCredit returns how much to add to r.paused, so that the timer of s has as much time left now
-// as it had at the time since. This is needed if Kind.Timer extends its deadline by the DB.Downtime
-// after some time in the state. Kind.Resume can move that time past an outage, and the outage then
-// no longer extends the deadline. The result is 0 if no amount would help, as for a deadline on a
-// fixed date.
+// as it had at the time since.
+//
+// This is needed if Kind.Timer takes a timestamp from the state, such as the start of a turn, and
+// extends its deadline by the DB.Downtime since that timestamp. If Kind.Resume moves the timestamp
+// past an outage, the deadline loses the extension for that outage.
+//
+// The result is 0 if no amount would help, as for a deadline on a fixed date.
 func (d *draft) lostCredit(s *rebuiltState, r resumption, since, due int64) time.Duration {
 	k, limit := d.m.kind, d.db.creditSince(0)
 	if limit == 0 || due == never || s.head.Timing.Postponed != 0 {
@@ -146,9 +149,9 @@ func (d *draft) postponement(s *rebuiltState, since, due int64) int64 {
 	return 0
 }
 
-// restartClock is like postponement, for a maintenance record such as a rebuild or a rollback. Such
-// a record normally does not count as activity (see Head.Updated). The result is never 0, because a
-// nonzero postponement makes the record count.
+// restartClock is like postponement, for a maintenance record such as a rebuild or a rollback. The
+// record must count as activity (see Head.Updated), so that the timer's clock restarts with it. A
+// maintenance record counts only if its postponement is nonzero, so the result is at least 1.
 func (d *draft) restartClock(s *rebuiltState) int64 {
 	return max(1, d.postponement(s, s.head.Active(), d.dueOf(s)))
 }

@@ -17,8 +17,9 @@ type retentionHold struct {
 	withheld  uint64            // the highest position that the pass kept only because of the hold
 }
 
-// beginHold determines which records the projections still need. It stops waiting for a projection
-// after Options.RetainUnread, until that projection makes progress again.
+// beginHold determines which records the projections still need. It ignores a projection that has
+// held up retention for longer than Options.RetainUnread. Such a projection counts again once its
+// position changes.
 func (db *DB) beginHold(ctx context.Context) (h retentionHold, err error) {
 	h.readUpTo = engine.All
 	if db.opt.RetainUnread < 0 {

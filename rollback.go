@@ -88,10 +88,11 @@ func removeCreated(ctx context.Context, d *draft) error {
 	return d.remove()
 }
 
-// olderState returns the machine's state in the form of the older version m.opt.To. Normally it
-// runs the Down migrations on now, the encoded current state. With the option Restore, it instead
-// returns the stored state that lastOfVersion finds, and records in c which state that is, or that
-// there is none.
+// olderState returns the machine's state in the form of the older version m.opt.To. The argument
+// now is the encoded current state. Normally olderState converts it with the Down migrations.
+//
+// With the option Restore, olderState instead returns the stored state that lastOfVersion finds. It
+// then sets c.Restored to the seq of that state, or sets c.Deleted if there is no such state.
 func (m *migrator) olderState(ctx context.Context, u *upcaster, c *MachineChange, now []byte) (p olderPoint, err error) {
 	if !m.opt.Restore {
 		p.version = m.opt.To.pack()
@@ -286,8 +287,9 @@ func (m *migrator) olderPhase(ctx context.Context, u *upcaster, old *olderPoint,
 // this version. The newer build may have stored its own names for the phases. That matters because
 // lists, counts, timers and retention read the phase from the head, without loading the state.
 //
-// A rollback cannot compute the digest of the older state either. So correctPhases corrects only
-// the heads that lack that digest, and adds the digest as it does so.
+// A rolled-back machine can be recognized by its head, which lacks the digest of the state because
+// the newer build could not compute it. correctPhases corrects only such heads, and adds the digest
+// to them.
 func (db *DB) correctPhases(ctx context.Context, k *kind) error {
 	last, err := db.lastPosition(ctx)
 	if err != nil {

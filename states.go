@@ -242,8 +242,9 @@ func (r *storedReader) first() error {
 	return r.give(&head, r.enc)
 }
 
-// next processes the next record of the log. Once the point is passed, it calls r.give with each
-// stored state up to that record.
+// next processes e, the next record of the log. Up to record r.to, it only remembers the latest
+// stored state. After that, it calls r.give with each stored state at or before e that it has not
+// given yet.
 func (r *storedReader) next(ctx context.Context, e *logEntry) error {
 	if !r.given && e.seq > r.to {
 		if err := r.first(); err != nil {

@@ -14,9 +14,9 @@ type timelineStart struct {
 	Time     int64 // microseconds since 1970
 }
 
-// newProjectionWindow is how long after a restore or an import a projection without a saved
-// position is told about it. After that time, such a projection is assumed to be new, so it has no
-// outdated results.
+// newProjectionWindow applies to projections that have no saved position. Such a projection is told
+// about a restore or an import only if it happened within this window. Otherwise the projection is
+// assumed to be new, with no outdated results.
 const newProjectionWindow = 7 * 24 * time.Hour
 
 // recordTimeline stores that a restore or an import has just happened.
