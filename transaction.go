@@ -252,7 +252,8 @@ func (tx *Tx) call(fn func(*Tx) error) (err error) {
 	return nil
 }
 
-// next returns the Tx for the next run of an Update that backed off.
+// next returns the Tx with which an Update starts over after it has backed off, that is, released
+// all its machines; see [DB.Update].
 func (tx *Tx) next() *Tx {
 	known := append(append(tx.known, tx.locked...), tx.wanted)
 	slices.SortFunc(known, func(a, b *machine) int { return strings.Compare(a.key, b.key) })

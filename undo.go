@@ -65,9 +65,10 @@ func (d *draft) revert(ctx context.Context, p Point) error {
 		Reason: d.opt.because, Took: time.Since(start)})
 }
 
-// revertTarget returns the state that RevertTo restores for p, and the seq of the record right
-// before p. That record may be one that the draft has added and that is not stored yet, provided
-// that the state after it equals the state after a stored record.
+// revertTarget returns the state that RevertTo restores for p, and the seq of the record after
+// which the machine had that state. For an undo or a redo, that may be a record that the draft has
+// added and that is not stored yet. The state is then read at a stored record that has the same
+// state.
 func (d *draft) revertTarget(ctx context.Context, p Point) (s *rebuiltState, seq uint64, err error) {
 	m, k := d.m, d.m.kind
 	if m.seq == 0 {

@@ -91,9 +91,11 @@ func caveatFor(a *codec.Auditor) string {
 }
 
 // beginRecord is like begin for a write of one record. payload is an encoded event of type t, or an
-// encoded state if t is nil. If the write's idempotency key was used before with different bytes,
-// the two may still encode the same value. In that case beginRecord compares the decoded values
-// before it reports ErrKeyReused.
+// encoded state if t is nil.
+//
+// The write's idempotency key may have been used before with different bytes. If the type has its
+// own encoding methods, the old and the new bytes may still encode the same value. beginRecord then
+// compares the decoded values, and reports ErrKeyReused unless they are equal.
 func (d *draft) beginRecord(ctx context.Context, t *eventType, payload []byte) (done bool, err error) {
 	if d.opt.key == "" {
 		return d.begin(0)

@@ -278,9 +278,9 @@ func (u *upcaster) failed(seq, version uint64, event string, err error) error {
 }
 
 // fieldDifferences compares the state's shape in an older version with its shape in the kind's
-// version, and returns a line for each field that differs. now is the encoded current state, from
-// which an added field is shown with its value. Other fields, and fields inside a slice or a map,
-// are shown with their types.
+// version, and returns a line for each field that differs. The argument now is the encoded current
+// state. The line for an added field shows the field's value in that state. The line for a removed
+// or changed field, or for a field inside a slice or a map, shows types instead.
 func (u *upcaster) fieldDifferences(version uint64, now []byte) (lines []string, err error) {
 	shapes, shape := u.kind.fields.Shapes("", version), kindnote.ShapeOf(u.kind.state)
 	if len(shapes) == 0 {

@@ -143,7 +143,7 @@ func (u *upkeep) stop() {
 // calls it after the last write to a machine's log.
 //
 // leaving means that another process is waiting to take over. To avoid delaying that process,
-// endUpkeep stores nothing if the process can catch up from the feed. That is cheap, because
+// endUpkeep stores nothing if the process can catch up from the feed. Catching up is cheap, because
 // prepareClose has just stored the bookkeeping for all but the last few writes.
 func (db *DB) endUpkeep(ctx context.Context, leaving bool) {
 	db.upkeep.stop()

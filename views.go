@@ -41,8 +41,9 @@ func (db *DB) wakeViews(m *machine) {
 }
 
 // checkSee runs call, which passes state to the see function of a view. If see has modified the
-// state, checkSee logs and counts that. The state is a copy, so there is nothing to undo, and no
-// reason to check the kind's other functions more often.
+// state, checkSee logs and counts that. It does nothing more, because state is only a copy: there
+// is nothing to undo, and no reason to check the kind's other functions for modifications more
+// often.
 func (db *DB) checkSee(k *kind, id string, see *bridge.Reader, state any, call func()) {
 	before, err := k.encode(state)
 	call()

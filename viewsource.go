@@ -31,8 +31,9 @@ const (
 	// maxDoublings limits how many times the interval between comparisons is doubled while a
 	// replica keeps matching the live state.
 	maxDoublings = 4
-	// checkedBytes limits the total size of the states that are copied for the first calls of a see
-	// function, which are checked for modifications. After that, replicas may be used.
+	// checkedBytes limits the cost of checking a see function for modifications. Its first calls
+	// are checked, and each gets a copy of the state. Once those copies add up to about
+	// checkedBytes, replicas may be used instead.
 	checkedBytes = 1 << 20
 )
 

@@ -94,7 +94,8 @@ var register = sync.OnceFunc(func() {
 	}
 })
 
-// note is the wire form of a note's value. There distinguishes an empty note from a missing one.
+// note is the wire form of a note's value. The field There distinguishes an empty note from a
+// missing one.
 type note struct {
 	There bool
 	Bytes []byte

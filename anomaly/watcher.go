@@ -126,8 +126,8 @@ func (w *Watcher) refused(write report.Write) {
 	}
 }
 
-// visited records a phase change, and returns how often that change occurs among the machine's last
-// window phase changes.
+// visited records the phase change path, and returns how often it occurs among the machine's latest
+// phase changes. window is the number of changes to consider.
 func (m *machine) visited(path [2]string, window int) (n int) {
 	if len(m.paths) < window {
 		m.paths = append(m.paths, path)

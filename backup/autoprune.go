@@ -37,9 +37,10 @@ func (m *copier) prune(ctx context.Context, f *finder) {
 	}
 }
 
-// removeExpired is like Prune, but counts KeepFor back from the current time. Finding unused chunks
-// means reading every manifest, so it looks for them only when a full copy has expired, or when it
-// has not looked for Options.maxCopyAge.
+// removeExpired is like Prune, but counts KeepFor back from the current time instead of from the
+// latest full copy. Finding unused chunks means reading every manifest. removeExpired therefore
+// looks for them only when a full copy has expired, or when Options.maxCopyAge has passed since it
+// last looked.
 func (m *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err error) {
 	c, o, state := m.c.onFailure(nil), &m.k.opt, &m.pruning
 	if f == nil {

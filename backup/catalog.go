@@ -81,8 +81,8 @@ func (g *generation) last() (n uint64) {
 	return n
 }
 
-// reach returns the last change that can be reached by replaying the generation's log from the
-// change from onward, without crossing a gap.
+// reach returns the last change that a replay of the generation's log can reach without crossing a
+// gap. The replay starts after the change numbered from.
 func (g *generation) reach(from uint64) uint64 {
 	for _, s := range g.log { // sorted by first change
 		if s.first <= from+1 {

@@ -104,9 +104,9 @@ func (h *copyHead) missingChunk(chunks [][sha256.Size]byte, there map[string]boo
 
 const (
 	chunkDirs = 256 // the number of directories that contain chunks
-	// fewChunks is the number of chunks per directory up to which all chunks are listed with a
-	// single call of List. With more, that call could time out. At this limit, an object store
-	// needs 64 requests for the list.
+	// fewChunks is the largest number of chunks per directory for which a single call of List
+	// fetches the names of all chunks. With more chunks, that call could time out. At this limit,
+	// an object store needs 64 requests to answer the call.
 	fewChunks = 250
 )
 

@@ -41,9 +41,9 @@ func compare(ctx context.Context, target any, id string, file engine.History, ot
 }
 
 // editedElsewhere reports whether another copy of a database file has made an edit, such as a
-// purge, that the file itself lacks. eras are the file's eras. It examines the history that ends
-// with the generation end, after the last generation that the file wrote. The file must contain all
-// records of that history.
+// purge, that the file itself lacks. eras are the file's eras. end is the last generation of the
+// history to examine, and the file must contain all records of that history. The search goes back
+// from end, and stops at the first generation that the file itself wrote.
 func (f *finder) editedElsewhere(ctx context.Context, end *generation, eras []engine.Era) (bool, error) {
 	for _, g := range f.ancestors(end) {
 		if f.starts[g] == nil || slices.ContainsFunc(eras, func(e engine.Era) bool { return e.ID == g.opening }) {

@@ -242,8 +242,9 @@ func (k *Continuous) stored(size int64) {
 	}
 }
 
-// failed records why changes cannot be stored now. If another server has taken over, it stops Run
-// without a warning, because the holder of the lease reports that.
+// failed records why changes cannot be stored now. If another server has taken over the backup,
+// failed stops Run. It logs no warning in that case, because the code that manages this server's
+// lease reports the takeover.
 func (k *Continuous) failed(err error) {
 	k.mu.Lock()
 	first, stop := k.stats.Error == "", k.stop
