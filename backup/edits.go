@@ -24,10 +24,11 @@ const (
 	tailEdit    tail = "edit"   // The last write was an edit.
 )
 
-// tails tracks whether the latest write added a record or was an edit; see [tail]. A full copy
-// learns which change it ends with only after later changes have been committed. So, once
-// trackTails has been called, tails remembers every switch between records and edits since the
-// latest full copy.
+// tails tracks whether the latest write added a record or was an edit; see [tail].
+//
+// A full copy needs that answer for its own last change. By the time that change is known, later
+// changes may have been committed. So, once trackTails has been called, tails remembers every
+// switch between records and edits since the latest full copy, not only the last switch.
 type tails struct {
 	last, pos, lsn uint64 // the number, position and LSN of the latest change
 	switches       []tailSwitch
@@ -40,9 +41,10 @@ type tailSwitch struct {
 	tail   tail
 }
 
-// add processes the next change. repeated is the number of changes that Open has delivered again
-// from the journal. Those changes, and the change of notes that follows them, do not show whether
-// the last write was a record or an edit.
+// add processes the next change. A generation begins with the changes that Open delivers a second
+// time from the journal, and repeated is their number (see engine.Origin.Repeated). They are
+// followed by one change that only updates notes. None of these changes shows whether the last
+// write was a record or an edit, so add records no switch for them.
 func (t *tails) add(c *engine.Change, repeated uint64) {
 	advanced := c.Pos > t.pos
 	t.last, t.pos, t.lsn = c.Number, c.Pos, c.LSN

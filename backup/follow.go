@@ -82,9 +82,9 @@ func followedRestore(g *generation, change uint64) *link {
 // from, so that a prune keeps that copy. The set is empty if the generation continues no other, or
 // began more than age before now.
 //
-// The copy needs this protection while the generation has no records of its own. If the generation
-// that it continues has received more segments since, the last generation does not count as the end
-// of a history.
+// A prune already keeps the copies that the end of each history needs. But the last generation does
+// not count as such an end if it has no records of its own, and the generation that it continues
+// has since received more segments.
 func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool {
 	g := f.all[len(f.all)-1]
 	routes := f.routes(target{g: g, change: g.last()})
@@ -94,10 +94,11 @@ func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool 
 	return map[string]bool{routes[0].g.object(routes[0].copy.name()): true}
 }
 
-// leftAt returns the change at which the history that ends with the generation end branched off
-// from the earlier generation g. Later changes of g do not belong to that history. It returns 0 if
-// no generation of the history continues g, or if the one that does has repeated later records of
-// g.
+// leftAt returns the change of generation g at which a history branched off from g. end is the last
+// generation of that history. Later changes of g do not belong to the history.
+//
+// leftAt returns 0 if no generation of the history continues g. It also returns 0 if the one that
+// continues g began by repeating later records of g, which Open delivered again from the journal.
 func (f *finder) leftAt(g, end *generation) uint64 {
 	for next := end; next != nil && next.number > g.number; {
 		s := f.starts[next]
@@ -119,9 +120,10 @@ func (f *finder) leftAt(g, end *generation) uint64 {
 	return 0
 }
 
-// withoutLate adjusts the restore target to, if it lies in segments that were added to its
-// generation after the history that ends with end had branched off. It then returns the point of
-// the branch instead; see leftAt.
+// withoutLate keeps a restore target within the history whose last generation is end. That history
+// may have branched off from to.g, which then received more segments. If to.change lies after the
+// branch, withoutLate returns the point of the branch (see leftAt). Otherwise it returns the target
+// unchanged.
 func (f *finder) withoutLate(to target, end *generation) target {
 	if left := f.leftAt(to.g, end); left > 0 && to.change > left {
 		return target{g: to.g, change: left, pos: min(to.pos, f.own(to.g, end)), parted: to.parted}

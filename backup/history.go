@@ -245,9 +245,11 @@ func (f *finder) endsOf(all []*generation) (ends []*generation) {
 	return ends
 }
 
-// history returns the generations that hold states of the history that ends with the generation
-// end, latest first. That includes a generation from which the history branched off before that
-// generation's first record, because no other generation may hold the state at the branch.
+// history returns the generations that hold states of one history, latest first. end is the last
+// generation of that history.
+//
+// A generation is included even if the history shares only its starting state, and none of its
+// records. It may be the only generation that holds that state.
 func (f *finder) history(end *generation) (all []*generation) {
 	for _, g := range slices.Backward(f.all) {
 		if g.number > end.number || g.last() == 0 {

@@ -48,8 +48,9 @@ type startHead struct {
 	eras []engine.Era // the file's eras, one per line after the header; release 0.1 wrote none
 }
 
-// link identifies the generation that a new one continues. Change First of the new generation
-// follows change Change of the old one.
+// link identifies the generation that a new one continues. In the old generation, the last change
+// before the link has the number Change. In the new generation, the first change after the link has
+// the number First.
 type link struct {
 	Generation string `json:"generation"`
 	Change     uint64 `json:"change"`

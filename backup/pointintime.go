@@ -351,9 +351,9 @@ func (f *finder) unsure(g *generation, change uint64, when Moment) error {
 // the server that wrote the record ran without a backup, or crashed before the upload. The time of
 // that record is then unknown, so the target may not be the state at a later time.
 //
-// Skipped positions (see positionJump) do not count as such a record if they start exactly at the
-// target and the preceding run had a backup. In that case, the file and the backup ended with the
-// same record.
+// Positions that a salvage skipped (see positionJump) look like missing records. They are ignored
+// if the jump starts exactly at the target, and the era before the jump was backed up as far as the
+// target. The salvaged file and the backup then ended with the same record.
 func (f *finder) unsaved(to target, end *generation) bool {
 	eras, pos := f.erasOf(end), to.pos
 	for i, e := range eras[:len(eras)-1] {

@@ -169,10 +169,12 @@ func (p *pruner) copies(ctx context.Context) error {
 // history's last change.
 const forgetAfter = 30 * 24 * time.Hour
 
-// nows returns the times that count as "now" when the age of a full copy is computed. The first is
-// the argument last, which is the time of the latest copy in the last generation. A history that
-// began before that generation may have kept running and made a later copy. The result also
-// contains the time of the latest copy of each such history.
+// nows returns the times that count as "now" when the age of a full copy is computed. A copy's age
+// is its distance from the nearest of these times.
+//
+// The first is the argument last, which is the time of the latest copy in the last generation. The
+// server of another history may have kept running and made a later copy. For each such history, the
+// result also contains the time of its latest copy.
 func (f *finder) nows(last time.Time) []time.Time {
 	nows := []time.Time{last}
 	for _, end := range f.histories() {

@@ -62,8 +62,9 @@ func (f *finder) rolledBack(g, earlier *generation) bool {
 }
 
 // keepsEdited reports whether another full copy is needed so that data removed by an edit can
-// expire. That is the case if the latest keep copies, which never expire, or their log may contain
-// data from before the time edited. ways are the routes to the latest change.
+// expire. keep is the number of latest copies that never expire. A new copy is needed if one of
+// those copies, or their log, may contain data from before the edit. edited is the latest copy's
+// copyHead.Edited, and ways are the routes to the latest change.
 func keepsEdited(f *finder, ways []route, keep int, edited time.Time) bool {
 	if edited.IsZero() {
 		return false

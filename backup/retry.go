@@ -234,8 +234,8 @@ func (c *client) overdue(r *request) time.Duration {
 
 // succeeded records how long a successful request took, so that overdue allows similar requests
 // more time. Otherwise a slow target would receive every request twice. allowed is the time that
-// overdue allowed this request. That time at most doubles, because the request may have been slow
-// only because of an outage.
+// overdue allowed this request. The next request gets at most twice as long, because this one may
+// have been slow only because of an outage.
 func (c *client) succeeded(r *request, allowed, took time.Duration) {
 	c.worked.Store(r.method, true)
 	if key := (requestClass{r.method, r.class}); 2*took > overdueAfter {

@@ -29,8 +29,8 @@ type outageError struct{ error }
 
 func (e outageError) Unwrap() error { return e.error }
 
-// markOutage wraps an error from remote storage in an outageError. It returns nil and permanent
-// errors, such as a missing object or permission, unchanged.
+// markOutage wraps an error from remote storage in an outageError. It returns err unchanged if err
+// is nil or permanent, such as a missing object or a missing permission.
 func markOutage(err error) error {
 	for _, answer := range []error{nil, fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported, savepoint.ErrCorrupt, savepoint.ErrNewer} {
 		if errors.Is(err, answer) {
