@@ -398,10 +398,10 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[strin
 		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: baseReason, Tags: s.Tags}, Event: doc}, append(fields, lineField{"snapshot", more})...)
 }
 
-// snapshot prints a line for the snapshot that follows a record, if an import needs one. other
-// reports whether the snapshot's version may differ from the version of the importing application.
-// If so, the line includes the state. Otherwise the import can compute the state, so a line is
-// printed only if the snapshot has tags.
+// snapshot prints a line for the snapshot that follows a record, if an import needs one. The
+// argument other is true if the snapshot's version may differ from the version of the importing
+// application. In that case, the line includes the state. If other is false, the import can compute
+// the state, so a line is printed only if the snapshot has tags.
 func (p *printer) snapshot(h *savepoint.Head, s *record.Snapshot, other bool) error {
 	if !other && len(s.Tags) == 0 {
 		return nil

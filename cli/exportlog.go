@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// afterGapField is the name of a field that marks the lines whose state an import cannot compute by
-// replay. It is true on the lines from a range of missing records up to the next snapshot. It is
-// also true on a nondeterministic event and its snapshot. See bridge.Record.AfterGap.
+// afterGapField is the name of a field that is true on the lines whose state an import cannot
+// compute by replay. These are the lines that follow a range of missing records, up to the next
+// snapshot, and the lines of a nondeterministic event and its snapshot. See bridge.Record.AfterGap.
 const afterGapField = "after_gap"
 
 // logPrinter prints the records of one machine, each followed by its snapshot if an import needs
@@ -169,7 +169,8 @@ func (p *logPrinter) bridge(s *record.Snapshot) error {
 }
 
 // crossGaps handles the gaps between p.held and next, which is nil at the end of the log. It
-// reports the missing records to the user, and calls standIn if the last of them has a snapshot.
+// reports the missing records to the user. It calls standIn if the last missing record has a
+// snapshot, unless next contains a full state.
 func (p *logPrinter) crossGaps(next *savepoint.AnyRecord) error {
 	gaps := p.gaps
 	if len(gaps) == 0 {

@@ -232,9 +232,10 @@ func (i *importer) advance() { i.line, i.lineErr, _ = i.next() }
 
 // runAtomically imports all remaining lines, or none of them.
 //
-// A database does not record which records were written together, and an export lists its machines
-// one after the other. So the parts of one transaction may be anywhere in an export, and the only
-// place where an import can safely stop is its end.
+// An import must not stop in the middle of a transaction. An export lists its machines one after
+// the other, so a transaction on several machines is scattered over the export. Its parts cannot be
+// identified, because a database does not store which records were written together. The only safe
+// place to stop is therefore the end of the export.
 func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savepoint.Options) error {
 	from, records, drawn := i.line.number, i.records, i.drawn
 	// An export of a kind under SnapshotOnly has records if the kind had another strategy before.

@@ -97,13 +97,14 @@ type inspector struct {
 	turn     time.Time // when the latest turn of the streams starts; see turnsApart
 }
 
-// These durations keep the inspector from locking out a server that is starting, which waits one
-// second for the file.
+// These durations keep the inspector from locking out a server that is starting. Such a server
+// waits one second for the file.
 //
-// The file is closed after idleTime without a request. The streams of live updates from all browser
-// tabs share the file in turns, which start turnsApart from each other. A turn ends after
-// streamTime, which leaves the file free until the next one. A longer stream would be useless
-// anyway, because nothing can change while the inspector has the file open.
+// The inspector closes the file after idleTime without a request. A stream of live updates would
+// keep the file open, so the streams of all browser tabs run together, in short periods called
+// turns. A turn lasts for streamTime, and the next one starts turnsApart after its start. The file
+// is free in between. A longer stream would be useless anyway, because nothing can change while the
+// inspector has the file open.
 //
 // A connection to a running server locks no one out. It is kept for servedIdleTime, so that it
 // lasts from one poll to the next and the polls can measure rates.

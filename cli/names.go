@@ -42,8 +42,9 @@ func (d *database) heads(ctx context.Context, kind string, o savepoint.ListOptio
 }
 
 // find returns the head of the machine that the user names, as id or as kind/id. Kinds and IDs may
-// contain slashes, so such a name can match several machines; kind//id is unambiguous. For a
-// corrupt head, only Kind and ID are set.
+// contain slashes, so such a name can match several machines, which is an error. The user can then
+// write kind//id, with two slashes, to show where the kind ends. For a corrupt head, only Kind and
+// ID are set.
 func (d *database) find(ctx context.Context, name string) (savepoint.Head, error) {
 	kinds, err := d.Kinds(ctx)
 	if err != nil {

@@ -15,8 +15,9 @@ import (
 // board.
 //
 //   - tags: the header of the game, such as tags.White.
-//   - name: the day, the players and the round. If only the time of day is known, as in games from
-//     lichess and chess.com, it replaces the round. If there are no players, the event is used.
+//   - name: the day, the players and the round. If the round is unknown, as in games from lichess
+//     and chess.com, the time of day replaces it. If there are no players, tags.Event replaces
+//     them.
 //   - time: when the game began, if the header gives at least the day. A date such as 01.05.2024 or
 //     2024.02.31 is rejected.
 //   - game, record: the number of the game in the file, and the number of the object in the game.
@@ -35,8 +36,8 @@ import (
 //   - a word that is not a move;
 //   - a move number that does not match the count, as in "1. e4 2. Nf3". Numbers may be omitted,
 //     and a game that starts from a position may be numbered from 1;
-//   - a comment that contains a game's header, or moves and another "{", which means that its "}"
-//     is missing.
+//   - a comment that contains a game's header, or that contains both moves and another "{". Either
+//     means that the comment's "}" is missing.
 func pgnObjects(in io.Reader) iter.Seq2[object, error] {
 	return func(yield func(object, error) bool) {
 		for o, err := range pgn.Objects(textfile.NewReader(in)) {

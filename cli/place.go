@@ -40,8 +40,9 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLin
 	return err
 }
 
-// first returns the seq in the database for a machine's first line, if that line has a seq. The two
-// can differ, because another program's log may be numbered from any value.
+// first returns the seq in the database for a machine's first line, if that line has a seq. The
+// result can differ from the line's own seq, because another program's log may be numbered from any
+// value.
 func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLine) (uint64, error) {
 	if l.Seq == 1 || l.Snapshot != nil || l.AfterGap {
 		return l.Seq, nil
@@ -111,9 +112,11 @@ func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedL
 }
 
 // unsure warns about machines whose lines were skipped as duplicates only because their content
-// equals existing records. It returns an error instead if a machine's lines end before its existing
-// records do. None of those lines was stored, and they could just as well be the next part of the
-// log.
+// equals existing records.
+//
+// It returns an error instead if the lines of such a machine end before its last existing record.
+// In that case none of the machine's lines was stored, although they could just as well be new
+// records that continue the log.
 func (i *importer) unsure() error {
 	alike, short := 0, machineName{}
 	for name, m := range i.seen {

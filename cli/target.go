@@ -142,9 +142,11 @@ func (b *continuous) restore(ctx context.Context, path string, when backup.Momen
 	return backup.Restore(ctx, b.target, path, when, b.settings.Encryption)
 }
 
-// withLatest restores the latest state to a temporary file, and calls fn with the file's path. If
-// the backup has several histories, withLatest restores the one that began last, after passing its
-// generation to the callback several. If that callback is nil, it fails instead.
+// withLatest restores the latest state to a temporary file, and calls fn with the file's path.
+//
+// If the backup has more than one history, withLatest chooses the history that began last. It calls
+// the function several with the generation of that history, and then restores it. If several is
+// nil, such a backup is an error.
 func (b *continuous) withLatest(ctx context.Context, several func(generation string), fn func(path string, r backup.Restored) error) error {
 	dir, err := os.MkdirTemp("", "savepoint-")
 	if err != nil {

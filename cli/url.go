@@ -74,9 +74,9 @@ func localArchive(path string) (a archive.Archive, exists bool) {
 	return archive.Dir(path + ".archive"), isDir(path + ".archive")
 }
 
-// archiveOf returns the archive of the file at path, or nil if there is none. If there is an
-// archive directory next to the file, it takes precedence over the archive under the backup's URL,
-// because a server has not yet moved the records there.
+// archiveOf returns the archive of the file at path, or nil if there is none. An archive directory
+// next to the file takes precedence over the archive under the backup's URL. If that directory
+// exists, no server has moved its records to the backup's archive yet.
 func archiveOf(o *savepoint.Options, path string) (archive.Archive, error) {
 	if local, exists := localArchive(path); exists && o.Archive == nil {
 		return local, nil
