@@ -24,8 +24,8 @@ import (
 //     pages can change while it reads them; writtenPages tracks which ones do.
 //  2. The second round defines the backup's point in time. All committed data is then in the
 //     buckets, and a read transaction keeps their pages unchanged. This round copies the pages
-//     written since the backup began. It is short regardless of the rate, so it keeps few pages
-//     from being reused.
+//     written since the backup began. The transaction also keeps bbolt from reusing pages, but
+//     this affects few of them, because the round is short regardless of the rate.
 //
 // Free pages and the journal's records are not copied. At the backup's point in time, all those
 // records are also in the buckets.
@@ -373,8 +373,8 @@ type writtenPages struct {
 	after   func()          // called after each transaction; may be nil
 }
 
-// followPages starts tracking the pages that transactions write. It calls the function also just
-// before that, while no write transaction can run. The caller must call end or finish on the
+// followPages starts tracking the pages that transactions write. Just before the tracking starts,
+// it calls also(), while no write transaction can run. The caller must call end or finish on the
 // result.
 func followPages(e *Engine, also func()) (w *writtenPages, err error) {
 	err = withoutWrites(e, func() error {

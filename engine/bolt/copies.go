@@ -22,13 +22,13 @@ import (
 // meta pages first and the pages that they point to later, by which time bbolt would have reused
 // many of them. So when another program opens the file, copyHold begins a read transaction, which
 // preserves the pages of the latest tree. The journal records that are not yet in that tree are
-// preserved too: when the journal is about to overwrite them, it is replaced with a new one, and
-// the old journal's pages are held like the tree's.
+// preserved too. Before they would be overwritten, the engine switches to a new journal, and the
+// old journal's pages are held like the tree's.
 //
 // The hold ends when the program closes the file. It ends early if it lasts too long or holds too
 // many bytes, if the disk is full, or before bbolt has to remap the file, which would wait for the
-// transaction. The copy is then rejected when it is opened. copyHold costs nothing while no other
-// program has the file open.
+// transaction. If an early end spoils the copy, Open rejects that copy. copyHold costs nothing
+// while no other program has the file open.
 //
 // Only Linux reports when other programs open a file.
 type copyHold struct {
@@ -66,8 +66,8 @@ type heldTree struct {
 
 const (
 	// A program that opens the file may not read the meta pages immediately, and may then copy a
-	// later tree. So for settleTime after the file is opened, the tree of each new transaction is
-	// held too. settleTrees limits the number of these trees, whether or not the file has a
+	// later tree. So for settleTime after the program opens the file, the tree of each new
+	// transaction is held too, up to settleTrees trees. That limit is the same with and without a
 	// journal.
 	settleTime  = time.Second
 	settleTrees = 8
@@ -351,9 +351,10 @@ func (h *copyHold) state() engine.CopyHolds {
 	return c
 }
 
-// moveTo makes e the owner of h, and adds the statistics of the copyHold before to h. A vacuum
-// calls it after swapping the files of two engines. The trees of the old file are released when its
-// handle is closed. That file no longer changes, so a copy of it is still intact.
+// moveTo makes e the owner of h, and adds to h's statistics those of the previous copyHold, which
+// is the argument before. A vacuum calls moveTo after swapping the files of two engines. The trees
+// of the old file are released when its handle is closed. That file no longer changes, so a copy of
+// it is still intact.
 func (h *copyHold) moveTo(e *Engine, before *copyHold) {
 	counts := before.state()
 	h.owner.Store(e)

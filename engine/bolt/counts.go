@@ -53,9 +53,9 @@ func parseCounters(b []byte) (c fileCounters, err error) {
 // a corrupt head is counted under kind 0.
 //
 // An application may use any number of phases, so each schema version is limited to maxPhases+1
-// counts. Once the limit is reached, new phases share one count, under engine.OtherPhases. No phase
-// gains or loses its own count until that shared count drops to zero. This ensures that a phase's
-// own count always includes all machines in that phase.
+// counts. Once the limit is reached, new phases share one count, under engine.OtherPhases. Until
+// that shared count drops to zero, no separate count is added or removed. The machines of one phase
+// are therefore never split between a separate count and the shared one.
 type headCounts map[engine.Count]int64
 
 const (

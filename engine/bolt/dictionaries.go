@@ -259,9 +259,9 @@ const (
 	maxDictionaries = 32      // of a kind
 )
 
-// sample adds some of the given kind's snapshots in all to the samples: one out of every n, where n
-// is the argument each. It retains only the latest sample per machine. It skips snapshots at seq 0,
-// because the state of a new machine is not representative.
+// sample adds some snapshots of the given kind to the samples. It takes one out of every n from the
+// slice all, where n is the argument each. It retains only the latest sample per machine. It skips
+// snapshots at seq 0, because the state of a new machine is not representative.
 func (s *samples) sample(all []pendingSnapshot, kind uint32, each int) {
 	n := 0
 	for i := range all {
