@@ -464,7 +464,7 @@ func (c *changes) add(w *engine.Write, m *machineState) {
 	}
 }
 
-// trim removes a machine's events up to and including the seq to. It discards the matching events
+// trim removes a machine's events with seq <= to. It discards the matching events
 // in c immediately. The events in the file are removed later, when the group is stored.
 func (c *changes) trim(m *machineState, to uint64) {
 	if to == 0 {

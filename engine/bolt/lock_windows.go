@@ -12,9 +12,9 @@ import (
 )
 
 // A lock on one of these byte offsets, far beyond the end of the file, represents a lock on the
-// entire file. bbolt locks bboltByte. This package cannot keep that byte locked, because locking a
-// byte twice fails even on the same descriptor. It therefore also locks ownByte, which stays locked
-// while the file is open.
+// entire file. bbolt locks bboltByte. This package must unlock that byte before bbolt locks it,
+// because locking a byte twice fails even on the same descriptor. The package therefore also locks
+// ownByte, which stays locked while the file is open.
 const (
 	bboltByte = 1<<64 - 1
 	ownByte   = 1<<64 - 2
