@@ -93,7 +93,8 @@ func (e *Engine) storeNote(ctx context.Context, name string, value []byte, allow
 	})
 }
 
-// putNote stores a note. The payload is the big-endian CRC-32C of the name, followed by the value.
+// putNote stores a note. The payload has two parts: the big-endian CRC-32C of the name, and then
+// the value.
 func putNote(tx *txn, name string, value []byte) error {
 	sum := keySum([]byte(name))
 	part := []byte{byte(sum >> 24), byte(sum >> 16), byte(sum >> 8), byte(sum)}

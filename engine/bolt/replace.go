@@ -73,8 +73,8 @@ func (m *madeBackup) see(bucket string, key, value []byte) {
 	}
 }
 
-// hasAll reports whether the database with the history store contains every record of the database
-// with the history other. Both must be copies of the same database.
+// hasAll reports whether one copy of a database contains every record of a second copy. store is
+// the history of the first copy, and other is the history of the second.
 func hasAll(store, other *engine.History) bool {
 	end := func(h *engine.History, i int) uint64 {
 		if i+1 < len(h.Eras) {

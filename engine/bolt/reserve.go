@@ -82,8 +82,8 @@ func (r *reserve) content() int64 {
 }
 
 // full returns an error that matches engine.ErrDiskFull if the disk has no space for both the
-// reserve and u, and nil otherwise. Steps that free no space are rejected with that error. u must
-// include those steps.
+// reserve and u, and nil otherwise. It is called before a group is committed, and u must include
+// that group's steps. If there is an error, the steps that free no space are rejected with it.
 func (r *reserve) full(u unstored) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

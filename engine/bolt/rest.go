@@ -49,8 +49,9 @@ func rest(j *journalWriter) bool {
 // exceeds restSlack plus twice the size of its keys and values, as happens when the journal has
 // grown or deletes have freed pages. Such a vacuum never copies more than it reclaims.
 //
-// Because nobody asked for the vacuum, it is skipped if it would discard anything, such as extended
-// attributes, or free pages that may help to recover corrupt values.
+// Because nobody asked for the vacuum, it is skipped if anything would be lost. For example, it
+// must not discard the file's extended attributes, nor free pages that may help to recover corrupt
+// values.
 type shortener struct {
 	rate int64
 	done func()

@@ -11,10 +11,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// fieldRestored is the number of the field that MarkRestored stores in the era that it begins. The
-// number is odd, so older releases skip the field. The field contains three big-endian 8-byte
-// numbers: MarkRestored's arguments opening and change, and the file's creation time. The next Open
-// for writing replaces that era, so the field is gone before any new write.
+// fieldRestored is a field number. MarkRestored begins a new era, and stores this field in it. The
+// number is odd, so older releases skip the field.
+//
+// The field contains three big-endian 8-byte numbers: the two numeric arguments of MarkRestored
+// (opening, change), and the file's creation time. The next Open for writing replaces the era, so
+// the field is gone before any new write.
 const (
 	fieldRestored = 1
 	restoredLen   = 24

@@ -126,10 +126,11 @@ func (c *salvageScan) looseValue(at int64) int64 {
 	return n
 }
 
-// keyBefore recovers the bucket key of a head or a note that was found outside a valid page. In a
-// leaf page the key directly precedes the value, so keyBefore looks for a suffix of before that
-// matches the checksum stored in the value. It returns nil if there is none, and for other types of
-// values, whose headers determine their keys.
+// keyBefore recovers the bucket key of a head or a note that was found outside a valid page. before
+// holds the bytes that precede the value in the file. In a leaf page the key directly precedes the
+// value, so keyBefore looks for a suffix of those bytes that matches the key checksum stored in the
+// value. It returns nil if there is none. It also returns nil for other types of values, whose
+// headers determine their keys.
 func keyBefore(value, before []byte) []byte {
 	h := format.PeekHeader(value)
 	if h.Type != format.TypeHead && h.Type != format.TypeNote || len(value) < format.HeaderLen+4 {
@@ -460,7 +461,7 @@ func (f *foundValue) parse(b []byte) {
 	}
 }
 
-// eachNumber reads the foundValues in the sorter from, and calls fn once for each machine number,
+// eachNumber reads the foundValues in the given sorter, and calls fn once for each machine number,
 // with all values that have that number. If there are several copies of a value, it passes only
 // one, preferring a live copy.
 func eachNumber(from *sorter.Sorter, live func(*foundValue) bool, fn func([]foundValue) error) error {

@@ -27,8 +27,8 @@ func (w *bulkWriter) begin(h *handle, keys *format.Keyring) {
 	h.db.NoSync = true
 }
 
-// put stores copies of key and value in the bucket that the function named of selects. It first
-// commits the open transaction if that has exceeded bulkBytes.
+// put stores copies of key and value in the bucket of(tx), where tx is the open transaction. If
+// that transaction has exceeded bulkBytes, put first commits it and begins another.
 func (w *bulkWriter) put(of func(tx *txn) *tree, key, value []byte) (err error) {
 	if w.tx != nil && w.bytes > bulkBytes {
 		if err := w.commit(); err != nil {
