@@ -125,8 +125,8 @@ func (s *session) sameBoot(latest uint64, o *config) bool {
 const changeSlack = time.Minute
 
 // changedLast reports whether the process that stored s appears to be the last one that changed the
-// file. That is so if changed, the file's change time, is within slack of the session's transaction
-// or of the latest events in the journal. Otherwise the file may have been overwritten with a copy
+// file. changed is the file's change time. It must be within slack of the session's transaction, or
+// of the latest events in the journal. Otherwise the file may have been overwritten with a copy
 // that was made during writes. The inode would not reveal that, because overwriting keeps it.
 func (s *session) changedLast(changed time.Time, entries []journalEntry, slack time.Duration) bool {
 	near := func(micros int64) bool { return changed.Sub(time.UnixMicro(micros)).Abs() <= slack }

@@ -9,7 +9,8 @@ import (
 )
 
 // initialMmap returns the size of the initial memory map. It is 0 on Windows, where a file is as
-// long as its map, so that the file is at most twice as long as its pages.
+// long as its map. bbolt then doubles the map as needed, so the file is at most twice as long as
+// its pages.
 func initialMmap() int {
 	if runtime.GOOS == "windows" {
 		return 0

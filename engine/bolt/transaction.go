@@ -155,7 +155,7 @@ func (e *Engine) findable() error {
 
 // overwritten is like writable, but also checks whether another program has overwritten the file,
 // for example with a backup. It is called before each write, so that such content is left
-// untouched. Its error matches ErrNothingStored. The caller holds open.
+// untouched. Its error matches ErrNothingStored. The caller holds Engine.open.
 func (e *Engine) overwritten() error {
 	if err := e.writable(); err != nil {
 		return err
@@ -167,7 +167,7 @@ func (e *Engine) overwritten() error {
 }
 
 // usable returns nil while the file can be read, and otherwise the error for every read. The caller
-// holds open.
+// holds Engine.open.
 func (e *Engine) usable() error {
 	if e.closed {
 		return engine.ErrClosed
@@ -183,7 +183,7 @@ func (e *Engine) usable() error {
 
 // writable returns nil while the file can be written, and otherwise the error for every write. That
 // error matches ErrNothingStored, because a rejected write is certainly not stored. The caller
-// holds open.
+// holds Engine.open.
 func (e *Engine) writable() error {
 	err := e.usable()
 	if err == nil && e.opt.readOnly {
@@ -201,7 +201,8 @@ func (e *Engine) writable() error {
 	return nil
 }
 
-// writableErr acquires open and calls overwritten. It returns nil if the file can be written.
+// writableErr calls overwritten with Engine.open locked for reading. It returns nil if the file can
+// be written.
 func (e *Engine) writableErr() error {
 	e.open.RLock()
 	defer e.open.RUnlock()

@@ -230,8 +230,9 @@ func (v *vacuum) note(changed *changedKeys) error {
 	return withoutWrites(v.e, func() error { v.e.vacuums.changed = changed; return nil })
 }
 
-// copyAll runs the first round, which copies all buckets to the new file. It copies the bucket that
-// every write changes last, so that fewer keys have to be copied again.
+// copyAll runs the first round, which copies all buckets to the new file. Every write changes the
+// machines bucket, so that bucket is copied near the end, followed only by bucket meta. That way,
+// fewer keys have to be copied again.
 func (v *vacuum) copyAll(ctx context.Context) error {
 	began, copied := time.Now(), int64(0)
 	for number := sumLen - 1; number > 0; number-- {
@@ -293,8 +294,8 @@ func (v *vacuum) spaceLeft() error {
 }
 
 // copyChanged brings the keys in v.changed up to date in the new file: it copies their current
-// values, and removes the keys that the old file no longer has. If the function also is not nil, it
-// is called in the last of the transactions on the new file.
+// values, and removes the keys that the old file no longer has. It then calls also(tx) in the last
+// of its transactions on the new file, unless that function is nil.
 func (v *vacuum) copyChanged(ctx context.Context, also func(tx *txn) error) error {
 	keys, err := v.changed.take()
 	for first := true; err == nil && (len(keys) > 0 || first && also != nil); first = false {
@@ -406,8 +407,8 @@ func (v *vacuum) round(ctx context.Context) error {
 	return v.copyChanged(ctx, nil)
 }
 
-// brake slows writers down until release is called. It repeatedly blocks them for the duration on,
-// and then lets them run for brakeOff.
+// brake slows writers down until release is called. It repeatedly blocks them for the given
+// duration, and then lets them run for brakeOff.
 func (v *vacuum) brake(on time.Duration) (release func()) {
 	if on <= 0 {
 		return func() {}

@@ -32,8 +32,9 @@ const blankPlace = ^uint64(0)
 
 // Blank marks all blocks of a new ring as unused, by stamping them with last and blankPlace. value
 // holds the bytes of the ring, starting with its head, and last is the last LSN that was assigned.
-// If the ring replaces an older one while the file is being copied, the stamps reveal that in the
-// copy.
+//
+// The new ring may replace an older one while another program is copying the file. The stamps then
+// let ScanCopy detect that the copy may lack records of the older ring.
 func (h *Head) Blank(value []byte, last uint64) {
 	for at := h.Start; at+Align <= min(h.Start+h.Segment*h.Segments, int64(len(value))); at += Align {
 		binary.BigEndian.PutUint64(value[at:], last)
@@ -147,8 +148,8 @@ func endsAfter(r *ring, f io.ReaderAt, before Place, last uint64) (bool, error) 
 // have been there and been overwritten, the result is false.
 //
 // place is the block number that the record's stamp would have, and b holds the copied bytes from
-// that block on. before is the highest LSN of an intact record that is not above last, or 0 if
-// there is no such record.
+// that block on. Among the copy's intact records with LSNs up to last, the latest has the LSN given
+// in the argument before. That argument is 0 if there is no such record.
 func stillFree(r *ring, b []byte, place, before, last uint64) bool {
 	lsn := binary.BigEndian.Uint64(b)
 	p, ok := r.header(b, int64(place%uint64(r.Segments*r.Segment/Align))*Align)
