@@ -99,7 +99,7 @@
 //	h  the head of a machine; the machine's key follows
 //	e  a block of events
 //	s  a snapshot
-//	p  the list of the events that one transaction wrote
+//	p  a span: the list of the events that one transaction wrote, with their range of positions
 //	k  counts of machines
 //	n  a note
 //

@@ -146,9 +146,10 @@ type wanted struct {
 	alive    bool // the machine has not been purged
 }
 
-// found is a block of events that was read from etcd, or the error from decoding it. wanted.blocks
-// has no gaps, so if an event up to the end of its last block is not in it, that event is not
-// stored.
+// found is a block of events that was read from etcd, or the error from decoding it.
+//
+// wanted.blocks holds consecutive stored blocks, with none skipped. So if a wanted event is in none
+// of them, although its seq is not beyond the last block, the event is not stored.
 type found struct {
 	last   uint64
 	events []event

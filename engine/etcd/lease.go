@@ -124,7 +124,7 @@ func (s *store) keep(ctx context.Context) {
 	}
 }
 
-// renew makes one attempt to renew the lease, with the timeout within. If the lease has already
+// renew makes one attempt to renew the lease, with the given timeout. If the lease has already
 // expired, it tries to regain the shard. Other errors are ignored, because keep calls renew again.
 func (s *store) renew(ctx context.Context, within time.Duration) {
 	id, sent := s.lease.id.Load(), time.Now()

@@ -49,9 +49,9 @@ func (s *store) takes(ctx context.Context, ops []clientv3.Op) (bool, error) {
 	return err == nil, err
 }
 
-// most returns the largest number from least through want for which works returns true. If want
-// itself does not work, it does a binary search over least, least+step, least+2*step and so on. It
-// returns an error if even least does not work.
+// most returns the largest n in the range [least, want] for which works(n) is true. It first tries
+// n = want. If that fails, it does a binary search over least, least+step, least+2*step and so on.
+// It returns an error if even n = least fails.
 func most(least, want, step int, works func(n int) (bool, error)) (int, error) {
 	if ok, err := works(want); ok || err != nil {
 		return want, err
@@ -71,10 +71,10 @@ func most(least, want, step int, works func(n int) (bool, error)) (int, error) {
 
 // refused handles a transaction that the cluster rejected as too large. That can happen despite
 // findLimits, because members may have different limits. out contains the results of the
-// transaction's steps.
+// transaction's steps, and why is the error to report.
 //
 // If the transaction combined several steps, refused lowers the size limit for combining steps and
-// returns 0, so that the caller retries. Otherwise it sets why as the error of the only step, and
+// returns 0, so that the caller retries. Otherwise it fails the only step with that error, and
 // returns the number of steps that now have a result.
 func (s *store) refused(t *txn, out []engine.Result, why error) (n int) {
 	joined := 0

@@ -74,8 +74,9 @@ func IsBlock(b, before []byte) bool {
 	return len(b) >= headerSize && binary.BigEndian.Uint32(b[16:]) == recordMagic || continues(b, before)
 }
 
-// continues reports whether the blocks that start with before and with b are consecutive blocks of
-// one record, judging by their stamps.
+// continues reports whether two blocks are consecutive blocks of one record, judging by their
+// stamps. before holds the first bytes of the earlier block, and b holds the first bytes of the
+// later one.
 func continues(b, before []byte) bool {
 	return len(b) >= stampSize && len(before) >= stampSize && binary.BigEndian.Uint64(b) != 0 &&
 		binary.BigEndian.Uint64(before) == binary.BigEndian.Uint64(b) && binary.BigEndian.Uint64(before[8:])+1 == binary.BigEndian.Uint64(b[8:])

@@ -7,7 +7,7 @@ import (
 
 // This file supports a backup that reads the pages of an open file in place.
 
-// FreedSince returns the pages that are free in p but were in use in the earlier state before. They
+// FreedSince returns the pages that are free in p but were in use in the given earlier state. They
 // are in ascending order.
 func (p Pages) FreedSince(before Pages) iter.Seq[uint64] { return p.free.except(before.Free) }
 

@@ -20,11 +20,11 @@ type packing struct {
 
 // NewPacked compacts the file of c by copying the pages near its end into free pages near its
 // start. It calls write for each copied page. The result describes the remaining writes, and its
-// Tree field is nil.
+// Tree field is nil. c must come straight from New, and the file must not have changed since.
 //
-// It returns nil if it would have to copy more bytes than most, if it would save fewer bytes than
-// least, if a page is corrupt, or if write fails. Anything already written is then unreachable, and
-// so harmless. c must come straight from New, and the file must not have changed since.
+// least is the minimum number of bytes to save, and most is the maximum number of bytes to copy.
+// NewPacked returns nil if it cannot meet both limits, if a page is corrupt, or if write fails.
+// Anything already written is then unreachable, and so harmless.
 func NewPacked(c *Check, least, most int64, write func(Part) error) *Shorter {
 	used := c.pages - c.rep.Free
 	p := packing{c: c, next: firstPage, least: least, left: most, write: write}

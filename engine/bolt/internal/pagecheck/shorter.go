@@ -20,9 +20,9 @@ type Part struct {
 	Bytes []byte
 }
 
-// NewShorter plans the removal of the free pages at the end of the file of c. It returns nil if
-// that would save less than least bytes. c must come straight from New, and the file must not have
-// changed since.
+// NewShorter plans the removal of the free pages at the end of the file of c. least is the minimum
+// number of bytes to save, and NewShorter returns nil if it would save fewer. c must come straight
+// from New, and the file must not have changed since.
 func NewShorter(c *Check, least int64) *Shorter {
 	list := func(id uint64) bool { return c.used.has(id) && !c.free.has(id) } // so far only the pages of the list are marked as used
 	end := c.pages
