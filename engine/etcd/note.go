@@ -66,7 +66,7 @@ func (s *store) SwapNote(ctx context.Context, name string, old, value []byte) (s
 	return s.swap(ctx, name, value, func(have []byte) bool { return (have == nil) == (old == nil) && string(have) == string(old) })
 }
 
-// swap sets a note to value if the function may returns true for the note's current value. A nil
+// swap sets a note to value if may(have) is true, where have is the note's current value. A nil
 // value removes the note.
 func (s *store) swap(ctx context.Context, name string, value []byte, may func(have []byte) bool) (swapped bool, err error) {
 	if most := s.Limits().MaxStep; len(value) > most {

@@ -133,10 +133,10 @@ func (s *store) openToRead() error {
 	return nil
 }
 
-// take makes one attempt to open a shard that has no owner for writing. In one transaction, it
-// creates the shard if necessary, starts a new era and, unless Options.Shared is set, becomes the
-// owner. With Options.Shared, an existing shard needs no transaction. done is false if another
-// process changed the shard first.
+// take makes one attempt to open the shard for writing. The shard must have no owner. In one
+// transaction, take creates the shard if necessary, starts a new era and, unless Options.Shared is
+// set, makes this engine the owner. With Options.Shared, an existing shard needs no transaction.
+// done is false if another process changed the shard first.
 func (s *store) take(ctx context.Context) (done bool, err error) {
 	created := s.known.raw == ""
 	s.report = engine.OpenReport{Created: created, Clean: created || s.known.state.clean || s.lease == nil}

@@ -9,8 +9,9 @@ import (
 )
 
 // repair builds, in memory, a replacement for a corrupt head. The new head gets the seq of the
-// machine's latest stored event or snapshot. Those are found by the machine's number, so the new
-// head is empty if the number is unreadable too.
+// machine's latest stored event or snapshot. Events and snapshots are stored under the machine's
+// number (engine.Head.Number), which is read from the corrupt head. If that number is unreadable
+// too, the new head is empty.
 func (s *store) repair(ctx context.Context, damaged *head) (*head, error) {
 	h := &head{Head: engine.Head{Number: damaged.Number}, repaired: true}
 	if h.Number == 0 {

@@ -106,8 +106,8 @@ func (s *store) read(ctx context.Context, ops ...clientv3.Op) (*clientv3.TxnResp
 	return s.ask(ctx, ops, nil)
 }
 
-// ask is like read, but also puts the operations in never into the transaction's Else branch, where
-// they are not executed. They only add to the size of the request, for probing limits.
+// ask is like read, but pads the request in order to probe the cluster's limits. The argument never
+// is the padding. Its operations go into the transaction's Else branch, and are not executed.
 func (s *store) ask(ctx context.Context, ops, never []clientv3.Op) (*clientv3.TxnResponse, error) {
 	var p pause
 	began := time.Now()

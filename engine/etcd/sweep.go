@@ -15,9 +15,12 @@ const sweepAfter = 10_000
 // spansSwept is the number of spans that are swept per batch. Writes wait during a batch.
 const spansSwept = 16
 
-// sweepIfDue starts a sweep in the background if events have been removed, and the number of runs
-// in the spans has doubled, since the last sweep. Obsolete runs thus take at most as much space as
-// the others, and sweeping costs about as much as the writes. The caller holds mu.
+// sweepIfDue starts a sweep in the background if both of these have happened since the last sweep:
+//   - events have been removed;
+//   - the number of runs in the spans has doubled, and has grown by a further sweepAfter.
+//
+// Waiting for the runs to double limits the space that obsolete runs take, and makes sweeping cost
+// about as much as the writes. The caller holds mu.
 func (s *store) sweepIfDue() {
 	g := s.known.state.spans
 	if g.removals == 0 || g.runs < 2*g.swept+sweepAfter || s.closing.Err() != nil || s.sweeping.Swap(true) {
@@ -121,8 +124,10 @@ func (s *store) sweepSome(ctx context.Context, w *window, lost map[uint64]bool) 
 }
 
 // useful returns the runs that a sweep must keep: runs with stored events, and the run with each
-// machine's latest trimmed event. lost holds the numbers of the machines whose latest trimmed event
-// was seen in an earlier batch. useful adds the machines for which it sees that event to found.
+// machine's latest trimmed event.
+//
+// lost and found are sets of machine numbers. lost holds the machines whose latest trimmed event
+// was in an earlier batch. If that event is in this batch, useful adds the machine to found.
 func (s *store) useful(runs []run, lost, found map[uint64]bool) (some []run) {
 	for _, r := range slices.Backward(runs) {
 		h, _ := s.known.heads.get(r.machine)

@@ -105,6 +105,7 @@ func (r *reader) changes(ctx context.Context, prefix, since string) (out engine.
 	return out, nil
 }
 
-// horizon returns the highest last position of the shard at which Changes still looks for the
-// changes since m. Beyond it there are too many new events; see eventsPerHead.
+// horizon returns a limit on the shard's last position. Once the shard has passed that limit, too
+// many events have been written since m, and Changes reports the changes as unknown; see
+// eventsPerHead.
 func (m *mark) horizon() int64 { return m.pos + eventsPerHead*m.number + eventsAnyway }

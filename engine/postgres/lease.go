@@ -147,10 +147,10 @@ func (h holding) String() string {
 // all engines may write. If the shard has another owner, take waits for at most the duration wait.
 // It reports whether the previous owner closed the shard cleanly.
 //
-// A live owner writes or renews its lease several times per lease period. So an owner that has done
-// neither for an entire period, by this process's clock, is dead. It is presumed dead earlier if
-// its lease has expired by the database's clock. Even then a third of the period must pass, because
-// that clock may have been changed.
+// A live owner writes or renews its lease several times per lease period. So take presumes that the
+// owner is dead once it has seen no such activity for an entire period, by this process's clock. If
+// the lease has expired by the database's clock, a third of a period without activity is enough.
+// The expiry alone is not enough, because the database's clock may have been changed.
 func (w *writer) take(ctx context.Context, addr string, wait time.Duration) (clean bool, err error) {
 	if err := w.acquire(ctx); err != nil {
 		return false, err

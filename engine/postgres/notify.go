@@ -169,8 +169,8 @@ func (e *Engine) look(ctx context.Context, w *watch, heard func(machine string))
 }
 
 // announce asks the shard's writers to send notifications for the duration listenedFor, by updating
-// the table state. It fails if a writer keeps that table's row locked for a second, because other
-// shards need the connection.
+// the table state. If a writer has locked that table's row, announce waits for only a second and
+// then fails. A longer wait would block c, which other shards also need.
 func (e *Engine) announce(ctx context.Context, c *pgx.Conn) error {
 	_, err := c.PgConn().Exec(ctx, e.shard.sql(fmt.Sprintf(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED, READ WRITE; SET LOCAL lock_timeout = '1s';
 		UPDATE @.state SET listened = now() + interval '%d microseconds'`, listenedFor.Microseconds()))).ReadAll()

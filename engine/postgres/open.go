@@ -151,9 +151,10 @@ func (w *writer) open(ctx context.Context, c *pgx.Conn, o *Options) (clean bool,
 }
 
 // beginEra starts a new era (see engine.Era) for the positions that are assigned from now on. With
-// Options.Shared, it continues the current era instead if other engines are still writing to the
-// same copy of the shard. It also cleans up old rows, such as the rows of long-dead writers in the
-// table nodes.
+// Options.Shared, it continues the current era instead if other engines are still writing, unless
+// the shard has been copied or restored since that era began (see writer.place).
+//
+// beginEra also cleans up old rows, such as the rows of long-dead writers in the table nodes.
 func (w *writer) beginEra(ctx context.Context) error {
 	place := w.place(ctx)
 	var b pgx.Batch
