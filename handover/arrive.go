@@ -148,9 +148,9 @@ func (p *process) listen() (err error) {
 	return p.front.setListener(l)
 }
 
-// takeOver runs the handover protocol as the new process. again is set if this process has already
-// waited for another process. In that case, takeOver fails if old was started later than this
-// process.
+// takeOver runs the handover protocol as the new process. again is set on a retry: either an
+// earlier attempt to take over has failed, or the database file was locked. On a retry, takeOver
+// fails if old was started later than this process.
 func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 	old.startReceiving()
 	p.step("connected")

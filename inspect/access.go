@@ -21,9 +21,10 @@ var headers = http.Header{
 }
 
 // foreign reports whether r was made by a web page of another site, or of another server on this
-// host. Following a link from such a page does not count. The page cannot read the response, but it
-// could keep the server busy or start a download from a frame. Browsers send the Sec-Fetch headers
-// that foreign relies on only to localhost and over HTTPS.
+// host. Such a page cannot read the response, but it could keep the server busy or start a download
+// from a frame. foreign returns false if the user has only followed a link from such a page.
+//
+// foreign relies on the Sec-Fetch headers, which browsers send only to localhost and over HTTPS.
 func foreign(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	link := r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
@@ -52,8 +53,9 @@ func guardOf(allow func(*http.Request) bool) func(*http.Request) error {
 // too. Otherwise a site whose name resolves to 127.0.0.1 could read the games through a visitor's
 // browser.
 //
-// The check of the user is all that distinguishes a local proxy from a local browser: by default,
-// nginx adds no header and sets Host to the server's address.
+// A proxy on this host can make remote requests look local: by default, nginx adds no header and
+// sets Host to the server's address. Such requests are rejected only if the proxy runs as another
+// user, and not as root.
 func checkLocal(r *http.Request) error {
 	for _, proxied := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip", "Via"} {
 		if r.Header.Get(proxied) != "" {

@@ -98,8 +98,8 @@ func seqOf(q url.Values, name string) (uint64, error) {
 	return seq, nil
 }
 
-// limitOf parses the query parameter "n", the number of items to return. The default is usual, and
-// the maximum is most.
+// limitOf parses the query parameter "n", the number of items to return. If "n" is absent, limitOf
+// returns the argument usual. It returns an error unless 1 <= n <= most.
 func limitOf(q url.Values, usual, most int) (int, error) {
 	n, err := strconv.Atoi(cmp.Or(q.Get("n"), strconv.Itoa(usual)))
 	if err != nil || n < 1 || n > most {

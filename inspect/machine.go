@@ -132,9 +132,10 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 	return writeBytes(w, at.append(append(b, "]}"...)))
 }
 
-// appendProblem appends a JSON object to b in place of a state that cannot be rebuilt. The object
-// holds the error problem and the record that the parameter "at" names. If that record cannot be
-// read, appendProblem appends nothing and returns problem.
+// appendProblem appends a JSON object to b in place of a state that cannot be rebuilt. The argument
+// problem says why the state cannot be rebuilt. The object holds that error, and the record that
+// the parameter "at" names. If that record cannot be read, appendProblem appends nothing and
+// returns problem.
 func (h *handler) appendProblem(ctx context.Context, texts *readable.Reader, b []byte, q url.Values, problem error) ([]byte, error) {
 	seq, _ := strconv.ParseUint(q.Get("at"), 10, 63) // 0 matches no record
 	rec, ok := h.record(ctx, texts, q.Get("kind"), q.Get("id"), seq)

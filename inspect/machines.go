@@ -91,8 +91,9 @@ const (
 )
 
 // latest returns the most recently written machines, which the overview lists. In a large database
-// it first looks at the last few records, which on a busy server belong to enough different
-// machines. Otherwise it runs a search.
+// it first tries to fill the list from the last few records, which usually succeeds on a busy
+// server. If those records belong to too few machines, or if the database is small, it runs a
+// search.
 func (h *handler) latest(ctx context.Context, kinds []kind) ([]json.RawMessage, error) {
 	var machines int64
 	for i := range kinds {
@@ -159,8 +160,8 @@ type listed struct {
 	problem error
 }
 
-// heads returns the heads of all machines, most recently written first, or nil if there are more
-// than mostSorted machines. The result is cached for a second.
+// get returns the heads of all machines, most recently written first, or nil if there are more than
+// mostSorted machines. The result is cached for a second.
 func (n *latestHeads) get(ctx context.Context, db *savepoint.DB) ([]listed, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

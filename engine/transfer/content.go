@@ -13,10 +13,12 @@ import (
 // content copies the records and snapshots of one machine. The machine already exists in the
 // target, with the right seq and position.
 //
-// Records are restored from the latest to the oldest, because restoring a record replaces
-// everything before it. Only the last write carries the token of the source's head
-// (engine.Head.Token). If the copy is interrupted, the tokens therefore differ, and the next Copy
-// copies the machine again.
+// Records are copied in batches through engine.Write.Restore, from the latest batch to the oldest.
+// Restore removes all records that are older than its batch, so the opposite order would lose the
+// batches already copied.
+//
+// Only the last write carries the token of the source's head (engine.Head.Token). If the copy is
+// interrupted, the tokens therefore differ, and the next Copy copies the machine again.
 type content struct {
 	*copying
 	machine string

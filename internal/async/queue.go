@@ -33,8 +33,9 @@ type counts struct {
 	failed  int64 // the function panicked or called runtime.Goexit
 }
 
-// NewQueue returns a queue that holds up to most calls. After calls are lost, the queue calls tell
-// with the numbers that were dropped and that failed since the previous report; see [Queue.Lost].
+// NewQueue returns a queue whose capacity is the argument most. After calls are lost, the queue
+// calls onLost with the numbers of calls that were dropped and that failed since the previous
+// report; see [Queue.Lost].
 func NewQueue(most int, onLost func(dropped, failed int64)) *Queue {
 	return &Queue{most: most, onLost: onLost}
 }

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// OtherOwner returns the user and group that own the file want. The result other reports whether
-// the file have has a different user or group. It is false if the system does not report owners.
+// OtherOwner compares the owners of two files, have and want. uid and gid are the user and group of
+// want. The result other reports whether the two files differ in user or group. It is false if the
+// system does not report owners.
 func OtherOwner(have, want os.FileInfo) (uid, gid int, other bool) {
 	h, ok1 := have.Sys().(*syscall.Stat_t)
 	w, ok2 := want.Sys().(*syscall.Stat_t)
