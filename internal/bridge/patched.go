@@ -19,9 +19,10 @@ type Patched struct {
 	// Shape describes the game type.
 	Shape string
 	// Losses returns the stored data that would be lost if games with the given stored Shape were
-	// read now. If from and to are 0, the games are read into the game type. Otherwise they are
-	// read into the input type of the migration between those two versions, each packed into a
-	// uint64.
+	// read now. If the games need no migration, from and to are 0, and the games are read into the
+	// game type. Otherwise the games are read into the input type of their first migration. from
+	// and to are the versions of that migration, in the packed form that record.SplitVersion
+	// decodes.
 	Losses func(stored string, from, to uint64) ([]Loss, error)
 	// AcceptLoss allows the data of the Loss with the given name to be dropped when games are read.
 	AcceptLoss func(name string)

@@ -26,8 +26,12 @@ type Testing interface {
 var Variables func() [][3]string
 
 // DeferChecks makes Open postpone its checks of a file until the data is first used, so that crash
-// tests reach those deferred checks. Open then treats every file as if it were large, were the
-// original rather than a copy, and had been left by a process that was killed or that closed it.
+// tests reach those deferred checks. Open normally postpones the checks only for some files. With
+// DeferChecks, it assumes all of the following:
+//   - the file is large;
+//   - the file is the original, not a copy;
+//   - nothing has changed the file since its last writer closed it or was killed.
+//
 // Set DeferChecks before any file is opened.
 var DeferChecks bool
 

@@ -24,7 +24,7 @@ type Lock struct {
 	waiting []*turn // waiting calls in FIFO order; guarded by mu
 }
 
-// The states of a Lock. The state changes from lockWanted only while mu is held.
+// The states of a Lock. Once the state is lockWanted, it may be changed only while mu is held.
 const (
 	lockFree   = iota
 	lockHeld   // held, with no waiters

@@ -82,15 +82,18 @@ func Unmarshal(b []byte, v any) error {
 // A Decoder decodes a sequence of values. The zero Decoder behaves like Unmarshal. A Decoder is not
 // safe for concurrent use.
 type Decoder struct {
-	// Drop reports whether a stored field that the struct lacks may be skipped. It is called only
-	// for such fields. The path consists of the stored field names, without slice indexes or map
-	// keys: `Players.Gold`. In a recursive type it is the shortest path to the field, as in
-	// CompareShapes. A struct that is stored as an array has no field names, so an extra element is
-	// always an error.
+	// Drop reports whether a stored field that the struct lacks may be skipped. It is not called
+	// for fields that the struct has. The path consists of the stored field names, without slice
+	// indexes or map keys: `Players.Gold`. In a recursive type it is the shortest path to the
+	// field, as in CompareShapes. A struct that is stored as an array has no field names, so an
+	// extra element is always an error.
 	//
 	// Inside a value of a registered type the path starts again with the type's name:
-	// `(fireball).Damage`. If Drop allows `(fireball)` and an interface with methods cannot hold
-	// that type, the interface is nil.
+	// `(fireball).Damage`.
+	//
+	// Drop is also called if the value stored for an interface with methods has a type that is not
+	// registered, or that does not implement the interface. The path is then only the type's name:
+	// `(fireball)`. If Drop returns true, the interface is left nil.
 	Drop func(path string) bool
 
 	typ  reflect.Type // the type decoded last

@@ -43,8 +43,10 @@ func Ordered(b []byte) (any, error) {
 	return p.value()
 }
 
-// A parser decodes documents. It checks every length itself, because the typed decoder may call it
-// at an offset that scan considered to be in the middle of a value.
+// A parser decodes documents. It checks every length itself, even if the input has been scanned.
+// The reason is that a type's own decoding method may stop in the middle of a value and decode a
+// map from there (see libraryReader.mapping). The scan has not checked the bytes at that offset as
+// the start of a value.
 type parser struct {
 	b     []byte
 	i     int
