@@ -44,9 +44,10 @@ func Describe(problems []Problem) (lines []string) {
 }
 
 // Examine returns the problems of type t, and of the registered types that its interfaces with
-// methods can hold. It examines types only, not what an any holds at run time. Types that encode
-// and decode themselves are trusted, except for the number of values that they write, which is
-// found by encoding their zero value.
+// methods can hold. It examines types only, not what an any holds at run time.
+//
+// Types that encode and decode themselves are trusted, with one exception: an encoding method must
+// not write more than one msgpack value. Examine tests this by encoding the type's zero value.
 func Examine(t reflect.Type) []Problem { return examine(t, true) }
 
 // examine implements Examine. root means that t is the type of a state or event, not of a value

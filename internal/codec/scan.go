@@ -37,7 +37,8 @@ const (
 )
 
 // These are the classes of the first byte of a msgpack value. The comment on each class says what
-// follows that byte; width comes from the table leads.
+// follows that byte. In those comments, width is a number of bytes that depends on the first byte;
+// see the table leads.
 const (
 	whole     = iota // nothing
 	fixed            // width bytes of body
@@ -51,8 +52,9 @@ const (
 
 type lead struct{ class, width uint8 }
 
-// leads holds the class and width of each first byte from 0xa0 to 0xdf. The other bytes are
-// one-byte numbers and container headers.
+// leads maps the first byte of a msgpack value to its class and width. It is meaningful only for
+// the bytes 0xa0 to 0xdf. Any other first byte is a small integer or the entire header of a short
+// array or map.
 var leads = func() (t [256]lead) {
 	t[0xc1] = lead{unknown, 0}
 	t[0xc4], t[0xc5], t[0xc6] = lead{counted, 1}, lead{counted, 2}, lead{counted, 4}
@@ -158,9 +160,11 @@ func scan(b []byte, depth, elements int, partial bool) (exts extensions, err err
 }
 
 // scanRest reads the rest of the value that starts with b[i-1]; for a container, it reads only the
-// header. The class of b[i-1] in leads must not be the constant whole. next is the index of the
-// next byte. claimed is the number of values that a container declares, or -1 for any other value.
-// short reports that the error is due to b ending early.
+// header. It must not be called for a value or header that is only one byte long and has the class
+// `whole` in leads.
+//
+// next is the index of the next byte. claimed is the number of values that a container declares, or
+// -1 for any other value. short reports that the error is due to b ending early.
 func scanRest(b []byte, i int, exts *extensions) (next, claimed int, short bool, err error) {
 	c := b[i-1]
 	l := leads[c]

@@ -10,9 +10,12 @@ import (
 
 var schemas = map[*Adapter]func(reflect.Type) string{}
 
-// SetSchema sets the function that describes the documents that the adapter a produces for a type;
-// see [Schema]. An adapter needs this if its documents can change while the Go type keeps its name,
-// because [Shape] records only that name. SetSchema must be called from an init function.
+// SetSchema registers describe for the adapter a. Given a type, describe returns a description of
+// the documents to which a converts values of that type; see [Schema].
+//
+// [Shape] records only the name of an adapted Go type. An adapter therefore needs SetSchema if its
+// documents can change while that name stays the same. SetSchema must be called from an init
+// function.
 func SetSchema(a *Adapter, describe func(reflect.Type) string) { schemas[a] = describe }
 
 // Schema returns a hash of the descriptions of all adapted types that a value of type t can

@@ -55,15 +55,14 @@ func settlePlansOf(t reflect.Type) *settlePlans {
 	return &settlePlans{table: table, plan: all.of(t), variants: all.variants(), typed: typed, root: all.sites.rootShared()}
 }
 
-// Settle changes *v, where v is a pointer to the Settler's type, into the value that encoding and
-// decoding it would produce. The two then also stay equal when the same changes are applied to
-// both:
-//
+// Settle changes *v into the value that encoding and decoding it would produce. v is a pointer to
+// the Settler's type. The settled value and a decoded copy of it also stay equal if the same
+// changes are later applied to both. In a settled value:
 //   - Times are in UTC and have no monotonic reading.
 //   - An any holds a document or a value of a registered type.
 //   - An empty slice or map that omitempty omits is nil, a pointer to nil is nil, and a field
 //     tagged "-" is zero.
-//   - Slices that share memory are copied.
+//   - Slices that shared memory have been copied.
 //
 // If part of *v cannot be settled, Settle returns an error with its path, and *v may be partly
 // changed. That happens for a pointer or map that is reachable twice, for a cyclic value, and for a

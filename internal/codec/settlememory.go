@@ -80,8 +80,8 @@ func (c *collection) compare() {
 
 // conflict reports whether two overlapping regions cannot be separated by copying a slice. That is
 // the case if a pointer or a map is reachable twice, or if a pointer points to an element of a
-// slice. It is not the case for a slice of an array that a pointer points to: that slice can be
-// copied, like any other.
+// slice. In contrast, a pointer p to an array does not conflict with the slice p[:], because that
+// slice can be copied like any other.
 func conflict(a, b *region) bool {
 	if a.kind == reflect.Slice && b.kind == reflect.Slice {
 		return false

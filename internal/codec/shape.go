@@ -58,11 +58,13 @@ func TupleNames(text string) (names []string) {
 	return names
 }
 
-// CompareShapes returns the changes between two results of Shape, ordered by the fields in their
-// paths. If no change is Gone or Retyped, everything written in the old shape can be read in the
-// new one without loss, except for values of types that encode themselves. Widening an int8 to an
-// int64, or replacing a T with a *T, is therefore not a change. In a recursive type, each field is
-// compared once, under its shortest path. CompareShapes fails if an argument is not a valid shape.
+// CompareShapes returns the changes between two results of Shape, in depth-first order of the
+// fields. In a recursive type, each field is compared once, under its shortest path. CompareShapes
+// fails if an argument is not a valid shape.
+//
+// If no change is Gone or Retyped, everything written in the old shape can be read in the new one
+// without loss, except for values of types that encode themselves. Widening an int8 to an int64, or
+// replacing a T with a *T, loses nothing and is not reported as a change.
 func CompareShapes(old, new string) ([]Change, error) {
 	if old == new {
 		return nil, nil

@@ -361,8 +361,9 @@ func (w *writer) sort(b []byte, start int, entries []mapEntry) []byte {
 	return b
 }
 
-// A mapEntry holds the indexes of one map entry in the output. The entry spans from:to, and its
-// value starts at value. The bytes text:value are the part of the key by which entries are sorted.
+// A mapEntry locates one encoded map entry in the output b. The entry is b[from:to], and its value
+// is b[value:to]. Entries are sorted by number, and then by b[text:value], which is part of the
+// key.
 type mapEntry struct {
 	number                uint64 // the sort key, if the key is an integer
 	from, text, value, to int

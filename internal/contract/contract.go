@@ -30,9 +30,9 @@ func (c *Checked) Begin(pos uint64) { c.pos = pos }
 type Layer interface {
 	engine.Engine
 	Inner() engine.Engine
-	// Around returns a wrapper that adds the layer's behavior to ability, which implements an
-	// optional interface of the inner engine, such as engine.Feeder. The type of want tells which
-	// interface is meant: for example, want is an *engine.Feeder.
+	// Around returns a wrapper that adds the layer's behavior to ability, which is the inner
+	// engine's implementation of an optional interface. want is a pointer whose type identifies
+	// that interface: for engine.Feeder, want has the type *engine.Feeder.
 	Around(want, ability any) any
 }
 

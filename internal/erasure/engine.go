@@ -25,10 +25,10 @@ type Engine struct {
 	engine.Engine
 	keys *Keyring
 
-	// readsTerms is set if the inner engine reads the searchable fields of an event (engine.Terms)
-	// from the event's bytes. Such an engine treats an encrypted event as matching every query. Any
-	// other engine would miss encrypted events, so the conditions on those fields are removed from
-	// its queries.
+	// readsTerms is set if the inner engine gets the searchable fields of an event (engine.Terms)
+	// by parsing the event's bytes. Such an engine cannot parse an encrypted event, and treats it
+	// as matching every query. Any other engine would miss encrypted events, so the conditions on
+	// those fields are removed from its queries.
 	readsTerms bool
 
 	kinds sync.Map // the names of the kinds whose machines are encrypted
@@ -140,9 +140,9 @@ func secretOf(it *engine.Item) (id record.SecretID, encrypted bool) {
 // Inner returns the wrapped engine.
 func (e *Engine) Inner() engine.Engine { return e.Engine }
 
-// Around implements contract.Layer. ability is an optional interface of the inner engine, such as
-// engine.Feeder, and Around wraps it so that its results are decrypted. The type of want tells
-// which interface is meant: for example, want is an *engine.Feeder.
+// Around implements contract.Layer. ability is the inner engine's implementation of an optional
+// interface, and Around wraps it so that its results are decrypted. want is a pointer whose type
+// identifies that interface: for engine.Feeder, want has the type *engine.Feeder.
 func (e *Engine) Around(want, ability any) any {
 	switch want.(type) {
 	case *engine.Feeder:
