@@ -31,8 +31,9 @@ var errSlow = fmt.Errorf("the key store did not respond within %v", storeTime)
 // Owner describes the database that creates and deletes the keys.
 type Owner struct {
 	Tag [4]byte // the start of the ID of each key that the database creates
-	// Refuses is called before a key is deleted whose ID does not contain Tag. It returns an error
-	// if the key must be kept, because another database may need it.
+	// Refuses is called before deleting a key that another database may have created, that is, a
+	// key whose ID does not start with Tag. It returns an error if the key must be kept, because
+	// another database may need it.
 	Refuses func() error
 }
 

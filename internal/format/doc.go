@@ -23,9 +23,11 @@
 // # Format 1
 //
 // Opening a format 1 file for writing upgrades it to format 2, in the transaction that marks the
-// file as open. The upgrade creates the missing buckets, the checksums, and copies of up to 64 MiB
-// of bases. Other values are converted when they next change. The upgrade cannot be undone. Opening
-// a file for reading changes nothing. Format 1 differs as follows:
+// file as open. The upgrade creates the missing buckets, the checksums, and up to 64 MiB of spare
+// copies of base snapshots. Other values are converted when they next change. The upgrade cannot be
+// undone. Opening a file for reading changes nothing.
+//
+// Format 1 differs from the layouts in docs/FORMAT.md as follows:
 //
 //   - buckets: positions, indexes, numbers, dictionaries, copies, bases and history may be missing,
 //     and there are no bucket checksums.
@@ -33,15 +35,16 @@
 //   - counters and journal state: no extension fields.
 //   - machine counts: a value of type 11 under the key "versions", without phases.
 //   - index page and page summary: shape 1, no extension fields.
-//   - caller's part of a head: shape 1, which ends after the gaps.
+//   - caller's part of a head (the bytes that internal/record encodes, not the engine): shape 1,
+//     which ends after the gaps.
 //   - snapshot: shape 1, in which idempotency keys lack the field life (the number of times that
 //     the machine was deleted), and the state directly follows the keys.
 //   - event: the error field also holds a recovery's report, as JSON, and the reason for a Save.
-//   - the journal's ring: format 1, without stamps in its disk blocks. A record consists of magic
-//     (4 bytes), length (4), LSN (8), a CRC of these and the payload (4), a CRC of the preceding 20
-//     bytes (4), and the payload.
+//   - the journal's ring: format 1, whose disk blocks do not start with a stamp (16 bytes that
+//     include the LSN). A record consists of magic (4 bytes), length (4), LSN (8), a CRC of these
+//     and the payload (4), a CRC of the preceding 20 bytes (4), and the payload.
 //   - journal group: shape 1, no extension fields.
-//   - note kind/NAME: State and Events hold only the latest type descriptions; Old marks such a
-//     kind.
+//   - note kind/NAME: the fields State and Events hold only the latest type descriptions. In
+//     format 2, the note's field Old marks a kind that existed in a format 1 file.
 //   - note feed/NAME: only the position, in 8 bytes.
 package format

@@ -97,8 +97,9 @@ func (e *encoder) failOverlap(n, other *node) {
 	e.fail(n.home, fmt.Errorf("shares memory with %s in a way that cannot be restored, for example because the memory belongs to a skipped field or is used as two different types: store a copy, or list the field in Kind.Skip", e.pathTo(other.home)))
 }
 
-// checkContainers fails the encoding if the graph points into a node, but the second scan found no
-// way to that node itself. The outer node would then have no home, and would never be written.
+// checkContainers fails the encoding if the graph points into a node, but that outer node itself is
+// not reachable. The outer node would then have no home, and would never be written. Encode calls
+// checkContainers after it has found the inner nodes and scanned the graph again.
 func (e *encoder) checkContainers() {
 	for _, n := range e.nodes.list {
 		if n.within != nil && n.within.shared && !n.within.visited {

@@ -29,7 +29,8 @@ type decoder struct {
 }
 
 // A pathStep is one element of the path to the value that is being decoded, for error messages. It
-// is a struct field, an element's index or, if key is set, the index in the document of a map key.
+// selects a struct field, an element or a map entry. For an element, index is the element's index.
+// For a map entry, key is true, and index is the byte offset of the entry's key in the document.
 type pathStep struct {
 	field *field
 	index int

@@ -4,8 +4,9 @@
 //
 // Encoding takes three steps. The scan visits the graph breadth first and creates a node for each
 // pointer target, slice and map. The first reference to a node is its home, where its value is
-// written; later ones become references by ID. Next, the encoder finds the nodes whose memory lies
-// within another node. Then it writes the document, with all map keys in ascending order.
+// written. For later references, only the node's ID is written. Next, the encoder finds the nodes
+// whose memory lies within another node. Then it writes the document, with all map keys in
+// ascending order.
 //
 // Usually the first two steps can be skipped; see onePass.
 //
@@ -21,8 +22,9 @@
 //   - skipped field: a field that is not stored, such as a lock or a connection.
 //   - resource: a pointer target that has skipped fields, such as a player with a connection.
 //   - external value: a pointer or map in Options.External. Only its name is stored.
-//   - table of objects: the map under the root's key "$objects". It holds the detached nodes, which
-//     are written there instead of at their homes.
+//   - table of objects: the map under the root's key "$objects". It holds the detached nodes.
+//   - detached node: a node that is written to the table of objects instead of at its home, for
+//     example because it is deeply nested or is an element of a linked list.
 //   - inner node: a node whose memory lies within another node, such as the target of a pointer to
 //     a field.
 //   - union: a node that the encoder creates to cover several slices that overlap in part.

@@ -24,9 +24,10 @@ func (e *encoder) enterNode(start uintptr) (home place) {
 	return home
 }
 
-// hostIndex returns the index in Identities.hosts for a reference of type via at the place p. Each
-// field has two entries: one for pointers, and one for slices and maps. For example, a field of
-// type []*Player can be the home of its slice, while the players have their homes elsewhere.
+// hostIndex returns the index in Identities.hosts for a reference of type via at the place p. That
+// table records which struct fields led to the home of a node. Each field has two entries: one for
+// pointers, and one for slices and maps. For example, a field of type []*Player can be the home of
+// its slice, while the players have their homes elsewhere.
 func hostIndex(p place, via *plan) int {
 	if via.op == opPointer {
 		return 2*p.field.number + 1

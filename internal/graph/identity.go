@@ -50,8 +50,9 @@ const (
 
 func (k nodeKey) isResource() bool { return k.len == pointerNode && k.plan.resource }
 
-// resourceIDs maps the weakAddress of each live resource to its ID. It is global, so that a
-// resource keeps its ID when it is saved as part of a different root.
+// resourceIDs maps the weakAddress of each resource to its ID, until the resource is garbage
+// collected. It is global, so that a resource keeps its ID when it is saved as part of a different
+// root.
 var resourceIDs sync.Map
 
 // seed seeds the generator of random IDs with a hash of doc, if ids.Deterministic is set.

@@ -16,8 +16,9 @@ type abandoned struct{}
 // encoding.
 const maxMisses = 4
 
-// onePass tries to append the document without a scan, by assuming that the graph shares the same
-// nodes as in the previous encoding. If ok is false, the caller must scan the graph.
+// onePass tries to append the document without a scan. It assumes that the shared nodes, which have
+// more than one reference, and their homes are the same as in the previous encoding. If ok is
+// false, the caller must scan the graph.
 func (e *encoder) onePass(dst, meta []byte) (b []byte, ok bool) {
 	ids := e.ids
 	if ids.hosts == nil || ids.misses > maxMisses && ids.misses%maxMisses != 0 {
@@ -51,7 +52,8 @@ func (e *encoder) onePass(dst, meta []byte) (b []byte, ok bool) {
 }
 
 // occupy records the memory of a node that onePass is about to write. It abandons the pass if that
-// memory overlaps a node that was already written, or if the node holds other games.
+// memory overlaps a node that was already written. It also does so for a pointer to a struct that
+// holds other games, such as a server with a map of games; the scan then reports that as an error.
 func (e *encoder) occupy(k nodeKey) {
 	end := k.start + 1 // A map is identified by the address of its header.
 	if k.len != mapNode {
