@@ -223,8 +223,9 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 	return d.elements(p, o.at, o.len, i)
 }
 
-// bind makes the pointer, slice or map at a refer to o. o is nil if the first pass has not reached
-// the object yet, in which case the reference is set to nil.
+// bind makes the pointer, slice or map at a refer to o. o is nil if the object comes later in the
+// document and has not been allocated yet. The reference is then set to nil, and the decoder
+// corrects it in a second pass over the document.
 func (d *decoder) bind(p *plan, a address, o *object) {
 	switch {
 	case o == nil:
@@ -238,9 +239,10 @@ func (d *decoder) bind(p *plan, a address, o *object) {
 	}
 }
 
-// resolve returns the object with the given ID, or nil if the first pass has not reached it yet. An
-// entry in the table of objects has no type of its own, so it is allocated at the first reference
-// to it. p is the plan of that reference.
+// resolve returns the object with the given ID. It returns nil if the object comes later in the
+// document and has not been allocated yet; the decoder then makes a second pass. An entry in the
+// table of objects has no type of its own, so it is allocated at the first reference to it. p is
+// the plan of that reference.
 func (d *decoder) resolve(p *plan, id uint32) *object {
 	o := d.objects[id]
 	i, inTable := d.stored[id]
@@ -261,8 +263,8 @@ func (d *decoder) resolve(p *plan, id uint32) *object {
 }
 
 // resolveInner resolves the reference at d.b[i], which points to a field or to elements inside
-// another object. d.b[steps] is the list of field names and indexes that lead there. It returns nil
-// if the first pass has not reached the outer object yet.
+// another object. d.b[steps] is the list of field names and indexes that lead there. Like resolve,
+// it returns nil if the outer object has not been allocated yet.
 func (d *decoder) resolveInner(p *plan, i, steps int) *object {
 	ref, hasRef := codec.Lookup(d.b, i, refKey)
 	count, steps, isList := codec.ReadArray(d.b, steps)

@@ -137,8 +137,9 @@ func (c *comparison) gone(name, problem string) {
 	}
 }
 
-// compare adds to c.losses whatever p cannot hold of the stored type c.old.Types[index]. where
-// names the field in which the type occurs, for messages.
+// compare compares the stored type c.old.Types[index] with the current type, whose plan is p. It
+// adds to c.losses each part of the stored type that the current type cannot hold. where names the
+// field in which the type occurs, for messages.
 func (c *comparison) compare(index int, p *plan, where string) {
 	old, kind := c.old.Types[index], p.kind()
 	pair := comparedPair{index, p}

@@ -104,8 +104,9 @@ func (x *Index) Doubt(id string) {
 	x.doubt(id)
 }
 
-// Asked records the labels that the caller has computed for a machine that was added with
-// Head.Unasked. It does nothing if the labels have become known in the meantime.
+// Asked records the labels that the caller has computed for a machine whose labels were unknown
+// when it was added (see Head.Unasked). It does nothing if the labels have become known in the
+// meantime.
 func (x *Index) Asked(id string, labels []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -247,9 +248,9 @@ func (x *Index) Find(q *Query, from string, after bool, n int) []string {
 	return ids[:min(n, len(ids))]
 }
 
-// search returns up to n IDs that match f, starting from the place at. The function of returns the
-// list to search, or nil if that list does not exist. It is called again whenever the lock has been
-// released.
+// search returns up to n IDs that match f, starting from `at`. The callback `of` returns the list
+// to search, or nil if that list does not exist. search releases the lock between batches, and so
+// calls the callback again for each batch.
 func (x *Index) search(of func() *list, f *filter, at place, n int) (ids []string) {
 	for more := true; more && len(ids) < n; {
 		x.mu.RLock() // relock for each batch, so that writers are not starved

@@ -34,9 +34,9 @@ type SizeGauge struct {
 // Read calls size and returns the result, or the last known size if the store does not answer
 // promptly. silent is how long the store has been unresponsive, or 0 if it is responding.
 //
-// A call that is still running makes the store unresponsive only once it has lasted for the
-// duration least. If the previous call was slow too, this call must also have lasted three times as
-// long as that one.
+// The parameter least is how long a call to size must have been running before the store counts as
+// unresponsive. If the previous call was slow too, the running call must also have lasted three
+// times as long as the previous one.
 func (g *SizeGauge) Read(size func(context.Context) (engine.Size, error), least time.Duration) (s engine.Size, silent time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

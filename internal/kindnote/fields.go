@@ -14,10 +14,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// Reads is a function that tells how the application decodes an event that the given version of the
-// kind has stored. It returns the event's current name and Go type. An empty event name means the
-// state. The type is nil if migrations transform the value first, or if the application cannot read
-// the value.
+// Reads looks up the current name and Go type of an event that the given version of the kind has
+// stored. An empty event name means the state. The type is nil if the stored value is not decoded
+// directly into a Go type: either migrations transform it first, or the application cannot read it.
 type Reads func(event string, version uint64) (string, reflect.Type)
 
 // LostFields compares the kind's stored shapes with the application's current types. It returns the

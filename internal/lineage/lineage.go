@@ -22,10 +22,9 @@ type Tip struct {
 // backup belongs to another database. Package backup sets this variable.
 //
 // target is a backup.Target. id is the file's ID, and file is its history just after it was opened
-// for writing.
+// for writing. otherWriter means that a server on another disk was the last to write to the backup.
 //
-// If a file was opened and closed without adding records, its history does not show that session.
-// Edits in the backup that the history does not explain may therefore be the file's own. They count
-// as missing only if otherWriter is true, which means that a server on another disk was the last to
-// write to the backup.
+// A file's history omits the sessions (from Open to Close) that added no records. An edit that the
+// backup has from an unlisted session may therefore have been made by this same file. Compare
+// treats such an edit as one that the file lacks only if otherWriter is true.
 var Compare func(ctx context.Context, target any, id string, file engine.History, otherWriter bool) (*Tip, error)

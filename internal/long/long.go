@@ -70,7 +70,7 @@ func fraction(s string) (float64, error) {
 func Quick() bool { return os.Getenv(Variable) == "" }
 
 // Pick returns quick in a quick run, and all otherwise. Unlike N, it ignores the fraction in
-// SAVEPOINT_LONG, so "make check" always gets the full value.
+// SAVEPOINT_LONG, so it returns all even under "make check", which sets a small fraction.
 func Pick[T any](quick, all T) T {
 	if Quick() {
 		return quick

@@ -31,13 +31,13 @@ const startTimeout = 3 * time.Second
 // the error matches engine.ErrLocked, backup.ErrOther or backup.ErrStale. If the store is down, the
 // error matches engine.ErrUnavailable.
 //
-// A file that was the last to hold the lease may start while the store is down, unless
-// Options.Strict is set. Join then returns nil and keeps trying in the background. If a later
-// attempt shows that the file may not continue the backup, [Site.Lost] is closed.
+// As an exception, a file that was the last to hold the lease may start while the store is down,
+// unless Options.Strict is set. Join then returns nil and keeps trying in the background. If a
+// later attempt shows that the file may not continue the backup, [Site.Lost] is closed.
 //
 // predecessor is nil except after a handover. It is closed when the previous server has stopped
-// using the backup. If the file may start without the store, Join does not wait for that, and takes
-// over the lease in the background.
+// using the backup. Join normally waits until then. For a file to which the exception above
+// applies, Join returns immediately instead, and takes over the lease in the background.
 func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) error {
 	j := &joining{Site: s, file: f, predecessor: predecessor, result: make(chan error)}
 	if s.lease != nil && !s.holding() {

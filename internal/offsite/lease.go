@@ -43,11 +43,11 @@ type leaseRecord struct {
 
 // A lease makes one process the only writer of a backup.
 //
-// A process that wants the lease marks the leaseRecord as challenged, and takes the lease if the
-// mark stays for the duration Lasts. The holder reads the record three times in that period, and
-// removes any mark. After reading a record without a mark, the holder knows that no other process
-// can take the lease for Lasts. The holder reads instead of renewing the record, because a read
-// costs a twelfth as much as a write.
+// A process that wants the lease marks the leaseRecord as challenged. It takes the lease if the
+// mark stays for one lease period, which is leaseRecord.Lasts. The holder reads the record three
+// times per period, and removes any mark. After reading a record without a mark, the holder knows
+// that no other process can take the lease for one period. The holder reads instead of renewing the
+// record, because a read costs a twelfth as much as a write.
 type lease struct {
 	store backup.Swapper
 	mine  leaseRecord // used by one goroutine at a time
