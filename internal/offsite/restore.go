@@ -64,8 +64,9 @@ func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 }
 
 // checkNotNested is called when there is no backup at the URL. It returns an error if there is a
-// backup one level down, in a subdirectory named after the file. That happens when the URL was
-// copied from the backup's Options.Directory.
+// backup one level down, in a subdirectory named after the database file. Options.Directory stores
+// a backup in such a subdirectory, so this happens when a user has switched from that option to a
+// URL with the same path.
 func (s *Site) checkNotNested(ctx context.Context) error {
 	name := filepath.Base(s.path)
 	nested, err := values{target: s.target}.List(ctx, name+"/generations/")
@@ -144,10 +145,11 @@ func (s *Site) RemoveFile() error {
 	return os.Remove(s.path)
 }
 
-// AwaitFirstCopy waits until the backup has a full copy from which the file's changes can be
-// restored, so that no write is acknowledged earlier. Call it once the continuous backup of a new
-// or restored file is running. If the store fails during the wait, AwaitFirstCopy returns an error
-// for a new file, but nil for a restored one.
+// AwaitFirstCopy waits until the backup has a full copy of the file. Without that copy, later
+// changes cannot be restored, so no write should be acknowledged before it exists. Call
+// AwaitFirstCopy once the continuous backup of a new or restored file is running. If the store
+// fails during the wait, AwaitFirstCopy returns an error for a new file, but nil for a restored
+// one.
 func (s *Site) AwaitFirstCopy(ctx context.Context, stats func() report.ContinuousStats) error {
 	if s.created {
 		s.log.Warn("found neither a database file nor a backup: creating a new database", "file", s.path, "backup", s.Location())

@@ -24,8 +24,8 @@ type seat struct {
 func (s *Site) seatPath() string { return s.path + ".lease" }
 
 // readSeat returns the ID of the seat, or "" if there is none for this database and location. A
-// copy of the directory does not inherit the seat, but a volume that moves to another host keeps
-// it.
+// seat records the identity of its directory, so it is not valid in a copy of that directory
+// elsewhere. It stays valid if the directory's volume moves to another host.
 func (s *Site) readSeat(database string) string {
 	var was seat
 	if b, err := os.ReadFile(s.seatPath()); err != nil || json.Unmarshal(b, &was) != nil {

@@ -111,7 +111,8 @@ func (s *Site) acquire(ctx context.Context, contested func()) error {
 	return err
 }
 
-// keepLease confirms the lease until it is lost or Leave is called.
+// keepLease periodically checks that this process still holds the lease, and answers any challenge
+// from a server that wants to take it. It runs until the lease is lost or Leave is called.
 func (s *Site) keepLease() {
 	every := s.opt.Lease / 3
 	for wait, warned := every, false; pace.Rest(s.background, wait) == nil; {

@@ -70,10 +70,12 @@ func (c *Claim) Bytes() ([]byte, error) { return codec.Marshal(*c) }
 // MoveTo updates the claim for the place at which the database is now open, and reports whether the
 // claim changed. taken reports whether a file exists at a path.
 //
-// A file at the recorded location keeps the tag, because it has replaced the original, as a
-// restored backup does. Any other copy gets a new tag, because it shares the existing external data
-// with the original, which may still be in use. A renamed file keeps the tag, unless another file
-// has taken its old name.
+// The tag depends on how the file got there:
+//   - A file at the recorded place keeps the tag. If it is a copy, such as a restored backup, it
+//     has replaced the original.
+//   - A renamed file keeps the tag, unless another file has taken its old name.
+//   - Any other file is treated as a copy, and gets a new tag. It shares the existing external data
+//     with the original, which may still be in use.
 func (c *Claim) MoveTo(now Place, taken func(path string) bool) (changed bool) {
 	was := c.Place
 	if c.Tag == ([4]byte{}) {
@@ -99,11 +101,12 @@ func (c *Claim) MoveTo(now Place, taken func(path string) bool) (changed bool) {
 }
 
 // Inherit gives the claim the tag of an earlier database that is no longer in use, so that this
-// database owns that one's external data. now is the file's current place. Inherit reports whether
-// the claim changed.
+// database owns the earlier database's external data. now is the file's current place. Inherit
+// reports whether the claim changed.
 //
-// The file may have been treated as a copy in the meantime, and have a tag of its own. That tag
-// moves to Older, because the data created under it may be shared with further copies.
+// The file may already have a tag of its own, because MoveTo treated it as a copy when it was
+// opened before. That tag moves to Older, because the data created under it may be shared with
+// further copies.
 func (c *Claim) Inherit(tag [4]byte, now Place) (changed bool) {
 	changed, c.Place = c.Place != now || c.Tag != tag, now
 	if c.Tag != tag {

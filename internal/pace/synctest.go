@@ -13,9 +13,11 @@ func InBubble() bool {
 	return now == now.Round(0)
 }
 
-// A Mutex is a lock that may be held while its holder sleeps. Under testing/synctest, a goroutine
-// that waits for a sync.Mutex stops the fake clock, so such a holder would never wake up. Waiters
-// get the lock in the order in which they arrived. The zero value is unlocked.
+// A Mutex is a lock that may be held while its holder sleeps. A sync.Mutex cannot be used that way
+// under testing/synctest: a goroutine that waits for it stops the fake clock, so the sleeping
+// holder would never wake up.
+//
+// Waiters get a Mutex in the order in which they arrived. The zero value is unlocked.
 type Mutex struct {
 	mu            sync.Mutex
 	released      sync.Cond

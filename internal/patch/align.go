@@ -97,9 +97,10 @@ func starts(b []byte, i, n int) (at [nearby + 1]int) {
 	return at
 }
 
-// search looks through the n array elements that start at b[i] for the first one whose bytes match
-// the start of other. It skips the element at b[i] itself. It returns the number of the matching
-// element and its index in b.
+// search looks for the value at the start of other among the n array elements that start at b[i].
+// It skips the element at b[i] itself. If the value is shorter than probe bytes, the bytes after it
+// must match too, up to that length. search returns the first match: element is its number,
+// counting the element at b[i] as 0, and at is its offset in b.
 func search(b []byte, i, n int, other []byte) (element, at int, ok bool) {
 	want := other[:min(len(other), max(probe, codec.Skip(other, 0, 1)))]
 	for element = 1; element < n; element++ {

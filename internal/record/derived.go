@@ -7,9 +7,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
-// Derived caches the phase and labels of a machine in its head, as computed by a version of the
-// kind other than the one that wrote the machine. Only the version in the field Version uses the
-// cache. The machine's next record removes it.
+// Derived is a cache, stored in a machine's head, of the machine's phase and labels. The values
+// were computed by the version of the kind that Derived.Version names, which is not the version
+// that wrote the machine. Other versions ignore the cache. The machine's next record removes it.
 type Derived struct {
 	Version uint64
 	Phase   string

@@ -50,9 +50,9 @@ func (h *Head) Follow(e *Envelope, size int) {
 }
 
 // FollowLife updates Deleted and Life to account for e, the machine's next record. A life of a
-// machine lasts from its creation to its deletion, so a deletion increments Life. A recovery or a
-// migration of a deleted machine undoes that increment: the earlier life continues, and keeps its
-// idempotency keys.
+// machine lasts from its creation to its deletion, so a deletion increments Life. If a deleted
+// machine is then recovered or migrated, Life is decremented again: the life that the deletion
+// ended continues, and keeps its idempotency keys.
 func (h *Head) FollowLife(e *Envelope) {
 	switch e.Name {
 	case Deleted:
@@ -193,11 +193,11 @@ func (g Gaps) Has(seq uint64) bool {
 // changes with every write. The engine uses the token to reject a write that is based on an
 // outdated or different history of the machine.
 //
-// A token is the digest of the machine's records, with its first 8 bytes XORed with the field
-// edits. That field changes only in writes that add no record. Each such write sets the low 40 bits
-// to a random number. A writer that missed the write therefore does not compute the right token by
-// chance, even if it adds the same record. The high 24 bits count the writes that removed or
-// replaced records.
+// A token is the digest of the machine's records, with its first 8 bytes XORed with
+// HeadToken.edits. Only a write that adds no record changes edits, which has two parts:
+//   - The low 40 bits are set to a random number by each such write. A writer that missed the write
+//     thus computes a different token, even if its records are the same.
+//   - The high 24 bits count the writes that removed or replaced records.
 type HeadToken struct {
 	Token [16]byte // the token stored in the engine's head
 	edits uint64   // 0 until the first in-place write
@@ -223,8 +223,8 @@ func (t *HeadToken) InPlace(digest Digest) [16]byte { return inPlace(digest, t.R
 // after that write.
 func (t *HeadToken) Rewritten(digest Digest) [16]byte { return inPlace(digest, t.Rewrites()+1) }
 
-// Rewrites returns a number that changes whenever records are removed or replaced. Releases up to
-// 0.2.0 also changed the number, at random, in every other write that adds no record.
+// Rewrites returns a number that changes whenever records are removed or replaced. In releases up
+// to 0.2.0, any write that added no record set the number to a random value.
 func (t *HeadToken) Rewrites() uint32 { return uint32(t.edits >> randomBits) }
 
 func inPlace(digest Digest, rewrites uint32) [16]byte {
