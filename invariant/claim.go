@@ -64,8 +64,9 @@ func (p probe) with(values ...any) probe {
 }
 
 // A reading is the result of measuring one state: the interval that contains the measured numbers.
-// It is empty if there was nothing to measure. loAt and hiAt tell which values of the probe's first
-// term gave the lowest and the highest number; see item.at.
+// It is empty if there was nothing to measure. The probe's first [term], such as `Players.*.Score`,
+// may have several values in the state. loAt and hiAt identify the ones that gave the lowest and
+// the highest number; see item.at.
 type reading struct {
 	span
 	loAt, hiAt uint64
@@ -150,9 +151,10 @@ func (p *probe) measureItem(r *reading, f *frame, i int, it item) {
 	}
 }
 
-// beside returns the value of t that pairs with value i of another term, such as the
-// `Players.*.Chips` of the same player as a `Players.*.Bet`. Both terms must range over the same *.
-// If t has only one value, beside returns that value for every i.
+// beside returns the value of t that pairs with value i of another [term]. For example, if t is
+// `Players.*.Chips` and the other term is `Players.*.Bet`, it returns the Chips of the player who
+// has Bet number i. Both terms must range over the same *. If t has only one value, beside returns
+// that value for every i.
 func (f *frame) beside(t *term, i int) item {
 	if t.single() {
 		i = 0

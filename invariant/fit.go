@@ -57,8 +57,8 @@ func (e extent) limits(share int) span {
 	return s
 }
 
-// readings summarizes the measurements of a set of states. For each candidate, it holds the
-// interval that contains all measured numbers.
+// readings summarizes the measurements of a set of states. For each [candidate] (a measurement that
+// may lead to a rule), it holds the interval that contains all measured numbers.
 type readings struct {
 	states int64
 	spans  []span
@@ -168,10 +168,10 @@ func (f *fitter) claim(i int, when condition, s span) {
 	}
 }
 
-// split sorts the phases, events or previous phases (whichever the axis selects) by whether
-// candidate i stays within s in their states. yes lists the names for which the candidate always
-// stays within s, and was measured in at least minSupport machines. no lists the names for which it
-// leaves s in some machine.
+// split divides the names of the phases, events or previous phases (whichever the axis selects)
+// into two lists. A name is in no if candidate i measured a number outside s in any state with that
+// name. Otherwise the name is in yes, provided that the candidate was measured in such states of at
+// least minSupport machines.
 func (f *fitter) split(i int, a axis, s span) (yes, no []string) {
 	for _, name := range f.names[a] {
 		if e := f.extents[setting{a, name}][i]; e.machines > 0 && !e.within(s) {

@@ -63,7 +63,8 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 	}
 }
 
-// isMove reports whether a record continues the game from the previous state.
+// isMove reports whether a record continues the game from the previous state. An error mark does
+// not, and neither does a record that replaces the state, unless Save wrote it.
 func isMove(m *savepoint.Meta) bool {
 	return m.Name != record.Marked && (m.Name != record.Replaced || m.Reason == record.Saved)
 }
@@ -115,8 +116,8 @@ func (c *cursor) close() {
 	}
 }
 
-// A framer builds a frame for each of a machine's consecutive states. It reuses two frames in turn,
-// so only the latest frame and the one before it are valid.
+// A framer wraps each of a machine's consecutive states in a [frame], the form in which a state is
+// measured. It reuses two frames in turn, so only the latest frame and the one before it are valid.
 type framer struct {
 	terms *terms
 	two   [2]frame

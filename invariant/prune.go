@@ -235,7 +235,8 @@ func (k known) counted(t *term) bool {
 
 // addends returns a string that identifies the terms that the claim c adds up. Two sums get the
 // same string if they differ only in constant terms, or in terms that equations link to each other.
-// c.per, the number of which the sum is a multiple, counts as one of the terms.
+// c.per also counts as one of the terms. In "add up to 100 times the length of `Chips`", c.per is
+// that length.
 func (k known) addends(c *learned) string {
 	var indexes []int
 	for _, t := range append(slices.Clip(c.terms), c.per) {
@@ -292,8 +293,9 @@ func (k known) impliesStep(c *learned, before known) bool {
 	return c.form == formDelta && s.within(c.span)
 }
 
-// merge groups the claims that can share a sentence: they have the same topic, and differ only in
-// their subject or in the value that they count.
+// merge groups the claims that can share a sentence. Such claims differ only in their subject or in
+// the value that they count. They must also have the same [topic], the category by which core rules
+// are chosen.
 func merge(claims []*learned) (groups [][]*learned) {
 	index := map[string]int{}
 	for _, c := range claims {

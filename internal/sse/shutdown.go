@@ -47,9 +47,10 @@ func forget(key weak.Pointer[http.Server]) {
 	delete(shutdowns.byServer, key)
 }
 
-// shuttingDown reports whether Shutdown has been called. Package http does not export this, and
-// probing with Serve would call the application's BaseContext, so it reads the server's own flag.
-// If a Go release removes the flag it returns false, and a test fails.
+// shuttingDown reports whether server.Shutdown has been called. Package http does not export this,
+// so shuttingDown reads the server's unexported flag. (Calling Serve to see whether it returns
+// ErrServerClosed would also tell, but that would call the application's BaseContext.) If a Go
+// release removes the flag, shuttingDown returns false, and a test fails.
 func shuttingDown(server *http.Server) bool {
 	flag := reflect.ValueOf(server).Elem().FieldByName("inShutdown")
 	if !flag.IsValid() || flag.Type() != reflect.TypeFor[atomic.Bool]() {

@@ -6,8 +6,9 @@ import "context"
 // the engine does not export.
 type File interface {
 	// Prepare does part of Close's work in advance, while commits continue. That work is mainly a
-	// checkpoint of the journal. leaving means that another process is waiting for the file;
-	// Prepare then also does the work that shortens Close by only milliseconds.
+	// checkpoint of the journal. leaving means that another process is waiting for the file, so
+	// that every millisecond of Close counts. Prepare then checkpoints even a small journal, and
+	// releases the file's mapped pages.
 	Prepare(ctx context.Context, leaving bool) error
 	// KeepSpace makes Close leave the journal and the file at their current sizes.
 	KeepSpace()
@@ -21,7 +22,7 @@ var (
 	// FileOf returns the File of an engine of package bolt, and nil for anything else.
 	FileOf func(engine any) File
 	// OpenReleased is a function of the same type as bolt.Open, for a file that another server has
-	// just closed. To start quickly, it defers the checks of the file's pages, which bolt.Open does
-	// only for large files.
+	// just closed. To start quickly, it always defers the checks of the file's pages. bolt.Open
+	// defers them only for large files.
 	OpenReleased any
 )
