@@ -38,10 +38,10 @@ func (p *proposer) addends() []*term {
 // sums proposes rules for numeric terms whose total is constant, or is a multiple of one of
 // p.scales.
 //
-// If the values of a single term add up to such a multiple, the result includes the term for that
-// total, such as the sum of `Chips`. The caller leaves these totals out of equations. An equation
-// about one would only restate the sum, or relate it to something else that happens to depend on
-// the same scale.
+// The values of a single term, such as `Chips.*`, may add up to such a multiple. For each term
+// whose values do, sums returns the term for its total, such as the sum of `Chips`. The caller
+// leaves these totals out of equations. An equation about such a total would only restate the rule,
+// or relate the total to something else that happens to depend on the same scale.
 func (p *proposer) sums() (explained []*term) {
 	numbers := p.addends()
 	for _, terms := range p.conserved(numbers, wholeTotal) {

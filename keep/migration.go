@@ -140,9 +140,9 @@ func (g *gameType[T]) normalize(doc []byte) (_ []byte, err error) {
 	return g.encode(nil, game, ids)
 }
 
-// losses implements bridge.Patched.Losses. It lists the data that games with the stored shape may
-// contain, and that the type that reads them cannot hold. That type is the argument of the
-// migration between the versions from and to, or T if there is no such migration.
+// losses implements bridge.Patched.Losses. It lists the data that could be lost when games with the
+// stored shape are decoded, because the target type cannot hold it. The target type is the argument
+// type of the migration between the versions from and to, or T if there is no such migration.
 func (g *gameType[T]) losses(stored string, from, to uint64) (losses []bridge.Loss, err error) {
 	reader, prefix := g.codec, ""
 	for _, m := range g.migrations {

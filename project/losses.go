@@ -40,8 +40,8 @@ func (r *run) forgetPassed(items []item) {
 	}
 }
 
-// reportCompacted reports that a compaction removed the record first before the projection read it.
-// The same report covers any later removed records of that machine.
+// reportCompacted reports that a compaction removed records of a machine before the projection read
+// them. first is the earliest of those records, and one report covers them all.
 func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) error {
 	head, base, err := bridge.Of(r.db).DurableHead(ctx, first.Kind, first.ID)
 	if err != nil && (ctx.Err() != nil || transient(err) || fatal(err)) { // otherwise base is 0, and each record is reported

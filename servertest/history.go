@@ -14,8 +14,9 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// A call is a client's request for the ledger with the given id. It adds the text in the field what
-// to the ledger. If that field is empty, the call only reads the ledger.
+// A call is a client's request for the machine with the given id, whose state is a [ledger]. The
+// call adds the text call.what to the ledger. If that text is empty, the call only reads the
+// ledger.
 type call struct{ id, what string }
 
 // An answer is the response to a call: the count and hash that the client saw in the ledger. For a

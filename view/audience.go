@@ -7,10 +7,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// Each viewer normally gets a private copy of the state, so that a see function that modifies the
-// state cannot affect another viewer. Further viewers share one copy once the copies would exceed
-// both of these limits. The limits do not apply if the state is a replica (see audience), which all
-// viewers share.
+// These constants limit the copies of one state. Each viewer normally gets a private copy, so that
+// the see function (the argument of [New]) cannot affect another viewer by modifying the state.
+// Once the copies would exceed both limits, the remaining viewers share one copy. The limits do not
+// apply if the state is a replica (see audience), which all viewers share.
 const (
 	privateCopies = 8
 	privateBytes  = 16 << 10 // total encoded size of the copies

@@ -12,9 +12,10 @@ import (
 // contains itself.
 const maxDepth = 1000
 
-// detach returns a deep copy of a view. It fails if the view contains anything but plain data,
-// because such a value may refer to the state in ways that cannot be followed, or depend on its
-// identity.
+// detach returns a deep copy of a view. It fails if the view contains anything but plain data. A
+// function, a channel or an unexported pointer may refer to the state in a way that detach cannot
+// follow. A pointer to a struct with unexported fields may be a lock or a sentinel error, for which
+// a copy is no substitute.
 func detach[V any](seen V) (V, error) {
 	if flat(reflect.TypeFor[V]()) {
 		return seen, nil

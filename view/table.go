@@ -10,9 +10,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// seeWait is how long a read of a new state waits for calls of see that still use the replica, the
-// shared copy of the state that the read would modify. After that time the read makes a new
-// replica, so that one slow viewer does not hold up the others.
+// seeWait limits how long table.read waits for running calls of see. Those calls may be using the
+// replica, the shared copy of the state that table.read updates in place. After seeWait, table.read
+// leaves that replica to them and makes a new one, so that one slow viewer does not hold up the
+// others.
 const seeWait = 100 * time.Millisecond
 
 // A table coordinates the watchers of one machine, which are its running Watch loops. The first

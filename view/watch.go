@@ -79,8 +79,9 @@ type revision struct {
 	version bridge.Version
 }
 
-// same reports whether two revisions identify the same state. It ignores a position of 0, which
-// occurs when the state was not stored until the read itself stored it.
+// same reports whether two revisions identify the same state. A position of 0 is unknown, and
+// matches any other. It occurs under SnapshotOnly, when reading a state causes an unsaved write to
+// be stored: that read does not learn the write's position.
 func (r revision) same(other revision) bool {
 	return r.version == other.version && (r.pos == other.pos || r.pos == 0 || other.pos == 0)
 }
