@@ -17,7 +17,7 @@ import (
 // Like [DB.Buckets], KeyUse reads the entire file and also works on a read-only database. The error
 // is ErrUnsupported if the engine does not support encryption.
 func (db *DB) KeyUse(ctx context.Context) ([]engine.KeyUse, error) {
-	return db.keys("key use of", func(r engine.Rekeyer) ([]engine.KeyUse, error) { return r.KeyUse(ctx) })
+	return db.keys("count the values under each key in", func(r engine.Rekeyer) ([]engine.KeyUse, error) { return r.KeyUse(ctx) })
 }
 
 // Rekey switches to the current key of [Options.Encryption] for all further writes. It then uses

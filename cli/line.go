@@ -179,8 +179,10 @@ var lineFields = map[string]func(*importedLine, any) error{
 	},
 	"key_sum": func(l *importedLine, v any) (err error) {
 		l.KeySum, err = strconv.ParseUint(fmt.Sprint(v), 10, 64)
-		l.summed = err == nil
-		return err
+		if l.summed = err == nil; err != nil {
+			return fmt.Errorf("is %v: use the decimal number that export wrote", v)
+		}
+		return nil
 	},
 	"seed": func(l *importedLine, v any) (err error) {
 		l.Seed, err = base64.StdEncoding.DecodeString(fmt.Sprint(v))

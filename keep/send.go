@@ -276,5 +276,9 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 }
 
 func (s *Store[T]) logError(message, id string, err error) {
-	bridge.Of(s.machines.DB()).Logger().Error(message, "kind", s.typ.Name, "id", id, "error", err)
+	attrs := []any{"kind", s.typ.Name, "id", id}
+	if err != nil {
+		attrs = append(attrs, "error", err)
+	}
+	bridge.Of(s.machines.DB()).Logger().Error(message, attrs...)
 }

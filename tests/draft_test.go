@@ -33,8 +33,8 @@ func TestDraft_BadEvents(t *testing.T) {
 			"nil":                     {nil, []string{"nil", `"g"`}},
 			"nil pointer":             {(*noted)(nil), []string{"nil", `"g"`}},
 			"unknown type":            {stranger{}, []string{`"table"`, "savepoint_test.stranger"}},
-			"pointer for a value":     {&moved{To: "turn"}, []string{"*savepoint_test.moved", "append the value"}},
-			"nil pointer for a value": {(*moved)(nil), []string{"append the value"}},
+			"pointer for a value":     {&moved{To: "turn"}, []string{"*savepoint_test.moved", "append a value"}},
+			"nil pointer for a value": {(*moved)(nil), []string{"append a value"}},
 		} {
 			t.Run(name, func(t *testing.T) {
 				_, err := s.Append(ctx, "g", c.ev)

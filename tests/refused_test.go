@@ -121,19 +121,19 @@ var ruledVerbs = map[string]ruledVerb{
 	"Go": {`append to ruled "g": %s`, false, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
 		return s.Go(ctx, "g", obeyed{way}).Err()
 	}},
-	"Update": {`update to ruled "g": %s`, false, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
+	"Update": {`update ruled "g": %s`, false, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
 		_, err := s.Update(ctx, "g", func(m *savepoint.Machine[ruled]) error { return inCallback(m, way) })
 		return err
 	}},
-	"Update that wraps": {`update to ruled "g": seat 3: %s`, false, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
+	"Update that wraps": {`update ruled "g": seat 3: %s`, false, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
 		_, err := s.Update(ctx, "g", func(m *savepoint.Machine[ruled]) error { return fmt.Errorf("seat 3: %w", inCallback(m, way)) })
 		return err
 	}},
-	"Update that forgets": {`update to ruled "g": %s`, false, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
+	"Update that forgets": {`update ruled "g": %s`, false, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
 		_, err := s.Update(ctx, "g", func(m *savepoint.Machine[ruled]) error { _ = m.Append(obeyed{way}); return nil })
 		return err
 	}},
-	"GoUpdate after a RevertTo": {`update to ruled "g": %s`, false, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
+	"GoUpdate after a RevertTo": {`update ruled "g": %s`, false, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
 		return s.GoUpdate(ctx, "g", func(m *savepoint.Machine[ruled]) error {
 			if err := m.RevertTo(savepoint.Latest()); err != nil {
 				return err
@@ -162,7 +162,7 @@ var ruledVerbs = map[string]ruledVerb{
 		_, err := s.Save(ctx, "g", stateOfRule(way))
 		return err
 	}},
-	"Save in an Update": {`update to ruled "g": %s`, true, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
+	"Save in an Update": {`update ruled "g": %s`, true, func(ctx context.Context, s *savepoint.Store[ruled], way string) error {
 		_, err := s.Update(ctx, "g", func(m *savepoint.Machine[ruled]) error { return m.Save(stateOfRule(way)) })
 		return err
 	}},

@@ -25,7 +25,7 @@ import (
 )
 
 // ErrMissing is the Err of an entry for records that should exist but do not.
-var ErrMissing = errors.New("the records are missing")
+var ErrMissing = errors.New("it is missing")
 
 // Source provides the stored bytes of logs. Every engine is a Source.
 type Source interface {
