@@ -31,8 +31,8 @@ const closeWait = 30 * time.Second
 // Shutdown works in two stages. The first stores most of these snapshots and checksums while the
 // database still accepts reads and writes. This stage takes at most half of the time until ctx's
 // deadline, however busy the writers are. The second stage rejects new calls with ErrClosed and
-// stores the rest. If a machine is written to after its snapshot in the first stage, it may need
-// another snapshot. Shutdown stores at most three for each machine.
+// stores the rest. A machine that is written to after its snapshot in the first stage may need
+// another snapshot, but Shutdown never stores more than three snapshots of one machine.
 //
 // If ctx is done first, Shutdown returns an error and skips the remaining work. Acknowledged writes
 // are safe. Writes that [Store.Go] has queued may be lost if they are not yet acknowledged. The

@@ -91,9 +91,9 @@ func (o *Options) Sources() string {
 //	BACKUP_RETENTION_DAYS           Backup.KeepFor
 //	RECOVERY_ENABLED, AUTO_RECOVERY true or false; false in either sets NoRecoverAll
 //
-// Numbers must be positive, and must be integers except for VACUUM_AT_OPEN. The last two variables
-// control only the background check after a crash: a machine is always rebuilt when it is used.
-// docs/CONFIG.md describes each variable.
+// Numbers must be positive, and must be integers except for VACUUM_AT_OPEN. RECOVERY_ENABLED and
+// AUTO_RECOVERY control only the background check after a crash. Even if they are false, a machine
+// is rebuilt when it is used. docs/CONFIG.md describes each variable.
 func FromEnv(base *Options) (*Options, error) {
 	var found []settings.Setting
 	for _, s := range configurable {

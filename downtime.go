@@ -25,16 +25,16 @@ import (
 // server's first RunTimers. Running a command-line tool therefore does not end an outage. Times
 // come from Options.Now.
 //
-// If the start of an outage is unknown, the result is too long rather than too short. That happens
-// after a server crashes or loses its lease (its lock on shared storage), and after a backup is
-// restored. The outage is then counted from the last record that the server wrote. If the server
-// wrote no records, as with the strategy SnapshotOnly, the outage is counted from when the server
-// started its timers. A process built with a release of savepoint that predates Downtime does not
-// count as a server.
+// The start of an outage is unknown after a server crashes or loses its lease (its lock on shared
+// storage), and after a backup is restored. Downtime then errs in the players' favor, and counts
+// the outage from the last record that the server wrote. If the server wrote no records, as with
+// the strategy SnapshotOnly, the outage is counted from when the server started its timers. A
+// process built with a release of savepoint that predates Downtime does not count as a server.
 //
-// Downtime takes no lock and does no I/O, and its result is constant once timers are running.
-// Timer, Check and views may call it. Apply must not, because a replay would get a different
-// result: pass the duration in the event instead. For package keep, see its Store.RunTimers.
+// Downtime takes no lock and does no I/O. Once this process has called RunTimers, the same argument
+// always gives the same result. Timer, Check and views may call Downtime. Apply must not, because a
+// replay would get a different result: pass the duration in the event instead. For package keep,
+// see its Store.RunTimers.
 //
 // The result is 0 until a kind with a Timer is registered. With Options.ReadOnly, the result covers
 // only the outages that had ended before the first such kind was registered. With Options.Shared,

@@ -52,11 +52,12 @@ type ListOptions struct {
 // about finished machines.
 //
 // A new migration may reopen finished machines, by moving them to a phase that is not final.
-// Listing that phase normally waits for a scan that finds all reopened machines. In a kind with
-// 25,000 machines or more, List stops waiting if none of the first 256 or so finished machines is
-// reopened, and may then omit reopened machines. Unless the database is read-only, the scan
-// continues in the background. Once it finds a reopened machine, later calls wait for the entire
-// scan, and so return complete results.
+// To find them, the library scans the finished machines, and a List of that phase normally waits
+// for the entire scan. In a kind with 25,000 machines or more, that could take minutes, so List
+// first checks a sample of about 256 finished machines. If the migration reopens none of the
+// sample, List returns without waiting further, and may omit reopened machines. Unless the database
+// is read-only, the scan continues in the background. If the scan does find a reopened machine,
+// later calls of List wait for the entire scan, and so return complete results.
 //
 // List reports the phase and labels that the current version of the kind computes. If an older
 // version wrote a machine, List may have to rebuild the machine to recompute these values. For a
