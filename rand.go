@@ -17,9 +17,10 @@ import (
 // change in later releases. If the history should show the outcome, such as the cards dealt,
 // generate the outcome before you create the event, and store it in a field of the event.
 //
-// Outside a running Apply, each call returns new numbers. That is the case in Check, for a record
-// that you have read, and in a test that calls Apply directly. Rand panics during the replay of a
-// record whose Apply did not call Rand when it was appended.
+// The numbers are repeatable only while the library is running Apply. Anywhere else, each call of
+// Rand returns new numbers: in a Check method, on the Meta of a record that you have read, or in a
+// test that calls Apply directly. Rand panics during the replay of a record whose Apply did not
+// call Rand when it was appended.
 //
 // A test can fix the seeds with savepointtest.FixSeed.
 //

@@ -16,21 +16,22 @@ import (
 
 // Redact rewrites records of a machine, for example to erase a player's data from a game that
 // continues to exist. It calls fn for each record whose seq is in seqs, oldest first. fn may change
-// Event, Because, Cause, Correlation, Key, Tags and Error, and may clear Actor. The records keep
-// their seq, position and time. If a record contains one of the kind's events, its Meta.Reason
-// becomes "redacted". Later states are recomputed from the changed events.
+// the record's fields Event, Because, Cause, Correlation, Key, Tags and Error, and may clear Actor.
+// The records keep their seq, position and time. If a record contains one of the kind's events, its
+// Meta.Reason becomes "redacted". Later states are recomputed from the changed events.
 //
 // The redaction is one atomic write. It also removes all snapshots at or after the first redacted
 // record, including tagged ones, and recomputes the digest of the machine's records. Some records
 // contain a full state, such as those that Save and Recover append. That state may repeat the data
-// that you are erasing from earlier records, so list such records in seqs too. Records that
-// compaction has removed from the log cannot be redacted; the error matches ErrCompacted.
+// that you are erasing from earlier records, so include such records in seqs too.
 //
-// To redact archived records, call [Store.Unarchive] first. Redact then deletes from
-// Options.Archive the segments (batches of records) that hold those records. A database that is
-// restored from an earlier backup can therefore no longer unarchive them. If the deletion fails,
-// Redact returns an error and can be called again. If a segment must be deleted but the archive
-// does not implement archive.Lister, Redact returns ErrUnsupported and changes nothing.
+// Redact works only on records that are in the log. For a record that compaction has removed, the
+// error matches ErrCompacted. If the removed records were archived, call [Store.Unarchive] first to
+// bring them back. Redact then deletes from Options.Archive the segments (batches of records) that
+// hold those records. A database that is restored from an earlier backup can therefore no longer
+// unarchive them. If the deletion fails, Redact returns an error and can be called again. If a
+// segment must be deleted but the archive does not implement archive.Lister, Redact returns
+// ErrUnsupported and changes nothing.
 //
 // As after [Store.Purge], the old bytes remain in the file's free space, and in backups.
 //

@@ -16,8 +16,9 @@ import (
 )
 
 // Rehearse tests the registered kinds against the machines in play, which are those that are
-// neither deleted nor in a phase of [Kind.Final]. Call it in a new release, after Register and
-// before the previous release is stopped, on a backup or a copy opened with Options.ReadOnly.
+// neither deleted nor in a phase of [Kind.Final]. Use it to test a new release while the previous
+// release is still running. In the new release, open a backup or a copy of the database with
+// Options.ReadOnly, register the kinds, and then call Rehearse.
 //
 // Rehearse loads and migrates each machine in memory, calls Validate, Timer and Labels, and replays
 // and compares its history as [Store.Verify] does. It writes nothing, bypasses the cache,
