@@ -17,10 +17,10 @@ type SnapshotPolicy struct {
 	// default interval grows with its size: one record for every 32 to 64 bytes of state, such as
 	// 16,384 records for 1 MiB.
 	//
-	// The default also limits the time that replaying the records since the latest snapshot would
-	// take: a snapshot is stored sooner if that time exceeds about 25 ms, or 25 ms per MiB for a
-	// state above 1 MiB. If encoding the state takes longer than this limit, the limit is raised to
-	// the encoding time, but to no more than twice its usual value.
+	// By default, a snapshot is also stored sooner if replaying the records since the latest one
+	// would take too long. A replay may take about 25 ms, or 25 ms per MiB for a state above 1 MiB.
+	// If encoding the state is slower than that, a replay may take as long as the encoding, up to
+	// 50 ms (or 50 ms per MiB).
 	Events int
 	// Every is the time between snapshots, as measured by Options.Now. A write stores a snapshot if
 	// the latest one is at least this old. It also stores one if the clock has been set back, so
@@ -45,8 +45,8 @@ type SnapshotPolicy struct {
 	// snapshots. A log of 100,000 records keeps fewer than 50 in all.
 	//
 	// A large state with a slow Apply gets extra snapshots to shorten replays (see Events). By
-	// default, the latest 64 extra snapshots are kept. Older ones are thinned out, so doubling the
-	// length of the log adds about 32.
+	// default, more of these extra snapshots are kept than of ordinary ones: the latest 64. Older
+	// ones are thinned out, so doubling the length of the log adds about 32.
 	//
 	// If you set Keep, only the latest Keep snapshots are kept, without a selection of older ones.
 	Keep int

@@ -26,9 +26,10 @@ import (
 // held while the loop body runs.
 //
 // Rebuilding a state requires the kind's functions. If the kind is not registered, States therefore
-// returns only the states that are stored in full, starting with the latest one at or before the
-// point. That first state may be older than the point: its Head.Seq is the record that it belongs
-// to, and its Head.Behind is the number of records from there to the point.
+// returns only the states that need no replay, such as snapshots and states written by Save. It
+// starts with the latest one at or before the point. That first state may be older than the point:
+// its Head.Seq is the seq of the last record that it includes, and its Head.Behind is the number of
+// records from there to the point.
 func (db *DB) States(ctx context.Context, kind, id string, p Point) iter.Seq2[State[Doc], error] {
 	return func(yield func(State[Doc], error) bool) {
 		if h, err := db.states(ctx, db.kinds.any(kind), id, p, yield); err != nil && !errors.Is(err, engine.Stop) {

@@ -38,9 +38,9 @@ import (
 //
 // A rejected event is retried after a minute, then at growing intervals of up to an hour, and
 // whenever a write makes the timer due again. The same applies to a machine that cannot be read,
-// for example because its key is missing; other timers are not affected. The reason is logged and
-// reported to Hooks.Refused and in Stats.Timers, and [DB.Health] reports a degraded status. While
-// the engine is unreachable or the disk is full, all timers wait.
+// for example because its encryption key is missing; other timers are not affected. The reason is
+// logged and reported to Hooks.Refused and in Stats.Timers, and [DB.Health] reports a degraded
+// status. While the engine is unreachable or the disk is full, all timers wait.
 //
 // RunTimers guards against a timer that fires endlessly. When a machine's timer has fired 64 times
 // back to back, RunTimers simulates the timer's next events on a copy of the state before it stores
@@ -48,9 +48,9 @@ import (
 // retried as described above.
 //
 // On startup, RunTimers finds the pending timers by reading the machines that are not in a phase of
-// Kind.Final, bypassing the cache. A new migration may move a finished machine back to an
-// unfinished phase; in a kind with many machines, the timers of such machines are found later, in
-// the background.
+// Kind.Final, bypassing the cache. A new migration may move a machine out of its final phase, so
+// that it needs a timer again. If the kind has many machines, startup does not wait to find these
+// machines: a background scan schedules their timers later.
 //
 // With Options.Shared, any number of processes may call RunTimers. One or two are enough, because
 // RunTimers also fires the timers of machines that other processes write to. Under SnapshotOnly,

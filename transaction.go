@@ -35,10 +35,10 @@ type Tx struct {
 // everything that fn appends is stored or nothing is. The write is durable when Update returns.
 //
 // Inside fn, call [Store.In] for each machine to read or write. The machine stays locked until
-// Update has queued its write, so fn must use only the machines of tx, and must not call any method
-// of a Store or of the DB except In. Any other method returns ErrNested if it would block for more
-// than a moment. Machines that fn only reads are not written, but the states that fn saw are
-// durable when Update returns.
+// Update has queued its write. So fn must use only the machines of tx, and [Store.In] is the only
+// method of a Store or of the DB that it may call. Any other method returns ErrNested if it would
+// block for more than a moment. Machines that fn only reads are not written, but the states that fn
+// saw are durable when Update returns.
 //
 // Updates on different machines run concurrently, and fn may acquire its machines in any order.
 // However, fn must have no side effects outside tx, because it may run again. It runs again if
@@ -47,7 +47,8 @@ type Tx struct {
 //
 // To back off is to release all machines and start over. First, [Store.In] returns an error that
 // matches ErrBusy, and fn should return promptly. Update then releases its machines, waits for the
-// one that was in use, and runs fn on the new states. An Update backs off in two cases:
+// machine that it could not acquire, and runs fn again on the new states. An Update backs off in
+// two cases:
 //
 //   - Two Updates are deadlocked, each waiting for a machine of the other, and this one started
 //     later. This cannot happen if all Updates acquire machines in the same order.
@@ -60,12 +61,12 @@ type Tx struct {
 //
 // The options By, Because, Tag, Cause, Correlation, NoWait and an Origin apply to all machines. So
 // does a [Key]: every machine that the Update writes to remembers the key. A later Update with the
-// same key counts as a repeat once it acquires one of those machines, and stores nothing. In then
-// returns an error to stop fn, but Update ignores that error and returns the result of the first
-// Update.
+// same key counts as a repeat once it acquires one of those machines, and stores nothing. In a
+// repeat, [Store.In] returns an error to stop fn. Update ignores that error and returns the result
+// of the first Update.
 //
-// Update rejects IfSeq and MustExist with ErrUnsupported; pass them to In instead. If the engine
-// cannot write to several machines atomically, adding a second machine also fails with
+// Update rejects IfSeq and MustExist with ErrUnsupported; pass them to [Store.In] instead. If the
+// engine cannot write to several machines atomically, adding a second machine also fails with
 // ErrUnsupported. Otherwise, Update returns the same errors as [Store.Append].
 func (db *DB) Update(ctx context.Context, fn func(*Tx) error, opts ...WriteOption) error {
 	_, err := waitForWrite(ctx, func() *Ack {

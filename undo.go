@@ -23,9 +23,9 @@ import (
 // take into account the records that this Update has already appended. Other points cannot refer to
 // those records, so [Latest] means the state at the start of the Update.
 //
-// RevertTo returns the same errors as [Store.At]. If there is nothing to undo or to redo, the error
-// matches ErrNoPoint and is also a [*RefusedError]. An error fails the entire Update, even if the
-// callback returns nil.
+// RevertTo returns the same errors as [Store.At]. If there is nothing to undo (with BeforeLast) or
+// to redo (with BeforeUndo), the error matches ErrNoPoint and is also a [*RefusedError]. An error
+// fails the entire Update, even if the callback returns nil.
 func (m *Machine[S]) RevertTo(p Point) error { return m.revertTo(p) }
 
 func (m *borrowed) revertTo(p Point) error {

@@ -39,7 +39,8 @@ func Key(key string) WriteOption {
 	return optionFunc(func(o *writeOptions) { o.key = key })
 }
 
-// NoWait makes the write fail with ErrBusy instead of waiting when the queue is full.
+// NoWait makes the write fail with ErrBusy instead of waiting when the database's queue of pending
+// writes is full; see Options.Queue.
 func NoWait() WriteOption {
 	return optionFunc(func(o *writeOptions) { o.noWait = true })
 }

@@ -37,8 +37,8 @@ func (c *Client) SwapNote(context.Context, string, []byte, []byte) (bool, error)
 	return false, engine.ErrReadOnly
 }
 
-// Load implements [engine.Engine]. It returns the head of one machine, and calls fn for the
-// snapshots and events that want selects.
+// Load implements [engine.Engine]. It returns the head of one machine, and calls fn for its
+// snapshots and events in the given range.
 func (c *Client) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	v, err := c.call(ctx, &request{Call: "load", Machine: machine, Load: want}, func(f *frame) error {
 		for _, it := range f.Items {
@@ -56,8 +56,8 @@ func (c *Client) Load(ctx context.Context, machine string, want engine.LoadRange
 	return head, err
 }
 
-// Scan implements [engine.Engine]. It calls fn with the head of each machine whose key starts with
-// prefix and is greater than after, for at most limit machines (0 means no limit).
+// Scan implements [engine.Engine]. It calls fn with the head of each machine whose key has the
+// given prefix and satisfies key > after. It visits at most limit machines (0 means no limit).
 func (c *Client) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	_, err := c.call(ctx, &request{Call: "scan", Machine: prefix, After: after, Limit: limit}, func(f *frame) error {
 		for _, h := range f.Heads {
@@ -132,8 +132,8 @@ func passRecords(fn func(engine.Record) error, last *uint64) func(*frame) error 
 	}
 }
 
-// Feed implements [engine.Feeder]. It calls fn for the events with a position greater than after,
-// in position order, for at most limit events (0 means no limit). It returns the position from
+// Feed implements [engine.Feeder]. It calls fn for the events in position order, starting at
+// position after+1. It visits at most limit events (0 means no limit). It returns the position from
 // which a later call can continue.
 func (c *Client) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	last := after
@@ -183,10 +183,10 @@ func (c *Client) KeyUse(ctx context.Context) (all []engine.KeyUse, err error) {
 // Rekey returns ErrReadOnly.
 func (c *Client) Rekey(context.Context) ([]engine.KeyUse, error) { return nil, engine.ErrReadOnly }
 
-// Listen implements [engine.Listener]. It calls heard once at the start, and again whenever the
-// server reports a change. The argument is always "", which means that any machine may have
-// changed. When the connection ends, Listen calls heard one last time. This prompts the caller to
-// read again, and that read reports the failure.
+// Listen implements [engine.Listener]. It calls the function heard once at the start, and again
+// whenever the server reports a change. The function's argument is always "", which means that any
+// machine may have changed. When the connection ends, Listen calls the function one last time. This
+// prompts the caller to read again, and that read reports the failure.
 func (c *Client) Listen(ctx context.Context, heard func(machine string)) error {
 	heard("")
 	_, err := c.call(ctx, &request{Call: "changes"}, func(f *frame) error {

@@ -83,7 +83,8 @@ func Serve(path string, db Database, log *slog.Logger) (*Server, error) {
 }
 
 // Close cancels all calls and removes the socket. Call it before closing the database file. Once
-// the file is closed, another process may open it and create its own socket at the same path.
+// the file is closed, another process may open it and create its own socket at the same path, and a
+// late Close would remove that socket.
 func (s *Server) Close() error {
 	s.cancel()
 	err := errors.Join(s.listener.Close(), os.Remove(s.path))

@@ -10,9 +10,9 @@ import (
 )
 
 // A Report holds the statistics of one machine, or of all machines of a kind, for a time range. Its
-// lists are sorted by count and then by name, and are truncated to Options.Top entries. Each list
-// tracks at most 1,000 distinct names or paths (changes from one phase to another); records with
-// any further ones are counted in Other.
+// lists are sorted by count and then by name, and are truncated to Options.Top entries. While
+// counting, each list tracks only the first 1,000 distinct names or paths (changes from one phase
+// to another). Occurrences of any other name or path are counted in Report.Other.
 type Report struct {
 	Kind, ID string // ID is empty in a report from All
 	Machines int    // machines with records in the time range

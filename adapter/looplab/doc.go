@@ -43,7 +43,8 @@
 //     Such an event is not stored, but any change to the metadata is.
 //   - Only the listed metadata keys are stored, because the library cannot enumerate keys. Their
 //     values must be of type string, bool, int64 or float64. Metadata that enter_ and after_
-//     callbacks set is stored in a separate record, so a crash between the two records loses it.
+//     callbacks set is stored after the transition, in a record of its own. A crash between the two
+//     writes loses that metadata.
 //   - SetState changes the state in memory only, so the next event is rejected.
 //   - After ErrInDoubt, which means that the disk itself failed, the transition may or may not be
 //     stored. You find out after a restart.

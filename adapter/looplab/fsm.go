@@ -38,9 +38,9 @@ type pending struct {
 // is stored. The events and callbacks are the same as for fsm.NewFSM.
 //
 // Metadata under the given keys is also stored and restored; other metadata is not. The values must
-// be of type string, bool, int64 or float64. Values that callbacks set before the state changes are
-// stored with the transition, and values that they set later are stored before Event returns.
-// Calling SetMetadata outside an event stores nothing until the next Event.
+// be of type string, bool, int64 or float64. If a callback sets a value before the state has
+// changed, the value is stored with the transition. A value that a callback sets later is stored
+// before Event returns. Calling SetMetadata outside an event stores nothing until the next Event.
 //
 // FSM returns the same errors as savepoint.Store.View, except that it is not an error if the
 // machine does not exist.
