@@ -95,8 +95,8 @@ func (k *Continuous) opened() bool {
 
 // Restore restores the database that k backs up to a new file at path. It restores the state at the
 // given time, or the latest state if the time is zero. Changes that have not reached the target yet
-// are not included. If the database is encrypted, pass its encryption keys as keys. The errors are
-// the same as for the function [Restore].
+// are not included. If the database is encrypted, pass the value of savepoint.Options.Encryption as
+// the last argument. The errors are the same as for the function [Restore].
 //
 // If the backup contains several histories (see [History]), Restore selects the history of the open
 // database, even if nothing has been backed up since the database was opened. Restore learns that
@@ -293,9 +293,10 @@ func (k *Continuous) Stats() report.ContinuousStats {
 	return s
 }
 
-// Run uploads the database's changes to the target, and periodically makes full copies of store. It
-// returns when ctx is done, or when the target returns engine.ErrLost, which means that another
-// server has taken over the backup.
+// Run uploads the database's changes to the target, and periodically makes full copies. The
+// parameter store is the open engine, from which those copies are made. Run returns when ctx is
+// done, or when the target returns engine.ErrLost, which means that another server has taken over
+// the backup.
 //
 // While a full copy is in progress, the chunks that still have to be uploaded are kept in a
 // temporary file next to the database. The parameter rate limits the speed of a full copy, in bytes

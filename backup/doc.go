@@ -58,9 +58,9 @@
 //   - generations/NAME/copies/CHANGE-pPOSITION-TIME: the manifest of a full copy. The body has one
 //     line per chunk, with the chunk's ID. Concatenating the chunks yields the file. The header is
 //     described below.
-//   - unedited/NAME: an optional object that Close writes. It states that none of the generation's
-//     changes from "first" to "last" is an edit. Without this object, the next generation has to
-//     assume an edit, and makes extra full copies so that purged data can expire.
+//   - unedited/NAME: an optional object that Close writes. Its header fields "first" and "last"
+//     give a range of the generation's changes that contains no edit. Without this object, the next
+//     generation has to assume an edit, and makes extra full copies so that purged data can expire.
 //   - chunks/9f/9f86...: a chunk of at most 131,072 bytes, named by its ID.
 //   - writer: the name of a generation. Each server that has no lease writes the name of its own
 //     generation here. If it later reads a different name, another server is using the same backup.
@@ -80,8 +80,8 @@
 //   - "follows": present if this generation continues an earlier one. Within it, "generation" and
 //     "change" identify the change after which this generation continues, and "next" is the LSN of
 //     the first group after that change.
-//   - "copied": the time of the latest full copy from which the change in "follows" can be
-//     restored.
+//   - "copied": the time of the full copy on which this generation builds. That is the latest copy
+//     from which a restore can reach the change that "follows" identifies.
 //   - "term": the sequence number of the lease that the server held.
 //   - "made": the time at which the file was created, or last rescued by package salvage.
 //
@@ -94,8 +94,9 @@
 //     if it does not. The field is absent if this is unknown.
 //   - "lsn" (optional): the LSN of the copy's last change. The next generation can continue from
 //     that change.
-//   - "edited" (optional): the time of the first full copy that was made after the latest edit.
-//     Copies from before this time may still contain purged data.
+//   - "edited" (optional): a time that separates the full copies made before the latest edit from
+//     those made after it. It is the time of the first copy after that edit. Earlier copies may
+//     still contain purged data.
 //
 // A chunk has one of two kinds of ID, which determines how the chunk is stored:
 //

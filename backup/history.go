@@ -18,8 +18,8 @@ import (
 // new writes. For example, if the backup ends at position 100 and you write to a file that was
 // restored to position 80, the backup contains two histories that differ from position 81 on.
 type History struct {
-	// Newest is the latest point in time of this history. To restore from this history, set the
-	// Generation of the Moment that you pass to [Restore] to Newest.Generation.
+	// Newest is the latest point in time of this history. To restore from this history, pass
+	// [Restore] a Moment whose Generation field equals Newest.Generation.
 	Newest Moment
 	// Common is the point at which this history branched off. Common.Pos is the last position that
 	// this history shares with another one. Common.Time is only a lower bound for the time of the

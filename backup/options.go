@@ -14,7 +14,7 @@ type Options struct {
 	// URL is the location of the backup, such as s3://bucket/games or file:///mnt/backup/games; see
 	// [At]. No other database may use the same location. URL enables three features that Directory
 	// and Target lack:
-	//   - The archive is stored at the same location.
+	//   - By default, the database's archive (see package archive) is stored at the URL too.
 	//   - If the database file is missing, savepoint.Open restores it from the backup.
 	//   - The server holds a lease, which keeps a second server from using the backup.
 	URL string

@@ -27,9 +27,10 @@ import (
 //   - Moment{Pos: p, Time: t} is like Moment{Pos: p}, but also includes the operations that left
 //     the position at p, up to time t.
 //
-// Moment{Pos: p} has one exception. Sometimes the only way to restore p is a full copy that was
-// made while the position was still p. The state may then include snapshots, and positions of feed
-// readers, that were saved between the write and that copy.
+// In one case, Moment{Pos: p} does not exclude all later operations. Sometimes p can be restored
+// only from a full copy that was made some time after the write, while the position was still p.
+// Snapshots and the progress of feed readers may have been saved in the meantime, and the restored
+// state then includes them.
 //
 // A Moment that this package returns can be passed to Restore to get exactly the state that it
 // describes.

@@ -35,9 +35,9 @@ type Pruned struct {
 //     that period.
 //   - Of the copies that are more than a day old, only one per day stays, provided that the states
 //     in between can be restored from the log.
-//   - If the backup has several histories (see [History]), the latest copies of each history also
-//     stay, up to keep of them. They stay for 30 days after that history's last change, or for
-//     keepFor if that is longer.
+//   - If the backup has several histories (see [History]), the parameter keep also applies to each
+//     history separately. The latest copies of a history stay for 30 days after its last change, or
+//     for keepFor if that is longer.
 //   - If the database file was rescued with package salvage, the time before the rescue counts as
 //     a separate history in the previous rule, so its latest copies stay too.
 //

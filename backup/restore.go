@@ -57,7 +57,8 @@ type Restored struct {
 // and contains no backup, not even an incomplete one.
 //
 // The backup of an encrypted database is encrypted with the database's keys, so pass the value of
-// savepoint.Options.Encryption as keys. Without the keys, the error matches encryption.ErrKey.
+// savepoint.Options.Encryption as the last argument. Without the keys, the error matches
+// encryption.ErrKey.
 func Restore(ctx context.Context, t Target, path string, when Moment, keys ...encryption.Keys) (Restored, error) {
 	r := restorer{c: newClient(t), when: when}
 	return r.restore(ctx, path, keys)

@@ -16,9 +16,9 @@ import (
 // schemes maps a URL scheme to the function that was registered for it.
 var schemes sync.Map
 
-// Register adds a URL scheme for [At] and Options.URL. They call open to get the Target for a URL
-// with that scheme. For example, importing the module github.com/liap-tui/savepoint/s3 registers
-// the scheme "s3". Registering a scheme again replaces its open function.
+// Register adds a URL scheme for [At] and Options.URL. The function open returns the Target for a
+// URL with that scheme. For example, importing the module github.com/liap-tui/savepoint/s3
+// registers the scheme "s3". Registering a scheme again replaces its open function.
 //
 // The function open should not contact the store, so that a server can start while the store is
 // down. If the returned Target implements [Swapper], the backup is protected by a lease; see
@@ -97,8 +97,8 @@ type Swapper interface {
 	// Read returns a small object and its version, which is never empty. If there is no such
 	// object, the error matches fs.ErrNotExist.
 	Read(ctx context.Context, name string) (data []byte, version string, err error)
-	// Swap stores data under name, but only if the object's current version equals version. An
-	// empty version means that the object must not exist yet. Swap returns the object's new
+	// Swap stores data as the named object, but only if the object still has the given version. If
+	// the version argument is empty, the object must not exist yet. Swap returns the object's new
 	// version. If the condition does not hold, the error matches [ErrChanged]. After any other
 	// error, the object may or may not have been stored.
 	Swap(ctx context.Context, name, version string, data []byte) (string, error)

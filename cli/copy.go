@@ -25,9 +25,11 @@ import (
 type Shards func(ctx context.Context, place, name string, write bool) (transfer.Target, error)
 
 // Copies returns an Option that replaces all of the tool's commands with a single copy command.
-// That command copies a database from a file to a database server, such as PostgreSQL, or back. It
-// calls open to access the database on the server. Its flags, exit statuses and output follow the
-// conventions of the usual commands. example is a sample server URL for the help text.
+// That command copies a database from a file to a database server, such as PostgreSQL, or back. Its
+// flags, exit statuses and output follow the conventions of the usual commands.
+//
+// The parameter example is a sample server URL for the help text. The command calls the function
+// open to access the database on the server.
 func Copies(example string, open Shards) Option {
 	return func(p *program) { p.only = func() *command { return copyCommand(example, open) } }
 }

@@ -34,8 +34,8 @@ func Kind(name string) savepoint.Kind[savepoint.Doc] {
 	}
 }
 
-// Transition is the event that changes the phase. It sets the phase of the Doc to To, and merges
-// its Update field into the Doc as the [Update] event does.
+// Transition is the event that changes the phase. The field To is the new phase. The field Update
+// is merged into the Doc recursively, like the field Set of the [Update] event.
 type Transition struct {
 	Action  string
 	From    string // the required current phase; empty means any

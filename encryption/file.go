@@ -14,10 +14,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
-// File returns the keys in a text file, which is encoded in UTF-8 or UTF-16. Each line contains a
-// key's ID, a space, and its secret as 64 hexadecimal digits. Empty lines and lines that begin with
-// # are ignored. The key with the highest ID is the current one. This command creates the first
-// key; repeat it with a higher number to add another:
+// File returns a [Keys] that reads its keys from the text file at path. The file must be encoded in
+// UTF-8 or UTF-16. Each line contains a key's ID, a space, and its secret as 64 hexadecimal digits.
+// Empty lines and lines that begin with # are ignored. The key with the highest ID is the current
+// one. This command creates the first key; repeat it with a higher number to add another:
 //
 //	(umask 077; echo "1 $(openssl rand -hex 32)" >> savepoint.keys)
 //

@@ -14,8 +14,8 @@ var ErrKey = errors.New("savepoint: encryption key")
 
 // Keys supplies a database's encryption keys.
 //
-// A slow method does not delay ordinary reads and writes. Only these operations wait for the
-// methods:
+// Its methods may be slow, because ordinary reads and writes do not wait for them. Only these
+// operations do:
 //
 //   - savepoint.Open, DB.Rekey, backup.Restore, salvage.File, and Store.Recover when it restores a
 //     backup. They call the methods in the caller's goroutine.
@@ -44,8 +44,9 @@ type secret struct {
 	mask  [aes.BlockSize]byte // K1 of CMAC
 }
 
-// NewKey returns a key with the given ID, which must not be 0, and a secret of SecretLen random
-// bytes. It does not retain the slice, so the caller may overwrite it afterwards.
+// NewKey returns a key with the given ID, which must not be 0. The parameter random is the key's
+// secret, and must contain SecretLen random bytes. NewKey does not retain that slice, so the caller
+// may overwrite it afterwards.
 func NewKey(id uint32, random []byte) (Key, error) {
 	if id == 0 {
 		return Key{}, fmt.Errorf("%w: the ID is 0: use a positive integer", ErrKey)

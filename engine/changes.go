@@ -9,9 +9,9 @@ import "context"
 // ChangeTracker, each call to List must read the heads of all machines of the kind.
 type ChangeTracker interface {
 	// Changes returns the machines that have been written to since an earlier call, limited to
-	// those whose key starts with prefix. since is the Mark from the result of that earlier call.
-	// For the first call, pass an empty since; the result then contains a Mark but no machines.
-	// Every write counts as a change, even one that adds no event or uses no position.
+	// those whose key starts with prefix. The parameter since is the Mark from the result of that
+	// earlier call. For the first call, pass "" instead; the result then contains a Mark but no
+	// machines. Every write counts as a change, even one that adds no event or uses no position.
 	Changes(ctx context.Context, prefix, since string) (Changes, error)
 }
 

@@ -32,9 +32,9 @@ type CopyHolds struct {
 // A CopyReport describes a copy that another program made of a file while it was being written.
 type CopyReport struct {
 	// Complete reports whether the copy is known to contain every write that was acknowledged
-	// before copying began. If Complete is false, some of those writes may be missing. There is no
-	// way to tell, because the part of the journal that would contain them was overwritten before
-	// it was copied.
+	// before copying began. If Complete is false, the engine cannot tell whether any of those
+	// writes are missing, because the part of the journal that would contain them was overwritten
+	// before it was copied.
 	Complete bool
 	Pos      uint64    // position of the latest record in the copy
 	Time     time.Time // time of that record; zero if there is none

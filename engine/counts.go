@@ -16,7 +16,8 @@ type Count struct {
 	Machines int64
 }
 
-// Compare orders counts by kind, schema version and phase, deleted machines last.
+// Compare orders counts by kind, schema version and phase. If those are equal, the count of deleted
+// machines comes last.
 func (c Count) Compare(o Count) int {
 	deleted := 0
 	switch {
@@ -36,9 +37,10 @@ const OtherPhases = "\x00"
 // Versions counts the machines of a kind by schema version. The result maps each version to the
 // number of machines whose latest write used that version. The caller owns the map.
 //
-// A deleted machine is counted only if its version is at most latest. Pass the application's own
-// schema version as latest, so that deleted machines from a newer release do not prevent an older
-// release from registering the kind. Pass [All] to count every machine.
+// The parameter latest is the highest version for which deleted machines are counted; it does not
+// affect other machines. Pass the application's own schema version, so that deleted machines from a
+// newer release do not prevent an older release from registering the kind. Pass [All] to count
+// every machine.
 func Versions(ctx context.Context, e Engine, kind uint32, latest uint64) (map[uint64]int64, error) {
 	counts, err := e.Counts(ctx)
 	if err != nil {
