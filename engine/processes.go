@@ -18,13 +18,13 @@ import (
 // every second. An engine may also implement Listen by polling the store itself. It then passes an
 // empty machine key to Listen's callback, which means that any machine may have changed.
 type Listener interface {
-	// Listen calls heard with the key of each machine that another process has written to, once the
-	// write is visible to readers. One call to heard may stand for several writes. This process's
-	// own writes may be reported too.
+	// Listen reports the writes of other processes. Once such a write is visible to readers, Listen
+	// passes the machine's key to the callback, heard. One call may stand for several writes. This
+	// process's own writes may be reported too.
 	//
-	// An empty key means that any machine may have been written to. Listen calls heard with an
-	// empty key when it starts and after it reconnects. heard must not block. Listen returns
-	// ctx.Err() when ctx is done, or ErrClosed if the engine is closed.
+	// An empty key means that any machine may have been written to. Listen passes an empty key when
+	// it starts and after it reconnects. The callback must not block. Listen returns ctx.Err() when
+	// ctx is done, or ErrClosed if the engine is closed.
 	Listen(ctx context.Context, heard func(machine string)) error
 }
 

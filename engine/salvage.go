@@ -17,7 +17,7 @@ type SalvageReport struct {
 	// a recently purged machine may reappear.
 	Tree bool
 	// Closed reports that the last process to use the corrupt file closed it properly. If Closed is
-	// false, the latest writes were stored only in the journal. If that part of the journal is
+	// false, the latest writes were stored only in the journal. If their journal entries are
 	// corrupt, those writes are lost without being reported.
 	Closed bool
 	// Machines, Records and Snapshots count the contents of the new file. Machines includes deleted
@@ -31,9 +31,9 @@ type SalvageReport struct {
 	// encryption key is unavailable or because a newer version of savepoint wrote them. The values
 	// were copied to the new file unchanged.
 	//
-	// The report still includes the lost records of these machines. The salvage identifies them
-	// from the file's B+tree, which shows the range of records that each lost page held. It does
-	// not mark those records as gaps in the new file.
+	// Such a machine may also have lost records to the corruption. The report includes those
+	// losses, because the file's B+tree shows the range of records that each lost page held.
+	// However, the salvage does not mark the lost records as gaps in the new file.
 	Encrypted int64
 	// Nameless is the number of machines that were left out of the new file although some of their
 	// records were found. This happens if a machine's name (its kind and ID) is lost. It also

@@ -46,8 +46,8 @@ type Origin struct {
 	// restored. It is 0 if the store was not restored, or has been written to since.
 	//
 	// If Restored is nonzero, the first Change delivered continues from the backup's last change.
-	// Before is then the ID of the opening (the period from Open to Close) in which that last
-	// change was committed. Origin.LSN is unrelated to that change's LSN.
+	// In that case, Origin.Before is the ID of the opening (the period from Open to Close) in which
+	// that last change was committed. Origin.LSN is unrelated to that change's LSN.
 	Restored uint64
 	// Logged reports whether the engine is using a journal (a write-ahead log). If so, every write
 	// to a machine advances Change.LSN, the log sequence number. Otherwise Change.LSN is always 0.
@@ -68,12 +68,14 @@ type Change struct {
 	// if the engine cannot encode the change. An existing copy of the store then cannot be kept up
 	// to date, and the Subscriber needs a new copy that was made after this change.
 	Bytes []byte
-	// Edit reports that the change contains an edit: a removal or rewrite of stored data, such as a
-	// purge or a trim. An edit does not advance Pos, so Pos alone does not identify the store's
-	// contents after the change. Storing a snapshot does not count as an edit.
+	// Edit reports that the change edited the store after Pos last advanced. An edit is a removal
+	// or rewrite of stored data, such as a purge or a trim. An edit does not advance Pos, so the
+	// store has the same Pos before and after it, but different contents. Storing a snapshot does
+	// not count as an edit.
 	//
-	// A change can contain several steps. An edit is not reported if its own step, or a later step
-	// of the change, advanced Pos by adding a record. Edit is also false in the changes that the
-	// engine delivers again after the store is reopened (see Origin.Repeated).
+	// A change can contain several steps. If the step with the edit, or a later step of the change,
+	// adds a record, then the new Pos identifies the edited contents, and the edit does not set
+	// Edit. Edit is also false in the changes that the engine delivers again after the store is
+	// reopened (see Origin.Repeated).
 	Edit bool
 }

@@ -14,15 +14,17 @@ import (
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
-// Apply brings a backup up to date. path is a copy of a database file, made by [Engine.Backup].
-// changes are the later commits to the original file, as an [engine.Subscriber] received them. They
-// must start with the change that follows the last one in the backup (BackupReport.Change).
+// Apply brings a backup up to date. The file at path is a copy of a database file, made by
+// [Engine.Backup]. The iterator, changes, yields the later commits to the original file, as an
+// [engine.Subscriber] received them. It must start with the change that follows the last one in the
+// backup (BackupReport.Change).
 //
-// If until is above 0, it is the position of the last record to apply. An [engine.Step] (an atomic
-// batch of writes) is never applied in part, so there are two cases:
+// The argument "until" is the position of the last record to apply, or 0 to apply all changes. An
+// [engine.Step] (an atomic batch of writes) is never applied in part, so there are two cases:
 //   - If that record is the last one of its step, Apply stops right after the step. No later step
 //     is applied, not even a step without records, such as a purge.
-//   - Otherwise Apply stops before the record's step, and the report's Pos is less than until.
+//   - Otherwise Apply stops before the record's step, and the report's Pos is less than the
+//     requested position.
 //
 // Machines and records get the same machine numbers and positions as in the original. Apply
 // finishes by verifying all values in the copy. It also marks the copy as a backup and starts a new
