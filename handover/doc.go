@@ -45,14 +45,14 @@
 //
 // If the new process fails after the old one has closed the file, the old process opens the file
 // again. The new process has Options.Timeout to begin serving. If it takes longer, it closes the
-// file and its Serve returns an error. If the new process hangs instead, the old process kills it a
-// second after the timeout.
+// file and its Serve returns an error. If it has neither begun serving nor disconnected a second
+// after the timeout, the old process kills it.
 //
 // Likewise, if the old process is unresponsive for Options.Timeout, the new process kills it and
-// serves. After the old process has closed the file, half of Options.Timeout without a response is
-// enough, so that the new process still has time to begin serving. To kill the other process,
-// either side needs its PID. The PID is available on macOS, and on Linux if both processes are in
-// the same PID namespace.
+// serves. Once the old process has closed the file, the new process kills the old one after only
+// half of Options.Timeout without a response, which leaves time to begin serving. To kill the other
+// process, either side needs its PID. The PID is available on macOS, and on Linux if both processes
+// are in the same PID namespace.
 //
 // If the old process dies before it has written the extract, the new one serves without a
 // rehearsal.
@@ -61,8 +61,9 @@
 // It can no longer do so once the new release has written under a newer version of a kind. The
 // start function passed to [Serve], or one of its goroutines, may make such a write. If the new
 // process then fails before it serves, the old process cannot continue, and its Serve returns
-// [savepoint.ErrNewer]. In start, therefore, first do everything that can fail, and only then begin
-// timers and migrations. Once the new process serves, the old one never takes the file back.
+// [savepoint.ErrNewer]. The start function should therefore first do everything that can fail, and
+// only then begin timers and migrations. Once the new process serves, the old one never takes the
+// file back.
 //
 // A handover is not possible on Windows, or if the old process has no handover socket (see Protocol
 // below). In those cases you must stop the old process yourself. Serve waits until the file is
@@ -94,8 +95,8 @@
 //	                 its own address before it sends this message.
 //	old: accepted    Carries the listening socket, if "take" asked for it. The old process then
 //	                 waits for the running requests and closes the file.
-//	old: released    The file is closed. The new process opens it, calls register and start, and
-//	                 replaces the handover socket with its own.
+//	old: released    The file is closed. The new process opens it, calls the two functions
+//	                 passed to Serve, and replaces the handover socket with its own.
 //	new: serving     The new process is serving. The old one forwards requests and ends its streams.
 //	old: connection  Carries the descriptor of an idle connection. One is sent for each connection.
 //	old: finished    The old process has finished shutting down its database. If continuous backup

@@ -38,12 +38,13 @@ type restoredFrom struct{ opening, change uint64 }
 //   - opening is the ID that the original database had when it made the commit. A database gets a
 //     new random ID, [engine.Origin].Opening, each time it is opened.
 //
-// When the restored file is next opened for writing, its [engine.Subscriber] receives opening as
-// Origin.Before and change as Origin.Restored.
+// When the restored file is next opened for writing, its [engine.Subscriber] receives both
+// arguments: Origin.Restored is set to the argument change, and Origin.Before to the argument
+// opening.
 //
-// MarkRestored always begins a new [engine.Era] in the file. If change is 0, it only begins the
-// era, and stores neither argument. MarkRestored needs no encryption keys, even if the file is
-// encrypted.
+// MarkRestored always begins a new [engine.Era] in the file. If the argument change is 0,
+// MarkRestored only begins the era, and stores neither argument. MarkRestored needs no encryption
+// keys, even if the file is encrypted.
 func MarkRestored(path string, opening, change uint64) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

@@ -41,18 +41,20 @@
 //
 // # Limits
 //
-// With etcd's defaults, a step is limited to a total of 96 events, snapshots and machines, and to
-// 1.25 MiB. A cluster with a larger --max-txn-ops and --max-request-bytes allows larger steps; see
-// Options.MaxTxnOps and MaxRequestBytes. Query has an index only for times. To filter by anything
-// else, such as the actor, it reads every event in the requested range of positions.
+// With etcd's defaults, a step is limited to 1.25 MiB and to 96 items. Each event, each snapshot
+// and each machine in the step counts as one item. A cluster with a larger --max-txn-ops and
+// --max-request-bytes allows larger steps; see Options.MaxTxnOps and MaxRequestBytes. Query has an
+// index only for times. To filter by anything else, such as the actor, it reads every event in the
+// requested range of positions.
 //
 // # Cluster requirements
 //
 // The cluster must compact its history automatically (--auto-compaction-retention), because etcd
 // keeps every old value until it is compacted. If etcd compacts the revision that a long read is
 // using, the read continues at the latest revision. The quota (--quota-backend-bytes, 2 GiB by
-// default) must be large enough for all data plus that history; Size reports how much is left. A
-// full cluster rejects writes with ErrDiskFull, and accepts them again once there is space.
+// default) must be large enough for all data plus the old values that are not yet compacted; Size
+// reports how much is left. A full cluster rejects writes with ErrDiskFull, and accepts them again
+// once there is space.
 //
 // A snapshot of the cluster (etcdctl snapshot save) is a backup of all shards. After such a
 // snapshot is restored, the next owner of a shard begins a new era. An era is a range of record
@@ -77,9 +79,9 @@
 // Give the client a DialKeepAliveTime of 10 seconds, which is the minimum that gRPC allows, and a
 // DialKeepAliveTimeout of 3 seconds. An unresponsive member is then detected after 13 seconds.
 // During those 13 seconds, the engine resends each request that has had no response for a second.
-// If the client has several endpoints, the request goes to another member. If it has only one, the
-// lease cannot be renewed during that time. In that case set Options.Lease to 20 seconds, so that
-// reads do not block.
+// If the client has several endpoints, the request goes to another member. If the client has only
+// one endpoint, the lease cannot be renewed during those 13 seconds. In that case set Options.Lease
+// to 20 seconds, so that reads do not block.
 //
 // # Moving a file
 //

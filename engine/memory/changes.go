@@ -10,8 +10,9 @@ import (
 var _ engine.ChangeTracker = (*Engine)(nil)
 
 // Changes implements [engine.ChangeTracker]. It returns the machines whose key starts with prefix
-// and that have been written to since an earlier call. since is the Mark from the result of that
-// call. In this engine, a Mark is the number of writes so far.
+// and that have been written to since an earlier call of Changes. To identify that call, pass the
+// Mark field of its result as the argument since. In this engine, a Mark is the number of writes so
+// far.
 func (e *Engine) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
 	if err := e.rlock(ctx); err != nil {
 		return engine.Changes{}, err

@@ -36,10 +36,11 @@
 //
 // docs/SCALING.md explains when to use this engine and how it handles failures.
 //
-// If the previous owner has died, Open waits for its lease to expire. Open also watches the shard
-// for at least a third of the lease period, even if the lease has already expired, to make sure
-// that the owner is no longer active. Call Open as soon as an owner stops responding, so that the
-// two waits overlap. The new owner reads each machine when the machine is first used.
+// If the previous owner has died, Open waits for two things. The owner's lease must expire, and
+// Open must itself see no activity from the owner for a third of the lease period. Expiry alone
+// does not prove that the owner is dead, because the database's clock may have been changed. Call
+// Open as soon as an owner stops responding, so that the two waits overlap. The new owner reads
+// each machine when the machine is first used.
 //
 // Changing the database's clock is harmless: a live owner keeps its shard, and a dead owner loses
 // it after one lease period. This query shows who owns a shard:
@@ -71,19 +72,21 @@
 // # Connections
 //
 // A process has one connection for each shard that it writes to. In addition, all its engines with
-// the same URL share one connection for reads. They share another one for notifications if any of
-// the engines is a follower or uses Options.Shared. So 64 shards, divided among up to 16 processes,
-// fit PostgreSQL's default max_connections of 100. docs/SCALING.md has a table.
+// the same URL share a pool for reads, which starts with one connection. They share one more
+// connection for notifications if any of the engines is a follower or uses Options.Shared. So 64
+// shards, divided among up to 16 processes, fit PostgreSQL's default max_connections of 100.
+// docs/SCALING.md has a table.
 //
 // When reads have to wait, a process opens more connections for them: by default up to 4 for each
 // shard, and up to 16 in total. If the latency to the database is high, raise the limit for each
 // shard with pool_max_conns in the URL; the limit on the total is always four times pool_max_conns.
 //
-// The processes also try to keep the PostgreSQL server below 80% of max_connections. Each process
-// gets an equal share of the connections that this leaves for reads. A process exceeds its share
-// only if none of its reads has finished for a second. Additional connections are closed after 10
-// idle seconds (pool_max_conn_idle_time). If the server has no connection left, reads use those
-// that are open, and Open returns ErrUnavailable after Options.Timeout.
+// The processes also try to keep the PostgreSQL server below 80% of max_connections. The
+// connections that are not for reads are subtracted from those 80%, and each process gets an equal
+// share of the rest for its reads. A process exceeds its share only if none of its reads has
+// finished for a second. Additional connections are closed after 10 idle seconds
+// (pool_max_conn_idle_time). If the server has no connection left, reads use those that are open,
+// and Open returns ErrUnavailable after Options.Timeout.
 //
 // TLS, timeouts and multiple servers are configured in the URL, as for psql:
 //
@@ -101,11 +104,11 @@
 // # Standby
 //
 // Set synchronous_standby_names on both the primary and the standby, because a promoted standby
-// uses its own configuration. If the setting is missing there, the next failover loses acknowledged
-// writes. List both servers in the URL, with target_session_attrs=read-write. The engine then finds
-// the new primary automatically after a promotion. Writes block while no standby responds. If an
-// operator cancels a blocked write (pg_cancel_backend), the engine does not acknowledge it yet, but
-// waits again until a standby has received it.
+// uses its own configuration. If the setting is missing on the promoted standby, the next failover
+// loses acknowledged writes. List both servers in the URL, with target_session_attrs=read-write.
+// The engine then finds the new primary automatically after a promotion. Writes block while no
+// standby responds. If an operator cancels a blocked write (pg_cancel_backend), the engine does not
+// acknowledge it yet, but keeps waiting until a standby has received the write.
 //
 // # Durability
 //
@@ -157,8 +160,8 @@
 // bytes.
 //
 // The engine needs no extension. It has not been tested with other databases that speak the
-// PostgreSQL protocol, such as YugabyteDB and CockroachDB. They would need the same transaction
-// isolation, PL/pgSQL functions, and statements that make several changes. The single row that
+// PostgreSQL protocol, such as YugabyteDB and CockroachDB. They would need PostgreSQL's transaction
+// isolation, PL/pgSQL functions, and data-modifying statements in WITH clauses. The single row that
 // every write to a shard updates may also be slow there.
 //
 // # Moving a file

@@ -77,7 +77,8 @@ func (e *Engine) Load(ctx context.Context, machine string, want engine.LoadRange
 }
 
 // Scan implements [engine.Engine]. It calls fn with the head of each machine whose key starts with
-// prefix and is greater than after, for at most limit machines (0 means no limit).
+// prefix and is greater than the argument after. It visits at most limit machines; 0 means no
+// limit.
 func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	return e.scan(ctx, prefix, after, limit, fn)
 }
@@ -89,11 +90,11 @@ func (e *Engine) Heads(ctx context.Context, machines []string, fn func(machine s
 }
 
 // Changes implements [engine.ChangeTracker]. It returns the machines whose key starts with prefix
-// and that have been written to since an earlier call. since is the Mark from the result of that
-// call.
+// and that have been written to since an earlier call of Changes. To identify that call, pass the
+// Mark field of its result as the argument since.
 //
 // Changes sets Unknown in the result, meaning that any machine may have changed, if one of the
-// following has happened in between:
+// following has happened since the earlier call:
 //
 //   - a new owner has opened the shard;
 //   - the PostgreSQL server has restarted;
@@ -113,7 +114,7 @@ func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
 }
 
 // SwapNote implements [engine.Engine]. It is a compare-and-swap: it stores value under name only if
-// the current value equals old, and reports whether it stored value.
+// the current value equals the argument old, and reports whether it did so.
 func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
 	return e.setNote(ctx, name, value, true, old)
 }
@@ -138,12 +139,13 @@ func (e *Engine) Counts(ctx context.Context) ([]engine.Count, error) { return e.
 // change.
 func (e *Engine) Limits() engine.Limits { return e.limits }
 
-// Size implements [engine.Engine]. It does not report the server's free space.
+// Size implements [engine.Engine]. It reports the number of machines and the size of the shard's
+// tables and indexes, but not the server's free space.
 func (e *Engine) Size(ctx context.Context) (engine.Size, error) { return e.size(ctx) }
 
-// Feed implements [engine.Feeder]. It calls fn for the events with a position greater than after,
-// in position order, for at most limit events (0 means no limit). It returns the position from
-// which a later call can continue.
+// Feed implements [engine.Feeder]. It calls fn for the records of all machines, in position order,
+// starting at the first position greater than the argument after. It stops after limit records; 0
+// means no limit. It returns the position from which a later call can continue.
 func (e *Engine) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	return e.feed(ctx, after, limit, fn)
 }
@@ -210,9 +212,9 @@ func (e *Engine) Close() error {
 	return nil
 }
 
-// Listen implements [engine.Listener]. It calls heard with the key of each machine that another
-// process writes to, until ctx is done or the engine is closed. An empty key means that any machine
-// may have changed.
+// Listen implements [engine.Listener]. It calls the function heard with the key of each machine
+// that another process writes to, until ctx is done or the engine is closed. An empty key means
+// that any machine may have changed.
 func (s *Shared) Listen(ctx context.Context, heard func(machine string)) error {
 	return s.listen(ctx, heard)
 }

@@ -16,7 +16,7 @@ type RowQuerier interface {
 
 // OwnerOf returns the Options.Addr of the process that owns a shard, so that a gateway can route
 // players to that process. It also returns the time, by the caller's clock, at which the owner's
-// lease expires unless it is renewed. If until is in the past, the owner may have died. Both
+// lease expires unless it is renewed. If that time is in the past, the owner may have died. Both
 // results are zero if no process owns the shard. A gateway can cache the result until the lease
 // expires, and should call OwnerOf again if the process at addr does not respond or has lost the
 // shard.

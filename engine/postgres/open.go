@@ -20,8 +20,8 @@ import (
 // you pass it to savepoint.Open as Options.Engine, savepoint.DB.Close closes it; otherwise you must
 // close it.
 //
-// If the url points to pgbouncer, it must be in session mode. Open checks this before it changes
-// anything.
+// If the url points to the connection pooler pgbouncer, the pooler must be in session mode. Open
+// checks this before it changes anything.
 //
 // Errors match engine.ErrUnavailable, engine.ErrLocked (the message includes the owner's address),
 // engine.ErrForeign, engine.ErrNewer or fs.ErrPermission. If Options.ReadOnly is set and the shard

@@ -25,8 +25,8 @@ type Options struct {
 	// default 10 seconds. It has no effect with Shared or ReadOnly.
 	Lease time.Duration
 	// Wait is how long Open waits for a shard that another process owns. The default is twice
-	// Lease, so that a killed process can be restarted immediately. If Wait is negative, Open does
-	// not wait.
+	// Lease, so that a process that is restarted right after a crash can wait for its old lease to
+	// expire. If Wait is negative, Open does not wait.
 	Wait time.Duration
 	// Addr is the address at which the shard's clients can reach this process. OwnerOf returns it
 	// to the gateway; the engine itself does not use it. Default "".

@@ -54,8 +54,8 @@ type copying struct {
 	current map[string]engine.Head // the target's heads
 }
 
-// Copy makes the target's contents equal to the source's. If seen is not nil, it is called
-// periodically with the progress so far.
+// Copy makes the target's contents equal to the source's. It periodically reports its progress to
+// the callback seen, which may be nil.
 //
 // If a machine in the source is corrupt, the error matches engine.ErrDamaged and names the machine.
 // Recover that machine and copy again. After any error, including a canceled ctx, the target is
