@@ -41,12 +41,12 @@ type Options struct {
 	// ReadHeaderTimeout of 10 seconds.
 	Server func() *http.Server
 	// Drain is how long the old process pauses new requests during a handover, so that the running
-	// requests can finish. If some are still running after that time, the old process resumes
-	// serving until they have finished. It then tries again with a pause that is twice as long.
-	// Default 200 ms.
+	// requests can finish. If some are still running after that time, the old process accepts new
+	// requests again while it waits for the slow ones. Once those have finished, it pauses again,
+	// for up to twice as long. Default 200 ms.
 	Drain time.Duration
 	// Timeout is the time limit for each of the following when this process takes over:
-	//   - the old process's wait for slow requests;
+	//   - the old process's wait for its running requests to finish;
 	//   - the time that the old process may be unresponsive before it is killed;
 	//   - opening the file and running Serve's register and start functions in this process;
 	//   - the call of register for the rehearsal (the rest of the rehearsal is not limited by

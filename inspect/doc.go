@@ -94,15 +94,18 @@
 //
 // # Addresses
 //
-// Every address returns JSON unless the client asks for HTML. To get JSON in a browser, add the
-// query parameter "json". Integers keep all of their digits.
+// An address is a URL path below the inspector's root. Every address returns JSON unless the client
+// asks for HTML. To get JSON in a browser, add the query parameter "json". Integers keep all of
+// their digits.
 //
 //	curl 'http://127.0.0.1:8080/debug/savepoint/machine?kind=cards&id=game-1&at=41'
 //
 // The parameters "at" and "from" take a point in time, which is a record's seq or a time. A time
 // may be relative: 10m means ten minutes ago. The parameter "as" selects a player's view, and "n"
 // limits the number of results. The parameters "within" and "idle" take a duration, and select the
-// machines that have or have not been written to in that time, respectively.
+// machines that have or have not been written to in that time, respectively. The parameters "after"
+// and "around" take a seq, and select the records that follow or surround it. The parameter "where"
+// takes a search for fields.
 //
 // Long results come in pages. If a response has a value in "next", repeat the request with that
 // value as the parameter "next". If a response has "more" set to true, repeat the request with
@@ -119,11 +122,12 @@
 //	            longer game, also its phase at even intervals
 //	find        kind, id, where, event, actor, after: the moves that match
 //	quarantine  kind, id: a report on a machine that cannot be rebuilt, or {} for any other
-//	records     kind, id, event, actor, from and to (phases), origin, tag, correlation, since,
-//	            until, n, next; records over 8 KB are listed without their data
+//	records     kind, id, event, actor, from, to, origin, tag, correlation, since, until, n,
+//	            next: here "from" and "to" are the phases before and after a record; records
+//	            over 8 KB are listed without their data
 //	download    the same filters as "records": all matching records, as a file; with id, the
 //	            file also has the machine's state at the point "at"
-//	days        kind, since, until, all
+//	days        kind, since, until, all: with "all", counting does not stop after two seconds
 //	live        server-sent events for the overview
 //	follow      kind, id, after: server-sent events for a game; "reset" tells a client that
 //	            has fallen behind to reload the timeline

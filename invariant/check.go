@@ -117,10 +117,9 @@ func (c *checker) advice() string {
 //
 // You can continue the loop after an error for a single machine.
 //
-// If Rules.Version differs from the latest stored version of the kind, a field may have been
-// renamed. The rules about a renamed optional field (see Rules.Optional) would then pass without
-// testing anything. So if the versions differ and an optional field occurs in none of the states,
-// Check ends by yielding an error.
+// Check yields a final error if Rules.Version is set and differs from the latest stored version of
+// the kind, and a field in Rules.Optional occurs in none of the states. That field may have been
+// renamed, in which case its rules have passed without testing anything.
 func (r *Rules) Check(ctx context.Context, db *savepoint.DB, o savepoint.ListOptions) iter.Seq2[Violation, error] {
 	return func(yield func(Violation, error) bool) {
 		c, err := r.compile()

@@ -55,7 +55,7 @@ type Stats struct {
 }
 
 // NewWatcher returns a Watcher for the rules. Add its Hooks to Options.Hooks, and call Run in a
-// goroutine. Each violation is logged to log as a warning; a nil log means [slog.Default].
+// goroutine. The Watcher logs each violation as a warning. If log is nil, it uses [slog.Default].
 func NewWatcher(r *Rules, log *slog.Logger) (*Watcher, error) {
 	rules, err := r.compile()
 	if err != nil {

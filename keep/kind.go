@@ -68,9 +68,9 @@ type Kind[T any] struct {
 	// for the time that the server was down.
 	Deadline func(*T) time.Time
 	// Resume adjusts the deadlines in a game when Store.Revert, a recovery or a fork restores an
-	// earlier state. Add paused to each deadline, so that the players get back the time that they
-	// had left. For example, if a move is undone a minute after it was made, paused is one minute;
-	// see Resume in [savepoint.Kind] for details.
+	// earlier state. Add the paused argument to each deadline, so that the players get back the
+	// time that they had left. For example, if a move is undone a minute after it was made, that
+	// argument is one minute; see Resume in [savepoint.Kind] for details.
 	//
 	// The game argument is a copy of the stored fields, on which Attach has not been called.
 	Resume func(game *T, paused time.Duration)

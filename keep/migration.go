@@ -18,8 +18,8 @@ import (
 //
 // Up and Down are functions of one of these forms:
 //
-//	func(old *TableV1) (*Table, error)         // of two struct types
-//	func(savepoint.Doc) (savepoint.Doc, error) // of the stored fields
+//	func(old *TableV1) (*Table, error)         // converts one struct type to another
+//	func(savepoint.Doc) (savepoint.Doc, error) // edits the stored fields
 //
 // The first form keeps cycles and shared pointers intact, and Register checks that TableV1 can hold
 // the stored games. Kind.Skip, External and Packages apply to both types. The second form needs no

@@ -13,32 +13,33 @@ import (
 )
 
 // Send delays a message to your players until the game has been saved, so that no player sees a
-// move that a crash could lose. Call it wherever you would send a message, and pass a function that
-// does the actual sending as send.
+// move that a crash could lose. Call it wherever you would send a message. The last argument, send,
+// is a callback that does the actual sending. If the callback is nil, the game is only saved.
 //
-// Send returns immediately. In the background, the Store saves the game as soon as lock is free,
-// and calls send once the save is durable. Because the save waits for the lock, it never stores
-// half a move, even if your rules call Send in the middle of the move.
+// Send returns immediately. In the background, the Store saves the game as soon as the game's lock
+// is free, and runs the callback once the save is durable. Because the save waits for the lock, it
+// never stores half a move, even if your rules call Send in the middle of the move. One save may
+// cover several moves. The callbacks of one game run in order. Encode the message before you call
+// Send, because the game may have changed by the time the callback runs.
 //
-// lock is the lock that guards the game. You may call Send with or without holding it. The Store
-// takes the lock to read the game and to call send, so send must not take it. The Store does not
-// hold the lock while it waits for the disk. The send functions of one game are called in order,
-// and one save may cover several moves. Encode the message before you call Send, because the game
-// may have changed when send runs. If send is nil, the game is only saved.
+// The lock argument is the lock that guards the game. You may call Send with or without holding it.
+// The Store takes the lock to read the game and to run the callback, so the callback must not take
+// it. The Store does not hold the lock while it waits for the disk.
 //
-// lock may be nil, for example if a single goroutine owns the game. Send then does not save the
-// game, and send waits for your next [Store.Save]. So call Save after the game's last Send. With or
-// without a lock, Save calls the waiting send functions before it returns, unless an earlier send
-// function is still running.
+// The lock may be nil, for example if a single goroutine owns the game. The game is then not saved
+// in the background, and the callback waits for your next [Store.Save]. So call Save after the
+// game's last Send. With or without a lock, Save runs the waiting callbacks before it returns,
+// unless an earlier callback is still running.
 //
-// If a save fails, the error is logged, the send functions keep waiting, and the save is retried.
-// Waiting functions are discarded by Reload and Revert, and when the database is closed or has
+// If a save fails, the error is logged, the callbacks keep waiting, and the save is retried.
+// Waiting callbacks are discarded by Reload and Revert, and when the database is closed or has
 // stopped accepting writes. At most 65,536 can wait for one game; any more are discarded.
 //
-// If the game has been deleted from the database, Send saves nothing, but send is still called.
+// If the game has been deleted from the database, Send saves nothing, but the callback still runs.
 // Send therefore neither recreates a deleted game nor overwrites a new game that has the same ID.
 //
-// On a nil Store, Send calls send immediately, so that the tests of your rules need no database.
+// On a nil Store, Send runs the callback immediately, so that the tests of your rules need no
+// database.
 func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 	if s == nil {
 		if send != nil {

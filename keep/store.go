@@ -217,17 +217,19 @@ func onlyMeta(p []byte) bool {
 	return n == 1 && found
 }
 
-// RunTimers calls expire for each game whose Kind.Deadline has passed, until ctx is done. Run it in
-// a goroutine of its own, after you have loaded the games.
+// RunTimers calls the function expire for each game whose Kind.Deadline has passed, until ctx is
+// done. Run it in a goroutine of its own, after you have loaded the games.
 //
-// expire should lock the game, check the deadline again because a player may just have moved, make
-// the move, and save the game with a later deadline or none. The deadline is saved with the game,
-// so it fires again after a restart unless a save has changed it. If expire returns an error or
-// leaves the deadline unchanged, RunTimers logs the problem. It calls expire again after a minute,
-// and then at growing intervals. Calls of expire may run concurrently, even for the same game.
+// The expire function should lock the game and check the deadline again, because a player may just
+// have moved. If time has still run out, it should make the timeout move, and save the game with a
+// later deadline or none. If the function returns an error or leaves the deadline unchanged,
+// RunTimers logs the problem. It calls the function again after a minute, and then at growing
+// intervals. Calls may run concurrently, even for the same game.
 //
-// A deadline that passed while the server was down fires immediately. To give the player that time
-// back, let expire move the deadline by [savepoint.DB.Downtime], as the Downtime example does.
+// The deadline is saved with the game, so it fires again after a restart unless a save has changed
+// it. A deadline that passed while the server was down fires immediately. To give the player that
+// time back, the expire function can postpone the deadline by [savepoint.DB.Downtime], as the
+// Downtime example does.
 //
 // The errors are the same as for [savepoint.Store.RunTimers].
 func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {

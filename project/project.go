@@ -61,7 +61,7 @@ type Options struct {
 	//
 	//   - A machine was purged.
 	//   - The file was restored, or records were imported.
-	//   - A kind that is not listed in Kinds stores no events.
+	//   - A kind stores no events, and Options.Kinds is empty.
 	Aside func(savepoint.AnyRecord, error) error
 	// Resume is for a handler that stores its own position together with its results. Resume must
 	// return the last position stored, as a string from [savepoint.DB.PositionText], or "" to start
@@ -73,9 +73,10 @@ type Options struct {
 	// the last position that is still valid. Undo the results that came from later records, store
 	// Common as your position, and call Run again.
 	//
-	// If Resume is nil, Run uses the position that it saved in the database. Run then notices only
-	// an import, or a restore from one of savepoint's own backups. It does not notice a file that
-	// another program has copied back, or a restored PostgreSQL or etcd.
+	// If Resume is nil, Run uses the position that it saved in the database. Run then still detects
+	// an import, or a restore from one of savepoint's own backups, and reports it as described for
+	// Aside. It cannot detect that another program has replaced the file with an older copy, or
+	// that PostgreSQL or etcd was restored.
 	Resume func(context.Context) (position string, err error)
 	// Logger receives warnings about failures, waits and skipped records. Default slog.Default().
 	Logger *slog.Logger
