@@ -35,6 +35,7 @@
 // a migration sets a field or an enum value, it may omit the number: "rank" instead of "rank#1", or
 // "HEARTS" instead of "HEARTS#1".
 //
-// You also need a migration if you rename or move the Go type of a message that a state or event
-// refers to directly. That migration does not have to change the stored data.
+// If a state or event refers directly to a message's Go type, you also need a migration when you
+// rename that type or move it to another package. That migration does not have to change the stored
+// data.
 package protobuf

@@ -27,8 +27,10 @@ type FeedStats struct {
 	// restore or an import replaced the database's history.
 	Losses int64
 	// Eventless names a kind whose writes the projection cannot see, because the kind stores no
-	// events (the strategy SnapshotOnly). It is empty if there is no such kind. It is also empty if
-	// the projection sets project.Options.Kinds or project.Options.Aside, which then decide how
-	// such a kind is handled.
+	// events (the strategy SnapshotOnly). It is empty if there is no such kind.
+	//
+	// Eventless is set only if the projection sets neither Kinds nor Aside in its project.Options.
+	// With those options, a kind that Kinds excludes is ignored. Any other kind without events is
+	// reported to Aside, or makes project.Run fail if Aside is nil.
 	Eventless string
 }

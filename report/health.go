@@ -10,10 +10,10 @@ import (
 type Health struct {
 	Status  HealthStatus
 	Reasons []HealthReason // worst first; empty if Status is Good
-	// Window is the length of the period over which rates and latencies were measured. DB.Health
-	// saves its counters at most once a minute, when it is called. The period runs from the latest
-	// saved counters that are at least a minute old until now. If there are none, it starts at
-	// Open.
+	// Window is the length of the period over which rates and latencies were measured. To measure
+	// them, DB.Health compares the database's statistics with a sample from an earlier call. It
+	// keeps at most one new sample a minute, and uses the latest sample that is at least a minute
+	// old. If there is no such sample, the period starts at Open.
 	Window time.Duration
 	// DiskFull and QueueFull estimate the time until the disk and the write queue are full, at the
 	// current rate. They are 0 if usage is not growing.

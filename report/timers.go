@@ -19,8 +19,8 @@ type TimerStats struct {
 
 	// Overdue is how late the most overdue timer is, among the timers that have not fired yet.
 	Overdue time.Duration
-	// Ahead is how far in the future the latest write to a machine with a timer appears to be. A
-	// write appears to be in the future if the clock has since been set back, and the machine's
-	// timer then fires late. Values of a minute or less are reported as 0.
+	// Ahead shows that the clock has been set back. A machine's last write then has a time in the
+	// future, and its timer fires late. Ahead is the duration from now to the latest such write
+	// time, among the machines that have a timer. Values of a minute or less are reported as 0.
 	Ahead time.Duration
 }

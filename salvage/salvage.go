@@ -18,8 +18,8 @@
 // Backups continue with the new file. Backups from before the salvage may contain data that the new
 // file has lost, so they are protected:
 //
-//   - The continuous backup keeps the last state that it stored before the salvage for at
-//     least 30 days after its last change.
+//   - The continuous backup keeps the last state that it stored before the salvage. That state
+//     stays for at least 30 days, counted from the last change before the salvage.
 //   - If DB.BackupFile would overwrite a backup from before the salvage, it keeps that backup under
 //     another name.
 package salvage
@@ -65,12 +65,13 @@ type Options struct {
 	Progress func(done, total int64)
 }
 
-// File reads the corrupt file at from, and writes everything that is intact to a new file at to.
+// File reads a corrupt file, and writes everything that is intact to a new file. The arguments from
+// and to are the paths of the corrupt file and the new file.
 //
 // The corrupt file is not modified. If a process has it open for writing, the error matches
-// savepoint.ErrLocked. No file may exist at to yet. The new file is written under a temporary name
-// in the same directory, opened once as a check, synced, and then renamed. If File fails or ctx is
-// done, no file is created at to. The directory needs free space for three times the size of the
+// savepoint.ErrLocked. The new file must not exist yet. It is written under a temporary name in the
+// same directory, opened once as a check, synced, and then renamed. If File fails or ctx is done,
+// the new file is not created. The directory needs free space for three times the size of the
 // corrupt file.
 //
 // File sets Report.Tree if it finds bbolt's tree of pages for the latest transaction. That tree

@@ -13,9 +13,9 @@ import (
 //
 // The random numbers for a record depend only on seed, the kind's name, the machine's ID and the
 // record's sequence number. They are therefore reproducible even if the test writes to several
-// machines concurrently. For the same reason, a rejected event gets the same numbers when it is
-// retried. A machine that is removed with Purge and then created again also gets the same numbers.
-// Check and Apply get different numbers.
+// machines concurrently. A rejected event uses up no sequence number, so it gets the same random
+// numbers when it is retried. The numbers also repeat for a machine that is removed with Purge and
+// then created again. Check and Apply get different numbers.
 //
 // Each record still stores its own random seed, so the database replays correctly without FixSeed.
 func FixSeed(t testing.TB, db *savepoint.DB, seed uint64) {

@@ -32,20 +32,21 @@ type View[S, V any] struct {
 	watched map[string]*table[S, V] // by id
 }
 
-// New returns a View of games. The function see returns what a viewer may see of a state. The
-// viewer is the string that you pass to the methods: take it from a login, not from a request
-// parameter. Package view has no list of players, so see must handle unknown viewers. A map lookup
-// such as state.Hands[viewer], for example, returns an empty hand for them.
+// New returns a View of the machines in a store. The see argument is a function that returns the
+// part of a state that is visible to a viewer. The viewer is the string that you pass to the View's
+// methods: take it from a login, not from a request parameter. Package view has no list of players,
+// so the see function must handle unknown viewers. A map lookup such as state.Hands[viewer], for
+// example, returns an empty hand for them.
 //
-// The function see must not modify the state. Its result may share memory with the state, but see
-// must keep no other reference to the state after it returns. A sample of the calls is checked for
-// modifications, which are reported in the log, Stats.Mutations and DB.Health. A modification never
-// reaches the stored state.
+// The see function must not modify the state. Its result may share memory with the state, but the
+// function must keep no other reference to the state after it returns. A sample of the calls is
+// checked for modifications, which are reported in the log, Stats.Mutations and DB.Health. A
+// modification never reaches the stored state.
 //
-// Several watchers may receive the same result of see, so they must not modify it.
+// Several watchers may receive the same result of the function, so they must not modify it.
 //
-// Calls of see run concurrently. If see panics, the panic reaches only the method call or Watch
-// loop of the viewer for whom see was called.
+// The function is called concurrently. If it panics for one viewer, the panic reaches only the
+// method call or Watch loop of that viewer.
 func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	return &View[S, V]{games: games, see: see, reader: bridge.Reader{Func: see}, watched: map[string]*table[S, V]{}}
 }

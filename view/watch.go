@@ -8,15 +8,17 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// Watch yields what a viewer may see of a machine now, and again after each write or redaction. If
-// the caller's loop is slow, Watch skips states, but never the latest. The state is read once for
-// all who watch the same machine, and the see function passed to [New] is called once per viewer.
+// Watch yields what a viewer may see of a machine now, and again after each write or Store.Redact.
+// If the caller's loop is slow, Watch skips states, but never the latest. The state is read once
+// for all who watch the same machine, and the see function passed to [New] is called once per
+// viewer.
 //
 // Watch normally copies the state after each move. If the state is larger than 4 KiB and changes
 // quickly, all watchers instead share one copy, which is kept up to date by applying each event to
-// it. The watchers then get deep copies of what see returns, so the cost of a move depends on the
-// size of the views, not of the state. This optimization requires a V that can be deep-copied: V
-// must contain no functions or channels, and no pointers, slices or maps in unexported fields.
+// it. The watchers then get deep copies of the see function's results, so the cost of a move
+// depends on the size of the views, not of the state. This optimization requires a V that can be
+// deep-copied: V must contain no functions or channels, and no pointers, slices or maps in
+// unexported fields.
 //
 // Watch also yields after a move that did not change the viewer's Value. To keep such moves secret
 // use [View.Serve], or send only the encoded Value, and only if it differs from the previous one.
