@@ -397,7 +397,7 @@ type draftTimer struct {
 	outcome uint8
 }
 
-// The outcomes of askTimer.
+// The results of calling Kind.Timer on a draft's new state; see askTimer.
 const (
 	timerUnchanged = iota
 	timerUnknown

@@ -78,8 +78,9 @@
 //   - "store": the ID of the database file.
 //   - "pos": the position of the database at the start of the generation.
 //   - "follows": present if this generation continues an earlier one. Within it, "generation" and
-//     "change" identify the change after which this generation continues, and "next" is the LSN of
-//     the first group after that change.
+//     "change" identify the change after which this generation continues. "first" is the number of
+//     this generation's first change after that point, and "next" is the LSN of the first group
+//     after it.
 //   - "copied": the time of the full copy on which this generation builds. That is the latest copy
 //     from which a restore can reach the change that "follows" identifies.
 //   - "term": the sequence number of the lease that the server held.

@@ -136,7 +136,7 @@ func boolOf(text string) (any, error) {
 }
 
 // infer guesses the type of a cell. It returns a number or a boolean if the text looks like one,
-// and otherwise the text itself.
+// and otherwise the text itself. It fails for a number that is ambiguous or has lost digits.
 func (s numberStyle) infer(c cell) (any, error) {
 	text := strings.TrimSpace(string(c))
 	if strings.EqualFold(text, "true") || strings.EqualFold(text, "false") {

@@ -34,7 +34,7 @@ func NewYielder(activity *atomic.Int64) *Yielder {
 }
 
 // Yield sleeps for yieldSlice if the caller has worked at least that long since the last sleep, and
-// there has been recent activity. Call it between small units of work.
+// there has been foreground work recently. Call it between small units of work.
 func (y *Yielder) Yield() {
 	if y == nil {
 		return
