@@ -47,11 +47,11 @@ type docFunc = func(savepoint.Doc) (savepoint.Doc, error)
 func (m Migration) compile(codecOf func(reflect.Type) *graph.Codec) (compiled migration, err error) {
 	compiled.From, compiled.To = m.From, m.To
 	if compiled.Up, compiled.input, err = converter(m.Up, codecOf); err != nil {
-		return compiled, fmt.Errorf("the migration's Up %w", err)
+		return compiled, fmt.Errorf("the migration's Up has the wrong type: %w", err)
 	}
 	if m.Down != nil {
 		if compiled.Down, _, err = converter(m.Down, codecOf); err != nil {
-			return compiled, fmt.Errorf("the migration's Down %w", err)
+			return compiled, fmt.Errorf("the migration's Down has the wrong type: %w", err)
 		}
 	}
 	return compiled, nil
@@ -71,7 +71,7 @@ func converter(fn any, codecOf func(reflect.Type) *graph.Codec) (_ docFunc, inpu
 			return keepingMeta(structConverter(v, input, codecOf(t.Out(0).Elem()))), input, nil
 		}
 	}
-	return nil, nil, fmt.Errorf("is a %T: use a func(*Old) (*New, error) or a func(savepoint.Doc) (savepoint.Doc, error)", fn)
+	return nil, nil, fmt.Errorf("it is a %T: use a func(*Old) (*New, error) or a func(savepoint.Doc) (savepoint.Doc, error)", fn)
 }
 
 // keepingMeta wraps convert so that it does not see the document's meta entry, which holds the
