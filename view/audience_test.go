@@ -96,11 +96,14 @@ func TestSee_MutationReachesNoOtherViewer(t *testing.T) {
 				if len(g.Hands["ann"]) < late {
 					return nil
 				}
+				// The check before a copy is shared calls the function for a single viewer, so the
+				// write must be a change for every viewer. No card is as high as 100.
 				fmt.Sscan(viewer, &g.Hands["ann"][0])
+				g.Hands["ann"][0] += 100
 				return g.Hands["ann"]
 			}), viewers, func(viewer int, hand []int) {
 				if hand != nil {
-					assert.Equal(t, viewer, hand[0])
+					assert.Equal(t, 100+viewer, hand[0])
 					mu.Lock()
 					defer mu.Unlock()
 					calls++
