@@ -324,7 +324,7 @@ func describeLoss(k *kind, t *eventType, f codec.Finding) string {
 	path := pathIn(root, f.Path)
 	switch f.Fault {
 	case codec.Lossy:
-		return fmt.Sprintf("%s%s in %s changes in a round trip through %s and %s of %v: make them preserve the entire value, or store a type that does; if the difference is harmless, add an Equal method or the tag `msgpack:\"-\"`",
+		return fmt.Sprintf("the value of %s%s in %s changes in a round trip through %s and %s of %v: make these methods preserve the entire value, or store a type that does; if the difference is harmless, add an Equal method to that type, or tag the field `msgpack:\"-\"`",
 			path, f.Inside, where, f.Encode, f.Decode, f.Type)
 	case codec.Untyped:
 		return fmt.Sprintf("%s in %s holds a %v, which loses its type inside an any and comes back as maps, lists or bytes: register %[3]v with savepoint.RegisterType, or give the field a concrete type",
