@@ -7,8 +7,9 @@ cd "$(dirname "$0")/.."
 
 fuzztime=$1
 shift
+tools=$PWD/tools
 
-go_test() { "${GO:-go}" test -timeout "${TIMEOUT:-20m}" "$@"; }
+go_test() { "${GO:-go}" test -timeout "${TIMEOUT:-20m}" -vet=off "$@"; }
 
 # targets turns the output of go test -list into lines of the form "package name".
 targets() {
@@ -21,7 +22,8 @@ targets() {
 
 fuzz_module() (
 	cd "$1"
-	if ! list=$(go_test -list '^Fuzz' ./...); then
+	packages=$("$tools/packages.sh" Fuzz)
+	if ! list=$(xargs "${GO:-go}" test -vet=off -list '^Fuzz' <<<"$packages"); then
 		echo "$list"
 		exit 1
 	fi

@@ -16,7 +16,7 @@ check() (
 	"$go" vet ./...
 	"$bin/staticcheck" ./...
 	if [ "$1" != ./inspect/browsertest ]; then # make browser runs these tests
-		"$go" test -timeout "${TIMEOUT:-20m}" -json ./... | "$bin/testlog"
+		"$go" test -timeout "${TIMEOUT:-20m}" -vet=off -json ./... | "$bin/testlog"
 	fi
 )
 
