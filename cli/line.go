@@ -178,11 +178,9 @@ var lineFields = map[string]func(*importedLine, any) error{
 		return err
 	},
 	"key_sum": func(l *importedLine, v any) (err error) {
-		l.KeySum, err = strconv.ParseUint(fmt.Sprint(v), 10, 64)
-		if l.summed = err == nil; err != nil {
-			return fmt.Errorf("is %v: use the decimal number that export wrote", v)
-		}
-		return nil
+		l.KeySum, err = keySumIn(v)
+		l.summed = err == nil
+		return err
 	},
 	"seed": func(l *importedLine, v any) (err error) {
 		l.Seed, err = base64.StdEncoding.DecodeString(fmt.Sprint(v))
@@ -247,6 +245,15 @@ func numberIn(v any) (uint64, error) {
 		return uint64(n), nil
 	}
 	return 0, fmt.Errorf("is %v: use a non-negative integer, without quotes", shortly(v))
+}
+
+// keySumIn parses the value of a key_sum field, which export writes as a string of decimal digits.
+func keySumIn(v any) (uint64, error) {
+	sum, err := strconv.ParseUint(fmt.Sprint(v), 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("is %v: use the decimal number that export wrote", shortly(v))
+	}
+	return sum, nil
 }
 
 // durationIn parses the value of a duration field, which must be an integer number of microseconds.
@@ -343,7 +350,7 @@ func snapshotField(l *importedLine, v any) error {
 			number("life", &k.Life)
 			timestamp("time", &k.Time)
 			each("version", func(v any) (err error) { k.Version, err = versionIn(v); return err })
-			each("key_sum", func(v any) (err error) { k.Sum, err = strconv.ParseUint(fmt.Sprint(v), 10, 64); return err })
+			each("key_sum", func(v any) (err error) { k.Sum, err = keySumIn(v); return err })
 			s.Keys = append(s.Keys, k)
 		}
 		return err
