@@ -33,7 +33,9 @@ func TestLimit_SameWords(t *testing.T) {
 			for _, field := range st.Fields.List {
 				if len(field.Names) == 1 && field.Names[0].Name == "Limit" {
 					found = append(found, spec.Name.Name)
-					if spec.Name.Name != "Query" {
+					if spec.Name.Name == "Query" {
+						assert.Contains(t, field.Doc.Text(), "records in a page; 0 means 100")
+					} else {
 						assert.Contains(t, field.Comment.Text(), "at most this many; 0 = all", spec.Name.Name)
 					}
 				}
