@@ -121,8 +121,8 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 }
 
 // append adds the event of the machine's timer to the draft if the timer is due. It then calls
-// Kind.Timer on the new state, and keeps adding events until the timer's time is later than that of
-// the first event. For package keep it adds no event, and sets f.overdue instead.
+// Kind.Timer on the new state, and keeps adding events until the timer's time is later than the
+// time of the first event. For package keep it adds no event, and sets f.overdue instead.
 func (f *firing) append(ctx context.Context, d *draft) error {
 	f.events, f.overdue = 0, time.Time{}
 	d.state.lent = true

@@ -91,8 +91,8 @@ type exporter struct {
 }
 
 // begin prepares the export. It fixes the last position to export, so that a transaction that a
-// running server commits meanwhile is not exported in part. It also determines, for each kind, the
-// version that the importing application is likely to have.
+// running server commits during the export is not exported in part. It also determines, for each
+// kind, the version that the importing application is likely to have.
 func (e *exporter) begin(ctx context.Context) (err error) {
 	e.last, err = lastPosition(ctx, e.d)
 	if err == nil && len(e.c.args) == 1 && e.kind == "" {

@@ -14,8 +14,8 @@ func (p *peer) call(ctx context.Context, m message, reply string, limit time.Dur
 	return p.await(ctx, reply, limit)
 }
 
-// await waits up to limit for a message of the type want. The peer must send heartbeats meanwhile:
-// await kills a peer that is silent for p.timeout. See awaitWith.
+// await waits up to limit for a message of the type want. The peer must send heartbeats during the
+// wait: await kills a peer that is silent for p.timeout. See awaitWith.
 func (p *peer) await(ctx context.Context, want string, limit time.Duration) (message, error) {
 	return p.awaitWith(ctx, want, p.timeout, limit, nil)
 }

@@ -62,7 +62,7 @@ func (p *process) closeControl(remove bool) {
 	p.retire()
 }
 
-// awaitSuccessor waits until a new process asks for the database file. Meanwhile it lends the
+// awaitSuccessor waits until a new process asks for the database file. Until then it lends the
 // database to the goroutines that answer new processes (see borrow). It returns the zero successor
 // if ctx is done or the HTTP listener has failed.
 func (p *process) awaitSuccessor(ctx context.Context) (successor, error) {

@@ -351,10 +351,10 @@ func (h *copyHold) state() engine.CopyHolds {
 	return c
 }
 
-// moveTo makes e the owner of h, and adds to h's statistics those of the previous copyHold, which
-// is the argument before. A vacuum calls moveTo after swapping the files of two engines. The trees
-// of the old file are released when its handle is closed. That file no longer changes, so a copy of
-// it is still intact.
+// moveTo makes e the owner of h, and adds to h's statistics the statistics of the previous
+// copyHold, which is the argument before. A vacuum calls moveTo after swapping the files of two
+// engines. The trees of the old file are released when its handle is closed. That file no longer
+// changes, so a copy of it is still intact.
 func (h *copyHold) moveTo(e *Engine, before *copyHold) {
 	counts := before.state()
 	h.owner.Store(e)
