@@ -219,7 +219,11 @@ func TestIdle_CorruptChunk(t *testing.T) {
 		require.NoError(t, err)
 		require.Greater(t, len(names), 30)
 		require.NoError(t, target.Put(t.Context(), names[7], []byte("corrupt")))
-		time.Sleep(day + hour)
+		// The hour in which the chunk is read is random. Stop at the repair, because further copies
+		// are due a day after it.
+		for waited := time.Duration(0); waited < day+hour && g.copies() == 1; waited += hour {
+			time.Sleep(hour)
+		}
 		assert.EqualValues(t, 2, g.copies())
 		g.requireRestored(t, target)
 	})
