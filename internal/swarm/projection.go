@@ -12,6 +12,7 @@ import (
 	"time"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/project"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -55,9 +56,18 @@ func (w *world) projecting() []string {
 func (w *world) startProjections(running context.Context) {
 	w.projections.held.Store(w.HeldAt > 0)
 	for _, name := range w.projecting() {
+		w.enroll(name)
 		p := &projector{w: w, db: w.db, setup: w.setup, name: name, keeper: w.bookkeeper(name)}
 		w.observers.running.Go(func() { p.run(running) })
 	}
+}
+
+// enroll makes a projection known to retention. Run does that too, but its goroutine may start after
+// the first operations, and the model expects retention to wait for the projection from now on.
+func (w *world) enroll(name string) {
+	source, err := bridge.Of(w.db).OpenProjection(name)
+	w.must("open a projection", err)
+	w.must("enroll a projection", source.(interface{ Enroll(context.Context) error }).Enroll(ctx))
 }
 
 func (p *projector) run(running context.Context) {
