@@ -86,10 +86,10 @@ func Run(t *testing.T, c Config) {
 	s.play(t, first, n)
 	t.Logf("%d seeds from %d, %d operations, %v", s.played, first, s.ops,
 		time.Since(began).Round(time.Millisecond))
-	s.reportFailures(t)
-
 	external := c.Engine != nil
 	t.Log(s.coverage.report(external))
+	s.reportFailures(t) // after the report, so that the end of a log shows the failures
+
 	narrowed := len(s.with)+len(s.without) > 0 || flagIsSet("swarm.ops")
 	if s.played >= c.Cover && first == 1 && !narrowed && !t.Failed() {
 		if missing := s.coverage.missingFeatures(external); len(missing) > 0 {
