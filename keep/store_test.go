@@ -228,9 +228,12 @@ func TestStore_DoesNotKeepGamesAlive(t *testing.T) {
 	s, table := inMemory(t, keep.Kind[Table]{}), connected("ann", "bob")
 	save(t, s, "t", table)
 	saved, loaded := weak.Make(table), weak.Make(load(t, s, "t"))
-	runtime.GC()
-	require.Nil(t, saved.Value())
-	require.Nil(t, loaded.Value())
+	// The runtime does not promise to free an unreachable value in one collection.
+	require.Eventually(t, func() bool {
+		runtime.GC()
+		return saved.Value() == nil && loaded.Value() == nil
+	}, 30*time.Second, time.Millisecond)
+	runtime.KeepAlive(s)
 }
 
 type match struct {
