@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 // These are parts of the warnings of a database whose backup has a URL.
@@ -44,11 +45,14 @@ func (w *world) loseDiskAfterKill() {
 	w.loseDisk()
 }
 
-// awaitBackup returns when the backup contains every write.
+// awaitBackup returns when the backup contains every write so far. Its queue may never be empty,
+// because each pass of background retention stores a note.
 func (w *world) awaitBackup() {
 	w.flush()
+	flushed := time.Now()
 	w.eventually("the continuous backup stays behind", func() error {
-		if s := w.db.Stats().Continuous; s.Incomplete || s.Waiting > 0 {
+		waited := time.Since(flushed)
+		if s := w.db.Stats().Continuous; s.Incomplete || s.Waiting > 0 && s.Behind >= waited {
 			return fmt.Errorf("%+v", s)
 		}
 		return nil
