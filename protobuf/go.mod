@@ -5,7 +5,7 @@ go 1.26
 replace github.com/liap-tui/savepoint => ../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20261227195059-257e1c8f302a
+	github.com/liap-tui/savepoint v0.0.0-20261227195849-d929cb913bb4
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/protobuf v1.36.8
 )
