@@ -108,7 +108,7 @@ func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOpti
 		return nil, err
 	}
 	if a.deletedByNewer() {
-		return a.deleted()
+		return a.deleted(ctx)
 	}
 	switch got.stop {
 	case stopFailed:
@@ -346,7 +346,10 @@ func (a *attempt) deletedByNewer() bool {
 
 // deleted returns the result for a deleted machine without reading its stored state, and uses the
 // result of New in its place. That is enough for a later write to recreate the machine.
-func (a *attempt) deleted() (*rebuiltState, error) {
+func (a *attempt) deleted(ctx context.Context) (*rebuiltState, error) {
+	if err := a.readKeys(ctx); err != nil {
+		return nil, err
+	}
 	r, err := a.absent()
 	if err != nil {
 		return nil, err
@@ -354,6 +357,21 @@ func (a *attempt) deleted() (*rebuiltState, error) {
 	r.head, r.tail = r.latest, tail{}
 	r.seq, r.encSeq, r.pos, r.replayed = a.stored.Seq, a.stored.Seq, a.stored.Pos, 0
 	return r, nil
+}
+
+// readKeys collects the idempotency keys of the records after the attempt's snapshot, without
+// applying the records. It replaces those that an incomplete replay has collected.
+func (a *attempt) readKeys(ctx context.Context) error {
+	out := a.out
+	out.head = headOf(&a.snap)
+	out.keys = slices.DeleteFunc(out.keys, func(k knownKey) bool { return k.Seq > out.from })
+	_, err := a.log.Walk(ctx, machinelog.Records(out.from, a.stored.Seq), func(e *machinelog.Entry) error {
+		if e.Record != nil {
+			a.updateHead(e.Seq, e.Record, e.Bytes)
+		}
+		return nil
+	})
+	return err
 }
 
 // absent returns the state of a machine that does not exist yet.

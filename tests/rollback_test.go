@@ -292,3 +292,28 @@ func TestRollback_CompactionOfADeletedMachine(t *testing.T) {
 		assert.Equal(t, 5, loadState(t, s, "a").Value.Coins)
 	})
 }
+
+// A client retries a Delete after the rollback, when another game has taken the ID.
+func TestRollback_RemembersTheKeyOfADelete(t *testing.T) {
+	for _, snapshot := range []bool{false, true} {
+		ctx, path, o := t.Context(), newPath(t), savepoint.Options{}
+		withKind(t, path, o, hoardKind2(), func(s hoards2) {
+			must(t)(s.Append(ctx, "a", dug2{N: 5}, savepoint.Key("move")))
+			if snapshot {
+				must(t)(s.Snapshot(ctx, "a"))
+			}
+			must(t)(s.Delete(ctx, "a", savepoint.Key("delete")))
+			migrateHoards(t, s, takeBack)
+		})
+		for range 2 { // The second time, the new game has been loaded from the file.
+			withKind(t, path, o, hoardKind(), func(s hoards) {
+				must(t)(s.Append(ctx, "a", dug{N: 1}, savepoint.Key("move")))
+				head, err := s.Delete(ctx, "a", savepoint.Key("delete"))
+				require.NoError(t, err)
+				assert.True(t, head.Repeated)
+				assert.EqualValues(t, 2, head.Seq)
+				assert.False(t, loadState(t, s, "a").Deleted)
+			})
+		}
+	}
+}
