@@ -27,7 +27,7 @@ const (
 )
 
 // warnErased is expected while the file still holds a game whose key a Purge has deleted.
-var warnErased = keystore.ErrNoKey.Error()
+var warnErased = strings.TrimPrefix(keystore.ErrNoKey.Error(), "savepoint: ")
 
 // prepareDir creates the directory of the database and writes the file of encryption keys.
 func (w *world) prepareDir() {
