@@ -13,7 +13,7 @@ concurrent=(
 	./internal/async ./internal/callback ./internal/mirrorqueue ./internal/pace ./internal/parallel
 	./internal/queue ./internal/sse ./internal/swarm
 )
-slow=(./tests ./engine/bolt ./engine/bolt/internal/journal)
+slow=(./tests/*/ ./engine/bolt ./engine/bolt/internal/journal)
 
 # Tests of the slow packages that start their goroutines through helper functions.
 stress='^Test(Stress_|Commit_Failure|Journal_(Conformance|Grows)|Vacuum_SlowReaders|Rest_)'

@@ -1,0 +1,93 @@
+package multihost_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/report"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+	"github.com/liap-tui/savepoint/tests/internal/tally"
+)
+
+// absent is an engine whose store can become unreachable.
+type absent struct {
+	*memory.Owned
+	away chan struct{} // nil, or closed when the store is reachable again
+}
+
+func (s *absent) wait() {
+	if s.away != nil {
+		<-s.away
+	}
+}
+
+func (s *absent) Size(ctx context.Context) (engine.Size, error) {
+	s.wait()
+	return s.Owned.Size(ctx)
+}
+
+func (s *absent) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+	s.wait()
+	return s.Owned.Commit(ctx, steps, out)
+}
+
+// TestAway checks that Stats and Health do not wait for an unreachable store, and report since when
+// it has been unreachable.
+func TestAway(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		e := &absent{Owned: memory.New().Own()}
+		db, s := tally.OpenOn(t, e, savepoint.Options{Health: report.HealthLimits{WriteLatency: -1}})
+		_, err := s.Append(ctx, "g", tally.Added{N: 1})
+		require.NoError(t, err)
+		require.Equal(t, report.Good, db.Health().Status)
+
+		e.away = make(chan struct{})
+		write := s.Go(ctx, "g", tally.Added{N: 1})
+		since := time.Now()
+		for _, want := range []struct {
+			after  time.Duration
+			unsure bool
+			status report.HealthStatus
+		}{{0, false, report.Degraded}, {time.Second, true, report.Failing}, {2 * time.Second, false, report.Degraded}, {time.Hour, false, report.Failing}} {
+			time.Sleep(time.Until(since.Add(want.after)))
+			e.SetUnsure(want.unsure)
+			began := time.Now()
+			stats := db.Stats()
+			health := db.Health()
+			assert.Less(t, time.Since(began), 100*time.Millisecond)
+			assert.EqualValues(t, 1, stats.Machines, "the last known number")
+			assert.Equal(t, time.Since(since), health.Unavailable)
+			assert.Equal(t, want.status, health.Status, "after %v", want.after)
+			require.Len(t, health.Reasons, 1)
+			assert.Equal(t, "unavailable", health.Reasons[0].What)
+			assert.Contains(t, health.Reasons[0].Text, since.UTC().Format(time.RFC3339))
+		}
+
+		close(e.away)
+		require.NoError(t, write.Err())
+		synctest.Wait()
+		assert.Equal(t, report.Good, db.Health().Status)
+		require.NoError(t, db.Close())
+		assert.Zero(t, db.Stats().Unavailable)
+	})
+}
+
+// TestAway_Lost checks that a database is reported as failing as soon as another process has taken
+// it over.
+func TestAway_Lost(t *testing.T) {
+	mine := memory.New().Own()
+	db, _ := tally.OpenOn(t, mine, savepoint.Options{})
+	mine.TakeOver()
+	health := db.Health()
+	require.Equal(t, report.Failing, health.Status)
+	require.Equal(t, "stopped", health.Reasons[0].What)
+	require.NoError(t, db.Close())
+}

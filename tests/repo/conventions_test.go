@@ -1,0 +1,85 @@
+package repo_test
+
+import (
+	"go/ast"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/liap-tui/savepoint/tests/internal/source"
+)
+
+// eachFunc calls fn with each function and method of the files, and the name of its receiver's type
+// or "".
+func eachFunc(files []source.Parsed, fn func(f source.Parsed, recv string, d *ast.FuncDecl)) {
+	for _, f := range files {
+		for _, decl := range f.Tree.Decls {
+			if d, ok := decl.(*ast.FuncDecl); ok {
+				recv := ""
+				if names := declares(d); d.Recv != nil && len(names) == 1 {
+					recv, _, _ = strings.Cut(names[0], ".")
+				}
+				fn(f, recv, d)
+			}
+		}
+	}
+}
+
+// TestHouse_OneReader checks that the engine's Load method, the only Load with four arguments, is
+// called only by package machinelog, by engines and by their wrappers.
+func TestHouse_OneReader(t *testing.T) {
+	engines := []string{"engine/", "admin/", "bench/", "internal/contract/", "internal/erasure/"}
+	inReader := 0
+	eachFunc(source.Parse(t), func(f source.Parsed, recv string, d *ast.FuncDecl) {
+		wraps := d.Name.Name == "Load" && d.Type.Params.NumFields() == 4
+		if wraps || slices.ContainsFunc(engines, func(dir string) bool { return strings.HasPrefix(f.Path, dir) }) {
+			return
+		}
+		for n := range ast.Preorder(d) {
+			if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 4 {
+				if s, ok := call.Fun.(*ast.SelectorExpr); ok && s.Sel.Name == "Load" {
+					assert.Equal(t, "internal/machinelog", f.Dir(), "%s: read the log with package machinelog", f.Fset.Position(call.Pos()))
+					inReader++
+				}
+			}
+		}
+	})
+	assert.Positive(t, inReader)
+}
+
+// TestLimit_SameWords finds every field named Limit in the root package. All must have the same
+// comment, except in Query, where Limit is the size of a page. Their types must be listed here.
+// TestLimit_ZeroIsAll tests the documented behavior.
+func TestLimit_SameWords(t *testing.T) {
+	var found []string
+	for _, f := range source.Parse(t) {
+		if !f.InRoot() {
+			continue
+		}
+		ast.Inspect(f.Tree, func(n ast.Node) bool {
+			spec, ok := n.(*ast.TypeSpec)
+			if !ok {
+				return true
+			}
+			st, ok := spec.Type.(*ast.StructType)
+			if !ok {
+				return true
+			}
+			for _, field := range st.Fields.List {
+				if len(field.Names) == 1 && field.Names[0].Name == "Limit" {
+					found = append(found, spec.Name.Name)
+					if spec.Name.Name == "Query" {
+						assert.Contains(t, field.Doc.Text(), "records in a page; 0 means 100")
+					} else {
+						assert.Contains(t, field.Comment.Text(), "at most this many; 0 = all", spec.Name.Name)
+					}
+				}
+			}
+			return true
+		})
+	}
+	slices.Sort(found)
+	assert.Equal(t, []string{"EventRange", "ListOptions", "Query", "SnapshotRange"}, found, "add a new one to TestLimit_ZeroIsAll")
+}

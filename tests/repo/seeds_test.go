@@ -1,0 +1,38 @@
+package repo_test
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/tests/internal/source"
+)
+
+// drawn matches a seed that cannot be reproduced.
+var drawn = regexp.MustCompile(`(?i)(seed\w*\b.*:?= *|NewPCG\(|NewSource\(|NewChaCha8\().*(UnixNano\(\)|\brand\.(Uint|Int)\w*\()`)
+
+// TestHouse_Seeds checks that random tests take their seeds from internal/long, so that all runs
+// are alike and every failure can be reproduced.
+func TestHouse_Seeds(t *testing.T) {
+	assert.Regexp(t, drawn, "seed := uint64(time.Now().UnixNano())")
+	assert.Regexp(t, drawn, "r := rand.New(rand.NewPCG(rand.Uint64(), 1))")
+	files := 0
+	for _, f := range source.Files(t) {
+		if !f.Test() || f.Path == "tests/repo/seeds_test.go" {
+			continue
+		}
+		files++
+		text, err := os.ReadFile(f.Path)
+		require.NoError(t, err)
+		for line := range strings.Lines(string(text)) {
+			if lower := strings.ToLower(line); strings.Contains(lower, "unixnano") || strings.Contains(lower, "rand.") { // the expression is slow
+				assert.NotRegexp(t, drawn, line, "%s: take long.Seed or long.Seeds", f.Path)
+			}
+		}
+	}
+	assert.Greater(t, files, 100)
+}

@@ -1,0 +1,11 @@
+// Package write_test tests writes: appends, updates, transactions, keys, conflicts, metadata and
+// the cache.
+package write_test
+
+import (
+	"testing"
+
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+)
+
+func TestMain(m *testing.M) { dbtest.Main(m) }
