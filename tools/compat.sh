@@ -4,7 +4,8 @@
 #
 # usage: tools/compat.sh RELEASE [COMMIT]
 #
-# COMMIT defaults to the tag RELEASE.
+# COMMIT defaults to the tag RELEASE. The files record the host's name and paths under TMPDIR, so run
+# this where neither is private, such as in a container.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -140,6 +140,9 @@ func TestReleases_Files(t *testing.T) {
 			if compat.HasMatches(release) {
 				require.NoError(t, g.CheckMatches(t.Context()))
 			}
+			if compat.HasRealms(release) {
+				require.NoError(t, g.CheckRealms(t.Context()))
+			}
 
 			require.NoError(t, g.Write(t.Context()))
 			written := holds(t, g)

@@ -4,7 +4,7 @@
 // the same description. The command in the subdirectory write creates the files.
 //
 // This package and that command are compiled against the release that writes the files, so they use
-// only the API of 0.2.0.
+// only the API of 0.3.0.
 package compat
 
 import (
@@ -12,15 +12,18 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 )
@@ -33,6 +36,7 @@ const (
 	KeyStore = "machine-keys"
 	Mirror   = "mirror"
 	Backup   = "backup"
+	Location = "location" // the directory that Options.Backup.URL names
 
 	Now        = "holds.json"      // the result of Holds
 	Unarchived = "unarchived.json" // the same after Unarchive, if there was an archive
@@ -51,7 +55,8 @@ func Copy(dir string, from fs.FS) error {
 }
 
 // Options returns the options for opening the database in dir, with whichever archive, keys, mirror
-// and backup exist next to it.
+// and backup exist next to it. If Location exists, the backup and the key store are given as URLs,
+// and the file may be missing.
 func Options(dir string) *savepoint.Options {
 	there := func(name string) (path string, ok bool) {
 		path = filepath.Join(dir, name)
@@ -74,7 +79,18 @@ func Options(dir string) *savepoint.Options {
 	if path, ok := there(Backup); ok {
 		o.Backup.Directory = path
 	}
+	if path, ok := there(Location); ok {
+		o.MustExist, o.Backup.URL = false, fileURL(path)
+		if path, ok := there(KeyStore); ok {
+			o.KeyStore, o.KeyStoreURL = nil, fileURL(path)
+		}
+	}
 	return o
+}
+
+// fileURL returns the URL of an absolute path.
+func fileURL(path string) string {
+	return (&url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}).String()
 }
 
 // Table is a state with fields of many different types.
@@ -215,6 +231,7 @@ type Games struct {
 	rooms   *savepoint.Store[savepoint.Doc]
 	purses  *savepoint.Store[Purse]
 	matches *savepoint.Store[Match]
+	realms  *keep.Store[Realm]
 }
 
 // Open opens the database in dir. A nil o means Options(dir).
@@ -226,7 +243,7 @@ func Open(dir string, o *savepoint.Options) (*Games, error) {
 	if err != nil {
 		return nil, err
 	}
-	g, err := Register(db, o.KeyStore != nil)
+	g, err := Register(db, o.KeyStore != nil || o.KeyStoreURL != "")
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
@@ -239,11 +256,12 @@ func Register(db *savepoint.DB, erasable bool) (*Games, error) {
 	if err := g.registerTables(erasable); err != nil {
 		return nil, err
 	}
-	var err, err2, err3 error
+	var err, err2, err3, err4 error
 	g.rooms, err = savepoint.Register(db, document.Kind("room"))
 	g.purses, err2 = savepoint.Register(db, newPurse)
 	g.matches, err3 = savepoint.Register(db, matchKind)
-	return g, errors.Join(err, err2, err3)
+	g.realms, err4 = keep.Register(db, realmKind)
+	return g, errors.Join(err, err2, err3, err4)
 }
 
 func (g *Games) registerTables(erasable bool) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/keep"
 )
 
 // Holds returns the contents of the database as JSON: each machine with its head, records,
@@ -22,6 +23,9 @@ func (g *Games) Holds(ctx context.Context) (string, error) {
 	kinds["room"], kinds["purse"] = holds(ctx, g.rooms), holds(ctx, g.purses)
 	if matches := holds(ctx, g.matches); len(matches) > 0 { // see HasMatches
 		kinds["match"] = matches
+	}
+	if realms := g.holdsRealms(ctx); len(realms) > 0 { // see HasRealms
+		kinds["realm"] = realms
 	}
 	var order []any
 	page, err := g.DB.Query(ctx, savepoint.Query{Limit: 10000})
@@ -61,6 +65,29 @@ func mirrored[S any](ctx context.Context, s *savepoint.Store[S], states map[stri
 }
 
 func holds[S any](ctx context.Context, s *savepoint.Store[S]) map[string]any {
+	event := func(e savepoint.Event[S]) any { return e }
+	return holdsAs(ctx, s, event, func(id string, p savepoint.Point) (savepoint.Head, any, error) {
+		st, err := s.At(ctx, id, p)
+		return st.Head, st.Value, err
+	})
+}
+
+// holdsRealms describes the loaded games instead of their documents, and omits the contents of the
+// patches. A later release may present both differently.
+func (g *Games) holdsRealms(ctx context.Context) map[string]any {
+	event := func(savepoint.Event[keep.Document]) any { return nil }
+	return holdsAs(ctx, g.realms.Machines(), event, func(id string, p savepoint.Point) (savepoint.Head, any, error) {
+		st, err := g.realms.At(ctx, id, p)
+		if err != nil {
+			return st.Head, nil, err
+		}
+		return st.Head, describe(st.Value), nil
+	})
+}
+
+// holdsAs describes each machine of s. The functions event and at provide the descriptions of its
+// events and states.
+func holdsAs[S any](ctx context.Context, s *savepoint.Store[S], event func(savepoint.Event[S]) any, at func(id string, p savepoint.Point) (savepoint.Head, any, error)) map[string]any {
 	machines := map[string]any{}
 	for h, err := range s.List(ctx, savepoint.ListOptions{Deleted: true}) {
 		if err != nil {
@@ -74,7 +101,7 @@ func holds[S any](ctx context.Context, s *savepoint.Store[S]) map[string]any {
 			points[fmt.Sprint("after ", seq)] = savepoint.AtSeq(seq)
 		}
 		for r, err := range s.Events(ctx, h.ID, savepoint.EventRange{GivenUp: true}) {
-			records = append(records, map[string]any{"meta": fields(r.Meta), "event": r.Event, "error": said(err)})
+			records = append(records, map[string]any{"meta": fields(r.Meta), "event": event(r.Event), "error": said(err)})
 			if r.Seq%4 == 1 {
 				points[fmt.Sprint("at the time of ", r.Seq)] = savepoint.AtTime(r.Time)
 			}
@@ -94,10 +121,10 @@ func holds[S any](ctx context.Context, s *savepoint.Store[S]) map[string]any {
 		}
 		states := map[string]any{}
 		for name, p := range points {
-			if st, err := s.At(ctx, h.ID, p); err != nil {
+			if head, state, err := at(h.ID, p); err != nil {
 				states[name] = said(err)
 			} else {
-				states[name] = map[string]any{"seq": st.Seq, "phase": st.Phase, "state": st.Value}
+				states[name] = map[string]any{"seq": head.Seq, "phase": head.Phase, "state": state}
 			}
 		}
 		m["records"], m["snapshots"], m["revisions"], m["recoveries"], m["states"] = records, snapshots, revisions, recoveries, states
@@ -144,7 +171,7 @@ func (g *Games) Verify(ctx context.Context) (err error) {
 	for _, s := range g.tables {
 		err = errors.Join(err, verify(ctx, s))
 	}
-	return errors.Join(err, verify(ctx, g.rooms), verify(ctx, g.purses), verify(ctx, g.matches))
+	return errors.Join(err, verify(ctx, g.rooms), verify(ctx, g.purses), verify(ctx, g.matches), verify(ctx, g.realms.Machines()))
 }
 
 func verify[S any](ctx context.Context, s *savepoint.Store[S]) (found error) {
@@ -171,7 +198,7 @@ func (g *Games) Write(ctx context.Context) (err error) {
 		}
 		err = errors.Join(err, again, write(ctx, s, joined{"zoe"}, played{Card: "the last one"}))
 	}
-	err = errors.Join(err, write(ctx, g.matches, rolled{}))
+	err = errors.Join(err, write(ctx, g.matches, rolled{}), g.writeRealms(ctx))
 	return errors.Join(err, write(ctx, g.rooms, document.Update{Set: map[string]any{"seen": true}}), write(ctx, g.purses, paid{"copper", 1}))
 }
 
@@ -194,19 +221,27 @@ func write[S any](ctx context.Context, s *savepoint.Store[S], events ...savepoin
 	return nil
 }
 
-// Unarchive restores the logs of all tables from the archive.
+// Unarchive restores the logs of all tables and realms from the archive, and returns the number of
+// segments.
 func (g *Games) Unarchive(ctx context.Context) (found int, err error) {
+	found, err = unarchive(ctx, g.realms.Machines())
 	for _, s := range g.tables {
-		for h, err := range s.List(ctx, savepoint.ListOptions{Deleted: true}) {
-			if err != nil {
-				return found, err
-			}
-			switch r, err := s.Unarchive(ctx, h.ID); {
-			case err == nil:
-				found += r.Segments
-			case !errors.Is(err, archive.ErrNotFound) && !errors.Is(err, savepoint.ErrNotFound) && !errors.Is(err, savepoint.ErrUnsupported):
-				return found, err
-			}
+		n, err2 := unarchive(ctx, s)
+		found, err = found+n, errors.Join(err, err2)
+	}
+	return found, err
+}
+
+func unarchive[S any](ctx context.Context, s *savepoint.Store[S]) (found int, _ error) {
+	for h, err := range s.List(ctx, savepoint.ListOptions{Deleted: true}) {
+		if err != nil {
+			return found, err
+		}
+		switch r, err := s.Unarchive(ctx, h.ID); {
+		case err == nil:
+			found += r.Segments
+		case !errors.Is(err, archive.ErrNotFound) && !errors.Is(err, savepoint.ErrNotFound) && !errors.Is(err, savepoint.ErrUnsupported):
+			return found, err
 		}
 	}
 	return found, nil

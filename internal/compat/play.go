@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/keep"
 )
 
 const (
@@ -71,6 +72,14 @@ func Play(ctx context.Context, db *savepoint.DB, erasable bool) error {
 		c.wrote(coins.Append(ctx, "of old", earned{i}))
 		c.wrote(coins.Append(ctx, "used since", earned{i}))
 	}
+
+	realms, err := keep.Register(db, realmKind)
+	if err != nil {
+		return err
+	}
+	won := c.playRealm(realms, "won")
+	won.Phase = "won"
+	c.wrote(realms.Save(ctx, "won", won))
 	return c.err
 }
 

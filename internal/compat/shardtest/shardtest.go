@@ -62,6 +62,9 @@ func (s Store) Run(t *testing.T, dir string) {
 			if compat.HasMatches(release) {
 				require.NoError(t, g.CheckMatches(t.Context()))
 			}
+			if compat.HasRealms(release) {
+				require.NoError(t, g.CheckRealms(t.Context()))
+			}
 			require.NoError(t, g.Write(t.Context()))
 			written := holds(t, g)
 			require.NoError(t, g.DB.Close())
@@ -79,6 +82,7 @@ func (s Store) write(t *testing.T, path string) {
 	g := s.games(t)
 	require.NoError(t, g.GoOn(t.Context()))
 	require.NoError(t, g.PlayMatches(t.Context()))
+	require.NoError(t, g.PlayRealms(t.Context()))
 	written := shard{Holds: holds(t, g)}
 	require.NoError(t, g.DB.Close())
 	written.Dump = s.Dump(t)

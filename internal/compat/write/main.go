@@ -33,6 +33,9 @@ var conditions = map[string]func(ctx context.Context, dir string) error{
 	"vacuumed":  vacuumed,
 	"saved":     saved,
 	"encrypted": encrypted,
+
+	"url/released":  released,
+	"url/abandoned": abandoned,
 }
 
 func main() {
@@ -41,8 +44,8 @@ func main() {
 		log.Fatal("usage: write DIRECTORY")
 	}
 	ctx := context.Background()
-	if os.Getenv(victim) != "" {
-		log.Fatal(die(ctx, os.Args[1]))
+	if name := os.Getenv(victim); name != "" {
+		log.Fatal(victims[name](ctx, os.Args[1]))
 	}
 	for name, condition := range conditions {
 		if err := write(ctx, filepath.Join(os.Args[1], name+".zip"), condition); err != nil {
@@ -72,6 +75,9 @@ func write(ctx context.Context, path string, condition func(context.Context, str
 	if err := answer(ctx, found, left); err != nil {
 		return err
 	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return err
+	}
 	f, err := os.Create(path)
 	if err != nil {
 		return err
@@ -83,7 +89,11 @@ func write(ctx context.Context, path string, condition func(context.Context, str
 // answer reads the database in dir, and writes the results that later releases must reproduce to
 // the directory to.
 func answer(ctx context.Context, dir, to string) error {
-	g, err := compat.Open(dir, nil)
+	o := compat.Options(dir)
+	if o.Backup.URL != "" {
+		o.Backup.Lease, o.RetainEvery = -1, -1 // A killed process may have left its lease.
+	}
+	g, err := compat.Open(dir, o)
 	if err != nil {
 		return err
 	}
@@ -116,6 +126,22 @@ var seconds atomic.Int64
 // clock advances by one second per call, so that the times of the records take little space.
 func clock() time.Time { return time.Date(2026, 1, 1, 0, 0, int(seconds.Add(1)), 0, time.UTC) }
 
+// options returns the options for writing the database in dir.
+func options(dir string) *savepoint.Options {
+	o := compat.Options(dir)
+	o.MustExist, o.Now, o.RetainEvery = false, clock, -1
+	return o
+}
+
+// create writes the games of compat.Play to a new database in dir, and closes it.
+func create(ctx context.Context, dir string, o *savepoint.Options) error {
+	db, err := savepoint.Open(filepath.Join(dir, compat.File), o)
+	if err != nil {
+		return err
+	}
+	return errors.Join(compat.Play(ctx, db, o.KeyStore != nil), db.Close())
+}
+
 // play writes the games to a new database in dir, after creating the named directories next to it.
 // It then reopens the database, makes further writes, and returns it open.
 func play(ctx context.Context, dir string, hidden bool, beside ...string) (*compat.Games, error) {
@@ -124,13 +150,9 @@ func play(ctx context.Context, dir string, hidden bool, beside ...string) (*comp
 			return nil, err
 		}
 	}
-	o := compat.Options(dir)
-	o.MustExist, o.HideIDs, o.Now, o.RetainEvery = false, hidden, clock, -1
-	db, err := savepoint.Open(filepath.Join(dir, compat.File), o)
-	if err != nil {
-		return nil, err
-	}
-	if err := errors.Join(compat.Play(ctx, db, o.KeyStore != nil), db.Close()); err != nil {
+	o := options(dir)
+	o.HideIDs = hidden
+	if err := create(ctx, dir, o); err != nil {
 		return nil, err
 	}
 	if o.Archive != nil {
@@ -140,12 +162,16 @@ func play(ctx context.Context, dir string, hidden bool, beside ...string) (*comp
 	if err != nil {
 		return nil, err
 	}
+	return g, errors.Join(retain(ctx, g), g.GoOn(ctx), g.PlayMatches(ctx), g.PlayRealms(ctx))
+}
+
+func retain(ctx context.Context, g *compat.Games) (err error) {
 	for range 2 { // the age of a record counts from the first pass
 		_, err2 := g.DB.Retain(ctx)
 		err = errors.Join(err, err2)
 		time.Sleep(10 * time.Millisecond)
 	}
-	return g, errors.Join(err, g.GoOn(ctx), g.PlayMatches(ctx))
+	return err
 }
 
 func closed(ctx context.Context, dir string) error {
@@ -156,10 +182,12 @@ func closed(ctx context.Context, dir string) error {
 	return g.DB.Close()
 }
 
+// key returns a line of a key file.
+func key(id int) string { return fmt.Sprintf("%d %064x\n", id, id) }
+
 // encrypted writes a database with hidden IDs, per-machine keys, and two encryption keys, the
 // second of which has replaced the first. Its backup starts after the second key was added.
 func encrypted(ctx context.Context, dir string) error {
-	key := func(id int) string { return fmt.Sprintf("%d %064x\n", id, id) }
 	path := filepath.Join(dir, compat.KeyFile)
 	if err := os.WriteFile(path, []byte(key(1)), 0o600); err != nil {
 		return err
@@ -223,14 +251,19 @@ func elsewhere(ctx context.Context, dir string, fn func(*compat.Games) error) er
 	return errors.Join(fn(g), g.DB.Close())
 }
 
-// victim is the environment variable that makes this command write until it is killed.
+// victim is the environment variable that makes this command run one of victims until it is killed.
 const victim = "COMPAT_VICTIM"
+
+var victims = map[string]func(ctx context.Context, dir string) error{"writing": die, "holding": hold}
 
 // killed leaves the files of a process that was killed while writing. The latest records are only
 // in the journal.
-func killed(ctx context.Context, dir string) error {
+func killed(ctx context.Context, dir string) error { return kill(ctx, dir, "writing", 40) }
+
+// kill runs the named victim in a new process, and kills it when it has printed n lines.
+func kill(ctx context.Context, dir, name string, n int) error {
 	cmd := exec.CommandContext(ctx, os.Args[0], dir)
-	cmd.Env, cmd.Stderr = append(os.Environ(), victim+"=1"), os.Stderr
+	cmd.Env, cmd.Stderr = append(os.Environ(), victim+"="+name), os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
@@ -239,7 +272,7 @@ func killed(ctx context.Context, dir string) error {
 		return err
 	}
 	lines := bufio.NewScanner(out)
-	for range 40 {
+	for range n {
 		if !lines.Scan() {
 			return errors.Join(errors.New("the process ended by itself"), lines.Err(), cmd.Wait())
 		}
