@@ -65,8 +65,8 @@ func TestFeed_OrderAndResume(t *testing.T) {
 		require.NoError(t, err)
 		_, err = tables.Delete(ctx, "t1")
 		require.NoError(t, err)
-		want = append(want, "table/t0 7 _replaced *savepoint.Replaced[github.com/liap-tui/savepoint/tests_test.table]",
-			"table/t1 7 _deleted *savepoint.Unchanged[github.com/liap-tui/savepoint/tests_test.table]")
+		want = append(want, "table/t0 7 _replaced *savepoint.Replaced[github.com/liap-tui/savepoint/tests/internal/table.State]",
+			"table/t1 7 _deleted *savepoint.Unchanged[github.com/liap-tui/savepoint/tests/internal/table.State]")
 		got, _ := inOrder(t, db, 0, len(want))
 		require.Equal(t, want, got)
 		for at, pos := 0, uint64(0); at < len(want); at += 9 {
