@@ -1,7 +1,6 @@
 package invariant_test
 
 import (
-	"cmp"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,9 +20,9 @@ import (
 // user would import them.
 func TestRecorded(t *testing.T) {
 	long.Skip(t, "it needs all rooms")
-	events := cmp.Or(os.Getenv("SAVEPOINT_RECORDED"), filepath.Join("..", "..", "shared", "data", "liap-events.jsonl"))
-	if _, err := os.Stat(events); os.IsNotExist(err) {
-		t.Skip("no recorded events: name a file in SAVEPOINT_RECORDED")
+	events := os.Getenv("SAVEPOINT_RECORDED")
+	if events == "" {
+		t.Skip("no recorded games: name a file in SAVEPOINT_RECORDED")
 	}
 	path := filepath.Join(t.TempDir(), "rooms.db")
 	var out strings.Builder

@@ -3,24 +3,16 @@ package workload
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"runtime"
 
 	"github.com/liap-tui/savepoint"
 )
 
-// RecordedPath returns the path of the file of recorded games: the value of SAVEPOINT_RECORDED if
-// it is set, and otherwise shared/data/liap-events.jsonl next to the checkout. The recordings are
-// not part of this repository.
-func RecordedPath() string {
-	if path := os.Getenv("SAVEPOINT_RECORDED"); path != "" {
-		return path
-	}
-	_, file, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(file), "..", "..", "..", "shared", "data", "liap-events.jsonl")
-}
+// RecordedPath returns the path of the file of recorded games, which is the value of
+// SAVEPOINT_RECORDED. The recordings are not part of this repository, so there is no default.
+func RecordedPath() string { return os.Getenv("SAVEPOINT_RECORDED") }
 
 // seen is one event of a recorded game: a document, as its server wrote it.
 type seen struct {
@@ -60,6 +52,9 @@ func (l *Line) document() (doc map[string]any, err error) {
 // EachLine reads the file of recorded games and calls fn for each event, in order; fn
 // may keep the Line. Errors name the file and the event.
 func EachLine(path string, fn func(l *Line) error) error {
+	if path == "" {
+		return errors.New("recorded games: no file is named; pass -recorded or set SAVEPOINT_RECORDED")
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return fmt.Errorf("recorded games: %w", err)

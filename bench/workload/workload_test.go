@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,8 +11,8 @@ func TestNew(t *testing.T) {
 	for _, name := range Ways {
 		t.Run(name, func(t *testing.T) {
 			path := RecordedPath()
-			if _, err := os.Stat(path); name == "recorded" && err != nil {
-				t.Skip("there are no recorded games")
+			if name == "recorded" && path == "" {
+				t.Skip("no recorded games: name a file in SAVEPOINT_RECORDED")
 			}
 			l, err := New(name, machines, events, path)
 			require.NoError(t, err)
@@ -24,4 +23,10 @@ func TestNew(t *testing.T) {
 			require.NotEmpty(t, l.At(3, 9).Terms.Name)
 		})
 	}
+}
+
+func TestNew_NoRecordedGames(t *testing.T) {
+	t.Setenv("SAVEPOINT_RECORDED", "")
+	_, err := New("recorded", 1, 1, RecordedPath())
+	require.ErrorContains(t, err, "pass -recorded or set SAVEPOINT_RECORDED")
 }

@@ -1,11 +1,8 @@
 package kinds_test
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"path/filepath"
 	"testing"
 	"time"
@@ -15,7 +12,6 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
-	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
@@ -68,52 +64,11 @@ func originalMigrations() []savepoint.Migration {
 	}
 }
 
-// exampleLines returns games of the example in the form in which the original server recorded
-// games.
-func exampleLines(t *testing.T) (lines []recorded.Line) {
-	t.Helper()
-	r := rand.New(rand.NewPCG(7, 7))
-	g := game.New()
-	start := time.Date(2026, 1, 1, 20, 0, 0, 0, time.UTC)
-	for len(lines) < 150 {
-		e := game.Next(&g, r)
-		if e == nil {
-			g = game.New()
-			continue
-		}
-		before := g.Phase
-		require.NoError(t, e.Apply(&g))
-		line := recorded.Line{Room: fmt.Sprint("example-", len(lines)%2), Type: "action_processed", Payload: asDocument(t, e)}
-		switch {
-		case g.Phase != before:
-			line.Type, line.Payload = "phase_change", map[string]any{"phase": g.Phase, "game": asDocument(t, g)}
-		case len(lines)%3 == 0:
-			line.Type, line.Payload = "phase_data_update", map[string]any{"updates": asDocument(t, e)}
-		}
-		at := start.Add(time.Duration(len(lines)) * time.Second)
-		line.Time = json.Number(fmt.Sprint(at.Unix()))
-		lines = append(lines, line)
-	}
-	return lines
-}
-
-// asDocument returns v as the document of its JSON.
-func asDocument(t *testing.T, v any) map[string]any {
-	t.Helper()
-	b, err := json.Marshal(v)
-	require.NoError(t, err)
-	dec := json.NewDecoder(bytes.NewReader(b))
-	dec.UseNumber()
-	out := map[string]any{}
-	require.NoError(t, dec.Decode(&out))
-	return recorded.Numbers(out).(map[string]any)
-}
-
 // TestExampleGame_Migrations runs the original's two example migrations over a game of the example.
-func TestExampleGame_Migrations(t *testing.T) { migrateLines(t, exampleLines(t)) }
+func TestExampleGame_Migrations(t *testing.T) { migrateLines(t, recorded.Example(t)) }
 
 // TestRecorded_Migrations runs the original's two example migrations over the recorded games.
-func TestRecorded_Migrations(t *testing.T) { migrateLines(t, recorded.Lines(t)) }
+func TestRecorded_Migrations(t *testing.T) { migrateLines(t, recorded.File(t)) }
 
 // migrateLines writes two thirds of the lines in version 1, migrates, writes the rest in version 3,
 // compares the states before and after the migration, and migrates back.

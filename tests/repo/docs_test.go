@@ -407,16 +407,15 @@ func TestDocs_NoLineNumbers(t *testing.T) {
 }
 
 func TestDocs_NoForeignPaths(t *testing.T) {
-	workplace, beside := "/"+"work/", "../"+"shared"
+	workplace := "/" + "work/"
+	beside := regexp.MustCompile(`\.\.(/|", ")` + "shared")
 	for _, name := range tracked(t) {
 		text, err := os.ReadFile(filepath.FromSlash(name))
 		if err != nil {
 			continue // deleted and not yet committed
 		}
 		assert.False(t, bytes.Contains(text, []byte(workplace)), "%s contains %s, a path of one machine", name, workplace)
-		if !strings.HasSuffix(name, "_test.go") {
-			assert.False(t, bytes.Contains(text, []byte(beside)), "%s contains %s: only tests may look for optional data there", name, beside)
-		}
+		assert.False(t, beside.Match(text), "%s looks outside the checkout: take the path from a flag or a variable", name)
 	}
 }
 

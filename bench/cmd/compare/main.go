@@ -117,7 +117,7 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 	f.DurationVar(&c.sustained, "sustained", 10*time.Second, "duration of each sustained cell, and of each shape of the author's load")
 	f.DurationVar(&c.wait, "wait", 5*time.Second, "how long to wait for the disk to be idle before each cell")
 	f.Uint64Var(&c.seed, "seed", 1, "random seed for the order of the peers in each round")
-	f.StringVar(&c.recorded, "recorded", workload.RecordedPath(), "file that contains the recorded games")
+	f.StringVar(&c.recorded, "recorded", workload.RecordedPath(), "file that contains the recorded games; SAVEPOINT_RECORDED sets the default")
 	f.StringVar(&c.traces, "traces", "", "tail: save a trace in this directory whenever an append takes over 50 ms, for go tool trace")
 	f.StringVar(&c.profile, "cpuprofile", "", "write a CPU profile of the entire run to this file")
 	if err := f.Parse(args); err != nil {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -60,18 +59,27 @@ func Kind(st savepoint.Strategy) savepoint.Kind[savepoint.Doc] {
 	return k
 }
 
-// Lines reads the recording, or skips the test. The quick tests use only its first lines;
-// from a tenth of the full size on, all are used.
-func Lines(t *testing.T) (lines []Line) {
+// variable names the file of recorded games, which is not part of this repository.
+const variable = "SAVEPOINT_RECORDED"
+
+// Lines returns the lines of File if there is a file, and otherwise those of Example.
+func Lines(t *testing.T) []Line {
 	t.Helper()
-	path := os.Getenv("SAVEPOINT_RECORDED")
+	if os.Getenv(variable) == "" {
+		return Example(t)
+	}
+	return File(t)
+}
+
+// File reads the file that SAVEPOINT_RECORDED names, and skips the test if the variable is unset.
+// The quick tests use only its first lines; from a tenth of the full size on, all are used.
+func File(t *testing.T) (lines []Line) {
+	t.Helper()
+	path := os.Getenv(variable)
 	if path == "" {
-		path = filepath.Join("..", "..", "..", "shared", "data", "liap-events.jsonl")
+		t.Skip("no recorded games: name a file in " + variable)
 	}
 	b, err := os.ReadFile(path)
-	if os.IsNotExist(err) {
-		t.Skip("no recorded events: name a file in SAVEPOINT_RECORDED")
-	}
 	require.NoError(t, err)
 	most := long.N(t, 400, 1<<20)
 	scan := bufio.NewScanner(bytes.NewReader(b))
@@ -84,7 +92,7 @@ func Lines(t *testing.T) (lines []Line) {
 		dec.UseNumber()
 		var l Line
 		require.NoError(t, dec.Decode(&l), "line %d", len(lines)+1)
-		l.Payload, _ = Numbers(l.Payload).(map[string]any)
+		l.Payload, _ = numbers(l.Payload).(map[string]any)
 		if lines = append(lines, l); len(lines) == most {
 			break
 		}
@@ -94,8 +102,8 @@ func Lines(t *testing.T) (lines []Line) {
 	return lines
 }
 
-// Numbers converts each json.Number in v to int64 if it is an integer, and otherwise to float64.
-func Numbers(v any) any {
+// numbers converts each json.Number in v to int64 if it is an integer, and otherwise to float64.
+func numbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:
 		if n, err := v.Int64(); err == nil {
@@ -105,11 +113,11 @@ func Numbers(v any) any {
 		return f
 	case map[string]any:
 		for name := range v {
-			v[name] = Numbers(v[name])
+			v[name] = numbers(v[name])
 		}
 	case []any:
 		for i := range v {
-			v[i] = Numbers(v[i])
+			v[i] = numbers(v[i])
 		}
 	}
 	return v
