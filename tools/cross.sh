@@ -1,18 +1,15 @@
 #!/usr/bin/env bash
 # Vets the root module, including its tests, for other systems.
 #
-# usage: tools/cross.sh VET-COMMAND GOOS/GOARCH...
+# usage: tools/cross.sh GOOS/GOARCH...
 set -euo pipefail
 cd "$(dirname "$0")/.."
-
-read -ra vet <<<"$1"
-shift
 
 host=$("${GO:-go}" env GOOS)/$("${GO:-go}" env GOARCH)
 others=()
 for system in "$@"; do
 	echo "vet $system"
-	CGO_ENABLED=0 GOOS=${system%/*} GOARCH=${system#*/} "${vet[@]}" ./...
+	CGO_ENABLED=0 GOOS=${system%/*} GOARCH=${system#*/} "${GO:-go}" vet ./...
 	[ "$system" = "$host" ] || others+=("$system")
 done
 echo "not done: tests on ${others[*]}: vetted only"

@@ -3,12 +3,11 @@ module github.com/liap-tui/savepoint/tools
 go 1.26.0
 
 tool (
-	github.com/liap-tui/savepoint/tools/crossvet
 	golang.org/x/perf/cmd/benchstat
 	honnef.co/go/tools/cmd/staticcheck
 )
 
-require golang.org/x/tools v0.51.0
+require golang.org/x/tools v0.51.0 // indirect
 
 require (
 	github.com/BurntSushi/toml v1.4.1-0.20240526193622-a339e1f7089c // indirect

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs the long tests at full size with fresh seeds, and prints how long each step took.
+# Repeats the tests under other flags, then runs the long tests at full size with fresh seeds, and
+# prints how long each step took.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -15,14 +16,17 @@ step() {
 	report+="$(printf '%6d s  make %s' $((SECONDS - start)) "$*")"$'\n'
 }
 
+step cover
+step codec
+step cross
+step installable
+step postgres-latest
 step test SAVEPOINT_LONG=1 SAVEPOINT_SEED=new SAVEPOINT_SOAK=30m TIMEOUT=6h
 step race-all SAVEPOINT_LONG=0.1 SAVEPOINT_SEED=new TIMEOUT=4h
 step fuzz FUZZTIME=10m
 step modules LATER=
 step swarm TIMEOUT=4h
-step installable
 step windows
 step crash
 step crash-large
-step cross-long
 printf '%s' "$report"

@@ -11,26 +11,17 @@ cd "$(dirname "$0")/.."
 concurrent=(
 	. ./admin ./backup ./cli ./engine/memory ./handover ./view
 	./internal/async ./internal/callback ./internal/mirrorqueue ./internal/pace ./internal/parallel
-	./internal/queue ./internal/sse ./internal/swarm
+	./internal/queue ./internal/sse ./internal/swarm ./internal/task
 )
 slow=(./tests/*/ ./engine/bolt ./engine/bolt/internal/journal)
 
-# Tests of the slow packages that start their goroutines through helper functions.
-stress='^Test(Stress_|Commit_Failure|Journal_(Conformance|Grows)|Vacuum_SlowReaders|Rest_)'
+# In the slow packages, a test is concurrent if it starts a goroutine or uses synctest, or if it is
+# listed here because a helper function starts its goroutines.
+starts='\tgo |\.Go\(func|synctest\.|[bB]ubble\('
+starts+='|^func Test(Stress_|Commit_Failure|Journal_(Conformance|Grows)|Vacuum_SlowReaders|Rest_)'
 
 race() {
 	"${GO:-go}" test -timeout "${TIMEOUT:-20m}" -race -vet=off -json "$@" | bin/testlog
-}
-
-# concurrent_tests prints "|^Name$" for each test in the given directories that starts a goroutine
-# or uses synctest.
-concurrent_tests() {
-	for dir in "$@"; do
-		awk '
-			/^func / { name = /^func Test/ ? substr($2, 1, index($2, "(") - 1) : "" }
-			name && /\tgo |\.Go\(func|synctest\.|bubble\(/ { printf "|^%s$", name; name = "" }
-		' "$dir"/*_test.go
-	done
 }
 
 if [ "${1:-}" = all ]; then
@@ -38,5 +29,7 @@ if [ "${1:-}" = all ]; then
 	exit
 fi
 race "${concurrent[@]}"
-race -run "($stress$(concurrent_tests "${slow[@]}"))" "${slow[@]}"
+selection=$(bin/findtests -direct "$starts" "${slow[@]}")
+# shellcheck disable=SC2086 # Each line is an argument, and none contains a space.
+race $selection
 echo "not done: the race detector on packages and tests that start no goroutine (make long runs all)"

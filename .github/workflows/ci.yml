@@ -1,4 +1,4 @@
-# Runs `make test` and every step of `make check`, each in its own job.
+# Runs every step of `make check`, each in its own job.
 name: CI
 
 on:
@@ -28,7 +28,7 @@ jobs:
       - uses: actions/checkout@v5
       - id: list
         run: |
-          targets=$(make -s steps | jq -Rc '["test"] + split(" ")')
+          targets=$(make -s steps | jq -Rc 'split(" ")')
           echo "targets=$targets" >>"$GITHUB_OUTPUT"
 
   make:
@@ -42,9 +42,9 @@ jobs:
         target: ${{ fromJSON(needs.list.outputs.targets) }}
         include:
           - { target: lint, packages: shellcheck }
-          - { target: cover, packages: sqlite3 }
+          - { target: test, packages: sqlite3 prometheus }
+          - { target: slow, packages: sqlite3 }
           - { target: modules, packages: postgresql pgbouncer strace }
-          - { target: metrics, packages: prometheus }
           - { target: browser, packages: nginx fonts-inter }
           - { target: crash-short, packages: strace }
     env:
@@ -54,7 +54,6 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # make installable needs the commits that the modules require
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:

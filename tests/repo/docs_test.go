@@ -309,21 +309,21 @@ var (
 	headingLine = regexp.MustCompile(`^#{1,6} +(.*?) *#*$`)
 )
 
-// TestDocs_ContinuousIntegration checks that CI runs the README's test command and every step of
-// make check, including coverage, the race detector, fuzzing, crash images and benchmarks.
+// TestDocs_ContinuousIntegration checks that CI runs every step of make check, starting with the
+// README's test command, and that make long runs the checks that CI omits.
 func TestDocs_ContinuousIntegration(t *testing.T) {
-	ci := read(t, ".ci/run")
-	assert.Contains(t, ci, "step README go test ./...")
+	makefile := read(t, "Makefile")
+	assert.Contains(t, read(t, ".ci/run"), "steps=$(make -s steps)")
 	assert.Contains(t, read(t, "README.md"), "go test ./...")
-	assert.Contains(t, ci, "steps=$(make -s steps)")
-	var steps []string
-	for line := range strings.SplitSeq(read(t, "Makefile"), "\n") {
-		if list, ok := strings.CutPrefix(line, "STEPS"); ok {
-			steps = strings.Fields(strings.TrimLeft(list, " :="))
-		}
-	}
-	for _, step := range []string{"cover", "race", "modules", "examples", "bench-short", "fuzz-short", "crash-short"} {
-		assert.Contains(t, steps, step)
+	assert.Regexp(t, `(?m)^test:.*\n\t\$\(TEST\) -json \./\.\.\. `, makefile)
+	_, steps, _ := strings.Cut(makefile, "\nSTEPS := ")
+	steps, _, _ = strings.Cut(steps, "\n")
+	assert.True(t, strings.HasPrefix(steps, "test "), steps)
+	assert.Subset(t, strings.Fields(steps), []string{
+		"fmt", "vet", "staticcheck", "lint", "slow", "race", "modules", "examples", "browser", "bench-short", "crash-short",
+	})
+	for _, step := range []string{"cover", "codec", "cross", "installable", "postgres-latest", "race-all", "fuzz", "crash"} {
+		assert.Regexp(t, `(?m)^step `+step+`( |$)`, read(t, "tools/long.sh"))
 	}
 }
 
