@@ -15,10 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -44,7 +43,7 @@ func TestHost_FunctionsThatEnd(t *testing.T) {
 								id = "new"
 							}
 							ctx, cancel := minute()
-							e := keptMemory{memory.New()}
+							e := keptMemory()
 							db, s := openNests(t, e, savepoint.Hybrid, 1)
 							alive(t, ctx, s, "a", "other")
 							require.NoError(t, db.Close())
@@ -118,7 +117,7 @@ func TestHost_LogHandler(t *testing.T) {
 				h := endingHandler{slog.NewTextHandler(io.Discard, nil), func() { end(db, block) }}
 				db, s := tally.OpenFaulty(t, f, savepoint.Options{Logger: slog.New(h)}, tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy))
 				tally.Add(t, s, "g", 3)
-				f.Set(func() { f.Fail = func(int) (bool, error) { return false, faulty.ErrDisk } })
+				f.Inject(faulty.FailCommits(faulty.ErrDisk))
 				start := time.Now()
 				_, err := s.Append(ctx, "g", tally.Added{N: 4})
 				require.ErrorIs(t, err, savepoint.ErrInDoubt)

@@ -16,9 +16,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/source"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 )
@@ -70,7 +69,7 @@ func TestErrors_Prefix(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			for i, methods := 0, 1; i < methods; i++ {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-				db, s := openNests(t, keptMemory{memory.New()}, savepoint.Hybrid, 1)
+				db, s := openNests(t, keptMemory(), savepoint.Hybrid, 1)
 				require.True(t, alive(t, ctx, s, "a"))
 				all := methodsOf(t, db, s)
 				methods = len(all)

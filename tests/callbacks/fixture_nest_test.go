@@ -13,7 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -187,23 +187,21 @@ func callVerb(t *testing.T, method reflect.Value, ctx context.Context, id string
 	return err
 }
 
-// keptMemory is an in-memory engine that survives the Close of its database.
-type keptMemory struct{ *memory.Engine }
-
-func (keptMemory) Close() error { return nil }
+// keptMemory returns an in-memory engine that survives the Close of its database.
+func keptMemory() *faulty.Memory {
+	return faulty.NewMemory(faulty.KeepOpen(), faulty.Fault{Commit: func(c faulty.Commit) error {
+		if nestCommit != nil {
+			return nestCommit
+		}
+		return c.Run()
+	}})
+}
 
 // nestCommit, if not nil, is returned by every Commit of a keptMemory.
 var nestCommit error
 
-func (k keptMemory) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	if nestCommit != nil {
-		return nestCommit
-	}
-	return k.Engine.Commit(ctx, steps, out)
-}
-
 // openNests opens a database on e and registers a version of the nest kind.
-func openNests(t *testing.T, e keptMemory, st savepoint.Strategy, version uint16) (*savepoint.DB, *savepoint.Store[nest]) {
+func openNests(t *testing.T, e engine.Engine, st savepoint.Strategy, version uint16) (*savepoint.DB, *savepoint.Store[nest]) {
 	db, err := savepoint.Open("nests", &savepoint.Options{Engine: e})
 	require.NoError(t, err)
 	s, err := savepoint.Register(db, nestKind("nest", st, version))

@@ -11,10 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -88,7 +87,7 @@ func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 						if long.Quick() && i > 0 && i%2 == j { // the first iteration determines the number of methods
 							continue
 						}
-						e := keptMemory{memory.New()}
+						e := keptMemory()
 						db, s := openNests(t, e, savepoint.Hybrid, 1)
 						alive(t, ctx, s, "a", "other")
 						require.NoError(t, db.Close())
@@ -125,7 +124,7 @@ func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 // TestNested_Text checks that the error names the nested call, the application function that made
 // it, and the outer call that runs that function.
 func TestNested_Text(t *testing.T) {
-	_, s := openNests(t, keptMemory{memory.New()}, savepoint.Hybrid, 1)
+	_, s := openNests(t, keptMemory(), savepoint.Hybrid, 1)
 	ctx := t.Context()
 	nestHook.set("Validate", func() {
 		_, err := s.Load(ctx, "a")
@@ -148,7 +147,7 @@ func TestNested_LegalWaits(t *testing.T) {
 		var dbs []*savepoint.DB
 		var stores []*savepoint.Store[nest]
 		for range 40 {
-			db, s := openNests(t, keptMemory{memory.New()}, savepoint.Hybrid, 1)
+			db, s := openNests(t, keptMemory(), savepoint.Hybrid, 1)
 			require.True(t, alive(t, ctx, s, "a", "b"))
 			dbs, stores = append(dbs, db), append(stores, s)
 		}
@@ -188,7 +187,7 @@ func TestNested_LegalWaits(t *testing.T) {
 // deadlock.
 func TestNested_CrossedCallbacks(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-		db, s := openNests(t, keptMemory{memory.New()}, savepoint.Hybrid, 1)
+		db, s := openNests(t, keptMemory(), savepoint.Hybrid, 1)
 		require.True(t, alive(t, ctx, s, "a", "b"))
 		errs := make(chan error, 2)
 		for id, other := range map[string]string{"a": "b", "b": "a"} {

@@ -1,7 +1,6 @@
 package corruption_test
 
 import (
-	"context"
 	"errors"
 	"path/filepath"
 	"sync/atomic"
@@ -14,7 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
@@ -66,51 +65,44 @@ func TestDamage_Quarantine_Cleared(t *testing.T) {
 	}
 }
 
-// sick is an engine whose machines cannot be read while ill is set.
-type sick struct {
-	engine.Engine
-	ill   atomic.Bool
-	loads atomic.Int64 // how many loads asked for records or snapshots
-}
-
-func (e *sick) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	if want.Events || want.Snapshot != engine.NoSnapshot {
-		e.loads.Add(1)
-		if e.ill.Load() {
-			return engine.Head{Number: 1}, &engine.Damage{Machine: machine, Part: "head", Why: errors.New("it is ill")}
-		}
-	}
-	return e.Engine.Load(ctx, machine, want, fn)
-}
-
 // TestDamage_Quarantine_TriedAgainEveryTenSeconds reads a quarantined machine once a second. The
 // load is retried after ten seconds, and the quarantine ends when it succeeds.
 func TestDamage_Quarantine_TriedAgainEveryTenSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := &sick{Engine: memory.New()}
+		var ill atomic.Bool    // machines cannot be read
+		var asked atomic.Int64 // how many loads asked for records or snapshots
+		e := faulty.New(faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
+			if c.Want.Events || c.Want.Snapshot != engine.NoSnapshot {
+				asked.Add(1)
+				if ill.Load() {
+					return engine.Head{Number: 1}, &engine.Damage{Machine: c.Machine, Part: "head", Why: errors.New("it is ill")}
+				}
+			}
+			return c.Run()
+		}})
 		db, err := savepoint.Open("a name", &savepoint.Options{Engine: e, Cache: savepoint.CacheOptions{Off: true}})
 		require.NoError(t, err)
 		defer func() { assert.NoError(t, db.Close()) }()
 		s, err := savepoint.Register(db, ledger.Kind(-1))
 		require.NoError(t, err)
 		ledger.Write(t, s, "a", 1, 3)
-		e.ill.Store(true)
+		ill.Store(true)
 		_, err = s.Load(t.Context(), "a")
 		require.ErrorIs(t, err, savepoint.ErrQuarantined)
-		since, loads := db.Quarantined()[0].Since, e.loads.Load()
+		since, loads := db.Quarantined()[0].Since, asked.Load()
 		for range 9 {
 			time.Sleep(time.Second) // on the bubble's fake clock
 			_, err = s.Load(t.Context(), "a")
 			require.ErrorIs(t, err, savepoint.ErrQuarantined)
 			dbtest.AssertError(t, err, nil, "it is ill")
 		}
-		assert.Equal(t, loads, e.loads.Load(), "the engine is not asked within ten seconds")
+		assert.Equal(t, loads, asked.Load(), "the engine is not asked within ten seconds")
 		time.Sleep(time.Second)
 		_, err = s.Load(t.Context(), "a")
 		require.ErrorIs(t, err, savepoint.ErrQuarantined)
-		assert.Greater(t, e.loads.Load(), loads, "the engine is asked again after ten seconds")
+		assert.Greater(t, asked.Load(), loads, "the engine is asked again after ten seconds")
 		assert.Equal(t, since, db.Quarantined()[0].Since)
-		e.ill.Store(false)
+		ill.Store(false)
 		_, err = s.Load(t.Context(), "a")
 		require.ErrorIs(t, err, savepoint.ErrQuarantined)
 		time.Sleep(10 * time.Second)

@@ -16,12 +16,12 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/format"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -411,8 +411,7 @@ func TestDamage_EveryValue(t *testing.T) {
 			}
 			for bad := range uint64(16) {
 				dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-					f := faulty.New()
-					f.Stays = true
+					f := faulty.New(faulty.KeepOpen())
 					db, s := tally.OpenFaulty(t, f, savepoint.Options{}, k)
 					var want []int64
 					for n := range int64(14) {
@@ -425,13 +424,13 @@ func TestDamage_EveryValue(t *testing.T) {
 						want = append(want, n*(n-1)/2)
 					}
 					require.NoError(t, db.Close())
-					f.Damage = func(m string, it *engine.Item) bool {
+					f.Inject(faulty.ChangeItems(func(m string, it *engine.Item) bool {
 						if it.Part == part && it.Seq == bad && m == "\x05tallyg" {
 							it.Bytes, it.Err = nil, &engine.Damage{Machine: m, Part: "event", Seq: bad, Why: faulty.ErrDisk}
 							return lost
 						}
 						return false
-					}
+					}))
 					db, s = tally.OpenFaulty(t, f, savepoint.Options{}, k)
 					defer db.Close()
 					st, err := s.Load(ctx, "other")

@@ -12,10 +12,10 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -65,8 +65,7 @@ func TestRecover_ProgramAtFault(t *testing.T) {
 	for i := range 30 {
 		st, n := []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned}[i%3], 2+rng.IntN(40)
 		bad := 1 + rng.IntN(n)
-		f := faulty.New()
-		f.Stays = true
+		f := faulty.New(faulty.KeepOpen())
 		brittleFault.n.Store(0)
 		k := brittleKind(st, n+1) // the only snapshot is the base
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, k)
@@ -136,14 +135,12 @@ func TestRecover_GivenUpComesBack(t *testing.T) {
 	tally.Add(t, s, "g", 10)
 	whole, err := s.Load(ctx, "g")
 	require.NoError(t, err)
-	f.Set(func() {
-		f.Damage = func(_ string, it *engine.Item) bool {
-			if it.Part == engine.PartEvent && it.Seq == 4 {
-				it.Bytes, it.Err = nil, &engine.Damage{Part: "event", Seq: 4, Why: faulty.ErrDisk}
-			}
-			return false
+	heal := f.Inject(faulty.ChangeItems(func(_ string, it *engine.Item) bool {
+		if it.Part == engine.PartEvent && it.Seq == 4 {
+			it.Bytes, it.Err = nil, &engine.Damage{Part: "event", Seq: 4, Why: faulty.ErrDisk}
 		}
-	})
+		return false
+	}))
 	rep, err := s.Recover(ctx, "g", savepoint.RecoverOptions{To: savepoint.AtSeq(7), Partial: true})
 	require.NoError(t, err, "the latest state is corrupt too")
 	assert.Equal(t, []any{uint64(3), uint64(4), uint64(10), 6}, []any{rep.Seq, rep.LostFrom, rep.LostTo, rep.TakenBack})
@@ -168,7 +165,7 @@ func TestRecover_GivenUpComesBack(t *testing.T) {
 	_, err = s.Recover(ctx, "g", savepoint.RecoverOptions{To: savepoint.AtSeq(8)})
 	require.ErrorIs(t, err, savepoint.ErrNoPoint)
 
-	f.Set(func() { f.Damage = nil })
+	heal()
 	for to, left := range map[uint64][]savepoint.GapError{8: {{From: 9, To: 10}}, 10: nil} {
 		_, err = s.At(ctx, "g", savepoint.AtSeq(10))
 		if err == nil {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -24,8 +24,7 @@ import (
 // snapshot of the machine reads as corrupt.
 func harmedBase(t *testing.T, rng *rand.Rand, k savepoint.Kind[tally.State], n int) (*faulty.Engine, []tally.State) {
 	t.Helper()
-	f := faulty.New()
-	f.Stays = true
+	f := faulty.New(faulty.KeepOpen())
 	db, s := tally.OpenFaulty(t, f, savepoint.Options{}, k)
 	ctx := t.Context()
 	for range n {
@@ -44,14 +43,14 @@ func harmedBase(t *testing.T, rng *rand.Rand, k savepoint.Kind[tally.State], n i
 	}
 	require.NoError(t, db.Close())
 	var harmed []byte
-	f.Damage = func(_ string, it *engine.Item) bool {
+	f.Inject(faulty.ChangeItems(func(_ string, it *engine.Item) bool {
 		if it.Part != engine.PartSnapshot || it.Seq != 0 || harmed != nil && !bytes.Equal(harmed, it.Bytes) {
 			return false
 		}
 		harmed = bytes.Clone(it.Bytes)
 		it.Bytes, it.Err = nil, &engine.Damage{Part: "snapshot", Why: errors.New("a flipped bit")}
 		return false
-	}
+	}))
 	return f, states
 }
 
@@ -122,22 +121,20 @@ func TestFromNew_NotProven(t *testing.T) {
 			}
 		},
 		"a record is lost": func(_ *savepoint.Kind[tally.State], f *faulty.Engine) {
-			base := f.Damage
-			f.Damage = func(m string, it *engine.Item) bool {
-				return it.Part == engine.PartEvent && it.Seq == 5 || base(m, it)
-			}
+			f.Inject(faulty.ChangeItems(func(_ string, it *engine.Item) bool {
+				return it.Part == engine.PartEvent && it.Seq == 5
+			}))
 		},
 		"a record is another one": func(_ *savepoint.Kind[tally.State], f *faulty.Engine) {
-			base := f.Damage
-			f.Damage = func(m string, it *engine.Item) bool {
+			f.Inject(faulty.ChangeItems(func(m string, it *engine.Item) bool {
 				if it.Part == engine.PartEvent && it.Seq == 5 { // an intact record in the wrong place
-					_, _ = f.Engine.Load(context.Background(), m, engine.LoadRange{Events: true, After: 3, To: 4}, func(other engine.Item) error {
+					_, _ = f.Inner.Load(context.Background(), m, engine.LoadRange{Events: true, After: 3, To: 4}, func(other engine.Item) error {
 						it.Bytes = bytes.Clone(other.Bytes)
 						return nil
 					})
 				}
-				return base(m, it)
-			}
+				return false
+			}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -239,26 +239,20 @@ func TestLargeState_MaxState(t *testing.T) {
 	}
 }
 
-// pruningEngine interrupts every other read of all snapshots, as a concurrent pruning does.
-type pruningEngine struct {
-	*memory.Engine
-	reads atomic.Int64
-}
-
-func (e *pruningEngine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	head, err := e.Engine.Load(ctx, machine, want, fn)
-	if err == nil && head.Number > 0 && !want.Events && want.SnapshotTo == engine.All && e.reads.Add(1)%2 == 1 {
-		return engine.Head{}, engine.ErrChanged
-	}
-	return head, err
-}
-
 func TestLargeState_PrunedWhileRead(t *testing.T) {
-	e := &pruningEngine{Engine: memory.New()}
+	// Interrupt every other read of all snapshots, as a concurrent pruning does.
+	var reads atomic.Int64
+	e := faulty.NewMemory(faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
+		head, err := c.Run()
+		if err == nil && head.Number > 0 && !c.Want.Events && c.Want.SnapshotTo == engine.All && reads.Add(1)%2 == 1 {
+			return engine.Head{}, engine.ErrChanged
+		}
+		return head, err
+	}})
 	s := openQuarry(t, "pruning", &savepoint.Options{Engine: e}, quarryKind(10))
 	dig(t, s, 99, quarried{})
 	bridge.Of(s.DB()).EvictAll()
 	dig(t, s, 1, quarried{}) // It reads the snapshots to prune them.
 	assert.Equal(t, []uint64{0, 100}, quarrySnapshots(t, s))
-	assert.EqualValues(t, 4, e.reads.Load())
+	assert.EqualValues(t, 4, reads.Load())
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -215,19 +216,15 @@ func TestNondeterministicApply_FoundLate(t *testing.T) {
 	g.checkLatest("after a restart")
 }
 
-// smallSteps is an engine that limits the size of a transaction, as etcd does.
-type smallSteps struct{ engine.Engine }
-
-func (e smallSteps) Limits() engine.Limits {
-	limits := e.Engine.Limits()
-	limits.MaxStep, limits.MaxItems = 8<<10, 64
-	return limits
+// smallSteps returns an engine that limits the size of a transaction, as etcd does.
+func smallSteps() engine.Engine {
+	return faulty.Wrap(memory.NewLimited(engine.Limits{AtomicAcross: true, MaxStep: 8 << 10, MaxItems: 64}))
 }
 
 func TestNondeterministicApply_LongWriteIsNotRejected(t *testing.T) {
 	g := newRaffleGame(t)
 	g.open("small", raffleKind(savepoint.EventSourced), savepoint.Options{
-		Engine: smallSteps{memory.New()}, Cache: savepoint.CacheOptions{Off: true}})
+		Engine: smallSteps(), Cache: savepoint.CacheOptions{Off: true}})
 	var events []savepoint.Event[raffle]
 	for range 45 {
 		events = append(events, raffled{})

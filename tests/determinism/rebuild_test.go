@@ -12,33 +12,25 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
 )
-
-// changing wraps an engine so that some loads of records end with ErrChanged after delivering their
-// items.
-type changing struct {
-	engine.Engine
-	loads atomic.Int64 // how many more loads end that way
-}
-
-func (c *changing) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	head, err := c.Engine.Load(ctx, machine, want, fn)
-	if want.Events && err == nil && c.loads.Add(-1) >= 0 {
-		return engine.Head{}, fmt.Errorf("between two transactions: %w", engine.ErrChanged)
-	}
-	return head, err
-}
 
 // TestRebuild_StartsAgainWhenTheMachineChanged ends loads with ErrChanged, as an engine may if the
 // machine is compacted or purged concurrently. Every reader retries, and returns the error after a
 // few attempts. That is not corruption, so the machine is not quarantined.
 func TestRebuild_StartsAgainWhenTheMachineChanged(t *testing.T) {
 	ctx := t.Context()
-	e := &changing{Engine: memory.New()}
+	var changes atomic.Int64 // how many more loads of records fail after delivering their items
+	e := faulty.New(faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
+		head, err := c.Run()
+		if c.Want.Events && err == nil && changes.Add(-1) >= 0 {
+			return engine.Head{}, fmt.Errorf("between two transactions: %w", engine.ErrChanged)
+		}
+		return head, err
+	}})
 	db := dbtest.Open(t, "changing", &savepoint.Options{Engine: e, Cache: savepoint.CacheOptions{Off: true}})
 	s, err := savepoint.Register(db, ledger.Kind(4))
 	require.NoError(t, err)
@@ -57,40 +49,32 @@ func TestRebuild_StartsAgainWhenTheMachineChanged(t *testing.T) {
 		"Verify":     func() error { _, err := s.Verify(ctx, "a"); return err },
 	}
 	for name, read := range readers {
-		e.loads.Store(2)
+		changes.Store(2)
 		require.NoError(t, read(), name)
-		e.loads.Store(1000)
+		changes.Store(1000)
 		require.ErrorIs(t, read(), engine.ErrChanged, name)
-		e.loads.Store(0)
+		changes.Store(0)
 		assert.Empty(t, db.Quarantined(), name)
 		ledger.AssertState(t, s, "a", 10)
 	}
-}
-
-// cutShort wraps an engine so that record 2 of each machine is corrupt, and a load of records in
-// reverse order calls cancel.
-type cutShort struct {
-	engine.Engine
-	cancel context.CancelFunc
-}
-
-func (c *cutShort) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	if want.Events && want.Newest {
-		c.cancel()
-	}
-	return c.Engine.Load(ctx, machine, want, func(it engine.Item) error {
-		if it.Part == engine.PartEvent && it.Seq == 2 {
-			it.Bytes, it.Err = nil, &engine.Damage{Machine: machine, Part: "event", Seq: 2, Why: errors.New("test")}
-		}
-		return fn(it)
-	})
 }
 
 // TestRebuild_CutShortIsNoDamage cancels the caller's context while a rebuild is searching for a
 // full state past a corrupt record. The context's error is returned, the machine is not
 // quarantined, and a partial recovery discards nothing.
 func TestRebuild_CutShortIsNoDamage(t *testing.T) {
-	e := &cutShort{Engine: memory.New(), cancel: func() {}}
+	cutShort := func() {} // called by a load of records in reverse order
+	e := faulty.New(faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
+		if c.Want.Events && c.Want.Newest {
+			cutShort()
+		}
+		return c.Run()
+	}}, faulty.ChangeItems(func(machine string, it *engine.Item) bool {
+		if it.Part == engine.PartEvent && it.Seq == 2 {
+			it.Bytes, it.Err = nil, &engine.Damage{Machine: machine, Part: "event", Seq: 2, Why: errors.New("test")}
+		}
+		return false
+	}))
 	db := dbtest.Open(t, "cut short", &savepoint.Options{Engine: e, Cache: savepoint.CacheOptions{Off: true}})
 	s, err := savepoint.Register(db, ledger.Kind(-1))
 	require.NoError(t, err)
@@ -111,7 +95,7 @@ func TestRebuild_CutShortIsNoDamage(t *testing.T) {
 		},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
-		e.cancel = cancel
+		cutShort = cancel
 		require.ErrorIs(t, use(ctx), context.Canceled, name)
 		assert.Empty(t, db.Quarantined(), name)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 )
 
@@ -199,22 +199,10 @@ func TestFeed_PurgedAndCompacted(t *testing.T) {
 	require.Len(t, got, 2)
 }
 
-// orderly is a faulty engine that has a feed.
+// orderly is an engine whose only optional interface is the feed.
 type orderly struct {
-	*faulty.Engine
+	engine.Engine
 	engine.Feeder
-}
-
-// Feed calls loaded as a Load of machine "" would.
-func (o orderly) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
-	upTo, err := o.Feeder.Feed(ctx, after, limit, fn)
-	o.Mu.Lock()
-	loaded := o.Loaded
-	o.Mu.Unlock()
-	if loaded != nil {
-		loaded("", engine.LoadRange{})
-	}
-	return upTo, err
 }
 
 // TestFeed_BetweenReadAndWait writes after a read has found nothing but before the feed starts to
@@ -231,23 +219,22 @@ func TestFeed_BetweenReadAndWait(t *testing.T) {
 	}
 	for reads, follow := range follow {
 		for _, stops := range []bool{false, true} {
-			eng := memory.New()
-			f := faulty.New()
-			f.Engine = eng
-			db := dbtest.Open(t, "kept", &savepoint.Options{Engine: orderly{f, eng}})
+			f := faulty.NewMemory()
+			db := dbtest.Open(t, "kept", &savepoint.Options{Engine: orderly{f, f}})
 			s := table.Register(t, db)
 			_, err := s.Append(t.Context(), "a", table.Deal())
 			require.NoError(t, err)
 			broken := fmt.Errorf("%w: the disk is gone", engine.ErrInDoubt)
+			var heal func()
 			meanwhile := func(machine string, _ engine.LoadRange) {
 				if machine != reads {
 					return
 				}
-				f.Set(func() { f.Loaded = nil })
+				heal()
 				_, err := s.Append(t.Context(), "a", &table.Noted{})
 				require.NoError(t, err)
 				if stops {
-					f.Set(func() { f.Fail = func(int) (bool, error) { return false, broken } })
+					f.Inject(faulty.FailCommits(broken))
 					_, err = s.Append(t.Context(), "b", table.Deal())
 					require.ErrorIs(t, err, broken)
 				}
@@ -261,7 +248,10 @@ func TestFeed_BetweenReadAndWait(t *testing.T) {
 					return true
 				}
 				if seqs = append(seqs, seq); seq == 1 {
-					f.Set(func() { f.Loaded = meanwhile })
+					heal = f.Inject(faulty.AfterLoad(meanwhile), faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {
+						defer meanwhile("", engine.LoadRange{})
+						return c.Run()
+					}})
 				}
 				return stops || seq == 1
 			})
@@ -278,10 +268,8 @@ func TestFeed_BetweenReadAndWait(t *testing.T) {
 // TestFeed_AfterFailStop stops writing while feeds wait. They must deliver the durable records and
 // then return the cause.
 func TestFeed_AfterFailStop(t *testing.T) {
-	eng := memory.New()
-	f := faulty.New()
-	f.Engine = eng
-	db, err := savepoint.Open("kept", &savepoint.Options{Engine: orderly{f, eng}})
+	f := faulty.NewMemory()
+	db, err := savepoint.Open("kept", &savepoint.Options{Engine: orderly{f, f}})
 	require.NoError(t, err)
 	defer db.Close()
 	s := table.Register(t, db)
@@ -310,7 +298,7 @@ func TestFeed_AfterFailStop(t *testing.T) {
 	<-waits
 	<-waits
 	broken := fmt.Errorf("%w: the disk is gone", engine.ErrInDoubt)
-	f.Set(func() { f.Fail = func(int) (bool, error) { return false, broken } })
+	f.Inject(faulty.FailCommits(broken))
 	_, err = s.Append(t.Context(), "b", table.Deal())
 	require.Error(t, err)
 	for range 2 {

@@ -10,10 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
@@ -115,8 +115,7 @@ func TestStore_RecoverAndPurge_UnsavedWritesAndAQueueOfOne(t *testing.T) {
 // first results, with and without the recovery's snapshot.
 func TestStore_Recover_KeepsTheKeys(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-		f := faulty.New()
-		f.Stays = true
+		f := faulty.New(faulty.KeepOpen())
 		k := tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy)
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, k)
 		for i := range 5 {

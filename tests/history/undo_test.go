@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
 	"github.com/liap-tui/savepoint/tests/internal/lobby"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
@@ -213,7 +213,7 @@ func TestBeforeLast_QueuedWrite(t *testing.T) {
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, tally.Plain())
 		defer db.Close()
 		tally.Add(t, s, "g", 1)
-		f.Set(func() { f.Delay = func() { time.Sleep(time.Second) } })
+		f.Inject(faulty.SlowCommits(time.Second))
 		s.Go(ctx, "g", tally.Added{N: 2})
 		require.NoError(t, dbtest.Revert(t, s, "g", dbtest.Undo))
 		st, err := s.Load(ctx, "g")

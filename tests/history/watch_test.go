@@ -10,8 +10,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 )
 
@@ -128,7 +128,7 @@ func TestWatch_BeyondTheEnd(t *testing.T) {
 	}
 	write()
 	loaded, seen := make(chan struct{}, 100), make(chan uint64, 100)
-	f.Set(func() { f.Loaded = func(string, engine.LoadRange) { loaded <- struct{}{} } })
+	f.Inject(faulty.AfterLoad(func(string, engine.LoadRange) { loaded <- struct{}{} }))
 	go func() {
 		for rec := range s.Watch(ctx, "a", 4) {
 			seen <- rec.Seq

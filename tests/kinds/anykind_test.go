@@ -2,7 +2,6 @@ package kinds_test
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -21,7 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
@@ -271,27 +270,21 @@ func TestStates_NoFields(t *testing.T) {
 	}
 }
 
-// loadedBytes is an engine that records the largest number of bytes returned by one Load.
-type loadedBytes struct {
-	engine.Engine
-	most int
-}
-
-func (e *loadedBytes) Load(ctx context.Context, key string, r engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	n := 0
-	head, err := e.Engine.Load(ctx, key, r, func(it engine.Item) error {
-		n += len(it.Bytes)
-		return fn(it)
-	})
-	e.most = max(e.most, n)
-	return head, err
-}
-
 // TestEvents_Pages reads a log of small and large records in both directions. Each record must
 // appear once, and only a small part of the log may be loaded at a time.
 func TestEvents_Pages(t *testing.T) {
 	t.Parallel()
-	e := &loadedBytes{Engine: memory.New()}
+	largest := 0 // the most bytes that one Load has returned
+	e := faulty.New(faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
+		n, yield := 0, c.Yield
+		c.Yield = func(it engine.Item) error {
+			n += len(it.Bytes)
+			return yield(it)
+		}
+		head, err := c.Run()
+		largest = max(largest, n)
+		return head, err
+	}})
 	db := dbtest.Open(t, "pages", &savepoint.Options{Engine: e})
 	s, err := savepoint.Register(db, document.Kind("room"))
 	require.NoError(t, err)
@@ -306,7 +299,7 @@ func TestEvents_Pages(t *testing.T) {
 	require.NoError(t, db.Flush(t.Context()))
 	for _, newest := range []bool{false, true} {
 		for _, limit := range []int{0, 5, 1200} {
-			e.most = 0
+			largest = 0
 			seq, step := uint64(0), uint64(1)
 			if newest {
 				seq, step = records+1, ^uint64(0)
@@ -319,7 +312,7 @@ func TestEvents_Pages(t *testing.T) {
 				n++
 			}
 			require.Equal(t, cmp.Or(limit, records), n)
-			assert.Less(t, e.most, most)
+			assert.Less(t, largest, most)
 		}
 	}
 }

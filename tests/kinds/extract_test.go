@@ -20,8 +20,8 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/rehearsal"
 	"github.com/liap-tui/savepoint/keystore"
 )
@@ -57,50 +57,34 @@ func requireRehearsed(t *testing.T, machines, skipped int, path string, o savepo
 	require.Len(t, rep.Skipped, skipped)
 }
 
-// tappedEngine counts the machines that are read and written, and corrupts one of them. It survives
-// Close.
-type tappedEngine struct {
-	*memory.Engine
-	read    atomic.Int64
-	written atomic.Int64
-	corrupt string // the ID whose second record is corrupt
-}
+// traffic counts the machines that an engine reads and writes.
+type traffic struct{ read, written atomic.Int64 }
 
-func (e *tappedEngine) Close() error { return nil }
-
-func (e *tappedEngine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	e.written.Add(int64(len(steps)))
-	return e.Engine.Commit(ctx, steps, out)
-}
-
-func (e *tappedEngine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	e.read.Add(1)
-	return e.Engine.Load(ctx, machine, want, func(it engine.Item) error {
-		if e.corrupt != "" && strings.HasSuffix(machine, e.corrupt) && it.Part == engine.PartEvent && it.Seq == 2 {
-			it.Bytes, it.Pos, it.Err = nil, 0, &engine.Damage{Machine: machine, Part: "event", Seq: 2, Why: errors.New("bad checksum")}
-		}
-		return fn(it)
-	})
-}
-
-func (e *tappedEngine) Scan(ctx context.Context, prefix, after string, limit int, fn func(string, engine.Head) error) error {
-	return e.Engine.Scan(ctx, prefix, after, limit, func(machine string, h engine.Head) error {
-		e.read.Add(1)
-		return fn(machine, h)
-	})
+// tappedEngine returns an engine that survives Close, and its traffic.
+func tappedEngine() (*faulty.Memory, *traffic) {
+	n := new(traffic)
+	return faulty.NewMemory(
+		faulty.KeepOpen(),
+		faulty.AfterLoad(func(string, engine.LoadRange) { n.read.Add(1) }),
+		faulty.BeforeScanned(func() error { n.read.Add(1); return nil }),
+		faulty.Fault{Commit: func(c faulty.Commit) error {
+			n.written.Add(int64(len(c.Steps)))
+			return c.Run()
+		}},
+	), n
 }
 
 func TestExtract_FollowsTheGamesInPlay(t *testing.T) {
 	cost := func(finished int) (reads, size int64) {
-		e := &tappedEngine{Engine: memory.New()}
+		e, traffic := tappedEngine()
 		db, s := openRallies(t, savepoint.Memory, savepoint.Options{Engine: e, NoVerify: true})
 		bridge.Of(db).SetLargeKind(50)
 		playRallies(t, db, s, "finished", finished, rallyHit{N: 100})
 		playRallies(t, db, s, "g", 20, rallyHit{N: 1})
 		extractRallies(t, db) // This finds the games in play, as a lobby or the timers would.
-		e.read.Store(0)
+		traffic.read.Store(0)
 		path := extractRallies(t, db)
-		reads = e.read.Load()
+		reads = traffic.read.Load()
 		requireRehearsed(t, 20, 0, path, savepoint.Options{})
 		info, err := os.Stat(path)
 		require.NoError(t, err)
@@ -185,7 +169,12 @@ func TestExtract_Keys(t *testing.T) {
 }
 
 func TestExtract_CorruptGame(t *testing.T) {
-	e := &tappedEngine{Engine: memory.New(), corrupt: "g1"}
+	e := faulty.NewMemory(faulty.KeepOpen(), faulty.ChangeItems(func(machine string, it *engine.Item) bool {
+		if strings.HasSuffix(machine, "g1") && it.Part == engine.PartEvent && it.Seq == 2 {
+			it.Bytes, it.Pos, it.Err = nil, 0, &engine.Damage{Machine: machine, Part: "event", Seq: 2, Why: errors.New("bad checksum")}
+		}
+		return false
+	}))
 	db, s := openRallies(t, savepoint.Memory, savepoint.Options{Engine: e, NoVerify: true})
 	playRallies(t, db, s, "g", 3, rallyHit{N: 1}, rallyHit{N: 2}, rallyHit{N: 3})
 	requireRehearsed(t, 2, 1, extractRallies(t, db), savepoint.Options{})

@@ -10,11 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 )
 
@@ -196,7 +195,7 @@ func TestRegister_OlderProgram(t *testing.T) {
 // dropped, and that the file has no record of. The field is ignored, which is logged once. Dropping
 // a field that the latest release had is rejected as usual.
 func TestRegister_FieldsOfFormat1(t *testing.T) {
-	eng := &faulty.Lasting{Engine: memory.New()}
+	eng := faulty.New(faulty.KeepOpen())
 	at := dbtest.Place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = eng; return "old", &o })
 	marshal := func(v any) []byte {
 		b, err := codec.Marshal(v)

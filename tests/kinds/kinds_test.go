@@ -15,9 +15,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/hoard"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 )
@@ -55,7 +54,7 @@ func TestDB_Kinds(t *testing.T) {
 // TestDB_Kinds_NotRegistered registers a kind under a mistyped name. A minute after Open, the log
 // and Stats report the kind that is in the file. Stats reports it only until it is registered.
 func TestDB_Kinds_NotRegistered(t *testing.T) {
-	eng := &faulty.Lasting{Engine: memory.New()}
+	eng := faulty.New(faulty.KeepOpen())
 	at := dbtest.Place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = eng; return "kept", &o })
 	dbtest.Use(t, at, table.Kind(), func(s *savepoint.Store[table.State]) { table.Note(t, s, "g", 1) })
 	dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
@@ -266,7 +265,7 @@ func TestKind_FormerNames_Refused(t *testing.T) {
 func TestRegister_EmptyKindFirst(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
 		var log bytes.Buffer
-		o := savepoint.Options{Engine: &faulty.Lasting{Engine: memory.New()}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+		o := savepoint.Options{Engine: faulty.New(faulty.KeepOpen()), Logger: slog.New(slog.NewTextHandler(&log, nil))}
 		dbtest.WithKind(t, "kept", o, hoard.Kind(), func(s hoard.With) { hoard.WriteSecret(t, s, 1) })
 		dbtest.WithKind(t, "kept", o, table.Kind(), func(s *savepoint.Store[table.State]) {
 			time.Sleep(time.Second)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,9 +16,8 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 )
 
@@ -179,24 +179,25 @@ func eachPromise(t *testing.T, place dbtest.Place, strategy savepoint.Strategy) 
 // TestMigration_InItsOwnStep checks that each machine's migration reaches the engine as a separate
 // step before the write, even for an Update of several machines.
 func TestMigration_InItsOwnStep(t *testing.T) {
-	e := &faulty.Lasting{Engine: memory.New()}
+	var steps []engine.Step
+	e := faulty.New(faulty.KeepOpen(), recordSteps(&steps))
 	place := dbtest.Place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o })
 	dbtest.Use(t, place, duelKindV1(0), func(s *savepoint.Store[duelV1]) { playV1(t, s, "d", 3); playV1(t, s, "e", 3) })
 	dbtest.Use(t, place, duelKind(0), func(s *savepoint.Store[duel]) {
 		ctx := t.Context()
-		e.Steps = nil
+		steps = nil
 		_, err := s.Update(ctx, "d", func(m *savepoint.Machine[duel]) error {
 			assert.True(t, m.Head().Upcast)
 			assert.Equal(t, "playing", m.Head().Phase)
 			return m.Append(laid{1, "8", "S"}, laid{0, "9", "H"})
 		})
 		require.NoError(t, err)
-		require.Len(t, e.Steps, 2)
-		first, rest := e.Steps[0].Writes[0], e.Steps[1].Writes[0]
+		require.Len(t, steps, 2)
+		first, rest := steps[0].Writes[0], steps[1].Writes[0]
 		assert.Equal(t, []int{4, 5, 1, 2}, []int{int(first.Expect), int(first.Seq), len(first.Events), len(first.Snapshots)})
 		assert.Equal(t, []int{5, 7, 2, 0}, []int{int(rest.Expect), int(rest.Seq), len(rest.Events), len(rest.Snapshots)})
 
-		e.Steps = nil
+		steps = nil
 		require.NoError(t, s.DB().Update(ctx, func(tx *savepoint.Tx) error {
 			for _, id := range []string{"d", "e", "f"} {
 				m, err := s.In(tx, id)
@@ -210,9 +211,9 @@ func TestMigration_InItsOwnStep(t *testing.T) {
 			}
 			return nil
 		}))
-		require.Len(t, e.Steps, 2)
-		assert.Len(t, e.Steps[0].Writes, 1)
-		assert.Len(t, e.Steps[1].Writes, 3)
+		require.Len(t, steps, 2)
+		assert.Len(t, steps[0].Writes, 1)
+		assert.Len(t, steps[1].Writes, 3)
 		st, err := s.Load(ctx, "e")
 		require.NoError(t, err)
 		assert.EqualValues(t, 6, st.Seq)
@@ -298,12 +299,12 @@ func TestMigration_SnapshotFromBeforeIsKept(t *testing.T) {
 // TestMigration_FailedWrite fails the step that stores a migration. The machine stays at the old
 // version, and the following writes store the migration once.
 func TestMigration_FailedWrite(t *testing.T) {
-	e := &faulty.Lasting{Engine: memory.New()}
+	e := faulty.New(faulty.KeepOpen())
 	place := dbtest.Place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o })
 	ctx := t.Context()
 	dbtest.Use(t, place, duelKindV1(0), func(s *savepoint.Store[duelV1]) { playV1(t, s, "d", 3) })
 	dbtest.Use(t, place, duelKind(0), func(s *savepoint.Store[duel]) {
-		e.Fail = fmt.Errorf("%w: no space", engine.ErrNothingStored)
+		e.Inject(faulty.NextCommit(func(faulty.Commit) error { return fmt.Errorf("%w: no space", engine.ErrNothingStored) }))
 		_, err := s.Append(ctx, "d", laid{1, "8", "S"})
 		require.ErrorContains(t, err, "no space")
 		st, err := s.Load(ctx, "d")
@@ -351,19 +352,25 @@ func TestMigration_RecoverBeforeAnyWrite(t *testing.T) {
 // TestMigration_ReadingAndClosingStoreNothing registers a newer version of a kind, reads and
 // closes. Nothing is written, and no records are scanned for renamed or dropped events.
 func TestMigration_ReadingAndClosingStoreNothing(t *testing.T) {
-	e := &faulty.Lasting{Engine: memory.New()}
+	var steps []engine.Step
+	var logReads atomic.Int64
+	e := faulty.New(faulty.KeepOpen(), recordSteps(&steps), faulty.AfterLoad(func(_ string, want engine.LoadRange) {
+		if want.Events {
+			logReads.Add(1)
+		}
+	}))
 	place := dbtest.Place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o })
 	dbtest.Use(t, place, duelKindV1(0), func(s *savepoint.Store[duelV1]) { playV1(t, s, "d", 3) })
-	e.Steps = nil
-	e.Events.Store(0)
+	steps = nil
+	logReads.Store(0)
 	k := duelKind(0)
 	k.Snapshot.OnClose = savepoint.On // Close snapshots each machine that has records after its latest snapshot
 	dbtest.Use(t, place, k, func(s *savepoint.Store[duel]) {
-		assert.Zero(t, e.Events.Load(), "no records are read in search of renamed or dropped events")
+		assert.Zero(t, logReads.Load(), "no records are read in search of renamed or dropped events")
 		_, err := s.Load(t.Context(), "d")
 		require.NoError(t, err)
 	})
-	assert.Empty(t, e.Steps)
+	assert.Empty(t, steps)
 }
 
 // TestMigration_DeletedMachineStartsFromNew appends to a machine that was deleted in version 1: it
@@ -711,4 +718,14 @@ func TestRevisions_MajorIsTheKinds(t *testing.T) {
 		assert.True(t, st.Upcast)
 		assert.Equal(t, "playing", st.Phase)
 	})
+}
+
+// recordSteps appends the steps of each commit to *steps.
+func recordSteps(steps *[]engine.Step) faulty.Fault {
+	return faulty.Fault{Commit: func(c faulty.Commit) error {
+		for _, s := range c.Steps {
+			*steps = append(*steps, engine.Step{Writes: slices.Clone(s.Writes)})
+		}
+		return c.Run()
+	}}
 }

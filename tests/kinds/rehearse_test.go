@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -256,27 +255,27 @@ func TestDB_Rehearse_StricterDecoder(t *testing.T) {
 }
 
 func TestDB_Rehearse_WritesNothing(t *testing.T) {
-	e := &tappedEngine{Engine: memory.New()}
+	e, traffic := tappedEngine()
 	o := savepoint.Options{Engine: e, NoVerify: true, NoRecoverAll: true}
 	db, s := openRallies(t, savepoint.Memory, o)
 	playRallies(t, db, s, "g", 5, rallyHit{N: 1})
 	require.NoError(t, db.Close())
 
 	db, _ = openRallies(t, savepoint.Memory, o, hitsTwice)
-	e.written.Store(0)
+	traffic.written.Store(0)
 	assert.ErrorContains(t, db.Rehearse(t.Context()), "5 problems")
 	require.NoError(t, db.Flush(t.Context()))
-	assert.Zero(t, e.written.Load())
+	assert.Zero(t, traffic.written.Load())
 }
 
 func TestDB_Rehearse_FollowsTheGamesInPlay(t *testing.T) {
-	e := &tappedEngine{Engine: memory.New()}
+	e, traffic := tappedEngine()
 	o := savepoint.Options{Engine: e, NoVerify: true}
 	db, s := openRallies(t, savepoint.Memory, o)
 	playRallies(t, db, s, "finished", 2000, rallyHit{N: 100})
 	playRallies(t, db, s, "g", 20, rallyHit{N: 1})
 	require.NoError(t, db.Close())
-	e.read.Store(0)
+	traffic.read.Store(0)
 	requireRehearsed(t, 20, 0, savepoint.Memory, o, func(k *rallyKind) { k.Labels = nil })
-	assert.Less(t, e.read.Load(), int64(500))
+	assert.Less(t, traffic.read.Load(), int64(500))
 }

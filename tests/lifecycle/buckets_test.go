@@ -11,8 +11,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 )
 
@@ -68,11 +68,8 @@ func TestBuckets_Memory(t *testing.T) {
 	assert.Zero(t, u.Journal)
 }
 
-// opaqueEngine is an engine that implements no optional interfaces.
-type opaqueEngine struct{ engine.Engine }
-
 func TestBuckets_Unsupported(t *testing.T) {
-	db := dbtest.Open(t, "g", &savepoint.Options{Engine: opaqueEngine{faulty.New()}})
+	db := dbtest.Open(t, "g", &savepoint.Options{Engine: faulty.New()})
 	_, err := db.Buckets(t.Context())
 	require.ErrorIs(t, err, savepoint.ErrUnsupported)
 }

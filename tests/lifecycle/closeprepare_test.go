@@ -17,10 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -39,14 +38,15 @@ func moveAll(ctx context.Context, s *savepoint.Store[tally.State], n int) {
 // countSnapshots counts the snapshots that f stores from now on.
 func countSnapshots(f *faulty.Engine) *atomic.Int64 {
 	n := new(atomic.Int64)
-	f.Set(func() {
-		f.Refuse = func(_, _ int, s engine.Step) error {
+	f.Inject(faulty.Fault{Commit: func(c faulty.Commit) error {
+		err := c.Run()
+		for _, s := range c.Steps {
 			for _, w := range s.Writes {
 				n.Add(int64(len(w.Snapshots)))
 			}
-			return nil
 		}
-	})
+		return err
+	}})
 	return n
 }
 
@@ -83,7 +83,7 @@ func TestDB_Close_MoveDuringTheSnapshots(t *testing.T) {
 		moveAll(ctx, s, 1000)
 		require.NoError(t, db.Flush(ctx))
 		snapshots := countSnapshots(f)
-		f.Set(func() { f.Delay = func() { time.Sleep(time.Millisecond) } })
+		f.Inject(faulty.SlowCommits(time.Millisecond))
 		closed := make(chan error)
 		go func() { closed <- db.Close() }()
 		synctest.Wait()
@@ -105,7 +105,7 @@ func TestDB_Close_IdleDatabase(t *testing.T) {
 		moveAll(ctx, s, 4000)
 		require.NoError(t, db.Flush(ctx))
 		snapshots, commits := countSnapshots(f), new(atomic.Int64)
-		f.Set(func() { f.Delay = func() { commits.Add(1); time.Sleep(time.Millisecond) } })
+		f.Inject(faulty.BeforeCommit(func() { commits.Add(1); time.Sleep(time.Millisecond) }))
 		require.NoError(t, db.Close())
 		assert.EqualValues(t, 4000, snapshots.Load())
 		assert.Less(t, commits.Load(), int64(30))
@@ -114,13 +114,12 @@ func TestDB_Close_IdleDatabase(t *testing.T) {
 
 func TestDB_Close_WritersThatNeverStop(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-		f := faulty.New()
-		f.Stays = true
+		f := faulty.New(faulty.KeepOpen())
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, closingKind())
 		const games = 200
 		moveAll(ctx, s, games)
 		require.NoError(t, db.Flush(ctx))
-		f.Set(func() { f.Delay = func() { time.Sleep(time.Millisecond) } })
+		f.Inject(faulty.SlowCommits(time.Millisecond))
 		snapshots := countSnapshots(f)
 		acknowledged := make(chan int, games)
 		for i := range games {
@@ -158,7 +157,7 @@ func TestDB_Shutdown_ReportsAnEarlyFailure(t *testing.T) {
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, closingKind())
 		moveAll(ctx, s, 100)
 		require.NoError(t, db.Flush(ctx))
-		f.Set(func() { f.Fail = func(int) (bool, error) { return false, faulty.ErrDisk } })
+		f.Inject(faulty.FailCommits(faulty.ErrDisk))
 		require.ErrorContains(t, db.Close(), faulty.ErrDisk.Error())
 	})
 }

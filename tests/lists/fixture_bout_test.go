@@ -1,7 +1,6 @@
 package lists_test
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -93,33 +93,33 @@ type boutStore struct {
 
 func newBoutStore() *boutStore { return &boutStore{Engine: memory.New()} }
 
-// boutEngine is one database's connection to a boutStore.
+// boutEngine is one database's connection to a boutStore. It reports how the store was closed.
 type boutEngine struct {
-	*memory.Engine
-	store *boutStore
+	*faulty.Memory
 	clean bool
 }
 
-func (e boutEngine) Scan(ctx context.Context, prefix, after string, limit int, fn func(string, engine.Head) error) error {
-	return e.Engine.Scan(ctx, prefix, after, limit, func(key string, h engine.Head) error {
-		e.store.heads.Add(1)
-		return fn(key, h)
-	})
-}
-
-func (e boutEngine) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
-	return e.Engine.Feed(ctx, after, limit, func(r engine.Record) error {
-		e.store.records.Add(1)
-		return fn(r)
-	})
-}
-
-func (e boutEngine) SetNote(ctx context.Context, name string, value []byte) error {
-	e.store.noteBytes.Add(int64(len(value)))
-	return e.Engine.SetNote(ctx, name, value)
-}
-
 func (e boutEngine) OpenReport() engine.OpenReport { return engine.OpenReport{Clean: e.clean} }
+
+// connect returns an engine on the store that updates its counts.
+func (b *boutStore) connect() *faulty.Memory {
+	return faulty.WrapMemory(b.Share(), faulty.BeforeScanned(func() error { b.heads.Add(1); return nil }), faulty.Fault{
+		Before: func(c faulty.Call) error {
+			if c.Method == "SetNote" {
+				b.noteBytes.Add(int64(len(c.Value)))
+			}
+			return nil
+		},
+		Feed: func(c faulty.Feed) (uint64, error) {
+			yield := c.Yield
+			c.Yield = func(r engine.Record) error {
+				b.records.Add(1)
+				return yield(r)
+			}
+			return c.Run()
+		},
+	})
+}
 
 // start opens a database on the store, and resets the counts.
 func (b *boutStore) start(t *testing.T, o savepoint.Options, k savepoint.Kind[bout]) *savepoint.Store[bout] {
@@ -129,7 +129,7 @@ func (b *boutStore) start(t *testing.T, o savepoint.Options, k savepoint.Kind[bo
 
 func (b *boutStore) startAs(t *testing.T, large int64, o savepoint.Options, k savepoint.Kind[bout]) *savepoint.Store[bout] {
 	t.Helper()
-	o.Engine, b.crashed = boutEngine{b.Share(), b, !b.crashed}, false
+	o.Engine, b.crashed = boutEngine{b.connect(), !b.crashed}, false
 	b.heads.Store(0)
 	b.records.Store(0)
 	b.noteBytes.Store(0)

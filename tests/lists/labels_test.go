@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/lobby"
 )
 
@@ -125,7 +125,7 @@ func TestStore_List_Label_Queued(t *testing.T) {
 		db, err := savepoint.Open("faulty", &savepoint.Options{Engine: f})
 		require.NoError(t, err)
 		s := lobby.Register(t, db, lobby.Labels)
-		f.Set(func() { f.Gate = gate })
+		f.Inject(faulty.Gate(gate))
 		ack := s.Go(ctx, "a", lobby.Entered{Player: "ann"})
 		assert.Empty(t, dbtest.ListIDs(t, s, savepoint.ListOptions{Label: "open"}))
 		close(gate)

@@ -16,37 +16,37 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/lobby"
 )
 
-// followedStore counts the heads that a follower requests, and injects faults.
+// followedStore counts the heads that a follower requests, and selects its faults.
 type followedStore struct {
-	*memory.Engine
 	heads    atomic.Int64
 	unknown  atomic.Bool  // Changes cannot tell what has changed
 	failScan atomic.Int64 // Scan fails when heads reaches this value
 }
 
-func (e *followedStore) Scan(ctx context.Context, prefix, after string, limit int, fn func(string, engine.Head) error) error {
-	return e.Engine.Scan(ctx, prefix, after, limit, func(key string, h engine.Head) error {
-		if e.heads.Add(1) == e.failScan.Load() {
+// connect returns the follower's engine on the store of e.
+func (s *followedStore) connect(e *memory.Engine) engine.Engine {
+	return faulty.WrapMemory(e.Share(), faulty.BeforeScanned(func() error {
+		if s.heads.Add(1) == s.failScan.Load() {
 			return context.DeadlineExceeded
 		}
-		return fn(key, h)
+		return nil
+	}), faulty.Fault{
+		Heads: func(c faulty.Heads) error {
+			s.heads.Add(int64(len(c.Machines)))
+			return c.Run()
+		},
+		Changes: func(c faulty.Changes) (engine.Changes, error) {
+			if s.unknown.Load() {
+				c.Since = ""
+			}
+			defer runtime.Gosched() // so that other Lists begin during the update
+			return c.Run()
+		},
 	})
-}
-
-func (e *followedStore) Heads(ctx context.Context, keys []string, fn func(string, engine.Head) error) error {
-	e.heads.Add(int64(len(keys)))
-	return e.Engine.Heads(ctx, keys, fn)
-}
-
-func (e *followedStore) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
-	if e.unknown.Load() {
-		since = ""
-	}
-	defer runtime.Gosched() // so that other Lists begin during the update
-	return e.Engine.Changes(ctx, prefix, since)
 }
 
 // followedRooms is a store with a writer and a follower.
@@ -59,13 +59,13 @@ type followedRooms struct {
 // followRooms creates n rooms with one player each: room g007 contains p7.
 func followRooms(t *testing.T, written, followed savepoint.Kind[lobby.State], n int) *followedRooms {
 	e := memory.New()
-	f := &followedRooms{t: t, store: &followedStore{Engine: e.Share()}}
+	f := &followedRooms{t: t, store: new(followedStore)}
 	_, f.writer = lobby.Open(t, "writer", savepoint.Options{Engine: e, NoVerify: true}, written)
 	t.Cleanup(func() { require.NoError(t, f.writer.DB().Close()) })
 	for i := range n {
 		f.append(fmt.Sprintf("g%03d", i), lobby.Entered{Player: fmt.Sprint("p", i)})
 	}
-	_, f.follower = lobby.Open(t, "follower", savepoint.Options{Engine: f.store, ReadOnly: true, Shared: true, NoVerify: true}, followed)
+	_, f.follower = lobby.Open(t, "follower", savepoint.Options{Engine: f.store.connect(e), ReadOnly: true, Shared: true, NoVerify: true}, followed)
 	t.Cleanup(func() { require.NoError(t, f.follower.DB().Close()) })
 	return f
 }

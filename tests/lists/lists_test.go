@@ -22,11 +22,11 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/lobby"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -237,14 +237,12 @@ func TestStore_List_Damaged(t *testing.T) {
 	for _, err := range t2.List(ctx, savepoint.ListOptions{Label: "open"}) {
 		require.NoError(t, err)
 	}
-	f.Set(func() {
-		f.Head = func(machine string) error {
-			if strings.HasSuffix(machine, "b") {
-				return errors.New("a bit has changed")
-			}
-			return nil
+	f.Inject(faulty.CorruptHeads(func(machine string) error {
+		if strings.HasSuffix(machine, "b") {
+			return errors.New("a bit has changed")
 		}
-	})
+		return nil
+	}))
 	for _, s := range []*savepoint.Store[lobby.State]{s, t2} {
 		for _, o := range []savepoint.ListOptions{{Label: "player:ann"}, {Phase: "waiting"}, {Since: time.Unix(1, 0)}, {Label: "open", Phase: "waiting", Limit: 3}} {
 			var got []string
@@ -273,7 +271,7 @@ func TestStore_List_InDoubt(t *testing.T) {
 		require.NoError(t, err)
 	}
 	assert.Equal(t, []string{"a", "b"}, dbtest.ListIDs(t, s, savepoint.ListOptions{Phase: "waiting"}))
-	f.Set(func() { f.Fail = func(int) (bool, error) { return true, errors.New("no answer") } })
+	f.Inject(faulty.FailAfterStoring(errors.New("no answer")))
 	_, err := s.Append(t.Context(), "b", lobby.Begun{})
 	require.ErrorIs(t, err, savepoint.ErrInDoubt)
 	assert.Equal(t, []string{"a"}, dbtest.ListIDs(t, s, savepoint.ListOptions{Phase: "waiting"}))
@@ -378,7 +376,7 @@ func TestList_AfterLostWriteInDoubt(t *testing.T) {
 	tally.Add(t, s, "g", 1)
 	require.Equal(t, []string{"g"}, listed()) // builds the index
 
-	f.Set(func() { f.Fail = func(int) (bool, error) { return false, savepoint.ErrInDoubt } })
+	f.Inject(faulty.FailCommits(savepoint.ErrInDoubt))
 	_, err := s.Append(t.Context(), "g", &tally.Turned{To: "end"})
 	require.ErrorIs(t, err, savepoint.ErrInDoubt)
 	assert.Equal(t, []string{"g"}, listed())

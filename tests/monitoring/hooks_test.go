@@ -16,10 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/report"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -134,17 +133,12 @@ func TestHooks_SnapshotOnly(t *testing.T) {
 	})
 }
 
-// failing is an engine whose commits are in doubt.
-type failing struct{ *memory.Engine }
-
-func (failing) Commit(context.Context, []engine.Step, []engine.Result) error { return faulty.ErrDisk }
-
 // TestHooks_Stopped checks that hooks are told that writing has stopped, and about the write that
 // stopped it.
 func TestHooks_Stopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d diary
-		db, err := savepoint.Open("x", &savepoint.Options{Hooks: []savepoint.Hooks{d.hooks()}, Engine: failing{memory.New()}})
+		db, err := savepoint.Open("x", &savepoint.Options{Hooks: []savepoint.Hooks{d.hooks()}, Engine: faulty.NewMemory(faulty.FailCommits(faulty.ErrDisk))})
 		require.NoError(t, err)
 		s, err := savepoint.Register(db, table.Kind())
 		require.NoError(t, err)

@@ -14,9 +14,9 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -115,16 +115,12 @@ func TestStats_OfAMachine_Failed(t *testing.T) {
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy))
 		defer db.Close()
 		tally.Add(t, s, "g", 1)
-		f.Set(func() {
-			f.Fail = func(int) (bool, error) {
-				return false, fmt.Errorf("%w: %w", engine.ErrNothingStored, savepoint.ErrDiskFull)
-			}
-		})
+		heal := f.Inject(faulty.FailCommits(fmt.Errorf("%w: %w", engine.ErrNothingStored, savepoint.ErrDiskFull)))
 		for range 2 {
 			_, err := s.Append(ctx, "g", tally.Added{N: 1})
 			require.ErrorIs(t, err, savepoint.ErrDiskFull)
 		}
-		f.Set(func() { f.Fail = nil })
+		heal()
 		tally.Add(t, s, "g", 1)
 		m, ok, err := s.MachineStats(ctx, "g")
 		require.NoError(t, err)
@@ -146,13 +142,9 @@ func TestStats_OfAMachine_Recovers(t *testing.T) {
 			_, err := s.Recover(ctx, "g", savepoint.RecoverOptions{To: savepoint.AtSeq(1)})
 			return err
 		}
-		f.Set(func() {
-			f.Fail = func(int) (bool, error) {
-				return false, fmt.Errorf("%w: %w", engine.ErrNothingStored, savepoint.ErrDiskFull)
-			}
-		})
+		heal := f.Inject(faulty.FailCommits(fmt.Errorf("%w: %w", engine.ErrNothingStored, savepoint.ErrDiskFull)))
 		require.ErrorIs(t, back(), savepoint.ErrDiskFull)
-		f.Set(func() { f.Fail = nil })
+		heal()
 		require.NoError(t, back())
 		m, ok, err := s.MachineStats(ctx, "g")
 		require.NoError(t, err)
@@ -177,13 +169,13 @@ func TestStats_PositionsSurviveAPurge(t *testing.T) {
 // TestStats_Health checks the health of a working database, of one whose machines cannot be
 // rebuilt, and of one that has stopped.
 func TestStats_Health(t *testing.T) {
-	h := &faulty.Hooked{Engine: memory.New()}
+	h := faulty.NewMemory()
 	db, s := tally.OpenOn(t, h, savepoint.Options{Health: report.HealthLimits{WriteLatency: time.Minute}})
 	tally.Add(t, s, "g", 3)
 	assert.Equal(t, report.Good, db.Health().Status)
 	assert.Empty(t, db.Health().Reasons)
 
-	h.OnCommit = func(context.Context, []engine.Step, []engine.Result) error { return faulty.ErrDisk }
+	h.Inject(faulty.FailCommits(faulty.ErrDisk))
 	_, err := s.Append(t.Context(), "g", tally.Added{N: 1})
 	require.ErrorIs(t, err, savepoint.ErrInDoubt)
 	health := db.Health()

@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -138,7 +138,7 @@ func TestShared_OneMoreRead(t *testing.T) {
 		_, err := s.Append(t.Context(), "g", tally.Added{N: 1})
 		require.NoError(t, err)
 		loads := 0
-		f.Set(func() { f.Loaded = func(string, engine.LoadRange) { loads++ } })
+		f.Inject(faulty.AfterLoad(func(string, engine.LoadRange) { loads++ }))
 		for range 10 {
 			_, err := s.Load(t.Context(), "g")
 			require.NoError(t, err)
@@ -161,20 +161,18 @@ func TestDoubt_EndsWithTheNextLoad(t *testing.T) {
 			db, s := tally.OpenFaulty(t, f, savepoint.Options{}, tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy))
 			_, err := s.Append(t.Context(), "g", tally.Added{N: 1})
 			require.NoError(t, err)
-			f.Set(func() {
-				f.Refuse = func(_, _ int, step engine.Step) error {
-					if isStored {
-						out := make([]engine.Result, 1)
-						assert.NoError(t, errors.Join(f.Engine.Commit(t.Context(), []engine.Step{step}, out), out[0].Err))
-					}
-					return fmt.Errorf("%w: no answer", engine.ErrInDoubt)
+			heal := f.Inject(faulty.RejectSteps(func(_, _ int, step engine.Step) error {
+				if isStored {
+					out := make([]engine.Result, 1)
+					assert.NoError(t, errors.Join(f.Inner.Commit(t.Context(), []engine.Step{step}, out), out[0].Err))
 				}
-			})
+				return fmt.Errorf("%w: no answer", engine.ErrInDoubt)
+			}))
 			_, err = s.Append(t.Context(), "g", tally.Added{N: 10})
 			var doubt *savepoint.InDoubtError
 			require.ErrorAs(t, err, &doubt)
 			require.NotContains(t, err.Error(), "reopen the database")
-			f.Set(func() { f.Refuse = nil })
+			heal()
 			stored, err := db.Outcome(t.Context(), doubt.Token)
 			require.NoError(t, err)
 			assert.Equal(t, isStored, stored)
@@ -201,7 +199,10 @@ func TestDoubt_EndsWithTheNextLoad(t *testing.T) {
 // when Shutdown stops waiting.
 func TestShutdown_EndsACommitThatHangs(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-		e := &hanging{Engine: memory.New()}
+		e := faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
+			<-c.Ctx.Done() // the store never answers
+			return fmt.Errorf("%w: %w", engine.ErrInDoubt, c.Ctx.Err())
+		}})
 		db, s := tally.OpenOn(t, e, savepoint.Options{})
 		ack := s.Go(ctx, "g", tally.Added{N: 1})
 		short, cancel := context.WithTimeout(ctx, time.Second)
@@ -209,37 +210,6 @@ func TestShutdown_EndsACommitThatHangs(t *testing.T) {
 		require.ErrorIs(t, db.Shutdown(short), context.DeadlineExceeded)
 		require.ErrorIs(t, ack.Err(), savepoint.ErrInDoubt)
 	})
-}
-
-// hanging is an engine whose store never answers a Commit.
-type hanging struct{ engine.Engine }
-
-func (h *hanging) Commit(ctx context.Context, _ []engine.Step, _ []engine.Result) error {
-	<-ctx.Done()
-	return fmt.Errorf("%w: %w", engine.ErrInDoubt, ctx.Err())
-}
-
-// lying is an engine that changes the heads that it returns, and the results of its commits.
-type lying struct {
-	engine.Engine
-	head   func(*engine.Head)
-	result func(*engine.Result)
-}
-
-func (l *lying) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	h, err := l.Engine.Load(ctx, machine, want, fn)
-	if l.head != nil && h.Number > 0 {
-		l.head(&h)
-	}
-	return h, err
-}
-
-func (l *lying) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	err := l.Engine.Commit(ctx, steps, out)
-	if l.result != nil {
-		l.result(&out[0])
-	}
-	return err
 }
 
 // TestEngine_Lies checks that what an engine reports about a machine is checked against the
@@ -256,21 +226,31 @@ func TestEngine_Lies(t *testing.T) {
 		"a seq too small": {func(h *engine.Head) { h.Seq-- }, engine.ErrContract, "beyond the head at seq 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := &lying{Engine: memory.New()}
+			l := faulty.New()
 			db, s := tally.OpenOn(t, l, savepoint.Options{Cache: savepoint.CacheOptions{Off: true}, NoVerify: true})
 			for range 3 {
 				_, err := s.Append(t.Context(), "g", tally.Added{N: 1})
 				require.NoError(t, err)
 			}
-			l.head = c.head
+			heal := l.Inject(faulty.Fault{Load: func(load faulty.Load) (engine.Head, error) {
+				h, err := load.Run()
+				if h.Number > 0 {
+					c.head(&h)
+				}
+				return h, err
+			}})
 			_, err := s.Load(t.Context(), "g")
 			require.ErrorIs(t, err, c.is)
 			require.ErrorContains(t, err, c.assertError)
-			l.head = nil
+			heal()
 			require.NoError(t, db.Close())
 		})
 	}
-	l := &lying{Engine: memory.New(), result: func(r *engine.Result) { r.Pos = nil }}
+	l := faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
+		err := c.Run()
+		c.Out[0].Pos = nil
+		return err
+	}})
 	db, s := tally.OpenOn(t, l, savepoint.Options{})
 	_, err := s.Append(t.Context(), "g", tally.Added{N: 1})
 	require.ErrorIs(t, err, savepoint.ErrInDoubt)

@@ -15,14 +15,14 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
 // two returns two servers that share a store, and the engine and database of the first. Machine g
 // is at seq 1 with sum 0.
-func two(t *testing.T) (a, b *savepoint.Store[tally.State], h *faulty.Hooked, db *savepoint.DB) {
-	h = &faulty.Hooked{Engine: memory.New()}
+func two(t *testing.T) (a, b *savepoint.Store[tally.State], h *faulty.Memory, db *savepoint.DB) {
+	h = faulty.NewMemory()
 	_, b = tally.OpenOn(t, h.Share(), savepoint.Options{Shared: true})
 	db, a = tally.OpenOn(t, h, savepoint.Options{Shared: true, NoVerify: true})
 	tally.Add(t, a, "g", 1)
@@ -39,12 +39,12 @@ func sum(t *testing.T, s *savepoint.Store[tally.State], id string) int64 {
 // conflicts with its own write. The write must be in doubt instead of being retried as a conflict.
 func TestDoubt_ConflictWithItself(t *testing.T) {
 	a, _, h, _ := two(t)
-	h.Once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-		h.Engine.Commit(ctx, steps, out)        // stored, but the response is lost
-		err := h.Engine.Commit(ctx, steps, out) // resent, so it conflicts with itself
-		out[0].Err = fmt.Errorf("%w: %w", engine.ErrInDoubt, out[0].Err)
+	h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
+		c.Run()        // stored, but the response is lost
+		err := c.Run() // resent, so it conflicts with itself
+		c.Out[0].Err = fmt.Errorf("%w: %w", engine.ErrInDoubt, c.Out[0].Err)
 		return err
-	})
+	}))
 	_, err := a.Append(t.Context(), "g", tally.Added{N: 10})
 	assert.EqualValues(t, 10, sum(t, a, "g"), "one Append: %v", err)
 }
@@ -55,14 +55,14 @@ func TestDoubt_SeveralOfOneMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _, h, _ := two(t)
 		gate := make(chan struct{})
-		h.OnCommit = func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+		h.Inject(faulty.Fault{Commit: func(c faulty.Commit) error {
 			<-gate
-			err := h.Engine.Commit(ctx, steps, out) // all are stored, but the responses are lost
-			for i := range out {
-				out[i] = engine.Result{Err: engine.ErrInDoubt}
+			err := c.Run() // all are stored, but the responses are lost
+			for i := range c.Out {
+				c.Out[i] = engine.Result{Err: engine.ErrInDoubt}
 			}
 			return err
-		}
+		}})
 		a.Go(t.Context(), "other", tally.Added{N: 1}) // keeps the committer busy, so that the next two are one group
 		synctest.Wait()
 		a.Go(t.Context(), "g", tally.Added{N: 10})
@@ -92,12 +92,12 @@ func TestShared_RecoverKeepsKeys(t *testing.T) {
 func TestShared_LoadWaitsForQueued(t *testing.T) {
 	a, b, h, _ := two(t)
 	stored, answer := make(chan struct{}), make(chan struct{})
-	h.Once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-		err := h.Engine.Commit(ctx, steps, out)
+	h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
+		err := c.Run()
 		close(stored)
 		<-answer
 		return err
-	})
+	}))
 	a.Go(t.Context(), "g", tally.Added{N: 1})
 	<-stored
 	_, err := b.Append(t.Context(), "g", tally.Added{N: 10})
@@ -111,11 +111,11 @@ func TestShared_LoadWaitsForQueued(t *testing.T) {
 func TestShared_ViewDuringASnapshot(t *testing.T) {
 	a, b, h, _ := two(t)
 	in, gate, snap := make(chan struct{}), make(chan struct{}), make(chan error)
-	h.Once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+	h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
 		close(in)
 		<-gate
-		return h.Engine.Commit(ctx, steps, out)
-	})
+		return c.Run()
+	}))
 	go func() { _, err := a.Snapshot(t.Context(), "g"); snap <- err }()
 	<-in
 	_, err := b.Append(t.Context(), "g", tally.Added{N: 10})
@@ -140,14 +140,14 @@ func TestEngine_LieMeansDoubt(t *testing.T) {
 		} {
 			a, _, h, _ := two(t)
 			gate := make(chan struct{})
-			h.OnCommit = func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+			h.Inject(faulty.Fault{Commit: func(c faulty.Commit) error {
 				<-gate
-				err := h.Engine.Commit(ctx, steps, out) // all are stored
-				if len(steps) == 2 {
-					out[0] = lie
+				err := c.Run() // all are stored
+				if len(c.Steps) == 2 {
+					c.Out[0] = lie
 				}
 				return err
-			}
+			}})
 			a.Go(t.Context(), "busy", tally.Added{N: 1})
 			synctest.Wait()
 			x, y := a.Go(t.Context(), "x", tally.Added{N: 1}), a.Go(t.Context(), "y", tally.Added{N: 1})
@@ -183,7 +183,10 @@ func TestShared_UnarchiveOfAnotherLife(t *testing.T) {
 // blocks writes only until Shutdown.
 func TestShutdown_EndsARegisterThatHangs(t *testing.T) {
 	a, _, h, db := two(t)
-	h.Swap = func(ctx context.Context, _ string, _, _ []byte) (bool, error) { <-ctx.Done(); return false, ctx.Err() }
+	h.Inject(faulty.Fault{SwapNote: func(c faulty.SwapNote) (bool, error) {
+		<-c.Ctx.Done()
+		return false, c.Ctx.Err()
+	}})
 	registered := make(chan error, 1)
 	go func() {
 		_, err := savepoint.Register(db, tally.Kind("second", savepoint.Hybrid, tally.NoPolicy))
@@ -282,16 +285,17 @@ func TestShared_FollowerBeforeTheWriter(t *testing.T) {
 // writing.
 func TestDoubt_NoteOfAKind(t *testing.T) {
 	for _, again := range []bool{false, true} {
-		h := &faulty.Hooked{Engine: memory.New()}
+		h := faulty.NewMemory()
 		_, s := tally.OpenOn(t, h, savepoint.Options{})
-		h.Swap = func(ctx context.Context, name string, old, value []byte) (bool, error) {
-			h.Swap = nil
-			h.Engine.SwapNote(ctx, name, old, value) // the response is lost
+		var heal func()
+		heal = h.Inject(faulty.Fault{SwapNote: func(c faulty.SwapNote) (bool, error) {
+			heal()
+			c.Run() // the response is lost
 			if again {
-				return h.Engine.SwapNote(ctx, name, old, value)
+				return c.Run()
 			}
 			return false, engine.ErrInDoubt
-		}
+		}})
 		s.Append(t.Context(), "g", tally.Added{N: 1})
 		_, err := s.Append(t.Context(), "g", tally.Added{N: 1})
 		assert.NoError(t, err, "the next write; sent again: %v", again)
@@ -318,10 +322,10 @@ func TestLimits_PruneInParts(t *testing.T) {
 // nothing happened, and that a rejected write is not in doubt.
 func TestDoubt_Sentinels(t *testing.T) {
 	a, _, h, _ := two(t)
-	h.Once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-		h.Engine.Commit(ctx, steps, out)
+	h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
+		c.Run()
 		return fmt.Errorf("%w: %w", engine.ErrInDoubt, engine.ErrUnavailable)
-	})
+	}))
 	_, err := a.Append(t.Context(), "g", tally.Added{N: 1})
 	assert.NotErrorIs(t, err, savepoint.ErrUnavailable, "nothing has happened, and the call may be made again")
 	_, err = a.Append(t.Context(), "other", tally.Added{N: 1})
@@ -332,11 +336,11 @@ func TestDoubt_Sentinels(t *testing.T) {
 func TestShared_ReadersReadAgain(t *testing.T) {
 	a, b, h, _ := two(t)
 	in, gate := make(chan struct{}), make(chan struct{})
-	h.Once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+	h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
 		close(in)
 		<-gate
-		return h.Engine.Commit(ctx, steps, out)
-	})
+		return c.Run()
+	}))
 	a.Go(t.Context(), "g", tally.Added{N: 1})
 	<-in
 	tally.Add(t, b, "g", 1)
@@ -377,11 +381,12 @@ func TestShared_PurgeIsNoDamage(t *testing.T) {
 			a, b, h, _ := two(t)
 			tally.Add(t, b, "g", 12)
 			n := 0
-			h.OnLoad = func() {
+			h.Inject(faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
 				if n++; n == at {
 					require.NoError(t, b.Purge(t.Context(), "g"))
 				}
-			}
+				return c.Run()
+			}})
 			assert.NotErrorIs(t, call(a), savepoint.ErrCorrupt, "%s, purged before its load %d", name, at)
 		}
 	}
@@ -391,11 +396,11 @@ func TestShared_PurgeIsNoDamage(t *testing.T) {
 // been removed.
 func TestOutcome_Compacted(t *testing.T) {
 	a, _, h, db := two(t)
-	h.Once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-		err := h.Engine.Commit(ctx, steps, out)
-		out[0] = engine.Result{Err: engine.ErrInDoubt}
+	h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
+		err := c.Run()
+		c.Out[0] = engine.Result{Err: engine.ErrInDoubt}
 		return err
-	})
+	}))
 	_, err := a.Append(t.Context(), "g", tally.Added{N: 1})
 	var doubt *savepoint.InDoubtError
 	require.ErrorAs(t, err, &doubt)
@@ -409,8 +414,12 @@ func TestOutcome_Compacted(t *testing.T) {
 // TestOpen_FailureLeavesTheEngineOpen checks that a failed Open does not close the application's
 // engine.
 func TestOpen_FailureLeavesTheEngineOpen(t *testing.T) {
-	h := &faulty.Hooked{Engine: memory.New()}
-	h.OnHistory = func() error { h.OnHistory = nil; return engine.ErrUnavailable }
+	h := faulty.NewMemory()
+	var heal func()
+	heal = h.Inject(faulty.Fault{History: func(faulty.History) (engine.History, error) {
+		heal()
+		return engine.History{}, engine.ErrUnavailable
+	}})
 	_, err := savepoint.Open("x", &savepoint.Options{Engine: h})
 	require.ErrorIs(t, err, savepoint.ErrUnavailable)
 	_, err = savepoint.Open("x", &savepoint.Options{Engine: h})
@@ -420,15 +429,15 @@ func TestOpen_FailureLeavesTheEngineOpen(t *testing.T) {
 // TestEngine_PositionGivenBefore checks that a position that was assigned before the database was
 // opened is found.
 func TestEngine_PositionGivenBefore(t *testing.T) {
-	h := &faulty.Hooked{Engine: memory.New()}
+	h := faulty.NewMemory()
 	_, s := tally.OpenOn(t, h.Share(), savepoint.Options{})
 	tally.Add(t, s, "g", 3)
 	_, s = tally.OpenOn(t, h, savepoint.Options{})
-	h.Once(func(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-		err := h.Engine.Commit(ctx, steps, out)
-		out[0].Pos[0] = 1
+	h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
+		err := c.Run()
+		c.Out[0].Pos[0] = 1
 		return err
-	})
+	}))
 	_, err := s.Append(t.Context(), "g", tally.Added{N: 1})
 	assert.ErrorIs(t, err, engine.ErrContract)
 }

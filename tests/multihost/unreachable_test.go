@@ -12,44 +12,37 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
-// absent is an engine whose store can become unreachable.
-type absent struct {
-	*memory.Owned
-	away chan struct{} // nil, or closed when the store is reachable again
-}
-
-func (s *absent) wait() {
-	if s.away != nil {
-		<-s.away
-	}
-}
-
-func (s *absent) Size(ctx context.Context) (engine.Size, error) {
-	s.wait()
-	return s.Owned.Size(ctx)
-}
-
-func (s *absent) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	s.wait()
-	return s.Owned.Commit(ctx, steps, out)
+// owned is a faulty engine that has an owner.
+type owned struct {
+	*faulty.Memory
+	engine.Owner
 }
 
 // TestAway checks that Stats and Health do not wait for an unreachable store, and report since when
 // it has been unreachable.
 func TestAway(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-		e := &absent{Owned: memory.New().Own()}
+		mine := memory.New().Own()
+		e := owned{faulty.WrapMemory(mine.Engine), mine}
+		e.Inner = mine // which checks the ownership on each write
 		db, s := tally.OpenOn(t, e, savepoint.Options{Health: report.HealthLimits{WriteLatency: -1}})
 		_, err := s.Append(ctx, "g", tally.Added{N: 1})
 		require.NoError(t, err)
 		require.Equal(t, report.Good, db.Health().Status)
 
-		e.away = make(chan struct{})
+		reachable := make(chan struct{})
+		e.Inject(faulty.Fault{Before: func(c faulty.Call) error {
+			if c.Method == "Commit" || c.Method == "Size" {
+				<-reachable
+			}
+			return nil
+		}})
 		write := s.Go(ctx, "g", tally.Added{N: 1})
 		since := time.Now()
 		for _, want := range []struct {
@@ -58,7 +51,7 @@ func TestAway(t *testing.T) {
 			status report.HealthStatus
 		}{{0, false, report.Degraded}, {time.Second, true, report.Failing}, {2 * time.Second, false, report.Degraded}, {time.Hour, false, report.Failing}} {
 			time.Sleep(time.Until(since.Add(want.after)))
-			e.SetUnsure(want.unsure)
+			mine.SetUnsure(want.unsure)
 			began := time.Now()
 			stats := db.Stats()
 			health := db.Health()
@@ -71,7 +64,7 @@ func TestAway(t *testing.T) {
 			assert.Contains(t, health.Reasons[0].Text, since.UTC().Format(time.RFC3339))
 		}
 
-		close(e.away)
+		close(reachable)
 		require.NoError(t, write.Err())
 		synctest.Wait()
 		assert.Equal(t, report.Good, db.Health().Status)

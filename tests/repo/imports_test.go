@@ -41,6 +41,7 @@ var rules = []rule{
 	{"internal/ownership", []string{root + "/internal/codec", root + "/internal/fileid"}},
 	{"internal/codec", []string{msgpack, msgpack + "/*"}},
 	{"internal/contract", []string{root + "/engine"}},
+	{"internal/faulty", []string{root + "/engine", root + "/engine/memory"}},
 	{"internal/health", []string{root + "/engine", root + "/report", root + "/internal/histogram"}},
 	{"internal/scrub", []string{root + "/engine", root + "/internal/pace", root + "/report", root + "/internal/record"}},
 	{"internal/unixsocket", []string{root + "/internal/atomicfile"}},
@@ -48,7 +49,7 @@ var rules = []rule{
 	{"internal/record", []string{root + "/engine", root + "/internal/wire", root + "/internal/advice"}},
 	{"internal/format", []string{root + "/engine", root + "/encryption", root + "/internal/wire", snappy}},
 	{"tests/crashload", []string{root, root + "/internal/bridge"}},
-	{"tests/internal/*", list(rootTestsMay, bbolt, root+"/cli", root+"/internal/long", root+"/tests/internal/*", testify+"/*")},
+	{"tests/internal/*", list(rootTestsMay, bbolt, root+"/cli", root+"/internal/faulty", root+"/internal/long", root+"/tests/internal/*", testify+"/*")},
 	{"internal/compat", []string{root, root + "/archive", root + "/document", root + "/encryption", root + "/keep", root + "/keystore", root + "/mirror", root + "/project"}},
 	{"internal/compat/write", []string{root, root + "/internal/compat"}},
 	{"internal/compat/shardtest", list([]string{root, root + "/engine", root + "/internal/compat"}, testify+"/*")},
@@ -116,7 +117,7 @@ var rules = []rule{
 }
 
 // testRules is the table for test files. They may also import whatever their package may import,
-// the package under test, internal/long and testify.
+// the package under test, internal/faulty, internal/long and testify.
 var testRules = []rule{
 	{"*.go", rootTestsMay},
 	{"tests/registered", []string{root, root + "/cli", root + "/document", root + "/internal/codec"}},
@@ -215,7 +216,7 @@ func TestImports_Table(t *testing.T) {
 			}
 			self := path.Join(root, f.Dir())
 			inTests, _ := allows(testRules, f, imp)
-			ok = ok || inTests || imp == self || imp == root+"/internal/long" || imp == testify || below(testify+"/*", imp)
+			ok = ok || inTests || imp == self || imp == root+"/internal/long" || imp == root+"/internal/faulty" || imp == testify || below(testify+"/*", imp)
 			assert.True(t, ok, "%s must not import %s, not even as a test (the table is in imports_test.go)", f.Path, imp)
 		}
 	}

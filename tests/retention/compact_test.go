@@ -18,9 +18,9 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -221,8 +221,7 @@ func TestCompact_RefusesWhatItCannotProve(t *testing.T) {
 // TestCompact_RefusesAfterApplyChanged changes Apply so that a replay no longer produces the stored
 // states. Compact must remove nothing, so that those states can still be verified.
 func TestCompact_RefusesAfterApplyChanged(t *testing.T) {
-	f := faulty.New()
-	f.Stays = true
+	f := faulty.New(faulty.KeepOpen())
 	k := tally.Kind("tally", savepoint.Hybrid, savepoint.SnapshotPolicy{Events: 10, Every: -1})
 	db, s := tally.OpenFaulty(t, f, savepoint.Options{}, k)
 	tally.Add(t, s, "g", 15)
@@ -333,14 +332,12 @@ func TestCompact_AroundAGap(t *testing.T) {
 		_, err := s.Append(ctx, "g", tally.Added{N: int64(i)})
 		require.NoError(t, err)
 	}
-	f.Set(func() {
-		f.Damage = func(_ string, it *engine.Item) bool {
-			if it.Part == engine.PartEvent && it.Seq == 8 {
-				it.Err = &engine.Damage{Part: "event", Seq: 8, Why: faulty.ErrDisk}
-			}
-			return false
+	f.Inject(faulty.ChangeItems(func(_ string, it *engine.Item) bool {
+		if it.Part == engine.PartEvent && it.Seq == 8 {
+			it.Err = &engine.Damage{Part: "event", Seq: 8, Why: faulty.ErrDisk}
 		}
-	})
+		return false
+	}))
 	_, err := s.Compact(ctx, "g", savepoint.AtSeq(5))
 	require.ErrorIs(t, err, savepoint.ErrCorrupt, "the records after a damaged one cannot be proven")
 	rep, err := s.Recover(ctx, "g", savepoint.RecoverOptions{Partial: true})
@@ -409,8 +406,7 @@ func TestCompact_BesideWriters(t *testing.T) {
 // TestCompact_AcrossAMigration compacts records of an older version. They are not rewritten, the
 // latest snapshot among them becomes the base, and Unarchive restores all of them.
 func TestCompact_AcrossAMigration(t *testing.T) {
-	f := faulty.New()
-	f.Stays = true
+	f := faulty.New(faulty.KeepOpen())
 	docsOf := func(v uint16) (*savepoint.DB, *savepoint.Store[savepoint.Doc]) {
 		k := document.Kind("game")
 		k.Version = savepoint.V(v, 0, 0)
@@ -560,22 +556,21 @@ func TestCompact_SnapshotAtTheBase(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, info.Base)
 	tally.Add(t, s, "g", 3)
-	f.Set(func() { f.Head = func(string) error { return faulty.ErrDisk } })
+	heal := f.Inject(faulty.CorruptHeads(func(string) error { return faulty.ErrDisk }))
 	rep, err := s.Recover(ctx, "g", savepoint.RecoverOptions{Partial: true, DryRun: true})
 	require.NoError(t, err)
 	assert.EqualValues(t, 11, rep.Seq)
 	reads := 0
-	f.Set(func() {
-		f.Head = func(string) error {
-			if reads++; reads < 4 {
-				return faulty.ErrDisk
-			}
-			return nil
+	heal()
+	heal = f.Inject(faulty.CorruptHeads(func(string) error {
+		if reads++; reads < 4 {
+			return faulty.ErrDisk
 		}
-	})
+		return nil
+	}))
 	_, err = s.Recover(ctx, "g", savepoint.RecoverOptions{Partial: true})
 	require.NoError(t, err)
-	f.Set(func() { f.Head = nil })
+	heal()
 	assert.Equal(t, 4, dbtest.CountRecords(t, s, "g"), "the base and nothing before it is needed")
 	dbtest.Verified(t, s, "g")
 	require.NoError(t, db.Close())

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -66,7 +66,7 @@ func TestStore_Purge_CallerStopsWaiting(t *testing.T) {
 		_, err := s.Append(ctx, "g", tally.Added{N: 1})
 		require.NoError(t, err)
 		gate := make(chan struct{})
-		f.Set(func() { f.Gate = gate })
+		f.Inject(faulty.Gate(gate))
 		short, cancel := context.WithCancel(ctx)
 		purged := make(chan error, 1)
 		go func() { purged <- s.Purge(short, "g") }()

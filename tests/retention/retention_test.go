@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -57,7 +57,7 @@ func TestRetention_ByCountInTheBackground(t *testing.T) {
 		want, err := s.Load(ctx, "many 7")
 		require.NoError(t, err)
 		before := db.Stats().Groups
-		f.Set(func() { f.Delay = func() { time.Sleep(time.Millisecond) } }) // so that concurrent writes share a commit group
+		f.Inject(faulty.SlowCommits(time.Millisecond)) // so that concurrent writes share a commit group
 		time.Sleep(10 * time.Minute)
 		assert.Equal(t, 24, dbtest.CountRecords(t, s, "few"), "a batch has to gather")
 		assert.Equal(t, 20, dbtest.CountRecords(t, s, "many 7"), "the latest 20 records are kept")
@@ -112,8 +112,7 @@ func TestRetention_ByBytes(t *testing.T) {
 func TestRetention_ByAge_ClocksThatJump(t *testing.T) {
 	for _, jump := range []time.Duration{365 * 24 * time.Hour, -365 * 24 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
-			f := faulty.New()
-			f.Stays = true
+			f := faulty.New(faulty.KeepOpen())
 			var off time.Duration
 			o := savepoint.Options{Now: func() time.Time { return time.Now().Add(off) }}
 			p := savepoint.RetentionPolicy{MaxAge: 30 * 24 * time.Hour, ArchiveAfter: -1}
@@ -154,8 +153,7 @@ func TestRetention_ByAge_ClocksThatJump(t *testing.T) {
 // up to the age of the records.
 func TestRetention_ByAge_ShortLives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := faulty.New()
-		f.Stays = true
+		f := faulty.New(faulty.KeepOpen())
 		for life := range 20 {
 			db, s := retaining(t, f, savepoint.Options{}, savepoint.RetentionPolicy{MaxAge: 10 * time.Hour})
 			if life == 0 {
@@ -178,11 +176,9 @@ func TestRetention_AroundAGap(t *testing.T) {
 	f := faulty.New()
 	db, s := retaining(t, f, savepoint.Options{RetainEvery: -1}, savepoint.RetentionPolicy{MaxRecords: 14, Batch: 1})
 	tally.Add(t, s, "g", 20)
-	f.Set(func() {
-		f.Damage = func(_ string, it *engine.Item) bool {
-			return it.Part == engine.PartEvent && it.Seq >= 8 && it.Seq <= 20
-		}
-	})
+	f.Inject(faulty.ChangeItems(func(_ string, it *engine.Item) bool {
+		return it.Part == engine.PartEvent && it.Seq >= 8 && it.Seq <= 20
+	}))
 	rep, err := s.Recover(t.Context(), "g", savepoint.RecoverOptions{Partial: true})
 	require.NoError(t, err)
 	require.EqualValues(t, 8, rep.LostFrom)
@@ -360,7 +356,7 @@ func TestRetention_Stops(t *testing.T) {
 		cancel()
 		_, err := db.Retain(over)
 		require.ErrorIs(t, err, context.Canceled)
-		f.Set(func() { f.Fail = func(int) (bool, error) { return false, faulty.ErrDisk } })
+		f.Inject(faulty.FailCommits(faulty.ErrDisk))
 		rep, err := db.Retain(ctx)
 		require.ErrorIs(t, err, savepoint.ErrStopped)
 		assert.Zero(t, rep.Records)

@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/hoard"
@@ -169,17 +169,20 @@ func TestRewrite_AfterEachRead(t *testing.T) {
 		for rewriteName, rewrite := range rewrites {
 			t.Run(readerName+"/"+rewriteName, func(t *testing.T) {
 				for n, reached := 1, true; reached; n++ {
-					e := &interrupted{Engine: memory.New()}
+					e := faulty.New()
 					s := dbtest.OpenKind(t, "interrupted", savepoint.Options{Engine: e, Archive: archive.Dir(t.TempDir())}, hoard.Kind())
 					hoard.WriteSecret(t, s, records)
 					dbtest.Must(t)(s.Compact(ctx, "a", savepoint.AtSeq(1)))
 					reached = false
-					e.after(n, func() {
-						reached = true
-						assert.NoError(t, rewrite(s))
-					})
+					var loads atomic.Int64
+					heal := e.Inject(faulty.AfterLoad(func(string, engine.LoadRange) {
+						if loads.Add(1) == int64(n) {
+							reached = true
+							assert.NoError(t, rewrite(s))
+						}
+					}))
 					err := read(s)
-					e.after(0, nil)
+					heal()
 					require.True(t, reached || n > 1, "the reader reads the engine")
 					purged := rewriteName[:5] == "Purge" && (errors.Is(err, savepoint.ErrNotFound) || errors.Is(err, savepoint.ErrNoPoint))
 					compacted := rewriteName == "Compact" && errors.Is(err, savepoint.ErrCompacted)
@@ -413,29 +416,19 @@ func TestRewrite_TimerOfAPurgedMachine(t *testing.T) {
 	})
 }
 
-// beforePurge is an engine that runs a function before it commits a purge.
-type beforePurge struct {
-	engine.Engine
-	fn func()
-}
-
-func (e *beforePurge) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	if steps[0].Writes[0].Purge {
-		e.fn()
-	}
-	return e.Engine.Commit(ctx, steps, out)
-}
-
 // Purge deletes the key of an erasable machine before it removes the machine. Readers must see the
 // machine or nothing, not a missing key.
 func TestRewrite_ReadersDuringErasure(t *testing.T) {
 	ctx, kind := t.Context(), hoard.Kind()
 	kind.Erasable = true
-	e := &beforePurge{Engine: memory.New()}
+	e := faulty.New()
 	s := dbtest.OpenKind(t, "purging", savepoint.Options{Engine: e, KeyStore: keystore.Dir(t.TempDir())}, kind)
 	hoard.WriteSecret(t, s, 3)
 	listed := 0
-	e.fn = func() {
+	e.Inject(faulty.Fault{Commit: func(c faulty.Commit) error {
+		if !c.Steps[0].Writes[0].Purge {
+			return c.Run()
+		}
 		for _, err := range s.List(ctx, savepoint.ListOptions{}) {
 			assert.NoError(t, err)
 			listed++
@@ -443,7 +436,8 @@ func TestRewrite_ReadersDuringErasure(t *testing.T) {
 		page, err := s.Query(ctx, savepoint.Query{ID: "a"})
 		assert.NoError(t, err)
 		assert.Len(t, page.Records, 3)
-	}
+		return c.Run()
+	}})
 	require.NoError(t, s.Purge(ctx, "a"))
 	assert.Equal(t, 1, listed)
 	_, err := s.At(ctx, "a", savepoint.AtSeq(1))
@@ -456,25 +450,4 @@ func renameFinder(s *savepoint.Store[hoard.State], seq uint64) error {
 		r.Event = hoard.Dug{N: r.Event.(hoard.Dug).N, Name: "gone"}
 		return nil
 	})
-}
-
-// interrupted is an engine that runs a function once, between two reads of an operation.
-type interrupted struct {
-	engine.Engine
-	left atomic.Int64 // how many more calls of Load return before fn runs
-	fn   func()
-}
-
-// after makes fn run when the nth Load from now is about to return.
-func (e *interrupted) after(n int, fn func()) {
-	e.fn = fn
-	e.left.Store(int64(n))
-}
-
-func (e *interrupted) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	head, err := e.Engine.Load(ctx, machine, want, fn)
-	if e.left.Add(-1) == 0 {
-		e.fn()
-	}
-	return head, err
 }

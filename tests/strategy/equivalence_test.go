@@ -9,10 +9,10 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 )
 
 // TestEquivalence_OneHistoryOneResult runs the same random history with different options, engines
@@ -20,8 +20,7 @@ import (
 func TestEquivalence_OneHistoryOneResult(t *testing.T) {
 	t.Parallel()
 	kept := func() func(*savepoint.Options) *savepoint.DB {
-		f := faulty.New()
-		f.Stays = true
+		f := faulty.New(faulty.KeepOpen())
 		return func(o *savepoint.Options) *savepoint.DB {
 			o.Engine = f
 			db, err := savepoint.Open("kept", o)

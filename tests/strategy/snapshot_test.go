@@ -14,10 +14,9 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/counter"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/hoard"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
@@ -311,7 +310,7 @@ func TestSnapshot_RefusedWritesDoNotDisturbPruning(t *testing.T) {
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, tally.Kind("tally", savepoint.Hybrid, savepoint.SnapshotPolicy{Events: 1, Every: -1, Keep: 2, OnClose: savepoint.Off}))
 		defer db.Close()
 		gate := make(chan struct{})
-		f.Set(func() { f.Gate = gate })
+		f.Inject(faulty.Gate(gate))
 		for i := range 12 {
 			s.Go(ctx, "g", tally.Added{N: int64(i)})
 			_, err := s.Append(ctx, "g", tally.Added{N: tally.FailsInApply})
@@ -355,8 +354,7 @@ func TestSnapshot_SameRecordAgain_KeepsTheTags(t *testing.T) {
 // snapshot is deleted.
 func TestStore_DeleteSnapshot_Damaged(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-		f := faulty.New()
-		f.Stays = true
+		f := faulty.New(faulty.KeepOpen())
 		k := tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy)
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, k)
 		for range 3 {
@@ -366,14 +364,12 @@ func TestStore_DeleteSnapshot_Damaged(t *testing.T) {
 			require.NoError(t, err)
 		}
 		require.NoError(t, db.Close())
-		f.Set(func() {
-			f.Damage = func(m string, it *engine.Item) bool {
-				if it.Part == engine.PartSnapshot && it.Seq == 2 {
-					it.Bytes, it.Err = nil, &engine.Damage{Machine: m, Part: "snapshot", Seq: 2, Why: faulty.ErrDisk}
-				}
-				return false
+		f.Inject(faulty.ChangeItems(func(m string, it *engine.Item) bool {
+			if it.Part == engine.PartSnapshot && it.Seq == 2 {
+				it.Bytes, it.Err = nil, &engine.Damage{Machine: m, Part: "snapshot", Seq: 2, Why: faulty.ErrDisk}
 			}
-		})
+			return false
+		}))
 		db, s = tally.OpenFaulty(t, f, savepoint.Options{}, k)
 		defer db.Close()
 		found, err := s.DeleteSnapshot(ctx, "g", 2)
@@ -421,7 +417,7 @@ func TestSnapshot_Spread(t *testing.T) {
 // The index of snapshots is read from the engine, and must not miss one that is still queued.
 func TestSnapshot_DeleteOneThatIsQueued(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-		e := &faulty.SlowCommits{Engine: &faulty.Lasting{Engine: memory.New()}}
+		e := faulty.New(faulty.KeepOpen(), faulty.SlowCommits(time.Second))
 		dbtest.WithKind(t, "kept", savepoint.Options{Engine: e}, hoard.Kind(), func(s hoard.With) { hoard.WriteSecret(t, s, 1) })
 		dbtest.WithKind(t, "kept", savepoint.Options{Engine: e}, hoard.Kind2(), func(s hoard.With2) {
 			s.Go(ctx, "a", hoard.Dug2{N: 1}) // It migrates the machine, with a snapshot of record 2.

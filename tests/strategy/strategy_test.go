@@ -12,8 +12,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -348,8 +348,7 @@ func TestStrategy_SnapshotOnly_WritesThatChangeNothing(t *testing.T) {
 // waits: the write is stored.
 func TestStrategy_SnapshotOnly_DeleteSnapshotStoresTheState(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-		f := faulty.New()
-		f.Stays = true
+		f := faulty.New(faulty.KeepOpen())
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, tally.SnapshotOnly(-1))
 		for range 2 {
 			_, err := s.Append(ctx, "g", tally.Added{N: 1})
@@ -378,7 +377,7 @@ func TestStrategy_SnapshotOnly_EveryAckResolves(t *testing.T) {
 		_, err := s.Append(ctx, "g", tally.Added{N: 1})
 		require.NoError(t, err)
 		a := s.Go(ctx, "g", tally.Added{N: 1})
-		f.Set(func() { f.Fail = func(int) (bool, error) { return false, faulty.ErrDisk } })
+		f.Inject(faulty.FailCommits(faulty.ErrDisk))
 		_, err = s.Append(ctx, "other", tally.Added{N: 1})
 		require.ErrorIs(t, err, savepoint.ErrInDoubt)
 		require.NoError(t, db.Close())
@@ -406,15 +405,12 @@ func TestStrategy_SnapshotOnly_AfterAFailedWrite(t *testing.T) {
 			_, err := s.Append(ctx, "g", tally.Added{N: 1})
 			require.NoError(t, err)
 			gate := make(chan struct{})
-			f.Set(func() {
-				f.Gate = gate
-				f.Refuse = func(n, _ int, _ engine.Step) error {
-					if n == 1 {
-						return faulty.ErrDisk
-					}
-					return nil
+			f.Inject(faulty.Gate(gate), faulty.RejectSteps(func(n, _ int, _ engine.Step) error {
+				if n == 1 {
+					return faulty.ErrDisk
 				}
-			})
+				return nil
+			}))
 			first := make(chan error, 1)
 			go func() {
 				_, err := s.Append(ctx, "g", tally.Added{N: 2})

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -41,8 +41,7 @@ func stress(t *testing.T, file bool, o savepoint.Options) {
 	before := runtime.NumGoroutine()
 	seed, n := long.Seed(t), modelOps(t, 800, 24_000)
 	path := filepath.Join(t.TempDir(), "game.db")
-	f := faulty.New()
-	f.Stays = true
+	f := faulty.New(faulty.KeepOpen())
 	open := func() (*savepoint.DB, []*savepoint.Store[tally.State]) {
 		opt := o
 		if !file {
@@ -184,5 +183,5 @@ func stress(t *testing.T, file bool, o savepoint.Options) {
 		runtime.Gosched()
 	}
 	require.LessOrEqual(t, runtime.NumGoroutine(), before)
-	require.Empty(t, f.Broken)
+	require.Empty(t, f.Overlaps())
 }

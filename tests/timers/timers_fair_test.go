@@ -14,9 +14,9 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 )
 
 // countdown has a number of remaining events, which fire at a fixed interval.
@@ -67,7 +67,7 @@ func countdowns(t *testing.T, db *savepoint.DB) *savepoint.Store[countdown] {
 func TestRunTimers_CatchingUpTakesTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := faulty.New()
-		f.Set(func() { f.Delay = func() { time.Sleep(time.Millisecond) } })
+		f.Inject(faulty.SlowCommits(time.Millisecond))
 		db := dbtest.Open(t, "slow", &savepoint.Options{Engine: f, NoVerify: true})
 		s := countdowns(t, db)
 		const behind = 200 // more than are fired concurrently
@@ -168,12 +168,12 @@ func TestTimers_OverdueIsVisible(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		assert.Contains(t, timerReasons(db), "RunTimers has not been running for 11m0s")
 		dbtest.StartTimers(t, s)
-		f.Set(func() { f.Refuse = func(int, int, engine.Step) error { return engine.ErrDiskFull } })
+		heal := f.Inject(faulty.RejectAllSteps(engine.ErrDiskFull))
 		time.Sleep(49 * time.Minute)
 		assert.Empty(t, timerReasons(db))
 		time.Sleep(5 * time.Minute)
 		assert.Contains(t, timerReasons(db), "up to 5m0s overdue")
-		f.Set(func() { f.Refuse = nil })
+		heal()
 		time.Sleep(2 * time.Second)
 		assert.Empty(t, timerReasons(db))
 	})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,45 +21,9 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 )
-
-// distantStore is an engine whose store can become unreachable.
-type distantStore struct {
-	engine.Engine
-	away  atomic.Bool
-	asked atomic.Int64 // calls made while it was unreachable
-}
-
-func (d *distantStore) answer() error {
-	if !d.away.Load() {
-		return nil
-	}
-	d.asked.Add(1)
-	return fmt.Errorf("%w: %w", engine.ErrUnavailable, engine.ErrNothingStored)
-}
-
-func (d *distantStore) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	if err := d.answer(); err != nil {
-		return err
-	}
-	return d.Engine.Commit(ctx, steps, out)
-}
-
-func (d *distantStore) Load(ctx context.Context, m string, r engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	if err := d.answer(); err != nil {
-		return engine.Head{}, err
-	}
-	return d.Engine.Load(ctx, m, r, fn)
-}
-
-func (d *distantStore) Scan(ctx context.Context, prefix, after string, limit int, fn func(string, engine.Head) error) error {
-	if err := d.answer(); err != nil {
-		return err
-	}
-	return d.Engine.Scan(ctx, prefix, after, limit, fn)
-}
 
 // rings returns after how many seconds the alarm of each machine rang, -1 if it did not. None may
 // ring twice.
@@ -83,10 +48,19 @@ func rings(t *testing.T, s *savepoint.Store[alarm], start time.Time) map[string]
 // them are due. They must wait for it without flooding it with retries.
 func TestStore_RunTimers_Away(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-		d := &distantStore{Engine: memory.New()}
+		var away atomic.Bool
+		var asked atomic.Int64 // calls made while the store was unreachable
+		store := memory.New()
+		d := faulty.Wrap(store, faulty.Fault{Before: func(c faulty.Call) error {
+			if !away.Load() || !slices.Contains([]string{"Commit", "Load", "Scan"}, c.Method) {
+				return nil
+			}
+			asked.Add(1)
+			return fmt.Errorf("%w: %w", engine.ErrUnavailable, engine.ErrNothingStored)
+		}})
 		start := time.Now()
 		fill := func(at int, ids ...string) {
-			db, err := savepoint.Open("away", &savepoint.Options{Engine: d.Engine.(*memory.Engine).Share()})
+			db, err := savepoint.Open("away", &savepoint.Options{Engine: store.Share()})
 			require.NoError(t, err)
 			for _, id := range ids {
 				_, err := alarms(t, db, nil).Append(ctx, id, alarmSet{start.Add(time.Duration(at) * time.Second)})
@@ -104,18 +78,18 @@ func TestStore_RunTimers_Away(t *testing.T) {
 		require.NoError(t, err)
 		s := alarms(t, db, nil)
 		synctest.Wait()
-		d.away.Store(true)
+		away.Store(true)
 		ran := make(chan error, 1)
 		go func() { ran <- s.RunTimers(ctx) }()
 		time.Sleep(10*time.Second + time.Millisecond)
-		d.away.Store(false)
+		away.Store(false)
 		time.Sleep(5 * time.Second)
-		d.away.Store(true)
-		d.asked.Store(0)
+		away.Store(true)
+		asked.Store(0)
 		time.Sleep(15 * time.Second)
-		assert.Less(t, d.asked.Load(), int64(64*12), "while it was away")
-		assert.Positive(t, d.asked.Load())
-		d.away.Store(false)
+		assert.Less(t, asked.Load(), int64(64*12), "while it was away")
+		assert.Positive(t, asked.Load())
+		away.Store(false)
 		time.Sleep(5 * time.Second)
 		got := rings(t, s, start)
 		assert.InDelta(t, 10, got["early"], 1)
@@ -391,7 +365,7 @@ func TestStore_RunTimers_Goexit(t *testing.T) {
 func TestStore_RunTimers_AnyState(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 		f, start := faulty.New(), time.Now()
-		f.Stays = true
+		allowClose := f.Inject(faulty.KeepOpen())
 		shelf := dbtest.NewShelf()
 		open := func(v savepoint.Version) (*savepoint.DB, *savepoint.Store[alarm]) {
 			db, err := savepoint.Open("faulty", &savepoint.Options{Engine: f, Archive: shelf, NoVerify: true, Logger: slog.New(slog.DiscardHandler)})
@@ -428,21 +402,19 @@ func TestStore_RunTimers_AnyState(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, db.Close())
 
-		f.Set(func() {
-			f.Damage = func(machine string, it *engine.Item) bool { return strings.HasSuffix(machine, "broken") }
-		})
+		heal := f.Inject(faulty.ChangeItems(func(machine string, it *engine.Item) bool { return strings.HasSuffix(machine, "broken") }))
 		db, s = open(savepoint.V(1, 1, 0))
 		ran := make(chan error, 1)
 		go func() { ran <- s.RunTimers(ctx) }()
 		time.Sleep(25 * time.Second)
 		_, err = s.Load(ctx, "broken")
 		require.ErrorIs(t, err, savepoint.ErrQuarantined)
-		f.Set(func() { f.Damage = nil })
+		heal()
 		_, err = s.Recover(ctx, "broken", savepoint.RecoverOptions{})
 		require.NoError(t, err)
 		time.Sleep(time.Minute)
 		assert.Equal(t, map[string]int{"older": 20, "again": 30, "broken": 25, "compacted": 20, "unarchived": 20, "recovered": 10}, rings(t, s, start))
-		f.Stays = false
+		allowClose()
 		require.NoError(t, db.Close())
 		<-ran
 	})

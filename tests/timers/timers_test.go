@@ -20,10 +20,10 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -229,10 +229,10 @@ func TestStore_RunTimers_Follows(t *testing.T) {
 		set("sooner", at(20), at(10))
 		set("off2", at(10), alarmOff{})
 		set("fails", at(10))
-		f.Set(func() { f.Refuse = func(int, int, engine.Step) error { return engine.ErrDiskFull } })
+		heal := f.Inject(faulty.RejectAllSteps(engine.ErrDiskFull))
 		_, err = s.Append(ctx, "fails", at(30))
 		require.ErrorIs(t, err, savepoint.ErrDiskFull)
-		f.Set(func() { f.Refuse = nil })
+		heal()
 		set("undone", at(15), at(30))
 		_, err = s.Update(ctx, "undone", func(m *savepoint.Machine[alarm]) error { return m.RevertTo(savepoint.BeforeLast()) })
 		require.NoError(t, err)
@@ -294,7 +294,7 @@ func TestStore_RunTimers_Bad(t *testing.T) {
 		mu.Unlock()
 		assert.Equal(t, 2, strings.Count(all, "panic in Timer: no timer"), "once, and again after a minute: %s", all)
 		assert.Equal(t, 2, strings.Count(all, "but no event"), all)
-		f.Set(func() { f.Fail = func(int) (bool, error) { return false, errors.New("the disk is gone") } })
+		f.Inject(faulty.FailCommits(errors.New("the disk is gone")))
 		_, err = s.Append(ctx, "x", alarmSet{})
 		require.Error(t, err)
 		assert.ErrorIs(t, <-ran, savepoint.ErrStopped)

@@ -18,11 +18,10 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/hoard"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
@@ -195,15 +194,15 @@ func TestCache_QueuedWritesAreNeverEvicted(t *testing.T) {
 func TestRecoverAll_Warm(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 		f := faulty.New()
-		f.Stays = true
+		allowClose := f.Inject(faulty.KeepOpen())
 		k := tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy)
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, k)
 		for i := range 30 {
 			tally.Add(t, s, fmt.Sprint("g-", i), 3)
 		}
 		require.NoError(t, db.Close())
-		f.Stays = false
-		f.Damage = func(machine string, it *engine.Item) bool { return strings.HasSuffix(machine, "g-7") }
+		allowClose()
+		heal := f.Inject(faulty.ChangeItems(func(machine string, _ *engine.Item) bool { return strings.HasSuffix(machine, "g-7") }))
 		db, s = tally.OpenFaulty(t, f, savepoint.Options{}, k)
 		defer db.Close()
 		var told []int
@@ -218,7 +217,8 @@ func TestRecoverAll_Warm(t *testing.T) {
 		require.Len(t, rep.Failed, 1)
 		assert.Equal(t, "g-7", rep.Failed[0].ID)
 		assert.Equal(t, 29, dbtest.CacheStats(db).Live)
-		f.Set(func() { f.Damage = func(string, *engine.Item) bool { t.Error("the engine was read"); return false } })
+		heal()
+		f.Inject(faulty.ChangeItems(func(string, *engine.Item) bool { t.Error("the engine was read"); return false }))
 		_, err = s.Load(ctx, "g-8")
 		require.NoError(t, err)
 	})
@@ -235,11 +235,11 @@ func TestRecoverAll_Workers(t *testing.T) {
 				tally.Add(t, s, fmt.Sprint("g-", i), 1)
 			}
 			began := time.Now()
-			f.Set(func() { f.Loaded = func(string, engine.LoadRange) { time.Sleep(time.Second) } })
+			heal := f.Inject(faulty.AfterLoad(func(string, engine.LoadRange) { time.Sleep(time.Second) }))
 			_, err := db.RecoverAll(ctx, savepoint.RecoverAllOptions{Workers: workers})
 			require.NoError(t, err)
 			assert.Equal(t, time.Duration(12/workers)*time.Second, time.Since(began))
-			f.Set(func() { f.Loaded = nil })
+			heal()
 		})
 	}
 }
@@ -289,16 +289,12 @@ func TestCache_FailedMachinesAreEvicted(t *testing.T) {
 		f := faulty.New()
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{Cache: savepoint.CacheOptions{Machines: 8}}, tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy))
 		defer db.Close()
-		f.Set(func() {
-			f.Fail = func(n int) (bool, error) {
-				return false, fmt.Errorf("%w: %w", engine.ErrNothingStored, savepoint.ErrDiskFull)
-			}
-		})
+		heal := f.Inject(faulty.FailCommits(fmt.Errorf("%w: %w", engine.ErrNothingStored, savepoint.ErrDiskFull)))
 		for i := range 100 {
 			_, err := s.Append(ctx, fmt.Sprint(i), tally.Added{N: 1})
 			require.ErrorIs(t, err, savepoint.ErrDiskFull)
 		}
-		f.Set(func() { f.Fail = nil })
+		heal()
 		_, err := s.Append(ctx, "last", tally.Added{N: 1})
 		require.NoError(t, err)
 		c := db.Stats().Cache
@@ -455,7 +451,7 @@ func TestCache_ShrinksAfterBurst(t *testing.T) {
 	for name, o := range map[string]savepoint.CacheOptions{"bytes": {Bytes: limit}, "machines": {Machines: 10}, "off": {Off: true}} {
 		t.Run(name, func(t *testing.T) {
 			dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-				s := dbtest.OpenKind(t, "slow", savepoint.Options{Cache: o, Engine: &faulty.SlowCommits{Engine: memory.New()}}, hoard.Kind())
+				s := dbtest.OpenKind(t, "slow", savepoint.Options{Cache: o, Engine: faulty.New(faulty.SlowCommits(time.Second))}, hoard.Kind())
 				for i := range 400 {
 					s.Go(ctx, fmt.Sprint(i), hoard.Dug{Name: strings.Repeat("x", 4000)})
 				}

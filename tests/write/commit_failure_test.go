@@ -14,9 +14,9 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -25,11 +25,11 @@ import (
 func TestCommit_OneWriterAtATime(t *testing.T) {
 	ctx := t.Context()
 	f := faulty.New()
-	f.Delay = func() {
+	f.Inject(faulty.BeforeCommit(func() {
 		for range 2000 {
 			runtime.Gosched()
 		}
-	}
+	}))
 	db, s := tally.OpenFaulty(t, f, savepoint.Options{}, tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy))
 	for i := range 20 {
 		a := s.Go(ctx, "g", tally.Added{N: 1})
@@ -38,7 +38,7 @@ func TestCommit_OneWriterAtATime(t *testing.T) {
 		require.NoError(t, a.Err())
 	}
 	require.NoError(t, db.Close())
-	assert.Empty(t, f.Broken)
+	assert.Empty(t, f.Overlaps())
 }
 
 // TestCommit_Failure_NothingAcknowledgedIsLost makes each commit of a run fail in every way, once
@@ -53,54 +53,39 @@ func TestCommit_OneWriterAtATime(t *testing.T) {
 func TestCommit_Failure_NothingAcknowledgedIsLost(t *testing.T) {
 	t.Parallel()
 	full := fmt.Errorf("%w: %w", engine.ErrNothingStored, savepoint.ErrDiskFull)
-	faults := map[string]func(f *faulty.Engine, at func(int) bool){
-		"a step is refused": func(f *faulty.Engine, at func(int) bool) {
-			f.Refuse = func(n, i int, _ engine.Step) error {
+	faults := map[string]func(at func(int) bool) faulty.Fault{
+		"a step is refused": func(at func(int) bool) faulty.Fault {
+			return faulty.RejectSteps(func(n, i int, _ engine.Step) error {
 				if at(n) && i == 0 {
 					return faulty.ErrDisk
 				}
 				return nil
-			}
+			})
 		},
-		"another process": func(f *faulty.Engine, at func(int) bool) {
-			f.Refuse = func(n, i int, s engine.Step) error {
+		"another process": func(at func(int) bool) faulty.Fault {
+			return faulty.RejectSteps(func(n, i int, s engine.Step) error {
 				if at(n) && i == 0 {
 					return &engine.Conflict{Machine: s.Writes[0].Machine, Want: s.Writes[0].Expect, Have: 77}
 				}
 				return nil
-			}
+			})
 		},
-		"a step in doubt": func(f *faulty.Engine, at func(int) bool) {
-			f.Refuse = func(n, i int, _ engine.Step) error {
+		"a step in doubt": func(at func(int) bool) faulty.Fault {
+			return faulty.RejectSteps(func(n, i int, _ engine.Step) error {
 				if at(n) && i == 0 {
 					return engine.ErrInDoubt
 				}
 				return nil
-			}
+			})
 		},
-		"the disk is full": func(f *faulty.Engine, at func(int) bool) {
-			f.Fail = func(n int) (bool, error) {
-				if at(n) {
-					return false, full
-				}
-				return true, nil
-			}
+		"the disk is full": func(at func(int) bool) faulty.Fault {
+			return onlyAt(at, faulty.FailCommits(full))
 		},
-		"a sync failed, stored": func(f *faulty.Engine, at func(int) bool) {
-			f.Fail = func(n int) (bool, error) {
-				if at(n) {
-					return true, faulty.ErrDisk
-				}
-				return true, nil
-			}
+		"a sync failed, stored": func(at func(int) bool) faulty.Fault {
+			return onlyAt(at, faulty.FailAfterStoring(faulty.ErrDisk))
 		},
-		"a sync failed, not stored": func(f *faulty.Engine, at func(int) bool) {
-			f.Fail = func(n int) (bool, error) {
-				if at(n) {
-					return false, faulty.ErrDisk
-				}
-				return true, nil
-			}
+		"a sync failed, not stored": func(at func(int) bool) faulty.Fault {
+			return onlyAt(at, faulty.FailCommits(faulty.ErrDisk))
 		},
 	}
 	for name, fault := range faults {
@@ -117,21 +102,29 @@ func TestCommit_Failure_NothingAcknowledgedIsLost(t *testing.T) {
 	}
 }
 
+// onlyAt limits a fault to the commits that at selects.
+func onlyAt(at func(int) bool, fault faulty.Fault) faulty.Fault {
+	return faulty.Fault{Commit: func(c faulty.Commit) error {
+		if at(c.N) {
+			return fault.Commit(c)
+		}
+		return c.Run()
+	}}
+}
+
 // failsAt runs a series of writes, injects a fault into the commits that at selects, and checks
 // what is stored after reopening.
-func failsAt(t *testing.T, strategy savepoint.Strategy, fault func(*faulty.Engine, func(int) bool), closeTells bool, at func(int) bool) {
+func failsAt(t *testing.T, strategy savepoint.Strategy, fault func(func(int) bool) faulty.Fault, closeTells bool, at func(int) bool) {
 	ctx := t.Context()
-	f := faulty.New()
-	f.Stays = true
-	f.Delay = runtime.Gosched
+	f := faulty.New(faulty.KeepOpen(), faulty.BeforeCommit(runtime.Gosched))
 	var struck atomic.Bool
-	fault(f, func(commit int) bool {
+	heal := f.Inject(fault(func(commit int) bool {
 		if !at(commit) {
 			return false
 		}
 		struck.Store(true)
 		return true
-	})
+	}))
 	k := tally.Kind("tally", strategy, savepoint.SnapshotPolicy{Events: 3, Every: -1, Keep: 2, OnClose: savepoint.Off})
 	db, s := tally.OpenFaulty(t, f, savepoint.Options{}, k)
 	type sent struct {
@@ -169,7 +162,7 @@ func failsAt(t *testing.T, strategy savepoint.Strategy, fault func(*faulty.Engin
 	if len(again) == 0 { // only the digests that Close stores can have failed
 		require.Equal(t, struck.Load() && closeTells, closed != nil, "%v", closed)
 	}
-	f.Set(func() { f.Refuse, f.Fail = nil, nil })
+	heal()
 	db, s = tally.OpenFaulty(t, f, savepoint.Options{}, k)
 	doubts := map[int64]bool{}
 	for _, w := range again {
@@ -191,7 +184,7 @@ func failsAt(t *testing.T, strategy savepoint.Strategy, fault func(*faulty.Engin
 		}
 	}
 	require.NoError(t, db.Close())
-	require.Empty(t, f.Broken)
+	require.Empty(t, f.Overlaps())
 }
 
 // inOrderOfAcks checks that the records of a machine are in the order of their acks, except those
@@ -219,7 +212,7 @@ func TestCommit_Failure_StopsForGood(t *testing.T) {
 			require.NoError(t, err)
 		}
 		gate := make(chan struct{})
-		f.Set(func() { f.Gate, f.Fail = gate, func(int) (bool, error) { return true, faulty.ErrDisk } })
+		heal := f.Inject(faulty.Gate(gate), faulty.FailAfterStoring(faulty.ErrDisk))
 		acks := []*savepoint.Ack{s.Go(ctx, "a", tally.Added{N: 2})}
 		synctest.Wait()
 		for range 5 {
@@ -232,8 +225,8 @@ func TestCommit_Failure_StopsForGood(t *testing.T) {
 			require.ErrorAs(t, a.Err(), &d)
 			assert.NotEmpty(t, d.Token)
 		}
-		f.Set(func() { f.Fail = nil })
-		commits := f.Commits
+		heal()
+		commits := f.Commits()
 		_, err := s.Append(ctx, "b", tally.Added{N: 2})
 		require.ErrorIs(t, err, savepoint.ErrStopped)
 		_, err = s.Load(ctx, "a")
@@ -245,6 +238,6 @@ func TestCommit_Failure_StopsForGood(t *testing.T) {
 		require.ErrorIs(t, err, savepoint.ErrStopped)
 		require.ErrorIs(t, db.Stats().Stopped, faulty.ErrDisk)
 		require.NoError(t, db.Close())
-		assert.Equal(t, commits, f.Commits, "the engine gets no other commit")
+		assert.Equal(t, commits, f.Commits(), "the engine gets no other commit")
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -322,7 +322,7 @@ func TestStore_NoWait_FullQueue(t *testing.T) {
 		f := faulty.New()
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{Queue: 1}, tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy))
 		gate := make(chan struct{})
-		f.Set(func() { f.Gate = gate })
+		heal := f.Inject(faulty.Gate(gate))
 		first := s.Go(ctx, "a", tally.Added{N: 2})
 		_, err := s.Append(ctx, "b", tally.Added{N: 2}, savepoint.NoWait())
 		require.ErrorIs(t, err, savepoint.ErrBusy)
@@ -332,7 +332,7 @@ func TestStore_NoWait_FullQueue(t *testing.T) {
 		cancel()
 		_, err = s.Append(over, "b", tally.Added{N: 2})
 		require.ErrorIs(t, err, context.Canceled)
-		f.Set(func() { f.Gate = nil })
+		heal()
 		close(gate)
 		require.NoError(t, first.Err())
 		_, err = s.Load(ctx, "b")

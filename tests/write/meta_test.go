@@ -16,10 +16,10 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/tests/internal/counter"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -75,8 +75,7 @@ func TestOutcome_EachWrite(t *testing.T) {
 		for _, stored := range []bool{true, false} {
 			t.Run(map[bool]string{true: name + " stored", false: name + " lost"}[stored], func(t *testing.T) {
 				dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-					f := faulty.New()
-					f.Stays = true
+					f := faulty.New(faulty.KeepOpen())
 					k := tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy)
 					db, s := tally.OpenFaulty(t, f, savepoint.Options{NoVerify: true}, k)
 					for _, id := range []string{"g", "g", "g", "h"} {
@@ -84,10 +83,11 @@ func TestOutcome_EachWrite(t *testing.T) {
 						require.NoError(t, err)
 					}
 					gate := make(chan struct{})
-					f.Set(func() { f.Gate, f.Fail = gate, func(int) (bool, error) { return stored, nil } })
+					faults := []faulty.Fault{faulty.Gate(gate)}
 					if !stored {
-						f.Set(func() { f.Fail = func(int) (bool, error) { return false, faulty.ErrDisk } })
+						faults = append(faults, faulty.FailCommits(faulty.ErrDisk))
 					}
+					heal := f.Inject(faults...)
 					brief, cancel := context.WithTimeout(ctx, time.Second)
 					defer cancel()
 					err := write(brief, s)
@@ -96,7 +96,7 @@ func TestOutcome_EachWrite(t *testing.T) {
 					require.ErrorIs(t, err, context.DeadlineExceeded)
 					close(gate)
 					synctest.Wait()
-					f.Set(func() { f.Gate, f.Fail = nil, nil })
+					heal()
 					if name == "Snapshot" || name == "Compact" {
 						assert.Empty(t, d.Token)
 						dbtest.AssertError(t, err, nil, "the call is safe to retry")

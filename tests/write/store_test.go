@@ -16,9 +16,9 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -230,10 +230,7 @@ func TestStore_View_NotDurable(t *testing.T) {
 			db, s := tally.OpenFaulty(t, f, savepoint.Options{}, tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy))
 			defer db.Close()
 			gate := make(chan struct{})
-			f.Set(func() {
-				f.Gate = gate
-				f.Fail = func(int) (bool, error) { return false, fmt.Errorf("%w: %w", engine.ErrNothingStored, why) }
-			})
+			f.Inject(faulty.Gate(gate), faulty.FailCommits(fmt.Errorf("%w: %w", engine.ErrNothingStored, why)))
 			a := s.Go(ctx, "g", tally.Added{N: 1})
 			viewed := make(chan error, 1)
 			go func() { viewed <- s.View(ctx, "g", func(*savepoint.State[tally.State]) error { return nil }) }()
@@ -260,15 +257,13 @@ func TestStore_Reads_WhileOthersWrite(t *testing.T) {
 		}
 		write()
 		busy := false
-		f.Set(func() {
-			f.Loaded = func(string, engine.LoadRange) {
-				if !busy {
-					busy = true
-					write()
-					busy = false
-				}
+		f.Inject(faulty.AfterLoad(func(string, engine.LoadRange) {
+			if !busy {
+				busy = true
+				write()
+				busy = false
 			}
-		})
+		}))
 		_, err := s.At(ctx, "g", savepoint.Latest())
 		require.NoError(t, err)
 		rep, err := s.Verify(ctx, "g")

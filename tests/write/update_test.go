@@ -19,9 +19,9 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
@@ -177,15 +177,12 @@ func TestDB_Update_DependsOnWhatItRead(t *testing.T) {
 				return m.State().Sum
 			}
 			gate := make(chan struct{})
-			f.Set(func() {
-				f.Gate = gate
-				f.Refuse = func(n, i int, st engine.Step) error {
-					if n >= 2 && i == 0 && n < 4 {
-						return faulty.ErrDisk
-					}
-					return nil
+			f.Inject(faulty.Gate(gate), faulty.RejectSteps(func(n, i int, st engine.Step) error {
+				if n >= 2 && i == 0 && n < 4 {
+					return faulty.ErrDisk
 				}
-			})
+				return nil
+			}))
 			a := s.GoUpdate(ctx, "a", func(m *savepoint.Machine[tally.State]) error { return m.Append(tally.Added{N: 10}) })
 			errs := make(chan error, 2)
 			go func() {
@@ -240,7 +237,7 @@ func TestStore_Update_WithoutEvents_ReturnsItsOwnHead(t *testing.T) {
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy))
 		defer db.Close()
 		gate := make(chan struct{})
-		f.Set(func() { f.Gate = gate })
+		f.Inject(faulty.Gate(gate))
 		across := make(chan error, 1)
 		go func() {
 			across <- db.Update(ctx, func(tx *savepoint.Tx) error {
@@ -297,24 +294,21 @@ func TestStore_Update_DeletedMachine_StartsFromNew(t *testing.T) {
 func TestStore_Update_RunsAgainOnlyForAnotherProcess(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 		k := tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy)
-		f := faulty.New()
-		f.Stays = true
+		f := faulty.New(faulty.KeepOpen())
 		db, s := tally.OpenFaulty(t, f, savepoint.Options{Shared: true}, k)
-		other, so := tally.OpenFaulty(t, &faulty.Engine{Engine: f.Engine, Stays: true}, savepoint.Options{Shared: true}, k)
+		other, so := tally.OpenFaulty(t, faulty.Wrap(f.Inner, faulty.KeepOpen()), savepoint.Options{Shared: true}, k)
 		defer func() { require.NoError(t, errors.Join(db.Close(), other.Close())) }()
 		_, err := s.Append(ctx, "g", tally.Added{N: 1})
 		require.NoError(t, err)
 		runs, first := 0, 0
-		f.Set(func() {
-			f.Refuse = func(int, int, engine.Step) error {
-				if first > 0 {
-					first--
-					_, err := so.Append(ctx, "g", tally.Added{N: 100}) // the other process writes first
-					return err
-				}
-				return nil
+		heal := f.Inject(faulty.RejectSteps(func(int, int, engine.Step) error {
+			if first > 0 {
+				first--
+				_, err := so.Append(ctx, "g", tally.Added{N: 100}) // the other process writes first
+				return err
 			}
-		})
+			return nil
+		}))
 		update := func() (savepoint.Head, error) {
 			runs = 0
 			return s.Update(ctx, "g", func(m *savepoint.Machine[tally.State]) error {
@@ -334,11 +328,12 @@ func TestStore_Update_RunsAgainOnlyForAnotherProcess(t *testing.T) {
 		_, err = update()
 		require.ErrorIs(t, err, savepoint.ErrConflict)
 		assert.Equal(t, 16, runs)
-		f.Set(func() { f.Refuse = func(int, int, engine.Step) error { return faulty.ErrDisk } })
+		heal()
+		heal = f.Inject(faulty.RejectAllSteps(faulty.ErrDisk))
 		_, err = update()
 		require.ErrorIs(t, err, faulty.ErrDisk)
 		assert.Equal(t, 1, runs)
-		f.Set(func() { f.Refuse = nil })
+		heal()
 		_, err = update()
 		require.NoError(t, err)
 		assert.Equal(t, 1, runs)

@@ -9,15 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
+	"github.com/liap-tui/savepoint/internal/faulty"
 )
 
 // Places lists storage for databases that a test opens several times. Each entry provides the path
 // and options for Open.
 var Places = map[string]func(t *testing.T) func(o savepoint.Options) (string, *savepoint.Options){
 	"memory": func(*testing.T) func(savepoint.Options) (string, *savepoint.Options) {
-		e := &faulty.Lasting{Engine: memory.New()}
+		e := faulty.New(faulty.KeepOpen())
 		return func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o }
 	},
 	"file": func(t *testing.T) func(savepoint.Options) (string, *savepoint.Options) {

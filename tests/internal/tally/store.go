@@ -9,7 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/tests/internal/faulty"
+	"github.com/liap-tui/savepoint/internal/faulty"
 )
 
 // OpenFaulty opens a database on f and registers a kind.
