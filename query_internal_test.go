@@ -1,7 +1,6 @@
 package savepoint
 
 import (
-	"context"
 	"encoding/base64"
 	"reflect"
 	"testing"
@@ -10,20 +9,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 )
-
-// ofHistory is an engine that reports a given history.
-type ofHistory struct {
-	*memory.Engine
-	history engine.History
-}
-
-func (e ofHistory) History(context.Context) (engine.History, error) { return e.history, nil }
 
 func withHistory(t *testing.T, last uint64, eras ...engine.Era) *DB {
 	t.Helper()
-	db := &DB{metrics: newMetrics(), eng: ofHistory{memory.New(), engine.History{Eras: eras, Last: last}}}
+	e := faulty.NewMemory(faulty.Fault{History: func(faulty.History) (engine.History, error) {
+		return engine.History{Eras: eras, Last: last}, nil
+	}})
+	db := &DB{metrics: newMetrics(), eng: e}
 	require.NoError(t, db.readEras())
 	return db
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/project"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -187,17 +187,17 @@ func TestRun_StoreOutage(t *testing.T) {
 	} {
 		for _, shared := range []bool{false, true} {
 			bubble(t, fmt.Sprint(name, " shared=", shared), func(t *testing.T) {
-				store := &flaky{Engine: memory.New()}
+				store := faulty.NewMemory()
 				db := openWith(t, "scores", savepoint.Options{Engine: store, Shared: shared})
 				s := must(savepoint.Register(db, scoreKind()))
 				p := launch(t, db, accepting, nil)
 				add(t, s, "m", 1)
 				synctest.Wait()
-				store.set(fault)
+				heal := store.Inject(onCalls(fault))
 				add(t, s, "m", 2)
 				pass(10 * time.Minute)
 				assert.Equal(t, []string{"projection_stuck"}, reasons(db))
-				store.set(nil)
+				heal()
 				last := add(t, s, "m", 3)
 				pass(2 * time.Minute)
 				require.NoError(t, p.ended())

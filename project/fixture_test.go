@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/project"
 )
 
@@ -167,62 +167,22 @@ func reasons(db *savepoint.DB) (names []string) {
 	return names
 }
 
-// flaky is an engine whose calls can be made to fail or block.
-type flaky struct {
-	*memory.Engine
-	mu    sync.Mutex
-	fault func(ctx context.Context, call string) error // call is "feed", "commit", "read NOTE" or "write NOTE"
-}
-
-func (f *flaky) set(fault func(ctx context.Context, call string) error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.fault = fault
-}
-
-func (f *flaky) check(ctx context.Context, call string) error {
-	f.mu.Lock()
-	fault := f.fault
-	f.mu.Unlock()
-	if fault == nil {
+// onCalls returns a fault that runs fn before some calls, to make them fail or block. The argument
+// call is "feed", "commit", "read NOTE" or "write NOTE".
+func onCalls(fn func(ctx context.Context, call string) error) faulty.Fault {
+	return faulty.Fault{Before: func(c faulty.Call) error {
+		switch c.Method {
+		case "Feed":
+			return fn(c.Ctx, "feed")
+		case "Commit":
+			return fn(c.Ctx, "commit")
+		case "Note":
+			return fn(c.Ctx, "read "+c.Note)
+		case "SetNote", "SwapNote":
+			return fn(c.Ctx, "write "+c.Note)
+		}
 		return nil
-	}
-	return fault(ctx, call)
-}
-
-func (f *flaky) Note(ctx context.Context, name string) ([]byte, error) {
-	if err := f.check(ctx, "read "+name); err != nil {
-		return nil, err
-	}
-	return f.Engine.Note(ctx, name)
-}
-
-func (f *flaky) SetNote(ctx context.Context, name string, value []byte) error {
-	if err := f.check(ctx, "write "+name); err != nil {
-		return err
-	}
-	return f.Engine.SetNote(ctx, name, value)
-}
-
-func (f *flaky) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
-	if err := f.check(ctx, "write "+name); err != nil {
-		return false, err
-	}
-	return f.Engine.SwapNote(ctx, name, old, value)
-}
-
-func (f *flaky) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
-	if err := f.check(ctx, "feed"); err != nil {
-		return after, err
-	}
-	return f.Engine.Feed(ctx, after, limit, fn)
-}
-
-func (f *flaky) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	if err := f.check(ctx, "commit"); err != nil {
-		return err
-	}
-	return f.Engine.Commit(ctx, steps, out)
+	}}
 }
 
 // failing returns a fault for flaky that fails one call.

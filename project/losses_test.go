@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/project"
 )
@@ -111,8 +111,8 @@ func TestRun_ContinuesAfterUnarchive(t *testing.T) {
 }
 
 func TestRun_Purge(t *testing.T) {
-	setup := func(t *testing.T) (*flaky, *savepoint.Store[Score]) {
-		store := &flaky{Engine: memory.New()}
+	setup := func(t *testing.T) (*faulty.Memory, *savepoint.Store[Score]) {
+		store := faulty.NewMemory()
 		s := must(savepoint.Register(openWith(t, "scores", savepoint.Options{Engine: store}), scoreKind()))
 		catchUp(t, s, project.Options{})
 		add(t, s, "m", 1)
@@ -129,9 +129,9 @@ func TestRun_Purge(t *testing.T) {
 	for _, call := range []string{"commit", "write purges"} {
 		bubble(t, "failed "+call, func(t *testing.T) {
 			store, s := setup(t)
-			store.set(failing(call, fmt.Errorf("%w: %w", engine.ErrDiskFull, engine.ErrNothingStored)))
+			heal := store.Inject(onCalls(failing(call, fmt.Errorf("%w: %w", engine.ErrDiskFull, engine.ErrNothingStored))))
 			require.ErrorIs(t, s.Purge(t.Context(), "m"), savepoint.ErrDiskFull)
-			store.set(nil)
+			heal()
 			add(t, s, "other", 1) // its purge leaves a gap in the feed
 			require.NoError(t, s.Purge(t.Context(), "other"))
 			assert.Len(t, catchUp(t, s, project.Options{}), 1)

@@ -12,12 +12,13 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/report"
 )
 
 // pair is two processes on one store, of which the first runs the projection.
 type pair struct {
-	link          *flaky // between the first process and the store
+	link          *faulty.Memory // between the first process and the store
 	one, two      *savepoint.DB
 	first, second *probe
 	scores        *savepoint.Store[Score] // the second process's store
@@ -25,7 +26,7 @@ type pair struct {
 
 func startPair(t *testing.T, first handler) *pair {
 	store := memory.New()
-	p := &pair{link: &flaky{Engine: store.Share()}}
+	p := &pair{link: faulty.WrapMemory(store.Share())}
 	p.one = openWith(t, "one", savepoint.Options{Engine: p.link, Shared: true})
 	p.two = openOn(t, store, savepoint.Options{Shared: true, Now: func() time.Time { return time.Now().Add(day) }})
 	must(savepoint.Register(p.one, scoreKind()))
@@ -55,12 +56,12 @@ func TestShared_CleanHandover(t *testing.T) {
 			p := startPair(t, nil)
 			assert.Equal(t, report.FeedStats{Pos: 1, Standby: true}, p.two.Stats().Feeds["p"])
 			assert.Empty(t, reasons(p.two))
-			p.link.set(func(_ context.Context, call string) error { // Close must wait for a slow release
+			p.link.Inject(onCalls(func(_ context.Context, call string) error { // Close must wait for a slow release
 				if call == "read lease/p" {
 					time.Sleep(10 * time.Millisecond)
 				}
 				return nil
-			})
+			}))
 			stop(p)
 			add(t, p.scores, "m", 2)
 			pass(time.Second)
@@ -85,7 +86,7 @@ func TestShared_SlowHandler(t *testing.T) {
 func TestShared_LeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPair(t, nil)
-		p.link.set(leaseUnreachable)
+		heal := p.link.Inject(onCalls(leaseUnreachable))
 		pass(7 * time.Second)
 		assert.True(t, p.two.Stats().Feeds["p"].Standby)
 		pass(4 * time.Second)
@@ -93,7 +94,7 @@ func TestShared_LeaseExpires(t *testing.T) {
 		pass(time.Second)
 		assert.Equal(t, []int{2}, p.second.points())
 
-		p.link.set(nil)
+		heal()
 		pass(2 * time.Minute)
 		assert.True(t, p.one.Stats().Feeds["p"].Standby)
 		assert.Empty(t, reasons(p.one))
@@ -113,19 +114,19 @@ func TestShared_FormerHolderCannotMovePositionBack(t *testing.T) {
 			<-proceed
 			return nil
 		})
-		p.link.set(func(ctx context.Context, call string) error { // the renewal hangs
+		heal := p.link.Inject(onCalls(func(ctx context.Context, call string) error { // the renewal hangs
 			if call == "read lease/p" {
 				<-ctx.Done()
 			}
 			return ctx.Err()
-		})
+		}))
 		<-canceled
 		assert.Empty(t, p.second.points(), "the handler is canceled before the takeover")
 		last := add(t, p.scores, "m", 2, 3)
 		pass(time.Minute)
 		require.Equal(t, []int{1, 2, 3}, p.second.points())
 
-		p.link.set(nil)
+		heal()
 		close(proceed)
 		pass(time.Minute)
 		assert.Equal(t, last, must(p.two.FeedPos(t.Context(), "p")))

@@ -1,34 +1,36 @@
 package servertest_test
 
 import (
-	"context"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/servertest"
 )
 
-// distant is an engine in memory that answers as late as one across a network does.
-type distant struct{ *memory.Engine }
-
-func (d distant) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	time.Sleep(rand.N(300 * time.Microsecond))
-	defer time.Sleep(rand.N(300 * time.Microsecond))
-	return d.Engine.Commit(ctx, steps, out)
-}
-
-func (d distant) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	time.Sleep(rand.N(300 * time.Microsecond))
-	return d.Engine.Load(ctx, machine, want, fn)
+// distant wraps e so that it answers as late as an engine across a network does.
+func distant(e *memory.Engine) engine.Engine {
+	delay := func() { time.Sleep(rand.N(300 * time.Microsecond)) }
+	return faulty.WrapMemory(e, faulty.Fault{
+		Commit: func(c faulty.Commit) error {
+			delay()
+			defer delay()
+			return c.Run()
+		},
+		Load: func(c faulty.Load) (engine.Head, error) {
+			delay()
+			return c.Run()
+		},
+	})
 }
 
 func TestMemory(t *testing.T) {
 	for name, wrap := range map[string]func(*memory.Engine) engine.Engine{
 		"Near":    func(e *memory.Engine) engine.Engine { return e },
-		"Distant": func(e *memory.Engine) engine.Engine { return distant{e} },
+		"Distant": distant,
 	} {
 		t.Run(name, func(t *testing.T) {
 			servertest.Run(t, func(t *testing.T) func() engine.Engine {

@@ -22,7 +22,6 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
-	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/view"
 )
 
@@ -204,7 +203,7 @@ func TestServe_End(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				e := &awayEngine{Engine: memory.New()}
+				e := newAwayEngine()
 				games, log := open(t, savepoint.Options{Engine: e, Cache: savepoint.CacheOptions{Off: true}})
 				v := view.New(games, func(g *game, viewer string) float64 { return math.Sqrt(float64(slices.Min(g.Hands[viewer]))) })
 				ann := connect(t, v, "ann", 0)

@@ -15,8 +15,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/view"
 )
 
@@ -179,7 +179,7 @@ func TestWatch_Lives(t *testing.T) {
 // the store responds. The last watcher still gets the state.
 func TestWatch_ReaderLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := &awayEngine{Engine: memory.New()}
+		e := newAwayEngine()
 		db, err := savepoint.Open("slow", &savepoint.Options{Engine: e, Cache: savepoint.CacheOptions{Off: true}})
 		require.NoError(t, err)
 		defer db.Close()
@@ -322,7 +322,7 @@ func TestView_Panic(t *testing.T) {
 // gets the state when it watches again afterwards.
 func TestWatch_Unavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := &awayEngine{Engine: memory.New()}
+		e := newAwayEngine()
 		db, err := savepoint.Open("away", &savepoint.Options{Engine: e, Cache: savepoint.CacheOptions{Off: true}})
 		require.NoError(t, err)
 		defer db.Close()
@@ -373,7 +373,7 @@ func TestWatch_Unavailable(t *testing.T) {
 // intact machine get ErrStopped.
 func TestWatch_Stopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := &awayEngine{Engine: memory.New()}
+		e := newAwayEngine()
 		db, err := savepoint.Open("away", &savepoint.Options{Engine: e})
 		require.NoError(t, err)
 		defer db.Close()
@@ -391,35 +391,41 @@ func TestWatch_Stopped(t *testing.T) {
 
 // awayEngine fails reads while away is set, and writes while broken is set.
 type awayEngine struct {
-	engine.Engine
+	*faulty.Engine
 	away, awayAfter, broken atomic.Bool
 
 	slow, slowAfter atomic.Pointer[chan struct{}] // Reads block until slow is closed. slowAfter replaces it after the next write.
 	reader          atomic.Int64                  // the number of the watcher whose read is blocked
 }
 
-func (e *awayEngine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
+func newAwayEngine() *awayEngine {
+	e := new(awayEngine)
+	e.Engine = faulty.New(faulty.Fault{Load: e.load, Commit: e.commit})
+	return e
+}
+
+func (e *awayEngine) load(c faulty.Load) (engine.Head, error) {
 	if e.away.Load() {
 		return engine.Head{}, engine.ErrUnavailable
 	}
 	if slow := e.slow.Load(); slow != nil {
-		if i, ok := ctx.Value(reader{}).(int); ok {
+		if i, ok := c.Ctx.Value(reader{}).(int); ok {
 			e.reader.Store(int64(i))
 		}
 		select {
 		case <-*slow:
-		case <-ctx.Done():
-			return engine.Head{}, context.Cause(ctx)
+		case <-c.Ctx.Done():
+			return engine.Head{}, context.Cause(c.Ctx)
 		}
 	}
-	return e.Engine.Load(ctx, machine, want, fn)
+	return c.Run()
 }
 
-func (e *awayEngine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+func (e *awayEngine) commit(c faulty.Commit) error {
 	if e.broken.Load() {
 		return errors.New("broken")
 	}
-	err := e.Engine.Commit(ctx, steps, out)
+	err := c.Run()
 	if e.awayAfter.Swap(false) {
 		e.away.Store(true)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/adapter/looplab"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
@@ -106,15 +106,8 @@ func TestFSM_ErrorOfStoring(t *testing.T) {
 	}
 }
 
-// unreadable is an engine whose Load fails.
-type unreadable struct{ engine.Engine }
-
-func (unreadable) Load(context.Context, string, engine.LoadRange, func(engine.Item) error) (engine.Head, error) {
-	return engine.Head{}, engine.ErrUnavailable
-}
-
 func TestStore_FSM_Errors(t *testing.T) {
-	db, err := savepoint.Open("unreadable", &savepoint.Options{Engine: unreadable{memory.New()}})
+	db, err := savepoint.Open("unreadable", &savepoint.Options{Engine: faulty.New(faulty.FailLoads(engine.ErrUnavailable))})
 	require.NoError(t, err)
 	s, err := looplab.Register(db, savepoint.Kind[looplab.State]{Name: "door"}, "closed")
 	require.NoError(t, err)
@@ -132,7 +125,7 @@ func TestStore_FSM_Errors(t *testing.T) {
 // of these, the plain library would reject all further events.
 func TestFSM_EndedContext(t *testing.T) {
 	var end func()
-	s := reopen(t, savepointtest.NewFaults(slow{memory.New(), func() { end() }}))
+	s := reopen(t, savepointtest.NewFaults(faulty.New(faulty.BeforeCommit(func() { end() }))))
 	var n notes
 	d := door(t, s, fsm.Callbacks{
 		"leave_closed": func(_ context.Context, e *fsm.Event) {

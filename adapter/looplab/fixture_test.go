@@ -12,7 +12,6 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/adapter/looplab"
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
@@ -49,17 +48,6 @@ func withFaults(t testing.TB) (*looplab.Store, *savepointtest.Faults) {
 	t.Helper()
 	f := savepointtest.NewFaults(nil)
 	return reopen(t, f), f
-}
-
-// slow is an engine that calls a function before each commit.
-type slow struct {
-	engine.Engine
-	before func()
-}
-
-func (s slow) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	s.before()
-	return s.Engine.Commit(ctx, steps, out)
 }
 
 // reopen opens another database on the same Faults, as after a crash.

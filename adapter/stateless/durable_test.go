@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/adapter/stateless"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
@@ -149,15 +149,8 @@ func TestMachine_ErrorOfStoringLater(t *testing.T) {
 	assert.Equal(t, "B", m.MustState())
 }
 
-// unreadable is an engine whose Load fails.
-type unreadable struct{ engine.Engine }
-
-func (unreadable) Load(context.Context, string, engine.LoadRange, func(engine.Item) error) (engine.Head, error) {
-	return engine.Head{}, engine.ErrUnavailable
-}
-
 func TestMachine_ErrorOfReading(t *testing.T) {
-	db, err := savepoint.Open("unreadable", &savepoint.Options{Engine: unreadable{memory.New()}})
+	db, err := savepoint.Open("unreadable", &savepoint.Options{Engine: faulty.New(faulty.FailLoads(engine.ErrUnavailable))})
 	require.NoError(t, err)
 	defer db.Close()
 	s, err := stateless.Register(db, savepoint.Kind[stateless.State]{Name: "call"}, "A")
@@ -192,7 +185,7 @@ func TestMachine_BadID(t *testing.T) {
 // and while the transition is being stored.
 func TestMachine_EndedContext(t *testing.T) {
 	var end func()
-	s := reopen(t, savepointtest.NewFaults(slow{memory.New(), func() { end() }}))
+	s := reopen(t, savepointtest.NewFaults(faulty.New(faulty.BeforeCommit(func() { end() }))))
 	m := s.Machine("c-1")
 	var n notes
 	m.Configure("A").Permit("go", "B").OnExit(func(_ context.Context, args ...any) error {

@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"context"
 	"fmt"
 	"testing"
 
@@ -9,19 +8,17 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 )
 
-// stopping is a target that ends a copy after some commits.
-type stopping struct {
-	Target
-	left int
-}
-
-func (s *stopping) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	if s.left--; s.left < 0 {
-		return engine.ErrUnavailable
-	}
-	return s.Target.Commit(ctx, steps, out)
+// stopping returns a target that ends a copy after some commits.
+func stopping(to *memory.Engine, commits int) Target {
+	return faulty.WrapMemory(to, faulty.Fault{Commit: func(c faulty.Commit) error {
+		if c.N >= commits {
+			return engine.ErrUnavailable
+		}
+		return c.Run()
+	}})
 }
 
 // TestCopy_Stopped stops a copy after its first commit, the next one after its second commit, and
@@ -58,7 +55,7 @@ func TestCopy_Stopped(t *testing.T) {
 	play(0)
 	stops := 0
 	for ; ; stops++ {
-		rep, err := Copy(t.Context(), from, &stopping{to, stops}, nil)
+		rep, err := Copy(t.Context(), from, stopping(to, stops), nil)
 		if err == nil {
 			require.Less(t, rep.Copied, rep.Machines, "machines that were complete are not copied again")
 			break

@@ -22,7 +22,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -255,27 +255,26 @@ func TestKill_Commands(t *testing.T) {
 	}
 }
 
-// A fillingDisk is an engine that rejects writes while full is set.
+// A fillingDisk rejects writes while full is set.
 type fillingDisk struct {
-	engine.Engine
 	full     atomic.Bool
 	rejected atomic.Int32 // commits
 }
 
-func (d *fillingDisk) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	if d.full.Load() {
-		d.rejected.Add(1)
-		for i := range out {
-			out[i] = engine.Result{Err: engine.ErrDiskFull}
-		}
-		return nil
+func (d *fillingDisk) commit(c faulty.Commit) error {
+	if !d.full.Load() {
+		return c.Run()
 	}
-	return d.Engine.Commit(ctx, steps, out)
+	d.rejected.Add(1)
+	for i := range c.Out {
+		c.Out[i] = engine.Result{Err: engine.ErrDiskFull}
+	}
+	return nil
 }
 
 func serve(t *testing.T, turnTime time.Duration) (url string, s *Server, disk *fillingDisk) {
-	disk = &fillingDisk{Engine: memory.New()}
-	db, err := savepoint.Open("test", &savepoint.Options{Engine: disk})
+	disk = new(fillingDisk)
+	db, err := savepoint.Open("test", &savepoint.Options{Engine: faulty.New(faulty.Fault{Commit: disk.commit})})
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		if err := db.Close(); disk.rejected.Load() == 0 { // It repeats the error of a failed save.

@@ -1,7 +1,6 @@
 package contract_test
 
 import (
-	"context"
 	"errors"
 	"testing"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/enginetest"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
@@ -39,9 +39,8 @@ func TestChecked_Honest(t *testing.T) {
 	}})
 }
 
-// liar is an engine that changes its answers.
+// liar describes how an engine changes its answers.
 type liar struct {
-	*memory.Engine
 	result func(*engine.Result)
 	item   func(n int, it *engine.Item)
 	head   func(*engine.Head)
@@ -50,71 +49,67 @@ type liar struct {
 	upTo   uint64
 }
 
-func (l *liar) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	err := l.Engine.Commit(ctx, steps, out)
-	if l.result != nil {
-		l.result(&out[len(out)-1])
-	}
-	return err
-}
-
-func (l *liar) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
+// changed returns a callback that passes each value and its number to change, if that is not nil,
+// and then to yield.
+func changed[T any](change func(n int, v *T), yield func(T) error) func(T) error {
 	n := 0
-	if l.item != nil {
-		want.Limit = 0
-	}
-	h, err := l.Engine.Load(ctx, machine, want, func(it engine.Item) error {
-		if n++; l.item != nil {
-			l.item(n, &it)
+	return func(v T) error {
+		if n++; change != nil {
+			change(n, &v)
 		}
-		return fn(it)
-	})
-	if l.head != nil {
-		l.head(&h)
+		return yield(v)
 	}
-	return h, err
 }
 
-func (l *liar) Scan(ctx context.Context, prefix, after string, _ int, fn func(string, engine.Head) error) error {
+// keys is like changed for the keys of Scan and Heads.
+func (l liar) keys(yield func(string, engine.Head) error) func(string, engine.Head) error {
 	n := 0
-	return l.Engine.Scan(ctx, "", "", 0, func(key string, h engine.Head) error {
+	return func(key string, h engine.Head) error {
 		if n++; l.key != nil {
 			l.key(n, &key)
 		}
-		return fn(key, h)
-	})
+		return yield(key, h)
+	}
 }
 
-func (l *liar) Heads(ctx context.Context, machines []string, fn func(string, engine.Head) error) error {
-	n := 0
-	return l.Engine.Heads(ctx, machines, func(key string, h engine.Head) error {
-		if n++; l.key != nil {
-			l.key(n, &key)
-		}
-		return fn(key, h)
-	})
-}
-
-func (l *liar) Feed(ctx context.Context, after uint64, _ int, fn func(engine.Record) error) (uint64, error) {
-	n := 0
-	upTo, err := l.Engine.Feed(ctx, after, 0, func(r engine.Record) error {
-		if n++; l.record != nil {
-			l.record(n, &r)
-		}
-		return fn(r)
-	})
-	return upTo - l.upTo, err
-}
-
-func (l *liar) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
-	n := 0
-	q.Limit = 0
-	return l.Engine.Query(ctx, q, func(r engine.Record) error {
-		if n++; l.record != nil {
-			l.record(n, &r)
-		}
-		return fn(r)
-	})
+// fault applies the changes. It also ignores the limits of calls, and the range of a Scan.
+func (l liar) fault() faulty.Fault {
+	return faulty.Fault{
+		Commit: func(c faulty.Commit) error {
+			err := c.Run()
+			if l.result != nil {
+				l.result(&c.Out[len(c.Out)-1])
+			}
+			return err
+		},
+		Load: func(c faulty.Load) (engine.Head, error) {
+			if l.item != nil {
+				c.Want.Limit, c.Yield = 0, changed(l.item, c.Yield)
+			}
+			h, err := c.Run()
+			if l.head != nil {
+				l.head(&h)
+			}
+			return h, err
+		},
+		Scan: func(c faulty.Scan) error {
+			c.Prefix, c.After, c.Limit, c.Yield = "", "", 0, l.keys(c.Yield)
+			return c.Run()
+		},
+		Heads: func(c faulty.Heads) error {
+			c.Yield = l.keys(c.Yield)
+			return c.Run()
+		},
+		Feed: func(c faulty.Feed) (uint64, error) {
+			c.Limit, c.Yield = 0, changed(l.record, c.Yield)
+			upTo, err := c.Run()
+			return upTo - l.upTo, err
+		},
+		Query: func(c faulty.Query) error {
+			c.Query.Limit, c.Yield = 0, changed(l.record, c.Yield)
+			return c.Run()
+		},
+	}
 }
 
 func TestChecked_Lies(t *testing.T) {
@@ -233,14 +228,15 @@ func TestChecked_Lies(t *testing.T) {
 		"a query with a record more": {liar{}, query(engine.Query{Limit: 2})},
 	} {
 		t.Run(name, func(t *testing.T) {
-			lie := c.lie
-			lie.Engine = memory.New()
-			e := contract.New(lie.Engine)
+			store := memory.New()
+			e := contract.New(store)
 			for _, w := range []engine.Write{write("a", 0, 5), write("b", 0, 5), write("c", 0, 1)} {
 				require.NoError(t, commit(w)(e))
 			}
-			require.NoError(t, c.call(contract.New(honest{lie.Engine})), "the call is right")
-			e.Engine = &lie
+			// This engine commits nothing, so that the call can be tried before the lie.
+			honest := faulty.WrapMemory(store, faulty.RejectAllSteps(engine.ErrTooLarge))
+			require.NoError(t, c.call(contract.New(honest)), "the call is right")
+			e.Engine = faulty.WrapMemory(store, c.lie.fault())
 			err := c.call(e)
 			require.ErrorIs(t, err, engine.ErrContract)
 			t.Log(err)
@@ -252,14 +248,4 @@ func TestChecked_Lies(t *testing.T) {
 	_, err := e.Load(ctx, "b", everything, func(engine.Item) error { return mine })
 	assert.ErrorIs(t, err, mine)
 	assert.NotErrorIs(t, err, engine.ErrContract)
-}
-
-// honest commits nothing, so that a call can be tried before the lie.
-type honest struct{ *memory.Engine }
-
-func (h honest) Commit(_ context.Context, steps []engine.Step, out []engine.Result) error {
-	for i := range out {
-		out[i].Err = engine.ErrTooLarge
-	}
-	return nil
 }

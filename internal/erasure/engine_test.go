@@ -12,23 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/keystore"
 )
-
-// inner is an engine that accepts and records all steps.
-type inner struct {
-	engine.Engine
-	steps []engine.Step
-}
-
-func (e *inner) Commit(_ context.Context, steps []engine.Step, out []engine.Result) error {
-	e.steps = append(e.steps, steps...)
-	for i := range out {
-		out[i].Pos = []uint64{uint64(len(steps[i].Writes[0].Machine))}
-	}
-	return nil
-}
 
 // slowStore is a key store whose Get blocks until ctx is done.
 type slowStore struct{ keystore.Store }
@@ -50,7 +37,14 @@ func TestCommit_MissingKeys(t *testing.T) {
 	for name, store := range map[string]keystore.Store{"missing": missingStore{}, "slow": slowStore{}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				in := new(inner)
+				var passed []engine.Step
+				in := faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error { // accepts all steps
+					passed = append(passed, c.Steps...)
+					for i := range c.Out {
+						c.Out[i].Pos = []uint64{uint64(len(c.Steps[i].Writes[0].Machine))}
+					}
+					return nil
+				}})
 				e := New(in, store, false)
 				e.Erase("secret")
 				write := func(kind, id string) engine.Step {
@@ -60,7 +54,7 @@ func TestCommit_MissingKeys(t *testing.T) {
 				out, began := make([]engine.Result, len(steps)), time.Now()
 				require.NoError(t, e.Commit(t.Context(), steps, out))
 				assert.LessOrEqual(t, time.Since(began), storeTime)
-				assert.Equal(t, []engine.Step{steps[1], steps[3]}, in.steps)
+				assert.Equal(t, []engine.Step{steps[1], steps[3]}, passed)
 				for i, r := range out {
 					if i%2 == 1 {
 						require.NoError(t, r.Err)
@@ -72,33 +66,26 @@ func TestCommit_MissingKeys(t *testing.T) {
 				}
 				require.NoError(t, e.Commit(t.Context(), steps[:1], out[:1]))
 				require.True(t, errors.Is(out[0].Err, keystore.ErrNoKey))
-				assert.Len(t, in.steps, 2)
+				assert.Len(t, passed, 2)
 			})
 		})
 	}
 }
 
-// overtaken is an engine with one unencrypted machine. It calls during in the middle of its next
-// Load.
-type overtaken struct {
-	engine.Engine
-	during func()
-}
-
-func (e *overtaken) Load(context.Context, string, engine.LoadRange, func(engine.Item) error) (engine.Head, error) {
-	if during := e.during; during != nil {
-		e.during = nil
-		during()
-	}
-	return engine.Head{Number: 1, Seq: 1}, nil
-}
-
 // A reader that finds a machine unencrypted must not discard the key that a write has just created.
 func TestMakeKey_DuringARead(t *testing.T) {
-	below, machine := new(overtaken), record.MachineKey("game", "g")
+	var during func() // runs in the middle of the next Load
+	below := faulty.New(faulty.Fault{Load: func(faulty.Load) (engine.Head, error) {
+		if fn := during; fn != nil {
+			during = nil
+			fn()
+		}
+		return engine.Head{Number: 1, Seq: 1}, nil // an unencrypted machine
+	}})
+	machine := record.MachineKey("game", "g")
 	e := New(below, keystore.Dir(t.TempDir()), false)
 	var first *record.Secret
-	below.during = func() {
+	during = func() {
 		require.NoError(t, e.MakeKey(t.Context(), machine, false))
 		first, _ = e.keys.known(machine)
 	}
