@@ -250,7 +250,7 @@ func shakeBoth[S any](t *testing.T, r *rand.Rand, st savepoint.Strategy, where s
 	}
 	stays, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, &savepoint.Options{Now: c.Now}), k)
 	require.NoError(t, err)
-	other := dbtest.Place(dbtest.Places[where](t))
+	other := dbtest.Places[where](t)
 	accepted, refused := 0, 0
 	var history []S
 	for range events {

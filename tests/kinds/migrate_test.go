@@ -181,7 +181,7 @@ func eachPromise(t *testing.T, place dbtest.Place, strategy savepoint.Strategy) 
 func TestMigration_InItsOwnStep(t *testing.T) {
 	var steps []engine.Step
 	e := faulty.New(faulty.KeepOpen(), recordSteps(&steps))
-	place := dbtest.Place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o })
+	place := dbtest.OnEngine(e)
 	dbtest.Use(t, place, duelKindV1(0), func(s *savepoint.Store[duelV1]) { playV1(t, s, "d", 3); playV1(t, s, "e", 3) })
 	dbtest.Use(t, place, duelKind(0), func(s *savepoint.Store[duel]) {
 		ctx := t.Context()
@@ -300,7 +300,7 @@ func TestMigration_SnapshotFromBeforeIsKept(t *testing.T) {
 // version, and the following writes store the migration once.
 func TestMigration_FailedWrite(t *testing.T) {
 	e := faulty.New(faulty.KeepOpen())
-	place := dbtest.Place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o })
+	place := dbtest.OnEngine(e)
 	ctx := t.Context()
 	dbtest.Use(t, place, duelKindV1(0), func(s *savepoint.Store[duelV1]) { playV1(t, s, "d", 3) })
 	dbtest.Use(t, place, duelKind(0), func(s *savepoint.Store[duel]) {
@@ -359,7 +359,7 @@ func TestMigration_ReadingAndClosingStoreNothing(t *testing.T) {
 			logReads.Add(1)
 		}
 	}))
-	place := dbtest.Place(func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o })
+	place := dbtest.OnEngine(e)
 	dbtest.Use(t, place, duelKindV1(0), func(s *savepoint.Store[duelV1]) { playV1(t, s, "d", 3) })
 	steps = nil
 	logReads.Store(0)

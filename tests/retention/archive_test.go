@@ -183,7 +183,7 @@ func TestUnarchive_ProvesTheRecords(t *testing.T) {
 	a := dbtest.NewShelf()
 	table.OnEachKind(t, savepoint.Options{Archive: a}, table.Kind(), func(t *testing.T, s *savepoint.Store[table.State]) {
 		ctx := t.Context()
-		clear(a.Chapters)
+		clear(a.Segments)
 		table.Begin(t, s, "g", 6)
 		table.Begin(t, s, "other", 4)
 		table.Note(t, s, "other", 2)
@@ -192,7 +192,7 @@ func TestUnarchive_ProvesTheRecords(t *testing.T) {
 			require.NoError(t, err)
 		}
 		var g, other *archive.Segment
-		for _, c := range a.Chapters {
+		for _, c := range a.Segments {
 			if c.ID == "g" {
 				g = c
 			} else {

@@ -368,7 +368,7 @@ func TestRedact_UnarchivedRecords(t *testing.T) {
 		s := unarchived(t, shelf)
 		dbtest.AssertError(t, renameFinder(s, 2), savepoint.ErrUnsupported, "Options.Archive", "Redact", "archive.Lister")
 		assert.Contains(t, dbtest.Load(t, s, "a").Value.Names, "secret", "nothing is changed")
-		clear(shelf.Chapters)
+		clear(shelf.Segments)
 		require.NoError(t, renameFinder(s, 2))
 	})
 }

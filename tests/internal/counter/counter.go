@@ -18,17 +18,22 @@ type State struct {
 	Cards []string
 }
 
+// Counted is the event of a counter. Note only adds to its size.
 type Counted struct {
 	By   int64
 	Card string
 	Note string
 }
 
+// Apply implements savepoint.Event.
 func (e Counted) Apply(c *State, _ savepoint.Meta) error {
 	c.N += e.By
 	c.Last = e.Card
 	return nil
 }
+
+// LongNote is a value for Counted.Note that gives the event a realistic size.
+var LongNote = strings.Repeat("the seat plays and the others look on; ", 2)
 
 // Register registers the kind of counter.
 func Register(tb testing.TB, db *savepoint.DB) *savepoint.Store[State] {
@@ -36,5 +41,3 @@ func Register(tb testing.TB, db *savepoint.DB) *savepoint.Store[State] {
 	require.NoError(tb, err)
 	return s
 }
-
-var LongNote = strings.Repeat("the seat plays and the others look on; ", 2)

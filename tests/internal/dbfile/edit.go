@@ -66,11 +66,11 @@ func Edit(t testing.TB, path string, fn func(tx *bolt.Tx) error) {
 	require.NoError(t, db.Close())
 }
 
-// HeadKey returns a machine's key in the bucket machines.
+// HeadKey returns a machine's key in the machines bucket.
 func HeadKey(kind, id string) []byte { return append([]byte{byte(len(kind))}, kind+id...) }
 
-// ValueKey returns the key, in the events or snapshots bucket, of the machine's value that starts
-// at seq.
+// ValueKey returns the key, in the events or snapshots bucket, of the value that starts at seq.
+// Like all functions here that take only an ID, it assumes a machine of the kind "ledger".
 func ValueKey(t testing.TB, tx *bolt.Tx, id string, seq uint64) []byte {
 	t.Helper()
 	v := tx.Bucket([]byte("machines")).Get(HeadKey("ledger", id))

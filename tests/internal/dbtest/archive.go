@@ -7,26 +7,29 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 )
 
-// Shelf is an archive in memory; OnPut, if not nil, is called before each Put and may fail it.
+// Shelf is an archive in memory. It is not safe for concurrent use.
 type Shelf struct {
-	Chapters map[string]*archive.Segment
-	OnPut      func(*archive.Segment) error
+	Segments map[string]*archive.Segment
+	OnPut    func(*archive.Segment) error // if not nil, runs before each Put and may fail it
 }
 
-func NewShelf() *Shelf { return &Shelf{Chapters: map[string]*archive.Segment{}} }
+// NewShelf returns an empty Shelf.
+func NewShelf() *Shelf { return &Shelf{Segments: map[string]*archive.Segment{}} }
 
+// Put stores a segment.
 func (a *Shelf) Put(_ context.Context, c *archive.Segment) error {
 	if a.OnPut != nil {
 		if err := a.OnPut(c); err != nil {
 			return err
 		}
 	}
-	a.Chapters[fmt.Sprint(c.Kind, c.ID, c.To, c.Digest)] = c
+	a.Segments[fmt.Sprint(c.Kind, c.ID, c.To, c.Digest)] = c
 	return nil
 }
 
+// Get returns a segment, or archive.ErrNotFound.
 func (a *Shelf) Get(_ context.Context, kind, id string, to uint64, digest string) (*archive.Segment, error) {
-	if c := a.Chapters[fmt.Sprint(kind, id, to, digest)]; c != nil {
+	if c := a.Segments[fmt.Sprint(kind, id, to, digest)]; c != nil {
 		return c, nil
 	}
 	return nil, archive.ErrNotFound

@@ -27,7 +27,8 @@ func AssertError(t testing.TB, err, sentinel error, words ...string) {
 }
 
 // Succeeds returns a function that checks the results of a call and returns the first:
-// succeeds[savepoint.Head](t)(s.Append(...)).
+//
+//	head := dbtest.Succeeds[savepoint.Head](t)(s.Append(...))
 func Succeeds[T any](t *testing.T) func(T, error) T {
 	return func(v T, err error) T {
 		t.Helper()
@@ -36,7 +37,9 @@ func Succeeds[T any](t *testing.T) func(T, error) T {
 	}
 }
 
-// Must checks the error of a call whose other result does not matter: must(t)(s.Append(...)).
+// Must is like Succeeds for a call whose first result does not matter:
+//
+//	dbtest.Must(t)(s.Append(...))
 func Must(t *testing.T) func(any, error) {
 	return func(_ any, err error) {
 		t.Helper()
@@ -52,8 +55,9 @@ func Verified[S any](t *testing.T, s *savepoint.Store[S], id string) {
 	require.True(t, rep.OK(), "%v", rep.Divergences)
 }
 
-// OnlyError returns the error of an iterator that yields nothing but that error.
-func OnlyError[T any](seq func(yield func(T, error) bool)) (last error) {
+// OnlyError returns the error that a sequence yields with its only item. If there are several
+// items, it returns an error that says so.
+func OnlyError[T any](seq iter.Seq2[T, error]) (last error) {
 	n := 0
 	for _, err := range seq {
 		if n++; n > 1 {

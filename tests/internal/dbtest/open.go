@@ -15,8 +15,30 @@ import (
 // Engines lists the engines that the API tests run on. Each function returns a path for Open.
 var Engines = map[string]func(t *testing.T) string{
 	"memory": func(*testing.T) string { return savepoint.Memory },
-	"file":   func(t *testing.T) string { return filepath.Join(t.TempDir(), "game.db") },
+	"file":   NewPath,
 }
+
+// FeedEngines lists the configurations that store the order of records differently: in memory, in a
+// file without a journal, with a journal, and with a journal too small for any group.
+var FeedEngines = map[string]func(t *testing.T) (string, *savepoint.Options){
+	"memory": func(*testing.T) (string, *savepoint.Options) { return savepoint.Memory, nil },
+	"direct": func(t *testing.T) (string, *savepoint.Options) {
+		return NewPath(t), &savepoint.Options{Journal: -1}
+	},
+	"journal": func(t *testing.T) (string, *savepoint.Options) { return NewPath(t), nil },
+	"small journal": func(t *testing.T) (string, *savepoint.Options) {
+		return NewPath(t), &savepoint.Options{Journal: 16 << 10}
+	},
+}
+
+// Strategies lists all strategies.
+var Strategies = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly, savepoint.Versioned}
+
+// EventStrategies are the strategies that keep events.
+var EventStrategies = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned}
+
+// NewPath returns the path of a database file that does not exist yet, in a temporary directory.
+func NewPath(t *testing.T) string { return filepath.Join(t.TempDir(), "game.db") }
 
 // OnEach runs a test on each engine.
 func OnEach(t *testing.T, fn func(t *testing.T, db *savepoint.DB)) {
@@ -36,21 +58,6 @@ func Open(t testing.TB, path string, o *savepoint.Options) *savepoint.DB {
 	return db
 }
 
-// FeedEngines lists the configurations that store the order of records differently: in memory, in a
-// file without a journal, with a journal, and with a journal too small for any group.
-var FeedEngines = map[string]func(t *testing.T) (string, *savepoint.Options){
-	"memory": func(*testing.T) (string, *savepoint.Options) { return savepoint.Memory, nil },
-	"direct": func(t *testing.T) (string, *savepoint.Options) {
-		return filepath.Join(t.TempDir(), "game.db"), &savepoint.Options{Journal: -1}
-	},
-	"journal": func(t *testing.T) (string, *savepoint.Options) { return filepath.Join(t.TempDir(), "game.db"), nil },
-	"small journal": func(t *testing.T) (string, *savepoint.Options) {
-		return filepath.Join(t.TempDir(), "game.db"), &savepoint.Options{Journal: 16 << 10}
-	},
-}
-
-func NewPath(t *testing.T) string { return filepath.Join(t.TempDir(), "game.db") }
-
 // OpenKind opens a database and registers a kind. The database is closed when the test ends.
 func OpenKind[S any](t *testing.T, path string, o savepoint.Options, k savepoint.Kind[S]) *savepoint.Store[S] {
 	t.Helper()
@@ -59,7 +66,8 @@ func OpenKind[S any](t *testing.T, path string, o savepoint.Options, k savepoint
 	return s
 }
 
-// WithKind runs fn on a database that it opens before and closes afterwards.
+// WithKind opens a database, registers a kind, runs fn and closes the database. Unlike Use, it also
+// checks that no machine is quarantined.
 func WithKind[S any](t *testing.T, path string, o savepoint.Options, k savepoint.Kind[S], fn func(*savepoint.Store[S])) {
 	t.Helper()
 	s := OpenKind(t, path, o, k)
@@ -67,8 +75,3 @@ func WithKind[S any](t *testing.T, path string, o savepoint.Options, k savepoint
 	require.Empty(t, s.DB().Quarantined())
 	require.NoError(t, s.DB().Close())
 }
-
-var Strategies = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly, savepoint.Versioned}
-
-// EventStrategies are the strategies that keep events.
-var EventStrategies = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned}

@@ -2,43 +2,47 @@ package dbtest
 
 import (
 	"maps"
-	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/faulty"
 )
 
-// Places lists storage for databases that a test opens several times. Each entry provides the path
-// and options for Open.
-var Places = map[string]func(t *testing.T) func(o savepoint.Options) (string, *savepoint.Options){
-	"memory": func(*testing.T) func(savepoint.Options) (string, *savepoint.Options) {
-		e := faulty.New(faulty.KeepOpen())
-		return func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o }
-	},
-	"file": func(t *testing.T) func(savepoint.Options) (string, *savepoint.Options) {
-		path := filepath.Join(t.TempDir(), "duel.db")
-		return func(o savepoint.Options) (string, *savepoint.Options) { return path, &o }
-	},
-	"journal": func(t *testing.T) func(savepoint.Options) (string, *savepoint.Options) {
-		path := filepath.Join(t.TempDir(), "duel.db")
+// A Place returns the path and options that open one database, based on o. A test can open it
+// several times.
+type Place func(o savepoint.Options) (string, *savepoint.Options)
+
+// Places lists the kinds of storage. Each function returns a new, empty place.
+var Places = map[string]func(t *testing.T) Place{
+	"memory": Somewhere,
+	"file":   func(t *testing.T) Place { return FileAt(NewPath(t)) },
+	"journal": func(t *testing.T) Place {
+		path := NewPath(t)
 		return func(o savepoint.Options) (string, *savepoint.Options) { o.Journal = 1 << 20; return path, &o }
 	},
 }
 
-// A Place returns the path and options that open one database, based on o.
-type Place func(o savepoint.Options) (string, *savepoint.Options)
-
 // Somewhere returns a place in memory.
-func Somewhere(t *testing.T) Place { return Place(Places["memory"](t)) }
+func Somewhere(*testing.T) Place { return OnEngine(faulty.New(faulty.KeepOpen())) }
 
-// OnEachPlace runs a test on each of places.
+// OnEngine returns the place on an engine, which must survive Close.
+func OnEngine(e engine.Engine) Place {
+	return func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e; return "kept", &o }
+}
+
+// FileAt returns the place in the file at path.
+func FileAt(path string) Place {
+	return func(o savepoint.Options) (string, *savepoint.Options) { return path, &o }
+}
+
+// OnEachPlace runs a test on each of Places.
 func OnEachPlace(t *testing.T, fn func(t *testing.T, at Place)) {
 	for _, name := range slices.Sorted(maps.Keys(Places)) {
-		t.Run(name, func(t *testing.T) { fn(t, Place(Places[name](t))) })
+		t.Run(name, func(t *testing.T) { fn(t, Places[name](t)) })
 	}
 }
 
@@ -48,7 +52,7 @@ func Use[S any](t *testing.T, at Place, k savepoint.Kind[S], fn func(s *savepoin
 	UseWith(t, at, savepoint.Options{}, k, fn)
 }
 
-// UseWith is use with options.
+// UseWith is like Use, with options.
 func UseWith[S any](t *testing.T, at Place, o savepoint.Options, k savepoint.Kind[S], fn func(s *savepoint.Store[S])) {
 	t.Helper()
 	path, opts := at(o)
@@ -58,8 +62,4 @@ func UseWith[S any](t *testing.T, at Place, o savepoint.Options, k savepoint.Kin
 	s, err := savepoint.Register(db, k)
 	require.NoError(t, err)
 	fn(s)
-}
-
-func FileAt(path string) Place {
-	return func(o savepoint.Options) (string, *savepoint.Options) { return path, &o }
 }

@@ -11,6 +11,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
+// Undo and Redo are the points that Revert takes to undo and to redo a move.
+var Undo, Redo = savepoint.BeforeLast(), savepoint.BeforeUndo()
+
 // UnchangedUpTo returns migrations from version 1 to a major version that change nothing.
 func UnchangedUpTo(major uint16) (all []savepoint.Migration) {
 	same := func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
@@ -29,6 +32,7 @@ func AppendAll[S any](t *testing.T, s *savepoint.Store[S], id string, events ...
 	}
 }
 
+// Load returns the current state of a machine.
 func Load[S any](t testing.TB, s *savepoint.Store[S], id string) savepoint.State[S] {
 	t.Helper()
 	st, err := s.Load(t.Context(), id)
@@ -52,7 +56,7 @@ func StartTimers[S any](t *testing.T, s *savepoint.Store[S]) {
 }
 
 // Records returns all records of a machine.
-func Records[S any](t *testing.T, s *savepoint.Store[S], id string) (all []savepoint.Record[S]) {
+func Records[S any](t testing.TB, s *savepoint.Store[S], id string) (all []savepoint.Record[S]) {
 	t.Helper()
 	for rec, err := range s.Events(t.Context(), id, savepoint.EventRange{}) {
 		require.NoError(t, err)
@@ -62,25 +66,23 @@ func Records[S any](t *testing.T, s *savepoint.Store[S], id string) (all []savep
 }
 
 // CountRecords returns how many records a machine's log has.
-func CountRecords[S any](t testing.TB, s *savepoint.Store[S], id string) (n int) {
+func CountRecords[S any](t testing.TB, s *savepoint.Store[S], id string) int {
 	t.Helper()
-	for _, err := range s.Events(context.Background(), id, savepoint.EventRange{}) {
-		require.NoError(t, err)
-		n++
-	}
-	return n
+	return len(Records(t, s, id))
 }
 
+// CacheStats returns the statistics of the cache.
 func CacheStats(db *savepoint.DB) report.CacheStats { return db.Stats().Cache }
 
-func Rebuild[S any](t *testing.T, s *savepoint.Store[S], id string) (record uint64) {
+// Rebuild rebuilds a machine, and returns the field Rebuilt of the report.
+func Rebuild[S any](t *testing.T, s *savepoint.Store[S], id string) uint64 {
 	t.Helper()
 	rep, err := s.Rebuild(t.Context(), id, savepoint.RebuildOptions{})
 	require.NoError(t, err)
 	return rep.Rebuilt
 }
 
-// ListIDs returns the IDs of the machines with a label, reading pages of three.
+// ListIDs returns the IDs of the machines that o selects, reading pages of three.
 func ListIDs[S any](t testing.TB, s *savepoint.Store[S], o savepoint.ListOptions) (ids []string) {
 	for o.Limit = 3; ; o.After = ids[len(ids)-1] {
 		n := len(ids)
@@ -106,5 +108,3 @@ func Revert[S any](t *testing.T, s *savepoint.Store[S], id string, points ...sav
 	})
 	return err
 }
-
-var Undo, Redo = savepoint.BeforeLast(), savepoint.BeforeUndo()

@@ -22,12 +22,19 @@ type State2 struct {
 	Names []string
 }
 
+// With and With2 abbreviate the stores of the two versions, for callbacks of dbtest.WithKind.
+type (
+	With  = *savepoint.Store[State]
+	With2 = *savepoint.Store[State2]
+)
+
 // Dug adds gold, and the name of the finder if there is one.
 type Dug struct {
 	N    int
 	Name string
 }
 
+// Apply implements savepoint.Event.
 func (e Dug) Apply(h *State, _ savepoint.Meta) error {
 	if h.Gold += e.N; e.Name != "" {
 		h.Names = append(h.Names, e.Name)
@@ -35,8 +42,10 @@ func (e Dug) Apply(h *State, _ savepoint.Meta) error {
 	return nil
 }
 
+// Dug2 is Dug for version 2.
 type Dug2 Dug
 
+// Apply implements savepoint.Event.
 func (e Dug2) Apply(h *State2, m savepoint.Meta) error {
 	old := State{h.Coins, h.Names}
 	err := Dug(e).Apply(&old, m)
@@ -47,8 +56,10 @@ func (e Dug2) Apply(h *State2, m savepoint.Meta) error {
 // Full is the amount at which a hoard enters its second phase.
 const Full = 1000
 
-var V1, hoardTwo = savepoint.V(1, 0, 0), savepoint.V(2, 0, 0)
+// V1 is the version of Kind.
+var V1 = savepoint.V(1, 0, 0)
 
+// Kind returns version 1 of the kind.
 func Kind() savepoint.Kind[State] {
 	return savepoint.Kind[State]{
 		Name:   "hoard",
@@ -58,12 +69,14 @@ func Kind() savepoint.Kind[State] {
 	}
 }
 
+// Kind2 returns version 2 of the kind, with migrations in both directions.
 func Kind2() savepoint.Kind[State2] {
+	v2 := savepoint.V(2, 0, 0)
 	return savepoint.Kind[State2]{
-		Name: "hoard", Version: hoardTwo,
+		Name: "hoard", Version: v2,
 		Events: savepoint.Events[State2]{"dug": Dug2{}},
 		Phase:  func(h *State2) string { return []string{"lobby", "done"}[min(h.Coins/Full, 1)] },
-		Migrations: []savepoint.Migration{{From: V1, To: hoardTwo,
+		Migrations: []savepoint.Migration{{From: V1, To: v2,
 			Up:   savepoint.StructMigration(func(h State) (State2, error) { return State2{h.Gold, h.Names}, nil }),
 			Down: savepoint.StructMigration(func(h State2) (State, error) { return State{h.Coins, h.Names}, nil }),
 		}},
@@ -81,8 +94,3 @@ func WriteSecret(t *testing.T, s *savepoint.Store[State], n int) {
 		return err
 	}))
 }
-
-type (
-	With  = *savepoint.Store[State]
-	With2 = *savepoint.Store[State2]
-)

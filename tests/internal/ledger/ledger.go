@@ -21,12 +21,13 @@ type Booked struct {
 	Text string
 }
 
+// Apply implements savepoint.Event.
 func (e Booked) Apply(l *State, _ savepoint.Meta) error {
 	l.Sum, l.Count, l.Last = l.Sum*31+uint64(e.N), l.Count+1, e.Text
 	return nil
 }
 
-// After returns the ledger after write has appended events 1 to n.
+// After returns the ledger after Write has appended events 1 to n.
 func After(n int) (l State) {
 	for i := range n {
 		_ = Entry(i+1).Apply(&l, savepoint.Meta{})
@@ -34,7 +35,7 @@ func After(n int) (l State) {
 	return l
 }
 
-// Entry returns the event that write appends as number i.
+// Entry returns the event that Write appends as number i.
 func Entry(i int) Booked {
 	return Booked{N: i * i, Text: string(rune('A'+i%26)) + " says a word or two"}
 }
@@ -50,23 +51,25 @@ func Kind(every int) savepoint.Kind[State] {
 }
 
 var (
-	cheats atomic.Int64 // incremented and then used by cheated.Apply
-	Factor atomic.Int64 // used by multiplied.Apply; a test sets it to change that Apply
-	Broken atomic.Bool
+	cheats atomic.Int64 // incremented and then used by Cheated.Apply
+	Factor atomic.Int64 // used by Multiplied.Apply; a test sets it to change that Apply
+	Broken atomic.Bool  // makes Multiplied.Apply fail
 )
 
 // Cheated is an event whose Apply is not deterministic.
 type Cheated struct{ N int }
 
+// Apply implements savepoint.Event.
 func (e Cheated) Apply(l *State, _ savepoint.Meta) error {
 	l.Sum, l.Count = l.Sum+uint64(cheats.Add(1)), l.Count+1
 	return nil
 }
 
-// Multiplied is an event whose Apply a test can change by setting factor, or make fail by setting
-// broken.
+// Multiplied is an event whose Apply a test can change by setting Factor, or make fail by setting
+// Broken.
 type Multiplied struct{ N int }
 
+// Apply implements savepoint.Event.
 func (e Multiplied) Apply(l *State, _ savepoint.Meta) error {
 	if Broken.Load() {
 		return errors.New("this program has a bug")
@@ -75,7 +78,7 @@ func (e Multiplied) Apply(l *State, _ savepoint.Meta) error {
 	return nil
 }
 
-// UnsteadyKind returns Kind with the events cheated and multiplied.
+// UnsteadyKind returns Kind with the events Cheated and Multiplied.
 func UnsteadyKind(every int) savepoint.Kind[State] {
 	k := Kind(every)
 	k.Events["cheated"], k.Events["multiplied"] = Cheated{}, Multiplied{}

@@ -37,7 +37,7 @@ func Write(t testing.TB, s *savepoint.Store[State], id string, from, to int) {
 	}
 }
 
-// Reopen opens a file and registers the kind.
+// Reopen opens a file and registers the kind. The database is closed when the test ends.
 func Reopen(t testing.TB, path string, k savepoint.Kind[State], o *savepoint.Options) (*savepoint.DB, *savepoint.Store[State]) {
 	t.Helper()
 	db := dbtest.Open(t, path, o)

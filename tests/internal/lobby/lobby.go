@@ -11,46 +11,13 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
+// State is the state of a lobby.
 type State struct {
 	Players []string
 	Started bool
 }
 
-type (
-	Entered struct{ Player string }
-	Left    struct{ Player string }
-	Begun   struct{}
-)
-
-func (e Entered) Apply(l *State, _ savepoint.Meta) error {
-	l.Players = append(l.Players, e.Player)
-	return nil
-}
-
-func (e Left) Apply(l *State, _ savepoint.Meta) error {
-	l.Players = slices.DeleteFunc(l.Players, func(p string) bool { return p == e.Player })
-	return nil
-}
-
-func (Begun) Apply(l *State, _ savepoint.Meta) error { l.Started = true; return nil }
-
-func Register(t testing.TB, db *savepoint.DB, labels func(*State) []string) *savepoint.Store[State] {
-	s, err := savepoint.Register(db, savepoint.Kind[State]{Name: "lobby", Labels: labels,
-		Events: savepoint.Events[State]{"entered": Entered{}, "left": Left{}, "begun": Begun{}}})
-	require.NoError(t, err)
-	return s
-}
-
-func Labels(l *State) (labels []string) {
-	if !l.Started {
-		labels = append(labels, "open")
-	}
-	for _, p := range l.Players {
-		labels = append(labels, "player:"+p)
-	}
-	return labels
-}
-
+// Phase returns "empty", "waiting" or "playing".
 func (l *State) Phase() string {
 	switch {
 	case l.Started:
@@ -61,20 +28,43 @@ func (l *State) Phase() string {
 	return "waiting"
 }
 
+// The events of a lobby.
+type (
+	Entered struct{ Player string }
+	Left    struct{ Player string }
+	Begun   struct{}
+)
+
+// Apply implements savepoint.Event.
+func (e Entered) Apply(l *State, _ savepoint.Meta) error {
+	l.Players = append(l.Players, e.Player)
+	return nil
+}
+
+// Apply implements savepoint.Event.
+func (e Left) Apply(l *State, _ savepoint.Meta) error {
+	l.Players = slices.DeleteFunc(l.Players, func(p string) bool { return p == e.Player })
+	return nil
+}
+
+// Apply implements savepoint.Event.
+func (Begun) Apply(l *State, _ savepoint.Meta) error { l.Started = true; return nil }
+
+// Labels returns "open" unless the game has started, and "player:NAME" for each player.
+func Labels(l *State) (labels []string) {
+	if !l.Started {
+		labels = append(labels, "open")
+	}
+	for _, p := range l.Players {
+		labels = append(labels, "player:"+p)
+	}
+	return labels
+}
+
 // Kind returns the kind lobby with phases and labels.
 func Kind(strategy savepoint.Strategy) savepoint.Kind[State] {
 	return savepoint.Kind[State]{Name: "lobby", Strategy: strategy, Labels: Labels, Phase: (*State).Phase,
 		Events: savepoint.Events[State]{"entered": Entered{}, "left": Left{}, "begun": Begun{}}}
-}
-
-// Open opens a database with a kind. The caller closes it.
-func Open(t testing.TB, path string, o savepoint.Options, k savepoint.Kind[State]) (*savepoint.DB, *savepoint.Store[State]) {
-	t.Helper()
-	db, err := savepoint.Open(path, &o)
-	require.NoError(t, err)
-	s, err := savepoint.Register(db, k)
-	require.NoError(t, err)
-	return db, s
 }
 
 // Expiring returns a kind whose games start by themselves after being idle for wait.
@@ -85,4 +75,24 @@ func Expiring(wait time.Duration) savepoint.Kind[State] {
 		return s.Updated.Add(wait), Begun{}
 	}
 	return k
+}
+
+// Register registers a kind of lobby without phases, and with the given labels.
+func Register(t testing.TB, db *savepoint.DB, labels func(*State) []string) *savepoint.Store[State] {
+	t.Helper()
+	k := Kind(0)
+	k.Labels, k.Phase = labels, nil
+	s, err := savepoint.Register(db, k)
+	require.NoError(t, err)
+	return s
+}
+
+// Open opens a database with a kind. The caller closes it.
+func Open(t testing.TB, path string, o savepoint.Options, k savepoint.Kind[State]) (*savepoint.DB, *savepoint.Store[State]) {
+	t.Helper()
+	db, err := savepoint.Open(path, &o)
+	require.NoError(t, err)
+	s, err := savepoint.Register(db, k)
+	require.NoError(t, err)
+	return db, s
 }

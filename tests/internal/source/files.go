@@ -20,41 +20,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Parsed is a parsed source file for the TestHouse tests, which enforce coding conventions.
-type Parsed struct {
-	File
-	Fset *token.FileSet
-	Tree *ast.File
-}
-
-// Parse parses the module's files, except tests and examples.
-func Parse(t *testing.T) []Parsed {
-	t.Helper()
-	parsedFiles.Lock()
-	defer parsedFiles.Unlock()
-	if parsedFiles.list != nil {
-		return parsedFiles.list
-	}
-	var files []Parsed
-	for _, f := range Files(t) {
-		if f.Test() || strings.HasPrefix(f.Path, "examples/") {
-			continue
-		}
-		fset := token.NewFileSet()
-		tree, err := parser.ParseFile(fset, filepath.FromSlash(f.Path), nil, parser.ParseComments|parser.SkipObjectResolution)
-		require.NoError(t, err)
-		files = append(files, Parsed{f, fset, tree})
-	}
-	parsedFiles.list = files
-	return files
-}
-
-// parsedFiles caches the result of Parse, which several tests use.
-var parsedFiles struct {
-	sync.Mutex
-	list []Parsed
-}
-
 // File is a Go file of the root module, outside testdata. Its path is slash-separated and
 // relative to the root.
 type File struct {
@@ -63,8 +28,13 @@ type File struct {
 	Imports []string
 }
 
-func (f File) Dir() string  { return path.Dir(f.Path) }
-func (f File) Test() bool   { return strings.HasSuffix(f.Path, "_test.go") }
+// Dir returns the file's directory.
+func (f File) Dir() string { return path.Dir(f.Path) }
+
+// Test reports whether the file is a test file.
+func (f File) Test() bool { return strings.HasSuffix(f.Path, "_test.go") }
+
+// InRoot reports whether the file is in the module's root directory.
 func (f File) InRoot() bool { return f.Dir() == "." }
 
 // Files parses the package clause and the imports of every Go file of the root module.
@@ -124,4 +94,39 @@ func Walk(t *testing.T, fn func(name string)) {
 		return nil
 	})
 	require.NoError(t, err)
+}
+
+// Parsed is a parsed source file.
+type Parsed struct {
+	File
+	Fset *token.FileSet
+	Tree *ast.File
+}
+
+// Parse parses the module's files, except tests and examples.
+func Parse(t *testing.T) []Parsed {
+	t.Helper()
+	parsedFiles.Lock()
+	defer parsedFiles.Unlock()
+	if parsedFiles.list != nil {
+		return parsedFiles.list
+	}
+	var files []Parsed
+	for _, f := range Files(t) {
+		if f.Test() || strings.HasPrefix(f.Path, "examples/") {
+			continue
+		}
+		fset := token.NewFileSet()
+		tree, err := parser.ParseFile(fset, filepath.FromSlash(f.Path), nil, parser.ParseComments|parser.SkipObjectResolution)
+		require.NoError(t, err)
+		files = append(files, Parsed{f, fset, tree})
+	}
+	parsedFiles.list = files
+	return files
+}
+
+// parsedFiles caches the result of Parse, which several tests use.
+var parsedFiles struct {
+	sync.Mutex
+	list []Parsed
 }

@@ -45,10 +45,7 @@ func Note(t testing.TB, s *savepoint.Store[State], id string, n int) {
 func OnEachKind(t *testing.T, o savepoint.Options, k savepoint.Kind[State], fn func(t *testing.T, s *savepoint.Store[State])) {
 	for name, path := range dbtest.Engines {
 		t.Run(name, func(t *testing.T) {
-			db := dbtest.Open(t, path(t), &o)
-			s, err := savepoint.Register(db, k)
-			require.NoError(t, err)
-			fn(t, s)
+			fn(t, dbtest.OpenKind(t, path(t), o, k))
 		})
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/faulty"
 )
 
-// OpenFaulty opens a database on f and registers a kind.
+// OpenFaulty opens a database on f and registers a kind. The caller closes it.
 func OpenFaulty(t testing.TB, f *faulty.Engine, o savepoint.Options, k savepoint.Kind[State]) (*savepoint.DB, *savepoint.Store[State]) {
 	t.Helper()
 	o.Engine = f
@@ -23,16 +23,8 @@ func OpenFaulty(t testing.TB, f *faulty.Engine, o savepoint.Options, k savepoint
 	return db, s
 }
 
-// Add appends n events, numbered from 0.
-func Add(t testing.TB, s *savepoint.Store[State], id string, n int) {
-	t.Helper()
-	for i := range n {
-		_, err := s.Append(context.Background(), id, Added{N: int64(i)})
-		require.NoError(t, err)
-	}
-}
-
-// OpenOn opens a database on an engine, and registers the kind tally.
+// OpenOn opens a database on an engine, and registers a Hybrid kind with NoPolicy. The database is
+// shut down when the test ends.
 func OpenOn(t *testing.T, e engine.Engine, o savepoint.Options) (*savepoint.DB, *savepoint.Store[State]) {
 	t.Helper()
 	o.Engine = e
@@ -46,4 +38,13 @@ func OpenOn(t *testing.T, e engine.Engine, o savepoint.Options) (*savepoint.DB, 
 	s, err := savepoint.Register(db, Kind("tally", savepoint.Hybrid, NoPolicy))
 	require.NoError(t, err)
 	return db, s
+}
+
+// Add appends n events, numbered from 0.
+func Add(t testing.TB, s *savepoint.Store[State], id string, n int) {
+	t.Helper()
+	for i := range n {
+		_, err := s.Append(context.Background(), id, Added{N: int64(i)})
+		require.NoError(t, err)
+	}
 }

@@ -20,6 +20,9 @@ type State struct {
 	By    string  // actor, key, time and seq of the latest event, as Apply saw them
 }
 
+// FailsInApply is the number for which Added.Apply fails, after it has changed the state.
+const FailsInApply = 666
+
 // Added is an event whose Check depends on the phase, and whose Apply fails for the number
 // FailsInApply.
 type Added struct {
@@ -27,13 +30,15 @@ type Added struct {
 	Slot string
 }
 
+// Check rejects an odd number in the phase "even".
 func (e Added) Check(t *State, _ savepoint.Meta) error {
 	if t.Phase == "even" && e.N%2 != 0 {
-		return errOdd
+		return errors.New("no odd number while the phase is even")
 	}
 	return nil
 }
 
+// Apply implements savepoint.Event.
 func (e Added) Apply(t *State, m savepoint.Meta) error {
 	t.Count++
 	t.Sum += e.N
@@ -54,16 +59,13 @@ func (e Added) Apply(t *State, m savepoint.Meta) error {
 	return nil
 }
 
-var errOdd = errors.New("no odd number while the phase is even")
-
-const FailsInApply = 666
-
 // Turned is an event that changes the phase. It contains a map and is registered by pointer.
 type Turned struct {
 	To   string
 	More map[string]int64
 }
 
+// Apply implements savepoint.Event.
 func (e *Turned) Apply(t *State, _ savepoint.Meta) error {
 	t.Phase = e.To
 	for k, n := range e.More {
@@ -92,6 +94,7 @@ func Kind(name string, st savepoint.Strategy, p savepoint.SnapshotPolicy) savepo
 	}
 }
 
+// NoPolicy turns off all automatic snapshots.
 var NoPolicy = savepoint.SnapshotPolicy{Events: -1, Every: -1, OnClose: savepoint.Off}
 
 // SnapshotOnly returns a snapshot-only kind that stores unsaved writes at the interval.
