@@ -81,11 +81,21 @@ func (b *burst) redact(n name) *call {
 		return nil
 	}
 	b.redacts, w.redacted = true, append(w.redacted, n)
+	return b.redactCall(n, red)
+}
+
+func (b *burst) redactCall(n name, red *redaction) *call {
+	w := b.w
 	c := &call{what: fmt.Sprint(red, " ", n), feature: "redact"}
 	c.run = func() error { return w.stores[n.Kind].redact(n.ID, red) }
 	c.effects = append(c.effects, func() bool {
 		if errors.Is(c.err, sp.ErrCompacted) && b.mayCompact(n) >= red.seqs[0] {
 			return true
+		}
+		// A kept game is redacted up to its latest record. The final state does not tell which one
+		// that was if a compaction has removed it, and Unarchive may bring it back later.
+		if c.err == nil && red.last != 0 && red.last != w.Model[n].seq() {
+			return false
 		}
 		m, want := w.afterRedaction(n, red)
 		if want == nil {

@@ -38,6 +38,7 @@ type redaction struct {
 	seqs   []uint64 // the records that change
 	result *machine // the game as it was planned, after the change
 	base   uint64   // for a kept game, the base of the log that Redact found
+	last   uint64   // for a kept game, the latest seq that Redact found
 }
 
 // planRedaction returns nil if the log does not mention the player.

@@ -219,7 +219,7 @@ func (s keepStore[M]) redact(id string, red *redaction) error {
 		} else if first {
 			red.base = meta.Seq - 1
 		}
-		first = false
+		first, red.last = false, meta.Seq
 		if meta.Actor == red.who {
 			meta.Actor = ""
 		}

@@ -75,6 +75,34 @@ func TestShrink_FindsTheCause(t *testing.T) {
 	assert.Equal(t, []string{"migrate", "rollback"}, got.plan.on.sorted())
 }
 
+// TestLinearize_KeptRedaction overlaps a Redact of a kept game with a save by the redacted player.
+// A compaction has removed the saved record, so only the redaction shows which came first.
+func TestLinearize_KeptRedaction(t *testing.T) {
+	for last, actor := range map[uint64]string{1: "dee", 2: ""} {
+		w := newWorld(environment{}, newHandover(newSetup(1, featureSet{"keep": true, "hybrid": true}, "")))
+		n, state := name{w.KeepKind, "a"}, newGame()
+		save := func(gold int64) func() bool {
+			return func() bool {
+				d := w.draft(n)
+				state.Gold = gold
+				require.NoError(t, d.keep(state))
+				w.Model[n] = d.finish("")
+				w.Model[n].last().Actor = "dee"
+				return true
+			}
+		}
+		save(1)()
+		red := w.planRedaction(n, "dee")
+		red.last = last
+		redact := (&burst{w: w}).redactCall(n, red)
+		redact.start, redact.end = 2, 3
+		calls := []*call{{start: 1, end: 4, effects: []func() bool{save(2)}}, redact}
+		_, ok := w.linearize(calls, []name{n}, map[name]sighting{n: {seq: 2, state: &state}})
+		require.True(t, ok)
+		assert.Equal(t, actor, w.Model[n].record(2).Actor, "redacted up to record %d", last)
+	}
+}
+
 // TestLinearize gives the search two appends with their results, and the final state.
 func TestLinearize(t *testing.T) {
 	type result struct {
