@@ -119,12 +119,16 @@ const removeBatch = 1000
 // their pieces. It returns the number of keys deleted.
 func (w *bucketWriter) remove(t *tree, number, from, to uint64) (removed int, err error) {
 	end := appendValueAfter(nil, number, to)
+	var last []byte // of the previous batch
 	for {
 		w.keys = w.keys[:0]
 		cur := t.cursor()
 		w.key = appendValueKey(w.key[:0], number, from)
 		for k, _ := cur.seek(w.key); k != nil && bytes.Compare(k, end) < 0 && len(w.keys) < removeBatch; k, _ = cur.next() {
 			w.keys = append(w.keys, bytes.Clone(k))
+		}
+		if len(w.keys) > 0 && bytes.Compare(w.keys[0], last) <= 0 { // bbolt did not find it to delete it
+			t.misplaced(w.keys[0])
 		}
 		for _, k := range w.keys {
 			if err := t.remove(k); err != nil {
@@ -135,6 +139,7 @@ func (w *bucketWriter) remove(t *tree, number, from, to uint64) (removed int, er
 		if len(w.keys) < removeBatch {
 			return removed, nil
 		}
+		last = w.keys[removeBatch-1]
 	}
 }
 

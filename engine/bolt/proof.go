@@ -17,8 +17,8 @@ type proof struct {
 	branches, leaves *validPages
 }
 
-// unproven is the value with which proof.around panics when it finds a corrupt page. The function
-// proved recovers it and returns err.
+// unproven is the value with which proof.around and tree.misplaced panic to report a corrupt page.
+// The function proved recovers it and returns err.
 type unproven struct{ err error }
 
 func newProof(f *openedFile) *proof {
@@ -59,7 +59,7 @@ func (p *proof) around(t *tree, key []byte) {
 	prover := provers.Get().(*pagecheck.Prover)
 	defer provers.Put(prover)
 	prover.File, prover.Map = p.file.pages(t.tx), t.tx.mapped()
-	prover.Branches, prover.Leaves = p.branches, p.leaves
+	prover.Branches, prover.Leaves, prover.Intact = p.branches, p.leaves, intact
 	leaf, err := prover.Around(root, key)
 	if err != nil {
 		panic(&unproven{pageError(err)})
@@ -72,13 +72,10 @@ func (p *proof) around(t *tree, key []byte) {
 
 var provers = sync.Pool{New: func() any { return new(pagecheck.Prover) }}
 
-// proved calls fn with tx. If proof.around finds a corrupt page in the meantime, proved returns
-// that as an ordinary error. Unlike a panic in bbolt, this leaves bbolt usable, because it has not
-// read the page.
+// proved calls fn with tx. If a corrupt page is found in the meantime, proved returns that as an
+// ordinary error. Unlike a panic in bbolt, this leaves bbolt usable, because it happens between two
+// calls of bbolt.
 func proved(tx *txn, fn func(tx *txn) error) (err error) {
-	if tx.proof == nil {
-		return fn(tx)
-	}
 	defer func() {
 		if v := recover(); v != nil {
 			u, ok := v.(*unproven)

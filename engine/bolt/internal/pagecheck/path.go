@@ -28,6 +28,9 @@ type Prover struct {
 	Map              []byte  // the pages of File in memory
 	Branches, Leaves PageSet // the pages that are known to be valid
 
+	// Intact reports whether a value matches its checksum.
+	Intact func(value []byte) bool
+
 	steps [deepest]branchStep
 }
 
@@ -142,9 +145,10 @@ func (f File) checkBranch(h header, lo, hi []byte) error {
 	if _, err := readPage(f.R, b, h.at, h.id); err != nil {
 		return err
 	}
+	var end int64
 	for i := range h.count {
 		at := headerSize + i*elementSize
-		if int64(at)+int64(ne.Uint32(b[at:]))+int64(ne.Uint32(b[at+4:])) > h.length {
+		if end = int64(at) + int64(ne.Uint32(b[at:])) + int64(ne.Uint32(b[at+4:])); end > h.length {
 			return damaged(h.id, "the key of child %d is outside the page", i)
 		}
 		if err := inOrder(h.id, i, branchKey(b, i), lo, hi); err != nil {
@@ -154,12 +158,23 @@ func (f File) checkBranch(h header, lo, hi []byte) error {
 			return damaged(h.id, "the key of child %d is not greater than the previous child's key", i)
 		}
 	}
+	return f.checkLength(h, end)
+}
+
+// checkLength checks that a page whose content ends at offset end needs all its overflow pages.
+// bbolt allocates no others. When it rewrites the page, it frees as many pages as the header
+// specifies, so a count that is too high would make it reuse pages that are still in use.
+func (f File) checkLength(h header, end int64) error {
+	if end <= h.length-f.Page {
+		return damaged(h.id, "too many overflow pages for %d bytes: %d", end, h.overflow)
+	}
 	return nil
 }
 
 // checkLeaf checks a leaf as [Check.Whole] does: its header, its elements and the order of its
-// keys.
-func (f File) checkLeaf(h header, l Leaf) error {
+// keys. It also checks that the overflow pages belong to the leaf.
+func (p *Prover) checkLeaf(h header, l Leaf) error {
+	f := p.File
 	array := int64(headerSize + h.count*elementSize)
 	if h.flags != flagLeaf || h.count == 0 && l.Lo != nil || array > h.length {
 		return damaged(l.ID, "invalid leaf: flags %#x and %d keys in a page of %d bytes", h.flags, h.count, h.length)
@@ -188,6 +203,35 @@ func (f File) checkLeaf(h header, l Leaf) error {
 			return err
 		}
 		last = key
+	}
+	if err := f.checkLength(h, at); err != nil {
+		return err
+	}
+	return p.checkOverlap(h)
+}
+
+// checkOverlap checks that no other page starts among the overflow pages of a leaf whose elements
+// are valid. That is the case if the start of a longer leaf was written over it. A value may contain
+// bytes that look like a page header, so they count only if a value of the leaf is corrupt.
+func (p *Prover) checkOverlap(h header) error {
+	for id := h.id + 1; id <= h.id+h.overflow; id++ {
+		var b [headerSize]byte
+		if _, err := readPage(p.R, b[:], int64(id)*p.Page, h.id); err != nil {
+			return err
+		}
+		if readHeader(b[:]).id != id {
+			continue
+		}
+		leaf := make([]byte, h.length)
+		if _, err := readPage(p.R, leaf, h.at, h.id); err != nil {
+			return err
+		}
+		for i := range h.count {
+			if e := readElement(leaf, i); !p.Intact(leaf[e.pos+e.key:][:e.value]) {
+				return damaged(h.id, "its overflow pages include page %d, which has a header of its own", id)
+			}
+		}
+		break
 	}
 	return nil
 }
