@@ -112,6 +112,6 @@ func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
 		}
 		r.State.Core.Players = names
 	}
-	m.untag(func(seq uint64) bool { return seq > m.Base })
+	m.untag(func(seq uint64) bool { return seq > base })
 	return m, nil
 }

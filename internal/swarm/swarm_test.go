@@ -103,6 +103,22 @@ func TestLinearize_KeptRedaction(t *testing.T) {
 	}
 }
 
+// TestKeptRedaction_Tags redacts a kept game whose base a concurrent compaction has moved. Redact
+// removes only the snapshots after the base that it found.
+func TestKeptRedaction_Tags(t *testing.T) {
+	w := newWorld(environment{}, newHandover(newSetup(1, featureSet{"keep": true, "hybrid": true}, "")))
+	n, state := name{w.KeepKind, "a"}, newGame()
+	d := w.draft(n)
+	for state.Gold = range int64(3) {
+		require.NoError(t, d.keep(state))
+	}
+	d.Tagged = []uint64{2, 3}
+	w.Model[n] = d.finish("")
+	m, err := w.afterRedaction(n, &redaction{who: "dee", base: 2})
+	require.NoError(t, err)
+	assert.Equal(t, []uint64{2}, m.Tagged)
+}
+
 // TestLinearize gives the search two appends with their results, and the final state.
 func TestLinearize(t *testing.T) {
 	type result struct {
