@@ -18,8 +18,12 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/advice"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/report"
 )
+
+// A busy host can exceed any of these limits. The tests of a limit shorten it.
+func init() { dialTime, requestTime, silenceTimeout = time.Hour, time.Hour, time.Hour }
 
 // serve starts a server for an engine that contains one machine with three records.
 func serve(t *testing.T, path string) (*Server, engine.Engine) {
@@ -211,15 +215,28 @@ func TestDial_Silent(t *testing.T) {
 // the server hangs in the middle of it.
 func TestClient_Silent(t *testing.T) {
 	defer func(alive, silent time.Duration) { keepAliveInterval, silenceTimeout = alive, silent }(keepAliveInterval, silenceTimeout)
-	keepAliveInterval, silenceTimeout = 5*time.Millisecond, 500*time.Millisecond
+	keepAliveInterval = time.Millisecond
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, _ := serve(t, path)
 	c, err := Dial(t.Context(), path)
 	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*silenceTimeout)
+	endless := request{Call: "verify", Machine: "kind", After: "id"} // returns when its context is done
+	ctx, cancel := context.WithCancel(long.Context(t))
 	defer cancel()
-	_, err = c.Verify(ctx, "kind", "id") // returns when ctx is done
-	require.ErrorIs(t, err, context.DeadlineExceeded)
+	frames := 0
+	_, err = c.call(ctx, &endless, func(*frame) error {
+		if frames++; frames == 3 {
+			cancel()
+		}
+		return nil
+	})
+	require.ErrorIs(t, err, context.Canceled)
+	require.GreaterOrEqual(t, frames, 3, "the server sends frames while the call runs")
+
+	// Each frame sets a new deadline. Only that lets the timeout of zero take effect in this call.
+	_, err = c.call(long.Context(t), &endless, func(*frame) error { silenceTimeout = 0; return nil })
+	require.ErrorContains(t, err, "does not respond")
+	silenceTimeout = 10 * time.Millisecond
 	require.NoError(t, s.Close())
 
 	stopped, err := net.ListenUnix("unix", &net.UnixAddr{Name: SocketOf(path), Net: "unix"})

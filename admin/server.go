@@ -57,9 +57,11 @@ type Server struct {
 const (
 	maxConnections = 16
 	requestBytes   = 64 << 10
-	requestTime    = 5 * time.Second
 	writeTime      = 30 * time.Second // how long a write waits for the client to read
 )
+
+// requestTime is how long the server waits for a request. Tests change it.
+var requestTime = 5 * time.Second
 
 // Serve creates the admin socket for the database file at path, and serves db on it. The caller
 // must have that file open for writing, which guarantees that no other server is using the socket.
