@@ -41,26 +41,12 @@ func TestMain(m *testing.M) {
 // 5 times during the game, and checks what each player was shown.
 func TestGame_Killed(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	addr, path := l.Addr().String(), filepath.Join(t.TempDir(), "tricks.db")
-	require.NoError(t, l.Close())
+	path := filepath.Join(t.TempDir(), "tricks.db")
+	var addr string
 	var server *exec.Cmd
-	start := func(turn string) {
-		server = exec.Command(os.Args[0])
-		server.Env = append(os.Environ(), serve+"="+path, "TRICKS_ADDR="+addr, "TRICKS_TURN="+turn)
-		require.NoError(t, server.Start())
-		require.Eventually(t, func() bool {
-			r, err := http.Get("http://" + addr + "/?as=ann")
-			if err == nil {
-				_ = r.Body.Close()
-			}
-			return err == nil
-		}, 30*time.Second, 10*time.Millisecond)
-	}
+	start := func(turn string) { addr, server = startWithTurn(t, path, turn) }
 	kill := func() { _ = server.Process.Kill(); _ = server.Wait() }
 	start("1h") // until all have looked at their cards
-	defer func() { kill() }()
 	post := func(path string) {
 		r, err := http.Post("http://"+addr+path, "", nil)
 		require.NoError(t, err)
@@ -147,17 +133,27 @@ func TestGame_Killed(t *testing.T) {
 // startServer starts the server on a file and returns its address and its process.
 func startServer(t *testing.T, path string) (string, *exec.Cmd) {
 	t.Helper()
+	return startWithTurn(t, path, "1h")
+}
+
+// startWithTurn is like startServer, with the time that a turn lasts.
+func startWithTurn(t *testing.T, path, turn string) (string, *exec.Cmd) {
+	t.Helper()
 	server := exec.Command(os.Args[0])
-	server.Env = append(os.Environ(), serve+"="+path, "TRICKS_ADDR=localhost:0", "TRICKS_TURN=1h")
+	server.Env = append(os.Environ(), serve+"="+path, "TRICKS_ADDR=localhost:0", "TRICKS_TURN="+turn)
 	says, err := server.StderrPipe()
 	require.NoError(t, err)
 	require.NoError(t, server.Start())
 	t.Cleanup(func() { _ = server.Process.Kill(); _ = server.Wait() })
-	line, err := bufio.NewReader(says).ReadString('\n')
-	require.NoError(t, err)
-	address := regexp.MustCompile(`http://(localhost:[1-9]\d*)/ has the games of `).FindStringSubmatch(line)
-	require.NotNil(t, address, line)
-	return address[1], server
+	listening := regexp.MustCompile(`http://(localhost:[1-9]\d*)/ has the games of `)
+	for lines, said := bufio.NewReader(says), ""; ; { // After a kill, the log reports that first.
+		line, err := lines.ReadString('\n')
+		said += line
+		require.NoError(t, err, said)
+		if address := listening.FindStringSubmatch(line); address != nil {
+			return address[1], server
+		}
+	}
 }
 
 // A player's list contains only their games, including those stored with the labels of version 1.0.

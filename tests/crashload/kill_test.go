@@ -117,6 +117,21 @@ func TestPromises_HasTeeth(t *testing.T) {
 	}
 }
 
+// ackWatcher collects the output of a workload, and calls onAck at the first acknowledgement.
+type ackWatcher struct {
+	text  bytes.Buffer
+	onAck func()
+}
+
+func (w *ackWatcher) Write(b []byte) (int, error) {
+	w.text.Write(b)
+	if w.onAck != nil && bytes.Contains(w.text.Bytes(), []byte("ACK ")) {
+		w.onAck()
+		w.onAck = nil
+	}
+	return len(b), nil
+}
+
 // TestKill kills the workload with SIGKILL at random times, on one growing file. After each kill it
 // checks that:
 //
@@ -143,20 +158,27 @@ func TestKill(t *testing.T) {
 
 	var p promises
 	start, acks, rounds := time.Now(), 0, 0
-	for ; rounds < kills || kills == 0 && (rounds < least || time.Since(start) < enough || acks == 0 && rounds < 50); rounds++ {
+	for ; rounds < kills || kills == 0 && (rounds < least || time.Since(start) < enough); rounds++ {
 		life := time.Duration(20+rnd.Intn(281)) * time.Millisecond
-		if acks == 0 { // a process takes longer to start on a busy host
-			life *= time.Duration(1 + rounds)
-		}
-		var out, complaints bytes.Buffer
+		var out ackWatcher
+		var complaints bytes.Buffer
 		c := exec.Command(self, "-mode", "run", "-appends", "0", "-vacuum", fmt.Sprint(rounds%2*50), "-seed", fmt.Sprint(rnd.Int31()))
 		c.Dir, c.Env = dir, append(os.Environ(), asChild+"=1")
 		c.Stdout, c.Stderr = &out, &complaints
+		killLater := func() { time.AfterFunc(life, func() { c.Process.Kill() }) }
+		// The first run may be killed while it starts. If it acknowledges nothing, the life of the
+		// next run is counted from its first acknowledgement.
+		awaitAck := acks == 0 && (rounds > 0 || kills == 1)
+		if awaitAck {
+			out.onAck = killLater
+		}
 		require.NoError(t, c.Start())
-		time.AfterFunc(life, func() { c.Process.Kill() })
+		if !awaitAck {
+			killLater()
+		}
 		err := c.Wait()
 		require.False(t, c.ProcessState.Exited(), "the workload ended by itself: %v\n%s", err, complaints.String())
-		acks += p.read(out.String())
+		acks += p.read(out.text.String())
 
 		file, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) && len(p.acked) == 0 {
