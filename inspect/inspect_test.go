@@ -25,6 +25,7 @@ import (
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/inspect"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // Table is the state of a game.
@@ -282,8 +283,7 @@ func TestHandler_Shutdown(t *testing.T) {
 		defer r.Body.Close()
 		_, err = bufio.NewReader(r.Body).ReadString('\n')
 		require.NoError(t, err)
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		defer cancel()
+		ctx := long.Context(t)
 		assert.NoError(t, server.Config.Shutdown(ctx), view)
 		assert.NoError(t, server.Config.Shutdown(ctx), "twice")
 	}

@@ -2,19 +2,18 @@ package inspect_test
 
 import (
 	"bufio"
-	"context"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/inspect"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestPage_Silence stops the server of an open page, restarts it, and closes its database. The page
@@ -42,8 +41,7 @@ func TestPage_Silence(t *testing.T) {
 		return s, l.Addr().String()
 	}
 	server, address := serve("127.0.0.1:0")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // in case the page prints nothing
-	defer cancel()
+	ctx := long.Context(t) // in case the page prints nothing
 	page := exec.CommandContext(ctx, node, filepath.Join(dir, "test.js"), "http://"+address+"/")
 	page.Stderr = os.Stderr
 	out, err := page.StdoutPipe()
