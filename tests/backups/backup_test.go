@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -148,50 +149,55 @@ func (failingWriter) Write([]byte) (int, error) { return 0, faulty.ErrDisk }
 
 // TestBackup_Rate checks that a slow backup blocks neither writes nor Close, which cancels it.
 func TestBackup_Rate(t *testing.T) {
-	db := dbtest.Open(t, dbtest.Engines["file"](t), &savepoint.Options{BackupRate: 1})
-	s := table.Register(t, db)
-	table.Begin(t, s, "g", 3)
-	done := make(chan error, 1)
-	go func() {
-		_, err := db.BackupFile(context.Background(), filepath.Join(t.TempDir(), "backup.db"))
-		done <- err
-	}()
-	time.Sleep(10 * time.Millisecond)
-	table.Begin(t, s, "h", 3)
-	require.NoError(t, db.Close())
-	require.ErrorIs(t, <-done, savepoint.ErrClosed)
+	synctest.Test(t, func(t *testing.T) {
+		db := dbtest.Open(t, dbtest.Engines["file"](t), &savepoint.Options{BackupRate: 1})
+		s := table.Register(t, db)
+		table.Begin(t, s, "g", 3)
+		done := make(chan error, 1)
+		go func() {
+			_, err := db.BackupFile(context.Background(), filepath.Join(t.TempDir(), "backup.db"))
+			done <- err
+		}()
+		synctest.Wait()
+		table.Begin(t, s, "h", 3)
+		require.Empty(t, done, "the backup is still running")
+		require.NoError(t, db.Close())
+		require.ErrorIs(t, <-done, savepoint.ErrClosed)
+	})
 }
 
 // TestBackup_MendsMachine corrupts all snapshots of a machine and one of its events. The continuous
 // backup has intact copies, but only an explicit recovery reads it.
 func TestBackup_MendsMachine(t *testing.T) {
 	t.Parallel()
-	k := ledger.Kind(10)
-	path := ledger.File(t, k, nil, 25, "a", "b")
-	o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(filepath.Join(t.TempDir(), "backup"))}}
-	playBackedUp(t, path, o.Backup.Target, 1, 0, nil)
-	dbfile.CorruptValues(t, path, "events", "a", 5)
-	dbfile.CorruptValues(t, path, "snapshots", "a", 10, 20)
+	synctest.Test(t, func(t *testing.T) {
+		k := ledger.Kind(10)
+		path := ledger.File(t, k, nil, 25, "a", "b")
+		o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(filepath.Join(t.TempDir(), "backup"))}}
+		playBackedUp(t, path, o.Backup.Target, 1, 0, nil)
+		dbfile.CorruptValues(t, path, "events", "a", 5)
+		dbfile.CorruptValues(t, path, "snapshots", "a", 10, 20)
 
-	var log bytes.Buffer
-	o.Logger = slog.New(slog.NewTextHandler(&log, nil))
-	db, s := ledger.Reopen(t, path, k, o)
-	_, err := s.Load(t.Context(), "a")
-	require.ErrorIs(t, err, savepoint.ErrQuarantined)
-	rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{})
-	require.NotNil(t, rep, "%v", err)
-	require.NoError(t, err, "tried: %+v", rep.Tried)
-	assert.EqualValues(t, 26, rep.Restored)
-	assert.Equal(t, "backup", rep.Source)
-	st, err := s.Load(t.Context(), "a")
-	require.NoError(t, err)
-	assert.Equal(t, ledger.After(25), st.Value)
-	require.NoError(t, db.Close())
-	assert.Contains(t, log.String(), "rebuilt from a backup")
-	assert.NotContains(t, log.String(), "mirror")
-	entries, err := os.ReadDir(filepath.Dir(path))
-	require.NoError(t, err)
-	assert.Len(t, entries, 1, "the restored file is gone")
+		var log bytes.Buffer
+		o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		db, s := ledger.Reopen(t, path, k, o)
+		_, err := s.Load(t.Context(), "a")
+		require.ErrorIs(t, err, savepoint.ErrQuarantined)
+		rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{})
+		require.NotNil(t, rep, "%v", err)
+		require.NoError(t, err, "tried: %+v", rep.Tried)
+		assert.EqualValues(t, 26, rep.Restored)
+		assert.Equal(t, "backup", rep.Source)
+		st, err := s.Load(t.Context(), "a")
+		require.NoError(t, err)
+		assert.Equal(t, ledger.After(25), st.Value)
+		require.NoError(t, db.Close())
+		assert.Contains(t, log.String(), "rebuilt from a backup")
+		assert.NotContains(t, log.String(), "mirror")
+		entries, err := os.ReadDir(filepath.Dir(path))
+		require.NoError(t, err)
+		assert.Len(t, entries, 1, "the restored file is gone")
+	})
 }
 
 // partTarget is a target that does not store objects whose names contain text.
@@ -225,6 +231,7 @@ func playBackedUp(t *testing.T, path string, target backup.Target, from, to int,
 		require.NoError(t, err)
 	}
 	require.NoError(t, db.Close())
+	time.Sleep(time.Second) // On the fake clock, the next run would begin at the same instant.
 }
 
 // TestBackup_MendsAtEachStage checks that a recovery finds the records of its own history in the
@@ -238,38 +245,40 @@ func TestBackup_MendsAtEachStage(t *testing.T) {
 			t.Run(stage+", "+before, func(t *testing.T) {
 				long.Sample(t, before == "gap and copy" || before == "continued" && stage == "start")
 				t.Parallel()
-				k := ledger.Kind(10)
-				path, target := ledger.File(t, k, nil, 5, "a", "b"), backup.Dir(filepath.Join(t.TempDir(), "backup"))
-				playBackedUp(t, path, target, 6, 12, ledger.Entry)
-				other := dbfile.Copied(t, path)
-				playBackedUp(t, path, target, 13, 25, ledger.Entry)
-				if strings.Contains(before, "copy") {
-					playBackedUp(t, other, target, 13, 35, func(i int) ledger.Booked { return ledger.Entry(100 + i) })
-				}
-				dbfile.CorruptValues(t, path, "events", "a", 15) // this is an external write, so the next Open does not continue the log
-				dbfile.CorruptValues(t, path, "snapshots", "a", 10, 20)
-				if strings.Contains(before, "continued") {
-					playBackedUp(t, path, target, 1, 0, nil) // its full copy contains the corruption
-				}
+				synctest.Test(t, func(t *testing.T) {
+					k := ledger.Kind(10)
+					path, target := ledger.File(t, k, nil, 5, "a", "b"), backup.Dir(filepath.Join(t.TempDir(), "backup"))
+					playBackedUp(t, path, target, 6, 12, ledger.Entry)
+					other := dbfile.Copied(t, path)
+					playBackedUp(t, path, target, 13, 25, ledger.Entry)
+					if strings.Contains(before, "copy") {
+						playBackedUp(t, other, target, 13, 35, func(i int) ledger.Booked { return ledger.Entry(100 + i) })
+					}
+					dbfile.CorruptValues(t, path, "events", "a", 15) // this is an external write, so the next Open does not continue the log
+					dbfile.CorruptValues(t, path, "snapshots", "a", 10, 20)
+					if strings.Contains(before, "continued") {
+						playBackedUp(t, path, target, 1, 0, nil) // its full copy contains the corruption
+					}
 
-				slow := &partTarget{Target: target, text: refused}
-				slow.held.Lock() // so that the write is in the first upload instead of the one after a pause
-				db, s := ledger.Reopen(t, path, k, &savepoint.Options{Backup: backup.Options{Target: slow}})
-				defer db.Close() // it returns ErrBehind
-				if stage != "no write" {
-					_, err := s.Append(t.Context(), "b", ledger.Entry(6))
-					assert.NoError(t, err)
-				}
-				slow.held.Unlock()
-				for !slow.refused.Load() && (db.Stats().Continuous.Incomplete || db.Stats().Continuous.Waiting > 0) {
-					time.Sleep(time.Millisecond)
-				}
-				rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{})
-				require.NoError(t, err, "%+v", rep)
-				assert.Equal(t, "backup", rep.Source)
-				st, err := s.Load(t.Context(), "a")
-				require.NoError(t, err)
-				assert.Equal(t, ledger.After(25), st.Value)
+					slow := &partTarget{Target: target, text: refused}
+					slow.held.Lock() // so that the write is in the first upload instead of the one after a pause
+					db, s := ledger.Reopen(t, path, k, &savepoint.Options{Backup: backup.Options{Target: slow}})
+					defer db.Close() // it returns ErrBehind
+					if stage != "no write" {
+						_, err := s.Append(t.Context(), "b", ledger.Entry(6))
+						assert.NoError(t, err)
+					}
+					slow.held.Unlock()
+					for !slow.refused.Load() && (db.Stats().Continuous.Incomplete || db.Stats().Continuous.Waiting > 0) {
+						time.Sleep(time.Millisecond)
+					}
+					rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{})
+					require.NoError(t, err, "%+v", rep)
+					assert.Equal(t, "backup", rep.Source)
+					st, err := s.Load(t.Context(), "a")
+					require.NoError(t, err)
+					assert.Equal(t, ledger.After(25), st.Value)
+				})
 			})
 		}
 	}

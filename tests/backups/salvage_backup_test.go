@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -59,6 +60,7 @@ func destroy(t *testing.T, path string, typ format.Type) {
 // backedUp opens a file and waits until its continuous backup can be restored.
 func backedUp(t *testing.T, path string, k savepoint.Kind[ledger.State], o *savepoint.Options) (*savepoint.DB, *savepoint.Store[ledger.State]) {
 	t.Helper()
+	time.Sleep(time.Second) // On the fake clock, the previous run has ended at this very instant.
 	db, s := ledger.Reopen(t, path, k, o)
 	require.Eventually(t, func() bool {
 		stats := db.Stats().Continuous
@@ -110,40 +112,42 @@ func TestSalvage_BackupsContinue(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir, k, o := t.TempDir(), ledger.Kind(10), &test.opt
-			path, daily := filepath.Join(dir, "game.db"), filepath.Join(dir, "daily.db")
-			o.Backup.Target = backup.Dir(filepath.Join(dir, "backup"))
-			db, s := backedUp(t, path, k, o)
-			ledger.Write(t, s, "a", 1, 20)
-			before := time.Now()
-			_, err := db.BackupFile(t.Context(), daily)
-			require.NoError(t, err)
-			require.NoError(t, db.Close())
-			if test.damage != nil {
-				test.damage(t, path)
-			}
-			rep := salvageInPlace(t, path, &test.salvage)
-			assert.Equal(t, name == "records lost", rep.Lost > 0)
-
-			o.Backup.Every = 10 * time.Millisecond
-			db, s = backedUp(t, path, k, o)
-			ledger.Write(t, s, "b", 1, 1)
-			for _, kept := range []string{daily + ".kept", ""} {
-				report, err := db.BackupFile(t.Context(), daily)
+			synctest.Test(t, func(t *testing.T) {
+				dir, k, o := t.TempDir(), ledger.Kind(10), &test.opt
+				path, daily := filepath.Join(dir, "game.db"), filepath.Join(dir, "daily.db")
+				o.Backup.Target = backup.Dir(filepath.Join(dir, "backup"))
+				db, s := backedUp(t, path, k, o)
+				ledger.Write(t, s, "a", 1, 20)
+				before := time.Now()
+				_, err := db.BackupFile(t.Context(), daily)
 				require.NoError(t, err)
-				assert.Equal(t, kept, report.Kept)
-			}
-			require.Eventually(t, func() bool { return db.Stats().Continuous.Copies > 2 }, time.Minute, time.Millisecond)
-			require.NoError(t, db.Close())
-			holds(t, daily+".kept", o, 20)
+				require.NoError(t, db.Close())
+				if test.damage != nil {
+					test.damage(t, path)
+				}
+				rep := salvageInPlace(t, path, &test.salvage)
+				assert.Equal(t, name == "records lost", rep.Lost > 0)
 
-			_, err = backup.Prune(t.Context(), o.Backup.Target, 1, 0)
-			require.NoError(t, err)
-			restoresTo(t, o, backup.Moment{Time: before}, 20)
-			restoresTo(t, o, backup.Moment{Pos: 20}, 20)
-			latest, err := backup.Restore(t.Context(), o.Backup.Target, filepath.Join(dir, "latest.db"), backup.Moment{}, o.Encryption)
-			require.NoError(t, err)
-			assert.EqualValues(t, 2, latest.Machines)
+				o.Backup.Every = 10 * time.Millisecond
+				db, s = backedUp(t, path, k, o)
+				ledger.Write(t, s, "b", 1, 1)
+				for _, kept := range []string{daily + ".kept", ""} {
+					report, err := db.BackupFile(t.Context(), daily)
+					require.NoError(t, err)
+					assert.Equal(t, kept, report.Kept)
+				}
+				require.Eventually(t, func() bool { return db.Stats().Continuous.Copies > 2 }, time.Minute, time.Millisecond)
+				require.NoError(t, db.Close())
+				holds(t, daily+".kept", o, 20)
+
+				_, err = backup.Prune(t.Context(), o.Backup.Target, 1, 0)
+				require.NoError(t, err)
+				restoresTo(t, o, backup.Moment{Time: before}, 20)
+				restoresTo(t, o, backup.Moment{Pos: 20}, 20)
+				latest, err := backup.Restore(t.Context(), o.Backup.Target, filepath.Join(dir, "latest.db"), backup.Moment{}, o.Encryption)
+				require.NoError(t, err)
+				assert.EqualValues(t, 2, latest.Machines)
+			})
 		})
 	}
 }
@@ -170,61 +174,66 @@ func TestSalvage_Twice(t *testing.T) {
 // their positions. The backup then has two histories, and a feed reader is told where they diverge.
 func TestSalvage_LatestRecordsLost(t *testing.T) {
 	t.Parallel()
-	k, path := ledger.Kind(10), filepath.Join(t.TempDir(), "game.db")
-	o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(t.TempDir())}}
-	db, s := backedUp(t, path, k, o)
-	ledger.Write(t, s, "a", 1, 5)
-	torn := dbfile.Copied(t, path)
-	ledger.Write(t, s, "a", 6, 9)
-	reader := db.PositionText(9)
-	require.NoError(t, db.Close())
-	require.NoError(t, os.Rename(torn, path))
-	salvageInPlace(t, path, nil)
+	synctest.Test(t, func(t *testing.T) {
+		k, path := ledger.Kind(10), filepath.Join(t.TempDir(), "game.db")
+		o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(t.TempDir())}}
+		db, s := backedUp(t, path, k, o)
+		ledger.Write(t, s, "a", 1, 5)
+		torn := dbfile.Copied(t, path)
+		ledger.Write(t, s, "a", 6, 9)
+		reader := db.PositionText(9)
+		require.NoError(t, db.Close())
+		require.NoError(t, os.Rename(torn, path))
+		salvageInPlace(t, path, nil)
 
-	db, s = backedUp(t, path, k, o)
-	ledger.Write(t, s, "b", 1, 6)
-	_, err := db.ParsePosition(t.Context(), reader)
-	var parted *savepoint.HistoryError
-	require.ErrorAs(t, err, &parted)
-	assert.EqualValues(t, 5, parted.Common)
-	require.NoError(t, db.Close())
+		db, s = backedUp(t, path, k, o)
+		ledger.Write(t, s, "b", 1, 6)
+		_, err := db.ParsePosition(t.Context(), reader)
+		var parted *savepoint.HistoryError
+		require.ErrorAs(t, err, &parted)
+		assert.EqualValues(t, 5, parted.Common)
+		require.NoError(t, db.Close())
 
-	_, err = backup.Prune(t.Context(), o.Backup.Target, 1, 0)
-	require.NoError(t, err)
-	_, err = backup.Restore(t.Context(), o.Backup.Target, filepath.Join(t.TempDir(), "restored.db"), backup.Moment{})
-	var several *backup.HistoriesError
-	require.ErrorAs(t, err, &several)
-	require.Len(t, several.Histories, 2)
-	restoresTo(t, o, several.Histories[0].Newest, 5)
-	restoresTo(t, o, several.Histories[1].Newest, 9)
+		_, err = backup.Prune(t.Context(), o.Backup.Target, 1, 0)
+		require.NoError(t, err)
+		_, err = backup.Restore(t.Context(), o.Backup.Target, filepath.Join(t.TempDir(), "restored.db"), backup.Moment{})
+		var several *backup.HistoriesError
+		require.ErrorAs(t, err, &several)
+		require.Len(t, several.Histories, 2)
+		restoresTo(t, o, several.Histories[0].Newest, 5)
+		restoresTo(t, o, several.Histories[1].Newest, 9)
+	})
 }
 
 // TestSalvage_ErasLost checks that a salvaged file without eras is not taken for the continuation
 // of a history that was abandoned before.
 func TestSalvage_ErasLost(t *testing.T) {
 	t.Parallel()
-	k, path := ledger.Kind(10), filepath.Join(t.TempDir(), "game.db")
-	o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(t.TempDir())}}
-	db, s := backedUp(t, path, k, o)
-	ledger.Write(t, s, "a", 1, 2)
-	ledger.Write(t, s, "abandoned", 1, 5)
-	require.NoError(t, db.Close())
-	require.NoError(t, os.Remove(path))
-	_, err := backup.Restore(t.Context(), o.Backup.Target, path, backup.Moment{Pos: 2})
-	require.NoError(t, err)
-	db, s = backedUp(t, path, k, o)
-	ledger.Write(t, s, "a", 3, 4)
-	early := time.Now()
-	ledger.Write(t, s, "a", 5, 10)
-	require.NoError(t, db.Close())
-	destroy(t, path, format.TypeEra)
-	salvageInPlace(t, path, nil)
-	db, _ = backedUp(t, path, k, o)
-	require.NoError(t, db.Close())
+	synctest.Test(t, func(t *testing.T) {
+		k, path := ledger.Kind(10), filepath.Join(t.TempDir(), "game.db")
+		o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(t.TempDir())}}
+		db, s := backedUp(t, path, k, o)
+		ledger.Write(t, s, "a", 1, 2)
+		ledger.Write(t, s, "abandoned", 1, 5)
+		require.NoError(t, db.Close())
+		require.NoError(t, os.Remove(path))
+		_, err := backup.Restore(t.Context(), o.Backup.Target, path, backup.Moment{Pos: 2})
+		require.NoError(t, err)
+		db, s = backedUp(t, path, k, o)
+		ledger.Write(t, s, "a", 3, 4)
+		early := time.Now()
+		time.Sleep(time.Second)
+		ledger.Write(t, s, "a", 5, 10)
+		require.NoError(t, db.Close())
+		destroy(t, path, format.TypeEra)
+		salvageInPlace(t, path, nil)
+		db, _ = backedUp(t, path, k, o)
+		require.NoError(t, db.Close())
 
-	all, err := backup.List(t.Context(), o.Backup.Target)
-	require.NoError(t, err)
-	restoresTo(t, o, backup.Moment{Generation: all[len(all)-1].Name, Time: early}, 4)
+		all, err := backup.List(t.Context(), o.Backup.Target)
+		require.NoError(t, err)
+		restoresTo(t, o, backup.Moment{Generation: all[len(all)-1].Name, Time: early}, 4)
+	})
 }
 
 // TestSalvage_RecoverFromBackup recovers a machine whose records only the backup from before the
@@ -233,23 +242,25 @@ func TestSalvage_RecoverFromBackup(t *testing.T) {
 	t.Parallel()
 	for name, lost := range map[string][]format.Type{"records": {format.TypeBlock}, "records and snapshots": {format.TypeBlock, format.TypeSnapshot}} {
 		t.Run(name, func(t *testing.T) {
-			k, path := ledger.Kind(10), filepath.Join(t.TempDir(), "game.db")
-			o := &savepoint.Options{Journal: -1, Backup: backup.Options{Target: backup.Dir(t.TempDir())}}
-			db, s := backedUp(t, path, k, o)
-			ledger.Write(t, s, "a", 1, 25)
-			require.NoError(t, db.Close())
-			for _, typ := range lost {
-				destroy(t, path, typ)
-			}
-			salvageInPlace(t, path, nil)
+			synctest.Test(t, func(t *testing.T) {
+				k, path := ledger.Kind(10), filepath.Join(t.TempDir(), "game.db")
+				o := &savepoint.Options{Journal: -1, Backup: backup.Options{Target: backup.Dir(t.TempDir())}}
+				db, s := backedUp(t, path, k, o)
+				ledger.Write(t, s, "a", 1, 25)
+				require.NoError(t, db.Close())
+				for _, typ := range lost {
+					destroy(t, path, typ)
+				}
+				salvageInPlace(t, path, nil)
 
-			_, s = backedUp(t, path, k, o)
-			rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{})
-			require.NoError(t, err, "%+v", rep)
-			assert.Equal(t, "backup", rep.Source)
-			st, err := s.Load(t.Context(), "a")
-			require.NoError(t, err)
-			assert.Equal(t, ledger.After(25), st.Value)
+				_, s = backedUp(t, path, k, o)
+				rep, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{})
+				require.NoError(t, err, "%+v", rep)
+				assert.Equal(t, "backup", rep.Source)
+				st, err := s.Load(t.Context(), "a")
+				require.NoError(t, err)
+				assert.Equal(t, ledger.After(25), st.Value)
+			})
 		})
 	}
 }
@@ -303,30 +314,32 @@ func TestSalvage_KeepsWhatIsOutside(t *testing.T) {
 // and one whose ID is lost.
 func TestSalvage_OtherDatabase(t *testing.T) {
 	t.Parallel()
-	k, dir := ledger.Kind(10), t.TempDir()
-	path, daily := filepath.Join(dir, "game.db"), filepath.Join(dir, "daily.db")
-	o := &savepoint.Options{Journal: -1, Backup: backup.Options{Target: backup.Dir(t.TempDir())}, Logger: slog.New(slog.DiscardHandler)}
-	db, s := backedUp(t, path, k, o)
-	ledger.Write(t, s, "a", 1, 3)
-	_, err := db.BackupFile(t.Context(), daily)
-	require.NoError(t, err)
-	require.NoError(t, db.Close())
-	destroy(t, path, format.TypeFile)
-	var log bytes.Buffer
-	salvageInPlace(t, path, &salvage.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	assert.Contains(t, log.String(), "backups will not accept the salvaged file")
-	other := ledger.File(t, k, nil, 3, "a")
-	salvageInPlace(t, other, nil)
-
-	for _, path := range []string{path, other} {
-		db, err := savepoint.Open(path, o)
+	synctest.Test(t, func(t *testing.T) {
+		k, dir := ledger.Kind(10), t.TempDir()
+		path, daily := filepath.Join(dir, "game.db"), filepath.Join(dir, "daily.db")
+		o := &savepoint.Options{Journal: -1, Backup: backup.Options{Target: backup.Dir(t.TempDir())}, Logger: slog.New(slog.DiscardHandler)}
+		db, s := backedUp(t, path, k, o)
+		ledger.Write(t, s, "a", 1, 3)
+		_, err := db.BackupFile(t.Context(), daily)
 		require.NoError(t, err)
-		_, err = db.BackupFile(t.Context(), daily)
-		assert.ErrorContains(t, err, "not a backup of this database")
-		assert.ErrorIs(t, db.Close(), backup.ErrOther)
-	}
-	holds(t, daily, o, 3)
-	restoresTo(t, o, backup.Moment{}, 3)
+		require.NoError(t, db.Close())
+		destroy(t, path, format.TypeFile)
+		var log bytes.Buffer
+		salvageInPlace(t, path, &salvage.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		assert.Contains(t, log.String(), "backups will not accept the salvaged file")
+		other := ledger.File(t, k, nil, 3, "a")
+		salvageInPlace(t, other, nil)
+
+		for _, path := range []string{path, other} {
+			db, err := savepoint.Open(path, o)
+			require.NoError(t, err)
+			_, err = db.BackupFile(t.Context(), daily)
+			assert.ErrorContains(t, err, "not a backup of this database")
+			assert.ErrorIs(t, db.Close(), backup.ErrOther)
+		}
+		holds(t, daily, o, 3)
+		restoresTo(t, o, backup.Moment{}, 3)
+	})
 }
 
 // TestSalvage_SmallFile salvages an intact file whose buckets all fit into the root page.
