@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -124,17 +125,19 @@ func TestLargeState_FewPasses(t *testing.T) {
 
 // The rejections on small states count as the first ones, which are always compared.
 func TestLargeState_RejectedAfterSmall(t *testing.T) {
-	s := openQuarry(t, savepoint.Memory, nil, quarryKind(10))
-	reject := func() {
-		for range 16 {
-			require.ErrorIs(t, s.Go(t.Context(), "q", quarried{Do: "fail Check"}).Err(), errNoDigging)
+	synctest.Test(t, func(t *testing.T) {
+		s := openQuarry(t, savepoint.Memory, nil, quarryKind(10))
+		reject := func() {
+			for range 16 {
+				require.ErrorIs(t, s.Go(t.Context(), "q", quarried{Do: "fail Check"}).Err(), errNoDigging)
+			}
 		}
-	}
-	dig(t, s, 1, quarried{})
-	reject()
-	_, err := s.Save(t.Context(), "q", quarryKind(largeQuarry).New())
-	require.NoError(t, err)
-	assert.Less(t, increaseOf(&quarryPasses, reject), 16)
+		dig(t, s, 1, quarried{})
+		reject()
+		_, err := s.Save(t.Context(), "q", quarryKind(largeQuarry).New())
+		require.NoError(t, err)
+		assert.Less(t, increaseOf(&quarryPasses, reject), 16)
+	})
 }
 
 // With a slow Apply, every move is a short replay away, also where older snapshots were thinned.
@@ -194,25 +197,27 @@ func TestLargeState_MutationInRejectedWrite(t *testing.T) {
 	} {
 		for _, earlier := range []int{0, 40} {
 			t.Run(fmt.Sprint(name, ",", earlier), func(t *testing.T) {
-				s := openQuarry(t, savepoint.Memory, nil, quarryKind(largeQuarry))
-				for range 20 { // This uses up the first comparisons of stored states.
+				synctest.Test(t, func(t *testing.T) {
+					s := openQuarry(t, savepoint.Memory, nil, quarryKind(largeQuarry))
+					for range 20 { // This uses up the first comparisons of stored states.
+						dig(t, s, 1, quarried{})
+						_, err := s.Snapshot(t.Context(), "q")
+						require.NoError(t, err)
+					}
+					for range earlier {
+						require.Error(t, reject(s, false))
+					}
 					dig(t, s, 1, quarried{})
+					require.Error(t, reject(s, true))
+					if earlier == 0 {
+						assert.Equal(t, 21, loadQuarry(t, s).Digs)
+					}
 					_, err := s.Snapshot(t.Context(), "q")
 					require.NoError(t, err)
-				}
-				for range earlier {
-					require.Error(t, reject(s, false))
-				}
-				dig(t, s, 1, quarried{})
-				require.Error(t, reject(s, true))
-				if earlier == 0 {
+					assert.EqualValues(t, 1, s.DB().Stats().Mutations.Count)
+					bridge.Of(s.DB()).EvictAll()
 					assert.Equal(t, 21, loadQuarry(t, s).Digs)
-				}
-				_, err := s.Snapshot(t.Context(), "q")
-				require.NoError(t, err)
-				assert.EqualValues(t, 1, s.DB().Stats().Mutations.Count)
-				bridge.Of(s.DB()).EvictAll()
-				assert.Equal(t, 21, loadQuarry(t, s).Digs)
+				})
 			})
 		}
 	}

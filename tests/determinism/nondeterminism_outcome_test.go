@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -113,107 +114,113 @@ func newRaffleGame(t *testing.T) *raffleGame { return &raffleGame{t: t, seen: ma
 func TestNondeterministicApply_KeepsWhatWasSeen(t *testing.T) {
 	for _, strategy := range dbtest.Strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
-			ctx, dir, kind := t.Context(), t.TempDir(), raffleKind(strategy)
-			g, path := newRaffleGame(t), filepath.Join(dir, "game.db")
-			check := func(when string) {
-				t.Helper()
-				if g.checkLatest(when); strategy != savepoint.SnapshotOnly {
-					g.checkHistory(when)
+			synctest.Test(t, func(t *testing.T) {
+				ctx, dir, kind := t.Context(), t.TempDir(), raffleKind(strategy)
+				g, path := newRaffleGame(t), filepath.Join(dir, "game.db")
+				check := func(when string) {
+					t.Helper()
+					if g.checkLatest(when); strategy != savepoint.SnapshotOnly {
+						g.checkHistory(when)
+					}
 				}
-			}
-			g.open(path, kind, savepoint.Options{})
-			g.GoUpdate(ctx, "g", g.play(raffled{})) // Under SnapshotOnly it stays in memory.
-			g.reject()
-			check("after a rejected write")
-			for range 20 { // past the events that are applied twice, and past a digest
-				g.update(waited{}, raffled{}, raffled{}, waited{})
+				g.open(path, kind, savepoint.Options{})
+				g.GoUpdate(ctx, "g", g.play(raffled{})) // Under SnapshotOnly it stays in memory.
+				g.reject()
+				check("after a rejected write")
+				for range 20 { // past the events that are applied twice, and past a digest
+					g.update(waited{}, raffled{}, raffled{}, waited{})
+					g.update(waited{})
+				}
+				check("after pruning")
+				assert.Equal(t, strategy == savepoint.SnapshotOnly, g.DB().Stats().Nondeterminism.Count == 0)
+
+				crashed := filepath.Join(dir, "crashed.db")
+				require.NoError(t, os.WriteFile(crashed, dbfile.Killed(t, path), 0o600))
+				require.NoError(t, g.DB().Close())
+				g.open(crashed, kind, savepoint.Options{Cache: savepoint.CacheOptions{Off: true}})
+				check("after a kill")
+				g.update(raffled{})
 				g.update(waited{})
-			}
-			check("after pruning")
-			assert.Equal(t, strategy == savepoint.SnapshotOnly, g.DB().Stats().Nondeterminism.Count == 0)
+				check("without a cache")
+				require.NoError(t, g.DB().Close())
 
-			crashed := filepath.Join(dir, "crashed.db")
-			require.NoError(t, os.WriteFile(crashed, dbfile.Killed(t, path), 0o600))
-			require.NoError(t, g.DB().Close())
-			g.open(crashed, kind, savepoint.Options{Cache: savepoint.CacheOptions{Off: true}})
-			check("after a kill")
-			g.update(raffled{})
-			g.update(waited{})
-			check("without a cache")
-			require.NoError(t, g.DB().Close())
-
-			var lines, errs bytes.Buffer
-			imported := filepath.Join(dir, "imported.db")
-			require.Zero(t, cli.Run(ctx, []string{"export", crashed}, nil, &lines, &errs, cli.Kind(kind)), errs.String())
-			require.Zero(t, cli.Run(ctx, []string{"import", imported}, &lines, &errs, &errs, cli.Kind(kind)), errs.String())
-			g.open(imported, kind, savepoint.Options{})
-			check("after an import")
+				var lines, errs bytes.Buffer
+				imported := filepath.Join(dir, "imported.db")
+				require.Zero(t, cli.Run(ctx, []string{"export", crashed}, nil, &lines, &errs, cli.Kind(kind)), errs.String())
+				require.Zero(t, cli.Run(ctx, []string{"import", imported}, &lines, &errs, &errs, cli.Kind(kind)), errs.String())
+				g.open(imported, kind, savepoint.Options{})
+				check("after an import")
+			})
 		})
 	}
 }
 
 func TestNondeterministicApply_History(t *testing.T) {
-	ctx, g := t.Context(), newRaffleGame(t)
-	g.open(savepoint.Memory, raffleKind(savepoint.Hybrid), savepoint.Options{})
-	for range 5 {
-		g.update(raffled{})
-		g.update(waited{})
-	}
-	n := 0
-	for st, err := range g.DB().States(ctx, "raffle", "g", savepoint.AtSeq(1)) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, g := t.Context(), newRaffleGame(t)
+		g.open(savepoint.Memory, raffleKind(savepoint.Hybrid), savepoint.Options{})
+		for range 5 {
+			g.update(raffled{})
+			g.update(waited{})
+		}
+		n := 0
+		for st, err := range g.DB().States(ctx, "raffle", "g", savepoint.AtSeq(1)) {
+			require.NoError(t, err)
+			assert.Equal(t, g.seen[st.Seq].Ticket, st.Value["Ticket"], "state %d", st.Seq)
+			n++
+		}
+		assert.Equal(t, 10, n)
+
+		found, err := g.Verify(ctx, "g")
 		require.NoError(t, err)
-		assert.Equal(t, g.seen[st.Seq].Ticket, st.Value["Ticket"], "state %d", st.Seq)
-		n++
-	}
-	assert.Equal(t, 10, n)
+		assert.Contains(t, found.String(), "the acknowledged state is stored")
 
-	found, err := g.Verify(ctx, "g")
-	require.NoError(t, err)
-	assert.Contains(t, found.String(), "the acknowledged state is stored")
+		require.NoError(t, g.Redact(ctx, "g", []uint64{10}, func(*savepoint.Record[raffle]) error { return nil }))
+		g.checkHistory("after redacting a later record")
 
-	require.NoError(t, g.Redact(ctx, "g", []uint64{10}, func(*savepoint.Record[raffle]) error { return nil }))
-	g.checkHistory("after redacting a later record")
+		for _, step := range []struct {
+			to  savepoint.Point
+			seq uint64
+		}{{savepoint.BeforeLast(), 9}, {savepoint.BeforeLast(), 8}, {savepoint.BeforeUndo(), 9}} {
+			_, err = g.Update(ctx, "g", func(m *savepoint.Machine[raffle]) error { return m.RevertTo(step.to) })
+			require.NoError(t, err)
+			g.last = g.seen[step.seq]
+			g.checkLatest(fmt.Sprint(step.to))
+		}
 
-	for _, step := range []struct {
-		to  savepoint.Point
-		seq uint64
-	}{{savepoint.BeforeLast(), 9}, {savepoint.BeforeLast(), 8}, {savepoint.BeforeUndo(), 9}} {
-		_, err = g.Update(ctx, "g", func(m *savepoint.Machine[raffle]) error { return m.RevertTo(step.to) })
+		_, err = g.Compact(ctx, "g", savepoint.AtSeq(6))
 		require.NoError(t, err)
-		g.last = g.seen[step.seq]
-		g.checkLatest(fmt.Sprint(step.to))
-	}
-
-	_, err = g.Compact(ctx, "g", savepoint.AtSeq(6))
-	require.NoError(t, err)
-	var kept []uint64
-	for info, err := range g.Snapshots(ctx, "g", savepoint.SnapshotRange{Tag: "nondeterministic"}) {
-		require.NoError(t, err)
-		kept = append(kept, info.Seq)
-	}
-	assert.Equal(t, []uint64{7, 9}, kept, "outcomes go with their records")
+		var kept []uint64
+		for info, err := range g.Snapshots(ctx, "g", savepoint.SnapshotRange{Tag: "nondeterministic"}) {
+			require.NoError(t, err)
+			kept = append(kept, info.Seq)
+		}
+		assert.Equal(t, []uint64{7, 9}, kept, "outcomes go with their records")
+	})
 }
 
 // An Apply that is deterministic in its first events is found when a replay is compared. Machines
 // that are in memory then keep their state too.
 func TestNondeterministicApply_FoundLate(t *testing.T) {
-	ctx, path, g := t.Context(), filepath.Join(t.TempDir(), "game.db"), newRaffleGame(t)
-	kind := raffleKind(savepoint.EventSourced)
-	g.open(path, kind, savepoint.Options{})
-	g.update(raffled{Fixed: true}, raffled{Fixed: true}, raffled{Fixed: true}, raffled{})
-	_, err := g.Append(ctx, "other", raffled{})
-	require.NoError(t, err)
-	require.Zero(t, g.DB().Stats().Nondeterminism)
-	_, err = g.Snapshot(ctx, "other")
-	require.NoError(t, err)
-	require.Equal(t, "raffled", g.DB().Stats().Nondeterminism.Event)
+	synctest.Test(t, func(t *testing.T) {
+		ctx, path, g := t.Context(), filepath.Join(t.TempDir(), "game.db"), newRaffleGame(t)
+		kind := raffleKind(savepoint.EventSourced)
+		g.open(path, kind, savepoint.Options{})
+		g.update(raffled{Fixed: true}, raffled{Fixed: true}, raffled{Fixed: true}, raffled{})
+		_, err := g.Append(ctx, "other", raffled{})
+		require.NoError(t, err)
+		require.Zero(t, g.DB().Stats().Nondeterminism)
+		_, err = g.Snapshot(ctx, "other")
+		require.NoError(t, err)
+		require.Equal(t, "raffled", g.DB().Stats().Nondeterminism.Event)
 
-	g.reject()
-	g.checkLatest("after a rejected write")
-	g.update(waited{})
-	require.NoError(t, g.DB().Close())
-	g.open(path, kind, savepoint.Options{})
-	g.checkLatest("after a restart")
+		g.reject()
+		g.checkLatest("after a rejected write")
+		g.update(waited{})
+		require.NoError(t, g.DB().Close())
+		g.open(path, kind, savepoint.Options{})
+		g.checkLatest("after a restart")
+	})
 }
 
 // smallSteps returns an engine that limits the size of a transaction, as etcd does.
@@ -222,13 +229,15 @@ func smallSteps() engine.Engine {
 }
 
 func TestNondeterministicApply_LongWriteIsNotRejected(t *testing.T) {
-	g := newRaffleGame(t)
-	g.open("small", raffleKind(savepoint.EventSourced), savepoint.Options{
-		Engine: smallSteps(), Cache: savepoint.CacheOptions{Off: true}})
-	var events []savepoint.Event[raffle]
-	for range 45 {
-		events = append(events, raffled{})
-	}
-	g.update(append(events, waited{})...)
-	g.checkLatest("after the write")
+	synctest.Test(t, func(t *testing.T) {
+		g := newRaffleGame(t)
+		g.open("small", raffleKind(savepoint.EventSourced), savepoint.Options{
+			Engine: smallSteps(), Cache: savepoint.CacheOptions{Off: true}})
+		var events []savepoint.Event[raffle]
+		for range 45 {
+			events = append(events, raffled{})
+		}
+		g.update(append(events, waited{})...)
+		g.checkLatest("after the write")
+	})
 }

@@ -65,13 +65,12 @@ func (e dealtAgain) Apply(s *felt, m savepoint.Meta) error {
 // but the state, the event and its Meta is reported, along with the field that differs. Nothing is
 // rejected, and the state is the result of the first run. Deterministic ones are not reported.
 func TestApply_Twice(t *testing.T) {
-	blocked := make(chan struct{})
-	defer close(blocked)
+	var blocked chan struct{}
 	for name, c := range map[string]struct {
 		field string // expected in the log; "fails" if the second run fails
 		do    func(s *felt, m savepoint.Meta, run int) error
 	}{
-		"clock":            {"At", func(s *felt, _ savepoint.Meta, _ int) error { s.At = time.Now(); return nil }},
+		"clock":            {"At", func(s *felt, _ savepoint.Meta, _ int) error { time.Sleep(time.Nanosecond); s.At = time.Now(); return nil }},
 		"random source":    {"Deck", func(s *felt, _ savepoint.Meta, _ int) error { s.Deck = rand.Perm(52); return nil }},
 		"other variable":   {"Turn", func(s *felt, _ savepoint.Meta, run int) error { s.Turn += run; return nil }},
 		"error":            {"fails", func(_ *felt, _ savepoint.Meta, run int) error { return map[int]error{2: errRefused}[run] }},
@@ -89,38 +88,42 @@ func TestApply_Twice(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			deals.do.Store(dealFunc(c.do))
-			deals.runs.Store(0)
-			var log bytes.Buffer
-			db := dbtest.Open(t, savepoint.Memory, &savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
-			s, err := savepoint.Register(db, savepoint.Kind[felt]{Name: "table", Events: savepoint.Events[felt]{"Deal": dealtAgain{}}})
-			require.NoError(t, err)
-			for i := range 3 {
-				_, err := s.Append(t.Context(), "a", dealtAgain{1})
-				require.NoError(t, err, i)
-			}
-			st, err := s.Load(t.Context(), "a")
-			require.NoError(t, err)
-			if c.field != "Turn" {
-				assert.Equal(t, 3, st.Value.Turn)
-			}
-			found, health := db.Stats().Nondeterminism, db.Health().String()
-			require.NoError(t, db.Close())
-			if c.field == "" {
-				assert.Zero(t, found)
-				assert.Empty(t, log.String())
-				return
-			}
-			assert.EqualValues(t, 1, found.Count)
-			assert.Equal(t, []string{"table", "Deal"}, []string{found.Kind, found.Event})
-			assert.Equal(t, 1, strings.Count(log.String(), "\n"), log.String())
-			assert.Contains(t, health, "Apply of table/Deal")
-			if c.field == "fails" {
-				assert.Contains(t, log.String(), "Apply of table/Deal fails when run a second time")
-				return
-			}
-			assert.Equal(t, c.field, found.Field)
-			assert.Contains(t, log.String(), "Apply of table/Deal produces a different "+c.field+" when run a second time")
+			synctest.Test(t, func(t *testing.T) {
+				blocked = make(chan struct{})
+				defer close(blocked)
+				deals.do.Store(dealFunc(c.do))
+				deals.runs.Store(0)
+				var log bytes.Buffer
+				db := dbtest.Open(t, savepoint.Memory, &savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+				s, err := savepoint.Register(db, savepoint.Kind[felt]{Name: "table", Events: savepoint.Events[felt]{"Deal": dealtAgain{}}})
+				require.NoError(t, err)
+				for i := range 3 {
+					_, err := s.Append(t.Context(), "a", dealtAgain{1})
+					require.NoError(t, err, i)
+				}
+				st, err := s.Load(t.Context(), "a")
+				require.NoError(t, err)
+				if c.field != "Turn" {
+					assert.Equal(t, 3, st.Value.Turn)
+				}
+				found, health := db.Stats().Nondeterminism, db.Health().String()
+				require.NoError(t, db.Close())
+				if c.field == "" {
+					assert.Zero(t, found)
+					assert.Empty(t, log.String())
+					return
+				}
+				assert.EqualValues(t, 1, found.Count)
+				assert.Equal(t, []string{"table", "Deal"}, []string{found.Kind, found.Event})
+				assert.Equal(t, 1, strings.Count(log.String(), "\n"), log.String())
+				assert.Contains(t, health, "Apply of table/Deal")
+				if c.field == "fails" {
+					assert.Contains(t, log.String(), "Apply of table/Deal fails when run a second time")
+					return
+				}
+				assert.Equal(t, c.field, found.Field)
+				assert.Contains(t, log.String(), "Apply of table/Deal produces a different "+c.field+" when run a second time")
+			})
 		})
 	}
 }
@@ -167,18 +170,20 @@ func TestApply_Seconds(t *testing.T) {
 // TestApply_FewRuns checks that Apply runs twice only for the first events of each type, even for
 // types that are always rejected.
 func TestApply_FewRuns(t *testing.T) {
-	deals.do.Store(dealFunc(func(s *felt, _ savepoint.Meta, _ int) error {
-		if s.Turn > 50 {
-			return errRefused
-		}
-		return nil
-	}))
-	s, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), savepoint.Kind[felt]{Name: "table", Events: savepoint.Events[felt]{"Deal": dealtAgain{}}})
-	require.NoError(t, err)
-	deals.runs.Store(0)
-	for range 50 {
-		_, err := s.Append(t.Context(), "a", dealtAgain{1})
+	synctest.Test(t, func(t *testing.T) {
+		deals.do.Store(dealFunc(func(s *felt, _ savepoint.Meta, _ int) error {
+			if s.Turn > 50 {
+				return errRefused
+			}
+			return nil
+		}))
+		s, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), savepoint.Kind[felt]{Name: "table", Events: savepoint.Events[felt]{"Deal": dealtAgain{}}})
 		require.NoError(t, err)
-	}
-	assert.EqualValues(t, 53, deals.runs.Load())
+		deals.runs.Store(0)
+		for range 50 {
+			_, err := s.Append(t.Context(), "a", dealtAgain{1})
+			require.NoError(t, err)
+		}
+		assert.EqualValues(t, 53, deals.runs.Load())
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -217,54 +218,57 @@ func TestLooks_StoreNothing(t *testing.T) {
 			assert.NotEqual(t, looks[name+"."+m.Name] != nil, slices.Contains(except, m.Name), "%s.%s: does it look at machines, or change them?", name, m.Name)
 		}
 	}
-	quiet := slog.New(slog.DiscardHandler)
-	for _, st := range long.Pick(dbtest.Strategies[:1], dbtest.Strategies) {
-		for _, shared := range []bool{false, true} {
-			older, newer := cardsOf[cards](pays{}), cardsOf[silverCards](bothPays{})
-			older.Strategy, newer.Strategy, newer.Snapshot.Events = st, st, 3
-			older.Labels = func(c *cards) []string { return []string{fmt.Sprint("turn ", c.Turn)} }
-			older.Retention = savepoint.RetentionPolicy{MaxRecords: 1, Batch: 1}
-			for name, look := range looks {
-				at := fmt.Sprint(name, ", ", st, ", shared ", shared)
-				e := memory.New()
-				process := e.Share()
-				db, err := savepoint.Open("games", &savepoint.Options{Engine: process, Logger: quiet})
-				require.NoError(t, err)
-				s, err := savepoint.Register(db, newer)
-				require.NoError(t, err)
-				for i := range 4 {
-					for _, id := range []string{"a", "b"} {
-						_, err := s.Append(t.Context(), id, bothPays{i})
-						require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		quiet := slog.New(slog.DiscardHandler)
+		for _, st := range long.Pick(dbtest.Strategies[:1], dbtest.Strategies) {
+			for _, shared := range []bool{false, true} {
+				older, newer := cardsOf[cards](pays{}), cardsOf[silverCards](bothPays{})
+				older.Strategy, newer.Strategy, newer.Snapshot.Events = st, st, 3
+				older.Labels = func(c *cards) []string { return []string{fmt.Sprint("turn ", c.Turn)} }
+				older.Retention = savepoint.RetentionPolicy{MaxRecords: 1, Batch: 1}
+				for name, look := range looks {
+					at := fmt.Sprint(name, ", ", st, ", shared ", shared)
+					e := memory.New()
+					process := e.Share()
+					db, err := savepoint.Open("games", &savepoint.Options{Engine: process, Logger: quiet})
+					require.NoError(t, err)
+					s, err := savepoint.Register(db, newer)
+					require.NoError(t, err)
+					for i := range 4 {
+						for _, id := range []string{"a", "b"} {
+							_, err := s.Append(t.Context(), id, bothPays{i})
+							require.NoError(t, err)
+						}
 					}
-				}
-				require.NoError(t, process.Close()) // simulates a kill
-				_ = db.Close()
-				before := stored(t, e)
+					require.NoError(t, process.Close()) // simulates a kill
+					_ = db.Close()
+					before := stored(t, e)
 
-				db, err = savepoint.Open("games", &savepoint.Options{Engine: e.Share(), Logger: quiet, AcceptLostFields: true, Shared: shared})
-				require.NoError(t, err)
-				old, err := savepoint.Register(db, older)
-				require.NoError(t, err)
-				if err := look(t, old); st != savepoint.SnapshotOnly || !errors.Is(err, savepoint.ErrUnsupported) {
-					require.NoError(t, err, at)
-				}
-				require.NoError(t, db.Close(), at)
-				now := stored(t, e)
-				if shared || name == "DB.Update" { // with shared, Register stores the kind's note; DB.Update plays another game
-					before, now = before[1:], now[1:]
-				}
-				if name != "DB.Retain" && name != "Store.Compact" { // these remove records
-					require.Equal(t, before, now, at)
-				}
-				dbtest.Use(t, func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e.Share(); return "games", &o }, newer, func(s *savepoint.Store[silverCards]) {
-					for _, id := range []string{"a", "b"} {
-						st, err := s.Load(t.Context(), id)
-						require.NoError(t, err)
-						require.Equal(t, silverCards{Gold: 6, Silver: 6}, st.Value, at)
+					db, err = savepoint.Open("games", &savepoint.Options{Engine: e.Share(), Logger: quiet, AcceptLostFields: true, Shared: shared})
+					require.NoError(t, err)
+					old, err := savepoint.Register(db, older)
+					require.NoError(t, err)
+					if err := look(t, old); st != savepoint.SnapshotOnly || !errors.Is(err, savepoint.ErrUnsupported) {
+						require.NoError(t, err, at)
 					}
-				})
+					synctest.Wait() // for the work that Register starts in the background
+					require.NoError(t, db.Close(), at)
+					now := stored(t, e)
+					if shared || name == "DB.Update" { // with shared, Register stores the kind's note; DB.Update plays another game
+						before, now = before[1:], now[1:]
+					}
+					if name != "DB.Retain" && name != "Store.Compact" { // these remove records
+						require.Equal(t, before, now, at)
+					}
+					dbtest.Use(t, func(o savepoint.Options) (string, *savepoint.Options) { o.Engine = e.Share(); return "games", &o }, newer, func(s *savepoint.Store[silverCards]) {
+						for _, id := range []string{"a", "b"} {
+							st, err := s.Load(t.Context(), id)
+							require.NoError(t, err)
+							require.Equal(t, silverCards{Gold: 6, Silver: 6}, st.Value, at)
+						}
+					})
+				}
 			}
 		}
-	}
+	})
 }

@@ -68,7 +68,8 @@ func TestStats_CountWhatHappened(t *testing.T) {
 		assert.EqualValues(t, 3, st.Errors["append"].Refused)
 		assert.EqualValues(t, 1, st.Errors["at"].Failed)
 		appends := st.Operations["append"]
-		assert.EqualValues(t, appends.Count, appends.Within[len(appends.Within)-1], "none took longer than ten seconds")
+		assert.Equal(t, appends.Max <= 10*time.Second, int64(appends.Count) == int64(appends.Within[len(appends.Within)-1]),
+			"the last bucket counts those that took up to ten seconds: %+v", appends)
 		assert.Positive(t, appends.Sum)
 		uses := st.Cache.Hits + st.Cache.SecondHits + st.Cache.Misses
 		assert.InDelta(t, float64(uses-st.Cache.Misses)/float64(uses), st.Cache.Rate, 1e-9)

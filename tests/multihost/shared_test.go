@@ -90,44 +90,48 @@ func TestShared_RecoverKeepsKeys(t *testing.T) {
 // TestShared_LoadWaitsForQueued checks that a Load sees what another server has already
 // acknowledged, even while a response is in flight.
 func TestShared_LoadWaitsForQueued(t *testing.T) {
-	a, b, h, _ := two(t)
-	stored, answer := make(chan struct{}), make(chan struct{})
-	h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
-		err := c.Run()
-		close(stored)
-		<-answer
-		return err
-	}))
-	a.Go(t.Context(), "g", tally.Added{N: 1})
-	<-stored
-	_, err := b.Append(t.Context(), "g", tally.Added{N: 10})
-	require.NoError(t, err) // acknowledged before the Load begins
-	time.AfterFunc(50*time.Millisecond, func() { close(answer) })
-	assert.EqualValues(t, 11, sum(t, a, "g"))
+	synctest.Test(t, func(t *testing.T) {
+		a, b, h, _ := two(t)
+		stored, answer := make(chan struct{}), make(chan struct{})
+		h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
+			err := c.Run()
+			close(stored)
+			<-answer
+			return err
+		}))
+		a.Go(t.Context(), "g", tally.Added{N: 1})
+		<-stored
+		_, err := b.Append(t.Context(), "g", tally.Added{N: 10})
+		require.NoError(t, err) // acknowledged before the Load begins
+		time.AfterFunc(50*time.Millisecond, func() { close(answer) })
+		assert.EqualValues(t, 11, sum(t, a, "g"))
+	})
 }
 
 // TestShared_ViewDuringASnapshot checks that a View sees what another server has already
 // acknowledged, even while a snapshot that will be rejected is queued.
 func TestShared_ViewDuringASnapshot(t *testing.T) {
-	a, b, h, _ := two(t)
-	in, gate, snap := make(chan struct{}), make(chan struct{}), make(chan error)
-	h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
-		close(in)
-		<-gate
-		return c.Run()
-	}))
-	go func() { _, err := a.Snapshot(t.Context(), "g"); snap <- err }()
-	<-in
-	_, err := b.Append(t.Context(), "g", tally.Added{N: 10})
-	require.NoError(t, err)
-	time.AfterFunc(20*time.Millisecond, func() { close(gate) })
-	saw := int64(0)
-	require.NoError(t, a.View(t.Context(), "g", func(st *savepoint.State[tally.State]) error {
-		saw = st.Value.Sum
-		return nil
-	}))
-	assert.EqualValues(t, 10, saw)
-	require.NoError(t, <-snap)
+	synctest.Test(t, func(t *testing.T) {
+		a, b, h, _ := two(t)
+		in, gate, snap := make(chan struct{}), make(chan struct{}), make(chan error)
+		h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
+			close(in)
+			<-gate
+			return c.Run()
+		}))
+		go func() { _, err := a.Snapshot(t.Context(), "g"); snap <- err }()
+		<-in
+		_, err := b.Append(t.Context(), "g", tally.Added{N: 10})
+		require.NoError(t, err)
+		time.AfterFunc(20*time.Millisecond, func() { close(gate) })
+		saw := int64(0)
+		require.NoError(t, a.View(t.Context(), "g", func(st *savepoint.State[tally.State]) error {
+			saw = st.Value.Sum
+			return nil
+		}))
+		assert.EqualValues(t, 10, saw)
+		require.NoError(t, <-snap)
+	})
 }
 
 // TestEngine_LieMeansDoubt checks that all steps of a group are in doubt after a response that
@@ -182,34 +186,36 @@ func TestShared_UnarchiveOfAnotherLife(t *testing.T) {
 // TestShutdown_EndsARegisterThatHangs checks that a store that does not respond to a Register
 // blocks writes only until Shutdown.
 func TestShutdown_EndsARegisterThatHangs(t *testing.T) {
-	a, _, h, db := two(t)
-	h.Inject(faulty.Fault{SwapNote: func(c faulty.SwapNote) (bool, error) {
-		<-c.Ctx.Done()
-		return false, c.Ctx.Err()
-	}})
-	registered := make(chan error, 1)
-	go func() {
-		_, err := savepoint.Register(db, tally.Kind("second", savepoint.Hybrid, tally.NoPolicy))
-		registered <- err
-	}()
-	time.Sleep(20 * time.Millisecond)
-	ack := a.Go(t.Context(), "g", tally.Added{N: 1})
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	db.Shutdown(ctx)
-	for name, done := range map[string]func() bool{
-		"the Ack": func() bool {
-			select {
-			case <-ack.Done():
-				return true
-			default:
-				return false
-			}
-		},
-		"Register": func() bool { return len(registered) == 1 },
-	} {
-		assert.Eventually(t, done, time.Minute, 10*time.Millisecond, "%s waits for ever after Shutdown", name)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		a, _, h, db := two(t)
+		h.Inject(faulty.Fault{SwapNote: func(c faulty.SwapNote) (bool, error) {
+			<-c.Ctx.Done()
+			return false, c.Ctx.Err()
+		}})
+		registered := make(chan error, 1)
+		go func() {
+			_, err := savepoint.Register(db, tally.Kind("second", savepoint.Hybrid, tally.NoPolicy))
+			registered <- err
+		}()
+		synctest.Wait()
+		ack := a.Go(t.Context(), "g", tally.Added{N: 1})
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		db.Shutdown(ctx)
+		for name, done := range map[string]func() bool{
+			"the Ack": func() bool {
+				select {
+				case <-ack.Done():
+					return true
+				default:
+					return false
+				}
+			},
+			"Register": func() bool { return len(registered) == 1 },
+		} {
+			assert.Eventually(t, done, time.Minute, 10*time.Millisecond, "%s waits for ever after Shutdown", name)
+		}
+	})
 }
 
 // TestOwned_CloseEndsWaiting checks that a call that waits for the lease returns when the database
@@ -334,33 +340,36 @@ func TestDoubt_Sentinels(t *testing.T) {
 
 // TestShared_ReadersReadAgain checks that readers retry if the state that they read was not stored.
 func TestShared_ReadersReadAgain(t *testing.T) {
-	a, b, h, _ := two(t)
-	in, gate := make(chan struct{}), make(chan struct{})
-	h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
-		close(in)
-		<-gate
-		return c.Run()
-	}))
-	a.Go(t.Context(), "g", tally.Added{N: 1})
-	<-in
-	tally.Add(t, b, "g", 1)
-	time.AfterFunc(50*time.Millisecond, func() { close(gate) })
-	_, err := a.Update(t.Context(), "g", func(m *savepoint.Machine[tally.State]) error { m.State(); return nil })
-	assert.NoError(t, err, "an Update that appends nothing")
+	synctest.Test(t, func(t *testing.T) {
+		a, b, h, _ := two(t)
+		in, gate := make(chan struct{}), make(chan struct{})
+		h.Inject(faulty.NextCommit(func(c faulty.Commit) error {
+			close(in)
+			<-gate
+			return c.Run()
+		}))
+		a.Go(t.Context(), "g", tally.Added{N: 1})
+		<-in
+		tally.Add(t, b, "g", 1)
+		time.AfterFunc(50*time.Millisecond, func() { close(gate) })
+		_, err := a.Update(t.Context(), "g", func(m *savepoint.Machine[tally.State]) error { m.State(); return nil })
+		assert.NoError(t, err, "an Update that appends nothing")
 
-	var s [2]*savepoint.Store[tally.State]
-	e := memory.New()
-	for i := range s {
-		db, err := savepoint.Open("x", &savepoint.Options{Engine: e.Share(), Shared: true})
-		require.NoError(t, err)
-		s[i], err = savepoint.Register(db, tally.SnapshotOnly(time.Hour))
-		require.NoError(t, err)
-	}
-	tally.Add(t, s[0], "g", 1)
-	s[0].Go(t.Context(), "g", tally.Added{N: 1})
-	tally.Add(t, s[1], "g", 1)
-	_, err = s[0].Load(t.Context(), "g")
-	assert.NoError(t, err, "a Load under SnapshotOnly")
+		var s [2]*savepoint.Store[tally.State]
+		e := memory.New()
+		for i := range s {
+			db, err := savepoint.Open("x", &savepoint.Options{Engine: e.Share(), Shared: true})
+			require.NoError(t, err)
+			defer db.Close() // it may report the write that lost the race
+			s[i], err = savepoint.Register(db, tally.SnapshotOnly(time.Hour))
+			require.NoError(t, err)
+		}
+		tally.Add(t, s[0], "g", 1)
+		s[0].Go(t.Context(), "g", tally.Added{N: 1})
+		tally.Add(t, s[1], "g", 1)
+		_, err = s[0].Load(t.Context(), "g")
+		assert.NoError(t, err, "a Load under SnapshotOnly")
+	})
 }
 
 // TestShared_PurgeIsNoDamage checks that a concurrent purge or compaction by another server is not

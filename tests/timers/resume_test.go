@@ -182,13 +182,15 @@ func TestGoingBack_Exported(t *testing.T) {
 }
 
 func TestResume_Panics(t *testing.T) {
-	k := blitzKind(1)
-	k.Resume = func(g *blitz, _ time.Duration) { g.Moves = 99; panic("no clock") }
-	dbtest.Use(t, dbtest.Somewhere(t), k, func(s *savepoint.Store[blitz]) {
-		dbtest.AppendAll(t, s, "g", blitzMove{}, blitzMove{})
-		time.Sleep(20 * time.Millisecond) // Resume is not called without a pause.
-		assert.ErrorContains(t, dbtest.Revert(t, s, "g", dbtest.Undo), "panic in Resume: no clock")
-		assert.Equal(t, 2, dbtest.Load(t, s, "g").Value.Moves)
+	synctest.Test(t, func(t *testing.T) {
+		k := blitzKind(1)
+		k.Resume = func(g *blitz, _ time.Duration) { g.Moves = 99; panic("no clock") }
+		dbtest.Use(t, dbtest.Somewhere(t), k, func(s *savepoint.Store[blitz]) {
+			dbtest.AppendAll(t, s, "g", blitzMove{}, blitzMove{})
+			time.Sleep(20 * time.Millisecond) // Resume is not called without a pause.
+			assert.ErrorContains(t, dbtest.Revert(t, s, "g", dbtest.Undo), "panic in Resume: no clock")
+			assert.Equal(t, 2, dbtest.Load(t, s, "g").Value.Moves)
+		})
 	})
 }
 

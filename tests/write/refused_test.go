@@ -357,21 +357,23 @@ func (refusing) Apply(*ruled, savepoint.Meta) error { return ruleFails["own as o
 // TestErrRefused_Replay makes an Apply that originally succeeded fail during a replay. That is a
 // bug in the application, so it must not reach a player as a refusal.
 func TestErrRefused_Replay(t *testing.T) {
-	at, k := dbtest.Somewhere(t), ruledKind(savepoint.EventSourced)
-	dbtest.Use(t, at, k, func(s *savepoint.Store[ruled]) {
-		_, err := s.Append(t.Context(), "g", armedWith{})
-		require.NoError(t, err)
-	})
-	k.Events["armed"] = refusing{}
-	dbtest.Use(t, at, k, func(s *savepoint.Store[ruled]) {
-		for name, v := range ruledVerbs {
-			if name == "timer" {
-				continue
+	synctest.Test(t, func(t *testing.T) {
+		at, k := dbtest.Somewhere(t), ruledKind(savepoint.EventSourced)
+		dbtest.Use(t, at, k, func(s *savepoint.Store[ruled]) {
+			_, err := s.Append(t.Context(), "g", armedWith{})
+			require.NoError(t, err)
+		})
+		k.Events["armed"] = refusing{}
+		dbtest.Use(t, at, k, func(s *savepoint.Store[ruled]) {
+			for name, v := range ruledVerbs {
+				if name == "timer" {
+					continue
+				}
+				err := v.write(t.Context(), s, "")
+				require.ErrorIs(t, err, savepoint.ErrProgram, name)
+				assert.NotErrorIs(t, err, savepoint.ErrRefused, name)
+				assert.False(t, errors.As(err, new(*savepoint.RefusedError)), name)
 			}
-			err := v.write(t.Context(), s, "")
-			require.ErrorIs(t, err, savepoint.ErrProgram, name)
-			assert.NotErrorIs(t, err, savepoint.ErrRefused, name)
-			assert.False(t, errors.As(err, new(*savepoint.RefusedError)), name)
-		}
+		})
 	})
 }
