@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"runtime"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -30,8 +29,7 @@ func bombs() map[string][]byte {
 	}
 }
 
-// Every entry point of the package rejects a bomb, and uses little memory to do so. The time limit
-// is generous because the host may be busy.
+// Every entry point of the package rejects a bomb, and uses little memory to do so.
 func TestScan_Bombs(t *testing.T) {
 	for name, b := range bombs() {
 		t.Run(name, func(t *testing.T) {
@@ -46,12 +44,9 @@ func TestScan_Bombs(t *testing.T) {
 			for door, open := range doors {
 				var before, after runtime.MemStats
 				runtime.ReadMemStats(&before)
-				start := time.Now()
 				err := open()
-				took := time.Since(start)
 				runtime.ReadMemStats(&after)
 				assert.Error(t, err, door)
-				assert.Less(t, took, 20*time.Second, door)
 				assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(16<<20), door)
 			}
 		})

@@ -17,7 +17,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	bolt "go.etcd.io/bbolt"
@@ -31,9 +30,6 @@ import (
 const (
 	pageChild  = "SAVEPOINT_PAGE_CHILD"
 	pageEvents = 60
-	// pageWait is how long the child may take for one file. It is far more than needed, even on a
-	// busy host.
-	pageWait = 30 * time.Second
 )
 
 var pageIDs = []string{"a", "b", "c", "d", "e", "f"}
@@ -427,6 +423,7 @@ func TestDamage_Pages(t *testing.T) {
 				_ = os.WriteFile(filepath.Join(keep, fmt.Sprintf("%d-%d.db", seed, i)), bad, 0o600)
 			}
 			t.Errorf("seed %d, file %d, %s: %s", seed, i, how.name, answer)
+			require.NotEqual(t, "HANGS", answer, "no time is left for the other files")
 			c = startPageChild(t)
 		}
 	}
@@ -486,7 +483,7 @@ func (c *pageChildProcess) try(t *testing.T, path string) string {
 			return "DIED " + c.said.String()
 		}
 		return answer
-	case <-time.After(pageWait):
+	case <-long.Hung(t):
 		c.end()
 		return "HANGS"
 	}

@@ -290,6 +290,7 @@ func TestDamage_Salvage(t *testing.T) {
 			if keep := os.Getenv("SAVEPOINT_PAGES_KEEP"); keep != "" {
 				_ = os.WriteFile(filepath.Join(keep, fmt.Sprintf("%d-%d.db", seed, i)), bad, 0o600)
 			}
+			require.NotEqual(t, "HANGS", answer, "seed %d, file %d, %s", seed, i, how.name)
 			// Salvage may reject a file that was cut off so early that none of its data is left.
 			if rejected := got.Records == nil; !rejected || how.name != "cut off" || len(bad) > 100_000 {
 				t.Errorf("seed %d, file %d, %s, clean %v: %s", seed, i, how.name, which == 0, got.Wrong)

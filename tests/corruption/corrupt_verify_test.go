@@ -3,6 +3,7 @@ package corruption_test
 import (
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -20,38 +21,40 @@ import (
 func TestDamage_Verify_NamesANondeterministicApply(t *testing.T) {
 	for name, path := range dbtest.Engines {
 		t.Run(name, func(t *testing.T) {
-			db := dbtest.Open(t, path(t), nil)
-			s, err := savepoint.Register(db, ledger.UnsteadyKind(5))
-			require.NoError(t, err)
-			ctx := t.Context()
-			ledger.Write(t, s, "well", 1, 12)
-			ledger.Write(t, s, "a", 1, 6)
-			_, err = s.Append(ctx, "a", ledger.Cheated{})
-			require.NoError(t, err)
-			ledger.Write(t, s, "a", 8, 12)
-			v, err := s.Verify(ctx, "a")
-			require.NoError(t, err)
-			assert.False(t, v.OK())
-			require.Len(t, v.Divergences, 1, "%v", v.Divergences)
-			d := v.Divergences[0]
-			assert.EqualValues(t, 7, d.Seq, "%v", d)
-			assert.Equal(t, "cheated", d.Name)
-			assert.EqualValues(t, 7, d.At)
-			assert.Contains(t, d.String(), "not deterministic")
-			assert.Contains(t, d.String(), "Sum")
-			v, err = s.Verify(ctx, "well")
-			require.NoError(t, err)
-			assert.True(t, v.OK())
+			synctest.Test(t, func(t *testing.T) {
+				db := dbtest.Open(t, path(t), nil)
+				s, err := savepoint.Register(db, ledger.UnsteadyKind(5))
+				require.NoError(t, err)
+				ctx := t.Context()
+				ledger.Write(t, s, "well", 1, 12)
+				ledger.Write(t, s, "a", 1, 6)
+				_, err = s.Append(ctx, "a", ledger.Cheated{})
+				require.NoError(t, err)
+				ledger.Write(t, s, "a", 8, 12)
+				v, err := s.Verify(ctx, "a")
+				require.NoError(t, err)
+				assert.False(t, v.OK())
+				require.Len(t, v.Divergences, 1, "%v", v.Divergences)
+				d := v.Divergences[0]
+				assert.EqualValues(t, 7, d.Seq, "%v", d)
+				assert.Equal(t, "cheated", d.Name)
+				assert.EqualValues(t, 7, d.At)
+				assert.Contains(t, d.String(), "not deterministic")
+				assert.Contains(t, d.String(), "Sum")
+				v, err = s.Verify(ctx, "well")
+				require.NoError(t, err)
+				assert.True(t, v.OK())
 
-			ledger.Write(t, s, "live", 1, 2) // no snapshot follows: only the live state shows the divergence
-			_, err = s.Append(ctx, "live", ledger.Cheated{})
-			require.NoError(t, err)
-			ledger.Write(t, s, "live", 4, 4)
-			v, err = s.Verify(ctx, "live")
-			require.NoError(t, err)
-			require.Len(t, v.Divergences, 1)
-			assert.EqualValues(t, 3, v.Divergences[0].Seq, "%v", v.Divergences[0])
-			assert.Equal(t, "cheated", v.Divergences[0].Name)
+				ledger.Write(t, s, "live", 1, 2) // no snapshot follows: only the live state shows the divergence
+				_, err = s.Append(ctx, "live", ledger.Cheated{})
+				require.NoError(t, err)
+				ledger.Write(t, s, "live", 4, 4)
+				v, err = s.Verify(ctx, "live")
+				require.NoError(t, err)
+				require.Len(t, v.Divergences, 1)
+				assert.EqualValues(t, 3, v.Divergences[0].Seq, "%v", v.Divergences[0])
+				assert.Equal(t, "cheated", v.Divergences[0].Name)
+			})
 		})
 	}
 }

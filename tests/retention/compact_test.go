@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -195,22 +196,27 @@ func (dice) Apply(t *table.State, _ savepoint.Meta) error { t.Turn = rand.IntN(1
 func TestCompact_RefusesWhatItCannotProve(t *testing.T) {
 	k := table.Kind()
 	k.Events["dice"] = dice{}
-	table.OnEachKind(t, savepoint.Options{}, k, func(t *testing.T, s *savepoint.Store[table.State]) {
-		table.Begin(t, s, "g", 2)
-		rolled, err := s.Append(t.Context(), "g", dice{})
-		require.NoError(t, err)
-		_, err = s.Append(t.Context(), "g", table.Moved{To: "scoring"})
-		require.NoError(t, err)
-		found, err := s.DeleteSnapshot(t.Context(), "g", rolled.Seq) // Earlier releases stored no snapshot here.
-		require.NoError(t, err)
-		require.True(t, found)
-		for _, to := range []uint64{2, 5} {
-			rep, err := s.Compact(t.Context(), "g", savepoint.AtSeq(to))
-			require.ErrorContains(t, err, "nothing was removed")
-			assert.Zero(t, rep.Records)
-			assert.Zero(t, rep.Base)
-		}
-	})
+	for name, path := range dbtest.Engines {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { // A second run of Apply has a time limit.
+				s := dbtest.OpenKind(t, path(t), savepoint.Options{}, k)
+				table.Begin(t, s, "g", 2)
+				rolled, err := s.Append(t.Context(), "g", dice{})
+				require.NoError(t, err)
+				_, err = s.Append(t.Context(), "g", table.Moved{To: "scoring"})
+				require.NoError(t, err)
+				found, err := s.DeleteSnapshot(t.Context(), "g", rolled.Seq) // Earlier releases stored no snapshot here.
+				require.NoError(t, err)
+				require.True(t, found)
+				for _, to := range []uint64{2, 5} {
+					rep, err := s.Compact(t.Context(), "g", savepoint.AtSeq(to))
+					require.ErrorContains(t, err, "nothing was removed")
+					assert.Zero(t, rep.Records)
+					assert.Zero(t, rep.Base)
+				}
+			})
+		})
+	}
 	table.OnEachKind(t, savepoint.Options{}, table.KindOf(savepoint.SnapshotOnly), func(t *testing.T, s *savepoint.Store[table.State]) {
 		table.Note(t, s, "g", 2)
 		_, err := s.Compact(t.Context(), "g", savepoint.Latest())
