@@ -70,7 +70,11 @@ func TestApply_Twice(t *testing.T) {
 		field string // expected in the log; "fails" if the second run fails
 		do    func(s *felt, m savepoint.Meta, run int) error
 	}{
-		"clock":            {"At", func(s *felt, _ savepoint.Meta, _ int) error { time.Sleep(time.Nanosecond); s.At = time.Now(); return nil }},
+		"clock": {"At", func(s *felt, _ savepoint.Meta, _ int) error {
+			time.Sleep(time.Nanosecond)
+			s.At = time.Now()
+			return nil
+		}},
 		"random source":    {"Deck", func(s *felt, _ savepoint.Meta, _ int) error { s.Deck = rand.Perm(52); return nil }},
 		"other variable":   {"Turn", func(s *felt, _ savepoint.Meta, run int) error { s.Turn += run; return nil }},
 		"error":            {"fails", func(_ *felt, _ savepoint.Meta, run int) error { return map[int]error{2: errRefused}[run] }},
