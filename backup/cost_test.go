@@ -30,7 +30,7 @@ type costCase struct {
 	noDelete, encrypted bool
 	hours               int     // measured by a full run
 	ratio               float64 // limit of the bytes uploaded per byte of growth
-	quick               bool    // it also runs without SAVEPOINT_LONG
+	quick               bool    // it also runs if SAVEPOINT_LONG is small
 }
 
 // TestCost plays Liap Tui on a fake clock, with a bucket that has a latency of 30 ms. It prints the
@@ -54,6 +54,7 @@ func TestCost(t *testing.T) {
 			if !c.quick {
 				long.Skip(t, "it plays for hours")
 			}
+			long.Sample(t, c.rate == 0)
 			synctest.Test(t, c.run)
 		})
 	}

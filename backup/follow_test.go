@@ -189,6 +189,7 @@ func TestFollow_Restored(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "latest" || name == "an earlier time" || name == "a record without the backup")
 			synctest.Test(t, func(t *testing.T) {
 				f := newFleet(t, 0)
 				f.boot()
@@ -284,7 +285,7 @@ func TestFollow_TruncatedSegment(t *testing.T) {
 // exactly what had reached the target, and in the end every state of its history can be restored.
 func TestFollow_Random(t *testing.T) {
 	t.Parallel()
-	for seed := range long.Seeds(t, long.N(t, 4, 100)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(1, 4), 100)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { loseDisks(t, rand.New(rand.NewPCG(seed, 2)), 15) })
 		})

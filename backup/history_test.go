@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestRestore_Histories writes to a copy of the database that uses the same backup. Restore reports
@@ -30,6 +31,7 @@ func TestRestore_Histories(t *testing.T) {
 		"a copy that has more moves": {20, false},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "a test copy")
 			dir, target := t.TempDir(), &backup.Memory{}
 			real, copied := filepath.Join(dir, "games.db"), filepath.Join(dir, "copy.db")
 			run := func(path string, moves int) (want map[string]string, end func()) {

@@ -19,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -121,6 +122,7 @@ func TestIdle_PurgedDataExpires(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "last write" || name == "before a restart")
 			synctest.Test(t, func(t *testing.T) {
 				target := &backup.Memory{}
 				r := &run{t: t, path: filepath.Join(t.TempDir(), "games.db"), o: scheduled(target)}
@@ -210,6 +212,7 @@ func TestIdle_LostChunk(t *testing.T) {
 
 // TestIdle_CorruptChunk corrupts a single chunk in a directory, all of which is read back in a day.
 func TestIdle_CorruptChunk(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()

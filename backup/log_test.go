@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -72,6 +73,9 @@ func TestLog_OnePutPerInterval(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []time.Duration{backup.DefaultDelay, 10 * time.Second} {
 		for _, latency := range []time.Duration{30 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second} {
+			if long.Quick() && (delay != backup.DefaultDelay || latency != 500*time.Millisecond) {
+				continue
+			}
 			simulateLog(t, latency, backup.Options{Delay: delay}, func(t *testing.T, s shipping) {
 				var behind time.Duration
 				used := s.During(func() { behind = s.playFor(t, 20*delay, delay/32) })
@@ -181,6 +185,7 @@ func TestJoin_Resumes(t *testing.T) {
 		"no answer":      {onlyDeletes(neverAnswer, "probe"), 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "errors")
 			simulateLog(t, 30*time.Millisecond, backup.Options{}, func(t *testing.T, s shipping) {
 				s.SetHook(test.hook)
 				assert.Less(t, s.playFor(t, 4*batchTime, 700*time.Millisecond), time.Second)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 const restartVariable = "SAVEPOINT_BACKUP_RESTART"
@@ -26,7 +27,7 @@ func TestContinuous_RestartAfterKill(t *testing.T) {
 		playUntilKilled(t, dir)
 	}
 	t.Parallel()
-	for _, when := range []string{"playing", "copying"} {
+	for _, when := range long.Pick([]string{"playing"}, []string{"playing", "copying"}) {
 		dir := filepath.Join(t.TempDir(), when)
 		require.NoError(t, os.Mkdir(dir, 0o700))
 		path, target := filepath.Join(dir, "games.db"), backup.Dir(filepath.Join(dir, "backup"))

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 const roundTrip = 30 * time.Millisecond
@@ -38,6 +39,7 @@ func longLog(t testing.TB, kib, moves int) (*backup.Bucket, map[string]string) {
 }
 
 func TestRestore_Parallel(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		bucket, want := longLog(t, 8<<10, 320)

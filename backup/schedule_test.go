@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -119,6 +120,7 @@ func (g games) requireRestored(t *testing.T, target backup.Target) {
 
 // TestSchedule_CostFollowsChanges plays the same moves in a small file and in a large one.
 func TestSchedule_CostFollowsChanges(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	var costs []traffic
 	for _, kib := range []int{512, 4096} {
@@ -237,6 +239,7 @@ func TestSchedule_Repairs(t *testing.T) {
 		"missing everything": {"", true, hour},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "corrupt chunks" || name == "missing log")
 			synctest.Test(t, func(t *testing.T) {
 				target := newMetered()
 				g := openFilled(t, filepath.Join(t.TempDir(), "games.db"), 1024, scheduled(target))
@@ -268,6 +271,7 @@ func TestSchedule_PurgedDataExpires(t *testing.T) {
 	t.Parallel()
 	for name, keep := range map[string]int{"default": 0, "many copies": 14} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "default")
 			synctest.Test(t, func(t *testing.T) {
 				target := newMetered()
 				o := scheduled(target)
@@ -311,6 +315,7 @@ func (s *stalling) Put(ctx context.Context, name string, data []byte) error {
 // TestFullCopy_WhileStored checks that only changed chunks wait on the local disk, and that writes,
 // purges and a vacuum do not wait for the target.
 func TestFullCopy_WhileStored(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		dir, target := t.TempDir(), &stalling{Target: &backup.Memory{}}

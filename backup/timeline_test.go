@@ -254,7 +254,7 @@ func TestRestore_Random(t *testing.T) {
 		changed bool // a write or an edit produced it
 		unsure  bool // it or the next record was written without a backup
 	}
-	for seed := range long.Seeds(t, long.N(t, long.Pick(2, 6), 300)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(1, 6), 300)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		s := newServer(t, -int64(seed%3/2))
 		s.start()
