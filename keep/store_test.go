@@ -19,6 +19,7 @@ import (
 	"weak"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/savepointtest"
 	"github.com/stretchr/testify/assert"
@@ -49,7 +50,7 @@ type war struct {
 // A small change stores under 100 bytes whatever the size of the game, before and after a restart.
 // A save without changes stores nothing.
 func TestSave_StoresOnlyTheChange(t *testing.T) {
-	for _, n := range []int{100, 10_000} {
+	for _, n := range []int{100, long.Pick(500, 10_000)} {
 		s := inMemory(t, keep.Kind[war]{})
 		w := &war{byName: map[string]*soldier{}, pieces: make([]struct{ hp, x int }, n), terrain: make([]byte, 20*n), chat: string(bytes.Repeat([]byte("hi "), n))}
 		for i := range n {

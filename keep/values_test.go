@@ -20,6 +20,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"reflect"
 	"regexp"
 	"sync"
 	"sync/atomic"
@@ -35,14 +36,6 @@ import (
 )
 
 type holder[V any] struct{ v V }
-
-// same checks that a value is deeply equal after it is saved and loaded.
-func same[V any](t *testing.T, v V) {
-	t.Helper()
-	t.Run(fmt.Sprintf("%T", v), func(t *testing.T) {
-		assert.Equal(t, v, roundTrip(t, keep.Kind[holder[V]]{}, &holder[V]{v}).v)
-	})
-}
 
 type effect interface{ power() int }
 
@@ -76,37 +69,81 @@ func TestTypes_ComeBackEqual(t *testing.T) {
 		*point
 		image.Rectangle
 	}
+	// The cases share one game type, because each instantiation of Store is slow to compile.
+	type values struct {
+		ints      []int64
+		uints     []uint64
+		floats    []float32
+		strings   [][]string
+		bytes     [][]byte
+		array     [2][3]suit
+		byString  []map[string]int
+		byInt     map[int8]bool
+		byUint    map[uint64]struct{}
+		byStruct  map[point]string
+		byArray   map[[2]int]int
+		byFloat   map[float64]bool
+		byAddress map[netip.Addr]int
+		byAny     map[any]int
+		pointers  []**int
+		slices    []*[]int
+		embedded  []embedded
+		effects   []effect
+		document  map[string]any
+		card      hiddenCard
+		stamp     stamp
+		times     []time.Time
+		bigInt    *big.Int
+		raw       json.RawMessage
+		ips       []net.IP
+		url       *url.URL
+		buffer    *bytes.Buffer
+		empty     *struct{}
+	}
+	// same checks that a game with one field set is deeply equal after it is saved and loaded.
+	same := func(v values) {
+		t.Helper()
+		for field, value := range reflect.ValueOf(v).Fields() {
+			if !value.IsZero() {
+				t.Run(field.Type.String(), func(t *testing.T) {
+					assert.Equal(t, &v, roundTrip(t, keep.Kind[values]{}, new(v)))
+				})
+				return
+			}
+		}
+		t.Error("the case sets no field")
+	}
 	berlin := must(time.LoadLocation("Europe/Berlin"))
-	same(t, []int64{0, -33, 200, math.MinInt64, math.MaxInt64})
-	same(t, []uint64{math.MaxUint64})
-	same(t, []float32{0.1, math.MaxFloat32, float32(math.Inf(-1))})
-	same(t, [][]string{nil, {}, {"", "\xff", "$ref"}})
-	same(t, [][]byte{nil, {}, {1}})
-	same(t, [2][3]suit{{1, 2, 255}})
-	same(t, []map[string]int{nil, {}, {"$id": 1, "$$": 2, "$set": 3, "": 4}})
-	same(t, map[int8]bool{-1: true, 1: false})
-	same(t, map[uint64]struct{}{0: {}, math.MaxUint64: {}})
-	same(t, map[point]string{{1, 2}: "a", {-1, 2}: "b"})
-	same(t, map[[2]int]int{{1, 2}: 3})
-	same(t, map[float64]bool{0.5: true})
-	same(t, map[netip.Addr]int{netip.MustParseAddr("192.0.2.1"): 1, netip.MustParseAddr("2001:db8::1"): 2})
-	same(t, map[any]int{1: 1, "1": 2, bolt{1}: 3, nil: 4, int8(1): 5})
-	same(t, []**int{nil, new(*int), new(new(3))})
-	same(t, []*[]int{new([]int), {1}})
-	same(t, []embedded{{}, {&point{1, 2}, image.Rect(1, 2, 3, 4)}})
-	same(t, []effect{nil, bolt{3}, &heal{}, (*heal)(nil), sum{bolt{1}, bolt{2}}})
-	same(t, map[string]any{"hp": 10, "f": 1.0, "n": int64(3), "l": []any{true, "x"}, "d": time.Second, "m": map[string]any{"$type": "bolt"}})
-	same(t, hiddenCard{7})
-	same(t, stamp(time.Unix(5, 6).UTC()))
-	same(t, []time.Time{{}, time.Unix(1<<40, 1).UTC(), time.Unix(1e9, 5), time.Unix(1e9, 0).In(berlin), time.Unix(-4e9, 0).In(berlin),
+	same(values{ints: []int64{0, -33, 200, math.MinInt64, math.MaxInt64}})
+	same(values{uints: []uint64{math.MaxUint64}})
+	same(values{floats: []float32{0.1, math.MaxFloat32, float32(math.Inf(-1))}})
+	same(values{strings: [][]string{nil, {}, {"", "\xff", "$ref"}}})
+	same(values{bytes: [][]byte{nil, {}, {1}}})
+	same(values{array: [2][3]suit{{1, 2, 255}}})
+	same(values{byString: []map[string]int{nil, {}, {"$id": 1, "$$": 2, "$set": 3, "": 4}}})
+	same(values{byInt: map[int8]bool{-1: true, 1: false}})
+	same(values{byUint: map[uint64]struct{}{0: {}, math.MaxUint64: {}}})
+	same(values{byStruct: map[point]string{{1, 2}: "a", {-1, 2}: "b"}})
+	same(values{byArray: map[[2]int]int{{1, 2}: 3}})
+	same(values{byFloat: map[float64]bool{0.5: true}})
+	same(values{byAddress: map[netip.Addr]int{netip.MustParseAddr("192.0.2.1"): 1, netip.MustParseAddr("2001:db8::1"): 2}})
+	same(values{byAny: map[any]int{1: 1, "1": 2, bolt{1}: 3, nil: 4, int8(1): 5}})
+	same(values{pointers: []**int{nil, new(*int), new(new(3))}})
+	same(values{slices: []*[]int{new([]int), {1}}})
+	same(values{embedded: []embedded{{}, {&point{1, 2}, image.Rect(1, 2, 3, 4)}}})
+	same(values{effects: []effect{nil, bolt{3}, &heal{}, (*heal)(nil), sum{bolt{1}, bolt{2}}}})
+	same(values{document: map[string]any{"hp": 10, "f": 1.0, "n": int64(3), "l": []any{true, "x"}, "d": time.Second, "m": map[string]any{"$type": "bolt"}}})
+	same(values{card: hiddenCard{7}})
+	same(values{stamp: stamp(time.Unix(5, 6).UTC())})
+	same(values{times: []time.Time{{}, time.Unix(1<<40, 1).UTC(), time.Unix(1e9, 5), time.Unix(1e9, 0).In(berlin), time.Unix(-4e9, 0).In(berlin),
 		time.Unix(1e9, 0).In(time.FixedZone("", -3600)), time.Unix(1e9, 0).In(time.FixedZone("CET", 1)),
-		time.Unix(0, 0).In(time.FixedZone("CET", 3600)), time.Unix(0, 0).In(time.FixedZone("Local", 3600)), time.Unix(0, 0).In(must(time.LoadLocation("CET")))})
-	same(t, big.NewInt(math.MinInt64))
-	same(t, json.RawMessage(`{"a": 1}`))
-	same(t, []net.IP{nil, net.ParseIP("192.0.2.1"), net.ParseIP("192.0.2.1").To4()})
-	same(t, must(url.Parse("https://ann:pw@example.com/a%2Fb?x=1")))
-	same(t, bytes.NewBufferString("text"))
-	same(t, &struct{}{})
+		time.Unix(0, 0).In(time.FixedZone("CET", 3600)), time.Unix(0, 0).In(time.FixedZone("Local", 3600)), time.Unix(0, 0).In(must(time.LoadLocation("CET")))}})
+	same(values{bigInt: big.NewInt(math.MinInt64)})
+	same(values{raw: json.RawMessage(`{"a": 1}`)})
+	same(values{ips: []net.IP{nil, net.ParseIP("192.0.2.1"), net.ParseIP("192.0.2.1").To4()}})
+	same(values{url: must(url.Parse("https://ann:pw@example.com/a%2Fb?x=1"))})
+	same(values{buffer: bytes.NewBufferString("text")})
+	same(values{empty: &struct{}{}})
 }
 
 func TestTypes_OfTheStandardLibrary(t *testing.T) {
@@ -260,46 +297,68 @@ func TestRegister_NamesEachProblemAndAWayOutThatWorks(t *testing.T) {
 	assert.Contains(t, problems(t, db, keep.Kind[Table]{Migrations: []keep.Migration{{Up: func(int) int { return 0 }}}})[0], "use a func(*Old) (*New, error)")
 }
 
+type buffered struct {
+	buf  [8]byte `keep:"-"`
+	view []byte
+}
+
+type celsius int
+
+type converted struct {
+	n int
+	c *celsius
+}
+
+type keyed struct{ c chan int }
+
+// odd has a field for each value that a save must reject. The cases share one game type, because
+// each instantiation of Store is slow to compile.
+type odd struct {
+	lists     map[string][]any
+	floats    []*big.Float
+	times     []time.Time
+	byTime    map[time.Time]int
+	byChan    map[keyed]int
+	time      time.Time
+	hub       *sync.Map
+	buffered  *buffered
+	converted *converted
+	effect    effect
+	numbers   [][]int8
+	empty     []struct{}
+	strings   []string
+}
+
 // rejected checks that a save of v fails with an error that contains want, and stores nothing.
-func rejected[V any](t *testing.T, v V, class error, want string) {
+func rejected(t *testing.T, v odd, class error, want string) {
 	t.Helper()
-	s := inMemory(t, keep.Kind[holder[V]]{})
-	_, err := s.Save(t.Context(), "g", &holder[V]{v})
+	s := inMemory(t, keep.Kind[odd]{})
+	_, err := s.Save(t.Context(), "g", new(v))
 	require.ErrorIs(t, err, class)
 	require.ErrorContains(t, err, `savepoint: save game "g": `+want)
 	require.Less(t, len(err.Error()), 600)
-	require.Equal(t, err.Error(), s.Go(t.Context(), "g", &holder[V]{v}).Err().Error())
+	require.Equal(t, err.Error(), s.Go(t.Context(), "g", new(v)).Err().Error())
 	_, err = s.Load(t.Context(), "g")
 	require.ErrorIs(t, err, savepoint.ErrNotFound)
 }
 
 func TestSave_RejectsWhatWouldComeBackDifferent(t *testing.T) {
 	type line struct{ x int }
-	type buffered struct {
-		buf  [8]byte `keep:"-"`
-		view []byte
-	}
-	type celsius int
-	type converted struct {
-		n int
-		c *celsius
-	}
 	bad := savepoint.ErrBadEvent
-	rejected(t, map[string][]any{"art": {1, &line{}}}, bad, `holder.v["art"][1] holds a *keep_test.line, which is not registered: call savepoint.RegisterType`)
-	rejected(t, []*big.Float{big.NewFloat(0.1)}, bad, "holder.v[0] is a big.Float that could not be loaded again")
-	rejected(t, []time.Time{time.Unix(1<<40, 0)}, bad, "holder.v[0] is a time outside the years")
+	rejected(t, odd{lists: map[string][]any{"art": {1, &line{}}}}, bad, `odd.lists["art"][1] holds a *keep_test.line, which is not registered: call savepoint.RegisterType`)
+	rejected(t, odd{floats: []*big.Float{big.NewFloat(0.1)}}, bad, "odd.floats[0] is a big.Float that could not be loaded again")
+	rejected(t, odd{times: []time.Time{time.Unix(1<<40, 0)}}, bad, "odd.times[0] is a time outside the years")
 	now := time.Now()
-	rejected(t, map[time.Time]int{now: 1, now.Round(0): 2}, bad, "holder.v has two keys with the same encoding")
-	type keyed struct{ c chan int }
-	rejected(t, map[keyed]int{{make(chan int)}: 1, {}: 2}, bad, "holder.v has two keys with the same encoding")
-	rejected(t, time.Unix(0, 0).In(time.FixedZone("", -30)), bad, "holder.v is a time outside")
+	rejected(t, odd{byTime: map[time.Time]int{now: 1, now.Round(0): 2}}, bad, "odd.byTime has two keys with the same encoding")
+	rejected(t, odd{byChan: map[keyed]int{{make(chan int)}: 1, {}: 2}}, bad, "odd.byChan has two keys with the same encoding")
+	rejected(t, odd{time: time.Unix(0, 0).In(time.FixedZone("", -30))}, bad, "odd.time is a time outside")
 	hub := new(sync.Map)
-	hub.Store("other", new(holder[*sync.Map]))
-	rejected(t, hub, bad, `holder.v[...] holds a game, so the path probably leads through a server`)
+	hub.Store("other", new(odd))
+	rejected(t, odd{hub: hub}, bad, `odd.hub[...] holds a game, so the path probably leads through a server`)
 	b, c := new(buffered), new(converted)
 	b.view, c.c = b.buf[:2], (*celsius)(&c.n)
-	rejected(t, b, bad, "holder.v.view shares memory with holder.v")
-	rejected(t, c, bad, "holder.v.c shares memory with holder.v in a way that cannot be restored")
+	rejected(t, odd{buffered: b}, bad, "odd.buffered.view shares memory with odd.buffered")
+	rejected(t, odd{converted: c}, bad, "odd.converted.c shares memory with odd.converted in a way that cannot be restored")
 }
 
 func TestSave_Limits(t *testing.T) {
@@ -308,10 +367,10 @@ func TestSave_Limits(t *testing.T) {
 		deep = sum{deep, nil}
 	}
 	tooLarge := savepoint.ErrTooLarge
-	rejected(t, deep, tooLarge, "holder.v.left.left")
-	rejected(t, [][]int8{nil, make([]int8, 5_000_000)}, tooLarge, "holder.v[1] exceeds a limit: the game has more than 4000000 values")
-	rejected(t, make([]struct{}, math.MaxInt32), tooLarge, "holder.v exceeds a limit")
-	rejected(t, []string{"", string(make([]byte, 65<<20))}, tooLarge, "holder.v[1] exceeds a limit: the game has more than 67108864 bytes")
+	rejected(t, odd{effect: deep}, tooLarge, "odd.effect.left.left")
+	rejected(t, odd{numbers: [][]int8{nil, make([]int8, 5_000_000)}}, tooLarge, "odd.numbers[1] exceeds a limit: the game has more than 4000000 values")
+	rejected(t, odd{empty: make([]struct{}, math.MaxInt32)}, tooLarge, "odd.empty exceeds a limit")
+	rejected(t, odd{strings: []string{"", string(make([]byte, 65<<20))}}, tooLarge, "odd.strings[1] exceeds a limit: the game has more than 67108864 bytes")
 
 	// Chains of pointers have no limit of their own.
 	type link struct{ next []*link }

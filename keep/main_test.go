@@ -1,0 +1,10 @@
+package keep_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/liap-tui/savepoint/internal/long"
+)
+
+func TestMain(m *testing.M) { os.Exit(long.Run(m)) }
