@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/offsite"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -149,6 +150,37 @@ func TestLease_Strict(t *testing.T) {
 		a.link.fail(down)
 		assert.ErrorIs(t, a.open(), savepoint.ErrUnavailable)
 	})
+}
+
+// A process that is frozen during a commit must not acknowledge it before it knows about its lease.
+func TestCommitStrictly_FrozenDuringCommit(t *testing.T) {
+	const silence = 3 * time.Minute
+	for _, outcome := range []error{nil, engine.ErrLost} {
+		inStudio(t, func(t *testing.T, s *studio) {
+			join := func(v *server) *offsite.Site {
+				v.opt.Backup.Strict = true
+				site, err := offsite.New(v.path, v.opt.Backup, 0, v.opt.Logger)
+				require.NoError(t, err)
+				t.Cleanup(site.Leave)
+				require.NoError(t, site.Join(t.Context(), offsite.File{ID: "games"}, nil))
+				return site
+			}
+			a := s.server()
+			site, began := join(a), time.Now()
+			time.AfterFunc(silence, func() { a.link.fail(nil) })
+			err := site.CommitStrictly(t.Context(), func() error {
+				a.link.fail(down)
+				time.Sleep(time.Minute)
+				if outcome != nil {
+					join(s.server())
+				}
+				return nil
+			})
+			assert.ErrorIs(t, err, outcome)
+			assert.NotErrorIs(t, err, engine.ErrNothingStored)
+			assert.GreaterOrEqual(t, time.Since(began), silence)
+		})
+	}
 }
 
 func TestLease_LostAnswers(t *testing.T) {

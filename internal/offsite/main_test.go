@@ -1,0 +1,10 @@
+package offsite_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/liap-tui/savepoint/internal/long"
+)
+
+func TestMain(m *testing.M) { os.Exit(long.Run(m)) }
