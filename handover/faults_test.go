@@ -21,6 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // shortTimeout is for the new process in tests that wait for a timeout.
@@ -107,6 +108,7 @@ func TestFault_Hangs(t *testing.T) {
 
 	for _, f := range []fault{hangInRehearsal, hangInRegister, hangInStart} {
 		run(string(f), func(t *testing.T) {
+			long.Sample(t, f == hangInStart)
 			survives(t, release{}, func(h *host, old *server) {
 				next := h.spawn(release{Name: "new", Fault: f, Timeout: shortTimeout})
 				require.Error(t, next.wait())
@@ -127,6 +129,7 @@ func TestFault_Hangs(t *testing.T) {
 	})
 	for _, step := range []string{"has listener", "started"} {
 		run("new is frozen at "+step, func(t *testing.T) {
+			long.Sweep(t)
 			survives(t, release{}, func(h *host, old *server) {
 				next := h.spawn(release{Name: "new", PauseAt: step, Timeout: shortTimeout})
 				await(t, "the new process pauses", func() bool { return next.reached(step) || next.exited() })
@@ -137,6 +140,7 @@ func TestFault_Hangs(t *testing.T) {
 	}
 	for _, step := range []string{"greeted", "drained", "closed", "released"} {
 		run("old is frozen at "+step, func(t *testing.T) {
+			long.Sample(t, step == "closed")
 			h := newHost(t)
 			strict := backup.Options{URL: "file://" + t.TempDir(), Strict: true} // Open waits for the old process.
 			old := h.spawn(release{Name: "old", PauseAt: step, Backup: strict})

@@ -25,6 +25,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 const (
@@ -40,7 +41,7 @@ const (
 func TestMain(m *testing.M) {
 	text := os.Getenv(releaseVariable)
 	if text == "" {
-		os.Exit(m.Run())
+		os.Exit(long.Run(m))
 	}
 	var r release
 	if err := json.Unmarshal([]byte(text), &r); err != nil {

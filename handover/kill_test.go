@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -43,6 +44,7 @@ func TestKill_AtEachStep(t *testing.T) {
 	for _, step := range slices.Concat(oldSteps, newSteps, []string{"postponed"}) {
 		for _, victim := range []string{"old", "new"} {
 			t.Run(step+"/"+victim, func(t *testing.T) {
+				long.Sample(t, step == "prepared" || step == "closed" || step == "started")
 				t.Parallel()
 				killAt(t, step, victim)
 			})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -62,6 +63,9 @@ func plan(r *rand.Rand, good, broken int) []release {
 		{crashInRehearsal, 0}, {crashAfterOpen, 0}, {crashAfterOpen, 1}, {crashAfterWrite, 0},
 		{panicInStart, 0}, {panicInStart, 1},
 	}, broken)
+	if long.Quick() {
+		changes = []change{{failingMigration, 1}, {crashAfterWrite, 0}, {panicInStart, 1}}
+	}
 	for i := range good {
 		changes = append(changes, change{migrations: i % 3 / 2})
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/view"
 )
 
@@ -34,7 +35,7 @@ const (
 func TestMain(m *testing.M) {
 	text := os.Getenv(releaseVariable)
 	if text == "" {
-		os.Exit(m.Run())
+		os.Exit(long.Run(m))
 	}
 	log.SetFlags(log.Lmicroseconds)
 	go func() {

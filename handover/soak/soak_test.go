@@ -35,7 +35,7 @@ func TestHandovers(t *testing.T) {
 	random := rand.New(rand.NewPCG(long.Seed(t), 0))
 	s := newSoak(t)
 	s.startClients(random)
-	for _, r := range plan(random, long.Pick(6, 50), long.Pick(1, 2)) {
+	for _, r := range plan(random, long.Pick(3, 50), long.Pick(1, 2)) {
 		s.deploy(r)
 		s.awaitProgress()
 		s.checkCopies()
