@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -14,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/compat"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -85,9 +87,11 @@ func TestReleases_Files(t *testing.T) {
 	paths, err := filepath.Glob("../../testdata/compat/*/*.zip")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
+	sample := []string{"format-1/closed.zip", "format-2/killed.zip", "backup-2/closed.zip", "v0.2.0/vacuumed.zip", "v0.3.0/encrypted.zip"}
 	for _, path := range paths {
 		release, condition := filepath.Base(filepath.Dir(path)), filepath.Base(path)
 		t.Run(release+"/"+condition[:len(condition)-len(".zip")], func(t *testing.T) {
+			long.Sample(t, slices.Contains(sample, release+"/"+condition))
 			t.Parallel()
 			dir := filepath.Join(t.TempDir(), "db")
 			z, err := zip.OpenReader(path)

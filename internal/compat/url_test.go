@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/compat"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestReleases_URL starts a server on the backup that an earlier release left at a URL, both with
@@ -29,6 +30,7 @@ func TestReleases_URL(t *testing.T) {
 		release, condition := filepath.Base(filepath.Dir(filepath.Dir(path))), strings.TrimSuffix(filepath.Base(path), ".zip")
 		for _, disk := range []string{"old file", "empty disk"} {
 			t.Run(release+"/"+condition+"/"+disk, func(t *testing.T) {
+				long.Sample(t, (condition == "released") == (disk == "old file"))
 				t.Parallel()
 				dir := filepath.Join(t.TempDir(), "db")
 				z, err := zip.OpenReader(path)

@@ -199,7 +199,7 @@ func mutateMap[K string | int64](r *rand.Rand, m map[K]any, key K, depth int) an
 
 func TestDiff_RandomDocuments(t *testing.T) {
 	r := rand.New(rand.NewPCG(long.Seed(t), 0))
-	for range 3000 {
+	for range long.Pick(300, 3000) {
 		v := any(list{randomValue(r, 4), randomValue(r, 3)})
 		for range 5 {
 			next := v
