@@ -30,8 +30,8 @@ func TestPromises(t *testing.T) {
 // TestPromises_Modules does the same for the other published modules, which requires compiling
 // their dependencies.
 func TestPromises_Modules(t *testing.T) {
-	if os.Getenv("SAVEPOINT_UPDATE") == "" && long.N(t, 0, 100) == 0 {
-		t.Skipf("long only: it compiles what the other modules depend on (%s is not set)", long.Variable)
+	if os.Getenv("SAVEPOINT_UPDATE") == "" {
+		long.Sweep(t)
 	}
 	for _, dir := range published(t) {
 		t.Run(dir, func(t *testing.T) { hold(t, dir, names(t, filepath.Join("..", dir))) })

@@ -10,7 +10,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -23,31 +22,19 @@ const module = "github.com/liap-tui/savepoint"
 // names lists the exports of the public packages of the module in dir, according to the compiler.
 func names(t *testing.T, dir string) (lines []string) {
 	t.Helper()
-	list := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Export,Name,Module", "./...")
-	list.Dir = dir
-	var problem bytes.Buffer
-	list.Stderr = &problem
-	out, err := list.Output()
-	require.NoError(t, err, "go list in %s: %s", dir, &problem)
-	root, err := filepath.Abs(dir)
-	require.NoError(t, err)
-
-	exports := map[string]string{} // maps import paths to export data files
+	// Only the public packages are compiled, with their dependencies.
 	var public []string
-	for d := json.NewDecoder(bytes.NewReader(out)); ; {
-		var p struct {
-			ImportPath, Export, Name string
-			Module                   *struct{ Dir string }
-		}
-		if err := d.Decode(&p); err == io.EOF {
-			break
-		} else {
-			require.NoError(t, err)
-		}
-		exports[p.ImportPath] = p.Export
-		if p.Module != nil && p.Module.Dir == root && isPublic(p.ImportPath) && p.Name != "main" && p.Export != "" {
+	for _, p := range goList(t, dir, "./...") {
+		if isPublic(p.ImportPath) && p.Name != "main" && len(p.GoFiles) > 0 {
 			public = append(public, p.ImportPath)
 		}
+	}
+	if public == nil {
+		return nil
+	}
+	exports := map[string]string{} // maps import paths to export data files
+	for _, p := range goList(t, dir, append([]string{"-export", "-deps"}, public...)...) {
+		exports[p.ImportPath] = p.Export
 	}
 	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
 	l := lister{hidden: map[types.Object]string{}}
@@ -59,6 +46,29 @@ func names(t *testing.T, dir string) (lines []string) {
 	}
 	l.names(packages)
 	return l.lines
+}
+
+// A listedPackage is a package as "go list" describes it.
+type listedPackage struct {
+	ImportPath, Export, Name string
+	GoFiles                  []string
+}
+
+// goList runs "go list" in dir.
+func goList(t *testing.T, dir string, args ...string) (packages []listedPackage) {
+	t.Helper()
+	list := exec.Command("go", append([]string{"list", "-json=ImportPath,Export,Name,GoFiles"}, args...)...)
+	list.Dir = dir
+	var problem bytes.Buffer
+	list.Stderr = &problem
+	out, err := list.Output()
+	require.NoError(t, err, "go list in %s: %s", dir, &problem)
+	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
+		var p listedPackage
+		require.NoError(t, d.Decode(&p))
+		packages = append(packages, p)
+	}
+	return packages
 }
 
 // isPublic reports whether applications may import a package. Examples and tests are not public.
