@@ -53,6 +53,7 @@ var symptoms = map[fault]string{
 
 // plan returns the releases to deploy after the first one, in random order: the given number of
 // good ones, of which every third migrates, and each broken one the given number of times.
+// A quick run has only a sample of the broken ones.
 func plan(r *rand.Rand, good, broken int) []release {
 	type change struct {
 		fault      fault
