@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -83,6 +84,7 @@ func TestExport_Gaps(t *testing.T) {
 		"several":            {record.Gaps{{From: 1, To: 5}, {From: 9, To: 12}, {From: 30, To: 40}}, []uint64{29, 41}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "several" || name == "all")
 			path, want := salvaged(t, c.gaps, c.snapshots)
 			for round := range 2 {
 				code, lines, errs := withPurses(t, "", "export", path)
@@ -115,7 +117,8 @@ func TestExport_Gaps(t *testing.T) {
 // TestExport_GapWithoutState checks that export and import fail if no state follows a gap.
 func TestExport_GapWithoutState(t *testing.T) {
 	t.Parallel()
-	for _, gap := range []record.Gap{{From: 1, To: 10}, {From: 21, To: 30}, {From: 141, To: 150}} {
+	gaps := []record.Gap{{From: 1, To: 10}, {From: 21, To: 30}, {From: 141, To: 150}}
+	for _, gap := range long.Pick(gaps[1:2], gaps) {
 		path, _ := salvaged(t, record.Gaps{gap}, nil)
 		code, lines, errs := withPurses(t, "", "export", path)
 		assert.Equal(t, 1, code)

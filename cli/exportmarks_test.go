@@ -20,6 +20,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -115,7 +116,7 @@ func TestImport_Incomplete(t *testing.T) {
 	there := filepath.Join(dir, "there.db")
 	within(t, there, purses, func(s *savepoint.Store[purse]) { must(s.Append(t.Context(), "x", paid{})) })
 	before := exportOf(t, there)
-	for _, in := range inputs {
+	for _, in := range long.Pick(inputs[:3], inputs) {
 		for _, path := range []string{there, filepath.Join(dir, "new.db")} {
 			code, out, errs := withPurses(t, in.text, append([]string{"import", path}, strings.Fields(in.flag)...)...)
 			assert.Equal(t, 3, code, in.wantText)
@@ -166,6 +167,7 @@ func TestImport_Killed(t *testing.T) {
 	if path := os.Getenv(variable); path != "" {
 		os.Exit(cli.Run(t.Context(), []string{"import", path}, os.Stdin, io.Discard, os.Stderr, cli.Kind(purses)))
 	}
+	long.Sweep(t)
 	t.Parallel()
 	from, dir := filepath.Join(t.TempDir(), "from.db"), t.TempDir()
 	to := filepath.Join(dir, "to.db")

@@ -136,7 +136,7 @@ func TestExport_AcrossVersions(t *testing.T) {
 		}
 		return serve(d, next, func(n int) savepoint.Event[chest] { return earned{n} }, operations)
 	}
-	for seed := range long.Seeds(t, long.N(t, 12, 400)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(3, 12), 400)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		original := deployment{t: t, path: filepath.Join(t.TempDir(), "original.db"), rng: rng, now: time.Unix(1.8e9, 0)}
 		original.strategy = []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly}[seed%3]

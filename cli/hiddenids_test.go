@@ -14,12 +14,14 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestHiddenIDs runs the commands on a file with HideIDs, first through the admin socket of its
 // server and then on the closed file.
 func TestHiddenIDs(t *testing.T) {
-	const machines = 300 // more than one page of a list
+	machines := long.Pick(12, 300) // 300 is more than one page of a list.
+	all := fmt.Sprint(machines, " machines")
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("keys", fmt.Appendf(nil, "1 %064x\n", 12345), 0o600))
 	options := savepoint.Options{Encryption: encryption.File("keys"), HideIDs: true}
@@ -50,7 +52,7 @@ func TestHiddenIDs(t *testing.T) {
 	}
 	reads := func() {
 		t.Helper()
-		prints("info games.db", "score       300 ", 1)
+		prints("info games.db", fmt.Sprintf("score%10d ", machines), 1)
 		prints("ls games.db", "game-", machines)
 		prints("ls games.db score -since 1h -deleted", "game-", machines)
 		prints("ls games.db -recent 3", "game-", 3)
@@ -58,13 +60,13 @@ func TestHiddenIDs(t *testing.T) {
 		prints("log games.db game-7", "won", 2)
 		prints("query games.db -event won -n 5", "game-", 5)
 		prints("tail games.db -n 5", "game-", 5)
-		prints("stats games.db", "300 machines", 1)
+		prints("stats games.db", all, 1)
 		prints("check games.db", ": 0 corrupt", 1)
-		prints("verify games.db", "verified 300 machines", 1)
-		prints("learn games.db -yes", "300 machines", 1)
+		prints("verify games.db", "verified "+all, 1)
+		prints("learn games.db -yes", all, 1)
 		prints("export games.db", `"id":"game-`, 2*machines)
 		prints("keys ls games.db", "game-", 0)
-		prints("backup games.db copy.db", "300 machines", 1)
+		prints("backup games.db copy.db", all, 1)
 		prints("ls copy.db", "game-", machines)
 		for _, line := range []string{"ls games.db score -prefix game-1", "learn games.db -prefix game-1 -yes"} {
 			code, _, errs := command(line)
@@ -96,7 +98,7 @@ func TestHiddenIDs(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, files, 4)
 	for _, file := range files {
-		prints("verify "+file, "verified 300 machines", 1)
+		prints("verify "+file, "verified "+all, 1)
 		b, err := os.ReadFile(file)
 		require.NoError(t, err)
 		assert.False(t, bytes.Contains(b, []byte("game-1")), "%s shows an id", file)

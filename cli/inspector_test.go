@@ -18,6 +18,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // served runs the page command. It returns a function that fetches a path from the inspector, and
@@ -82,6 +83,7 @@ func TestPage(t *testing.T) {
 // TestPage_Tabs checks that a starting server can open the file, however many tabs are following
 // it.
 func TestPage_Tabs(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	path, db, _ := live(t, savepoint.Options{})
 	require.NoError(t, db.Close())

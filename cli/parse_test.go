@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestJSONReader_CountsLikeTheCodec checks that marks do not count against the limit, so that every
@@ -44,6 +45,7 @@ func TestJSONReader_LimitPerField(t *testing.T) {
 }
 
 func TestLineLimits_StateWithTooManyValues(t *testing.T) {
+	long.Sweep(t)
 	line := `{"event":"_replaced","data":[` + strings.Repeat("[],", codec.MaxElements+1000) + `[]]}`
 	_, err := limitsOf(&savepoint.Options{}).object([]byte(line), exportJSON)
 	assert.ErrorIs(t, err, savepoint.ErrTooLarge)

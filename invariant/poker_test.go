@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // poker is a simplified Texas hold'em.
@@ -131,6 +132,7 @@ func TestLearn_Poker(t *testing.T) {
 		"any buy-in":                 {pokerRoom{seats: []int{2, 3, 4}, burn: 1, extra: 500}, "except with 'sat', " + money + "keep their total"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "any buy-in")
 			db, games := c.games(t)
 			rules := learn(t, db, "poker")
 			first := core(rules)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -42,6 +43,7 @@ func TestRun_Page(t *testing.T) {
 	t.Parallel()
 	for name, args := range map[string][]string{"playing": {"-games", "0"}, "over": {"-games", "1", "-tables", "1", "-pace", "0"}} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "over")
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			var out, errs output

@@ -25,6 +25,7 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 	"github.com/liap-tui/savepoint/examples/liaptui/web"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // tables serves tables for people from an in-memory database.
@@ -51,6 +52,7 @@ func tables(t *testing.T, clock web.Clock) (address string, games *savepoint.Sto
 // TestPeople_Kill plays a full game against three bots, and kills the server on the player's turn.
 // The player resumes from the same point, and a move sent while the server is down is applied once.
 func TestPeople_Kill(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	path := file(t)
 	self, err := os.Executable()

@@ -24,6 +24,7 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
+	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
@@ -47,7 +48,9 @@ func TestScripts(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
 	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+		name := strings.TrimSuffix(filepath.Base(file), ".txt")
+		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "look" || name == "change" || os.Getenv(savepointtest.UpdateVariable) != "")
 			file, err := filepath.Abs(file)
 			require.NoError(t, err)
 			text, err := os.ReadFile(file)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // freeAddress returns a loopback address that is not in use.
@@ -97,6 +98,7 @@ func TestServe_Locked(t *testing.T) {
 		"first on port 0":      {"localhost:0", freeAddress(t)},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "second without -http")
 			t.Parallel()
 			path := file(t)
 			first := startServing(t, "-db", path, "-tables", "1", "-http", http[0])
