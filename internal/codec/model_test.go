@@ -446,7 +446,7 @@ func inOrder(b []byte) []byte {
 func TestCodec_IsTheLibraryAndTheModel(t *testing.T) {
 	seed := long.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
-	for range long.N(t, 400, 500_000) {
+	for range long.N(t, long.Pick(400, 2500), 500_000) {
 		in := make([]byte, r.IntN(400))
 		for i := range in {
 			in[i] = byte(r.Uint32())

@@ -107,7 +107,7 @@ func (m turnOfPlay) to(p savepoint.Point) (turnOfPlay, bool) {
 func TestBeforeLast_Model(t *testing.T) {
 	t.Parallel()
 	ctx, reached, refused := t.Context(), 0, 0
-	for seed := range long.Seeds(t, long.N(t, 8, 2000)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(8, 10), 2000)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		s, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), savepoint.Kind[slate]{Name: "slate", Events: savepoint.Events[slate]{"chalked": chalked{}}})
 		require.NoError(t, err)

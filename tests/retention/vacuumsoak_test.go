@@ -35,7 +35,7 @@ type soak struct {
 }
 
 func newSoak(t *testing.T) *soak {
-	s := &soak{dir: os.Getenv("SAVEPOINT_SOAK_DIR"), lasts: time.Duration(long.N(t, 3, 3000)) * time.Second / 10, at: time.Now()}
+	s := &soak{dir: os.Getenv("SAVEPOINT_SOAK_DIR"), lasts: time.Duration(long.N(t, long.Pick(3, 15), 3000)) * time.Second / 10, at: time.Now()}
 	var err error
 	if text := os.Getenv("SAVEPOINT_SOAK"); text != "" {
 		s.lasts, err = time.ParseDuration(text)
@@ -69,8 +69,8 @@ func (s *soak) next(t *testing.T, stopped <-chan os.Signal) bool {
 // of the file is free. The file must never exceed three times the size of its data, and memory,
 // goroutines and file descriptors must not grow.
 //
-// It runs for 2 seconds, or 5 minutes in the full tests. SAVEPOINT_SOAK sets another duration, such
-// as 8h; `make long` sets half an hour. With SAVEPOINT_SOAK_DIR, the file is kept in that
+// It runs for 0.3 seconds, or 5 minutes in the full tests. SAVEPOINT_SOAK sets another duration,
+// such as 8h; `make long` sets half an hour. With SAVEPOINT_SOAK_DIR, the file is kept in that
 // directory, an interrupt ends the run, and the next run continues with the file for the remaining
 // time.
 func TestVacuum_Soak(t *testing.T) {

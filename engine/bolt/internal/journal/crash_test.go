@@ -128,7 +128,7 @@ func TestCrash_Pictures(t *testing.T) {
 // process wrote may be gone from the ring, and nothing acknowledged is lost.
 func TestCrash_KillThenPowerCut(t *testing.T) {
 	pictures, resumed := 0, 0
-	rounds := long.N(t, 20, 15_000)
+	rounds := long.N(t, long.Pick(20, 75), 15_000)
 	for seed := range long.Seeds(t, rounds) {
 		w := newWorld(t, seed, false)
 		for range 6 {
