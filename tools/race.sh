@@ -32,4 +32,4 @@ race "${concurrent[@]}"
 selection=$(bin/findtests -direct "$starts" "${slow[@]}")
 # shellcheck disable=SC2086 # Each line is an argument, and none contains a space.
 race $selection
-echo "not done: the race detector on packages and tests that start no goroutine (make long runs all)"
+echo "not done: the race detector on tests that start no goroutine, or that go test skips (make long runs all)"
