@@ -20,6 +20,10 @@ import (
 	"github.com/liap-tui/savepoint/document"
 )
 
+// tick separates two events by more than the resolution of stored times. Most tests run on the fake
+// clock, because Close waits only 5 seconds for the backup, and that clock does not move by itself.
+func tick() { time.Sleep(2 * time.Microsecond) }
+
 // games is a database with a continuous backup.
 type games struct {
 	*savepoint.Store[savepoint.Doc]
@@ -54,7 +58,7 @@ func (g games) stored(t testing.TB) {
 	require.Eventually(t, func() bool {
 		s := g.db.Stats().Continuous
 		return s.On && s.Waiting == 0 && !s.Incomplete
-	}, 30*time.Second, time.Millisecond, "%+v", g.db.Stats().Continuous)
+	}, time.Minute, time.Millisecond, "%+v", g.db.Stats().Continuous)
 }
 
 // contents returns the head and the state of all games of a file, and their number of records.

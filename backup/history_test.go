@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -32,67 +33,69 @@ func TestRestore_Histories(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			long.Sample(t, name == "a test copy")
-			dir, target := t.TempDir(), &backup.Memory{}
-			real, copied := filepath.Join(dir, "games.db"), filepath.Join(dir, "copy.db")
-			run := func(path string, moves int) (want map[string]string, end func()) {
-				g := openGames(t, path, savepoint.Options{Backup: backup.Options{Target: target}})
-				g.stored(t)
-				if moves > 0 {
-					g.play(t, moves)
-				}
-				return g.contents(t), func() { require.NoError(t, g.db.Close()) }
-			}
-			_, end := run(real, 10)
-			end()
-			b, err := os.ReadFile(real)
-			require.NoError(t, err)
-			require.NoError(t, os.WriteFile(copied, b, 0o600))
-			wantReal, endReal := run(real, 5)
-			if !test.together {
-				endReal()
-			}
-			wantCopy, end := run(copied, test.moves)
-			end()
-			if test.together {
-				endReal()
-			}
-
-			if test.moves == 0 {
-				restored, _ := restore(t, target, backup.Moment{})
-				assert.Equal(t, wantReal, contents(t, restored))
-				return
-			}
-			for _, when := range []backup.Moment{{}, {Pos: 11}} {
-				_, err = backup.Restore(t.Context(), target, filepath.Join(dir, "restored.db"), when)
-				var several *backup.HistoriesError
-				require.ErrorAs(t, err, &several, "%v", when)
-				var moment *backup.MomentError
-				require.ErrorAs(t, err, &moment)
-				assert.Nil(t, moment.Nearest, "a caller that restores Nearest would implicitly choose a history")
-				require.Len(t, several.Histories, 2)
-				for _, h := range several.Histories {
-					want, records := wantReal, 5
-					if h.Records != 5 {
-						want, records = wantCopy, test.moves
+			synctest.Test(t, func(t *testing.T) {
+				dir, target := t.TempDir(), &backup.Memory{}
+				real, copied := filepath.Join(dir, "games.db"), filepath.Join(dir, "copy.db")
+				run := func(path string, moves int) (want map[string]string, end func()) {
+					g := openGames(t, path, savepoint.Options{Backup: backup.Options{Target: target}})
+					g.stored(t)
+					if moves > 0 {
+						g.play(t, moves)
 					}
-					assert.EqualValues(t, records, h.Records)
-					assert.EqualValues(t, 10, h.Common.Pos)
-					restored, r := restore(t, target, backup.Moment{Generation: h.Newest.Generation})
-					assert.Equal(t, want, contents(t, restored))
-					assert.Equal(t, h.Newest.Pos, r.Moment.Pos)
-					_, r = restore(t, target, backup.Moment{Generation: h.Newest.Generation, Pos: 3})
-					assert.EqualValues(t, 3, r.Moment.Pos, "it is in a generation that this one continues")
+					return g.contents(t), func() { require.NoError(t, g.db.Close()) }
 				}
-			}
-			_, r := restore(t, target, backup.Moment{Pos: 9})
-			assert.EqualValues(t, 9, r.Moment.Pos, "both have it")
-
-			for path, want := range map[string]map[string]string{real: wantReal, copied: wantCopy} {
-				_, end := run(path, 0)
+				_, end := run(real, 10)
 				end()
-				restored, _ := restore(t, target, backup.Moment{Generation: onlyStarted(t, target)})
-				assert.Equal(t, want, contents(t, restored), "an empty generation has what it continues")
-			}
+				b, err := os.ReadFile(real)
+				require.NoError(t, err)
+				require.NoError(t, os.WriteFile(copied, b, 0o600))
+				wantReal, endReal := run(real, 5)
+				if !test.together {
+					endReal()
+				}
+				wantCopy, end := run(copied, test.moves)
+				end()
+				if test.together {
+					endReal()
+				}
+
+				if test.moves == 0 {
+					restored, _ := restore(t, target, backup.Moment{})
+					assert.Equal(t, wantReal, contents(t, restored))
+					return
+				}
+				for _, when := range []backup.Moment{{}, {Pos: 11}} {
+					_, err = backup.Restore(t.Context(), target, filepath.Join(dir, "restored.db"), when)
+					var several *backup.HistoriesError
+					require.ErrorAs(t, err, &several, "%v", when)
+					var moment *backup.MomentError
+					require.ErrorAs(t, err, &moment)
+					assert.Nil(t, moment.Nearest, "a caller that restores Nearest would implicitly choose a history")
+					require.Len(t, several.Histories, 2)
+					for _, h := range several.Histories {
+						want, records := wantReal, 5
+						if h.Records != 5 {
+							want, records = wantCopy, test.moves
+						}
+						assert.EqualValues(t, records, h.Records)
+						assert.EqualValues(t, 10, h.Common.Pos)
+						restored, r := restore(t, target, backup.Moment{Generation: h.Newest.Generation})
+						assert.Equal(t, want, contents(t, restored))
+						assert.Equal(t, h.Newest.Pos, r.Moment.Pos)
+						_, r = restore(t, target, backup.Moment{Generation: h.Newest.Generation, Pos: 3})
+						assert.EqualValues(t, 3, r.Moment.Pos, "it is in a generation that this one continues")
+					}
+				}
+				_, r := restore(t, target, backup.Moment{Pos: 9})
+				assert.EqualValues(t, 9, r.Moment.Pos, "both have it")
+
+				for path, want := range map[string]map[string]string{real: wantReal, copied: wantCopy} {
+					_, end := run(path, 0)
+					end()
+					restored, _ := restore(t, target, backup.Moment{Generation: onlyStarted(t, target)})
+					assert.Equal(t, want, contents(t, restored), "an empty generation has what it continues")
+				}
+			})
 		})
 	}
 }
@@ -101,15 +104,17 @@ func TestRestore_Histories(t *testing.T) {
 // history is unknown. The history in the backup is used.
 func TestContinuous_Restore_NotOpened(t *testing.T) {
 	t.Parallel()
-	dir, o := t.TempDir(), backup.Options{Target: &backup.Memory{}}
-	path, restored := filepath.Join(dir, "games.db"), filepath.Join(dir, "restored.db")
-	g := openGames(t, path, savepoint.Options{Backup: o})
-	g.play(t, 3)
-	want := g.contents(t)
-	require.NoError(t, g.db.Close())
-	_, err := backup.New(path, o, nil).Restore(t.Context(), restored, time.Time{})
-	require.NoError(t, err)
-	assert.Equal(t, want, contents(t, restored))
+	synctest.Test(t, func(t *testing.T) {
+		dir, o := t.TempDir(), backup.Options{Target: &backup.Memory{}}
+		path, restored := filepath.Join(dir, "games.db"), filepath.Join(dir, "restored.db")
+		g := openGames(t, path, savepoint.Options{Backup: o})
+		g.play(t, 3)
+		want := g.contents(t)
+		require.NoError(t, g.db.Close())
+		_, err := backup.New(path, o, nil).Restore(t.Context(), restored, time.Time{})
+		require.NoError(t, err)
+		assert.Equal(t, want, contents(t, restored))
+	})
 }
 
 // onlyStarted removes all objects of the latest generation except its start, and returns its name.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -25,37 +26,39 @@ func TestClient_TriesAgain(t *testing.T) {
 	}
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
-			target := &Memory{Objects: map[string][]byte{"a": nil}, Puts: map[string]int{}}
-			var tries atomic.Int64 // an abandoned call may still be running
-			refuse := func(times int, err error) {
-				tries.Store(0)
-				target.SetFault(func(n int, _, _ string, b []byte) ([]byte, error) {
-					if tries.Store(int64(n)); n <= times {
-						return nil, err
-					}
-					return b, nil
-				})
-			}
-			var told error
-			c := newClient(target).onFailure(func(err error) { told = err })
-			refuse(reportAfter, ErrTransient)
-			require.NoError(t, call(t.Context(), c))
-			assert.EqualValues(t, reportAfter+1, tries.Load())
-			assert.ErrorIs(t, told, ErrTransient, "a call that keeps failing is reported while it is retried")
+			synctest.Test(t, func(t *testing.T) {
+				target := &Memory{Objects: map[string][]byte{"a": nil}, Puts: map[string]int{}}
+				var tries atomic.Int64 // an abandoned call may still be running
+				refuse := func(times int, err error) {
+					tries.Store(0)
+					target.SetFault(func(n int, _, _ string, b []byte) ([]byte, error) {
+						if tries.Store(int64(n)); n <= times {
+							return nil, err
+						}
+						return b, nil
+					})
+				}
+				var told error
+				c := newClient(target).onFailure(func(err error) { told = err })
+				refuse(reportAfter, ErrTransient)
+				require.NoError(t, call(t.Context(), c))
+				assert.EqualValues(t, reportAfter+1, tries.Load())
+				assert.ErrorIs(t, told, ErrTransient, "a call that keeps failing is reported while it is retried")
 
-			refuse(1, fmt.Errorf("403: %w", fs.ErrPermission))
-			assert.ErrorIs(t, call(t.Context(), c), fs.ErrPermission)
-			assert.EqualValues(t, 1, tries.Load())
+				refuse(1, fmt.Errorf("403: %w", fs.ErrPermission))
+				assert.ErrorIs(t, call(t.Context(), c), fs.ErrPermission)
+				assert.EqualValues(t, 1, tries.Load())
 
-			refuse(1<<30, ErrTransient)
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
-			defer cancel()
-			err := call(ctx, c)
-			assert.ErrorIs(t, err, context.DeadlineExceeded)
+				refuse(1<<30, ErrTransient)
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
+				defer cancel()
+				err := call(ctx, c)
+				assert.ErrorIs(t, err, context.DeadlineExceeded)
 
-			never := newClient(target)
-			never.doubt = 5 * time.Millisecond
-			assert.ErrorIs(t, call(t.Context(), never), ErrTransient, "it has never worked: the settings may be wrong")
+				never := newClient(target)
+				never.doubt = 5 * time.Millisecond
+				assert.ErrorIs(t, call(t.Context(), never), ErrTransient, "it has never worked: the settings may be wrong")
+			})
 		})
 	}
 }

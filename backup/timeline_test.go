@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -94,6 +95,7 @@ func newServer(t *testing.T, journal int64) *server {
 
 func openChats(t *testing.T, path string, o savepoint.Options) *savepoint.Store[chat] {
 	t.Helper()
+	tick()
 	db, err := savepoint.Open(path, &o)
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
@@ -108,7 +110,11 @@ func (s *server) start() {
 	require.Eventually(s.t, func() bool { return !s.DB().Stats().Continuous.Incomplete }, time.Minute, time.Millisecond)
 }
 
-func (s *server) stop() { require.NoError(s.t, s.DB().Close()) }
+func (s *server) stop() {
+	tick()
+	require.NoError(s.t, s.DB().Close())
+	tick()
+}
 
 // fullCopy restarts the server and lets it make a full copy.
 func (s *server) fullCopy() {
@@ -130,6 +136,7 @@ func (s *server) awaitCopies(n int64) {
 
 // say appends n records in one transaction.
 func (s *server) say(id string, n int) point {
+	tick()
 	head, err := s.Update(s.t.Context(), id, func(m *savepoint.Machine[chat]) (err error) {
 		for range n {
 			s.words++
@@ -143,8 +150,9 @@ func (s *server) say(id string, n int) point {
 }
 
 func (s *server) now() point {
+	tick()
 	p := point{describe(s.t, s.Store), s.pos, time.Now()}
-	time.Sleep(2 * time.Microsecond) // Stored times have this resolution.
+	tick()
 	return p
 }
 
@@ -255,82 +263,84 @@ func TestRestore_Random(t *testing.T) {
 		unsure  bool // it or the next record was written without a backup
 	}
 	for seed := range long.Seeds(t, long.N(t, long.Pick(1, 6), 300)) {
-		rng := rand.New(rand.NewPCG(seed, 0))
-		s := newServer(t, -int64(seed%3/2))
-		s.start()
-		states := []state{{point: s.say("a", 1), record: true, changed: true}}
-		for range 30 {
-			id, last := string(rune('a'+rng.IntN(2))), states[len(states)-1]
-			switch n := rng.IntN(20); {
-			case n < 6:
-				states = append(states, state{point: s.say(id, 1+rng.IntN(2)), record: true, changed: true})
-				continue
-			case n < 13:
-				_ = edits[rng.IntN(len(edits))].do(s, id) // The chat may not exist, or have nothing to edit.
-			case n < 15:
-				s.fullCopy()
-			case n < 16:
-				s.stop()
-				for i := range states {
-					states[i].unsure = states[i].unsure || states[i].pos == last.pos
-				}
-				states = append(states, state{point: s.withoutBackup(id), record: true, unsure: true})
-				s.start()
-			case n < 17:
-				s.stop()
-				s.salvage()
-				s.start()
-			default:
-				i := rng.IntN(len(states))
-				if states[i].unsure {
+		synctest.Test(t, func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			s := newServer(t, -int64(seed%3/2))
+			s.start()
+			states := []state{{point: s.say("a", 1), record: true, changed: true}}
+			for range 30 {
+				id, last := string(rune('a'+rng.IntN(2))), states[len(states)-1]
+				switch n := rng.IntN(20); {
+				case n < 6:
+					states = append(states, state{point: s.say(id, 1+rng.IntN(2)), record: true, changed: true})
 					continue
+				case n < 13:
+					_ = edits[rng.IntN(len(edits))].do(s, id) // The chat may not exist, or have nothing to edit.
+				case n < 15:
+					s.fullCopy()
+				case n < 16:
+					s.stop()
+					for i := range states {
+						states[i].unsure = states[i].unsure || states[i].pos == last.pos
+					}
+					states = append(states, state{point: s.withoutBackup(id), record: true, unsure: true})
+					s.start()
+				case n < 17:
+					s.stop()
+					s.salvage()
+					s.start()
+				default:
+					i := rng.IntN(len(states))
+					if states[i].unsure {
+						continue
+					}
+					when := backup.Moment{Time: states[i].time}
+					if states[i].record && rng.IntN(2) == 0 {
+						when = backup.Moment{Pos: states[i].pos}
+					}
+					s.stop()
+					s.rollBack(when)
+					s.start()
+					states, last = states[:i+1], states[i]
+					require.Equal(t, last.contents, s.now().contents, "rolled back to %v", when)
 				}
-				when := backup.Moment{Time: states[i].time}
-				if states[i].record && rng.IntN(2) == 0 {
-					when = backup.Moment{Pos: states[i].pos}
-				}
-				s.stop()
-				s.rollBack(when)
-				s.start()
-				states, last = states[:i+1], states[i]
-				require.Equal(t, last.contents, s.now().contents, "rolled back to %v", when)
+				now := s.now()
+				states = append(states, state{point: now, changed: withoutSnapshots(now.contents) != withoutSnapshots(last.contents) && now.pos == last.pos})
 			}
-			now := s.now()
-			states = append(states, state{point: now, changed: withoutSnapshots(now.contents) != withoutSnapshots(last.contents) && now.pos == last.pos})
-		}
-		s.stop()
+			s.stop()
 
-		for _, pruned := range []bool{false, true} {
-			if pruned {
-				_, err := backup.Prune(t.Context(), s.target, 1+rng.IntN(3), 0)
-				require.NoError(t, err)
-			}
-			generation := s.generation()
-			s.requireRestores(backup.Moment{Generation: generation}, states[len(states)-1].point)
-			for i, st := range states {
-				moments := []backup.Moment{{Time: st.time}}
-				if st.record {
-					moments = append(moments, backup.Moment{Pos: st.pos})
+			for _, pruned := range []bool{false, true} {
+				if pruned {
+					_, err := backup.Prune(t.Context(), s.target, 1+rng.IntN(3), 0)
+					require.NoError(t, err)
 				}
-				for _, when := range moments {
-					for _, when.Generation = range []string{generation, ""} {
-						if when.Generation == "" && (pruned || !st.changed) {
-							continue
-						}
-						got, err := s.restored(when)
-						want := st.contents
-						if pruned && when.Pos > 0 {
-							want, got = withoutSnapshots(want), withoutSnapshots(got)
-						}
-						if err == nil {
-							require.Equal(t, want, got, "state %d, %v, pruned: %v", i, when, pruned)
-						} else if !pruned && !st.unsure && (when.Generation != "" || !errors.As(err, new(*backup.HistoriesError))) {
-							require.NoError(t, err, "state %d", i)
+				generation := s.generation()
+				s.requireRestores(backup.Moment{Generation: generation}, states[len(states)-1].point)
+				for i, st := range states {
+					moments := []backup.Moment{{Time: st.time}}
+					if st.record {
+						moments = append(moments, backup.Moment{Pos: st.pos})
+					}
+					for _, when := range moments {
+						for _, when.Generation = range []string{generation, ""} {
+							if when.Generation == "" && (pruned || !st.changed) {
+								continue
+							}
+							got, err := s.restored(when)
+							want := st.contents
+							if pruned && when.Pos > 0 {
+								want, got = withoutSnapshots(want), withoutSnapshots(got)
+							}
+							if err == nil {
+								require.Equal(t, want, got, "state %d, %v, pruned: %v", i, when, pruned)
+							} else if !pruned && !st.unsure && (when.Generation != "" || !errors.As(err, new(*backup.HistoriesError))) {
+								require.NoError(t, err, "state %d", i)
+							}
 						}
 					}
 				}
 			}
-		}
+		})
 	}
 }
 
@@ -340,34 +350,36 @@ func TestRestore_BeforeEdit(t *testing.T) {
 	for _, edit := range edits {
 		t.Run(edit.name, func(t *testing.T) {
 			t.Parallel()
-			s := newServer(t, 0)
-			s.opt.Backup.Every = 5 * time.Millisecond
-			s.start()
-			if s.say("a", 2); edit.name == "unarchive" {
-				_, err := s.Compact(t.Context(), "a", savepoint.Latest())
-				require.NoError(t, err)
-			}
-			before := s.say("a", 1)
-			require.NoError(t, edit.do(s, "a"))
-			after := s.now()
-			require.NotEqual(t, before.contents, after.contents)
-			s.awaitCopies(2)
-			s.stop()
-			s.requireRestores(backup.Moment{Pos: before.pos}, before)
-			s.requireRestores(backup.Moment{Time: before.time}, before)
-			s.requireRestores(backup.Moment{Pos: after.pos, Time: after.time}, after)
-			s.requireRestores(backup.Moment{}, after)
+			synctest.Test(t, func(t *testing.T) {
+				s := newServer(t, 0)
+				s.opt.Backup.Every = 5 * time.Millisecond
+				s.start()
+				if s.say("a", 2); edit.name == "unarchive" {
+					_, err := s.Compact(t.Context(), "a", savepoint.Latest())
+					require.NoError(t, err)
+				}
+				before := s.say("a", 1)
+				require.NoError(t, edit.do(s, "a"))
+				after := s.now()
+				require.NotEqual(t, before.contents, after.contents)
+				s.awaitCopies(2)
+				s.stop()
+				s.requireRestores(backup.Moment{Pos: before.pos}, before)
+				s.requireRestores(backup.Moment{Time: before.time}, before)
+				s.requireRestores(backup.Moment{Pos: after.pos, Time: after.time}, after)
+				s.requireRestores(backup.Moment{}, after)
 
-			_, err := backup.Prune(t.Context(), s.target, 1, 0)
-			require.NoError(t, err)
-			if edit.name == "snapshot" { // It changes neither the records nor the state.
-				s.requireRestores(backup.Moment{Pos: before.pos}, after)
-				return
-			}
-			e := s.requireFails(backup.Moment{Pos: before.pos})
-			assert.ErrorContains(t, e, "may include a later purge")
-			require.NotNil(t, e.First)
-			s.requireRestores(*e.First, after)
+				_, err := backup.Prune(t.Context(), s.target, 1, 0)
+				require.NoError(t, err)
+				if edit.name == "snapshot" { // It changes neither the records nor the state.
+					s.requireRestores(backup.Moment{Pos: before.pos}, after)
+					return
+				}
+				e := s.requireFails(backup.Moment{Pos: before.pos})
+				assert.ErrorContains(t, e, "may include a later purge")
+				require.NotNil(t, e.First)
+				s.requireRestores(*e.First, after)
+			})
 		})
 	}
 }
@@ -376,55 +388,61 @@ func TestRestore_BeforeEdit(t *testing.T) {
 // no edit preceded it, and only then.
 func TestRestore_CopyAtPosition(t *testing.T) {
 	t.Parallel()
-	s := newServer(t, 0)
-	s.opt.Backup.Every = 5 * time.Millisecond
-	s.start()
-	s.say("b", 1)
-	require.NoError(t, s.Purge(t.Context(), "b"))
-	last := s.say("a", 1)
-	s.awaitCopies(2)
-	s.stop()
-	_, err := backup.Prune(t.Context(), s.target, 1, 0)
-	require.NoError(t, err)
-	s.requireRestores(backup.Moment{Pos: last.pos}, last)
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t, 0)
+		s.opt.Backup.Every = 5 * time.Millisecond
+		s.start()
+		s.say("b", 1)
+		require.NoError(t, s.Purge(t.Context(), "b"))
+		last := s.say("a", 1)
+		s.awaitCopies(2)
+		s.stop()
+		_, err := backup.Prune(t.Context(), s.target, 1, 0)
+		require.NoError(t, err)
+		s.requireRestores(backup.Moment{Pos: last.pos}, last)
 
-	s.target = &backup.Memory{}
-	s.opt.Backup.Target = s.target
-	s.start()
-	s.stop()
-	s.requireRestores(*s.requireFails(backup.Moment{Pos: last.pos}).First, last)
+		s.target = &backup.Memory{}
+		s.opt.Backup.Target = s.target
+		s.start()
+		s.stop()
+		s.requireRestores(*s.requireFails(backup.Moment{Pos: last.pos}).First, last)
+	})
 }
 
 // TestRestore_LastPositionAfterClose restores the last position from a full copy that contains the
 // snapshots and state digests that Close stores.
 func TestRestore_LastPositionAfterClose(t *testing.T) {
 	t.Parallel()
-	target, closing := &backup.Memory{}, make(chan struct{})
-	target.SetFault(func(_ int, _, _ string, b []byte) ([]byte, error) { <-closing; return b, nil })
-	g := openGames(t, filepath.Join(t.TempDir(), "games.db"), savepoint.Options{Backup: backup.Options{Target: target}})
-	last := g.play(t, 10)
-	want := g.contents(t)
-	_, err := g.Snapshot(t.Context(), last.ID)
-	require.NoError(t, err)
-	close(closing)
-	require.NoError(t, g.db.Close())
-	restored, _ := restore(t, target, backup.Moment{Pos: last.Pos})
-	assert.Equal(t, want, contents(t, restored))
+	synctest.Test(t, func(t *testing.T) {
+		target, closing := &backup.Memory{}, make(chan struct{})
+		target.SetFault(func(_ int, _, _ string, b []byte) ([]byte, error) { <-closing; return b, nil })
+		g := openGames(t, filepath.Join(t.TempDir(), "games.db"), savepoint.Options{Backup: backup.Options{Target: target}})
+		last := g.play(t, 10)
+		want := g.contents(t)
+		_, err := g.Snapshot(t.Context(), last.ID)
+		require.NoError(t, err)
+		close(closing)
+		require.NoError(t, g.db.Close())
+		restored, _ := restore(t, target, backup.Moment{Pos: last.Pos})
+		assert.Equal(t, want, contents(t, restored))
+	})
 }
 
 func TestRestore_InsideTransaction(t *testing.T) {
 	t.Parallel()
-	s := newServer(t, 0)
-	s.start()
-	s.say("b", 1)
-	require.NoError(t, s.Purge(t.Context(), "b"))
-	before := s.now()
-	after := s.say("a", 3)
-	s.stop()
-	e := s.requireFails(backup.Moment{Pos: after.pos - 1})
-	assert.ErrorContains(t, e, "inside a transaction")
-	s.requireRestores(*e.Nearest, before)
-	s.requireRestores(backup.Moment{Pos: after.pos}, after)
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t, 0)
+		s.start()
+		s.say("b", 1)
+		require.NoError(t, s.Purge(t.Context(), "b"))
+		before := s.now()
+		after := s.say("a", 3)
+		s.stop()
+		e := s.requireFails(backup.Moment{Pos: after.pos - 1})
+		assert.ErrorContains(t, e, "inside a transaction")
+		s.requireRestores(*e.Nearest, before)
+		s.requireRestores(backup.Moment{Pos: after.pos}, after)
+	})
 }
 
 // TestRestore_SameTimeAgain rolls back repeatedly to a time between the start of a run and its
@@ -436,19 +454,21 @@ func TestRestore_SameTimeAgain(t *testing.T) {
 		"an edit":                         func(s *server) { s.start(); require.NoError(s.t, s.Purge(s.t.Context(), "a")) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newServer(t, 0)
-			s.start()
-			s.say("a", 1)
-			s.stop()
-			prepare(s)
-			want := s.now()
-			for range 3 {
-				s.say("b", 1)
-				s.stop()
-				s.rollBack(backup.Moment{Time: want.time})
+			synctest.Test(t, func(t *testing.T) {
+				s := newServer(t, 0)
 				s.start()
-				require.Equal(t, want.contents, s.now().contents)
-			}
+				s.say("a", 1)
+				s.stop()
+				prepare(s)
+				want := s.now()
+				for range 3 {
+					s.say("b", 1)
+					s.stop()
+					s.rollBack(backup.Moment{Time: want.time})
+					s.start()
+					require.Equal(t, want.contents, s.now().contents)
+				}
+			})
 		})
 	}
 }
@@ -457,21 +477,23 @@ func TestRestore_SameTimeAgain(t *testing.T) {
 // an older state nor an abandoned history is an answer.
 func TestRestore_WithoutBackup(t *testing.T) {
 	t.Parallel()
-	s := newServer(t, 0)
-	s.start()
-	first := s.say("a", 1)
-	s.say("a", 1)
-	s.stop()
-	s.rollBack(backup.Moment{Pos: first.pos})
-	s.start()
-	saved := s.say("b", 1)
-	s.stop()
-	unsaved := s.withoutBackup("b")
-	s.start()
-	s.stop()
-	e := s.requireFails(backup.Moment{Time: unsaved.time, Generation: s.generation()})
-	s.requireRestores(*e.Nearest, saved)
-	assert.ErrorAs(t, s.requireFails(backup.Moment{Time: unsaved.time}), new(*backup.HistoriesError))
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t, 0)
+		s.start()
+		first := s.say("a", 1)
+		s.say("a", 1)
+		s.stop()
+		s.rollBack(backup.Moment{Pos: first.pos})
+		s.start()
+		saved := s.say("b", 1)
+		s.stop()
+		unsaved := s.withoutBackup("b")
+		s.start()
+		s.stop()
+		e := s.requireFails(backup.Moment{Time: unsaved.time, Generation: s.generation()})
+		s.requireRestores(*e.Nearest, saved)
+		assert.ErrorAs(t, s.requireFails(backup.Moment{Time: unsaved.time}), new(*backup.HistoriesError))
+	})
 }
 
 // lossy is a target that drops what it gets while lost is set.
@@ -491,24 +513,26 @@ func (l *lossy) Put(ctx context.Context, name string, b []byte) error {
 // last record reached the backup only at that start, so the state before it is not an answer.
 func TestRestore_AfterTheLastBackedUpRecord(t *testing.T) {
 	t.Parallel()
-	s := newServer(t, 0)
-	target := &lossy{Target: s.target}
-	s.opt.Backup.Target = target
-	s.start()
-	saved := s.say("a", 1)
-	require.Eventually(t, func() bool {
-		got, _ := s.restored(backup.Moment{})
-		return got == saved.contents
-	}, time.Minute, 10*time.Millisecond)
-	target.lost.Store(true)
-	unsaved := s.say("a", 1)
-	s.stop()
-	target.lost.Store(false)
-	s.start()
-	s.stop()
-	e := s.requireFails(backup.Moment{Time: unsaved.time})
-	s.requireRestores(*e.Nearest, saved)
-	s.requireRestores(backup.Moment{}, unsaved)
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t, 0)
+		target := &lossy{Target: s.target}
+		s.opt.Backup.Target = target
+		s.start()
+		saved := s.say("a", 1)
+		require.Eventually(t, func() bool {
+			got, _ := s.restored(backup.Moment{})
+			return got == saved.contents
+		}, time.Minute, 10*time.Millisecond)
+		target.lost.Store(true)
+		unsaved := s.say("a", 1)
+		s.stop()
+		target.lost.Store(false)
+		s.start()
+		s.stop()
+		e := s.requireFails(backup.Moment{Time: unsaved.time})
+		s.requireRestores(*e.Nearest, saved)
+		s.requireRestores(backup.Moment{}, unsaved)
+	})
 }
 
 // TestRestore_EditedAfterRollback checks that an edit gives a rolled-back file a history of its
@@ -517,32 +541,34 @@ func TestRestore_EditedAfterRollback(t *testing.T) {
 	t.Parallel()
 	for name, every := range map[string]time.Duration{"in the log": time.Hour, "in a full copy": 5 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
-			s := newServer(t, 0)
-			s.opt.Backup.Every = every
-			s.start()
-			first := s.say("a", 1)
-			abandoned := s.say("b", 1)
-			s.stop()
-			s.rollBack(backup.Moment{Pos: first.pos})
-			s.start()
-			s.stop()
-			s.requireRestores(backup.Moment{}, abandoned)
+			synctest.Test(t, func(t *testing.T) {
+				s := newServer(t, 0)
+				s.opt.Backup.Every = every
+				s.start()
+				first := s.say("a", 1)
+				abandoned := s.say("b", 1)
+				s.stop()
+				s.rollBack(backup.Moment{Pos: first.pos})
+				s.start()
+				s.stop()
+				s.requireRestores(backup.Moment{}, abandoned)
 
-			s.start()
-			require.NoError(t, s.Purge(t.Context(), "a"))
-			purged := s.now()
-			if every < time.Hour {
-				s.awaitCopies(2)
-			}
-			s.stop()
-			s.start()
-			s.stop()
-			var several *backup.HistoriesError
-			require.ErrorAs(t, s.requireFails(backup.Moment{}), &several)
-			require.Len(t, several.Histories, 2)
-			s.requireRestores(several.Histories[0].Newest, purged)
-			s.requireRestores(several.Histories[1].Newest, abandoned)
-			s.requireRestores(backup.Moment{Pos: first.pos}, first)
+				s.start()
+				require.NoError(t, s.Purge(t.Context(), "a"))
+				purged := s.now()
+				if every < time.Hour {
+					s.awaitCopies(2)
+				}
+				s.stop()
+				s.start()
+				s.stop()
+				var several *backup.HistoriesError
+				require.ErrorAs(t, s.requireFails(backup.Moment{}), &several)
+				require.Len(t, several.Histories, 2)
+				s.requireRestores(several.Histories[0].Newest, purged)
+				s.requireRestores(several.Histories[1].Newest, abandoned)
+				s.requireRestores(backup.Moment{Pos: first.pos}, first)
+			})
 		})
 	}
 }
@@ -550,22 +576,24 @@ func TestRestore_EditedAfterRollback(t *testing.T) {
 // TestRestore_CopyInBetween opens a copy from before an edit between two runs of the database.
 func TestRestore_CopyInBetween(t *testing.T) {
 	t.Parallel()
-	s := newServer(t, 0)
-	s.start()
-	s.say("a", 1)
-	other := *s
-	other.path = filepath.Join(t.TempDir(), "copy.db")
-	_, err := s.DB().BackupFile(t.Context(), other.path)
-	require.NoError(t, err)
-	require.NoError(t, s.Purge(t.Context(), "a"))
-	purged := s.now()
-	s.stop()
-	other.start()
-	other.stop()
-	between := time.Now()
-	s.start()
-	s.stop()
-	s.requireRestores(backup.Moment{Time: between}, purged)
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t, 0)
+		s.start()
+		s.say("a", 1)
+		other := *s
+		other.path = filepath.Join(t.TempDir(), "copy.db")
+		_, err := s.DB().BackupFile(t.Context(), other.path)
+		require.NoError(t, err)
+		require.NoError(t, s.Purge(t.Context(), "a"))
+		purged := s.now()
+		s.stop()
+		other.start()
+		other.stop()
+		between := time.Now()
+		s.start()
+		s.stop()
+		s.requireRestores(backup.Moment{Time: between}, purged)
+	})
 }
 
 // TestPrune_KeepsWhatTheFileLacks replaces the file and lets it make full copies past KeepFor.
@@ -577,20 +605,22 @@ func TestPrune_KeepsWhatTheFileLacks(t *testing.T) {
 		"salvaged and written":    func(s *server, _ point) { s.salvage(); s.start(); s.say("c", 1) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newServer(t, 0)
-			s.start()
-			first := s.say("a", 1)
-			last := s.say("b", 3)
-			s.stop()
-			generation := s.generation()
-			s.opt.Backup.Every, s.opt.Backup.Keep, s.opt.Backup.KeepFor = time.Millisecond, 1, time.Nanosecond
-			replace(s, first)
-			s.awaitCopies(3)
-			now := s.now()
-			s.stop()
-			s.requireRestores(backup.Moment{Generation: generation}, last)
-			s.requireRestores(backup.Moment{Generation: generation, Pos: last.pos}, last)
-			s.requireRestores(backup.Moment{Generation: s.generation()}, now)
+			synctest.Test(t, func(t *testing.T) {
+				s := newServer(t, 0)
+				s.start()
+				first := s.say("a", 1)
+				last := s.say("b", 3)
+				s.stop()
+				generation := s.generation()
+				s.opt.Backup.Every, s.opt.Backup.Keep, s.opt.Backup.KeepFor = time.Millisecond, 1, time.Nanosecond
+				replace(s, first)
+				s.awaitCopies(3)
+				now := s.now()
+				s.stop()
+				s.requireRestores(backup.Moment{Generation: generation}, last)
+				s.requireRestores(backup.Moment{Generation: generation, Pos: last.pos}, last)
+				s.requireRestores(backup.Moment{Generation: s.generation()}, now)
+			})
 		})
 	}
 }
@@ -599,18 +629,20 @@ func TestPrune_KeepsWhatTheFileLacks(t *testing.T) {
 // The previous generation's last state is no answer.
 func TestRestore_UnreachableAtStart(t *testing.T) {
 	t.Parallel()
-	s := newServer(t, -1)
-	s.start()
-	s.say("a", 1)
-	s.stop()
-	reachable := make(chan struct{})
-	s.target.SetFault(func(_ int, _, _ string, b []byte) ([]byte, error) { <-reachable; return b, nil })
-	s.Store = openChats(t, s.path, s.opt)
-	between := s.say("a", 1)
-	s.say("a", 1)
-	close(reachable)
-	s.stop()
-	_, err := backup.Prune(t.Context(), s.target, 3, time.Hour)
-	require.NoError(t, err)
-	s.requireFails(backup.Moment{Time: between.time})
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t, -1)
+		s.start()
+		s.say("a", 1)
+		s.stop()
+		reachable := make(chan struct{})
+		s.target.SetFault(func(_ int, _, _ string, b []byte) ([]byte, error) { <-reachable; return b, nil })
+		s.Store = openChats(t, s.path, s.opt)
+		between := s.say("a", 1)
+		s.say("a", 1)
+		close(reachable)
+		s.stop()
+		_, err := backup.Prune(t.Context(), s.target, 3, time.Hour)
+		require.NoError(t, err)
+		s.requireFails(backup.Moment{Time: between.time})
+	})
 }
