@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // leafFile is a bbolt file with 1 KiB pages and only the bucket snapshots. Its keys are those of
@@ -81,7 +82,7 @@ func (f *leafFile) try(t *testing.T, checked bool, fn func(b *tree) error) error
 	}()
 	select {
 	case err = <-done:
-	case <-hung(t):
+	case <-long.Hung(t):
 		t.Fatal("the transaction hangs")
 	}
 	require.NoError(t, errors.Join(tx.rollback(), db.Close()))
