@@ -31,10 +31,22 @@ import (
 // tables serves tables for people from an in-memory database.
 func tables(t *testing.T, clock web.Clock) (address string, games *savepoint.Store[game.Game]) {
 	t.Helper()
+	return tablesUntil(t, clock, func(*game.Game) bool { return false })
+}
+
+// tablesUntil is like tables, but the clock makes no move in a game that satisfies stop.
+func tablesUntil(t *testing.T, clock web.Clock, stop func(*game.Game) bool) (address string, games *savepoint.Store[game.Game]) {
+	t.Helper()
 	db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	require.NoError(t, err)
 	kind := stored.Kind()
-	kind.Timer = clock.Timer(db)
+	timer := clock.Timer(db)
+	kind.Timer = func(s *savepoint.State[game.Game]) (time.Time, savepoint.Event[game.Game]) {
+		if stop(&s.Value) {
+			return time.Time{}, nil
+		}
+		return timer(s)
+	}
 	games, err = savepoint.Register(db, kind)
 	require.NoError(t, err)
 	ended := make(chan error)
@@ -251,7 +263,8 @@ func TestPeople_Seats(t *testing.T) {
 // afterwards.
 func TestPeople_TimeUp(t *testing.T) {
 	t.Parallel()
-	address, games := tables(t, web.Clock{Turn: 30 * time.Millisecond})
+	// The clock stops after the first declarations, or it would play further rounds meanwhile.
+	address, games := tablesUntil(t, web.Clock{Turn: 30 * time.Millisecond}, func(g *game.Game) bool { return g.Phase == game.Turn })
 	ann := newVisitor(t, address)
 	ann.must("new", map[string]any{"Name": "Ann", "Bots": true})
 	m := ann.watch(func(m *seen) bool { return m.Phase == game.Turn && m.Seats[0].Missed > 0 })
