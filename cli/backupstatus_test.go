@@ -61,17 +61,19 @@ func TestBackupStatus_Store(t *testing.T) {
 func TestBackupStatus_Broken(t *testing.T) {
 	for _, lost := range []string{"chunks", "generations", "generations/*/copies"} {
 		t.Run(lost, func(t *testing.T) {
-			s := newSite(t, savepoint.Options{})
-			require.NoError(t, s.Close())
-			failsWith(t, 3, "file_exists", "restore rooms.db -from "+s.data.url)
-			failsWith(t, 3, "failed", "restore new.db -to 1000 -from "+s.data.url)
-			dirs, err := filepath.Glob(filepath.Join(s.data.dir, lost))
-			require.NoError(t, err)
-			require.NoError(t, os.RemoveAll(dirs[0]))
-			for _, from := range []string{s.data.dir, s.data.url} {
-				failsWith(t, 1, "broken", "restore new.db -from "+from)
-				exits(t, 1, "backups validate rooms.db -from "+from)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				s := newSite(t, savepoint.Options{})
+				require.NoError(t, s.Close())
+				failsWith(t, 3, "file_exists", "restore rooms.db -from "+s.data.url)
+				failsWith(t, 3, "failed", "restore new.db -to 1000 -from "+s.data.url)
+				dirs, err := filepath.Glob(filepath.Join(s.data.dir, lost))
+				require.NoError(t, err)
+				require.NoError(t, os.RemoveAll(dirs[0]))
+				for _, from := range []string{s.data.dir, s.data.url} {
+					failsWith(t, 1, "broken", "restore new.db -from "+from)
+					exits(t, 1, "backups validate rooms.db -from "+from)
+				}
+			})
 		})
 	}
 }

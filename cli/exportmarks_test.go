@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -234,25 +235,29 @@ func TestImport_SameDatabase(t *testing.T) {
 // before the import can still be restored.
 func TestImport_ContinuousBackup(t *testing.T) {
 	t.Parallel()
-	dir, backups := t.TempDir(), t.TempDir()
-	path := filepath.Join(dir, "games.db")
-	serve := func() {
-		var o savepoint.Options
-		o.Backup.Directory = backups
-		db := must(savepoint.Open(path, &o))
-		must(must(savepoint.Register(db, purses)).Append(t.Context(), "x", paid{}))
-		require.NoError(t, db.Close())
-	}
-	serve()
-	before := time.Now().Format(time.RFC3339Nano)
-	code, _, errs := withPurses(t, join(transfers(t, "a", "b")), "import", path)
-	require.Zero(t, code, errs)
-	serve()
-	from := filepath.Join(backups, "games.db")
-	good(t, "restore", path+".before", "-from", from, "-to", before, "-nearest")
-	assert.Equal(t, 1, strings.Count(exportOf(t, path+".before"), "\n"))
-	good(t, "restore", path+".after", "-from", from)
-	assert.Equal(t, exportOf(t, path), exportOf(t, path+".after"))
+	synctest.Test(t, func(t *testing.T) {
+		dir, backups := t.TempDir(), t.TempDir()
+		path := filepath.Join(dir, "games.db")
+		serve := func() {
+			var o savepoint.Options
+			o.Backup.Directory = backups
+			db := must(savepoint.Open(path, &o))
+			must(must(savepoint.Register(db, purses)).Append(t.Context(), "x", paid{}))
+			require.NoError(t, db.Close())
+		}
+		serve()
+		time.Sleep(time.Millisecond) // The fake clock does not move by itself.
+		before := time.Now().Format(exactTime)
+		time.Sleep(time.Millisecond)
+		code, _, errs := withPurses(t, join(transfers(t, "a", "b")), "import", path)
+		require.Zero(t, code, errs)
+		serve()
+		from := filepath.Join(backups, "games.db")
+		good(t, "restore", path+".before", "-from", from, "-to", before, "-nearest")
+		assert.Equal(t, 1, strings.Count(exportOf(t, path+".before"), "\n"))
+		good(t, "restore", path+".after", "-from", from)
+		assert.Equal(t, exportOf(t, path), exportOf(t, path+".after"))
+	})
 }
 
 // writerFunc is an io.Writer.

@@ -98,7 +98,7 @@ func TestPage_Tabs(t *testing.T) {
 		})
 		time.Sleep(150 * time.Millisecond)
 	}
-	db, err := savepoint.Open(path, &savepoint.Options{LockTimeout: 20 * time.Second})
+	db, err := savepoint.OpenContext(long.Context(t), path, &savepoint.Options{LockTimeout: time.Hour})
 	if started.Store(true); assert.NoError(t, err) {
 		assert.NoError(t, db.Close())
 	}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -22,20 +23,22 @@ import (
 func TestJSON(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("backups", 0o700))
-	o := savepoint.Options{}
-	o.Backup.Directory = "backups"
-	db, err := savepoint.Open("rooms.db", &o)
-	require.NoError(t, err)
-	rooms, err := savepoint.Register(db, document.Kind("room"))
-	require.NoError(t, err)
-	require.Eventually(t, func() bool { return db.Stats().Continuous.Copies > 0 }, time.Minute, time.Millisecond)
-	for _, id := range strings.Split("abcefghijk", "") {
-		for range 3 {
-			_, err = rooms.Append(t.Context(), id, document.Transition{Action: "deal", To: "turn", Update: map[string]any{"price": 2.5}}, savepoint.By("ann"))
-			require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) { // Close waits only 5 seconds for the backup.
+		o := savepoint.Options{}
+		o.Backup.Directory = "backups"
+		db, err := savepoint.Open("rooms.db", &o)
+		require.NoError(t, err)
+		rooms, err := savepoint.Register(db, document.Kind("room"))
+		require.NoError(t, err)
+		require.Eventually(t, func() bool { return db.Stats().Continuous.Copies > 0 }, time.Minute, time.Millisecond)
+		for _, id := range strings.Split("abcefghijk", "") {
+			for range 3 {
+				_, err = rooms.Append(t.Context(), id, document.Transition{Action: "deal", To: "turn", Update: map[string]any{"price": 2.5}}, savepoint.By("ann"))
+				require.NoError(t, err)
+			}
 		}
-	}
-	require.NoError(t, db.Close())
+		require.NoError(t, db.Close())
+	})
 	b, err := os.ReadFile("rooms.db")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile("copy.db", b, 0o600))
