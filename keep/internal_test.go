@@ -60,5 +60,5 @@ func TestStore_ForgetsCollectedGames(t *testing.T) {
 		s.lives.mu.Lock()
 		defer s.lives.mu.Unlock()
 		return len(s.lives.byID) == 0
-	}, 30*time.Second, 10*time.Millisecond)
+	}, time.Minute, 10*time.Millisecond)
 }

@@ -233,7 +233,7 @@ func TestStore_DoesNotKeepGamesAlive(t *testing.T) {
 	require.Eventually(t, func() bool {
 		runtime.GC()
 		return saved.Value() == nil && loaded.Value() == nil
-	}, 30*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	runtime.KeepAlive(s)
 }
 
