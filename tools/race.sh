@@ -30,6 +30,7 @@ if [ "${1:-}" = all ]; then
 fi
 race "${concurrent[@]}"
 selection=$(bin/findtests -direct "$starts" "${slow[@]}")
+# The API tests instantiate the generic types many times, and compile much faster without inlining.
 # shellcheck disable=SC2086 # Each line is an argument, and none contains a space.
-race $selection
+race '-gcflags=./tests/...=-l -dwarf=false' $selection
 echo "not done: the race detector on tests that start no goroutine, or that go test skips (make long runs all)"

@@ -93,7 +93,7 @@ func TestAdoptCopy_Rebuilt(t *testing.T) {
 	results := map[string]int{}
 	path := filepath.Join(t.TempDir(), "copy.db")
 	var r *writtenFile
-	for n := range long.N(t, 20, 20_000) {
+	for n := range long.N(t, long.Pick(20, 100), 20_000) {
 		if n%500 == 0 {
 			r = recordFile(t, rng)
 		}

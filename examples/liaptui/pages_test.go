@@ -37,9 +37,7 @@ var notRun = []struct{ command, why string }{
 // compares it, except for what mask replaces. Other commands must succeed. If the variable named by
 // savepointtest.UpdateVariable is set, output that differs is written to the page.
 func TestPages(t *testing.T) {
-	if long.Quick() {
-		t.Skip("the commands of the manual run with " + long.Variable)
-	}
+	long.Sweep(t)
 	root, err := filepath.Abs("../..")
 	require.NoError(t, err)
 	programs := t.TempDir()
