@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/long"
 )
 
 // TestCursor_Allocations checks that a cursor allocates no more than the bbolt cursor in it.
@@ -40,7 +41,7 @@ func TestCommit_EmptiesEvents(t *testing.T) {
 		case err := <-done:
 			require.NoError(t, err)
 			require.NoError(t, out[0].Err)
-		case <-hung(t):
+		case <-long.Hung(t):
 			t.Fatal("the commit hangs")
 		}
 	}

@@ -20,7 +20,9 @@ import (
 // maps, inner pointers, overlapping slices, interfaces and a ring. Stored files depend on these
 // types, on newRealm and on moves, so none of them may change.
 type Realm struct {
-	mu       sync.Mutex
+	//lint:ignore U1000 the stored files show how keep treats a lock
+	mu sync.Mutex
+
 	Phase    string
 	Deadline time.Time
 	Treasure *big.Int
