@@ -5,11 +5,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-go=${GO:-go}
-bin=$PWD/bin
+export go=${GO:-go} bin=$PWD/bin
 skip=${1:-}
 
 check() (
+	set -euo pipefail
 	cd "$1"
 	"$go" mod verify >/dev/null
 	"$go" build -o /dev/null ./...
@@ -20,13 +20,29 @@ check() (
 	fi
 )
 
-find . -mindepth 2 -name go.mod -not -path '*/testdata/*' -not -path './bin/*' | sort |
-	while read -r file; do
-		dir=$(dirname "$file")
-		if [ "$dir" = "./$skip" ]; then
-			echo "not done: the tests of $skip (make long runs them)"
-			continue
-		fi
-		echo "module $dir"
-		check "$dir" </dev/null
-	done
+# report checks a module, and then prints its output in one piece. It needs a shell of its own,
+# without -e, so that a failure ends check but is still printed.
+report() {
+	local output status
+	output=$(check "$1" 2>&1 </dev/null)
+	status=$?
+	printf 'module %s\n%s\n' "$1" "$output"
+	[ "$status" = 0 ] || { echo "FAIL module $1"; return 1; }
+}
+export -f check report
+
+# in_parallel N checks the modules named on standard input, N at a time.
+in_parallel() {
+	# shellcheck disable=SC2016 # The new shell expands $1.
+	xargs -n 1 -P "$1" bash -c 'report "$1"' bash
+}
+
+[ -z "$skip" ] || echo "not done: the tests of $skip (make long runs them)"
+
+# A small module goes first and alone, so that the root module is compiled only once for all others.
+# They run two at a time, because the tests that use servers mostly wait. The reverse order starts
+# the longest of those, in s3, early.
+first=./protobuf
+echo "$first" | in_parallel 1
+find . -mindepth 2 -name go.mod -not -path '*/testdata/*' -not -path './bin/*' |
+	sed 's|/go.mod$||' | sort -r | grep -vxF -e "$first" -e "./$skip" | in_parallel 2
