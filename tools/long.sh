@@ -18,6 +18,7 @@ step() {
 
 step cover
 step codec
+step bench-short
 step cross
 step installable
 step postgres-latest

@@ -39,7 +39,7 @@ in_parallel() {
 
 [ -z "$skip" ] || echo "not done: the tests of $skip (make long runs them)"
 
-# A small module goes first and alone, so that the root module is compiled only once for all others.
+# A small module goes first and alone, so that what the modules share is compiled only once.
 # They run two at a time, because the tests that use servers mostly wait. The reverse order starts
 # the longest of those, in s3, early.
 first=./protobuf

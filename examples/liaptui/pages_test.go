@@ -21,11 +21,11 @@ import (
 // notRun lists the commands in the manual that TestPages does not run, each with the reason and the
 // test that covers it.
 var notRun = []struct{ command, why string }{
-	{`^(mkdir cards |go get |go install |go run \.$)`, "needs a module proxy: the CI step installable installs the same from one"},
+	{`^(mkdir cards |go get |go install |go run \.$)`, "needs a module proxy: make installable installs the same from one"},
 	{`^go test( \./\.\.\.)?$`, "is the first step of CI"},
 	{`^make `, "is a step of CI, a longer form of one, or changes the tree; TestDocs_Names finds the target"},
 	{`^((SAVEPOINT|CRASHLOAD)_\w+=\S+ )+go test `, "is a long test, which CI runs at a smaller size; only make long runs the one for etcd"},
-	{`go test .*-bench|go run (-C bench )?\./cmd/(compare|tables)`, "measures for minutes: the CI steps bench-short and modules run it briefly"},
+	{`go test .*-bench|go run (-C bench )?\./cmd/(compare|tables)`, "measures for minutes: make bench-short and make modules run it briefly"},
 	{`liaptui -http \S+$`, "serves until it is stopped: TestRun_Page"},
 	{`^savepoint (page \S+|tail \S+ -f)$`, "serves or follows until it is stopped: TestPage and TestLive_Tail of package cli"},
 	{`^(docker run |go build -o cluster |\./cluster )`, "needs PostgreSQL: TestCluster_Kill of examples/cluster"},

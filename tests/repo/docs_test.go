@@ -320,9 +320,9 @@ func TestDocs_ContinuousIntegration(t *testing.T) {
 	steps, _, _ = strings.Cut(steps, "\n")
 	assert.True(t, strings.HasPrefix(steps, "test "), steps)
 	assert.Subset(t, strings.Fields(steps), []string{
-		"fmt", "vet", "staticcheck", "lint", "slow", "race", "modules", "examples", "browser", "bench-short", "crash-short",
+		"fmt", "vet", "staticcheck", "lint", "slow", "race", "modules", "examples", "browser", "crash-short",
 	})
-	for _, step := range []string{"cover", "codec", "cross", "installable", "postgres-latest", "race-all", "fuzz", "crash"} {
+	for _, step := range []string{"cover", "codec", "bench-short", "cross", "installable", "postgres-latest", "race-all", "fuzz", "crash"} {
 		assert.Regexp(t, `(?m)^step `+step+`( |$)`, read(t, "tools/long.sh"))
 	}
 }
