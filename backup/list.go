@@ -26,7 +26,7 @@ type Generation struct {
 	Newest  *Moment  // the generation's latest point in time; nil if there is none yet
 	// Gaps lists the ranges of changes that are missing from the generation's log because the
 	// target failed for too long. After each gap, no point in time can be restored until the next
-	// full copy.
+	// full copy. Gaps that have no earlier full copy to restore from are omitted.
 	Gaps []Gap
 	// Database is the ID of the database that wrote the generation. DB.OpenReport returns the same
 	// ID as Identity.ID. Database is "" if the object that records the start of the generation is
@@ -50,8 +50,9 @@ func List(ctx context.Context, t Target) ([]Generation, error) {
 		return nil, fmt.Errorf("backup: list: %w", err)
 	}
 	var all []Generation
+	useless := f.uselessLogs(nil)
 	for _, g := range f.all {
-		one := Generation{Name: g.name, Newest: g.latestMoment(math.MaxUint64), Gaps: g.gaps()}
+		one := Generation{Name: g.name, Newest: g.latestMoment(math.MaxUint64), Gaps: g.gapsAfter(useless[g])}
 		if s := f.starts[g]; s != nil {
 			if one.Database = s.Store; s.Follows != nil {
 				one.Follows = s.Follows.Generation
@@ -140,14 +141,9 @@ func (k *checker) run(ctx context.Context) error {
 		return err
 	}
 	var reads []func(context.Context) error
+	f := finder{all: all, starts: map[*generation]*startHead{}}
 	for _, g := range all {
-		for _, gap := range g.gapsAfter(copies) {
-			k.found.Problems = append(k.found.Problems, Problem{g.object("log"), fmt.Errorf("%s: %d changes after %v are missing", g.object("log"), gap.Changes, gap.After)})
-		}
-		reads = append(reads, func(ctx context.Context) error {
-			_, err := g.readStart(ctx, k.c)
-			return k.add(ctx, g.object(startName), err, &k.found.Generations, 0)
-		})
+		reads = append(reads, func(ctx context.Context) error { return k.start(ctx, &f, g) })
 		for i := range g.log {
 			reads = append(reads, func(ctx context.Context) error { return k.segment(ctx, g, &g.log[i]) })
 		}
@@ -161,7 +157,29 @@ func (k *checker) run(ctx context.Context) error {
 	if err := k.c.expect(ctx, len(reads)); err != nil {
 		return err
 	}
-	return inParallel(ctx, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) })
+	if err := inParallel(ctx, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) }); err != nil {
+		return err
+	}
+	useless := f.uselessLogs(nil)
+	for _, g := range all {
+		for _, gap := range g.gapsAfter(useless[g]) {
+			k.found.Problems = append(k.found.Problems, Problem{g.object("log"), fmt.Errorf("%s: %d changes after %v are missing", g.object("log"), gap.Changes, gap.After)})
+		}
+	}
+	return nil
+}
+
+// start reads the start object of a generation and adds it to f.
+func (k *checker) start(ctx context.Context, f *finder, g *generation) error {
+	s, err := g.readStart(ctx, k.c)
+	k.mu.Lock()
+	if err == nil {
+		f.starts[g] = &s
+	} else if errors.Is(err, fs.ErrNotExist) { // It may have been pruned since it was listed.
+		g.started = false
+	}
+	k.mu.Unlock()
+	return k.add(ctx, g.object(startName), err, &k.found.Generations, 0)
 }
 
 // manifest reads the manifest of a full copy and collects its chunks.
@@ -186,17 +204,11 @@ func (k *checker) segment(ctx context.Context, g *generation, s *segment) error 
 	return k.add(ctx, g.object(s.name()), err, &k.found.Segments, bytes)
 }
 
-// gapsAfter is like gaps, but ignores the part of the log before the backup's first full copy. No
-// restore needs that part, and gaps in it are normal, because a prune removes its segments in any
-// order.
-func (g *generation) gapsAfter(copies []placed) []Gap {
-	if len(copies) == 0 || g.number > copies[0].g.number {
-		return g.gaps()
-	}
-	if len(g.copies) == 0 {
-		return nil
-	}
+// gapsAfter is like gaps, but ignores the segments that end at or before the given change, which
+// comes from [finder.uselessLogs]. No restore needs those segments, and gaps between them are
+// normal, because a prune removes them in any order and can be interrupted.
+func (g *generation) gapsAfter(change uint64) []Gap {
 	needed := *g
-	needed.log = slices.DeleteFunc(slices.Clone(g.log), func(s segment) bool { return s.last <= g.copies[0].change })
+	needed.log = slices.DeleteFunc(slices.Clone(g.log), func(s segment) bool { return s.last <= change })
 	return needed.gaps()
 }

@@ -214,6 +214,31 @@ func (f *finder) protected(now time.Time, keep int, age time.Duration) map[strin
 	return stays
 }
 
+// uselessLogs returns the generations whose log starts with changes that no restore can use,
+// because there is no earlier full copy to replay them on. The value is the last such change, or
+// math.MaxUint64 for the entire log. busy lists the markers of the full copies in progress.
+func (f *finder) uselessLogs(busy []string) map[*generation]uint64 {
+	useless := map[*generation]uint64{}
+	reached := map[string]bool{} // generations whose log has a full copy before its end
+	for i, g := range f.all {
+		s := f.starts[g]
+		if s == nil && g.started || slices.Contains(busy, busyName(g.opening)) { // Its start object is unreadable, or its first copy may be in progress.
+			reached[g.name] = true
+			continue
+		}
+		fromBefore := s != nil && s.Follows != nil && reached[s.Follows.Generation]
+		reached[g.name] = fromBefore || len(g.copies) > 0
+		switch {
+		case fromBefore:
+		case len(g.copies) > 0:
+			useless[g] = g.copies[0].change
+		case i < len(f.all)-1:
+			useless[g] = math.MaxUint64
+		}
+	}
+	return useless
+}
+
 // logs removes the segments that are useless because there is no earlier full copy to replay them
 // on. It also removes the generations that this leaves empty.
 func (p *pruner) logs(ctx context.Context) error {
@@ -221,19 +246,13 @@ func (p *pruner) logs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	reached := map[string]bool{} // generations whose log has a full copy before its end
-	for i, g := range p.all {
-		s := p.starts[g]
-		if s == nil && g.started || slices.Contains(busy, busyName(g.opening)) { // Its start object is unreadable, or its first copy may be in progress.
-			reached[g.name] = true
+	useless := p.uselessLogs(busy)
+	for _, g := range p.all {
+		last, ok := useless[g]
+		if !ok {
 			continue
 		}
-		fromBefore := s != nil && s.Follows != nil && reached[s.Follows.Generation]
-		reached[g.name] = fromBefore || len(g.copies) > 0
-		if fromBefore || i == len(p.all)-1 && len(g.copies) == 0 {
-			continue
-		}
-		err := p.removeSegments(ctx, g, func(s segment) bool { return len(g.copies) == 0 || s.last <= g.copies[0].change })
+		err := p.removeSegments(ctx, g, func(s segment) bool { return s.last <= last })
 		if err == nil && len(g.copies) == 0 {
 			err = p.c.delete(ctx, g.object(startName))
 		}

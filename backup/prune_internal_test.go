@@ -3,6 +3,7 @@ package backup
 import (
 	"crypto/sha256"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -248,12 +249,90 @@ func TestPrune_Covered(t *testing.T) {
 // TestGapsAfter ignores the holes that an interrupted prune leaves before the first full copy.
 func TestGapsAfter(t *testing.T) {
 	log := []segment{{first: 1, last: 1}, {first: 3, last: 4}, {first: 7, last: 7}}
-	before, first, after := &generation{number: 1, log: log}, &generation{number: 2, log: log, copies: []full{{change: 4}}}, &generation{number: 3, log: log}
-	copies := copiesOf([]*generation{before, first, after})
-	assert.Empty(t, before.gapsAfter(copies))
-	assert.Equal(t, first.gaps()[1:], first.gapsAfter(copies))
-	assert.Len(t, after.gapsAfter(copies), 2)
-	assert.Len(t, before.gapsAfter(nil), 2)
+	uncopied, copied := &generation{log: log}, &generation{log: log, copies: []full{{change: 4}}}
+	assert.Empty(t, uncopied.gapsAfter(math.MaxUint64))
+	assert.Equal(t, copied.gaps()[1:], copied.gapsAfter(4))
+	assert.Len(t, uncopied.gapsAfter(0), 2)
+}
+
+// TestCheck_InterruptedPrune removes each segment in turn, as a prune that is killed may do. Check
+// and List must report a gap if, and only if, a prune would have kept the segment.
+func TestCheck_InterruptedPrune(t *testing.T) {
+	t.Parallel()
+	// Each generation has the changes 1 to 5, in one segment each.
+	generations := []struct {
+		follows bool
+		copy    uint64 // the last change in its full copy; 0 if it has none
+		useless uint64 // the last change that a prune removes
+	}{
+		{useless: 5},
+		{copy: 3, useless: 3},
+		{copy: 3, useless: 3}, // as after a restart during an outage
+		{follows: true, copy: 3},
+		{follows: true},
+		{useless: 5}, // killed before its first copy
+		{follows: true, copy: 2, useless: 2},
+		{}, // its first copy is still to come
+	}
+	ctx, target := t.Context(), &Memory{}
+	put := func(name string, head any, body []byte) {
+		object, err := seal(head, body)
+		require.NoError(t, err)
+		require.NoError(t, target.Put(ctx, name, object))
+	}
+	chunk := make([]byte, minChunk)
+	id := sha256.Sum256(chunk)
+	require.NoError(t, target.Put(ctx, chunkName(id), chunk))
+	needed := map[string]bool{} // by the name of a segment
+	var before string
+	for i, spec := range generations {
+		number := uint64(i + 1)
+		g := generation{name: generationName(number, number)}
+		s := startHead{Object: objectFor + "start" + format, Store: "x", Opening: number}
+		if spec.follows {
+			s.Follows = &link{Generation: before, Change: 5, First: 1}
+		}
+		put(g.object(startName), &s, nil)
+		for n := uint64(1); n <= 5; n++ {
+			c := engine.Change{Number: n, Time: firstTime, Pos: 5*number + n, Bytes: []byte("x")}
+			var p packed
+			p.add(&c)
+			require.NoError(t, p.seal())
+			require.NoError(t, target.Put(ctx, g.object(p.name()), p.object))
+			if n > 1 && n < 5 { // A missing first or last segment leaves no gap.
+				needed[g.object(p.name())] = n > spec.useless
+			}
+			if n == spec.copy {
+				h := copyHead{Object: objectFor + "copy" + format, Change: n, Pos: c.Pos, Time: c.Time, Bytes: minChunk, Chunk: minChunk}
+				at := full{h.Change, h.Pos, h.Time}
+				put(g.object(at.name()), &h, appendHashes(nil, [][sha256.Size]byte{id}))
+			}
+		}
+		before = g.name
+	}
+	pruned := target.Copied()
+	_, err := Prune(ctx, pruned, len(generations), 0)
+	require.NoError(t, err)
+
+	for name, needed := range needed {
+		want := 0
+		if needed {
+			want = 1
+		}
+		require.Equal(t, want, pruned.Count(name), "after a complete prune: %s", name)
+		partial := target.Copied()
+		require.NoError(t, partial.Delete(ctx, name))
+		found, err := Check(ctx, partial)
+		require.NoError(t, err)
+		assert.Len(t, found.Problems, want, "Check without %s", name)
+		all, err := List(ctx, partial)
+		require.NoError(t, err)
+		var gaps []Gap
+		for _, g := range all {
+			gaps = append(gaps, g.Gaps...)
+		}
+		assert.Len(t, gaps, want, "List without %s", name)
+	}
 }
 
 // TestNames checks that names that do not have the form of an object's name are ignored.
