@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // changeStream numbers the committed changes and publishes them to the subscriber. Its methods do
@@ -22,6 +23,10 @@ type changeStream struct {
 	to     engine.Subscriber
 	logged bool   // there is a journal; without one, lsn is meaningless
 	bytes  []byte // scratch buffer for a change
+
+	// publishing is held from before a journaled group enters the memtable, where a checkpoint can
+	// find it, until the subscriber has received it.
+	publishing pace.Mutex
 
 	mu     sync.Mutex
 	number uint64 // of the latest change
@@ -165,13 +170,18 @@ func (s *changeStream) pass(lsn uint64, c engine.Change) {
 // upTo returns the number of the latest change that the buckets contain, given that they contain
 // the groups up to lsn. The caller must block write transactions. Every later change is then a
 // journaled group, so change numbers and LSNs advance together.
+//
+// upTo waits until the subscriber has received that change. Otherwise a continuous backup could
+// store a full copy before the log that leads up to it.
 func (s *changeStream) upTo(lsn uint64) uint64 {
+	s.publishing.Lock()
+	defer s.publishing.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.to == nil || !s.logged {
 		return s.number
 	}
-	return s.number + lsn - s.lsn // the latest group may not have been published yet
+	return s.number - (s.lsn - lsn)
 }
 
 // storedValue is one change to a note or an era, in the form in which it is published.
