@@ -66,8 +66,8 @@ func (k *Kind) Phase(id string, h *record.Head) (phase string, known bool) {
 	return v.phase, !v.noPhase
 }
 
-// Distrust starts a survey that recomputes the derived values of all machines, because those of
-// the machine id have proved wrong.
+// Distrust starts a survey that recomputes the derived values of all machines, because the values
+// stored for the machine id have proved wrong.
 func (k *Kind) Distrust(id string) {
 	if !k.survey.distrust.Swap(true) {
 		k.db.Log.Warn("the phase or labels that List has stored for a migrated machine are out of date, probably because Phase, Labels or a migration changed without a new Kind.Version: recomputing them in the background for all machines that an older version wrote",
