@@ -2,11 +2,12 @@ package inspect_test
 
 import (
 	"bufio"
-	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -16,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-// TestPage_Silence stops the server of an open page, restarts it, and closes its database. The page
-// reports each change, and a request made while the server was down is eventually answered.
+// TestPage_Silence takes the server of an open page down, brings it back, and closes its database.
+// The page reports each change, and a request made during the outage is eventually answered.
 func TestPage_Silence(t *testing.T) {
 	t.Parallel()
 	node, err := exec.LookPath("node")
@@ -33,16 +34,18 @@ func TestPage_Silence(t *testing.T) {
 
 	db, s := tables(t)
 	bet(t, s, "a", 2)
-	serve := func(address string) (*http.Server, string) {
-		l, err := net.Listen("tcp", address)
-		require.NoError(t, err)
-		s := &http.Server{Handler: inspect.Handler(db, inspect.Options{})}
-		go func() { _ = s.Serve(l) }() // ends with Close
-		return s, l.Addr().String()
-	}
-	server, address := serve("127.0.0.1:0")
+	// The server keeps its port during the outage, so that no other program can take it.
+	var down atomic.Bool
+	handler := inspect.Handler(db, inspect.Options{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if down.Load() {
+			panic(http.ErrAbortHandler) // closes the connection without a response
+		}
+		handler.ServeHTTP(w, r)
+	}))
+	defer server.Close()
 	ctx := long.Context(t) // in case the page prints nothing
-	page := exec.CommandContext(ctx, node, filepath.Join(dir, "test.js"), "http://"+address+"/")
+	page := exec.CommandContext(ctx, node, filepath.Join(dir, "test.js"), server.URL+"/")
 	page.Stderr = os.Stderr
 	out, err := page.StdoutPipe()
 	require.NoError(t, err)
@@ -59,10 +62,9 @@ func TestPage_Silence(t *testing.T) {
 		assert.ElementsMatch(t, want, got)
 	}
 	says("hears")
-	require.NoError(t, server.Close())
+	down.Store(true)
 	says("silent: ")
-	server, _ = serve(address)
-	defer func() { assert.NoError(t, server.Close()) }()
+	down.Store(false)
 	says("back", "asked: :memory:")
 	require.NoError(t, db.Close())
 	says("silent: closed")
