@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -279,8 +280,15 @@ func TestNormalized_Savepointtest(t *testing.T) {
 	assert.Contains(t, f.text, want)
 }
 
-// forest takes far longer to walk than an event takes to apply.
-type forest struct{ Trees map[int]*int }
+// On the fake clock, a forest takes a millisecond to walk, and an event takes no time to apply.
+type forest struct {
+	Trees   string
+	Thicket thicket `msgpack:",omitempty"`
+}
+
+type thicket struct{ Set bool }
+
+func (t thicket) IsZero() bool { time.Sleep(time.Millisecond); return !t.Set }
 
 type felled struct{}
 
@@ -288,19 +296,18 @@ func (felled) Apply(*forest, savepoint.Meta) error { return nil }
 
 func TestNormalized_Hint(t *testing.T) {
 	for _, declared := range []bool{false, true} {
-		db, logged := openLogged(t)
-		s, err := savepoint.Register(db, savepoint.Kind[forest]{Name: "forest", Events: savepoint.Events[forest]{"felled": felled{}}, Normalized: declared})
-		require.NoError(t, err)
-		f := forest{map[int]*int{}}
-		for i := range 10_000 {
-			f.Trees[i] = new(i)
-		}
-		_, err = s.Save(t.Context(), "f", f)
-		require.NoError(t, err)
-		for range 320 {
-			s.Go(t.Context(), "f", felled{})
-		}
-		assert.Equal(t, map[bool]int{false: 1}[declared], strings.Count(logged(), "see Kind.Normalized"))
+		dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+			db, logged := openLogged(t)
+			s, err := savepoint.Register(db, savepoint.Kind[forest]{Name: "forest", Events: savepoint.Events[forest]{"felled": felled{}}, Normalized: declared})
+			require.NoError(t, err)
+			_, err = s.Save(ctx, "f", forest{Trees: strings.Repeat("t", largeQuarry), Thicket: thicket{true}})
+			require.NoError(t, err)
+			for range 320 {
+				_, err = s.Append(ctx, "f", felled{})
+				require.NoError(t, err)
+			}
+			assert.Equal(t, map[bool]int{false: 1}[declared], strings.Count(logged(), "see Kind.Normalized"))
+		})
 	}
 }
 
