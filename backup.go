@@ -163,8 +163,11 @@ func (db *DB) closeContinuous(ctx context.Context) error {
 	if db.continuous == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, closeWaitBackup)
-	defer cancel()
+	if !db.patientClose.Load() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, closeWaitBackup)
+		defer cancel()
+	}
 	err := fmt.Errorf("%w: the previous server, from which this one took over, has not finished backing up its own writes", backup.ErrBehind)
 	if db.awaitTurn(ctx) {
 		err = db.continuous.Close(ctx)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/unixsocket"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -62,6 +63,10 @@ const (
 
 // requestTime is how long the server waits for a request. Tests change it.
 var requestTime = 5 * time.Second
+
+func init() {
+	bridge.RelaxAdmin = func() { dialTime, requestTime, silenceTimeout = time.Hour, time.Hour, time.Hour }
+}
 
 // Serve creates the admin socket for the database file at path, and serves db on it. The caller
 // must have that file open for writing, which guarantees that no other server is using the socket.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // TestContinuous_FullDisk fills the target's disk in the middle of a full copy or of the log.
@@ -27,6 +28,7 @@ func TestContinuous_FullDisk(t *testing.T) {
 	t.Cleanup(func() { assert.NoError(t, syscall.Unmount(disk, 0)) }) // after the database is closed
 	target := backup.Dir(filepath.Join(disk, "backup"))
 	g := openGames(t, filepath.Join(t.TempDir(), "games.db"), savepoint.Options{Backup: backup.Options{Target: target, Every: 50 * time.Millisecond}})
+	bridge.Of(g.db).AwaitBackupAtClose()
 	for _, size := range []string{"size=1m", "size=64m"} { // the first one is too small as well
 		require.Eventually(t, func() bool {
 			g.play(t, 100)

@@ -22,6 +22,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
@@ -134,6 +135,7 @@ func TestContinuous_Kill(t *testing.T) {
 	t.Log(restored, "restored,", refused, "refused at first")
 
 	g := openGames(t, filepath.Join(dir, "games.db"), savepoint.Options{Backup: backup.Options{Target: target}})
+	bridge.Of(g.db).AwaitBackupAtClose()
 	g.play(t, 10)
 	g.stored(t)
 	left, err := target.List(t.Context(), "busy/")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
@@ -33,6 +34,7 @@ func TestContinuous_RestartAfterKill(t *testing.T) {
 		path, target := filepath.Join(dir, "games.db"), backup.Dir(filepath.Join(dir, "backup"))
 		o := savepoint.Options{Backup: backup.Options{Target: target}}
 		g := openGames(t, path, o)
+		bridge.Of(g.db).AwaitBackupAtClose()
 		g.fill(t, "old-", 512)
 		g.stored(t)
 		require.NoError(t, g.db.Close())
@@ -44,6 +46,7 @@ func TestContinuous_RestartAfterKill(t *testing.T) {
 		restored, _ := restore(t, target, backup.Moment{})
 
 		g = openGames(t, path, o)
+		bridge.Of(g.db).AwaitBackupAtClose()
 		assert.Equal(t, g.contents(t), contents(t, restored))
 		g.play(t, 10)
 		g.stored(t)

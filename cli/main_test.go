@@ -4,7 +4,11 @@ import (
 	"os"
 	"testing"
 
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/long"
 )
 
-func TestMain(m *testing.M) { os.Exit(long.Run(m)) }
+func TestMain(m *testing.M) {
+	bridge.RelaxAdmin()
+	os.Exit(long.Run(m))
+}

@@ -71,6 +71,7 @@ func requireGates(t *testing.T, source string, args ...string) {
 func TestRehearse_Sources(t *testing.T) {
 	backups := t.TempDir()
 	path, db, _ := live(t, savepoint.Options{Backup: backup.Options{Directory: backups}})
+	bridge.Of(db).AwaitBackupAtClose()
 	requireGates(t, "server", path)
 	left, err := filepath.Glob(filepath.Join(filepath.Dir(path), "*", "extract.db"))
 	require.NoError(t, err)

@@ -19,6 +19,9 @@ type Testing interface {
 	// FixSeed makes the random seeds of new records deterministic, by deriving them from *seed. If
 	// seed is nil, they are random again.
 	FixSeed(seed *uint64)
+	// AwaitBackupAtClose makes Shutdown wait for the continuous backup until its context is done,
+	// instead of for 5 seconds. It is for tests that cannot use the fake clock.
+	AwaitBackupAtClose()
 }
 
 // Variables returns the environment variables that set options. Each entry holds the variable, its
@@ -38,3 +41,7 @@ var DeferChecks bool
 // IsLarge lets tests make Open treat a small file as large, and so skip checking all of its pages.
 // If IsLarge is not nil, Open calls it with the file's path. Set it before any file is opened.
 var IsLarge func(path string) bool
+
+// RelaxAdmin raises the time limits of the admin socket to an hour, so that a suspended test does
+// not exceed them. Package admin sets it. Call it before any socket is used.
+var RelaxAdmin func()

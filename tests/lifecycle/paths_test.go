@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/salvage"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
@@ -27,6 +28,7 @@ func TestPlaces_ChangedDirectory(t *testing.T) {
 	o.Backup = backup.Options{Directory: "backups"}
 	o.Admin = true
 	db, s := ledger.Reopen(t, "games.db", ledger.Erasable(), o)
+	bridge.Of(db).AwaitBackupAtClose()
 	t.Chdir(later)
 	ledger.Write(t, s, "a", 1, 12)
 	_, err := s.Compact(t.Context(), "a", savepoint.AtSeq(6))
