@@ -197,11 +197,11 @@ func (p *process) arrive(ctx context.Context, old *peer) error {
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer time.AfterFunc(p.Timeout, func() {
+	defer afterTicks(p.Timeout, func() {
 		if old.gone.Err() == nil { // Otherwise no process could take the file back.
 			cancel(p.tooSlow("opening the file, register and start"))
 		}
-	}).Stop()
+	})()
 	db, err := p.openReleased(ctx, finished)
 	if err != nil {
 		return err
@@ -237,6 +237,7 @@ func (p *process) follow(old *peer, finish func()) {
 		p.Logger.Error("handover: the old process did not finish shutting down in time, so its last changes may not be backed up yet; this process takes over the continuous backup without waiting longer", "error", err)
 	}
 	finish()
+	p.step("followed")
 	defer context.AfterFunc(p.ended, old.close)()
 	for m := range old.messages {
 		p.adopt(m)

@@ -8,6 +8,30 @@ import (
 	"time"
 )
 
+// ticks returns a channel that delivers a tick every d. Timeouts are counted in ticks, so that a
+// process that was itself suspended blames neither its peer nor the application. Tests replace it.
+var ticks = time.Tick
+
+// afterTicks is like [time.AfterFunc], but a suspension of this process counts as at most one tick.
+// The ticks are as long as in process.follow, which waits for half of d, so that suspensions cannot
+// change which of the two waits ends first.
+func afterTicks(d time.Duration, f func()) (stop func()) {
+	const n = 2 * beats
+	ctx, stop := context.WithCancel(context.Background())
+	ticker := ticks(max(d/n, time.Millisecond))
+	go func() {
+		for range n {
+			select {
+			case <-ticker:
+			case <-ctx.Done():
+				return
+			}
+		}
+		f()
+	}()
+	return stop
+}
+
 // call sends m and waits for the reply.
 func (p *peer) call(ctx context.Context, m message, reply string, limit time.Duration) (message, error) {
 	_ = p.send(m) // If the peer has disconnected, await reports why.
@@ -27,11 +51,8 @@ func (p *peer) await(ctx context.Context, want string, limit time.Duration) (mes
 // The error matches errGone if the peer has exited or was killed, and errHung if the peer cannot be
 // killed.
 func (p *peer) awaitWith(ctx context.Context, want string, silence, limit time.Duration, other func(message)) (message, error) {
-	// Time is counted in ticks, so that a process that was itself suspended does not blame its
-	// peer.
 	tick := max(silence/beats, time.Millisecond)
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
+	ticker := ticks(tick)
 	var silent, waited time.Duration
 	for silent < silence && waited < limit {
 		select {
@@ -45,7 +66,7 @@ func (p *peer) awaitWith(ctx context.Context, want string, silence, limit time.D
 				other(m)
 			}
 			silent = 0
-		case <-ticker.C:
+		case <-ticker:
 			silent, waited = silent+tick, waited+tick
 		case <-ctx.Done():
 			return message{}, context.Cause(ctx)
@@ -73,7 +94,8 @@ func (p *peer) kill() error {
 	if err := process.Kill(); err != nil {
 		return err
 	}
-	timeout := time.After(p.timeout)
+	timeout := make(chan struct{})
+	defer afterTicks(p.timeout, func() { close(timeout) })()
 	for {
 		select {
 		case _, ok := <-p.messages:

@@ -101,28 +101,36 @@ func TestFault_NewProcessIsStopped(t *testing.T) {
 	}
 }
 
+// Only the process that should time out has a running clock, and only once the hang is certain, so
+// that a process that is merely slow or suspended is not taken for the one that hangs.
 func TestFault_Hangs(t *testing.T) {
 	var all sync.WaitGroup // Unlike t.Parallel, it lets all cases wait at the same time.
 	defer all.Wait()
 	run := func(name string, f func(*testing.T)) { all.Go(func() { t.Run(name, f) }) }
 
-	for _, f := range []fault{hangInRehearsal, hangInRegister, hangInStart} {
+	for f, steps := range map[fault][]string{
+		hangInRehearsal: {"has extract"},
+		hangInRegister:  {"opened", "followed"},
+		hangInStart:     {"registered", "followed"},
+	} {
 		run(string(f), func(t *testing.T) {
 			long.Sample(t, f == hangInStart)
-			survives(t, release{}, func(h *host, old *server) {
-				next := h.spawn(release{Name: "new", Fault: f, Timeout: shortTimeout})
-				require.Error(t, next.wait())
-				if !next.logged("raise Options.Timeout") { // It was too slow to give up by itself.
-					old.awaitLog("was killed")
+			survives(t, release{Held: true}, func(h *host, _ *server) {
+				next := h.spawn(release{Name: "new", Fault: f, Timeout: shortTimeout, Held: true})
+				for _, step := range steps {
+					next.awaitStep(step)
 				}
+				next.startClock()
+				require.Error(t, next.wait())
+				assert.Contains(t, next.output(), "raise Options.Timeout")
 			})
 		})
 	}
 	run("a request never finishes", func(t *testing.T) {
 		h := newHost(t)
-		old := h.spawn(release{Name: "old"})
+		old := h.spawn(release{Name: "old", PauseAt: "closed"})
 		finish := h.slowMove(old)
-		h.spawn(release{Name: "new", Timeout: shortTimeout})
+		h.spawn(release{Name: "new", Timeout: shortTimeout, Held: true})
 		old.awaitStep("closed")
 		finish()
 		require.ErrorContains(t, errors.Join(h.moves.failed()...), savepoint.ErrClosed.Error())
@@ -130,11 +138,11 @@ func TestFault_Hangs(t *testing.T) {
 	for _, step := range []string{"has listener", "started"} {
 		run("new is frozen at "+step, func(t *testing.T) {
 			long.Sweep(t)
-			survives(t, release{}, func(h *host, old *server) {
-				next := h.spawn(release{Name: "new", PauseAt: step, Timeout: shortTimeout})
-				await(t, "the new process pauses", func() bool { return next.reached(step) || next.exited() })
-				next.signal(syscall.SIGSTOP)
-				require.Error(t, next.wait())
+			survives(t, release{Held: true}, func(h *host, old *server) {
+				next := h.spawn(release{Name: "new", PauseAt: step, Timeout: shortTimeout, Held: true})
+				next.awaitStep(step).signal(syscall.SIGSTOP)
+				old.startClock()
+				require.ErrorContains(t, next.wait(), "killed")
 			})
 		})
 	}
@@ -143,11 +151,12 @@ func TestFault_Hangs(t *testing.T) {
 			long.Sample(t, step == "closed")
 			h := newHost(t)
 			strict := backup.Options{URL: "file://" + t.TempDir(), Strict: true} // Open waits for the old process.
-			old := h.spawn(release{Name: "old", PauseAt: step, Backup: strict})
+			old := h.spawn(release{Name: "old", PauseAt: step, Backup: strict, Held: true})
 			stop := h.play()
 			h.awaitServing(old)
-			next := h.spawn(release{Name: "new", Timeout: shortTimeout, Backup: strict})
+			next := h.spawn(release{Name: "new", Timeout: shortTimeout, Backup: strict, Held: true})
 			old.awaitStep(step).signal(syscall.SIGSTOP)
+			next.awaitStep("connected").startClock()
 			require.ErrorContains(t, old.wait(), "killed")
 			h.awaitServing(next)
 			stop()

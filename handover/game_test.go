@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -29,6 +30,7 @@ type release struct {
 	Fault   fault
 	PauseAt string        // a step at which the server waits for the test
 	Timeout time.Duration // default waitLimit
+	Held    bool          // the timeouts of a child process do not run until server.startClock
 	Keys    string        // a key file
 	Backup  backup.Options
 
@@ -94,6 +96,7 @@ func (r release) serve(ctx context.Context, o handover.Options, out io.Writer, r
 }
 
 func (r release) register(db *savepoint.DB) (s stores, err error) {
+	bridge.Of(db).AwaitBackupAtClose()
 	switch rehearsal := db.Path() != r.Path; {
 	case r.Fault == hangInRehearsal, r.Fault == hangInRegister && !rehearsal:
 		select {}

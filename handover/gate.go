@@ -18,6 +18,9 @@ const (
 	hijackGrace = time.Second
 )
 
+// afterGrace calls f after hijackGrace. Tests replace it.
+var afterGrace = func(f func()) { time.AfterFunc(hijackGrace, f) }
+
 // spread calls f after a random delay, so that n such calls do not all run at once. The maximum
 // delay grows with n, up to maxSpread.
 func spread(n int, f func()) {
@@ -27,6 +30,8 @@ func spread(n int, f func()) {
 // A gate passes requests to the current handler, holds them back while there is none, and tracks
 // those that are running.
 type gate struct {
+	afterGrace func(f func()) // a copy of the variable, because timers can outlive Serve
+
 	mu      sync.Mutex
 	handler http.Handler  // nil while paused
 	opened  chan struct{} // closed when the pause ends
@@ -35,6 +40,7 @@ type gate struct {
 }
 
 func (g *gate) init() {
+	g.afterGrace = afterGrace
 	g.opened, g.running = make(chan struct{}), map[*request]struct{}{}
 }
 

@@ -47,6 +47,11 @@ func TestMain(m *testing.M) {
 	if err := json.Unmarshal([]byte(text), &r); err != nil {
 		log.Fatal(err)
 	}
+	if r.Held {
+		started, stop := signal.NotifyContext(context.Background(), syscall.SIGUSR1)
+		defer stop()
+		handover.HoldTicks(started.Done())
+	}
 	resume, w := io.Pipe()
 	go func() {
 		_, _ = io.Copy(w, os.Stdin)
@@ -214,6 +219,9 @@ func (s *server) awaitStep(step string) *server {
 func (s *server) resume() { _, _ = s.stdin.Write([]byte{0}) } // It fails if the server was killed.
 
 func (s *server) signal(sig os.Signal) { _ = s.process.Signal(sig) } // It may have exited.
+
+// startClock lets the timeouts of a Held release run. The server must have logged something.
+func (s *server) startClock() { s.signal(syscall.SIGUSR1) }
 
 func (s *server) kill() {
 	s.signal(os.Kill)

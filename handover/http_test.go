@@ -330,11 +330,14 @@ func TestHTTP_WebSocket(t *testing.T) {
 
 // The old process relays a connection that is upgraded during the switch, and soon ends it.
 func TestHTTP_ForwardedWebSocket(t *testing.T) {
+	startGrace := handover.HoldGrace(t)
+	defer startGrace()
 	h := newHost(t)
 	old, hold := h.runHolding(release{Name: "old"})
 	s := h.connect().send(http.MethodHead, http.StatusNotFound)
 	h.run(release{Name: "new", routes: socketRoutes("new")})
 	hold(func() { s.upgrade() })
+	startGrace()
 	_, err := io.ReadAll(s)
 	require.NoError(t, err)
 	require.NoError(t, old.wait())

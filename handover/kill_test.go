@@ -19,9 +19,9 @@ import (
 // The steps of a successful handover. At lateSteps, the new process may already be serving.
 var (
 	oldSteps = []string{"greeted", "extracted", "asked", "sent listener", "prepared", "drained", "closed", "released", "finished", "replaced"}
-	newSteps = []string{"connected", "welcomed", "has extract", "rehearsed", "has listener", "may open", "opened", "registered", "started", "has socket", "serving"}
+	newSteps = []string{"connected", "welcomed", "has extract", "rehearsed", "has listener", "may open", "opened", "registered", "started", "has socket", "serving", "followed"}
 
-	lateSteps = []string{"released", "finished", "replaced", "serving"}
+	lateSteps = []string{"released", "finished", "replaced", "serving", "followed"}
 )
 
 func TestKill_CoversAllSteps(t *testing.T) {

@@ -37,8 +37,9 @@ func (p *process) rehearse(ctx context.Context, old *peer) error {
 	}
 	defer db.Close()
 
-	limited, cancel := context.WithTimeoutCause(ctx, p.Timeout, p.tooSlow("register"))
-	defer cancel()
+	limited, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer afterTicks(p.Timeout, func() { cancel(p.tooSlow("register")) })()
 	if err := guard(limited, func() error { _, err := p.register(db); return err }); err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func (q *request) await(deadline time.Time) bool {
 // after hijackGrace, end closes that connection.
 func (q *request) end() {
 	q.cancel()
-	time.AfterFunc(hijackGrace, q.closeHijacked)
+	q.gate.afterGrace(q.closeHijacked)
 }
 
 func (q *request) closeHijacked() {
@@ -129,7 +129,7 @@ func (q *request) respond(stream bool) bool {
 			q.stream = true
 			close(q.settled)
 			if q.gate.exiting {
-				time.AfterFunc(hijackGrace, q.end)
+				q.gate.afterGrace(q.end)
 			}
 		}
 		return true
