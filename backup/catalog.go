@@ -252,7 +252,11 @@ func (g *generation) gaps() (gaps []Gap) {
 	for i := range all {
 		s := &all[i]
 		if before != nil && s.first > before.last+1 {
-			gaps = append(gaps, Gap{After: Moment{Generation: g.name, Pos: before.pos, Time: before.to}, Changes: s.first - before.last - 1})
+			gap := Gap{Changes: s.first - before.last - 1}
+			if !before.to.IsZero() { // Otherwise it only marks a link; see finder.neededGaps.
+				gap.After = Moment{Generation: g.name, Pos: before.pos, Time: before.to}
+			}
+			gaps = append(gaps, gap)
 		}
 		if before == nil || s.last > before.last {
 			before = s

@@ -50,9 +50,9 @@ func List(ctx context.Context, t Target) ([]Generation, error) {
 		return nil, fmt.Errorf("backup: list: %w", err)
 	}
 	var all []Generation
-	useless := f.uselessLogs(nil)
+	gaps := f.neededGaps()
 	for _, g := range f.all {
-		one := Generation{Name: g.name, Newest: g.latestMoment(math.MaxUint64), Gaps: g.gapsAfter(useless[g])}
+		one := Generation{Name: g.name, Newest: g.latestMoment(math.MaxUint64), Gaps: gaps[g]}
 		if s := f.starts[g]; s != nil {
 			if one.Database = s.Store; s.Follows != nil {
 				one.Follows = s.Follows.Generation
@@ -160,10 +160,14 @@ func (k *checker) run(ctx context.Context) error {
 	if err := inParallel(ctx, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) }); err != nil {
 		return err
 	}
-	useless := f.uselessLogs(nil)
+	gaps := f.neededGaps()
 	for _, g := range all {
-		for _, gap := range g.gapsAfter(useless[g]) {
-			k.found.Problems = append(k.found.Problems, Problem{g.object("log"), fmt.Errorf("%s: %d changes after %v are missing", g.object("log"), gap.Changes, gap.After)})
+		for _, gap := range gaps[g] {
+			where := "at its start"
+			if gap.After != (Moment{}) {
+				where = fmt.Sprint("after ", gap.After)
+			}
+			k.found.Problems = append(k.found.Problems, Problem{g.object("log"), fmt.Errorf("%s: %d changes %s are missing", g.object("log"), gap.Changes, where)})
 		}
 	}
 	return nil
@@ -179,6 +183,16 @@ func (k *checker) start(ctx context.Context, f *finder, g *generation) error {
 		g.started = false
 	}
 	k.mu.Unlock()
+	copiedBefore := func(h *generation) bool { return h.number < g.number && len(h.copies) > 0 }
+	if errors.Is(err, fs.ErrNotExist) && len(g.copies) == 0 && slices.ContainsFunc(f.all, copiedBefore) {
+		// Only the start links this log to a full copy, and a prune removes it after the log.
+		left, err := k.c.list(ctx, g.object("log/"))
+		if err != nil || len(left) == 0 {
+			return err
+		}
+		err = fmt.Errorf("%w: %s is missing, so the log of its generation cannot be restored", engine.ErrCorrupt, g.object(startName))
+		return k.add(ctx, g.object(startName), err, &k.found.Generations, 0)
+	}
 	return k.add(ctx, g.object(startName), err, &k.found.Generations, 0)
 }
 
@@ -191,6 +205,10 @@ func (k *checker) manifest(ctx context.Context, at *placed) error {
 			k.chunks[id] = h.length(i)
 		}
 		k.mu.Unlock()
+	} else if errors.Is(err, fs.ErrNotExist) { // It may have been pruned, along with its log.
+		k.mu.Lock()
+		at.g.copies = slices.DeleteFunc(at.g.copies, func(c full) bool { return c == at.full })
+		k.mu.Unlock()
 	}
 	return k.add(ctx, at.g.object(at.name()), err, &k.found.Copies, 0)
 }
@@ -202,6 +220,45 @@ func (k *checker) segment(ctx context.Context, g *generation, s *segment) error 
 		bytes += int64(len(c.Bytes))
 	}
 	return k.add(ctx, g.object(s.name()), err, &k.found.Segments, bytes)
+}
+
+// neededGaps returns the gaps in each generation's log that a restore could have to cross. If one
+// generation continues another, these include the changes missing on either side of the link.
+func (f *finder) neededGaps() map[*generation][]Gap {
+	linked := map[*generation]bool{} // a restore can enter its log from an earlier generation
+	left := map[*generation]uint64{} // the last change after which a restore can leave its log
+	for _, g := range f.all {
+		s := f.starts[g]
+		if s == nil || s.Follows == nil {
+			continue
+		}
+		before := f.named(s.Follows.Generation)
+		if before == nil || before.number >= g.number {
+			continue
+		}
+		if linked[before] || len(before.copies) > 0 && before.copies[0].change <= s.Follows.Change {
+			linked[g], left[before] = true, max(left[before], s.Follows.Change)
+		}
+	}
+	useless, gaps := f.uselessLogs(nil), map[*generation][]Gap{}
+	for _, g := range f.all {
+		// An empty segment marks each link, so that changes missing next to it form a gap.
+		marked := *g
+		marked.log = slices.Clone(g.log)
+		if linked[g] {
+			first := f.starts[g].Follows.First
+			marked.log = append(marked.log, segment{first: first, last: first - 1})
+		}
+		if last := left[g]; last > g.last() {
+			marked.log = append(marked.log, segment{first: last + 1, last: last})
+		}
+		if last, ok := useless[g]; ok {
+			gaps[g] = marked.gapsAfter(last)
+		} else {
+			gaps[g] = marked.gaps()
+		}
+	}
+	return gaps
 }
 
 // gapsAfter is like gaps, but ignores the segments that end at or before the given change, which

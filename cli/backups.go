@@ -35,6 +35,10 @@ time that can be restored from them. The database file does not have to exist.` 
 					t.row(g.Name, stamp(m.Time), thousands(m.Pos), "full copy")
 				}
 				for _, gap := range g.Gaps {
+					if gap.After.Time.IsZero() {
+						t.row(g.Name, "", "", fmt.Sprintf("%s missing at its start", count(gap.Changes, "change")))
+						continue
+					}
 					t.row(g.Name, stamp(gap.After.Time), thousands(gap.After.Pos), fmt.Sprintf("%s missing after it", count(gap.Changes, "change")))
 				}
 				if g.Newest != nil {
