@@ -198,7 +198,9 @@ func (p *process) arrive(ctx context.Context, old *peer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer afterTicks(p.Timeout, func() {
-		if old.gone.Err() == nil { // Otherwise no process could take the file back.
+		// Give up only if a process can take the file back. An old process that has stopped waiting
+		// and cannot kill this one disconnects, but still listens on the handover socket.
+		if old.gone.Err() == nil || p.served() {
 			cancel(p.tooSlow("opening the file, register and start"))
 		}
 	})()

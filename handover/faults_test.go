@@ -175,6 +175,24 @@ func TestFault_FrozenProcessCannotBeKilled(t *testing.T) {
 	require.ErrorContains(t, h.run(release{Name: "new", Timeout: 10 * time.Millisecond}).wait(), "stop it yourself")
 }
 
+// A suspension delays the timeout of the new process, so the old one can give up first. If it
+// cannot kill the new process, it depends on that process to close the file.
+func TestFault_SuspendedProcessHangsAndCannotBeKilled(t *testing.T) {
+	oldClock, newClock := make(chan struct{}), make(chan struct{})
+	handover.HoldClocks(t, shortTimeout, oldClock, newClock)
+	h := newHost(t)
+	old := h.run(release{Name: "old"})
+	h.move(old)
+	next := h.run(release{Name: "new", Fault: hangInStart, Timeout: shortTimeout})
+	next.awaitStep("registered").awaitStep("followed")
+	close(oldClock)
+	old.awaitLog("cannot be killed")
+	close(newClock)
+	require.ErrorContains(t, next.wait(), "raise Options.Timeout")
+	h.move(old.awaitStep("reopened"))
+	h.finish(old)
+}
+
 func TestFault_FrozenRehearsalBlocksNothing(t *testing.T) {
 	h := newHost(t)
 	old := h.spawn(release{Name: "old"})
