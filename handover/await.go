@@ -16,11 +16,11 @@ var ticks = time.Tick
 // The ticks are as long as in process.follow, which waits for half of d, so that suspensions cannot
 // change which of the two waits ends first.
 func afterTicks(d time.Duration, f func()) (stop func()) {
-	const n = 2 * beats
+	tick := max(d/(2*beats), time.Millisecond)
 	ctx, stop := context.WithCancel(context.Background())
-	ticker := ticks(max(d/n, time.Millisecond))
+	ticker := ticks(tick)
 	go func() {
-		for range n {
+		for range d / tick {
 			select {
 			case <-ticker:
 			case <-ctx.Done():
