@@ -139,7 +139,7 @@ var testRules = []rule{
 	{"archive", []string{root, root + "/document"}},
 	{"keystore", []string{root, root + "/document"}},
 	{"mirror", []string{root, root + "/document"}},
-	{"backup", []string{root, root + "/archive", root + "/document", root + "/examples/liaptui/*", root + "/salvage"}},
+	{"backup", []string{root, root + "/archive", root + "/document", root + "/examples/liaptui/*", root + "/internal/bridge", root + "/salvage"}},
 	{"engine", []string{root, root + "/engine/*"}},
 	{"engine/bolt", []string{root, root + "/engine/*", bbolt}},
 	{"engine/*", []string{root + "/engine/*", bbolt}},
