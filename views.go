@@ -2,9 +2,12 @@ package savepoint
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
@@ -40,6 +43,36 @@ func (db *DB) wakeViews(m *machine) {
 	}
 }
 
+// readForView returns the latest durable state of a machine, encoded. A read waits for the queued
+// writes that it has seen, and fails if one of them is rolled back. Such a failure must not end a
+// watch, so readForView then tries again.
+func (db *DB) readForView(ctx context.Context, at address) (latest bridge.Latest, err error) {
+	read := func() error {
+		return db.readDurable(ctx, at, func(m *machine) (err error) {
+			latest.Digest = m.h.Digest
+			latest.Encoded, err = m.encodeLatest()
+			return err
+		}, func(head Head) error {
+			latest.Head = head
+			return nil
+		})
+	}
+	if err = read(); errors.Is(err, ErrDeleted) { // Load reports a deletion without waiting for it to be stored.
+		_, _ = db.awaitDurable(ctx, at.kind, at.id) // The next read reports the outcome.
+		err = read()
+	}
+	for n := 1; n < maxConflicts && sawFailedWrite(err); n++ {
+		err = read()
+	}
+	return latest, err
+}
+
+// sawFailedWrite reports whether a read failed because a write that it waited for was rolled back.
+func sawFailedWrite(err error) bool {
+	return errors.Is(err, engine.ErrNothingStored) || errors.Is(err, ErrDiskFull) ||
+		errors.Is(err, ErrAborted) || errors.Is(err, ErrTooLarge)
+}
+
 // checkSee runs call, which passes state to the see function of a view. If see has modified the
 // state, checkSee logs and counts that. It does nothing more, because state is only a copy: there
 // is nothing to undo, and no reason to check the kind's other functions for modifications more
@@ -57,7 +90,7 @@ func (db *DB) checkSee(k *kind, id string, see *bridge.Reader, state any, call f
 	see.Caught.Store(true)
 	by, field := "the see function of a view"+inSource(see.Func), changedField(k, before, after)
 	if db.metrics.mutations.add(k, id, by, field) {
-		db.log.Error(fmt.Sprintf("%s changes %s of a %s, so one viewer may be shown the data of another: copy slices and maps before you modify them",
+		db.log.Error(fmt.Sprintf("%s changes %s of a %s: the change affects only that call's copy of the state, and is not stored; copy slices and maps before you modify them",
 			by, cmp.Or(field, "the state"), k.name), "kind", k.name, "id", id)
 	}
 }

@@ -38,12 +38,10 @@ type View[S, V any] struct {
 // so the see function must handle unknown viewers. A map lookup such as state.Hands[viewer], for
 // example, returns an empty hand for them.
 //
-// The see function must not modify the state. Its result may share memory with the state, but the
-// function must keep no other reference to the state after it returns. A sample of the calls is
-// checked for modifications, which are reported in the log, Stats.Mutations and DB.Health. A
-// modification never reaches the stored state.
-//
-// Several watchers may receive the same result of the function, so they must not modify it.
+// Each call of the see function gets a private copy of the state, so nothing that it does to the
+// state reaches another viewer or the stored state. Its result may share memory with that copy.
+// The function should still not modify the state, because such a change is lost. A sample of the
+// calls is checked for modifications, which are reported in the log, Stats.Mutations and DB.Health.
 //
 // The function is called concurrently. If it panics for one viewer, the panic reaches only the
 // method call or Watch loop of that viewer.
@@ -70,26 +68,26 @@ func (v *View[S, V]) show(st *savepoint.State[S], viewer string, err error) (sav
 	if err != nil {
 		return savepoint.State[V]{}, err
 	}
-	return savepoint.State[V]{Head: st.Head, Value: v.call(st.ID, &st.Value, viewer, bridge.CheckDue(&v.reader))}, nil
+	return savepoint.State[V]{Head: st.Head, Value: v.call(st.ID, &st.Value, viewer)}, nil
 }
 
-// call returns the result of the see function for a state and a viewer. If check is set, it also
-// detects and reports whether see modifies the state.
-func (v *View[S, V]) call(id string, state *S, viewer string, check bool) (seen V) {
-	if !check {
+// call returns the result of the see function for a viewer and a private copy of a state. In a
+// sample of the calls, it also detects and reports whether see modifies the state.
+func (v *View[S, V]) call(id string, state *S, viewer string) (seen V) {
+	if !bridge.CheckDue(&v.reader) {
 		return v.see(state, viewer)
 	}
 	bridge.Of(v.games.DB()).CheckReader(v.games.Kind(), id, &v.reader, state, func() { seen = v.see(state, viewer) })
 	return seen
 }
 
-// decode returns a new copy of an encoded state.
-func (v *View[S, V]) decode(encoded []byte) (*S, error) {
+// showEncoded returns what a viewer may see of an encoded state, which it decodes for this call.
+func (v *View[S, V]) showEncoded(id string, encoded []byte, viewer string) (seen V, err error) {
 	st, err := bridge.Of(v.games.DB()).Decode(v.games.Kind(), encoded)
 	if err != nil {
-		return nil, err
+		return seen, err
 	}
-	return &st.(*savepoint.State[S]).Value, nil
+	return v.call(id, &st.(*savepoint.State[S]).Value, viewer), nil
 }
 
 // init gives package inspect a way to compute a view from an encoded state. The inspector shows
@@ -104,10 +102,6 @@ type inspectable interface {
 
 func (v *View[S, V]) forInspector() (string, bridge.See) {
 	return v.games.Kind(), func(id string, encoded []byte, viewer string) (any, error) {
-		state, err := v.decode(encoded)
-		if err != nil {
-			return nil, err
-		}
-		return v.call(id, state, viewer, bridge.CheckDue(&v.reader)), nil
+		return v.showEncoded(id, encoded, viewer)
 	}
 }

@@ -9,16 +9,13 @@ import (
 )
 
 // Watch yields what a viewer may see of a machine now, and again after each write or Store.Redact.
-// If the caller's loop is slow, Watch skips states, but never the latest. The state is read once
-// for all who watch the same machine, and the see function passed to [New] is called once per
-// viewer.
+// If the caller's loop is slow, Watch skips states, but never the latest. The caller owns each
+// value that is yielded.
 //
-// Watch normally copies the state after each move. If the state is larger than 4 KiB and changes
-// quickly, all watchers instead share one copy, which is kept up to date by applying each event to
-// it. The watchers then get deep copies of the see function's results, so the cost of a move
-// depends on the size of the views, not of the state. This optimization requires a V that can be
-// deep-copied: V must contain no functions or channels, and no pointers, slices or maps in
-// unexported fields.
+// The state is read once for all who watch the same machine. Each Watch loop then decodes its own
+// copy and passes it to the see function of [New], so the cost of a move grows with the size of the
+// state times the number of watchers. Writes do not wait for watchers: on a host that cannot keep
+// up, watchers skip states.
 //
 // Watch also yields after a move that did not change the viewer's Value. To keep such moves secret
 // use [View.Serve], or send only the encoded Value, and only if it differs from the previous one.
@@ -56,14 +53,12 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 				return
 			}
 			seen = r.number
-			if now := (revision{r.head.Pos, r.version}); last == nil || !now.same(*last) {
-				value, err := t.show(r, viewer)
+			if now := (revision{r.head.Pos, r.digest}); last == nil || !now.same(*last) {
+				value, err := v.showEncoded(id, r.encoded, viewer)
 				if !yield(savepoint.State[V]{Head: r.head, Value: value}, err) || err != nil {
 					return
 				}
 				last = &now
-			} else {
-				t.unpin(r)
 			}
 			if err := t.await(ctx, r); err != nil {
 				yield(savepoint.State[V]{}, err)
@@ -74,16 +69,16 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 }
 
 // A revision identifies a state that Watch has yielded, so that Watch does not yield it twice.
-// version contains the digest of the records, which changes with each new record and each
-// redaction. pos distinguishes a purged machine from a new one with the same records.
+// digest covers the records, and changes with each new record and each redaction. pos distinguishes
+// a purged machine from a new one with the same records.
 type revision struct {
-	pos     uint64
-	version bridge.Version
+	pos    uint64
+	digest [16]byte
 }
 
 // same reports whether two revisions identify the same state. A position of 0 is unknown, and
 // matches any other. It occurs under SnapshotOnly, when reading a state causes an unsaved write to
 // be stored: that read does not learn the write's position.
 func (r revision) same(other revision) bool {
-	return r.version == other.version && (r.pos == other.pos || r.pos == 0 || other.pos == 0)
+	return r.digest == other.digest && (r.pos == other.pos || r.pos == 0 || other.pos == 0)
 }

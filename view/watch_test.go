@@ -314,7 +314,7 @@ func TestView_Panic(t *testing.T) {
 		draw(t, games, "ann", 2)
 		ann.has(t, []int{1, 2}, nil)
 		tab.has(t, []int{1, 2}, nil)
-		assert.Equal(t, before+1, runs.Load(), "once for both")
+		assert.Equal(t, before+2, runs.Load(), "once for each loop")
 	})
 }
 

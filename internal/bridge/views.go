@@ -13,46 +13,19 @@ type Subscription struct {
 	Stop    func()
 }
 
-// A Source reads the latest state of one machine for the watchers of a view. It is not safe for
-// concurrent use.
-//
-// To avoid copying a large state after every move, a Source may return a replica: one copy of the
-// state, to which each Read applies the new records.
-type Source interface {
-	// Read is like Store.Load. However, if a queued write to the machine fails and is rolled back,
-	// Read reads again instead of failing.
-	Read(ctx context.Context) (Latest, error)
-	// Abandon makes the Source stop using the replica that the last Read returned, so that the
-	// replica is never modified again.
-	Abandon()
-	// Close releases the Source.
-	Close()
-}
-
 // Latest is the latest durable state of a machine.
 type Latest struct {
-	State   any    // a *savepoint.State
-	Encoded []byte // for Views.Decode; nil if Replica is set
-	// Replica reports that State is a replica, which the next Read modifies; see [Source].
-	// Otherwise State belongs to the caller.
-	Replica bool
-	Version Version
-}
-
-// A Version distinguishes states of a machine that differ although their latest record has the same
-// position.
-type Version struct {
-	Digest      [16]byte // of the records; a redaction changes it although it adds no record
-	Corrections int      // how often a replica was found to differ from the machine
+	Head    any      // a savepoint.Head
+	Encoded []byte   // for Views.Decode; must not be modified
+	Digest  [16]byte // of the records; a redaction changes it although it adds no record
 }
 
 // A Reader wraps an application function that reads states and must not modify them, such as the
 // see function of a view. It records the results of checking that rule.
 type Reader struct {
-	Func      any
-	Calls     atomic.Uint32 // counts the first calls, all of which are checked
-	Caught    atomic.Bool   // Func has modified a state
-	NoReplica atomic.Bool   // Func must not be given a replica
+	Func   any
+	Calls  atomic.Uint32 // counts the first calls, all of which are checked
+	Caught atomic.Bool   // Func has modified a state
 }
 
 // Views is what package view needs from a database: to learn when a machine has changed, to read
@@ -61,8 +34,9 @@ type Reader struct {
 type Views interface {
 	// Subscribe subscribes to a machine. A read that starts afterwards sees all earlier writes.
 	Subscribe(kind, id string) Subscription
-	// OpenSource returns a Source whose states will be passed to see.
-	OpenSource(kind, id string, see *Reader) Source
+	// ReadLatest is like Store.Load, but does not decode the state. If a queued write to the machine
+	// fails and is rolled back, ReadLatest reads again instead of failing.
+	ReadLatest(ctx context.Context, kind, id string) (Latest, error)
 	// Decode decodes an encoded state into a new *savepoint.State, whose head is not set.
 	Decode(kind string, encoded []byte) (any, error)
 	// MayWait reports whether the caller may block. It returns ErrNested if the caller is inside a
