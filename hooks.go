@@ -18,7 +18,7 @@ import (
 // so they may use the database. The database does not wait for them: once 65,536 calls are pending,
 // further calls of Committed, Refused and Snapshot are dropped. Dropped calls and panics are logged
 // and counted in Stats.Hooks. Close waits up to a second for pending calls and logs how many
-// remain.
+// remain. Each call gets its own copy of a report, which it may keep or modify.
 //
 // The hooks Health and Violations are different: they are called synchronously and may run
 // concurrently. If either panics, it is treated as having returned nothing.
@@ -193,6 +193,7 @@ func callHooks[T any](x *hooks, name string, hook func(*Hooks) func(T), arg T) {
 		if fn == nil {
 			continue
 		}
+		arg := copyOfReport(arg)
 		x.queue.Add(func() {
 			returned := false
 			defer func() {
@@ -206,6 +207,18 @@ func callHooks[T any](x *hooks, name string, hook func(*Hooks) func(T), arg T) {
 			returned = true
 		}, !often)
 	}
+}
+
+// copyOfReport returns a hook's argument with its slices copied, so that the hook shares them
+// neither with other hooks nor with the caller of Store.Recover.
+func copyOfReport[T any](arg T) T {
+	switch r := any(&arg).(type) {
+	case *report.Write:
+		r.Events = slices.Clone(r.Events)
+	case *report.Recover:
+		r.Tried, r.Violations = slices.Clone(r.Tried), slices.Clone(r.Violations)
+	}
+	return arg
 }
 
 func (x *hooks) flush(ctx context.Context) {
