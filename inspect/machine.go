@@ -52,7 +52,7 @@ func (h *handler) statesFrom(ctx context.Context, texts *readable.Reader, q url.
 				}
 			}
 			if err == nil {
-				err = h.players[st.Kind].show(&one, &stored, q.Get("as"))
+				err = h.players[st.Kind].show(h.db, &one, &stored, q.Get("as"))
 			}
 			if err == nil && one.seen == nil && q.Has("picture") { // A picture may show what a player's view hides.
 				one.picture = h.pictures.of(&stored)

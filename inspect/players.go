@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/view"
 )
@@ -31,14 +32,14 @@ type View struct {
 //
 // viewers returns the players that the inspector offers to choose from, for a given state. Each key
 // of the map is a name to display, and its value is the string that identifies that player to v.
-// viewers must not change the state, and may be called concurrently.
+// viewers gets a private copy of the state, and may be called concurrently.
 //
 // A View is not access control: anyone who can open the inspector can still select the full state.
 func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]string) View {
 	kind, see := bridge.View(v)
 	return View{
 		kind:    kind,
-		viewers: func(state any) map[string]string { return viewers(state.(*S)) },
+		viewers: func(state any) map[string]string { return viewers(&state.(*savepoint.State[S]).Value) },
 		see:     see,
 	}
 }
@@ -60,7 +61,7 @@ func byKind(views []View) map[string]View {
 // show sets st.viewers to the names of the players whose views are available. If name is not empty,
 // show also replaces the state in st with what that player sees, or fails if there is no such
 // player.
-func (v View) show(st *state, stored *bridge.Stored, name string) (err error) {
+func (v View) show(db *savepoint.DB, st *state, stored *bridge.Stored, name string) (err error) {
 	defer func() {
 		if p := recover(); p != nil && name != "" { // the full state can be shown without the list of viewers
 			err = fmt.Errorf("computing the view of player %.60q panicked: %v", name, p)
@@ -68,7 +69,11 @@ func (v View) show(st *state, stored *bridge.Stored, name string) (err error) {
 	}()
 	var viewers map[string]string
 	if v.viewers != nil && stored.Typed != nil {
-		viewers = v.viewers(stored.Typed)
+		private, err := bridge.Of(db).Decode(v.kind, stored.State) // The next states are replayed on Typed.
+		if err != nil {
+			return err
+		}
+		viewers = v.viewers(private)
 	}
 	if st.viewers = slices.Sorted(maps.Keys(viewers)); name == "" {
 		return nil

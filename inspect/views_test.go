@@ -151,6 +151,18 @@ func TestViews_Mutation(t *testing.T) {
 	assert.Equal(t, []string{"the see function of a view", "a", "Pot"}, []string{m.Function, m.ID, m.Field})
 }
 
+// A function that modifies the state while it lists the players does not affect what they are shown.
+func TestViews_ViewersMutation(t *testing.T) {
+	db, s := tables(t)
+	bet(t, s, "a", 3)
+	v := inspect.ViewOf(view.New(s, func(t *Table, _ string) int { return t.Pot }), func(t *Table) map[string]string {
+		t.Pot += 1000
+		return map[string]string{"north": ""}
+	})
+	row := get(inspect.Handler(db, inspect.Options{Views: []inspect.View{v}}), "states", "kind", "tables", "id", "a", "as", "north", "at", "1", "n", "2")
+	assert.Regexp(t, `"state":{"value":1}.*"state":{"value":3}`, row.Body.String())
+}
+
 func TestViews(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "a", 3)
