@@ -24,6 +24,7 @@ type Queue struct {
 	future      checkHeap
 	backlog     []*Check
 	backlogTurn bool
+	cleared     map[string]bool // the IDs that Clear was called for since the last Next
 	active      map[*Check]bool // returned by Next, and not finished
 	held        map[string]bool // the IDs of the active checks; nil unless the queue is exclusive
 	trouble     map[string]*trouble
@@ -54,6 +55,10 @@ type Check struct {
 // late is how long a check may be overdue before it moves to the queue's backlog.
 const late = 100 * time.Millisecond
 
+// settle is how long the check of a machine without a timer stays in the queue. By then the write
+// that ended the timer has normally been stored or has failed, so the check need not wait for it.
+const settle = time.Second
+
 // Start makes the queue accept machines. It returns false if it is already running. If
 // exclusive is set, Next returns no check for a machine until its previous one is finished.
 func (q *Queue) Start(exclusive bool) bool {
@@ -77,11 +82,19 @@ func (q *Queue) Stop() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.running.Store(false)
+	q.cleared = nil
 	q.checks, q.future, q.backlog, q.active, q.trouble, q.stopped = nil, nil, nil, nil, nil, time.Now()
 }
 
 // Running reports whether the queue accepts machines.
 func (q *Queue) Running() bool { return q.running.Load() }
+
+// Len returns the number of checks that wait.
+func (q *Queue) Len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.checks)
+}
 
 // Recheck schedules a check of a machine as soon as possible.
 func (q *Queue) Recheck(id string) { q.Set(id, Timer{At: math.MinInt64, Since: math.MaxInt64}) }
@@ -99,7 +112,9 @@ func (q *Queue) Set(id string, t Timer) {
 	q.set(id, t)
 }
 
-// Clear records that a machine no longer has a timer. Its check stays, in case the write fails.
+// Clear records that a machine no longer has a timer. Its check cannot be dropped, because the
+// write may fail, or the caller may have read an outdated state. Instead the check is brought
+// forward, so that a finished game leaves the queue soon, however distant its timer was.
 func (q *Queue) Clear(id string) {
 	if !q.running.Load() {
 		return
@@ -109,6 +124,11 @@ func (q *Queue) Clear(id string) {
 	delete(q.trouble, id)
 	if c := q.checks[id]; c != nil {
 		c.Written = math.MinInt64
+		if q.cleared == nil {
+			q.cleared = map[string]bool{}
+			q.signal()
+		}
+		q.cleared[id] = true
 	}
 }
 
@@ -138,10 +158,14 @@ func (q *Queue) set(id string, t Timer) {
 
 func (q *Queue) wakeFor(c *Check) {
 	if c.index == 0 {
-		select {
-		case q.wake <- struct{}{}:
-		default:
-		}
+		q.signal()
+	}
+}
+
+func (q *Queue) signal() {
+	select {
+	case q.wake <- struct{}{}:
+	default:
 	}
 }
 
@@ -151,6 +175,10 @@ func (q *Queue) Next(now time.Time) *Check {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	us := now.UnixMicro()
+	for id := range q.cleared {
+		q.set(id, Timer{At: us + settle.Microseconds(), Since: math.MaxInt64, Written: math.MinInt64})
+	}
+	q.cleared = nil
 	for len(q.future) > 0 && q.future[0].At < us-late.Microseconds() {
 		q.backlog = append(q.backlog, heap.Pop(&q.future).(*Check))
 	}
