@@ -17,8 +17,7 @@ func init() {
 }
 
 // opStreak makes a state large, and then plays enough moves to get past the first calls, which the
-// library checks more thoroughly. Later moves may skip normalization, and reach watchers through a
-// replica.
+// library checks more thoroughly. Later moves may skip normalization.
 func (w *world) opStreak(n name) {
 	w.write(w.newAppend(n, move{Name: "pad", N: 17_000 + w.rng.Int64N(4000)}, true))
 	for i := range 20 + w.rng.IntN(20) {
