@@ -18,7 +18,8 @@ import (
 // so they may use the database. The database does not wait for them: once 65,536 calls are pending,
 // further calls of Committed, Refused and Snapshot are dropped. Dropped calls and panics are logged
 // and counted in Stats.Hooks. Close waits up to a second for pending calls and logs how many
-// remain. Each call gets its own copy of a report, which it may keep or modify.
+// remain. Each call gets its own copy of a report, which it may keep or modify. Errors are shared
+// with other hooks and with the caller, and must not be modified.
 //
 // The hooks Health and Violations are different: they are called synchronously and may run
 // concurrently. If either panics, it is treated as having returned nothing.
