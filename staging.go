@@ -52,12 +52,14 @@ func (db *DB) stage(ctx context.Context, o Options, fn func(staged any) (changed
 		err = os.Chmod(temp, info.Mode().Perm())
 	}
 	if err == nil {
-		err = db.closeWith(func() error { return os.Rename(temp, path) })
+		err = atomicfile.InDir(filepath.Dir(path), func() error {
+			return db.closeWith(func() error { return os.Rename(temp, path) })
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("replace %s with its modified copy: %w", path, err)
 	}
-	return atomicfile.SyncDir(filepath.Dir(path))
+	return nil
 }
 
 // openCopy copies the database to path and opens the copy. The copy is going to replace db. So,

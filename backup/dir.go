@@ -66,18 +66,12 @@ func (d dir) makeDirs(path string) error {
 	if _, err := os.Stat(path); err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	parent := filepath.Dir(path)
 	if path != filepath.Clean(string(d)) {
-		if err := d.makeDirs(parent); err != nil {
+		if err := d.makeDirs(filepath.Dir(path)); err != nil {
 			return err
 		}
 	}
-	if err := os.Mkdir(path, 0o700); err == nil {
-		atomicfile.Belong(path, parent)
-	} else if !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return atomicfile.SyncDir(parent)
+	return atomicfile.Mkdir(path, 0o700)
 }
 
 // Get implements Target.

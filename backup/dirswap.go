@@ -118,11 +118,14 @@ func (d dir) addVersion(parent, version string, data []byte) error {
 		return err
 	}
 	final := filepath.Join(parent, version)
-	if err := os.Rename(prepared, final); err != nil {
+	return atomicfile.InDir(parent, func() error {
+		err := os.Rename(prepared, final)
+		if err == nil {
+			return nil
+		}
 		if _, absent := os.Stat(final); absent == nil || errors.Is(err, fs.ErrExist) {
 			return ErrChanged
 		}
 		return err
-	}
-	return atomicfile.SyncDir(parent)
+	})
 }

@@ -193,10 +193,7 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 	if err := r.mark(f, to, temp.Name()); err != nil {
 		return err
 	}
-	if err := atomicfile.Rename(temp.Name(), path); err != nil {
-		return err
-	}
-	return atomicfile.SyncDir(dir)
+	return atomicfile.InDir(dir, func() error { return atomicfile.Rename(temp.Name(), path) })
 }
 
 // mark starts a new era in the restored file, and records whether the file may continue the

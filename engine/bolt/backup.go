@@ -89,15 +89,21 @@ func (b *backup) run(ctx context.Context) error {
 	if err == nil {
 		defer keepReplaced(b.path)()
 		b.belong(temp)
-		err = b.rename(temp)
+		err = atomicfile.InDirWith(dir, b.sync, func() error { return b.rename(temp) })
 	}
-	if err := errors.Join(err, hidden.Remove()); err != nil {
-		return err
+	if err != nil {
+		return errors.Join(err, hidden.Remove())
 	}
+	_ = hidden.Remove() // The backup is complete. If this fails, the next one removes the directory.
+	return nil
+}
+
+// sync makes the copy or its directory durable, unless the backup is temporary.
+func (b *backup) sync(f *os.File) error {
 	if b.opt.Temporary {
 		return nil
 	}
-	return syncDirectory(dir, &e.opt)
+	return b.e.opt.seams.syncFile(f)
 }
 
 // belong sets the owner of the new backup at temp. It uses the owner of the file that the backup
@@ -130,23 +136,9 @@ func (b *backup) fill(ctx context.Context, temp string) error {
 		return err
 	}
 	synced := make(chan error, 1)
-	go func() {
-		if b.opt.Temporary {
-			synced <- nil
-			return
-		}
-		synced <- b.e.opt.seams.syncFile(durable)
-	}()
+	go func() { synced <- b.sync(durable) }()
 	err = b.check()
 	return errors.Join(err, <-synced)
-}
-
-func syncDirectory(name string, o *config) error {
-	dir, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(o.seams.syncFile(dir), dir.Close())
 }
 
 // copy copies the file's pages. It does not mark the copy as a backup.

@@ -294,13 +294,11 @@ func (s *salvage) rename(dir, temp string) error {
 	if err := errors.Join(s.opt.seams.syncFile(f), f.Close()); err != nil {
 		return err
 	}
-	if err = atomicfile.Rename(temp, s.to); errors.Is(err, fs.ErrExist) {
+	err = atomicfile.InDirWith(dir, s.opt.seams.syncFile, func() error { return atomicfile.Rename(temp, s.to) })
+	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%s was created in the meantime, while the salvage was running: choose another path", s.to)
 	}
-	if err != nil {
-		return err
-	}
-	return syncDirectory(dir, &s.opt)
+	return err
 }
 
 // read returns the bytes of a value.

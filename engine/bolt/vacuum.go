@@ -17,6 +17,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/internal/atomicfile"
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
@@ -469,14 +470,22 @@ func (v *vacuum) swap(ctx context.Context) error {
 	if err := e.findable(); err != nil { // do not replace a file that another program has put there
 		return err
 	}
-	if err := e.opt.seams.rename(vacuumName(v.path), v.path); err != nil {
+	replaced := false
+	err := atomicfile.InDirWith(filepath.Dir(v.path), e.opt.seams.syncFile, func() error {
+		if err := e.opt.seams.rename(vacuumName(v.path), v.path); err != nil {
+			return err
+		}
+		replaced = true
+		v.exchange()
+		if e.journal != nil {
+			e.memtable.release(generations)
+		}
+		return nil
+	})
+	if !replaced {
 		return err
 	}
-	v.exchange()
-	if e.journal != nil {
-		e.memtable.release(generations)
-	}
-	if err := syncDirectory(filepath.Dir(v.path), &e.opt); err != nil {
+	if err != nil {
 		err = fmt.Errorf("the vacuumed file has replaced the old one, but syncing the directory failed, so a power failure may undo the replacement: %w", err)
 		e.halt(err)
 		return fmt.Errorf("%w: %w", engine.ErrStopped, err)

@@ -41,6 +41,11 @@ func Write(path string, fill func(w io.Writer) error) error {
 	if err := makeDirs(parent); err != nil {
 		return err
 	}
+	return InDir(parent, func() error { return replace(parent, base, fill) })
+}
+
+// replace is Write without the sync of the directory.
+func replace(parent, base string, fill func(w io.Writer) error) error {
 	f, err := os.CreateTemp(parent, Unfinished+base+"-*")
 	if err != nil {
 		return err
@@ -50,16 +55,16 @@ func Write(path string, fill func(w io.Writer) error) error {
 		err = Sync(f)
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
+		err = os.Rename(f.Name(), filepath.Join(parent, base))
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	return SyncDir(parent)
+	return nil
 }
 
 // Rename gives a synced file a new name, and fails with fs.ErrExist if that name is taken. The old
-// name may remain, so the caller must remove it and then call SyncDir. The file is given to the
+// name may remain, so the caller must remove it. Call Rename within InDir. The file is given to the
 // directory's owner; see Belong.
 func Rename(from, to string) error {
 	Belong(from, filepath.Dir(to))
@@ -93,18 +98,21 @@ func RemoveAll(parent string, match func(name string) bool) error {
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		name, left := strings.CutPrefix(e.Name(), Unfinished)
-		if i := strings.LastIndexByte(name, '-'); left && i >= 0 {
-			name = name[:i]
-		}
-		if !e.IsDir() && match(name) {
-			if err := os.Remove(filepath.Join(parent, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
+	// Sync even if nothing matches: a removal before a crash may not be durable yet.
+	return InDir(parent, func() error {
+		for _, e := range entries {
+			name, left := strings.CutPrefix(e.Name(), Unfinished)
+			if i := strings.LastIndexByte(name, '-'); left && i >= 0 {
+				name = name[:i]
+			}
+			if !e.IsDir() && match(name) {
+				if err := os.Remove(filepath.Join(parent, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+					return err
+				}
 			}
 		}
-	}
-	return SyncDir(parent) // even if nothing was removed: a removal before a crash may not be durable yet
+		return nil
+	})
 }
 
 // makeDirs creates a directory and its missing parents, and syncs the parent of each.
@@ -116,19 +124,36 @@ func makeDirs(path string) error {
 	if err := makeDirs(parent); err != nil {
 		return err
 	}
-	if err := os.Mkdir(path, 0o777); err == nil {
-		Belong(path, parent)
-	} else if !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return SyncDir(parent)
+	return Mkdir(path, 0o777)
 }
 
-// SyncDir makes the entries of a directory durable.
-func SyncDir(path string) error {
-	f, err := os.Open(path)
+// Mkdir durably creates a directory, unless it exists, and gives it to the owner of its parent.
+func Mkdir(path string, mode fs.FileMode) error {
+	parent := filepath.Dir(path)
+	return InDir(parent, func() error {
+		if err := os.Mkdir(path, mode); err == nil {
+			Belong(path, parent)
+		} else if !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+		return nil
+	})
+}
+
+// InDir calls change, which creates, renames or removes entries of the directory dir, and then
+// makes those entries durable. It opens the directory first, so that a lack of file descriptors or
+// permissions prevents the change, instead of leaving it made but not durable.
+func InDir(dir string, change func() error) error { return InDirWith(dir, Sync, change) }
+
+// InDirWith is like InDir, but syncs the directory by calling sync.
+func InDirWith(dir string, sync func(*os.File) error, change func() error) error {
+	f, err := os.Open(dir)
 	if err != nil {
 		return err
 	}
-	return errors.Join(Sync(f), f.Close())
+	defer f.Close()
+	if err := change(); err != nil {
+		return err
+	}
+	return sync(f)
 }

@@ -74,10 +74,12 @@ func (s *Site) uploadArchive(ctx context.Context) error {
 		return fmt.Errorf("upload the archive %s: %w", local, err)
 	}
 	renamed := local + ".uploaded-" + time.Now().UTC().Format("20060102T150405.000")
-	if err := os.Rename(local, renamed); err != nil {
-		return fmt.Errorf("%w: the archive has been uploaded to the backup location, but its local directory cannot be renamed to mark it as uploaded; move the directory away yourself: %w", fs.ErrInvalid, err)
-	}
-	s.log.Warn("the archive has been uploaded to the backup location; its local directory is no longer used, and Purge will not erase data from it; check the upload with `savepoint backups validate`, then remove the directory",
-		"directory", renamed, "segments", len(names))
-	return atomicfile.SyncDir(filepath.Dir(s.path))
+	return atomicfile.InDir(filepath.Dir(s.path), func() error {
+		if err := os.Rename(local, renamed); err != nil {
+			return fmt.Errorf("%w: the archive has been uploaded to the backup location, but its local directory cannot be renamed to mark it as uploaded; move the directory away yourself: %w", fs.ErrInvalid, err)
+		}
+		s.log.Warn("the archive has been uploaded to the backup location; its local directory is no longer used, and Purge will not erase data from it; check the upload with `savepoint backups validate`, then remove the directory",
+			"directory", renamed, "segments", len(names))
+		return nil
+	})
 }
