@@ -27,6 +27,9 @@ import (
 // without modifying it. The copy appears at path only once it is complete, verified and durable. On
 // error, no copy is created and any file at path is unchanged.
 //
+// To back up the file of a process that crashed without modifying that file, open it with
+// Options.ReadOnly. The copy contains all of that process's acknowledged writes.
+//
 // An existing file at path is replaced only if it is an unmodified backup of this database. In two
 // cases that older backup may hold data that the database has lost, so it is kept under another
 // name, given in BackupReport.Kept:

@@ -2,12 +2,10 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
 
-	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 )
 
@@ -16,7 +14,7 @@ func backupCommand() *command {
 		text: `
 Copy a database to a new file. The copy is consistent as of one point in time,
 and appears under its name only when it is complete, verified and synced to
-disk.
+disk. The database file is not changed, even if its server crashed.
 
 An existing file is replaced only if it is an older backup of the same database.
 One that contains records the database lacks, or predates a salvage, is kept as
@@ -34,13 +32,6 @@ kept.`,
 				rep, err = d.BackupFile(ctx, c.args[1])
 				return err
 			})
-			if errors.Is(err, savepoint.ErrReadOnly) { // the file was not closed cleanly, so its journal must be applied first
-				err = c.write(func(db *savepoint.DB) (err error) {
-					defer newFile(c.args[1], used(db)).show(c)()
-					rep, err = db.BackupFile(ctx, c.args[1])
-					return err
-				})
-			}
 			if kept := before(rep.Damaged > 0); kept != "" {
 				c.note("the previous backup is kept as %s: it may contain intact copies of the corrupt values", kept)
 			}

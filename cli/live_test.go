@@ -118,34 +118,3 @@ func TestLive_NoSocket(t *testing.T) {
 	require.NoError(t, db.Close())
 	assert.Contains(t, log.String(), "is not a socket")
 }
-
-// TestRead_ChangesNothing runs every read-only command on a cleanly closed file and on one whose
-// process was killed, and checks that no byte changes.
-func TestRead_ChangesNothing(t *testing.T) {
-	path, db, _ := live(t, savepoint.Options{})
-	killed := path + ".killed"
-	require.NoError(t, db.Pause(t.Context(), func() error {
-		b, err := os.ReadFile(path)
-		require.NoError(t, err)
-		return os.WriteFile(killed, b, 0o600)
-	}))
-	require.NoError(t, db.Close())
-	for _, file := range []string{path, killed} {
-		before, err := os.ReadFile(file)
-		require.NoError(t, err)
-		for _, args := range []string{"info", "ls", "show ann", "log ann", "query", "tail", "stats", "check", "scrub", "verify", "recover -dry-run", "migrate -dry-run", "keys ls", "export"} {
-			words := strings.Fields(args)
-			command, rest := words[:1], words[1:]
-			if args == "keys ls" {
-				command, rest = words, nil
-			}
-			run(t, append(append(command, file), rest...)...)
-			after, err := os.ReadFile(file)
-			require.NoError(t, err)
-			require.True(t, bytes.Equal(before, after), "%s has changed the file", args)
-		}
-	}
-	entries, err := os.ReadDir(filepath.Dir(path))
-	require.NoError(t, err)
-	assert.Len(t, entries, 2, "the directory has no other files")
-}

@@ -28,7 +28,7 @@ import (
 //     this affects few of them, because the round is short regardless of the rate.
 //
 // Free pages and the journal's records are not copied. At the backup's point in time, all those
-// records are also in the buckets.
+// records are also in the buckets, unless the engine cannot checkpoint; see [backup.recover].
 type backup struct {
 	e    *Engine
 	path string
@@ -64,7 +64,10 @@ func (b *backup) make(ctx context.Context) (engine.BackupReport, error) {
 
 func (b *backup) run(ctx context.Context) error {
 	e := b.e
-	if err := errors.Join(errInMemory(e), b.mayReplace()); err != nil {
+	if err := errInMemory(e); err != nil && b.opt.Stream != nil { // A stream cannot be recovered.
+		return err
+	}
+	if err := b.mayReplace(); err != nil {
 		return err
 	}
 	dir, base := filepath.Split(b.path)
@@ -132,7 +135,12 @@ func (b *backup) fill(ctx context.Context, temp string) error {
 	if err != nil {
 		return errors.Join(err, b.file.Close())
 	}
-	if err := b.mark(); err != nil {
+	if errInMemory(b.e) != nil {
+		err = b.recover(ctx)
+	} else {
+		err = b.mark()
+	}
+	if err != nil {
 		return err
 	}
 	synced := make(chan error, 1)

@@ -289,18 +289,3 @@ func TestBackup_Killed(t *testing.T) {
 		requireBackup(t, path, rep)
 	}
 }
-
-// TestBackup_NotClosed opens a file that was not closed in read-only mode, so its journal is served
-// from memory. A backup must not silently omit those records.
-func TestBackup_NotClosed(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "game.db")
-	e, err := openWith(path, config{journalBytes: 1 << 20})
-	require.NoError(t, err)
-	commitBolt(t, e, engine.Write{Machine: "a", Seq: 1, Events: []engine.Event{{Bytes: []byte("one")}}})
-	killBolt(e)
-	r, err := openWith(path, config{readOnly: true})
-	require.NoError(t, err)
-	_, err = r.Backup(t.Context(), path+".copy", engine.BackupOptions{})
-	require.ErrorIs(t, err, engine.ErrReadOnly)
-	require.NoError(t, r.Close())
-}
