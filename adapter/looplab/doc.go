@@ -26,8 +26,8 @@
 //   - An event that the FSM does not allow fails with the library's own error, such as
 //     fsm.InvalidEventError. An event that Kind.Validate or Kind.Legal rejects fails with a
 //     fsm.CanceledError that matches savepoint.ErrRefused.
-//   - Two FSMs with the same ID cannot overwrite each other's transitions: an FSM whose state
-//     differs from the stored state gets savepoint.ErrConflict.
+//   - Two FSMs with the same ID cannot overwrite each other's transitions or metadata: once one
+//     has changed either, the other gets savepoint.ErrConflict instead of storing anything.
 //
 // # What is not promised
 //

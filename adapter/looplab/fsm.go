@@ -14,8 +14,8 @@ import (
 // changes the state in memory only, so the next event is rejected because the stored state differs.
 //
 // An FSM is safe for concurrent use. Two FSMs with the same ID do not see each other's transitions.
-// If one FSM has changed the stored state, an event on the other fails with an error that matches
-// savepoint.ErrConflict.
+// If one FSM has changed the stored state or metadata, an event on the other that would store
+// something fails with an error that matches savepoint.ErrConflict.
 type FSM struct {
 	*fsm.FSM
 	store *Store

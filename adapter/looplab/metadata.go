@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
+	"reflect"
 
 	"github.com/liap-tui/savepoint"
 )
@@ -30,13 +32,22 @@ func (f *FSM) metadata() (map[string]any, error) {
 	return now, nil
 }
 
+// sameValue reports whether two metadata values are equal. NaN equals itself. A value that was
+// written through the Store may be a slice or a map, for which == would panic.
+func sameValue(a, b any) bool { return reflect.DeepEqual(a, b) || isNaN(a) && isNaN(b) }
+
+func isNaN(v any) bool {
+	f, ok := v.(float64)
+	return ok && math.IsNaN(f)
+}
+
 // note stores the metadata if it has changed. It returns err, the result of an event, combined with
 // any error from that write.
 func (f *FSM) note(ctx context.Context, err error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now, noting := f.metadata()
-	if noting == nil && !maps.Equal(now, f.stored.Metadata) {
+	if noting == nil && !maps.EqualFunc(now, f.stored.Metadata, sameValue) {
 		noting = f.save(ctx, f.stored.State, State{f.stored.State, now}, Noted{now})
 	}
 	switch {
@@ -51,7 +62,7 @@ func (f *FSM) note(ctx context.Context, err error) error {
 // save stores ev, an event that takes the machine from the state from to the state next. The caller
 // must hold mu.
 func (f *FSM) save(ctx context.Context, from string, next State, ev savepoint.Event[State]) error {
-	err := f.store.save(ctx, f.id, from, ev)
+	err := f.store.save(ctx, f.id, State{from, f.stored.Metadata}, ev)
 	if err == nil {
 		f.stored = next
 	}

@@ -92,14 +92,18 @@ func (s *Store) load(ctx context.Context, id string) (State, error) {
 	return now, err
 }
 
-// save stores an event, or fails if the machine is not in the state from. It ignores the
-// cancellation of ctx, because an interrupted write would leave it unclear whether the transition
-// happened.
-func (s *Store) save(ctx context.Context, id, from string, ev savepoint.Event[State]) error {
+// save stores an event, or fails unless the machine's state and metadata equal from: the event
+// replaces both. It ignores the cancellation of ctx, because an interrupted write would leave it
+// unclear whether the transition happened.
+func (s *Store) save(ctx context.Context, id string, from State, ev savepoint.Event[State]) error {
 	_, err := s.Update(context.WithoutCancel(ctx), id, func(m *savepoint.Machine[State]) error {
-		if have := m.State().State; have != from {
+		have := m.State()
+		if have.State != from.State {
 			return fmt.Errorf("%w: the FSM is in state %s but the stored machine is in state %s, because another FSM has changed it or SetState was called: get a new FSM from the Store",
-				savepoint.ErrConflict, from, have)
+				savepoint.ErrConflict, from.State, have.State)
+		}
+		if !maps.EqualFunc(have.Metadata, from.Metadata, sameValue) {
+			return fmt.Errorf("%w: the stored metadata has changed since this FSM read it: get a new FSM from the Store", savepoint.ErrConflict)
 		}
 		return m.Append(ev)
 	})

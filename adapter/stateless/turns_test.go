@@ -93,6 +93,21 @@ func TestMachine_Conflict(t *testing.T) {
 	assert.Equal(t, []string{"A -go-> B"}, stored(t, s, "c-1"))
 }
 
+// TestMachine_NeverOutdated checks that a Machine continues from what another one has stored since
+// its own last trigger.
+func TestMachine_NeverOutdated(t *testing.T) {
+	s := inMemory(t)
+	first, second := s.Machine("c-1"), s.Machine("c-1")
+	first.Configure("A").Permit("go", "B")
+	first.Configure("B").Permit("go", "wrong")
+	first.Configure("C").Permit("go", "D")
+	second.Configure("B").Permit("go", "C")
+	require.NoError(t, first.Fire("go"))
+	require.NoError(t, second.Fire("go"))
+	require.NoError(t, first.Fire("go"))
+	assert.Equal(t, []string{"A -go-> B", "B -go-> C", "C -go-> D"}, stored(t, s, "c-1"))
+}
+
 // TestMachine_FireInAction fires from an entry action, with and without the action's context,
 // directly and from a goroutine.
 func TestMachine_FireInAction(t *testing.T) {
