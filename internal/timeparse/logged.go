@@ -22,7 +22,9 @@ func (e *AmbiguousError) Error() string { return e.Problem }
 
 var (
 	numeric  = regexp.MustCompile(`^(-?[0-9]+)(?:[.,]([0-9]*))?$`)
-	yearLast = regexp.MustCompile(`^([0-9]{1,2})[-./]([0-9]{1,2})[-./]([0-9]{4})\b,?(.*?)( [AP]M)?$`)
+	yearLast = regexp.MustCompile(`^([0-9]{1,2})[-./]([0-9]{1,2})[-./]([0-9]{4})\b,?(.*)$`)
+	// digitsFirst is a date and time in digits, followed by a zone, AM or PM.
+	digitsFirst = regexp.MustCompile(`^([0-9]{12,17})(?:[.,]([0-9]*))?([^0-9.,].*)$`)
 	// digitDate is yyyymmdd, optionally followed by hhmm, ss and milliseconds.
 	digitDate = regexp.MustCompile(`^((?:19|20)[0-9]{6})(?:([0-9]{4})(?:([0-9]{2})([0-9]{3})?)?)?$`)
 )
@@ -42,6 +44,11 @@ func Logged(text, format string, now time.Time) (time.Time, error) {
 	if part := yearLast.FindStringSubmatch(text); part != nil {
 		return dateWithYearLast(part, format)
 	}
+	if part := digitsFirst.FindStringSubmatch(text); part != nil {
+		if short, ok := shortForm(part[1], part[2]); ok {
+			return Date(short + part[3])
+		}
+	}
 	part := numeric.FindStringSubmatch(text)
 	if part == nil {
 		return Date(text)
@@ -50,8 +57,10 @@ func Logged(text, format string, now time.Time) (time.Time, error) {
 	if micros, ok := microsPer[format]; ok {
 		return counted(integer, fraction, format, micros)
 	}
-	if t, ok := dateInDigits(integer, fraction); ok {
-		return t, nil
+	if short, ok := shortForm(integer, fraction); ok {
+		if t, err := Date(short); err == nil {
+			return t, nil
+		}
 	}
 	t, err := Date(strings.Replace(text, ",", ".", 1))
 	if err != nil || text[0] == '0' || t.Year() < 1990 || t.After(now.AddDate(1, 0, 0)) {
@@ -85,21 +94,21 @@ func counted(integer, fraction, format string, micros float64) (time.Time, error
 	return time.UnixMicro(n*int64(micros) + int64(math.Round(rest*micros))).UTC(), nil
 }
 
-// dateInDigits reads a date without separators. A fraction may only follow the seconds.
-func dateInDigits(integer, fraction string) (time.Time, bool) {
+// shortForm converts a date in digits to the form that Date accepts, such as 20250722T192255.0. A
+// fraction may only follow the seconds.
+func shortForm(integer, fraction string) (string, bool) {
 	part := digitDate.FindStringSubmatch(integer)
 	if fraction = strings.TrimRight(fraction, "0"); part == nil || fraction != "" && part[3] == "" {
-		return time.Time{}, false
+		return "", false
 	}
 	clock := (part[2] + part[3] + "000000")[:6]
-	t, err := Date(part[1] + "T" + clock + "." + part[4] + fraction + "0")
-	return t, err == nil
+	return part[1] + "T" + clock + "." + part[4] + fraction + "0", true
 }
 
 // dateWithYearLast parses a date that ends with the year, such as 22/07/2025, given the submatches
 // of yearLast. format must be "dmy" or "mdy", to tell the day from the month.
 func dateWithYearLast(part []string, format string) (time.Time, error) {
-	text, day, month, year, clock, half := part[0], part[1], part[2], part[3], part[4], part[5]
+	text, day, month, year, clock := part[0], part[1], part[2], part[3], part[4]
 	if format == "mdy" {
 		day, month = month, day
 	} else if format != "dmy" {
@@ -108,20 +117,13 @@ func dateWithYearLast(part []string, format string) (time.Time, error) {
 			Formats: `"dmy" if the day comes first, or "mdy" if the month does`,
 		}
 	}
-	if half != "" {
-		digits, rest, _ := strings.Cut(strings.TrimSpace(clock), ":")
-		hour, err := strconv.Atoi(digits)
-		if err != nil || hour < 1 || hour > 12 {
-			return time.Time{}, noTime(text)
-		}
-		if hour %= 12; half == " PM" {
-			hour += 12
-		}
-		clock = fmt.Sprintf(" %d:%s", hour, rest)
-	}
-	t, err := Date(year + "-" + month + "-" + day + clock)
+	w, err := readWritten(year + "-" + month + "-" + day + clock)
 	if err != nil {
-		return t, fmt.Errorf("%.40s is not a valid time in the format %q", text, format)
+		return time.Time{}, err
 	}
-	return t, nil
+	if w == nil {
+		return time.Time{}, fmt.Errorf("%.40s is not a valid time in the format %q", text, format)
+	}
+	w.text = text
+	return w.moment()
 }

@@ -103,7 +103,7 @@ func TestPast(t *testing.T) {
 		"2026-12-22 00:11": "is in the future: it is 2026-12-22 00:10:00 UTC now", "2026-12-23": "in the future",
 		"": "not a point in time", "yesterday": "not a point in time", "24:00": "not a point in time", "2026-02-29": "not a point in time", "2026-13-01": "not a point in time", "08:60": "not a point in time", "2026-12-21-03": "not a point in time",
 		"--10m": "not a point in time", "+10m": "not a point in time", "1d-2h": "not a point in time", "9999w99999d": "not a point in time", "2026121": "not a point in time", "12": "not a point in time",
-		"08:30 CET": "is not a time zone", "08:30 PM": "is not a time zone", "08:30 Europe/Atlantis": "unknown on this host", "08:30+25:00": "not a valid time zone offset", "08:30+01:75": "not a valid time zone offset",
+		"08:30 CET": "is not a time zone", "20:30 PM": "not a point in time", "08:30 Europe/Atlantis": "unknown on this host", "08:30+25:00": "not a valid time zone offset", "08:30+01:75": "not a valid time zone offset",
 	} {
 		_, err := timeparse.Past(text, now)
 		assert.ErrorContains(t, err, want, text)

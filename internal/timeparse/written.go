@@ -31,21 +31,47 @@ const (
 )
 
 var forms = []*regexp.Regexp{
-	regexp.MustCompile(`^(?:` + dateForm + `)?(?:(?:^|[Tt]| +)` + clockForm + `)?` + zoneForm + monotoneForm + `$`),
+	regexp.MustCompile(`^(?:` + dateForm + `)?(?:(?:^|[Tt]|,? +)` + clockForm + `)?` + zoneForm + monotoneForm + `$`),
 	regexp.MustCompile(`^` + shortDate + `(?:[Tt]` + shortClock + `)?` + zoneForm + monotoneForm + `$`),
+}
+
+var (
+	// halfOfDay matches AM or PM with the characters around it, after the clock or after the zone.
+	// Browsers and spreadsheets put a no-break space in front of it.
+	halfOfDay = regexp.MustCompile(`(?i)(?:([0-9])|\pZ+)([ap])(?:m|\.m\.)($|[ +-]|z$)`)
+	// fullHour matches the text before AM or PM if it ends with an hour that has no minutes.
+	fullHour = regexp.MustCompile(`(?:^| )[0-9]{1,2}$`)
+)
+
+// cutHalf removes AM or PM from text, and completes an hour that has no minutes. half is "a", "p",
+// or "" if text has neither.
+func cutHalf(text string) (rest, half string) {
+	at := halfOfDay.FindStringSubmatchIndex(text)
+	if at == nil {
+		return text, ""
+	}
+	before := text[:max(at[0], at[3])] // including the digit, if there is one
+	if fullHour.MatchString(before) {
+		before += ":00"
+	}
+	return before + text[at[6]:], strings.ToLower(text[at[4]:at[5]])
 }
 
 // readWritten parses text. It returns nil if text is neither a date nor a time of day.
 func readWritten(text string) (*written, error) {
 	text = strings.TrimSpace(text)
+	rest, half := cutHalf(text)
 	for _, form := range forms {
-		part := form.FindStringSubmatch(text)
+		part := form.FindStringSubmatch(rest)
 		if part == nil || part[1] == "" && part[4] == "" {
 			continue
 		}
 		w := &written{text: text, date: part[1] != "", clock: part[4] != ""}
 		// A date with an offset but no clock is a fragment of something else.
 		if !w.set(part[1:8]) || !w.clock && part[8] != "" && part[8][0] < 'A' {
+			break
+		}
+		if half != "" && (halfOfDay.MatchString(rest) || !w.setHalf(half)) {
 			break
 		}
 		var err error
@@ -78,6 +104,18 @@ func (w *written) set(parts []string) bool {
 	year, month, day := w.wall.Date()
 	hour, minute, second := w.wall.Clock()
 	return [6]int{year, int(month), day, hour, minute, second} == [6]int(n[:6])
+}
+
+// setHalf converts the wall clock from a twelve-hour reading in the given half of the day. It
+// reports whether the hour is between 1 and 12.
+func (w *written) setHalf(half string) bool {
+	hour := w.wall.Hour()
+	if half == "a" && hour == 12 {
+		w.wall = w.wall.Add(-12 * time.Hour)
+	} else if half == "p" && hour < 12 {
+		w.wall = w.wall.Add(12 * time.Hour)
+	}
+	return hour >= 1 && hour <= 12
 }
 
 // zoneOf returns the zone with an offset such as +01:00, or with a name such as Europe/Berlin.
