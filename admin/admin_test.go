@@ -177,28 +177,6 @@ func TestServe_OtherDirectory(t *testing.T) {
 	assert.NoFileExists(t, SocketOf(filepath.Join(others, "games.db")))
 }
 
-// TestServe_Limits checks that the server handles at most maxConnections concurrently, and closes a
-// connection that sends nothing or garbage.
-func TestServe_Limits(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "games.db")
-	s, _ := serve(t, path)
-	defer func() { require.NoError(t, s.Close()) }()
-	var held []net.Conn
-	for range maxConnections {
-		conn, err := net.Dial("unix", SocketOf(path))
-		require.NoError(t, err)
-		held = append(held, conn)
-	}
-	_, err := Dial(t.Context(), path)
-	require.ErrorIs(t, err, engine.ErrUnavailable)
-	for _, conn := range held {
-		_, err := conn.Write([]byte("\x03garbage"))
-		require.NoError(t, err)
-		require.NoError(t, conn.Close())
-	}
-	require.Eventually(t, func() bool { _, err := Dial(t.Context(), path); return err == nil }, time.Minute, time.Millisecond)
-}
-
 // TestDial_Silent checks that Dial fails if a server accepts the connection but does not respond.
 func TestDial_Silent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")

@@ -6,6 +6,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -18,12 +19,25 @@ import (
 // A Client reads the database of a running server. It is a read-only [engine.Engine]. It also
 // implements package engine's optional interfaces for reading, such as [engine.Feeder], as well as
 // [engine.Backuper]. To use it, call savepoint.Open with Options.Engine set to the Client and
-// Options.ReadOnly set to true. Each method call uses its own connection.
+// Options.ReadOnly set to true.
+//
+// A Client is safe for concurrent use. Each method call uses its own connection, and waits its turn
+// if the server is busy. If the connection fails, the error matches [engine.ErrUnavailable].
 type Client struct {
-	socket string
-	limits engine.Limits
-	opened engine.OpenReport
+	socket  string
+	limits  engine.Limits
+	opened  engine.OpenReport
+	pending chan struct{} // holds a value for each call that is waiting for its response to begin
 }
+
+const (
+	// maxPending limits a client's calls that are waiting for a response, so that one client leaves
+	// most of the server's slots to others. A call stops counting once its response begins, because
+	// its callback may make further calls.
+	maxPending = maxConnections / 4
+	// longestPause is the longest wait before a request is repeated.
+	longestPause = 50 * time.Millisecond
+)
 
 // dialTime is how long a client waits for the server to accept it. Tests shorten it.
 var dialTime = 5 * time.Second
@@ -42,7 +56,7 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 	register()
 	ctx, cancel := context.WithTimeoutCause(ctx, dialTime, fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable))
 	defer cancel()
-	c := &Client{socket: SocketOf(path)}
+	c := &Client{socket: SocketOf(path), pending: make(chan struct{}, maxPending)}
 	if err := c.get(ctx, &request{Call: "limits"}, &c.limits); err != nil {
 		return nil, err
 	}
@@ -55,42 +69,96 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 // call sends a request, passes each frame but the last to fn, and returns the call's result. An
 // error from fn ends the call.
 func (c *Client) call(ctx context.Context, q *request, fn func(*frame) error) (any, error) {
+	r, err := c.begin(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	defer r.close()
+	for dec := gob.NewDecoder(r.buf); ; {
+		var f frame
+		if err = r.conn.SetReadDeadline(time.Now().Add(silenceTimeout)); err == nil {
+			err = dec.Decode(&f)
+		}
+		switch {
+		case err != nil:
+			return nil, transportError(ctx, err)
+		case f.Last:
+			return f.Value, f.Err.local()
+		}
+		if err := fn(&f); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// A response is a connection on which the server has begun to respond.
+type response struct {
+	conn  net.Conn
+	buf   *bufio.Reader
+	close func()
+}
+
+// begin sends a request and waits for the start of the response.
+//
+// Servers of earlier releases close a connection without reading it when they are busy, so begin
+// repeats a request that gets no response at all, for up to silenceTimeout. If the server has
+// stopped instead, the next attempt cannot connect, which ends the call.
+func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
+	select {
+	case c.pending <- struct{}{}:
+		defer func() { <-c.pending }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	q.Protocol = protocol
+	deadline := time.Now().Add(silenceTimeout)
+	for pause := time.Millisecond; ; pause = min(2*pause, longestPause) {
+		r, err := c.connect(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if err = r.conn.SetDeadline(deadline); err == nil {
+			err = gob.NewEncoder(r.conn).Encode(q)
+		}
+		if err == nil {
+			_, err = r.buf.Peek(1)
+		}
+		if err == nil {
+			return r, nil
+		}
+		r.close()
+		if !time.Now().Before(deadline) {
+			return nil, transportError(ctx, err)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// connect opens a connection, which is closed when ctx is done.
+func (c *Client) connect(ctx context.Context) (*response, error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTime)
 	defer cancel()
 	conn, err := unixsocket.Dial(dialing, c.socket)
 	if err != nil {
 		return nil, errors.Join(context.Cause(ctx), fmt.Errorf("%w: %w", engine.ErrUnavailable, err))
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	q.Protocol = protocol
-	err = gob.NewEncoder(conn).Encode(q)
-	dec := gob.NewDecoder(bufio.NewReaderSize(conn, 64<<10))
-	for err == nil {
-		var f frame
-		if err = conn.SetReadDeadline(time.Now().Add(silenceTimeout)); err == nil {
-			err = dec.Decode(&f)
-		}
-		if err != nil {
-			break
-		}
-		if f.Last {
-			if f.Err != nil {
-				return f.Value, f.Err.local()
-			}
-			return f.Value, nil
-		}
-		if err := fn(&f); err != nil {
-			return nil, err
-		}
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	return &response{conn, bufio.NewReaderSize(conn, 64<<10), func() { stop(); conn.Close() }}, nil
+}
+
+// transportError returns the error for a call whose connection has failed with err.
+func transportError(ctx context.Context, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable)
 	}
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
-	}
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return nil, fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable)
-	}
-	return nil, fmt.Errorf("%w: the server closed the connection: %w", engine.ErrUnavailable, err)
+	return fmt.Errorf("%w: the server closed the connection: %w", engine.ErrUnavailable, err)
 }
 
 // get makes a call that streams no frames, and stores its result in *value.

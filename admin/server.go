@@ -56,7 +56,7 @@ type Server struct {
 
 // These limits keep the admin server from interfering with the game.
 const (
-	maxConnections = 16
+	maxConnections = 16 // served concurrently, not counting those that wait for changes
 	requestBytes   = 64 << 10
 	writeTime      = 30 * time.Second // how long a write waits for the client to read
 )
@@ -99,6 +99,8 @@ func (s *Server) Close() error {
 	return err
 }
 
+// accept serves connections until the server is closed. While all slots are taken, new connections
+// wait in the listener's backlog.
 func (s *Server) accept() {
 	for {
 		conn, err := s.listener.AcceptUnix()
@@ -118,18 +120,18 @@ func (s *Server) accept() {
 		}
 		select {
 		case s.slots <- struct{}{}:
-			s.running.Go(func() {
-				defer func() { <-s.slots }()
-				s.serve(conn)
-			})
-		default: // There are too many connections. The client sees this one closed.
+			s.running.Go(func() { s.serve(conn) })
+		case <-s.ctx.Done():
 			conn.Close()
+			return
 		}
 	}
 }
 
-// serve handles one request.
+// serve handles one request, and frees the slot that the caller has taken for it.
 func (s *Server) serve(conn *net.UnixConn) {
+	free := sync.OnceFunc(func() { <-s.slots })
+	defer free()
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 	defer conn.Close()
@@ -140,6 +142,9 @@ func (s *Server) serve(conn *net.UnixConn) {
 		return // No client is waiting for a response.
 	}
 	_ = conn.SetReadDeadline(time.Time{})
+	if q.Call == "changes" { // It lasts as long as its client, whose other calls need a slot.
+		free()
+	}
 	go func() { // Cancel the call when the client disconnects.
 		_, _ = conn.Read(make([]byte, 1))
 		cancel()

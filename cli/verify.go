@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,9 @@ Requires your kind's Go types; those of package document are built in.`,
 				if err != nil {
 					return err
 				}
-				v.machine(ctx, m, head)
+				if err := v.machine(ctx, m, head); err != nil {
+					return err
+				}
 				return v.end()
 			})
 		}}
@@ -107,12 +110,16 @@ func (v *verification) all(ctx context.Context) error {
 
 // kind verifies the machines of a kind concurrently.
 func (v *verification) kind(ctx context.Context, m verifier, kind string) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
 	heads := make(chan savepoint.Head, maxHeldRows)
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for h := range heads {
-				v.machine(ctx, m, h)
+				if err := v.machine(ctx, m, h); err != nil {
+					fail(err)
+				}
 			}
 		})
 	}
@@ -122,14 +129,18 @@ func (v *verification) kind(ctx context.Context, m verifier, kind string) error 
 	})
 	close(heads)
 	workers.Wait()
-	return err
+	return cmp.Or(context.Cause(ctx), err)
 }
 
-// machine verifies a machine, and prints what is wrong with it.
-func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head) {
+// machine verifies a machine, and prints what is wrong with it. It returns an error only for a
+// failure that says nothing about the machine, such as a lost connection to the server.
+func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head) error {
 	rep, err := m.Verify(ctx, h.ID)
 	if ctx.Err() != nil {
-		return
+		return context.Cause(ctx)
+	}
+	if errors.Is(err, savepoint.ErrUnavailable) || errors.Is(err, savepoint.ErrClosed) {
+		return err
 	}
 	defer v.looked.done.Add(1)
 	v.mu.Lock()
@@ -149,7 +160,7 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 		if rep.States == 0 && rep.Upcast == 0 {
 			v.unproven++
 		}
-		return
+		return nil
 	}
 	v.wrong++
 	for _, p := range problems {
@@ -161,6 +172,7 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 		b := f.Text(append(f.Text([]byte(`{"kind":`), h.Kind), `,"id":`...), h.ID)
 		v.list.add(append(f.Text(append(b, `,"problem":`...), p), '}'))
 	}
+	return nil
 }
 
 // withoutMachine returns the message of an error without the prefix that names the machine, because
