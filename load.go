@@ -114,6 +114,7 @@ func (db *DB) rebuildOnce(ctx context.Context, t rebuildTarget) (rebuildResult, 
 // tryInOrder makes attempts until one reaches the target: from each snapshot, latest first, then
 // from the latest record that holds a full state, then from the result of New. If all attempts
 // fail, it returns the first of these errors that applies:
+//   - an outage, which ends the attempts;
 //   - the cause of ctx, if ctx is done;
 //   - the application's error, if its code failed during a replay from a snapshot;
 //   - the error of the first attempt.
@@ -149,13 +150,17 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 		}
 		res.failed(a, err)
 	}
-	res.replacedErr = err
+	if res.replacedErr = err; isOutage(err) {
+		return res, err
+	}
 	if ctx.Err() == nil && t.kind.strategy.keepsEvents() && !damagedHead(first) {
 		state, err := a.fromNew(ctx)
 		if err == nil {
 			return res.reached(state), nil
 		}
-		res.failed(a, err)
+		if res.failed(a, err); isOutage(err) {
+			return res, err
+		}
 	}
 	if ctx.Err() != nil { // The attempt was interrupted, so it is unknown whether the state can be rebuilt.
 		return res, context.Cause(ctx)
@@ -165,6 +170,10 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 	}
 	return res, first
 }
+
+// isOutage reports whether err means that the store did not respond. That says nothing about the
+// machine that was being read.
+func isOutage(err error) bool { return errors.Is(err, ErrUnavailable) && !rebuildable(err) }
 
 // fromSnapshotOf makes an attempt from the latest snapshot at or before snapTo. If the application
 // cannot read that snapshot or a record after it, fromSnapshotOf tries again. The second attempt
@@ -178,8 +187,8 @@ func (a *attempt) fromSnapshotOf(ctx context.Context, snapTo uint64) (*rebuiltSt
 		return a.fromSnapshotOf(ctx, s.Seq-1) // Up to 0.2.0, a Rebuild by a newer version left such a snapshot.
 	}
 	failed := a.out
-	if state, again := a.fromSnapshot(ctx, snapTo, attemptOptions{skipToFullState: true}); again == nil {
-		return state, nil
+	if state, again := a.fromSnapshot(ctx, snapTo, attemptOptions{skipToFullState: true}); again == nil || isOutage(again) {
+		return state, again
 	}
 	a.out = failed // The first attempt got further.
 	return nil, err
