@@ -70,7 +70,7 @@ func (d importer) fill(ctx context.Context) error {
 	}
 	env := d.envelope(r.Name)
 	env.Version, env.Reason, env.Mark, env.Error, env.Report, env.Payload = version, r.Reason, r.Mark, r.Error, r.Report, r.Payload
-	env.Joint, env.Postponed = r.Joint, r.Postponed
+	env.Joint, env.Postponed, env.KeyActor = r.Joint, r.Postponed, r.KeyActor
 	if r.History { // Versions may have different names for the same phase.
 		env.From = cmp.Or(r.From, env.From)
 	}

@@ -1,6 +1,7 @@
 package savepoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +64,9 @@ type Tx struct {
 // does a [Key]: every machine that the Update writes to remembers the key. A later Update with the
 // same key counts as a repeat once it acquires one of those machines, and stores nothing. In a
 // repeat, [Store.In] returns an error to stop fn. Update ignores that error and returns the result
-// of the first Update.
+// of the first Update. If the two Updates name different actors, the second fails with
+// ErrKeyReused instead. An Update without [By] has the actor that it first passes to [Store.In] for
+// the machine.
 //
 // Update rejects IfSeq and MustExist with ErrUnsupported; pass them to [Store.In] instead. If the
 // engine cannot write to several machines atomically, adding a second machine also fails with
@@ -294,7 +297,8 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 	if err != nil {
 		return nil, err
 	}
-	ack, found, err := m.findKey(o.key, 0)
+	actor := cmp.Or(tx.opt.actor, o.actor)
+	ack, found, err := m.findKey(o.key, actor, 0)
 	if found && err == nil {
 		tx.before, err = ack, errDone
 	}
@@ -302,6 +306,7 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 		return nil, err
 	}
 	d := newDraft(db, m, &o, time.Time{})
+	d.key.actor = actor
 	d.state.callback, d.joint = tx.callback, k.strategy.keepsEvents() && db.guessJoint()
 	tx.drafts = append(tx.drafts, d)
 	return d, d.opt.check(m)

@@ -1,13 +1,7 @@
 package savepoint
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"slices"
-
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -88,73 +82,4 @@ func (k *kind) encodingCaveat() string {
 
 func caveatFor(a *codec.Auditor) string {
 	return " (or " + a.Encoder() + " does not always write the same bytes for the same value)"
-}
-
-// beginRecord is like begin for a write of one record. payload is an encoded event of type t, or an
-// encoded state if t is nil.
-//
-// The write's idempotency key may have been used before with different bytes. If the type has its
-// own encoding methods, the old and the new bytes may still encode the same value. beginRecord then
-// compares the decoded values, and reports ErrKeyReused unless they are equal.
-func (d *draft) beginRecord(ctx context.Context, t *eventType, payload []byte) (done bool, err error) {
-	if d.opt.key == "" {
-		return d.begin(0)
-	}
-	m, k := d.m, d.m.kind
-	name, auditor, same := replacedName, k.mutations.audit.state, k.sameStates
-	if t != nil {
-		name, auditor = t.name, k.mutations.audit.events[t.place].auditor
-		same = func(a, b []byte) bool { return sameDecoded(a, b, t.decode) }
-	}
-	sum, err := keySum(name, payload)
-	if err != nil {
-		return false, err
-	}
-	done, reused := d.begin(sum)
-	if !errors.Is(reused, ErrKeyReused) || auditor.Scope()&codec.Methods == 0 {
-		return done, reused
-	}
-	var earlier *knownKey
-	for i, key := range slices.Backward(m.keys) {
-		if earlier == nil && key.Name == d.opt.key && key.counts(sum, m.h.Life) {
-			earlier = &m.keys[i]
-		}
-	}
-	stored, err := d.storedPayload(ctx, earlier.Seq, name)
-	switch {
-	case err != nil:
-		return false, err
-	case stored == nil:
-		return true, fmt.Errorf("%w%s", reused, caveatFor(auditor))
-	case earlier.Sum > deletionSum && same(stored, payload):
-		return d.begin(earlier.Sum)
-	}
-	return true, reused
-}
-
-// storedPayload returns the payload of record seq. The result is nil if the log no longer contains
-// the record, or if another version of the kind wrote it. The result is empty but not nil if the
-// record's name differs from name.
-func (d *draft) storedPayload(ctx context.Context, seq uint64, name string) (payload []byte, err error) {
-	m, k := d.m, d.m.kind
-	if !k.strategy.keepsEvents() {
-		if name == replacedName && m.seq == seq && m.encoded.current(seq) {
-			return m.encoded.state, nil
-		}
-		return nil, nil
-	}
-	if err := m.awaitQueued(ctx); err != nil {
-		return nil, err
-	}
-	_, err = d.db.logOf(k, m.id).Walk(ctx, machinelog.Records(seq-1, seq), func(e *machinelog.Entry) error {
-		switch {
-		case e.Record == nil || e.Seq != seq || e.Record.Version != k.packed:
-		case e.Record.Name == name:
-			payload = slices.Clone(e.Record.Payload)
-		default:
-			payload = []byte{}
-		}
-		return nil
-	})
-	return payload, wrapEngineError(k, m.id, err)
 }

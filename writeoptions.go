@@ -32,6 +32,15 @@ func MustExist() WriteOption {
 // second Update with the same key always counts as a repeat of the first. A machine remembers its
 // last 256 keys. For writes to several machines, see [DB.Update].
 //
+// All writers of a machine share its keys, so include the player in the key, as in "ann/17". If
+// both writes are given an actor with [By] and the actors differ, the second fails with
+// ErrKeyReused, whatever its content.
+//
+// A repeat is recognized after a release has renamed the event or added fields to it. The added
+// fields are not compared. After other changes, such as a migration that converts the event's
+// values, it is recognized for as long as the first write's record is in the log, and otherwise
+// fails with ErrKeyReused.
+//
 // Deleting a machine resets its keys: after a Delete, a write with an earlier key creates the
 // machine again, unless it has [MustExist]. Only the key of the Delete itself is remembered, so
 // that a late retry of the Delete does not delete the new machine.

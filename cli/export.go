@@ -389,7 +389,11 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[strin
 	}
 	var keys []any
 	for _, k := range s.Keys {
-		keys = append(keys, map[string]any{"key": k.Name, "key_sum": strconv.FormatUint(k.Sum, 10), "seq": k.Seq, "version": versionText(k.Version), "to": k.Phase, "time": timeText(k.Time), "life": k.Life})
+		key := map[string]any{"key": k.Name, "key_sum": strconv.FormatUint(k.Sum, 10), "seq": k.Seq, "version": versionText(k.Version), "to": k.Phase, "time": timeText(k.Time), "life": k.Life}
+		if k.Actor != 0 {
+			key["key_actor"] = strconv.FormatUint(k.Actor, 10)
+		}
+		keys = append(keys, key)
 	}
 	if keys != nil {
 		more["keys"] = keys

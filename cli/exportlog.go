@@ -66,6 +66,9 @@ func (p *logPrinter) print() error {
 		if r.Key != "" {
 			p.fields = append(p.fields, lineField{"key_sum", strconv.FormatUint(stored.Record.KeySum, 10)})
 		}
+		if sum := stored.Record.KeyActor; sum != 0 {
+			p.fields = append(p.fields, lineField{"key_actor", strconv.FormatUint(sum, 10)})
+		}
 		if seed := stored.Record.Seed; len(seed) > 0 {
 			p.fields = append(p.fields, lineField{"seed", base64.StdEncoding.EncodeToString(seed)})
 		}

@@ -182,6 +182,10 @@ var lineFields = map[string]func(*importedLine, any) error{
 		l.summed = err == nil
 		return err
 	},
+	"key_actor": func(l *importedLine, v any) (err error) {
+		l.KeyActor, err = keySumIn(v)
+		return err
+	},
 	"seed": func(l *importedLine, v any) (err error) {
 		l.Seed, err = base64.StdEncoding.DecodeString(fmt.Sprint(v))
 		return err
@@ -351,6 +355,7 @@ func snapshotField(l *importedLine, v any) error {
 			timestamp("time", &k.Time)
 			each("version", func(v any) (err error) { k.Version, err = versionIn(v); return err })
 			each("key_sum", func(v any) (err error) { k.Sum, err = keySumIn(v); return err })
+			each("key_actor", func(v any) (err error) { k.Actor, err = keySumIn(v); return err })
 			s.Keys = append(s.Keys, k)
 		}
 		return err

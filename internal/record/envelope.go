@@ -23,6 +23,7 @@ type Envelope struct {
 	Because      string // why the caller made the write
 	Key          string // idempotency key, on the last record of its write
 	KeySum       uint64
+	KeyActor     uint64 // ActorSum of the write with Key, if its actor is not Actor; see ActorOfKey
 	Cause        string
 	Correlation  string
 	Tags         []string
@@ -66,7 +67,7 @@ func (e *Envelope) Append(dst []byte) []byte {
 	bit(e.Because != "", hasBecause)
 	bit(e.Report != "", hasReport)
 	bit(e.State != StateSum{}, hasState)
-	bit(len(e.Salt)+len(e.Seed) > 0 || e.Joint || e.Postponed != 0 || e.Unwalked, hasFields)
+	bit(len(e.Salt)+len(e.Seed) > 0 || e.Joint || e.Postponed != 0 || e.Unwalked || e.hasKeyActor(), hasFields)
 
 	b := binary.AppendUvarint(dst, set)
 	b = binary.AppendVarint(b, e.Time)
@@ -188,7 +189,7 @@ func (e *Envelope) Parse(b []byte, like *Envelope) error {
 	if e.Seed != nil {
 		e.Seed = nil
 	}
-	e.Joint, e.Postponed, e.Unwalked = false, 0, false
+	e.Joint, e.Postponed, e.Unwalked, e.KeyActor = false, 0, false, 0
 	if set&hasFields != 0 {
 		if err := r.Fields(func(number uint64, value []byte) bool {
 			switch number {
@@ -200,6 +201,10 @@ func (e *Envelope) Parse(b []byte, like *Envelope) error {
 				e.Unwalked = true
 			case fieldPostponed:
 				e.Postponed, _ = binary.Varint(value)
+			case fieldKeyActor:
+				if len(value) == 8 {
+					e.KeyActor = binary.BigEndian.Uint64(value)
+				}
 			}
 			return number == fieldSeed
 		}); err != nil {

@@ -13,6 +13,7 @@ const (
 	fieldJoint     = 5
 	fieldPostponed = 7
 	fieldUnwalked  = 9
+	fieldKeyActor  = 11
 )
 
 // The numbers of a head's extension fields. A snapshot may have fieldTiming too.
@@ -21,6 +22,9 @@ const (
 	fieldTiming  = 9
 	fieldDerived = 11
 )
+
+// The number of the extension field that only a snapshot has.
+const fieldKeyActors = 13
 
 // A fieldList is a partly encoded event, head or snapshot, to which extension fields are being
 // appended.
@@ -56,6 +60,9 @@ func (e *Envelope) appendFields(b []byte) []byte {
 	}
 	if e.Unwalked {
 		list = list.add(fieldUnwalked, nil)
+	}
+	if e.hasKeyActor() {
+		list = list.add(fieldKeyActor, binary.BigEndian.AppendUint64(nil, e.KeyActor))
 	}
 	return list.b
 }

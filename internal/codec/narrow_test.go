@@ -1,0 +1,62 @@
+package codec_test
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+func TestNarrow(t *testing.T) {
+	type before struct{ Gold int }
+	type after struct {
+		Coins int `msgpack:"Coins,alias:Gold"`
+		Added string
+	}
+	type shortTuple struct {
+		_msgpack struct{} `msgpack:",as_array"` //lint:ignore U1000 reflection reads the tag
+		A        before
+	}
+	type longTuple struct {
+		_msgpack struct{} `msgpack:",as_array"` //lint:ignore U1000 reflection reads the tag
+		A        after
+		B        int
+	}
+	was, is := before{3}, after{3, "x"}
+	for _, c := range []struct{ old, now any }{
+		{was, is},
+		{was, &is},
+		{[]before{was}, []*after{&is}},
+		{[]before(nil), []after(nil)},
+		{[1]before{was}, [1]after{is}},
+		{map[string]before{"Added": was}, map[string]after{"Added": is}},
+		{map[int]before{-1: was}, map[int]after{-1: is}},
+		{shortTuple{A: was}, longTuple{A: is, B: 1}},
+	} {
+		b, err := codec.Marshal(c.now)
+		require.NoError(t, err)
+		b, err = codec.Narrow(b, codec.Shape(reflect.TypeOf(c.now)), codec.Shape(reflect.TypeOf(c.old)))
+		require.NoError(t, err)
+		got, err := codec.Document(b)
+		require.NoError(t, err)
+		want, err := codec.Normalize(c.old)
+		require.NoError(t, err)
+		assert.Equal(t, want, got, "%T", c.now)
+	}
+}
+
+func TestNarrow_RegisteredType(t *testing.T) {
+	spell := func(fields map[string]any) map[string]any {
+		return map[string]any{codec.TypeKey: "fireball", codec.ValueKey: fields}
+	}
+	b, err := codec.Marshal(spell(map[string]any{"Damage": 3, "Range": 2}))
+	require.NoError(t, err)
+	b, err = codec.Narrow(b, `oneof{"fireball":{Damage:int64 Range:int64}}`, `oneof{"fireball":{Damage:int64}}`)
+	require.NoError(t, err)
+	got, err := codec.Document(b)
+	require.NoError(t, err)
+	assert.Equal(t, spell(map[string]any{"Damage": int64(3)}), got)
+}
