@@ -94,6 +94,11 @@ func (o *Options) Sources() string {
 // Numbers must be positive, and must be integers except for VACUUM_AT_OPEN. RECOVERY_ENABLED and
 // AUTO_RECOVERY control only the background check after a crash. Even if they are false, a machine
 // is rebuilt when it is used. docs/CONFIG.md describes each variable.
+//
+// [Open] does not read these variables itself. It logs a warning if BACKUP_URL, BACKUP_DIRECTORY,
+// SNAPSHOT_STORES, ENCRYPTION_KEY_FILE or KEY_STORE_URL is set, and its options neither come from
+// FromEnv nor configure that feature. To open a second database without the feature and without the
+// warning, call FromEnv and then clear the field.
 func FromEnv(base *Options) (*Options, error) {
 	var found []settings.Setting
 	for _, s := range configurable {
@@ -103,9 +108,12 @@ func FromEnv(base *Options) (*Options, error) {
 	}
 	return configure(base, found, func(s *settings.Setting) string {
 		i := slices.IndexFunc(configurable, func(c setting) bool { return c.key == s.Key })
-		return "variable " + configurable[i].variable
+		return fromVariable(configurable[i].variable)
 	})
 }
+
+// fromVariable returns the origin of an option that the named environment variable has set.
+func fromVariable(name string) string { return "variable " + name }
 
 // FromFile returns a copy of base with the settings of a JSON file applied; a nil base means the
 // zero Options. docs/CONFIG.md lists the settings. An unknown setting or an invalid value is an

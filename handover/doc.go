@@ -1,7 +1,9 @@
 // Package handover serves a game over HTTP and lets a new release take over without failing a
 // request. To deploy, start the new binary while the old one is running:
 //
-//	err := handover.Serve(ctx, handover.Options{Path: "games.db", Addr: ":8080"},
+//	settings, err := savepoint.FromEnv(nil)
+//	...
+//	err = handover.Serve(ctx, handover.Options{Path: "games.db", DB: settings, Addr: ":8080"},
 //		func(db *savepoint.DB) (*savepoint.Store[Game], error) { return savepoint.Register(db, kind) },
 //		func(ctx context.Context, games *savepoint.Store[Game]) http.Handler {
 //			go games.RunTimers(ctx)

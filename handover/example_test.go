@@ -35,8 +35,13 @@ func ExampleServe() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	settings, err := savepoint.FromEnv(nil)
+	if err != nil {
+		log.Fatal(err)
+	}
 	options := handover.Options{
 		Path:   filepath.Join(dir, "games.db"),
+		DB:     settings,
 		Listen: func() (net.Listener, error) { return listener, nil },
 		Logger: slog.New(slog.DiscardHandler),
 	}

@@ -22,6 +22,8 @@ type Options struct {
 	// DB is passed to [savepoint.Open]. Its Engine and ReadOnly must not be set. If the file is
 	// locked by a process that does not support handovers, Serve waits up to DB.LockTimeout for
 	// that process to close the file. The default wait is one minute.
+	//
+	// Environment variables such as BACKUP_URL apply only if DB comes from [savepoint.FromEnv].
 	DB *savepoint.Options
 	// Addr is the TCP address to listen on. If the old process has the same Addr, the new process
 	// takes over its listening socket. Otherwise the new process starts listening on Addr before

@@ -14,7 +14,7 @@ import (
 //
 // Open sets Options.Admin, so that the savepoint command can read the database while the server
 // runs. It takes the other settings from the environment; see [savepoint.FromEnv]. For other
-// options or several kinds, use [savepoint.Open] and [Register].
+// options or several kinds, pass the result of FromEnv to [savepoint.Open], and call [Register].
 //
 // Every save is durable, so the database need not be closed. To get the database, call
 // Machines().DB() on the Store.

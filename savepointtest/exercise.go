@@ -52,7 +52,7 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 3, Keep: -1}
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	clock := func() time.Time { at = at.Add(time.Second); return at }
-	db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Now: clock})
+	db, err := savepoint.OpenContext(bridge.WithScratch(ctx), savepoint.Memory, &savepoint.Options{Now: clock})
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -32,7 +33,7 @@ func survives[S any](k savepoint.Kind[S], old *golden) (problems []string) {
 	// The generated values are only read. Remove the kind's rules, which could reject them.
 	k.New, k.Phase, k.Legal, k.Validate, k.Final, k.SnapshotWhen = nil, nil, nil, nil, nil, nil
 	k.Strategy, k.Retention = savepoint.EventSourced, savepoint.RetentionPolicy{}
-	db, err := savepoint.Open("golden", &savepoint.Options{Engine: e})
+	db, err := savepoint.OpenContext(bridge.WithScratch(context.Background()), "golden", &savepoint.Options{Engine: e})
 	if err != nil {
 		return []string{err.Error()}
 	}

@@ -5,7 +5,8 @@
 //
 //	client, err := clientv3.New(clientv3.Config{Endpoints: []string{"10.0.0.1:2379", "10.0.0.2:2379", "10.0.0.3:2379"}})
 //	e, err := etcd.Open(ctx, client, etcd.Options{Shard: "eu-17", Addr: "10.0.1.5:7350"})
-//	db, err := savepoint.Open("eu-17", &savepoint.Options{Engine: e})
+//	opts, err := savepoint.FromEnv(&savepoint.Options{Engine: e})
+//	db, err := savepoint.Open("eu-17", opts)
 //
 // # Shards and owners
 //

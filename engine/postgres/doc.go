@@ -2,7 +2,8 @@
 // that outgrow a single host. Only the code that opens the database changes:
 //
 //	e, err := postgres.Open(ctx, "postgres://game@db.example/games", postgres.Options{Shard: "eu-17", Addr: "10.0.0.5:7350"})
-//	db, err := savepoint.Open("eu-17", &savepoint.Options{Engine: e})
+//	opts, err := savepoint.FromEnv(&savepoint.Options{Engine: e})
+//	db, err := savepoint.Open("eu-17", opts)
 //
 // # Shards
 //

@@ -15,7 +15,9 @@ func main() {
 	all := flag.Bool("all", false, "migrate all games now")
 	back := flag.Bool("back", false, "roll all games back to version 1")
 	flag.Parse()
-	db, err := savepoint.Open("cards.db", nil)
+	opts, err := savepoint.FromEnv(nil) // settings such as BACKUP_URL
+	must(err)
+	db, err := savepoint.Open("cards.db", opts)
 	must(err)
 	games, err := savepoint.Register(db, Cards)
 	must(err)

@@ -38,7 +38,11 @@ func (s *shard) own(url string, o postgres.Options, opened func(*savepoint.Store
 	if err != nil {
 		return err
 	}
-	db, err := savepoint.Open(o.Shard, &savepoint.Options{Engine: e})
+	opts, err := savepoint.FromEnv(&savepoint.Options{Engine: e})
+	if err != nil {
+		return errors.Join(err, e.Close())
+	}
+	db, err := savepoint.Open(o.Shard, opts)
 	if err != nil {
 		return errors.Join(err, e.Close())
 	}

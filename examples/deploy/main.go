@@ -22,7 +22,11 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	options := handover.Options{Path: "games.db", Addr: "localhost:8080"}
+	settings, err := savepoint.FromEnv(nil) // BACKUP_URL and the other variables
+	if err != nil {
+		log.Fatal(err)
+	}
+	options := handover.Options{Path: "games.db", DB: settings, Addr: "localhost:8080"}
 	if err := handover.Serve(ctx, options, register, start); err != nil {
 		log.Fatal(err)
 	}

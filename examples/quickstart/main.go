@@ -33,7 +33,9 @@ func (e Played) Apply(g *Game, _ savepoint.Meta) error { // what it does
 
 func main() {
 	ctx := context.Background()
-	db, err := savepoint.Open("cards.db", nil)
+	opts, err := savepoint.FromEnv(nil) // settings such as BACKUP_URL
+	must(err)
+	db, err := savepoint.Open("cards.db", opts)
 	must(err)
 	games, err := savepoint.Register(db, savepoint.Kind[Game]{
 		Name:   "cards",

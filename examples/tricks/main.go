@@ -129,9 +129,11 @@ func main() {
 	file, addr := flag.String("db", "tricks.db", "the database `file`"), flag.String("http", "localhost:8080", "the `address` to serve")
 	turn := flag.Duration("turn", 30*time.Second, "how long a player may think")
 	flag.Parse()
+	opts, err := savepoint.FromEnv(nil)
+	must(err)
 	l, address, err := listen(*addr) // Listen first, so that no file is created on failure.
 	must(err)
-	db, err := savepoint.Open(*file, nil)
+	db, err := savepoint.Open(*file, opts)
 	must(err)
 	games, err := savepoint.Register(db, savepoint.Kind[Game]{Name: "tricks", Events: savepoint.Events[Game]{"joined": Joined{}, "played": Played{}},
 		Version: savepoint.V(1, 1, 0), // 1.0 stored labels without the prefix
