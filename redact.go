@@ -2,6 +2,7 @@ package savepoint
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,10 +21,35 @@ import (
 // The records keep their seq, position and time. If a record contains one of the kind's events, its
 // Meta.Reason becomes "redacted". Later states are recomputed from the changed events.
 //
-// The redaction is one atomic write. It also removes all snapshots at or after the first redacted
-// record, including tagged ones, and recomputes the digest of the machine's records. Some records
-// contain a full state, such as those that Save and Recover append. That state may repeat the data
-// that you are erasing from earlier records, so include such records in seqs too.
+// The redaction is one atomic write. It also reaches the copies that the library has made:
+//
+//   - In the report of a redacted undo or recovery (Meta.Report), the reason becomes the new value
+//     of Because. The report's violations and error messages, which may quote the state, become
+//     "redacted". The rest of the report stays, because undo and redo depend on it.
+//   - All snapshots at or after the first redacted record are removed, including tagged ones. So
+//     are the machine's snapshots in Options.Mirrors, and its corrupt bytes in [DB.Damages].
+//   - The machine's labels, idempotency keys, timer and digests are recomputed.
+//
+// Redact changes only the records in seqs, so list every record that contains the data. A write of
+// several events stores its options, such as [Because], in each of them. Save, RevertTo and Recover
+// append a record with a full state, which may repeat data from earlier records.
+//
+// Redact cannot reach the following places:
+//
+//   - Snapshots before the first redacted record, with their reasons and tags. Remove them with
+//     [Store.DeleteSnapshot]. To remove the base of the log, call [Store.Compact] at a later point,
+//     without an archive.
+//   - Other machines, such as forks and those that the same [DB.Update] wrote to. Redact or purge
+//     each of them. A fork also starts with a base that contains the copied state.
+//   - The machine's ID, its phases and the names of its revisions. Only [Store.Purge] removes them.
+//   - The file's query index, which keeps a short hash of a removed actor, but not the text.
+//   - The file's free space. Call [DB.Vacuum], or set Options.VacuumAtPurge.
+//   - The file's compression dictionaries, which may contain text that the snapshots of several
+//     machines shared. Export the database and import it into a new file, or prevent dictionaries
+//     by setting Options.NoCompression from the start.
+//   - Backups and exports. Delete them or let them expire, and repeat the redaction if you restore
+//     one.
+//   - Logs, and whatever hooks, projections and other readers have stored. Erase the data there too.
 //
 // Redact works only on records that are in the log. For a record that compaction has removed, the
 // error matches ErrCompacted. If the removed records were archived, call [Store.Unarchive] first to
@@ -32,8 +58,6 @@ import (
 // unarchive them. If the deletion fails, Redact returns an error and can be called again. If a
 // segment must be deleted but the archive does not implement archive.Lister, Redact returns
 // ErrUnsupported and changes nothing.
-//
-// As after [Store.Purge], the old bytes remain in the file's free space, and in backups.
 //
 // Nothing is changed if fn returns an error or panics, or if a changed event is rejected or would
 // lead to a different phase than the record's. Redact returns ErrUnsupported under SnapshotOnly,
@@ -63,6 +87,9 @@ func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, toE
 	err := r.run(ctx)
 	if err == nil && r.head != nil {
 		err = errors.Join(db.redactArchive(ctx, k, id, r.seqs[0], before), db.forgetMirroredBefore(ctx, k.keyOf(id), before))
+	}
+	if err == nil && r.head != nil { // The log replays, and the cause of an earlier failure may quote it.
+		db.quarantine.remove(k, id)
 	}
 	if r.head != nil { // The state has changed without a draft.
 		k.timers.Recheck(id)
@@ -287,6 +314,9 @@ func redactRecord(k *kind, rec *AnyRecord, env *record.Envelope, fn func(*AnyRec
 		return errors.New("the actor can be removed but not replaced: the query index is not updated, so a query for the new actor would miss the record")
 	}
 	env.Actor, env.Because, env.Cause, env.Correlation, env.Tags, env.Error = rec.Actor, rec.Because, rec.Cause, rec.Correlation, rec.Tags, rec.Error
+	if env.Report, err = redactReport(rec.Report, env); err != nil {
+		return err
+	}
 	switch ev := rec.Event.(type) {
 	case interface{ fullState() any }: // Replaced
 		env.Payload, err = k.encode(ev.fullState())
@@ -306,4 +336,26 @@ func redactRecord(k *kind, rec *AnyRecord, env *record.Envelope, fn func(*AnyRec
 		env.KeySum = 0
 	}
 	return err
+}
+
+// redactReport returns the report for env, a redacted record, without the texts that came from the
+// application. edited is the report as the Redact callback left it. It is used only if the stored
+// one is not a report of the library's, which is possible after an import.
+func redactReport(edited string, env *record.Envelope) (string, error) {
+	if env.Reason != reasonRestored {
+		return edited, nil
+	}
+	rep, err := reportOf(env)
+	if err != nil {
+		return edited, nil
+	}
+	rep.Reason = env.Because
+	for i := range rep.Violations {
+		rep.Violations[i] = reasonRedacted
+	}
+	for i := range rep.Tried {
+		rep.Tried[i].Err = reasonRedacted
+	}
+	text, err := json.Marshal(&rep)
+	return string(text), err
 }

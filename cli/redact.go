@@ -32,7 +32,7 @@ Requires your kind's Go types; those of package document are built in.`,
 				r.fields = append(r.fields, strings.Split(path, "."))
 				return nil
 			})
-			f.BoolVar(&r.actor, "actor", false, "clear the actor, reason, cause, correlation ID and tags")
+			f.BoolVar(&r.actor, "actor", false, "clear the actor, reason, cause, correlation ID, key, tags and error message")
 		},
 		run: func(ctx context.Context, c *call) error {
 			var seqs []uint64
@@ -99,7 +99,7 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 
 func (r *redaction) change(m *savepoint.Meta, event any) (any, error) {
 	if r.actor {
-		m.Actor, m.Because, m.Cause, m.Correlation, m.Tags = "", "", "", "", nil
+		m.Actor, m.Because, m.Cause, m.Correlation, m.Key, m.Tags, m.Error = "", "", "", "", "", nil, ""
 	}
 	for _, path := range r.fields {
 		if clearField(event, path) {

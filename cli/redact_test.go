@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"errors"
 	"path/filepath"
 	"testing"
 
@@ -31,4 +32,18 @@ func TestRedact_Advice(t *testing.T) {
 	}
 	code, _, errs := withPurses(t, "", "redact", path, "a", "2", "-clear", "State.Rolls.0", "-yes")
 	assert.Zero(t, code, errs)
+}
+
+func TestRedact_ActorClearsAllMetadata(t *testing.T) {
+	t.Parallel()
+	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+	within(t, path, purses, func(s *savepoint.Store[purse]) {
+		must(s.Append(ctx, "a", paid{Coins: 1}, savepoint.By("ann-smith"), savepoint.Key("ann-smith/1")))
+		must(s.Mark(ctx, "a", 1, errors.New("ann-smith cheated")))
+		must(s.Recover(ctx, "a", savepoint.RecoverOptions{To: savepoint.BeforeError(), Reason: "ann-smith is banned"}))
+	})
+	assert.Contains(t, exportOf(t, path), "ann-smith")
+	code, _, errs := withPurses(t, "", "redact", path, "a", "1", "2", "3", "-actor", "-yes")
+	assert.Zero(t, code, errs)
+	assert.NotContains(t, exportOf(t, path), "ann-smith")
 }
