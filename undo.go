@@ -177,6 +177,8 @@ func (r *pointReader) beforeUndo(ctx context.Context) (uint64, error) {
 		switch {
 		case err != nil:
 			return 0, err
+		case rep != nil && Origin(env.Origin) == OriginRecovery && !r.point.recovering:
+			return 0, r.noPoint(fmt.Sprintf("record %d is a recovery, which only Recover can reverse", seq))
 		case rep != nil && rep.To == record.PointBeforeLast:
 			return seq - 1, nil
 		case rep != nil && rep.To == record.PointBeforeUndo: // It has reverted the record after rep.Seq.
