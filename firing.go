@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/parallel"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/timers"
@@ -24,6 +25,8 @@ const (
 	maxExpires = 1000
 	// immediately is the number of microseconds within which a timer counts as due immediately.
 	immediately = 1000
+	// blockedRecheck is the shortest interval between checks of a timer that an outage is extending.
+	blockedRecheck = 100 * time.Millisecond
 )
 
 var timerOptions = newWriteOptions([]WriteOption{OriginTimeout})
@@ -59,7 +62,7 @@ func (r *timerRun) fire(ctx context.Context, c *timers.Check) {
 			r.queue.Accepted(c, f.events)
 		case ctx.Err() != nil || db.canFire() != nil:
 			r.queue.Accepted(c, 0)
-		case errors.Is(err, ErrUnavailable), errors.Is(err, ErrDiskFull), errors.Is(err, ErrInDoubt):
+		case errors.Is(err, ErrUnavailable), errors.Is(err, ErrDiskFull), errors.Is(err, ErrInDoubt), errors.Is(err, engine.ErrNothingStored):
 			r.retryAt.Store(int64(time.Since(r.began) + timersPause))
 			r.queue.Delayed(c, now, 0)
 			r.logFailure("timers are delayed until the store is available", c.ID, err)
@@ -138,7 +141,9 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 			f.queue.Allow(f.ID, -1)
 			return nil
 		case first && due > d.now:
-			f.notDue(at, &d.h)
+			if f.notDue(at, &d.h); f.db.needsProbe(f.kind) {
+				return d.probe(ctx)
+			}
 			return nil
 		case first:
 			if t := timerAt(at, &d.h); t.State != f.State {
@@ -193,10 +198,14 @@ func (d *draft) appendTimed(ev any) error {
 }
 
 // notDue schedules the next check of a timer that is not due until the time at. It logs an error if
-// Kind.Timer has returned a different time for the same state before.
+// Kind.Timer has returned a different time for the same state before, unless an outage explains it.
 func (f *firing) notDue(at time.Time, h *record.Head) {
 	t := timerAt(at, h)
-	if f.State == t.State && f.At != t.At && f.deadline.IsZero() {
+	switch outages := &f.db.downtime.outages; {
+	case f.State != t.State || f.At == t.At || !f.deadline.IsZero():
+	case outages.Blocked(): // The deadline recedes, and may always be only a moment away.
+		t.At = max(t.At, micros(f.db.opt.Now().Add(blockedRecheck)))
+	case !outages.BlockedSince(h.Active()):
 		f.logFailure("Timer returned a different time for the same state, so it may never fire: it must depend only on the state, not on a clock", f.ID,
 			fmt.Errorf("the deadline that Timer returns changed from %s to %s", stored(f.At), at))
 	}
@@ -226,7 +235,7 @@ func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err e
 		}
 		k.setHead(st, &h)
 		at, ev, err := k.timer(st)
-		if err != nil || at.IsZero() || ev == nil || !k.hasTimer(&h) || timers.Micros(d.db.postponed(at, d.h.Timing)) > horizon {
+		if err != nil || at.IsZero() || ev == nil || !k.hasTimer(&h) || timers.Micros(d.db.postponed(k, &st, h, d.h.Timing, at)) > horizon {
 			return max(1, events), nil
 		}
 		t, err := k.typeOf(ev)

@@ -34,13 +34,15 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 	if resumed.st, err = k.decode(r.enc); err != nil {
 		return r, err
 	}
-	since, due := s.head.Active(), d.dueOf(resumed)
+	since := s.head.Active()
+	due := d.dueAsOf(resumed, since)
 	if k.resume != nil {
-		switch ended, err := d.endOf(ctx, id, s); {
-		case err != nil:
+		ended, err := d.endOf(ctx, id, s)
+		if err != nil {
 			return r, err
-		case ended < due-d.db.creditSince(ended): // Later outages have moved due.
-			since = max(since, ended)
+		}
+		if then := d.dueAsOf(resumed, ended); since < ended && ended < then {
+			since, due = ended, then
 		}
 		if r.paused = microsBetween(since, d.now); r.paused > 0 {
 			r.paused += d.lostCredit(s, r, since, due)
@@ -58,7 +60,7 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 }
 
 // lostCredit returns how much to add to r.paused, so that the timer of s has as much time left now
-// as it had at the time since.
+// as it had at the time since, when it was set to fire at due.
 //
 // This is needed if Kind.Timer takes a timestamp from the state, such as the start of a turn, and
 // extends its deadline by the DB.Downtime since that timestamp. If Kind.Resume moves the timestamp
@@ -66,11 +68,11 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 //
 // The result is 0 if no amount would help, as for a deadline on a fixed date.
 func (d *draft) lostCredit(s *rebuiltState, r resumption, since, due int64) time.Duration {
-	k, limit := d.m.kind, d.db.creditSince(0)
+	k, limit := d.m.kind, d.db.credit(0, never)
 	if limit == 0 || due == never || s.head.Timing.Postponed != 0 {
 		return 0
 	}
-	want := d.now + due - d.db.creditSince(since) - since
+	want := d.now + due - since
 	for extra := int64(0); ; {
 		st, err := k.decode(r.enc)
 		if err != nil || k.resume(k.value(st), r.paused+microsBetween(0, extra)) != nil {
@@ -129,6 +131,15 @@ func (d *draft) dueOf(s *rebuiltState) int64 {
 	return timers.Micros(due)
 }
 
+// dueAsOf is like dueOf, but omits what the outages after t have added to the deadline.
+func (d *draft) dueAsOf(s *rebuiltState, t int64) int64 {
+	due := d.dueOf(s)
+	if due != never && d.db.credit(t, never) > 0 {
+		d.db.downtime.outages.AsOf(t, func() { due = d.dueOf(s) })
+	}
+	return due
+}
+
 // dueFromNow is like dueOf, for a state that becomes current now.
 func (d *draft) dueFromNow(s *rebuiltState) int64 {
 	current := &rebuiltState{seq: s.seq, head: s.head, st: s.st}
@@ -153,7 +164,7 @@ func (d *draft) postponement(s *rebuiltState, since, due int64) int64 {
 // record must count as activity (see Head.Updated), so that the timer's clock restarts with it. A
 // maintenance record counts only if its postponement is nonzero, so the result is at least 1.
 func (d *draft) restartClock(s *rebuiltState) int64 {
-	return max(1, d.postponement(s, s.head.Active(), d.dueOf(s)))
+	return max(1, d.postponement(s, s.head.Active(), d.dueAsOf(s, s.head.Active())))
 }
 
 // addResumed adds a record that replaces the machine's state with the state in r.

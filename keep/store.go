@@ -228,8 +228,8 @@ func onlyMeta(p []byte) bool {
 //
 // The deadline is saved with the game, so it fires again after a restart unless a save has changed
 // it. A deadline that passed while the server was down fires immediately. To give the player that
-// time back, the expire function can postpone the deadline by [savepoint.DB.Downtime], as the
-// Downtime example does.
+// time back, and the time during which the disk was full, the expire function can postpone the
+// deadline by [savepoint.DB.Downtime], as the Downtime example does.
 //
 // The errors are the same as for [savepoint.Store.RunTimers].
 func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {

@@ -8,19 +8,25 @@ import (
 // MaxOutages is the maximum number of elements in an Outages list.
 const MaxOutages = 256
 
-// An Outage is a period in which no server ran, in Unix microseconds.
+// An Outage is a period in which players could not move, in Unix microseconds.
 type Outage struct{ From, To int64 }
 
 // Outages is a list of outages. They are in ascending order and do not overlap.
 type Outages []Outage
 
-// Since returns the total length of the outages after t.
-func (all Outages) Since(t time.Time) time.Duration {
-	since, sum := Micros(t), int64(0)
-	for i := len(all) - 1; i >= 0 && all[i].To > since; i-- {
-		sum += all[i].To - max(all[i].From, since)
+// between returns the total length of the outages between two times, in microseconds.
+func (all Outages) between(from, to int64) (sum int64) {
+	for i := len(all) - 1; i >= 0 && all[i].To > from; i-- {
+		if begin, end := max(all[i].From, from), min(all[i].To, to); begin < end {
+			sum += end - begin
+		}
 	}
-	return time.Duration(min(sum, math.MaxInt64/1000)) * time.Microsecond
+	return sum
+}
+
+// duration converts microseconds to a Duration, which it limits to the longest one.
+func duration(us int64) time.Duration {
+	return time.Duration(min(us, math.MaxInt64/1000)) * time.Microsecond
 }
 
 // Ended returns a copy of the list with a new outage that ends now. ran lists times at which the
@@ -29,7 +35,7 @@ func (all Outages) Since(t time.Time) time.Duration {
 //
 // If the clock was set back, Ended ignores the times after now, and drops the outages that now lie
 // in the future. If the list would exceed MaxOutages, Ended removes the oldest outage and adds its
-// length to the start of the next one, so that Since never returns too little.
+// length to the start of the next one, so that no sum of outages is ever too small.
 func (all Outages) Ended(now int64, ran ...int64) Outages {
 	from := int64(math.MinInt64)
 	for _, t := range ran {

@@ -27,7 +27,7 @@ func TestOutages_Ended(t *testing.T) {
 	}
 }
 
-// When there are more outages than the limit, Since stays exact for recent times, and never
+// When there are more outages than the limit, the sum stays exact for recent times, and never
 // underestimates for earlier ones.
 func TestOutages_Limit(t *testing.T) {
 	const n = 3 * MaxOutages
@@ -37,7 +37,7 @@ func TestOutages_Limit(t *testing.T) {
 	}
 	require.Len(t, all, MaxOutages)
 	for i := int64(1); i <= n; i++ {
-		got, exact := all.Since(time.UnixMicro(100*i)), time.Duration(n-i+1)*7*time.Microsecond
+		got, exact := duration(all.between(100*i, math.MaxInt64)), time.Duration(n-i+1)*7*time.Microsecond
 		require.GreaterOrEqual(t, got, exact)
 		if i == 1 || i > n-MaxOutages+1 {
 			require.Equal(t, exact, got)
@@ -45,6 +45,6 @@ func TestOutages_Limit(t *testing.T) {
 	}
 }
 
-func TestOutages_SinceDoesNotOverflow(t *testing.T) {
-	assert.Positive(t, Outages{{1, math.MaxInt64 / 2}}.Since(time.Time{}))
+func TestOutages_SumDoesNotOverflow(t *testing.T) {
+	assert.Positive(t, duration(Outages{{1, math.MaxInt64 / 2}}.between(Micros(time.Time{}), math.MaxInt64)))
 }

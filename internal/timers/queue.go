@@ -99,6 +99,19 @@ func (q *Queue) Len() int {
 // Recheck schedules a check of a machine as soon as possible.
 func (q *Queue) Recheck(id string) { q.Set(id, Timer{At: math.MinInt64, Since: math.MaxInt64}) }
 
+// RecheckAny calls Recheck for an arbitrary machine that waits, unless a check is running.
+func (q *Queue) RecheckAny() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.active) > 0 {
+		return
+	}
+	for id := range q.checks {
+		q.set(id, Timer{At: math.MinInt64, Since: math.MaxInt64})
+		return
+	}
+}
+
 // Set schedules a check for the timer of a machine's current state.
 func (q *Queue) Set(id string, t Timer) {
 	if !q.running.Load() {

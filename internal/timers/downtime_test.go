@@ -1,0 +1,44 @@
+package timers
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestDowntime_AsOf(t *testing.T) {
+	var d Downtime
+	now := int64(50)
+	clock := func() time.Time { return time.UnixMicro(now) }
+	total := func() int64 { return d.Between(0, math.MaxInt64, clock).Microseconds() }
+	d.Set(Outages{{10, 20}, {30, 40}})
+	d.Block(clock)
+	now = 57
+	assert.EqualValues(t, 27, total())
+
+	assert.False(t, d.AsOf(35, func() {}))
+	assert.True(t, d.AsOf(35, func() {
+		d.AsOf(12, func() { assert.EqualValues(t, 2, total(), "nested") })
+		assert.EqualValues(t, 15, total())
+		other := make(chan int64)
+		go func() { other <- total() }()
+		assert.EqualValues(t, 27, <-other, "another goroutine")
+		var deep func(int) int64
+		deep = func(n int) int64 {
+			if n == 0 {
+				return total()
+			}
+			return deep(n - 1)
+		}
+		assert.EqualValues(t, 15, deep(500))
+	}))
+	assert.Panics(t, func() { d.AsOf(0, func() { panic("in Timer") }) })
+	d.AsOf(52, func() { assert.EqualValues(t, 22, total()) })
+
+	assert.True(t, d.Unblock(clock))
+	now = 100
+	assert.False(t, d.Unblock(clock))
+	assert.Equal(t, Outages{{10, 20}, {30, 40}, {50, 57}}, d.All(clock))
+}
