@@ -116,15 +116,20 @@ func TestDowntime_OnlyNewDataEndsAFullDisk(t *testing.T) {
 }
 
 func TestDowntime_CommitHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := faulty.New()
-		s := serveBlitz(t, "games", savepoint.Options{Engine: f})
-		s.move("g")
-		time.Sleep(seconds(10))
-		f.Inject(faulty.NextCommit(func(c faulty.Commit) error { time.Sleep(seconds(100)); return c.Run() }))
-		s.move("other")
-		s.losesIn(seconds(19)) // The commit's first second is not an outage.
-	})
+	for _, length := range []time.Duration{seconds(5), seconds(100)} {
+		synctest.Test(t, func(t *testing.T) {
+			var log bytes.Buffer
+			f := faulty.New()
+			s := serveBlitz(t, "games", savepoint.Options{Engine: f, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			s.move("g")
+			time.Sleep(seconds(10))
+			f.Inject(faulty.NextCommit(func(c faulty.Commit) error { time.Sleep(length); return c.Run() }))
+			s.move("other")
+			s.losesIn(seconds(19)) // The commit's first second is not an outage.
+			s.close()
+			assert.NotContains(t, log.String(), "different time")
+		})
+	}
 }
 
 func TestDowntime_LeaseIsUncertain(t *testing.T) {
