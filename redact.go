@@ -49,7 +49,7 @@ import (
 //     by setting Options.NoCompression from the start.
 //   - Backups and exports. Delete them or let them expire, and repeat the redaction if you restore
 //     one.
-//   - Logs, and whatever hooks, projections and other readers have stored. Erase the data there too.
+//   - Logs, and what hooks, projections and other readers have stored. Erase the data there too.
 //
 // Redact works only on records that are in the log. For a record that compaction has removed, the
 // error matches ErrCompacted. If the removed records were archived, call [Store.Unarchive] first to
