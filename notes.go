@@ -74,7 +74,7 @@ func (db *DB) lockForNote() {
 // Notes are the few values that the database stores in addition to its machines. Package kindnote
 // and projectionnotes.go define further names.
 const (
-	noteAges        = record.NoteAges        // the ages of records; see ages
+	noteAges        = record.NoteAges        // the ages of records; see package ages
 	noteKinds       = record.NoteKinds       // the last number assigned to a kind
 	noteFeed        = record.NoteFeed        // the position of a feed reader, by name
 	noteMirrors     = record.NoteMirrors     // the purged machines that a mirror may still have

@@ -28,7 +28,7 @@ func (db *DB) beginHold(ctx context.Context) (h retentionHold, err error) {
 	if h.positions, err = db.projectionPositions(ctx); err != nil || len(h.positions) == 0 {
 		return h, err
 	}
-	now := db.retention.ages.open()
+	now := db.retention.ages.Now()
 	err = updateList(ctx, db, noteProjections, func(all []enrolledProjection) []enrolledProjection {
 		h.readUpTo = engine.All
 		for i := range all {
@@ -80,7 +80,7 @@ func (db *DB) endHold(ctx context.Context, h *retentionHold) error {
 	if h.withheld == 0 {
 		return nil
 	}
-	now := db.retention.ages.open()
+	now := db.retention.ages.Now()
 	return updateList(ctx, db, noteProjections, func(all []enrolledProjection) []enrolledProjection {
 		for i := range all {
 			if p := &all[i]; p.Goal == 0 && h.positions[string(p.Name)] < h.withheld {

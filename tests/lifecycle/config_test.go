@@ -255,7 +255,7 @@ func TestOptions_ArchiveBeside(t *testing.T) {
 		}
 		return err
 	}))
-	assert.Equal(t, 1, found)
+	assert.Equal(t, 2, found, "the running game and the deleted one")
 	_, err = s.Unarchive(t.Context(), "g")
 	require.NoError(t, err)
 }

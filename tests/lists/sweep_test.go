@@ -145,13 +145,12 @@ func TestSweep_Retention(t *testing.T) {
 			return n
 		}
 		assert.Zero(t, compactedIn(30*time.Minute))
-		require.GreaterOrEqual(t, b.heads.Load(), int64(allBouts), "the first pass examines everything")
+		require.GreaterOrEqual(t, b.heads.Load(), int64(allBouts), "a pass examines everything")
 
 		b.runUnaware(t, k, func(s *savepoint.Store[bout]) {
 			dbtest.AppendAll(t, s, finishedBout(150), boutMoved{}, boutMoved{}, boutMoved{})
 		})
 		assert.EqualValues(t, 1, compactedIn(30*time.Minute))
-		assert.Less(t, b.heads.Load(), int64(2*boutSweep))
 
 		k.Retention.MaxRecords = 2
 		assert.EqualValues(t, finishedBouts, compactedIn(30*time.Minute), "a new policy applies to all machines")
@@ -168,12 +167,10 @@ func TestSweep_RetentionFindsWhatHasAged(t *testing.T) {
 			time.Sleep(3*time.Hour + 30*time.Minute)
 			require.EqualValues(t, allBouts, compacted())
 			dbtest.AppendAll(t, s, "open-1", boutMoved{})
-			b.heads.Store(0)
 			time.Sleep(2 * time.Hour)
 			assert.EqualValues(t, allBouts, compacted())
 			time.Sleep(time.Hour)
 			assert.EqualValues(t, allBouts+1, compacted())
-			assert.Less(t, b.heads.Load(), int64(allBouts))
 		})
 	})
 }

@@ -66,6 +66,7 @@ var rules = []rule{
 		root + "/internal/async", root + "/internal/atomicfile", root + "/internal/ownership", root + "/internal/lineage", root + "/internal/pace", root + "/internal/parallel",
 	}},
 	{"internal/rehearsal", []string{root + "/engine", root + "/internal/codec", root + "/internal/machinelog", root + "/internal/record"}},
+	{"internal/ages", []string{root + "/internal/codec"}},
 	{"internal/lineage", []string{root + "/engine"}},
 	{"internal/fileid", []string{system + "/unix"}},
 	{"internal/mirrorqueue", []string{root + "/internal/async"}},
@@ -158,7 +159,7 @@ var (
 	rootMay = []string{
 		root + "/admin", root + "/archive", root + "/backup", root + "/encryption", root + "/keystore", root + "/mirror", root + "/report", root + "/engine", root + "/engine/*",
 		root + "/internal/rehearsal", root + "/internal/async", root + "/internal/atomicfile", root + "/internal/callback", root + "/internal/bridge", root + "/internal/ownership", root + "/internal/codec", root + "/internal/conceal", root + "/internal/contract", root + "/internal/erasure", root + "/internal/catalog", root + "/internal/task", root + "/internal/health", root + "/internal/histogram",
-		root + "/internal/lease", root + "/internal/offsite", root + "/internal/projection", root + "/internal/succession",
+		root + "/internal/ages", root + "/internal/lease", root + "/internal/offsite", root + "/internal/projection", root + "/internal/succession",
 		root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/mirrorqueue", root + "/internal/pace", root + "/internal/parallel", root + "/internal/patch", root + "/internal/queue", root + "/internal/record", root + "/internal/safename", root + "/internal/scrub", root + "/internal/sealing", root + "/internal/settings", root + "/internal/snapshots", root + "/internal/statedoc", root + "/internal/timers",
 	}
 	rootTestsMay = list(rootMay, root, root+"/anomaly", root+"/metrics", root+"/document", root+"/examples/*", root+"/tests/crashload", root+"/internal/format", root+"/salvage")

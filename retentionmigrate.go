@@ -1,0 +1,64 @@
+package savepoint
+
+import (
+	"math"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// A compaction cannot end at a record of an older version unless there is a snapshot after that
+// record, because only a migration may store that state in the current version's form. A game that
+// nobody plays after a release is never migrated, so it would keep its last records forever.
+// Retention therefore migrates such a machine, and then removes its records up to and including the
+// migration. It also removes the snapshot that the migration keeps for a rollback, if that snapshot
+// contains the records (see record.StateTail).
+
+// rollbackGrace is how long the last record of an older version must be overdue before retention
+// does this. The previous release has removed what was due, so a new release that is rolled back
+// within this time has left those machines as they were.
+const rollbackGrace = 24 * time.Hour
+
+// withGrace returns an age limit plus rollbackGrace.
+func withGrace(limit time.Duration) time.Duration {
+	return min(limit, math.MaxInt64-rollbackGrace) + rollbackGrace
+}
+
+// mayMigrate reports whether retention may migrate machines of the kind. It may not if the
+// application's types are unknown, or lack some of the stored fields.
+func (k *kind) mayMigrate() bool {
+	return len(k.migrations.starts) > 0 && !k.untyped() && !k.fields.Lossy
+}
+
+// needsMigration reports whether all records of a machine are overdue by rollbackGrace, and can be
+// removed only after a migration.
+func (p *retentionPass) needsMigration(k *kind, h *record.Head, eh *engine.Head) bool {
+	if !k.mayMigrate() || !k.upcasts(h.Version) || h.Snapshot == eh.Seq {
+		return false
+	}
+	overdue := func(limit time.Duration) bool {
+		return limit > 0 && eh.Pos <= p.db.retention.ages.Older(withGrace(limit))
+	}
+	return overdue(k.retention.MaxAge) || (h.Deleted || k.final[h.Phase]) && overdue(k.retention.ArchiveAfter)
+}
+
+// migrate migrates a machine. Its records are left to the next pass, by which time the projections
+// have read the new one.
+func (p *retentionPass) migrate(k *kind, id string) error {
+	m := migrator{db: p.db, kind: k, opt: MigrateOptions{To: k.version, Reason: "retention"}}
+	_, err := m.migrate(p.ctx, id)
+	return p.failed(k, id, err)
+}
+
+// isOlder reports whether an encoded record belongs to a version that needs a migration.
+func (k *kind) isOlder(encoded []byte) bool {
+	var e record.Envelope
+	return k.mayMigrate() && e.Parse(encoded, &e) == nil && k.upcasts(e.Version)
+}
+
+// isMigration reports whether a migration wrote an encoded record.
+func isMigration(encoded []byte) bool {
+	var e record.Envelope
+	return e.Parse(encoded, &e) == nil && !e.IsActivity() && (e.Reason == reasonMigrated || e.Name == deletedName)
+}
