@@ -14,6 +14,7 @@ import (
 // the error matches engine.ErrStopped.
 func (e *Engine) Close() error {
 	e.vacuums.stop()
+	e.checks.heads.stop()
 	e.writing.Lock()
 	defer e.writing.Unlock()
 	if e.closed { // closed is set under this lock

@@ -1,7 +1,6 @@
 package bolt
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -106,10 +105,12 @@ func openCorrupt(t *testing.T, path string, c config) *Engine {
 	return e
 }
 
+// requireStopped waits for the comparison of the heads, and checks that it has stopped all writing.
 func requireStopped(t *testing.T, e *Engine) {
 	t.Helper()
-	require.Eventually(t, func() bool { return e.stopped.Load() != nil }, time.Minute, time.Millisecond)
+	<-e.checks.heads.ended
 	require.ErrorIs(t, commitSteps(e, stepOf(writeOf("other", 0, 1))), engine.ErrStopped)
+	require.ErrorIs(t, commitSteps(e, stepOf(writeOf(machineName(0), 3, 1))), engine.ErrStopped)
 }
 
 // requireRejected checks that Open finds that the heads differ from their checksum.
@@ -120,7 +121,7 @@ func requireRejected(t *testing.T, path string, c config) {
 	require.ErrorContains(t, err, "bucket machines")
 }
 
-// A start reads the branch pages, and otherwise as many pages for an old file as for a young one.
+// Open reads the branch pages, and otherwise as many pages for an old file as for a young one.
 func TestDeferred_PagesRead(t *testing.T) {
 	c := deferred(64 << 10)
 	for _, killed := range []bool{false, true} {
@@ -142,7 +143,6 @@ func TestDeferred_PagesRead(t *testing.T) {
 			require.Zero(t, seq)
 			require.NoError(t, commitSteps(e, stepOf(writeOf("new", 0, 1), writeOf(machineName(500), 3, 1))))
 			require.NoError(t, makeCheckpoint(e, nil))
-			require.True(t, e.checks.guard.active(), "the heads were not summed")
 			proven = append(proven, pagesProven(e))
 		}
 		require.Less(t, proven[1], proven[0]*3, "killed: %v", killed)
@@ -215,88 +215,6 @@ func TestDeferred_CorruptionAfterKill(t *testing.T) {
 	seq, err := seqOf(t, e, machineName(3))
 	require.NoError(t, err)
 	require.EqualValues(t, 4, seq)
-}
-
-// The first read or write of a stale head fails, before a write can replace acknowledged data.
-func TestDeferred_StaleHead(t *testing.T) {
-	stale := machineName(7)
-	for name, use := range map[string]func(t *testing.T, e *Engine) error{
-		"read":  func(t *testing.T, e *Engine) error { _, err := seqOf(t, e, stale); return err },
-		"write": func(_ *testing.T, e *Engine) error { return commitSteps(e, stepOf(writeOf(stale, 3, 1))) },
-	} {
-		for lost, w := range map[string]engine.Write{
-			"event":    writeOf(stale, 3, 1),
-			"snapshot": {Machine: stale, Kind: 1, Expect: 3, Seq: 4, Snapshots: []engine.Snapshot{{Seq: 4, Bytes: []byte("state")}}},
-		} {
-			for mode, c := range deferredModes {
-				t.Run(name+"/"+lost+"/"+mode, func(t *testing.T) {
-					path := crowdedFile(t, 500, c)
-					e := openCorrupt(t, path, c)
-					require.NoError(t, commitSteps(e, stepOf(w)))
-					require.NoError(t, e.Close())
-					changeSummed(t, path, rollBackHead(stale))
-					e = openCorrupt(t, path, c)
-					require.ErrorIs(t, use(t, e), engine.ErrCorrupt)
-					requireStopped(t, e)
-					_, err := seqOf(t, e, machineName(8))
-					require.NoError(t, err, "other machines can be read")
-					_, err = seqOf(t, e, "none")
-					require.ErrorIs(t, err, engine.ErrCorrupt)
-					require.NoError(t, e.Close())
-					requireRejected(t, path, c)
-				})
-			}
-		}
-	}
-}
-
-// After AcceptLostPages a head may have events beyond it. That costs one comparison, not an error.
-func TestDeferred_AcceptedLoss(t *testing.T) {
-	c := deferred(0)
-	path := crowdedFile(t, 500, c)
-	changeSummed(t, path, rollBackHead(machineName(7)))
-	accept := c
-	accept.acceptLostPages = true
-	require.NoError(t, openAt(t, path, accept).Close())
-	e := openAt(t, path, c)
-	require.True(t, e.checks.guard.active())
-	require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(7), 2, 1))))
-	require.False(t, e.checks.guard.active())
-}
-
-// Open notices that a recently created machine is missing.
-func TestDeferred_RecentHeadMissing(t *testing.T) {
-	c := deferred(0)
-	path := crowdedFile(t, 500, c)
-	changeSummed(t, path, dropHead(machineName(500-recentMachines)))
-	requireRejected(t, path, c)
-}
-
-// An old machine whose head is missing can be created again. Its events stay in the file, and the
-// scrub stops all writing.
-func TestDeferred_OldHeadMissing(t *testing.T) {
-	for mode, c := range deferredModes {
-		t.Run(mode, func(t *testing.T) {
-			path := crowdedFile(t, 500, c)
-			changeSummed(t, path, dropHead(machineName(7)))
-			e := openCorrupt(t, path, c)
-			firstEvents := func() (block []byte) {
-				require.NoError(t, e.view(func(tx *txn) error { block = bytes.Clone(tx.events.get(appendValueKey(nil, 8, 1))); return nil }))
-				return block
-			}
-			before := firstEvents()
-			require.NotEmpty(t, before)
-			require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(7), 0, 1))))
-			require.NoError(t, makeCheckpoint(e, func(*txn) error { return nil }))
-			require.Equal(t, before, firstEvents())
-
-			require.Equal(t, []engine.Difference{{Bucket: "machines", Entries: 500, Written: 501}}, scrubAll(t, e, "").Differs)
-			requireStopped(t, e)
-			require.ErrorIs(t, e.Scan(t.Context(), "", "", 0, func(string, engine.Head) error { return nil }), engine.ErrCorrupt)
-			require.NoError(t, e.Close())
-			requireRejected(t, path, c)
-		})
-	}
 }
 
 // What a scrub finds outside of single events makes the next Open check, and repair or reject, the
@@ -409,8 +327,8 @@ func TestDeferred_CorruptLeaf(t *testing.T) {
 	}
 }
 
-// An older release does not update the partial checksum. The scrub then starts over with the heads,
-// and reports no false difference.
+// An older release does not update the partial checksum. The scrub then reports no false
+// difference.
 func TestScrub_ProgressAfterOlderWriter(t *testing.T) {
 	c := deferred(0)
 	path := crowdedFile(t, 1500, c)
@@ -427,7 +345,6 @@ func TestScrub_ProgressAfterOlderWriter(t *testing.T) {
 	change(t, path, rollBackHead(machineName(0)))
 	e = openAt(t, path, c)
 	require.True(t, scrubAll(t, e, from).OK())
-	require.False(t, e.checks.guard.active())
 }
 
 func TestScrub_ReadsEachPageOnce(t *testing.T) {

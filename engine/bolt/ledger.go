@@ -229,7 +229,6 @@ func (l *ledger) read(m *machineState) {
 	default:
 		m.head = h
 		l.phases.set(&m.head, h.bytes)
-		m.rejection = l.tx.guard.confirm(l.tx, m.key, &m.head)
 	}
 	m.before = m.head
 }

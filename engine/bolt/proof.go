@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
@@ -68,6 +69,17 @@ func (p *proof) around(t *tree, key []byte) {
 		t.proven = new(pagecheck.Leaf)
 	}
 	*t.proven = leaf
+}
+
+// proveEnds checks the pages in which a checkpoint will store the next events and snapshots of the
+// machine with the given number. A corrupt page then rejects a write before it is in the journal,
+// where it would make every checkpoint fail.
+func proveEnds(tx *txn, number uint64) {
+	if tx.proof != nil && number != 0 {
+		end := appendValueAfter(nil, number, engine.All)
+		tx.events.prove(end)
+		tx.snapshots.prove(end)
+	}
 }
 
 var provers = sync.Pool{New: func() any { return new(pagecheck.Prover) }}

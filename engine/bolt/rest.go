@@ -86,6 +86,9 @@ func (s *shortener) shorten(e *Engine, next uint64) error {
 		return err
 	}
 	defer end()
+	if err := e.checks.heads.await(ctx); err != nil {
+		return err
+	}
 	if due, err := s.due(ctx, e); !due || e.journal.journal.Load().Next() != next { // begin may have waited for a long backup
 		return err
 	}

@@ -104,7 +104,9 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 		s.notify()
 		if c.all {
 			c.addTo(&s.report, name, want)
-			s.conclude(c, len(s.report.Differs) > compared)
+			if len(s.report.Differs) > compared {
+				s.e.requestFullCheck()
+			}
 		}
 		if err == nil {
 			err = s.pass.Rest(placeAfter(i, name, c), c.bytes-before)
@@ -118,25 +120,12 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 
 // resume makes c continue where an earlier scrub stopped, at the key from or a little later. If
 // the earlier scrub's partial checksum is no longer available, the rest of the bucket is read but
-// cannot be compared with its checksum. The exception is the machines bucket while its heads are
-// still unverified (see headGuard): that bucket is read again from the start.
+// cannot be compared with its checksum.
 func (s *scrub) resume(c *bucketCheck, from []byte) {
 	if left := s.e.checks.current; left.resumable() && left.number == c.number {
 		c.upTo, c.found = bytes.Clone(left.upTo), left.found
-	} else if c.number != sumMachines || !s.e.checks.guard.active() {
+	} else {
 		c.upTo, c.some = from, true
-	}
-}
-
-// conclude is called when a bucket has been read to its end. If the bucket differs from its
-// checksum, conclude requests a full check at the next Open. It also passes the result for the
-// machines bucket to the headGuard.
-func (s *scrub) conclude(c *bucketCheck, differs bool) {
-	if differs {
-		s.e.requestFullCheck()
-	}
-	if c.number == sumMachines && !c.some {
-		s.e.checks.guard.scrubbed(differs)
 	}
 }
 

@@ -74,16 +74,8 @@ func (f successionFile) checkpoint(all bool) error {
 }
 
 // openReleased opens a file that another server has just handed over. To open quickly, it defers
-// the checks as it would for a large file. If a normal Open would compare the heads with their
-// checksum before returning, openReleased runs that comparison in the background.
+// the checks as it would for a large file.
 func openReleased(path string, c config) (*Engine, error) {
 	c.released, c.fullCheckBytes, c.maxHeadsAtOpen = true, 1, 1
-	e, err := openWith(path, c)
-	if err != nil {
-		return nil, err
-	}
-	if g := e.checks.guard; g != nil && g.machines <= maxHeadsAtOpen {
-		go g.compareAll()
-	}
-	return e, nil
+	return openWith(path, c)
 }

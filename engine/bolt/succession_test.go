@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -17,7 +16,7 @@ func TestOpenReleased_ComparesHeadsInTheBackground(t *testing.T) {
 	e, err := openReleased(path, c)
 	require.NoError(t, err)
 	require.Zero(t, e.report.Content)
-	require.Eventually(t, func() bool { return !e.checks.guard.active() }, time.Minute, time.Millisecond)
+	require.NoError(t, e.checks.heads.await(t.Context()))
 	require.NoError(t, e.Close())
 
 	changeSummed(t, path, dropHead(machineName(7)))

@@ -15,13 +15,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
-// contentChecks runs the checks that compare an open file's buckets with their checksums. Only one
-// check runs at a time.
+// contentChecks runs the checks that compare an open file's buckets with their checksums. Apart
+// from the headComparison, only one check runs at a time.
 type contentChecks struct {
 	running pace.Mutex
-	current *bucketCheck // the check that is between two rounds; guarded like Engine.batch
-	guard   *headGuard   // set by Open; nil if it compared all heads with their checksum, or the file is read-only
-	recheck atomic.Bool  // see session.recheck
+	current *bucketCheck    // the check that is between two rounds; guarded like Engine.batch
+	heads   *headComparison // set by Open; nil if it compared all heads with their checksum
+	recheck atomic.Bool     // see session.recheck
 	bases   corruptBases
 }
 
@@ -293,15 +293,15 @@ func (p *contentPass) end(tx *txn) (r engine.CheckReport) {
 	return r
 }
 
-// judgeContent decides how to treat a file whose buckets do not match their checksums. remakeIndex
-// reports that the index pages must be rebuilt.
+// judgeContent decides how to treat a file if r shows that its buckets do not match their checksums.
+// remakeIndex reports that the index pages must be rebuilt.
 //
 // If the states or records of machines may be older than what was acknowledged, a write would
 // replace them permanently, and a missing machine could be created again. Such a file can only be
 // opened read-only, unless acceptLostPages is set.
-func judgeContent(e *Engine) (remakeIndex bool, err error) {
+func judgeContent(e *Engine, r *engine.CheckReport) (remakeIndex bool, err error) {
 	var lost []string
-	for _, d := range e.report.Content.Differs {
+	for _, d := range r.Differs {
 		e.opt.logger.Error("the file's content differs from what was written to it; acknowledged writes may be lost, unless the affected bucket contains only an index or redundant copies", "file", e.path, "difference", d.String())
 		switch d.Bucket {
 		case string(bucketPositions), string(bucketIndexes), string(bucketNumbers):
@@ -314,7 +314,7 @@ func judgeContent(e *Engine) (remakeIndex bool, err error) {
 	if len(lost) == 0 || e.opt.readOnly || e.opt.acceptLostPages {
 		return remakeIndex, nil
 	}
-	return false, fmt.Errorf("%w: nothing was changed", lostPages(e, strings.Join(lost, "; ")))
+	return false, lostPages(e, strings.Join(lost, "; "))
 }
 
 // lostPages returns the error for a file that has lost writes.

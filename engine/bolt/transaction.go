@@ -39,7 +39,7 @@ func (e *Engine) view(fn func(tx *txn) error) error {
 		}
 		tx.keys = e.opt.keys
 		e.opt.seams.read()
-		tx.proof, tx.guard = e.proof, e.checks.guard
+		tx.proof = e.proof
 		return proved(tx, fn)
 	}))
 }
@@ -64,7 +64,7 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		tx.keys = e.opt.keys
 		e.opt.seams.write()
 		id, tx.check, tx.noted = tx.id(), e.checks.current, noted
-		tx.proof, tx.guard = e.proof, e.checks.guard
+		tx.proof = e.proof
 		if e.journal != nil {
 			err = e.journal.checkNotMoved(tx)
 		}

@@ -1,0 +1,207 @@
+package bolt
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// If the disk loses a write to a page of heads, the page can revert to an older, valid version,
+// with stale heads and without the latest machines. Only the checksum of all heads proves that this
+// has not happened. After a handover, and with more than maxHeadsAtOpen machines, Open does not wait
+// for that comparison. It runs in the background, and these operations wait for its result:
+//
+//   - reading or writing a machine that has no head, because the head may have been lost;
+//   - reading or writing a machine that has events or snapshots beyond its head, because the head
+//     may be stale, and a write would overwrite them;
+//   - a Scan, which would omit a lost head;
+//   - a vacuum, which cannot replace the file while the comparison reads it.
+//
+// If the heads differ from their checksum, those operations fail, writing stops, and the next Open
+// checks the entire file.
+
+// maxHeadsAtOpen is the default of config.maxHeadsAtOpen.
+const maxHeadsAtOpen = 100_000
+
+// A headComparison compares all heads with their checksum in the background. It reads them in one
+// read transaction, which delays a write only if bbolt has to remap the file; see initialMmap. A nil
+// headComparison has already succeeded.
+type headComparison struct {
+	e       *Engine
+	cancel  context.CancelCauseFunc // nil before start
+	decided chan struct{}           // closed when err is set
+	ended   chan struct{}           // closed when the goroutine has ended
+	err     error
+}
+
+func newHeadComparison(e *Engine) *headComparison {
+	return &headComparison{e: e, decided: make(chan struct{}), ended: make(chan struct{})}
+}
+
+// start begins the comparison. It is called when Open has succeeded.
+func (c *headComparison) start() {
+	if c == nil {
+		return
+	}
+	var ctx context.Context
+	ctx, c.cancel = context.WithCancelCause(context.Background())
+	go c.run(ctx)
+}
+
+// stop abandons the comparison, and waits for its goroutine. The caller must hold no lock.
+func (c *headComparison) stop() {
+	if c != nil {
+		c.cancel(engine.ErrClosed)
+		<-c.ended
+	}
+}
+
+func (c *headComparison) run(ctx context.Context) {
+	defer close(c.ended)
+	e := c.e
+	c.err = e.view(func(tx *txn) error { return c.compare(ctx, tx) })
+	if errors.Is(c.err, engine.ErrCorrupt) {
+		e.checks.recheck.Store(true)
+	}
+	close(c.decided) // not later: a waiter may hold the locks that flushSession needs, as in Pause
+	if c.err != nil && !errors.Is(c.err, engine.ErrClosed) && !e.opt.readOnly {
+		e.flushSession()
+		e.halt(c.err)
+	}
+}
+
+// compare reads all heads in tx. It judges a mismatch as Open does, so a read-only file is still
+// served.
+func (c *headComparison) compare(ctx context.Context, tx *txn) (err error) {
+	e := c.e
+	if tx.sums.read(&tx.counters) != nil { // Only a read-only file can lack checksums.
+		return nil
+	}
+	check := bucketCheck{number: sumMachines}
+	var trueKeys [][]byte // of intact heads whose stored keys are corrupt
+	see := func(k, v []byte) {
+		damaged := check.damaged
+		if check.see(k, v); check.damaged > damaged && intact(v) {
+			trueKeys = append(trueKeys, bytes.Clone(namedKey(sumMachines, k, v)))
+		}
+	}
+	for !check.all {
+		if e.opt.seams.compareHeads(ctx); ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if check.upTo, err = eachEntry(e, tx, &tx.machines, check.upTo, see); err != nil {
+			return fmt.Errorf("compare the heads in %s with their checksum: %w", e.path, err)
+		}
+		check.all = check.upTo == nil
+	}
+	var r engine.CheckReport
+	check.addTo(&r, string(bucketMachines), tx.sums.of[sumMachines])
+	if _, err := judgeContent(e, &r); err != nil || e.opt.readOnly {
+		return err
+	}
+	for _, key := range trueKeys {
+		if tx.machines.get(key) == nil {
+			return fmt.Errorf("%w: the key of machine %q in %s is corrupt: open the file again, which repairs it", engine.ErrCorrupt, key, e.path)
+		}
+	}
+	return nil
+}
+
+// passed reports whether the comparison has ended without an error.
+func (c *headComparison) passed() bool {
+	if c == nil {
+		return true
+	}
+	select {
+	case <-c.decided:
+		return c.err == nil
+	default:
+		return false
+	}
+}
+
+// await waits for the comparison, and returns its error.
+func (c *headComparison) await(ctx context.Context) error {
+	if c.passed() {
+		return nil
+	}
+	select {
+	case <-c.decided:
+		return c.err
+	case <-ctx.Done():
+		return fmt.Errorf("wait for the check that no machine is missing from %s: %w", c.e.path, ctx.Err())
+	}
+}
+
+// awaitFor is like await, but returns nil immediately if the machine's head is not in doubt.
+func (c *headComparison) awaitFor(ctx context.Context, machine string) error {
+	if c.passed() || !c.inDoubt(machine) {
+		return nil
+	}
+	return c.await(ctx)
+}
+
+// admit calls awaitFor for the machines that the steps write to. Package savepoint loads a machine
+// before it writes to it, so its callers wait in Load, and its commits do not wait here.
+func (c *headComparison) admit(ctx context.Context, steps []engine.Step) error {
+	if c.passed() {
+		return nil
+	}
+	for i := range steps {
+		for k := range steps[i].Writes {
+			if err := c.awaitFor(ctx, steps[i].Writes[k].Machine); err != nil {
+				if ctx.Err() == nil && !errors.Is(err, engine.ErrClosed) {
+					err = fmt.Errorf("%w: %w", engine.ErrStopped, err)
+				}
+				return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
+			}
+		}
+	}
+	return nil
+}
+
+// inDoubt reports whether a machine's head may be lost or stale.
+func (c *headComparison) inDoubt(machine string) bool {
+	e := c.e
+	// The writes in the memtable were checked when they were accepted. Their machines may have
+	// events beyond their stored heads, because a checkpoint stores events before heads.
+	if e.memtable != nil {
+		if _, ok := e.memtable.latest(machine); ok {
+			return false
+		}
+	}
+	doubt := true
+	_ = e.view(func(tx *txn) error { // The caller meets the same error, if it concerns the caller.
+		key := []byte(machine)
+		if b := tx.machines.get(key); b != nil {
+			h, err := parseHead(b, key, e.opt.maxValue())
+			doubt = err == nil && hasItemsAfter(tx, &h, e.opt.maxValue())
+		}
+		return nil
+	})
+	return doubt
+}
+
+// hasItemsAfter reports whether the buckets contain an event or a snapshot of h's machine with a
+// seq greater than h.seq.
+func hasItemsAfter(tx *txn, h *storedHead, limit int) bool {
+	end := appendValueAfter(nil, h.number, engine.All)
+	latest := func(t *tree) (seq uint64, ok bool) {
+		k, v := t.cursor().before(end)
+		number, seq, _, _ := splitValueKey(k)
+		return seq, number == h.number && confirmed(k, v)
+	}
+	if seq, ok := latest(&tx.snapshots); ok && seq > h.seq {
+		return true
+	}
+	first, ok := latest(&tx.events)
+	if !ok {
+		return false
+	}
+	r := blockReader{limit: limit}
+	block, err := r.read(tx, h.number, first)
+	return first > h.seq || err == nil && block.Last > h.seq
+}
