@@ -42,12 +42,9 @@ type ListOptions struct {
 // about finished machines.
 //
 // A new migration may reopen finished machines, by moving them to a phase that is not final.
-// To find them, the library scans the finished machines, and a List of that phase normally waits
-// for the entire scan. In a kind with 25,000 machines or more, that could take minutes, so List
-// first checks a sample of about 256 finished machines. If the migration reopens none of the
-// sample, List returns without waiting further, and may omit reopened machines. Unless the database
-// is read-only, the scan continues in the background. If the scan does find a reopened machine,
-// later calls of List wait for the entire scan, and so return complete results.
+// To find them, the library rebuilds all finished machines in the background, once for each such
+// version. A List of an unfinished phase waits for that, which can take minutes for a million
+// machines. Loads, writes and timers do not wait.
 //
 // List reports the phase and labels that the current version of the kind computes. If an older
 // version wrote a machine, List may have to rebuild the machine to recompute these values. For a

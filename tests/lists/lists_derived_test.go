@@ -1,7 +1,6 @@
 package lists_test
 
 import (
-	"fmt"
 	"runtime"
 	"slices"
 	"strings"
@@ -276,43 +275,6 @@ func TestDerived_RegisterAfterARollbackScansOnce(t *testing.T) {
 		assert.Equal(t, append(slices.Clone(openBoutIDs), "x", "y"), lobbyOf(t, s))
 	})
 	assert.Zero(t, b.heads.Load())
-}
-
-// In a very large kind the lobby waits for the survey only if a sample shows that it has to.
-func TestDerived_TheLobbyOfAVeryLargeKindDoesNotWait(t *testing.T) {
-	const games = 1000
-	for name, reopened := range map[string][]int{"none": nil, "in the sample": {3, 900}, "after it": {900}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				b, o := newBoutStore(), savepoint.Options{NoVerify: true}
-				b.run(t, o, boutKind(), func(s *savepoint.Store[bout]) {
-					dbtest.AppendAll(t, s, "abandoned", boutBegun{Player: "ann"})
-					for i := range games {
-						s.Go(t.Context(), finishedBout(i), boutBegun{Player: fmt.Sprint(slices.Contains(reopened, i))})
-						s.Go(t.Context(), finishedBout(i), boutStaged{"over"})
-					}
-				})
-				var migrated atomic.Int64
-				s := b.start(t, o, boutKind2(func(b *bout) {
-					if migrated.Add(1); b.Player == "true" {
-						b.Stage = "open"
-					}
-				}, func(*bout) {}))
-				want := []string{"abandoned"}
-				for _, i := range reopened {
-					want = append(want, finishedBout(i))
-				}
-				if name == "in the sample" {
-					require.Equal(t, want, lobbyOf(t, s))
-					return
-				}
-				require.Equal(t, want[:1], lobbyOf(t, s))
-				require.Less(t, migrated.Load(), int64(games*6/10))
-				time.Sleep(time.Minute)
-				require.Equal(t, want, lobbyOf(t, s))
-			})
-		})
-	}
 }
 
 // Renaming the final phase makes every finished machine count as unfinished until it is rebuilt.

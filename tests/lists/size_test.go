@@ -1,0 +1,112 @@
+package lists_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/keep"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+)
+
+// eachSize runs a test in a synctest bubble, as a small kind and as a large one. large is the number
+// of machines at which a kind is large.
+func eachSize(t *testing.T, name string, test func(t *testing.T, large int64)) {
+	for size, large := range map[string]int64{"small": 1 << 40, "large": largeBouts} {
+		t.Run(name+"/"+size, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, large) }) })
+	}
+}
+
+// manyBouts is enough machines for several pages of a survey.
+const manyBouts = 700
+
+// A migration reopens only the machine that sorts last.
+func TestSize_AMigrationReopensTheLastMachine(t *testing.T) {
+	last := finishedBout(manyBouts - 1)
+	aged := func(t *testing.T, large int64) *boutStore {
+		b := newBoutStore()
+		s := b.startAs(t, large, noPasses, boutKind())
+		due := time.Now().Add(time.Hour)
+		dbtest.AppendAll(t, s, "abandoned", boutBegun{"ann", due})
+		for i := range manyBouts {
+			s.Go(t.Context(), finishedBout(i), boutBegun{finishedBout(i), due})
+			s.Go(t.Context(), finishedBout(i), boutStaged{"over"})
+		}
+		require.NoError(t, s.DB().Close())
+		return b
+	}
+	next := boutKind2(func(b *bout) {
+		if b.Player == last {
+			b.Stage = "open"
+		}
+	}, nil)
+	readOnly := savepoint.Options{ReadOnly: true}
+	want := []string{"abandoned", last}
+
+	eachSize(t, "lobby", func(t *testing.T, large int64) {
+		b := aged(t, large)
+		for _, o := range []savepoint.Options{readOnly, noPasses, noPasses} {
+			s := b.startAs(t, large, o, next)
+			assert.Equal(t, want, lobbyOf(t, s))
+			require.NoError(t, s.DB().Close())
+		}
+		assert.Equal(t, large == largeBouts, b.heads.Load() == 0, "a large kind is surveyed only once")
+	})
+	eachSize(t, "timers", func(t *testing.T, large int64) {
+		s := aged(t, large).startAs(t, large, noPasses, next)
+		dbtest.RunTimersFor(t, s, 2*time.Hour)
+		assert.Equal(t, want, listBouts(t, s, savepoint.ListOptions{Phase: "late"}))
+	})
+	eachSize(t, "rehearsal", func(t *testing.T, large int64) {
+		faulty := next
+		faulty.Timer = func(s *savepoint.State[bout]) (time.Time, savepoint.Event[bout]) {
+			if s.ID == last {
+				panic("no deadline")
+			}
+			return next.Timer(s)
+		}
+		s := aged(t, large).startAs(t, large, readOnly, faulty)
+		dbtest.AssertError(t, s.DB().Rehearse(t.Context()), savepoint.ErrProgram, last)
+	})
+}
+
+func TestSize_ActiveReturnsAReopenedGame(t *testing.T) {
+	type room struct {
+		Phase  string
+		Number int
+	}
+	eachSize(t, "keep", func(t *testing.T, large int64) {
+		b := newBoutStore()
+		k := keep.Kind[room]{Name: "room", Phase: func(r *room) string { return r.Phase }, Final: []string{"finished"}}
+		open := func() *keep.Store[room] {
+			db := dbtest.Open(t, "", &savepoint.Options{Engine: b.Share(), NoVerify: true})
+			bridge.Of(db).SetLargeKind(large)
+			return dbtest.Succeeds[*keep.Store[room]](t)(keep.Register(db, k))
+		}
+		rooms := open()
+		for i := range manyBouts {
+			rooms.Go(t.Context(), fmt.Sprintf("%04d", i), &room{"finished", i})
+		}
+		require.NoError(t, rooms.Machines().DB().Close())
+
+		k.Version = savepoint.V(2, 0, 0)
+		k.Migrations = []keep.Migration{{From: savepoint.V(1, 0, 0), To: k.Version, Up: func(r *room) (*room, error) {
+			if r.Number == manyBouts-1 {
+				r.Phase = "playoff"
+			}
+			return r, nil
+		}}}
+		var active []room
+		for st, err := range open().Active(t.Context()) {
+			require.NoError(t, err)
+			active = append(active, *st.Value)
+		}
+		assert.Equal(t, []room{{"playoff", manyBouts - 1}}, active)
+	})
+}
