@@ -26,8 +26,8 @@ type ListOptions struct {
 // those that are still queued.
 //
 // If a machine's head cannot be read, List yields an error and a Head with only Kind and ID set,
-// regardless of the filters, and then continues. That error is a *CorruptError, or matches ErrNewer
-// or keystore.ErrNoKey. An error that ends the list comes with the zero Head.
+// regardless of the filters (but see below), and then continues. That error is a *CorruptError, or
+// matches ErrNewer or keystore.ErrNoKey. An error that ends the list comes with the zero Head.
 //
 // To filter by Label, Phase, Since or Until, List normally uses an in-memory index of all machines.
 // The first such call builds the index by reading all heads, which takes a few seconds for a
@@ -38,8 +38,8 @@ type ListOptions struct {
 //
 // Listing a Phase that is not in Kind.Final, as a lobby does, stays fast however many machines are
 // finished (in a final phase). A kind with 1,000 or more finished machines stores a separate index
-// of its unfinished ones, so List does not have to read all heads. Such a List may omit errors
-// about finished machines.
+// of its unfinished ones, so List does not have to read all heads. In a kind of any size, such a
+// List reports an unreadable head whenever its machine may be unfinished, and otherwise omits it.
 //
 // A new migration may reopen finished machines, by moving them to a phase that is not final.
 // To find them, the library rebuilds all finished machines in the background, once for each such

@@ -1,7 +1,10 @@
 package lists_test
 
 import (
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,7 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/faulty"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -64,14 +69,14 @@ func TestSize_AMigrationReopensTheLastMachine(t *testing.T) {
 		assert.Equal(t, want, listBouts(t, s, savepoint.ListOptions{Phase: "late"}))
 	})
 	eachSize(t, "rehearsal", func(t *testing.T, large int64) {
-		faulty := next
-		faulty.Timer = func(s *savepoint.State[bout]) (time.Time, savepoint.Event[bout]) {
+		broken := next
+		broken.Timer = func(s *savepoint.State[bout]) (time.Time, savepoint.Event[bout]) {
 			if s.ID == last {
 				panic("no deadline")
 			}
 			return next.Timer(s)
 		}
-		s := aged(t, large).startAs(t, large, readOnly, faulty)
+		s := aged(t, large).startAs(t, large, readOnly, broken)
 		dbtest.AssertError(t, s.DB().Rehearse(t.Context()), savepoint.ErrProgram, last)
 	})
 }
@@ -108,5 +113,80 @@ func TestSize_ActiveReturnsAReopenedGame(t *testing.T) {
 			active = append(active, *st.Value)
 		}
 		assert.Equal(t, []room{{"playoff", manyBouts - 1}}, active)
+	})
+}
+
+// unreadableHeads makes the lists of an engine find the heads of some bouts corrupt.
+func unreadableHeads(ids ...string) faulty.Fault {
+	type yield = func(string, engine.Head) error
+	corrupt := func(next yield) yield {
+		return func(key string, h engine.Head) error {
+			if slices.ContainsFunc(ids, func(id string) bool { return strings.HasSuffix(key, id) }) {
+				h = engine.Head{Err: &engine.Damage{Machine: key, Part: "head", Why: errors.New("a bit has changed")}}
+			}
+			return next(key, h)
+		}
+	}
+	return faulty.Fault{
+		Scan:  func(c faulty.Scan) error { c.Yield = corrupt(c.Yield); return c.Run() },
+		Heads: func(c faulty.Heads) error { c.Yield = corrupt(c.Yield); return c.Run() },
+	}
+}
+
+// A lobby reports an unreadable head if its machine may be in play, whichever index it uses.
+func TestSize_UnreadableHeadsInALobby(t *testing.T) {
+	done := finishedBout(70)
+	for name, test := range map[string]struct {
+		kind              savepoint.Kind[bout]
+		corrupt, reported []string
+	}{
+		"finished": {boutKind(), []string{done}, nil},
+		"in play":  {boutKind(), []string{"open-1"}, []string{"open-1"}},
+		"both":     {boutKind(), []string{done, "open-1"}, []string{done, "open-1"}},
+		"migrated": {boutKind2(func(*bout) {}, nil), []string{done}, []string{done}},
+	} {
+		eachSize(t, name, func(t *testing.T, large int64) {
+			b := newBoutStore()
+			s := b.startAs(t, large, noPasses, boutKind())
+			playBouts(t, s, "over")
+			require.NoError(t, s.DB().Close())
+
+			o := noPasses
+			o.Engine = faulty.WrapMemory(b.Share(), unreadableHeads(test.corrupt...))
+			s = openBouts(t, "", large, o, test.kind)
+			reported := func(o savepoint.ListOptions) (ids []string) {
+				for h, err := range s.List(t.Context(), o) {
+					if err != nil {
+						require.ErrorIs(t, err, savepoint.ErrCorrupt)
+						ids = append(ids, h.ID)
+					}
+				}
+				return ids
+			}
+			for range 2 { // The list of a final phase builds the index of all heads.
+				assert.Equal(t, test.reported, reported(savepoint.ListOptions{Phase: "open"}))
+				assert.Equal(t, test.corrupt, reported(savepoint.ListOptions{Phase: "over"}))
+				assert.Equal(t, test.corrupt, reported(savepoint.ListOptions{}))
+			}
+		})
+	}
+}
+
+// A machine in play whose head becomes unreadable while the server runs stays in the lobby.
+func TestSize_AHeadInALobbyBecomesUnreadable(t *testing.T) {
+	eachSize(t, "in play", func(t *testing.T, large int64) {
+		e, o := faulty.NewMemory(), noPasses
+		o.Engine = e
+		s := openBouts(t, "", large, o, boutKind())
+		playBouts(t, s, "over")
+		require.Equal(t, openBoutIDs, lobbyOf(t, s))
+		e.Inject(unreadableHeads("open-1"))
+		var reported []string
+		for h, err := range s.List(t.Context(), savepoint.ListOptions{Phase: "open"}) {
+			if err != nil {
+				reported = append(reported, h.ID)
+			}
+		}
+		assert.Equal(t, []string{"open-1"}, reported)
 	})
 }
