@@ -26,8 +26,8 @@ type ListOptions struct {
 // those that are still queued.
 //
 // If a machine's head cannot be read, List yields an error and a Head with only Kind and ID set,
-// regardless of the filters, and then continues. That error is a *CorruptError, or matches ErrNewer
-// or keystore.ErrNoKey. An error that ends the list comes with the zero Head.
+// regardless of the filters (but see below), and then continues. That error is a *CorruptError, or
+// matches ErrNewer or keystore.ErrNoKey. An error that ends the list comes with the zero Head.
 //
 // To filter by Label, Phase, Since or Until, List normally uses an in-memory index of all machines.
 // The first such call builds the index by reading all heads, which takes a few seconds for a
@@ -38,16 +38,13 @@ type ListOptions struct {
 //
 // Listing a Phase that is not in Kind.Final, as a lobby does, stays fast however many machines are
 // finished (in a final phase). A kind with 1,000 or more finished machines stores a separate index
-// of its unfinished ones, so List does not have to read all heads. Such a List may omit errors
-// about finished machines.
+// of its unfinished ones, so List does not have to read all heads. In a kind of any size, such a
+// List reports an unreadable head whenever its machine may be unfinished, and otherwise omits it.
 //
 // A new migration may reopen finished machines, by moving them to a phase that is not final.
-// To find them, the library scans the finished machines, and a List of that phase normally waits
-// for the entire scan. In a kind with 25,000 machines or more, that could take minutes, so List
-// first checks a sample of about 256 finished machines. If the migration reopens none of the
-// sample, List returns without waiting further, and may omit reopened machines. Unless the database
-// is read-only, the scan continues in the background. If the scan does find a reopened machine,
-// later calls of List wait for the entire scan, and so return complete results.
+// To find them, the library rebuilds all finished machines in the background, once for each such
+// version. A List of an unfinished phase waits for that, which can take minutes for a million
+// machines. Loads, writes and timers do not wait.
 //
 // List reports the phase and labels that the current version of the kind computes. If an older
 // version wrote a machine, List may have to rebuild the machine to recompute these values. For a
