@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/faulty"
+	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -59,4 +60,18 @@ func TestRecoverAll_Outage(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// TestRecover_Outage checks that an outage does not make Recover fall back to an earlier state.
+func TestRecover_Outage(t *testing.T) {
+	t.Parallel()
+	for _, o := range []savepoint.RecoverOptions{{Partial: true, TakeBack: true}, {Else: []savepoint.Point{savepoint.AtSeq(1)}}} {
+		duringOutages(t, func(_ *savepoint.DB, s *savepoint.Store[tally.State]) error {
+			rep, err := s.Recover(t.Context(), "g", o)
+			if err == nil && (rep.Status == report.Partial || rep.Seq != 5) {
+				return fmt.Errorf("rolled back: %v", rep)
+			}
+			return err
+		})
+	}
 }
