@@ -164,6 +164,8 @@ func (v *server) run(days, matches int) {
 		for range day / v.opt.RetainEvery {
 			v.play(matches)
 		}
+		lobby := dbtest.ListIDs(v.t, v.matches, savepoint.ListOptions{Phase: "any"})
+		require.LessOrEqual(v.t, len(lobby), matches*int(1+idleTimer/v.opt.RetainEvery), "timers end the abandoned matches")
 		v.finished = v.check(v.matches, v.finished, archiveAfter, "match")
 		v.silent = v.check(v.chats, v.silent, maxAge, "chat")
 	}
