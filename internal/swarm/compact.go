@@ -37,7 +37,7 @@ func (w *world) readBase(n name, low, high uint64) bool {
 	}
 	m.setBase(base)
 	m.BaseUnknown = false
-	if !w.on("archive") {
+	if !w.archives() {
 		m.Floor = base
 	}
 	w.commit(n, m)

@@ -107,6 +107,10 @@ func (w *world) opRecover(n name) {
 		o, want = sp.RecoverOptions{To: sp.BeforeError()}, sp.ErrNoPoint
 	case r == 1:
 		o.To, seq = sp.BeforeError(), old.last().Mark-1
+	case r == 2 && w.on("undo") && !w.snapshotOnly(n): // It must leave nothing to redo.
+		if to, _, err := w.draft(n).target(step{what: "undo"}); err == nil {
+			o.To, seq = sp.BeforeLast(), to
+		}
 	}
 	if want == nil {
 		want = w.reach(n, seq)

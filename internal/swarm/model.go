@@ -147,7 +147,7 @@ func (m *machine) hasOther(version int, from uint64) bool {
 const deleteContent = "delete"
 
 // keyed returns the seq after an earlier write with a key, or 0 if there was none.
-func (m *machine) keyed(key, content string) (uint64, error) {
+func (m *machine) keyed(key, actor, content string) (uint64, error) {
 	if m == nil || key == "" {
 		return 0, nil
 	}
@@ -157,12 +157,20 @@ func (m *machine) keyed(key, content string) (uint64, error) {
 		if r.Key != key || r.KeyLife != m.last().Life && !retriesDelete {
 			continue
 		}
-		if r.Content != content {
+		if r.Content != content || r.Actor != "" && actor != "" && r.Actor != actor {
 			return 0, sp.ErrKeyReused
 		}
 		return seq, nil
 	}
 	return 0, nil
+}
+
+// keyedByOther reports whether another version has used a key for content that migrations convert.
+// Whether a retry is recognized then depends on whether the record is still in the log.
+func (m *machine) keyedByOther(key string, version int) bool {
+	return m != nil && slices.ContainsFunc(m.Records, func(r record) bool {
+		return r.Key == key && r.Content != "" && r.Version != version && (r.Move.Name == "add" || r.Reason == "saved")
+	})
 }
 
 // top returns the target of the next undo or redo.

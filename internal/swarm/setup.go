@@ -10,7 +10,6 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/internal/offsite"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/report"
@@ -122,6 +121,9 @@ func (s *setup) legal(version int) map[string][]string {
 	return legal
 }
 
+// archives reports whether the records that a compaction removes go to an archive.
+func (s *setup) archives() bool { return s.on("archive") || s.on("url") }
+
 // retentionPolicy returns Kind.Retention for kind number k.
 func (s *setup) retentionPolicy(k int) (p sp.RetentionPolicy) {
 	if s.on("retention") && s.Strategies[k] != sp.SnapshotOnly {
@@ -211,12 +213,7 @@ func (s *setup) options() *sp.Options {
 	}
 	if s.on("url") {
 		o.Backup = backup.Options{URL: s.url("backup")}
-		if s.on("archive") { // Unlike the default archive, this one receives every compaction.
-			var err error
-			if o.Archive, err = offsite.Archive(o.Backup.URL); err != nil {
-				panic(err)
-			}
-		}
+		o.Archive = nil // The backup provides one.
 		if s.on("erasable") {
 			o.KeyStore, o.KeyStoreURL = nil, s.url("keystore")
 		}

@@ -85,7 +85,7 @@ func (w *world) opDeleteSnapshot(n name) {
 	if old.hasNewer(int(info.Version.Major), info.Seq) {
 		return // a rollback with Restore needs it, and the model assumes that it exists
 	}
-	if w.on("archive") && old.tagged(info.Seq) && info.Seq < old.MaxBase {
+	if w.archives() && old.tagged(info.Seq) && info.Seq < old.MaxBase {
 		return // a segment may start there, and Unarchive would then bring the tag back
 	}
 	m := old.clone()

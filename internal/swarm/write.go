@@ -58,7 +58,7 @@ func (w *world) randomOptions(n name) (o writeOptions) {
 	if who := pick(w.rng, players); w.chance(2) {
 		o.actor = who
 	}
-	if key := fmt.Sprint("k", w.rng.IntN(8)); w.sometimes("keys", 3) {
+	if key := fmt.Sprint("k", w.rng.IntN(8)); w.sometimes("keys", 3) && !w.Model[n].keyedByOther(key, w.Version) {
 		o.key = key
 	}
 	top := w.Model[n].seq()
@@ -207,7 +207,7 @@ func (w *world) predict(wr *write) prediction {
 	if w.unsavable(wr) {
 		return prediction{err: sp.ErrBadEvent}
 	}
-	if seq, err := old.keyed(o.key, wr.content); seq > 0 || err != nil {
+	if seq, err := old.keyed(o.key, o.actor, wr.content); seq > 0 || err != nil {
 		return prediction{err: err, seq: seq, repeated: seq > 0}
 	}
 	if o.ifSeq != nil && *o.ifSeq != old.seq() && (*o.ifSeq != 0 || old.missing() == nil) {
