@@ -22,7 +22,11 @@ func Example() {
 	if err != nil {
 		log.Fatal(err) // matches savepoint.ErrLocked if another process owns the shard
 	}
-	db, err := savepoint.Open("eu-17", &savepoint.Options{Engine: e})
+	opts, err := savepoint.FromEnv(&savepoint.Options{Engine: e})
+	if err != nil {
+		log.Fatal(err)
+	}
+	db, err := savepoint.Open("eu-17", opts)
 	if err != nil {
 		log.Fatal(err)
 	}
