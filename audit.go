@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Register can tell from a type whether its fields are stored, but not what its encoding methods do
@@ -25,10 +26,9 @@ import (
 
 // These constants select the writes in which the contents of interface values are audited. Saves
 // and the events of each type are counted separately.
-const (
-	auditedFirst = 256 // this many writes at the start are all audited
-	auditedLater = 64  // after those, one write in this many is audited
-)
+var auditedFirst = threshold.New[uint32]("savepoint.auditedFirst", 256, 1) // this many writes at the start are all audited
+
+const auditedLater = 64 // after those, one write in this many is audited
 
 // kindAudit holds the auditors of one kind, which test whether its states and events survive being
 // stored and loaded. It is set by Register.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Digests, snapshots, size checks and sampled comparisons each encode the full state. For a small
@@ -12,9 +13,8 @@ import (
 // the cost per event stays the same, and shrink again if the records would be slow to replay.
 
 const (
-	smallState     = 16 << 10 // the encoded size up to which the intervals are fixed
-	bytesPerRecord = 64       // each record pays for encoding this much of a large state
-	bytesPerWeight = 4 << 10  // see weightOf
+	bytesPerRecord = 64      // each record pays for encoding this much of a large state
+	bytesPerWeight = 4 << 10 // see weightOf
 
 	// replayBudget is how long replaying the records after a snapshot may take, per MiB of encoded
 	// state. A state below 1 MiB counts as 1 MiB. The budget is roughly what a snapshot costs.
@@ -23,6 +23,8 @@ const (
 	maxBudgets    = 2                    // the largest factor by which a slow host raises the budget
 	minRecords    = 4                    // between two snapshots, however slow Apply is
 )
+
+var smallState = threshold.New("savepoint.smallState", 16<<10, 64) // the encoded size up to which the intervals are fixed
 
 // digestInterval returns the number of records between two state digests, for a state whose
 // encoding has size bytes. The result is a power of two, so a seq that is a multiple of a longer
@@ -40,7 +42,7 @@ func weightOf(size int) uint32 {
 	if size <= smallState {
 		return 1
 	}
-	return uint32(size / bytesPerWeight)
+	return uint32(max(1, size/bytesPerWeight))
 }
 
 // stateSize returns the size of the state when it was last encoded.

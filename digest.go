@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/callback"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Digests of states are stored with the log, so that Verify can detect a changed Apply even where
@@ -81,10 +82,13 @@ func (d *draft) sumHead(enc []byte) (err error) {
 
 // Limits for the state digests of evicted machines; see lateSums.
 const (
-	lateBatch = 1024    // this many are stored without waiting for a sweep
-	lateStep  = 64      // per group; each occupies a cache entry while it is stored
-	maxLate   = 1 << 16 // the maximum kept in memory
-	lateBytes = 256     // size of one, including its key and map entry
+	lateBytes = 256 // size of one, including its key and map entry
+)
+
+var (
+	lateBatch = threshold.New("savepoint.lateBatch", 1024, 1) // this many are stored without waiting for a sweep
+	lateStep  = threshold.New("savepoint.lateStep", 64, 1)    // per group; each occupies a cache entry while it is stored
+	maxLate   = threshold.New("savepoint.maxLate", 1<<16, 1)  // the maximum kept in memory
 )
 
 // lateSums holds "late digests": the state digests of machines that were written to and then

@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // An attempt rebuilds a state from one starting point: a snapshot, a record that holds a full
@@ -87,7 +88,7 @@ func (a *attempt) start(source string) {
 // free returns a to the pool. The states that it produced do not share its memory.
 func (a *attempt) free() {
 	*a = attempt{tail: a.tail, replay: replay{chain: a.replay.chain, events: eventDecoder{Decoder: a.replay.events.Decoder}}}
-	if a.tail.reset(); a.tail.size() > maxTail {
+	if a.tail.reset(); a.tail.size() > int64(maxTail) {
 		a.tail = tail{}
 	}
 	attemptPool.Put(a)
@@ -287,7 +288,7 @@ func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
 
 // maxTail is how many bytes of replayed records a rebuild keeps in its tail before it calls
 // shortenTail. For a large state, the limit is longestTail if that is higher.
-const maxTail = 1 << 20
+var maxTail = threshold.New("savepoint.maxTail", 1<<20, 64)
 
 // shortenTail frees the records that the attempt has kept in its tail. It encodes the current
 // state, which replaces both those records and the earlier encoded state.

@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -164,9 +165,9 @@ type source interface {
 func (db *DB) openSources() []source { return slices.Concat(db.mirrors.sources(), db.backups()) }
 
 // The limits on the number and the total size of the records in one page of a logPages.
-const (
-	eventsPage  = 512
-	eventsBytes = 256 << 10
+var (
+	eventsPage  = threshold.New("savepoint.eventsPage", 512, 1)
+	eventsBytes = threshold.New("savepoint.eventsBytes", 256<<10, 64)
 )
 
 // logPages reads a machine's records for iterators such as Store.Events, page by page, forward or

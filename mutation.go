@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -34,7 +35,6 @@ import (
 // calls are compared.
 
 const (
-	comparedFirst = 16   // this many calls of each sort are always compared at first
 	comparedWrite = 1024 // one in this many later writes
 	comparedView  = 256  // one in this many later measured Views
 	comparedSee   = 64   // one in this many later calls of a view's see function
@@ -42,6 +42,8 @@ const (
 	confirmations = 8    // replays that must agree before they override the live state
 	encodedAgain  = 16   // how often each of the first two differing states is encoded again
 )
+
+var comparedFirst = threshold.New[uint32]("savepoint.comparedFirst", 16, 1) // this many calls of each sort are always compared at first
 
 // A sampler decides which calls of one sort, such as the writes of one event type, get an expensive
 // check. It counts the first calls, which are all checked.

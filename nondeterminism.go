@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/async"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A replay cannot reproduce an event whose Apply is not deterministic. Once an event type is known
@@ -253,9 +254,10 @@ const (
 	secondRuns    = 3                       // per type, right after the first run
 	laterRun      = 1100 * time.Millisecond // delay before one more run, which catches clocks that count seconds
 	secondRunWait = 100 * time.Millisecond
-	maxSecondRun  = 1 << 20  // larger encoded states get no second run
 	maxKept       = 32 << 10 // bytes that may be kept for the later run
 )
+
+var maxSecondRun = threshold.New("savepoint.maxSecondRun", 1<<20, 64) // larger encoded states get no second run
 
 // repeats tracks the second runs of one event type. A second run applies an event again, to a copy
 // of the state, to test whether Apply is deterministic.

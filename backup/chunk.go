@@ -15,14 +15,16 @@ import (
 	"github.com/golang/snappy"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // The minimum and maximum chunk size, and the size used for writing.
 const (
-	minChunk  = 4 << 10
-	chunkSize = 128 << 10
-	maxChunk  = 64 << 20
+	minChunk = 4 << 10
+	maxChunk = 64 << 20
 )
+
+var chunkSize = threshold.New("backup.chunkSize", 128<<10, minChunk)
 
 func chunkName(id [sha256.Size]byte) string {
 	text := hex.EncodeToString(id[:])
@@ -102,13 +104,12 @@ func (h *copyHead) missingChunk(chunks [][sha256.Size]byte, there map[string]boo
 	return ""
 }
 
-const (
-	chunkDirs = 256 // the number of directories that contain chunks
-	// fewChunks is the largest number of chunks per directory for which a single call of List
-	// fetches the names of all chunks. With more chunks, that call could time out. At this limit,
-	// an object store needs 64 requests to answer the call.
-	fewChunks = 250
-)
+const chunkDirs = 256 // the number of directories that contain chunks
+
+// fewChunks is the largest number of chunks per directory for which a single call of List
+// fetches the names of all chunks. With more chunks, that call could time out. At this limit,
+// an object store needs 64 requests to answer the call.
+var fewChunks = threshold.New("backup.fewChunks", 250, 0)
 
 // readChunks returns the names of the chunks in a target. If the target cannot list in pages and
 // its first directory contains many chunks, each directory is listed separately.

@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 	"github.com/liap-tui/savepoint/internal/succession"
+	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -22,10 +23,11 @@ import (
 var shipEvery = 750 * time.Millisecond
 
 const (
-	segmentSize = 8 << 20
 	longestWait = 30 * time.Second // between two attempts to start a generation that the target rejects
 	perChange   = 32               // bytes of overhead per change
 )
+
+var segmentSize = threshold.New("backup.segmentSize", 8<<20, 256)
 
 // Continuous keeps a continuous backup of an open database. [savepoint.Open] creates and runs one
 // if Options.Backup names a location, so most applications do not use this type.

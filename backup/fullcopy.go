@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // copier makes full copies.
@@ -129,7 +130,7 @@ func (m *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 		return report, 0, err
 	}
 	h := copyHead{Object: copyObject, Change: report.Change, Pos: report.Pos, Time: storedTime(report.Time),
-		Machines: report.Machines, Bytes: s.bytes, Chunk: chunkSize}
+		Machines: report.Machines, Bytes: s.bytes, Chunk: int64(chunkSize)}
 	h.Edited = m.lastEdited(&h, first)
 	return report, stored, m.storeManifest(ctx, &h, s.chunks)
 }
@@ -213,7 +214,7 @@ func readLatestChunks(ctx context.Context, c *client) (chunks [][sha256.Size]byt
 
 // maxDeflated is the number of new chunks above which a full copy is compressed with Snappy, which
 // is faster, instead of DEFLATE.
-const maxDeflated = 1024
+var maxDeflated = threshold.New("backup.maxDeflated", 1024, 1)
 
 // storeChunks uploads the chunks that the spool s has buffered, except for chunks that the target
 // already has intact. It returns the number of bytes uploaded.

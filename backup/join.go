@@ -6,14 +6,12 @@ import (
 	"io/fs"
 	"sync"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Small segments are joined, so that a week's log does not consist of a million objects.
 const (
-	joinAfter       = 64        // segments that make a batch
-	joinBytes       = 4 << 20   // bytes of changes that make a batch
-	minJoinSegments = 8         // segments; a shorter run is not worth uploading again
-	largeSegment    = 256 << 10 // bytes of changes in a segment that is large enough already
 
 	// joinSpan limits the time between the first and the last change of a batch. It also limits how
 	// old a batch may be for its changes to be taken from memory instead of the target. Otherwise
@@ -21,8 +19,15 @@ const (
 	// removed.
 	joinSpan = time.Hour
 
-	keptBatches    = 2    // waiting batches whose changes stay in memory; others are read back
-	waitingBatches = 2000 // about a day; the segments of further batches stay as they are
+	keptBatches = 2 // waiting batches whose changes stay in memory; others are read back
+)
+
+var (
+	joinAfter       = threshold.New("backup.joinAfter", 64, 2)           // segments that make a batch
+	joinBytes       = threshold.New("backup.joinBytes", 4<<20, 1<<10)    // bytes of changes that make a batch
+	minJoinSegments = threshold.New("backup.minJoinSegments", 8, 2)      // segments; a shorter run is not worth uploading again
+	largeSegment    = threshold.New("backup.largeSegment", 256<<10, 256) // bytes of changes in a segment that is large enough already
+	waitingBatches  = threshold.New("backup.waitingBatches", 2000, 1)    // about a day; the segments of further batches stay as they are
 )
 
 // A batch is a run of consecutive small segments that will be replaced by one joined segment.

@@ -5,19 +5,24 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // The limits of a readAhead.
 const (
-	segmentRequests = 32   // the maximum number of concurrent requests
-	aheadSegments   = 4096 // the maximum number of segments requested but not yet consumed
+	segmentRequests = 32 // the maximum number of concurrent requests
+	// changeMemory is about the size of an engine.Change.
+	changeMemory = 96
+)
+
+var (
+	aheadSegments = threshold.New("backup.aheadSegments", 4096, 1) // the maximum number of segments requested but not yet consumed
+
 	// aheadBytes limits the memory of the segments that have been requested but not yet consumed.
 	// The size of a segment is unknown until it arrives, so it is estimated from recent segments.
 	// If the estimate is too low, the limit can be exceeded. No more requests are then made until
 	// enough segments have been consumed.
-	aheadBytes = 64 << 20
-	// changeMemory is about the size of an engine.Change.
-	changeMemory = 96
+	aheadBytes = threshold.New("backup.aheadBytes", 64<<20, 256)
 )
 
 // placedSegment is a segment and its generation.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // These constants determine when a full copy is due. A full copy reads the entire file, so it is
@@ -19,13 +21,14 @@ const (
 	// maxIdleLog is an additional minimum size for a log that contains only notes and snapshots.
 	// Every restart stores those, even if the database is idle.
 	maxIdleLog = 1 << 20
-	// maxSegments is the number of segments in the log that triggers a full copy, however short the
-	// segments are. A log has that many only if its segments cannot be joined.
-	maxSegments = 10_000
 	// maxPeriods is the maximum number of periods (Options.Every) for which a copy is postponed if
 	// the database has changed.
 	maxPeriods = 24
 )
+
+// maxSegments is the number of segments in the log that triggers a full copy, however short the
+// segments are. A log has that many only if its segments cannot be joined.
+var maxSegments = threshold.New("backup.maxSegments", 10_000, 2)
 
 // shortPeriod is a threshold for Options.Every. With a shorter period, full copies are made even if
 // the database is idle. Applications use such periods in tests that wait for the next copy.

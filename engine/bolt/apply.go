@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Apply brings a backup up to date. The file at path is a copy of a database file, made by
@@ -90,7 +91,7 @@ func (a *applier) all(ctx context.Context, changes iter.Seq2[engine.Change, erro
 }
 
 // applyBatchBytes is the number of bytes of changes to apply in one transaction.
-const applyBatchBytes = 32 << 20
+var applyBatchBytes = threshold.New("bolt.applyBatchBytes", 32<<20, 256)
 
 // add queues a change for the next transaction.
 func (a *applier) add(c *engine.Change) error {

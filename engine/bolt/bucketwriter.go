@@ -5,6 +5,7 @@ import (
 	"runtime"
 
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A bucketWriter puts values into the buckets of one write transaction. bbolt copies each key, but
@@ -24,7 +25,7 @@ type bucketWriter struct {
 }
 
 // maxKept is the size of the largest buffer that is kept for reuse.
-const maxKept = 1 << 20
+var maxKept = threshold.New("bolt.maxKept", 1<<20, 256)
 
 // end drops the transaction, and buffers that have become too large to keep.
 func (w *bucketWriter) end() {
@@ -113,7 +114,7 @@ func (w *bucketWriter) putCounters(c *fileCounters) error {
 }
 
 // removeBatch is the number of keys that remove collects before deleting them.
-const removeBatch = 1000
+var removeBatch = threshold.New("bolt.removeBatch", 1000, 1)
 
 // remove deletes all values of a machine number with a seq in the range [from, to], including all
 // their pieces. It returns the number of keys deleted.

@@ -11,19 +11,23 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 const (
-	// partMachines is the default number of machines in one part, or transaction, of a checkpoint.
-	// It limits how many pages the part modifies, and thus how long it keeps the disk busy.
-	partMachines = 256
-	partBytes    = 4 << 20 // likewise, in uncompressed bytes of events and snapshots
 	// partPause is the delay between two parts. Programs that copy the file also depend on it; see
 	// copyHold.
 	partPause = 5 * time.Millisecond
 	// yieldEvery is the number of groups or machines that the checkpointer processes before it
 	// yields to other goroutines. The runtime would otherwise let it run for 10 ms.
 	yieldEvery = 16
+)
+
+var (
+	// partMachines is the default number of machines in one part, or transaction, of a checkpoint.
+	// It limits how many pages the part modifies, and thus how long it keeps the disk busy.
+	partMachines = threshold.New("bolt.partMachines", 256, 1)
+	partBytes    = threshold.New[int64]("bolt.partBytes", 4<<20, 256) // likewise, in uncompressed bytes of events and snapshots
 )
 
 // checkpointParts splits a large checkpoint into several transactions, called parts. Each part
@@ -103,7 +107,7 @@ func (p *checkpointParts) next() error {
 	var machines, snapshots int
 	var done ahead
 	err := e.update(func(tx *txn) (err error) {
-		if machines, snapshots, err = p.storeSome(tx, p.machines(), partBytes); err != nil {
+		if machines, snapshots, err = p.storeSome(tx, p.machines(), int(partBytes)); err != nil {
 			return err
 		}
 		done = ahead{p.last, p.left[machines-1].head.number}

@@ -56,7 +56,7 @@ func (e *Engine) markClosed() (err error) {
 		mark = func(tx *txn) error { return markCopied(e, tx) }
 	}
 	if e.journal != nil {
-		if _, all := e.memtable.sizes(); all.bytes > maxKept { // a single transaction would use too much memory
+		if _, all := e.memtable.sizes(); all.bytes > int64(maxKept) { // a single transaction would use too much memory
 			err = e.journal.checkpointInParts()
 		}
 		if err == nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // dictionaries holds the compression dictionaries for snapshots. Snapshots of one kind have most of
@@ -252,11 +253,14 @@ type machineSample struct {
 
 const (
 	sampledMachines = 16      // maximum number of samples
-	fewestMachines  = 4       // minimum number of samples for a dictionary
 	sampleBytes     = 4 << 10 // maximum length of a sample
-	firstDue        = 16      // default number of snapshots before the first dictionary
 	laterDue        = 2       // factor for the number of snapshots before the next one
-	maxDictionaries = 32      // of a kind
+)
+
+var (
+	fewestMachines  = threshold.New("bolt.fewestMachines", 4, 1)           // minimum number of samples for a dictionary
+	firstDue        = threshold.New("bolt.firstDue", 16, 1)                // default number of snapshots before the first dictionary
+	maxDictionaries = threshold.New[uint32]("bolt.maxDictionaries", 32, 1) // of a kind
 )
 
 // sample adds some snapshots of the given kind to the samples. It takes one out of every n from the

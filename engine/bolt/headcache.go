@@ -2,6 +2,7 @@ package bolt
 
 import (
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // headCache caches the heads of recently written machines, with one memtableMachine per machine
@@ -27,7 +28,7 @@ type memtableMachine struct {
 	state *machineState // its state in that group
 }
 
-const headsKept = 16 << 10 // in each half
+var headsKept = threshold.New("bolt.headsKept", 16<<10, 1) // in each half
 
 // known returns the cache entry that an earlier group saved in memo, which avoids a lookup by key.
 // It returns nil if there is none. It also returns nil if that entry has been evicted, because the

@@ -9,6 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/siv"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // HiddenIDs is an Engine that encrypts machine IDs in its file. The encryption is deterministic, so
@@ -173,7 +174,7 @@ func (h *HiddenIDs) known(key string) string {
 }
 
 // maxStoredKeys bounds HiddenIDs.stored.
-const maxStoredKeys = 1 << 15
+var maxStoredKeys = threshold.New("bolt.maxStoredKeys", 1<<15, 1)
 
 // hide encrypts the ID in a machine key, and returns the key under which the machine is stored.
 func (h *HiddenIDs) hide(key string) string {

@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // keyCheck identifies an encryption key that values in the file may be encrypted with. The file's
@@ -344,7 +345,7 @@ func keyUse(ctx context.Context, e *Engine) ([]engine.KeyUse, error) {
 
 // roundBytes is the number of page bytes that one round of eachValue reads. It is small so that a
 // checkpoint does not wait long for the transaction that re-encrypts them.
-const roundBytes = 1 << 20
+var roundBytes = threshold.New("bolt.roundBytes", 1<<20, 1)
 
 // eachValue calls see for each entry of a bucket; see must not retain its arguments. It works in
 // rounds of one short read transaction each. If the callback named then is not nil, it is called

@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // ledger validates the steps of one group and assigns their machine numbers and positions. Each
@@ -489,7 +490,7 @@ func (c *changes) end() {
 // keptChanges is the largest number of events, or of snapshots, for which changes.end keeps memory
 // for reuse. A checkpoint of a busy file has hundreds of thousands, but runs only every few
 // seconds, so that much memory is not worth keeping.
-const keptChanges = 8 << 10
+var keptChanges = threshold.New("bolt.keptChanges", 8<<10, 1)
 
 // maxSpare is how many machineStates are kept for the next group.
-const maxSpare = 4096
+var maxSpare = threshold.New("bolt.maxSpare", 4096, 1)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // journalView gives a load access to a machine's writes in the memtable. Below, "the writes" are
@@ -251,7 +252,7 @@ func (v *journalView) emitDown(h *heldWrites, want *engine.LoadRange, emit emitF
 // seqsPerRound is the number of seqs for which emitUp collects writes at a time. A machine's writes
 // are linked only backward, so emitUp must collect them before it can emit them oldest first. The
 // limit avoids collecting all of them for a caller that stops early.
-const seqsPerRound = 256
+var seqsPerRound = threshold.New[uint64]("bolt.seqsPerRound", 256, 1)
 
 // emitUp emits the wanted events of a generation, oldest first.
 func (v *journalView) emitUp(h *heldWrites, want *engine.LoadRange, emit emitFunc) error {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // bulkWriter fills a new file in large transactions. They are not synced, because the file is not
@@ -20,7 +21,7 @@ type bulkWriter struct {
 }
 
 // bulkBytes is the number of bytes after which a bulkWriter commits its transaction.
-const bulkBytes = 16 << 20
+var bulkBytes = threshold.New("bolt.bulkBytes", 16<<20, 256)
 
 func (w *bulkWriter) begin(h *handle, keys *format.Keyring) {
 	w.h, w.keys = h, keys

@@ -19,7 +19,7 @@ import (
 func TestScan_Merges(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
-	const machines = 3 * scanBatch
+	var machines = 3 * scanBatch
 	for name, only := range map[string]func(n int) (file, mem bool){
 		"all in both":          func(n int) (file, mem bool) { return true, true },
 		"file only":            func(n int) (file, mem bool) { return true, false },
@@ -103,7 +103,7 @@ func TestScan_CheckpointBetween(t *testing.T) {
 // omitted and not counted: the round does not continue in the file past the machines whose latest
 // writes it has copied.
 func TestScan_PurgedBetween(t *testing.T) {
-	const machines = scanBatch + 100
+	var machines = scanBatch + 100
 	e := openAt(t, filepath.Join(t.TempDir(), "scan.db"), config{journalBytes: 16 << 20})
 	write := func(seq uint64, except int) {
 		var steps []engine.Step

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // scrub is one pass over all buckets, in rounds of a few pages. It reads from the disk, because the
@@ -40,7 +41,7 @@ type scrubbed struct {
 }
 
 // scrubBytes is how much one round reads. No write transaction can run during a round.
-const scrubBytes = 16 << 10
+var scrubBytes = threshold.New("bolt.scrubBytes", 16<<10, 64)
 
 func (s *scrub) run(ctx context.Context) (engine.CheckReport, error) {
 	began := time.Now()

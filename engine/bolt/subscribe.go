@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // changeStream numbers the committed changes and publishes them to the subscriber. Its methods do
@@ -37,9 +38,10 @@ const (
 	changeGroup  = 'g'
 	changeValues = 'v'
 
-	maxChange   = 64 << 20 // a larger change is not published, and the subscriber needs a new copy
-	mostScratch = 1 << 20  // a longer scratch buffer is not kept
+	maxChange = 64 << 20 // a larger change is not published, and the subscriber needs a new copy
 )
+
+var mostScratch = threshold.New("bolt.mostScratch", 1<<20, 64) // a longer scratch buffer is not kept
 
 // lastOpening is what the file records about the previous time it was opened.
 type lastOpening struct {

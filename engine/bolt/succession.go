@@ -64,7 +64,7 @@ func (f successionFile) checkpoint(all bool) error {
 	if j == nil {
 		return nil
 	}
-	if _, unstored := f.e.memtable.sizes(); !all && unstored.bytes <= maxKept {
+	if _, unstored := f.e.memtable.sizes(); !all && unstored.bytes <= int64(maxKept) {
 		return nil
 	}
 	j.checkpointing.Lock()

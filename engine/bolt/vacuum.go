@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // vacuum copies the content of an engine's buckets to a new file in the same directory, and
@@ -51,9 +52,6 @@ type vacuum struct {
 
 const (
 	vacuumMark = ".savepoint-vacuum"
-	// changesPerRound is how many changed keys may accumulate in the first round before they are
-	// copied.
-	changesPerRound = 1 << 16
 	// A round that takes less than shortRound leaves so few changes that writers can be paused for
 	// the final round. After mostRounds rounds, the final round starts in any case.
 	shortRound = 10 * time.Millisecond
@@ -64,6 +62,10 @@ const (
 	brakeStep = 2 * time.Millisecond
 	brakeOff  = 4 * time.Millisecond
 )
+
+// changesPerRound is how many changed keys may accumulate in the first round before they are
+// copied.
+var changesPerRound = threshold.New("bolt.changesPerRound", 1<<16, 1)
 
 // vacuumName returns the path of the temporary file that a vacuum of the file at path writes. A
 // fixed name suffices, because only the process that has locked the database creates that file.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sort"
 	"strings"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // order holds machines sorted by key. They are split into short slices, called runs, so that an
@@ -12,7 +14,7 @@ import (
 type order struct{ runs [][]*machine }
 
 // longestRun is the maximum length of a run. A longer one is split in two.
-const longestRun = 512
+var longestRun = threshold.New("memory.longestRun", 512, 2)
 
 // find returns the location of the first key that is not less than key, or where such a key would
 // be inserted.

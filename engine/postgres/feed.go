@@ -8,10 +8,11 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // recordPage is the number of records that Feed and Query read per statement.
-const recordPage = 512
+var recordPage = threshold.New("postgres.recordPage", 512, 1)
 
 // A recording is the state of one call to Feed or Query. It passes the records to the caller's
 // function fn, one page of rows at a time, and keeps track of the limit and the last position

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A listener receives the notifications for all shards of a pool on one connection. It is connected
@@ -38,10 +40,9 @@ type inbox struct {
 	missed    bool // notifications may have been missed
 }
 
-const (
-	maxPayloads  = 1000             // maximum number of payloads in an inbox
-	refusedAgain = 30 * time.Second // wait before the next attempt, if the server rejects LISTEN
-)
+const refusedAgain = 30 * time.Second // wait before the next attempt, if the server rejects LISTEN
+
+var maxPayloads = threshold.New("postgres.maxPayloads", 1000, 1) // maximum number of payloads in an inbox
 
 // subscribe starts to collect the notifications on a channel. The subscription is first signaled
 // when it is known whether LISTEN has succeeded; inbox.listening then holds the result.

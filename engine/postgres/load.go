@@ -8,12 +8,13 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // The maximum number of items that Load reads per statement.
-const (
-	snapshotPage = 32
-	eventPage    = 512
+var (
+	snapshotPage = threshold.New("postgres.snapshotPage", 32, 1)
+	eventPage    = threshold.New("postgres.eventPage", 512, 1)
 )
 
 // loading is the state of one call to Load. The first round trip reads the head and a page each of

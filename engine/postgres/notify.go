@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Listeners are notified after the transaction, on another connection. A NOTIFY inside the
@@ -30,8 +31,9 @@ type notifier struct {
 const (
 	maxNotification = 7900 // bytes; PostgreSQL requires fewer than 8,000
 	anyMachine      = "*"
-	maxNotifiedKeys = 2000 // keys; beyond that, anyMachine is sent instead
 )
+
+var maxNotifiedKeys = threshold.New("postgres.maxNotifiedKeys", 2000, 1) // keys; beyond that, anyMachine is sent instead
 
 func newNotifier(r *reader) *notifier {
 	return &notifier{reader: r, wake: make(chan struct{}, 1), keys: map[string]struct{}{}}

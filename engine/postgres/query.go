@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A query returns events in the order of their positions, but their times can be in any order. For
@@ -19,11 +20,12 @@ import (
 // alternately. Each try may read a limited number of entries, its budget, which grows until one of
 // them succeeds.
 const (
-	firstBudget  = 512 // positions to read
 	budgetGrowth = 4
 	probeFactor  = 8 // entries of the time index that cost about as much as reading one event
 	denseWindow  = 4 // most positions per event in the window at which reading by position is better
 )
+
+var firstBudget = threshold.New("postgres.firstBudget", 512, 1) // positions to read
 
 // query implements Query of engine.Querier.
 func (r *reader) query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A reader runs all read-only statements, on pooled connections. The statements in a batch see a
@@ -230,7 +231,7 @@ type heading struct {
 }
 
 // scanPage is the number of heads that are read per statement.
-const scanPage = 500
+var scanPage = threshold.New("postgres.scanPage", 500, 1)
 
 // scan implements Scan of engine.Engine.
 func (r *reader) scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {

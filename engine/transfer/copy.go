@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A Source is an engine to copy from. It may be read-only, and another process may write to it
@@ -256,9 +257,10 @@ func (c *copying) copyHistory(ctx context.Context) error {
 }
 
 // groupBytes and groupSteps limit the size of one Commit.
-const groupBytes = 4 << 20
-
-var groupSteps = 1000 // Tests change it.
+var (
+	groupBytes = threshold.New("transfer.groupBytes", 4<<20, 256)
+	groupSteps = threshold.New("transfer.groupSteps", 1000, 1)
+)
 
 // add queues a write, and commits the queue when it is full. If place is not 0, it is the position
 // that the write must get.

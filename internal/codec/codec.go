@@ -32,6 +32,8 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Marshal returns the msgpack encoding of v in a new slice. Map keys are sorted, so equal values
@@ -137,7 +139,7 @@ type (
 	msgUnmarshaler interface{ UnmarshalMsg([]byte) ([]byte, error) }
 )
 
-const spareLimit = 256 << 10 // larger buffers are not kept
+var spareLimit = threshold.New("codec.spareLimit", 256<<10, 64) // larger buffers are not kept
 
 // appendValue appends the encoding of v to dst. s provides reusable buffers, and may be nil. If it
 // is not nil, the caller must release it.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Document decodes b, which must be exactly one msgpack value, into a document. It scans b first,
@@ -66,7 +68,7 @@ type parser struct {
 // shared is the size limit, in bytes, for an input whose decoded strings are all sliced from a
 // single copy of the input. Sharing the copy halves the number of allocations, but a string that
 // outlives its document keeps the entire copy in memory.
-const shared = 4 << 10
+var shared = threshold.New("codec.shared", 4<<10, 4)
 
 func newParser(b []byte) parser {
 	if len(b) > shared {

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A libraryWriter is a msgpack.Encoder together with its output.
@@ -21,7 +23,7 @@ type libraryWriter struct {
 
 var libraryWriters = sync.Pool{New: func() any { return &libraryWriter{enc: msgpack.NewEncoder(nil)} }}
 
-const firstCheck = 16 << 10 // number of encoded bytes after which the nesting is checked for the first time
+var firstCheck = threshold.New("codec.firstCheck", 16<<10, 16) // number of encoded bytes after which the nesting is checked for the first time
 
 // library appends the value at x, using package msgpack's encoder.
 func (w *writer) library(b []byte, p *plan, x slot) []byte {

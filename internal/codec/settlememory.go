@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A region is the range of memory that a pointer, slice or map refers to. The region of a map is a
@@ -29,7 +31,7 @@ type collection struct {
 // compareFirst is the number of regions that the second walk collects before it first checks them
 // for overlaps. The check cannot wait until the walk ends, because the walk of a cyclic value would
 // never end.
-const compareFirst = 1024
+var compareFirst = threshold.New("codec.compareFirst", 1024, 1)
 
 // add records a region. It returns errUnsettled to end the walk early if it finds an overlap that
 // copying cannot fix, or if most regions are repeats, as in a cyclic value.
@@ -240,10 +242,9 @@ type block struct {
 	bits   [8]uint64
 }
 
-const (
-	fewSpans   = 32
-	blockShift = 9
-)
+const blockShift = 9
+
+var fewSpans = threshold.New("codec.fewSpans", 32, 1)
 
 // add records a non-empty range. It returns false if it finds that the range overlaps an earlier
 // one. While there are few ranges, add does not look for overlaps, so the caller must finally call

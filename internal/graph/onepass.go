@@ -1,6 +1,10 @@
 package graph
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
 
 // Most changes to a game leave it with the same shared nodes in the same homes. In that case the
 // scan is not needed, and the document can be written in a single pass. The pass assumes that the
@@ -14,7 +18,7 @@ type abandoned struct{}
 // maxMisses limits the time wasted on graphs for which onePass keeps failing. Once more than
 // maxMisses encodings in a row have needed a scan, onePass is tried only on every maxMisses-th
 // encoding.
-const maxMisses = 4
+var maxMisses = threshold.New("graph.maxMisses", 4, 1)
 
 // onePass tries to append the document without a scan. It assumes that the shared nodes, which have
 // more than one reference, and their homes are the same as in the previous encoding. If ok is

@@ -3,6 +3,8 @@ package heads
 import (
 	"slices"
 	"strings"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // list holds machines ordered by ID. It is divided into pieces, so that an insertion moves few
@@ -24,7 +26,7 @@ type piece struct {
 	classes   uint64 // bit set of the phases: 1 << (phase & 63)
 }
 
-const longestPiece = 512
+var longestPiece = threshold.New("heads.longestPiece", 512, 2)
 
 // summarize recomputes p.low, p.high and p.classes from the stamps.
 func (p *piece) summarize() {
@@ -159,7 +161,7 @@ type place struct {
 }
 
 // batchPieces is the number of pieces that a search reads before it releases the lock.
-const batchPieces = 128
+var batchPieces = threshold.New("heads.batchPieces", 128, 1)
 
 // search appends the IDs that match f to ids, until ids has n elements. It reads at most
 // batchPieces pieces. If it stops for that reason, more is true and next is where to resume.

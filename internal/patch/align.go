@@ -4,17 +4,18 @@ import (
 	"bytes"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 const (
 	nearby = 4   // align tries all alignments within this many elements
 	enough = 512 // align compares at most this many bytes after an alignment, which is enough to trust it
 	probe  = 32  // the minimum number of bytes that search tries to match
-
-	// maxFailedSearches limits how often one Diff may search long arrays for an alignment without
-	// finding a good one. Each such search may read an entire document.
-	maxFailedSearches = 16
 )
+
+// maxFailedSearches limits how often one Diff may search long arrays for an alignment without
+// finding a good one. Each such search may read an entire document.
+var maxFailedSearches = threshold.New("patch.maxFailedSearches", 16, 1)
 
 // An alignment is a point after a difference from which the old and the new array are equal again.
 type alignment struct {

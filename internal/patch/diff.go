@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Diff returns the patch that turns the document a into b, or nil if they are equal. Both must be
@@ -39,7 +40,7 @@ type differ struct {
 
 // minSplice is the minimum length in bytes of a string or binary value that a patch may edit with
 // $insert and $remove. A shorter value is replaced entirely.
-const minSplice = 48
+var minSplice = threshold.New("patch.minSplice", 48, 2)
 
 func (d *differ) value(i, j int) (endA, endB int) {
 	start := len(d.out)
@@ -159,7 +160,7 @@ func (d *differ) skipEqual(i, j, n, width int) (nextA, nextB, skipped int) {
 // smallMap is the number of entries up to which a map is probably an encoded struct. Such a map is
 // compared entry by entry, without first calling skipEqual. Its values may be large, and with
 // skipEqual a changed value would be parsed twice.
-const smallMap = 64
+var smallMap = threshold.New("patch.smallMap", 64, 1)
 
 func (d *differ) entries(i, j int) (endA, endB int, ok bool) {
 	na, i, _ := codec.ReadMap(d.a, i)

@@ -1,5 +1,7 @@
 package patch
 
+import "github.com/liap-tui/savepoint/internal/threshold"
+
 // An Outline records where the long runs of unchanged values in one document start and end. Diff
 // finds these runs while it parses the document, so that Apply can copy them without parsing them
 // again. The zero Outline has no runs.
@@ -13,7 +15,7 @@ type Outline struct {
 type run struct{ start, values, end int }
 
 // minRun is the minimum size in bytes of a run that an Outline records.
-const minRun = 256
+var minRun = threshold.New("patch.minRun", 256, 4)
 
 // take returns the run that starts at offset i, if there is one. It removes all earlier runs from
 // o.

@@ -9,10 +9,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // groupBytes is roughly how many bytes a Writer buffers before it commits them to the extract.
-const groupBytes = 4 << 20
+var groupBytes = threshold.New("rehearsal.groupBytes", 4<<20, 256)
 
 // A Writer copies machines into an extract. Their records keep their bytes and seqs, but not their
 // positions. Corrupt values are omitted, so they are missing in the extract.

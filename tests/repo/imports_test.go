@@ -208,6 +208,9 @@ func TestImports_Table(t *testing.T) {
 			if first, _, _ := strings.Cut(imp, "/"); !strings.Contains(first, ".") {
 				continue // the standard library
 			}
+			if imp == root+"/internal/threshold" {
+				continue // any package may have thresholds
+			}
 			ok, found := allows(rules, f, imp)
 			if !f.Test() {
 				assert.True(t, found, "%s: the table in imports_test.go has no row for this package", f.Path)

@@ -11,6 +11,8 @@ import (
 	"io"
 	"os"
 	"slices"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Sorter sorts records bytewise. It keeps up to Memory bytes of them in memory, and spills the rest
@@ -33,7 +35,7 @@ type span struct{ from, to uint32 }
 // run is a byte range of the temporary file that holds sorted records.
 type run struct{ from, to int64 }
 
-const defaultMemory = 32 << 20
+var defaultMemory = threshold.New("sorter.defaultMemory", 32<<20, 256)
 
 // spanBytes is the size of a span in memory.
 const spanBytes = 8
