@@ -8,6 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/erasure"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // KeyUse reports how much of the file is encrypted with each key of [Options.Encryption], ordered
@@ -76,11 +77,23 @@ func newSalt() []byte {
 }
 
 // sealSnapshot encrypts a snapshot, as configured, for storage outside the file.
-func (db *DB) sealSnapshot(machine string, b []byte) []byte {
-	if db.erasure != nil {
-		b = db.erasure.SealSnapshot(machine, b)
+func (db *DB) sealSnapshot(ctx context.Context, machine string, b []byte) ([]byte, error) {
+	secret, err := db.secretOf(ctx, machine)
+	if err != nil {
+		return nil, err
 	}
-	return db.outside.SealSnapshot(machine, b)
+	if secret != nil {
+		b = secret.SealSnapshot(machine, b)
+	}
+	return db.outside.SealSnapshot(machine, b), nil
+}
+
+// secretOf returns the key of an erasable machine, or nil if the machine has none.
+func (db *DB) secretOf(ctx context.Context, machine string) (*record.Secret, error) {
+	if db.erasure == nil {
+		return nil, nil
+	}
+	return db.erasure.Secret(ctx, machine)
 }
 
 // openSnapshot reverses sealSnapshot.
@@ -93,23 +106,27 @@ func (db *DB) openSnapshot(ctx context.Context, machine string, b []byte) ([]byt
 }
 
 // sealSegment encrypts a segment, as configured, for the archive.
-func (db *DB) sealSegment(s *archive.Segment) *archive.Segment {
-	if db.erasure != nil {
-		s = db.sealRecords(s)
+func (db *DB) sealSegment(ctx context.Context, s *archive.Segment) (*archive.Segment, error) {
+	secret, err := db.secretOf(ctx, keyOf(s.Kind, s.ID))
+	if err != nil {
+		return nil, err
+	}
+	if secret != nil {
+		s = sealRecords(s, secret)
 	}
 	if db.opt.PlainArchive {
-		return s
+		return s, nil
 	}
-	return db.outside.SealSegment(s)
+	return db.outside.SealSegment(s), nil
 }
 
 // sealRecords encrypts the records of an erasable machine.
-func (db *DB) sealRecords(s *archive.Segment) *archive.Segment {
+func sealRecords(s *archive.Segment, secret *record.Secret) *archive.Segment {
 	sealed, key := *s, keyOf(s.Kind, s.ID)
-	sealed.Base = db.erasure.SealSnapshot(key, s.Base)
+	sealed.Base = secret.SealSnapshot(key, s.Base)
 	sealed.Records = make([]archive.Record, len(s.Records))
 	for i, r := range s.Records {
-		r.Bytes = db.erasure.SealEvent(key, r.Seq, r.Bytes)
+		r.Bytes = secret.SealEvent(key, r.Seq, r.Bytes)
 		sealed.Records[i] = r
 	}
 	return &sealed

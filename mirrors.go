@@ -26,14 +26,14 @@ import (
 type mirrors struct {
 	all     []*mirrorqueue.Queue
 	claim   *ownership.Claim
-	seal    func(machine string, snapshot []byte) []byte // encrypts a snapshot as it is passed to the engine
-	rebuilt atomic.Int64                                 // machines that could only be rebuilt from a mirror
+	seal    func(ctx context.Context, machine string, snapshot []byte) ([]byte, error) // encrypts a snapshot as it is passed to the engine
+	rebuilt atomic.Int64                                                               // machines that could only be rebuilt from a mirror
 
 	mu   sync.Mutex
 	owed []string // keys of purged machines that a mirror may still have; stored in noteMirrors
 }
 
-func newMirrors(o *Options, log *slog.Logger, c *ownership.Claim, seal func(string, []byte) []byte) *mirrors {
+func newMirrors(o *Options, log *slog.Logger, c *ownership.Claim, seal func(context.Context, string, []byte) ([]byte, error)) *mirrors {
 	if len(o.Mirrors) == 0 {
 		return nil
 	}
@@ -126,7 +126,9 @@ func (x *mirrors) wrote(w *engine.Write) {
 	}
 	name, value := x.name(w.Machine), []byte(nil)
 	if !gone {
-		value = x.seal(w.Machine, w.Snapshots[i].Bytes)
+		var err error
+		value, err = x.seal(context.Background(), w.Machine, w.Snapshots[i].Bytes)
+		gone = err != nil // Without its key, the machine cannot be mirrored.
 	}
 	for _, o := range x.all {
 		if gone {

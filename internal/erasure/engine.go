@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -36,7 +37,7 @@ type Engine struct {
 
 // page is the number of heads or records that are decrypted in one batch. Decryption may call the
 // key store, so no transaction of the inner engine is open during it.
-const page = 256
+var page = threshold.New("erasure.page", 256, 1)
 
 // New returns an Engine that wraps e and keeps its keys in s.
 func New(e engine.Engine, s keystore.Store, readsTerms bool) *Engine {
@@ -164,7 +165,7 @@ func (e *Engine) erases(machine string) bool {
 
 // Commit implements engine.Engine. A step that writes to a machine whose key is missing is
 // rejected, and the other steps proceed.
-func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) (err error) {
 	keys, cancel := context.WithTimeoutCause(ctx, storeTime, errSlow) // one timeout for all steps
 	defer cancel()
 	defer e.endPurges(steps)
@@ -185,9 +186,19 @@ func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 		}
 	}
 	if len(refused) == 0 {
-		return e.Engine.Commit(ctx, encrypted, out)
+		err = e.Engine.Commit(ctx, encrypted, out)
+	} else {
+		err = e.commitOthers(ctx, encrypted, out, refused)
 	}
-	return e.commitOthers(ctx, encrypted, out, refused)
+	for i := range encrypted {
+		if err == nil && out[i].Err == nil {
+			for j := range encrypted[i].Writes {
+				w := &encrypted[i].Writes[j]
+				e.keys.stored(w.Machine, w.Head)
+			}
+		}
+	}
+	return err
 }
 
 // commitOthers commits the steps whose indexes are not in refused. The result of each refused step
@@ -222,14 +233,14 @@ func (e *Engine) sealAll(ctx context.Context, writes []engine.Write) (sealed []e
 			continue
 		}
 		s, known := e.keys.known(w.Machine)
-		if s == nil && !known && w.Expect > 0 && e.erases(w.Machine) { // evicted since the write was created
+		if !known && w.Expect > 0 { // Even if its kind is no longer erasable, a machine keeps its key.
 			if s, err = e.secret(ctx, w.Machine); err != nil {
 				return nil, err
 			}
 		}
 		// An unencrypted machine stays unencrypted until its next record.
 		if plain := s == nil && w.Seq == w.Expect; !plain && s == nil && e.erases(w.Machine) {
-			return nil, noKey(w.Machine, errors.New("the machine's new encryption key is no longer in memory: retry the write"))
+			return nil, noKey(w.Machine, errors.New("the machine has no encryption key yet: retry the write"))
 		}
 		if s == nil {
 			continue
@@ -266,21 +277,22 @@ func sealEvent(machine string, seq uint64, ev *engine.Event, s *record.Secret) e
 	return engine.Event{Bytes: s.SealEvent(machine, seq, ev.Bytes), Terms: engine.Terms{Time: ev.Terms.Time}}
 }
 
-// SealSnapshot encrypts a snapshot as Commit would, so that it can be stored outside the database.
-// If no secret is cached for the machine, it returns b unchanged.
-func (e *Engine) SealSnapshot(machine string, b []byte) []byte {
-	if s, _ := e.keys.known(machine); s != nil {
-		return s.SealSnapshot(machine, b)
+// Secret returns the secret of a stored machine, with which to encrypt its values for storage
+// outside the database. It returns nil if the machine is not encrypted.
+func (e *Engine) Secret(ctx context.Context, machine string) (*record.Secret, error) {
+	s, err := e.secret(ctx, machine)
+	if s != nil || err != nil {
+		return s, err
 	}
-	return b
-}
-
-// SealEvent is like SealSnapshot, but for an event.
-func (e *Engine) SealEvent(machine string, seq uint64, b []byte) []byte {
-	if s, _ := e.keys.known(machine); s != nil {
-		return s.SealEvent(machine, seq, b)
+	// The machine is unencrypted only if its head says so.
+	head, err := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil)
+	if id, encrypted := record.SecretOfHead(head.Bytes); err == nil && encrypted {
+		return e.keys.get(ctx, machine, id)
 	}
-	return b
+	if err == nil && head.Number == 0 && e.erases(machine) {
+		err = noKey(machine, errors.New("the machine has been purged"))
+	}
+	return nil, err
 }
 
 // OpenSnapshot decrypts a snapshot that was stored outside the database. An unencrypted snapshot is
@@ -328,6 +340,7 @@ func (e *Engine) secret(ctx context.Context, machine string) (*record.Secret, er
 	if s, ok := e.keys.known(machine); ok {
 		return s, nil
 	}
+	before := e.keys.encryptions()
 	head, err := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil)
 	switch {
 	case errors.Is(err, engine.ErrDamaged): // the head cannot tell us whether there is a secret
@@ -343,7 +356,7 @@ func (e *Engine) secret(ctx context.Context, machine string) (*record.Secret, er
 	if id, encrypted := record.SecretOfHead(head.Bytes); encrypted {
 		return e.keys.get(ctx, machine, id)
 	}
-	return e.keys.setPlain(machine), nil
+	return e.keys.setPlain(machine, before), nil
 }
 
 // secretToRead is like secret, but also finds the secret of a machine that is being purged.

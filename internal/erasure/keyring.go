@@ -16,13 +16,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/async"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/safename"
+	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-const (
-	storeTime = 10 * time.Second // timeout of a call to the key store
-	mostKeys  = 1 << 16          // maximum number of keys in one generation of the cache
-)
+const storeTime = 10 * time.Second // timeout of a call to the key store
+
+var mostKeys = threshold.New("erasure.mostKeys", 1<<16, 1) // maximum number of keys in one generation of the cache
 
 // errSlow is the error for a group of writes whose calls to the key store together take longer than
 // storeTime.
@@ -47,6 +47,11 @@ type Keyring struct {
 	young, old map[string]*record.Secret // by machine key; nil means that the machine is not encrypted
 	changing   map[string]bool           // names for which a Put or Delete has not returned
 
+	// unstored holds the new secrets that no stored head names yet. They cannot be evicted, because
+	// nothing else says which key in the key store is theirs.
+	unstored  map[string]*record.Secret
+	encrypted uint64 // counts the secrets that have left unstored because they were stored
+
 	// purging holds the secrets that were deleted from the key store while their machines are still
 	// stored. They are used only for reading, so that a machine stays readable until its purge is
 	// committed.
@@ -54,7 +59,10 @@ type Keyring struct {
 }
 
 func newKeyring(s keystore.Store) *Keyring {
-	return &Keyring{store: s, young: map[string]*record.Secret{}, changing: map[string]bool{}, purging: map[string]*record.Secret{}}
+	return &Keyring{
+		store: s, young: map[string]*record.Secret{}, changing: map[string]bool{},
+		unstored: map[string]*record.Secret{}, purging: map[string]*record.Secret{},
+	}
 }
 
 // known looks up a machine's secret in the cache. If ok is true and s is nil, the machine is known
@@ -62,6 +70,14 @@ func newKeyring(s keystore.Store) *Keyring {
 func (r *Keyring) known(machine string) (s *record.Secret, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	return r.cached(machine)
+}
+
+// cached is like known. r.mu must be held.
+func (r *Keyring) cached(machine string) (s *record.Secret, ok bool) {
+	if s, ok = r.unstored[machine]; ok {
+		return s, ok
+	}
 	if s, ok = r.young[machine]; ok {
 		return s, ok
 	}
@@ -79,28 +95,55 @@ func (r *Keyring) keep(machine string, s *record.Secret) {
 	r.young[machine] = s
 }
 
+// set caches the secret with which a machine is stored.
 func (r *Keyring) set(machine string, s *record.Secret) {
 	r.mu.Lock()
+	delete(r.unstored, machine)
 	r.keep(machine, s)
 	r.mu.Unlock()
+}
+
+// stored makes a machine's new secret evictable, if the stored head is encrypted with it.
+func (r *Keyring) stored(machine string, head []byte) {
+	id, encrypted := record.SecretOfHead(head)
+	if !encrypted {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s := r.unstored[machine]; s != nil && s.ID() == id {
+		delete(r.unstored, machine)
+		r.keep(machine, s)
+		r.encrypted++
+	}
+}
+
+// encryptions returns the number of new secrets that have been stored, for setPlain.
+func (r *Keyring) encryptions() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.encrypted
 }
 
 // setPlain records in the cache that a machine is not encrypted, and returns nil. But if a
 // concurrent write has just created a secret for the machine, setPlain keeps that secret and
 // returns it. Otherwise the next write would create a second secret.
-func (r *Keyring) setPlain(machine string) *record.Secret {
+//
+// before is the result of encryptions from before the machine's head was read. If it has changed,
+// such a secret may have been evicted already, so nothing is recorded.
+func (r *Keyring) setPlain(machine string, before uint64) *record.Secret {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s, ok := r.young[machine]
-	if !ok {
-		s = r.old[machine]
+	s, ok := r.cached(machine)
+	if !ok && r.encrypted == before {
+		r.keep(machine, nil)
 	}
-	r.keep(machine, s)
 	return s
 }
 
 func (r *Keyring) forget(machine string) {
 	r.mu.Lock()
+	delete(r.unstored, machine)
 	delete(r.young, machine)
 	delete(r.old, machine)
 	r.mu.Unlock()
@@ -272,7 +315,9 @@ func (r *Keyring) make(ctx context.Context, machine string) error {
 	if err != nil {
 		return noKey(machine, fmt.Errorf("the key cannot be stored in the key store: %w", err))
 	}
-	r.set(machine, s)
+	r.mu.Lock()
+	r.unstored[machine] = s
+	r.mu.Unlock()
 	return nil
 }
 
