@@ -10,13 +10,11 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/parallel"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/internal/timers"
 )
 
 const (
-	// timerBatch is the maximum number of timer events in one write. It is also how many events a
-	// machine's timer may produce in a row before lookAhead checks that the series ends.
-	timerBatch = 64
 	// maxImmediate is the maximum number of timer events in a row that are each due immediately.
 	maxImmediate = 100_000
 	// maxExpires is the same limit for the RunTimers callback of package keep. It is lower because
@@ -25,6 +23,10 @@ const (
 	// immediately is the number of microseconds within which a timer counts as due immediately.
 	immediately = 1000
 )
+
+// timerBatch is the maximum number of timer events in one write. It is also how many events a
+// machine's timer may produce in a row before lookAhead checks that the series ends.
+var timerBatch = threshold.New("savepoint.timerBatch", 64, 1)
 
 var timerOptions = newWriteOptions([]WriteOption{OriginTimeout})
 
@@ -84,9 +86,17 @@ func (r *timerRun) fire(ctx context.Context, c *timers.Check) {
 // write locks the machine, calls f.append to add the timer's events, and waits until they are
 // durable.
 func (f *firing) write(ctx context.Context) error {
+	onlyLooked := false
 	_, err := waitForWrite(ctx, func() *Ack {
-		return f.db.write(ctx, request{f.kind.at(f.ID), opUpdate, timerOptions}, func(d *draft) error { return f.append(ctx, d) })
+		return f.db.write(ctx, request{f.kind.at(f.ID), opUpdate, timerOptions}, func(d *draft) error {
+			err := f.append(ctx, d)
+			onlyLooked = err == nil && f.events == 0
+			return err
+		})
 	})
+	if err != nil && onlyLooked { // What failed is an earlier write, whose state the timer has seen.
+		return fmt.Errorf("%w: %w", ErrAborted, err)
+	}
 	return err
 }
 

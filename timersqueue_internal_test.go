@@ -70,3 +70,43 @@ func TestStore_RunTimers_ForgetsFinishedGames(t *testing.T) {
 		require.Zero(t, db.Stats().Timers["bell"].Rejected)
 	})
 }
+
+// A game keeps its timer if the write that would have ended it fails only after the queue has
+// checked the game.
+func TestStore_RunTimers_SlowFailureKeepsTheTimer(t *testing.T) {
+	const turn = 20 * time.Second
+	synctest.Test(t, func(t *testing.T) {
+		var failing atomic.Bool
+		db, err := Open("bells", &Options{NoVerify: true, Engine: faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
+			if failing.Swap(false) {
+				time.Sleep(5 * time.Second)
+				return engine.ErrNothingStored
+			}
+			return c.Run()
+		}})})
+		require.NoError(t, err)
+		defer db.Close()
+		s, err := Register(db, Kind[bell]{Name: "bell", Events: Events[bell]{"rung": rung{}}, Timer: func(s *State[bell]) (time.Time, Event[bell]) {
+			if !s.Value.Rang.IsZero() {
+				return time.Time{}, nil
+			}
+			return s.Updated.Add(turn), rung{}
+		}})
+		require.NoError(t, err)
+		ctx, start := t.Context(), time.Now()
+		go func() { _ = s.RunTimers(ctx) }()
+		_, err = s.Save(ctx, "b", bell{})
+		require.NoError(t, err)
+		synctest.Wait()
+
+		failing.Store(true)
+		_, err = s.Append(ctx, "b", rung{})
+		require.Error(t, err)
+
+		time.Sleep(time.Hour)
+		st, err := s.Load(ctx, "b")
+		require.NoError(t, err)
+		require.WithinDuration(t, start.Add(turn), st.Value.Rang, time.Millisecond)
+		require.Zero(t, db.Stats().Timers["bell"].Rejected)
+	})
+}
