@@ -49,8 +49,9 @@ const (
 )
 
 // BenchmarkTicks runs 200 rooms of 30 KB at 20 ticks per second in real time, and reports how many
-// CPU cores this takes. The run is long enough to include snapshots and a checkpoint. If the host
-// cannot keep up, the figure is the CPU time per 20 ticks.
+// CPU cores this takes. The run is long enough to include snapshots and a checkpoint. With watchers
+// it is shorter, because their decoding outweighs those. If the host cannot keep up, the figure is
+// the CPU time per 20 ticks.
 func BenchmarkTicks(b *testing.B) {
 	for _, watchers := range []int{0, roomWatchers} {
 		for _, normalized := range []bool{true, false} {
@@ -63,6 +64,9 @@ func BenchmarkTicks(b *testing.B) {
 
 func benchmarkTicks(b *testing.B, watchers int, normalized bool) {
 	rooms, seconds := 200, 30
+	if watchers > 0 {
+		seconds = 3
+	}
 	if testing.Short() {
 		rooms, seconds = 10, 1
 	}
