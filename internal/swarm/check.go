@@ -53,7 +53,7 @@ func (w *world) checkStored() {
 	rates := []string{"failed_reads", "failed_writes", "failed_recoveries"}
 	for _, r := range w.db.Health().Reasons {
 		starting := r.What == "backup_incomplete" // The full copy runs in the background.
-		if !starting && !slices.Contains(rates, r.What) && !w.provoked(r) && !w.misdeclared(r) {
+		if !starting && !slices.Contains(rates, r.What) && !w.provoked(r) && !w.misdeclared(r) && !w.meddled(r) {
 			w.fail("Health: "+r.What, "%s", r.Text)
 		}
 	}

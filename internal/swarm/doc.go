@@ -30,7 +30,14 @@
 //
 // The library treats large states, kinds and files differently from small ones. The feature
 // "streak" makes many moves on a large state (large.go), and "manygames" and "largefile" lower the
-// thresholds for kinds and files.
+// thresholds for kinds and files. The feature "thresholds" lowers a random half of those that are
+// declared with package threshold (thresholds.go). Declare every new threshold that way.
+//
+// # Careless applications
+//
+// With the feature "careless", view functions and callbacks append to slices of the state that
+// they are lent. With "meddle", view functions also overwrite it (careless.go). Neither may affect
+// other viewers or what is stored.
 //
 // # Running
 //

@@ -41,6 +41,7 @@ var features = []feature{
 	{"mirrors", 30, nil, anywhere},
 	{"manygames", 50, nil, anywhere},
 	{"largefile", 40, nil, fileOnly},
+	{"thresholds", 60, nil, anywhere},
 
 	// Strategies. A run has one kind for each that is on.
 	{"hybrid", 50, nil, anywhere},
@@ -86,6 +87,8 @@ var features = []feature{
 	{"lag", 60, []string{"project"}, anywhere},
 	{"outage", 30, []string{"project"}, anywhere},
 	{"readers", 20, nil, anywhere},
+	{"careless", 50, nil, anywhere},
+	{"meddle", 40, []string{"careless"}, anywhere},
 
 	// Maintenance.
 	{"snapshots", 45, nil, anywhere},

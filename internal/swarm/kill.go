@@ -8,8 +8,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
-	"os/exec"
-	"regexp"
 	"slices"
 	"time"
 
@@ -172,13 +170,9 @@ func (w *world) spawn(a assignment) []byte {
 	path := w.file("assignment")
 	b, err := json.Marshal(a)
 	w.must("write the assignment", errors.Join(err, os.WriteFile(path, b, 0o600)))
-	self, err := os.Executable()
-	w.must("find the test binary", err)
 	limited, cancel := context.WithTimeout(ctx, 3*w.env.waitLimit)
 	defer cancel()
-	cmd := exec.CommandContext(limited, self, "-test.run=^"+regexp.QuoteMeta(w.env.test)+"$")
-	cmd.Env = append(os.Environ(), childVariable+"="+path)
-	out, err := cmd.CombinedOutput()
+	out, err := w.env.runAgain(limited, childVariable+"="+path)
 	notes, _ := os.ReadFile(path + ".notes") // a missing file fails the next check
 	if len(out) > 0 || !bytes.Contains(notes, []byte(`{"Killed":true}`)) {
 		w.fail("the child process hangs or crashes", "%v\n%s", err, out)

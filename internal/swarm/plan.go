@@ -10,13 +10,16 @@ import (
 	"runtime/debug"
 	"slices"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A plan is everything that a seed decides.
 type plan struct {
-	seed uint64
-	on   featureSet
-	ops  []op
+	seed    uint64
+	on      featureSet
+	ops     []op
+	lowered threshold.Values // with the feature "thresholds"
 }
 
 // An outcome is the result of playing a plan.
@@ -36,7 +39,7 @@ func newPlan(seed uint64, on featureSet, length int) plan {
 			choices = append(choices, slices.Repeat([]string{o.name}, weight)...)
 		}
 	}
-	p := plan{seed: seed, on: on}
+	p := plan{seed: seed, on: on, lowered: drawThresholds(seed)}
 	for range length {
 		game := name{rng.IntN(maxKinds), randomID(rng)}
 		p.ops = append(p.ops, op{choices[rng.IntN(len(choices))], game, rng.Uint64()})
@@ -46,6 +49,14 @@ func newPlan(seed uint64, on featureSet, length int) plan {
 
 // play runs the plan on a new database.
 func (p plan) play(env environment) outcome {
+	if p.on["thresholds"] {
+		return p.playLowered(env)
+	}
+	return p.playHere(env)
+}
+
+// playHere is like play, but uses the thresholds of this process.
+func (p plan) playHere(env environment) outcome {
 	dir, err := scratchDir()
 	if err != nil {
 		return outcome{plan: p, failure: &failure{"no directory", err.Error()}, trace: []string{""}}

@@ -219,6 +219,9 @@ func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 	}
 	if s.on("labels") {
 		kind.Labels = func(st *S) []string { return slices.Clone(p.game(st).Core.Players) }
+		if s.on("careless") {
+			kind.Labels = func(st *S) []string { return appendTo(p.game(st).Core.Players, "Labels") }
+		}
 	}
 	if s.on("timers") {
 		kind.Timer = func(st *sp.State[S]) (time.Time, sp.Event[S]) {
@@ -242,8 +245,8 @@ func (p program[S]) register(db *sp.DB, s setup, k int) (store, error) {
 	if err != nil {
 		return nil, err
 	}
-	see := func(s *S, viewer string) game { return p.game(s).seenBy(viewer) }
-	return typedStore[S]{st, p, view.New(st, see)}, nil
+	see := func(st *S, viewer string) game { return s.see(p.game(st), viewer) }
+	return typedStore[S]{st, p, view.New(st, see), s.on("careless")}, nil
 }
 
 // replaced returns the state in an event, if it is a full-state record.

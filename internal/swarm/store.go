@@ -71,8 +71,9 @@ type callback struct {
 
 type typedStore[S any] struct {
 	*sp.Store[S]
-	program program[S]
-	views   *view.View[S, game]
+	program  program[S]
+	views    *view.View[S, game]
+	careless bool // the feature of that name is on
 }
 
 func (t typedStore[S]) append(id string, mv move, opts ...sp.WriteOption) (sp.Head, error) {
@@ -136,6 +137,9 @@ func (t typedStore[S]) preview(id string, cb *callback, p sp.Point) (reversal, e
 // copyOf returns a deep copy of a state that belongs to the library.
 func (t typedStore[S]) copyOf(st *S) game {
 	g := t.program.game(st)
+	if t.careless {
+		appendTo(g.Core.Players, "callback")
+	}
 	g.Core.Players, g.Core.Counts = slices.Clone(g.Core.Players), maps.Clone(g.Core.Counts)
 	return g
 }
@@ -193,7 +197,11 @@ func (t typedStore[S]) entry(r *sp.Record[S]) entry {
 }
 
 func (t typedStore[S]) watch(ctx context.Context, id string) iter.Seq2[sp.State[game], error] {
-	return t.views.Watch(ctx, id, "anybody")
+	return t.watchAs(ctx, id, "anybody")
+}
+
+func (t typedStore[S]) watchAs(ctx context.Context, id, viewer string) iter.Seq2[sp.State[game], error] {
+	return t.views.Watch(ctx, id, viewer)
 }
 
 func (t typedStore[S]) serve(w http.ResponseWriter, r *http.Request, id string) {

@@ -1,10 +1,12 @@
 package swarm
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"regexp"
 	"runtime"
 	"runtime/debug"
@@ -59,10 +61,13 @@ type Location struct {
 }
 
 // Run runs the swarm. It must be the first thing that a top-level test does, because the test
-// binary runs that test again as the child process that is killed.
+// binary runs that test again in its child processes.
 func Run(t *testing.T, c Config) {
 	if path := os.Getenv(childVariable); path != "" {
 		runChild(path, c.Engine)
+	}
+	if path := os.Getenv(planVariable); path != "" {
+		runPlan(path, t.Name(), c.Engine)
 	}
 	s := &swarm{
 		env:     environment{test: t.Name(), engine: c.Engine, waitLimit: 30 * time.Second},
@@ -125,6 +130,18 @@ type environment struct {
 	engine    *Engine
 	address   string
 	waitLimit time.Duration // how long to wait for something that happens in the background
+}
+
+// runAgain runs the test in a child process with additional environment variables, and returns its
+// output.
+func (e environment) runAgain(ctx context.Context, variables ...string) ([]byte, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, self, "-test.run=^"+regexp.QuoteMeta(e.test)+"$")
+	cmd.Env = append(os.Environ(), variables...)
+	return cmd.CombinedOutput()
 }
 
 // A swarm runs seeds and collects their results.
@@ -205,9 +222,9 @@ func (s *swarm) reportFailures(t *testing.T) {
 		o := g.first
 		slices.Sort(g.seeds)
 		trace := append(o.trace[:1:1], o.trace[max(1, len(o.trace)-*traceFlag):]...)
-		t.Errorf("%s\n%d of %d seeds: %v\nseed %d: %s\nfeatures: %v\n  %s\nrepeat it with: %s",
+		t.Errorf("%s\n%d of %d seeds: %v\nseed %d: %s\nfeatures: %v\n%s  %s\nrepeat it with: %s",
 			kind, len(g.seeds), s.played, g.seeds[:min(len(g.seeds), 12)],
-			o.plan.seed, o.failure.Detail, o.plan.on.sorted(),
+			o.plan.seed, o.failure.Detail, o.plan.on.sorted(), o.plan.describeThresholds(),
 			strings.Join(trace, "\n  "), s.command(o.plan.seed))
 	}
 }

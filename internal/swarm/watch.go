@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"net/http"
 	"net/http/httptest"
 	"time"
@@ -29,6 +30,7 @@ func (g game) seenBy(viewer string) game {
 // A server is the store of a kind that has a view.View.
 type server interface {
 	serve(w http.ResponseWriter, r *http.Request, id string)
+	watchAs(ctx context.Context, id, viewer string) iter.Seq2[sp.State[game], error]
 }
 
 func (w *world) startWatchers(running context.Context) {
@@ -41,6 +43,11 @@ func (w *world) startWatchers(running context.Context) {
 			}
 			if s, ok := store.(server); ok && w.on("serve") {
 				o.running.Go(func() { w.spectate(running, s, name{k, id}) })
+			}
+			if s, ok := store.(server); ok && w.on("careless") && id == watchedIDs[0] {
+				for _, guest := range guests {
+					o.running.Go(func() { w.watchAsGuest(running, s, name{k, id}, guest) })
+				}
 			}
 		}
 	}

@@ -1,0 +1,120 @@
+package swarm
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// Thresholds are fixed when a process starts, so a plan that lowers some is played by a child
+// process. The processes that it starts in order to kill them inherit its thresholds.
+
+// planVariable is the environment variable that holds the path of such a child's sentPlan.
+const planVariable = "SAVEPOINT_SWARM_PLAN"
+
+// A sentPlan is a plan with its environment, as a child process reads it.
+type sentPlan struct {
+	Seed      uint64
+	On        featureSet
+	Ops       []op
+	Address   string
+	WaitLimit time.Duration
+}
+
+// A sentOutcome is the child's answer, which replaces the sentPlan in its file.
+type sentOutcome struct {
+	Failure *failure
+	Trace   []string
+	Used    featureSet
+	Ops     int
+}
+
+// drawThresholds lowers about half of the thresholds, either as far as possible or a little less.
+// Each has a random source of its own, like a feature.
+func drawThresholds(seed uint64) threshold.Values {
+	lowered := threshold.Values{}
+	for _, t := range threshold.All() {
+		h := fnv.New64a()
+		h.Write([]byte(t.Name))
+		switch rng := rand.New(rand.NewPCG(seed, h.Sum64())); rng.IntN(4) {
+		case 0:
+			lowered[t.Name] = t.Lowest
+		case 1:
+			lowered[t.Name] = min(t.Normal, t.Lowest+1+rng.Int64N(4*t.Lowest+1))
+		}
+	}
+	return lowered
+}
+
+// describeThresholds returns a line for the report of a failure, or "" if none are lowered.
+func (p plan) describeThresholds() string {
+	if !p.on["thresholds"] {
+		return ""
+	}
+	return fmt.Sprintf("thresholds: %v\n", p.lowered)
+}
+
+// playLowered plays the plan in a child process that has the plan's thresholds.
+func (p plan) playLowered(env environment) outcome {
+	got, err := p.send(env)
+	if err != nil {
+		return outcome{plan: p, failure: &failure{"the process crashes", err.Error()}, trace: []string{""}}
+	}
+	return outcome{plan: p, failure: got.Failure, trace: got.Trace, used: got.Used, ops: got.Ops}
+}
+
+func (p plan) send(env environment) (got sentOutcome, err error) {
+	dir, err := scratchDir()
+	if err != nil {
+		return got, err
+	}
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, "plan")
+	if err := writeJSON(path, sentPlan{p.seed, p.on, p.ops, env.address, env.waitLimit}); err != nil {
+		return got, err
+	}
+	// The child needs no time limit, because it detects a run that hangs.
+	out, err := env.runAgain(ctx, planVariable+"="+path, threshold.Variable+"="+p.lowered.String())
+	if err != nil || len(out) > 0 { // The race detector prints its reports.
+		return got, fmt.Errorf("%v\n%.8000s", err, out)
+	}
+	err = readJSON(path, &got)
+	return got, err
+}
+
+// runPlan is the main function of a child process that plays a plan. It does not return.
+func runPlan(path, test string, e *Engine) {
+	var sent sentPlan
+	if err := readJSON(path, &sent); err != nil {
+		panic(err)
+	}
+	env := environment{test: test, engine: e, address: sent.Address, waitLimit: sent.WaitLimit}
+	o := plan{seed: sent.Seed, on: sent.On, ops: sent.Ops}.playHere(env)
+	if o.used != nil && os.Getenv(threshold.Variable) != "" {
+		o.used["thresholds"] = true
+	}
+	if err := writeJSON(path, sentOutcome{o.failure, o.trace, o.used, o.ops}); err != nil {
+		panic(err)
+	}
+	os.Exit(0)
+}
+
+func writeJSON(path string, v any) error {
+	b, err := json.Marshal(v)
+	return errors.Join(err, os.WriteFile(path, b, 0o600))
+}
+
+func readJSON(path string, v any) error {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, v)
+}
