@@ -80,11 +80,10 @@ func (d *draft) sumHead(enc []byte) (err error) {
 	return err
 }
 
-// Limits for the state digests of evicted machines; see lateSums.
-const (
-	lateBytes = 256 // size of one, including its key and map entry
-)
+// lateBytes is the size of a late digest, including its key and map entry; see lateSums.
+const lateBytes = 256
 
+// Limits for the number of late digests.
 var (
 	lateBatch = threshold.New("savepoint.lateBatch", 1024, 1) // this many are stored without waiting for a sweep
 	lateStep  = threshold.New("savepoint.lateStep", 64, 1)    // per group; each occupies a cache entry while it is stored

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // If the disk loses a write to a page of heads, the page can revert to an older, valid version,
@@ -24,7 +25,7 @@ import (
 // checks the entire file.
 
 // maxHeadsAtOpen is the default of config.maxHeadsAtOpen.
-const maxHeadsAtOpen = 100_000
+var maxHeadsAtOpen = threshold.New("bolt.maxHeadsAtOpen", 100_000, 1)
 
 // A headComparison compares all heads with their checksum in the background. It reads them in one
 // read transaction, which delays a write only if bbolt has to remap the file; see initialMmap. A nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/callback"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A stored head contains the phase and the labels as computed by the version of the kind that wrote
@@ -16,9 +17,9 @@ import (
 // stored in the head, in a field that other versions ignore. Storing them adds no record and does
 // not migrate the machine.
 
-const (
-	derivedBatch   = 1024     // heads that are queued before waiting for them
-	derivedAtClose = 16 << 10 // the most that Close stores
+var (
+	derivedBatch   = threshold.New("catalog.derivedBatch", 1024, 1)     // heads that are queued before waiting for them
+	derivedAtClose = threshold.New("catalog.derivedAtClose", 16<<10, 1) // the most that Close stores
 )
 
 // PhaseKnown reports whether the stored h.Phase is certain to be the phase that Load would report.
