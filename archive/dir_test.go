@@ -62,7 +62,7 @@ func files(t *testing.T, dir string) map[string]string {
 }
 
 // Archive files must stay readable forever, so their names and lines must match those in testdata.
-// TestDir_Get_Format1 covers the files of format 1.
+// TestDir_Get_Released covers the files of earlier releases.
 func TestDir_Files(t *testing.T) {
 	dir := t.TempDir()
 	s, ctx, id := documents(t, archive.Dir(dir)), t.Context(), "Game Ü/1"
@@ -84,23 +84,25 @@ func TestDir_Files(t *testing.T) {
 	assert.Equal(t, want, files(t, dir))
 }
 
-// TestDir_Get_Format1 reads segments that were written by a build with file format 1.
-func TestDir_Get_Format1(t *testing.T) {
-	dir := t.TempDir()
-	require.NoError(t, os.MkdirAll(filepath.Join(dir, "docs", "87"), 0o777))
-	for i, digest := range []string{"17e76efee2c1f5edebf462a6e127f781", "bcc906b9a4139fa3d10b3d6c36d30203"} {
-		to := uint64(2*i + 1)
-		f, err := os.Create(filepath.Join(dir, "docs", "87", fmt.Sprintf("%%47ame%%20%%C3%%9C%%2F1-%d-%.16s.jsonl.gz", to, digest)))
-		require.NoError(t, err)
-		z := gzip.NewWriter(f)
-		_, err = z.Write([]byte(read(t, fmt.Sprintf("format-1/segment%d.jsonl", i+1))))
-		require.NoError(t, errors.Join(err, z.Close(), f.Close()))
-		got, err := archive.Dir(dir).Get(t.Context(), "docs", "Game Ü/1", to, digest)
-		require.NoError(t, err)
-		assert.Len(t, got.Records, i+1)
-		state, err := got.State()
-		require.NoError(t, err)
-		assert.Equal(t, []any{map[string]any{}, map[string]any{"phase": "turn", "hands": map[int64]any{3: "7H"}}}[i], state)
+// TestDir_Get_Released reads segments that were written by earlier releases.
+func TestDir_Get_Released(t *testing.T) {
+	for release, second := range map[string]string{"format-1": "bcc906b9a4139fa3d10b3d6c36d30203", "0.3.0": "4fd791a7211f9a06c9ecc053f13e1ec4"} {
+		dir := t.TempDir()
+		require.NoError(t, os.MkdirAll(filepath.Join(dir, "docs", "87"), 0o777))
+		for i, digest := range []string{"17e76efee2c1f5edebf462a6e127f781", second} {
+			to := uint64(2*i + 1)
+			f, err := os.Create(filepath.Join(dir, "docs", "87", fmt.Sprintf("%%47ame%%20%%C3%%9C%%2F1-%d-%.16s.jsonl.gz", to, digest)))
+			require.NoError(t, err)
+			z := gzip.NewWriter(f)
+			_, err = z.Write([]byte(read(t, fmt.Sprintf("%s/segment%d.jsonl", release, i+1))))
+			require.NoError(t, errors.Join(err, z.Close(), f.Close()))
+			got, err := archive.Dir(dir).Get(t.Context(), "docs", "Game Ü/1", to, digest)
+			require.NoError(t, err, release)
+			assert.Len(t, got.Records, i+1, release)
+			state, err := got.State()
+			require.NoError(t, err, release)
+			assert.Equal(t, []any{map[string]any{}, map[string]any{"phase": "turn", "hands": map[int64]any{3: "7H"}}}[i], state, release)
+		}
 	}
 }
 
