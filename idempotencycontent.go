@@ -75,14 +75,21 @@ func (c *keyedContent) goType() reflect.Type {
 	return c.typ.typ
 }
 
-// earlierForms returns the names and shapes under which a version of the kind has stored what is
-// now the content's type, except for the current name and shape.
-func (c *keyedContent) earlierForms(version uint64) (forms []kindnote.Shape) {
+// form returns the name and shape under which the content is stored.
+func (c *keyedContent) form() kindnote.Shape {
+	return kindnote.Shape{Event: c.name(), Text: kindnote.ShapeOf(c.goType())}
+}
+
+// forms returns the names and shapes under which a version of the kind has stored what is now the
+// content's type. There are several if releases have changed the type but not the version.
+func (c *keyedContent) forms(version uint64) (forms []kindnote.Shape) {
 	path, err := c.hops(version)
 	if err != nil {
 		return nil
 	}
-	now := kindnote.ShapeOf(c.goType())
+	if version == c.kind.packed {
+		forms = append(forms, c.form())
+	}
 	for _, s := range c.kind.fields.Stored {
 		name := replacedName
 		if s.Event == "" {
@@ -90,11 +97,17 @@ func (c *keyedContent) earlierForms(version uint64) (forms []kindnote.Shape) {
 		} else {
 			name = renamed(path, s.Event)
 		}
-		if name == c.name() && slices.Contains(s.Versions, version) && (s.Event != name || s.Text != now) {
+		if name == c.name() && slices.Contains(s.Versions, version) {
 			forms = append(forms, s)
 		}
 	}
 	return forms
+}
+
+// isEarlier reports whether form differs from the content's own.
+func (c *keyedContent) isEarlier(form kindnote.Shape) bool {
+	now := c.form()
+	return form.Event != now.Event || form.Text != now.Text
 }
 
 // repeatsHash reports whether the content has the hash of k when it is written as the release that
@@ -102,14 +115,19 @@ func (c *keyedContent) earlierForms(version uint64) (forms []kindnote.Shape) {
 // The values of those fields are ignored, because the new release may fill them in for any request.
 // This needs no record, so it works after a compaction and under SnapshotOnly.
 func (c *keyedContent) repeatsHash(k *knownKey) bool {
-	for _, form := range c.earlierForms(k.Version) {
-		old, err := codec.Narrow(c.payload, kindnote.ShapeOf(c.goType()), form.Text)
-		if err != nil || !k.hashes(form.Event, old) {
+	forms := c.forms(k.Version)
+	for _, form := range forms {
+		old := c.matching(k, form, c.payload)
+		if old == nil {
 			continue
 		}
-		if k.Version == c.kind.packed {
-			// If the added fields are omitted when empty, this release may have written k itself.
-			return !k.hashes(form.Event, c.reencode(old))
+		// A form with more fields has the same hash if they are omitted when empty. It is then
+		// unknown which form k has, so the content must match in both.
+		first := c.reencode(old)
+		for _, other := range forms {
+			if c.matching(k, other, first) != nil && c.matching(k, other, c.payload) == nil {
+				return false
+			}
 		}
 		// If a migration changes the old content, it determines the values of the added fields.
 		up, ok := c.upcast(k, form.Event, old)
@@ -118,16 +136,23 @@ func (c *keyedContent) repeatsHash(k *knownKey) bool {
 	return false
 }
 
-// hashes reports whether k is the key of a write with the given record name and payload.
-func (k *knownKey) hashes(name string, payload []byte) bool {
-	sum, err := keySum(name, payload)
-	return err == nil && sum == k.Sum
+// matching converts b, an encoded value of the content's type, to the given form. It returns nil
+// unless the result has the hash of k.
+func (c *keyedContent) matching(k *knownKey, form kindnote.Shape, b []byte) []byte {
+	b, err := codec.Narrow(b, c.form().Text, form.Text)
+	if err != nil {
+		return nil
+	}
+	if sum, err := keySum(form.Event, b); err != nil || sum != k.Sum {
+		return nil
+	}
+	return b
 }
 
 // caveat explains why the content may be the same as that of k although the hashes differ, as text
 // to append to an error. It returns "" if the hashes prove that the contents differ.
 func (c *keyedContent) caveat(k *knownKey) string {
-	if k.Version != c.kind.packed || len(c.earlierForms(k.Version)) > 0 {
+	if k.Version != c.kind.packed || slices.ContainsFunc(c.forms(k.Version), c.isEarlier) {
 		return " (or for the same write in another release, whose record is no longer stored for comparison: check the machine's state)"
 	}
 	auditor := c.kind.mutations.audit.state

@@ -154,3 +154,37 @@ func TestKey_SaveAfterRelease(t *testing.T) {
 		})
 	}
 }
+
+// A field that is omitted when empty leaves no trace in the first write. It still counts if the
+// release that made that write had it.
+func TestKey_OmittedFieldIsCompared(t *testing.T) {
+	type longBid struct {
+		Count int
+		Taunt string `msgpack:",omitempty"`
+		Rules int
+	}
+	v1, v11 := savepoint.V(1, 0, 0), savepoint.V(1, 1, 0)
+	for name, c := range map[string]struct {
+		version     savepoint.Version
+		same, other savepoint.Event[passes]
+	}{
+		"new version":   {v11, bidding[quietBid]{quietBid{3, ""}}, bidding[quietBid]{quietBid{3, "ha"}}},
+		"another field": {v1, bidding[longBid]{longBid{3, "", 2}}, bidding[longBid]{longBid{3, "ha", 2}}},
+		"both":          {v11, bidding[longBid]{longBid{3, "", 2}}, bidding[longBid]{longBid{3, "ha", 2}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			at := dbtest.Somewhere(t)
+			dbtest.Use(t, at, bidKind(v1, "raised", bidding[plainBid]{}), func(s passStore) { dbtest.AppendAll(t, s, "old", bidding[plainBid]{}) })
+			dbtest.Use(t, at, bidKind(v1, "raised", bidding[quietBid]{}), func(s passStore) {
+				dbtest.Must(t)(s.Append(t.Context(), "g", bidding[quietBid]{quietBid{Count: 3}}, savepoint.Key("1")))
+			})
+			dbtest.Use(t, at, bidKind(c.version, "raised", c.same), func(s passStore) {
+				head, err := s.Append(t.Context(), "g", c.same, savepoint.Key("1"))
+				require.NoError(t, err)
+				assert.True(t, head.Repeated)
+				_, err = s.Append(t.Context(), "g", c.other, savepoint.Key("1"))
+				assert.ErrorIs(t, err, savepoint.ErrKeyReused)
+			})
+		})
+	}
+}
