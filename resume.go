@@ -135,7 +135,7 @@ func (d *draft) dueOf(s *rebuiltState) int64 {
 func (d *draft) dueAsOf(s *rebuiltState, t int64) int64 {
 	due := d.dueOf(s)
 	if due != never && d.db.credit(t, never) > 0 {
-		d.db.downtime.outages.AsOf(t, func() { due = d.dueOf(s) })
+		timers.AsOf(t, func() { due = d.dueOf(s) })
 	}
 	return due
 }

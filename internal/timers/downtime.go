@@ -16,9 +16,6 @@ import (
 type Downtime struct {
 	mu      sync.Mutex // held while current is replaced
 	current atomic.Pointer[downtimeView]
-
-	rewinding sync.Mutex // held during AsOf
-	rewound   atomic.Pointer[rewind]
 }
 
 // A downtimeView is an immutable state of a Downtime. Times are in Unix microseconds.
@@ -87,7 +84,7 @@ func (d *Downtime) All(now func() time.Time) Outages {
 // Between returns the total length of the outages between two times. It calls now only while an
 // outage is in progress. Inside AsOf, it omits what comes after the time passed to AsOf.
 func (d *Downtime) Between(from, to int64, now func() time.Time) time.Duration {
-	if r := d.rewound.Load(); r != nil && insideAsOf() {
+	if r := rewound.Load(); r != nil && insideAsOf() {
 		to, r.asked = min(to, r.to), true
 	}
 	v := d.view()
@@ -104,19 +101,26 @@ type rewind struct {
 	asked bool
 }
 
+// A stack shows only that a goroutine is inside some AsOf call, not for which database. Calls
+// therefore take turns across the whole process.
+var (
+	rewinding sync.Mutex // held during AsOf
+	rewound   atomic.Pointer[rewind]
+)
+
 // AsOf calls fn, for which Between ignores the outages after t. It reports whether fn called
 // Between. Other goroutines are not affected. Calls may be nested.
 //
 // AsOf finds out how much of a deadline is due to later outages. Only the application's Timer knows
 // that, and it asks for the downtime through a method that has no context. Between therefore
 // recognizes the goroutine by its stack, which it inspects only while an AsOf call is running.
-func (d *Downtime) AsOf(t int64, fn func()) (asked bool) {
+func AsOf(t int64, fn func()) (asked bool) {
 	if !insideAsOf() {
-		d.rewinding.Lock()
-		defer d.rewinding.Unlock()
+		rewinding.Lock()
+		defer rewinding.Unlock()
 	}
 	r := &rewind{to: t}
-	defer d.rewound.Store(d.rewound.Swap(r))
+	defer rewound.Store(rewound.Swap(r))
 	markAsOf(fn)
 	return r.asked
 }

@@ -2,6 +2,8 @@ package timers
 
 import (
 	"math"
+	"runtime"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,9 +20,9 @@ func TestDowntime_AsOf(t *testing.T) {
 	now = 57
 	assert.EqualValues(t, 27, total())
 
-	assert.False(t, d.AsOf(35, func() {}))
-	assert.True(t, d.AsOf(35, func() {
-		d.AsOf(12, func() { assert.EqualValues(t, 2, total(), "nested") })
+	assert.False(t, AsOf(35, func() {}))
+	assert.True(t, AsOf(35, func() {
+		AsOf(12, func() { assert.EqualValues(t, 2, total(), "nested") })
 		assert.EqualValues(t, 15, total())
 		other := make(chan int64)
 		go func() { other <- total() }()
@@ -34,11 +36,30 @@ func TestDowntime_AsOf(t *testing.T) {
 		}
 		assert.EqualValues(t, 15, deep(500))
 	}))
-	assert.Panics(t, func() { d.AsOf(0, func() { panic("in Timer") }) })
-	d.AsOf(52, func() { assert.EqualValues(t, 22, total()) })
+	assert.Panics(t, func() { AsOf(0, func() { panic("in Timer") }) })
+	AsOf(52, func() { assert.EqualValues(t, 22, total()) })
 
 	assert.True(t, d.Unblock(clock))
 	now = 100
 	assert.False(t, d.Unblock(clock))
 	assert.Equal(t, Outages{{10, 20}, {30, 40}, {50, 57}}, d.All(clock))
+}
+
+// The Timers of two databases ask for the downtime of one of them.
+func TestDowntime_AsOfInTwoDatabases(t *testing.T) {
+	var b Downtime
+	b.Set(Outages{{10, 20}})
+	total := func() int64 { return b.Between(0, math.MaxInt64, time.Now).Microseconds() }
+	var wg sync.WaitGroup
+	for _, at := range []int64{12, 15} {
+		wg.Go(func() {
+			for range 100 {
+				assert.True(t, AsOf(at, func() {
+					runtime.Gosched()
+					assert.Equal(t, at-10, total())
+				}))
+			}
+		})
+	}
+	wg.Wait()
 }
