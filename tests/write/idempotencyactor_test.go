@@ -197,3 +197,20 @@ func TestKey_WithoutActor(t *testing.T) {
 		assert.True(t, dbtest.Succeeds[savepoint.Head](t)(s.Append(t.Context(), "anonymous", turnPassed{}, savepoint.By("bob"), savepoint.Key("1"))).Repeated)
 	})
 }
+
+// Earlier releases stored only the actors of a write's records, as this one does for an Update
+// without an actor. The player's record usually comes first, and those of a dealer after it.
+func TestKey_BelongsToTheFirstActor(t *testing.T) {
+	at, k := dbtest.Somewhere(t), passKind(savepoint.EventSourced)
+	check := func(s passStore) {
+		retry := updateAs("caller", "dealer")
+		assert.NoError(t, retry(t.Context(), s, "g", savepoint.By("ann")))
+		assert.ErrorIs(t, retry(t.Context(), s, "g", savepoint.By("bob")), savepoint.ErrKeyReused)
+		assert.EqualValues(t, 2, dbtest.Load(t, s, "g").Seq)
+	}
+	dbtest.Use(t, at, k, func(s passStore) {
+		require.NoError(t, updateAs("ann", "dealer")(t.Context(), s, "g", nil))
+		check(s)
+	})
+	dbtest.Use(t, at, k, check)
+}
