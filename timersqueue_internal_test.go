@@ -1,6 +1,7 @@
 package savepoint
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -74,13 +75,18 @@ func TestStore_RunTimers_ForgetsFinishedGames(t *testing.T) {
 // A game keeps its timer if the write that would have ended it fails only after the queue has
 // checked the game.
 func TestStore_RunTimers_SlowFailureKeepsTheTimer(t *testing.T) {
+	t.Run("commit", func(t *testing.T) { failSlowly(t, faulty.FailCommits(engine.ErrNothingStored)) })
+	t.Run("step", func(t *testing.T) { failSlowly(t, faulty.RejectAllSteps(errors.New("rejected"))) })
+}
+
+func failSlowly(t *testing.T, failure faulty.Fault) {
 	const turn = 20 * time.Second
 	synctest.Test(t, func(t *testing.T) {
 		var failing atomic.Bool
 		db, err := Open("bells", &Options{NoVerify: true, Engine: faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
 			if failing.Swap(false) {
 				time.Sleep(5 * time.Second)
-				return engine.ErrNothingStored
+				return failure.Commit(c)
 			}
 			return c.Run()
 		}})})

@@ -100,3 +100,26 @@ func TestEviction_Secret(t *testing.T) {
 	_, err = c.Secret(t.Context(), record.MachineKey("game", "purged"))
 	assert.ErrorIs(t, err, keystore.ErrNoKey)
 }
+
+// A reader has seen an unencrypted head. Before it notes that, the machine gets a key, which is
+// evicted.
+func TestEviction_EncryptedDuringARead(t *testing.T) {
+	c, machine := newCrowded(t), record.MachineKey("plain", "p")
+	c.append(machine, 1)
+	c.evict()
+	var heal func()
+	heal = c.Inner().(*faulty.Engine).Inject(faulty.AfterLoad(func(string, engine.LoadRange) {
+		heal()
+		c.Erase("plain")
+		require.NoError(t, c.MakeKey(t.Context(), machine, false))
+		c.append(machine, 2)
+		c.evict()
+	}))
+	_, err := c.secret(t.Context(), machine)
+	require.NoError(t, err)
+	first := c.storedKey(machine)
+
+	require.NoError(t, c.MakeKey(t.Context(), machine, false))
+	c.append(machine, 3)
+	assert.Equal(t, first, c.storedKey(machine), "the machine has a second key")
+}
