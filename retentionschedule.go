@@ -18,11 +18,11 @@ const (
 // beginRetention starts the background work of retention, if the newly registered kind k is the
 // first that needs it. The caller must hold kindRegister.registering.
 func (db *DB) beginRetention(k *kind) {
-	if !k.retention.on() || db.opt.ReadOnly || db.closed.Load() {
+	if db.opt.ReadOnly || db.closed.Load() {
 		return
 	}
 	db.warnOfArchive(k)
-	if r := &db.retention; !r.begun {
+	if r := &db.retention; k.retention.on() && !r.begun {
 		r.begun = true
 		switch {
 		case db.opt.RetainEvery > 0:

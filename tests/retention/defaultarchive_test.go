@@ -79,6 +79,7 @@ func TestDefaultArchive_WarnsOfSurprises(t *testing.T) {
 		"with ArchiveAfter":       {savepoint.Options{Retention: both, Backup: atURL()}, ""},
 		"with an archive":         {savepoint.Options{Retention: maxAge, Backup: atURL(), Archive: archive.Dir(t.TempDir())}, ""},
 		"ArchiveAfter and Engine": {savepoint.Options{Retention: both, Engine: memory.New()}, "has no default archive"},
+		"no other limit":          {savepoint.Options{Retention: savepoint.RetentionPolicy{ArchiveAfter: time.Hour}, Engine: memory.New()}, "has no default archive"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log bytes.Buffer
