@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/parallel"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -15,14 +16,37 @@ import (
 // migration. It also removes the snapshot that the migration keeps for a rollback, if that snapshot
 // contains the records (see record.StateTail).
 
-// rollbackGrace is how long the last record of an older version must be overdue before retention
-// does this. The previous release has removed what was due, so a new release that is rolled back
-// within this time has left those machines as they were.
+// rollbackGrace is how long the kind's version must have been in use before retention does this,
+// so that a release that is rolled back within that time has left those machines as they were. The
+// last record of the older version must also be overdue for that long, because a rollback to a
+// release that does not keep the note of isSettled goes unnoticed.
 const rollbackGrace = 24 * time.Hour
 
 // withGrace returns an age limit plus rollbackGrace.
 func withGrace(limit time.Duration) time.Duration {
 	return min(limit, math.MaxInt64-rollbackGrace) + rollbackGrace
+}
+
+// isSettled reports whether the kind's version has been in use for rollbackGrace. A kind without
+// migrations keeps the note too, so that the time starts again after a rollback.
+func (p *retentionPass) isSettled(k *kind) bool {
+	if k.retention.MaxAge <= 0 && k.retention.ArchiveAfter <= 0 {
+		return false
+	}
+	inUse, err := p.db.retention.ages.InUse(p.ctx, p.db.agesEnvOf(record.NoteVersion+k.stored), k.packed)
+	if err != nil && p.ctx.Err() == nil && p.db.writable() == nil { // On a full disk, the pass has to go on.
+		p.db.log.Warn("retention keeps the records of older versions until a later pass", "kind", k.name, "error", err)
+	}
+	return inUse >= rollbackGrace
+}
+
+// pastGrace returns the last position whose record is over an age limit, and is no longer kept for
+// a rollback. It returns 0 if there is none.
+func (p *retentionPass) pastGrace(limit time.Duration) uint64 {
+	if !p.settled {
+		return 0
+	}
+	return p.db.retention.ages.Older(withGrace(limit))
 }
 
 // mayMigrate reports whether retention may migrate machines of the kind. It may not if the
@@ -38,7 +62,7 @@ func (p *retentionPass) needsMigration(k *kind, h *record.Head, eh *engine.Head)
 		return false
 	}
 	overdue := func(limit time.Duration) bool {
-		return limit > 0 && eh.Pos <= p.db.retention.ages.Older(withGrace(limit))
+		return limit > 0 && eh.Pos <= p.pastGrace(limit)
 	}
 	return overdue(k.retention.MaxAge) || (h.Deleted || k.final[h.Phase]) && overdue(k.retention.ArchiveAfter)
 }
@@ -47,8 +71,10 @@ func (p *retentionPass) needsMigration(k *kind, h *record.Head, eh *engine.Head)
 // have read the new one.
 func (p *retentionPass) migrate(k *kind, id string) error {
 	m := migrator{db: p.db, kind: k, opt: MigrateOptions{To: k.version, Reason: "retention"}}
-	_, err := m.migrate(p.ctx, id)
-	return p.failed(k, id, err)
+	return p.failed(k, id, parallel.Contain(func() error { // It runs application functions.
+		_, err := m.migrate(p.ctx, id)
+		return err
+	}))
 }
 
 // isOlder reports whether an encoded record belongs to a version that needs a migration.

@@ -113,6 +113,7 @@ const (
 
 	NotePlay     = "play/"     // followed by a number, a slash and the name of the kind
 	NoteProgress = "progress/" // followed by the name of the kind
+	NoteVersion  = "version/"  // followed by the name of the kind
 )
 
 // Names of the events of package document.

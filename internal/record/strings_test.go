@@ -85,6 +85,7 @@ var storedStrings = map[string]string{
 	"NoteLease":       "lease/",
 	"NotePlay":        "play/",
 	"NoteProgress":    "progress/",
+	"NoteVersion":     "version/",
 	"NoteMirrors":     "mirrors",
 	"NoteOutside":     "outside",
 	"NoteScrub":       "scrub",

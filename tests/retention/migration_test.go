@@ -81,3 +81,57 @@ func TestRetention_GamesOfAnOlderVersion(t *testing.T) {
 		}
 	}
 }
+
+// In its first day, a release leaves every game so that the previous release can have it back,
+// however long the game's records have been due.
+func TestRetention_ARollbackWithinADay(t *testing.T) {
+	type release struct {
+		major  uint16
+		maxAge time.Duration
+		runs   time.Duration
+	}
+	for name, c := range map[string]struct {
+		before   []release
+		last     release
+		migrated bool // by the operator, at the start of the last release
+	}{
+		"it lowers MaxAge":        {before: []release{{1, 30 * day, 10 * day}}, last: release{major: 2, maxAge: day}},
+		"it follows another":      {before: []release{{1, 3 * day, day}, {2, 3 * day, 2*day + 12*time.Hour}}, last: release{major: 3, maxAge: 3 * day}},
+		"MaxAge is under a day":   {before: []release{{1, time.Hour, 10 * time.Minute}}, last: release{major: 2, maxAge: time.Hour}, migrated: true},
+		"it was rolled back once": {before: []release{{1, 30 * day, day}, {2, day, time.Hour}, {1, 30 * day, 5 * day}}, last: release{major: 2, maxAge: day}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := faulty.New(faulty.KeepOpen())
+				run := func(r release, fn func(*savepoint.Store[tally.State])) {
+					k := tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy)
+					k.Version, k.Migrations, k.Retention.MaxAge = savepoint.V(r.major, 0, 0), dbtest.UnchangedUpTo(r.major), r.maxAge
+					dbtest.UseWith(t, dbtest.OnEngine(f), savepoint.Options{NoVerify: true}, k, fn)
+				}
+				for i, r := range c.before {
+					run(r, func(s *savepoint.Store[tally.State]) {
+						if i == 0 {
+							dbtest.Must(t)(s.Append(t.Context(), "g", tally.Added{N: 7}, savepoint.Because("a secret")))
+						}
+						time.Sleep(r.runs)
+					})
+				}
+				previous := c.before[len(c.before)-1]
+				run(c.last, func(s *savepoint.Store[tally.State]) {
+					if c.migrated {
+						dbtest.Must(t)(s.Migrate(t.Context(), savepoint.MigrateOptions{}))
+					}
+					time.Sleep(day - time.Minute)
+					assert.Equal(t, !c.migrated, dbtest.Load(t, s, "g").Upcast)
+					rep, err := s.Migrate(t.Context(), savepoint.MigrateOptions{To: savepoint.V(previous.major, 0, 0), Restore: true, DryRun: true})
+					require.NoError(t, err)
+					assert.Empty(t, rep.Failed)
+				})
+				for range 6 { // The day adds up over restarts.
+					run(c.last, func(*savepoint.Store[tally.State]) { time.Sleep(time.Hour) })
+				}
+				assert.False(t, stores(t, f, "g", "a secret"))
+			})
+		})
+	}
+}
