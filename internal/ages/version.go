@@ -2,11 +2,9 @@ package ages
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
@@ -17,16 +15,13 @@ type versionNote struct {
 }
 
 // InUse returns for how long a version of a kind has been in use. That time starts at the first
-// call for the version, in any process, and starts again after a call for another version. env
-// holds the note for that kind. The Clock must be loaded.
+// call for the version, in any process, and starts again after a call for another version, or
+// if the kind's note, which env holds, cannot be read. The Clock must be loaded.
 func (c *Clock) InUse(ctx context.Context, env Env, version uint64) (time.Duration, error) {
 	var n versionNote
 	now := c.Now()
 	b, err := env.Note(ctx)
-	if err != nil && !errors.Is(err, engine.ErrCorrupt) && !errors.Is(err, engine.ErrDamaged) {
-		return 0, fmt.Errorf("read since when the kind's version has been in use: %w", err)
-	}
-	if codec.Unmarshal(b, &n) == nil && n.Version == version && n.Open <= now {
+	if err == nil && codec.Unmarshal(b, &n) == nil && n.Version == version && n.Open <= now {
 		return now - n.Open, nil
 	}
 	if b, err = codec.Marshal(&versionNote{version, now}); err == nil {
