@@ -24,10 +24,9 @@ func (db *DB) beginRetention(k *kind) {
 	db.warnOfArchive(k)
 	if r := &db.retention; k.retention.on() && !r.begun {
 		r.begun = true
-		switch {
-		case db.opt.RetainEvery > 0:
+		if db.opt.RetainEvery > 0 {
 			db.tasks.Go(db.retainInBackground)
-		case !db.opt.Shared: // In a shared store, the processes that run passes count the time.
+		} else {
 			db.tasks.Go(db.ageInBackground)
 		}
 	}

@@ -24,7 +24,8 @@ type Env struct {
 	Note    func(ctx context.Context) ([]byte, error) // returns nil if nothing is stored
 	SetNote func(ctx context.Context, value []byte) error
 	Log     *slog.Logger
-	Shared  bool // other processes store the note too
+	Shared  bool                   // other processes store the note too
+	Limits  func() []time.Duration // see [Clock.Mark]; needed if Shared is set
 }
 
 // A Clock measures the age of records. It is safe for concurrent use.
@@ -70,6 +71,10 @@ func (c *Clock) Load(ctx context.Context, env Env) error {
 	if err != nil {
 		return fmt.Errorf("read record ages: %w", err)
 	}
+	var limits []time.Duration
+	if env.Shared {
+		limits = env.Limits()
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var n note
@@ -84,6 +89,7 @@ func (c *Clock) Load(ctx context.Context, env Env) error {
 	switch {
 	case env.Shared:
 		c.catchUp(n)
+		c.thin(limits)
 	case !c.loaded:
 		c.before, c.marks = max(0, n.Open), n.Marks
 	}
@@ -92,19 +98,26 @@ func (c *Clock) Load(ctx context.Context, env Env) error {
 }
 
 // catchUp adopts the note of another process if its clock is ahead. The two processes have run at
-// the same time, so their times do not add up. Marks that the note lacks keep their ages.
+// the same time, so their times do not add up. Either way, the later marks of the clock that is
+// behind are added to those of the other, and keep their ages.
 func (c *Clock) catchUp(n note) {
 	ahead := n.Open - c.now()
 	if ahead <= 0 && c.loaded {
+		c.marks = appendLater(c.marks, n.Marks, -ahead)
 		return
 	}
 	ahead = max(0, ahead)
-	for _, m := range c.marks {
-		if last := lastOf(n.Marks); m.Pos > last.Pos {
-			n.Marks = append(n.Marks, mark{m.Pos, max(last.Open, m.Open+ahead)})
+	c.before, c.marks = c.before+ahead, appendLater(n.Marks, c.marks, ahead)
+}
+
+// appendLater appends the marks of a clock that is behind by lag, if they have later positions.
+func appendLater(marks, others []mark, lag time.Duration) []mark {
+	for _, m := range others {
+		if last := lastOf(marks); m.Pos > last.Pos {
+			marks = append(marks, mark{m.Pos, max(last.Open, m.Open+lag)})
 		}
 	}
-	c.before, c.marks = c.before+ahead, n.Marks
+	return marks
 }
 
 // lastOf returns the last mark, or the zero mark if there is none.
@@ -151,6 +164,11 @@ func (c *Clock) Mark(pos uint64, limits []time.Duration) {
 		c.marks = c.marks[:n-1]
 	}
 	c.marks = append(c.marks, mark{pos, c.now()})
+	c.thin(limits)
+}
+
+// thin drops the marks beyond maxMarks.
+func (c *Clock) thin(limits []time.Duration) {
 	for len(c.marks) > maxMarks {
 		i := c.leastUseful(limits)
 		c.marks = slices.Delete(c.marks, i, i+1)

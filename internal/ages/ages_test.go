@@ -21,6 +21,7 @@ func envOf(stored *[]byte) Env {
 		Note:    func(context.Context) ([]byte, error) { return *stored, nil },
 		SetNote: func(_ context.Context, b []byte) error { *stored = b; return nil },
 		Log:     slog.New(slog.DiscardHandler),
+		Limits:  func() []time.Duration { return []time.Duration{30 * day} },
 	}
 }
 
@@ -124,5 +125,28 @@ func TestLoad_SharedProcessesOverlap(t *testing.T) {
 			assert.Equal(t, pos-1, next.Older(time.Hour+1))
 			old = next
 		}
+	})
+}
+
+// A server only counts the time, and short jobs leave the marks.
+func TestLoad_SharedAdoptsTheMarksOfJobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var stored []byte
+		env, server := envOf(&stored), New()
+		env.Shared = true
+		for pass := uint64(1); pass <= 1000; pass++ {
+			job := New()
+			require.NoError(t, job.Load(t.Context(), env))
+			if old := job.Older(30 * day); pass > 31*24 {
+				require.GreaterOrEqual(t, time.Duration(pass-old)*time.Hour, 30*day)
+				require.Less(t, time.Duration(pass-old)*time.Hour, 30*day+9*time.Hour)
+			}
+			job.Mark(pass, env.Limits())
+			require.NoError(t, job.Save(t.Context(), env))
+			time.Sleep(30 * time.Minute)
+			require.NoError(t, server.Save(t.Context(), env))
+			time.Sleep(30 * time.Minute)
+		}
+		assert.Len(t, server.marks, maxMarks)
 	})
 }

@@ -243,3 +243,25 @@ func TestRetention_ThePlaceOfAPassForgetsAPurgedGame(t *testing.T) {
 		assert.Equal(t, 1, v.records(t, "game-257"))
 	})
 }
+
+// The server leaves the passes to a short job that runs each day.
+func TestRetention_AgesAddUpInASharedStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newServer(savepoint.RetentionPolicy{MaxAge: 3 * day}, "tally")
+		v.opt.RetainEvery, v.opt.Shared = -1, true
+		v.live(t, 0, func(server *savepoint.Store[tally.State]) {
+			for today := range 8 {
+				tally.Add(t, server, fmt.Sprint(today), 1)
+				v.live(t, 0, func(job *savepoint.Store[tally.State]) { dbtest.Must(t)(job.DB().Retain(t.Context())) })
+				for born := range today + 1 {
+					if age := today - born; age < 3 {
+						require.Equal(t, 1, v.records(t, fmt.Sprint(born)), "after %d days", age)
+					} else if age > 3 {
+						require.Zero(t, v.records(t, fmt.Sprint(born)), "after %d days", age)
+					}
+				}
+				time.Sleep(day)
+			}
+		})
+	})
+}
