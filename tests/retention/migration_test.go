@@ -135,3 +135,33 @@ func TestRetention_ARollbackWithinADay(t *testing.T) {
 		})
 	}
 }
+
+// Another limit removes the records of the migration before MaxAge does.
+func TestRetention_KeepsTheStateForARollback(t *testing.T) {
+	for name, c := range map[string]struct {
+		policy savepoint.RetentionPolicy
+		runs   time.Duration
+	}{
+		"in the first day": {savepoint.RetentionPolicy{MaxRecords: 1, MaxAge: 3 * time.Hour}, day - time.Hour},
+		"without MaxAge":   {savepoint.RetentionPolicy{MaxBytes: 1, ArchiveAfter: 100 * day}, 3 * day},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, o := faulty.New(faulty.KeepOpen()), savepoint.Options{NoVerify: true, Archive: dbtest.NewShelf()}
+				k := tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy)
+				dbtest.UseWith(t, dbtest.OnEngine(f), o, k, func(s *savepoint.Store[tally.State]) {
+					dbtest.Must(t)(s.Append(t.Context(), "g", tally.Added{N: 7}, savepoint.Because("a secret")))
+				})
+				k.Version, k.Migrations, k.Retention = savepoint.V(2, 0, 0), dbtest.UnchangedUpTo(2), c.policy
+				dbtest.UseWith(t, dbtest.OnEngine(f), o, k, func(s *savepoint.Store[tally.State]) {
+					tally.Add(t, s, "g", 3)
+					time.Sleep(c.runs / 2)
+					tally.Add(t, s, "g", 3)
+					time.Sleep(c.runs / 2)
+					assert.Zero(t, dbtest.CountRecords(t, s, "g"))
+					assert.True(t, stores(t, f, "g", "a secret"))
+				})
+			})
+		})
+	}
+}
