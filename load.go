@@ -105,8 +105,9 @@ func (db *DB) rebuildOnce(ctx context.Context, t rebuildTarget) (rebuildResult, 
 		return res, nil
 	}
 	err = db.logOf(t.kind, t.id).explain(ctx, res.start, err)
-	if state := db.fromSources(ctx, t, &res, err); state != nil {
-		res.state, res.best, err = state, state, nil
+	state, err := db.fromSources(ctx, t, &res, err)
+	if err == nil {
+		res.state, res.best = state, state
 	}
 	return res, err
 }
@@ -171,9 +172,11 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 	return res, first
 }
 
-// isOutage reports whether err means that the store did not respond. That says nothing about the
-// machine that was being read.
-func isOutage(err error) bool { return errors.Is(err, ErrUnavailable) && !rebuildable(err) }
+// isOutage reports whether err means that the engine or the key store did not respond. That says
+// nothing about the machine that was being read.
+func isOutage(err error) bool {
+	return (errors.Is(err, ErrUnavailable) || keyStoreFailed(err)) && !rebuildable(err)
+}
 
 // fromSnapshotOf makes an attempt from the latest snapshot at or before snapTo. If the application
 // cannot read that snapshot or a record after it, fromSnapshotOf tries again. The second attempt
@@ -195,12 +198,12 @@ func (a *attempt) fromSnapshotOf(ctx context.Context, snapTo uint64) (*rebuiltSt
 }
 
 // fromSources rebuilds a state with the help of a mirror or the backup, after the rebuild from the
-// file has failed with err. It uses the first source that has the missing data, and returns nil if
-// none does. Sources are consulted only for corruption; if the application cannot apply a record,
-// the application must be fixed.
-func (db *DB) fromSources(ctx context.Context, t rebuildTarget, res *rebuildResult, err error) *rebuiltState {
+// file has failed with err. It uses the first source that has the missing data, and returns err if
+// none does, or an outage if one interrupts it. Sources are consulted only for corruption; if the
+// application cannot apply a record, the application must be fixed.
+func (db *DB) fromSources(ctx context.Context, t rebuildTarget, res *rebuildResult, err error) (*rebuiltState, error) {
 	if len(db.sources) == 0 || !damaged(err) || damagedHead(err) || ctx.Err() != nil {
-		return nil
+		return nil, err
 	}
 	a := newAttempt(db, t)
 	defer a.free()
@@ -211,11 +214,14 @@ func (db *DB) fromSources(ctx context.Context, t rebuildTarget, res *rebuildResu
 				m.of.rebuilt.Add(1)
 			}
 			db.log.Warn("a machine cannot be rebuilt from the file, so it was rebuilt from a "+s.Name()+": call Store.Recover to store the result", "kind", t.kind.name, "id", t.id, "seq", state.seq)
-			return state
+			return state, nil
+		}
+		if isOutage(err) {
+			return nil, err
 		}
 		res.tried = append(res.tried, report.Attempt{Source: s.Name(), From: a.out.from, Good: a.out.from, Err: err.Error()})
 	}
-	return nil
+	return nil, err
 }
 
 // fromSource rebuilds a state from a mirror or the backup. It starts at the source's snapshot,
@@ -238,10 +244,10 @@ func fromSource(ctx context.Context, a *attempt, s source) (*rebuiltState, error
 	if err == nil {
 		c.Snapshot, err = a.db.openSnapshot(ctx, a.log.Key, c.Snapshot)
 	}
-	if err == nil {
-		err = a.fromCopy(ctx, c)
+	if err != nil { // Not wrapped: a failure of the source must not count as an outage of the database.
+		return nil, fmt.Errorf("%v", err)
 	}
-	if err == nil {
+	if err = a.fromCopy(ctx, c); err == nil {
 		err = proveChain(ctx, a)
 	}
 	if err != nil {
