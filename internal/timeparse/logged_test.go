@@ -47,6 +47,20 @@ func TestLogged(t *testing.T) {
 	}
 }
 
+// An offset after UTC or GMT must not be ignored, as the abbreviation after an offset is.
+func TestLogged_OffsetAfterUTC(t *testing.T) {
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for _, text := range []string{"2025-07-22 19:22 GMT +0200", "7/22/2025 7:22 PM UTC -5", "2025-07-22T19:22Z +02"} {
+		_, err := timeparse.Logged(text, "mdy", now)
+		assert.ErrorContains(t, err, "two time zones", text)
+	}
+	for _, text := range []string{"2025-07-22 19:22:00 +0200 +02", "2025-07-22 17:22:00 +0000 UTC m=+0.1"} {
+		got, err := timeparse.Logged(text, "", now)
+		assert.NoError(t, err)
+		assert.Equal(t, "2025-07-22T17:22:00Z", got.Format(time.RFC3339), text)
+	}
+}
+
 // TestLogged_TwelveHours combines every form of a date with twelve-hour clocks and with zones.
 func TestLogged_TwelveHours(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

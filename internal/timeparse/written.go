@@ -43,6 +43,10 @@ var (
 	fullHour = regexp.MustCompile(`(?:^| )[0-9]{1,2}$`)
 )
 
+// offsetAfterUTC matches text such as "GMT +0200". zoneForm would ignore that offset: it takes it
+// for the abbreviation that time.Time.String prints for a zone without a name, as in "+0200 +02".
+var offsetAfterUTC = regexp.MustCompile(`(?:Z|z|UTC|GMT) [+-]0*[1-9]`)
+
 // cutHalf removes AM or PM from text, and completes an hour that has no minutes. half is "a", "p",
 // or "" if text has neither.
 func cutHalf(text string) (rest, half string) {
@@ -73,6 +77,9 @@ func readWritten(text string) (*written, error) {
 		}
 		if half != "" && (halfOfDay.MatchString(rest) || !w.setHalf(half)) {
 			break
+		}
+		if offsetAfterUTC.MatchString(rest) {
+			return nil, fmt.Errorf("%q has two time zones: use only the offset, such as +01:00", text)
 		}
 		var err error
 		w.zone, err = zoneOf(part[8], part[9])
