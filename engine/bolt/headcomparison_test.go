@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"testing"
 	"testing/synctest"
 
@@ -47,6 +48,7 @@ func waiting(t *testing.T, fn func() error) <-chan error {
 // eachDeferredMode runs a test in a synctest bubble, with and without a journal.
 func eachDeferredMode(t *testing.T, name string, test func(t *testing.T, c config)) {
 	for mode, c := range deferredModes {
+		c.changeSlack = math.MaxInt64 // Otherwise the fake clock alone causes a full check after a kill.
 		t.Run(name+"/"+mode, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, c) }) })
 	}
 }
@@ -61,6 +63,8 @@ var usesOfAbsent = map[string]func(t *testing.T, e *Engine) error{
 	"create": func(_ *testing.T, e *Engine) error { return commitSteps(e, stepOf(writeOf(machineName(7), 0, 1))) },
 	"scan":   func(t *testing.T, e *Engine) error { return scanFirst(t.Context(), e) },
 	"vacuum": func(t *testing.T, e *Engine) error { _, err := e.Vacuum(t.Context(), 0); return err },
+
+	"automatic vacuum": func(_ *testing.T, e *Engine) error { return new(shortener).shorten(e, 0) },
 }
 
 // Existing machines are read, written and checkpointed during the comparison, on both sides of the
@@ -88,6 +92,26 @@ func TestHeadComparison_Intact(t *testing.T) {
 			require.NoError(t, <-result)
 		})
 	}
+}
+
+// A checkpoint in parts stores a machine's events before its head. That puts no head in doubt.
+func TestHeadComparison_DuringCheckpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := deferredModes["journal"]
+		path := crowdedFile(t, 500, c)
+		between := func() {}
+		c.partMachines, c.seams.commit = 1, func(tx *txn) error { defer between(); return tx.commit() }
+		e, _ := openComparing(t, path, c)
+		for i := range 3 {
+			require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(i), 3, 1))))
+		}
+		var doubts []bool
+		between = func() { doubts = append(doubts, e.checks.heads.inDoubt(machineName(0))) }
+		require.NoError(t, e.journal.checkpointInParts())
+		between = func() {}
+		require.Greater(t, len(doubts), 1)
+		require.NotContains(t, doubts, true)
+	})
 }
 
 func TestHeadComparison_LostHead(t *testing.T) {

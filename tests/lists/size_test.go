@@ -1,6 +1,7 @@
 package lists_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -170,6 +171,35 @@ func TestSize_UnreadableHeadsInALobby(t *testing.T) {
 			}
 		})
 	}
+}
+
+// recounted is an engine that has counted its machines again, and could not tell the kind of an open
+// bout because its head is corrupt.
+type recounted struct{ *faulty.Memory }
+
+func (e recounted) Counts(ctx context.Context) ([]engine.Count, error) {
+	counts, err := e.Memory.Counts(ctx)
+	for i := range counts {
+		if counts[i].Phase == "open" {
+			counts[i].Machines--
+		}
+	}
+	return append(counts, engine.Count{Machines: 1}), err
+}
+
+// Counts that include a machine of an unknown kind do not prove that it is finished.
+func TestSize_AnUnreadableHeadOfAnUnknownKind(t *testing.T) {
+	eachSize(t, "in play", func(t *testing.T, large int64) {
+		o := noPasses
+		o.Engine = recounted{faulty.WrapMemory(agedBouts(t, boutKind()).Share(), unreadableHeads("open-1"))}
+		var reported []string
+		for h, err := range openBouts(t, "", large, o, boutKind()).List(t.Context(), savepoint.ListOptions{Phase: "open"}) {
+			if err != nil {
+				reported = append(reported, h.ID)
+			}
+		}
+		assert.Equal(t, []string{"open-1"}, reported)
+	})
 }
 
 // A machine in play whose head becomes unreadable while the server runs stays in the lobby.
