@@ -244,7 +244,7 @@ func fromSource(ctx context.Context, a *attempt, s source) (*rebuiltState, error
 	if err == nil {
 		c.Snapshot, err = a.db.openSnapshot(ctx, a.log.Key, c.Snapshot)
 	}
-	if err != nil { // Not wrapped: a failure of the source must not count as an outage of the database.
+	if err != nil { // Not wrapped: a source that fails is no outage of the database.
 		return nil, fmt.Errorf("%v", err)
 	}
 	if err = a.fromCopy(ctx, c); err == nil {

@@ -138,8 +138,8 @@ func (k *flakyKeys) Get(ctx context.Context, name string) ([]byte, error) {
 	return k.Store.Get(ctx, name)
 }
 
-// TestRecover_KeyStoreOutage checks that a key store that fails once does not make Recover fall back
-// to an earlier state.
+// TestRecover_KeyStoreOutage checks that a key store that fails once does not make Recover fall
+// back to an earlier state.
 func TestRecover_KeyStoreOutage(t *testing.T) {
 	t.Parallel()
 	keys, stored, k := &flakyKeys{Store: keystore.Dir(t.TempDir())}, memory.New(), tally.Plain()
