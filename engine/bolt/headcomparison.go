@@ -23,6 +23,9 @@ import (
 //
 // If the heads differ from their checksum, those operations fail, writing stops, and the next Open
 // checks the entire file.
+//
+// A read-only Open always waits for the comparison. It serves a file that has lost heads, so only its
+// report can tell the caller of the loss.
 
 // maxHeadsAtOpen is the default of config.maxHeadsAtOpen.
 var maxHeadsAtOpen = threshold.New("bolt.maxHeadsAtOpen", 100_000, 1)
@@ -68,17 +71,16 @@ func (c *headComparison) run(ctx context.Context) {
 		e.checks.recheck.Store(true)
 	}
 	close(c.decided) // not later: a waiter may hold the locks that flushSession needs, as in Pause
-	if c.err != nil && !errors.Is(c.err, engine.ErrClosed) && !e.opt.readOnly {
+	if c.err != nil && !errors.Is(c.err, engine.ErrClosed) {
 		e.flushSession()
 		e.halt(c.err)
 	}
 }
 
-// compare reads all heads in tx. It judges a mismatch as Open does, so a read-only file is still
-// served.
+// compare reads all heads in tx. It judges a mismatch as Open does.
 func (c *headComparison) compare(ctx context.Context, tx *txn) (err error) {
 	e := c.e
-	if tx.sums.read(&tx.counters) != nil { // Only a read-only file can lack checksums.
+	if tx.sums.read(&tx.counters) != nil { // Only a file that cannot be written can lack checksums.
 		return nil
 	}
 	check := bucketCheck{number: sumMachines}
@@ -100,7 +102,7 @@ func (c *headComparison) compare(ctx context.Context, tx *txn) (err error) {
 	}
 	var r engine.CheckReport
 	check.addTo(&r, string(bucketMachines), tx.sums.of[sumMachines])
-	if _, err := judgeContent(e, &r); err != nil || e.opt.readOnly {
+	if _, err := judgeContent(e, &r); err != nil {
 		return err
 	}
 	for _, key := range trueKeys {

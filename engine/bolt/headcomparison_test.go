@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"log/slog"
 	"math"
 	"testing"
 	"testing/synctest"
@@ -208,23 +207,20 @@ func TestHeadComparison_CorruptKey(t *testing.T) {
 	})
 }
 
-// A read-only file is served although it has lost a head, but not before the loss is logged.
+// A read-only file is served although it has lost a head, and Open reports the loss at any size.
 func TestHeadComparison_ReadOnly(t *testing.T) {
-	for _, name := range []string{"load", "scan"} {
-		eachDeferredMode(t, name, func(t *testing.T, c config) {
-			path := crowdedFile(t, 500, c)
-			changeSummed(t, path, dropHead(machineName(7)))
-			var log bytes.Buffer
-			c.readOnly, c.logger = true, slog.New(slog.NewTextHandler(&log, nil))
-			e, proceed := openComparing(t, path, c)
-			result := waiting(t, func() error { return usesOfAbsent[name](t, e) })
-			_, err := seqOf(t, e, machineName(8))
-			require.NoError(t, err)
-			proceed()
-			require.NoError(t, <-result)
-			require.Contains(t, log.String(), "acknowledged writes may be lost")
-		})
-	}
+	eachDeferredMode(t, "report", func(t *testing.T, c config) {
+		path := crowdedFile(t, 500, c)
+		changeSummed(t, path, dropHead(machineName(7)))
+		c.readOnly = true
+		e, err := openWith(path, c)
+		require.NoError(t, err)
+		defer e.Close()
+		require.False(t, e.report.Check.Whole)
+		require.Len(t, e.OpenReport().Content.Differs, 1)
+		_, err = seqOf(t, e, machineName(8))
+		require.NoError(t, err)
+	})
 }
 
 // Neither Close nor a canceled call waits for the comparison, and the next Open starts it again.
