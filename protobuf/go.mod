@@ -5,7 +5,7 @@ go 1.26
 replace github.com/liap-tui/savepoint => ../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20261228120100-ccd0c047db7a
+	github.com/liap-tui/savepoint v0.0.0-20261229001151-6fc5c9048d05
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/protobuf v1.36.8
 )
