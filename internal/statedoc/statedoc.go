@@ -102,6 +102,7 @@ type meta struct {
 	Error       string    `msgpack:"error,omitempty"`
 	Seed        []byte    `msgpack:"seed,omitempty"`
 	Joint       bool      `msgpack:"joint,omitempty"`
+	Unwalked    bool      `msgpack:"unwalked,omitempty"`
 }
 
 func recordDocument(b []byte) (any, error) {
@@ -112,7 +113,7 @@ func recordDocument(b []byte) (any, error) {
 	m := meta{Event: e.Name, Time: time.UnixMicro(e.Time), Version: versionText(e.Version),
 		From: e.From, To: e.To, Actor: e.Actor, Origin: e.Origin, Reason: e.Reason, Because: e.Because,
 		Key: e.Key, Cause: e.Cause, Correlation: e.Correlation, Tags: e.Tags, Marked: e.Mark,
-		Error: e.Error, Seed: e.Seed, Joint: e.Joint}
+		Error: e.Error, Seed: e.Seed, Joint: e.Joint, Unwalked: e.Unwalked}
 	if e.Key != "" {
 		m.KeySum = strconv.FormatUint(e.KeySum, 10)
 	}
@@ -139,7 +140,7 @@ func encodeRecord(doc any) ([]byte, error) {
 	e := record.Envelope{Name: m.Event, Time: m.Time.UnixMicro(), From: m.From, To: m.To,
 		Actor: m.Actor, Origin: m.Origin, Reason: m.Reason, Because: m.Because, Key: m.Key,
 		Cause: m.Cause, Correlation: m.Correlation, Tags: m.Tags, Mark: m.Marked, Error: m.Error,
-		Seed: m.Seed, Joint: m.Joint}
+		Seed: m.Seed, Joint: m.Joint, Unwalked: m.Unwalked}
 	e.Version, err = parseVersion(m.Version)
 	if err == nil && m.KeySum != "" {
 		e.KeySum, err = strconv.ParseUint(m.KeySum, 10, 64)
