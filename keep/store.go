@@ -226,6 +226,10 @@ func onlyMeta(p []byte) bool {
 // RunTimers logs the problem. It calls the function again after a minute, and then at growing
 // intervals. Calls may run concurrently, even for the same game.
 //
+// If an undo brings back a deadline that has passed, RunTimers delays the call of expire. A call
+// that was already due may still come, and then sees that deadline. To rule this out, move the
+// deadline in Kind.Resume.
+//
 // The deadline is saved with the game, so it fires again after a restart unless a save has changed
 // it. A deadline that passed while the server was down fires immediately. To give the player that
 // time back, and the time during which the disk was full, the expire function can postpone the

@@ -73,7 +73,10 @@ func (w *world) opBurst(n name) {
 
 	w.log("a burst on %v:", b.games)
 	w.observers.bursts.Add(1)
-	if w.sometimes("timers", 2) {
+	// The callback of package keep runs without a lock, so it may come after an undo has postponed
+	// its timer; see keep.Store.RunTimers.
+	overtaken := slices.ContainsFunc(b.games, w.keeps) && (w.on("undo") || w.on("recover") || w.on("rebuild"))
+	if w.sometimes("timers", 2) && !overtaken {
 		w.log("  the clock jumps ahead")
 		w.moveClock(timerSpan)
 	}

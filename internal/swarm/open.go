@@ -171,6 +171,10 @@ func (w *world) forgetReplacedLogs() {
 
 // findBases reads the bases that the model does not know.
 func (w *world) findBases() {
+	moving := func(n name) bool { return w.Model[n].BaseUnknown && !w.snapshotOnly(n) }
+	if w.on("background") && slices.ContainsFunc(w.Model.names(), moving) {
+		w.awaitPasses(1) // Otherwise a base might be read between two batches of a compaction.
+	}
 	for _, n := range w.Model.names() {
 		if m := w.Model[n]; m.BaseUnknown {
 			w.readBase(n, m.First, m.seq())
