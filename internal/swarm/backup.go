@@ -84,7 +84,7 @@ func distinctTime() time.Time {
 }
 
 // opRestore continues from an earlier restore point, or from the end of the continuous backup.
-func (w *world) opRestore(name) {
+func (w *world) opRestore(game name) {
 	i := w.rng.IntN(1000) % (len(w.moments) + 1)
 	if i == len(w.moments) && !w.on("continuous") {
 		return
@@ -92,7 +92,8 @@ func (w *world) opRestore(name) {
 	w.close()
 	w.log("restore moment %d", i)
 	m := w.present()
-	if i < len(w.moments) {
+	earlier := i < len(w.moments)
+	if earlier {
 		m, w.moments = w.moments[i], w.moments[:i+1]
 	}
 	w.must("remove the file", os.Remove(w.path()))
@@ -130,6 +131,9 @@ func (w *world) opRestore(name) {
 		w.Purged = append(w.Purged, n)
 	}
 	w.checkAll()
+	if earlier && w.on("losedisk") { // Until the file is written to, the backup's latest state is the abandoned one.
+		w.write(w.newAppend(game, move{Name: "add"}, true))
+	}
 }
 
 func (w *world) copyFile(from, to string) {

@@ -98,9 +98,9 @@ func (w *world) audit(b book, exact bool) error {
 		for seq := m.First + 1; seq <= m.seq(); seq++ {
 			r, found := rows[m.place(n, seq)]
 			// After an import, retention may run before the projections have started.
-			reported := lost[n] && (seq <= m.MaxBase || w.on("background") && w.Imported > 0)
+			reported := lost[n] && (seq <= m.MaxBase || w.on("background") && w.Imported > 0 && m.record(seq).Tick <= w.Imported)
 			// A restore may bring back records that were purged before the projection had read them.
-			reported = reported || w.Restored && slices.Contains(w.Purged, n)
+			reported = reported || w.Restored && m.record(seq).Tick <= w.Replaced && slices.Contains(w.Purged, n)
 			if !found && !reported && !m.record(seq).Unlogged {
 				return fmt.Errorf("it lacks record %d of %v", seq, n)
 			}

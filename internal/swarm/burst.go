@@ -140,7 +140,7 @@ func (b *burst) check(calls []*call) {
 	}
 	w.awaitTimers()
 	if w.on("background") {
-		w.awaitPasses(0)
+		w.awaitPasses(1) // Otherwise a base might be read between two batches of a compaction.
 	}
 	for _, n := range b.games {
 		m := w.Model[n]

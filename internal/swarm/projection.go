@@ -188,7 +188,9 @@ func (w *world) allowRepeats() {
 }
 
 // changeTimeline must be called after a restore or an import, before the database is opened.
-func (w *world) changeTimeline() { w.HeldAt, w.projections.purgedUnread = 0, nil }
+func (w *world) changeTimeline() {
+	w.Replaced, w.HeldAt, w.projections.purgedUnread = w.Tick, 0, nil
+}
 
 // opLag blocks the handlers of the projections, or lets them continue. While they are blocked,
 // retention has to wait for them, and Compact and Purge remove records that they have not read.

@@ -48,6 +48,7 @@ type handover struct {
 	Times    map[int64]bool // every value that Clock has had
 	Tick     int            // counts the changes of Clock; unlike Clock, it never goes back
 	Restored bool           // the file has been replaced by an older one
+	Replaced int            // the Tick of the latest restore or import
 	Imported int            // records up to this Tick are in the order of an import
 	Purged   []name         // every Purge so far
 
