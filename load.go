@@ -272,13 +272,10 @@ func (a *attempt) fromCopy(ctx context.Context, c *machinelog.Copy) error {
 	if err == nil {
 		err = a.readOn(ctx, a.log.in(c), attemptOptions{})
 	}
-	if err == nil && len(a.tail.ends) > 0 {
-		err = a.shortenTail() // the records of the file get a tail of their own
-	}
 	if err != nil {
 		return err
 	}
-	return a.readOn(ctx, a.log, attemptOptions{})
+	return a.readOn(ctx, a.log, attemptOptions{keepTail: true})
 }
 
 // proveChain verifies an attempt that has stopped at an earlier point than the latest record. It

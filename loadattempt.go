@@ -38,6 +38,8 @@ type attempt struct {
 
 // attemptOptions control how an attempt reads the log.
 type attemptOptions struct {
+	// keepTail adds the records to those of the previous read, instead of replacing them.
+	keepTail bool
 	// skipToFullState starts the attempt at the latest record after the snapshot that holds a full
 	// state, because the application cannot read the data before that record.
 	skipToFullState bool
@@ -130,7 +132,9 @@ func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOpti
 // returned error comes from the engine. Problems with an entry or the head are reported in the
 // returned reading.
 func (a *attempt) read(ctx context.Context, log storedLog, want machinelog.Range, o attemptOptions) (reading, error) {
-	a.tail.reset()
+	if !o.keepTail {
+		a.tail.reset()
+	}
 	a.reading = reading{attemptOptions: o}
 	if a.out.st == nil && !a.replay.chained { // it has not started
 		a.reading.stop = stopNoSnapshot
@@ -291,10 +295,14 @@ func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
 var maxTail = threshold.New("savepoint.maxTail", 1<<20, 64)
 
 // shortenTail frees the records that the attempt has kept in its tail. It encodes the current
-// state, which replaces both those records and the earlier encoded state.
+// state, which replaces both those records and the earlier encoded state. It does nothing while the
+// state violates Kind.Normalized, because the next records may depend on what encoding would change.
 func (a *attempt) shortenTail() error {
 	if err := a.catchUp(); err != nil {
 		return err
+	}
+	if a.out.unwalked && !a.kind.checkDeclaration(a.id, nil, a.kind.value(a.out.st)) {
+		return nil
 	}
 	enc, err := a.kind.encode(a.kind.value(a.out.st))
 	if err != nil {

@@ -133,6 +133,25 @@ func TestNormalized_FalseAndKilled(t *testing.T) {
 	}
 }
 
+// A load does not keep more than a mebibyte of records in memory, but it must not replace them with
+// a state that encoding changes.
+func TestNormalized_FalseAndLongTail(t *testing.T) {
+	path, k := filepath.Join(t.TempDir(), "game.db"), quarryKind(largeQuarry)
+	k.Snapshot.Events = -1
+	s := openQuarry(t, path, nil, k)
+	dig(t, s, 20, quarried{})
+	dig(t, s, 1, quarried{Do: strings.Repeat("x", 1<<20-10<<10)})
+	dig(t, s, 1, quarried{})
+	breakPromise(t, s, "set a zone")
+	dig(t, s, 4, quarried{Do: strings.Repeat("x", 6<<10)})
+
+	next := openQuarry(t, dbfile.Copied(t, path), nil, k)
+	_, err := next.Snapshot(t.Context(), "q")
+	require.NoError(t, err)
+	assert.Equal(t, loadQuarry(t, s).Digs, loadQuarry(t, next).Digs)
+	verifyQuarry(t, next)
+}
+
 // A snapshot normalizes the state. The next process, which trusts the declaration again, must write
 // records that do the same in a replay from an earlier snapshot.
 func TestNormalized_FalseAndClosed(t *testing.T) {
