@@ -51,7 +51,7 @@ func (d *draft) sumRecord(env *record.Envelope) (err error) {
 		if enc, err = encodeProven(d.db, d.m, d, env); err != nil {
 			return err
 		}
-		if k.undecodable(d.value()) == nil { // Otherwise a replay in memory could not start from it.
+		if d.m.resumable() {
 			d.state.setEncoded(len(d.made.records)+1, enc)
 		}
 	}

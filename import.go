@@ -83,6 +83,7 @@ func (d importer) fill(ctx context.Context) error {
 	if r.To != "" && r.To != d.h.Phase && r.To != env.To {
 		return fmt.Errorf("record %d should end in phase %q, but applying it results in %q: correct the phase or omit it", d.seq, r.To, d.h.Phase)
 	}
+	d.snaps.optional = env.Unwalked && k.strategy.keepsEvents()
 	if !d.verbatim(version) || d.snaps.current {
 		return nil
 	}
@@ -231,12 +232,11 @@ func (d importer) importEvent(env *record.Envelope) error {
 // keepsUnwalked reports whether an imported event keeps its Unwalked mark, so that the state is not
 // normalized after it, just as in the original database; see normalize.go.
 //
-// The mark is dropped if normalization was skipped for earlier events, and the live state has just
-// been rebuilt or has just failed a check. After a failed check, the state is known not to be
-// normalized. After a rebuild, a snapshot may have been stored at this point without normalizing
-// it.
+// An import avoids encoding a state that violates Kind.Normalized. If it could not, for example
+// because it was interrupted there, the mark is dropped so that all replays agree.
 func (d importer) keepsUnwalked() bool {
-	return d.r.History && d.r.Unwalked && (d.m.walked || !d.m.unwalked)
+	encoded := d.h.Snapshot == d.seq || d.m.encoded.current(d.seq)
+	return d.r.History && d.r.Unwalked && (!encoded || d.m.walked || d.m.checkSkipped())
 }
 
 // importOther adds an event that another version of the kind has stored.

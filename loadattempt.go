@@ -295,16 +295,17 @@ func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
 var maxTail = threshold.New("savepoint.maxTail", 1<<20, 64)
 
 // shortenTail frees the records that the attempt has kept in its tail. It encodes the current
-// state, which replaces both those records and the earlier encoded state. It does nothing while the
-// state violates Kind.Normalized, because the next records may depend on what encoding would change.
+// state, which replaces both those records and the earlier encoded state. It does nothing if the
+// next records could not be replayed from that encoding; see machine.resumable.
 func (a *attempt) shortenTail() error {
 	if err := a.catchUp(); err != nil {
 		return err
 	}
-	if a.out.unwalked && !a.kind.checkDeclaration(a.id, nil, a.kind.value(a.out.st)) {
+	value := a.kind.value(a.out.st)
+	if a.out.unwalked && !a.kind.checkDeclaration(a.id, nil, value) || a.kind.undecodable(value) != nil {
 		return nil
 	}
-	enc, err := a.kind.encode(a.kind.value(a.out.st))
+	enc, err := a.kind.encode(value)
 	if err != nil {
 		return a.corrupt("state", a.out.seq, programFault{err})
 	}

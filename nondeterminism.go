@@ -52,6 +52,7 @@ func (d *draft) storeOutcome() {
 	if k.undecodable(d.value()) != nil {
 		return
 	}
+	d.m.checkSkipped() // Later replays start from the encoding.
 	enc, err := k.encode(d.value())
 	if err != nil || len(enc) > d.db.opt.MaxState {
 		return

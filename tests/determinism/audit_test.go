@@ -131,6 +131,46 @@ func TestUndecodableState_IsRejected(t *testing.T) {
 	}
 }
 
+// A state in the middle of a write need not be decodable, so no replay in memory may start from it.
+func TestUndecodableState_InsideWrite(t *testing.T) {
+	begin, blank := notation{Begin: true}, 100
+	write := func(t *testing.T, s *savepoint.Store[match], blank int, move string) {
+		_, err := s.Update(t.Context(), "g", func(m *savepoint.Machine[match]) error {
+			for range blank {
+				require.NoError(t, m.Append(begin))
+			}
+			return m.Append(notation{Move: move})
+		})
+		require.NoError(t, err)
+	}
+	open := func(t *testing.T, path string, o *savepoint.Options) *savepoint.Store[match] {
+		s, err := savepoint.Register(dbtest.Open(t, path, o), matchKind(savepoint.EventSourced))
+		require.NoError(t, err)
+		return s
+	}
+	survivesRejection := func(t *testing.T, s *savepoint.Store[match]) {
+		_, err := s.Append(t.Context(), "g", begin)
+		require.ErrorIs(t, err, savepoint.ErrBadEvent)
+		_, err = s.Append(t.Context(), "g", notation{Move: "e5"})
+		require.NoError(t, err)
+	}
+	t.Run("long tail", func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "game.db")
+		s := open(t, path, nil)
+		write(t, s, 1, strings.Repeat("x", 1<<20-2000))
+		write(t, s, blank, "e4")
+		require.NoError(t, s.DB().Close())
+		survivesRejection(t, open(t, path, nil))
+	})
+	t.Run("size check", func(t *testing.T) {
+		s := open(t, savepoint.Memory, &savepoint.Options{MaxState: 4096, MaxEvent: 1024})
+		for range 5 {
+			write(t, s, blank, "e4")
+			survivesRejection(t, s)
+		}
+	})
+}
+
 func TestUndecodableState_StoredEarlierCanContinue(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
 	kind := matchKind(savepoint.EventSourced)

@@ -375,3 +375,70 @@ func TestNormalized_FalseAndImported(t *testing.T) {
 		})
 	}
 }
+
+// gambled is an event whose Apply is not deterministic.
+type gambled struct{}
+
+func (gambled) Apply(q *quarry, _ savepoint.Meta) error {
+	q.Hand = []int{int(quarryApplies.Add(1))}
+	return nil
+}
+
+// The state after a nondeterministic event is stored. Later events must not depend on what that
+// encoding changes.
+func TestNormalized_FalseAndNondeterministic(t *testing.T) {
+	k := quarryKind(20_000)
+	k.Events["gambled"], k.Strategy = gambled{}, savepoint.EventSourced
+	s := openQuarry(t, savepoint.Memory, nil, k)
+	gamble := func(n int) {
+		for range n {
+			_, err := s.Append(t.Context(), "q", gambled{})
+			require.NoError(t, err)
+		}
+	}
+	dig(t, s, 20, quarried{})
+	gamble(20)
+	breakPromise(t, s, "set a zone")
+	gamble(1)
+	dig(t, s, 1, quarried{})
+	live := loadQuarry(t, s).Digs
+	bridge.Of(s.DB()).EvictAll()
+	assert.Equal(t, live, loadQuarry(t, s).Digs)
+}
+
+// An import writes each record separately, so it has reasons to encode the state where the original
+// had none, such as in the middle of an Update.
+func TestNormalized_FalseAndImportedInParts(t *testing.T) {
+	for name, c := range map[string]struct{ snapshotEvery, eventBytes int }{
+		"snapshot":  {7, 0},
+		"long tail": {-1, 20_000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, k := t.TempDir(), quarryKind(20_000)
+			k.Snapshot.Events = c.snapshotEvery
+			original, imported := filepath.Join(dir, "original.db"), filepath.Join(dir, "imported.db")
+			s := openQuarry(t, original, nil, k)
+			for range 20 {
+				_, err := s.Update(t.Context(), "q", func(m *savepoint.Machine[quarry]) error { return m.Append(quarried{}) })
+				require.NoError(t, err)
+			}
+			_, err := s.Update(t.Context(), "q", func(m *savepoint.Machine[quarry]) error {
+				require.NoError(t, m.Append(quarried{Do: "set a zone"}))
+				for range 10 {
+					require.NoError(t, m.Append(quarried{Do: strings.Repeat("x", c.eventBytes)}))
+				}
+				return m.Append(quarried{Do: "clean up"})
+			})
+			require.NoError(t, err)
+			want := loadQuarry(t, s).Digs
+			require.NoError(t, s.DB().Close())
+
+			var lines, out bytes.Buffer
+			require.Zero(t, cli.Run(t.Context(), []string{"export", original}, nil, &lines, &out, cli.Kind(k)), "%s", &out)
+			require.Zero(t, cli.Run(t.Context(), []string{"import", imported}, &lines, &out, &out, cli.Kind(k)), "%s", &out)
+			s = openQuarry(t, imported, nil, k)
+			assert.Equal(t, want, loadQuarry(t, s).Digs)
+			verifyQuarry(t, s)
+		})
+	}
+}
