@@ -2,6 +2,7 @@ package swarm
 
 import (
 	"path/filepath"
+	"reflect"
 	"strings"
 	"time"
 
@@ -50,6 +51,11 @@ func (z *zoned) apply(mv move, now time.Time) {
 	if mv.Name == "stamp" {
 		z.Stamp = now.In(time.FixedZone("east", 3600))
 	}
+}
+
+// zonedOf returns the zoned in a pointer to the state of any version.
+func zonedOf(state any) *zoned {
+	return &reflect.ValueOf(state).Elem().FieldByName("Index").Addr().Interface().(*index).Zoned
 }
 
 // stamped reports whether the log contains the move "stamp".

@@ -157,12 +157,25 @@ func (m *machine) keyed(key, actor, content string) (uint64, error) {
 		if r.Key != key || r.KeyLife != m.last().Life && !retriesDelete {
 			continue
 		}
-		if r.Content != content || r.Actor != "" && actor != "" && r.Actor != actor {
+		if first := m.actorOfKey(seq); r.Content != content || first != "" && actor != "" && first != actor {
 			return 0, sp.ErrKeyReused
 		}
 		return seq, nil
 	}
 	return 0, nil
+}
+
+// actorOfKey returns the first actor in the records of the keyed write that ends at seq. A
+// redaction may have cleared some of them.
+func (m *machine) actorOfKey(seq uint64) (actor string) {
+	for last := m.record(seq); seq > m.First; seq-- {
+		r := m.record(seq)
+		if r.Key != last.Key || r.KeyLife != last.KeyLife {
+			break
+		}
+		actor = cmp.Or(r.Actor, actor)
+	}
+	return actor
 }
 
 // keyedByOther reports whether another version has used a key for content that migrations convert.

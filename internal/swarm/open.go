@@ -171,8 +171,7 @@ func (w *world) forgetReplacedLogs() {
 
 // findBases reads the bases that the model does not know.
 func (w *world) findBases() {
-	moving := func(n name) bool { return w.Model[n].BaseUnknown && !w.snapshotOnly(n) }
-	if w.on("background") && slices.ContainsFunc(w.Model.names(), moving) {
+	if w.on("background") && slices.ContainsFunc(w.Model.names(), func(n name) bool { return w.Model[n].BaseUnknown }) {
 		w.awaitPasses(1) // Otherwise a base might be read between two batches of a compaction.
 	}
 	for _, n := range w.Model.names() {

@@ -250,8 +250,11 @@ func (w *world) awaitProjections() {
 		w.eventually(fmt.Sprintf("projection %q is wrong", name), func() error {
 			b, err := w.bookkeeper(name).read(ctx)
 			w.must("read a book", err)
-			if err := w.audit(b, name != "project"); err != nil || b.Position == "" {
-				return err
+			if err := w.audit(b, name != "project"); err != nil {
+				return fmt.Errorf("%w: %+v", err, w.db.Stats().Feeds[name])
+			}
+			if b.Position == "" {
+				return nil
 			}
 			done, err := w.db.ParsePosition(ctx, b.Position)
 			if stats := w.db.Stats().Feeds[name]; err == nil && (stats.Pos < done || stats.Stopped) {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	sp "github.com/liap-tui/savepoint"
 )
 
 // The RetentionPolicy of the kinds.
@@ -88,8 +90,12 @@ func (w *world) awaitRetention() {
 	}
 }
 
-// awaitPasses waits until background retention has started and finished n more passes.
+// awaitPasses waits until background retention has started and finished n more passes. There
+// are none if no kind has records.
 func (w *world) awaitPasses(n int64) {
+	if !slices.ContainsFunc(w.Strategies, func(s sp.Strategy) bool { return s != sp.SnapshotOnly }) {
+		return
+	}
 	stats := w.db.Stats().Retention
 	want := stats.Passes + n
 	if stats.Running {

@@ -152,7 +152,9 @@ func (t typedStore[S]) redact(id string, red *redaction) error {
 		if e.move != nil {
 			r.Event = t.program.event(*e.move)
 		} else if e.state != nil {
-			r.Event = &sp.Replaced[S]{State: t.program.state(*e.state)}
+			state := t.program.state(*e.state)
+			*zonedOf(&state) = *zonedOf(&r.Event.(*sp.Replaced[S]).State) // The model does not know it.
+			r.Event = &sp.Replaced[S]{State: state}
 		}
 		return nil
 	})
