@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/faulty"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 )
 
 var errScan = errors.New("scan failed")

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/faulty"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 )
 
 func withHistory(t *testing.T, last uint64, eras ...engine.Era) *DB {

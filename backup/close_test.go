@@ -17,7 +17,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestClose_ShortRuns checks that everything can be restored after a successful Close, however

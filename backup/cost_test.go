@@ -20,7 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // A costCase is a workload, and the limits on the cost of its backup.

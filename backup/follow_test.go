@@ -23,7 +23,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine/bolt"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // uplink is one server's connection to a target. Once it is cut, the server's writes seem to

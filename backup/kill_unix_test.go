@@ -23,7 +23,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // killingTarget is a directory Target that kills the process at one of its calls: before the call,

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/liap-tui/savepoint/backup"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestMain runs more tests in parallel than there are processors, because a continuous backup

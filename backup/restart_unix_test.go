@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 const restartVariable = "SAVEPOINT_BACKUP_RESTART"

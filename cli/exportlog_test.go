@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/long"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // salvaged returns a file whose purse "a" has 150 records except for those in gaps, as a salvage

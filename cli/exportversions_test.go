@@ -17,7 +17,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // runAs runs a command in a binary that has the kind k. The cache is off, so that it cannot hide a

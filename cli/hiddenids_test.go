@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestHiddenIDs runs the commands on a file with HideIDs, first through the admin socket of its

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 func TestMain(m *testing.M) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/liap-tui/savepoint/internal/csvfile"
+	"github.com/liap-tui/savepoint/cli/internal/csvfile"
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 

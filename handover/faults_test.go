@@ -21,7 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/handover"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // shortTimeout is for the new process in tests that wait for a timeout.

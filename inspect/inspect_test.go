@@ -25,7 +25,7 @@ import (
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/inspect"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // Table is the state of a game.

@@ -19,7 +19,7 @@ import (
 	"weak"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/savepointtest"
 	"github.com/stretchr/testify/assert"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/faulty"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/servertest"
 )
 

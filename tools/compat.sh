@@ -21,9 +21,10 @@ trap 'rm -rf "$tmp"' EXIT
 # The library comes from the release, but the programs that write the databases are the current ones.
 git archive "${2:-$1}" | tar -x -C "$tmp"
 mkdir "$out"
-rm -rf "$tmp/internal/compat"
-cp -r internal/compat "$tmp/internal"
-"$go" run -C "$tmp" ./internal/compat/write "$out"
+rm -rf "$tmp/internal/test/compat"
+mkdir -p "$tmp/internal/test"
+cp -r internal/test/compat "$tmp/internal/test"
+"$go" run -C "$tmp" ./internal/test/compat/write "$out"
 for module in engine/postgres engine/etcd/etcdtest; do
 	cp "$module/compat_test.go" "$tmp/$module"
 	COMPAT_WRITE=$out "$go" test -C "$tmp/$module" -count=1 -run '^TestReleases_Shards$' .

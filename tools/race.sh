@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 concurrent=(
 	. ./admin ./backup ./cli ./engine/memory ./handover ./view
 	./internal/async ./internal/callback ./internal/mirrorqueue ./internal/pace ./internal/parallel
-	./internal/queue ./internal/sse ./internal/swarm ./internal/task
+	./internal/queue ./internal/sse ./internal/test/swarm ./internal/task
 )
 slow=(./tests/*/ ./engine/bolt ./engine/bolt/internal/journal)
 

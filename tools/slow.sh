@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests of the root module that go test skips or only samples; see go doc ./internal/long.
+# Runs the tests of the root module that go test skips or only samples; see go doc ./internal/test/long.
 #
 # usage: tools/slow.sh FRACTION
 #

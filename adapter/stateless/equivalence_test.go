@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 
 	lib "github.com/qmuntal/stateless"
 	"github.com/stretchr/testify/assert"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // testSecrets is a source of keys in which each id has a secret of its own. The current key is the

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"

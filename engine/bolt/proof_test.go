@@ -13,7 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // leafFile is a bbolt file with 1 KiB pages and only the bucket snapshots. Its keys are those of

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"

@@ -20,7 +20,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/format"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // grown returns an engine whose file has more free space than data, because many machines were

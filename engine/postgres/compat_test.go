@@ -15,7 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/postgres"
-	"github.com/liap-tui/savepoint/internal/compat/shardtest"
+	"github.com/liap-tui/savepoint/internal/test/compat/shardtest"
 )
 
 // TestReleases_Shards checks that the dump of each release opens, is upgraded, and remains intact.

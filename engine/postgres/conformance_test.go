@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/enginetest"
 	"github.com/liap-tui/savepoint/engine/postgres"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // owned is an engine and the name of its shard, which is needed to reopen it.

@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/postgres"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // administrator returns a superuser connection to the test server.

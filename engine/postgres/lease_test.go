@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/postgres"
-	"github.com/liap-tui/savepoint/internal/compat/shardtest"
+	"github.com/liap-tui/savepoint/internal/test/compat/shardtest"
 )
 
 // TestLease_TakenOver suspends an owner until another process has taken over its shard. The first

@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/postgres"
 	"github.com/liap-tui/savepoint/inspect"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // measured opens a new shard in which only the engine touches pages.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/postgres"
-	"github.com/liap-tui/savepoint/internal/swarm"
+	"github.com/liap-tui/savepoint/internal/test/swarm"
 )
 
 // TestSwarm runs random combinations of features on owned and shared shards, and compares the

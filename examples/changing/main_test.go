@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 func TestMigrations_ThereAndBack(t *testing.T) {

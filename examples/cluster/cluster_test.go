@@ -22,7 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // childEnv makes the test binary run as the cluster command.

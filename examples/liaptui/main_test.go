@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestMain lets the test binary act as the command, for tests that kill it.

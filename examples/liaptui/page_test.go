@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

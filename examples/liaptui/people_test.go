@@ -25,7 +25,7 @@ import (
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 	"github.com/liap-tui/savepoint/examples/liaptui/web"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // tables serves tables for people from an in-memory database.

@@ -24,7 +24,7 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
 

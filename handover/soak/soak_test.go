@@ -23,7 +23,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // waitLimit limits each wait, so that a hang fails the test with the servers' logs.

@@ -11,8 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/enginetest"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/contract"
-	"github.com/liap-tui/savepoint/internal/faulty"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // all is a checked engine with all the optional interfaces of the memory engine.

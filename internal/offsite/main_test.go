@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 func TestMain(m *testing.M) { os.Exit(long.Run(m)) }

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/require"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/liap-tui/savepoint/cli"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	_ "github.com/liap-tui/savepoint/s3"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/faulty"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"

@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"

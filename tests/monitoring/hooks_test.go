@@ -17,7 +17,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/faulty"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/internal/faulty"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/tests/internal/counter"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"

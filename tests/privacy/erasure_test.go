@@ -23,7 +23,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/faulty"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/salvage"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"

@@ -30,7 +30,7 @@ func eachFunc(files []source.Parsed, fn func(f source.Parsed, recv string, d *as
 // TestHouse_OneReader checks that the engine's Load method, the only Load with four arguments, is
 // called only by package machinelog, by engines and by their wrappers.
 func TestHouse_OneReader(t *testing.T) {
-	engines := []string{"engine/", "admin/", "bench/", "internal/contract/", "internal/erasure/", "internal/faulty/"}
+	engines := []string{"engine/", "admin/", "bench/", "internal/contract/", "internal/erasure/", "internal/test/faulty/"}
 	inReader := 0
 	eachFunc(source.Parse(t), func(f source.Parsed, recv string, d *ast.FuncDecl) {
 		wraps := d.Name.Name == "Load" && d.Type.Params.NumFields() == 4

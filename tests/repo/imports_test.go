@@ -35,13 +35,13 @@ var rules = []rule{
 	{"engine/bolt", []string{root + "/engine", root + "/engine/bolt/internal/*", root + "/internal/atomicfile", root + "/internal/erasure", root + "/internal/format", root + "/internal/fileid", root + "/internal/pace", root + "/internal/record", root + "/encryption", root + "/keystore", bbolt, bbolt + "/errors", system + "/unix", system + "/windows", root + "/internal/advice", root + "/internal/succession", root + "/internal/bridge"}},
 	{"engine/bolt/internal/*", nil},
 	{"salvage", []string{root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/keystore"}},
-	{"engine/enginetest", list([]string{root + "/engine", root + "/internal/long"}, testify+"/*")},
+	{"engine/enginetest", list([]string{root + "/engine", root + "/internal/test/long"}, testify+"/*")},
 	{"engine/transfer", []string{root + "/engine", root + "/internal/record"}},
 	{"engine/*", []string{root + "/engine"}},
 	{"internal/ownership", []string{root + "/internal/codec", root + "/internal/fileid"}},
 	{"internal/codec", []string{msgpack, msgpack + "/*"}},
 	{"internal/contract", []string{root + "/engine"}},
-	{"internal/faulty", []string{root + "/engine", root + "/engine/memory"}},
+	{"internal/test/faulty", []string{root + "/engine", root + "/engine/memory"}},
 	{"internal/health", []string{root + "/engine", root + "/report", root + "/internal/histogram"}},
 	{"internal/scrub", []string{root + "/engine", root + "/internal/pace", root + "/report", root + "/internal/record"}},
 	{"internal/unixsocket", []string{root + "/internal/atomicfile"}},
@@ -49,13 +49,13 @@ var rules = []rule{
 	{"internal/record", []string{root + "/engine", root + "/internal/wire", root + "/internal/advice"}},
 	{"internal/format", []string{root + "/engine", root + "/encryption", root + "/internal/wire", snappy}},
 	{"tests/crashload", []string{root, root + "/internal/bridge"}},
-	{"tests/internal/*", list(rootTestsMay, bbolt, root+"/cli", root+"/internal/faulty", root+"/internal/long", root+"/tests/internal/*", testify+"/*")},
-	{"internal/compat", []string{root, root + "/archive", root + "/document", root + "/encryption", root + "/keep", root + "/keystore", root + "/mirror", root + "/project"}},
-	{"internal/compat/write", []string{root, root + "/internal/compat"}},
-	{"internal/compat/shardtest", list([]string{root, root + "/engine", root + "/internal/compat"}, testify+"/*")},
-	{"internal/swarm", []string{
+	{"tests/internal/*", list(rootTestsMay, bbolt, root+"/cli", root+"/internal/test/faulty", root+"/internal/test/long", root+"/tests/internal/*", testify+"/*")},
+	{"internal/test/compat", []string{root, root + "/archive", root + "/document", root + "/encryption", root + "/keep", root + "/keystore", root + "/mirror", root + "/project"}},
+	{"internal/test/compat/write", []string{root, root + "/internal/test/compat"}},
+	{"internal/test/compat/shardtest", list([]string{root, root + "/engine", root + "/internal/test/compat"}, testify+"/*")},
+	{"internal/test/swarm", []string{
 		root + "/internal/succession", root, root + "/archive", root + "/backup", root + "/cli", root + "/encryption", root + "/engine", root + "/engine/memory", root + "/keystore",
-		root + "/mirror", root + "/project", root + "/report", root + "/salvage", root + "/view", root + "/internal/format", root + "/internal/long", bbolt,
+		root + "/mirror", root + "/project", root + "/report", root + "/salvage", root + "/view", root + "/internal/format", root + "/internal/test/long", bbolt,
 		root + "/internal/bridge", root + "/keep", root + "/internal/offsite", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/record",
 	}},
 	{"internal/erasure", []string{root + "/engine", root + "/internal/async", root + "/internal/record", root + "/internal/safename", root + "/keystore"}},
@@ -79,7 +79,7 @@ var rules = []rule{
 	{"internal/snapshots", []string{root + "/internal/record"}},
 	{"internal/patch", []string{root + "/internal/codec"}},
 	{"internal/graph", []string{root + "/internal/codec", root + "/internal/patch"}},
-	{"internal/csvfile", []string{root + "/internal/textfile"}},
+	{"cli/internal/csvfile", []string{root + "/internal/textfile"}},
 	{"internal/settings", []string{root + "/internal/textfile"}},
 	{"internal/lease", []string{root + "/internal/pace"}},
 	{"internal/projection", []string{root + "/report"}},
@@ -110,7 +110,7 @@ var rules = []rule{
 	{"admin", []string{root + "/engine", root + "/internal/atomicfile", root + "/internal/unixsocket", root + "/internal/bridge", root + "/internal/contract", root + "/report", root + "/internal/advice"}},
 	{"cli", []string{
 		root, root + "/admin", root + "/analysis", root + "/archive", root + "/backup", root + "/document", root + "/encryption", root + "/engine", root + "/engine/bolt", root + "/engine/transfer", root + "/inspect", root + "/invariant", root + "/keep", root + "/keystore", root + "/report", root + "/salvage",
-		root + "/internal/graph", root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/bridge", root + "/internal/codec", root + "/internal/contract", root + "/internal/csvfile", root + "/cli/internal/diskrate", root + "/internal/erasure", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/offsite", root + "/internal/pace", root + "/internal/parallel", root + "/internal/sealing", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/rehearsal", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/timeparse",
+		root + "/internal/graph", root + "/internal/advice", root + "/internal/atomicfile", root + "/internal/bridge", root + "/internal/codec", root + "/internal/contract", root + "/cli/internal/csvfile", root + "/cli/internal/diskrate", root + "/internal/erasure", root + "/internal/jsonform", root + "/internal/kindnote", root + "/internal/machinelog", root + "/internal/offsite", root + "/internal/pace", root + "/internal/parallel", root + "/internal/sealing", root + "/internal/pgn", root + "/internal/readable", root + "/internal/record", root + "/internal/rehearsal", root + "/internal/settings", root + "/internal/statedoc", root + "/internal/textfile", root + "/internal/timeparse",
 	}},
 	{"inspect", []string{root, root + "/admin", root + "/analysis", root + "/engine", root + "/report", root + "/view", root + "/internal/bridge", root + "/internal/codec", root + "/internal/contract", root + "/internal/histogram", root + "/internal/jsonform", root + "/internal/readable", root + "/internal/sse", root + "/internal/timeparse", root + "/internal/record"}},
 	{"examples/*", []string{root, root + "/cli", root + "/handover", root + "/inspect", root + "/report", root + "/view", root + "/examples/*"}},
@@ -118,7 +118,7 @@ var rules = []rule{
 }
 
 // testRules is the table for test files. They may also import whatever their package may import,
-// the package under test, internal/faulty, internal/long and testify.
+// the package under test, internal/test/faulty, internal/test/long and testify.
 var testRules = []rule{
 	{"*.go", rootTestsMay},
 	{"tests/registered", []string{root, root + "/cli", root + "/document", root + "/internal/codec"}},
@@ -134,7 +134,7 @@ var testRules = []rule{
 	{"handover", []string{root + "/backup", root + "/encryption", root + "/keep"}},
 	{"handover/soak", []string{root, root + "/backup", root + "/encryption", root + "/handover", root + "/keep", root + "/view"}},
 	{"keep", []string{root + "/backup", root + "/cli", root + "/inspect", root + "/savepointtest"}},
-	{"view", []string{root + "/archive", root + "/document", root + "/engine", root + "/engine/memory", root + "/internal/long", root + "/internal/record", root + "/keystore", root + "/report", root + "/savepointtest"}},
+	{"view", []string{root + "/archive", root + "/document", root + "/engine", root + "/engine/memory", root + "/internal/test/long", root + "/internal/record", root + "/keystore", root + "/report", root + "/savepointtest"}},
 	{"inspect", []string{root + "/document", root + "/encryption", root + "/keep"}},
 	{"salvage", []string{root}},
 	{"archive", []string{root, root + "/document"}},
@@ -146,7 +146,7 @@ var testRules = []rule{
 	{"engine/*", []string{root + "/engine/*", bbolt}},
 	{"engine/bolt/internal/*", []string{bbolt}},
 	{"internal/pagecheck", []string{bbolt}},
-	{"internal/compat", []string{root + "/backup", bbolt}},
+	{"internal/test/compat", []string{root + "/backup", bbolt}},
 	{"internal/contract", []string{root + "/engine/*"}},
 	{"internal/offsite", []string{root, root + "/document", root + "/internal/succession"}},
 	{"internal/kindnote", []string{root + "/engine/memory"}},
@@ -220,7 +220,7 @@ func TestImports_Table(t *testing.T) {
 			}
 			self := path.Join(root, f.Dir())
 			inTests, _ := allows(testRules, f, imp)
-			ok = ok || inTests || imp == self || imp == root+"/internal/long" || imp == root+"/internal/faulty" || imp == testify || below(testify+"/*", imp)
+			ok = ok || inTests || imp == self || imp == root+"/internal/test/long" || imp == root+"/internal/test/faulty" || imp == testify || below(testify+"/*", imp)
 			assert.True(t, ok, "%s must not import %s, not even as a test (the table is in imports_test.go)", f.Path, imp)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestMain runs the tests in the root of the module, whose files they read.

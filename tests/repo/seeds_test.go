@@ -15,7 +15,7 @@ import (
 // drawn matches a seed that cannot be reproduced.
 var drawn = regexp.MustCompile(`(?i)(seed\w*\b.*:?= *|NewPCG\(|NewSource\(|NewChaCha8\().*(UnixNano\(\)|\brand\.(Uint|Int)\w*\()`)
 
-// TestHouse_Seeds checks that random tests take their seeds from internal/long, so that all runs
+// TestHouse_Seeds checks that random tests take their seeds from internal/test/long, so that all runs
 // are alike and every failure can be reproduced.
 func TestHouse_Seeds(t *testing.T) {
 	assert.Regexp(t, drawn, "seed := uint64(time.Now().UnixNano())")

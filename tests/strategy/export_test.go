@@ -10,7 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"

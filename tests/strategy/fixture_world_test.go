@@ -21,7 +21,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
@@ -150,7 +150,7 @@ func (w *world) tagged() {
 }
 
 // A world writes a random history that depends only on a seed, for tests that compare two databases
-// with each other. It does not predict results; package internal/swarm does that.
+// with each other. It does not predict results; package internal/test/swarm does that.
 type world struct {
 	t      testing.TB
 	rng    *rand.Rand

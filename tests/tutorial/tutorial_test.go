@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	_ "github.com/liap-tui/savepoint" // Downloads the modules that the tutorial then uses offline.
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // timeout limits each wait. It allows for a build with an empty cache on a busy host.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/etcd"
-	"github.com/liap-tui/savepoint/internal/compat/shardtest"
+	"github.com/liap-tui/savepoint/internal/test/compat/shardtest"
 )
 
 // TestReleases_Shards checks that the shard written by each release opens and is intact.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/etcd"
-	"github.com/liap-tui/savepoint/internal/compat/shardtest"
+	"github.com/liap-tui/savepoint/internal/test/compat/shardtest"
 )
 
 // store commits one write with one event.

@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/etcd"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // room is the state type in these tests.

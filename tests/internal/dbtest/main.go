@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // Main runs a package's tests and exits. It discards the default logger's output, because many

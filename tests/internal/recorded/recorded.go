@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // Line is a line of a file of recorded events.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/require"
 )
 

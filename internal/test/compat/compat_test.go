@@ -14,8 +14,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
-	"github.com/liap-tui/savepoint/internal/compat"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/compat"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -84,7 +84,7 @@ func harm(t *testing.T, path string) {
 // continuous backup, write to it, and reopen it.
 func TestReleases_Files(t *testing.T) {
 	t.Parallel()
-	paths, err := filepath.Glob("../../testdata/compat/*/*.zip")
+	paths, err := filepath.Glob("../../../testdata/compat/*/*.zip")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
 	sample := []string{"format-1/closed.zip", "format-2/killed.zip", "backup-2/closed.zip", "v0.2.0/vacuumed.zip", "v0.3.0/encrypted.zip"}
@@ -166,7 +166,7 @@ func TestReleases_Files(t *testing.T) {
 func TestReleases_Purge(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	z, err := zip.OpenReader("../../testdata/compat/format-2/encrypted.zip")
+	z, err := zip.OpenReader("../../../testdata/compat/format-2/encrypted.zip")
 	require.NoError(t, err)
 	defer z.Close()
 	require.NoError(t, compat.Copy(dir, z))

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/compat"
+	"github.com/liap-tui/savepoint/internal/test/compat"
 )
 
 // released writes an encrypted database with a backup and a key store at URLs, and closes it. That

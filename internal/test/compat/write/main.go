@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/compat"
+	"github.com/liap-tui/savepoint/internal/test/compat"
 )
 
 // conditions lists the conditions in which a database can be left. Each function writes such a

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/liap-tui/savepoint/internal/csvfile"
+	"github.com/liap-tui/savepoint/cli/internal/csvfile"
 )
 
 const limit = 1 << 20

@@ -14,8 +14,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
-	"github.com/liap-tui/savepoint/internal/compat"
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/compat"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestReleases_URL starts a server on the backup that an earlier release left at a URL, both with
@@ -23,7 +23,7 @@ import (
 // contents that the release recorded, and continue the backup.
 func TestReleases_URL(t *testing.T) {
 	t.Parallel()
-	paths, err := filepath.Glob("../../testdata/compat/*/url/*.zip")
+	paths, err := filepath.Glob("../../../testdata/compat/*/url/*.zip")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
 	for _, path := range paths {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/compat"
+	"github.com/liap-tui/savepoint/internal/test/compat"
 )
 
 // Variable is the environment variable that names the directory to which Run writes a dump for the

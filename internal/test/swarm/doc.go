@@ -45,8 +45,8 @@
 // module engine/postgres calls it with an [Engine]. SAVEPOINT_LONG and SAVEPOINT_SEED choose the
 // seeds, as described in package long. Flags override them and narrow a run:
 //
-//	SAVEPOINT_SEED=new go test ./internal/swarm -v -timeout 1h -swarm.seeds 2000
-//	go test ./internal/swarm -swarm.seeds 200 -swarm.with kill,redact -swarm.without export
+//	SAVEPOINT_SEED=new go test ./internal/test/swarm -v -timeout 1h -swarm.seeds 2000
+//	go test ./internal/test/swarm -swarm.seeds 200 -swarm.with kill,redact -swarm.without export
 //
 // With -v, the test lists how many runs exercised each feature, and the pairs that never met.
 //

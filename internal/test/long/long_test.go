@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/liap-tui/savepoint/internal/long"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // recorder is a fake testing.TB that records why the test failed or was skipped.
@@ -135,7 +135,7 @@ func TestSeeds_Repeat(t *testing.T) {
 		}
 	}
 	r.cleanup()
-	assert.Contains(t, r.logged, "SAVEPOINT_SEED=4 SAVEPOINT_LONG=0.5 go test -count=1 -run '^TestSome$/^of its \\(parts\\)$' github.com/liap-tui/savepoint/internal/long")
+	assert.Contains(t, r.logged, "SAVEPOINT_SEED=4 SAVEPOINT_LONG=0.5 go test -count=1 -run '^TestSome$/^of its \\(parts\\)$' github.com/liap-tui/savepoint/internal/test/long")
 }
 
 // failing is a test that has failed.
