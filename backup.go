@@ -54,9 +54,8 @@ func (db *DB) BackupFile(ctx context.Context, path string) (engine.BackupReport,
 		// their Acks.
 		_ = db.flush(ctx)
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := db.tasks.Bind(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(db.background, func() { cancel(ErrClosed) })()
 	report, err := b.Backup(ctx, path, engine.BackupOptions{Rate: db.opt.BackupRate})
 	if err == nil {
 		db.metrics.backup.Store(report.Time.UnixMicro())

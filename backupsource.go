@@ -41,7 +41,7 @@ func (db *DB) backups() []source {
 		return nil
 	}
 	b := &backedUp{db: db}
-	db.tasks.Go(func() {
+	db.tasks.Go("remove the restored file", func(context.Context) {
 		<-db.background.Done()
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -60,9 +60,8 @@ func (b *backedUp) Find(ctx context.Context, kind, id string, to uint64) (c *mac
 	if ctx.Value(onRequest{}) == nil {
 		return nil, errors.New("only Store.Recover reads from the continuous backup")
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := b.db.tasks.Bind(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(b.db.background, func() { cancel(ErrClosed) })()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.dir != nil && time.Since(b.made) < restoredFor {

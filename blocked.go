@@ -28,7 +28,7 @@ func (db *DB) block() {
 // unblock ends the outage in progress, if there is one, and stores it in the background.
 func (db *DB) unblock() {
 	if d := &db.downtime; d.outages.Blocked() && d.outages.Unblock(db.opt.Now) {
-		db.upkeep.Request(nil, "store the downtime", db.storeDowntime)
+		db.tasks.Request(nil, "store the downtime", db.storeDowntime)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/callback"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/task"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -98,10 +99,8 @@ var (
 // If machines are evicted faster than their digests are stored, the digests beyond maxLate are
 // dropped. Such a machine has no digest of its latest state until its next write.
 type lateSums struct {
-	mu      sync.Mutex
-	all     map[string]lateSum // by the machine's key
-	storing bool               // a task is storing them
-	closed  bool               // no more tasks may be started
+	mu  sync.Mutex
+	all map[string]lateSum // by the machine's key
 }
 
 // lateSum is the digest of a machine's state at the time it was evicted.
@@ -135,20 +134,19 @@ func (db *DB) keepSums(left []*machine, swept bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	db.cache.late.Store(int64(len(s.all)))
-	if n := len(s.all); s.closed || s.storing || n == 0 || n < lateBatch && !swept {
+	if n := len(s.all); n == 0 || n < lateBatch && !swept {
 		return
 	}
-	s.storing = true
-	db.tasks.Go(func() {
-		err := db.storeSums(db.background)
-		if err != nil && db.background.Err() == nil {
+	db.tasks.Start(task.Task{Name: "store state digests", Stage: task.BeforeWrites, Run: func(ctx context.Context) error {
+		// The task is not retried, because storeSums drops the digests that it fails to store.
+		if err := db.storeSums(ctx); err != nil && ctx.Err() == nil {
 			db.log.Warn("cannot store state digests (checksums that Store.Verify compares a replay with); no events or states are lost", "error", err)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.storing = false
 		db.cache.late.Store(int64(len(s.all)))
-	})
+		return nil
+	}})
 }
 
 func (s *lateSums) add(key string, l lateSum) {
@@ -265,11 +263,4 @@ func (s *lateSums) addTo(h *record.Head, key string, seq uint64) {
 	if l, ok := s.all[key]; ok && l.fits(h, seq) {
 		h.State, h.StateSeq = l.sum, l.seq
 	}
-}
-
-// close stops the storing of digests in the background. DB.Close stores the remaining ones itself.
-func (s *lateSums) close() {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
 }

@@ -49,9 +49,8 @@ func (db *DB) openProjection(name string) (projection.Source[AnyRecord], error) 
 }
 
 func (s *projectionSource) Lead(ctx context.Context, fn func(context.Context) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := s.db.tasks.Bind(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(s.db.background, func() { cancel(ErrClosed) })()
 	if s.lease == nil {
 		return fn(ctx)
 	}
@@ -93,7 +92,7 @@ func (db *DB) delayClose(ctx context.Context, done <-chan struct{}) error {
 	if db.closed.Load() {
 		return ErrClosed
 	}
-	db.tasks.Go(func() {
+	db.tasks.Go("release a lease", func(context.Context) {
 		select {
 		case <-done:
 		case <-db.background.Done():

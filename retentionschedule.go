@@ -25,9 +25,9 @@ func (db *DB) beginRetention(k *kind) {
 	if r := &db.retention; k.retention.on() && !r.begun {
 		r.begun = true
 		if db.opt.RetainEvery > 0 {
-			db.tasks.Go(db.retainInBackground)
+			db.tasks.Go("retain", func(context.Context) { db.retainInBackground() })
 		} else {
-			db.tasks.Go(db.ageInBackground)
+			db.tasks.Go("retain", func(context.Context) { db.ageInBackground() })
 		}
 	}
 }

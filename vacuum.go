@@ -36,9 +36,8 @@ func (db *DB) Vacuum(ctx context.Context) (engine.VacuumReport, error) {
 	if !ok {
 		return engine.VacuumReport{}, fmt.Errorf("%w: vacuum: the database is not in a file", ErrUnsupported)
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := db.tasks.Bind(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(db.background, func() { cancel(ErrClosed) })()
 	report, err := v.Vacuum(ctx, db.opt.BackupRate)
 	if err == nil {
 		db.claimNewFile()
@@ -47,14 +46,13 @@ func (db *DB) Vacuum(ctx context.Context) (engine.VacuumReport, error) {
 }
 
 // vacuumAtOpen runs Vacuum if the free space reaches the threshold in Options.VacuumAtOpen.
-func (db *DB) vacuumAtOpen() {
-	size, err := db.eng.Size(db.background)
+func (db *DB) vacuumAtOpen(ctx context.Context) error {
+	size, err := db.eng.Size(ctx)
 	if err != nil || size.FileFree < minVacuumed || float64(size.FileFree) < db.opt.VacuumAtOpen*float64(size.FileBytes) {
-		return
+		return nil
 	}
-	if _, err := db.Vacuum(db.background); err != nil && db.background.Err() == nil {
-		db.log.Warn("vacuum at open failed; the file is unchanged", "path", db.path, "error", err)
-	}
+	_, err = db.Vacuum(ctx)
+	return err
 }
 
 // minVacuumed is the minimum free space, in bytes, for which Open starts a vacuum.
