@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/sealing"
 )
@@ -34,41 +35,25 @@ func (db *DB) readNotes(ctx context.Context) error {
 	return db.openMirrors()
 }
 
-// setNote stores a note in the engine, never during a Commit.
+// openNotes sets db.notes.
+func (db *DB) openNotes() {
+	db.notes = notes.Store{Log: db.log, Engine: notes.BetweenCommits{
+		Engine: db.eng, Commits: &db.storing, MayWait: db.callbacks.CheckAlone,
+		Checkpoint: func() (await func()) {
+			if file := db.fileEngine(); file != nil {
+				return file.RunningCheckpoint()
+			}
+			return nil
+		},
+	}}
+}
+
 func (db *DB) setNote(ctx context.Context, name string, value []byte) error {
-	if err := db.callbacks.CheckAlone(); err != nil {
-		return err
-	}
-	db.lockForNote()
-	defer db.storing.Unlock()
-	return db.eng.SetNote(ctx, name, value)
+	return db.notes.Engine.SetNote(ctx, name, value)
 }
 
-// swapNote stores a note in the engine if its current value is old. It never runs during a Commit.
 func (db *DB) swapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
-	if err := db.callbacks.CheckAlone(); err != nil {
-		return false, err
-	}
-	db.lockForNote()
-	defer db.storing.Unlock()
-	return db.eng.SwapNote(ctx, name, old, value)
-}
-
-// lockForNote locks db.storing, if possible while no checkpoint is running. The file engine makes a
-// note wait until a running checkpoint has ended, which can take seconds. Holding db.storing during
-// that wait would block all commits.
-func (db *DB) lockForNote() {
-	const maxWaits = 3 // Under full load, one checkpoint follows another.
-	db.storing.Lock()
-	for file, n := db.fileEngine(), 0; file != nil && n < maxWaits; n++ {
-		await := file.RunningCheckpoint()
-		if await == nil {
-			return
-		}
-		db.storing.Unlock()
-		await()
-		db.storing.Lock()
-	}
+	return db.notes.Engine.SwapNote(ctx, name, old, value)
 }
 
 // Notes are the few values that the database stores in addition to its machines. Package kindnote

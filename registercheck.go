@@ -51,7 +51,7 @@ func difference(k, u *kind) []string {
 func (r *kindRegister) compareAndNote(ctx context.Context, u *kind) error {
 	n, there, err := r.findNote(ctx, u)
 	if err == nil && n.Number == 0 {
-		n.Number, err = r.nextNumber(ctx)
+		n.Number, err = kindnote.NextNumber(ctx, r.notes, r.readOnly)
 	}
 	if err != nil {
 		if _, refused := errors.AsType[*KindError](err); refused {
@@ -92,7 +92,7 @@ func (r *kindRegister) compareAndNote(ctx context.Context, u *kind) error {
 	if changed || !there {
 		err = r.unnoted.Add(u.stored, &n)
 		if err == nil && r.shared {
-			err = r.unnoted.StoreKind(ctx, r.eng, r.swapNote, u.number)
+			err = r.unnoted.StoreKind(ctx, r.notes.Engine, u.number)
 		}
 	}
 	if err == nil {
@@ -102,34 +102,6 @@ func (r *kindRegister) compareAndNote(ctx context.Context, u *kind) error {
 		return outwardf("register %q: %w", u.name, err)
 	}
 	return nil
-}
-
-// nextNumber returns the number of a new kind. The counter is stored before it is used,
-// so that no number is used twice, not even by two processes.
-func (r *kindRegister) nextNumber(ctx context.Context) (uint32, error) {
-	for {
-		var n uint32
-		old, err := r.eng.Note(ctx, noteKinds)
-		if err != nil {
-			return 0, err
-		}
-		if old != nil {
-			if err := codec.Unmarshal(old, &n); err != nil {
-				return 0, fmt.Errorf("%w: cannot decode the stored counter that assigns numbers to kinds: %w", ErrCorrupt, err)
-			}
-		}
-		n++
-		if r.readOnly {
-			return n, nil
-		}
-		b, err := codec.Marshal(n)
-		if err != nil {
-			return 0, err
-		}
-		if swapped, err := r.swapNote(ctx, noteKinds, old, b); swapped || err != nil {
-			return n, err
-		}
-	}
 }
 
 // checkVersions rejects a kind if stored machines have a newer version than the kind, or an older

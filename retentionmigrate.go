@@ -33,7 +33,7 @@ func (p *retentionPass) isSettled(k *kind) bool {
 	if k.retention.MaxAge <= 0 && k.retention.ArchiveAfter <= 0 {
 		return false
 	}
-	inUse, err := p.db.retention.ages.InUse(p.ctx, p.db.agesEnvOf(record.NoteVersion+k.stored), k.packed)
+	inUse, err := p.db.retention.ages.InUse(p.ctx, p.db.notes, k.stored, k.packed)
 	if err != nil && p.ctx.Err() == nil && p.db.writable() == nil { // On a full disk, the pass has to go on.
 		p.db.log.Warn("retention keeps the records of older versions until a later pass", "kind", k.name, "error", err)
 	}

@@ -9,23 +9,21 @@ package ages
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"math"
 	"slices"
 	"sort"
 	"sync"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/notes"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // Env is what a Clock needs from its database to load and save its note.
 type Env struct {
-	Note    func(ctx context.Context) ([]byte, error) // returns nil if nothing is stored
-	SetNote func(ctx context.Context, value []byte) error
-	Log     *slog.Logger
-	Shared  bool                   // other processes store the note too
-	Limits  func() []time.Duration // see [Clock.Mark]; needed if Shared is set
+	Notes  notes.Store
+	Shared bool                   // other processes store the note too
+	Limits func() []time.Duration // see [Clock.Mark]; needed if Shared is set
 }
 
 // A Clock measures the age of records. It is safe for concurrent use.
@@ -52,6 +50,9 @@ type note struct {
 	Marks []mark
 }
 
+var storedNote = notes.Declare[note](notes.Spec{Name: record.NoteAges, What: "the list of record ages for retention", IfCorrupt: notes.Warn,
+	Effect: "the age of every record starts again from zero: nothing is lost, but old records are kept longer"})
+
 // maxMarks is the number of marks beyond which Mark drops one for each that it adds.
 const maxMarks = 512
 
@@ -67,7 +68,7 @@ func (c *Clock) Load(ctx context.Context, env Env) error {
 	if done {
 		return nil
 	}
-	b, err := env.Note(ctx)
+	n, err := storedNote.Read(ctx, env.Notes)
 	if err != nil {
 		return fmt.Errorf("read record ages: %w", err)
 	}
@@ -77,15 +78,6 @@ func (c *Clock) Load(ctx context.Context, env Env) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var n note
-	if b != nil {
-		if err := codec.Unmarshal(b, &n); err != nil {
-			n = note{}
-			if !c.loaded {
-				env.Log.Warn("cannot read the record ages for retention, so the age of every record starts again from zero: nothing is lost, but old records are kept longer", "error", err)
-			}
-		}
-	}
 	switch {
 	case env.Shared:
 		c.catchUp(n)
@@ -233,11 +225,7 @@ func (c *Clock) Save(ctx context.Context, env Env) error {
 	if err != nil {
 		return err
 	}
-	b, err := codec.Marshal(&n)
-	if err == nil {
-		err = env.SetNote(ctx, b)
-	}
-	if err != nil {
+	if err := storedNote.Write(ctx, env.Notes, n); err != nil {
 		return fmt.Errorf("store record ages: %w", err)
 	}
 	return nil

@@ -1,7 +1,6 @@
 package ages
 
 import (
-	"context"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -10,18 +9,18 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/notes"
 )
 
 const day = 24 * time.Hour
 
-// envOf returns an Env whose note is *stored.
-func envOf(stored *[]byte) Env {
+// envOf returns an Env whose notes are in e.
+func envOf(e *memory.Engine) Env {
 	return Env{
-		Note:    func(context.Context) ([]byte, error) { return *stored, nil },
-		SetNote: func(_ context.Context, b []byte) error { *stored = b; return nil },
-		Log:     slog.New(slog.DiscardHandler),
-		Limits:  func() []time.Duration { return []time.Duration{30 * day} },
+		Notes:  notes.Store{Engine: e, Log: slog.New(slog.DiscardHandler)},
+		Limits: func() []time.Duration { return []time.Duration{30 * day} },
 	}
 }
 
@@ -39,8 +38,8 @@ func TestOlder_IsNeverEarlyAndAtMostOnePercentLate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var stored []byte
-				clock, env := New(), envOf(&stored)
+				stored := memory.New()
+				clock, env := New(), envOf(stored)
 				for pass := uint64(1); time.Duration(pass)*c.every < c.limits[len(c.limits)-1]*9/4; pass++ {
 					if pass%1000 == 0 {
 						require.NoError(t, clock.Save(t.Context(), env))
@@ -91,24 +90,26 @@ func TestMark_WithoutNewRecords(t *testing.T) {
 }
 
 func TestSave_EarlierReleasesReadTheNote(t *testing.T) {
-	var stored []byte
+	stored := memory.New()
 	clock := New()
-	require.NoError(t, clock.Load(t.Context(), envOf(&stored)))
+	require.NoError(t, clock.Load(t.Context(), envOf(stored)))
 	clock.Mark(7, nil)
-	require.NoError(t, clock.Save(t.Context(), envOf(&stored)))
+	require.NoError(t, clock.Save(t.Context(), envOf(stored)))
 	var released struct {
 		Open  int64
 		Marks []struct{ Pos, Open uint64 }
 	}
-	require.NoError(t, codec.Unmarshal(stored, &released))
+	b, err := stored.Note(t.Context(), "ages")
+	require.NoError(t, err)
+	require.NoError(t, codec.Unmarshal(b, &released))
 	assert.EqualValues(t, 7, released.Marks[0].Pos)
 }
 
 // Each process starts before its predecessor has stopped, and reads a note that is hours old.
 func TestLoad_SharedProcessesOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var stored []byte
-		env := envOf(&stored)
+		stored := memory.New()
+		env := envOf(stored)
 		env.Shared = true
 		start, old := time.Now(), New()
 		require.NoError(t, old.Load(t.Context(), env))
@@ -131,8 +132,8 @@ func TestLoad_SharedProcessesOverlap(t *testing.T) {
 // A server only counts the time, and short jobs leave the marks.
 func TestLoad_SharedAdoptsTheMarksOfJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var stored []byte
-		env, server := envOf(&stored), New()
+		stored := memory.New()
+		env, server := envOf(stored), New()
 		env.Shared = true
 		for pass := uint64(1); pass <= 1000; pass++ {
 			job := New()

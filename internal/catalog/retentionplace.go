@@ -9,7 +9,7 @@ import (
 // RetentionPlace returns the ID at which an interrupted retention pass continues, or "" if no pass
 // was interrupted in this kind.
 func (k *Kind) RetentionPlace(ctx context.Context) (id string, err error) {
-	p, _, err := k.readProgress(ctx)
+	p, err := k.Progress(ctx)
 	if p.Retain.Laps > 0 { // This is a sweep of release 0.3.0, which is independent of its passes.
 		return "", err
 	}

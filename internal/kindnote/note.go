@@ -18,6 +18,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -54,9 +55,40 @@ type Shape struct {
 	Schema string `msgpack:",omitempty"`
 }
 
+var (
+	// encodedNote is raw, because Pending stores it later than it is read, and only if the stored
+	// bytes are still the same.
+	encodedNote = notes.Declare[[]byte](notes.Spec{Name: record.NoteKind, What: "the metadata of a kind", Encoding: notes.Raw, IfCorrupt: notes.Fail})
+	lastNumber  = notes.Declare[uint32](notes.Spec{Name: record.NoteKinds, What: "the stored counter that assigns numbers to kinds", IfCorrupt: notes.Fail})
+)
+
+// NextNumber returns the number of a new kind. Unless the store is read-only, the counter is stored
+// before it is used, so that no number is used twice, not even by two processes.
+func NextNumber(ctx context.Context, s notes.Store, readOnly bool) (number uint32, err error) {
+	if readOnly {
+		number, err = lastNumber.Read(ctx, s)
+		return number + 1, err
+	}
+	err = lastNumber.Update(ctx, s, func(last *uint32) error {
+		*last++
+		number = *last
+		return nil
+	})
+	return number, err
+}
+
+// WriteRenamed stores the note of a renamed kind, which only points to the name in the file.
+func WriteRenamed(ctx context.Context, s notes.Store, kind, storedAs string) error {
+	b, err := codec.Marshal(&Note{StoredAs: storedAs})
+	if err != nil {
+		return err
+	}
+	return encodedNote.Of(kind).Write(ctx, s, b)
+}
+
 // Read returns the note of a kind and reports whether it exists.
 func Read(ctx context.Context, eng engine.Engine, kind string) (n Note, there bool, err error) {
-	b, err := eng.Note(ctx, Name(kind))
+	b, err := encodedNote.Of(kind).Read(ctx, notes.Store{Engine: eng})
 	if err == nil && b != nil {
 		err = decodeNote(b, &n)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -57,7 +58,7 @@ func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.S
 			if onlyDerives(&steps[i].Writes[j]) {
 				continue
 			}
-			err := u.storeLocked(ctx, eng, eng.SwapNote, steps[i].Writes[j].Kind)
+			err := u.storeLocked(ctx, eng, steps[i].Writes[j].Kind)
 			switch {
 			case errors.Is(err, engine.ErrInDoubt): // only the note is in doubt, not the steps
 				return fmt.Errorf("%w: store kind metadata: %v", engine.ErrNothingStored, err)
@@ -80,22 +81,22 @@ func onlyDerives(w *engine.Write) bool {
 // StoreKind stores the pending note of the kind with the given number, if there is one. The error
 // matches ErrChanged if another process changed the note first, in which case the note must be read
 // again.
-func (u *Pending) StoreKind(ctx context.Context, eng engine.Engine, swap SwapFunc, number uint32) error {
+func (u *Pending) StoreKind(ctx context.Context, eng notes.Engine, number uint32) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	err := u.storeLocked(ctx, eng, swap, number)
+	err := u.storeLocked(ctx, eng, number)
 	if err != nil {
 		delete(u.notes, number)
 	}
 	return err
 }
 
-func (u *Pending) storeLocked(ctx context.Context, eng engine.Engine, swap SwapFunc, number uint32) error {
+func (u *Pending) storeLocked(ctx context.Context, eng notes.Engine, number uint32) error {
 	n, there := u.notes[number]
 	if !there {
 		return nil
 	}
-	swapped, err := swap(ctx, n.name, n.old, n.value)
+	swapped, err := eng.SwapNote(ctx, n.name, n.old, n.value)
 	if err == nil && !swapped || errors.Is(err, engine.ErrInDoubt) {
 		have, readErr := eng.Note(ctx, n.name)
 		switch {
@@ -112,9 +113,6 @@ func (u *Pending) storeLocked(ctx context.Context, eng engine.Engine, swap SwapF
 	}
 	return err
 }
-
-// SwapFunc has the signature of an engine's SwapNote method.
-type SwapFunc func(ctx context.Context, name string, old, value []byte) (bool, error)
 
 // ErrChanged means that another process has changed the note of a kind since it was read.
 var ErrChanged = errors.New("another process registered the kind concurrently: open the database in only one process, or set Options.Shared in all of them")

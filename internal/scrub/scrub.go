@@ -4,13 +4,13 @@ package scrub
 
 import (
 	"context"
-	"encoding/json"
 	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/report"
@@ -18,14 +18,14 @@ import (
 
 // Store is what a Scrub needs from the database.
 type Store struct {
-	Engine engine.Scrubber
-	Log    *slog.Logger
-	Every  time.Duration // pause between passes
-	Size   func() int64  // size of the file
-	Split  func(machine string) (kind, id string)
-	Note   func(ctx context.Context, name string) ([]byte, error)
-	Save   func(ctx context.Context, name string, value []byte) error // nil if the database is read-only
-	Rest   func(ctx context.Context, d time.Duration) error
+	Engine   engine.Scrubber
+	Log      *slog.Logger
+	Every    time.Duration // pause between passes
+	Size     func() int64  // size of the file
+	Split    func(machine string) (kind, id string)
+	Notes    notes.Store
+	ReadOnly bool // findings are not stored
+	Rest     func(ctx context.Context, d time.Duration) error
 
 	// GivenUp reports whether a recovery has discarded an event of a machine. The corrupt bytes of
 	// such an event remain in the file.
@@ -49,10 +49,9 @@ type progress struct {
 	Found report.ScrubStats // findings of the pass in progress
 }
 
-// The names of the notes that hold the scrub's progress and the corrupt values that it has found.
-const (
-	noteProgress = record.NoteScrub
-	noteDamages  = record.NoteDamages
+var (
+	progressNote = notes.Declare[progress](notes.Spec{Name: record.NoteScrub, What: "the progress of the scrub", Encoding: notes.JSON, IfCorrupt: notes.Ignore})
+	damagesNote  = notes.Declare[[]report.Damage](notes.Spec{Name: record.NoteDamages, What: "the list of corrupt values", Encoding: notes.JSON, IfCorrupt: notes.Fail})
 )
 
 const (
@@ -98,11 +97,11 @@ func (s *Scrub) Run(ctx context.Context, db Store) {
 
 // load reads the progress that an earlier process saved.
 func (s *Scrub) load(ctx context.Context, db Store) {
-	b, err := db.Note(ctx, noteProgress)
+	stored, err := progressNote.Read(ctx, db.Notes)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err == nil && b != nil && json.Unmarshal(b, &s.progress) != nil {
-		s.progress = progress{}
+	if err == nil && stored != (progress{}) {
+		s.progress = stored
 	}
 	s.saved = time.Now()
 }
@@ -171,15 +170,11 @@ func (s *Scrub) found(ctx context.Context, db Store, d *engine.Damage, stored []
 	for _, o := range all {
 		size += len(o.Bytes)
 	}
-	if err != nil || db.Save == nil || slices.ContainsFunc(all, known) || len(all) >= maxDamages || size > maxBytes {
+	if err != nil || db.ReadOnly || slices.ContainsFunc(all, known) || len(all) >= maxDamages || size > maxBytes {
 		return
 	}
 	all = append(all, report.Damage{Kind: kind, ID: id, Part: d.Part, Seq: d.Seq, Found: time.Now().UTC(), Why: d.Why.Error(), Bytes: slices.Clone(stored)})
-	b, err := json.Marshal(all)
-	if err == nil {
-		err = db.Save(ctx, noteDamages, b)
-	}
-	if err != nil {
+	if err := damagesNote.Write(ctx, db.Notes, all); err != nil {
 		db.Log.Warn("failed to save a copy of the corrupt bytes for later inspection; this causes no further loss", "error", err)
 	}
 }
@@ -187,27 +182,17 @@ func (s *Scrub) found(ctx context.Context, db Store, d *engine.Damage, stored []
 // Damages returns the corrupt values that the scrub has recorded. They stay recorded until Forget
 // or ForgetMachine removes them.
 func (s *Scrub) Damages(ctx context.Context, db Store) (all []report.Damage, err error) {
-	b, err := db.Note(ctx, noteDamages)
-	if err == nil && b != nil {
-		err = json.Unmarshal(b, &all)
-	}
-	return all, err
+	return damagesNote.Read(ctx, db.Notes)
 }
 
 // ForgetMachine removes the recorded corrupt values of one machine.
 func (s *Scrub) ForgetMachine(ctx context.Context, db Store, kind, id string) error {
 	s.keeping.Lock()
 	defer s.keeping.Unlock()
-	all, err := s.Damages(ctx, db)
-	left := slices.DeleteFunc(slices.Clone(all), func(d report.Damage) bool { return d.Kind == kind && d.ID == id })
-	if err != nil || len(left) == len(all) {
-		return err
-	}
-	b, err := json.Marshal(left)
-	if err == nil {
-		err = db.Save(ctx, noteDamages, b)
-	}
-	return err
+	return damagesNote.Update(ctx, db.Notes, func(all *[]report.Damage) error {
+		*all = slices.DeleteFunc(*all, func(d report.Damage) bool { return d.Kind == kind && d.ID == id })
+		return nil
+	})
 }
 
 // Forget removes all recorded corrupt values.
@@ -219,24 +204,21 @@ func (s *Scrub) Forget(ctx context.Context, db Store) error {
 	s.unsaved = true
 	s.mu.Unlock()
 	s.save(ctx, db, true)
-	return db.Save(ctx, noteDamages, nil)
+	return damagesNote.Write(ctx, db.Notes, nil)
 }
 
 // save writes the scrub's progress to its note. If now is false, save does so at most once per
 // saveEvery.
 func (s *Scrub) save(ctx context.Context, db Store, now bool) {
 	s.mu.Lock()
-	if db.Save == nil || !s.unsaved || !now && time.Since(s.saved) < saveEvery {
+	if db.ReadOnly || !s.unsaved || !now && time.Since(s.saved) < saveEvery {
 		s.mu.Unlock()
 		return
 	}
-	b, err := json.Marshal(&s.progress)
+	current := s.progress
 	s.saved, s.unsaved = time.Now(), false
 	s.mu.Unlock()
-	if err == nil {
-		err = db.Save(ctx, noteProgress, b)
-	}
-	if err != nil {
+	if err := progressNote.Write(ctx, db.Notes, current); err != nil {
 		db.Log.Debug("failed to save the progress of the background check for corruption; after a restart, part of the check may be repeated", "error", err)
 	}
 }
