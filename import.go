@@ -21,7 +21,7 @@ func (db *DB) put(ctx context.Context, kind, id string, r *bridge.Record) (*Ack,
 		return nil, err
 	}
 	k := kinds[0]
-	db.imported.Do(func() { db.recordTimeline(ctx, true) })
+	db.imported.Do(func() { db.projections.RecordImport(ctx) })
 	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error { return importer{d, r}.fill(ctx) })
 	if err != nil && (r.Snapshot != nil || r.First != nil) {
 		err = errors.Join(err, db.forgetLive(ctx, k, id)) // A rollback of the draft does not restore the machine's initial state.

@@ -16,7 +16,7 @@ func (db *DB) readNotes(ctx context.Context) error {
 		return fmt.Errorf("read the metadata that identifies the database's history of record positions: %w", err)
 	}
 	if db.report.Identity.Backup && db.report.ReadOnly == nil && db.writable() == nil {
-		db.recordTimeline(db.background, false)
+		db.projections.RecordRestore(db.background)
 		db.noteChosen(db.background)
 	}
 	if err := db.joinBackup(ctx); err != nil {
@@ -68,13 +68,3 @@ const (
 	noteKeyStoreURL = record.NoteKeyStoreURL // the location of the key store
 	noteClaim       = record.NoteOutside     // the data outside the file that the database owns; see package ownership
 )
-
-// longestFeedName is the maximum length of a feed reader's name, in bytes.
-const longestFeedName = 255
-
-func feedNoteName(name string) (string, error) {
-	if name == "" || len(name) > longestFeedName {
-		return "", fmt.Errorf("%w: the name under which a feed position is saved has %d bytes, but must have 1 to %d", ErrBadID, len(name), longestFeedName)
-	}
-	return noteFeed + name, nil
-}

@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	defaultRetainEvery = time.Hour
-	firstRetain        = time.Minute  // from the first Register to the first pass, unless RetainEvery is shorter
-	overdueRetain      = newKindGrace // replaces firstRetain if restarts have held up the passes
+	defaultRetainEvery  = time.Hour
+	defaultRetainUnread = 7 * 24 * time.Hour
+	firstRetain         = time.Minute  // from the first Register to the first pass, unless RetainEvery is shorter
+	overdueRetain       = newKindGrace // replaces firstRetain if restarts have held up the passes
 )
 
 // beginRetention starts the background work of retention, if the newly registered kind k is the

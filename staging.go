@@ -73,11 +73,7 @@ func (db *DB) openCopy(ctx context.Context, path string, o Options) (*DB, error)
 	if err != nil {
 		return nil, err
 	}
-	timeline, err := db.eng.Note(ctx, noteTimeline)
-	if err == nil { // Open has mistaken the copy for a restored backup; undo that.
-		err = staged.setNote(ctx, noteTimeline, timeline)
-	}
-	if err != nil {
+	if err := staged.projections.CopyTimeline(ctx, db.projections); err != nil { // Open has mistaken the copy for a restored backup.
 		return nil, errors.Join(err, staged.Close())
 	}
 	if db.claim.Place.Path == "" {

@@ -1,13 +1,12 @@
-// Package projection is the interface between package project and the root package, which
-// implements it.
+// Package projection keeps track of the projections of a database: which exist, which process runs
+// each, and what they have not read yet.
+//
+// A [Registry] stores that in notes, so that retention waits for unread records, and so that a
+// projection learns of a purge, a restore or an import. Package project runs a projection against a
+// [Source], which the root package builds from a Registry and its feed.
 package projection
 
-import (
-	"context"
-	"time"
-
-	"github.com/liap-tui/savepoint/report"
-)
+import "context"
 
 // A Source is the database as one projection sees it. R is savepoint.AnyRecord. Its methods are
 // called from one goroutine.
@@ -69,9 +68,3 @@ const (
 	Compacted          // it was removed by Compact, retention or archiving
 	Purged             // it was the last record of a purged machine
 )
-
-// Status holds the statistics of a projection, from which DB.Stats computes its report.FeedStats.
-type Status struct {
-	report.FeedStats
-	BusySince time.Time // when the projection fell behind; zero if it is up to date
-}
