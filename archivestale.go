@@ -73,7 +73,7 @@ func (db *DB) redactArchive(ctx context.Context, k *kind, id string, first uint6
 	}()
 	all, err := listSegments(ctx, l, k.stored, id)
 	if err == nil && len(all) > 0 { // Until the backup has the redaction, a restore needs the old segments.
-		err = db.awaitBackup(ctx)
+		err = db.backup.AwaitChanges(ctx)
 	}
 	if err != nil {
 		return err
@@ -81,15 +81,15 @@ func (db *DB) redactArchive(ctx context.Context, k *kind, id string, first uint6
 	var foreign error
 	for i := range all {
 		s := &all[i]
-		own := db.owns(s, before)
-		if s.To < first || !own && !db.mayOwn(s) {
+		own := db.claim.Owns(s.Owner, before.has(s.To, s.Digest))
+		if s.To < first || !own && !db.claim.MayOwn(s.Owner) {
 			continue
 		}
 		stale, err := db.isStale(ctx, k, s)
 		if stale && own {
 			err = deleteSegment(ctx, l, s)
 		} else if stale {
-			foreign = db.mayBelongToOthers()
+			foreign = db.claim.MayBelongToOthers()
 		}
 		if err != nil {
 			return err

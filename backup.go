@@ -7,15 +7,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"time"
 
-	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 	"github.com/liap-tui/savepoint/internal/contract"
-	"github.com/liap-tui/savepoint/report"
 )
 
 // BackupFile writes a consistent copy of the database to the file at path. The copy contains every
@@ -116,85 +113,6 @@ func (r endingReader) Read(b []byte) (int, error) {
 		return 0, context.Cause(r.ctx)
 	}
 	return r.Reader.Read(b)
-}
-
-// newContinuous creates the continuous backup and returns it as an engine.Subscriber, to which the
-// file engine passes its changes. It returns nil if no continuous backup is configured.
-func (db *DB) newContinuous() engine.Subscriber {
-	if o := &db.opt.Backup; db.opt.ReadOnly || o.Target == nil && o.Directory == "" {
-		return nil
-	}
-	path := atomicfile.Abs(db.path)
-	db.opt.Backup = db.opt.Backup.WithDefaults(path)
-	db.continuous = backup.New(path, db.opt.Backup, db.log)
-	return db.continuous
-}
-
-func (db *DB) runContinuous() { // Runs even if db is already closed: Close needs the arguments of Run.
-	if b, ok := contract.As[engine.Backuper](db.eng); ok && db.continuous != nil {
-		db.awaitTurn(db.background)
-		db.continuous.Run(db.background, b, db.opt.BackupRate)
-	}
-}
-
-// awaitTurn waits, after a handover, until the previous server has finished its part of the
-// continuous backup, so that this server can continue the backup without a gap. It reports false if
-// ctx is done first.
-func (db *DB) awaitTurn(ctx context.Context) bool {
-	turn := db.predecessor
-	if turn == nil {
-		return true
-	}
-	if db.site != nil {
-		turn = db.site.Tried()
-	}
-	select {
-	case <-turn:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// closeWaitBackup is how long Close waits for the continuous backup to catch up.
-const closeWaitBackup = 5 * time.Second
-
-// closeContinuous completes the continuous backup, or returns an error if it is behind. The file
-// itself is complete either way.
-func (db *DB) closeContinuous(ctx context.Context) error {
-	if db.continuous == nil {
-		return nil
-	}
-	if !db.patientClose.Load() {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, closeWaitBackup)
-		defer cancel()
-	}
-	err := fmt.Errorf("%w: the previous server, from which this one took over, has not finished backing up its own writes", backup.ErrBehind)
-	if db.awaitTurn(ctx) {
-		err = db.continuous.Close(ctx)
-	}
-	if err != nil {
-		db.log.Warn("the database was closed before its continuous backup caught up: the latest writes are in the file, but may be missing from the backup", "error", err)
-	}
-	return err
-}
-
-// countContinuous adds the statistics of the continuous backup to s. It also advances s.Backup, the
-// time of the latest backup, to the time at which the continuous backup was last confirmed to be
-// complete (see report.ContinuousStats.Checked). s.Backup thus stays recent even while no new full
-// copy is needed.
-func (db *DB) countContinuous(s *report.Stats) {
-	if db.continuous == nil {
-		return
-	}
-	s.Continuous = db.continuous.Stats()
-	if db.site != nil {
-		db.site.Count(&s.Continuous)
-	}
-	if s.Continuous.Checked.After(s.Backup) {
-		s.Backup = s.Continuous.Checked
-	}
 }
 
 // Pause keeps the database file unchanged while fn runs, so that any tool can copy the file. A copy

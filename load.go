@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/mirrors"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -210,8 +211,8 @@ func (db *DB) fromSources(ctx context.Context, t rebuildTarget, res *rebuildResu
 	for _, s := range db.sources {
 		state, err := fromSource(ctx, a, s)
 		if err == nil {
-			if m, ok := s.(mirrorSource); ok {
-				m.of.rebuilt.Add(1)
+			if m, ok := s.(mirrors.Source); ok {
+				m.CountRebuilt()
 			}
 			db.log.Warn("a machine cannot be rebuilt from the file, so it was rebuilt from a "+s.Name()+": call Store.Recover to store the result", "kind", t.kind.name, "id", t.id, "seq", state.seq)
 			return state, nil

@@ -159,11 +159,6 @@ type source interface {
 	Find(ctx context.Context, kind, id string, to uint64) (*machinelog.Copy, error)
 }
 
-// openSources returns the sources in the order in which a rebuild tries them. This is the only
-// place where a new source has to be added. Ordinary loads use the sources too, so a slow source
-// should respond only if the context has the key onRequest.
-func (db *DB) openSources() []source { return slices.Concat(db.mirrors.sources(), db.backups()) }
-
 // The limits on the number and the total size of the records in one page of a logPages.
 var (
 	eventsPage  = threshold.New("savepoint.eventsPage", 512, 1)

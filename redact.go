@@ -154,7 +154,7 @@ func (r *redactor) run(ctx context.Context) error {
 			err = db.fits(&w, bytesOf(&w))
 		}
 		if err == nil { // Only the engine can reject the write now.
-			err = db.forgetInMirrors(ctx, m.key)
+			err = db.mirrors.Forget(ctx, db.committing, m.key)
 		}
 		if err != nil {
 			return nil, err

@@ -9,8 +9,6 @@ import (
 	"runtime"
 
 	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/erasure"
-	"github.com/liap-tui/savepoint/internal/ownership"
 )
 
 // stage implements the Stage method of [bridge.Import]. It calls fn with a copy of the database. If
@@ -76,22 +74,10 @@ func (db *DB) openCopy(ctx context.Context, path string, o Options) (*DB, error)
 	if err := staged.projections.CopyTimeline(ctx, db.projections); err != nil { // Open has mistaken the copy for a restored backup.
 		return nil, errors.Join(err, staged.Close())
 	}
-	if db.claim.Place.Path == "" {
-		return staged, nil
-	}
-	file := ownership.PlaceOf(path)
-	staged.claim = db.claim
-	staged.claim.Place.Number, staged.claim.Place.Born = file.Number, file.Born
-	if staged.erasure != nil {
-		staged.erasure.Belong(erasure.Owner{Tag: db.claim.Tag, Refuses: staged.mayBelongToOthers})
-	}
-	note, err := staged.claim.Bytes()
-	if err == nil {
-		err = staged.setNote(ctx, noteClaim, note)
-	}
-	if err != nil {
+	if err := staged.claim.Succeed(ctx, staged.notes, &db.claim, path); err != nil {
 		return nil, errors.Join(err, staged.Close())
 	}
+	staged.claimKeys()
 	return staged, nil
 }
 

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/fileid"
 )
 
@@ -56,19 +55,8 @@ type Claim struct {
 	Other string
 }
 
-// Parse decodes a claim. A nil b yields the zero Claim, for a database that has none yet.
-func Parse(b []byte) (c Claim, err error) {
-	if b != nil {
-		err = codec.Unmarshal(b, &c)
-	}
-	return c, err
-}
-
-// Bytes encodes the claim for Parse.
-func (c *Claim) Bytes() ([]byte, error) { return codec.Marshal(*c) }
-
-// MoveTo updates the claim for the place at which the database is now open, and reports whether the
-// claim changed. taken reports whether a file exists at a path.
+// MoveTo updates the claim for the place at which the database is now open. taken reports whether a
+// file exists at a path.
 //
 // The tag depends on how the file got there:
 //   - A file at the recorded place keeps the tag. If it is a copy, such as a restored backup, it
@@ -76,20 +64,17 @@ func (c *Claim) Bytes() ([]byte, error) { return codec.Marshal(*c) }
 //   - A renamed file keeps the tag, unless another file has taken its old name.
 //   - Any other file is treated as a copy, and gets a new tag. It shares the existing external data
 //     with the original, which may still be in use.
-func (c *Claim) MoveTo(now Place, taken func(path string) bool) (changed bool) {
+func (c *Claim) MoveTo(now Place, taken func(path string) bool) {
 	was := c.Place
 	if c.Tag == ([4]byte{}) {
 		c.renew(now)
-		return true
-	}
-	if now == was {
-		return false
+		return
 	}
 	c.Place = now
 	here := now.Host == was.Host && now.Path == was.Path
 	same := now.Number == was.Number && now.Born == was.Born && now.Born != 0
 	if here || same && (now.Path == was.Path || now.Host != was.Host || !taken(was.Path)) {
-		return true
+		return
 	}
 	c.Older = append(c.Older, c.Tag)
 	c.renew(now)
@@ -97,23 +82,20 @@ func (c *Claim) MoveTo(now Place, taken func(path string) bool) (changed bool) {
 	if was.Path != "" {
 		c.Other = fmt.Sprintf("%s on %s", was.Path, was.Host)
 	}
-	return true
 }
 
 // Inherit gives the claim the tag of an earlier database that is no longer in use, so that this
-// database owns the earlier database's external data. now is the file's current place. Inherit
-// reports whether the claim changed.
+// database owns the earlier database's external data. now is the file's current place.
 //
 // The file may already have a tag of its own, because MoveTo treated it as a copy when it was
 // opened before. That tag moves to Older, because the data created under it may be shared with
 // further copies.
-func (c *Claim) Inherit(tag [4]byte, now Place) (changed bool) {
-	changed, c.Place = c.Place != now || c.Tag != tag, now
+func (c *Claim) Inherit(tag [4]byte, now Place) {
+	c.Place = now
 	if c.Tag != tag {
 		c.Older = append(slices.DeleteFunc(c.Older, func(older [4]byte) bool { return older == tag }), c.Tag)
 		c.Tag, c.Other = tag, "the copy that was written to without its backup"
 	}
-	return changed
 }
 
 func (c *Claim) renew(now Place) {
