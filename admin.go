@@ -25,8 +25,8 @@ func (db *DB) serveAdmin() {
 			return store.Verify(ctx, id)
 		},
 		Changes: func() (<-chan struct{}, func()) {
-			sub := db.notifier.subscribe("")
-			return sub.signal, func() { db.notifier.unsubscribe("", sub) }
+			sub := db.notifier.Subscribe("")
+			return sub.Signal, func() { db.notifier.Unsubscribe("", sub) }
 		},
 	}, db.log)
 	if err != nil {

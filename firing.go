@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/parallel"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/internal/timers"
@@ -23,8 +21,6 @@ const (
 	maxExpires = 1000
 	// immediately is the number of microseconds within which a timer counts as due immediately.
 	immediately = 1000
-	// blockedRecheck is the shortest interval between checks of a timer that an outage is extending.
-	blockedRecheck = 100 * time.Millisecond
 )
 
 // timerBatch is the maximum number of timer events in one write. It is also how many events a
@@ -36,7 +32,9 @@ var timerOptions = newWriteOptions([]WriteOption{OriginTimeout})
 // A firing holds the state of one attempt to fire a machine's timer. The attempt begins by checking
 // whether the timer is really due.
 type firing struct {
-	*timerRun
+	timed
+	run   *timers.Run
+	queue *timers.Queue
 	*timers.Check
 	events int // appended so far
 
@@ -52,38 +50,22 @@ type firing struct {
 	replaced atomic.Bool
 }
 
-// fire appends the event of a timer if it is due in the machine's current state. Otherwise it
+// Fire appends the event of a timer if it is due in the machine's current state. Otherwise it
 // schedules the next check.
-func (r *timerRun) fire(ctx context.Context, c *timers.Check) {
-	db, f := r.db, firing{timerRun: r, Check: c}
-	err := parallel.ErrEnded // unless the write returns
-	defer func() {
-		now := db.opt.Now()
-		switch {
-		case err == nil:
-			r.queue.Accepted(c, f.events)
-		case ctx.Err() != nil || db.canFire() != nil:
-			r.queue.Accepted(c, 0)
-		case errors.Is(err, ErrUnavailable), errors.Is(err, ErrDiskFull), errors.Is(err, ErrInDoubt), errors.Is(err, engine.ErrNothingStored):
-			r.retryAt.Store(int64(time.Since(r.began) + timersPause))
-			r.queue.Delayed(c, now, 0)
-			r.logFailure("timers are delayed until the store is available", c.ID, err)
-		case errors.Is(err, ErrAborted), errors.Is(err, ErrBusy), errors.Is(err, ErrConflict):
-			r.queue.Delayed(c, now, timersPause)
-		default:
-			r.queue.Rejected(c, now, err)
-			r.logFailure("a timer's event was rejected, so the move that Kind.Timer returned was not made", c.ID, err)
-		}
-	}()
-	if f.expire != nil {
-		r.kind.expiring.Store(c.ID, &f)
-		defer r.kind.expiring.Delete(c.ID)
+func (t timed) Fire(ctx context.Context, r *timers.Run, c *timers.Check) (events int, err error) {
+	f := firing{timed: t, run: r, queue: &t.kind.timers, Check: c}
+	if t.expire != nil {
+		t.kind.expiring.Store(c.ID, &f)
+		defer t.kind.expiring.Delete(c.ID)
 	}
-	failed := f.write(ctx)
-	if failed == nil && !f.overdue.IsZero() {
-		failed = f.callExpire(ctx)
+	err = f.write(ctx)
+	if err == nil && !f.overdue.IsZero() {
+		err = f.callExpire(ctx)
 	}
-	err = failed
+	if errors.Is(err, ErrAborted) || errors.Is(err, ErrBusy) || errors.Is(err, ErrConflict) {
+		err = fmt.Errorf("%w: %w", timers.ErrContended, err)
+	}
+	return f.events, err
 }
 
 // write locks the machine, calls f.append to add the timer's events, and waits until they are
@@ -151,7 +133,8 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 			f.queue.Allow(f.ID, -1)
 			return nil
 		case first && due > d.now:
-			if f.notDue(at, &d.h); f.db.needsProbe(f.kind) {
+			f.run.NotDue(f.Check, timerAt(at, &d.h), !f.deadline.IsZero())
+			if f.run.NeedsProbe() {
 				return d.probe(ctx)
 			}
 			return nil
@@ -207,20 +190,23 @@ func (d *draft) appendTimed(ev any) error {
 	return d.append(ev)
 }
 
-// notDue schedules the next check of a timer that is not due until the time at. It logs an error if
-// Kind.Timer has returned a different time for the same state before, unless an outage explains it.
-func (f *firing) notDue(at time.Time, h *record.Head) {
-	t := timerAt(at, h)
-	switch outages := &f.db.downtime.outages; {
-	case f.State != t.State || f.At == t.At || !f.deadline.IsZero():
-	case outages.Blocked(): // The deadline recedes, and may always be only a moment away.
-		t.At = max(t.At, micros(f.db.opt.Now().Add(blockedRecheck)))
-	case !outages.BlockedSince(h.Active()):
-		f.logFailure("Timer returned a different time for the same state, so it may never fire: it must depend only on the state, not on a clock", f.ID,
-			fmt.Errorf("the deadline that Timer returns changed from %s to %s", stored(f.At), at))
+// probe adds a snapshot to the draft, which needs space like a move but does not change the game.
+// If it replaces a snapshot, it keeps that one's reason and tags.
+func (d *draft) probe(ctx context.Context) error {
+	if err := d.migrate(); err != nil {
+		return err
 	}
-	f.queue.Allow(f.ID, -1)
-	f.queue.Set(f.ID, t)
+	reason := record.SnapshotInterval
+	if d.h.Snapshot == d.seq {
+		old, err := d.db.logOf(d.m.kind, d.m.id).Snapshot(ctx, d.seq)
+		if errors.Is(err, ErrUnavailable) {
+			return err
+		}
+		if old != nil {
+			reason = old.Reason
+		}
+	}
+	return d.replaceSnapshot(ctx, reason, nil)
 }
 
 // lookAhead detects a timer that would fire endlessly. It repeatedly calls Kind.Timer on a copy of

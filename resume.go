@@ -68,7 +68,7 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 //
 // The result is 0 if no amount would help, as for a deadline on a fixed date.
 func (d *draft) lostCredit(s *rebuiltState, r resumption, since, due int64) time.Duration {
-	k, limit := d.m.kind, d.db.credit(0, never)
+	k, limit := d.m.kind, d.db.uptime.Credit(0, never)
 	if limit == 0 || due == never || s.head.Timing.Postponed != 0 {
 		return 0
 	}
@@ -134,7 +134,7 @@ func (d *draft) dueOf(s *rebuiltState) int64 {
 // dueAsOf is like dueOf, but omits what the outages after t have added to the deadline.
 func (d *draft) dueAsOf(s *rebuiltState, t int64) int64 {
 	due := d.dueOf(s)
-	if due != never && d.db.credit(t, never) > 0 {
+	if due != never && d.db.uptime.Credit(t, never) > 0 {
 		timers.AsOf(t, func() { due = d.dueOf(s) })
 	}
 	return due

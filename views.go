@@ -23,9 +23,9 @@ func seeCheckDue(r *bridge.Reader) bool {
 func (db *DB) subscribeView(k *kind, id string) bridge.Subscription {
 	key := k.keyOf(id)
 	k.viewed.Add(1)
-	sub := db.notifier.subscribe(key)
-	s := bridge.Subscription{Changed: sub.signal, Closed: db.background.Done(), Stop: func() {
-		db.notifier.unsubscribe(key, sub)
+	sub := db.notifier.Subscribe(key)
+	s := bridge.Subscription{Changed: sub.Signal, Closed: db.background.Done(), Stop: func() {
+		db.notifier.Unsubscribe(key, sub)
 		k.viewed.Add(-1)
 	}}
 	if stopped := db.committer.stopped.Load(); stopped != nil {
@@ -39,7 +39,7 @@ func (db *DB) subscribeView(k *kind, id string) bridge.Subscription {
 // reads the machine, the write is stored, as it is by Load.
 func (db *DB) wakeViews(m *machine) {
 	if m.kind.viewed.Load() > 0 {
-		db.notifier.wake(m.key)
+		db.notifier.Wake(m.key)
 	}
 }
 

@@ -1,4 +1,4 @@
-package savepoint
+package notify
 
 import (
 	"testing"
@@ -12,10 +12,10 @@ import (
 // machine, that a stop wakes all of them, and that unsubscribing does not affect other
 // subscriptions.
 func TestNotifier(t *testing.T) {
-	var n notifier
-	notified := func(b *subscription) bool {
+	var n Notifier
+	notified := func(b *Subscription) bool {
 		select {
-		case <-b.signal:
+		case <-b.Signal:
 			return true
 		default:
 			return false
@@ -27,28 +27,28 @@ func TestNotifier(t *testing.T) {
 		}
 		return s
 	}
-	subs := map[string]*subscription{}
+	subs := map[string]*Subscription{}
 	for _, m := range []string{"", "a", "b", "c", "d", "e"} {
-		subs[m] = n.subscribe(m)
+		subs[m] = n.Subscribe(m)
 	}
-	require.Same(t, subs["e"], n.subscribe("e"))
-	n.unsubscribe("e", subs["e"])
-	n.notify([]engine.Step{group("a", "b"), group("c", "d")}, false)
+	require.Same(t, subs["e"], n.Subscribe("e"))
+	n.Unsubscribe("e", subs["e"])
+	n.Committed([]engine.Step{group("a", "b"), group("c", "d")}, false)
 	for m, b := range subs {
 		require.Equal(t, m != "e", notified(b), "machine %q", m)
 		if m != "e" {
-			n.unsubscribe(m, b)
+			n.Unsubscribe(m, b)
 		}
 	}
-	n.notify([]engine.Step{group("a")}, false)
+	n.Committed([]engine.Step{group("a")}, false)
 	require.False(t, notified(subs["e"]))
-	again := n.subscribe("a")
+	again := n.Subscribe("a")
 	require.False(t, notified(again), "a new subscription is not notified of the past")
-	n.notify([]engine.Step{group("e")}, false)
+	n.Committed([]engine.Step{group("e")}, false)
 	require.True(t, notified(subs["e"]), "the machine has another subscription")
-	n.notify(nil, true)
+	n.Committed(nil, true)
 	require.True(t, notified(again))
-	n.unsubscribe("a", again)
+	n.Unsubscribe("a", again)
 	require.Empty(t, n.subscriptions)
 	require.False(t, n.waiting.Load())
 }
