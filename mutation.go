@@ -12,7 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/report"
@@ -169,54 +168,6 @@ func (db *DB) revertMutation(k *kind, id string, st any, before []byte, function
 	}
 	db.mutated(k, id, function, changedField(k, before, after))
 	return undone
-}
-
-// encodeOrNil returns the encoded state, or nil if encoding fails. Such a state is not compared.
-func encodeOrNil(k *kind, st any) []byte {
-	b, err := k.encode(k.value(st))
-	if err != nil {
-		return nil
-	}
-	return b
-}
-
-// sameEncoded reports whether two encoded states are the same document.
-func sameEncoded(a, b []byte) bool {
-	if bytes.Equal(a, b) {
-		return true
-	}
-	x, errX := codec.ContentSum(a)
-	y, errY := codec.ContentSum(b)
-	return errX == nil && errY == nil && x == y
-}
-
-// Whether the states of a kind are encoded in a stable order.
-const (
-	orderUnknown = iota
-	orderFixed
-	orderRandom
-)
-
-// changed reports whether two encoded states differ. The first time that it sees a difference, it
-// tests whether the kind's encoding is stable, by decoding both states and encoding them again. If
-// that alone produces a difference, comparisons prove nothing for this kind, and changed always
-// returns false from then on.
-func changed(k *kind, a, b []byte) bool {
-	o := &k.mutations.order
-	if k.sameStates(a, b) || o.Load() == orderRandom {
-		return false
-	}
-	for _, enc := range [][]byte{a, b} {
-		for n := 0; n < encodedAgain && o.Load() == orderUnknown; n++ {
-			st, err := k.decode(enc)
-			if err != nil || !k.sameStates(enc, encodeOrNil(k, st)) {
-				o.Store(orderRandom)
-				return false
-			}
-		}
-	}
-	o.CompareAndSwap(orderUnknown, orderFixed)
-	return o.Load() == orderFixed
 }
 
 // mutated logs and counts a mutation that has been undone. The argument by names the application

@@ -5,9 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"reflect"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -212,23 +210,6 @@ func replayAgain(m *machine, d *draft, next *record.Envelope) ([]byte, error) {
 		}
 	}
 	return m.kind.encode(m.kind.value(r.st))
-}
-
-// changedField returns the name of the field that differs between two encoded states, or "" if it
-// cannot be determined.
-func changedField(k *kind, before, after []byte) string {
-	t := k.state
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	how := differences(before, after)
-	if t.Kind() != reflect.Struct || customCoding(t) || len(how) == 0 {
-		return ""
-	}
-	if end := strings.IndexAny(how[0], ".[:"); end > 0 {
-		return how[0][:end]
-	}
-	return ""
 }
 
 // Events are replayed after a restart and to read a past point, and a replay must produce the same

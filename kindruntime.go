@@ -1,0 +1,210 @@
+package savepoint
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/callback"
+	"github.com/liap-tui/savepoint/internal/catalog"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/timers"
+)
+
+// kind is a Kind without its type parameter, and what a database keeps in memory for it. It passes
+// data as any: a state is a *State[S], a value is a *S, and an event is an Event[S].
+type kind struct {
+	// How the kind is identified.
+	kindNames
+	kindNumbers
+	given map[string]any // the Kind's fields by name, for comparing two registrations
+
+	// Its version, and the data of other versions.
+	version    Version
+	packed     uint64 // version in its stored form
+	migrations *migrations
+	fields     kindnote.Fields
+	isNew      bool // the database had no note of the kind when it was registered
+	rolledBack bool // a newer version has written to the database, and may have named phases differently
+
+	// The application's types and functions.
+	kindFuncs
+	state    reflect.Type
+	names    map[reflect.Type]string
+	types    map[string]*eventType
+	decoders sync.Pool       // of *eventDecoder
+	patched  *bridge.Patched // nil unless the kind belongs to package keep
+
+	// Its phases.
+	final    map[string]bool
+	legal    map[string]map[string]bool // nil allows all
+	inPhases sync.Map                   // keys: the phases that machines may be in, if legal is not nil
+
+	// What is stored, and for how long.
+	strategy   Strategy
+	policy     SnapshotPolicy
+	spread     bool // pruning keeps some older snapshots besides the latest ones
+	adaptive   bool // policy.Events is the default, which adapts to large states
+	revisions  RevisionNaming
+	onConflict ConflictPolicy
+	retention  RetentionPolicy
+	erasable   bool
+
+	// The checks of the application's code.
+	//
+	// settler normalizes a state that the application built to the form that it has after encoding
+	// and decoding. It is nil if every state already has that form.
+	settler   *codec.Settler
+	normal    normalization
+	mutations kindMutations
+
+	// Its part of the database that it is registered with.
+	callbacks *callback.Marks
+	seed      *fixedSeed
+	machines  *machineTable
+	viewed    atomic.Int32 // how many subscriptions package view has
+
+	expiring sync.Map // by ID, the *firing that may call the function of keep.Store.RunTimers
+
+	timers  timers.Queue
+	catalog *catalog.Kind
+	stale   staleChecks
+}
+
+// kindNames holds the current and former names of a kind.
+type kindNames struct {
+	name   string
+	stored string   // the name used in the file and the archive: name, or a former one
+	former []string // see Kind.FormerNames
+}
+
+// kindNumbers holds the numbers that the file stores in place of names. Register sets them.
+type kindNumbers struct {
+	number uint32 // identifies the kind
+	shape  uint32 // identifies the state's schema in snapshots and state digests
+}
+
+// keyOf returns the engine key of the machine with the given ID.
+func (k *kindNames) keyOf(id string) string { return record.MachineKey(k.stored, id) }
+
+// at returns the address of a machine of the kind.
+func (k *kind) at(id string) address { return address{kind: k, id: id} }
+
+// erase converts k to a kind, which has no type parameter. It also returns any reasons why k cannot
+// be registered.
+func erase[S any](k *Kind[S]) (u *kind, problems []string) {
+	u = &kind{
+		kindNames: kindNames{name: k.Name, stored: k.Name, former: k.FormerNames}, version: k.Version, strategy: k.Strategy, policy: k.Snapshot, retention: k.Retention,
+		revisions: k.Revisions, onConflict: k.OnConflict, erasable: k.Erasable, final: setOf(k.Final), state: reflect.TypeFor[S](), kindFuncs: eraseFuncs(k),
+	}
+	u.normal.declared = k.Normalized
+	u.fields.Without, u.patched = setOf(k.Without), bridge.PatchedOf(k.Events[record.Changed])
+	return u, u.complete(reflect.ValueOf(k).Elem(), k.Legal, k.Migrations)
+}
+
+func setOf(texts []string) map[string]bool {
+	set := map[string]bool{}
+	for _, text := range texts {
+		set[text] = true
+	}
+	return set
+}
+
+// complete computes the derived fields of the kind and returns any reasons why it cannot be
+// registered.
+func (k *kind) complete(given reflect.Value, legal map[string][]string, migrations []Migration) (problems []string) {
+	k.names, k.types, k.given = map[reflect.Type]string{}, map[string]*eventType{}, fieldsOf(given)
+	if k.version == (Version{}) {
+		k.version = V(1, 0, 0)
+	}
+	k.packed = k.version.pack()
+	if legal != nil {
+		k.legal = map[string]map[string]bool{}
+		for from, tos := range legal {
+			k.legal[from] = setOf(tos)
+		}
+	}
+
+	problem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
+	k.validate(problem)
+	for events := given.FieldByName("Events").MapRange(); events.Next(); {
+		k.addEvent(events.Key().String(), events.Value().Interface(), problem)
+	}
+	problems = append(problems, k.examineTypes()...)
+	k.migrations = collectMigrations(migrations, problem)
+	k.migrations.check(k.version, func(event string) bool { return k.types[event] != nil }, problem)
+	return problems
+}
+
+// fieldsOf returns the fields of a Kind except Name, Version, Events and Migrations. A function is
+// represented by the address of its code.
+func fieldsOf(v reflect.Value) map[string]any {
+	fields := map[string]any{}
+	for i := range v.NumField() {
+		name, f := v.Type().Field(i).Name, v.Field(i)
+		switch {
+		case name == "Name" || name == "Version" || name == "Events" || name == "Migrations":
+		case f.Kind() == reflect.Func:
+			fields[name] = f.Pointer()
+		default:
+			fields[name] = f.Interface()
+		}
+	}
+	return fields
+}
+
+var nameRule = fmt.Sprintf("use 1 to %d bytes of UTF-8 without control characters", maxID)
+
+// validate reports problems with the kind. It does not check events or migrations.
+func (k *kind) validate(problem func(string, ...any)) {
+	if err := checkName(k.name); err != nil {
+		problem("kind name %q: %v: %s", k.name, err, nameRule)
+	}
+	for _, name := range k.former {
+		if err := checkName(name); err != nil {
+			problem("FormerNames: %q: %v: %s", name, err, nameRule)
+		}
+	}
+	if err := k.strategy.validate(); err != nil {
+		problem("%v", err)
+	}
+	if !k.phases && len(k.final) > 0 {
+		problem("Final lists phases, but the kind has no Phase function: set Kind.Phase, or remove Final")
+	}
+	if err := k.onConflict.validate(k.merge != nil); err != nil {
+		problem("%v", err)
+	}
+	if k.revisions > HashedRevisions {
+		problem("unknown revision naming %d: set Kind.Revisions to one of the RevisionNaming constants", uint8(k.revisions))
+	}
+}
+
+// examineTypes returns one line for each reason why the state or the events cannot be stored. If
+// there is none, it sets the kind's settler.
+func (k *kind) examineTypes() []string {
+	var found []codec.Problem
+	examine := func(in string, t reflect.Type) {
+		for _, p := range codec.Examine(t) {
+			p.In = in
+			found = append(found, p)
+		}
+	}
+	examine("state", k.state)
+	for _, name := range slices.Sorted(maps.Keys(k.types)) {
+		t := k.types[name].typ
+		if t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		examine(fmt.Sprintf("event %q:", name), t)
+	}
+	if len(found) == 0 {
+		k.settler = codec.SettlerOf(k.state)
+	}
+	return codec.Describe(found)
+}
