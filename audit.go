@@ -10,7 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/threshold"
+	"github.com/liap-tui/savepoint/internal/sampling"
 )
 
 // Register can tell from a type whether its fields are stored, but not what its encoding methods do
@@ -24,41 +24,33 @@ import (
 // Other kinds have no auditors and pay nothing. If Kind.Normalized lets an event skip the
 // normalization of the state, the audit of the state is skipped too.
 
-// These constants select the writes in which the contents of interface values are audited. Saves
-// and the events of each type are counted separately.
-var auditedFirst = threshold.New[uint32]("savepoint.auditedFirst", 256, 1) // this many writes at the start are all audited
-
-const auditedLater = 64 // after those, one write in this many is audited
-
-// kindAudit holds the auditors of one kind, which test whether its states and events survive being
-// stored and loaded. It is set by Register.
+// kindAudit holds the auditor of one kind, which tests whether its states survive being stored and
+// loaded. It is set by Register.
 type kindAudit struct {
-	state  *codec.Auditor // nil if every state survives a round trip
-	saves  sampler
-	events []eventAudit // by eventType.place
+	state *codec.Auditor // nil if every state survives a round trip
+	saves sampling.Counter
 }
 
-// eventAudit holds the auditors of one event type; see kindAudit.
+// eventAudit is like kindAudit, for one event type.
 type eventAudit struct {
 	auditor *codec.Auditor      // nil if every event survives a round trip
 	sharing *codec.SharingCheck // nil if no event can share a pointer
-	writes  sampler
+	writes  sampling.Counter
 }
 
 // prepareAudit sets up the checks of a kind that is being registered, and returns a *KindError if
 // no machine of the kind could ever be created.
 func (db *DB) prepareAudit(k *kind) error {
 	k.normal.report = func(id, by string, problem error) { db.reportNotNormalized(k, id, by, problem) }
-	a := &k.mutations.audit
-	a.state, a.events = codec.AuditorOf(k.state), make([]eventAudit, len(k.types))
+	k.audit.state = codec.AuditorOf(k.state)
 	for _, t := range k.types {
 		typ := t.typ
 		if typ.Kind() == reflect.Pointer {
 			typ = typ.Elem()
 		}
 		if !codec.KeepSettled[typ] {
-			a.events[t.place].auditor = codec.AuditorOf(typ)
-			a.events[t.place].sharing = codec.SharingCheckOf(typ)
+			t.audit.auditor = codec.AuditorOf(typ)
+			t.audit.sharing = codec.SharingCheckOf(typ)
 		}
 	}
 	if k.stateScope() == 0 {
@@ -94,12 +86,12 @@ func (db *DB) hasMachines(k *kind) bool {
 }
 
 // selfCoded reports whether the encoding of a state can depend on methods of the application.
-func (k *kind) selfCoded() bool { return k.mutations.audit.state.Scope()&codec.Methods != 0 }
+func (k *kind) selfCoded() bool { return k.audit.state.Scope()&codec.Methods != 0 }
 
 // stateScope returns the sorts of problems that an audit can find in the kind's states. If the
 // state is a Doc, interface values are not audited, because a Doc is meant to hold untyped values.
 func (k *kind) stateScope() codec.Scope {
-	scope := k.mutations.audit.state.Scope()
+	scope := k.audit.state.Scope()
 	if k.state == reflect.TypeFor[Doc]() {
 		scope &^= codec.Interfaces
 	}
@@ -108,8 +100,8 @@ func (k *kind) stateScope() codec.Scope {
 
 // sampleInterfaces counts a write. It returns codec.Interfaces if the interface values of this
 // write are to be audited, and 0 otherwise.
-func sampleInterfaces(writes *sampler) codec.Scope {
-	if n := writes.calls.Add(1); n <= auditedFirst || n%auditedLater == 0 {
+func sampleInterfaces(writes *sampling.Counter) codec.Scope {
+	if sampling.Interfaces.Periodic(writes) {
 		return codec.Interfaces
 	}
 	return 0
@@ -120,8 +112,8 @@ func sampleInterfaces(writes *sampler) codec.Scope {
 // loaded. The returned scope selects what to audit in the state once the event has been applied.
 func (d *draft) auditEvent(t *eventType, ev any) (after codec.Scope, err error) {
 	k := d.m.kind
-	a := &k.mutations.audit.events[t.place]
-	if a.auditor == nil && a.sharing == nil && k.mutations.audit.state == nil {
+	a := &t.audit
+	if a.auditor == nil && a.sharing == nil && k.audit.state == nil {
 		return 0, nil
 	}
 	defer guard(t.encoding, &err)
@@ -161,7 +153,7 @@ func (d *draft) normalizeAudited(t *eventType, scope codec.Scope) (err error) {
 		return k.normalize(d.m.id, t, d.value())
 	}
 	defer guard("a method of the state", &err)
-	found := k.mutations.audit.state.Audit(d.value(), scope)
+	found := k.audit.state.Audit(d.value(), scope)
 	if err := k.normalize(d.m.id, t, d.value()); err != nil { // Nothing is stored, so nothing is lost.
 		return err
 	}
@@ -174,7 +166,7 @@ func (d *draft) encodeSaved(value any) ([]byte, error) {
 	k := d.m.kind
 	enc, err := k.encodeGiven(value)
 	if scope := k.stateScope(); err == nil && scope != 0 {
-		scope &= codec.Methods | sampleInterfaces(&k.mutations.audit.saves)
+		scope &= codec.Methods | sampleInterfaces(&k.audit.saves)
 		err = d.db.auditState(k, d.m.id, value, scope)
 	}
 	return enc, err
@@ -208,7 +200,7 @@ func (db *DB) auditState(k *kind, id string, value any, scope codec.Scope) (err 
 		return nil
 	}
 	defer guard("a method of the state", &err)
-	found := k.mutations.audit.state.Audit(value, scope)
+	found := k.audit.state.Audit(value, scope)
 	if err := k.confirmUndecodable(value, found); err != nil {
 		return err
 	}
@@ -221,7 +213,7 @@ func (db *DB) auditState(k *kind, id string, value any, scope codec.Scope) (err 
 func (k *kind) roundTrips(value any) (intact bool) {
 	var panicked error
 	defer guard("a method of the state", &panicked)
-	return !k.selfCoded() || len(k.mutations.audit.state.Audit(value, codec.Methods)) == 0
+	return !k.selfCoded() || len(k.audit.state.Audit(value, codec.Methods)) == 0
 }
 
 // undecodable returns the reason why a state, a *S, cannot be decoded, or nil.
@@ -230,7 +222,7 @@ func (k *kind) undecodable(value any) (err error) {
 		return nil
 	}
 	defer guard("a method of the state", &err)
-	return k.confirmUndecodable(value, k.mutations.audit.state.Audit(value, codec.Methods))
+	return k.confirmUndecodable(value, k.audit.state.Audit(value, codec.Methods))
 }
 
 // confirmUndecodable returns an error for the first finding that makes a state undecodable. The

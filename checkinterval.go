@@ -1,21 +1,18 @@
 package savepoint
 
 import (
-	"math/bits"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/threshold"
+	"github.com/liap-tui/savepoint/internal/sampling"
 )
 
-// Digests, snapshots, size checks and sampled comparisons each encode the full state. For a small
-// state they happen at fixed intervals. For a large one the intervals grow with its size, so that
-// the cost per event stays the same, and shrink again if the records would be slow to replay.
+// Snapshots, size checks and the cache each encode the full state. For a small state that happens
+// at fixed intervals. For a large one the intervals grow with its size, so that the cost per event
+// stays the same, and shrink again if the records would be slow to replay. The intervals of digests
+// and comparisons depend only on the size, and are in package sampling.
 
 const (
-	bytesPerRecord = 64      // each record pays for encoding this much of a large state
-	bytesPerWeight = 4 << 10 // see weightOf
-
 	// replayBudget is how long replaying the records after a snapshot may take, per MiB of encoded
 	// state. A state below 1 MiB counts as 1 MiB. The budget is roughly what a snapshot costs.
 	replayBudget  = 25 * time.Millisecond
@@ -23,27 +20,6 @@ const (
 	maxBudgets    = 2                    // the largest factor by which a slow host raises the budget
 	minRecords    = 4                    // between two snapshots, however slow Apply is
 )
-
-var smallState = threshold.New("savepoint.smallState", 16<<10, 64) // the encoded size up to which the intervals are fixed
-
-// digestInterval returns the number of records between two state digests, for a state whose
-// encoding has size bytes. The result is a power of two, so a seq that is a multiple of a longer
-// interval is also a multiple of all shorter ones.
-func digestInterval(size int) uint64 {
-	if size <= smallState {
-		return sumEvery
-	}
-	return 1 << bits.Len(uint(size-1)/bytesPerRecord)
-}
-
-// weightOf returns how many times less often a state is checked for mutations (see mutation.go) if
-// its encoding has size bytes. The result is 1 for a small state, and grows with the size.
-func weightOf(size int) uint32 {
-	if size <= smallState {
-		return 1
-	}
-	return uint32(max(1, size/bytesPerWeight))
-}
 
 // stateSize returns the size of the state when it was last encoded.
 func (d *draft) stateSize() int {
@@ -149,7 +125,7 @@ func (d *draft) addReplayCost(apply, library time.Duration) {
 // record with a large full state is charged that entire budget, which ends the delay. Writing such
 // a record already costs as much as a snapshot, so the delay would save little.
 func (d *draft) noteFullState(size int) {
-	if size > smallState {
+	if size > sampling.SmallState {
 		d.addReplayCost(0, d.m.spacing().budget(size))
 	}
 	if s := d.m.spaced; s != nil {
@@ -164,8 +140,8 @@ func (d *draft) dueByEvents() string {
 		// With the default policy, the snapshot of a large state waits until the next state digest
 		// is due, so that one encoding serves both. The first write after a load does not wait: the
 		// load has cost as much as a snapshot, and the machine may soon be loaded again.
-		interval := digestInterval(size)
-		if !m.kind.adaptive || size <= smallState || m.seq == m.loaded || d.seq/interval > d.h.Snapshot/interval {
+		interval := sampling.DigestInterval(size)
+		if !m.kind.adaptive || size <= sampling.SmallState || m.seq == m.loaded || d.seq/interval > d.h.Snapshot/interval {
 			return record.SnapshotEvents
 		}
 	}
@@ -178,24 +154,24 @@ func (d *draft) dueByEvents() string {
 // slowTail reports whether the cached encoding of a large state should be renewed. The cache holds
 // that encoding and the records after it (the tail). When Apply rejects a write, it may already
 // have changed the live state, so the state is rebuilt by replaying the tail. A new encoding is
-// worthwhile if that replay would be slow, or if a replay of at least sumEvery records has just
-// happened and so may happen again.
+// worthwhile if that replay would be slow, or if a replay of at least sampling.DigestEvery records
+// has just happened and so may happen again.
 func (m *machine) slowTail() bool {
 	e := &m.encoded
-	if m.spaced == nil || len(e.state) <= smallState {
+	if m.spaced == nil || len(e.state) <= sampling.SmallState {
 		return false
 	}
 	n := uint64(len(e.tail.ends))
-	again := m.replayedTail && n >= sumEvery
+	again := m.replayedTail && n >= sampling.DigestEvery
 	m.replayedTail = false
 	return again || m.spaced.sinceEncoded.since(e.seq).exceeds(n, m.spaced.budget(len(e.state))) != ""
 }
 
 // sizeCheckDue reports whether the size of a large state must be checked against Options.MaxState
-// after the draft's latest record. A check can be due only every sumEvery records, which is when a
-// small state is encoded for its digest and so checked anyway.
+// after the draft's latest record. A check can be due only every sampling.DigestEvery records,
+// which is when a small state is encoded for its digest and so checked anyway.
 func (d *draft) sizeCheckDue() bool {
-	return d.seq%sumEvery == 0 && d.stateSize() > smallState && d.m.kind.strategy.keepsEvents() &&
+	return d.seq%sampling.DigestEvery == 0 && d.stateSize() > sampling.SmallState && d.m.kind.strategy.keepsEvents() &&
 		d.seq >= d.m.spacing().measureAt
 }
 
@@ -204,7 +180,7 @@ func (d *draft) sizeCheckDue() bool {
 // have used up half of the room left below Options.MaxState. The check is due at the earlier of the
 // two. Once the state exceeds half of MaxState, no check is skipped.
 func (d *draft) planSizeCheck(size int) {
-	if size <= smallState {
+	if size <= sampling.SmallState {
 		return
 	}
 	s, before := d.m.spacing(), &d.m.encoded

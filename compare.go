@@ -108,7 +108,7 @@ func (k *kind) encodingCaveat() string {
 	if !k.selfCoded() {
 		return ""
 	}
-	return caveatFor(k.mutations.audit.state)
+	return caveatFor(k.audit.state)
 }
 
 func caveatFor(a *codec.Auditor) string {
@@ -122,12 +122,14 @@ const (
 	orderRandom
 )
 
+const encodedAgain = 16 // how often changed encodes each of the first two differing states again
+
 // changed reports whether two encoded states differ. The first time that it sees a difference, it
 // tests whether the kind's encoding is stable, by decoding both states and encoding them again. If
 // that alone produces a difference, comparisons prove nothing for this kind, and changed always
 // returns false from then on.
 func changed(k *kind, a, b []byte) bool {
-	o := &k.mutations.order
+	o := &k.order
 	if k.sameStates(a, b) || o.Load() == orderRandom {
 		return false
 	}
@@ -142,6 +144,18 @@ func changed(k *kind, a, b []byte) bool {
 	}
 	o.CompareAndSwap(orderUnknown, orderFixed)
 	return o.Load() == orderFixed
+}
+
+// modifiedSince reports whether value, a *S, has been modified since its encoding was before. A
+// value that can no longer be encoded has been. field is as for changedField.
+func (k *kind) modifiedSince(before []byte, value any) (field string, modified bool) {
+	after, err := k.encode(value)
+	if err != nil {
+		after = nil
+	} else if !changed(k, before, after) {
+		return "", false
+	}
+	return changedField(k, before, after), true
 }
 
 // changedField returns the name of the field that differs between two encoded states, or "" if it

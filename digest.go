@@ -11,20 +11,17 @@ import (
 	"github.com/liap-tui/savepoint/internal/callback"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/sampling"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Digests of states are stored with the log, so that Verify can detect a changed Apply even where
 // there is no snapshot:
 //
-//   - A record holds the digest of the state after it if its seq is a multiple of digestInterval,
-//     if it contains a full state, or if it is a deletion.
+//   - A record holds the digest of the state after it if its seq is a multiple of
+//     sampling.DigestInterval, if it contains a full state, or if it is a deletion.
 //   - The head holds the latest digest. Close stores one for every machine in memory, and for every
 //     machine that was written to and then evicted (see lateSums).
-
-// sumEvery is the number of records per digest of a small state. Computing a digest requires
-// encoding the state.
-const sumEvery = 64
 
 // sumState returns the digest of a state that is encoded for the kind's current version. The digest
 // covers only the content: the order of map entries and fields does not matter.
@@ -45,7 +42,7 @@ func (d *draft) sumRecord(env *record.Envelope) (err error) {
 	}
 	enc := env.Payload
 	if env.Name != replacedName {
-		if seq&(digestInterval(d.stateSize())-1) != 0 && env.Name != deletedName {
+		if seq&(sampling.DigestInterval(d.stateSize())-1) != 0 && env.Name != deletedName {
 			return nil
 		}
 		if enc, err = encodeProven(d.db, d.m, d, env); err != nil {

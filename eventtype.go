@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/sampling"
 )
 
 // eventType describes one of the event types that a kind lists in Kind.Events.
@@ -21,9 +22,12 @@ type eventType struct {
 	encoding string                 // PanicError.In for a panic during encoding
 	checks   bool                   // it is a Checker
 	settled  bool                   // it belongs to the library and leaves nothing to normalize
-	writes   sampler
-	rejected sampler // counts rejected writes in which this type's Check ran last
+
+	// The checks of the application's code.
+	writes   sampling.Counter
+	rejected sampling.Counter // counts rejected writes in which this type's Check ran last
 	again    repeats
+	audit    eventAudit
 }
 
 // addEvent adds an event to the kind, or reports why it is invalid.

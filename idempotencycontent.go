@@ -155,9 +155,9 @@ func (c *keyedContent) caveat(k *knownKey) string {
 	if k.Version != c.kind.packed || slices.ContainsFunc(c.forms(k.Version), c.isEarlier) {
 		return " (or for the same write in another release, whose record is no longer stored for comparison: check the machine's state)"
 	}
-	auditor := c.kind.mutations.audit.state
+	auditor := c.kind.audit.state
 	if c.typ != nil {
-		auditor = c.kind.mutations.audit.events[c.typ.place].auditor
+		auditor = c.typ.audit.auditor
 	}
 	if auditor.Scope()&codec.Methods != 0 {
 		return caveatFor(auditor)

@@ -40,6 +40,9 @@ type kind struct {
 	types    map[string]*eventType
 	decoders sync.Pool       // of *eventDecoder
 	patched  *bridge.Patched // nil unless the kind belongs to package keep
+	// settler normalizes a state that the application built to the form that it has after encoding
+	// and decoding. It is nil if every state already has that form.
+	settler *codec.Settler
 
 	// Its phases.
 	final    map[string]bool
@@ -57,12 +60,12 @@ type kind struct {
 	erasable   bool
 
 	// The checks of the application's code.
-	//
-	// settler normalizes a state that the application built to the form that it has after encoding
-	// and decoding. It is nil if every state already has that form.
-	settler   *codec.Settler
-	normal    normalization
-	mutations kindMutations
+	normal      normalization
+	audit       kindAudit
+	mutations   kindMutations
+	determinism kindDeterminism
+	order       atomic.Int32 // whether the encoding order is stable; see changed
+	resaves     resaves
 
 	// Its part of the database that it is registered with.
 	callbacks *callback.Marks

@@ -48,9 +48,6 @@ func (d *draft) setLabels() error {
 // labelsOfState calls Kind.Labels for *st. If Labels is caught modifying the state, *st is replaced
 // by an unmodified copy.
 func (db *DB) labelsOfState(k *kind, id string, st *any) (labels []string, err error) {
-	err = db.readOnly(k, id, st, "Labels", func(st any) (err error) {
-		labels, err = k.labels(st)
-		return err
-	})
+	db.lendToDerive(k, id, st, &k.mutations.labels).to(borrower{function: "Labels"}, func() { labels, err = k.labels(*st) })
 	return labels, err
 }

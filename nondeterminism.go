@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/async"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/threshold"
+	"github.com/liap-tui/savepoint/internal/sampling"
 )
 
 // A replay cannot reproduce an event whose Apply is not deterministic. Once an event type is known
@@ -30,15 +30,22 @@ import (
 // event. Above this size, each new snapshot replaces the previous one; see makeRoomForOutcome.
 const maxOutcomeBytes = 64 << 20
 
+// kindDeterminism tracks whether the Apply methods of a kind have been found to be
+// nondeterministic.
+type kindDeterminism struct {
+	unsteady atomic.Bool   // one of them has, so replays prove nothing
+	types    atomic.Uint32 // how many of them have
+}
+
 // markNondeterministic records that the Apply of t is nondeterministic, and reports whether that
 // was unknown until now.
 func (k *kind) markNondeterministic(t *eventType) bool {
 	t.again.end()
-	k.mutations.unsteady.Store(true)
+	k.determinism.unsteady.Store(true)
 	if t.again.unsteady.Swap(true) {
 		return false
 	}
-	k.mutations.nondeterministicTypes.Add(1)
+	k.determinism.types.Add(1)
 	return true
 }
 
@@ -99,7 +106,7 @@ func (d *draft) makeRoomForOutcome(size int) bool {
 // write store a snapshot.
 func (m *machine) rescue() {
 	k := m.kind
-	known := uint8(k.mutations.nondeterministicTypes.Load())
+	known := uint8(k.determinism.types.Load())
 	if m.rescued == known || m.live == nil {
 		return
 	}
@@ -194,24 +201,6 @@ func findNondeterministic(db *DB, m *machine, d *draft, next *record.Envelope) {
 	}
 }
 
-func replayAgain(m *machine, d *draft, next *record.Envelope) ([]byte, error) {
-	r, err := m.replayed()
-	if err != nil {
-		return nil, err
-	}
-	if d != nil {
-		if err := r.applyTail(len(d.made.records), func(i int) []byte { return d.made.records[i] }); err != nil {
-			return nil, err
-		}
-	}
-	if next != nil {
-		if err := r.apply(r.seq+1, next); err != nil {
-			return nil, err
-		}
-	}
-	return m.kind.encode(m.kind.value(r.st))
-}
-
 // Events are replayed after a restart and to read a past point, and a replay must produce the same
 // state. It does not if Apply reads a clock or a random source, or depends on map iteration order.
 // To detect this, the first events of each type are applied a second time, to a copy of the state,
@@ -221,8 +210,8 @@ func replayAgain(m *machine, d *draft, next *record.Envelope) ([]byte, error) {
 // repeats those, and so does a second run. If the application has never had to replay an event, the
 // second run is the first time that its side effects are repeated. To limit the harm:
 //
-//   - Second runs are few. There are none for a rejected event. Under SnapshotOnly, only events
-//     that stay in memory get one, since no others are replayed.
+//   - Second runs are few (sampling.SecondRuns). There are none for a rejected event. Under
+//     SnapshotOnly, only events that stay in memory get one, since no others are replayed.
 //   - The caller waits for them, so that Apply never runs concurrently in an application with one
 //     goroutine.
 //   - The caller stops waiting after secondRunWait, and that type gets no more second runs. A
@@ -233,18 +222,15 @@ func replayAgain(m *machine, d *draft, next *record.Envelope) ([]byte, error) {
 // weeks later, when games are already wrong. Those replays are compared too, by Verify and when a
 // machine is loaded (see DB.diverged).
 const (
-	secondRuns    = 3                       // per type, right after the first run
 	laterRun      = 1100 * time.Millisecond // delay before one more run, which catches clocks that count seconds
 	secondRunWait = 100 * time.Millisecond
 	maxKept       = 32 << 10 // bytes that may be kept for the later run
 )
 
-var maxSecondRun = threshold.New("savepoint.maxSecondRun", 1<<20, 64) // larger encoded states get no second run
-
 // repeats tracks the second runs of one event type. A second run applies an event again, to a copy
 // of the state, to test whether Apply is deterministic.
 type repeats struct {
-	tried sampler                      // events for which a second run was prepared
+	tried sampling.Counter             // events for which a second run was prepared
 	made  atomic.Int32                 // runs
 	kept  atomic.Pointer[appliedEvent] // for the later run
 
@@ -253,7 +239,7 @@ type repeats struct {
 
 // end disables further second runs of the type.
 func (r *repeats) end() {
-	r.made.Store(secondRuns)
+	r.made.Store(sampling.SecondRuns)
 	r.kept.Store(nil)
 }
 
@@ -273,7 +259,8 @@ type appliedEvent struct {
 // it returns nil.
 func (d *draft) beforeSecondRun(t *eventType) []byte {
 	k := d.m.kind
-	if t.again.made.Load() >= secondRuns || !k.strategy.keepsEvents() && !d.state.unsaved || len(d.m.encoded.state) > maxSecondRun || !t.again.tried.first(comparedFirst) {
+	if t.again.made.Load() >= sampling.SecondRuns || !k.strategy.keepsEvents() && !d.state.unsaved ||
+		len(d.m.encoded.state) > sampling.MaxSecondRun || !sampling.SecondRunAttempts.First(&t.again.tried) {
 		return nil
 	}
 	if !k.roundTrips(d.value()) { // A second run would start from a different state.
@@ -347,7 +334,7 @@ func unsteady(db *DB, k *kind) bool {
 			applyAgain(db, k, a)
 		}
 	}
-	return k.mutations.unsteady.Load()
+	return k.determinism.unsteady.Load()
 }
 
 // nondeterministic marks the type of the event in a as nondeterministic, and logs that once. It is

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/sampling"
 )
 
 // After each Apply the state is normalized: a walk gives it the form in which it comes back from
@@ -40,7 +41,7 @@ func (n *normalization) trusted() bool { return n.declared && !n.disproved.Load(
 // event.
 func (d *draft) skipsWalk() bool {
 	n := &d.m.kind.normal
-	return n.trusted() && d.m.walked && !d.state.compared && d.stateSize() > smallState && !n.testing.Load()
+	return n.trusted() && d.m.walked && !d.state.compared && d.stateSize() > sampling.SmallState && !n.testing.Load()
 }
 
 // normalize normalizes value, a *S, in place after an event of type t was applied to it. It fails
@@ -115,7 +116,7 @@ func (d *draft) applyLive(t *eventType, ev any, size int, scope codec.Scope) err
 	}
 	m.unwalked, m.walked = d.state.skipsWalk, true
 	var start time.Time
-	large := d.stateSize() > smallState
+	large := d.stateSize() > sampling.SmallState
 	if large {
 		start = time.Now()
 	}

@@ -22,7 +22,7 @@ type resaves struct{ count atomic.Int32 }
 // noteSave warns, once per kind, about an application that keeps saving nearly the same state.
 func (d *draft) noteSave(enc []byte) {
 	m, k := d.m, d.m.kind
-	count := &k.mutations.resaves.count
+	count := &k.resaves.count
 	if len(enc) < largeState || !m.exists() || count.Load() >= wastefulSaves || k.state.PkgPath() == codec.KeepPackage {
 		return
 	}

@@ -105,9 +105,9 @@ func (d *draft) snapshotDue() (reason string, due bool) {
 		return record.SnapshotError, true
 	}
 	if k.snapshot != nil {
-		before := d.lend()
-		when, err := k.wantsSnapshot(d.value())
-		d.reclaim(before, "SnapshotWhen", "")
+		var when bool
+		var err error
+		d.lend().to(borrower{function: "SnapshotWhen"}, func() { when, err = k.wantsSnapshot(d.value()) })
 		if err != nil {
 			d.db.log.Warn("SnapshotWhen panicked: the write continues without that snapshot; fix Kind.SnapshotWhen", "kind", k.name, "id", d.m.id, "error", err)
 		}

@@ -5,18 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/sampling"
 )
 
 // This file supports package view. See [bridge.Views].
 
 // seeCheckDue implements [bridge.CheckDue].
 func seeCheckDue(r *bridge.Reader) bool {
-	return r.Calls.Load() < comparedFirst && r.Calls.Add(1) <= comparedFirst ||
-		r.Caught.Load() || rand.Uint32N(comparedSee) == 0
+	return sampling.Sees.Due(&r.Calls) || r.Caught.Load()
 }
 
 // subscribeView subscribes a view to a machine.
@@ -83,12 +82,12 @@ func (db *DB) checkSee(k *kind, id string, see *bridge.Reader, state any, call f
 	if err != nil {
 		return
 	}
-	after, err := k.encode(state)
-	if err == nil && !changed(k, before, after) {
+	field, modified := k.modifiedSince(before, state)
+	if !modified {
 		return
 	}
 	see.Caught.Store(true)
-	by, field := "the see function of a view"+inSource(see.Func), changedField(k, before, after)
+	by := borrower{function: "the see function of a view", callback: see.Func}
 	if db.metrics.mutations.add(k, id, by, field) {
 		db.log.Error(fmt.Sprintf("%s changes %s of a %s: the change affects only that call's copy of the state, and is not stored; copy slices and maps before you modify them",
 			by, cmp.Or(field, "the state"), k.name), "kind", k.name, "id", id)

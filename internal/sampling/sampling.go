@@ -1,0 +1,67 @@
+// Package sampling decides which calls into the application's code get an expensive check. The
+// file rates.go lists every rate with its reason; no other package can define one.
+package sampling
+
+import (
+	"math/rand/v2"
+	"reflect"
+	"sync"
+	"sync/atomic"
+)
+
+// A Rate selects all of the first calls of some sort, and a share of the later ones.
+type Rate struct {
+	first uint32 // how many calls are all selected
+	oneIn uint32 // one in this many later calls is selected; 0 for none
+}
+
+// A Counter counts the calls of one sort, such as the writes of one event type, for a Rate.
+type Counter = atomic.Uint32
+
+// For returns the rate for a state whose encoding has size bytes. The larger the state, the fewer
+// later calls are selected, so that the average cost of the checks stays the same.
+func (r Rate) For(size int) Rate {
+	r.oneIn *= Weight(size)
+	return r
+}
+
+// AtMostOneIn returns a rate that selects no more than one in n of the later calls.
+func (r Rate) AtMostOneIn(n int) Rate {
+	if r.oneIn > 0 {
+		r.oneIn = max(r.oneIn, uint32(n))
+	}
+	return r
+}
+
+// Due reports whether a call is selected: it is among the first, or is drawn from the later ones.
+func (r Rate) Due(calls *Counter) bool { return r.First(calls) || r.Draw() }
+
+// First reports whether a call is among the first, and if so counts it. Later calls only read the
+// counter, so they do not contend for it.
+func (r Rate) First(calls *Counter) bool { return calls.Load() < r.first && calls.Add(1) <= r.first }
+
+// Draw decides at random whether a later call is selected.
+func (r Rate) Draw() bool { return r.oneIn > 0 && rand.Uint32N(r.oneIn) == 0 }
+
+// Periodic is like Due, but counts every call, and selects the later ones at equal distances.
+func (r Rate) Periodic(calls *Counter) bool {
+	n := calls.Add(1)
+	return n <= r.first || r.oneIn > 0 && n%r.oneIn == 0
+}
+
+// FuncCounters holds a Counter for each function, by the address of its code. The closures of one
+// function literal therefore share a Counter.
+type FuncCounters struct{ byCode sync.Map }
+
+// FirstOf is like First, for a call of fn. It returns false if fn is not a function.
+func (r Rate) FirstOf(counters *FuncCounters, fn any) bool {
+	v := reflect.ValueOf(fn)
+	if v.Kind() != reflect.Func {
+		return false
+	}
+	calls, known := counters.byCode.Load(v.Pointer())
+	if !known {
+		calls, _ = counters.byCode.LoadOrStore(v.Pointer(), new(Counter))
+	}
+	return r.First(calls.(*Counter))
+}
