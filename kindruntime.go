@@ -65,7 +65,7 @@ type kind struct {
 	mutations   kindMutations
 	determinism kindDeterminism
 	order       atomic.Int32 // whether the encoding order is stable; see changed
-	resaves     resaves
+	hints       kindHints
 
 	// Its part of the database that it is registered with.
 	callbacks *callback.Marks

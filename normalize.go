@@ -26,10 +26,9 @@ import (
 // normalization holds what a kind needs in order to decide whether the state must be normalized
 // after an Apply. Normalizing visits the entire state, which this file calls a walk.
 type normalization struct {
-	declared  bool         // Kind.Normalized
-	disproved atomic.Bool  // an Apply has broken that promise
-	testing   atomic.Bool  // savepointtest checks it after every event, also in replays
-	slowWalks atomic.Int32 // up to hintAfter; see noteWalk
+	declared  bool        // Kind.Normalized
+	disproved atomic.Bool // an Apply has broken that promise
+	testing   atomic.Bool // savepointtest checks it after every event, also in replays
 
 	report func(id, by string, problem error) // set by Register
 }
@@ -160,42 +159,6 @@ func (r *replay) applyEvent(ev any, unwalked bool) error {
 		k.checkDeclaration(r.id, r.typ, value)
 	}
 	return nil
-}
-
-// These constants determine when noteWalk suggests Kind.Normalized: once a kind's slow
-// normalizations outnumber its other ones by hintAfter. A normalization is slow if it takes longer
-// than both Apply and slowWalk. slowWalk is several times as long as the rest of a write takes.
-const (
-	hintAfter = 256
-	slowWalk  = 50 * time.Microsecond
-)
-
-// noteWalk takes the time that Apply took and the time that normalizing the state took (walk). If
-// normalizing dominates the cost of a kind's events, it logs a suggestion to set Kind.Normalized,
-// once per kind.
-func (d *draft) noteWalk(t *eventType, apply, walk time.Duration) {
-	k := d.m.kind
-	if k.settler == nil || t.settled || k.normal.declared {
-		return
-	}
-	if tally(&k.normal.slowWalks, walk > max(apply, slowWalk), hintAfter) {
-		d.db.log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes), which means making it equal to what storing and loading it would give: see Kind.Normalized for how to skip that",
-			k.name, walk.Round(time.Microsecond), d.stateSize()), "kind", k.name, "id", d.m.id)
-	}
-}
-
-// tally decides when to log a one-time warning. It increments count if evidence is true, and
-// otherwise decrements it, but not below zero. It returns true only once, when count reaches limit.
-func tally(count *atomic.Int32, evidence bool, limit int32) bool {
-	n := count.Load()
-	switch {
-	case n >= limit:
-	case evidence:
-		return count.Add(1) == limit
-	case n > 0:
-		count.CompareAndSwap(n, n-1)
-	}
-	return false
 }
 
 // reportNotNormalized logs and counts that a kind sets Kind.Normalized, but has a state that is not
