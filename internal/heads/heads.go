@@ -1,5 +1,5 @@
-// Package heads is an in-memory index that finds machines by the contents of their heads: labels,
-// phase, and the time of the latest record.
+// Package heads finds machines by their heads. [Scan] and [Lookup] read and parse the stored heads.
+// An [Index] searches them in memory, by label, phase, and the time of the latest record.
 package heads
 
 import (
