@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/sampling"
 	"github.com/liap-tui/savepoint/internal/task"
 	"github.com/liap-tui/savepoint/internal/threshold"
+	"github.com/liap-tui/savepoint/report"
 )
 
 // Digests of states are stored with the log, so that Verify can detect a changed Apply even where
@@ -65,6 +66,22 @@ func (d *draft) sumRecord(env *record.Envelope) (err error) {
 // [DB.correctPhases] assumes that a head with a digest has the correct phase.
 func headNeedsSum(k *kind, seq uint64, h *record.Head) bool {
 	return h.StateSeq < seq && h.Version == k.packed && !k.untyped()
+}
+
+// checkLoaded compares a state that a replay has just rebuilt with the digest in the machine's
+// head, so that a changed Apply is reported before play continues.
+func (db *DB) checkLoaded(m *machine, r *rebuiltState) {
+	if r.replayed == 0 || m.h.StateSeq != m.seq || m.h.Version != m.kind.packed || m.h.State.Shape != m.kind.shape || m.h.Deleted {
+		return
+	}
+	enc, err := m.kind.encode(m.kind.value(m.live))
+	if err != nil {
+		return
+	}
+	if sum, err := sumState(m.kind, enc); err == nil && sum != m.h.State && !m.kind.sumVaries(m.live, sum) {
+		db.maintainer.Diverged(m.kind.name, m.id, report.Divergence{Seq: m.seq, At: m.seq,
+			What: fmt.Sprintf("the replay from record %d differs from the last stored state%s", r.from, m.kind.encodingCaveat())})
+	}
 }
 
 // sumHead puts the digest of enc, the state at the draft's seq, into the head.

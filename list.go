@@ -86,18 +86,3 @@ func (k *kind) heads(ctx context.Context, f catalog.Filter) iter.Seq2[Head, erro
 		}
 	}
 }
-
-// activeIDs returns the IDs of the machines in play, which background passes visit first. For a
-// kind whose machines never finish, it returns none, because every machine would count as in play.
-func (k *kind) activeIDs(ctx context.Context) (ids []string, err error) {
-	if finish, err := k.catalog.MachinesFinish(ctx); !finish {
-		return nil, err
-	}
-	for h, err := range k.heads(ctx, catalog.Filter{InPlay: true, SoFar: true}) {
-		if h.ID == "" { // An error with an ID is about that machine only.
-			return nil, err
-		}
-		ids = append(ids, h.ID)
-	}
-	return ids, nil
-}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/liap-tui/savepoint/internal/logonce"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/sampling"
 	"github.com/liap-tui/savepoint/report"
@@ -66,7 +67,7 @@ type mutationLog struct {
 	mu     sync.Mutex
 	stats  report.Mutations
 	again  report.Nondeterminism
-	logged logOnce // by kind and function
+	logged logonce.Set // by kind and function
 }
 
 // add counts a mutation and reports whether it is that function's first.
@@ -75,7 +76,7 @@ func (l *mutationLog) add(k *kind, id string, by borrower, field string) (first 
 	l.stats.Count++
 	l.stats.Kind, l.stats.ID, l.stats.Function, l.stats.Source, l.stats.Field = k.name, id, by.name(), by.source(), field
 	l.mu.Unlock()
-	return l.logged.first(k.name + "/" + by.String())
+	return l.logged.First(k.name + "/" + by.String())
 }
 
 func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {

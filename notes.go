@@ -1,10 +1,6 @@
 package savepoint
 
-import (
-	"context"
-
-	"github.com/liap-tui/savepoint/internal/notes"
-)
+import "github.com/liap-tui/savepoint/internal/notes"
 
 // openNotes sets db.notes.
 func (db *DB) openNotes() {
@@ -17,8 +13,4 @@ func (db *DB) openNotes() {
 			return nil
 		},
 	}}
-}
-
-func (db *DB) setNote(ctx context.Context, name string, value []byte) error {
-	return db.notes.Engine.SetNote(ctx, name, value)
 }

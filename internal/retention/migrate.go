@@ -1,4 +1,4 @@
-package savepoint
+package retention
 
 import (
 	"math"
@@ -29,62 +29,52 @@ func withGrace(limit time.Duration) time.Duration {
 
 // isSettled reports whether the kind's version has been in use for rollbackGrace. A kind without
 // migrations keeps the note too, so that the time starts again after a rollback.
-func (p *retentionPass) isSettled(k *kind) bool {
-	if k.retention.MaxAge <= 0 && k.retention.ArchiveAfter <= 0 {
+func (p *pass) isSettled(k *kind) bool {
+	if k.policy.MaxAge <= 0 && k.policy.ArchiveAfter <= 0 {
 		return false
 	}
-	inUse, err := p.db.retention.ages.InUse(p.ctx, p.db.notes, k.stored, k.packed)
-	if err != nil && p.ctx.Err() == nil && p.db.writable() == nil { // On a full disk, the pass has to go on.
-		p.db.log.Warn("retention keeps the records of older versions until a later pass", "kind", k.name, "error", err)
+	inUse, err := p.ages.InUse(p.ctx, p.catalog.Notes, k.Stored, k.Version)
+	if err != nil && p.ctx.Err() == nil && p.catalog.Writable() == nil { // On a full disk, the pass has to go on.
+		p.catalog.Log.Warn("retention keeps the records of older versions until a later pass", "kind", k.Name, "error", err)
 	}
 	return inUse >= rollbackGrace
 }
 
 // pastGrace returns the last position whose record is over an age limit, and is no longer kept for
 // a rollback. It returns 0 if there is none.
-func (p *retentionPass) pastGrace(limit time.Duration) uint64 {
+func (p *pass) pastGrace(limit time.Duration) uint64 {
 	if !p.settled {
 		return 0
 	}
-	return p.db.retention.ages.Older(withGrace(limit))
-}
-
-// mayMigrate reports whether retention may migrate machines of the kind. It may not if the
-// application's types are unknown, or lack some of the stored fields.
-func (k *kind) mayMigrate() bool {
-	return len(k.migrations.starts) > 0 && !k.untyped() && !k.fields.Lossy
+	return p.ages.Older(withGrace(limit))
 }
 
 // needsMigration reports whether all records of a machine are overdue by rollbackGrace, and can be
 // removed only after a migration.
-func (p *retentionPass) needsMigration(k *kind, h *record.Head, eh *engine.Head) bool {
-	if !k.mayMigrate() || !k.upcasts(h.Version) || h.Snapshot == eh.Seq {
+func (p *pass) needsMigration(k *kind, h *record.Head, eh *engine.Head) bool {
+	if !k.machines.MayMigrate() || !k.Upcasts(h.Version) || h.Snapshot == eh.Seq {
 		return false
 	}
 	overdue := func(limit time.Duration) bool {
 		return limit > 0 && eh.Pos <= p.pastGrace(limit)
 	}
-	return overdue(k.retention.MaxAge) || (h.Deleted || k.final[h.Phase]) && overdue(k.retention.ArchiveAfter)
+	return overdue(k.policy.MaxAge) || (h.Deleted || k.Final[h.Phase]) && overdue(k.policy.ArchiveAfter)
 }
 
 // migrate migrates a machine. Its records are left to the next pass, by which time the projections
 // have read the new one.
-func (p *retentionPass) migrate(k *kind, id string) error {
-	m := migrator{db: p.db, kind: k, opt: MigrateOptions{To: k.version, Reason: "retention"}}
-	return p.failed(k, id, parallel.Contain(func() error { // It runs application functions.
-		_, err := m.migrate(p.ctx, id)
-		return err
-	}))
+func (p *pass) migrate(k *kind, id string) error {
+	return p.failed(k, id, parallel.Contain(func() error { return k.machines.Migrate(p.ctx, id) })) // It runs application functions.
 }
 
 // isOlder reports whether an encoded record belongs to a version that needs a migration.
 func (k *kind) isOlder(encoded []byte) bool {
 	var e record.Envelope
-	return k.mayMigrate() && e.Parse(encoded, &e) == nil && k.upcasts(e.Version)
+	return k.machines.MayMigrate() && e.Parse(encoded, &e) == nil && k.Upcasts(e.Version)
 }
 
 // isMigration reports whether a migration wrote an encoded record.
 func isMigration(encoded []byte) bool {
 	var e record.Envelope
-	return e.Parse(encoded, &e) == nil && !e.IsActivity() && (e.Reason == reasonMigrated || e.Name == deletedName)
+	return e.Parse(encoded, &e) == nil && !e.IsActivity() && (e.Reason == record.Migrated || e.Name == record.Deleted)
 }
