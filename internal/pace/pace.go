@@ -1,4 +1,5 @@
-// Package pace limits the share of disk and processor time that background work uses.
+// Package pace limits the share of disk and processor time that background work uses, and spaces
+// retries.
 package pace
 
 import (
