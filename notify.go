@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // waitForCommit waits until the subscription is signaled. It returns an error if no further signal
@@ -110,9 +111,7 @@ func (db *DB) listen(l engine.Listener) {
 			return
 		}
 		db.log.Warn("change notifications from other processes were interrupted; reconnecting (no data is lost, but watchers and feeds may see writes late)", "path", db.path, "error", err)
-		select {
-		case <-time.After(time.Second):
-		case <-db.background.Done():
+		if pace.Rest(db.background, time.Second) != nil {
 			return
 		}
 	}

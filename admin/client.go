@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/unixsocket"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -112,7 +113,8 @@ func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
 	}
 	q.Protocol = protocol
 	deadline := time.Now().Add(silenceTimeout)
-	for pause := time.Millisecond; ; pause = min(2*pause, longestPause) {
+	pauses := pace.Backoff{First: time.Millisecond, Max: longestPause}
+	for {
 		r, err := c.connect(ctx)
 		if err != nil {
 			return nil, err
@@ -130,10 +132,8 @@ func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
 		if !time.Now().Before(deadline) {
 			return nil, transportError(ctx, err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := pauses.Rest(ctx); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/async"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // maxReads is how many times an object is read before it is considered corrupt.
@@ -97,7 +98,7 @@ func (c *client) read(ctx context.Context, name string, limit int64, check func(
 		if err == nil || try == maxReads || !errors.Is(err, engine.ErrCorrupt) || ctx.Err() != nil {
 			return err
 		}
-		sleep(ctx, time.Duration(try)*firstPause)
+		_ = pace.Rest(ctx, time.Duration(try)*firstPause)
 	}
 }
 

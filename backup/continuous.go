@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/report"
@@ -272,7 +273,7 @@ func (k *Continuous) awaitLog(ctx context.Context, change uint64) error {
 		if !waits {
 			return nil
 		}
-		if !sleep(ctx, shipEvery/10) {
+		if pace.Rest(ctx, shipEvery/10) != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -152,7 +153,7 @@ func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
 		b.joint, b.stored = nil, true
 		// A listing in progress may have missed the joined segment, so it must still find the
 		// parts.
-		if !sleep(ctx, 8*shipEvery) {
+		if pace.Rest(ctx, 8*shipEvery) != nil {
 			return context.Cause(ctx)
 		}
 	}

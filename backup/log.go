@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // logWriter writes the log of a generation.
@@ -24,19 +26,20 @@ func (w *logWriter) run(ctx context.Context) {
 	if interval == 0 {
 		interval = shipEvery
 	}
-	for pause := shipEvery; ; {
+	pauses := pace.Backoff{First: 2 * shipEvery}
+	for {
 		due := time.After(interval)
 		if err := w.ship(ctx); err != nil {
-			longest := longestPause
+			pauses.Max = longestPause
 			if w.g.name == "" && (final(err) || errors.Is(err, ErrOther)) { // Each try lists the target.
-				longest = longestWait
+				pauses.Max = longestWait
 			}
-			if pause = min(2*pause, longest); !sleep(ctx, pause) {
+			if pauses.Rest(ctx) != nil {
 				return
 			}
 			continue
 		}
-		pause = shipEvery
+		pauses.Reset()
 		select {
 		case <-due:
 		case <-k.flush:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/async"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // Time limits for the tries of a call to the target.
@@ -107,7 +108,8 @@ func call[T any](ctx context.Context, c *client, r *request, fn func(context.Con
 func (r *request) describe(err error) error { return fmt.Errorf("%s %s: %w", r.method, r.name, err) }
 
 func (t *tries[T]) run(ctx context.Context) (none T, err error) {
-	began, pause := time.Now(), firstPause
+	pauses := pace.Backoff{First: firstPause, Max: longestPause}
+	began, pause := time.Now(), pauses.Next()
 	usual := t.c.overdue(t.r)
 	limit := max(t.r.limit, tryTime, 2*usual) + time.Duration(t.r.size)*timePerByte
 	for {
@@ -140,8 +142,8 @@ func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 			t.c.failing(t.r.describe(err))
 		}
 		if ended != nil && t.first == nil {
-			sleep(ctx, pause/2+rand.N(pause/2+1)) // The jitter spreads the retries of parallel calls.
-			pause = min(2*pause, longestPause)
+			_ = pace.Rest(ctx, pause/2+rand.N(pause/2+1)) // The jitter spreads the retries of parallel calls.
+			pause = pauses.Next()
 		}
 	}
 }
@@ -259,14 +261,4 @@ func (c *client) retryLimit(method string) time.Duration {
 		return retryLimit
 	}
 	return c.doubt
-}
-
-// sleep waits for d, and reports whether it did so before ctx was done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -64,7 +65,8 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 	if k.copyAge() >= k.opt.maxCopyAge() {
 		wait = 0
 	}
-	for pause, due := shipEvery, false; ; {
+	pauses := pace.Backoff{First: 2 * shipEvery, Max: 10 * longestWait}
+	for due := false; ; {
 		select {
 		case <-time.After(wait):
 		case <-k.copyNow:
@@ -83,10 +85,12 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 		case ctx.Err() != nil:
 			return
 		case err == nil && due:
-			wait, pause, due = k.opt.Every, shipEvery, false
+			pauses.Reset()
+			wait, due = k.opt.Every, false
 			continue
 		case err == nil:
-			wait, pause = k.untilCheck(), shipEvery
+			pauses.Reset()
+			wait = k.untilCheck()
 			continue
 		case due:
 			k.log.Warn("storing a full copy of the database file in the continuous backup failed; the file is not affected; retrying", "error", err)
@@ -98,12 +102,10 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 			err = fmt.Errorf("check the backup: %w", err)
 		}
 		k.copyFailed(err)
-		wait, pause = 0, min(2*pause, 10*longestWait)
-		select { // A request on copyNow does not shorten the pause.
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if pauses.Rest(ctx) != nil { // A request on copyNow does not shorten the pause.
 			return
 		}
+		wait = 0
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // Send delays a message to your players until the game has been saved, so that no player sees a
@@ -222,10 +223,11 @@ const (
 // send functions, until none is left.
 func (s *Store[T]) flush(game *T, lock sync.Locker) {
 	t := s.track(game)
-	for pause := firstRetry; !t.outbox.stopFlushing(); {
+	pauses := pace.Backoff{First: firstRetry, Max: lastRetry}
+	for !t.outbox.stopFlushing() {
 		switch id, err := s.flushOnce(game, lock, t); {
 		case err == nil:
-			pause = firstRetry
+			pauses.Reset()
 		case errors.Is(err, savepoint.ErrClosed):
 			t.outbox.discard()
 		case errors.Is(err, savepoint.ErrStopped) || errors.Is(err, savepoint.ErrReadOnly):
@@ -234,10 +236,9 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 		default:
 			s.logError("a game cannot be saved, so its messages are delayed", id, err)
 			select {
-			case <-time.After(pause):
-				pause = min(2*pause, lastRetry)
+			case <-time.After(pauses.Next()):
 			case <-t.outbox.whenEmpty(): // by Save or Reload
-				pause = firstRetry
+				pauses.Reset()
 			case <-bridge.Of(s.machines.DB()).Closing():
 				t.outbox.discard()
 			}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/projection"
 )
 
@@ -131,6 +132,7 @@ var runs sync.Map // of running keys
 
 func start(ctx context.Context, db *savepoint.DB, name string, fn func(context.Context, []savepoint.AnyRecord) error, o *Options) error {
 	r := run{db: db, name: name, fn: fn, compacted: map[machine]removal{}, eventless: map[string]bool{}, absent: map[string]bool{}}
+	r.pauses = pace.Backoff{First: firstPause, Max: maxPause}
 	if o != nil {
 		r.Options = *o
 	}

@@ -38,7 +38,8 @@ type run struct {
 	saved uint64 // the position that is saved in the database
 	done  uint64 // the position of the last finished record; ahead of saved until a save succeeds
 	read  uint64 // where the next read starts: done, or later if no records lie in between
-	pause time.Duration
+
+	pauses pace.Backoff // between retries
 
 	failure   failure
 	compacted map[machine]removal // reported losses whose records are still ahead
@@ -155,10 +156,10 @@ func (r *run) retry(ctx context.Context, try func() error) error {
 			return err
 		}
 		if ctx.Err() == nil {
-			r.pause = min(max(2*r.pause, firstPause), maxPause)
-			r.Logger.Warn("a projection has failed and will retry", "pause", r.pause, "error", err)
+			pause := r.pauses.Next()
+			r.Logger.Warn("a projection has failed and will retry", "pause", pause, "error", err)
 			r.stalled(err)
-			_ = pace.Rest(ctx, r.pause)
+			_ = pace.Rest(ctx, pause)
 		}
 	}
 	return context.Cause(ctx)
@@ -209,7 +210,7 @@ func (r *run) stalled(why error) {
 
 // progressed resets the pause between retries, and clears the error in the projection's statistics.
 func (r *run) progressed() {
-	r.pause = 0
+	r.pauses.Reset()
 	r.source.Report(func(s *projection.Status) { s.Error = "" })
 }
 

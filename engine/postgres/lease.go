@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // A lease gives one engine the exclusive right to write to the shard. The database itself rejects
@@ -177,7 +178,7 @@ func (w *writer) take(ctx context.Context, addr string, wait time.Duration) (cle
 		if time.Since(began) > wait {
 			return false, fmt.Errorf("%w: %s", engine.ErrLocked, h)
 		}
-		sleep(ctx, 20*time.Millisecond)
+		_ = pace.Rest(ctx, 20*time.Millisecond)
 	}
 }
 

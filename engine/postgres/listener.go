@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -126,16 +127,20 @@ func (l *listener) publish(ctx context.Context, listening map[string]bool) (want
 
 // run listens until ctx is canceled, and reconnects when necessary.
 func (l *listener) run(ctx context.Context) {
-	for wait := firstWait; ctx.Err() == nil; wait = min(2*wait, maxWait) {
+	pauses := pace.Backoff{First: firstWait, Max: maxWait}
+	for ctx.Err() == nil {
 		began := time.Now()
-		if codeOf(l.listen(ctx)) == codeReadOnly { // A standby does not notify.
-			wait = refusedAgain
-		} else if time.Since(began) > maxWait {
-			wait = firstWait
+		err := l.listen(ctx)
+		if time.Since(began) > maxWait {
+			pauses.Reset()
 		}
-		for until := time.Now().Add(wait); ctx.Err() == nil && time.Now().Before(until); {
+		pause := pauses.Next()
+		if codeOf(err) == codeReadOnly { // A standby does not notify.
+			pause, pauses.Last = refusedAgain, maxWait
+		}
+		for until := time.Now().Add(pause); ctx.Err() == nil && time.Now().Before(until); {
 			_, unchanged := l.publish(ctx, nil)
-			sleep(unchanged, time.Until(until))
+			_ = pace.Rest(unchanged, time.Until(until))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // Open opens a shard of the database at url, creating the shard if it does not exist. The url is a
@@ -108,7 +109,8 @@ func (e *Engine) open(ctx context.Context, o *Options) (err error) {
 // other processes close their additional connections within seconds.
 func (w *writer) dialFirst(ctx context.Context) (c *pgx.Conn, err error) {
 	until := time.Now().Add(w.timeout)
-	for wait := firstWait; ; wait = min(2*wait, maxWait) {
+	pauses := pace.Backoff{First: firstWait, Max: maxWait}
+	for {
 		err = w.within(ctx, 0, func(ctx context.Context) (err error) {
 			c, err = w.dial(ctx, true)
 			return err
@@ -116,7 +118,8 @@ func (w *writer) dialFirst(ctx context.Context) (c *pgx.Conn, err error) {
 		if codeOf(err) != codeTooMany {
 			return c, err
 		}
-		if sleep(ctx, min(wait, time.Until(until))); w.over(ctx, until) != nil {
+		_ = pace.Rest(ctx, min(pauses.Next(), time.Until(until)))
+		if w.over(ctx, until) != nil {
 			return nil, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -43,7 +44,8 @@ func (r *reader) read(ctx context.Context, do func(ctx context.Context, c *pgx.C
 	defer cancel()
 	defer context.AfterFunc(r.reading, cancel)()
 	until := time.Now().Add(r.timeout)
-	for wait := firstWait; ; wait = min(2*wait, maxWait) {
+	pauses := pace.Backoff{First: firstWait, Max: maxWait}
+	for {
 		if r.isClosed() {
 			return engine.ErrClosed
 		}
@@ -63,7 +65,7 @@ func (r *reader) read(ctx context.Context, do func(ctx context.Context, c *pgx.C
 		case time.Now().After(until):
 			return r.shard.explain(fmt.Errorf("%w: %w", engine.ErrUnavailable, err))
 		}
-		sleep(ctx, wait)
+		_ = pauses.Rest(ctx)
 		ctx = context.WithValue(ctx, again{}, true)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // An addition is a column or an index that makes reads cheaper. Unlike a migration, it does not
@@ -107,7 +109,8 @@ var errUpgradeBusy = errors.New("another process is upgrading a shard in this da
 // role lacks the privilege.
 func (e *Engine) upgrade(ctx context.Context) {
 	warned := false
-	for wait := 100 * time.Millisecond; ; wait = min(2*wait, time.Minute) {
+	pauses := pace.Backoff{First: 100 * time.Millisecond, Max: time.Minute}
+	for {
 		err := e.tryUpgrade(ctx)
 		if err == nil || ctx.Err() != nil {
 			return
@@ -116,14 +119,15 @@ func (e *Engine) upgrade(ctx context.Context) {
 		if forbidden {
 			err = fmt.Errorf("this role may not alter the shard's tables: to add the missing indexes, open the shard with the role that owns its tables, and keep it open until they are built: %w", err)
 		}
-		if forbidden || wait == time.Minute && !warned && !errors.Is(err, errUpgradeBusy) {
+		pause := pauses.Next()
+		if forbidden || pause == pauses.Max && !warned && !errors.Is(err, errUpgradeBusy) {
 			slog.Warn("postgres: cannot add missing indexes to the shard; no data is affected, but queries by time stay slow, and so does Store.List in processes that do not own the shard", "shard", e.shard.name, "error", err)
 			warned = true
 		}
 		if forbidden {
 			return
 		}
-		sleep(ctx, wait)
+		_ = pace.Rest(ctx, pause)
 	}
 }
 

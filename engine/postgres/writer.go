@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // A writer runs all transactions that change the shard, one at a time, on a dedicated connection.
@@ -94,7 +95,9 @@ func (w *writer) transact(ctx context.Context, size int, try attempt) (receipt, 
 	defer w.release()
 	sent := false // the transaction was sent, but no response arrived
 	until := time.Now().Add(w.timeout)
-	for wait := time.Duration(0); ; wait = min(2*wait+firstWait, maxWait) {
+	// Each pause is shortened by firstWait, so that the first retry is immediate.
+	pauses := pace.Backoff{First: firstWait, Max: maxWait + firstWait}
+	for {
 		r, err := w.once(ctx, size, &sent, try)
 		if err == nil {
 			return r, nil
@@ -115,7 +118,7 @@ func (w *writer) transact(ctx context.Context, size int, try attempt) (receipt, 
 			}
 			return receipt{}, fmt.Errorf("%w: %w", why, err)
 		}
-		sleep(ctx, wait)
+		_ = pace.Rest(ctx, pauses.Next()-firstWait)
 	}
 }
 
@@ -133,13 +136,6 @@ func (w *writer) over(ctx context.Context, until time.Time) error {
 		return engine.ErrUnavailable
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // refused returns the error to report when the database rejects a write because another process

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/async"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // Store is the destination of the values.
@@ -152,7 +153,7 @@ func (o *Queue) withoutValue(it *item) {
 
 // run delivers items until the queue is empty.
 func (o *Queue) run() {
-	pause := firstPause
+	pauses := pace.Backoff{First: firstPause, Max: maxPause}
 	for {
 		it := o.next()
 		if it == nil {
@@ -161,16 +162,10 @@ func (o *Queue) run() {
 		err := o.deliver(it)
 		o.finish(it, err)
 		if err == nil {
-			pause = firstPause
-			continue
+			pauses.Reset()
+		} else {
+			_ = pauses.Rest(o.ctx) // next notices that the queue is closed.
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-o.ctx.Done():
-			timer.Stop()
-		}
-		pause = min(2*pause, maxPause)
 	}
 }
 

@@ -26,10 +26,11 @@ const (
 // retry calls request, and repeats the call if it fails or hangs. size is the number of bytes that
 // the request sends; a larger request gets a longer timeout.
 func retry[T any](ctx context.Context, size int, request func(context.Context) (T, error)) (T, error) {
-	limit, pause := firstLimit+time.Duration(size/slowestSpeed)*time.Second, firstPause
-	for n := 1; ; n, limit, pause = n+1, 3*limit, 3*pause {
+	limit := firstLimit + time.Duration(size/slowestSpeed)*time.Second
+	pauses := pace.Backoff{First: firstPause, Max: time.Second, Factor: 3}
+	for n := 1; ; n, limit = n+1, 3*limit {
 		value, err := attempt(ctx, limit, request)
-		if err == nil || n == attempts || permanent(err) || pace.Rest(ctx, pause) != nil {
+		if err == nil || n == attempts || permanent(err) || pauses.Rest(ctx) != nil {
 			return value, err
 		}
 	}

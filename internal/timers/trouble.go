@@ -4,17 +4,18 @@ import (
 	"math"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/report"
 )
 
 // trouble tracks a machine whose timer needs special handling. Either firing the timer has failed,
 // or the timer keeps coming due again immediately after it fires.
 type trouble struct {
-	since int64  // when the failed timer became overdue
-	state uint64 // see Timer.State
-	err   error  // why its event was rejected, or nil
-	until int64  // when the pause ends
-	pause time.Duration
+	since  int64  // when the failed timer became overdue
+	state  uint64 // see Timer.State
+	err    error  // why its event was rejected, or nil
+	until  int64  // when the pause ends
+	pauses pace.Backoff
 
 	allowed int // how many more events may follow immediately; -1 if that is not known
 }
@@ -30,7 +31,7 @@ const (
 func (q *Queue) troubleOf(id string) *trouble {
 	t := q.trouble[id]
 	if t == nil {
-		t = &trouble{since: math.MaxInt64, allowed: -1}
+		t = &trouble{since: math.MaxInt64, allowed: -1, pauses: pace.Backoff{First: firstRetry, Max: lastRetry}}
 		q.trouble[id] = t
 	}
 	return t
@@ -65,10 +66,10 @@ func (q *Queue) Rejected(c *Check, now time.Time, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	t := q.fail(c, now)
-	if t.pause == 0 || Micros(now) >= t.until { // A check during the pause, as at the start, is no retry.
-		t.pause = min(max(firstRetry, 2*t.pause), lastRetry)
+	if t.pauses.Last == 0 || Micros(now) >= t.until { // A check during the pause, as at the start, is no retry.
+		t.pauses.Next()
 	}
-	t.err, t.until = err, Micros(now.Add(t.pause))
+	t.err, t.until = err, Micros(now.Add(t.pauses.Last))
 	q.rejected++
 	q.retry(c, t.until)
 }
