@@ -11,7 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/advice"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/sentinel"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -108,25 +108,20 @@ type Status struct {
 	Health  report.Health
 }
 
-// sentinels are errors that a client can still match with errors.Is after they have crossed the
-// socket. Their order is part of the protocol.
+// sentinels are the errors that a client can still match with errors.Is after they have crossed the
+// socket. The protocol sends indexes into this list, so new errors must go at its very end. Older
+// clients ignore indexes that they do not know.
 var sentinels = []error{
 	engine.ErrDamaged, engine.ErrChanged, engine.ErrTrimmed, engine.ErrCorrupt, engine.ErrNewer, engine.ErrUnsupported, engine.ErrDiskFull, engine.ErrReadOnly,
 	engine.ErrStopped, engine.ErrClosed, engine.ErrUnavailable, fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, context.Canceled,
-}
-
-// known returns all errors that a client can match with errors.Is: sentinels, then the root
-// package's errors, and then the errors added after release 0.2.0. The protocol sends indexes into
-// this list, so new errors must go at its very end. Older clients ignore indexes that they do not
-// know.
-func known() []error {
-	return slices.Concat(sentinels, bridge.Errors, []error{advice.ErrSalvage, advice.ErrKeyStore})
+	sentinel.ErrNotFound, sentinel.ErrDeleted, sentinel.ErrNoPoint, sentinel.ErrCompacted, sentinel.ErrQuarantined,
+	advice.ErrSalvage, advice.ErrKeyStore,
 }
 
 // remoteError is the wire form of a server's error.
 type remoteError struct {
 	Text    string
-	Is      []int  // indexes into known()
+	Is      []int  // indexes into sentinels
 	Machine string // set for an engine.Damage, like Part and Seq
 	Part    string
 	Seq     uint64
@@ -138,7 +133,7 @@ func toRemote(err error) *remoteError {
 		return nil
 	}
 	r := &remoteError{Text: err.Error()}
-	for i, s := range known() {
+	for i, s := range sentinels {
 		if errors.Is(err, s) {
 			r.Is = append(r.Is, i)
 		}
@@ -160,7 +155,7 @@ func (r *remoteError) local() error {
 	if r.Part != "" {
 		why := &remoteError{Text: r.Text}
 		if errors.Is(r, advice.ErrSalvage) { // This is the only sentinel that the cause keeps.
-			why.Is = []int{slices.Index(known(), advice.ErrSalvage)}
+			why.Is = []int{slices.Index(sentinels, advice.ErrSalvage)}
 		}
 		return &engine.Damage{Machine: r.Machine, Part: r.Part, Seq: r.Seq, Why: why}
 	}
@@ -171,7 +166,7 @@ func (r *remoteError) Error() string { return r.Text }
 
 // Unwrap returns the sentinels that the error matches.
 func (r *remoteError) Unwrap() (all []error) {
-	known := known()
+	known := sentinels
 	for _, i := range r.Is {
 		if i >= 0 && i < len(known) {
 			all = append(all, known[i])

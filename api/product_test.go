@@ -74,7 +74,10 @@ func settings(t *testing.T) (lines []string) {
 	for key := range strings.SplitSeq(keys, ", ") {
 		lines = append(lines, "setting: "+key)
 	}
-	for _, v := range bridge.Variables() {
+	db, err := savepoint.Open(savepoint.Memory, nil)
+	require.NoError(t, err)
+	defer db.Close()
+	for _, v := range bridge.Of(db).Variables() {
 		lines = append(lines, fmt.Sprintf("variable: %s is setting %s of option %s", v[0], v[1], v[2]))
 	}
 	return lines

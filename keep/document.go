@@ -9,6 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/patch"
 )
 
@@ -102,10 +103,12 @@ func (d *Document) storedMeta() (m meta) {
 type Patch struct {
 	b       []byte
 	outline patch.Outline // of the document that b was just computed from
-	// kind is set only in the Patch that is listed in savepoint.Kind.Events. That Patch carries the
-	// description of the game's type to savepoint.Register.
-	kind *bridge.Patched
+	kindSlot
 }
+
+// kindSlot holds the result of [bridge.PatchedOf]. It is set only in the Patch that is listed in
+// savepoint.Kind.Events, which carries the description of the game's type to savepoint.Register.
+type kindSlot = hidden.Slot[*bridge.Patched]
 
 // MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not
 // modify it.

@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/conceal"
 	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -92,10 +93,6 @@ type Kind[T any] struct {
 }
 
 func init() {
-	bridge.PatchedOf = func(prototype any) *bridge.Patched {
-		p, _ := prototype.(Patch)
-		return p.kind
-	}
 	bridge.KeepKind = func(kind any) (any, error) {
 		return kind.(interface {
 			machineKind() (savepoint.Kind[Document], error)
@@ -109,9 +106,11 @@ func init() {
 // documentKind returns a savepoint.Kind whose states are Documents and whose events are Patches.
 // The kind gets the phase, labels and deadline of a state from metaOf.
 func documentKind(name string, p *bridge.Patched, metaOf func(*Document) meta) savepoint.Kind[Document] {
+	var prototype Patch
+	hidden.Set(&prototype, p)
 	return savepoint.Kind[Document]{
 		Name:   name,
-		Events: savepoint.Events[Document]{record.Changed: Patch{kind: p}},
+		Events: savepoint.Events[Document]{record.Changed: prototype},
 		Phase:  func(d *Document) string { return metaOf(d).Phase },
 		Labels: func(d *Document) []string { return metaOf(d).Labels },
 		Timer: func(s *savepoint.State[Document]) (time.Time, savepoint.Event[Document]) {

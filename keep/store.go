@@ -99,7 +99,7 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 // in order. If one fails, those that are queued behind it fail too.
 func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) *savepoint.Ack {
 	if game == nil {
-		return bridge.FailedAck(s.errorf("save", id, errNilGame)).(*savepoint.Ack)
+		return s.failedAck(s.errorf("save", id, errNilGame))
 	}
 	return s.start(ctx, id, game, true, opts...)
 }
@@ -110,7 +110,7 @@ func (s *Store[T]) start(ctx context.Context, id string, game *T, revive bool, o
 	t := s.track(game)
 	v, err := s.read(id, game, t)
 	if err != nil {
-		return bridge.FailedAck(err).(*savepoint.Ack)
+		return s.failedAck(err)
 	}
 	defer s.buffers.Put(v.buf)
 	ack := s.machines.GoUpdate(ctx, id, func(m *savepoint.Machine[Document]) error {
@@ -160,8 +160,12 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) error {
 	return v.store.write(m, *v.buf)
 }
 
+func (s *Store[T]) failedAck(err error) *savepoint.Ack {
+	return bridge.Of(s.machines.DB()).FailedAck(err).(*savepoint.Ack)
+}
+
 func (s *Store[T]) errorf(operation, id string, err error) error {
-	return bridge.Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
+	return bridge.Of(s.machines.DB()).Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
 }
 
 var errNilGame = classified{errors.New("the game is nil"), savepoint.ErrBadEvent}
@@ -238,7 +242,7 @@ func onlyMeta(p []byte) bool {
 // The errors are the same as for [savepoint.Store.RunTimers].
 func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {
 	if s.typ.Deadline == nil || expire == nil {
-		return bridge.Errorf("run timers of %s: %w: set Kind.Deadline, and pass a non-nil function to RunTimers", s.typ.Name, savepoint.ErrUnsupported)
+		return bridge.Of(s.machines.DB()).Errorf("run timers of %s: %w: set Kind.Deadline, and pass a non-nil function to RunTimers", s.typ.Name, savepoint.ErrUnsupported)
 	}
 	return bridge.Of(s.machines.DB()).RunTimers(ctx, s.typ.Name, expire)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/view"
 )
@@ -31,9 +32,8 @@ func inMemory(t *testing.T, kind savepoint.Kind[game], fn func(t *testing.T, gam
 		games, err := savepoint.Register(db, kind)
 		require.NoError(t, err)
 		draw(t, games, "ann", 1)
-		open, of := new(atomic.Int32), bridge.Of
-		defer func() { bridge.Of = of }()
-		bridge.Of = func(db any) bridge.DB { return countingDB{of(db), open} }
+		open := new(atomic.Int32)
+		hidden.Set[bridge.DB](db, countingDB{bridge.Of(db), open})
 		fn(t, games, view.New(games, see))
 		synctest.Wait()
 		require.Zero(t, open.Load(), "nothing is left of those who have gone")

@@ -5,8 +5,8 @@
 // bridge.go. Because the root package imports this one, its types cannot be named here: they are
 // passed as any, and each comment states the dynamic type.
 //
-// The few functions that belong to no database are variables, which the package that implements
-// them sets during initialization.
+// [KeepKind] and [UntypedKind] belong to no database and return public types, so they are variables,
+// which package keep sets during initialization.
 package bridge
 
 import (
@@ -14,22 +14,12 @@ import (
 	"log/slog"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// The root package sets these variables.
-var (
-	// Of returns the unexported operations of a *savepoint.DB.
-	Of func(db any) DB
-	// Errorf is like fmt.Errorf, for errors that callers of the library see. The message starts
-	// with the library's prefix, which appears only once.
-	Errorf func(format string, args ...any) error
-	// FailedAck returns a *savepoint.Ack that has failed with err.
-	FailedAck func(err error) any
-	// Errors lists the root package's errors that a client of the admin socket can distinguish.
-	// Their order is part of the protocol.
-	Errors []error
-)
+// Of returns the unexported operations of a *savepoint.DB.
+func Of(db hidden.Holder[DB]) DB { return hidden.Get(db) }
 
 // DB provides the unexported operations of a *savepoint.DB. Its methods are safe for concurrent
 // use.
@@ -43,6 +33,9 @@ type DB interface {
 	// Options returns the database's *savepoint.Options, with the defaults filled in. The caller
 	// must not modify them.
 	Options() any
+	// Variables returns the environment variables that set options. Each entry holds the variable,
+	// its key in a settings file, and the option.
+	Variables() [][3]string
 	// Logger returns the logger of the database.
 	Logger() *slog.Logger
 	// Closing returns a channel that is closed when the database begins to close.

@@ -3,6 +3,8 @@ package bridge
 import (
 	"context"
 	"reflect"
+
+	"github.com/liap-tui/savepoint/internal/hidden"
 )
 
 // Patched is what the root package must know about a kind that package keep has registered. The
@@ -38,11 +40,18 @@ type Loss struct {
 	Problem string
 }
 
-// Package keep sets these functions.
+// PatchedOf takes an event value from Kind.Events. It returns the kind's Patched if package keep
+// created that event, and otherwise nil.
+func PatchedOf(prototype any) *Patched {
+	if p, ok := prototype.(hidden.Holder[*Patched]); ok {
+		return hidden.Get(p)
+	}
+	return nil
+}
+
+// Package keep sets these functions for the command-line tool. They cannot be declared in a lower
+// package, because the public types keep.Kind and savepoint.Kind[keep.Document] cross.
 var (
-	// PatchedOf takes an event value from Kind.Events. It returns the kind's Patched if package
-	// keep created that event, and otherwise nil.
-	PatchedOf = func(prototype any) *Patched { return nil }
 	// KeepKind converts a keep.Kind to a savepoint.Kind[keep.Document].
 	KeepKind func(kind any) (any, error)
 	// UntypedKind returns a savepoint.Kind[keep.Document] that needs no game type.
@@ -51,6 +60,11 @@ var (
 
 // Keep is what package keep needs from a database.
 type Keep interface {
+	// Errorf is like fmt.Errorf, for errors that callers of the library see. The message starts
+	// with the library's prefix, which appears only once.
+	Errorf(format string, args ...any) error
+	// FailedAck returns a *savepoint.Ack that has failed with err.
+	FailedAck(err error) any
 	// InPlay returns an iter.Seq2[savepoint.Head, error] of the games that are neither deleted nor
 	// in a final phase. Its errors are the same as for Store.List.
 	InPlay(ctx context.Context, kind string) any

@@ -24,10 +24,6 @@ type Testing interface {
 	AwaitBackupAtClose()
 }
 
-// Variables returns the environment variables that set options. Each entry holds the variable, its
-// key in a settings file, and the option. The root package sets it.
-var Variables func() [][3]string
-
 // DeferChecks makes Open postpone its checks of a file until the data is first used, so that crash
 // tests reach those deferred checks. Open normally postpones the checks only for some files. With
 // DeferChecks, it assumes all of the following:
