@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt"
+	"github.com/liap-tui/savepoint/internal/boltbridge"
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
@@ -45,14 +47,14 @@ func warnUnusedVariables(ctx context.Context, o *Options, log *slog.Logger) {
 }
 
 // protection reports which protections o or its engine configure.
-func (o *Options) protection() bridge.Protection {
+func (o *Options) protection() boltbridge.Protection {
 	if o.Engine == nil {
 		b := &o.Backup
-		return bridge.Protection{Encrypted: o.Encryption != nil, BackedUp: b.URL != "" || b.Directory != "" || b.Target != nil}
+		return boltbridge.Protection{Encrypted: o.Encryption != nil, BackedUp: b.URL != "" || b.Directory != "" || b.Target != nil}
 	}
-	if p, ok := bridge.ProtectionOf(o.Engine); ok {
-		return p
+	if e, ok := o.Engine.(*bolt.Engine); ok {
+		return boltbridge.FileOf(e).Protection()
 	}
 	_, encrypts := o.Engine.(engine.Rekeyer) // There is no cheap way to tell whether it has keys.
-	return bridge.Protection{Encrypted: encrypts}
+	return boltbridge.Protection{Encrypted: encrypts}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
+	"github.com/liap-tui/savepoint/internal/boltbridge"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/succession"
 )
@@ -23,8 +24,17 @@ func openFile(path string, o *Options, s engine.Subscriber) (engine.Engine, erro
 	return openFileBy(bolt.Open, path, o, s)
 }
 
-// A boltOpener is bolt.Open or succession.OpenReleased.
+// A boltOpener is bolt.Open or openReleased.
 type boltOpener = func(string, *bolt.Options) (*bolt.Engine, error)
+
+// openReleased is [boltbridge.OpenReleased] with its public types.
+func openReleased(path string, o *bolt.Options) (*bolt.Engine, error) {
+	e, err := boltbridge.OpenReleased(path, o)
+	if err != nil {
+		return nil, err
+	}
+	return e.(*bolt.Engine), nil
+}
 
 func openFileBy(open boltOpener, path string, o *Options, s engine.Subscriber) (engine.Engine, error) {
 	e, err := open(path, &bolt.Options{Subscriber: s, ReadOnly: o.ReadOnly, MustExist: o.MustExist, AcceptLostPages: o.AcceptLostPages, AdoptCopy: o.AdoptCopy, LockTimeout: o.LockTimeout, NoCompression: o.NoCompression,
@@ -52,7 +62,7 @@ const lockSlice = 200 * time.Millisecond
 func openFileWithin(ctx context.Context, path string, o Options, s engine.Subscriber) (engine.Engine, error) {
 	open := bolt.Open
 	if succession.Arriving(ctx) != nil {
-		open = succession.OpenReleased.(boltOpener)
+		open = openReleased
 	}
 	for deadline := time.Now().Add(o.LockTimeout); ; {
 		if ctx.Done() != nil {
@@ -70,7 +80,7 @@ func openFileWithin(ctx context.Context, path string, o Options, s engine.Subscr
 
 // fileEngine returns the file engine's interface for closing and handover, or nil if the database
 // is not in a file.
-func (db *DB) fileEngine() succession.File {
+func (db *DB) fileEngine() boltbridge.File {
 	innermost, _ := contract.As[engine.Pauser](db.eng)
-	return succession.FileOf(innermost)
+	return boltbridge.FileOf(innermost)
 }

@@ -17,13 +17,14 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/admintime"
 	"github.com/liap-tui/savepoint/internal/advice"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/report"
 )
 
 // A busy host can exceed any of these limits. The tests of a limit shorten it.
-func init() { dialTime, requestTime, silenceTimeout = time.Hour, time.Hour, time.Hour }
+func init() { admintime.Relax() }
 
 // serve starts a server for an engine that contains one machine with three records.
 func serve(t *testing.T, path string) (*Server, engine.Engine) {
@@ -183,8 +184,8 @@ func TestDial_Silent(t *testing.T) {
 	silent, err := net.ListenUnix("unix", &net.UnixAddr{Name: SocketOf(path), Net: "unix"})
 	require.NoError(t, err)
 	defer silent.Close()
-	defer func(d time.Duration) { dialTime = d }(dialTime)
-	dialTime = 10 * time.Millisecond
+	defer func(d time.Duration) { admintime.Dial = d }(admintime.Dial)
+	admintime.Dial = 10 * time.Millisecond
 	_, err = Dial(t.Context(), path)
 	require.ErrorIs(t, err, engine.ErrUnavailable)
 }
@@ -192,7 +193,7 @@ func TestDial_Silent(t *testing.T) {
 // TestClient_Silent checks that a call has no time limit while the server is alive, but fails if
 // the server hangs in the middle of it.
 func TestClient_Silent(t *testing.T) {
-	defer func(alive, silent time.Duration) { keepAliveInterval, silenceTimeout = alive, silent }(keepAliveInterval, silenceTimeout)
+	defer func(alive, silent time.Duration) { keepAliveInterval, admintime.Silence = alive, silent }(keepAliveInterval, admintime.Silence)
 	keepAliveInterval = time.Millisecond
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, _ := serve(t, path)
@@ -212,9 +213,9 @@ func TestClient_Silent(t *testing.T) {
 	require.GreaterOrEqual(t, frames, 3, "the server sends frames while the call runs")
 
 	// Each frame sets a new deadline. Only that lets the timeout of zero take effect in this call.
-	_, err = c.call(long.Context(t), &endless, func(*frame) error { silenceTimeout = 0; return nil })
+	_, err = c.call(long.Context(t), &endless, func(*frame) error { admintime.Silence = 0; return nil })
 	require.ErrorContains(t, err, "does not respond")
-	silenceTimeout = 10 * time.Millisecond
+	admintime.Silence = 10 * time.Millisecond
 	require.NoError(t, s.Close())
 
 	stopped, err := net.ListenUnix("unix", &net.UnixAddr{Name: SocketOf(path), Net: "unix"})

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/admintime"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -117,8 +118,8 @@ func TestClient_Refused(t *testing.T) {
 	require.ErrorIs(t, err, engine.ErrUnavailable)
 	assert.EqualValues(t, 5, calls.Load())
 
-	defer func(d time.Duration) { silenceTimeout = d }(silenceTimeout)
-	silenceTimeout = 5 * time.Millisecond
+	defer func(d time.Duration) { admintime.Silence = d }(admintime.Silence)
+	admintime.Silence = 5 * time.Millisecond
 	_, err = c.Status(long.Context(t))
 	require.ErrorIs(t, err, engine.ErrUnavailable)
 }

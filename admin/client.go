@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/admintime"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/unixsocket"
 	"github.com/liap-tui/savepoint/report"
@@ -40,22 +41,16 @@ const (
 	longestPause = 50 * time.Millisecond
 )
 
-// dialTime is how long a client waits for the server to accept it. Tests shorten it.
-var dialTime = 5 * time.Second
-
-// While a call runs, the server sends a frame at least every keepAliveInterval. The client abandons
-// a call after receiving nothing for silenceTimeout. Tests shorten both.
-var (
-	keepAliveInterval = 5 * time.Second
-	silenceTimeout    = 30 * time.Second
-)
+// keepAliveInterval is the longest time between the server's frames while a call runs. It must be
+// well below admintime.Silence. Tests shorten it.
+var keepAliveInterval = 5 * time.Second
 
 // Dial connects to the server process that is using the database file at path. The error matches
 // [engine.ErrUnavailable] if no server is running, if the server has no admin socket, or if the
 // server does not respond.
 func Dial(ctx context.Context, path string) (*Client, error) {
 	register()
-	ctx, cancel := context.WithTimeoutCause(ctx, dialTime, fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable))
+	ctx, cancel := context.WithTimeoutCause(ctx, admintime.Dial, fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable))
 	defer cancel()
 	c := &Client{socket: SocketOf(path), pending: make(chan struct{}, maxPending)}
 	if err := c.get(ctx, &request{Call: "limits"}, &c.limits); err != nil {
@@ -77,7 +72,7 @@ func (c *Client) call(ctx context.Context, q *request, fn func(*frame) error) (a
 	defer r.close()
 	for dec := gob.NewDecoder(r.buf); ; {
 		var f frame
-		if err = r.conn.SetReadDeadline(time.Now().Add(silenceTimeout)); err == nil {
+		if err = r.conn.SetReadDeadline(time.Now().Add(admintime.Silence)); err == nil {
 			err = dec.Decode(&f)
 		}
 		switch {
@@ -102,7 +97,7 @@ type response struct {
 // begin sends a request and waits for the start of the response.
 //
 // Servers of earlier releases close a connection without reading it when they are busy, so begin
-// repeats a request that gets no response at all, for up to silenceTimeout. If the server has
+// repeats a request that gets no response at all, for up to admintime.Silence. If the server has
 // stopped instead, the next attempt cannot connect, which ends the call.
 func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
 	select {
@@ -112,7 +107,7 @@ func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
 		return nil, context.Cause(ctx)
 	}
 	q.Protocol = protocol
-	deadline := time.Now().Add(silenceTimeout)
+	deadline := time.Now().Add(admintime.Silence)
 	pauses := pace.Backoff{First: time.Millisecond, Max: longestPause}
 	for {
 		r, err := c.connect(ctx)
@@ -140,7 +135,7 @@ func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
 
 // connect opens a connection, which is closed when ctx is done.
 func (c *Client) connect(ctx context.Context) (*response, error) {
-	dialing, cancel := context.WithTimeout(ctx, dialTime)
+	dialing, cancel := context.WithTimeout(ctx, admintime.Dial)
 	defer cancel()
 	conn, err := unixsocket.Dial(dialing, c.socket)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/admintime"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/unixsocket"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -60,13 +60,6 @@ const (
 	requestBytes   = 64 << 10
 	writeTime      = 30 * time.Second // how long a write waits for the client to read
 )
-
-// requestTime is how long the server waits for a request. Tests change it.
-var requestTime = 5 * time.Second
-
-func init() {
-	bridge.RelaxAdmin = func() { dialTime, requestTime, silenceTimeout = time.Hour, time.Hour, time.Hour }
-}
 
 // Serve creates the admin socket for the database file at path, and serves db on it. The caller
 // must have that file open for writing, which guarantees that no other server is using the socket.
@@ -136,7 +129,7 @@ func (s *Server) serve(conn *net.UnixConn) {
 	defer cancel()
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	_ = conn.SetReadDeadline(time.Now().Add(requestTime)) // Any error resurfaces in the next read.
+	_ = conn.SetReadDeadline(time.Now().Add(admintime.Request)) // Any error resurfaces in the next read.
 	var q request
 	if err := gob.NewDecoder(io.LimitReader(conn, requestBytes)).Decode(&q); err != nil {
 		return // No client is waiting for a response.

@@ -12,8 +12,8 @@ import (
 func init() { lineage.Compare = compare }
 
 // compare implements [lineage.Compare].
-func compare(ctx context.Context, target any, id string, file engine.History, otherWriter bool) (*lineage.Tip, error) {
-	f, err := newFinder(ctx, newClient(target.(Target)))
+func compare(ctx context.Context, target lineage.Target, id string, file engine.History, otherWriter bool) (*lineage.Tip, error) {
+	f, err := newFinder(ctx, newClient(target))
 	if err != nil {
 		return nil, err
 	}

@@ -4,11 +4,11 @@ import (
 	"os"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/admintime"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 func TestMain(m *testing.M) {
-	bridge.RelaxAdmin()
+	admintime.Relax()
 	os.Exit(long.Run(m))
 }

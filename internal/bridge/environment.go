@@ -12,10 +12,3 @@ func WithScratch(ctx context.Context) context.Context {
 
 // IsScratch reports whether ctx comes from WithScratch.
 func IsScratch(ctx context.Context) bool { return ctx.Value(scratchKey{}) != nil }
-
-// Protection describes how an engine was configured to protect its data.
-type Protection struct{ Encrypted, BackedUp bool }
-
-// ProtectionOf returns the Protection of an engine of package bolt, which sets this variable. ok is
-// false for other engines.
-var ProtectionOf func(engine any) (p Protection, ok bool)

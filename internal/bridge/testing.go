@@ -23,21 +23,3 @@ type Testing interface {
 	// instead of for 5 seconds. It is for tests that cannot use the fake clock.
 	AwaitBackupAtClose()
 }
-
-// DeferChecks makes Open postpone its checks of a file until the data is first used, so that crash
-// tests reach those deferred checks. Open normally postpones the checks only for some files. With
-// DeferChecks, it assumes all of the following:
-//   - the file is large;
-//   - the file is the original, not a copy;
-//   - nothing has changed the file since its last writer closed it or was killed.
-//
-// Set DeferChecks before any file is opened.
-var DeferChecks bool
-
-// IsLarge lets tests make Open treat a small file as large, and so skip checking all of its pages.
-// If IsLarge is not nil, Open calls it with the file's path. Set it before any file is opened.
-var IsLarge func(path string) bool
-
-// RelaxAdmin raises the time limits of the admin socket to an hour, so that a suspended test does
-// not exceed them. Package admin sets it. Call it before any socket is used.
-var RelaxAdmin func()

@@ -4,6 +4,7 @@ package lineage
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -16,15 +17,26 @@ type Tip struct {
 	Text string
 }
 
+// A Target is a backup.Target.
+type Target interface {
+	Put(ctx context.Context, name string, data []byte) error
+	Get(ctx context.Context, name string) (io.ReadCloser, error)
+	List(ctx context.Context, prefix string) ([]string, error)
+	Delete(ctx context.Context, name string) error
+}
+
 // Compare checks whether a backup has changes that a database file lacks. Changes are records, and
 // edits such as purges, which add no record. If there are such changes, Compare returns the tip of
 // the backup's current history; otherwise it returns nil. The error matches backup.ErrOther if the
-// backup belongs to another database. Package backup sets this variable.
+// backup belongs to another database.
 //
-// target is a backup.Target. id is the file's ID, and file is its history just after it was opened
-// for writing. otherWriter means that a server on another disk was the last to write to the backup.
+// id is the file's ID, and file is its history just after it was opened for writing. otherWriter
+// means that a server on another disk was the last to write to the backup.
 //
 // A file's history omits the sessions (from Open to Close) that added no records. An edit that the
 // backup has from an unlisted session may therefore have been made by this same file. Compare
 // treats such an edit as one that the file lacks only if otherWriter is true.
-var Compare func(ctx context.Context, target any, id string, file engine.History, otherWriter bool) (*Tip, error)
+//
+// Compare is a variable, which package backup sets, because it needs that package's unexported
+// reader of backups. The public type backup.Target crosses, as a [Target].
+var Compare func(ctx context.Context, target Target, id string, file engine.History, otherWriter bool) (*Tip, error)

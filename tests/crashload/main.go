@@ -35,7 +35,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/boltbridge"
 )
 
 // dbName is the name of the file in the current directory.
@@ -62,7 +62,7 @@ func main() {
 		large    = flag.Bool("large", false, "open the file like a large one, whose checks are deferred")
 	)
 	flag.Parse()
-	journal, vacuums, bridge.DeferChecks = *bytes, *vacuum, *large
+	journal, vacuums, boltbridge.DeferChecks = *bytes, *vacuum, *large
 	switch *mode {
 	case "verify":
 		verifyAll(os.Stdin, os.Stdout)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/boltbridge"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -14,7 +14,7 @@ import (
 const largeFile = "large.db"
 
 func init() {
-	bridge.IsLarge = func(path string) bool { return filepath.Base(path) == largeFile }
+	boltbridge.IsLarge = func(path string) bool { return filepath.Base(path) == largeFile }
 }
 
 // opStreak makes a state large, and then plays enough moves to get past the first calls, which the

@@ -4,27 +4,34 @@ import (
 	"context"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/succession"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/boltbridge"
+	"github.com/liap-tui/savepoint/internal/hidden"
 )
 
 func init() {
-	succession.OpenReleased = func(path string, o *Options) (*Engine, error) { return openOptions(path, o, openReleased) }
-	succession.FileOf = func(e any) succession.File {
-		if e, ok := e.(interface{ successionFile() successionFile }); ok { // HiddenIDs embeds the method.
-			return e.successionFile()
+	boltbridge.OpenReleased = func(path string, options any) (engine.Engine, error) {
+		e, err := openOptions(path, options.(*Options), openReleased)
+		if err != nil {
+			return nil, err
 		}
-		return nil
+		return e, nil
 	}
 }
 
-// successionFile implements succession.File.
-type successionFile struct{ e *Engine }
+// bridgeSlot holds the result of [boltbridge.FileOf].
+type bridgeSlot = hidden.Slot[boltbridge.File]
 
-func (e *Engine) successionFile() successionFile { return successionFile{e} }
+// bridged implements [boltbridge.File], which documents the methods.
+type bridged struct{ e *Engine }
 
-func (f successionFile) KeepSpace() { f.e.keepSpace.Store(true) }
+func (f bridged) Protection() boltbridge.Protection {
+	return boltbridge.Protection{Encrypted: f.e.opt.keys != nil, BackedUp: f.e.opt.subscriber != nil}
+}
 
-func (f successionFile) RunningCheckpoint() (await func()) {
+func (f bridged) KeepSpace() { f.e.keepSpace.Store(true) }
+
+func (f bridged) RunningCheckpoint() (await func()) {
 	f.e.writing.Lock() // A vacuum replaces the journal.
 	j := f.e.journal
 	f.e.writing.Unlock()
@@ -38,7 +45,7 @@ func (f successionFile) RunningCheckpoint() (await func()) {
 	return nil
 }
 
-func (f successionFile) Prepare(ctx context.Context, leaving bool) error {
+func (f bridged) Prepare(ctx context.Context, leaving bool) error {
 	e := f.e
 	if err := lockWithin(ctx, &e.vacuums.still); err != nil { // A vacuum replaces the journal.
 		return err
@@ -59,7 +66,7 @@ func (f successionFile) Prepare(ctx context.Context, leaving bool) error {
 
 // checkpoint stores the journal's content in the buckets. Unless all is set, it does nothing if
 // that content is small enough for Close to store in a single transaction.
-func (f successionFile) checkpoint(all bool) error {
+func (f bridged) checkpoint(all bool) error {
 	j := f.e.journal
 	if j == nil {
 		return nil

@@ -83,7 +83,7 @@ func TestClosingFile_PrepareKeepsTheJournal(t *testing.T) {
 	e := openAt(t, crowdedFile(t, 10, c), c)
 	for seq := uint64(3); seq < 6; seq++ {
 		require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(0), seq, 1))))
-		require.NoError(t, e.successionFile().Prepare(t.Context(), true))
+		require.NoError(t, bridged{e}.Prepare(t.Context(), true))
 		_, unstored := e.memtable.sizes()
 		require.Zero(t, unstored.bytes)
 		require.Zero(t, e.journal.targetSize.Load())
