@@ -60,7 +60,7 @@ func (db *DB) statesForAdmin(ctx context.Context, kind, id string, m admin.Momen
 		}
 		return failed == nil
 	}
-	deleted, err := db.states(bridge.WithStored(ctx, &stored), db.kinds.any(kind), id, p, pass)
+	deleted, err := db.states(ctx, db.kinds.any(kind), id, p, &stored, pass)
 	if deleted.Deleted {
 		pass(State[Doc]{Head: deleted}, nil)
 		return err

@@ -32,15 +32,16 @@ import (
 // records from there to the point.
 func (db *DB) States(ctx context.Context, kind, id string, p Point) iter.Seq2[State[Doc], error] {
 	return func(yield func(State[Doc], error) bool) {
-		if h, err := db.states(ctx, db.kinds.any(kind), id, p, yield); err != nil && !errors.Is(err, engine.Stop) {
+		if h, err := db.states(ctx, db.kinds.any(kind), id, p, bridge.StoredOf(ctx), yield); err != nil && !errors.Is(err, engine.Stop) {
 			yield(State[Doc]{Head: h}, outwardf("%.60s %.60q at %s: %w", kind, id, p, err))
 		}
 	}
 }
 
 // states implements States. If the machine was deleted at the point, it returns the machine's head.
-func (db *DB) states(ctx context.Context, k *kind, id string, p Point, yield func(State[Doc], error) bool) (deleted Head, err error) {
-	shape, asked := "", bridge.StoredOf(ctx)
+// If asked is not nil, it is filled in before each call of yield.
+func (db *DB) states(ctx context.Context, k *kind, id string, p Point, asked *bridge.Stored, yield func(State[Doc], error) bool) (deleted Head, err error) {
+	shape := ""
 	if k.fresh != nil {
 		shape = kindnote.ShapeOf(k.state)
 	}

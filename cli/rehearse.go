@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/rehearsal"
 )
 
@@ -127,7 +128,7 @@ func (c *call) rehearse(ctx context.Context, d *database, source string) error {
 			rejected = append(rejected, rehearsal.Problem{Kind: k.names()[0], Err: fmt.Errorf("cannot be registered: %w", why)})
 		}
 	}
-	if err := d.Rehearse(rehearsal.WithReport(ctx, &rep)); err != nil && !errors.As(err, new(rehearsal.Problems)) {
+	if err := bridge.Of(d.DB).Rehearse(ctx, &rep); err != nil && !errors.As(err, new(rehearsal.Problems)) {
 		return err
 	}
 	// Rehearse reports a rejected kind as missing, so replace those problems.

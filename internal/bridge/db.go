@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/rehearsal"
 )
 
 // Of returns the unexported operations of a *savepoint.DB.
@@ -43,6 +44,8 @@ type DB interface {
 	// Extract writes a new database file with a copy of the machines in play. A new release can
 	// call Rehearse on that file instead of on this database.
 	Extract(ctx context.Context, path string) error
+	// Rehearse is like DB.Rehearse, and also fills in report.
+	Rehearse(ctx context.Context, report *rehearsal.Report) error
 	// OpenProjection returns the projection.Source[savepoint.AnyRecord] of a named projection.
 	OpenProjection(name string) (any, error)
 }

@@ -4,7 +4,6 @@
 package rehearsal
 
 import (
-	"context"
 	"fmt"
 	"strings"
 )
@@ -15,21 +14,6 @@ type Report struct {
 	Uncompared int       // of those, the ones whose latest moves had no stored state to compare with
 	Skipped    []Problem // machines that are corrupt or have no key
 	Problems   Problems
-}
-
-type reportKey struct{}
-
-// WithReport returns a context that makes DB.Rehearse fill in r.
-func WithReport(ctx context.Context, r *Report) context.Context {
-	return context.WithValue(ctx, reportKey{}, r)
-}
-
-// ReportOf returns the report that was passed to WithReport, or a new one.
-func ReportOf(ctx context.Context) *Report {
-	if r, ok := ctx.Value(reportKey{}).(*Report); ok {
-		return r
-	}
-	return new(Report)
 }
 
 // A Problem is an error that a rehearsal found in one machine, or in an entire kind if ID is empty.

@@ -36,7 +36,7 @@ func rehearsalOf(t *testing.T, path string, o savepoint.Options, register func(*
 	}
 	defer db.Close()
 	if err = register(db); err == nil {
-		err = db.Rehearse(rehearsal.WithReport(t.Context(), &rep))
+		err = bridge.Of(db).Rehearse(t.Context(), &rep)
 	}
 	return rep, err
 }
