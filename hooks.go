@@ -120,11 +120,11 @@ func (x *hooks) resolved(a *Ack, err error, now time.Time) {
 	for _, w := range *a.hookArgs {
 		w.Took, w.Ended = now.Sub(a.start), now
 		if err == nil {
-			callHooks(x, "Committed", func(h *Hooks) func(report.Write) { return h.Committed }, w)
+			committedHook.call(x, w)
 			continue
 		}
 		w.Err = outward(err)
-		callHooks(x, "Refused", func(h *Hooks) func(report.Write) { return h.Refused }, w)
+		refusedHook.call(x, w)
 	}
 }
 
@@ -133,8 +133,7 @@ func (x *hooks) resolved(a *Ack, err error, now time.Time) {
 func (x *hooks) refused(m *machine, o op, start time.Time, err error) {
 	if x != nil {
 		now := time.Now()
-		callHooks(x, "Refused", func(h *Hooks) func(report.Write) { return h.Refused },
-			report.Write{Kind: m.kind.name, ID: m.id, Op: o.String(), Seq: m.seq, Took: now.Sub(start), Ended: now, Err: outward(err)})
+		refusedHook.call(x, report.Write{Kind: m.kind.name, ID: m.id, Op: o.String(), Seq: m.seq, Took: now.Sub(start), Ended: now, Err: outward(err)})
 	}
 }
 
@@ -146,32 +145,26 @@ func (x *hooks) stored(s *step) {
 	for _, w := range slices.Concat(s.first, s.writes) {
 		kind, id, _ := x.machineOf(w.Machine)
 		for i := range w.Snapshots {
-			callHooks(x, "Snapshot", func(h *Hooks) func(report.Snapshot) { return h.Snapshot },
-				report.Snapshot{Kind: kind, ID: id, Seq: w.Snapshots[i].Seq, Bytes: len(w.Snapshots[i].Bytes)})
+			snapshotHook.call(x, report.Snapshot{Kind: kind, ID: id, Seq: w.Snapshots[i].Seq, Bytes: len(w.Snapshots[i].Bytes)})
 		}
 	}
 }
 
 func (x *hooks) recovered(r *report.Recover) {
 	if x != nil && !r.DryRun && r.Status != report.Healthy {
-		callHooks(x, "Recovered", func(h *Hooks) func(report.Recover) { return h.Recovered }, *r)
+		recoveredHook.call(x, *r)
 	}
 }
 
 func (x *hooks) quarantined(kind, id string, why error) {
 	if x != nil {
-		callHooks(x, "Quarantined", func(h *Hooks) func(error) {
-			if h.Quarantined == nil {
-				return nil
-			}
-			return func(why error) { h.Quarantined(kind, id, why) }
-		}, why)
+		quarantinedHook.call(x, quarantinedArgs{kind, id, why})
 	}
 }
 
 func (x *hooks) stopped(why error) {
 	if x != nil {
-		callHooks(x, "Stopped", func(h *Hooks) func(error) { return h.Stopped }, why)
+		stoppedHook.call(x, why)
 	}
 }
 
@@ -185,12 +178,42 @@ func askHook[T any](log *slog.Logger, name string, hook func() []T) []T {
 	return hook()
 }
 
-// callHooks queues one call of the named hook, with arg, for each element of Options.Hooks that
-// sets it. The function hook picks that hook's field from a Hooks.
-func callHooks[T any](x *hooks, name string, hook func(*Hooks) func(T), arg T) {
-	often := name == "Committed" || name == "Refused" || name == "Snapshot"
+// A queuedHook describes a field of Hooks whose calls go through the queue. T is its argument.
+type queuedHook[T any] struct {
+	name      string               // for the log
+	of        func(*Hooks) func(T) // returns the field
+	droppable bool                 // the hook is frequent, so its calls are dropped if the queue is full
+}
+
+var (
+	committedHook = queuedHook[report.Write]{name: "Committed", droppable: true,
+		of: func(h *Hooks) func(report.Write) { return h.Committed }}
+	refusedHook = queuedHook[report.Write]{name: "Refused", droppable: true,
+		of: func(h *Hooks) func(report.Write) { return h.Refused }}
+	snapshotHook = queuedHook[report.Snapshot]{name: "Snapshot", droppable: true,
+		of: func(h *Hooks) func(report.Snapshot) { return h.Snapshot }}
+	recoveredHook = queuedHook[report.Recover]{name: "Recovered",
+		of: func(h *Hooks) func(report.Recover) { return h.Recovered }}
+	stoppedHook = queuedHook[error]{name: "Stopped",
+		of: func(h *Hooks) func(error) { return h.Stopped }}
+	quarantinedHook = queuedHook[quarantinedArgs]{name: "Quarantined",
+		of: func(h *Hooks) func(quarantinedArgs) {
+			if h.Quarantined == nil {
+				return nil
+			}
+			return func(a quarantinedArgs) { h.Quarantined(a.kind, a.id, a.why) }
+		}}
+)
+
+type quarantinedArgs struct {
+	kind, id string
+	why      error
+}
+
+// call queues one call of the hook, with arg, for each element of Options.Hooks that sets it.
+func (hook *queuedHook[T]) call(x *hooks, arg T) {
 	for i := range x.all {
-		fn := hook(&x.all[i])
+		fn := hook.of(&x.all[i])
 		if fn == nil {
 			continue
 		}
@@ -200,13 +223,13 @@ func callHooks[T any](x *hooks, name string, hook func(*Hooks) func(T), arg T) {
 			defer func() {
 				if !returned {
 					v := recover()
-					x.log.Error("a hook panicked or exited its goroutine: stored data is not affected; fix the function in Options.Hooks", "hook", name, "panic", v)
+					x.log.Error("a hook panicked or exited its goroutine: stored data is not affected; fix the function in Options.Hooks", "hook", hook.name, "panic", v)
 					panic(v) // the queue counts it
 				}
 			}()
 			fn(arg)
 			returned = true
-		}, !often)
+		}, !hook.droppable)
 	}
 }
 

@@ -1,10 +1,12 @@
 package savepoint
 
 import (
+	"log/slog"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint/internal/async"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -37,4 +39,25 @@ func TestHooks_OwnTheirReports(t *testing.T) {
 	require.NoError(t, db.Close())
 	require.Equal(t, []string{"rung", "rung", "rung", "rung", "rule", "rule"}, got)
 	require.Equal(t, []string{"rule", "rule"}, rep.Violations)
+}
+
+// A full queue drops only the calls of the frequent hooks.
+func TestHooks_DropOnlyFrequentCalls(t *testing.T) {
+	var got []string
+	x := &hooks{log: slog.Default(), queue: async.NewQueue(0, func(int64, int64) {}), all: []Hooks{{
+		Committed:   func(report.Write) { got = append(got, "Committed") },
+		Refused:     func(report.Write) { got = append(got, "Refused") },
+		Snapshot:    func(report.Snapshot) { got = append(got, "Snapshot") },
+		Recovered:   func(report.Recover) { got = append(got, "Recovered") },
+		Quarantined: func(kind, id string, _ error) { got = append(got, "Quarantined "+kind+" "+id) },
+		Stopped:     func(error) { got = append(got, "Stopped") },
+	}}}
+	committedHook.call(x, report.Write{})
+	refusedHook.call(x, report.Write{})
+	snapshotHook.call(x, report.Snapshot{})
+	x.recovered(&report.Recover{Status: report.Failed})
+	x.quarantined("bell", "a", ErrCorrupt)
+	x.stopped(ErrStopped)
+	x.flush(t.Context())
+	require.Equal(t, []string{"Recovered", "Quarantined bell a", "Stopped"}, got)
 }
