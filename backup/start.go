@@ -7,6 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
 )
 
 // start begins a generation. It continues the previous one if no change is missing in between.
@@ -14,62 +17,86 @@ func (w *logWriter) start(ctx context.Context) error {
 	if w.g.name != "" {
 		return nil
 	}
-	k := w.k
-	k.mu.Lock()
-	o, since := k.origin, k.since
-	k.mu.Unlock()
-	if o.Opening == 0 {
+	w.k.mu.Lock()
+	origin, since := w.k.origin, w.k.since
+	w.k.mu.Unlock()
+	if origin.Opening == 0 {
 		return errors.New("the continuous backup cannot start, because the database is open read-only")
 	}
-	term, err := leaseTerm(k.opt.Target)
+	term, err := leaseTerm(w.k.opt.Target)
 	if err != nil {
 		return err
 	}
-	f, err := newFinder(ctx, k.c)
+	stored, err := newFinder(ctx, w.k.c)
 	if err != nil {
-		return k.explain(err)
+		return w.k.explain(err)
 	}
-	next, s := f.next(&o)
-	s.Term, s.Time = term, storedTime(since) // The target may have been unreachable since then.
-	if !f.belongsTo(s.Store) {
-		return k.rejectOther()
+	next, head := stored.next(&origin)
+	head.Term, head.Time = term, storedTime(since) // The target may have been unreachable since then.
+	if !stored.belongsTo(head.Store) {
+		return w.k.rejectOther()
 	}
+	if head.Follows, head.Copied, err = stored.predecessor(ctx, &origin); err != nil {
+		return err
+	}
+	if err := endCopies(ctx, w.k.c, origin.Before, head.eras); err != nil {
+		return err
+	}
+	if err := putStart(ctx, w.k.c, next, head); err != nil {
+		return w.k.explain(err)
+	}
+	if other := stored.otherHistory(next, head); other != nil && term == 0 {
+		w.k.log.Warn("the continuous backup contains newer records than this file, so writing to this file creates a second version of the database in the backup, and a restore will have to choose between the two; if this file is a test copy, give it a different backup location",
+			"file", w.k.path, "position", origin.Pos, "newest", other.String())
+	}
+	w.adopt(next, head)
+	close(w.k.started)
+	return nil
+}
+
+// predecessor returns the link to the generation that a database with the given origin continues
+// without a gap, or nil if there is none. copied is the time of the full copy from which the linked
+// change can be restored, or zero if there is no such copy.
+func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follows *link, copied time.Time, err error) {
+	if origin.Before == 0 {
+		return nil, time.Time{}, nil
+	}
+	// Start with the latest generation: an interrupted start may have left an earlier, empty one
+	// for the same Open.
 	for _, g := range slices.Backward(f.all) {
-		if o.Before == 0 || g.opening != o.Before {
+		if g.opening != origin.Before {
 			continue
 		}
-		if s.Follows = followed(ctx, k.c, g, &o); s.Follows != nil {
-			if s.Copied, err = f.copied(ctx, g, s.Follows.Change); err != nil {
-				return err
-			}
-			break // An interrupted start may have left an earlier, empty generation for that Open.
+		if follows = followed(ctx, f.c, g, origin); follows != nil {
+			copied, err = f.copied(ctx, g, follows.Change)
+			return follows, copied, err
 		}
 	}
-	if err := endCopies(ctx, k.c, o.Before, s.eras); err != nil {
+	return nil, time.Time{}, nil
+}
+
+// putStart stores the object that begins generation g.
+func putStart(ctx context.Context, c *client, g *generation, head *startHead) error {
+	object, err := seal(head, appendEras(nil, head.eras))
+	if err != nil {
 		return err
 	}
-	object, err := seal(s, appendEras(nil, s.eras))
-	if err == nil {
-		err = k.c.put(ctx, next.object(startName), object)
+	return c.put(ctx, g.object(startName), object)
+}
+
+// adopt makes w write to generation g, which begins with head. It requests a full copy if there is
+// none to build on.
+func (w *logWriter) adopt(g *generation, head *startHead) {
+	w.k.mu.Lock()
+	defer w.k.mu.Unlock()
+	w.g = *g
+	if head.Follows != nil {
+		w.linked, w.skip = true, head.Follows.First-1
 	}
-	if err != nil {
-		return k.explain(err)
+	w.k.stats.OtherDatabase, w.k.stats.Copy = false, head.Copied
+	if head.Copied.IsZero() {
+		w.k.needCopy(max(w.k.broken, 1))
 	}
-	if other := f.otherHistory(next, s); other != nil && term == 0 {
-		k.log.Warn("the continuous backup contains newer records than this file, so writing to this file creates a second version of the database in the backup, and a restore will have to choose between the two; if this file is a test copy, give it a different backup location",
-			"file", k.path, "position", o.Pos, "newest", other.String())
-	}
-	k.mu.Lock()
-	w.g, k.stats.OtherDatabase = *next, false
-	if s.Follows != nil {
-		w.linked, w.skip = true, s.Follows.First-1
-	}
-	if k.stats.Copy = s.Copied; s.Copied.IsZero() {
-		k.needCopy(max(k.broken, 1))
-	}
-	k.mu.Unlock()
-	close(k.started)
-	return nil
 }
 
 // explain returns an error with advice if err is caused by a missing backup directory. Otherwise it
