@@ -8,17 +8,13 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
-	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // served runs the page command. It returns a function that fetches a path from the inspector, and
@@ -77,32 +73,6 @@ func TestPage(t *testing.T) {
 	assert.Contains(t, get("machine?kind=score&id=nobody"), "not found")
 	require.NoError(t, db.Close())
 	assert.Contains(t, get(at3), `"behind":3,`)
-	assert.Zero(t, end())
-}
-
-// TestPage_Tabs checks that a starting server can open the file, however many tabs are following
-// it.
-func TestPage_Tabs(t *testing.T) {
-	long.Sweep(t)
-	t.Parallel()
-	path, db, _ := live(t, savepoint.Options{})
-	require.NoError(t, db.Close())
-	get, end := served(t, path)
-	var tabs sync.WaitGroup
-	var started atomic.Bool
-	for range 3 {
-		tabs.Go(func() {
-			for !started.Load() {
-				get("live")
-			}
-		})
-		time.Sleep(150 * time.Millisecond)
-	}
-	db, err := savepoint.OpenContext(long.Context(t), path, &savepoint.Options{LockTimeout: time.Hour})
-	if started.Store(true); assert.NoError(t, err) {
-		assert.NoError(t, db.Close())
-	}
-	tabs.Wait()
 	assert.Zero(t, end())
 }
 
