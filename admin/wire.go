@@ -166,10 +166,9 @@ func (r *remoteError) Error() string { return r.Text }
 
 // Unwrap returns the sentinels that the error matches.
 func (r *remoteError) Unwrap() (all []error) {
-	known := sentinels
 	for _, i := range r.Is {
-		if i >= 0 && i < len(known) {
-			all = append(all, known[i])
+		if i >= 0 && i < len(sentinels) {
+			all = append(all, sentinels[i])
 		}
 	}
 	return all

@@ -5,8 +5,8 @@
 // bridge.go. Because the root package imports this one, its types cannot be named here: they are
 // passed as any, and each comment states the dynamic type.
 //
-// [KeepKind] and [UntypedKind] belong to no database and return public types, so they are variables,
-// which package keep sets during initialization.
+// A function that belongs to no database, and takes or returns public types, is a variable. The
+// package that implements it sets it during initialization.
 package bridge
 
 import (

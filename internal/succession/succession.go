@@ -1,5 +1,8 @@
 // Package succession lets a server hand a database file and its continuous backup over to the next
 // server process, without an interruption of service.
+//
+// Its values travel in contexts, because they must pass through public functions: OpenContext,
+// DB.Shutdown, and the continuous backup's Close.
 package succession
 
 import "context"
