@@ -24,7 +24,8 @@ type pruneState struct {
 // periodic self-check that does not lead to a copy. f is a recent listing of the target, or nil if
 // the caller has none.
 func (m *copier) prune(ctx context.Context, f *finder) {
-	if m.release(ctx); time.Since(m.pruning.refused).Abs() < m.k.opt.maxCopyAge() {
+	m.release(ctx)
+	if time.Since(m.pruning.refused).Abs() < m.k.opt.maxCopyAge() {
 		return
 	}
 	removed, err := m.removeExpired(ctx, f)
@@ -81,7 +82,8 @@ func (m *copier) deleteRefused(err error) bool {
 	if !errors.Is(err, fs.ErrPermission) {
 		return false
 	}
-	if m.pruning.refused = time.Now(); !m.pruning.warned {
+	m.pruning.refused = time.Now()
+	if !m.pruning.warned {
 		m.pruning.warned = true
 		m.k.log.Warn("no permission to remove old parts of the continuous backup: the backup works, but it keeps growing and purged data stays in it; allow deletes, or run `savepoint backups prune` with credentials that allow them",
 			"error", err)

@@ -87,7 +87,8 @@ func (k *Continuous) trackTails() {
 func (k *Continuous) describeEnd(h *copyHead) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if h.Tail = k.tails.after(h.Change); h.Change == k.tails.last {
+	h.Tail = k.tails.after(h.Change)
+	if h.Change == k.tails.last {
 		h.LSN = k.tails.lsn
 	}
 }

@@ -68,7 +68,8 @@ func (j *joiner) add(p *packed) {
 		b.joint = new(packed)
 	}
 	b.parts = append(b.parts, p.segment)
-	if b.joint.join(p); len(b.parts) >= joinAfter || len(b.joint.body) >= joinBytes {
+	b.joint.join(p)
+	if len(b.parts) >= joinAfter || len(b.joint.body) >= joinBytes {
 		j.submit()
 	}
 }
@@ -76,7 +77,8 @@ func (j *joiner) add(p *packed) {
 // submit closes the open batch, and queues it if it is worth joining.
 func (j *joiner) submit() {
 	b := j.open
-	if j.open = (batch{}); len(b.parts) < minJoinSegments {
+	j.open = (batch{})
+	if len(b.parts) < minJoinSegments {
 		return
 	}
 	j.mu.Lock()

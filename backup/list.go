@@ -54,7 +54,8 @@ func List(ctx context.Context, t Target) ([]Generation, error) {
 	for _, g := range f.all {
 		one := Generation{Name: g.name, Newest: g.latestMoment(math.MaxUint64), Gaps: gaps[g]}
 		if s := f.starts[g]; s != nil {
-			if one.Database = s.Store; s.Follows != nil {
+			one.Database = s.Store
+			if s.Follows != nil {
 				one.Follows = s.Follows.Generation
 			}
 		}

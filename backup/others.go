@@ -81,7 +81,8 @@ func (k *Continuous) watchOthers(ctx context.Context) {
 		k.mu.Lock()
 		last := k.tails.last
 		k.mu.Unlock()
-		if wait = lookEvery; last == seen && w.quiet >= quietLooks && look >= eagerLooks && look%idleLooks != 0 {
+		wait = lookEvery
+		if last == seen && w.quiet >= quietLooks && look >= eagerLooks && look%idleLooks != 0 {
 			continue
 		}
 		seen = last
@@ -112,7 +113,8 @@ func (w *watcher) look(ctx context.Context) error {
 		}
 		name := string(b)
 		w.signed = name == own
-		if w.quiet++; !w.signed && parseGeneration(name) != nil {
+		w.quiet++
+		if !w.signed && parseGeneration(name) != nil {
 			w.quiet = 0
 		}
 		w.report(w.quiet < quietLooks, name)

@@ -122,7 +122,8 @@ func (r *restorer) run(ctx context.Context) error {
 			return failed
 		}
 		now := f.copyNames()
-		if maps.DeleteFunc(listed, func(name string, _ bool) bool { return now[name] }); len(listed) == 0 {
+		maps.DeleteFunc(listed, func(name string, _ bool) bool { return now[name] })
+		if len(listed) == 0 {
 			return err
 		}
 	}

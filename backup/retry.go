@@ -166,7 +166,8 @@ func (t *tries[T]) start(ctx context.Context) {
 		next.value, err = t.fn(ctx)
 		return err
 	})
-	if t.count++; t.first == nil {
+	t.count++
+	if t.first == nil {
 		t.first = next
 		return
 	}
@@ -191,7 +192,8 @@ func (t *tries[T]) await(ctx context.Context, wait time.Duration) (ended *try[T]
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
-		if t.drop(ended); err == nil || t.first == nil || final(err) {
+		t.drop(ended)
+		if err == nil || t.first == nil || final(err) {
 			return ended, err
 		}
 	}
@@ -199,7 +201,8 @@ func (t *tries[T]) await(ctx context.Context, wait time.Duration) (ended *try[T]
 
 // drop cancels and forgets a try.
 func (t *tries[T]) drop(one *try[T]) {
-	if one.cancel(); one == t.first {
+	one.cancel()
+	if one == t.first {
 		t.first = t.second
 	}
 	t.second = nil

@@ -49,7 +49,8 @@ func (l *routeReader) plan(i int, next uint64) (plan []placedSegment) {
 			if s.last < next || len(l.unusable) > 0 && l.unusable[part.g.object(s.name())] {
 				continue
 			}
-			if plan, next = append(plan, placedSegment{part.g, s}), s.last+1; l.way.reached(s.pos) {
+			plan, next = append(plan, placedSegment{part.g, s}), s.last+1
+			if l.way.reached(s.pos) {
 				return plan
 			}
 		}

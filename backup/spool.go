@@ -62,7 +62,8 @@ func (s *spool) writeFile(path string) error {
 // flush ends the current chunk.
 func (s *spool) flush() error {
 	chunk := s.partial
-	if s.partial = chunk[:0]; len(chunk) == 0 {
+	s.partial = chunk[:0]
+	if len(chunk) == 0 {
 		return nil
 	}
 	return s.add(chunk)

@@ -149,7 +149,8 @@ A warning lists the machines whose key or archived records are missing.` + backu
 			b.flag(f)
 			f.Var(&to, "to", "restore to this `point` in time (a number is a position): "+pointHelp)
 			f.Func("generation", "restore the history with this `name` (see \"backups ls\"); needed if a copy of the database was also written to", func(name string) error {
-				if generation = name; name == "" {
+				generation = name
+				if name == "" {
 					return errors.New("empty value: specify a generation, or omit the flag")
 				}
 				return nil

@@ -40,7 +40,8 @@ var groups = []string{groupInspect, groupCheck, groupBackup, groupModify, groupM
 // arity returns the minimum and maximum number of arguments. most is -1 if there is no limit.
 func (v *command) arity() (least, most int) {
 	for arg := range strings.FieldsSeq(v.args) {
-		if most++; !strings.HasPrefix(arg, "[") {
+		most++
+		if !strings.HasPrefix(arg, "[") {
 			least++
 		}
 		if strings.HasSuffix(strings.TrimRight(arg, "]>"), "...") {

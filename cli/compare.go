@@ -149,7 +149,8 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 	if r := find(); r != nil || seq <= m.base {
 		return r, nil
 	}
-	if m.page = m.page[:0]; !slices.Contains(i.paged, m) {
+	m.page = m.page[:0]
+	if !slices.Contains(i.paged, m) {
 		if i.paged = append(i.paged, m); len(i.paged) > pagedMachines {
 			i.paged[0].page = nil
 			i.paged = i.paged[1:]

@@ -87,7 +87,8 @@ func (c *exportChecker) checked(lines iter.Seq2[*importedLine, error]) iter.Seq2
 		c.open = map[machineName]int{}
 		last := 0
 		for l, err := range lines {
-			if last = l.number; err == nil {
+			last = l.number
+			if err == nil {
 				c.see(l)
 			} else if c.began != 0 && errors.Is(err, errIncomplete) {
 				err = fmt.Errorf("%w: the export that began on line %d is truncated; export it again", errIncomplete, c.began)

@@ -142,7 +142,8 @@ func inspectBackup(ctx context.Context, c *call, path, id string) (*backupInfo, 
 	}
 	for _, g := range generations {
 		for _, m := range g.Copies {
-			if b.Copies++; b.Oldest.IsZero() {
+			b.Copies++
+			if b.Oldest.IsZero() {
 				b.Oldest = m.Time
 			}
 		}

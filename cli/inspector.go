@@ -59,7 +59,8 @@ while the inspector is running; the inspector then reads through that server.`,
 			}
 			server := &http.Server{Handler: p, ReadHeaderTimeout: 10 * time.Second}
 			defer context.AfterFunc(ctx, func() { _ = server.Close() })() // Serve reports the error
-			if err = server.Serve(l); ctx.Err() != nil {
+			err = server.Serve(l)
+			if ctx.Err() != nil {
 				return nil
 			}
 			return err

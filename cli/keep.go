@@ -62,7 +62,8 @@ func keptVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (
 		if c.Kind != note.Number || c.Machines == 0 {
 			continue
 		}
-		if all = max(all, c.Schema); !c.Deleted {
+		all = max(all, c.Schema)
+		if !c.Deleted {
 			live = max(live, c.Schema)
 		}
 	}

@@ -162,7 +162,8 @@ var lineFields = map[string]func(*importedLine, any) error{
 	"origin": func(l *importedLine, v any) error {
 		var names []string
 		for _, o := range origins {
-			if names = append(names, o.String()); o.String() == v {
+			names = append(names, o.String())
+			if o.String() == v {
 				l.Origin = uint8(o)
 				return nil
 			}

@@ -172,7 +172,8 @@ func (r *row) scalar(name string, v any, t reflect.Type) (any, error) {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		at, err := timeIn(v, r.TimeFormat)
-		if r.fail(withFormatHelp(err)); at.IsZero() && !strings.HasPrefix(textOf(v), "0001-") {
+		r.fail(withFormatHelp(err))
+		if at.IsZero() && !strings.HasPrefix(textOf(v), "0001-") {
 			return nil, errors.New("is not a time")
 		}
 		return at, nil
@@ -249,7 +250,8 @@ func (r *row) infer(name string, c cell) (any, error) {
 	}
 	field := inferredField{r.entry, name}
 	first := cmp.Or(r.inferred[field], now)
-	if r.inferred[field] = first; first.name != now.name && r.Types[name] != "any" {
+	r.inferred[field] = first
+	if first.name != now.name && r.Types[name] != "any" {
 		return nil, fmt.Errorf(`is %s, but line %d has %s in the same field: correct the value, or list the field as "text" or "any" in "types" in the mapping file`,
 			now.name, first.line, first.name)
 	}

@@ -83,7 +83,8 @@ func (p *mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
 			}
 			o := object{table.Line, make(map[string]any, len(row))}
 			for name, text := range row {
-				if o.fields[name] = cell(text); slices.Contains(p.Null, strings.TrimSpace(text)) {
+				o.fields[name] = cell(text)
+				if slices.Contains(p.Null, strings.TrimSpace(text)) {
 					o.fields[name] = nullCell{}
 				}
 			}

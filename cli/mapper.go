@@ -91,7 +91,8 @@ func (r *row) fill(l *importedLine) error {
 		return v != nil || present
 	})
 	for n := range r.Events {
-		if r.entry = &r.Events[n]; !r.matches() && r.err == nil {
+		r.entry = &r.Events[n]
+		if !r.matches() && r.err == nil {
 			continue
 		}
 		if r.entry.Event == "" || r.err != nil {
@@ -165,7 +166,8 @@ func (r *row) setSeq(l *importedLine) {
 	}
 	text := r.identifier(r.Seq)
 	seq, err := strconv.ParseUint(text, 10, 62)
-	if l.Seq = seq; err != nil || seq == 0 {
+	l.Seq = seq
+	if err != nil || seq == 0 {
 		r.fail(fmt.Errorf("seq %s is %s, but must be a positive integer", r.Seq, shortly(text)))
 	}
 }

@@ -76,7 +76,8 @@ func prefixes(name string) iter.Seq[string] {
 // missing.
 func (r *row) field(name string) (v any, present bool) {
 	v, present, err := r.lookup(name)
-	if r.fail(err); v == nil {
+	r.fail(err)
+	if v == nil {
 		return nil, present
 	}
 	converted := v
@@ -146,7 +147,8 @@ func (r *row) decode(name string, v any) (doc any, err error) {
 		return v, nil
 	}
 	if doc = r.decoded[name]; doc == nil {
-		if doc, err = r.parse(name, textOf(v)); r.decoded == nil {
+		doc, err = r.parse(name, textOf(v))
+		if r.decoded == nil {
 			r.decoded = map[string]any{}
 		}
 		r.decoded[name] = doc

@@ -156,7 +156,8 @@ func (r *jsonReader) object(depth int) (any, error) {
 			return nil, err
 		}
 		name := key.(string)
-		if r.left--; depth == 0 {
+		r.left--
+		if depth == 0 {
 			r.floor = max(0, r.left-r.perField)
 		} else if depth == 1 && name == "_tail" { // it holds a state and any number of events, so perField does not apply
 			r.floor = 0
@@ -220,7 +221,8 @@ func checkSurrogates(text []byte) error {
 			continue
 		}
 		c, _ := strconv.ParseUint(string(rest[:4]), 16, 16) // the text is valid JSON
-		if rest = rest[4:]; !utf16.IsSurrogate(rune(c)) {
+		rest = rest[4:]
+		if !utf16.IsSurrogate(rune(c)) {
 			continue
 		}
 		if len(rest) >= 6 && rest[0] == '\\' && rest[1] == 'u' {

@@ -123,7 +123,8 @@ func (i *importer) unsure() error {
 		if !m.alike {
 			continue
 		}
-		if alike++; m.at < m.had && (short.id == "" || m.last < i.seen[short].last) {
+		alike++
+		if m.at < m.had && (short.id == "" || m.last < i.seen[short].last) {
 			short = name
 		}
 	}

@@ -72,7 +72,8 @@ func (d *database) stateAt(ctx context.Context, head savepoint.Head, m *pointFla
 func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *pointFlag) (*shown, error) {
 	s := &shown{}
 	h, stored, err := storedAt(ctx, d.DB, head.Kind, head.ID, m.point())
-	if s.Head = h; err != nil {
+	s.Head = h
+	if err != nil {
 		return s, err
 	}
 	doc, err := codec.Document(stored.State)

@@ -55,7 +55,8 @@ func (b *continuous) open(c *call) (err error) {
 		if err != nil {
 			return err
 		}
-		if t = backup.Dir(dir); o.Archive == nil && isDir(dir, "archive") { // A backup at a file URL contains its archive.
+		t = backup.Dir(dir)
+		if o.Archive == nil && isDir(dir, "archive") { // A backup at a file URL contains its archive.
 			o.Archive = archive.Dir(filepath.Join(dir, "archive"))
 		}
 	case t == nil:

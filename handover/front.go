@@ -162,7 +162,8 @@ func (f *front) setState(c net.Conn, state http.ConnState) {
 	case *plainConn:
 		conn.setIdle(state == http.StateIdle)
 	case *tls.Conn:
-		if c = conn.NetConn(); conn.ConnectionState().NegotiatedProtocol == "h2" {
+		c = conn.NetConn()
+		if conn.ConnectionState().NegotiatedProtocol == "h2" {
 			kind = connHTTP2
 		}
 	}

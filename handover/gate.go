@@ -138,7 +138,8 @@ func (g *gate) awaitRunning(ctx context.Context, drain, limit time.Duration) (la
 // can be repeated are canceled, and pass through the gate again.
 func (g *gate) retire() {
 	g.filter(func(q *request) bool {
-		if q.retired = true; q.repeatable {
+		q.retired = true
+		if q.repeatable {
 			q.abandoned = true
 			q.cancel()
 		}

@@ -189,7 +189,8 @@ func (c *hijackedConn) Close() error {
 		q := c.request
 		q.gate.mu.Lock()
 		defer q.gate.mu.Unlock()
-		if q.hijacked = nil; q.returned {
+		q.hijacked = nil
+		if q.returned {
 			delete(q.gate.running, q)
 		}
 	})

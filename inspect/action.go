@@ -110,7 +110,8 @@ func (h *handler) action(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if out.Head = a.head.Seq; !a.DryRun {
+	out.Head = a.head.Seq
+	if !a.DryRun {
 		h.heads.forget()
 	}
 	return writeJSON(w, out)

@@ -84,7 +84,8 @@ func (h *handler) findRecords(ctx context.Context, f *finding) error {
 		if rec.Seq == 0 {
 			return err
 		}
-		if f.To = rec.Seq; f.wants(&rec.Meta) {
+		f.To = rec.Seq
+		if f.wants(&rec.Meta) {
 			f.Runs.add(rec.Seq)
 		}
 		if time.Since(start) > findTime {

@@ -75,7 +75,8 @@ func (v View) show(db *savepoint.DB, st *state, stored *bridge.Stored, name stri
 		}
 		viewers = v.viewers(private)
 	}
-	if st.viewers = slices.Sorted(maps.Keys(viewers)); name == "" {
+	st.viewers = slices.Sorted(maps.Keys(viewers))
+	if name == "" {
 		return nil
 	}
 	viewer, ok := viewers[name]

@@ -132,7 +132,8 @@ func (h *handler) outline(ctx context.Context, t *timeline, head *savepoint.Head
 // including t.To.
 func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, after uint64) error {
 	kind, id := head.Kind, head.ID
-	if t.After = after; after >= t.To {
+	t.After = after
+	if after >= t.To {
 		return nil
 	}
 	for rec, err := range h.db.Events(ctx, kind, id, savepoint.EventRange{After: after, To: t.To}) {

@@ -113,7 +113,8 @@ func (c *condition) holds(state map[string]any) bool {
 		if !c.names(path) {
 			return
 		}
-		if there = true; c.op == changed {
+		there = true
+		if c.op == changed {
 			now[fmt.Sprint(path)] = v
 		} else {
 			match = match || c.matches(v)
@@ -207,7 +208,8 @@ func (c *condition) matches(v any) bool {
 		}
 		order = have.Cmp(want)
 	case string:
-		if v = strings.ToLower(v); c.op == "~" {
+		v = strings.ToLower(v)
+		if c.op == "~" {
 			return strings.Contains(v, c.text)
 		}
 		order = cmp.Compare(v, c.text)

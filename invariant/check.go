@@ -71,7 +71,8 @@ func (c *checker) violations(f *frame) iter.Seq2[string, func() string] {
 		var missing []*term
 		for _, t := range c.required {
 			if object := f.column(t).lacks; object != nil {
-				if missing = append(missing, t); !yield(t.String()+" exists", func() string { return c.lacking(t, object) }) {
+				missing = append(missing, t)
+				if !yield(t.String()+" exists", func() string { return c.lacking(t, object) }) {
 					return
 				}
 			}

@@ -113,7 +113,8 @@ func (p *probe) measure(f *frame) reading {
 		for _, t := range p.terms {
 			ids = append(ids, f.ids(t)...)
 		}
-		if slices.Sort(ids); len(ids) > 1 {
+		slices.Sort(ids)
+		if len(ids) > 1 {
 			r.see(0, float64(len(ids)-len(slices.Compact(ids))))
 		}
 	case formKept:

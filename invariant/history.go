@@ -56,7 +56,8 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 			if s != nil {
 				s.actor = rec.Actor
 			}
-			if last = s; !yield(s, err) {
+			last = s
+			if !yield(s, err) {
 				return
 			}
 		}
@@ -145,7 +146,8 @@ func kindInfo(ctx context.Context, db *savepoint.DB, kind string) (savepoint.Kin
 	}
 	var names []string
 	for _, k := range kinds {
-		if names = append(names, k.Name); k.Name == kind {
+		names = append(names, k.Name)
+		if k.Name == kind {
 			return k, nil
 		}
 	}

@@ -149,7 +149,8 @@ func (l *learner) list(ctx context.Context, o savepoint.ListOptions) error {
 			draw()
 		}
 	}
-	if draw(); n < minMachines {
+	draw()
+	if n < minMachines {
 		return l.tooFew(ctx, n)
 	} else if n > maxMachines {
 		l.notef("%d of %d machines were sampled at random", maxMachines, n)
@@ -205,7 +206,8 @@ func (l *learner) survey(ctx context.Context) ([]*candidate, error) {
 	for i, n := 0, 0; i < l.half && (i < surveyMachines || n < surveyStates); i++ {
 		if err := l.read(ctx, i, func(s *state) error {
 			n++
-			if drawn.add(i, s); len(drawn.cells) > maxCells {
+			drawn.add(i, s)
+			if len(drawn.cells) > maxCells {
 				return errCells
 			}
 			return nil
@@ -218,7 +220,8 @@ func (l *learner) survey(ctx context.Context) ([]*candidate, error) {
 		return nil, l.tooFew(ctx, 0)
 	}
 	s := discover(states, drawn.actors)
-	if l.terms = s.terms; len(s.leftOut) > 0 {
+	l.terms = s.terms
+	if len(s.leftOut) > 0 {
 		l.notef("the states have more than %d paths: %d are omitted, such as %.80q", maxPaths, len(s.leftOut), s.leftOut[0])
 	}
 	p := propose(s, states)
@@ -239,13 +242,15 @@ func (l *learner) fit(ctx context.Context, candidates []*candidate) ([]*learned,
 			for j, c := range candidates {
 				r.spans[j] = r.spans[j].union(c.measure(f).span)
 			}
-			if r.states++; len(cells) > maxCells {
+			r.states++
+			if len(cells) > maxCells {
 				return errCells
 			}
 			return nil
 		})
 	}, func(_ int, cells map[cell]*readings, err error) error {
-		if all.add(cells); len(all.cells) > maxCells {
+		all.add(cells)
+		if len(all.cells) > maxCells {
 			return errCells
 		}
 		return err
@@ -320,7 +325,8 @@ func (l *learner) confirm(ctx context.Context, claims []*learned) error {
 }
 
 func (e *evidence) add(one evidence) {
-	if e.states += one.states; one.states > 0 {
+	e.states += one.states
+	if one.states > 0 {
 		e.machines++
 	}
 	if one.breakers > 0 {
@@ -343,7 +349,8 @@ func (t *trial) see(claims []*learned, s *state, f *frame) {
 		e, miss, covered := &t.evidence[i], c.miss(r), c.when.covers(f.cell)
 		near := example{miss, t.machine, "outside the condition"}
 		if covered {
-			if e.states, near.text = e.states+1, "at the limit"; miss > 0 {
+			e.states, near.text = e.states+1, "at the limit"
+			if miss > 0 {
 				e.breakers, e.breaker = 1, t.machine
 			}
 		}

@@ -195,7 +195,8 @@ func (p *proposer) values(terms ...*term) (out []any) {
 				}
 				id := identity(it.v)
 				if s, ok := all[id]; it.v != nil && (!ok || s.last != e.machine) {
-					if all[id] = (seen{s.machines + 1, e.machine}); !ok {
+					all[id] = (seen{s.machines + 1, e.machine})
+					if !ok {
 						out = append(out, it.v)
 					}
 				}
@@ -237,7 +238,8 @@ func (p *proposer) equations(numbers []*term) {
 				c, ok = p.equation(b, a)
 			}
 			if ok {
-				if found = append(found, c); c.proportional() {
+				found = append(found, c)
+				if c.proportional() {
 					break
 				}
 			}

@@ -203,7 +203,8 @@ func (s *schema) visit(t *term, values []occurrence) (below []node) {
 			class, s.class[s.of(t, opKeys, "")] = classMap, classText
 		}
 	}
-	switch s.class[t] = class; {
+	s.class[t] = class
+	switch {
 	case class == classList, class == classMap:
 		s.class[s.of(t, opLength, "")] = classWhole
 		n := node{termKey: termKey{t, opEach, ""}}
@@ -240,7 +241,8 @@ func (s *schema) isMap(objects []occurrence, fields map[string][]occurrence) boo
 		}
 	}
 	most := func(n int) bool { return n > 1 && 2*n > len(fields) }
-	if delete(types, nil); len(types) > 1 {
+	delete(types, nil)
+	if len(types) > 1 {
 		return most(rare) && rare > maxValues
 	}
 	return most(rare) || most(named) || most(passing) && passing > 8

@@ -164,7 +164,8 @@ func parseSentence(ts *terms, text string) ([]*claim, error) {
 		subjects = append(subjects, p.term())
 	}
 	var claims []*claim
-	switch p.predicate(&c); {
+	p.predicate(&c)
+	switch {
 	case c.form == formCount:
 		for more := true; more; more = p.take(",", "and") {
 			s := p.span()
@@ -384,7 +385,8 @@ func (p *parser) predicate(c *claim) {
 	case p.take("changes by", "change by"):
 		c.form, c.span = formDelta, p.span()
 	case p.take("changes in", "change in"):
-		if c.form, c.span = formChanged, p.span(); !p.take("place", "places") {
+		c.form, c.span = formChanged, p.span()
+		if !p.take("place", "places") {
 			p.want(`"places"`)
 		}
 	default:
@@ -407,7 +409,8 @@ func (p *parser) sum(c *claim) {
 func (p *parser) multiple(c *claim) *term {
 	c.factor = 1
 	if p.atNumber() {
-		if c.factor = p.number(); !p.take("times") {
+		c.factor = p.number()
+		if !p.take("times") {
 			p.want(`"times"`)
 		}
 	}

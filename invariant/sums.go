@@ -54,7 +54,8 @@ func (p *proposer) sums() (explained []*term) {
 			if slices.ContainsFunc(found, func(terms []*term) bool { return subset(terms, sum.terms) }) || !p.try(sum, zero) {
 				continue
 			}
-			if found = append(found, sum.terms); len(sum.terms) == 1 {
+			found = append(found, sum.terms)
+			if len(sum.terms) == 1 {
 				explained = append(explained, p.totalOf(sum.terms[0]))
 			}
 		}
@@ -120,7 +121,8 @@ func (p *proposer) keptTotals() {
 	}
 	first := map[*frame]*frame{} // the first frame of the same machine
 	for i, e := range p.states {
-		if first[&e.frame] = &e.frame; i > 0 && p.states[i-1].machine == e.machine {
+		first[&e.frame] = &e.frame
+		if i > 0 && p.states[i-1].machine == e.machine {
 			first[&e.frame] = first[&p.states[i-1].frame]
 		}
 	}

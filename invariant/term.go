@@ -184,7 +184,8 @@ func (c *column) derive(t *term, of item) {
 	case opField:
 		object, _ := of.v.(map[string]any)
 		v, ok := object[t.name]
-		if c.has = c.has || ok; !ok && object != nil {
+		c.has = c.has || ok
+		if !ok && object != nil {
 			c.lacks = object
 		}
 		c.add(of.at, v)

@@ -84,7 +84,8 @@ func (w *Watcher) committed(write report.Write) {
 	r, waits := w.waiting[write.ID]
 	switch {
 	case write.Seq == 0: // purged
-		if w.forget(write.ID); waits {
+		w.forget(write.ID)
+		if waits {
 			w.stats.Skipped += int64(r.To - r.After)
 			w.waiting[write.ID] = savepoint.EventRange{}
 		}
@@ -181,7 +182,8 @@ func (w *Watcher) compare(ctx context.Context, db *savepoint.DB, id string, r sa
 			w.check(s, f)
 			left--
 		}
-		if p.rest(ctx); ctx.Err() != nil {
+		p.rest(ctx)
+		if ctx.Err() != nil {
 			break
 		}
 	}
@@ -213,7 +215,8 @@ func (w *Watcher) check(s *state, f *frame) {
 func (w *Watcher) add(v Violation) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.expire(); slices.ContainsFunc(w.found, func(l listed) bool { return l.ID == v.ID && l.Rule == v.Rule }) {
+	w.expire()
+	if slices.ContainsFunc(w.found, func(l listed) bool { return l.ID == v.ID && l.Rule == v.Rule }) {
 		return false
 	}
 	w.found = append(w.found[max(0, len(w.found)+1-maxListed):], listed{v, time.Now()})

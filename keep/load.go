@@ -167,7 +167,8 @@ func (s *Store[T]) misfit(id string, err error) error {
 }
 
 func (s *Store[T]) attach(id string, game *T, t *tracked) {
-	if t.join(s.lives.of(id, false), nil); s.typ.Attach != nil {
+	t.join(s.lives.of(id, false), nil)
+	if s.typ.Attach != nil {
 		s.typ.Attach(id, game)
 	}
 }

@@ -86,7 +86,8 @@ func keepingMeta(convert docFunc) docFunc {
 		delete(d, graph.MetaKey)
 		d, err := convert(d)
 		if d != nil && err == nil {
-			if delete(stored, "version"); stored == nil {
+			delete(stored, "version")
+			if stored == nil {
 				stored = map[string]any{}
 			}
 			d[graph.MetaKey] = stored

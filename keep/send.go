@@ -62,7 +62,8 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 		return
 	}
 	o.id = id
-	if o.waiting = append(o.waiting, send); lock != nil && !o.flushing {
+	o.waiting = append(o.waiting, send)
+	if lock != nil && !o.flushing {
 		o.flushing = true
 		go s.flush(game, lock)
 	}
@@ -158,7 +159,8 @@ func (o *outbox) whenEmpty() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	c := make(chan struct{})
-	if o.emptied = c; len(o.waiting) == 0 {
+	o.emptied = c
+	if len(o.waiting) == 0 {
 		o.reset()
 	}
 	return c
@@ -255,7 +257,8 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 	if err := recovered(func() { // Kind.Phase may panic, for example.
 		lock.Lock()
 		defer lock.Unlock()
-		if id, end = o.latest(); o.idle() { // Save or Reload came first.
+		id, end = o.latest()
+		if o.idle() { // Save or Reload came first.
 			return
 		}
 		ack = s.start(ctx, id, game, false)

@@ -66,7 +66,8 @@ func (r *run) nextBatch(items []item) (n int, records []savepoint.AnyRecord) {
 		if !usable || pos == f.pos && f.tries >= r.Tries {
 			break
 		}
-		if records = append(records, it.Record); pos <= f.singly || pos == f.batchEnd {
+		records = append(records, it.Record)
+		if pos <= f.singly || pos == f.batchEnd {
 			return n + 1, records
 		}
 	}
@@ -90,7 +91,8 @@ func (r *run) deliver(ctx context.Context, records []savepoint.AnyRecord) error 
 	case err == nil, ctx.Err() != nil, fatal(err):
 		return err
 	case transient(err):
-		if f.batchEnd = last.Pos; errors.Is(err, context.DeadlineExceeded) { // the batch may be too large
+		f.batchEnd = last.Pos
+		if errors.Is(err, context.DeadlineExceeded) { // the batch may be too large
 			f.singly = max(f.singly, last.Pos)
 		}
 		return err

@@ -108,7 +108,8 @@ func decodeKey(key any, fd protoreflect.FieldDescriptor) (protoreflect.MapKey, e
 			key = int64(k)
 		}
 	case string:
-		if key = strings.TrimPrefix(k, `\`); fd.Kind() == protoreflect.BoolKind && (k == "true" || k == "false") {
+		key = strings.TrimPrefix(k, `\`)
+		if fd.Kind() == protoreflect.BoolKind && (k == "true" || k == "false") {
 			key = k == "true"
 		}
 	}

@@ -135,7 +135,8 @@ func closed(c <-chan struct{}) bool {
 func (t *table[S, V]) read(ctx context.Context, r *read[S, V]) {
 	defer close(r.done)
 	latest, err := bridge.Of(t.view.games.DB()).ReadLatest(ctx, t.view.games.Kind(), t.id)
-	if r.err, r.void = err, err != nil && ctx.Err() != nil; err != nil {
+	r.err, r.void = err, err != nil && ctx.Err() != nil
+	if err != nil {
 		return
 	}
 	r.head, r.digest, r.encoded = latest.Head.(savepoint.Head), latest.Digest, latest.Encoded

@@ -52,7 +52,8 @@ func Grow(p peer.Peer, dir string, load *workload.Load, machines, events int, d 
 			return g, fmt.Errorf("%s: %w", p.Name, err)
 		}
 		total += run.result.Events
-		if g.Many = run.result.Rate; writers == 1 {
+		g.Many = run.result.Rate
+		if writers == 1 {
 			g.Alone = run.result.Rate
 		}
 	}
@@ -63,7 +64,8 @@ func Grow(p peer.Peer, dir string, load *workload.Load, machines, events int, d 
 	g.File = Allocated(dir)
 	g.FileBytes = float64(g.File) / float64(total)
 	opened, err := timeOpen(p, dir, load)
-	if g.Open = opened.Time + opened.Check; err != nil {
+	g.Open = opened.Time + opened.Check
+	if err != nil {
 		return g, err
 	}
 	g.Idle, err = idle(p, dir, load)

@@ -57,7 +57,8 @@ func (g *groupStore) run(group []*call) {
 	}
 	err := g.Store.Batch(g.batch)
 	for _, c := range group {
-		if c.err = err; err == nil {
+		c.err = err
+		if err == nil {
 			c.err = c.append.Err
 		}
 		c.done <- struct{}{}

@@ -49,7 +49,8 @@ const backupChunk = 1 << 20
 func (b *backup) make(ctx context.Context) (engine.BackupReport, error) {
 	start := time.Now()
 	err := b.run(ctx)
-	if b.report.Took = time.Since(start); b.opt.Stream == nil {
+	b.report.Took = time.Since(start)
+	if b.opt.Stream == nil {
 		b.report.Path = b.path
 	}
 	if err != nil && (fullDisk(err) || fullAtWrite(err)) {

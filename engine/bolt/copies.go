@@ -155,7 +155,8 @@ func (h *copyHold) keepLatest() error {
 	if j := h.e().journal; j != nil {
 		t.journal = j.journal.Load()
 		s := t.journal.State()
-		if t.after, last = s.Checkpointed, s.Last; time.Since(time.Unix(0, h.committed.Load())) < settleTime {
+		t.after, last = s.Checkpointed, s.Last
+		if time.Since(time.Unix(0, h.committed.Load())) < settleTime {
 			t.after = s.Before // the meta page may have been copied before the last transaction
 		}
 	}
@@ -310,7 +311,8 @@ func (h *copyHold) expire() {
 		old++
 	}
 	h.abandon(old, "the file has been open for too long")
-	if h.expiry = nil; len(h.trees) > 0 {
+	h.expiry = nil
+	if len(h.trees) > 0 {
 		h.expiry = time.AfterFunc(h.e().opt.hold.time-time.Since(h.trees[0].wanted), h.expire)
 	}
 }
@@ -345,7 +347,8 @@ func (h *copyHold) state() engine.CopyHolds {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.counts
-	if c.Now = h.open; len(h.trees) == 0 {
+	c.Now = h.open
+	if len(h.trees) == 0 {
 		c.Now = 0
 	}
 	return c

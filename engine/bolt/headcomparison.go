@@ -87,12 +87,14 @@ func (c *headComparison) compare(ctx context.Context, tx *txn) (err error) {
 	var trueKeys [][]byte // of intact heads whose stored keys are corrupt
 	see := func(k, v []byte) {
 		damaged := check.damaged
-		if check.see(k, v); check.damaged > damaged && intact(v) {
+		check.see(k, v)
+		if check.damaged > damaged && intact(v) {
 			trueKeys = append(trueKeys, bytes.Clone(namedKey(sumMachines, k, v)))
 		}
 	}
 	for !check.all {
-		if e.opt.seams.compareHeads(ctx); ctx.Err() != nil {
+		e.opt.seams.compareHeads(ctx)
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if check.upTo, err = eachEntry(e, tx, &tx.machines, check.upTo, see); err != nil {

@@ -122,7 +122,8 @@ func (s *journalState) locate(e *Engine) error {
 	}
 	s.pieces = pieces{}
 	place, values, err := findJournal(e.file, info.Size(), s.root, e.handle.pageSize())
-	if s.place = place; err != nil {
+	s.place = place
+	if err != nil {
 		return err
 	}
 	if s.head, err = journal.ReadHead(e.file, s.place); err != nil {

@@ -373,7 +373,8 @@ func (s *salvage) findRoot() error {
 			}
 		}
 	}
-	if s.behind = behind; page != 0 {
+	s.behind = behind
+	if page != 0 {
 		s.reach(page)
 	}
 	if s.root.lost() { // the root's page is corrupt, but an older root reaches most of the pages

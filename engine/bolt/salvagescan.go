@@ -182,7 +182,8 @@ func (c *salvageScan) take(page uint64, at int64, key, value []byte) {
 		f.part = foundSnapshot
 		c.add(&f)
 	case format.TypeBlock:
-		if f.part = foundBlock; f.count == 1 && err == nil {
+		f.part = foundBlock
+		if f.count == 1 && err == nil {
 			if payload, c.scratch, err = s.opt.keys.Open(c.scratch, &h, payload); err != nil {
 				return
 			}
@@ -194,7 +195,8 @@ func (c *salvageScan) take(page uint64, at int64, key, value []byte) {
 		}
 		c.add(&f)
 	case format.TypeIndexPage, format.TypePageSummary:
-		if f.part = partPage; h.Type == format.TypePageSummary {
+		f.part = partPage
+		if h.Type == format.TypePageSummary {
 			f.part = partSummary
 		}
 		f.seq = ^f.seq
@@ -207,7 +209,8 @@ func (c *salvageScan) take(page uint64, at int64, key, value []byte) {
 // head records a found head. It does so even if the head's key is lost, because the numbers bucket
 // may still supply the key.
 func (c *salvageScan) head(f *foundValue, key, payload []byte, encrypted bool) {
-	if f.part = foundHead; len(payload) < headPartLen {
+	f.part = foundHead
+	if len(payload) < headPartLen {
 		return
 	}
 	edits := payload[headPartLen-8:]

@@ -186,7 +186,8 @@ func eventsOf(lo, hi []byte) eventRange {
 		r.first = eventPlace{number, seq}
 	}
 	if number, seq, piece, ok := splitValueKey(hi); ok {
-		if r.last = (eventPlace{number, seq}); piece == 0 {
+		r.last = (eventPlace{number, seq})
+		if piece == 0 {
 			r.last.seq = max(seq, 1) - 1
 		}
 	}

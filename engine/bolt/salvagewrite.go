@@ -293,7 +293,8 @@ func (s *salvage) decodeShared(payload []byte, raw uint32) ([]byte, error) {
 // so that records sort by their keys regardless of the bytes that follow.
 func appendSorted(b, key []byte) []byte {
 	for _, c := range key {
-		if b = append(b, c); c == 0 {
+		b = append(b, c)
+		if c == 0 {
 			b = append(b, 0xff)
 		}
 	}

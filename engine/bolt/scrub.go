@@ -99,7 +99,8 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 			return err
 		})
 		checks.running.Unlock()
-		if began = true; errors.Is(err, engine.ErrCorrupt) { // the bucket's root page is corrupt
+		began = true
+		if errors.Is(err, engine.ErrCorrupt) { // the bucket's root page is corrupt
 			s.found, err, c.all, c.some = append(s.found, scrubbed{why: err, damage: engine.Damage{Part: name}}), nil, true, true
 		}
 		s.notify()

@@ -74,7 +74,8 @@ func (r *scrubReader) block(at int64) ([]byte, error) {
 		return b, nil
 	}
 	b, ok := r.previous[at]
-	if delete(r.previous, at); !ok {
+	delete(r.previous, at)
+	if !ok {
 		if n := len(r.spare); n > 0 {
 			b, r.spare = r.spare[n-1][:journal.Align], r.spare[:n-1]
 		} else {

@@ -69,7 +69,8 @@ func (s *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine.
 				t := tx.summed()[i]
 				c.number, name, want = t.number, string(t.name), tx.sums.of[t.number]
 				err := c.part(e, tx, t)
-				if s.current = &c; c.all {
+				s.current = &c
+				if c.all {
 					s.current = nil
 				}
 				return err

@@ -90,7 +90,8 @@ func removeOldVacuum(e *Engine) {
 func (v *vacuum) make(ctx context.Context) (engine.VacuumReport, error) {
 	start := time.Now()
 	err := v.run(ctx)
-	if v.report.Took = time.Since(start); err == nil {
+	v.report.Took = time.Since(start)
+	if err == nil {
 		v.e.opt.logger.Info("vacuumed the file", "file", v.e.path, "before", v.report.Before, "after", v.report.After,
 			"took", v.report.Took, "paused", v.report.Paused)
 		return v.report, nil

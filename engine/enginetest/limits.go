@@ -99,7 +99,8 @@ func testFeedLimit(s *subject) {
 			if n == limit {
 				require.Equal(s.t, got[len(got)-1].pos, upTo)
 			}
-			if at = upTo; n == 0 {
+			at = upTo
+			if n == 0 {
 				break
 			}
 		}

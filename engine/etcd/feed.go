@@ -101,7 +101,8 @@ func (s *store) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 			if err != nil && !errors.Is(err, engine.Stop) {
 				return after, err
 			}
-			if after = r.Pos; err != nil {
+			after = r.Pos
+			if err != nil {
 				return after, nil
 			}
 			if limit--; limit == 0 {
@@ -162,7 +163,8 @@ type found struct {
 func (s *store) records(ctx context.Context, spans []*span) (records []engine.Record, err error) {
 	var all []*wanted
 	for _, sp := range spans {
-		if all = append(all, wantedOf(sp)...); sp.damage != nil {
+		all = append(all, wantedOf(sp)...)
+		if sp.damage != nil {
 			records = append(records, engine.Record{Pos: sp.last, Err: &engine.Damage{Part: "event", Why: sp.damage}})
 		}
 	}

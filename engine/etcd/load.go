@@ -322,7 +322,8 @@ func (l *loading) descend(ctx context.Context) error {
 				return err
 			}
 		}
-		if high = p.from - 1; len(items) > 0 {
+		high = p.from - 1
+		if len(items) > 0 {
 			width = firstBlocks
 		} else {
 			width *= 8

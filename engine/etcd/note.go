@@ -86,7 +86,8 @@ func (s *store) swap(ctx context.Context, name string, value []byte, may func(ha
 				return err
 			}
 			t := s.begun()
-			if t.ops = []clientv3.Op{clientv3.OpDelete(s.at(key))}; value != nil {
+			t.ops = []clientv3.Op{clientv3.OpDelete(s.at(key))}
+			if value != nil {
 				t.ops[0] = clientv3.OpPut(s.at(key), seal(key, bytes.Clone(value)))
 			}
 			if swapped, err = s.transact(ctx, t); swapped || err != nil {

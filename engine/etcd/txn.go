@@ -256,7 +256,8 @@ func (t *txn) writeSnapshots(w *engine.Write, c *change) {
 	for i := range w.Snapshots {
 		s := &w.Snapshots[i]
 		changed = c.head.addSnapshot(s.Seq) || changed
-		if c.snapshots[s.Seq] = s.Bytes; s.Bytes == nil {
+		c.snapshots[s.Seq] = s.Bytes
+		if s.Bytes == nil {
 			c.snapshots[s.Seq] = []byte{}
 		}
 	}

@@ -53,7 +53,8 @@ func (o *recording) take(rows pgx.Rows) error {
 		if err := rows.Scan(&key, &seq, &pos, &bytes, &crc); err != nil {
 			return err
 		}
-		if o.n++; o.ended != nil {
+		o.n++
+		if o.ended != nil {
 			continue
 		}
 		rec := engine.Record{Machine: string(key), Seq: uint64(seq), Pos: uint64(pos), Bytes: bytes}

@@ -69,7 +69,8 @@ func (l *listener) subscribe(channel string) *subscription {
 func (l *listener) unsubscribe(s *subscription) {
 	l.mu.Lock()
 	rest := slices.DeleteFunc(l.byChannel[s.channel], func(o *subscription) bool { return o == s })
-	if l.byChannel[s.channel] = rest; len(rest) == 0 {
+	l.byChannel[s.channel] = rest
+	if len(rest) == 0 {
 		delete(l.byChannel, s.channel)
 	}
 	l.interrupt()

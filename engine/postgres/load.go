@@ -196,7 +196,8 @@ func (l *loading) queueEvents(b *pgx.Batch, full *bool) {
 			if err := rows.Scan(&seq, &pos, &bytes, &crc); err != nil {
 				return err
 			}
-			if n++; l.ended != nil || !l.inEvents {
+			n++
+			if l.ended != nil || !l.inEvents {
 				continue
 			}
 			l.deliver(engine.Item{Part: engine.PartEvent, Seq: uint64(seq), Pos: uint64(pos), Bytes: bytes}, "event", crc)

@@ -244,7 +244,8 @@ func (p *plan) results(out []engine.Result, last uint64) {
 		}
 		pos := make([]uint64, len(places))
 		for j, at := range places {
-			if pos[j] = at.pos; at.offset > 0 {
+			pos[j] = at.pos
+			if at.offset > 0 {
 				pos[j] = last - p.positions + at.offset
 			}
 		}

@@ -41,7 +41,8 @@ func (r room) move(ctx context.Context, move Move) (refused, err error) {
 		if err == nil {
 			err = m.Append(stored.Event(e))
 		}
-		if refused = err; err != nil {
+		refused = err
+		if err != nil {
 			return err
 		}
 		return goOn(m)

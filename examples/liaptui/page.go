@@ -94,7 +94,8 @@ func routes(store *savepoint.Store[game.Game], clock web.Clock) http.Handler {
 	}))
 	mux.Handle("/", tables)
 	mux.HandleFunc("/{$}", func(w http.ResponseWriter, r *http.Request) {
-		if w.Header().Set("Vary", "Accept"); strings.Contains(r.Header.Get("Accept"), "text/html") {
+		w.Header().Set("Vary", "Accept")
+		if strings.Contains(r.Header.Get("Accept"), "text/html") {
 			tables.ServeHTTP(w, r)
 		} else { // Clients other than browsers get all games as JSON.
 			w.Header().Set("Location", "."+all) // Unlike http.Redirect, this keeps a proxy's path prefix.

@@ -27,7 +27,8 @@ func (w *writer) adapted(b []byte, p *plan, x slot) []byte {
 		return b
 	}
 	start := len(b)
-	if b = w.any(b, doc); w.err == nil && w.odd {
+	b = w.any(b, doc)
+	if w.err == nil && w.odd {
 		_, w.err = checkKeys(b, start)
 	}
 	return b

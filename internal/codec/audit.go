@@ -174,7 +174,8 @@ func (w *auditing) walk(p *auditPlan, v reflect.Value) {
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
 			n := len(w.found)
-			if w.walk(p.elem, v.Index(i)); len(w.found) > n {
+			w.walk(p.elem, v.Index(i))
+			if len(w.found) > n {
 				w.within(n, fmt.Sprintf("[%d]", i))
 			}
 		}
@@ -213,7 +214,8 @@ func (w *auditing) entries(p *auditPlan, m reflect.Value) {
 		key.SetIterKey(it)
 		elem.SetIterValue(it)
 		w.walk(p.key, key)
-		if w.walk(p.elem, elem); len(w.found) > n {
+		w.walk(p.elem, elem)
+		if len(w.found) > n {
 			w.within(n, keyStep(key))
 		}
 	}
@@ -262,7 +264,8 @@ func (p *auditPlan) roundTrip(v reflect.Value) (back reflect.Value, err error) {
 	var from, to reflect.Value
 	if p.whole {
 		from, to = v.Addr(), reflect.New(p.typ)
-		if back = to.Elem(); p.typ.Kind() == reflect.Pointer {
+		back = to.Elem()
+		if p.typ.Kind() == reflect.Pointer {
 			from, to = v, reflect.New(p.typ.Elem())
 			back = accessible(to)
 		}

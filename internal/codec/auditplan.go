@@ -128,7 +128,8 @@ func (p *auditPlan) reaches(seen map[*auditPlan]bool) (selfCoded reflect.Type, i
 	}
 	for _, part := range parts {
 		t, found := part.reaches(seen)
-		if interfaces = interfaces || found; selfCoded == nil {
+		interfaces = interfaces || found
+		if selfCoded == nil {
 			selfCoded = t
 		}
 	}

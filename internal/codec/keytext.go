@@ -247,7 +247,8 @@ func (k *keyPlan) decode(text string, v reflect.Value) (err error) {
 	if err := in.value(k, v); err != nil {
 		return err
 	}
-	if in.skipSpace(); in.rest != "" {
+	in.skipSpace()
+	if in.rest != "" {
 		return in.expected("the end of the key")
 	}
 	return nil
@@ -369,7 +370,8 @@ func (in *keyParser) scalar(k *keyPlan, v reflect.Value) error {
 }
 
 func (in *keyParser) quoted() (string, error) {
-	if in.skipSpace(); !strings.HasPrefix(in.rest, `"`) {
+	in.skipSpace()
+	if !strings.HasPrefix(in.rest, `"`) {
 		return "", in.expected("a string")
 	}
 	escaped := false

@@ -150,7 +150,8 @@ func (d *libraryReader) read(r *reader, p *plan, b []byte, x slot) (err error) {
 			err = panicError(v)
 		}
 	}()
-	if d.b, d.i = b, 0; r.exts.armed {
+	d.b, d.i = b, 0
+	if r.exts.armed {
 		d.b = defused(b)
 	}
 	d.dec.Reset(d)

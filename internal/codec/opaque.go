@@ -65,7 +65,8 @@ func (o *Opaque) Append(dst []byte, ptr reflect.Value) (b []byte, err error) {
 		fallthrough
 	default:
 		var raw []byte
-		if raw, err = ptr.Interface().(binaryMarshaler).MarshalBinary(); o.typ.PkgPath() == "net/url" {
+		raw, err = ptr.Interface().(binaryMarshaler).MarshalBinary()
+		if o.typ.PkgPath() == "net/url" {
 			b = appendText(dst, string(raw))
 		} else {
 			b = appendBytes(dst, append([]byte{}, raw...))

@@ -138,7 +138,8 @@ func scan(b []byte, depth, elements int, partial bool) (exts extensions, err err
 				}
 				return exts, err
 			}
-			if i = next; claimed < 0 {
+			i = next
+			if claimed < 0 {
 				continue
 			}
 			n = claimed

@@ -51,7 +51,8 @@ func Schema(t reflect.Type) string {
 			}
 		}
 	}
-	if visit(t); len(found) == 0 {
+	visit(t)
+	if len(found) == 0 {
 		return ""
 	}
 	slices.Sort(found)

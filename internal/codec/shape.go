@@ -284,7 +284,8 @@ func (c *comparison) compare(a, b *shape, path string) {
 	case a.kind == 'm' && b.kind == 'm':
 		key := comparison{steps: c.steps}
 		key.compare(a.key, b.key, "")
-		if c.steps = key.steps; slices.ContainsFunc(key.list, func(c Change) bool { return c.What != Added }) {
+		c.steps = key.steps
+		if slices.ContainsFunc(key.list, func(c Change) bool { return c.What != Added }) {
 			retyped()
 			return
 		}

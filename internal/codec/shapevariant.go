@@ -45,7 +45,8 @@ func (p *shapeParser) variants(s *shape) error {
 			return errors.New("missing space between two types")
 		}
 		quoted, err := strconv.QuotedPrefix(p.text[p.i:])
-		if p.i += len(quoted); err != nil || !p.take(":") {
+		p.i += len(quoted)
+		if err != nil || !p.take(":") {
 			return errors.New("missing type name")
 		}
 		var v shapeField

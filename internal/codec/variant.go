@@ -81,7 +81,8 @@ func (w *writer) variant(b []byte, name string, v any) []byte {
 	}
 	if w.enter() {
 		b = appendText(appendText(appendCount(b, 2, 0x80), TypeKey), name)
-		if b = w.boxed(appendText(b, ValueKey), p, v); w.err != nil {
+		b = w.boxed(appendText(b, ValueKey), p, v)
+		if w.err != nil {
 			w.under(".%s", variantPath(name))
 		}
 	}

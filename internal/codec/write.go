@@ -177,7 +177,8 @@ func (w *writer) list(b []byte, p *plan, x slot, n int) []byte {
 	if w.enter() {
 		b = appendCount(b, n, 0x90)
 		for i := range n {
-			if b = w.write(b, p.elem, x.element(i, p.elem.size)); w.err != nil {
+			b = w.write(b, p.elem, x.element(i, p.elem.size))
+			if w.err != nil {
 				w.under("[%d]", i)
 				break
 			}
@@ -195,7 +196,8 @@ func (w *writer) structure(b []byte, p *plan, x slot) []byte {
 			b = append(b, p.head...)
 			for i := range p.fields {
 				f := &p.fields[i]
-				if b = w.write(append(b, f.key...), f.plan, x.field(f.at)); w.err != nil {
+				b = w.write(append(b, f.key...), f.plan, x.field(f.at))
+				if w.err != nil {
 					w.under(".%s", f.name)
 					break
 				}
@@ -212,7 +214,8 @@ func (w *writer) some(b []byte, p *plan, x slot) []byte {
 	b = append(b, 0)
 	for i := range p.fields {
 		if f := &p.fields[i]; !f.omit || !f.plan.isEmpty(x.field(f.at)) {
-			if b = w.write(append(b, f.key...), f.plan, x.field(f.at)); w.err != nil {
+			b = w.write(append(b, f.key...), f.plan, x.field(f.at))
+			if w.err != nil {
 				w.under(".%s", f.name)
 				return b
 			}
@@ -294,8 +297,11 @@ func (w *writer) mapping(b []byte, p *plan, x slot) []byte {
 		var text int
 		if p.textKey == nil {
 			b = w.write(b, p.key, pair.keyAt)
-		} else if b, text = w.textKey(b, p.textKey, pair); w.err != nil {
-			break
+		} else {
+			b, text = w.textKey(b, p.textKey, pair)
+			if w.err != nil {
+				break
+			}
 		}
 		e.text, e.value = e.from, len(b)
 		switch {
@@ -313,7 +319,8 @@ func (w *writer) mapping(b []byte, p *plan, x slot) []byte {
 		default:
 			w.odd = true
 		}
-		if b = w.write(b, p.elem, pair.elemAt); w.err != nil {
+		b = w.write(b, p.elem, pair.elemAt)
+		if w.err != nil {
 			if p.textKey != nil {
 				w.under("[%v]", pair.key)
 			} else {

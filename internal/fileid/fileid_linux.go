@@ -24,7 +24,8 @@ func ask(fd int, path string, flags int, stat func() (os.FileInfo, error)) (id I
 		}
 		return id
 	}
-	if id.Number = s.Ino; s.Mask&unix.STATX_BTIME != 0 {
+	id.Number = s.Ino
+	if s.Mask&unix.STATX_BTIME != 0 {
 		id.Born = uint64(s.Btime.Sec)*1e9 + uint64(s.Btime.Nsec)
 	}
 	return id

@@ -36,7 +36,8 @@ func (e *encoder) overlapping() (nodes []*node) {
 			contested = append(contested, [2]uintptr{n.start, n.end()})
 		}
 	}
-	if e.occupied.reset(); contested == nil {
+	e.occupied.reset()
+	if contested == nil {
 		return nil
 	}
 	for _, r := range contested {
@@ -144,7 +145,8 @@ func locate(outer *node, inner nodeKey) (steps []step, ok bool) {
 		if !ok {
 			return nil, false
 		}
-		if following = 0; s.field == nil {
+		following = 0
+		if s.field == nil {
 			following = p.len - s.index
 		}
 		steps, p, offset = append(steps, s), part, rest

@@ -89,7 +89,8 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 	}
 	ids.codec, ids.hosts, ids.inner = c, d.hosts, nil
 	for id, o := range d.objects {
-		if o.start = o.at.number(); id != 0 {
+		o.start = o.at.number()
+		if id != 0 {
 			ids.remember(identity{nodeKey: o.nodeKey, id: id, home: o.home, detached: o.detached}, o.at)
 		}
 	}
@@ -158,7 +159,8 @@ func (d *decoder) value(p *plan, a address, i int) (next int) {
 		ok = ok && loadUint(a, p.size) == n
 	case opFloat:
 		var f float64
-		if f, next, ok = codec.ReadFloat(d.b, i); p.size == 8 {
+		f, next, ok = codec.ReadFloat(d.b, i)
+		if p.size == 8 {
 			*at[float64](a) = f
 		} else {
 			*at[float32](a), ok = float32(f), ok && (float64(float32(f)) == f || math.IsNaN(f))

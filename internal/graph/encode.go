@@ -112,7 +112,8 @@ func (e *encoder) document(b, meta []byte) []byte {
 	first := len(b)
 	b = append(codec.AppendString(b, MetaKey), meta...)
 	fields := len(b)
-	if b = e.fields(b, p, e.root.at, 1); len(e.detached) == 0 {
+	b = e.fields(b, p, e.root.at, 1)
+	if len(e.detached) == 0 {
 		return b
 	}
 	type object struct {

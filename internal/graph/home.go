@@ -80,7 +80,8 @@ func (e *encoder) priority(c *claim, direct bool) int {
 func (e *encoder) claim(c *claim) {
 	n := c.node
 	if outer := n.within; outer != nil {
-		if outer.shared = true; outer.via == nil && !outer.visited { // A union has no home.
+		outer.shared = true
+		if outer.via == nil && !outer.visited { // A union has no home.
 			outer.visited, outer.place, e.queue = true, c.place, append(e.queue, outer)
 		}
 		return

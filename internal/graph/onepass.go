@@ -30,7 +30,8 @@ func (e *encoder) onePass(dst, meta []byte) (b []byte, ok bool) {
 		return nil, false
 	}
 	defer func() {
-		if e.occupied.reset(); recover() != nil || !ok {
+		e.occupied.reset()
+		if recover() != nil || !ok {
 			ids.misses++
 			b, ok = nil, false
 		}

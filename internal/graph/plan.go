@@ -134,7 +134,8 @@ func New(t reflect.Type, o Options) *Codec {
 	}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(o.External))) {
 		v := reflect.ValueOf(o.External[name])
-		if c.external[name] = v; isReference(v) {
+		c.external[name] = v
+		if isReference(v) {
 			c.externals[externalID{v.Type(), addressOf(v)}] = name
 		}
 	}
@@ -273,7 +274,8 @@ func (c *Codec) planStruct(p *plan, where string) {
 		f.number, f.link = c.fieldCount, f.typ == reflect.PointerTo(p.typ)
 		c.fieldCount++
 	}
-	if p.fields = stored; p.problem != "" {
+	p.fields = stored
+	if p.problem != "" {
 		p.op = opInvalid
 	}
 }
@@ -285,12 +287,14 @@ func (c *Codec) derive() {
 		external[id.typ] = true
 	}
 	for _, p := range c.plans {
-		if p.external = external[p.typ]; p != c.root {
+		p.external = external[p.typ]
+		if p != c.root {
 			p.games = c.gamesIn(p)
 		}
 		p.deriveInline()
 		for i, f := range p.fields {
-			if f.plan.deriveInline(); f.plan.refs {
+			f.plan.deriveInline()
+			if f.plan.refs {
 				p.refFields = append(p.refFields, &p.fields[i])
 			}
 		}

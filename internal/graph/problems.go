@@ -31,7 +31,8 @@ func (c *Codec) walk(visit func(name, own string, p *plan) bool) {
 				if p == nil || seen[p] {
 					return
 				}
-				if seen[p] = true; !visit(name, own, p) {
+				seen[p] = true
+				if !visit(name, own, p) {
 					return
 				}
 				if _, queued := from[p]; p.op == opStruct && !queued {

@@ -59,8 +59,11 @@ func (d *decoder) drop(i int) (next int) {
 			d.stored[id] = body
 		}
 		n *= 2
-	} else if n, next, _ = codec.ReadArray(d.b, i); codec.ClassOf(d.b[i]) != codec.Array {
-		return codec.Skip(d.b, i, 1)
+	} else {
+		n, next, _ = codec.ReadArray(d.b, i)
+		if codec.ClassOf(d.b[i]) != codec.Array {
+			return codec.Skip(d.b, i, 1)
+		}
 	}
 	for range n {
 		next = d.drop(next)
@@ -178,7 +181,8 @@ func (d *decoder) create(p *plan, id uint32, i int) *object {
 		if old, ok := d.reuse[id]; ok && old.plan == o.plan {
 			o.at = old.object.strong()
 		}
-		if delete(d.reuse, id); o.at.isNil() {
+		delete(d.reuse, id)
+		if o.at.isNil() {
 			o.at = allocate(p.elem)
 		}
 	case mapNode:

@@ -32,8 +32,11 @@ func (e *encoder) tableOf(n *node) *table {
 	p := n.via
 	if n.table == nil {
 		e.copyEntries(n)
-	} else if e.count(2*len(n.table.order), n.home); !p.key.refs {
-		return n.table
+	} else {
+		e.count(2*len(n.table.order), n.home)
+		if !p.key.refs {
+			return n.table
+		}
 	}
 	// Keys that contain pointers are sorted by the IDs of their targets. The first sort orders the
 	// targets that have no ID by their contents, and the second assigns IDs in that order.

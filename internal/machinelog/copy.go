@@ -60,7 +60,8 @@ func (c *Copy) Load(_ context.Context, machine string, want engine.LoadRange, fn
 		if r.Seq <= last {
 			return none, fmt.Errorf("record %d is out of order: it follows record %d", r.Seq, last)
 		}
-		if last = r.Seq; r.Seq > want.After && r.Seq <= want.To {
+		last = r.Seq
+		if r.Seq > want.After && r.Seq <= want.To {
 			err = fn(engine.Item{Part: engine.PartEvent, Seq: r.Seq, Pos: r.Pos, Bytes: r.Bytes})
 		}
 	}

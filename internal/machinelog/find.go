@@ -48,7 +48,8 @@ func (l Log) Last(ctx context.Context, r Range, matches func(*Entry) bool) (seq 
 // the head is corrupt.
 func (l Log) End(ctx context.Context) (seq uint64, err error) {
 	_, err = l.Walk(ctx, NewestSnapshot(engine.All).AndRecords(engine.All).Backward(true).Raw().DespiteHead(), func(e *Entry) error {
-		if seq = max(seq, e.Last); e.IsSnapshot {
+		seq = max(seq, e.Last)
+		if e.IsSnapshot {
 			return nil
 		}
 		return engine.Stop

@@ -175,7 +175,8 @@ var walks = sync.Pool{New: func() any {
 		if err == nil {
 			err = w.ctx.Err()
 		}
-		if w.items++; err != nil {
+		w.items++
+		if err != nil {
 			w.ended = err
 		}
 		return err

@@ -125,7 +125,8 @@ func (s *Site) keepLease() {
 			return
 		}
 		s.noteFailure(err)
-		switch wait = every - time.Since(began); {
+		wait = every - time.Since(began)
+		switch {
 		case err != nil:
 			wait = min(every/10, time.Second)
 			if _, age := s.lease.state(); !warned && age > s.certainFor() {

@@ -52,7 +52,8 @@ func (d *differ) align(i, j, na, nb int) (p, q int, ok bool) {
 			best = alignment{p, q, score, true}
 		}
 	}
-	if try(1, 1, codec.Skip(d.a, i, 1), codec.Skip(d.b, j, 1)); best.score >= enough/2 {
+	try(1, 1, codec.Skip(d.a, i, 1), codec.Skip(d.b, j, 1))
+	if best.score >= enough/2 {
 		return 1, 1, true
 	}
 	startsA, startsB := starts(d.a, i, na), starts(d.b, j, nb)

@@ -174,7 +174,8 @@ func (a *applier) entries(i, p, end int) (int, *Error) {
 			if !ok {
 				return 0, errorf("the stored map has keys of a different type than the patch").under(a.patch, p)
 			}
-			if found = order == 0; order >= 0 {
+			found = order == 0
+			if order >= 0 {
 				break
 			}
 			if r, ok := a.outline.take(i); ok && r.values <= 2*left { // No edit lies within it.

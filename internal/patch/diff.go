@@ -97,7 +97,8 @@ func (d *differ) rewrap(op string, id []byte, i, j int) (endA, endB int) {
 	header := len(d.out) - 1
 	d.out = append(d.out, id...)
 	start := len(d.out)
-	if endA, endB = d.value(i, j); len(d.out) > start {
+	endA, endB = d.value(i, j)
+	if len(d.out) > start {
 		d.out[header]++
 	}
 	return endA, endB
@@ -128,7 +129,8 @@ func (d *differ) end(m editMap) {
 // again.
 func (d *differ) under(m *editMap, key, i, j int) (endA, endB int) {
 	start := len(d.out)
-	if endA, endB = d.value(i, j); len(d.out) == start {
+	endA, endB = d.value(i, j)
+	if len(d.out) == start {
 		d.out = d.out[:key]
 	} else {
 		m.count++
@@ -294,11 +296,13 @@ func (d *differ) bytes(class codec.Class, i, j int) (endA, endB int, ok bool) {
 			}
 		}
 		d.splice(&m, from, toA-from, toB-from, func(out []byte) []byte { return appendLike(out, class, b[from:toB]) })
-		if done = toA; !inPlace {
+		done = toA
+		if !inPlace {
 			break
 		}
 	}
-	if d.end(m); len(d.out)-m.start > len(b)*3/4 { // The new value itself is easier to read.
+	d.end(m)
+	if len(d.out)-m.start > len(b)*3/4 { // The new value itself is easier to read.
 		d.out = d.out[:m.start]
 		return 0, 0, false
 	}

@@ -309,7 +309,8 @@ func (r *reader) position() (position, error) {
 		}
 	}
 	if fen, ok := r.game.tags["FEN"].(string); ok {
-		if p = positionOf(fen); r.number == "" || n != 1 {
+		p = positionOf(fen)
+		if r.number == "" || n != 1 {
 			n = p.number
 		}
 	} else {

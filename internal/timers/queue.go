@@ -69,7 +69,8 @@ func (q *Queue) Start(exclusive bool) bool {
 	}
 	q.checks, q.active, q.trouble = map[string]*Check{}, map[*Check]bool{}, map[string]*trouble{}
 	q.wake, q.latest = make(chan struct{}, 1), math.MinInt64
-	if q.held = nil; exclusive {
+	q.held = nil
+	if exclusive {
 		q.held = map[string]bool{}
 	}
 	q.running.Store(true)
@@ -150,19 +151,22 @@ func (q *Queue) set(id string, t Timer) {
 		return
 	}
 	c := q.checks[id]
-	if q.latest = max(q.latest, t.Written); c != nil && t.State != 0 {
+	q.latest = max(q.latest, t.Written)
+	if c != nil && t.State != 0 {
 		c.Written = t.Written
 	}
 	switch {
 	case c == nil:
 		c = &Check{ID: id, Timer: t, index: -1}
-		if q.checks[id] = c; !q.held[id] {
+		q.checks[id] = c
+		if !q.held[id] {
 			heap.Push(&q.future, c)
 		}
 	case t.At >= c.At:
 		return
 	default:
-		if c.Timer = t; c.index >= 0 {
+		c.Timer = t
+		if c.index >= 0 {
 			heap.Fix(&q.future, c.index)
 		}
 	}
@@ -206,7 +210,8 @@ func (q *Queue) Next(now time.Time) *Check {
 		return nil
 	}
 	delete(q.checks, c.ID)
-	if q.active[c] = true; q.held != nil {
+	q.active[c] = true
+	if q.held != nil {
 		q.held[c.ID] = true
 	}
 	return c

@@ -123,7 +123,8 @@ func (q *Queue) Stats(now, opened time.Time) report.TimerStats {
 	defer q.mu.Unlock()
 	s := report.TimerStats{Running: q.running.Load(), Fired: q.fired, Rejected: q.rejected}
 	if !s.Running {
-		if s.Stopped = time.Since(opened); !q.stopped.IsZero() {
+		s.Stopped = time.Since(opened)
+		if !q.stopped.IsZero() {
 			s.Stopped = time.Since(q.stopped)
 		}
 		return s
@@ -139,10 +140,12 @@ func (q *Queue) Stats(now, opened time.Time) report.TimerStats {
 		oldest = min(oldest, c.overdueSince())
 	}
 	for id, t := range q.trouble {
-		if oldest = min(oldest, t.since); t.err == nil {
+		oldest = min(oldest, t.since)
+		if t.err == nil {
 			continue
 		}
-		if s.Stuck++; t.since < oldestStuck || t.since == oldestStuck && id < s.ID {
+		s.Stuck++
+		if t.since < oldestStuck || t.since == oldestStuck && id < s.ID {
 			oldestStuck, s.ID, s.Error = t.since, id, t.err.Error()
 		}
 	}

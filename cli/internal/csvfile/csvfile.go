@@ -53,7 +53,8 @@ var psqlDecoration = regexp.MustCompile(`^(-+(\+-+)+|\([0-9]+ rows?\))$`)
 func (r *Reader) Read() (map[string]string, error) {
 	for {
 		cells, err := r.rows.next()
-		if r.Line = r.rows.line; err != nil {
+		r.Line = r.rows.line
+		if err != nil {
 			return nil, err
 		}
 		used := withoutTrailingBlanks(cells)
@@ -70,7 +71,8 @@ func (r *Reader) Read() (map[string]string, error) {
 		}
 		row := make(map[string]string, len(r.columns))
 		for name, i := range r.columns {
-			if row[name] = cells[i]; r.padded {
+			row[name] = cells[i]
+			if r.padded {
 				row[name] = strings.TrimSpace(cells[i])
 			}
 		}

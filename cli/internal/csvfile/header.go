@@ -62,7 +62,8 @@ func (r *Reader) ReadHeader(names []string) error {
 	for n := first; n < len(lines); n++ {
 		for _, separator := range separators {
 			c := candidate{line: n + 1, offset: lines[n].offset, separator: separator}
-			if c.count(head[c.offset:], expected); c.matches > 0 && c.beats(best) {
+			c.count(head[c.offset:], expected)
+			if c.matches > 0 && c.beats(best) {
 				best = c
 			}
 		}
@@ -72,7 +73,8 @@ func (r *Reader) ReadHeader(names []string) error {
 	}
 	for n := first; n < best.line-1; n++ {
 		title := candidate{separator: best.separator}
-		if title.count(lines[n].text, nil); title.filled > 2 && title.filled >= best.filled {
+		title.count(lines[n].text, nil)
+		if title.filled > 2 && title.filled >= best.filled {
 			r.Line = n + 1
 			return fmt.Errorf("it looks like data, but the header is on line %d: move the data below the header, or remove the data", best.line)
 		} else if title.filled > 0 {

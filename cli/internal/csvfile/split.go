@@ -85,7 +85,8 @@ func (s *splitter) scan() error {
 		case c == '\r' && s.peekIs("\n"):
 			continue
 		case c == '\r' || c == '\n':
-			if s.nextLine++; state != inQuotes {
+			s.nextLine++
+			if state != inQuotes {
 				return nil
 			}
 		}

@@ -180,7 +180,8 @@ func (c *script) playRealm(s *keep.Store[Realm], id string) *Realm {
 	for i, move := range moves {
 		if i == len(moves)/2 {
 			st, err := s.Load(c, id)
-			if c.did("load", err); err == nil {
+			c.did("load", err)
+			if err == nil {
 				r = st.Value
 			}
 		}

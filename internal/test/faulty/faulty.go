@@ -108,7 +108,8 @@ func (e *Engine) beginWrite(method string) (commits int) {
 	if e.writing++; e.writing > 1 {
 		e.overlaps = append(e.overlaps, method+" while another write runs")
 	}
-	if commits = e.commits; method == "Commit" {
+	commits = e.commits
+	if method == "Commit" {
 		e.commits++
 	}
 	return commits

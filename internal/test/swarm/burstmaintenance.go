@@ -128,7 +128,8 @@ func (b *burst) migrate(n name) *call {
 	b.migrates = true
 	upgrade := func(g name) {
 		d := w.draft(g)
-		if d.migrateUp(); d.seq() > d.stored {
+		d.migrateUp()
+		if d.seq() > d.stored {
 			w.Model[g] = d.finish("")
 		}
 	}

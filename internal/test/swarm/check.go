@@ -120,7 +120,8 @@ func (w *world) checkLatest(n name) {
 		what, read = "View", w.stores[n.Kind].view
 	}
 	st, err := read(n.ID)
-	if w.expect(what, m.missing(), err); err == nil {
+	w.expect(what, m.missing(), err)
+	if err == nil {
 		w.sameState(what, n, m.seq(), st)
 	}
 }
@@ -132,7 +133,8 @@ func (w *world) checkPoint(what string, n name, p sp.Point, seq uint64) {
 	if err != nil {
 		err = fmt.Errorf("record %d: %w", seq, err)
 	}
-	if w.expect(what, want, err); err == nil {
+	w.expect(what, want, err)
+	if err == nil {
 		w.sameState(what, n, seq, st)
 	}
 }
@@ -267,7 +269,8 @@ func (w *world) checkStates(n name) {
 		if want == sp.ErrNoPoint && seq <= m.seq() && m.record(seq).State.blank() {
 			want = nil // It is an empty document.
 		}
-		if w.expect("States", want, err); err != nil {
+		w.expect("States", want, err)
+		if err != nil {
 			return
 		}
 		w.same("States: seq", n, seq, st.Seq)

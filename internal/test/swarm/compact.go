@@ -79,7 +79,8 @@ func (w *world) opCompact(n name) {
 		w.readBase(n, m.Base, m.Base) // the application cannot verify records of a newer version
 		return
 	}
-	if w.expect("Compact", want, err); err != nil {
+	w.expect("Compact", want, err)
+	if err != nil {
 		return
 	}
 	if w.readBase(n, w.compactedTo(m, seq), max(seq, m.Base)) {

@@ -211,7 +211,8 @@ func (d *draft) target(s step) (to, source uint64, err error) {
 	if d.stored == 0 {
 		return 0, 0, sp.ErrNotFound
 	}
-	switch to = s.seq; s.what {
+	to = s.seq
+	switch s.what {
 	case "undo":
 		to, err = d.top(d.last().Undo)
 	case "redo":

@@ -58,7 +58,8 @@ func (w *world) planRedaction(n name, who string) *redaction {
 			r.Move.Who = anonymous
 		}
 		if r.Actor == who {
-			if r.Actor = ""; r.Move.Name == "arm" {
+			r.Actor = ""
+			if r.Move.Name == "arm" {
 				r.Move.N /= 100
 			}
 		}

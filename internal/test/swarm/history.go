@@ -99,7 +99,8 @@ func (w *world) opRecover(n name) {
 	case r == 0 || old == nil:
 		w.log("Recover %v", n)
 		rep, err := s.Recover(ctx, n.ID, sp.RecoverOptions{})
-		if w.expect("Recover", old.missing(), err); err == nil {
+		w.expect("Recover", old.missing(), err)
+		if err == nil {
 			w.same("Recover: status", n, report.Healthy, rep.Status)
 		}
 		return

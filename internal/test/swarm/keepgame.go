@@ -120,7 +120,8 @@ func (t *table[M]) core() core {
 	c := core{Stage: t.stage, Counts: maps.Clone(t.counts), Trail: t.trail, Padding: t.padding}
 	var last *seat[M]
 	for _, last = range t.seats {
-		if c.Players = append(c.Players, last.name); last.table != t {
+		c.Players = append(c.Players, last.name)
+		if last.table != t {
 			c.Players = append(c.Players, "(at another table)")
 		}
 	}

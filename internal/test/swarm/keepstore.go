@@ -51,7 +51,8 @@ func (s keepStore[M]) withTable(id string, fn func(*room[M]) error) (err error) 
 	if r.table == nil {
 		var st sp.State[*table[M]]
 		st, err = s.tables.Load(ctx, id)
-		if r.table, r.stale = st.Value, err != nil; err != nil {
+		r.table, r.stale = st.Value, err != nil
+		if err != nil {
 			r.table = new(table[M])
 		}
 	}
@@ -97,7 +98,8 @@ func (s keepStore[M]) change(id string, r *room[M], st step, save func() (reject
 			g.Core.Die = 1 + rand.Int64N(1<<40) // A replay runs no code of the game.
 		}
 	}
-	if s.program.set(t, g); err != nil {
+	s.program.set(t, g)
+	if err != nil {
 		t.effect = unregistered{}
 	}
 	if !save() {

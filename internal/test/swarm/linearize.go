@@ -76,7 +76,8 @@ func (s *orderSearch) extend(done uint64) bool {
 	before := w.Model
 	for i, e := range s.effects {
 		if done&(1<<i) == 0 && e.call.start < first.end {
-			if w.Model = maps.Clone(before); e.apply() && s.extend(done|1<<i) {
+			w.Model = maps.Clone(before)
+			if e.apply() && s.extend(done|1<<i) {
 				return true
 			}
 		}
@@ -84,7 +85,8 @@ func (s *orderSearch) extend(done uint64) bool {
 	for _, n := range s.games {
 		if m := w.afterTimer(n, before[n]); m != nil {
 			w.Model = maps.Clone(before)
-			if w.Model[n] = m; s.extend(done) {
+			w.Model[n] = m
+			if s.extend(done) {
 				return true
 			}
 		}

@@ -94,7 +94,8 @@ func (w *world) migrate(o sp.MigrateOptions, plan func(*draft)) bool {
 	changed := model{}
 	for _, n := range w.Model.names() {
 		d := w.draft(n)
-		if plan(d); d.seq() > d.stored {
+		plan(d)
+		if d.seq() > d.stored {
 			changed[n] = d.finish("")
 			w.intend(n, changed[n])
 		}

@@ -16,7 +16,8 @@ func (m model) names() []name { return slices.SortedFunc(maps.Keys(m), name.comp
 
 // set stores a game, or removes it if g is nil.
 func (m model) set(n name, g *machine) {
-	if m[n] = g; g == nil {
+	m[n] = g
+	if g == nil {
 		delete(m, n)
 	}
 }

@@ -118,7 +118,8 @@ func (p *projector) handle(running context.Context, records []sp.AnyRecord) erro
 	slices.Reverse(records)
 	// Run pauses for 100 ms after a failure, so there are few.
 	fails := p.setup.on("outage") && !p.failed && rand.IntN(40) == 0
-	if p.failed = p.failed || fails; fails {
+	p.failed = p.failed || fails
+	if fails {
 		p.w.use("outage")
 	}
 	if !fails || p.name != "project" && rand.IntN(2) == 0 { // An exact book may fail after its commit.

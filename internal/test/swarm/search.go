@@ -106,7 +106,8 @@ func (w *world) checkQueries() {
 			continue
 		}
 		w.must("Feed", err)
-		if fed = append(fed, r); r.Pos >= all[len(all)-1].Pos {
+		fed = append(fed, r)
+		if r.Pos >= all[len(all)-1].Pos {
 			break
 		}
 	}

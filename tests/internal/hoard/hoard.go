@@ -36,7 +36,8 @@ type Dug struct {
 
 // Apply implements savepoint.Event.
 func (e Dug) Apply(h *State, _ savepoint.Meta) error {
-	if h.Gold += e.N; e.Name != "" {
+	h.Gold += e.N
+	if e.Name != "" {
 		h.Names = append(h.Names, e.Name)
 	}
 	return nil

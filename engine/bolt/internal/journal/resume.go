@@ -35,7 +35,8 @@ func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 	at := latest.Offset - rg.base
 	j.segment, j.fill = at/rg.Segment, at%rg.Segment+rg.span(latest.Length)
 	for i := range s.intact {
-		if j.note(s.intact[i].Place); (s.intact[i].Offset-rg.base)/rg.Segment != j.segment {
+		j.note(s.intact[i].Place)
+		if (s.intact[i].Offset-rg.base)/rg.Segment != j.segment {
 			j.sealed = s.intact[i].LSN
 		}
 	}

@@ -90,7 +90,8 @@ func (p *packing) keep(id, n uint64) {
 func (p *packing) place(n, end uint64) (at uint64, ok bool) {
 	run := uint64(0)
 	for id := p.next; id < end; id++ {
-		if run++; !p.c.free.has(id) || p.taken.has(id) {
+		run++
+		if !p.c.free.has(id) || p.taken.has(id) {
 			run = 0
 			continue
 		}

@@ -69,7 +69,8 @@ func (s *Shorter) putMetas(m Meta) {
 func freeRun(c *Check, n, from, end uint64) (at uint64, found bool) {
 	run := uint64(0)
 	for id := from; id < end; id++ {
-		if run++; !c.free.has(id) {
+		run++
+		if !c.free.has(id) {
 			run = 0
 		} else if run == n {
 			return id + 1 - n, true

@@ -192,7 +192,8 @@ func (s *Survey) tree(at int64) bool {
 const maxMoved = 1 << 16
 
 func (s *Survey) note(pages *bitmap, id, place uint64) {
-	if pages.add(place); id == place {
+	pages.add(place)
+	if id == place {
 		s.own.add(place)
 	} else if len(s.moved) < maxMoved {
 		s.moved[id] = place
@@ -308,7 +309,8 @@ func (s *Survey) Reach(root uint64, lost func(lo, hi []byte)) {
 		place := k.id
 		if place >= uint64(s.size/s.page) || !s.own.has(place) {
 			moved, there := s.moved[k.id]
-			if place = moved; !there {
+			place = moved
+			if !there {
 				lost(k.lo, k.hi)
 				continue
 			}
@@ -332,7 +334,8 @@ func (s *Survey) Reach(root uint64, lost func(lo, hi []byte)) {
 			continue
 		}
 		for i := range kids {
-			if kids[i].hi = k.hi; i+1 < len(kids) {
+			kids[i].hi = k.hi
+			if i+1 < len(kids) {
 				kids[i].hi = kids[i+1].lo
 			}
 			if i == 0 {
