@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -67,7 +68,8 @@ func (j *joiner) add(p *packed) {
 		b.joint = new(packed)
 	}
 	b.parts = append(b.parts, p.segment)
-	if b.joint.join(p); len(b.parts) >= joinAfter || len(b.joint.body) >= joinBytes {
+	b.joint.join(p)
+	if len(b.parts) >= joinAfter || len(b.joint.body) >= joinBytes {
 		j.submit()
 	}
 }
@@ -75,7 +77,8 @@ func (j *joiner) add(p *packed) {
 // submit closes the open batch, and queues it if it is worth joining.
 func (j *joiner) submit() {
 	b := j.open
-	if j.open = (batch{}); len(b.parts) < minJoinSegments {
+	j.open = (batch{})
+	if len(b.parts) < minJoinSegments {
 		return
 	}
 	j.mu.Lock()
@@ -152,7 +155,7 @@ func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
 		b.joint, b.stored = nil, true
 		// A listing in progress may have missed the joined segment, so it must still find the
 		// parts.
-		if !sleep(ctx, 8*shipEvery) {
+		if pace.Rest(ctx, 8*shipEvery) != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // Send delays a message to your players until the game has been saved, so that no player sees a
@@ -61,7 +62,8 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 		return
 	}
 	o.id = id
-	if o.waiting = append(o.waiting, send); lock != nil && !o.flushing {
+	o.waiting = append(o.waiting, send)
+	if lock != nil && !o.flushing {
 		o.flushing = true
 		go s.flush(game, lock)
 	}
@@ -157,7 +159,8 @@ func (o *outbox) whenEmpty() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	c := make(chan struct{})
-	if o.emptied = c; len(o.waiting) == 0 {
+	o.emptied = c
+	if len(o.waiting) == 0 {
 		o.reset()
 	}
 	return c
@@ -222,10 +225,11 @@ const (
 // send functions, until none is left.
 func (s *Store[T]) flush(game *T, lock sync.Locker) {
 	t := s.track(game)
-	for pause := firstRetry; !t.outbox.stopFlushing(); {
+	pauses := pace.Backoff{First: firstRetry, Max: lastRetry}
+	for !t.outbox.stopFlushing() {
 		switch id, err := s.flushOnce(game, lock, t); {
 		case err == nil:
-			pause = firstRetry
+			pauses.Reset()
 		case errors.Is(err, savepoint.ErrClosed):
 			t.outbox.discard()
 		case errors.Is(err, savepoint.ErrStopped) || errors.Is(err, savepoint.ErrReadOnly):
@@ -234,10 +238,9 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 		default:
 			s.logError("a game cannot be saved, so its messages are delayed", id, err)
 			select {
-			case <-time.After(pause):
-				pause = min(2*pause, lastRetry)
+			case <-time.After(pauses.Next()):
 			case <-t.outbox.whenEmpty(): // by Save or Reload
-				pause = firstRetry
+				pauses.Reset()
 			case <-bridge.Of(s.machines.DB()).Closing():
 				t.outbox.discard()
 			}
@@ -254,7 +257,8 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 	if err := recovered(func() { // Kind.Phase may panic, for example.
 		lock.Lock()
 		defer lock.Unlock()
-		if id, end = o.latest(); o.idle() { // Save or Reload came first.
+		id, end = o.latest()
+		if o.idle() { // Save or Reload came first.
 			return
 		}
 		ack = s.start(ctx, id, game, false)

@@ -5,8 +5,8 @@
 // bridge.go. Because the root package imports this one, its types cannot be named here: they are
 // passed as any, and each comment states the dynamic type.
 //
-// The few functions that belong to no database are variables, which the package that implements
-// them sets during initialization.
+// A function that belongs to no database, and takes or returns public types, is a variable. The
+// package that implements it sets it during initialization.
 package bridge
 
 import (
@@ -14,22 +14,13 @@ import (
 	"log/slog"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/rehearsal"
 )
 
-// The root package sets these variables.
-var (
-	// Of returns the unexported operations of a *savepoint.DB.
-	Of func(db any) DB
-	// Errorf is like fmt.Errorf, for errors that callers of the library see. The message starts
-	// with the library's prefix, which appears only once.
-	Errorf func(format string, args ...any) error
-	// FailedAck returns a *savepoint.Ack that has failed with err.
-	FailedAck func(err error) any
-	// Errors lists the root package's errors that a client of the admin socket can distinguish.
-	// Their order is part of the protocol.
-	Errors []error
-)
+// Of returns the unexported operations of a *savepoint.DB.
+func Of(db hidden.Holder[DB]) DB { return hidden.Get(db) }
 
 // DB provides the unexported operations of a *savepoint.DB. Its methods are safe for concurrent
 // use.
@@ -43,6 +34,9 @@ type DB interface {
 	// Options returns the database's *savepoint.Options, with the defaults filled in. The caller
 	// must not modify them.
 	Options() any
+	// Variables returns the environment variables that set options. Each entry holds the variable,
+	// its key in a settings file, and the option.
+	Variables() [][3]string
 	// Logger returns the logger of the database.
 	Logger() *slog.Logger
 	// Closing returns a channel that is closed when the database begins to close.
@@ -50,6 +44,8 @@ type DB interface {
 	// Extract writes a new database file with a copy of the machines in play. A new release can
 	// call Rehearse on that file instead of on this database.
 	Extract(ctx context.Context, path string) error
+	// Rehearse is like DB.Rehearse, and also fills in report.
+	Rehearse(ctx context.Context, report *rehearsal.Report) error
 	// OpenProjection returns the projection.Source[savepoint.AnyRecord] of a named projection.
 	OpenProjection(name string) (any, error)
 }

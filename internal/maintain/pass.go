@@ -15,8 +15,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// maxVisited is the number of machines that a Pass remembers. Beyond it, some are visited again.
-var maxVisited = threshold.New("maintain.maxVisited", 1<<20, 1)
+var (
+	maxVisited = threshold.New("maintain.maxVisited", 1<<20, 1) // machines that a Pass remembers; beyond it, some are visited again
+	lookupPage = threshold.New("maintain.lookupPage", 256, 1)   // heads that are looked up at a time
+)
 
 // A Pass visits machines of one kind. A job takes the steps that it needs in this order, which is
 // that of urgency: [Pass.InPlay], [Pass.Written] and [Pass.Sweep]. A step skips the machines that
@@ -165,7 +167,7 @@ func (p *Pass) scan(ctx context.Context, from string, reached func(last string) 
 
 // visitIDs visits those of the sorted IDs whose machines exist and are selected.
 func (p *Pass) visitIDs(ctx context.Context, ids []string) error {
-	for page := range slices.Chunk(slices.DeleteFunc(ids, func(id string) bool { return p.visited[id] }), p.Page) {
+	for page := range slices.Chunk(slices.DeleteFunc(ids, func(id string) bool { return p.visited[id] }), lookupPage) {
 		began, keys := time.Now(), make([]string, len(page))
 		for i, id := range page {
 			keys[i] = p.key(id)
