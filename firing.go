@@ -62,10 +62,11 @@ func (t timed) Fire(ctx context.Context, r *timers.Run, c *timers.Check) (events
 	if err == nil && !f.overdue.IsZero() {
 		err = f.callExpire(ctx)
 	}
-	if errors.Is(err, ErrAborted) || errors.Is(err, ErrBusy) || errors.Is(err, ErrConflict) {
-		err = fmt.Errorf("%w: %w", timers.ErrContended, err)
-	}
 	return f.events, err
+}
+
+func (timed) Contended(err error) bool {
+	return errors.Is(err, ErrAborted) || errors.Is(err, ErrBusy) || errors.Is(err, ErrConflict)
 }
 
 // write locks the machine, calls f.append to add the timer's events, and waits until they are

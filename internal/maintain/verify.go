@@ -2,10 +2,14 @@ package maintain
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/catalog"
+	"github.com/liap-tui/savepoint/internal/heads"
 	"github.com/liap-tui/savepoint/internal/task"
+	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -30,7 +34,7 @@ func (m *Maintainer) verifyKinds(verify func(*Kind) error) error {
 			continue
 		}
 		if err := verify(k); err != nil {
-			return err
+			return fmt.Errorf("kind %q: %w", k.Name, err)
 		}
 	}
 	m.count(func(s *report.VerifyStats) { s.Passes++ })
@@ -39,7 +43,7 @@ func (m *Maintainer) verifyKinds(verify func(*Kind) error) error {
 
 // verification returns a Pass that verifies machines.
 func (k *Kind) verification(rest func(context.Context, time.Time) error) *Pass {
-	return k.pass(rest, func(ctx context.Context, ids []string) error {
+	p := k.pass(rest, func(ctx context.Context, ids []string) error {
 		began := time.Now()
 		pause := func() error {
 			err := rest(ctx, began)
@@ -58,6 +62,8 @@ func (k *Kind) verification(rest func(context.Context, time.Time) error) *Pass {
 		}
 		return nil
 	})
+	p.Select = func(h *heads.Stored) bool { return !errors.Is(h.Err, keystore.ErrNoKey) } // An erased machine has nothing to replay.
+	return p
 }
 
 // pass returns a Pass that visits every machine that it comes to. A slice of its sweep has four

@@ -33,13 +33,11 @@ type Machines interface {
 	// no machine that players are using. The timer is zero if there is none. After an error the
 	// machine is passed to Fire.
 	Look(ctx context.Context, id string) (Timer, error)
-	// Fire locks a machine and fires its timer if that is due. It returns the number of events. An
-	// error that matches ErrContended means that another write got in the way.
+	// Fire locks a machine and fires its timer if that is due. It returns the number of events.
 	Fire(ctx context.Context, r *Run, c *Check) (events int, err error)
+	// Contended reports whether an error of Fire means only that another write got in the way.
+	Contended(err error) bool
 }
-
-// ErrContended marks an error of [Machines.Fire] after which the check is simply repeated.
-var ErrContended = errors.New("another write got in the way")
 
 // Env is what a Run needs from its database.
 type Env struct {
@@ -181,7 +179,7 @@ func (r *Run) fire(ctx context.Context, c *Check) {
 			r.retryAt.Store(int64(time.Since(r.began) + longestNap))
 			r.queue.Delayed(c, now, 0)
 			r.logFailure("timers are delayed until the store is available", c.ID, err)
-		case errors.Is(err, ErrContended):
+		case r.env.Machines.Contended(err):
 			r.queue.Delayed(c, now, longestNap)
 		default:
 			r.queue.Rejected(c, now, err)

@@ -36,6 +36,6 @@ func TestVerifyInBackground_ListFails(t *testing.T) {
 		eng.Inject(faulty.Fault{Scan: func(faulty.Scan) error { return errScan }})
 		time.Sleep(2 * time.Minute) // The first pass starts after one minute.
 		require.NoError(t, db.Close())
-		require.Regexp(t, `background verification did not finish.* error="savepoint: list game: scan failed"`, log.String())
+		require.Regexp(t, `background verification did not finish.* error="kind \\"game\\": scan failed"`, log.String())
 	})
 }
