@@ -18,33 +18,45 @@ import (
 // mutation.go. The first part of this file is that wrapper. The second decides which loans are
 // compared, for each place where states are lent.
 
-// A loan gives a state to application functions that may only read it.
+// A loan gives a state to application functions that may only read it. A loan that is not compared
+// is nil, so that it costs next to nothing.
 type loan struct {
 	db *DB
 	address
 	state  *any   // the *State[S], which is replaced if a function changes it
-	before []byte // its encoding when it was lent; nil if the loan is not compared
+	before []byte // its encoding when it was lent
 }
 
 // lend begins a loan of *st, which lasts until the library changes the state. If compare is set, it
 // encodes the state. A state that cannot be encoded is not compared.
-func (db *DB) lend(k *kind, id string, st *any, compare bool) loan {
+func (db *DB) lend(k *kind, id string, st *any, compare bool) *loan {
 	if !compare {
-		return loan{}
+		return nil
 	}
-	return loan{db, k.at(id), st, encodeOrNil(k, *st)}
+	return newLoan(db, k, id, st)
 }
 
-// to runs call, which passes the state to b, and then reclaims the state.
-func (l loan) to(b borrower, call func()) {
+// newLoan is separate from lend so that lend is inlined.
+func newLoan(db *DB, k *kind, id string, st *any) *loan {
+	before := encodeOrNil(k, *st)
+	if before == nil {
+		return nil
+	}
+	return &loan{db, k.at(id), st, before}
+}
+
+// to runs call, which passes the state to b, and then reclaims the state. It is small enough to
+// be inlined, along with call.
+func (l *loan) to(b borrower, call func()) {
 	call()
-	if l.before != nil {
-		l.reclaim(b)
-	}
+	l.reclaim(b)
 }
 
-// reclaim undoes and reports any change that b has made to the state of a compared loan.
-func (l loan) reclaim(b borrower) {
+// reclaim undoes and reports any change that b has made to the state, if the loan is compared.
+func (l *loan) reclaim(b borrower) {
+	if l == nil {
+		return
+	}
 	k := l.kind
 	field, modified := k.modifiedSince(l.before, k.value(*l.state))
 	if !modified {
@@ -56,17 +68,17 @@ func (l loan) reclaim(b borrower) {
 	}
 }
 
-// A borrower identifies an application function in the report of a mutation.
+// A borrower identifies an application function in the report of a mutation. It fits in four words,
+// so the compiler keeps it in registers.
 type borrower struct {
 	function string
-	event    *eventType // the type that function is a method of, or nil
-	callback any        // the function itself, if the report should say where it is; or nil
+	which    any // the *eventType that has the method, the callback itself, or nil
 }
 
 // name returns what the function is, such as "Check of event played".
 func (b borrower) name() string {
-	if b.event != nil {
-		return b.function + " of event " + b.event.name
+	if t, ok := b.which.(*eventType); ok {
+		return b.function + " of event " + t.name
 	}
 	return b.function
 }
@@ -74,7 +86,7 @@ func (b borrower) name() string {
 // source returns the name and location of the callback, such as "game.(*Table).Deal.func1,
 // table.go:42", or "" if there is none.
 func (b borrower) source() string {
-	v := reflect.ValueOf(b.callback)
+	v := reflect.ValueOf(b.which)
 	if v.Kind() != reflect.Func {
 		return ""
 	}
@@ -95,7 +107,7 @@ func (b borrower) String() string {
 
 // lend lends the live state to functions of the kind. Whether that is compared is decided once for
 // each event or full state, by checkEvent or addState.
-func (d *draft) lend() loan {
+func (d *draft) lend() *loan {
 	d.state.lent = true
 	return d.db.lend(d.m.kind, d.m.id, &d.m.live, d.state.compared)
 }
@@ -106,7 +118,7 @@ func (d *draft) checkEvent(t *eventType, ev any) (err error) {
 	d.state.compared = k.mutations.due(sampling.Events.For(d.stateSize()), &t.writes)
 	if t.checks {
 		d.state.checked = t
-		d.lend().to(borrower{function: "Check", event: t}, func() { err = k.check(ev, d.value(), &d.meta) })
+		d.lend().to(borrower{function: "Check", which: t}, func() { err = k.check(ev, d.value(), &d.meta) })
 	}
 	return err
 }
@@ -116,7 +128,7 @@ func (d *draft) checkEvent(t *eventType, ev any) (err error) {
 // reclaimFromCallback ends the loan.
 func (d *draft) lendToCallback() {
 	s, k := &d.state, d.m.kind
-	if d.h.Deleted || s.loan.before != nil {
+	if d.h.Deleted || s.loan != nil {
 		return
 	}
 	if !s.asked {
@@ -129,15 +141,15 @@ func (d *draft) lendToCallback() {
 
 // reclaimFromCallback ends the loan that lendToCallback began, if there is one.
 func (d *draft) reclaimFromCallback() {
-	if s := &d.state; s.loan.before != nil {
-		s.loan.reclaim(borrower{function: "the callback of an Update", callback: s.callback})
-		s.loan = loan{}
+	if s := &d.state; s.loan != nil {
+		s.loan.reclaim(borrower{function: "the callback of an Update", which: s.callback})
+		s.loan = nil
 	}
 }
 
 // lendToView lends the live state to the callback of a View. timed is set if the View is one of
 // sampling.TimedViews.
-func (db *DB) lendToView(m *machine, timed bool) loan {
+func (db *DB) lendToView(m *machine, timed bool) *loan {
 	s := &m.kind.mutations
 	compare := sampling.Views.First(&s.views) || s.found.Load() || timed && sampling.Views.For(len(m.encoded.state)).Draw()
 	return db.lend(m.kind, m.id, &m.live, compare)
@@ -151,11 +163,13 @@ type derivedCalls struct {
 }
 
 // lendToDerive lends *st to the function whose calls are counted in calls.
-func (db *DB) lendToDerive(k *kind, id string, st *any, calls *derivedCalls) loan {
+func (db *DB) lendToDerive(k *kind, id string, st *any, calls *derivedCalls) *loan {
 	compare := k.mutations.due(sampling.Derived.For(int(calls.size.Load())), &calls.count)
 	l := db.lend(k, id, st, compare)
-	if compare {
+	if l != nil {
 		calls.size.Store(int64(len(l.before)))
+	} else if compare { // The state cannot be encoded.
+		calls.size.Store(0)
 	}
 	return l
 }

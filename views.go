@@ -87,7 +87,7 @@ func (db *DB) checkSee(k *kind, id string, see *bridge.Reader, state any, call f
 		return
 	}
 	see.Caught.Store(true)
-	by := borrower{function: "the see function of a view", callback: see.Func}
+	by := borrower{function: "the see function of a view", which: see.Func}
 	if db.metrics.mutations.add(k, id, by, field) {
 		db.log.Error(fmt.Sprintf("%s changes %s of a %s: the change affects only that call's copy of the state, and is not stored; copy slices and maps before you modify them",
 			by, cmp.Or(field, "the state"), k.name), "kind", k.name, "id", id)
