@@ -1,0 +1,80 @@
+package savepoint
+
+import (
+	"context"
+
+	"github.com/liap-tui/savepoint/admin"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/catalog"
+	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/health"
+	"github.com/liap-tui/savepoint/internal/maintain"
+	"github.com/liap-tui/savepoint/internal/mirrors"
+	"github.com/liap-tui/savepoint/internal/notify"
+	"github.com/liap-tui/savepoint/internal/offsite"
+	"github.com/liap-tui/savepoint/internal/projection"
+	"github.com/liap-tui/savepoint/internal/retention"
+	"github.com/liap-tui/savepoint/internal/scrub"
+	"github.com/liap-tui/savepoint/internal/task"
+	"github.com/liap-tui/savepoint/internal/timers"
+)
+
+// services holds everything that works beside the core. Whatever has its own goroutine, note or
+// index is a package that cannot see DB, and gets the little that it needs in an Env. If it needs
+// a machine's state, the root implements an interface for it, in the file of that subject.
+type services struct {
+	tasks      *task.Group
+	background context.Context // canceled with the last stage of tasks
+
+	catalog     *catalog.Catalog
+	maintainer  *maintain.Maintainer
+	retainer    *retention.Retainer
+	scrub       scrub.Scrub
+	uptime      *timers.Uptime
+	projections *projection.Registry
+	notifier    notify.Notifier
+
+	backup  *offsite.Backup
+	mirrors *mirrors.Set // nil if there are none
+
+	metrics *metrics
+	health  *health.Judge
+	hooks   *hooks        // nil if there are none
+	admin   *admin.Server // nil if there is none
+}
+
+// openServices creates the services that Open has not needed earlier.
+func (db *DB) openServices() {
+	db.openCatalog()
+	db.openMaintainer()
+	db.openRetainer()
+	db.openUptime()
+	db.health = health.New(db.opt.Health, db.metrics.start)
+}
+
+// startServices starts the background work of an open database. A new job is started here.
+// Shutdown needs no change, because it stops all tasks by their stage.
+func (db *DB) startServices() {
+	db.tasks.Start(task.Task{Name: "look for unregistered kinds", After: registerWithin, Run: db.warnUnregistered,
+		Failure: "the kinds in the database cannot be listed, so the check for machines of unregistered kinds was skipped"})
+	if store, ok := db.scrubbed(); ok && db.opt.ScrubEvery > 0 {
+		db.tasks.Go("scrub the file", func(ctx context.Context) { db.scrub.Run(ctx, store) })
+	}
+	if db.opt.VacuumAtOpen > 0 {
+		db.tasks.Start(task.Task{Name: "vacuum", Run: db.vacuumAtOpen, Failure: "vacuum at open failed; the file is unchanged"})
+	}
+	file, _ := contract.As[engine.Backuper](db.eng)
+	db.backup.Start(file)
+	db.serveAdmin()
+	if db.owner != nil {
+		db.tasks.Go("watch the store's lease", func(ctx context.Context) { db.stopWhenLost(ctx, db.owner) })
+	}
+	if site := db.backup.Site(); site != nil {
+		db.tasks.Go("watch the backup's lease", func(ctx context.Context) { db.stopWhenLost(ctx, site) })
+	}
+	if l, ok := contract.As[engine.Listener](db.eng); ok {
+		db.tasks.Go("listen", func(ctx context.Context) { db.notifier.Listen(ctx, l, db.log.With("path", db.path)) })
+	} else if db.opt.Shared {
+		db.tasks.Go("poll", db.notifier.Poll)
+	}
+}
