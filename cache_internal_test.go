@@ -121,7 +121,7 @@ func TestMachine_CommitterHasOneLine(t *testing.T) {
 // TestCache_CountsLateDigests checks that the digests kept for evicted machines count against the
 // cache's limit, but never take most of it.
 func TestCache_CountsLateDigests(t *testing.T) {
-	db := &DB{cache: &cache{limit: 80 * lateBytes}}
+	db := &DB{core: core{cache: &cache{limit: 80 * lateBytes}}}
 	for n := range int64(20) {
 		db.keepSums(nil, false)
 		assert.Equal(t, max(80-n, 70)*lateBytes, db.cache.room())

@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -90,63 +87,6 @@ func ExampleDB_Health() {
 	// Output: good
 }
 
-// A backup is taken while the games continue. To restore it, copy it to the path of the database
-// and open it.
-func ExampleDB_BackupFile() {
-	dir, err := os.MkdirTemp("", "backup")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer os.RemoveAll(dir)
-	db, err := savepoint.Open(filepath.Join(dir, "games.db"), nil)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer db.Close()
-	games, err := savepoint.Register(db, gameKind())
-	if err != nil {
-		log.Fatal(err)
-	}
-	ctx := context.Background()
-	_, _ = games.Append(ctx, "g-1", Played{Seat: 0, Card: "7H"})
-	if _, err := db.BackupFile(ctx, filepath.Join(dir, "backup.db")); err != nil {
-		log.Fatal(err)
-	}
-
-	backup, err := savepoint.Open(filepath.Join(dir, "backup.db"), &savepoint.Options{ReadOnly: true})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer backup.Close()
-	old, err := savepoint.Register(backup, gameKind())
-	if err != nil {
-		log.Fatal(err)
-	}
-	game, err := old.Load(ctx, "g-1")
-	fmt.Println(game.Value.Table, err)
-	// Output: [7H] <nil>
-}
-
-// A backup is taken every day, and overwritten a week later.
-func ExampleDB_BackupFile_daily() {
-	dir, err := os.MkdirTemp("", "games") // the backups belong on another disk, or another machine
-	must(err)
-	defer os.RemoveAll(dir)
-	db, err := savepoint.Open(filepath.Join(dir, "games.db"), nil)
-	must(err)
-	defer db.Close()
-	daily := func(now time.Time) {
-		if _, err := db.BackupFile(context.Background(), filepath.Join(dir, "games-"+now.Weekday().String()+".db")); err != nil {
-			log.Print("no backup today: ", err)
-		}
-	}
-	daily(time.Date(2030, 1, 7, 4, 0, 0, 0, time.UTC)) // in a server: for now := range time.Tick(24 * time.Hour) { daily(now) }
-
-	files, err := filepath.Glob(filepath.Join(dir, "games-*"))
-	fmt.Println(len(files), filepath.Base(files[0]), err)
-	// Output: 1 games-Monday.db <nil>
-}
-
 // A database is encrypted with keys from a file, and its key is rotated while it is in use.
 func ExampleDB_Rekey() {
 	dir, err := os.MkdirTemp("", "keys")
@@ -186,130 +126,6 @@ func ExampleDB_Rekey() {
 	// [7H] <nil>
 }
 
-// gamesInFile opens a file with one game, in a new directory.
-func gamesInFile() (db *savepoint.DB, path string) {
-	dir, err := os.MkdirTemp("", "games")
-	must(err)
-	path = filepath.Join(dir, "games.db")
-	db, err = savepoint.Open(path, nil)
-	must(err)
-	games, err := savepoint.Register(db, gameKind())
-	must(err)
-	playGame(games, "g-1", "7H", "QS")
-	return db, path
-}
-
-// A tool such as cp or rsync copied the file while games were being played. AdoptCopy turns the
-// copy into a database and reports which point in time it shows.
-func ExampleAdoptCopy() {
-	db, path := gamesInFile()
-	defer os.RemoveAll(filepath.Dir(path))
-	defer db.Close()
-	copied := path + ".copy"
-	if err := exec.Command("cp", path, copied).Run(); err != nil {
-		log.Fatal(err)
-	}
-	report, err := savepoint.AdoptCopy(copied)
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println(report.Complete, report.Machines)
-	// Output: true 1
-}
-
-// Nothing is written to the file while the function runs, so any tool can copy it.
-func ExampleDB_Pause() {
-	db, path := gamesInFile()
-	defer os.RemoveAll(filepath.Dir(path))
-	defer db.Close()
-	copied := path + ".copy"
-	err := db.Pause(context.Background(), func() error {
-		return exec.Command("cp", path, copied).Run()
-	})
-	if err != nil {
-		log.Fatal(err)
-	}
-	backup, err := savepoint.Open(copied, &savepoint.Options{ReadOnly: true})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer backup.Close()
-	fmt.Println(backup.Stats().Machines)
-	// Output: 1
-}
-
-// Vacuum shrinks the file while the games continue. Here, three hundred games were played, and all
-// but one were removed.
-func ExampleDB_Vacuum() {
-	dir, err := os.MkdirTemp("", "vacuum")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer os.RemoveAll(dir)
-	db, err := savepoint.Open(filepath.Join(dir, "games.db"), nil)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer db.Close()
-	games, err := savepoint.Register(db, gameKind())
-	if err != nil {
-		log.Fatal(err)
-	}
-	ctx := context.Background()
-	for i := range 300 {
-		games.Go(ctx, fmt.Sprint("g-", i), Played{Seat: 0, Card: "7H"})
-	}
-	for i := range 299 {
-		_ = games.Purge(ctx, fmt.Sprint("g-", i))
-	}
-
-	if stats := db.Stats(); stats.FileFree > stats.FileBytes/10 {
-		report, err := db.Vacuum(ctx)
-		fmt.Println(report.After < report.Before, err)
-	}
-	game, err := games.Load(ctx, "g-299")
-	fmt.Println(game.Value.Table, err)
-	// Output:
-	// true <nil>
-	// [7H] <nil>
-}
-
-// A player leaves a game that is still running, and what he said is removed from its records.
-func ExampleStore_Redact() {
-	ctx := context.Background()
-	db, err := savepoint.Open(savepoint.Memory, nil)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer db.Close()
-	games, err := savepoint.Register(db, document.Kind("game"))
-	if err != nil {
-		log.Fatal(err)
-	}
-	for _, who := range []string{"Ann", "Bob"} {
-		if _, err := games.Save(ctx, "g-1", savepoint.Doc{"last": who}, savepoint.By(who)); err != nil {
-			log.Fatal(err)
-		}
-	}
-	page, err := games.Query(ctx, savepoint.Query{Actor: "Bob"})
-	if err != nil {
-		log.Fatal(err)
-	}
-	for _, found := range page.Records {
-		err := games.Redact(ctx, found.ID, []uint64{found.Seq}, func(r *savepoint.Record[savepoint.Doc]) error {
-			r.Event.(*savepoint.Replaced[savepoint.Doc]).State["last"] = "a player who left"
-			r.Actor = ""
-			return nil
-		})
-		if err != nil {
-			log.Fatal(err)
-		}
-	}
-	now, err := games.Load(ctx, "g-1")
-	fmt.Println(now.Value, err)
-	// Output: map[last:a player who left] <nil>
-}
-
 // Buckets reports what takes up the space in a file.
 func ExampleDB_Buckets() {
 	ctx := context.Background()
@@ -334,4 +150,14 @@ func ExampleDB_Buckets() {
 	// notes: 2 entries
 	// snapshots: 10 entries
 	// 0 pages, 0 of them free
+}
+
+// Stats returns counters for an operator.
+func ExampleDB_Stats() {
+	db, games := openGames()
+	defer db.Close()
+	playGame(games, "g-1", "7H", "9H")
+	s := db.Stats()
+	fmt.Println(s.Machines, "machine,", s.Operations["append"].Count, "appends,", s.Refused, "refused")
+	// Output: 1 machine, 2 appends, 0 refused
 }

@@ -147,3 +147,98 @@ func ExampleKind_resume() {
 	fmt.Println(race.Value.Square, race.Value.Deadline.Sub(now), err)
 	// Output: 1 10s <nil>
 }
+
+// A player undoes her move. The game's rules decide who may do that, and the callback has the state
+// to check them.
+func ExampleBeforeLast() {
+	ctx, db, games := inMemory(gameKind())
+	defer db.Close()
+	playGame(games, "g-1", "7H", "9H", "TH") // seats 0, 1 and 0
+	for _, seat := range []int{1, 0, 1} {
+		_, err := games.Update(ctx, "g-1", func(g *savepoint.Machine[Game]) error {
+			if g.State().Turn == seat {
+				return errors.New("the last move was not yours")
+			}
+			return g.RevertTo(savepoint.BeforeLast())
+		})
+		game, _ := games.Load(ctx, "g-1")
+		fmt.Println(game.Value.Table, "refused:", errors.Is(err, savepoint.ErrRefused))
+	}
+	// Output:
+	// [7H 9H TH] refused: true
+	// [7H 9H] refused: false
+	// [7H] refused: false
+}
+
+// Two moves are undone and then redone.
+func ExampleBeforeUndo() {
+	ctx, db, games := inMemory(gameKind())
+	defer db.Close()
+	playGame(games, "g-1", "7H", "9H", "TH")
+	undo, redo := savepoint.BeforeLast(), savepoint.BeforeUndo()
+	for _, to := range []savepoint.Point{undo, undo, redo, redo} {
+		_, err := games.Update(ctx, "g-1", func(g *savepoint.Machine[Game]) error { return g.RevertTo(to) })
+		must(err)
+		game, _ := games.Load(ctx, "g-1")
+		fmt.Println(game.Value.Table)
+	}
+	// Output:
+	// [7H 9H]
+	// [7H]
+	// [7H 9H]
+	// [7H 9H TH]
+}
+
+// A player can undo and redo a move, but cannot undo a move that someone else has made since.
+func ExampleMachine_RevertTo() {
+	ctx := context.Background()
+	db, games := openGames()
+	defer db.Close()
+	playGame(games, "g-1", "7H")
+	revert := func(p savepoint.Point, seen uint64) (savepoint.Head, error) {
+		return games.Update(ctx, "g-1", func(g *savepoint.Machine[Game]) error { return g.RevertTo(p) }, savepoint.IfSeq(seen), savepoint.By("bob"))
+	}
+	show := func(what string) {
+		st, err := games.Load(ctx, "g-1")
+		must(err)
+		fmt.Println(what, st.Value.Table)
+	}
+	move, err := games.Append(ctx, "g-1", Played{Seat: 1, Card: "9S"}, savepoint.By("bob"))
+	must(err)
+	undone, err := revert(savepoint.BeforeLast(), move.Seq)
+	must(err)
+	show("undone:")
+	redone, err := revert(savepoint.BeforeUndo(), undone.Seq)
+	must(err)
+	show("redone:")
+	_, err = games.Append(ctx, "g-1", Played{Seat: 0, Card: "TH"}, savepoint.By("ann"))
+	must(err)
+	_, err = revert(savepoint.BeforeLast(), redone.Seq)
+	fmt.Println("too late:", errors.Is(err, savepoint.ErrConflict))
+	show("now:")
+	// Output:
+	// undone: [7H]
+	// redone: [7H 9S]
+	// too late: true
+	// now: [7H 9S TH]
+}
+
+// A new game starts from a point in this game's history.
+func ExampleStore_Fork() {
+	ctx := context.Background()
+	db, games := openGames()
+	defer db.Close()
+	playGame(games, "g-1", "7H", "9H", "TH")
+	_, err := games.Fork(ctx, "g-1", savepoint.AtSeq(2), "g-2")
+	must(err)
+	_, err = games.Append(ctx, "g-2", Played{Seat: 0, Card: "AS"})
+	must(err)
+	for _, id := range []string{"g-1", "g-2"} {
+		st, err := games.Load(ctx, id)
+		must(err)
+		fmt.Println(id, st.Value.Table)
+	}
+	// Output:
+	// g-1 [7H 9H TH]
+	// g-2 [7H 9H AS]
+}

@@ -17,7 +17,7 @@ func withHistory(t *testing.T, last uint64, eras ...engine.Era) *DB {
 	e := faulty.NewMemory(faulty.Fault{History: func(faulty.History) (engine.History, error) {
 		return engine.History{Eras: eras, Last: last}, nil
 	}})
-	db := &DB{metrics: newMetrics(), eng: e}
+	db := &DB{services: services{metrics: newMetrics()}, storage: storage{eng: e}}
 	require.NoError(t, db.readEras())
 	return db
 }

@@ -2,6 +2,7 @@ package savepoint
 
 import (
 	cryptorand "crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math/rand/v2"

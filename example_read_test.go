@@ -1,0 +1,124 @@
+package savepoint_test
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// View reads the latest state without copying it.
+func ExampleStore_View() {
+	ctx := context.Background()
+	db, games := openGames()
+	defer db.Close()
+	playGame(games, "g-1", "7H", "9H")
+	cards := 0
+	must(games.View(ctx, "g-1", func(st *savepoint.State[Game]) error {
+		cards = len(st.Value.Table) // the pointer must not be kept
+		return nil
+	}))
+	fmt.Println(cards)
+	// Output: 2
+}
+
+// Events lists what happened and who did it.
+func ExampleStore_Events() {
+	ctx := context.Background()
+	db, games := openGames()
+	defer db.Close()
+	_, err := games.Append(ctx, "g-1", Played{Seat: 0, Card: "7H"}, savepoint.By("ann"))
+	must(err)
+	_, err = games.Append(ctx, "g-1", Ended{}, savepoint.By("system"))
+	must(err)
+	for rec, err := range games.Events(ctx, "g-1", savepoint.EventRange{}) {
+		must(err)
+		switch e := rec.Event.(type) {
+		case Played:
+			fmt.Println(rec.Seq, rec.Actor, "played", e.Card)
+		case Ended:
+			fmt.Println(rec.Seq, rec.Actor, rec.From, "->", rec.To)
+		}
+	}
+	// Output:
+	// 1 ann played 7H
+	// 2 system turn -> over
+}
+
+// At returns the state after each move.
+func ExampleStore_At() {
+	ctx := context.Background()
+	db, games := openGames()
+	defer db.Close()
+	playGame(games, "g-1", "7H", "9H", "TH")
+	for seq := range uint64(4) {
+		st, err := games.At(ctx, "g-1", savepoint.AtSeq(seq))
+		must(err)
+		fmt.Println(seq, st.Value.Table)
+	}
+	// Output:
+	// 0 []
+	// 1 [7H]
+	// 2 [7H 9H]
+	// 3 [7H 9H TH]
+}
+
+// Query finds the records of all machines by actor.
+func ExampleDB_Query() {
+	ctx := context.Background()
+	db, games := openGames()
+	defer db.Close()
+	for i, actor := range []string{"ann", "bob", "ann"} {
+		_, err := games.Append(ctx, fmt.Sprint("g-", i), Played{Seat: 0, Card: "7H"}, savepoint.By(actor))
+		must(err)
+	}
+	page, err := db.Query(ctx, savepoint.Query{Actor: "ann", Newest: true})
+	must(err)
+	for _, rec := range page.Records {
+		fmt.Println(rec.ID, rec.Event.(Played).Card)
+	}
+	// Output:
+	// g-2 7H
+	// g-0 7H
+}
+
+// A reader follows the records of all machines in order, and resumes where it stopped.
+func ExampleDB_Feed() {
+	ctx := context.Background()
+	db, games := openGames()
+	defer db.Close()
+	playGame(games, "g-1", "7H")
+	playGame(games, "g-2", "9H")
+	pos, err := db.FeedPos(ctx, "statistics")
+	must(err)
+	for rec, err := range db.Feed(ctx, pos) { // Feed waits for more records, so the loop must break
+		must(err)
+		fmt.Println(rec.ID, rec.Name)
+		must(db.SaveFeedPos(ctx, "statistics", rec.Pos))
+		if rec.ID == "g-2" {
+			break
+		}
+	}
+	// Output:
+	// g-1 played
+	// g-2 played
+}
+
+// A client follows one game.
+func ExampleStore_Watch() {
+	ctx := context.Background()
+	db, games := openGames()
+	defer db.Close()
+	playGame(games, "g-1", "7H", "9H")
+	games.Go(ctx, "g-1", Ended{})
+	for rec, err := range games.Watch(ctx, "g-1", 1) { // the records after 1, including future ones
+		must(err)
+		fmt.Println(rec.Seq, rec.Name)
+		if rec.To == "over" {
+			break
+		}
+	}
+	// Output:
+	// 2 played
+	// 3 ended
+}
