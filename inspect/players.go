@@ -36,11 +36,11 @@ type View struct {
 //
 // A View is not access control: anyone who can open the inspector can still select the full state.
 func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]string) View {
-	kind, see := bridge.View(v)
+	of := bridge.ViewOf(v)
 	return View{
-		kind:    kind,
+		kind:    of.Kind(),
 		viewers: func(state any) map[string]string { return viewers(&state.(*savepoint.State[S]).Value) },
-		see:     see,
+		see:     of.See,
 	}
 }
 

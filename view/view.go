@@ -16,6 +16,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/hidden"
 )
 
 // A View shows the machines of a Store. V is the part of a state that a viewer, such as a player,
@@ -30,7 +31,14 @@ type View[S, V any] struct {
 
 	mu      sync.Mutex
 	watched map[string]*table[S, V] // by id
+
+	bridgeSlot
 }
+
+// bridgeSlot gives package inspect a way to compute a view from an encoded state. The inspector
+// shows many consecutive states as a player sees them, and View.At would need a separate replay for
+// each.
+type bridgeSlot = hidden.Slot[bridge.View]
 
 // New returns a View of the machines in a store. The see argument is a function that returns the
 // part of a state that is visible to a viewer. The viewer is the string that you pass to the View's
@@ -46,7 +54,11 @@ type View[S, V any] struct {
 // The function is called concurrently. If it panics for one viewer, the panic reaches only the
 // method call or Watch loop of that viewer.
 func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
-	return &View[S, V]{games: games, see: see, reader: bridge.Reader{Func: see}, watched: map[string]*table[S, V]{}}
+	v := &View[S, V]{games: games, see: see, reader: bridge.Reader{Func: see}, watched: map[string]*table[S, V]{}}
+	hidden.Set(v, bridge.View{Kind: games.Kind, See: func(id string, encoded []byte, viewer string) (any, error) {
+		return v.showEncoded(id, encoded, viewer)
+	}})
+	return v
 }
 
 // Load returns what a viewer may see of a machine now. It returns the same errors as Store.Load.
@@ -88,20 +100,4 @@ func (v *View[S, V]) showEncoded(id string, encoded []byte, viewer string) (seen
 		return seen, err
 	}
 	return v.call(id, &st.(*savepoint.State[S]).Value, viewer), nil
-}
-
-// init gives package inspect a way to compute a view from an encoded state. The inspector shows
-// many consecutive states as a player sees them, and View.At would need a separate replay for each.
-func init() {
-	bridge.View = func(v any) (string, bridge.See) { return v.(inspectable).forInspector() }
-}
-
-type inspectable interface {
-	forInspector() (kind string, see bridge.See)
-}
-
-func (v *View[S, V]) forInspector() (string, bridge.See) {
-	return v.games.Kind(), func(id string, encoded []byte, viewer string) (any, error) {
-		return v.showEncoded(id, encoded, viewer)
-	}
 }

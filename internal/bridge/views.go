@@ -3,6 +3,8 @@ package bridge
 import (
 	"context"
 	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/internal/hidden"
 )
 
 // A Subscription reports the next change of one machine.
@@ -52,9 +54,14 @@ type Views interface {
 // calls are all checked, and later ones at random. The root package sets this variable.
 var CheckDue func(r *Reader) bool
 
-// View takes a *view.View, and returns the name of its kind and a function that computes what a
-// viewer sees. Package view sets this variable.
-var View func(v any) (kind string, see See)
+// View provides the unexported operations of a *view.View, for package inspect.
+type View struct {
+	Kind func() string // returns the name of the view's kind
+	See  See
+}
+
+// ViewOf returns the View of a *view.View.
+func ViewOf(v hidden.Holder[View]) View { return hidden.Get(v) }
 
 // See returns the part of a machine's encoded state that a viewer is allowed to see.
 type See func(id string, encoded []byte, viewer string) (any, error)
