@@ -30,7 +30,8 @@ func (f *unreadableFilter) finished(ctx context.Context, k *Kind, id string) boo
 
 // provenPlaySet returns the kind's playSet if the engine's counts prove that every machine in play
 // was readable when the set saw it. Otherwise, and after any error, it returns nil. It builds a set
-// even for a small kind.
+// even for a small kind. If other processes write, the proof has a gap: a member that one of them
+// has purged or has just finished offsets an unreadable machine in the counts.
 func (k *Kind) provenPlaySet(ctx context.Context) *playSet {
 	k.play.needed.Store(true)
 	s, _ := k.playSetOf(ctx)

@@ -35,64 +35,53 @@ type Index struct {
 	unasked list // machines whose labels are not known
 	unsure  list // machines about which nothing is known
 
-	anyPhases atomic.Bool // a head with AnyPhase has been added
+	size      atomic.Int64 // machines in all
+	anyPhases atomic.Bool  // a head with AnyPhase has been added
 
 	begun int64 // when New was called, in the units of a stamp
-
-	// changed holds the machines that were written to while the stored heads were being read, so
-	// that a stale stored head does not replace a newer one. It is nil after Complete.
-	changed map[string]struct{}
 }
 
-// New returns an empty index. Add the stored heads with Read, and then call Complete. now is in
-// Unix microseconds; the index can distinguish times up to four years before or after it.
+// New returns an empty index. now is in Unix microseconds; the index can distinguish times up to
+// four years before or after it.
 func New(now int64) *Index {
-	return &Index{all: list{all: true}, labels: map[string]*list{}, begun: now >> unit, changed: map[string]struct{}{}}
+	return &Index{all: list{all: true}, labels: map[string]*list{}, begun: now >> unit}
 }
 
-// Read adds a head that was read from the store, unless the index already has a newer one.
-func (x *Index) Read(h *Head) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if _, newer := x.changed[h.ID]; !newer {
-		x.put(h)
-	}
-}
-
-// ReadDamaged is like Read, for a machine whose stored head is corrupt. Every Query returns that
-// machine until the next Put.
-func (x *Index) ReadDamaged(id string) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if _, newer := x.changed[id]; !newer {
-		x.doubt(id)
-	}
-}
-
-// Complete tells the index that all stored heads have been passed to Read or ReadDamaged.
-func (x *Index) Complete() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.changed = nil
-}
+// Len returns the number of machines in the index.
+func (x *Index) Len() int { return int(x.size.Load()) }
 
 // Put records the latest head of a machine.
 func (x *Index) Put(h *Head) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.change(h.ID)
-	x.put(h)
+	s := x.stampOf(h)
+	if p, i, found := x.all.find(h.ID); found {
+		if piece := &x.all.pieces[p]; x.isSet(piece.sets[i], h) { // most writes do not change the labels
+			if piece.stamps[i] != s {
+				piece.set(i, s)
+				for _, l := range piece.sets[i] {
+					l.put(h.ID, s)
+				}
+			}
+			return
+		}
+	}
+	x.putAs(h.ID, s, x.set(h.Labels, h.Unasked))
 }
 
-// Remove records that a machine no longer exists.
+// Remove removes a machine, if it is in the index.
 func (x *Index) Remove(id string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.change(id)
-	for _, l := range x.all.setOf(id) {
+	set, found := x.all.setOf(id)
+	if !found {
+		return
+	}
+	for _, l := range set {
 		x.leave(l, id)
 	}
 	x.all.remove(id)
+	x.size.Add(-1)
 }
 
 // Doubt marks a machine's head as unknown, so that every Query returns the machine until the next
@@ -100,8 +89,13 @@ func (x *Index) Remove(id string) {
 func (x *Index) Doubt(id string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.change(id)
-	x.doubt(id)
+	s, set := stamp{}, []*list(nil)
+	if p, i, found := x.all.find(id); found {
+		s, set = x.all.pieces[p].stamps[i], x.all.pieces[p].sets[i]
+	}
+	if !slices.Contains(set, &x.unsure) {
+		x.putAs(id, s, append(slices.Clone(set), &x.unsure))
+	}
 }
 
 // Asked records the labels that the caller has computed for a machine whose labels were unknown
@@ -125,42 +119,14 @@ func (x *Index) SetPhase(id, phase string) {
 	}
 }
 
-func (x *Index) change(id string) {
-	if x.changed != nil {
-		x.changed[strings.Clone(id)] = struct{}{}
-	}
-}
-
-func (x *Index) put(h *Head) {
-	s := x.stampOf(h)
-	if p, i, found := x.all.find(h.ID); found {
-		if piece := &x.all.pieces[p]; x.isSet(piece.sets[i], h) { // most writes do not change the labels
-			if piece.stamps[i] != s {
-				piece.set(i, s)
-				for _, l := range piece.sets[i] {
-					l.put(h.ID, s)
-				}
-			}
-			return
-		}
-	}
-	x.putAs(h.ID, s, x.set(h.Labels, h.Unasked))
-}
-
-func (x *Index) doubt(id string) {
-	s, set := stamp{}, []*list(nil)
-	if p, i, found := x.all.find(id); found {
-		s, set = x.all.pieces[p].stamps[i], x.all.pieces[p].sets[i]
-	}
-	if !slices.Contains(set, &x.unsure) {
-		x.putAs(id, s, append(slices.Clone(set), &x.unsure))
-	}
-}
-
 // putAs stores the stamp s for a machine, adds the machine to the lists in set, and removes it from
 // the other lists that it was in. The machine always stays in x.all.
 func (x *Index) putAs(id string, s stamp, set []*list) {
-	for _, l := range x.all.setOf(id) {
+	old, found := x.all.setOf(id)
+	if !found {
+		x.size.Add(1)
+	}
+	for _, l := range old {
 		if !slices.Contains(set, l) {
 			x.leave(l, id)
 		}

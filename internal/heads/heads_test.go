@@ -2,7 +2,6 @@ package heads
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"runtime"
@@ -85,8 +84,7 @@ func (r machines) query() *Query {
 	return q
 }
 
-// change applies a random change to a machine, in both the index and the model. The model gets a
-// new *known, so that copies of it are not affected.
+// change applies a random change to a machine, in both the index and the model.
 func (r machines) change(x *Index, all map[string]*known) {
 	h := r.head()
 	old := all[h.ID]
@@ -100,7 +98,7 @@ func (r machines) change(x *Index, all map[string]*known) {
 		if old != nil {
 			all[h.ID].Head = old.Head
 		}
-	case n < 5 && old != nil && x.changed == nil:
+	case n < 5 && old != nil:
 		x.Asked(h.ID, h.Labels)
 		if old.Unasked && !old.unsure {
 			asked := *old
@@ -114,26 +112,14 @@ func (r machines) change(x *Index, all map[string]*known) {
 }
 
 // TestIndex compares the pages of random queries with a filter over all heads, while machines
-// change. Machines also change while the index reads the stored heads, so a head that is read may
-// be stale.
+// change.
 func TestIndex(t *testing.T) {
 	for seed := range long.Seeds(t, 1) {
 		r := machines{rand.New(rand.NewPCG(seed, 1)), 3000}
 		x, all := New(25<<unit), map[string]*known{}
-		for range 4000 {
-			h := r.head()
-			all[h.ID] = &known{Head: h}
-		}
-		stored := maps.Clone(all)
-		for _, id := range slices.Sorted(maps.Keys(stored)) {
+		for range 6000 {
 			r.change(x, all)
-			if h := stored[id]; r.IntN(100) > 0 {
-				x.Read(&h.Head)
-			} else if x.ReadDamaged(id); all[id] == h {
-				all[id] = &known{Head: h.Head, unsure: true}
-			}
 		}
-		x.Complete()
 		for range long.N(t, 60, 1000) {
 			for range 100 {
 				r.change(x, all)
@@ -154,6 +140,7 @@ func TestIndex(t *testing.T) {
 				got = append(got, page...)
 			}
 			require.Equal(t, want, got, "%+v", q)
+			require.Equal(t, len(all), x.Len())
 		}
 		assert.Greater(t, len(x.all.pieces), 4)
 		for id := range all {
@@ -174,9 +161,8 @@ func million() *Index {
 		if i == 900_000 {
 			h.Phase = "lost"
 		}
-		x.Read(&h)
+		x.Put(&h)
 	}
-	x.Complete()
 	return x
 }
 

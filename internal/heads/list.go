@@ -144,12 +144,13 @@ func (l *list) remove(id string) {
 	p.summarize()
 }
 
-// setOf returns the other lists that a machine is in. l must be the list of all machines.
-func (l *list) setOf(id string) []*list {
+// setOf returns the other lists that a machine is in, and whether it is in l, which must be the
+// list of all machines.
+func (l *list) setOf(id string) ([]*list, bool) {
 	if at, i, found := l.find(id); found {
-		return l.pieces[at].sets[i]
+		return l.pieces[at].sets[i], true
 	}
-	return nil
+	return nil, false
 }
 
 // place is where a search resumes: at id, or just after it. The search ends at the first ID that

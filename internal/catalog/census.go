@@ -1,0 +1,106 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+const censusWait = 2 * time.Second // how long takeCensus waits for a running commit
+
+// A census is the result of comparing a playSet with the engine's counts of machines per version
+// and phase. It shows whether the set lacks any machine in play.
+type census struct {
+	pos     uint64
+	outside map[phaseGroup]int64 // machines that are neither deleted nor in the set
+	partial bool                 // as in the set
+	corrupt bool                 // the engine has heads of an unknown kind
+}
+
+var errCommitting = errors.New("a commit is taking too long")
+
+// takeCensus counts the machines that are not in s, per phaseGroup. It holds off this process's
+// commits while it counts. If a running commit is blocked, for example by DB.Pause, it gives up
+// after censusWait and returns errCommitting.
+func (k *Kind) takeCensus(ctx context.Context, s *playSet) (census, error) {
+	var c census
+	done := make(chan error, 1)
+	count := func() {
+		defer k.db.Commits.Unlock()
+		done <- c.take(ctx, k, s)
+	}
+	if k.db.Commits.TryLock() {
+		count()
+		return c, <-done
+	}
+	go func() {
+		k.db.Commits.Lock()
+		count()
+	}()
+	select {
+	case err := <-done:
+		return c, err
+	case <-time.After(censusWait):
+		return census{}, errCommitting
+	case <-ctx.Done():
+		return census{}, context.Cause(ctx)
+	}
+}
+
+func (c *census) take(ctx context.Context, k *Kind, s *playSet) (err error) {
+	if !k.db.OthersWrite {
+		if c.pos, err = k.db.LastPosition(ctx); err != nil {
+			return err
+		}
+	}
+	counts, err := k.db.Engine.Counts(ctx)
+	c.outside = map[phaseGroup]int64{}
+	for _, n := range counts {
+		if c.corrupt = c.corrupt || n.Kind == 0; n.Kind == k.Number && !n.Deleted {
+			c.outside[phaseGroup{n.Schema, n.Phase}] = n.Machines
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.members {
+		g := m.phaseGroup
+		if _, counted := c.outside[g]; !counted {
+			g.Phase = engine.OtherPhases
+		}
+		if !m.unreadable {
+			c.outside[g]--
+		}
+	}
+	c.partial = s.partial
+	return err
+}
+
+// compare returns how many machines are outside the playSet although they may be in play.
+// unsurveyed reports whether there are also machines that were stored as finished, but that a
+// migration may put back in play.
+//
+// settled holds the number of unmigrated machines in each group that are known to be finished. They
+// do not count as missing. A group may now have fewer machines than that, because some were
+// migrated or purged since. Its count then proves nothing: if two machines have left the group and
+// an older version has added one, the new machine goes unnoticed. So a shortfall counts as missing
+// machines unless sawWrites is set, which means that all writes were seen in the feed.
+func (c *census) compare(k *Kind, settled map[phaseGroup]int64, sawWrites bool) (missing int64, unsurveyed bool) {
+	for g, n := range c.outside {
+		renames := k.renames(g)
+		if renames && n > 0 {
+			if n -= settled[g]; sawWrites {
+				n = max(n, 0)
+			}
+		}
+		switch {
+		case n == 0:
+		case !k.Final[g.Phase]:
+			missing += max(n, -n)
+		case renames:
+			unsurveyed = true
+		}
+	}
+	return missing, unsurveyed
+}

@@ -1,0 +1,36 @@
+package catalog
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func (f *fake) inPlay() []string {
+	ids, ok, err := f.kind.InPlayIDs(f.t.Context(), true, false)
+	require.NoError(f.t, err)
+	require.True(f.t, ok)
+	return ids
+}
+
+func TestPlaySet_StartReadsNoFinishedMachine(t *testing.T) {
+	for _, shared := range []bool{false, true} {
+		f := newFake(t, config{shared: shared, large: 2})
+		f.writeMany("over", 50, finishedGame)
+		f.write("saved", waiting("ann"))
+		require.NoError(t, f.db.savePlay(t.Context(), false))
+		f.write("in the feed", waiting("ann"))
+		f.restart()
+		assert.Equal(t, 2, f.headsRead(func() { assert.Equal(t, []string{"in the feed", "saved"}, f.inPlay()) }))
+	}
+}
+
+func TestPlaySet_CensusFindsUnsavedMachine(t *testing.T) {
+	f := newFake(t, config{snapshotOnly: true, large: 2})
+	f.writeMany("over", 3, finishedGame)
+	require.NoError(t, f.db.savePlay(t.Context(), false))
+	f.write("unsaved", waiting("ann"))
+	f.restart()
+	assert.Equal(t, []string{"unsaved"}, f.inPlay())
+}
