@@ -40,7 +40,11 @@ func TestSurvey_StartsOverForNewSet(t *testing.T) {
 	require.Empty(t, f.inPlay())
 	require.False(t, f.surveyPage())
 	f.kind.play.set.Store(nil)
-	assert.Equal(t, []string{"a"}, f.list(Filter{InPlay: true}))
+	require.Empty(t, f.inPlay())
+	assert.False(t, f.surveyPage())
+	assert.Equal(t, []string{"a"}, f.inPlay(), "the first page is surveyed again")
+	assert.True(t, f.surveyPage())
+	assert.False(t, f.kind.play.set.Load().isPartial())
 }
 
 // The last page finds a set that is still being loaded, and has missed the earlier pages.

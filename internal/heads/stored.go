@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/keystore"
 )
@@ -104,7 +105,7 @@ func (r *reader) readTogether(ctx context.Context, e engine.HeadReader, keys []s
 
 func (r *reader) readEach(ctx context.Context, e engine.Engine, keys []string) error {
 	for _, key := range keys {
-		raw, err := e.Load(ctx, key, engine.LoadRange{}, nil)
+		raw, err := machinelog.Log{Source: e, Key: key}.Head(ctx)
 		switch {
 		case errors.Is(err, engine.ErrDamaged), errors.Is(err, keystore.ErrNoKey):
 			raw.Err = err
