@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/callback"
+	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/task"
@@ -93,13 +94,14 @@ func newFake(t *testing.T, c config) *fake {
 
 // restart replaces the catalog by a new one, as after a crash.
 func (f *fake) restart() {
-	tasks, marks := task.NewGroup(f.t.Context(), nil), callback.NewMarks(10)
-	tasks.Stop()
+	log := slog.New(slog.DiscardHandler)
+	tasks, marks := task.NewGroup(log), callback.NewMarks(10)
+	tasks.Stop(task.BeforeEngine)
 	f.t.Cleanup(marks.End)
 	f.db = New(Env{
-		Engine: f.engine, SetNote: f.engine.SetNote, SwapNote: f.engine.SwapNote, Commits: new(pace.Mutex),
+		Engine: f.engine, Notes: notes.Store{Engine: f.engine, Log: log}, Commits: new(pace.Mutex),
 		Writable: func() error { return nil }, Closed: func() bool { return false },
-		Tasks: tasks, Callbacks: marks, Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return time.Unix(0, 0) },
+		Tasks: tasks, Callbacks: marks, Log: log, Now: func() time.Time { return time.Unix(0, 0) },
 		OthersWrite: f.shared,
 	})
 	f.db.SetLargeKind(f.large)

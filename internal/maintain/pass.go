@@ -97,7 +97,7 @@ func (p *Pass) Written(ctx context.Context, after, upTo uint64, reached func(pos
 		if err != nil {
 			return false, err
 		}
-		complete, after = complete && w.Complete(), to
+		complete, after = complete && w.Complete, to
 	}
 	return complete, nil
 }

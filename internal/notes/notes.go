@@ -93,6 +93,13 @@ func (n Note[T]) Read(ctx context.Context, s Store) (T, error) {
 	return value, err
 }
 
+// Lookup is like Read, but also reports whether the note exists. A corrupt note exists, unless its
+// policy has removed it.
+func (n Note[T]) Lookup(ctx context.Context, s Store) (value T, exists bool, err error) {
+	value, stored, corrupt, err := n.read(ctx, s)
+	return value, stored != nil || corrupt, err
+}
+
 // read also returns the stored bytes, or reports that the policy has left a corrupt note in place.
 func (n Note[T]) read(ctx context.Context, s Store) (value T, stored []byte, corrupt bool, err error) {
 	stored, err = s.Engine.Note(ctx, n.name)

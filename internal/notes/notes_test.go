@@ -69,7 +69,8 @@ func TestNote_Corrupt(t *testing.T) {
 				require.NoError(t, e.SetNote(ctx, "list", []byte("\x92\x01\xc1")))
 				s := Store{&failing{e, unreadable}, slog.New(slog.NewTextHandler(&log, nil))}
 
-				list, readErr := n.Read(ctx, s)
+				list, exists, readErr := n.Lookup(ctx, s)
+				assert.Equal(t, policy == Ignore || policy == Warn, exists)
 				assert.Empty(t, list)
 				updateErr := n.Update(ctx, s, add(7))
 				list, err := n.Read(ctx, s)

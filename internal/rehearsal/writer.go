@@ -6,7 +6,6 @@ import (
 	"errors"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
@@ -146,9 +145,5 @@ func (w *Writer) Finish(ctx context.Context, notes []string, m *Manifest) error 
 			return err
 		}
 	}
-	b, err := codec.Marshal(m)
-	if err != nil {
-		return err
-	}
-	return w.to.SetNote(ctx, manifestNote, b)
+	return manifestNote.Write(ctx, notes.Store{Engine: w.to}, *m)
 }
