@@ -223,7 +223,8 @@ func (db *DB) storeSums(ctx context.Context) error {
 		var writes []queued
 		for i := range some {
 			m, ack, err := db.storeSum(ctx, &some[i])
-			if errs = append(errs, err); ack != nil {
+			errs = append(errs, err)
+			if ack != nil {
 				writes = append(writes, queued{m, ack})
 			}
 		}

@@ -110,7 +110,8 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 	case next.Equal(deadline) && !f.replaced.Load():
 		return fmt.Errorf("the deadline %s is still stored after the RunTimers callback returned: before the callback returns, it must save the game with a later deadline, or none", deadline)
 	}
-	if f.queue.Allow(f.ID, allowed-1); !f.overdue.IsZero() {
+	f.queue.Allow(f.ID, allowed-1)
+	if !f.overdue.IsZero() {
 		f.queue.Set(f.ID, f.Timer)
 	}
 	return nil
@@ -151,7 +152,8 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 			return nil
 		}
 		if f.expire != nil {
-			if f.overdue = at; f.deadline.IsZero() {
+			f.overdue = at
+			if f.deadline.IsZero() {
 				f.deadline = at
 			}
 			return nil
@@ -159,7 +161,8 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 		if ev == nil {
 			return fmt.Errorf("%w: Timer returned the time %s but no event", ErrBadEvent, at)
 		}
-		if latestDue = max(latestDue, due); allowed == 0 {
+		latestDue = max(latestDue, due)
+		if allowed == 0 {
 			horizon := latestDue
 			if first || latestDue > d.now-immediately {
 				horizon = d.now + immediately - 1

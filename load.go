@@ -152,7 +152,8 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 		}
 		res.failed(a, err)
 	}
-	if res.replacedErr = err; isOutage(err) {
+	res.replacedErr = err
+	if isOutage(err) {
 		return res, err
 	}
 	if ctx.Err() == nil && t.kind.strategy.keepsEvents() && !damagedHead(first) {
@@ -160,7 +161,8 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 		if err == nil {
 			return res.reached(state), nil
 		}
-		if res.failed(a, err); isOutage(err) {
+		res.failed(a, err)
+		if isOutage(err) {
 			return res, err
 		}
 	}
@@ -301,7 +303,8 @@ func proveChain(ctx context.Context, a *attempt) error {
 
 // reached returns r with the state of the attempt that reached the target.
 func (r rebuildResult) reached(state *rebuiltState) rebuildResult {
-	if r.state, r.best = state, state; state != nil {
+	r.state, r.best = state, state
+	if state != nil {
 		state.damaged = r.damaged
 	}
 	return r

@@ -90,7 +90,8 @@ func (a *attempt) start(source string) {
 // free returns a to the pool. The states that it produced do not share its memory.
 func (a *attempt) free() {
 	*a = attempt{tail: a.tail, replay: replay{chain: a.replay.chain, events: eventDecoder{Decoder: a.replay.events.Decoder}}}
-	if a.tail.reset(); a.tail.size() > int64(maxTail) {
+	a.tail.reset()
+	if a.tail.size() > int64(maxTail) {
 		a.tail = tail{}
 	}
 	attemptPool.Put(a)
@@ -669,7 +670,8 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 			return nil, a.corrupt("state", a.out.seq, err)
 		}
 	}
-	if a.out.head.Created = h.Created; a.out.seq == 0 {
+	a.out.head.Created = h.Created
+	if a.out.seq == 0 {
 		a.out.head.Updated = h.Created
 	}
 	return a.result()

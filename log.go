@@ -261,7 +261,8 @@ func (r *logPages) page(ctx context.Context) (out []logEntry, more bool, err err
 			more = !r.full()
 			return engine.Stop
 		}
-		if size += len(e.Bytes); !e.Missing() {
+		size += len(e.Bytes)
+		if !e.Missing() {
 			n++
 		}
 		out = r.add(out, e)
@@ -331,7 +332,8 @@ func (r *logPages) full() bool { return r.want.Limit > 0 && r.returned >= r.want
 // add converts an entry of the log to a record or a gap, appends it to out, and advances r past it.
 func (r *logPages) add(out []logEntry, it *machinelog.Entry) []logEntry {
 	from, last := it.Seq, min(it.Last, r.top)
-	if r.next = last + 1; r.want.Newest {
+	r.next = last + 1
+	if r.want.Newest {
 		r.next = from - 1
 	}
 	if it.Missing() {

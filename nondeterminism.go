@@ -194,7 +194,8 @@ func findNondeterministic(db *DB, m *machine, d *draft, next *record.Envelope) {
 			}
 			after[i] = encodeOrNil(k, r.st)
 		}
-		if state, seq = after[0], seq+1; r.typ != nil && changed(k, after[0], after[1]) {
+		state, seq = after[0], seq+1
+		if r.typ != nil && changed(k, after[0], after[1]) {
 			db.nondeterministic(k, &appliedEvent{typ: r.typ, id: m.id, seq: seq, after: after[0]}, after[1], nil)
 			return
 		}

@@ -160,7 +160,8 @@ func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 	if err != nil {
 		return err
 	}
-	if o.doc, o.seq, o.version = doc, seq, e.Version; o.deferred {
+	o.doc, o.seq, o.version = doc, seq, e.Version
+	if o.deferred {
 		return nil
 	}
 	return r.upcastOlder()
@@ -171,7 +172,8 @@ func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 func (r *replay) upcastOlder() error {
 	o := &r.older
 	doc := o.doc
-	if o.doc = nil; doc == nil {
+	o.doc = nil
+	if doc == nil {
 		return nil
 	}
 	enc, err := r.upcasterFor().state(o.seq, o.version, doc)

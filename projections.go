@@ -135,7 +135,8 @@ func (s *projectionSource) recordItem(rec *engine.Record) projection.Item[AnyRec
 			out, _ = documentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env) // the first error is more informative
 		}
 	}
-	switch item.Record = out; {
+	item.Record = out
+	switch {
 	case errors.Is(rec.Err, engine.ErrTrimmed):
 		item.State = projection.Compacted
 	case err != nil:

@@ -66,7 +66,8 @@ const seedLen = 16
 // again prepares d for replaying a record, so that Apply gets the same random numbers again. seed
 // is the record's stored seed, and is empty if it has none.
 func (d *draws) again(seed []byte) {
-	if d.seed, d.generator = seed, nil; len(seed) == 0 {
+	d.seed, d.generator = seed, nil
+	if len(seed) == 0 {
 		d.seed = nil
 		d.state.Store(drawsNone)
 		return

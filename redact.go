@@ -205,7 +205,8 @@ func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, er
 	}
 	w = writeRewritten(&stored, h.Digest, r.replay.chain.At())
 	h.Digest = r.replay.chain.At()
-	if h.State, h.StateSeq = (record.StateSum{}), 0; !h.Deleted {
+	h.State, h.StateSeq = (record.StateSum{}), 0
+	if !h.Deleted {
 		var enc []byte
 		if enc, err = r.kind.encode(r.kind.value(r.replay.st)); err == nil {
 			h.State, err = sumState(r.kind, enc)
@@ -215,7 +216,8 @@ func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, er
 			h.Labels, _ = r.kind.labels(r.replay.st)
 		}
 	}
-	if w.Drop = r.drop; err == nil {
+	w.Drop = r.drop
+	if err == nil {
 		w.Restore, _, err = log.restorable(ctx, r.copied.Records[:r.changed])
 	}
 	return w, err

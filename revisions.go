@@ -49,7 +49,8 @@ func (db *DB) revisions(ctx context.Context, k *kind, id string, yield func(Head
 		return stopUnless(e.gap == nil && e.env.Revision == 0 || yield(revisionHead(log, e)))
 	}
 	log.check = func(error) error { // once, for the revision at the base
-		if log.check = nil; !log.begun || log.head.Base == 0 || log.damage != nil {
+		log.check = nil
+		if !log.begun || log.head.Base == 0 || log.damage != nil {
 			return nil
 		}
 		base, err := log.Snapshot(ctx, log.head.Base)

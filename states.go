@@ -312,7 +312,8 @@ func (db *DB) storedUpTo(ctx context.Context, k *kind, id string, to uint64) (he
 		var why error
 		found := false
 		latest, failed := log.Walk(ctx, machinelog.NewestSnapshot(next), func(e *machinelog.Entry) error {
-			if found, next = true, e.Seq-1; e.Err != nil {
+			found, next = true, e.Seq-1
+			if e.Err != nil {
 				why = log.lost(e)
 			} else {
 				s = e.KeepSnapshot()

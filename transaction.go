@@ -385,7 +385,8 @@ func (d *draft) setJoint(joint bool) error {
 		if err := env.Parse(b, &env); err != nil {
 			return err
 		}
-		if env.Joint = joint; d.m.kind.erasable {
+		env.Joint = joint
+		if d.m.kind.erasable {
 			env.Salt = newSalt()
 		}
 		marked := d.appendScratch(env.Append)

@@ -58,7 +58,8 @@ func (c *census) take(ctx context.Context, k *Kind, s *playSet) (err error) {
 	counts, err := k.db.Engine.Counts(ctx)
 	c.outside = map[phaseGroup]int64{}
 	for _, n := range counts {
-		if c.corrupt = c.corrupt || n.Kind == 0; n.Kind == k.Number && !n.Deleted {
+		c.corrupt = c.corrupt || n.Kind == 0
+		if n.Kind == k.Number && !n.Deleted {
 			c.outside[phaseGroup{n.Schema, n.Phase}] = n.Machines
 		}
 	}
@@ -90,7 +91,8 @@ func (c *census) compare(k *Kind, settled map[phaseGroup]int64, sawWrites bool) 
 	for g, n := range c.outside {
 		renames := k.renames(g)
 		if renames && n > 0 {
-			if n -= settled[g]; sawWrites {
+			n -= settled[g]
+			if sawWrites {
 				n = max(n, 0)
 			}
 		}

@@ -48,7 +48,8 @@ func (db *Catalog) followWrite(w *engine.Write, doubt error) {
 		// An index may already have a later write of another process, which this one must not
 		// replace. A purge is applied to the playSet anyway, so that the ID is not stored again.
 		// If that removes a new machine with the same ID, the next census notices.
-		if all = nil; !purged {
+		all = nil
+		if !purged {
 			play = nil
 		}
 	}

@@ -140,7 +140,8 @@ func (x *Index) putAs(id string, s stamp, set []*list) {
 }
 
 func (x *Index) leave(l *list, id string) {
-	if l.remove(id); len(l.pieces) == 0 && l.label != "" {
+	l.remove(id)
+	if len(l.pieces) == 0 && l.label != "" {
 		delete(x.labels, l.label)
 	}
 }

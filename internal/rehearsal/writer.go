@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -132,11 +133,11 @@ func (w *Writer) flush(ctx context.Context) error {
 
 // Finish completes the extract. It commits the buffered machines, copies the named notes if the
 // source database has them, and stores the manifest m.
-func (w *Writer) Finish(ctx context.Context, notes []string, m *Manifest) error {
+func (w *Writer) Finish(ctx context.Context, names []string, m *Manifest) error {
 	if err := w.flush(ctx); err != nil {
 		return err
 	}
-	for _, name := range notes {
+	for _, name := range names {
 		value, err := w.from.Note(ctx, name)
 		if value != nil && err == nil {
 			err = w.to.SetNote(ctx, name, value)

@@ -179,7 +179,8 @@ func (p *pass) compact(k *kind, d overdue) error {
 	}
 	if to < d.to {
 		p.rep.Waiting++
-		if d.to = to; to <= d.base {
+		d.to = to
+		if to <= d.base {
 			return nil
 		}
 	}
