@@ -10,7 +10,8 @@ cd "$(dirname "$0")/.."
 
 concurrent=(
 	. ./admin ./backup ./cli ./engine/memory ./handover ./view
-	./internal/async ./internal/callback ./internal/mirrorqueue ./internal/pace ./internal/parallel
+	./internal/async ./internal/callback ./internal/catalog ./internal/maintain ./internal/mirrorqueue ./internal/mirrors
+	./internal/pace ./internal/parallel ./internal/projection ./internal/retention ./internal/timers
 	./internal/queue ./internal/sse ./internal/test/swarm ./internal/task
 )
 slow=(./tests/*/ ./engine/bolt ./engine/bolt/internal/journal)
