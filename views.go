@@ -8,15 +8,9 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/sampling"
 )
 
 // This file supports package view. See [bridge.Views].
-
-// seeCheckDue implements [bridge.CheckDue].
-func seeCheckDue(r *bridge.Reader) bool {
-	return sampling.Sees.Due(&r.Calls) || r.Caught.Load()
-}
 
 // subscribeView subscribes a view to a machine.
 func (db *DB) subscribeView(k *kind, id string) bridge.Subscription {

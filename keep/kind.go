@@ -107,7 +107,7 @@ func init() {
 // The kind gets the phase, labels and deadline of a state from metaOf.
 func documentKind(name string, p *bridge.Patched, metaOf func(*Document) meta) savepoint.Kind[Document] {
 	var prototype Patch
-	hidden.Set(&prototype, p)
+	hidden.Set(&prototype.kindSlot, p)
 	return savepoint.Kind[Document]{
 		Name:   name,
 		Events: savepoint.Events[Document]{record.Changed: prototype},

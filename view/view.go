@@ -55,7 +55,7 @@ type bridgeSlot = hidden.Slot[bridge.View]
 // method call or Watch loop of that viewer.
 func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	v := &View[S, V]{games: games, see: see, reader: bridge.Reader{Func: see}, watched: map[string]*table[S, V]{}}
-	hidden.Set(v, bridge.View{Kind: games.Kind, See: func(id string, encoded []byte, viewer string) (any, error) {
+	hidden.Set(&v.bridgeSlot, bridge.View{Kind: games.Kind, See: func(id string, encoded []byte, viewer string) (any, error) {
 		return v.showEncoded(id, encoded, viewer)
 	}})
 	return v
@@ -86,7 +86,7 @@ func (v *View[S, V]) show(st *savepoint.State[S], viewer string, err error) (sav
 // call returns the result of the see function for a viewer and a private copy of a state. In a
 // sample of the calls, it also detects and reports whether see modifies the state.
 func (v *View[S, V]) call(id string, state *S, viewer string) (seen V) {
-	if !bridge.CheckDue(&v.reader) {
+	if !v.reader.CheckDue() {
 		return v.see(state, viewer)
 	}
 	bridge.Of(v.games.DB()).CheckReader(v.games.Kind(), id, &v.reader, state, func() { seen = v.see(state, viewer) })

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/internal/hidden"
+	"github.com/liap-tui/savepoint/internal/sampling"
 )
 
 // A Subscription reports the next change of one machine.
@@ -51,8 +52,8 @@ type Views interface {
 }
 
 // CheckDue reports whether the next call of r.Func should be checked with CheckReader. The first
-// calls are all checked, and later ones at random. The root package sets this variable.
-var CheckDue func(r *Reader) bool
+// calls are all checked, and later ones at random.
+func (r *Reader) CheckDue() bool { return sampling.Sees.Due(&r.Calls) || r.Caught.Load() }
 
 // View provides the unexported operations of a *view.View, for package inspect.
 type View struct {

@@ -23,5 +23,6 @@ type Holder[T any] interface{ get() T }
 // Get returns the value in h.
 func Get[T any](h Holder[T]) T { return h.get() }
 
-// Set stores value in h, a pointer to a Holder. It must not run concurrently with Get.
+// Set stores value in h, which points to a Slot or to its Holder. It must not run concurrently with
+// Get.
 func Set[T any](h interface{ set(T) }, value T) { h.set(value) }
