@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math/big"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -112,6 +114,59 @@ func (o *Opaque) check(b []byte, ptr reflect.Value) error {
 		return errors.New("its encoding methods change the value: it differs after it is encoded and decoded")
 	}
 	return fmt.Errorf("its encoding methods lose %s", strings.TrimPrefix(path, "."))
+}
+
+// A rounded is a number with a precision and a rounding mode, which comparisons ignore.
+type rounded interface {
+	Prec() uint
+	Mode() big.RoundingMode
+}
+
+// LostPrecision names what b, the result of Append, loses of the value that ptr points to, although
+// the decoded value is equal to it. It returns "" if that is nothing.
+func (o *Opaque) LostPrecision(b []byte, ptr reflect.Value) string {
+	value, ok := ptr.Interface().(interface{ Prec() uint })
+	if !ok || o.trusted {
+		return ""
+	}
+	back := reflect.New(o.typ)
+	if o.Read(b, back) != nil || back.Interface().(interface{ Prec() uint }).Prec() != value.Prec() {
+		return "precision"
+	}
+	if r, ok := value.(rounded); ok && back.Interface().(rounded).Mode() != r.Mode() {
+		return "rounding mode"
+	}
+	return ""
+}
+
+// NeverRestored returns the name of a field that the type's constructor presumably sets and its
+// decoding method does not, so that every real value would fail the round trip. The evidence is an
+// unexported interface or function that stays nil when the encoding of the zero value is decoded,
+// while other fields are filled in. It returns "" if there is no such field.
+func (o *Opaque) NeverRestored() (name string) {
+	if o.trusted || o.typ.Kind() != reflect.Struct {
+		return ""
+	}
+	fields := slices.DeleteFunc(slices.Collect(o.typ.Fields()), func(f reflect.StructField) bool {
+		behavior := f.Type.Kind() == reflect.Func || f.Type.Kind() == reflect.Interface && f.Type.NumMethod() > 0
+		return f.IsExported() || !behavior || f.Type == reflect.TypeFor[error]()
+	})
+	if len(fields) == 0 {
+		return ""
+	}
+	defer func() { _ = recover() }() // The zero value may be unusable, which proves nothing.
+	unchecked, back := *o, reflect.New(o.typ)
+	unchecked.trusted = true
+	b, err := unchecked.Append(nil, reflect.New(o.typ))
+	if err != nil || o.Read(b, back) != nil || o.check(b, reflect.New(o.typ)) == nil {
+		return ""
+	}
+	for _, f := range fields {
+		if back.Elem().FieldByIndex(f.Index).IsNil() {
+			return f.Name
+		}
+	}
+	return ""
 }
 
 // Read sets *ptr to the value that b encodes. Scan must have accepted b.

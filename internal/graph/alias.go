@@ -32,7 +32,7 @@ func (e *encoder) findAliases() (found bool) {
 func (e *encoder) overlapping() (nodes []*node) {
 	var contested [][2]uintptr
 	for _, n := range e.queue {
-		if n.len != mapNode && e.occupied.mark(n.start, n.end()) {
+		if n.hasMemory() && e.occupied.mark(n.start, n.end()) {
 			contested = append(contested, [2]uintptr{n.start, n.end()})
 		}
 	}
@@ -44,7 +44,7 @@ func (e *encoder) overlapping() (nodes []*node) {
 		e.occupied.mark(r[0], r[1])
 	}
 	for _, n := range e.queue {
-		if n.len != mapNode && e.occupied.any(n.start, n.end()) {
+		if n.hasMemory() && e.occupied.any(n.start, n.end()) {
 			nodes = append(nodes, n)
 		}
 	}
@@ -86,6 +86,9 @@ func (e *encoder) merge(group []*node, end uintptr) {
 	for _, n := range group {
 		if n != outer {
 			if _, ok := locate(outer, n.nodeKey); !ok {
+				if n.plan.locks { // It lies in something that is not stored, so it becomes a lock of its own.
+					continue
+				}
 				e.failOverlap(n, outer)
 			}
 			n.within, n.id = outer, 0
@@ -125,6 +128,11 @@ func descend(p *plan, offset uintptr) (s step, part *plan, rest uintptr, ok bool
 	case p.op == opStruct:
 		for i := range p.fields {
 			if f := &p.fields[i]; f.offset <= offset && offset < f.offset+f.plan.size {
+				return step{field: f}, f.plan.stored(), offset - f.offset, true
+			}
+		}
+		for i := range p.lockFields {
+			if f := &p.lockFields[i]; f.offset <= offset && offset < f.offset+f.plan.size {
 				return step{field: f}, f.plan, offset - f.offset, true
 			}
 		}

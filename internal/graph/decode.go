@@ -21,11 +21,23 @@ type decoder struct {
 	stored  map[uint32]int      // the index of each value in the table of objects
 	pending []pendingObject     // objects of the table that are allocated but not filled yet
 	unions  []pendingObject     // references into objects of the table that may be unions
-	pass    int                 // 1 or 2
-	forward bool                // a reference in the first pass came before its target
-	path    []pathStep
-	place   place  // the place of the value that is being decoded
-	hosts   []bool // see Identities
+	pass    int                 // 1, 2 or 3
+	again   bool                // another pass is needed, mostly because a reference came before its target
+	hosts   []bool              // see Identities
+	position
+
+	reversals []*reversal           // of this pass, in the order in which they were completed
+	shared    map[*object]*reversal // those of converted types that can be nil
+	lockers   []reflect.Value       // the fields of this pass that are a sync.Locker or a *sync.Cond
+	bound     map[address]bool      // the references to locks that Restore has set
+}
+
+// A position describes the value that is being decoded.
+type position struct {
+	path      []pathStep
+	place     place
+	copy      *pendingCopy // the temporary memory that the value lies in, if any
+	reversing *reversal    // the plain value that it is a part of, if no pointer lies in between
 }
 
 // A pathStep is one element of the path to the value that is being decoded, for error messages. It
@@ -42,17 +54,47 @@ type pathStep struct {
 func (c *Codec) Decode(b []byte, root any, ids *Identities) error {
 	ids.mu.Lock()
 	defer ids.mu.Unlock()
-	return c.decode(b, root, ids, nil)
+	_, err := c.decode(b, root, ids, nil)
+	return err
+}
+
+// Load is like Decode, for a graph that is going to be played. It then calls attach, which may set
+// skipped fields.
+func (c *Codec) Load(b []byte, root any, ids *Identities, attach func()) error {
+	ids.mu.Lock()
+	d, err := c.decode(b, root, ids, nil)
+	ids.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	if len(d.lockers) > 0 {
+		show := d.hideLockers()
+		attach()
+		show()
+	} else {
+		attach()
+	}
+	c.lookAtSeats(root, ids)
+	return nil
+}
+
+// lookAtSeats records which connections the seats have now.
+func (c *Codec) lookAtSeats(root any, ids *Identities) {
+	if c.seats {
+		_, _ = c.Encode(nil, root, nil, ids) // After an error, Restore keeps fewer connections.
+	}
 }
 
 // Restore is like Decode, but overwrites a graph that is in use. ids must be the Identities of the
 // graph's latest encoding or decoding. The skipped fields of *root keep their values. A resource
 // that also occurs in the document is updated in place, so it remains the same object and keeps its
-// skipped fields too. After an error the graph is unchanged.
+// skipped fields too. For structs that are held by value, see seats.go. After an error
+// the graph is unchanged.
 func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
 	if err := c.Decode(b, reflect.New(c.root.typ).Interface(), new(Identities)); err != nil {
 		return err
 	}
+	c.lookAtSeats(root, ids)
 	ids.mu.Lock()
 	defer ids.mu.Unlock()
 	reuse := map[uint32]identity{}
@@ -62,17 +104,22 @@ func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
 		}
 	}
 	ids.known = nil
-	err := c.decode(b, root, ids, reuse)
+	_, err := c.decode(b, root, ids, reuse)
 	for _, i := range reuse { // A later Restore may bring back the resources that were not reused.
 		ids.known = append(ids.known, i)
+	}
+	if c.seats && err == nil {
+		var sightings []sighting
+		_, sightings, err = c.encode(nil, root, nil, ids)
+		c.vacateSeats(ids, sightings)
 	}
 	return err
 }
 
-func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]identity) (err error) {
+func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]identity) (_ *decoder, err error) {
 	a := addressOf(reflect.ValueOf(root))
 	ids.seed(b)
-	d := &decoder{Codec: c, b: b, reuse: reuse, hosts: make([]bool, 2*c.fieldCount)}
+	d := &decoder{Codec: c, b: b, reuse: reuse, hosts: make([]bool, 2*c.fieldCount), shared: map[*object]*reversal{}, bound: map[address]bool{}}
 	d.objects = map[uint32]*object{0: {nodeKey: nodeKey{plan: c.root, len: pointerNode}, at: a}}
 	defer func() {
 		if x := recover(); x != nil {
@@ -82,11 +129,15 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 	d.indexObjects()
 	// If references come before their targets, the first pass allocates the targets, and the second
 	// fills the same memory again.
-	for d.pass = 1; d.pass == 1 || d.pass == 2 && d.forward; d.pass++ {
+	for d.again = true; d.again && d.pass < 3; {
+		d.pass, d.again, d.reversals, d.lockers = d.pass+1, false, nil, nil
+		clear(d.shared)
 		d.objects[0].pass, d.place = d.pass, place{container: a.number()}
 		d.fields(c.root, a, 0)
 		d.fillPending()
 	}
+	d.pass++ // All references are set now.
+	d.reverseAll()
 	ids.codec, ids.hosts, ids.inner = c, d.hosts, nil
 	for id, o := range d.objects {
 		o.start = o.at.number()
@@ -94,7 +145,7 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 			ids.remember(identity{nodeKey: o.nodeKey, id: id, home: o.home, detached: o.detached}, o.at)
 		}
 	}
-	return nil
+	return d, nil
 }
 
 func (d *decoder) where() string {
@@ -139,12 +190,19 @@ func (d *decoder) part(s pathStep, p *plan, a address, i int) int {
 // value decodes the value at d.b[i] into the memory at a, whose plan is p. Skipped fields keep
 // their values.
 func (d *decoder) value(p *plan, a address, i int) (next int) {
-	if d.b[i] == codec.Nil {
-		reset(p, a)
+	if d.b[i] == codec.Nil && p.op < opConverted {
+		d.reset(p, a)
 		return i + 1
 	}
 	ok := true
 	switch p.op {
+	case opConverted:
+		return d.convertedValue(p, a, i)
+	case opOptional:
+		return d.optional(p, a, i)
+	case opOnce:
+		next, ok = i+1, d.b[i]&^1 == 0xc2
+		doneAt(a).Store(d.b[i] == 0xc3)
 	case opBool:
 		*at[bool](a), next, ok = d.b[i] == 0xc3, i+1, d.b[i]&^1 == 0xc2
 	case opInt:
@@ -192,17 +250,21 @@ func (d *decoder) value(p *plan, a address, i int) (next int) {
 }
 
 // reset sets the value at a to zero, except for its skipped fields.
-func reset(p *plan, a address) {
+func (d *decoder) reset(p *plan, a address) {
 	switch {
+	case p.op == opOptional:
+		d.resetOptional(p, a)
+	case p.op == opOnce:
+		doneAt(a).Store(false)
 	case !p.resource:
 		a.value(p.typ).SetZero()
 	case p.op == opArray:
 		for i := range p.len {
-			reset(p.elem, a.element(p.elem, i))
+			d.reset(p.elem, a.element(p.elem, i))
 		}
 	default:
 		for _, f := range p.fields {
-			reset(f.plan, a.add(f.offset))
+			d.reset(f.plan, a.add(f.offset))
 		}
 		reviveAll(p, a)
 	}
@@ -210,7 +272,7 @@ func reset(p *plan, a address) {
 
 func reviveAll(p *plan, a address) {
 	for i := range p.skipped {
-		revive(&p.skipped[i], a.add(p.skipped[i].offset))
+		revive(p.skipped[i].typ, a.add(p.skipped[i].offset))
 	}
 }
 
@@ -269,7 +331,7 @@ func (d *decoder) fields(p *plan, a address, start int) int {
 	}
 	for j := 0; j < len(p.fields) && found < len(p.fields); j++ {
 		if _, ok := codec.Lookup(d.b, start, p.fields[j].name); !ok {
-			reset(p.fields[j].plan, a.add(p.fields[j].offset))
+			d.reset(p.fields[j].plan, a.add(p.fields[j].offset))
 		}
 	}
 	reviveAll(p, a)
@@ -298,7 +360,7 @@ func (d *decoder) elements(p *plan, data address, size, i int) int {
 		d.failf("has %d stored elements, which do not fit %v", n, p.typ)
 	}
 	for j := n; j < size; j++ {
-		reset(p.elem, data.element(p.elem, j))
+		d.reset(p.elem, data.element(p.elem, j))
 	}
 	if raw, next, ok := codec.ReadBytes(d.b, i); ok {
 		copy(data.bytes(n), raw)
@@ -314,15 +376,13 @@ func (d *decoder) elements(p *plan, data address, size, i int) int {
 // fillMap clears the map m, and fills it with the entries of the stored map at d.b[i].
 func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
 	m.Clear()
-	count := 0
-	next := d.entries(p, i, func(k, v reflect.Value) {
+	return d.entries(p, i, func(k, v reflect.Value) {
+		before := m.Len()
 		m.SetMapIndex(k, v)
-		count++
+		if m.Len() == before && (d.pass > 1 || !p.key.refs) {
+			d.failf("has stored keys that are equal once they are loaded as a %v, so an entry would be lost", p.key.typ)
+		}
 	})
-	if count != m.Len() && (d.pass == 2 || !p.key.refs) {
-		d.failf("has stored keys that are equal once they are loaded as a %v, so an entry would be lost", p.key.typ)
-	}
-	return next
 }
 
 // entries decodes the stored map at d.b[start], whose plan is p, and calls set with each key and
@@ -345,20 +405,40 @@ func (d *decoder) entries(p *plan, start int, set func(k, v reflect.Value)) int 
 			}
 			i = first
 		}
+		if d.converts {
+			i = d.deferredEntry(p, isMap, i, set)
+			continue
+		}
 		k.SetZero()
 		v.SetZero()
-		s := pathStep{index: i, key: true}
-		if text, next, ok := codec.ReadString(d.b, i); isMap && ok && len(text) != len(unescape(text)) {
-			plain := decoder{Codec: d.Codec, b: codec.AppendString(nil, string(unescape(text)))}
-			plain.value(p.key, key, 0)
-			i = next
-		} else {
-			i = d.part(s, p.key, key, i)
-		}
-		i = d.part(s, p.elem, value, i)
+		i = d.entry(p, key, value, isMap, i)
 		set(k, v)
 	}
 	return i
+}
+
+// entry decodes the key at d.b[i] and the value that follows it. escaped means that the key belongs
+// to a msgpack map.
+func (d *decoder) entry(p *plan, key, value address, escaped bool, i int) int {
+	s := pathStep{index: i, key: true}
+	if text, next, ok := codec.ReadString(d.b, i); escaped && ok && len(text) != len(unescape(text)) {
+		doc, path := d.b, d.path
+		d.b, d.path = codec.AppendString(nil, string(unescape(text))), nil // The path has offsets in doc.
+		d.value(p.key, key, 0)
+		d.b, d.path, i = doc, path, next
+	} else {
+		i = d.part(s, p.key, key, i)
+	}
+	return d.part(s, p.elem, value, i)
+}
+
+// deferredEntry decodes an entry that may contain converted values, and calls set once it is
+// complete.
+func (d *decoder) deferredEntry(p *plan, escaped bool, i int, set func(k, v reflect.Value)) (next int) {
+	key, value := allocate(p.key), allocate(p.elem)
+	d.copied(func() { next = d.entry(p, key, value, escaped, i) },
+		func() { set(key.value(p.key.sliceType.Elem()), value.value(p.elem.sliceType.Elem())) })
+	return next
 }
 
 // dynamic decodes the value at d.b[i] into the interface at a.
@@ -391,12 +471,33 @@ func (d *decoder) dynamic(p *plan, a address, i int) int {
 		if !d.dropped[string(name)] {
 			d.failf("holds the stored type %.60q, and no type that implements %v is registered under that name: call savepoint.RegisterType", name, p.typ)
 		}
-		reset(p, a)
+		d.reset(p, a)
 		d.drop(i)
 		return next
 	}
 	inner := allocate(ct.plan)
+	v := a.value(p.typ)
+	if p.locks && d.reuse != nil && !v.IsNil() && !d.bound[a] && ct.plan.locks { // The caller may hold this lock.
+		if v.Elem().Type() == ct.typ {
+			inner.value(ct.typ).Set(v.Elem())
+		}
+		d.value(ct.plan, inner, i)
+		return next
+	}
+	if p.locks {
+		d.bound[a] = true
+	}
+	if d.converts {
+		d.deferredDynamic(ct, v, inner, i)
+		return next
+	}
 	d.value(ct.plan, inner, i)
-	a.value(p.typ).Set(inner.value(ct.typ))
+	v.Set(inner.value(ct.typ))
 	return next
+}
+
+// deferredDynamic decodes a value that may contain converted values, and sets the interface v once
+// it is complete.
+func (d *decoder) deferredDynamic(ct *concreteType, v reflect.Value, inner address, i int) {
+	d.copied(func() { d.value(ct.plan, inner, i) }, func() { v.Set(inner.value(ct.typ)) })
 }

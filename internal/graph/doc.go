@@ -19,6 +19,8 @@
 //   - reference: a pointer, slice or map value, which refers to a node.
 //   - plan: the description of how one Go type is stored.
 //   - leaf: a value that is stored through its own encoding methods or an adapter.
+//   - stand-in: the plain value that is stored for a value of a type with a Conversion.
+//   - optional field: a field that is stored or skipped depending on its value; see optional.go.
 //   - skipped field: a field that is not stored, such as a lock or a connection.
 //   - resource: a pointer target that has skipped fields, such as a player with a connection.
 //   - external value: a pointer or map in Options.External. Only its name is stored.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"math"
 	"reflect"
 	"slices"
@@ -17,11 +18,13 @@ import (
 // An encoder holds the state of one call of Encode.
 type encoder struct {
 	*Codec
-	ids   *Identities
-	root  *node
-	nodes nodeSet
-	boxes map[address]box
-	used  map[uint32]bool // the IDs in use; nil until a random ID is needed
+	ids       *Identities
+	root      *node
+	nodes     nodeSet
+	boxes     map[address]box
+	standIns  map[standInKey]standIn
+	sightings []sighting
+	used      map[uint32]bool // the IDs in use; nil until a random ID is needed
 
 	queue    []*node           // the visited nodes, in order
 	deferred [last + 1][]claim // by priority
@@ -41,7 +44,7 @@ type encoder struct {
 	current       address       // the latest value whose methods were called
 }
 
-var encoders = sync.Pool{New: func() any { return &encoder{boxes: map[address]box{}} }}
+var encoders = sync.Pool{New: func() any { return &encoder{boxes: map[address]box{}, standIns: map[standInKey]standIn{}} }}
 
 // defaultMaxBytes is the size of a document beyond which Encode stops, unless SetMaxBytes is
 // called.
@@ -54,9 +57,17 @@ func (c *Codec) SetMaxBytes(n int) { c.maxBytes = n }
 // Encode appends to dst the document of the graph at root, which is a pointer to the Codec's type.
 // meta is an encoded value that is stored under MetaKey. Encode does not modify the graph. The
 // error is an *Error.
-func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []byte, err error) {
+func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) ([]byte, error) {
 	ids.mu.Lock()
 	defer ids.mu.Unlock()
+	b, sightings, err := c.encode(dst, root, meta, ids)
+	if c.seats && err == nil {
+		c.rememberSeats(ids, sightings)
+	}
+	return b, err
+}
+
+func (c *Codec) encode(dst []byte, root any, meta []byte, ids *Identities) (b []byte, _ []sighting, err error) {
 	e := encoders.Get().(*encoder)
 	defer func() {
 		if x := recover(); x != nil {
@@ -74,7 +85,7 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 	}
 	start()
 	if b, ok := e.onePass(dst, meta); ok {
-		return b, nil
+		return b, e.sightings, nil
 	}
 	if e.assuming {
 		e.reset()
@@ -91,18 +102,19 @@ func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 	e.assignIDs()
 	b = e.document(dst, meta)
 	e.rememberAll()
-	return b, nil
+	return b, e.sightings, nil
 }
 
 // reset clears e for reuse. It drops all references to the graph, but keeps the allocated buffers.
 func (e *encoder) reset() {
 	e.nodes.reset()
 	clear(e.boxes)
+	clear(e.standIns)
 	for i, claims := range e.deferred {
 		clear(claims)
 		e.deferred[i] = claims[:0]
 	}
-	*e = encoder{nodes: e.nodes, boxes: e.boxes, queue: e.queue, deferred: e.deferred, occupied: e.occupied, scratch: e.scratch}
+	*e = encoder{nodes: e.nodes, boxes: e.boxes, standIns: e.standIns, queue: e.queue, deferred: e.deferred, occupied: e.occupied, scratch: e.scratch}
 }
 
 func (e *encoder) document(b, meta []byte) []byte {
@@ -128,6 +140,8 @@ func (e *encoder) document(b, meta []byte) []byte {
 		e.place = place{container: n.start, field: n.place.field}
 		if n.len == pointerNode {
 			b = e.value(b, n.plan, n.at, 2)
+		} else if n.isConverted() {
+			b = e.value(b, n.plan.elem, n.at, 2)
 		} else {
 			b = e.body(b, n, 0, 2)
 		}
@@ -166,7 +180,7 @@ func (e *encoder) failTooDeep(a address) {
 }
 
 func (e *encoder) failLeaf(a address, p *plan, err error) {
-	e.fail(a, fmt.Errorf("is a %v that could not be loaded again if it were saved: %w; to store it field by field, list %q in Kind.Packages, or omit it with Kind.Skip", p.typ, err, p.typ.PkgPath()))
+	e.fail(a, fmt.Errorf("is a %v that could not be loaded again if it were saved: %w; %s, list %q in Kind.Packages to store it field by field, or omit it with Kind.Skip", p.typ, err, convertAdvice(p.typ), p.typ.PkgPath()))
 }
 
 // value appends the encoding of the value at a. depth is the number of enclosing maps and arrays.
@@ -184,7 +198,19 @@ func (e *encoder) value(b []byte, p *plan, a address, depth int) []byte {
 		return e.string(b, a)
 	case opStruct:
 		e.enter(b, a, 2*len(p.fields), depth)
-		return e.fields(codec.AppendMap(b, len(p.fields)), p, a, depth+1)
+		start := len(b)
+		b = e.fields(codec.AppendMap(b, len(p.fields)), p, a, depth+1)
+		if p.personal != nil {
+			e.sightings = append(e.sightings, sighting{p, a, maphash.Bytes(seatSeed, b[start:])})
+		}
+		return b
+	case opConverted:
+		return e.value(b, p.elem, e.convertValue(p, a), depth)
+	case opOptional:
+		if state := e.stateAt(p, a); !state.isNil() {
+			return e.value(b, p.elem, state, depth)
+		}
+		return append(b, codec.Nil)
 	case opArray:
 		return e.elements(b, p, a, a, p.len, depth)
 	case opPointer, opSlice, opMap, opSyncMap:
@@ -264,6 +290,8 @@ func (e *encoder) opaque(b []byte, p *plan, a address, depth int) []byte {
 	switch start := len(b); p.op {
 	case opAtomic:
 		b = appendAtomic(b, p, a)
+	case opOnce:
+		b = codec.AppendBool(b, doneAt(a).Load())
 	case opTime:
 		if b, err = appendTime(b, *at[time.Time](a)); err != nil {
 			e.fail(a, err)
@@ -279,6 +307,7 @@ func (e *encoder) opaque(b []byte, p *plan, a address, depth int) []byte {
 		if err != nil {
 			e.failLeaf(a, p, err)
 		}
+		e.checkPrecision(p, a, b[start:])
 	default:
 		e.fail(a, fmt.Errorf("%s; to omit the field, list it in Kind.Skip", p.problem))
 	}
@@ -337,6 +366,9 @@ func (e *encoder) reference(b []byte, p *plan, a address, depth int) []byte {
 func (e *encoder) body(b []byte, n *node, id uint32, depth int) []byte {
 	if n.len == pointerNode {
 		return e.target(b, n.plan, n.at, id, depth)
+	}
+	if n.isConverted() {
+		return e.target(b, n.plan.elem, n.at, id, depth)
 	}
 	if id != 0 {
 		b, depth = e.appendWrapper(b, id), depth+1
@@ -453,7 +485,7 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case ct == nil && v.Type() == reflect.PointerTo(e.Codec.root.typ):
 		e.fail(a, errors.New("holds a game, so the path probably leads through a server from the game being saved to other games, which must be saved separately: name the pointer to the server in Kind.External, or list the field that holds that pointer in Kind.Skip"))
 	case ct == nil:
-		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, or list the field in Kind.Skip", v.Type()))
+		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, convert it or the interface type with keep.Convert in Kind.Conversions, or list the field in Kind.Skip", v.Type()))
 	case ct.builtin && ct.name == "bool":
 		return codec.AppendBool(b, v.Bool())
 	case ct.builtin && ct.name == "int":

@@ -20,15 +20,19 @@ type Identities struct {
 	// instead of choosing them at random. Decoding, converting and encoding a given document then
 	// always has the same result.
 	Deterministic bool
+	// Anonymous numbers resources like other nodes. Equal graphs then have equal documents, which
+	// are good only for comparing them.
+	Anonymous bool
 
-	mu     sync.Mutex
-	codec  *Codec // the Codec whose plans and fields known and hosts refer to
-	known  []identity
-	hosts  []bool // by hostIndex: whether a field led to the home of a node
-	inner  []innerNode
-	misses int      // encodings in a row that needed a scan
-	last   uint32   // the largest small ID so far
-	seeded rand.PCG // draws the IDs of resources if Deterministic is set
+	mu         sync.Mutex
+	codec      *Codec // the Codec whose plans and fields known and hosts refer to
+	known      []identity
+	hosts      []bool // by hostIndex: whether a field led to the home of a node
+	inner      []innerNode
+	misses     int                    // encodings in a row that needed a scan
+	last       uint32                 // the largest small ID so far
+	companions map[uint64]*companions // by connection; see seats.go
+	seeded     rand.PCG               // draws the IDs of resources if Deterministic is set
 }
 
 type identity struct {
@@ -124,7 +128,7 @@ func (e *encoder) assignIDs() {
 func (e *encoder) assignID(n *node) {
 	switch {
 	case n.id != 0 || n == e.root:
-	case e.ids.last < minRandomID-1 && !n.isResource():
+	case e.ids.last < minRandomID-1 && (!n.isResource() || e.ids.Anonymous):
 		e.ids.last++
 		n.id = e.ids.last
 	default:

@@ -23,13 +23,22 @@ type node struct {
 type nodeKey struct {
 	start uintptr
 	plan  *plan // the plan of a pointer's target or a slice's element, or a map's plan.identity
-	len   int   // the length of a slice, or pointerNode or mapNode
+	len   int   // the length of a slice, or one of the constants below
 }
 
 const (
 	pointerNode = -1
 	mapNode     = -2
+	// The value of a converted type that can be nil. The key's plan is that of the converted type,
+	// and node.at is the stand-in.
+	convertedNode = -3 // start is the address that the value refers to
+	convertedSlot = -4 // the value has no identity, and start is its own address
 )
+
+func (k nodeKey) isConverted() bool { return k.len <= convertedNode }
+
+// hasMemory reports whether the node is a range of memory, into which other nodes may point.
+func (k nodeKey) hasMemory() bool { return k.len >= pointerNode }
 
 // end returns the address just past the node's memory. It is for pointer targets and slices, not
 // for maps.

@@ -25,6 +25,9 @@ var maxMisses = threshold.New("graph.maxMisses", 4, 1)
 // false, the caller must scan the graph.
 func (e *encoder) onePass(dst, meta []byte) (b []byte, ok bool) {
 	ids := e.ids
+	if e.converts { // A stand-in has new memory in each encoding, so nothing in it can be assumed.
+		return nil, false
+	}
 	if ids.hosts == nil || ids.misses > maxMisses && ids.misses%maxMisses != 0 {
 		ids.misses++
 		return nil, false

@@ -81,6 +81,9 @@ func (e *encoder) spans() (spans []span) {
 	for slot, b := range e.boxes {
 		spans = append(spans, span{b.at.number(), b.plan, 1, slot, nil})
 	}
+	for key, s := range e.standIns {
+		spans = append(spans, span{s.at.number(), key.plan.elem, 1, s.slot, nil})
+	}
 	spans = slices.DeleteFunc(spans, func(s span) bool { return s.len == 0 || s.plan.size == 0 })
 	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(a.start, b.start) })
 	return spans

@@ -1,6 +1,7 @@
 package graph
 
 import (
+	"cmp"
 	"fmt"
 	"go/token"
 	"maps"
@@ -14,26 +15,32 @@ import (
 // Options holds the settings that New cannot derive from the type. They are documented as fields of
 // keep.Kind.
 type Options struct {
-	Skip     []string
-	Without  []string
-	Packages []string
-	External map[string]any
+	Skip        []string
+	Without     []string
+	Packages    []string
+	External    map[string]any
+	Conversions []Conversion
 }
 
 // A Codec encodes and decodes the graphs that start at one struct type. Its methods, except
-// AcceptLoss and SetMaxBytes, may be called concurrently.
+// AcceptLoss and those that set something, may be called concurrently.
 type Codec struct {
-	root       *plan
-	plans      map[reflect.Type]*plan
-	concrete   map[reflect.Type]*concreteType // what interfaces may hold
-	byName     map[string]*concreteType
-	externals  map[externalID]string
-	external   map[string]reflect.Value
-	rules      rules
-	fieldCount int
-	maxBytes   int
-	dropped    map[string]bool // stored fields, types and external values that may be lost
-	matched    map[string]bool // the entries of Options.Skip that name a field
+	root          *plan
+	plans         map[reflect.Type]*plan
+	concrete      map[reflect.Type]*concreteType // what interfaces may hold
+	byName        map[string]*concreteType
+	externals     map[externalID]string
+	external      map[string]reflect.Value
+	externalLocks map[string]reflect.Value // the locks in the values of external
+	rules         rules
+	warnings      warnings
+	converts      bool            // some plan has a conversion
+	seats         bool            // some plan is a seat; see seats.go
+	listed        map[string]bool // Options.Skip and Options.Without, and the accepted losses
+	fieldCount    int
+	maxBytes      int
+	dropped       map[string]bool // stored fields, types and external values that may be lost
+	matched       map[string]bool // the entries of Options.Skip that name a field
 }
 
 // A concreteType is a type that an interface may hold.
@@ -42,6 +49,7 @@ type concreteType struct {
 	typ     reflect.Type
 	plan    *plan
 	builtin bool
+	problem string // the first reason why it cannot be stored, or ""
 	prefix  []byte // what is written before a value
 }
 
@@ -61,11 +69,18 @@ type plan struct {
 	identity  *plan // for a map, the plan of its unnamed type, which convertible map types share
 	leaf      *codec.Opaque
 
-	fields    []field  // a struct's stored fields, sorted by stored name
-	refFields []*field // those that may contain references
-	byName    map[string]int
-	skipped   []field
-	name      string // a struct's name, as used in Options.Skip
+	conv    *Conversion // if it is set, elem is the plan of the plain type
+	twin    *plan       // if a conversion of *T also applies to T, each plan is the other's twin
+	nesting int         // see Codec.nesting
+
+	fields     []field  // a struct's stored fields, sorted by stored name
+	refFields  []*field // those that may contain references
+	byName     map[string]int
+	skipped    []field
+	lockFields []field    // the skipped fields that are locks, to which pointers may lead
+	personal   []personal // for a seat; see seats.go
+	name       string     // a struct's name, as used in Options.Skip
+	pkg        string     // the package that declares a struct's fields
 
 	games    string // the name of a struct's field that holds other games, or ""
 	problem  string // why no value can be stored, as the predicate of a sentence
@@ -74,6 +89,9 @@ type plan struct {
 	external bool   // Options.External has a value of the type
 	listed   bool   // some slice, array or map holds pointers to the type
 	resource bool   // a value contains skipped fields, such as a connection
+	locks    bool   // a value is a type of package sync, or consists of references to one
+	once     bool   // that type is Once; only for opOptional
+	filtered bool   // some values are not state; only for opOptional
 	fallible bool   // a value without references may still fail to be encoded
 	height   int    // how deep structs and arrays are nested in a value
 }
@@ -86,10 +104,13 @@ type field struct {
 	shortKey [16]byte // the start of key
 	number   int      // unique among all fields of the Codec
 	link     bool     // it points to its own struct type, as in a linked list
+	private  bool     // it is an unexported field of another module
+	embedded bool
+	forced   bool // only its tag keeps it from being skipped
 	offset   uintptr
 	typ      reflect.Type
 	plan     *plan  // nil if it is skipped
-	reason   string // why it is skipped
+	reason   string // why it is skipped or optional
 }
 
 type op uint8
@@ -103,26 +124,39 @@ const (
 	opString
 	opTime
 	opAtomic
+	opOnce
 	opLeaf
 	opStruct
 	opArray
-	opSlice // This and the following ones are references.
+	opSlice // This and the following ones are references, or may be stored as one.
 	opMap
 	opSyncMap
 	opPointer
 	opInterface
+	opConverted // This and the next one may be stored as nil without being zero.
+	opOptional
 )
 
 // New returns the Codec for a struct type. The concrete types that interfaces may hold come from
 // the registry of package codec. Call Problems to find out whether the Codec can be used.
 func New(t reflect.Type, o Options) *Codec {
+	rules := newRules(t, o)
+	for {
+		c := build(t, o, rules)
+		if !c.unforce() {
+			return c
+		}
+	}
+}
+
+func build(t reflect.Type, o Options, r rules) *Codec {
 	c := &Codec{
 		plans: map[reflect.Type]*plan{}, concrete: map[reflect.Type]*concreteType{}, byName: map[string]*concreteType{},
-		externals: map[externalID]string{}, external: map[string]reflect.Value{},
-		rules: newRules(t, o), maxBytes: defaultMaxBytes, dropped: map[string]bool{}, matched: map[string]bool{},
+		externals: map[externalID]string{}, external: map[string]reflect.Value{}, externalLocks: map[string]reflect.Value{},
+		rules: r, maxBytes: defaultMaxBytes, listed: map[string]bool{}, dropped: map[string]bool{}, matched: map[string]bool{},
 	}
 	for _, name := range slices.Concat(o.Skip, o.Without) {
-		c.dropped[name] = true
+		c.AcceptLoss(name)
 	}
 	c.root = c.plan(t, "")
 	registered := codec.RegisteredTypes()
@@ -132,6 +166,7 @@ func New(t reflect.Type, o Options) *Codec {
 	for _, t := range builtinTypes {
 		c.addConcrete(builtinName(t), t, true)
 	}
+	c.addConverted(o.Conversions)
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(o.External))) {
 		v := reflect.ValueOf(o.External[name])
 		c.external[name] = v
@@ -139,7 +174,10 @@ func New(t reflect.Type, o Options) *Codec {
 			c.externals[externalID{v.Type(), addressOf(v)}] = name
 		}
 	}
+	c.addLocks()
 	c.derive()
+	c.findSeats()
+	c.checkImplementations()
 	return c
 }
 
@@ -151,7 +189,7 @@ func isReference(v reflect.Value) bool {
 func (c *Codec) addConcrete(name string, t reflect.Type, builtin bool) {
 	if c.byName[name] == nil && c.concrete[t] == nil {
 		prefix := codec.AppendString(codec.AppendString(codec.AppendMap(nil, 2), codec.TypeKey), name)
-		ct := &concreteType{name, t, c.plan(t, ""), builtin, codec.AppendString(prefix, valueKey)}
+		ct := &concreteType{name: name, typ: t, plan: c.plan(t, ""), builtin: builtin, prefix: codec.AppendString(prefix, valueKey)}
 		c.concrete[t], c.byName[name] = ct, ct
 	}
 }
@@ -164,9 +202,14 @@ func (c *Codec) plan(t reflect.Type, where string) *plan {
 	}
 	p := &plan{typ: t, sliceType: reflect.SliceOf(t), size: t.Size()}
 	c.plans[t] = p
-	if c.planSpecial(p, where) {
+	if conv := c.rules.conversionOf(t); conv != nil {
+		c.planConversion(p, conv, where)
 		return p
 	}
+	if c.planLock(p, where) || c.planSpecial(p, where) {
+		return p
+	}
+	p.locks = isSynchronizing(lastPartOf(t))
 	switch t.Kind() {
 	case reflect.Bool:
 		p.op = opBool
@@ -196,7 +239,7 @@ func (c *Codec) plan(t reflect.Type, where string) *plan {
 	case reflect.Struct:
 		c.planStruct(p, where)
 	default:
-		p.problem = fmt.Sprintf("is a %v, which cannot be stored", t)
+		p.problem = fmt.Sprintf("is a %v, which cannot be stored: %s", t, convertAdvice(t))
 	}
 	return p
 }
@@ -234,17 +277,20 @@ func typeName(t reflect.Type) string {
 }
 
 func (c *Codec) planStruct(p *plan, where string) {
-	p.op, p.name, p.byName = opStruct, typeName(p.typ), map[string]int{}
-	if p.name == "" {
-		p.name = where
-	}
+	p.op, p.name, p.pkg = opStruct, cmp.Or(typeName(p.typ), where), p.typ.PkgPath()
 	var stored []field
 	for sf := range p.typ.Fields() {
-		f := field{name: sf.Name, goName: sf.Name, offset: sf.Offset, typ: sf.Type}
-		name, tag := p.name+"."+sf.Name, sf.Tag.Get("keep")
-		switch f.reason = c.rules.transient(sf.Type); {
-		case sf.Name == "_":
+		if sf.Name == "_" {
 			continue
+		}
+		f := field{name: sf.Name, goName: sf.Name, offset: sf.Offset, typ: sf.Type, embedded: sf.Anonymous, private: c.rules.other(sf.PkgPath)}
+		name, tag := p.name+"."+sf.Name, sf.Tag.Get("keep")
+		p.pkg, f.reason = cmp.Or(sf.PkgPath, p.pkg), c.rules.transient(sf.Type)
+		if token.IsIdentifier(tag) {
+			f.name = tag
+		}
+		keeps := false // although it is transient
+		switch {
 		case c.rules.skip[name]:
 			f.reason, c.matched[name] = "listed in Skip", true
 		case tag == "-":
@@ -252,32 +298,49 @@ func (c *Codec) planStruct(p *plan, where string) {
 		case f.reason == "" && c.rules.hidden(sf):
 			p.op, p.problem = opInvalid, hiddenProblem(p.typ, sf.PkgPath)
 			return
-		case tag != "" && !token.IsIdentifier(tag):
+		case tag != "" && f.name != tag:
 			p.problem = fmt.Sprintf("has the tag keep:%q on %s: use a Go identifier or \"-\"", tag, sf.Name)
-		case tag != "":
-			f.name = tag
+		case f.reason == "" || c.rules.hidden(sf):
+		case isLockField(sf.Type):
+			lock := f
+			lock.key, lock.plan = codec.AppendString(nil, f.name), c.plan(f.typ, name)
+			p.lockFields = append(p.lockFields, lock)
+		case tag != "" && c.rules.unforced[name] == "" && !isSynchronizing(lastPartOf(sf.Type)):
+			f.reason, f.forced = "", true
+		default:
+			keeps = c.rules.mayHoldState(sf.Type)
 		}
-		if f.reason != "" {
-			p.skipped, c.dropped[name] = append(p.skipped, f), true
-		} else {
+		if f.reason == "" || keeps {
 			stored = append(stored, f)
+			continue
 		}
+		p.skipped, c.dropped[name], c.dropped[p.name+"."+f.name] = append(p.skipped, f), true, true
 	}
+	c.setFields(p, stored)
+	if p.problem != "" {
+		p.op = opInvalid
+	}
+}
+
+// setFields plans the stored fields of a struct. Those that have a reason are optional.
+func (c *Codec) setFields(p *plan, stored []field) {
 	slices.SortStableFunc(stored, func(a, b field) int { return strings.Compare(a.name, b.name) })
+	p.byName = map[string]int{}
 	for i := range stored {
 		f := &stored[i]
 		if _, twice := p.byName[f.name]; twice {
 			p.problem = fmt.Sprintf("stores two fields under the name %s: change the keep tag", f.name)
 		}
-		f.key, f.plan, p.byName[f.name] = codec.AppendString(nil, f.name), c.plan(f.typ, p.name+"."+f.goName), i
+		planner := c.plan
+		if f.reason != "" {
+			planner = c.planOptional
+		}
+		f.key, f.plan, p.byName[f.name] = codec.AppendString(nil, f.name), planner(f.typ, p.name+"."+f.goName), i
 		copy(f.shortKey[:], f.key)
 		f.number, f.link = c.fieldCount, f.typ == reflect.PointerTo(p.typ)
 		c.fieldCount++
 	}
 	p.fields = stored
-	if p.problem != "" {
-		p.op = opInvalid
-	}
 }
 
 // derive sets the properties of plans that depend on other plans.
@@ -288,6 +351,12 @@ func (c *Codec) derive() {
 	}
 	for _, p := range c.plans {
 		p.external = external[p.typ]
+		if p.conv != nil {
+			p.nesting = c.nesting(p)
+			if pointer := c.plans[reflect.PointerTo(p.typ)]; pointer != nil && pointer.conv != nil {
+				p.twin, pointer.twin = pointer, p
+			}
+		}
 		if p != c.root {
 			p.games = c.gamesIn(p)
 		}
@@ -315,13 +384,15 @@ func (p *plan) deriveInline() {
 	var parts []*plan
 	switch {
 	case p.height > 0:
-	case p.op == opArray:
-		parts = append(parts, p.elem)
+	case p.op == opArray, p.op == opOptional:
+		parts, p.resource = append(parts, p.elem), p.op == opOptional
 	case p.op == opStruct:
-		for _, f := range p.fields {
+		for _, f := range slices.Concat(p.fields, p.lockFields) {
 			parts = append(parts, f.plan)
 		}
-		p.resource, p.height = len(p.skipped) > 0, 1
+		p.resource, p.height = len(p.skipped) > 0 || p.locks, 1
+	case p.op == opOnce:
+		p.resource = true
 	default:
 		p.refs, p.fallible = p.op >= opSlice, p.op == opInvalid || p.op == opLeaf || p.op == opTime
 	}
@@ -342,7 +413,7 @@ func (p *plan) plainKeys() bool {
 // implementations returns the concrete types that the interface type p may hold, sorted by name.
 func (c *Codec) implementations(p *plan) (types []*concreteType) {
 	for _, name := range slices.Sorted(maps.Keys(c.byName)) {
-		if ct := c.byName[name]; ct.plan.typ.Implements(p.typ) {
+		if ct := c.byName[name]; ct.plan.typ.Implements(p.typ) && !(ct.builtin && ct.plan.locks) {
 			types = append(types, ct)
 		}
 	}

@@ -113,11 +113,15 @@ func (d *decoder) externalRef(p *plan, a address, i int) bool {
 		return false
 	}
 	name, _, _ := codec.ReadString(d.b, value)
-	switch v, ok := d.external[string(name)]; {
+	v, ok := d.external[string(name)]
+	if !ok {
+		v, ok = d.externalLocks[string(name)]
+	}
+	switch {
 	case ok && v.Type().AssignableTo(p.typ):
 		a.value(p.typ).Set(v)
 	case d.dropped[string(name)]:
-		reset(p, a)
+		d.reset(p, a)
 	default:
 		d.failf("refers to the external value %.60q, and Kind.External has no %v under that name", name, p.typ)
 	}
@@ -163,6 +167,9 @@ func (d *decoder) reference(p *plan, a address, i int) int {
 // keyFor returns the nodeKey, without an address, for the stored value at d.b[i]. p is the plan of
 // the pointer, slice or map that refers to the value.
 func (d *decoder) keyFor(p *plan, i int) nodeKey {
+	if p.conv != nil {
+		return nodeKey{plan: p, len: convertedNode}
+	}
 	switch p.op {
 	case opPointer:
 		return nodeKey{plan: p.elem, len: pointerNode}
@@ -185,6 +192,8 @@ func (d *decoder) create(p *plan, id uint32, i int) *object {
 		if o.at.isNil() {
 			o.at = allocate(p.elem)
 		}
+	case convertedNode:
+		o.at = allocate(p.elem)
 	case mapNode:
 		o.at = addressOf(reflect.MakeMap(p.typ))
 	default:
@@ -210,8 +219,16 @@ func (d *decoder) leave(home place) { d.place = home }
 func (d *decoder) fill(p *plan, o *object, i int) int {
 	o.home = d.enter(p, o.at)
 	defer d.leave(o.home)
+	if d.converts {
+		pending, reversing := d.copy, d.reversing
+		defer func() { d.copy, d.reversing = pending, reversing }()
+		d.copy = nil
+	}
 	switch o.len {
+	case convertedNode:
+		return d.plain(d.reversalOf(o), i)
 	case pointerNode:
+		d.reversing = nil
 		if p.elem.op == opPointer { // A pointer type that contains only itself would never end.
 			if d.path = append(d.path, pathStep{}); len(d.path) > 4*maxDepth {
 				d.mismatch(p, i)
@@ -231,9 +248,17 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 // document and has not been allocated yet. The reference is then set to nil, and the decoder
 // corrects it in a second pass over the document.
 func (d *decoder) bind(p *plan, a address, o *object) {
+	if o != nil && p.locks {
+		d.adoptLock(p, a, o)
+	}
 	switch {
+	case o == nil && p.locks: // It may be in use.
 	case o == nil:
-		reset(p, a)
+		d.reset(p, a)
+	case p.conv != nil && o.plan == p && o.len == convertedNode:
+		d.expect(d.reversalOf(o), a)
+	case p.conv != nil:
+		d.failf("is a %v, but refers to a value of a different type (%v)", p.typ, o.plan.typ)
 	case p.op == opPointer && o.len == pointerNode && o.plan == p.elem, p.op == opMap && o.len == mapNode && o.plan == p.identity:
 		*at[address](a) = o.at
 	case p.op == opSlice && o.len >= 0 && o.plan == p.elem:
@@ -255,7 +280,7 @@ func (d *decoder) resolve(p *plan, id uint32) *object {
 		o = d.create(p, id, i)
 		d.objects[id] = o
 	case o == nil && d.pass == 1:
-		d.forward = true
+		d.again = true
 		return nil
 	case o == nil:
 		d.failf("refers to object %d, which the stored game does not contain", id)
@@ -291,7 +316,9 @@ func (d *decoder) resolveInner(p *plan, i, steps int) *object {
 		name, _, isName := codec.ReadString(d.b, steps)
 		index, _, isIndex := codec.ReadUint(d.b, steps)
 		if f, ok := part.byName[string(name)]; isName && ok && part.op == opStruct {
-			part, a, following = part.fields[f].plan, a.add(part.fields[f].offset), 0
+			part, a, following = part.fields[f].plan.stored(), a.add(part.fields[f].offset), 0
+		} else if lock := part.lockNamed(string(name), p.elem); isName && lock != nil {
+			part, a, following = lock.plan, a.add(lock.offset), 0
 		} else if isIndex && part.op == opArray && index < uint64(part.len) {
 			part, a, following = part.elem, a.element(part.elem, int(index)), part.len-int(index)
 		} else {

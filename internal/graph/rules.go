@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"iter"
+	"maps"
 	"math/rand"
 	randv2 "math/rand/v2"
 	"reflect"
@@ -53,14 +55,29 @@ var openPackages = []string{"container/list", "container/ring", "math/rand", "by
 
 // rules decide which fields are skipped, and which types are stored field by field.
 type rules struct {
-	skip     map[string]bool
-	packages []string // prefixes of the import paths whose unexported fields are stored
+	skip        map[string]bool
+	own         []string // prefixes of the import paths of the application, and openPackages
+	packages    []string // prefixes of the import paths whose unexported fields are stored
+	conversions map[reflect.Type]*Conversion
+	named       []reflect.Type    // the types that are registered, converted or external
+	unforced    map[string]string // the fields that cannot be stored despite their tags, and why
 }
 
 func newRules(root reflect.Type, o Options) rules {
-	r := rules{skip: map[string]bool{}, packages: slices.Concat(o.Packages, openPackages, ownModules(root.PkgPath()))}
+	r := rules{skip: map[string]bool{}, own: slices.Concat(openPackages, ownModules(root.PkgPath())),
+		conversions: map[reflect.Type]*Conversion{}, unforced: map[string]string{}}
+	r.packages = slices.Concat(o.Packages, r.own)
 	for _, name := range o.Skip {
 		r.skip[name] = true
+	}
+	for i, c := range o.Conversions {
+		r.conversions[c.Type], r.named = &o.Conversions[i], append(r.named, c.Type)
+	}
+	r.named = slices.AppendSeq(r.named, maps.Values(codec.RegisteredTypes()))
+	for _, v := range o.External {
+		if v != nil {
+			r.named = append(r.named, reflect.TypeOf(v))
+		}
 	}
 	return r
 }
@@ -93,8 +110,13 @@ func within(pkg, prefix string) bool {
 
 // foreign reports whether pkg is outside the packages whose unexported fields may be stored. Those
 // are the application's own packages, Options.Packages and openPackages.
-func (r rules) foreign(pkg string) bool {
-	return pkg != "" && !slices.ContainsFunc(r.packages, func(prefix string) bool { return within(pkg, prefix) })
+func (r rules) foreign(pkg string) bool { return outside(pkg, r.packages) }
+
+// other reports whether pkg belongs to another module, even if Options.Packages lists it.
+func (r rules) other(pkg string) bool { return outside(pkg, r.own) }
+
+func outside(pkg string, prefixes []string) bool {
+	return pkg != "" && !slices.ContainsFunc(prefixes, func(prefix string) bool { return within(pkg, prefix) })
 }
 
 // hidden reports whether f is an unexported field of a foreign package.
@@ -104,7 +126,7 @@ func hiddenProblem(t reflect.Type, pkg string) string {
 	if strings.HasPrefix(pkg, "google.golang.org/protobuf/") {
 		return protobufProblem
 	}
-	return fmt.Sprintf("is a %v, whose unexported fields belong to another module; if they are plain data, list %q in Kind.Packages", t, pkg)
+	return fmt.Sprintf("is a %v, whose unexported fields belong to another module: convert it to a plain type with keep.Convert in Kind.Conversions or, if its fields are plain data, list %q in Kind.Packages", t, pkg)
 }
 
 const protobufProblem = `is part of a protobuf message; add the import _ "github.com/liap-tui/savepoint/protobuf"`
@@ -121,26 +143,57 @@ func (r rules) encodesItself(t reflect.Type) bool {
 	return false
 }
 
-// transient returns a word that describes t, such as "channel" or "lock", if values of t make no
-// sense after a restart. Fields of such types are skipped. For all other types it returns "".
+// The reasons for which a field is skipped by its type.
+const (
+	reasonChannel    = "channel"
+	reasonFunction   = "function"
+	reasonLock       = "lock"
+	reasonTimer      = "timer"
+	reasonContext    = "context"
+	reasonLogger     = "logger"
+	reasonConnection = "connection"
+)
+
+// partsOf yields t, and then its element type or pointer target, and so on. For a set it continues
+// with the key. Any other map with transient keys would lose its values, so Problems reports it.
+func partsOf(t reflect.Type) iter.Seq[reflect.Type] {
+	return func(yield func(reflect.Type) bool) {
+		for range 16 { // A type such as "type list []list" has no last element type.
+			switch k := t.Kind(); {
+			case !yield(t):
+				return
+			case isSet(t):
+				t = t.Key()
+			case k == reflect.Map, k == reflect.Pointer, k == reflect.Slice, k == reflect.Array:
+				t = t.Elem()
+			default:
+				return
+			}
+		}
+	}
+}
+
+func lastPartOf(t reflect.Type) (last reflect.Type) {
+	for last = range partsOf(t) {
+	}
+	return last
+}
+
+func isSet(t reflect.Type) bool {
+	return t.Kind() == reflect.Map && (t.Elem().Size() == 0 || t.Elem().Kind() == reflect.Bool)
+}
+
+// transient returns a word that describes t, such as "channel" or "lock", if values of t normally
+// make no sense after a restart. A field of such a type is skipped, unless it is optional or has a
+// tag. For all other types it returns "".
 func (r rules) transient(t reflect.Type) string {
-	for range 16 { // A type such as "type list []list" has no last element type.
+	for t := range partsOf(t) {
+		if r.conversionOf(t) != nil || t.Kind() == reflect.Pointer && r.conversions[t.Elem()] != nil {
+			break
+		}
 		if what := r.transientValue(t); what != "" {
 			return what
 		}
-		switch t.Kind() {
-		case reflect.Map:
-			// A map with transient keys is skipped only if it is a set. Any other map would lose
-			// its values, so Problems reports it instead.
-			if e := t.Elem(); e.Size() == 0 || e.Kind() == reflect.Bool {
-				t = t.Key()
-				continue
-			}
-		case reflect.Pointer, reflect.Slice, reflect.Array:
-		default:
-			return ""
-		}
-		t = t.Elem()
 	}
 	return ""
 }
@@ -150,34 +203,47 @@ func (r rules) transientValue(t reflect.Type) string {
 	implements := func(i reflect.Type) bool { return t.Implements(i) || reflect.PointerTo(t).Implements(i) }
 	switch {
 	case t.Kind() == reflect.Chan:
-		return "channel"
+		return reasonChannel
 	case t.Kind() == reflect.Func:
-		return "function"
+		return reasonFunction
 	case pkg == "sync" && name != "Map", pkg == "sync/atomic" && name == "noCopy", within(pkg, "golang.org/x/sync"):
-		return "lock"
+		return reasonLock
 	case pkg == "time" && (name == "Timer" || name == "Ticker"):
-		return "timer"
+		return reasonTimer
 	case t.Kind() == reflect.Interface && t.Implements(reflect.TypeFor[context.Context]()):
-		return "context"
+		return reasonContext
 	case t.Kind() == reflect.Interface && t.Implements(reflect.TypeFor[io.Closer]()):
-		return "connection"
+		return reasonConnection
 	case !r.foreign(pkg):
-	case strings.HasSuffix(name, "Logger"):
-		return "logger"
+	case strings.HasSuffix(name, "Logger"), logs(t):
+		return reasonLogger
 	case name == "Conn" || pkg == "io" && t.Kind() == reflect.Interface || pkg == "net/http" && (name == "ResponseWriter" || name == "Flusher"),
 		implements(reflect.TypeFor[io.Closer]()):
-		return "connection"
+		return reasonConnection
 	}
 	return ""
 }
 
+// logs reports whether t is a struct with unexported fields and the methods of a logger, such as
+// logrus.Entry.
+func logs(t reflect.Type) bool {
+	type logger interface {
+		Debug(...any)
+		Info(...any)
+		Warn(...any)
+		Error(...any)
+	}
+	return t.Kind() == reflect.Struct && reflect.PointerTo(t).Implements(reflect.TypeFor[logger]()) &&
+		slices.ContainsFunc(slices.Collect(t.Fields()), func(f reflect.StructField) bool { return !f.IsExported() })
+}
+
 // revive initializes the skipped field at a if it is nil and has an obvious initial value. A map
 // becomes an empty map, and a pointer to a type such as sync.Mutex points to a new zero value.
-func revive(f *field, a address) {
-	switch t := f.typ; {
+func revive(t reflect.Type, a address) {
+	switch {
 	case t.Kind() == reflect.Map && at[address](a).isNil():
 		a.value(t).Set(reflect.MakeMap(t))
-	case t.Kind() == reflect.Pointer && t.Elem().PkgPath() == "sync" && t.Elem().Name() != "Cond" && at[address](a).isNil():
+	case t.Kind() == reflect.Pointer && t.Elem().PkgPath() == "sync" && t.Elem() != condType && at[address](a).isNil():
 		a.value(t).Set(reflect.New(t.Elem()))
 	}
 }

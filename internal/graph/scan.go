@@ -52,6 +52,9 @@ func (e *encoder) scanNode(n *node) {
 		}
 		e.count(1, n.home)
 		e.scanValue(n.plan, n.at, nil, 0)
+	case convertedNode, convertedSlot:
+		e.count(1, n.home)
+		e.scanValue(n.plan.elem, n.at, nil, 0)
 	case mapNode:
 		t, p := e.tableOf(n), n.via
 		if p.key.refs || p.elem.refs {
@@ -101,6 +104,16 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 		e.place = outer
 	case opArray:
 		e.scanElements(p.elem, a, p.len, depth)
+	case opOptional:
+		if state := e.stateAt(p, a); !state.isNil() {
+			e.scanValue(p.elem, state, owner, depth)
+		}
+	case opConverted:
+		if depth > maxDepth {
+			e.failTooDeep(a)
+		}
+		e.count(1, a)
+		e.scanValue(p.elem, e.convertValue(p, a), nil, depth+1)
 	case opInterface:
 		if b, ok := e.boxOf(p, a); ok {
 			if depth > maxDepth {
@@ -130,6 +143,9 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 func (e *encoder) keyOf(p *plan, a address) (k nodeKey, target address, ok bool) {
 	if p.op == opSyncMap {
 		return nodeKey{a.number(), p.identity, mapNode}, a, true
+	}
+	if p.conv != nil {
+		return e.convertedKey(p, a)
 	}
 	target = *at[address](a)
 	switch {

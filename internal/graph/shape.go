@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 )
@@ -28,6 +30,14 @@ type shapeType struct {
 	Fields map[string]int `json:"fields,omitempty"` // a struct's fields, or the types that an interface may hold
 }
 
+// written returns the plan of what is written for a value whose plan is p.
+func (p *plan) written() *plan {
+	for n := 0; p != nil && p.op >= opConverted && n < maxDepth; n++ { // Conversions may form a cycle.
+		p = p.elem
+	}
+	return p
+}
+
 // kind returns the shapeType.Kind of p.
 func (p *plan) kind() string {
 	switch p.op {
@@ -37,10 +47,12 @@ func (p *plan) kind() string {
 		return fmt.Sprint("uint", p.bits())
 	case opFloat:
 		return fmt.Sprint("float", p.bits())
+	case opOnce:
+		return "bool"
 	case opAtomic:
 		return atomicShapes[p.typ.Name()]
 	}
-	return [...]string{opInvalid: "invalid", opBool: "bool", opString: "string", opTime: "time", opLeaf: "opaque", opStruct: "struct",
+	return [...]string{opInvalid: "invalid", opConverted: "invalid", opBool: "bool", opString: "string", opTime: "time", opLeaf: "opaque", opStruct: "struct",
 		opArray: "array", opSlice: "slice", opMap: "map", opSyncMap: "map", opPointer: "pointer", opInterface: "interface"}[p.op]
 }
 
@@ -59,6 +71,7 @@ func (c *Codec) Shape() string {
 	numbers := map[*plan]int{}
 	var add func(*plan) int
 	add = func(p *plan) int {
+		p = p.written()
 		if n, ok := numbers[p]; ok || p == nil {
 			return n
 		}
@@ -88,35 +101,52 @@ func (c *Codec) Shape() string {
 }
 
 // A Loss is a field, type or external value that stored documents may contain, but that the current
-// Codec cannot decode.
+// Codec cannot decode, or a field that it needs and they lack.
 type Loss struct {
-	Name    string // as Options.Without would list it; "" if it cannot be dropped
-	Problem string // a sentence that describes the loss and how to fix it
+	Name     string // as Options.Without would list it; "" if it cannot be dropped
+	Problem  string // a sentence that describes the loss and how to fix it
+	Severity Severity
 }
 
-// AcceptLoss adds a name to Options.Without. It must be called before the Codec is in use.
-func (c *Codec) AcceptLoss(name string) { c.dropped[name] = true }
+// A Severity says how to react to a Loss.
+type Severity uint8
 
-// Losses returns what c would fail to decode in the documents of an earlier Codec. stored is the
-// Shape of that Codec.
-func (c *Codec) Losses(stored string) ([]Loss, error) {
-	cmp := comparison{Codec: c, seen: map[comparedPair]bool{}}
-	if err := json.Unmarshal([]byte(stored), &cmp.old); err != nil {
-		return nil, err
-	}
-	invalid := func(n int) bool { return n < 0 || n >= len(cmp.old.Types) }
-	if invalid(0) || slices.ContainsFunc(cmp.old.Types, func(t shapeType) bool {
-		return invalid(t.Key) || invalid(t.Elem) || slices.ContainsFunc(slices.Collect(maps.Values(t.Fields)), invalid)
-	}) {
-		return nil, errors.New("the stored description of the game's types refers to a type that is missing from the description")
-	}
-	for _, name := range cmp.old.External {
-		if _, ok := c.external[name]; !ok {
-			cmp.gone(name, fmt.Sprintf("stored games may refer to the external value %q: add it to Kind.External again", name))
+const (
+	// Fatal means that the Codec must not be used.
+	Fatal Severity = iota
+	// Tolerated means that an earlier Codec has already stored documents despite the loss.
+	Tolerated
+	// Notable means that nothing is lost, but the application may have to adapt.
+	Notable
+)
+
+// AcceptLoss adds a name to Options.Without. It must be called before the Codec is in use.
+func (c *Codec) AcceptLoss(name string) { c.dropped[name], c.listed[name] = true, true }
+
+// Losses returns what c would fail to decode in the documents of earlier Codecs, given their
+// results of Shape.
+func (c *Codec) Losses(shapes []string) ([]Loss, error) {
+	cmp := comparison{Codec: c, lacked: map[*field]string{}, had: map[*field]bool{}}
+	for _, stored := range shapes {
+		if err := cmp.compareShape(stored); err != nil {
+			return nil, err
 		}
 	}
-	cmp.compare(0, c.root, c.root.name)
-	return cmp.losses, nil
+	for f, name := range cmp.lacked {
+		switch {
+		case c.listed[name]:
+		case f.plan.once && !cmp.had[f]:
+			cmp.losses = append(cmp.losses, Loss{name, fmt.Sprintf("stored games do not say whether %s has run, but from now on it is stored: if it starts a goroutine or sets up skipped fields, and so must run again after a load, list %q in Kind.Skip", name, name), Notable})
+		case f.private && f.plan.op != opOptional:
+			loss := Loss{name, fmt.Sprintf("stored games lack %s, an unexported field of another module, probably because that module was upgraded, and its code may fail if the field is zero: go back to the earlier version and migrate the games to a conversion (keep.Convert), or list %q in Kind.Without if zero is right", name, name), Fatal}
+			if cmp.had[f] {
+				loss.Severity = Tolerated
+			}
+			cmp.losses = append(cmp.losses, loss)
+		}
+	}
+	slices.SortFunc(cmp.losses, func(a, b Loss) int { return strings.Compare(a.Problem, b.Problem) })
+	return slices.Compact(cmp.losses), nil
 }
 
 type comparison struct {
@@ -124,6 +154,28 @@ type comparison struct {
 	old    shape
 	seen   map[comparedPair]bool
 	losses []Loss
+	lacked map[*field]string // the current fields that some shape lacks, with their names
+	had    map[*field]bool   // those that some shape has
+}
+
+func (c *comparison) compareShape(stored string) error {
+	c.old, c.seen = shape{}, map[comparedPair]bool{}
+	if err := json.Unmarshal([]byte(stored), &c.old); err != nil {
+		return err
+	}
+	invalid := func(n int) bool { return n < 0 || n >= len(c.old.Types) }
+	if invalid(0) || slices.ContainsFunc(c.old.Types, func(t shapeType) bool {
+		return invalid(t.Key) || invalid(t.Elem) || slices.ContainsFunc(slices.Collect(maps.Values(t.Fields)), invalid)
+	}) {
+		return errors.New("the stored description of the game's types refers to a type that is missing from the description")
+	}
+	for _, name := range c.old.External {
+		if _, ok := c.external[name]; !ok {
+			c.gone(name, fmt.Sprintf("stored games may refer to the external value %q: add it to Kind.External again", name))
+		}
+	}
+	c.compare(0, c.root, c.root.name)
+	return nil
 }
 
 type comparedPair struct {
@@ -132,15 +184,71 @@ type comparedPair struct {
 }
 
 func (c *comparison) gone(name, problem string) {
-	if !c.dropped[name] {
-		c.losses = append(c.losses, Loss{name, fmt.Sprintf("%s, list a migration, or list %q in Kind.Without if it may be lost", problem, name)})
+	if !c.listed[name] {
+		c.losses = append(c.losses, Loss{name, fmt.Sprintf("%s, list a migration, or list %q in Kind.Without if it may be lost", problem, name), Fatal})
 	}
+}
+
+// compareFields compares two struct types.
+func (c *comparison) compareFields(old shapeType, p *plan) {
+	for _, stored := range slices.Sorted(maps.Keys(old.Fields)) {
+		name := p.name + "." + stored
+		i, kept := p.byName[stored]
+		switch {
+		case kept:
+			c.compare(old.Fields[stored], p.fields[i].plan, p.name+"."+p.fields[i].goName)
+		case c.dropped[name]: // It is skipped now.
+			if held := c.implementationsIn(old.Fields[stored]); len(held) > 0 && p.takenForConnection(stored) {
+				c.gone(name, fmt.Sprintf("stored games may hold the type %q in %s, which is taken for a connection without it: register it again with savepoint.RegisterType", held[0], name))
+			}
+		case c.rules.other(p.pkg):
+			c.gone(name, fmt.Sprintf("stored games have the field %s, and the type does not, probably because the module of package %s was upgraded or downgraded: go back to the other version and migrate the games to a conversion (keep.Convert)", name, p.pkg))
+		default:
+			c.gone(name, fmt.Sprintf("stored games have the field %s, and the type does not: if it was renamed, tag it `keep:%q`; otherwise restore it", name, stored))
+		}
+	}
+	for i := range p.fields {
+		if f := &p.fields[i]; hasKey(old.Fields, f.name) {
+			c.had[f] = true
+		} else {
+			c.lacked[f] = p.name + "." + f.goName
+		}
+	}
+}
+
+func hasKey(m map[string]int, key string) bool {
+	_, ok := m[key]
+	return ok
+}
+
+// takenForConnection reports whether the struct p skips a field only because it is an interface
+// with a Close method.
+func (p *plan) takenForConnection(name string) bool {
+	return slices.ContainsFunc(p.skipped, func(f field) bool {
+		return f.name == name && f.reason == reasonConnection && lastPartOf(f.typ).Kind() == reflect.Interface
+	})
+}
+
+// implementationsIn returns the sorted names of the types that a stored interface may hold, also as
+// the element of a slice or map, unless Options.Without lists them.
+func (c *comparison) implementationsIn(index int) []string {
+	t := c.old.Types[index]
+	for range maxDepth {
+		if t.Kind == "slice" || t.Kind == "array" || t.Kind == "map" || t.Kind == "pointer" {
+			t = c.old.Types[t.Elem]
+		}
+	}
+	if t.Kind != "interface" {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.Fields)), func(name string) bool { return c.listed[name] })
 }
 
 // compare compares the stored type c.old.Types[index] with the current type, whose plan is p. It
 // adds to c.losses each part of the stored type that the current type cannot hold. where names the
 // field in which the type occurs, for messages.
 func (c *comparison) compare(index int, p *plan, where string) {
+	p = p.written()
 	old, kind := c.old.Types[index], p.kind()
 	pair := comparedPair{index, p}
 	if c.seen[pair] || old.Kind == "invalid" { // No value of an invalid type was stored.
@@ -149,13 +257,7 @@ func (c *comparison) compare(index int, p *plan, where string) {
 	c.seen[pair] = true
 	switch {
 	case old.Kind == "struct" && kind == "struct":
-		for _, name := range slices.Sorted(maps.Keys(old.Fields)) {
-			if i, ok := p.byName[name]; ok {
-				c.compare(old.Fields[name], p.fields[i].plan, p.name+"."+p.fields[i].goName)
-			} else {
-				c.gone(p.name+"."+name, fmt.Sprintf("stored games have the field %s.%s, and the type does not: if it was renamed, tag it `keep:%q`; otherwise restore it", p.name, name, name))
-			}
-		}
+		c.compareFields(old, p)
 		return // It stays seen, so that its fields are reported once.
 	case old.Kind == "interface" && kind == "interface":
 		for _, name := range slices.Sorted(maps.Keys(old.Fields)) {

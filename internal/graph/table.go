@@ -160,7 +160,9 @@ func (e *encoder) appendOrder(b []byte, p *plan, a address, assignIDs, follow bo
 		if follow {
 			return e.appendPointerOrder(b, p, a, assignIDs)
 		}
-	case opSlice, opMap, opSyncMap, opInvalid:
+	case opConverted:
+		return e.appendOrder(b, p.elem, e.convertValue(p, a), assignIDs, follow)
+	case opSlice, opMap, opSyncMap, opInvalid, opOptional:
 	default:
 		return e.value(b, p, a, 0)
 	}

@@ -1,0 +1,82 @@
+package graph
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+)
+
+// A doubt is a reason why a value probably does not come back intact. Unlike a problem, it does not
+// keep the value from being stored, and the application may repair it.
+
+// convertAdvice is the remedy that works for any type.
+func convertAdvice(t reflect.Type) string {
+	return fmt.Sprintf("convert the %v to a plain type with keep.Convert in Kind.Conversions", t)
+}
+
+// Doubts returns the doubts that the type shows. Each is a sentence that also says what to do.
+func (c *Codec) Doubts() (doubts []string) {
+	report := func(format string, args ...any) { doubts = append(doubts, fmt.Sprintf(format, args...)) }
+	for _, name := range slices.Sorted(maps.Keys(c.rules.unforced)) {
+		report("%s has a keep tag, but is skipped because it cannot be stored: remove the tag, or fix this: %s", name, c.rules.unforced[name])
+	}
+	c.walk(c.root, func(s site, p *plan) bool {
+		entry := cmp.Or(s.entry, s.typ, p.typ)
+		switch pkg := p.typ.PkgPath(); {
+		case p.op == opLeaf:
+			if lost := p.leaf.NeverRestored(); lost != "" {
+				report("%s is a %v, whose encoding methods do not restore its field %s, so a save would fail: %s, or list %q in Kind.Skip", s, p.typ, lost, convertAdvice(entry), s.own)
+			}
+		case p.op == opStruct && (pkg == "unique" || pkg == "weak"):
+			report("%s is a %v, which means nothing in another process: %s, or list %q in Kind.Skip", s, p.typ, convertAdvice(p.typ), s.own)
+		case p.op == opStruct:
+			for _, f := range p.skipped {
+				if name := p.name + "." + f.goName; (f.private || s.private) && (f.reason == reasonFunction || f.reason == reasonChannel) && c.rules.other(p.pkg) {
+					report("%s, through %s, is a %s that only its own package can set, so it would be nil after a load: %s, or list %q in Kind.Skip if nil does no harm or Kind.Attach repairs it", name, s.own, f.reason, convertAdvice(entry), name)
+				}
+			}
+		}
+		return true
+	})
+	slices.Sort(doubts)
+	return slices.Compact(doubts)
+}
+
+// warnings reports the doubts that only values show.
+type warnings struct {
+	report   func(text string) // nil until SetWarnings is called
+	tolerant bool
+	reported sync.Map
+}
+
+// SetWarnings makes c call report once for each doubt that it finds in a value. Unless tolerant is
+// set, Encode fails instead for a value that would lose precision. SetWarnings must be called before
+// the Codec is in use.
+func (c *Codec) SetWarnings(report func(text string), tolerant bool) {
+	c.warnings.report, c.warnings.tolerant = report, tolerant
+}
+
+func (c *Codec) warn(text string) {
+	if w := &c.warnings; w.report != nil {
+		if _, done := w.reported.LoadOrStore(text, true); !done {
+			w.report(text)
+		}
+	}
+}
+
+// checkPrecision reports if the leaf at a, whose encoding is b, would lose its precision.
+func (e *encoder) checkPrecision(p *plan, a address, b []byte) {
+	lost := p.leaf.LostPrecision(b, a.pointer(p.typ))
+	if lost == "" {
+		return
+	}
+	text := fmt.Sprintf("is a %v, whose encoding methods lose its %s, so later results would differ: %s, or list %q in Kind.Packages", p.typ, lost, convertAdvice(p.typ), p.typ.PkgPath())
+	if !e.warnings.tolerant {
+		e.fail(a, errors.New(text))
+	}
+	e.warn(e.place.field.goName + " " + text)
+}
