@@ -9,6 +9,7 @@ package ages
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
 	"sort"
@@ -63,10 +64,13 @@ func New() *Clock { return &Clock{start: time.Now()} }
 // anything.
 func (c *Clock) Load(ctx context.Context, env Env) error {
 	c.mu.Lock()
-	done := c.loaded && !env.Shared
+	loaded := c.loaded
 	c.mu.Unlock()
-	if done {
+	if loaded && !env.Shared {
 		return nil
+	}
+	if loaded { // The Clock keeps its marks, so a corrupt note no longer costs anything.
+		env.Notes.Log = slog.New(slog.DiscardHandler)
 	}
 	n, err := storedNote.Read(ctx, env.Notes)
 	if err != nil {

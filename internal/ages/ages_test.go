@@ -2,6 +2,7 @@ package ages
 
 import (
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/notes"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 const day = 24 * time.Hour
@@ -150,4 +152,16 @@ func TestLoad_SharedAdoptsTheMarksOfJobs(t *testing.T) {
 		}
 		assert.Len(t, server.marks, maxMarks)
 	})
+}
+
+func TestLoad_WarnsOnceOfACorruptSharedNote(t *testing.T) {
+	var log strings.Builder
+	stored := memory.New()
+	clock, env := New(), envOf(stored)
+	env.Shared, env.Notes.Log = true, slog.New(slog.NewTextHandler(&log, nil))
+	require.NoError(t, stored.SetNote(t.Context(), record.NoteAges, []byte("garbage")))
+	for range 3 {
+		require.NoError(t, clock.Load(t.Context(), env))
+	}
+	assert.Equal(t, 1, strings.Count(log.String(), "starts again from zero"))
 }
