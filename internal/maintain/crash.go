@@ -81,6 +81,5 @@ func (k *Kind) checkUrgent(ctx context.Context, c *cursor, p *Pass) error {
 	if err := p.InPlay(ctx); err != nil || !k.Feeds() {
 		return err
 	}
-	_, err := p.Written(ctx, k.recent(), k.of.env.OpenedAt, nil)
-	return err
+	return p.Written(ctx, k.recent(), k.of.env.OpenedAt, nil)
 }

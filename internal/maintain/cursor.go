@@ -24,18 +24,22 @@ type cursor struct {
 
 // open decides where the cursor is kept during the next pass.
 func (c *cursor) open(ctx context.Context) error {
+	if !c.stored && !c.ended() { // An error has interrupted a sweep that the note knows nothing of.
+		return nil
+	}
 	note, err := c.kind.Progress(ctx)
 	if err != nil {
 		return err
 	}
-	c.stored = c.sweep(&note).Laps > 0 // The kind may have shrunk since.
-	if !c.stored {
-		c.stored, err = c.kind.IsLarge(ctx)
+	large, err := c.kind.IsLarge(ctx)
+	if err != nil {
+		return err
 	}
+	c.stored = large || c.sweep(&note).Laps > 0 // The kind may have shrunk during a sweep.
 	if c.stored {
 		c.Progress = note
 	}
-	return err
+	return nil
 }
 
 // update changes the cursor. It may call change more than once, because other processes may advance

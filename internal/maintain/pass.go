@@ -58,31 +58,30 @@ func (p *Pass) InPlay(ctx context.Context) error {
 
 // Written visits the machines that were written to at the positions in the range (after, upTo], and
 // possibly some that were written later. It calls reached, if that is not nil, each time it has
-// covered more of the range. complete is false if it may have missed a machine, because records
-// have been removed from the range.
+// covered more of the range. It may miss a machine whose records in the range have been removed.
 //
 // If the engine has no feed, upTo is 0, and the range ends at the latest position in any head.
-func (p *Pass) Written(ctx context.Context, after, upTo uint64, reached func(pos uint64) error) (complete bool, err error) {
+func (p *Pass) Written(ctx context.Context, after, upTo uint64, reached func(pos uint64) error) error {
 	if upTo > 0 && after >= upTo {
-		return true, nil
+		return nil
 	}
 	if reached == nil {
 		reached = func(uint64) error { return nil }
 	}
 	machines, err := p.Kind.Count(ctx)
 	if err != nil {
-		return false, err
+		return err
 	}
 	// The heads tell the same as the feed. They are read if that is less work, and little enough to
 	// be repeated after a restart.
 	if !p.Kind.Feeds() || uint64(machines) <= min(upTo-min(after, upTo), uint64(p.Catalog.SweepSize())) {
 		top, err := p.writtenByHeads(ctx, after)
 		if err != nil {
-			return false, err
+			return err
 		}
-		return true, reached(cmp.Or(upTo, top))
+		return reached(cmp.Or(upTo, top))
 	}
-	for complete = true; after < upTo; {
+	for after < upTo {
 		began, to := time.Now(), min(upTo, after+4*uint64(p.Catalog.SweepSize()))
 		w, err := p.Kind.WrittenBetween(ctx, after, to)
 		if err == nil {
@@ -95,11 +94,11 @@ func (p *Pass) Written(ctx context.Context, after, upTo uint64, reached func(pos
 			err = reached(to)
 		}
 		if err != nil {
-			return false, err
+			return err
 		}
-		complete, after = complete && w.Complete, to
+		after = to
 	}
-	return complete, nil
+	return nil
 }
 
 // writtenByHeads visits the machines whose heads are past a position, and returns the latest

@@ -53,5 +53,10 @@ func (k *Kind) correctWritten(ctx context.Context, p *Pass, last uint64) (comple
 	if machines, err := k.Count(ctx); err != nil || last-done.Pos > uint64(machines) {
 		return false, err
 	}
-	return p.Written(ctx, done.Pos, last, nil)
+	// A feed without gaps names every written machine, even if the kind keeps no events.
+	w, err := k.WrittenBetween(ctx, done.Pos, last)
+	if err != nil || !w.Complete {
+		return false, err
+	}
+	return true, p.visitIDs(ctx, w.IDs)
 }
