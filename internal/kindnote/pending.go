@@ -58,13 +58,18 @@ func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.S
 			if onlyDerives(&steps[i].Writes[j]) {
 				continue
 			}
-			err := u.storeLocked(ctx, eng, steps[i].Writes[j].Kind)
-			switch {
+			number := steps[i].Writes[j].Kind
+			n, pending := u.notes[number]
+			if !pending {
+				continue
+			}
+			switch err := n.store(ctx, eng); {
 			case errors.Is(err, engine.ErrInDoubt): // only the note is in doubt, not the steps
 				return fmt.Errorf("%w: store kind metadata: %v", engine.ErrNothingStored, err)
 			case err != nil:
 				return fmt.Errorf("store kind metadata: %w", errors.Join(engine.ErrNothingStored, err))
 			}
+			delete(u.notes, number)
 		}
 	}
 	return nil
@@ -83,19 +88,17 @@ func onlyDerives(w *engine.Write) bool {
 // again.
 func (u *Pending) StoreKind(ctx context.Context, eng notes.Engine, number uint32) error {
 	u.mu.Lock()
-	defer u.mu.Unlock()
-	err := u.storeLocked(ctx, eng, number)
-	if err != nil {
-		delete(u.notes, number)
-	}
-	return err
-}
-
-func (u *Pending) storeLocked(ctx context.Context, eng notes.Engine, number uint32) error {
-	n, there := u.notes[number]
-	if !there {
+	n, pending := u.notes[number]
+	delete(u.notes, number)
+	u.mu.Unlock() // eng waits for the running commit, which calls Store.
+	if !pending {
 		return nil
 	}
+	return n.store(ctx, eng)
+}
+
+// store replaces the note's previous value. It also succeeds if the note has the new value already.
+func (n namedNote) store(ctx context.Context, eng notes.Engine) error {
 	swapped, err := eng.SwapNote(ctx, n.name, n.old, n.value)
 	if err == nil && !swapped || errors.Is(err, engine.ErrInDoubt) {
 		have, readErr := eng.Note(ctx, n.name)
@@ -107,9 +110,6 @@ func (u *Pending) storeLocked(ctx context.Context, eng notes.Engine, number uint
 		case err == nil:
 			err = ErrChanged
 		}
-	}
-	if err == nil {
-		delete(u.notes, number)
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -475,5 +476,44 @@ func TestShared_FeedWithoutListener(t *testing.T) {
 		}
 		assert.Equal(t, 1, n)
 		require.NoError(t, errors.Join(db.Close(), other.Close()))
+	})
+}
+
+// TestShared_RegisterWhileACommitWaits has a commit and a Register wait, in that order, for a note
+// to be stored.
+func TestShared_RegisterWhileACommitWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, h, db := two(t)
+		k := tally.Plain()
+		k.Name = "other"
+		earlier, _ := tally.OpenOn(t, h.Share(), savepoint.Options{Shared: true})
+		_, err := savepoint.Register(earlier, k)
+		require.NoError(t, err)
+
+		gate := make(chan struct{})
+		h.Inject(faulty.Fault{Before: func(c faulty.Call) error {
+			if c.Method == "SetNote" {
+				<-gate
+			}
+			return nil
+		}})
+		var calls sync.WaitGroup
+		for _, call := range []func() error{
+			func() error { return db.SaveFeedPos(t.Context(), "reader", 0) },
+			func() error {
+				_, err := a.Append(t.Context(), "g", tally.Added{N: 1})
+				return err
+			},
+			func() error {
+				k.Version = savepoint.V(1, 1, 0) // so that its note changes
+				_, err := savepoint.Register(db, k)
+				return err
+			},
+		} {
+			calls.Go(func() { assert.NoError(t, call()) })
+			synctest.Wait()
+		}
+		close(gate)
+		calls.Wait()
 	})
 }
