@@ -36,10 +36,12 @@ type Spec struct {
 	Effect    string // for Warn and Discard: what follows from the loss, and what to do
 }
 
-// An Encoding converts a note's value to bytes. An empty slice is stored by removing the note.
+// An Encoding converts a note's value to bytes. An empty slice is stored by removing the note,
+// except with Raw.
 type Encoding uint8
 
-// The encodings. The value of a Raw note is a []byte.
+// The encodings. The value of a Raw note is the stored []byte, which is nil only if the note is
+// missing.
 const (
 	Msgpack Encoding = iota
 	JSON
@@ -53,7 +55,7 @@ const (
 	// Fail returns an error. It is for a note without which the database might lose or expose
 	// data.
 	Fail Policy = "fail"
-	// Ignore treats the note as missing. It is for a note whose loss only costs time.
+	// Ignore treats the note as missing. It is for a note whose loss endangers no data.
 	Ignore Policy = "ignore"
 	// Warn is like Ignore, but logs a warning. The next write replaces the note.
 	Warn Policy = "warn"
@@ -174,14 +176,13 @@ func (n Note[T]) Swap(ctx context.Context, s Store, old, value T) (bool, error) 
 }
 
 func (n Note[T]) encode(value *T) ([]byte, error) {
-	if v := reflect.ValueOf(value).Elem(); v.Kind() == reflect.Slice && v.Len() == 0 {
+	switch v := reflect.ValueOf(value).Elem(); {
+	case n.spec.Encoding == Raw:
+		return slices.Clone(v.Bytes()), nil
+	case v.Kind() == reflect.Slice && v.Len() == 0:
 		return nil, nil
-	}
-	switch n.spec.Encoding {
-	case JSON:
+	case n.spec.Encoding == JSON:
 		return json.Marshal(value)
-	case Raw:
-		return slices.Clone(*any(value).(*[]byte)), nil
 	}
 	return codec.Marshal(value)
 }

@@ -133,3 +133,14 @@ func TestBetweenCommits_WaitsForCheckpointsWithoutTheLock(t *testing.T) {
 	assert.Equal(t, 3, waits, "checkpoints that never end do not starve the note")
 	assert.True(t, commits.TryLock())
 }
+
+// Engines tell an empty note from a missing one. If Swap did not, its callers would retry forever.
+func TestNote_Swap_ReplacesAnEmptyNote(t *testing.T) {
+	ctx, s, n := t.Context(), Store{Engine: memory.New()}, Note[[]byte]{Spec{Encoding: Raw, IfCorrupt: Fail}, "lease"}
+	require.NoError(t, s.Engine.SetNote(ctx, "lease", []byte{}))
+	old, err := n.Read(ctx, s)
+	require.NoError(t, err)
+	swapped, err := n.Swap(ctx, s, old, []byte("mine"))
+	require.NoError(t, err)
+	assert.True(t, swapped)
+}
