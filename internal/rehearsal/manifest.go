@@ -2,13 +2,16 @@ package rehearsal
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/notes"
 )
 
-// manifestNote holds an extract's Manifest. An ordinary database has no such note.
-var manifestNote = notes.Declare[Manifest](notes.Spec{Name: "extract", What: "the manifest of the extract file", IfCorrupt: notes.Fail})
+// manifestNote holds an extract's Manifest. An ordinary database has no such note. It is raw,
+// because a manifest that cannot be decoded may come from a newer release, and is then not corrupt.
+var manifestNote = notes.Declare[[]byte](notes.Spec{Name: "extract", What: "the manifest of the extract file", Encoding: notes.Raw, IfCorrupt: notes.Fail})
 
 // A Manifest is stored in an extract, and describes the database from which the extract was made.
 // Older and newer releases read it too, so fields may be added, but not changed or removed.
@@ -24,11 +27,15 @@ type Omission struct{ Kind, ID, Why string }
 
 // ReadManifest returns the manifest of an extract, or nil if e is an ordinary database.
 func ReadManifest(ctx context.Context, e engine.Engine) (*Manifest, error) {
-	m, exists, err := manifestNote.Lookup(ctx, notes.Store{Engine: e})
-	if !exists {
+	b, err := manifestNote.Read(ctx, notes.Store{Engine: e})
+	if b == nil {
 		return nil, err
 	}
-	return &m, nil
+	m := new(Manifest)
+	if err := codec.Unmarshal(b, m); err != nil {
+		return nil, fmt.Errorf("decode the manifest of the extract file: %w", err)
+	}
+	return m, nil
 }
 
 // WithSourceCounts wraps e. If e is an extract, the wrapper's Counts method returns the machine

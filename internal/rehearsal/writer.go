@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -146,5 +147,9 @@ func (w *Writer) Finish(ctx context.Context, names []string, m *Manifest) error 
 			return err
 		}
 	}
-	return manifestNote.Write(ctx, notes.Store{Engine: w.to}, *m)
+	b, err := codec.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return manifestNote.Write(ctx, notes.Store{Engine: w.to}, b)
 }
