@@ -59,7 +59,9 @@ func (db *DB) joinOutside(ctx context.Context) (err error) {
 	if file, ok := contract.As[interface{ VacuumAtRest(int64, func()) }](db.eng); ok && db.opt.Engine == nil {
 		file.VacuumAtRest(db.opt.BackupRate, db.claimNewFile)
 	}
-	db.mirrors, err = mirrors.Open(db.background, db.opt.Mirrors, mirrors.Env{Notes: db.notes, Claim: &db.claim.Claim, Seal: db.sealSnapshot, ReadOnly: db.opt.ReadOnly})
+	db.mirrors, err = mirrors.Open(db.background, db.opt.Mirrors, mirrors.Env{
+		Notes: db.notes, Claim: &db.claim.Claim, Seal: db.sealSnapshot, Writable: db.writable, ReadOnly: db.opt.ReadOnly,
+	})
 	db.sources = db.openSources()
 	return err
 }
@@ -100,7 +102,9 @@ func (db *DB) claimKeys() {
 	}
 }
 
-// claimNewFile is called after a vacuum has replaced the database's file.
+// claimNewFile is called after a vacuum has replaced the database's file. After an automatic
+// vacuum, the engine holds up backups and its own Close until claimNewFile returns. Waiting for a
+// commit is safe, because commits wait for neither.
 func (db *DB) claimNewFile() {
 	if err := db.claim.ClaimNewFile(context.Background(), db.notes); err != nil {
 		db.log.Warn("cannot record that the new file written by Vacuum is the original database: do not move the file before it is next opened, or it will be treated as a copy, and Purge will not delete its existing data from the key store, archive and mirrors", "path", db.path, "error", err)

@@ -29,6 +29,7 @@ type Env struct {
 	Claim *ownership.Claim
 	// Seal encrypts a snapshot, given as it is passed to the engine.
 	Seal     func(ctx context.Context, machine string, snapshot []byte) ([]byte, error)
+	Writable func() error // returns why nothing can be written, or nil
 	ReadOnly bool
 }
 
@@ -166,9 +167,9 @@ const (
 	maxOwed     = 1000        // limit on purged machines awaiting removal from mirrors
 )
 
-// Forget removes a locked machine from the mirrors before it is purged or redacted. If a mirror does
-// not finish before ctx is done or removalWait has passed, the pending removal is stored with the
-// context storing, so that it survives a crash.
+// Forget removes a locked machine from the mirrors before it is purged or redacted. If a mirror
+// does not finish before ctx is done or removalWait has passed, the pending removal is stored with
+// the context storing, so that it survives a crash.
 func (x *Set) Forget(ctx, storing context.Context, key string) error {
 	if x == nil {
 		return nil
@@ -252,9 +253,9 @@ func RemoveEarlier(ctx context.Context, all []Earlier) error {
 }
 
 // Close waits until the mirrors have received all queued snapshots, and then stops their queues. It
-// does not keep waiting for a mirror that no longer accepts data. If writable is set, it stores
-// which removals are done, with the context storing.
-func (x *Set) Close(ctx, storing context.Context, writable bool) {
+// does not keep waiting for a mirror that no longer accepts data. If the database is still
+// writable then, Close stores which removals are done, with the context storing.
+func (x *Set) Close(ctx, storing context.Context) {
 	if x == nil {
 		return
 	}
@@ -267,7 +268,7 @@ func (x *Set) Close(ctx, storing context.Context, writable bool) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if owed := x.stillOwed(); len(owed) < len(x.owed) && writable {
+	if owed := x.stillOwed(); len(owed) < len(x.owed) && x.env.Writable() == nil {
 		if err := x.noteOwed(storing, owed); err != nil {
 			x.env.Notes.Log.Warn("cannot record that purged machines were removed from mirrors, so the removal will be repeated", "error", err)
 		}
