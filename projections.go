@@ -158,4 +158,5 @@ func (s *projectionSource) Registered(kind string) bool {
 	return s.db.kinds.has(kind) || s.db.kinds.find(kind) != nil
 }
 
-func (s *projectionSource) Closed() bool { return s.db.closed.Load() }
+// Closed is true as soon as Lead can return ErrClosed, which is just before db.closed is set.
+func (s *projectionSource) Closed() bool { return s.db.tasks.Stopping() }
