@@ -1,4 +1,4 @@
-// Package notify wakes the goroutines that wait for a machine, or for any machine, to be written to.
+// Package notify wakes the goroutines that wait for a write to one machine, or to any machine.
 package notify
 
 import (
@@ -61,8 +61,8 @@ func (n *Notifier) drop(machine string) {
 	n.waiting.Store(len(n.subscriptions) > 0)
 }
 
-// Committed signals the subscriptions for the machines that the committed steps wrote to. If stopped
-// is set, the database has stopped accepting writes, and Committed signals all subscriptions.
+// Committed signals the subscriptions for the machines that the committed steps wrote to. If
+// stopped is set, the database has stopped accepting writes, and Committed signals all of them.
 func (n *Notifier) Committed(steps []engine.Step, stopped bool) {
 	if stopped {
 		n.heard("")
@@ -121,8 +121,8 @@ func (n *Notifier) heard(machine string) {
 	n.signal(machine)
 }
 
-// Wake signals the subscription for one machine. Unlike Committed, it does not signal the readers that
-// wait for a record of any machine.
+// Wake signals the subscription for one machine. Unlike Committed, it does not signal the readers
+// that wait for a record of any machine.
 func (n *Notifier) Wake(machine string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

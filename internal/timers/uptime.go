@@ -40,7 +40,7 @@ type Uptime struct {
 
 	mu      pace.Mutex
 	stored  serverNote // the note that the previous server stored
-	running int        // calls of Run that have not returned
+	running int        // calls of Serve that have not returned
 	stopped int64      // when the last one returned
 }
 
