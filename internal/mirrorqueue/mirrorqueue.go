@@ -298,12 +298,12 @@ func (o *Queue) Has(name string) bool { return o.latestItem(name) != nil }
 // is done, and immediately if the store is failing.
 func (o *Queue) Await(ctx context.Context, name string) bool {
 	for {
-		if o.latestItem(name) == nil {
+		o.mu.Lock()
+		changed, failing := o.changed, o.counts.Err != nil // first, so that no delivery is missed
+		o.mu.Unlock()
+		if !o.Has(name) {
 			return true
 		}
-		o.mu.Lock()
-		changed, failing := o.changed, o.counts.Err != nil
-		o.mu.Unlock()
 		if failing {
 			return false
 		}
