@@ -34,3 +34,18 @@ func TestPlaySet_CensusFindsUnsavedMachine(t *testing.T) {
 	f.restart()
 	assert.Equal(t, []string{"unsaved"}, f.inPlay())
 }
+
+// The other processes write so much that the feed is not worth reading. They replace the only
+// waiting machine, which leaves the counts of the machines in play as they were.
+func TestPlaySet_FarBehindOtherProcesses(t *testing.T) {
+	defer func(n int64) { maxInPlay = n }(maxInPlay)
+	maxInPlay = 5
+	f := newFake(t, config{shared: true, large: 2})
+	f.writeMany("over", 3, finishedGame)
+	f.write("first", waiting("ann"))
+	require.Equal(t, []string{"first"}, f.inPlay())
+	f.write("first", &game{phase: "over"})
+	f.write("second", waiting("ann"))
+	f.writeMany("later", 20, finishedGame)
+	assert.Equal(t, []string{"second"}, f.list(annsLobby))
+}
