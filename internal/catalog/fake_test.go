@@ -68,6 +68,7 @@ type fake struct {
 
 	// These hooks may be nil.
 	onHead     func(id string) error // after the engine has read a head, and before it is delivered
+	onCounts   func()                // before the engine counts
 	onDerived  func(id string)       // before Derive returns
 	onReopened func(id string)
 }
@@ -92,6 +93,19 @@ func newFake(t *testing.T, c config) *fake {
 	return f
 }
 
+// hookedCounts is an engine that calls fake.onCounts.
+type hookedCounts struct {
+	*faulty.Memory
+	f *fake
+}
+
+func (e hookedCounts) Counts(ctx context.Context) ([]engine.Count, error) {
+	if e.f.onCounts != nil {
+		e.f.onCounts()
+	}
+	return e.Memory.Counts(ctx)
+}
+
 // restart replaces the catalog by a new one, as after a crash.
 func (f *fake) restart() {
 	log := slog.New(slog.DiscardHandler)
@@ -99,7 +113,7 @@ func (f *fake) restart() {
 	tasks.Stop(task.BeforeEngine)
 	f.t.Cleanup(marks.End)
 	f.db = New(Env{
-		Engine: f.engine, Notes: notes.Store{Engine: f.engine, Log: log}, Commits: new(pace.Mutex),
+		Engine: hookedCounts{f.engine, f}, Notes: notes.Store{Engine: f.engine, Log: log}, Commits: new(pace.Mutex),
 		Writable: func() error { return nil }, Closed: func() bool { return false },
 		Tasks: tasks, Callbacks: marks, Log: log, Now: func() time.Time { return time.Unix(0, 0) },
 		OthersWrite: f.shared,

@@ -188,10 +188,10 @@ func (r *randomRun) compare(f Filter) error {
 	}); err != nil {
 		return err
 	}
-	lobby := f.InPlay || f.Phase != "" && f.Phase != "over" && !f.Deleted
+	onlyInPlay := f.InPlay || f.Phase != "" && f.Phase != "over" && !f.Deleted
 	ignored := func(id string) bool {
 		g := r.games[id]
-		return r.touched[id] || lobby && g.corrupt && (g.phase == "over" || r.shared) // See provenPlaySet.
+		return r.touched[id] || onlyInPlay && g.corrupt && g.phase == "over"
 	}
 	var want, got []string
 	for _, e := range entries {

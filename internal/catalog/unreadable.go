@@ -1,6 +1,11 @@
 package catalog
 
-import "context"
+import (
+	"context"
+	"maps"
+
+	"github.com/liap-tui/savepoint/internal/callback"
+)
 
 // A large kind lists its machines in play without reading the finished ones, so it cannot report
 // that the head of a finished machine is unreadable. For the result to be the same at every size,
@@ -11,33 +16,29 @@ import "context"
 // unreadableFilter decides which machines with unreadable heads one listing omits.
 type unreadableFilter struct {
 	counted bool
-	set     *playSet // nil if an unreadable machine outside the set may be in play
+	inPlay  map[string]phaseGroup // see provenInPlay
 }
 
 // finished reports whether the machine id, whose head cannot be read, is certainly not in play.
 func (f *unreadableFilter) finished(ctx context.Context, k *Kind, id string) bool {
 	if !f.counted {
-		f.counted, f.set = true, k.provenPlaySet(ctx)
+		f.counted, f.inPlay = true, k.provenInPlay(ctx)
 	}
-	if f.set == nil {
-		return false
-	}
-	f.set.mu.Lock()
-	defer f.set.mu.Unlock()
-	m, member := f.set.members[id]
-	return !member || m.unreadable // Otherwise it was in play when it was last readable.
+	_, wasInPlay := f.inPlay[id] // when it was last readable
+	return f.inPlay != nil && !wasInPlay
 }
 
-// provenPlaySet returns the kind's playSet if the engine's counts prove that every machine in play
-// was readable when the set saw it. Otherwise, and after any error, it returns nil. It builds a set
-// even for a small kind. If other processes write, the proof has a gap: a member that one of them
-// has purged or has just finished offsets an unreadable machine in the counts.
-func (k *Kind) provenPlaySet(ctx context.Context) *playSet {
+// provenInPlay returns the readable members of the kind's playSet, if the engine's counts prove
+// that no other machine is in play. Otherwise, and after any error, it returns nil. It builds a set
+// even for a small kind.
+func (k *Kind) provenInPlay(ctx context.Context) map[string]phaseGroup {
 	k.play.needed.Store(true)
 	s, _ := k.playSetOf(ctx)
-	if s == nil {
+	if s == nil || k.play.reading.Acquire(ctx, k.db.Callbacks, callback.Call) != nil {
 		return nil
 	}
+	defer k.play.reading.Release()
+	members := s.readableMembers()
 	c, err := k.takeCensus(ctx, s)
 	if err != nil || c.corrupt {
 		return nil
@@ -46,5 +47,25 @@ func (k *Kind) provenPlaySet(ctx context.Context) *playSet {
 	if missing, unsurveyed := c.compare(k, nil, false); missing > 0 || unsurveyed {
 		return nil
 	}
-	return s
+	if k.db.OthersWrite {
+		// The census cannot hold off other processes. A member that one of them has purged or
+		// finished would have offset an unreadable machine in the counts.
+		if _, err := s.reread(ctx, s.ids()); err != nil || !maps.Equal(members, s.readableMembers()) {
+			return nil
+		}
+	}
+	return members
+}
+
+// readableMembers returns the group of each member whose head was readable when s last saw it.
+func (s *playSet) readableMembers() map[string]phaseGroup {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	groups := make(map[string]phaseGroup, len(s.members))
+	for id, m := range s.members {
+		if !m.unreadable {
+			groups[id] = m.phaseGroup
+		}
+	}
+	return groups
 }
