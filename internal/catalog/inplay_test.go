@@ -49,3 +49,23 @@ func TestPlaySet_FarBehindOtherProcesses(t *testing.T) {
 	f.writeMany("later", 20, finishedGame)
 	assert.Equal(t, []string{"second"}, f.list(annsLobby))
 }
+
+// The stored IDs are so old that the feed is not worth reading. Another process changes a member
+// while the set is loaded, just after its head has been read.
+func TestPlaySet_WriteWhileOldNotesAreLoaded(t *testing.T) {
+	f := newFake(t, config{shared: true, large: 2})
+	f.writeMany("over", 3, finishedGame)
+	f.write("g", waiting("bob"))
+	require.NoError(t, f.db.savePlay(t.Context(), false))
+	for range 20 {
+		f.write("g", waiting("bob"))
+	}
+	f.restart()
+	f.onHead = func(string) error {
+		f.onHead = nil
+		f.write("g", waiting("ann"))
+		return nil
+	}
+	f.inPlay()
+	assert.Equal(t, []string{"g"}, f.list(annsLobby))
+}
