@@ -15,10 +15,12 @@ var (
 
 // The rates at which states are compared to detect a mutation, which is a change made by a function
 // other than Apply. A comparison encodes the full state, which costs more than the rest of a call.
-// "By size" means that the rate is reduced for a large state; see [Rate.For].
+// "By size" means that the rate is reduced for a large state; see [Rate.For]. Once a mutation has
+// been found, all calls of that kind or view are compared.
 var (
 	// Events selects the events for which the state is compared before and after Check, Phase,
-	// Validate and SnapshotWhen. It counts each event type separately, by size.
+	// Validate and SnapshotWhen. Those events also test Kind.Normalized. It counts each event type
+	// separately, by size.
 	Events = Rate{first: comparedFirst, oneIn: 1024}
 
 	// FullStates is like Events, for the records that replace the state. It shares its count with
@@ -48,9 +50,10 @@ var (
 	// was compared. A replay may call Phase after every record.
 	Derived = Rate{first: comparedFirst, oneIn: 1024}
 
-	// StoredStates selects the states that are compared with a replay before they are stored, which
-	// finds the mutations that the other samples have missed. The rate can be high because states
-	// are stored rarely, and large ones more rarely still.
+	// StoredStates selects the states that are compared with a replay when they are encoded for a
+	// snapshot, a digest, a size check or the cache. That finds the mutations that the other samples
+	// have missed. The rate can be high because such encodings are rare, and rarer still for a large
+	// state.
 	StoredStates = Rate{first: comparedFirst, oneIn: 16}
 
 	// Sees selects the calls of a view's see function around which the state is compared. The rate
