@@ -5,7 +5,7 @@ go 1.26
 replace github.com/liap-tui/savepoint => ../..
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20261229005635-c0b04ab195e5
+	github.com/liap-tui/savepoint v0.0.0-20261229021650-5b60a0521926
 	github.com/looplab/fsm v1.0.3
 	github.com/stretchr/testify v1.12.1
 )
