@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/callback"
 	"github.com/liap-tui/savepoint/internal/catalog"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/timers"
@@ -40,6 +41,7 @@ type kind struct {
 	types    map[string]*eventType
 	decoders sync.Pool       // of *eventDecoder
 	patched  *bridge.Patched // nil unless the kind belongs to package keep
+	warnings []graph.Loss    // what Register has found about such a kind, short of a problem
 	// settler normalizes a state that the application built to the form that it has after encoding
 	// and decoding. It is nil if every state already has that form.
 	settler *codec.Settler

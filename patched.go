@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/machinelog"
 	"github.com/liap-tui/savepoint/internal/patch"
@@ -238,31 +240,79 @@ func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note)
 	if u.patched == nil || u.patched.Untyped {
 		return nil, nil
 	}
+	u.warnings = nil
+	if u.tolerant() {
+		for _, doubt := range u.patched.Doubts {
+			u.warnings = append(u.warnings, graph.Loss{Problem: doubt, Severity: graph.Tolerated})
+		}
+	} else {
+		problems = slices.Clone(u.patched.Doubts)
+	}
+	shapes := map[uint64][]string{}
 	for _, s := range n.Shapes {
 		for _, version := range s.Versions {
-			path, err := u.path(unpackVersion(version))
-			if s.Event != record.GraphShape || s.Text == unknownGraph || err != nil {
-				continue
+			if s.Event == record.GraphShape && s.Text != unknownGraph {
+				shapes[version] = append(shapes[version], s.Text)
 			}
-			var from, to uint64
-			if len(path) > 0 {
-				from, to = path[0].from.pack(), path[0].to.pack()
-			}
-			losses, err := u.patched.Losses(s.Text, from, to)
-			if err != nil {
-				return nil, fmt.Errorf("%w: cannot read the stored schema of the games: %w", ErrCorrupt, err)
-			}
-			for _, loss := range losses {
-				switch {
-				case loss.Name != "" && r.acceptLostFields:
-					u.patched.AcceptLoss(loss.Name)
-					u.fields.Lossy = true
-					r.log.Warn("a stored field no longer exists in the type; AcceptLostFields is set, so machines that are written to will lose it", "kind", u.name, "field", loss.Name)
-				case !slices.Contains(problems, loss.Problem):
-					problems = append(problems, loss.Problem)
-				}
+		}
+	}
+	for _, version := range slices.Sorted(maps.Keys(shapes)) {
+		path, err := u.path(unpackVersion(version))
+		if err != nil {
+			continue
+		}
+		var from, to uint64
+		if len(path) > 0 {
+			from, to = path[0].from.pack(), path[0].to.pack()
+		}
+		losses, err := u.patched.Losses(shapes[version], from, to)
+		if err != nil {
+			return nil, fmt.Errorf("%w: cannot read the stored schema of the games: %w", ErrCorrupt, err)
+		}
+		for _, loss := range losses {
+			switch {
+			case loss.Severity == graph.Notable && version != u.packed:
+			case loss.Severity != graph.Fatal:
+				u.warnings = append(u.warnings, loss)
+			case loss.Name != "" && r.acceptLostFields:
+				u.patched.AcceptLoss(loss.Name)
+				u.fields.Lossy = true
+				r.log.Warn("a stored field no longer exists in the type; AcceptLostFields is set, so machines that are written to will lose it", "kind", u.name, "field", loss.Name)
+			case !slices.Contains(problems, loss.Problem):
+				problems = append(problems, loss.Problem)
 			}
 		}
 	}
 	return problems, nil
+}
+
+// tolerant reports whether the doubts about a kind of package keep are only warnings.
+func (k *kind) tolerant() bool { return k.patched.Repairs || !k.isNew }
+
+// registeredPatched tells package keep that its kind u has been accepted, and reports the warnings
+// about it. first is u, or the earlier registration of the same kind.
+func (db *DB) registeredPatched(u, first *kind) {
+	if u.patched == nil || u.patched.Untyped || first.patched == nil {
+		return
+	}
+	warn := func(text string) {
+		text = fmt.Sprintf("games of kind %q may not come back intact: %s", u.name, text)
+		db.log.Warn(text)
+		db.metrics.losses.add(text)
+	}
+	u.patched.Registered(first.patched, first.tolerant(), warn)
+	for _, w := range slices.Compact(u.warnings) {
+		if w.Severity == graph.Notable {
+			db.log.Warn(w.Problem, "kind", u.name)
+		} else {
+			warn(w.Problem)
+		}
+	}
+}
+
+// removing tells package keep that a locked machine is about to be deleted or purged.
+func (k *kind) removing(id string) {
+	if k.patched != nil && k.patched.Removing != nil {
+		k.patched.Removing(id)
+	}
 }

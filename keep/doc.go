@@ -29,12 +29,14 @@
 // slices that share memory. An interface may hold the types that [savepoint.RegisterType] has
 // registered.
 //
-// Locks, channels, functions, timers, contexts, loggers and connections are skipped;
-// [Store.Skipped] lists them, and Kind.Attach sets them after a load. Any other value that could
-// not be loaded exactly as it was saved causes an error that names the field. docs/STATES.md has
-// the rules for each type.
+// Channels, functions, timers, contexts, loggers and connections are skipped, and locks come back
+// unlocked. [Store.Skipped] lists those fields, and Kind.Attach sets them after a load. Any other
+// value that could not be loaded exactly as it was saved causes an error that names the field.
+// [Convert] stores any type in a plain form of your choice. docs/STATES.md has the rules for each
+// type, and package keeptest tests your game against them.
 //
-// The tag `keep:"-"` skips a field, and `keep:"name"` stores it under a different name.
+// The tag `keep:"-"` skips a field. `keep:"name"` stores it under that name, even if its type would
+// be skipped.
 //
 // # Concurrency
 //

@@ -57,8 +57,8 @@ func TestStore_ForgetsCollectedGames(t *testing.T) {
 		for range s.tracked.Range {
 			return false
 		}
-		s.lives.mu.Lock()
-		defer s.lives.mu.Unlock()
-		return len(s.lives.byID) == 0
+		s.typ.owners.mu.Lock()
+		defer s.typ.owners.mu.Unlock()
+		return len(s.typ.owners.byID) == 0
 	}, time.Minute, 10*time.Millisecond)
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/conceal"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -33,9 +32,14 @@ type Kind[T any] struct {
 	// and a load restores the same pointer or map. A shared value that is not listed here is stored
 	// with each game, and each loaded game gets its own copy.
 	External map[string]any
+	// Conversions store the values of other types in a plain form; see [Convert]. That is the way
+	// to store a library's type, because it does not depend on the library's unexported fields.
+	Conversions []Conversion
 	// Packages lists import paths, or prefixes of import paths, from other modules. The types of
 	// these packages are stored field by field, like your own types. Any other type from another
 	// module is stored through its encoding methods, or by its fields if they are all exported.
+	//
+	// An upgrade of such a module may change its unexported fields, and Register then fails.
 	Packages []string
 	// Attach sets the skipped fields of a game that has just been loaded: it creates channels, for
 	// example, or looks up connections.
@@ -54,7 +58,8 @@ type Kind[T any] struct {
 	//
 	// The check is looser while messages that were passed to Store.Send are waiting for a save,
 	// because that save may cover several moves. The game may then change to any phase that a
-	// series of legal changes can reach.
+	// series of legal changes can reach. After a save has failed for another reason, the next one
+	// may also continue from the phase that was not stored.
 	Legal map[string][]string
 	// Final lists the phases in which a game is finished. Store.Active omits such games.
 	Final []string
@@ -83,6 +88,9 @@ type Kind[T any] struct {
 	// Without lists what you have removed from T on purpose, although stored games may still
 	// contain it. An entry is a field, the name of a registered type, or a key of External. That
 	// data may be lost. Register fails if T would lose stored data that is not listed here.
+	//
+	// An entry may also be an unexported field that an upgrade has added to a type of Packages. It
+	// is then zero in the stored games.
 	Without []string
 
 	// These fields have the same meaning as in savepoint.Kind.
@@ -125,15 +133,18 @@ type gameType[T any] struct {
 	codec      *graph.Codec
 	version    string
 	migrations []migration
+	codecs     []*graph.Codec // of T and of the types in migrations
+	owners     *owners
 }
 
 // compile validates k, and returns the gameType that encodes and decodes its games. Any error is a
 // *savepoint.KindError.
 func (k Kind[T]) compile() (*gameType[T], error) {
 	k.Version = cmp.Or(k.Version, savepoint.V(1, 0, 0))
-	options := graph.Options{Skip: k.Skip, Without: k.Without, Packages: k.Packages, External: k.External}
-	g := &gameType[T]{Kind: k, codec: graph.New(reflect.TypeFor[T](), options), version: k.Version.String()}
-	problems := g.codec.Problems()
+	conversions, problems := graphConversions(k.Conversions)
+	options := graph.Options{Skip: k.Skip, Without: k.Without, Packages: k.Packages, External: k.External, Conversions: conversions}
+	g := &gameType[T]{Kind: k, codec: graph.New(reflect.TypeFor[T](), options), version: k.Version.String(), owners: newOwners()}
+	problems = append(problems, g.codec.Problems()...)
 	codecs := map[reflect.Type]*graph.Codec{reflect.TypeFor[T](): g.codec}
 	codecOf := func(t reflect.Type) *graph.Codec {
 		if codecs[t] == nil {
@@ -149,8 +160,9 @@ func (k Kind[T]) compile() (*gameType[T], error) {
 		}
 		g.migrations = append(g.migrations, compiled)
 	}
+	g.codecs = slices.Collect(maps.Values(codecs))
 	for _, name := range k.Skip {
-		if slices.ContainsFunc(slices.Collect(maps.Values(codecs)), func(c *graph.Codec) bool { return c.Matches(name) }) {
+		if slices.ContainsFunc(g.codecs, func(c *graph.Codec) bool { return c.Matches(name) }) {
 			continue
 		}
 		if like := g.codec.FieldLike(name); like != "" {
@@ -169,21 +181,24 @@ func (k Kind[T]) compile() (*gameType[T], error) {
 	return g, nil
 }
 
+// machineKind returns the kind for the command-line tool, which has to work with the games that
+// exist, or that it imports, whatever the doubts about them.
 func (k Kind[T]) machineKind() (savepoint.Kind[Document], error) {
 	g, err := k.compile()
 	if err != nil {
 		return savepoint.Kind[Document]{}, err
 	}
-	return g.machines(), nil
+	return g.machines(true), nil
 }
 
 // machines returns the savepoint.Kind that stores the games, with one Document as the state of each
-// machine.
-func (g *gameType[T]) machines() savepoint.Kind[Document] {
+// machine. For repairs, see bridge.Patched.
+func (g *gameType[T]) machines(repairs bool) savepoint.Kind[Document] {
 	k := documentKind(g.Name, &bridge.Patched{
 		Type:  reflect.TypeFor[*T](),
 		Game:  func(d any) (any, error) { return g.decode(d.(*Document).current(), new(graph.Identities)) },
 		Shape: g.codec.Shape(), Losses: g.losses, AcceptLoss: g.acceptLoss, Normalize: g.normalize,
+		Codec: g.codec, Doubts: g.codec.Doubts(), Repairs: repairs, Registered: g.registered, Owners: g.owners, Removing: g.owners.removing,
 	}, g.metaOf)
 	k.Version, k.FormerNames, k.Final = g.Version, g.FormerNames, g.Final
 	k.Snapshot, k.Retention, k.Erasable = g.Snapshot, g.Retention, g.Erasable
@@ -206,6 +221,16 @@ func (g *gameType[T]) machines() savepoint.Kind[Document] {
 	return k
 }
 
+// registered implements bridge.Patched.Registered.
+func (g *gameType[T]) registered(first *bridge.Patched, tolerant bool, warn func(string)) {
+	if o, ok := first.Owners.(*owners); ok {
+		g.owners = o
+	}
+	for _, c := range g.codecs {
+		c.SetWarnings(warn, tolerant || c != g.codec)
+	}
+}
+
 // resume decodes the game in d, calls Kind.Resume on it, and encodes the result back into d. It
 // panics on failure, and package savepoint turns the panic into an error.
 func (g *gameType[T]) resume(d *Document, paused time.Duration) {
@@ -218,40 +243,6 @@ func (g *gameType[T]) resume(d *Document, paused time.Duration) {
 	if err != nil {
 		panic(err)
 	}
-}
-
-// reachable returns the transitive closure of legal: for each phase, all phases that a series of
-// legal changes can reach.
-func reachable(legal map[string][]string) map[string][]string {
-	if legal = maps.Clone(legal); legal != nil && legal[""] == nil { // "" is the phase before the first save.
-		legal[""] = slices.Sorted(maps.Keys(legal))
-	}
-	all := maps.Clone(legal)
-	for from, next := range legal {
-		next = slices.Clone(next)
-		for i := 0; i < len(next); i++ {
-			for _, to := range legal[next[i]] {
-				if !slices.Contains(next, to) {
-					next = append(next, to)
-				}
-			}
-		}
-		all[from] = next
-	}
-	return all
-}
-
-// checkMove returns an error if Kind.Legal does not allow a direct change from the current phase of
-// m to the phase in doc.
-func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte) error {
-	if g.Legal == nil || m.State().empty() {
-		return nil
-	}
-	from, to := m.Head().Phase, (&Document{doc}).storedMeta().Phase
-	if from != to && !slices.Contains(g.Legal[from], to) {
-		return conceal.Error{Err: fmt.Errorf("%w: the save changes the phase from %q to %q, which Legal does not allow", savepoint.ErrIllegal, from, to)}
-	}
-	return nil
 }
 
 // encode encodes a game as a document, and appends it to dst.

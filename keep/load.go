@@ -78,6 +78,11 @@ func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.Sta
 // replaced by new values, so any other pointer that you hold into the game is stale and must be
 // looked up again. Then Kind.Attach is called.
 //
+// A struct that the game holds by value, such as an element of a [2]Seat, has no identity. If the
+// game has several of its type, it keeps a connection or channel only if it was saved with that
+// connection and the restored contents since the game was loaded, at most 4,096 changes ago.
+// Otherwise the field is set to nil, because the seat may now be another player's.
+//
 // The errors are the same as for Load, and leave the game unchanged. After a failed sync
 // (savepoint.ErrInDoubt) the durable state is unknown until the database is opened again.
 func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.Head, error) {
@@ -92,7 +97,9 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 	if err := s.typ.codec.Restore(state.Value.current(), game, &t.ids); err != nil {
 		return savepoint.Head{}, s.misfit(id, err)
 	}
-	s.attach(id, game, t)
+	s.typ.owners.loaded(&t.tenure, id)
+	t.attempt.Store(nil)
+	s.attach(id, game)
 	s.settle(id, &t.outbox)
 	return state.Head, nil
 }
@@ -145,10 +152,12 @@ func (s *Store[T]) game(state savepoint.State[Document], err error) (savepoint.S
 	}
 	game := new(T)
 	t := s.track(game)
-	if err := s.typ.codec.Decode(state.Value.current(), game, &t.ids); err != nil {
+	if err := s.typ.codec.Load(state.Value.current(), game, &t.ids, func() {
+		s.typ.owners.loaded(&t.tenure, state.ID)
+		s.attach(state.ID, game)
+	}); err != nil {
 		return result, s.misfit(state.ID, err)
 	}
-	s.attach(state.ID, game, t)
 	result.Value = game
 	return result, nil
 }
@@ -166,8 +175,7 @@ func (s *Store[T]) misfit(id string, err error) error {
 	return s.errorf("load", id, classified{classified{err, savepoint.ErrShape}, savepoint.ErrProgram})
 }
 
-func (s *Store[T]) attach(id string, game *T, t *tracked) {
-	t.join(s.lives.of(id, false), nil)
+func (s *Store[T]) attach(id string, game *T) {
 	if s.typ.Attach != nil {
 		s.typ.Attach(id, game)
 	}

@@ -6,7 +6,6 @@ import (
 	"reflect"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -22,8 +21,8 @@ import (
 //	func(savepoint.Doc) (savepoint.Doc, error) // edits the stored fields
 //
 // The first form keeps cycles and shared pointers intact, and Register checks that TableV1 can hold
-// the stored games. Kind.Skip, External and Packages apply to both types. The second form needs no
-// copy of the old types, and suits changes to plain fields.
+// the stored games. Kind.Skip, External, Packages and Conversions apply to both types. The second
+// form needs no copy of the old types, and suits changes to plain fields.
 //
 // The functions may modify their argument. They run each time an old state is read, so they must
 // depend only on their argument, and not on a clock or map iteration order, for example.
@@ -142,9 +141,9 @@ func (g *gameType[T]) normalize(doc []byte) (_ []byte, err error) {
 }
 
 // losses implements bridge.Patched.Losses. It lists the data that could be lost when games with the
-// stored shape are decoded, because the target type cannot hold it. The target type is the argument
+// stored shapes are decoded, because the target type cannot hold it. The target type is the argument
 // type of the migration between the versions from and to, or T if there is no such migration.
-func (g *gameType[T]) losses(stored string, from, to uint64) (losses []bridge.Loss, err error) {
+func (g *gameType[T]) losses(stored []string, from, to uint64) (losses []graph.Loss, err error) {
 	reader, prefix := g.codec, ""
 	for _, m := range g.migrations {
 		if m.From == savepoint.V(record.SplitVersion(from)) && m.To == savepoint.V(record.SplitVersion(to)) {
@@ -154,9 +153,9 @@ func (g *gameType[T]) losses(stored string, from, to uint64) (losses []bridge.Lo
 	if reader == nil {
 		return nil, nil
 	}
-	found, err := reader.Losses(stored)
-	for _, loss := range found {
-		losses = append(losses, bridge.Loss{Name: loss.Name, Problem: prefix + loss.Problem})
+	losses, err = reader.Losses(stored)
+	for i := range losses {
+		losses[i].Problem = prefix + losses[i].Problem
 	}
 	return losses, err
 }

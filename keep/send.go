@@ -36,8 +36,10 @@ import (
 // Waiting callbacks are discarded by Reload and Revert, and when the database is closed or has
 // stopped accepting writes. At most 65,536 can wait for one game; any more are discarded.
 //
-// If the game has been deleted from the database, Send saves nothing, but the callback still runs.
-// Send therefore neither recreates a deleted game nor overwrites a new game that has the same ID.
+// Each ID has one owner: the game that was loaded under it, until a new game is passed to Send or
+// saved under the same ID. For a former owner, and for a game that has been deleted, Send saves
+// nothing, but the callback still runs. So a late message from a finished game neither recreates
+// that game nor overwrites its successor.
 //
 // On a nil Store, Send runs the callback immediately, so that the tests of your rules need no
 // database.
@@ -52,7 +54,9 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 		s.logError("a game cannot be saved, so its message is discarded", id, errNilGame)
 		return
 	}
-	o := &s.track(game).outbox
+	t := s.track(game)
+	s.typ.owners.sending(&t.tenure, id)
+	o := &t.outbox
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.waiting) >= maxWaiting {
@@ -236,7 +240,9 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 			s.logError("a game cannot be saved, so its messages are discarded: restart the server", id, err)
 			t.outbox.discard()
 		default:
-			s.logError("a game cannot be saved, so its messages are delayed", id, err)
+			if !errors.Is(err, errContested) {
+				s.logError("a game cannot be saved, so its messages are delayed", id, err)
+			}
 			select {
 			case <-time.After(pauses.Next()):
 			case <-t.outbox.whenEmpty(): // by Save or Reload
@@ -261,7 +267,7 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 		if o.idle() { // Save or Reload came first.
 			return
 		}
-		ack = s.start(ctx, id, game, false)
+		ack = s.start(ctx, id, game, true)
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.ack, o.covered = ack, end

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
-	"weak"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/conceal"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/patch"
 	"github.com/liap-tui/savepoint/view"
@@ -25,7 +27,6 @@ type Store[T any] struct {
 
 	buffers sync.Pool // of *[]byte
 	tracked *sync.Map // *tracked by weak.Pointer[T]
-	lives   *lives
 }
 
 // Register makes a kind known to the database and returns its Store.
@@ -34,6 +35,10 @@ type Store[T any] struct {
 // field of T that cannot be stored. It also lists any data in the stored games that T can no longer
 // hold, for example because a field was removed or its type was changed. The other errors are the
 // same as for [savepoint.Register].
+//
+// Some values can be stored, but probably not intact, such as a library's tree whose comparison is
+// an unexported function. They too are an error, unless the kind has an Attach function or games
+// are already stored. Then Register logs a warning, and [savepoint.DB.Health] is degraded.
 func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 	g, err := k.compile()
 	if err != nil {
@@ -41,7 +46,7 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 	}
 	options := bridge.Of(db).Options().(*savepoint.Options)
 	g.codec.SetMaxBytes(options.MaxState)
-	machines, err := savepoint.Register(db, g.machines())
+	machines, err := savepoint.Register(db, g.machines(k.Attach != nil))
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +55,6 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 		watcher: view.New(machines, func(d *Document, _ string) Document { return *d }),
 		buffers: sync.Pool{New: func() any { return new([]byte) }},
 		tracked: new(sync.Map),
-		lives:   &lives{byID: map[string]weak.Pointer[life]{}},
 	}, nil
 }
 
@@ -75,6 +79,12 @@ func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
 // if the value exceeds a limit, and savepoint.ErrBadEvent otherwise. The other errors are the same
 // as for Append. After an error the game in memory is ahead of the stored one. Either call Reload,
 // or carry on: the next save that succeeds includes the changes.
+//
+// Saving a game that was not loaded or saved under id replaces the stored game, and makes this one
+// the ID's owner; see [Store.Send]. Save also stores a former owner again, with two exceptions.
+// After [Store.Delete] the error matches savepoint.ErrDeleted. For a replaced game that has messages
+// waiting or is in a final phase, it matches savepoint.ErrConflict. The waiting messages are then
+// sent without a save.
 func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) (savepoint.Head, error) {
 	if game == nil {
 		return savepoint.Head{}, s.errorf("save", id, errNilGame)
@@ -87,11 +97,37 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 	}
 	defer s.buffers.Put(v.buf)
 	head, err := s.machines.Update(ctx, id, v.write, opts...)
-	if err == nil && !head.Repeated {
-		t.join(v.life, nil)
+	v.finish(nil, err)
+	s.typ.owners.wrote(v.life, nil, err == nil && !head.Repeated || err != nil && ctx.Err() != nil) // A canceled save may still be stored.
+	if err == nil && !head.Repeated || v.refused >= replaced {
 		s.deliver(id, &t.outbox, sends)
 	}
 	return head, err
+}
+
+// Delete deletes a game, as [savepoint.Store.Delete] does, and keeps it from being stored again:
+// Send then only runs its callback, and Save fails with savepoint.ErrDeleted. You need not hold the
+// game's lock.
+//
+// game is the value that was loaded, saved or passed to Send under id. If another game has taken
+// the ID since, or this one was never stored, Delete removes nothing and returns nil. To delete
+// whichever game has an ID, call Delete on [Store.Machines].
+func (s *Store[T]) Delete(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) error {
+	if game == nil {
+		return s.errorf("delete", id, errNilGame)
+	}
+	owners, tenure := s.typ.owners, &s.track(game).tenure
+	_, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) error {
+		if owners.isStored(tenure, id, m.Head()) {
+			return m.Delete()
+		}
+		owners.discard(tenure, id) // Its first save may be waiting for this machine.
+		return nil
+	}, opts...)
+	if err == nil {
+		owners.discard(tenure, id)
+	}
+	return err
 }
 
 // Go is like Save, but returns before the changes are on disk. It has finished reading the game by
@@ -101,37 +137,37 @@ func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint
 	if game == nil {
 		return s.failedAck(s.errorf("save", id, errNilGame))
 	}
-	return s.start(ctx, id, game, true, opts...)
+	return s.start(ctx, id, game, false, opts...)
 }
 
-// start implements Go. If the game has been deleted since it was loaded or saved, start creates it
-// again if revive is set, and otherwise stores nothing.
-func (s *Store[T]) start(ctx context.Context, id string, game *T, revive bool, opts ...savepoint.WriteOption) *savepoint.Ack {
-	t := s.track(game)
-	v, err := s.read(id, game, t)
+// start implements Go, and the saves that Send makes in the background.
+func (s *Store[T]) start(ctx context.Context, id string, game *T, background bool, opts ...savepoint.WriteOption) *savepoint.Ack {
+	v, err := s.read(id, game, s.track(game))
 	if err != nil {
 		return s.failedAck(err)
 	}
 	defer s.buffers.Put(v.buf)
-	ack := s.machines.GoUpdate(ctx, id, func(m *savepoint.Machine[Document]) error {
-		if !revive && t.deleted(id, m.Head()) {
-			return nil
-		}
-		return v.write(m)
-	}, opts...)
-	t.join(v.life, ack)
+	v.background = background
+	ack := s.machines.GoUpdate(ctx, id, v.write, opts...)
+	v.finish(ack, nil)
+	s.typ.owners.wrote(v.life, ack, false)
 	return ack
 }
 
 // A saving is a save in progress.
 type saving[T any] struct {
-	store   *Store[T]
-	id      string
-	game    *T
-	tracked *tracked
-	number  uint64  // see tracked.reads
-	buf     *[]byte // the document, from Store.buffers
-	life    *life   // set by write
+	store      *Store[T]
+	id         string
+	game       *T
+	tracked    *tracked
+	background bool    // Send has started it
+	number     uint64  // see tracked.reads
+	buf        *[]byte // the document, from Store.buffers
+
+	// These are set by write.
+	life    *life
+	refused ending // why the game may not be stored under the ID, if that is so
+	illegal bool
 }
 
 // read begins a save by encoding the game. The write method of the result stores that encoding.
@@ -139,25 +175,65 @@ func (s *Store[T]) read(id string, game *T, t *tracked) (saving[T], error) {
 	v := saving[T]{store: s, id: id, game: game, tracked: t, number: t.reads.Add(1), buf: s.buffers.Get().(*[]byte)}
 	if err := s.encode(v.buf, game, t); err != nil {
 		s.buffers.Put(v.buf)
+		v.finish(nil, err)
 		return v, s.errorf("save", id, err)
 	}
 	return v, nil
 }
 
 func (v *saving[T]) write(m *savepoint.Machine[Document]) error {
+	s, t := v.store, v.tracked
 	// Under a read lock, a later save may have come first, with newer values of atomic fields.
-	if v.tracked.reads.Load() != v.number {
-		if err := v.store.encode(v.buf, v.game, v.tracked); err != nil {
+	if t.reads.Load() != v.number {
+		if err := s.encode(v.buf, v.game, t); err != nil {
 			return err
 		}
 	}
-	if v.tracked.outbox.idle() {
-		if err := v.store.typ.checkMove(m, *v.buf); err != nil {
+	idle := t.outbox.idle()
+	v.life, v.refused = s.typ.owners.writing(&t.tenure, v.id, m.Head(), func(why ending) bool {
+		return !v.background && (why == removed || why <= replaced && idle && !v.finished())
+	})
+	if v.life == nil {
+		return v.refusal()
+	}
+	if idle {
+		if err := s.typ.checkMove(m, *v.buf, t.attempt.Load()); err != nil {
+			v.illegal = true
 			return err
 		}
 	}
-	v.life = v.store.lives.of(v.id, absent(m.Head()))
-	return v.store.write(m, *v.buf)
+	return s.write(m, *v.buf)
+}
+
+// finished reports whether the game that is being saved is in a final phase.
+func (v *saving[T]) finished() bool {
+	return slices.Contains(v.store.typ.Final, (&Document{*v.buf}).storedMeta().Phase)
+}
+
+// errContested makes Send wait for the result of another game's first save.
+var errContested = classified{errors.New("another game is being saved under this ID"), savepoint.ErrConflict}
+
+// refusal returns the result of a save whose game does not own the ID.
+func (v *saving[T]) refusal() error {
+	switch {
+	case v.refused == contested:
+		return conceal.Error{Err: errContested}
+	case v.background:
+		if v.refused == replaced && !v.finished() && !v.tracked.warned.Swap(true) {
+			v.store.logError("a game is no longer saved, because another game has been saved or sent under its ID: give each game its own ID, and always pass the same pointer for a game", v.id, nil)
+		}
+		return nil
+	case v.refused == replaced:
+		return conceal.Error{Err: classified{errors.New("another game has taken the ID, so this one is no longer saved"), savepoint.ErrConflict}}
+	}
+	return conceal.Error{Err: fmt.Errorf("%w: the game is no longer saved", savepoint.ErrDeleted)}
+}
+
+// finish records the save's result for the next check of Kind.Legal.
+func (v *saving[T]) finish(ack *savepoint.Ack, err error) {
+	if g := v.store.typ; g.Legal != nil && !v.illegal {
+		v.tracked.attempt.Store(&attempt{v.id, g.Phase(v.game), ack, err})
+	}
 }
 
 func (s *Store[T]) failedAck(err error) *savepoint.Ack {

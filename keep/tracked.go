@@ -11,10 +11,12 @@ import (
 // tracked holds the data that a Store keeps for each game in memory. It is released when the game
 // is garbage collected.
 type tracked struct {
-	ids    graph.Identities // from the latest save or load
-	outbox outbox
-	link   atomic.Pointer[link] // nil until the game is loaded or saved
-	reads  atomic.Uint64        // counts the saves that have begun to read the game
+	ids     graph.Identities // from the latest save or load
+	outbox  outbox
+	tenure  tenure
+	attempt atomic.Pointer[attempt] // nil without Kind.Legal
+	warned  atomic.Bool             // it has been logged that another game has its ID
+	reads   atomic.Uint64           // counts the saves that have begun to read the game
 }
 
 // track returns the Store's data for a game in memory, creating it on first use.

@@ -224,13 +224,15 @@ func TestTypes_Skipped(t *testing.T) {
 	k := keep.Kind[game]{Skip: []string{"game.token"}, Attach: func(id string, g *game) { g.done, g.token = make(chan struct{}), id }}
 	assert.Equal(t, []string{
 		"game.RWMutex (lock)", `game.cache (tagged keep:"-")`, "game.conn (connection)", "game.conns (connection)", "game.ctx (context)",
-		"game.done (channel)", "game.lock (lock)", "game.log (logger)", "game.onEnd (function)", "game.out (connection)",
+		"game.done (channel)", "game.log (logger)", "game.onEnd (function)", "game.out (connection)",
 		"game.timer (timer)", "game.token (listed in Skip)", "game.viewers (connection)",
 	}, inMemory(t, k).Skipped())
 
 	g := &game{ctx: t.Context(), log: slog.Default(), cache: map[int]int{1: 1}, token: "secret", kept: 1, onEnd: func() {}, timer: new(time.Timer), conn: new(net.TCPConn), out: io.Discard}
 	g.Lock()
-	got := roundTrip(t, k, g)
+	s := inMemory(t, k)
+	save(t, s, "g", g)
+	got := load(t, s, "g")
 	assert.Equal(t, &game{lock: new(sync.Mutex), done: got.done, conns: map[string]net.Conn{}, viewers: map[net.Conn]bool{}, cache: map[int]int{}, token: "g", kept: 1}, got)
 	assert.NotNil(t, got.done)
 }
@@ -280,9 +282,9 @@ func TestRegister_NamesEachProblemAndAWayOutThatWorks(t *testing.T) {
 	assert.Equal(t, []string{
 		`Skip lists "game.tokn", which is not a field reachable from the game: write it as "Type.field", or move it to Without if the field was removed`,
 		`game.byConn is a map with a connection as its key, so its values cannot be restored: list "game.byConn" in Kind.Skip and refill it in Kind.Attach, or use a different key`,
-		`game.err has the interface type error, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, name its values in Kind.External, or list "game.err" in Kind.Skip`,
-		`game.out is a tabwriter.Writer, whose unexported fields belong to another module; if they are plain data, list "text/tabwriter" in Kind.Packages; to omit the field, list "game.out" in Kind.Skip`,
-		`game.z is a complex128, which cannot be stored; to omit the field, list "game.z" in Kind.Skip`,
+		`game.err has the interface type error, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, name its values in Kind.External, convert the error to a plain type with keep.Convert in Kind.Conversions, or list "game.err" in Kind.Skip`,
+		`game.out is a tabwriter.Writer, whose unexported fields belong to another module: convert it to a plain type with keep.Convert in Kind.Conversions or, if its fields are plain data, list "text/tabwriter" in Kind.Packages; to omit the field, list "game.out" in Kind.Skip`,
+		`game.z is a complex128, which cannot be stored: convert the complex128 to a plain type with keep.Convert in Kind.Conversions; to omit the field, list "game.z" in Kind.Skip`,
 	}, problems(t, db, keep.Kind[game]{Skip: []string{"game.tokn"}}))
 	got := roundTrip(t, keep.Kind[game]{Skip: []string{"game.byConn", "game.err", "game.z"}, Packages: []string{"text/tabwriter"}},
 		&game{out: new(tabwriter.Writer), z: 1i, err: io.EOF, byConn: nil})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"reflect"
 
+	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/hidden"
 )
 
@@ -20,24 +21,33 @@ type Patched struct {
 	Game func(document any) (any, error)
 	// Shape describes the game type.
 	Shape string
-	// Losses returns the stored data that would be lost if games with the given stored Shape were
-	// read now. If the games need no migration, from and to are 0, and the games are read into the
-	// game type. Otherwise the games are read into the input type of their first migration. from
-	// and to are the versions of that migration, in the packed form that record.SplitVersion
-	// decodes.
-	Losses func(stored string, from, to uint64) ([]Loss, error)
+	// Codec encodes the game type. It is for package keeptest.
+	Codec *graph.Codec
+	// Losses returns the stored data that would be lost if games with the given stored Shapes, all
+	// of one version, were read now. If the games need no migration, from and to are 0, and the
+	// games are read into the game type. Otherwise the games are read into the input type of their
+	// first migration. from and to are the versions of that migration, in the packed form that
+	// record.SplitVersion decodes.
+	Losses func(stored []string, from, to uint64) ([]graph.Loss, error)
+	// Doubts lists the reasons why a game would probably not come back intact. They are problems,
+	// unless Repairs is set or games are already stored. Then they are only warnings, because the
+	// application may have worked with an earlier release, which did not report them.
+	Doubts  []string
+	Repairs bool // the kind has an Attach function, or belongs to the command-line tool
+	// Registered is called when Register has accepted the kind. first is the Patched of the kind's
+	// first registration in this database. tolerant means that doubts are warnings. warn logs one,
+	// and degrades the database's health.
+	Registered func(first *Patched, tolerant bool, warn func(text string))
+	// Owners is private to package keep, whose Stores of one kind share it.
+	Owners any
+	// Removing is called with a machine locked, when it is about to be deleted or purged, even if
+	// it does not exist.
+	Removing func(id string)
 	// AcceptLoss allows the data of the Loss with the given name to be dropped when games are read.
 	AcceptLoss func(name string)
 	// Normalize re-encodes doc, a document that migrations have produced, the way the game type
 	// encodes it. It returns an error if doc does not fit the game type.
 	Normalize func(doc []byte) ([]byte, error)
-}
-
-// A Loss describes data that stored games may contain but that the current game type cannot hold,
-// such as a removed field.
-type Loss struct {
-	Name    string // "" if the loss cannot be accepted
-	Problem string
 }
 
 // PatchedOf takes an event value from Kind.Events. It returns the kind's Patched if package keep
@@ -65,6 +75,8 @@ type Keep interface {
 	Errorf(format string, args ...any) error
 	// FailedAck returns a *savepoint.Ack that has failed with err.
 	FailedAck(err error) any
+	// Patched returns the description of a registered kind of package keep.
+	Patched(kind string) *Patched
 	// InPlay returns an iter.Seq2[savepoint.Head, error] of the games that are neither deleted nor
 	// in a final phase. Its errors are the same as for Store.List.
 	InPlay(ctx context.Context, kind string) any

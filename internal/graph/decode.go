@@ -37,7 +37,7 @@ type position struct {
 	path      []pathStep
 	place     place
 	copy      *pendingCopy // the temporary memory that the value lies in, if any
-	reversing *reversal    // the plain value that it is a part of, if no pointer lies in between
+	reversing *reversal    // the plain value that it is a part of, if any
 }
 
 // A pathStep is one element of the path to the value that is being decoded, for error messages. It

@@ -22,9 +22,10 @@ type object struct {
 // A pendingObject identifies an entry in the table of objects that has yet to be decoded. via and
 // place are the type and the place of a reference to it.
 type pendingObject struct {
-	id    uint32
-	via   *plan
-	place place
+	id        uint32
+	via       *plan
+	place     place
+	reversing *reversal // see position
 }
 
 // indexObjects fills d.stored with the index of each value in the table of objects.
@@ -152,7 +153,11 @@ func (d *decoder) reference(p *plan, a address, i int) int {
 		}
 		o.pass = d.pass
 		d.bind(p, a, o)
-		return d.fill(p, o, body)
+		reversing := d.reversing
+		d.reversing = nil // The object is shared, so a plain value is its home only by chance.
+		next := d.fill(p, o, body)
+		d.reversing = reversing
+		return next
 	default:
 		if string(key) == valueKey && size == 1 && p.op == opPointer {
 			i = value
@@ -220,15 +225,13 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 	o.home = d.enter(p, o.at)
 	defer d.leave(o.home)
 	if d.converts {
-		pending, reversing := d.copy, d.reversing
-		defer func() { d.copy, d.reversing = pending, reversing }()
+		defer func(pending *pendingCopy) { d.copy = pending }(d.copy)
 		d.copy = nil
 	}
 	switch o.len {
 	case convertedNode:
 		return d.plain(d.reversalOf(o), i)
 	case pointerNode:
-		d.reversing = nil
 		if p.elem.op == opPointer { // A pointer type that contains only itself would never end.
 			if d.path = append(d.path, pathStep{}); len(d.path) > 4*maxDepth {
 				d.mismatch(p, i)
@@ -286,7 +289,7 @@ func (d *decoder) resolve(p *plan, id uint32) *object {
 		d.failf("refers to object %d, which the stored game does not contain", id)
 	}
 	if inTable && p != nil && o.pass != d.pass && o.nodeKey == d.keyFor(p, i) {
-		o.pass, o.detached, d.pending = d.pass, true, append(d.pending, pendingObject{id, p, d.place})
+		o.pass, o.detached, d.pending = d.pass, true, append(d.pending, pendingObject{id, p, d.place, d.reversing})
 	}
 	return o
 }
@@ -302,7 +305,7 @@ func (d *decoder) resolveInner(p *plan, i, steps int) *object {
 	}
 	id := d.id(ref)
 	if _, inTable := d.stored[id]; inTable && count == 1 && codec.ClassOf(d.b[steps]) == codec.Integer {
-		d.unions = append(d.unions, pendingObject{id, p, d.place})
+		d.unions = append(d.unions, pendingObject{id, p, d.place, d.reversing})
 	}
 	outer := d.resolve(nil, id)
 	if outer == nil {
@@ -350,9 +353,9 @@ func (d *decoder) fillPending() {
 			continue
 		}
 		next := d.pending[0]
-		d.pending, d.place = d.pending[1:], next.place
+		d.pending, d.place, d.reversing = d.pending[1:], next.place, next.reversing
 		d.path = append(d.path[:0], pathStep{field: &field{goName: objectsKey}}, pathStep{index: int(next.id)})
 		d.fill(next.via, d.objects[next.id], d.stored[next.id])
 	}
-	d.path = d.path[:0]
+	d.path, d.reversing = d.path[:0], nil
 }

@@ -1,0 +1,71 @@
+package keep
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/hidden"
+)
+
+// A Conversion tells a [Kind] how to store a type that cannot be stored as it is. [Convert] creates
+// one.
+type Conversion struct{ conversionSlot }
+
+type conversionSlot = hidden.Slot[graph.Conversion]
+
+// Convert returns a Conversion that stores each value of type T as a value of the plain type P. It
+// is the way to store a library's tree, state machine or game, and works for any type, including an
+// interface, a function or a channel. P follows the same rules as the fields of a game, so it may
+// point to your players.
+//
+// The conversion applies wherever T occurs: in fields, slices and maps, behind pointers, and in
+// interfaces, for which T need not be registered. A pointer, map or channel that is shared is
+// converted once, and is shared again after a load. A nil T stays nil, and is not converted, except
+// for a slice. If T is a pointer type, the conversion also applies to a value of its element type,
+// which is then copied from the result of from.
+//
+// to runs at each save, with the game locked, and must not modify its argument. Give equal values
+// the same result, for example by sorting what comes from a map, or every save stores a change.
+// from runs at each load, when the values that its argument points to are complete. The exceptions
+// are the game itself, whose other converted fields may not be set yet, and references that lead
+// back to the value being converted, which are nil until from has returned.
+func Convert[T, P any](to func(T) (P, error), from func(P) (T, error)) Conversion {
+	conv := graph.Conversion{Type: reflect.TypeFor[T](), Plain: reflect.TypeFor[P]()}
+	if to != nil && from != nil {
+		conv.To = func(value, plain any) (err error) {
+			*plain.(*P), err = to(*value.(*T))
+			return err
+		}
+		conv.From = func(value, plain any) (err error) {
+			*value.(*T), err = from(*plain.(*P))
+			return err
+		}
+	}
+	var c Conversion
+	hidden.Set(&c.conversionSlot, conv)
+	return c
+}
+
+// graphConversions returns the valid conversions, and the problems of the others.
+func graphConversions(list []Conversion) (valid []graph.Conversion, problems []string) {
+	seen := map[reflect.Type]bool{}
+	for i, c := range list {
+		conv, problem := hidden.Get[graph.Conversion](c), ""
+		switch t := conv.Type; {
+		case conv.To == nil:
+			problem = "lacks its functions: create it with keep.Convert, and pass two functions"
+		case seen[t]:
+			problem = fmt.Sprintf("converts %v again: list each type once", t)
+		case t == conv.Plain || t == reflect.PointerTo(conv.Plain) || reflect.PointerTo(t) == conv.Plain:
+			problem = fmt.Sprintf("converts %v to itself: declare a plain type for the result", t)
+		case t.PkgPath() == "" && t.Name() != "" && t.Kind() <= reflect.Float64, t == reflect.TypeFor[string](), t == reflect.TypeFor[any]():
+			problem = fmt.Sprintf("converts %v, which is stored as it is: declare a type of your own for the values to convert", t)
+		default:
+			valid, seen[t] = append(valid, conv), true
+			continue
+		}
+		problems = append(problems, fmt.Sprintf("Conversions[%d] %s", i, problem))
+	}
+	return valid, problems
+}

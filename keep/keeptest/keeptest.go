@@ -1,0 +1,163 @@
+// Package keeptest tests that a game which package keep has saved plays on as if the server had
+// never stopped.
+package keeptest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/keep"
+)
+
+// maxMoves ends a game whose move function never returns false.
+const maxMoves = 100_000
+
+// Restarts plays the same game twice: once without interruption, and once with a save and a load
+// before each move. It fails the test at the first stored field that differs between the two, and
+// names the field. It also fails if the kind cannot be registered, if a save or a load fails, if a
+// move panics after a load, or if the kind would degrade the database's health.
+//
+// newGame returns a new game. move makes move number n, counted from 0, and reports whether more
+// follow. Play whole games that use all your rules: what a load has lost shows only when a move
+// needs it. After each load, only Kind.Attach repairs the game. If your server does more for a
+// loaded game, do that at the start of move.
+//
+// Both functions must do the same each time, so use fixed seeds and IDs. Times that come from the
+// clock count as equal. move must not rely on pointers into the game from an earlier call, and
+// goroutines that it starts must have finished changing the game when it returns. Restarts does
+// not lock the game.
+func Restarts[T any](t testing.TB, kind keep.Kind[T], newGame func() *T, move func(game *T, n int) (more bool)) {
+	t.Helper()
+	if err := restarts(t.Context(), kind, newGame, move); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func restarts[T any](ctx context.Context, kind keep.Kind[T], newGame func() *T, move func(*T, int) bool) error {
+	db, err := savepoint.OpenContext(bridge.WithScratch(ctx), savepoint.Memory, &savepoint.Options{Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	store, err := keep.Register(db, kind)
+	if err != nil {
+		return err
+	}
+	r := run[T]{store: store, codec: bridge.Of(db).Patched(kind.Name).Codec, newGame: newGame, move: move, began: time.Now()}
+	if err := r.play(ctx); err != nil {
+		return err
+	}
+	for _, reason := range db.Health().Reasons {
+		if reason.What == "lossy" {
+			return fmt.Errorf("the two games are equal, but the database's health is degraded: %s", reason.Text)
+		}
+	}
+	return nil
+}
+
+// A run is one call of Restarts.
+type run[T any] struct {
+	store   *keep.Store[T]
+	codec   *graph.Codec
+	newGame func() *T
+	move    func(*T, int) bool
+	began   time.Time
+}
+
+func (r *run[T]) play(ctx context.Context) error {
+	const id = "game"
+	plain, restarted := r.newGame(), r.newGame()
+	for n, more := 0, true; ; n++ {
+		if _, err := r.store.Save(ctx, id, restarted); err != nil {
+			return fmt.Errorf("%s: %w", after(n), err)
+		}
+		state, err := r.store.Load(ctx, id)
+		if err != nil {
+			return fmt.Errorf("%s: %w", after(n), err)
+		}
+		restarted = state.Value
+		if difference := r.difference(plain, restarted); difference != "" {
+			return r.explain(plain, n, fmt.Sprintf("%s, %s", after(n), difference))
+		}
+		if !more {
+			return nil
+		}
+		if n == maxMoves {
+			return fmt.Errorf("the game has not ended after %d moves: return false from the move function", n)
+		}
+		more = r.move(plain, n)
+		goesOn, err := r.try(restarted, n)
+		switch {
+		case err != nil:
+			return fmt.Errorf("move %d works without a restart, but after one it %w%s", n, err, r.skipped())
+		case goesOn != more:
+			difference := cmp.Or(r.difference(plain, restarted), "no stored field differs")
+			return r.explain(plain, n+1, fmt.Sprintf("only one of the two games has ended %s, and %s", after(n+1), difference))
+		}
+	}
+}
+
+func after(moves int) string {
+	if moves == 0 {
+		return "before the first move"
+	}
+	return fmt.Sprintf("after move %d", moves-1)
+}
+
+// try makes a move, and turns a panic into an error.
+func (r *run[T]) try(game *T, n int) (more bool, err error) {
+	defer func() {
+		if x := recover(); x != nil {
+			err = fmt.Errorf("panics: %v\n%s", x, debug.Stack())
+		}
+	}()
+	return r.move(game, n), nil
+}
+
+// explain returns the error for a difference. It plays a third game, to find out whether the moves
+// themselves are the cause.
+func (r *run[T]) explain(plain *T, moves int, finding string) error {
+	control := r.newGame()
+	for n := range moves {
+		if more, err := r.try(control, n); !more || err != nil {
+			break
+		}
+	}
+	if path, a, b := r.compare(plain, control); path != "" {
+		return fmt.Errorf("two games without any restart differ %s: %s is %s in one and %s in the other; make newGame and move deterministic, for example with a fixed seed", after(moves), path, a, b)
+	}
+	return fmt.Errorf("%s%s", finding, r.skipped())
+}
+
+func (r *run[T]) difference(plain, restarted *T) string {
+	path, want, got := r.compare(plain, restarted)
+	if path == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s is %s with restarts, but %s without", path, got, want)
+}
+
+// compare returns the first field that differs between two games, and its two values.
+func (r *run[T]) compare(x, y *T) (path, a, b string) {
+	return r.codec.Difference(x, y, time.Since(r.began)+time.Second)
+}
+
+// skipped lists the usual suspects.
+func (r *run[T]) skipped() string {
+	fields := r.store.Skipped()
+	fields = slices.DeleteFunc(fields, func(f string) bool { return strings.HasSuffix(f, "(lock)") })
+	if len(fields) == 0 {
+		return ""
+	}
+	return "\nThese fields are not stored. If one of them matters, set it in Kind.Attach, or store it (see docs/ADOPTING.md):\n\t" + strings.Join(fields, "\n\t")
+}

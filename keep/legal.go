@@ -1,0 +1,65 @@
+package keep
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/conceal"
+)
+
+// reachable returns the transitive closure of legal: for each phase, all phases that a series of
+// legal changes can reach.
+func reachable(legal map[string][]string) map[string][]string {
+	if legal = maps.Clone(legal); legal != nil && legal[""] == nil { // "" is the phase before the first save.
+		legal[""] = slices.Sorted(maps.Keys(legal))
+	}
+	all := maps.Clone(legal)
+	for from, next := range legal {
+		next = slices.Clone(next)
+		for i := 0; i < len(next); i++ {
+			for _, to := range legal[next[i]] {
+				if !slices.Contains(next, to) {
+					next = append(next, to)
+				}
+			}
+		}
+		all[from] = next
+	}
+	return all
+}
+
+// An attempt is the latest save of a game that Kind.Legal has not rejected.
+type attempt struct {
+	id, phase string
+	ack       *savepoint.Ack // nil if the save has returned its result
+	err       error
+}
+
+// failed reports whether a is known to have failed, so that the game in memory was in a phase that
+// the stored game has not reached.
+func (a *attempt) failed() bool {
+	if a.ack != nil {
+		select {
+		case <-a.ack.Done():
+			return a.ack.Err() != nil
+		default:
+		}
+	}
+	return a.err != nil
+}
+
+// checkMove returns an error unless Kind.Legal allows a direct change to the phase in doc, either
+// from the current phase of m or from that of the game's previous save, if that has failed.
+func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte, previous *attempt) error {
+	if g.Legal == nil || m.State().empty() {
+		return nil
+	}
+	from, to := m.Head().Phase, (&Document{doc}).storedMeta().Phase
+	allows := func(from string) bool { return from == to || slices.Contains(g.Legal[from], to) }
+	if allows(from) || previous != nil && previous.id == m.ID() && previous.failed() && allows(previous.phase) {
+		return nil
+	}
+	return conceal.Error{Err: fmt.Errorf("%w: the save changes the phase from %q to %q, which Legal does not allow", savepoint.ErrIllegal, from, to)}
+}

@@ -1,0 +1,262 @@
+package keep_test
+
+import (
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/keep"
+)
+
+type den struct {
+	mu    sync.Mutex
+	phase string
+	host  string
+}
+
+// dens is a store whose disk the test can fill, on a fake clock.
+type dens struct {
+	*keep.Store[den]
+	t    *testing.T
+	kind keep.Kind[den]
+	full atomic.Bool
+	log  strings.Builder
+}
+
+func withDens(t *testing.T, legal map[string][]string, fn func(t *testing.T, s *dens)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &dens{t: t, kind: keep.Kind[den]{Name: "den", Phase: func(d *den) string { return d.phase }, Final: []string{"over"}, Legal: legal}}
+		eng := faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
+			if s.full.Load() {
+				time.Sleep(time.Second)
+				return engine.ErrNothingStored
+			}
+			return c.Run()
+		}})
+		s.Store = register(t, open(t, "dens", &savepoint.Options{Engine: eng, Logger: slog.New(slog.NewTextHandler(&s.log, nil))}), s.kind)
+		fn(t, s)
+	})
+}
+
+// send returns when its message has been sent.
+func (s *dens) send(d *den) {
+	sent := make(chan struct{})
+	s.Send("a", d, &d.mu, func() { close(sent) })
+	<-sent
+}
+
+// host returns the host of the stored game, or "" if there is none.
+func (s *dens) host() string {
+	state, err := s.Load(s.t.Context(), "a")
+	if err != nil {
+		require.ErrorIs(s.t, err, savepoint.ErrNotFound)
+		return ""
+	}
+	return state.Value.host
+}
+
+func TestOwner_LateSendNeverOverwritesTheSuccessor(t *testing.T) {
+	for name, succeed := range map[string]func(s *dens, d *den){
+		"Send": (*dens).send,
+		"Save": func(s *dens, d *den) { save(s.t, s.Store, "a", d) },
+		"Go":   func(s *dens, d *den) { s.Go(s.t.Context(), "a", d) },
+		"another Store": func(s *dens, d *den) {
+			save(s.t, register(s.t, s.Machines().DB(), s.kind), "a", d)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDens(t, nil, func(t *testing.T, s *dens) {
+				old := &den{phase: "over", host: "ann"}
+				s.send(old)
+				loaded := load(t, s.Store, "a")
+				save(t, s.Store, "copy", old)
+				succeed(s, &den{host: "bob"})
+				s.send(old)
+				s.send(loaded)
+				_, err := s.Save(t.Context(), "a", old)
+				assert.ErrorIs(t, err, savepoint.ErrConflict)
+				require.NoError(t, s.Delete(t.Context(), "a", old))
+				assert.Equal(t, "bob", s.host())
+				assert.Empty(t, s.log.String())
+			})
+		})
+	}
+}
+
+func TestOwner_ReplacedGameInPlay(t *testing.T) {
+	withDens(t, nil, func(t *testing.T, s *dens) {
+		old, sent := &den{host: "ann"}, false
+		s.send(old)
+		s.send(&den{host: "bob"})
+		s.send(old)
+		s.send(old)
+		synctest.Wait()
+		assert.Equal(t, 1, strings.Count(s.log.String(), "a game is no longer saved"))
+
+		s.Send("a", old, nil, func() { sent = true })
+		_, err := s.Save(t.Context(), "a", old)
+		assert.ErrorIs(t, err, savepoint.ErrConflict)
+		assert.True(t, sent)
+		assert.Equal(t, "bob", s.host())
+
+		save(t, s.Store, "a", old)
+		assert.Equal(t, "ann", s.host(), "a plain Save takes the ID back")
+	})
+}
+
+func TestOwner_FailedSaveTakesNothingOver(t *testing.T) {
+	withDens(t, nil, func(t *testing.T, s *dens) {
+		d := &den{host: "ann"}
+		s.send(d)
+		_, err := s.Save(t.Context(), "a", &den{host: "bob"}, savepoint.IfSeq(0))
+		require.ErrorIs(t, err, savepoint.ErrConflict)
+
+		s.full.Store(true)
+		ack := s.Go(t.Context(), "a", &den{host: "cy"})
+		synctest.Wait()
+		s.full.Store(false)
+		d.host = "ann again"
+		s.send(d)
+		require.Error(t, ack.Err())
+		assert.Equal(t, "ann again", s.host())
+	})
+}
+
+func TestOwner_DeletedGameStaysDeleted(t *testing.T) {
+	for name, remove := range map[string]func(s *dens, d *den){
+		"Delete":          func(s *dens, d *den) { require.NoError(s.t, s.Delete(s.t.Context(), "a", d)) },
+		"Machines.Delete": func(s *dens, _ *den) { _, _ = s.Machines().Delete(s.t.Context(), "a") },
+		"Purge":           func(s *dens, _ *den) { _ = s.Machines().Purge(s.t.Context(), "a") },
+	} {
+		for _, stored := range []bool{false, true} {
+			t.Run(name, func(t *testing.T) {
+				withDens(t, nil, func(t *testing.T, s *dens) {
+					d := &den{host: "ann"}
+					if stored {
+						s.send(d)
+					}
+					d.mu.Lock()
+					s.Send("a", d, &d.mu, nil)
+					remove(s, d)
+					d.mu.Unlock()
+					s.send(d)
+					assert.Empty(t, s.host())
+
+					_, err := s.Save(t.Context(), "a", d)
+					if name == "Delete" {
+						assert.ErrorIs(t, err, savepoint.ErrDeleted)
+					} else {
+						assert.Equal(t, "ann", s.host())
+					}
+					s.send(&den{host: "bob"})
+					s.send(d)
+					assert.Equal(t, "bob", s.host())
+				})
+			})
+		}
+	}
+}
+
+func TestLegal_CarryOnAfterAFailure(t *testing.T) {
+	legal := map[string][]string{"lobby": {"dealing"}, "dealing": {"bidding"}, "bidding": {"playing"}, "playing": {"over"}}
+	for name, write := range map[string]func(s *dens, d *den) error{
+		"Save": func(s *dens, d *den) error { _, err := s.Save(s.t.Context(), "a", d); return err },
+		"Go":   func(s *dens, d *den) error { return s.Go(s.t.Context(), "a", d).Err() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDens(t, legal, func(t *testing.T, s *dens) {
+				d := &den{}
+				move := func(phase string) error {
+					d.phase = phase
+					return write(s, d)
+				}
+				require.NoError(t, move("lobby"))
+				for range 2 {
+					require.ErrorIs(t, move("bidding"), savepoint.ErrIllegal)
+				}
+				s.full.Store(true)
+				require.ErrorIs(t, move("dealing"), engine.ErrNothingStored)
+				require.ErrorIs(t, move("bidding"), engine.ErrNothingStored)
+				s.full.Store(false)
+				require.ErrorIs(t, move("over"), savepoint.ErrIllegal)
+				require.NoError(t, move("playing"))
+				require.NoError(t, move("over"))
+			})
+		})
+	}
+}
+
+type chair struct {
+	user   int
+	hand   []int
+	out    chan string
+	online bool `keep:"-"`
+	mu     sync.Mutex
+}
+
+type duel struct {
+	chairs       [2]chair
+	black, white struct{ chair chair }
+	inner        struct {
+		inbox chan string
+		turn  int
+	}
+}
+
+func TestRevert_NeverGivesAPlayerAnothersConnection(t *testing.T) {
+	s, d := inMemory(t, keep.Kind[duel]{}), new(duel)
+	chairs := []*chair{&d.chairs[0], &d.chairs[1], &d.black.chair, &d.white.chair}
+	conns := map[int]chan string{}
+	seat := func(i, user int) {
+		if conns[user] == nil {
+			conns[user] = make(chan string)
+		}
+		chairs[i].user, chairs[i].out, chairs[i].online = user, conns[user], true
+	}
+	connected := func() (users []int) {
+		for _, c := range chairs {
+			assert.Equal(t, c.out != nil, c.online)
+			if c.out != nil {
+				require.Equal(t, conns[c.user], c.out)
+				users = append(users, c.user)
+			}
+		}
+		return users
+	}
+	for i := range chairs {
+		seat(i, i+1)
+	}
+	save(t, s, "g", d)
+	d.inner.inbox = make(chan string)
+
+	for _, c := range chairs {
+		c.hand = append(c.hand, 7)
+	}
+	d.inner.turn++
+	save(t, s, "g", d)
+	must(s.Revert(t.Context(), "g", d, savepoint.BeforeLast()))
+	assert.Equal(t, []int{1, 2, 3, 4}, connected(), "an undone move disconnects nobody")
+	assert.NotNil(t, d.inner.inbox)
+
+	seat(0, 2)
+	seat(1, 1)
+	save(t, s, "g", d)
+	must(s.Revert(t.Context(), "g", d, savepoint.BeforeLast()))
+	assert.Equal(t, []int{3, 4}, connected(), "two have changed places")
+
+	seat(3, 9)
+	chairs[3].mu.Lock()
+	must(s.Reload(t.Context(), "g", d))
+	assert.Equal(t, []int{3}, connected(), "a newcomer has taken a chair")
+	assert.False(t, chairs[3].mu.TryLock())
+}
