@@ -196,8 +196,9 @@ func Example_ending() {
 	for _, phase := range []string{"playing", "finished", "empty"} {
 		must(rooms.Save(ctx, phase, &Room{phase: phase}))
 	}
-	r := &Room{id: "empty"}
-	if _, err := rooms.Machines().Delete(context.Background(), r.id); err != nil {
+	r := must(rooms.Load(ctx, "empty")).Value
+	r.id = "empty"
+	if err := rooms.Delete(context.Background(), r.id, r); err != nil {
 		log.Print(err)
 	}
 	for state, err := range rooms.Active(ctx) {

@@ -1,0 +1,53 @@
+package main_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"net/http"
+	"os"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/keep"
+)
+
+var roomKind = keep.Kind[Room]{Name: "room", External: map[string]any{"hub": hub, "classic": classicRules}}
+
+func serve(ctx context.Context, path, addr string, routes func() http.Handler) error {
+	settings, err := savepoint.FromEnv(&savepoint.Options{Admin: true})
+	if err != nil {
+		return err
+	}
+	register := func(db *savepoint.DB) (*keep.Store[Room], error) { return keep.Register(db, roomKind) }
+	start := func(ctx context.Context, store *keep.Store[Room]) http.Handler {
+		rooms, hub.rooms = store, map[string]*Room{}
+		for state, err := range store.Active(ctx) {
+			if err != nil {
+				log.Printf("room %q is not loaded: %v", state.ID, err)
+				continue
+			}
+			r := state.Value
+			hub.rooms[state.ID], r.inbox = r, make(chan string, 16)
+			go r.loop(ctx)
+		}
+		return routes()
+	}
+	return handover.Serve(ctx, handover.Options{Path: path, Addr: addr, DB: settings}, register, start)
+}
+
+func Example_handover() {
+	dir := must(os.MkdirTemp("", "rooms"))
+	defer os.RemoveAll(dir)
+	check(openRooms(dir + "/games.db"))
+	must(rooms.Save(context.Background(), "r1", newRoom()))
+	check(rooms.Machines().DB().Close())
+
+	ctx, stop := context.WithCancel(context.Background())
+	check(serve(ctx, dir+"/games.db", "localhost:0", func() http.Handler {
+		fmt.Println(len(hub.rooms), hub.rooms["r1"].hub == hub)
+		stop()
+		return http.NotFoundHandler()
+	}))
+	// Output: 1 true
+}
