@@ -152,7 +152,7 @@ func (s *Store[T]) game(state savepoint.State[Document], err error) (savepoint.S
 	}
 	game := new(T)
 	t := s.track(game)
-	if err := s.typ.codec.Load(state.Value.current(), game, &t.ids, func() {
+	if err := s.typ.codec.DecodeForPlay(state.Value.current(), game, &t.ids, func() {
 		s.typ.owners.loaded(&t.tenure, state.ID)
 		s.attach(state.ID, game)
 	}); err != nil {

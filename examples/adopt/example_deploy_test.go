@@ -2,6 +2,7 @@ package main_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"net/http"
@@ -44,10 +45,14 @@ func Example_handover() {
 	check(rooms.Machines().DB().Close())
 
 	ctx, stop := context.WithCancel(context.Background())
-	check(serve(ctx, dir+"/games.db", "localhost:0", func() http.Handler {
+	defer stop()
+	err := serve(ctx, dir+"/games.db", "localhost:0", func() http.Handler {
 		fmt.Println(len(hub.rooms), hub.rooms["r1"].hub == hub)
 		stop()
 		return http.NotFoundHandler()
-	}))
+	})
+	if !errors.Is(err, context.Canceled) {
+		check(err)
+	}
 	// Output: 1 true
 }

@@ -58,9 +58,9 @@ func (c *Codec) Decode(b []byte, root any, ids *Identities) error {
 	return err
 }
 
-// Load is like Decode, for a graph that is going to be played. It then calls attach, which may set
+// DecodeForPlay is like Decode, for a graph that is going to be played. It then calls attach, which may set
 // skipped fields.
-func (c *Codec) Load(b []byte, root any, ids *Identities, attach func()) error {
+func (c *Codec) DecodeForPlay(b []byte, root any, ids *Identities, attach func()) error {
 	ids.mu.Lock()
 	d, err := c.decode(b, root, ids, nil)
 	ids.mu.Unlock()
