@@ -15,7 +15,7 @@ type Public struct{ secret }
 
 func TestSlot(t *testing.T) {
 	var p, other Public
-	hidden.Set(&p, "value")
+	hidden.Set(&p.secret, "value")
 	assert.Equal(t, "value", hidden.Get[string](p))
 	assert.Equal(t, "value", hidden.Get[string](struct{ *Public }{&p}), "through a wrapper")
 	assert.Empty(t, hidden.Get[string](other))
