@@ -27,9 +27,12 @@ type conversionSlot = hidden.Slot[graph.Conversion]
 //
 // to runs at each save, with the game locked, and must not modify its argument. Give equal values
 // the same result, for example by sorting what comes from a map, or every save stores a change.
+// For the same reason, return slices and not newly linked nodes.
+//
 // from runs at each load, when the values that its argument points to are complete. The exceptions
 // are the game itself, whose other converted fields may not be set yet, and references that lead
-// back to the value being converted, which are nil until from has returned.
+// back to the value being converted, which are nil until from has returned. They are then set in
+// the argument, and not in any copies that from has made.
 func Convert[T, P any](to func(T) (P, error), from func(P) (T, error)) Conversion {
 	conv := graph.Conversion{Type: reflect.TypeFor[T](), Plain: reflect.TypeFor[P]()}
 	if to != nil && from != nil {
@@ -59,7 +62,7 @@ func graphConversions(list []Conversion) (valid []graph.Conversion, problems []s
 			problem = fmt.Sprintf("converts %v again: list each type once", t)
 		case t == conv.Plain || t == reflect.PointerTo(conv.Plain) || reflect.PointerTo(t) == conv.Plain:
 			problem = fmt.Sprintf("converts %v to itself: declare a plain type for the result", t)
-		case t.PkgPath() == "" && t.Name() != "" && t.Kind() <= reflect.Float64, t == reflect.TypeFor[string](), t == reflect.TypeFor[any]():
+		case t.PkgPath() == "" && t.Name() != "" && t.Kind() <= reflect.Float64 && t.Kind() != reflect.Uintptr, t == reflect.TypeFor[string](), t == reflect.TypeFor[any]():
 			problem = fmt.Sprintf("converts %v, which is stored as it is: declare a type of your own for the values to convert", t)
 		default:
 			valid, seen[t] = append(valid, conv), true

@@ -188,3 +188,23 @@ func TestConvert_Errors(t *testing.T) {
 	}, problems(t, open(t, savepoint.Memory, nil), k))
 	assert.Contains(t, problems(t, open(t, savepoint.Memory, nil), keep.Kind[rival]{Conversions: []keep.Conversion{keep.Convert(same, same)}})[0], "to itself")
 }
+
+type suit string
+
+func (s suit) suit() string { return string(s) }
+
+func TestConvert_Keys(t *testing.T) {
+	type square struct{ x, y byte }
+	type game struct {
+		board   map[square]int
+		tricks  map[trump]int
+		handles map[uintptr]int
+	}
+	k := keep.Kind[game]{Conversions: []keep.Conversion{
+		keep.Convert(func(s square) ([]byte, error) { return []byte{s.x, s.y}, nil }, func(b []byte) (square, error) { return square{b[0], b[1]}, nil }),
+		keep.Convert(func(t trump) (string, error) { return t.suit(), nil }, func(s string) (trump, error) { return suit(s), nil }),
+		keep.Convert(func(h uintptr) (uint64, error) { return uint64(h), nil }, func(n uint64) (uintptr, error) { return uintptr(n), nil }),
+	}}
+	g := &game{map[square]int{{1, 2}: 3, {2, 1}: 4}, map[trump]int{suit("clubs"): 1, suit("spades"): 2}, map[uintptr]int{5: 6}}
+	assert.Equal(t, g, roundTrip(t, k, g))
+}

@@ -312,3 +312,35 @@ func TestDoubts_Precision(t *testing.T) {
 	})}
 	assert.EqualValues(t, 200, roundTrip(t, k, fine).pot.Prec())
 }
+
+func TestOptional_ReloadKeepsConnectionsBesideState(t *testing.T) {
+	s, conn := inMemory(t, keep.Kind[clients]{}), new(socket)
+	g := &clients{seats: []client{conn, &robot{3}}, viewers: []client{conn}, byName: map[string]client{"ann": conn, "bot": &robot{4}}, set: map[client]bool{conn: true}}
+	save(t, s, "g", g)
+	g.seats[1].play()
+	g.viewers, g.set[&robot{}] = append(g.viewers, &robot{}), true
+	must(s.Reload(t.Context(), "g", g))
+	assert.Equal(t, &clients{seats: []client{conn, &robot{3}}, viewers: []client{conn, nil},
+		byName: map[string]client{"ann": conn, "bot": &robot{4}}, set: map[client]bool{conn: true}}, g)
+}
+
+// A lexer is doubtful under Packages: []string{"bufio"}.
+type lexer struct{ words *bufio.Scanner }
+
+func init() { savepoint.RegisterType("lexer", &lexer{}) }
+
+func TestDoubts_OfValuesThatMayNeverBeStored(t *testing.T) {
+	type game struct {
+		server *lexer
+		extra  any
+	}
+	server := new(lexer)
+	k := keep.Kind[game]{Packages: []string{"bufio"}, Skip: []string{"Scanner.err"}, External: map[string]any{"server": server}}
+	for _, g := range []*game{{server: new(lexer)}, {extra: new(lexer)}} {
+		s := inMemory(t, k)
+		save(t, s, "g", &game{server, server})
+		assert.Empty(t, lossy(s.Machines().DB()))
+		save(t, s, "h", g)
+		assert.Contains(t, strings.Join(lossy(s.Machines().DB()), ""), "Scanner.split, through lexer.words, is a function")
+	}
+}

@@ -30,6 +30,9 @@ type decoder struct {
 	shared    map[*object]*reversal // those of converted types that can be nil
 	lockers   []reflect.Value       // the fields of this pass that are a sync.Locker or a *sync.Cond
 	bound     map[address]bool      // the references to locks that Restore has set
+	finish    []func()              // what the pass has left to do once all values are complete
+	mixed     map[mixedField]bool   // the fields that keepOthers has seen
+	returns   []func()              // each puts back the other values of one of them
 }
 
 // A position describes the value that is being decoded.
@@ -58,8 +61,8 @@ func (c *Codec) Decode(b []byte, root any, ids *Identities) error {
 	return err
 }
 
-// DecodeForPlay is like Decode, for a graph that is going to be played. It then calls attach, which may set
-// skipped fields.
+// DecodeForPlay is like Decode, for a graph that is going to be played. It then calls attach, which
+// may set skipped fields.
 func (c *Codec) DecodeForPlay(b []byte, root any, ids *Identities, attach func()) error {
 	ids.mu.Lock()
 	d, err := c.decode(b, root, ids, nil)
@@ -119,7 +122,8 @@ func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
 func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]identity) (_ *decoder, err error) {
 	a := addressOf(reflect.ValueOf(root))
 	ids.seed(b)
-	d := &decoder{Codec: c, b: b, reuse: reuse, hosts: make([]bool, 2*c.fieldCount), shared: map[*object]*reversal{}, bound: map[address]bool{}}
+	d := &decoder{Codec: c, b: b, reuse: reuse, hosts: make([]bool, 2*c.fieldCount), shared: map[*object]*reversal{},
+		bound: map[address]bool{}, mixed: map[mixedField]bool{}}
 	d.objects = map[uint32]*object{0: {nodeKey: nodeKey{plan: c.root, len: pointerNode}, at: a}}
 	defer func() {
 		if x := recover(); x != nil {
@@ -130,7 +134,7 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 	// If references come before their targets, the first pass allocates the targets, and the second
 	// fills the same memory again.
 	for d.again = true; d.again && d.pass < 3; {
-		d.pass, d.again, d.reversals, d.lockers = d.pass+1, false, nil, nil
+		d.pass, d.again, d.reversals, d.lockers, d.finish = d.pass+1, false, nil, nil, nil
 		clear(d.shared)
 		d.objects[0].pass, d.place = d.pass, place{container: a.number()}
 		d.fields(c.root, a, 0)
@@ -138,6 +142,9 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 	}
 	d.pass++ // All references are set now.
 	d.reverseAll()
+	for _, f := range append(d.finish, d.returns...) {
+		f()
+	}
 	ids.codec, ids.hosts, ids.inner = c, d.hosts, nil
 	for id, o := range d.objects {
 		o.start = o.at.number()
@@ -191,7 +198,9 @@ func (d *decoder) part(s pathStep, p *plan, a address, i int) int {
 // their values.
 func (d *decoder) value(p *plan, a address, i int) (next int) {
 	if d.b[i] == codec.Nil && p.op < opConverted {
-		d.reset(p, a)
+		if !d.inUse(p) {
+			d.reset(p, a)
+		}
 		return i + 1
 	}
 	ok := true
@@ -375,6 +384,9 @@ func (d *decoder) elements(p *plan, data address, size, i int) int {
 
 // fillMap clears the map m, and fills it with the entries of the stored map at d.b[i].
 func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
+	if d.keepsEntries(p) {
+		return d.addLockEntries(p, m, i)
+	}
 	m.Clear()
 	return d.entries(p, i, func(k, v reflect.Value) {
 		before := m.Len()
@@ -477,14 +489,14 @@ func (d *decoder) dynamic(p *plan, a address, i int) int {
 	}
 	inner := allocate(ct.plan)
 	v := a.value(p.typ)
-	if p.locks && d.reuse != nil && !v.IsNil() && !d.bound[a] && ct.plan.locks { // The caller may hold this lock.
+	if d.inUse(p) && !v.IsNil() && !d.bound[a] && ct.plan.locks {
 		if v.Elem().Type() == ct.typ {
 			inner.value(ct.typ).Set(v.Elem())
 		}
 		d.value(ct.plan, inner, i)
 		return next
 	}
-	if p.locks {
+	if d.inUse(p) {
 		d.bound[a] = true
 	}
 	if d.converts {

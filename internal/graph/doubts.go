@@ -19,14 +19,33 @@ func convertAdvice(t reflect.Type) string {
 }
 
 // Doubts returns the doubts that the type shows. Each is a sentence that also says what to do.
-func (c *Codec) Doubts() (doubts []string) {
-	report := func(format string, args ...any) { doubts = append(doubts, fmt.Sprintf(format, args...)) }
+func (c *Codec) Doubts() []string {
+	doubts := c.doubtsIn(c.root)
 	for _, name := range slices.Sorted(maps.Keys(c.rules.unforced)) {
-		report("%s has a keep tag, but is skipped because it cannot be stored: remove the tag, or fix this: %s", name, c.rules.unforced[name])
+		doubts = append(doubts, fmt.Sprintf("%s has a keep tag, but is skipped because it cannot be stored: remove the tag, or fix this: %s", name, c.rules.unforced[name]))
 	}
-	c.walk(c.root, func(s site, p *plan) bool {
+	return doubts
+}
+
+// deferDoubts sets plan.doubts for the types of which a game may never store a value: those that an
+// empty interface may hold, and those of external values.
+func (c *Codec) deferDoubts() {
+	known := c.doubtsIn(c.root)
+	for t, p := range c.plans {
+		if p.external || c.concrete[t] != nil {
+			p.doubts = slices.DeleteFunc(c.doubtsIn(p), func(doubt string) bool { return slices.Contains(known, doubt) })
+		}
+	}
+}
+
+// doubtsIn returns the doubts about a value of start's type, without the deferred ones in it.
+func (c *Codec) doubtsIn(start *plan) (doubts []string) {
+	report := func(format string, args ...any) { doubts = append(doubts, fmt.Sprintf(format, args...)) }
+	c.walk(start, func(s site, p *plan) bool {
 		entry := cmp.Or(s.entry, s.typ, p.typ)
 		switch pkg := p.typ.PkgPath(); {
+		case p.external && p != start, p.op == opInterface && p.typ.NumMethod() == 0:
+			return false
 		case p.op == opLeaf:
 			if lost := p.leaf.NeverRestored(); lost != "" {
 				report("%s is a %v, whose encoding methods do not restore its field %s, so a save would fail: %s, or list %q in Kind.Skip", s, p.typ, lost, convertAdvice(entry), s.own)
@@ -65,6 +84,12 @@ func (c *Codec) warn(text string) {
 		if _, done := w.reported.LoadOrStore(text, true); !done {
 			w.report(text)
 		}
+	}
+}
+
+func (c *Codec) warnAll(texts []string) {
+	for _, text := range texts {
+		c.warn(text)
 	}
 }
 

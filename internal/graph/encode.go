@@ -24,6 +24,7 @@ type encoder struct {
 	boxes     map[address]box
 	standIns  map[standInKey]standIn
 	sightings []sighting
+	ordering  int             // the nesting of stand-ins and their slices in appendOrder
 	used      map[uint32]bool // the IDs in use; nil until a random ID is needed
 
 	queue    []*node           // the visited nodes, in order
@@ -291,7 +292,7 @@ func (e *encoder) opaque(b []byte, p *plan, a address, depth int) []byte {
 	case opAtomic:
 		b = appendAtomic(b, p, a)
 	case opOnce:
-		b = codec.AppendBool(b, doneAt(a).Load())
+		b = codec.AppendBool(b, hasBegun(a))
 	case opTime:
 		if b, err = appendTime(b, *at[time.Time](a)); err != nil {
 			e.fail(a, err)
@@ -495,6 +496,7 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case ct.builtin && ct.name == "string":
 		return codec.AppendString(b, v.String())
 	}
+	e.warnAll(ct.plan.doubts)
 	if v.Kind() == reflect.Pointer && !ct.plan.external {
 		e.recentPointer, e.recentWord = ct, *at[address](a)
 	}

@@ -29,10 +29,10 @@ type Identities struct {
 	known      []identity
 	hosts      []bool // by hostIndex: whether a field led to the home of a node
 	inner      []innerNode
-	misses     int                    // encodings in a row that needed a scan
-	last       uint32                 // the largest small ID so far
-	companions map[uint64]*companions // by connection; see seats.go
-	seeded     rand.PCG               // draws the IDs of resources if Deterministic is set
+	misses     int                          // encodings in a row that needed a scan
+	last       uint32                       // the largest small ID so far
+	companions map[connectionID]*companions // see seats.go
+	seeded     rand.PCG                     // draws the IDs of resources if Deterministic is set
 }
 
 type identity struct {

@@ -41,24 +41,49 @@ func isLockField(t reflect.Type) bool {
 	return isLock(t)
 }
 
-// onceDone is the offset of the atomic.Bool in which a sync.Once records that it has run. It is
-// negative if this version of Go has no such field.
-var onceDone = func() int {
-	if f, ok := onceType.FieldByName("done"); ok && f.Type == reflect.TypeFor[atomic.Bool]() {
-		return int(f.Offset)
+// onceDone is the offset of the atomic.Bool in which a sync.Once records that it has run, and
+// onceState that of the state of its mutex. They are negative if this version of Go has no such
+// fields.
+var (
+	onceDone  = offsetOf(onceType, reflect.TypeFor[atomic.Bool](), "done")
+	onceState = offsetOf(onceType, reflect.TypeFor[int32](), "m", "mu", "state")
+)
+
+// offsetOf returns the offset of a nested field of t, or -1 if there is none of the type want.
+func offsetOf(t, want reflect.Type, path ...string) (offset int) {
+	for _, name := range path {
+		if t.Kind() != reflect.Struct {
+			return -1
+		}
+		f, ok := t.FieldByName(name)
+		if !ok {
+			return -1
+		}
+		t, offset = f.Type, offset+int(f.Offset)
 	}
-	return -1
-}()
+	if t != want {
+		return -1
+	}
+	return offset
+}
 
 func doneAt(once address) *atomic.Bool { return at[atomic.Bool](once.add(uintptr(onceDone))) }
+
+// hasBegun reports whether a Once has called its function. The function may itself save the game,
+// and until it returns, only the Once's mutex shows that it was called. Do sets done before it
+// unlocks, so the mutex is read first.
+func hasBegun(once address) bool {
+	const locked = 1
+	return at[atomic.Int32](once.add(uintptr(onceState))).Load()&locked != 0 || doneAt(once).Load()
+}
 
 // planLock fills in p if its type belongs to package sync, and reports whether it did.
 func (c *Codec) planLock(p *plan, where string) bool {
 	switch t := p.typ; {
-	case t == onceType && onceDone < 0:
+	case t == onceType && min(onceDone, onceState) < 0:
 		p.problem = "is a sync.Once, which this release of savepoint cannot read in this version of Go: upgrade savepoint"
 	case t == onceType:
-		p.op = opOnce
+		p.op, p.once = opOnce, true
 	case t == rLockerType:
 		p.op, p.elem = opPointer, c.plan(rwMutexType, where)
 	case isLock(t):
@@ -74,14 +99,12 @@ func (c *Codec) planLock(p *plan, where string) bool {
 	return true
 }
 
-// addLocks lets a sync.Locker hold the locks of package sync. It also gives names to the locks in
+// addLocks lets interfaces hold the locks of package sync. It also gives names to the locks in
 // external values, such as "hub.mu", so that a game that points to one does so again after a load.
 func (c *Codec) addLocks() {
-	if c.plans[lockerType] != nil {
-		c.addConcrete("*sync.Mutex", reflect.PointerTo(mutexType), true)
-		c.addConcrete("*sync.RWMutex", reflect.PointerTo(rwMutexType), true)
-		c.addConcrete("sync.RLocker", rLockerType, true)
-	}
+	c.addConcrete("*sync.Mutex", reflect.PointerTo(mutexType), true)
+	c.addConcrete("*sync.RWMutex", reflect.PointerTo(rwMutexType), true)
+	c.addConcrete("sync.RLocker", rLockerType, true)
 	for _, name := range slices.Sorted(maps.Keys(c.external)) {
 		if v := c.external[name]; isReference(v) && v.Kind() == reflect.Pointer {
 			c.nameLocks(name, v.Type().Elem(), addressOf(v))
@@ -173,17 +196,43 @@ func (p *plan) lockNamed(name string, want *plan) *field {
 	return only[0]
 }
 
-// adoptLock is called before the reference at a, which leads to locks, is bound to o. During
-// Restore the caller may hold those locks, so they become the memory of o, if they exist and fit.
-func (d *decoder) adoptLock(p *plan, a address, o *object) {
+// inUse reports whether references of the type p may be in use while they are decoded. During
+// Restore the caller may hold the locks that they lead to, and goroutines that want those locks read
+// the references. So one that is set keeps its target, and is not even written.
+func (d *decoder) inUse(p *plan) bool { return d.reuse != nil && p.locks && !p.once }
+
+// keepsEntries reports whether a map of the type p is in use, and so only gains entries. Keys with
+// references do not match the restored ones.
+func (d *decoder) keepsEntries(p *plan) bool { return d.inUse(p) && !p.key.refs }
+
+// adoptLock is called before the reference at a, which is in use, is bound to o. Its locks become
+// the memory of o, if they exist and fit. It reports whether the reference is then already right.
+func (d *decoder) adoptLock(p *plan, a address, o *object) (bound bool) {
 	existing := *at[address](a)
 	switch {
-	case d.reuse == nil || p.op == opMap:
-	case existing.isNil() || d.bound[a] || p.op == opSlice && at[sliceHeader](a).len != o.len:
+	case p.op == opMap && !d.keepsEntries(p):
+		return false
+	case existing.isNil() || d.bound[a] || p.op == opSlice && at[sliceHeader](a).cap < o.len:
 		d.bound[a] = true
+		return false
 	case o.at != existing:
 		o.at, d.again = existing, true // Earlier references to o are now wrong.
 	}
+	return p.op != opSlice || at[sliceHeader](a).len == o.len
+}
+
+// addLockEntries adds to the map m, which is in use, the entries at d.b[i] that it lacks.
+func (d *decoder) addLockEntries(p *plan, m reflect.Value, i int) int {
+	stored := reflect.MakeMap(p.typ)
+	i = d.entries(p, i, stored.SetMapIndex)
+	d.finish = append(d.finish, func() {
+		for k, v := range stored.Seq2() {
+			if !m.MapIndex(k).IsValid() {
+				m.SetMapIndex(k, v)
+			}
+		}
+	})
+	return i
 }
 
 // hideLockers sets each Cond and Locker to nil whose mutex is neither a field in the game nor

@@ -76,6 +76,9 @@ func (e *encoder) occupy(k nodeKey) {
 // a, which refers to the node with key k and address target. A node that Identities does not
 // remember is assumed to be unshared, and is written in place.
 func (e *encoder) assumedReference(b []byte, p *plan, a address, k nodeKey, target address, depth int) []byte {
+	if p.external {
+		e.warnAll(p.doubts)
+	}
 	if e.notable.mayHave(k.start) {
 		if n, _ := e.nodes.find(k); n != nil {
 			return e.rememberedReference(b, p, a, n, target, depth)

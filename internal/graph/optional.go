@@ -17,6 +17,9 @@ import (
 // mayHoldState reports whether a field of the transient type t is optional instead of skipped.
 func (r rules) mayHoldState(t reflect.Type) bool {
 	for t := range partsOf(t) {
+		if r.badKeys[t] {
+			return false
+		}
 		if isSynchronizing(t) || slices.ContainsFunc(r.named, func(named reflect.Type) bool {
 			return named == t || t.Kind() == reflect.Interface && named.Implements(t)
 		}) {
@@ -24,6 +27,28 @@ func (r rules) mayHoldState(t reflect.Type) bool {
 		}
 	}
 	return false
+}
+
+// rejectKeys finds the maps in optional fields whose keys may be impossible to store, such as a
+// lock for each connection. It reports whether there are any, in which case the Codec must be built
+// again, to skip those fields.
+func (c *Codec) rejectKeys() (found bool) {
+	for _, p := range c.plans {
+		for _, f := range p.fields {
+			if f.plan.op != opOptional {
+				continue
+			}
+			for t := range partsOf(f.typ) {
+				if t.Kind() != reflect.Map || isSet(t) || c.plans[t] == nil || c.plans[t].op != opMap {
+					continue
+				}
+				if key := c.plans[t].key; c.rules.transient(t.Key()) != "" || key.typ == anyType || len(c.problemsIn(key)) > 0 {
+					c.rules.badKeys[t], found = true, true
+				}
+			}
+		}
+	}
+	return found
 }
 
 // planOptional returns the plan of an optional field.
@@ -46,11 +71,20 @@ func (p *plan) stored() *plan {
 // stateAt returns the address of what is stored of the optional field at a, which is the nil
 // address if it holds no state.
 func (e *encoder) stateAt(p *plan, a address) address {
-	if !p.filtered {
+	if !p.filtered && !e.ids.Anonymous {
 		return a
 	}
 	key := standInKey{a, p, convertedSlot}
 	if s, ok := e.standIns[key]; ok {
+		return s.at
+	}
+	if !p.filtered { // A load allocates what is nil, which must not count as a difference.
+		if k := p.typ.Kind(); k != reflect.Pointer && k != reflect.Map || !at[address](a).isNil() {
+			return a
+		}
+		s := standIn{at: allocate(p), slot: a}
+		revive(p.typ, s.at)
+		e.standIns[key] = s
 		return s.at
 	}
 	switch state, found, changed := e.stateIn(p.elem, a.value(p.typ)); {
@@ -121,20 +155,28 @@ func (c *Codec) isState(v reflect.Value) bool {
 }
 
 func (c *Codec) stateInElements(p *plan, v reflect.Value) (state reflect.Value, found, changed bool) {
-	state = reflect.New(p.typ).Elem()
-	if p.op == opSlice {
-		state = reflect.MakeSlice(p.typ, v.Len(), v.Len())
-	}
+	state = v
 	for i := range v.Len() {
 		element, has, differs := c.stateIn(p.elem, v.Index(i))
-		state.Index(i).Set(element)
-		found, changed = found || has, changed || differs
-	}
-	if !changed {
-		state = v
+		if differs && !changed { // Copy only now, because the elements may be conditions in use.
+			state, changed = shallowCopy(v), true
+		}
+		if found = found || has; differs {
+			state.Index(i).Set(element)
+		}
 	}
 	// A slice of conditions that are created on first use keeps its length.
 	return state, found || p.locks && !changed, changed
+}
+
+// shallowCopy returns a copy of a slice or array.
+func shallowCopy(v reflect.Value) reflect.Value {
+	c := reflect.New(v.Type()).Elem()
+	if v.Kind() == reflect.Slice {
+		c = reflect.MakeSlice(v.Type(), v.Len(), v.Len())
+	}
+	reflect.Copy(c, v)
+	return c
 }
 
 func (c *Codec) stateInEntries(p *plan, v reflect.Value) (state reflect.Value, found, changed bool) {
@@ -169,6 +211,7 @@ func (d *decoder) optional(p *plan, a address, i int) int {
 	case p.locks && !p.once:
 		return d.lockField(p, a, i)
 	}
+	d.keepOthers(p, a, true)
 	return d.value(p.elem, a, i)
 }
 
@@ -176,8 +219,56 @@ func (d *decoder) optional(p *plan, a address, i int) int {
 func (d *decoder) resetOptional(p *plan, a address) {
 	if v := a.value(p.typ); !p.locks {
 		if _, found, _ := d.stateIn(p.elem, v); found {
+			d.keepOthers(p, a, false)
 			v.SetZero()
 		}
 	}
 	revive(p.typ, a)
+}
+
+// A mixedField is an optional field that holds several values.
+type mixedField struct {
+	at   address
+	plan *plan
+}
+
+// keepOthers is called before Restore overwrites the optional field at a. The elements and entries
+// in it that are not state return afterwards, where the document has left their places empty.
+// stored means that the document has a value for the field, which determines its length.
+func (d *decoder) keepOthers(p *plan, a address, stored bool) {
+	op, key, v := p.elem.op, mixedField{a, p}, a.value(p.typ)
+	if d.reuse == nil || p.locks || op != opSlice && op != opArray && op != opMap {
+		return
+	}
+	if d.mixed[key] || v.IsZero() { // A later pass finds what an earlier one has decoded.
+		return
+	}
+	old := reflect.New(p.typ).Elem()
+	old.Set(v)
+	d.mixed[key] = true
+	isOther := func(p *plan, v reflect.Value) bool {
+		_, found, changed := d.stateIn(p, v)
+		return changed && !found
+	}
+	d.returns = append(d.returns, func() {
+		if op == opMap {
+			for k, x := range old.Seq2() {
+				if !v.MapIndex(k).IsValid() && (isSet(p.typ) && isOther(p.elem.key, k) || !isSet(p.typ) && isOther(p.elem.elem, x)) {
+					v.SetMapIndex(k, x)
+				}
+			}
+			return
+		}
+		for i := range old.Len() {
+			if !isOther(p.elem.elem, old.Index(i)) {
+				continue
+			}
+			if !stored && v.Len() == 0 {
+				v.Set(reflect.MakeSlice(p.typ, old.Len(), old.Len()))
+			}
+			if i < v.Len() && v.Index(i).IsZero() {
+				v.Index(i).Set(old.Index(i))
+			}
+		}
+	})
 }

@@ -82,18 +82,19 @@ type plan struct {
 	name       string     // a struct's name, as used in Options.Skip
 	pkg        string     // the package that declares a struct's fields
 
-	games    string // the name of a struct's field that holds other games, or ""
-	problem  string // why no value can be stored, as the predicate of a sentence
-	packed   bool   // a slice or array of bytes, which is stored as one value
-	refs     bool   // a value may contain pointers, slices, maps or interfaces
-	external bool   // Options.External has a value of the type
-	listed   bool   // some slice, array or map holds pointers to the type
-	resource bool   // a value contains skipped fields, such as a connection
-	locks    bool   // a value is a type of package sync, or consists of references to one
-	once     bool   // that type is Once; only for opOptional
-	filtered bool   // some values are not state; only for opOptional
-	fallible bool   // a value without references may still fail to be encoded
-	height   int    // how deep structs and arrays are nested in a value
+	doubts   []string // to report when a value is stored; see deferDoubts
+	games    string   // the name of a struct's field that holds other games, or ""
+	problem  string   // why no value can be stored, as the predicate of a sentence
+	packed   bool     // a slice or array of bytes, which is stored as one value
+	refs     bool     // a value may contain pointers, slices, maps or interfaces
+	external bool     // Options.External has a value of the type
+	listed   bool     // some slice, array or map holds pointers to the type
+	resource bool     // a value contains skipped fields, such as a connection
+	locks    bool     // a value is a type of package sync, or consists of references to one
+	once     bool     // that type is Once
+	filtered bool     // some values are not state; only for opOptional
+	fallible bool     // a value without references may still fail to be encoded
+	height   int      // how deep structs and arrays are nested in a value
 }
 
 // A field is a field of a struct.
@@ -143,7 +144,8 @@ func New(t reflect.Type, o Options) *Codec {
 	rules := newRules(t, o)
 	for {
 		c := build(t, o, rules)
-		if !c.unforce() {
+		if !c.unforce() && !c.rejectKeys() {
+			c.deferDoubts()
 			return c
 		}
 	}
@@ -209,7 +211,7 @@ func (c *Codec) plan(t reflect.Type, where string) *plan {
 	if c.planLock(p, where) || c.planSpecial(p, where) {
 		return p
 	}
-	p.locks = isSynchronizing(lastPartOf(t))
+	p.locks, p.once = isSynchronizing(lastPartOf(t)), lastPartOf(t) == onceType
 	switch t.Kind() {
 	case reflect.Bool:
 		p.op = opBool

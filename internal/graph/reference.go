@@ -119,6 +119,7 @@ func (d *decoder) externalRef(p *plan, a address, i int) bool {
 		v, ok = d.externalLocks[string(name)]
 	}
 	switch {
+	case d.inUse(p) && !a.value(p.typ).IsNil():
 	case ok && v.Type().AssignableTo(p.typ):
 		a.value(p.typ).Set(v)
 	case d.dropped[string(name)]:
@@ -251,11 +252,8 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 // document and has not been allocated yet. The reference is then set to nil, and the decoder
 // corrects it in a second pass over the document.
 func (d *decoder) bind(p *plan, a address, o *object) {
-	if o != nil && p.locks {
-		d.adoptLock(p, a, o)
-	}
 	switch {
-	case o == nil && p.locks: // It may be in use.
+	case d.inUse(p) && (o == nil || d.adoptLock(p, a, o)):
 	case o == nil:
 		d.reset(p, a)
 	case p.conv != nil && o.plan == p && o.len == convertedNode:

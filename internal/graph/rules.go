@@ -59,13 +59,14 @@ type rules struct {
 	own         []string // prefixes of the import paths of the application, and openPackages
 	packages    []string // prefixes of the import paths whose unexported fields are stored
 	conversions map[reflect.Type]*Conversion
-	named       []reflect.Type    // the types that are registered, converted or external
-	unforced    map[string]string // the fields that cannot be stored despite their tags, and why
+	named       []reflect.Type        // the types that are registered, converted or external
+	badKeys     map[reflect.Type]bool // see Codec.rejectKeys
+	unforced    map[string]string     // the fields that cannot be stored despite their tags, and why
 }
 
 func newRules(root reflect.Type, o Options) rules {
 	r := rules{skip: map[string]bool{}, own: slices.Concat(openPackages, ownModules(root.PkgPath())),
-		conversions: map[reflect.Type]*Conversion{}, unforced: map[string]string{}}
+		conversions: map[reflect.Type]*Conversion{}, unforced: map[string]string{}, badKeys: map[reflect.Type]bool{}}
 	r.packages = slices.Concat(o.Packages, r.own)
 	for _, name := range o.Skip {
 		r.skip[name] = true

@@ -127,6 +127,9 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 		if !ok {
 			return
 		}
+		if p.external {
+			e.warnAll(p.doubts)
+		}
 		c := claim{e.nodes.get(k), a, p, e.place, p.op == opPointer && owner == p.elem}
 		c.node.at = target
 		if priority := e.priority(&c, owner != nil); priority == now || c.node.visited {

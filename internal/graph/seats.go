@@ -26,7 +26,8 @@ type personal struct {
 	offset     uintptr
 	typ        reflect.Type
 	optional   bool
-	identifies bool // it is a connection or a channel, or the seat has none of these
+	identifies bool // it may be or lead to a connection, or the seat has no such field
+	connection bool // its type shows that it is a connection or a channel
 }
 
 // findSeats sets plan.personal for the seats.
@@ -75,7 +76,9 @@ func personalIn(p *plan, offset uintptr) (all []personal) {
 		case reasonLock, reasonTimer, reasonContext, reasonLogger:
 		default:
 			if f.typ.Size() > 0 && !isSynchronizing(lastPartOf(f.typ)) {
-				all = append(all, personal{offset + f.offset, f.typ, f.plan != nil, f.reason == reasonConnection || f.reason == reasonChannel})
+				connection, k := f.reason == reasonConnection || f.reason == reasonChannel, f.typ.Kind()
+				refers := k == reflect.Pointer || k == reflect.Interface || k == reflect.Func || k == reflect.Chan
+				all = append(all, personal{offset + f.offset, f.typ, f.plan != nil, connection || refers, connection})
 			}
 		}
 	}
@@ -91,14 +94,26 @@ type sighting struct {
 
 var seatSeed = maphash.MakeSeed()
 
-// connections calls fn for each field of the seat that identifies a player and is set. id is a hash
-// of the field's memory, which unlike a pointer does not keep the game alive.
-func (c *Codec) connections(s sighting, fn func(f personal, id uint64)) {
+// A connectionID identifies the value of a personal field, without keeping the game alive.
+type connectionID struct {
+	memory uint64      // a hash of the field
+	object weakAddress // tells a connection from a later one at the same address
+}
+
+// connections calls fn for each field of the seat that identifies a player and is set.
+func (c *Codec) connections(s sighting, fn func(f personal, id connectionID)) {
 	for _, f := range s.plan.personal {
 		a := s.at.add(f.offset)
-		if v := a.value(f.typ); f.identifies && !v.IsZero() && !c.holdsState(f, v) {
-			fn(f, maphash.Bytes(seatSeed, a.bytes(int(f.typ.Size()))))
+		v := a.value(f.typ)
+		if !f.identifies || v.IsZero() || c.holdsState(f, v) {
+			continue
 		}
+		id := connectionID{memory: maphash.Bytes(seatSeed, a.bytes(int(f.typ.Size())))}
+		// Other pointers may lead to memory that Go does not manage, which cannot be held weakly.
+		if object, t := referentOf(v); !object.isNil() && (f.connection || t.Kind() == reflect.Chan) {
+			id.object = object.weak()
+		}
+		fn(f, id)
 	}
 }
 
@@ -121,9 +136,9 @@ func (s *companions) has(contents uint64) bool {
 
 // rememberSeats adds the sightings of an encoding to ids, and forgets the connections that are gone.
 func (c *Codec) rememberSeats(ids *Identities, sightings []sighting) {
-	present := map[uint64]*companions{}
+	present := map[connectionID]*companions{}
 	for _, s := range sightings {
-		c.connections(s, func(_ personal, id uint64) {
+		c.connections(s, func(_ personal, id connectionID) {
 			set := cmp.Or(present[id], ids.companions[id], &companions{})
 			if set.recent == nil || len(set.recent) >= maxContents {
 				set.recent, set.earlier = map[uint64]bool{}, set.recent
@@ -143,7 +158,7 @@ func (c *Codec) vacateSeats(ids *Identities, sightings []sighting) {
 			revive(f.typ, s.at.add(f.offset))
 		}
 		kept, lost := false, false
-		c.connections(s, func(f personal, id uint64) {
+		c.connections(s, func(f personal, id connectionID) {
 			if ids.companions[id].has(s.contents) {
 				kept = true
 			} else {

@@ -161,11 +161,28 @@ func (e *encoder) appendOrder(b []byte, p *plan, a address, assignIDs, follow bo
 			return e.appendPointerOrder(b, p, a, assignIDs)
 		}
 	case opConverted:
-		return e.appendOrder(b, p.elem, e.convertValue(p, a), assignIDs, follow)
-	case opSlice, opMap, opSyncMap, opInvalid, opOptional:
+		return e.appendPlainOrder(b, p.elem, e.convertValue(p, a), assignIDs, follow)
+	case opSlice: // A key has none, but its stand-in may.
+		if s := at[sliceHeader](a); e.ordering > 0 {
+			b = codec.AppendArray(b, s.len)
+			for i := range s.len {
+				b = e.appendPlainOrder(b, p.elem, s.data.element(p.elem, i), assignIDs, follow)
+			}
+		}
+	case opMap, opSyncMap, opInvalid, opOptional:
 	default:
 		return e.value(b, p, a, 0)
 	}
+	return b
+}
+
+// appendPlainOrder is appendOrder for a stand-in, or for a part of one. It ignores what is nested
+// deeply, because a slice may contain itself.
+func (e *encoder) appendPlainOrder(b []byte, p *plan, a address, assignIDs, follow bool) []byte {
+	if e.ordering++; e.ordering <= 4 {
+		b = e.appendOrder(b, p, a, assignIDs, follow)
+	}
+	e.ordering--
 	return b
 }
 
@@ -173,6 +190,9 @@ func (e *encoder) appendPointerOrder(b []byte, p *plan, a address, assignIDs boo
 	k, target, ok := e.keyOf(p, a)
 	if !ok {
 		return codec.AppendString(append(b, 0), e.externalName(p.typ, target))
+	}
+	if k.len == convertedSlot { // It has no identity, so an ID would not last.
+		return e.appendPlainOrder(append(b, 3), p.elem, target, assignIDs, true)
 	}
 	n := e.nodes.get(k)
 	n.at = target
@@ -183,6 +203,9 @@ func (e *encoder) appendPointerOrder(b []byte, p *plan, a address, assignIDs boo
 	if owner.id == 0 && owner != e.root {
 		if e.assuming {
 			panic(abandoned{})
+		}
+		if k.isConverted() {
+			return e.appendPlainOrder(append(b, 2), p.elem, target, false, false)
 		}
 		return e.appendOrder(append(b, 2), p.elem, target, false, false)
 	}
