@@ -208,3 +208,25 @@ func TestConvert_Keys(t *testing.T) {
 	g := &game{map[square]int{{1, 2}: 3, {2, 1}: 4}, map[trump]int{suit("clubs"): 1, suit("spades"): 2}, map[uintptr]int{5: 6}}
 	assert.Equal(t, g, roundTrip(t, k, g))
 }
+
+// The members of a club point back to the association, which cannot be rebuilt without the club.
+func TestConvert_NestedWithABackPointer(t *testing.T) {
+	type club struct{ members []any }
+	type association struct{ first *club }
+	type game struct{ all *association }
+	k := keep.Kind[game]{Conversions: []keep.Conversion{
+		keep.Convert(func(a *association) ([]*club, error) { return []*club{a.first}, nil }, func(c []*club) (*association, error) { return &association{c[0]}, nil }),
+		keep.Convert(func(c *club) ([]any, error) { return c.members, nil }, func(m []any) (*club, error) { return &club{slices.Clone(m)}, nil }),
+	}}
+	g := &game{new(association)}
+	g.all.first = &club{[]any{&fellow{g.all}}}
+	s := inMemory(t, k)
+	save(t, s, "g", g)
+	g = load(t, s, "g")
+	require.NotNil(t, g.all.first)
+	assert.Same(t, g.all, g.all.first.members[0].(*fellow).of)
+}
+
+type fellow struct{ of any }
+
+func init() { savepoint.RegisterType("fellow", &fellow{}) }

@@ -177,13 +177,30 @@ func referentOf(v reflect.Value) (address, reflect.Type) {
 
 // A reversal is a plain value that the decoder has yet to convert back.
 type reversal struct {
-	plan   *plan
-	plain  address
-	object *object // nil if the type cannot be nil
-	path   []pathStep
-	slots  []slot      // where the result belongs
-	needs  []*reversal // those whose results are parts of plain
-	begun  bool
+	plan        *plan
+	plain       address
+	object      *object // nil if the type cannot be nil
+	path        []pathStep
+	slots       []slot // where the result belongs
+	needs       []need // the reversals whose results are parts of plain
+	begun, done bool
+}
+
+// A need links a plain value and a converted value in it.
+type need struct {
+	*reversal
+	// indirect means that the converted value lies in a struct to which the plain value points.
+	// From probably keeps that pointer, so the value can be set later if there is a cycle.
+	indirect bool
+}
+
+// blocked reports whether r directly needs a reversal that is waiting for its own needs.
+func (r *reversal) blocked(seen map[*reversal]bool) bool {
+	if r.begun || seen[r] {
+		return r.begun && !r.done
+	}
+	seen[r] = true
+	return slices.ContainsFunc(r.needs, func(n need) bool { return !n.indirect && n.blocked(seen) })
 }
 
 type slot struct {
@@ -230,8 +247,8 @@ func (d *decoder) expect(r *reversal, a address) {
 	if d.copy != nil {
 		d.copy.waiting++
 	}
-	if d.reversing != nil {
-		d.reversing.needs = append(d.reversing.needs, r)
+	if outer := d.reversing; outer.reversal != nil {
+		outer.needs = append(outer.needs, need{r, outer.indirect})
 	}
 }
 
@@ -246,7 +263,7 @@ func (d *decoder) reversalOf(o *object) *reversal {
 // plain decodes the plain value of r from d.b[i].
 func (d *decoder) plain(r *reversal, i int) int {
 	outer, pending := d.reversing, d.copy
-	d.reversing, d.copy = r, nil
+	d.reversing, d.copy = need{reversal: r}, nil
 	i = d.value(r.plan.elem, r.plain, i)
 	d.reversing, d.copy = outer, pending
 	r.path, d.reversals = slices.Clone(d.path), append(d.reversals, r)
@@ -274,14 +291,16 @@ func (d *decoder) reverse(r *reversal) {
 	}
 	r.begun = true
 	for _, inner := range r.needs {
-		d.reverse(inner)
+		if !inner.indirect || !inner.blocked(map[*reversal]bool{}) {
+			d.reverse(inner.reversal)
+		}
 	}
 	p, result := r.plan, reflect.New(r.plan.typ)
 	d.path = r.path
 	if err := p.conv.From(result.Interface(), r.plain.pointer(p.conv.Plain).Interface()); err != nil {
 		d.failf("cannot be converted back to a %v: %w", p.typ, err)
 	}
-	if r.object != nil {
+	if r.done = true; r.object != nil {
 		r.object.at, _ = referentOf(result.Elem())
 	}
 	for _, s := range r.slots {

@@ -40,7 +40,7 @@ type position struct {
 	path      []pathStep
 	place     place
 	copy      *pendingCopy // the temporary memory that the value lies in, if any
-	reversing *reversal    // the plain value that it is a part of, if any
+	reversing need         // the plain value that it is a part of, if any
 }
 
 // A pathStep is one element of the path to the value that is being decoded, for error messages. It
@@ -205,10 +205,14 @@ func (d *decoder) value(p *plan, a address, i int) (next int) {
 	}
 	ok := true
 	switch p.op {
-	case opConverted:
-		return d.convertedValue(p, a, i)
-	case opOptional:
-		return d.optional(p, a, i)
+	case opConverted, opOptional:
+		outer := d.place.enterStandIn()
+		if p.op == opConverted {
+			next = d.convertedValue(p, a, i)
+		} else {
+			next = d.optional(p, a, i)
+		}
+		d.place.standIn = outer
 	case opOnce:
 		next, ok = i+1, d.b[i]&^1 == 0xc2
 		doneAt(a).Store(d.b[i] == 0xc3)

@@ -138,7 +138,7 @@ func (e *encoder) document(b, meta []byte) []byte {
 	for i := 0; i < len(e.detached); i++ { // Writing one may detach others.
 		n, from := e.detached[i], len(b)
 		e.count(2, n.home)
-		e.place = place{container: n.start, field: n.place.field}
+		e.place = n.place.inside(n.via, n.start)
 		if n.len == pointerNode {
 			b = e.value(b, n.plan, n.at, 2)
 		} else if n.isConverted() {
@@ -209,7 +209,10 @@ func (e *encoder) value(b []byte, p *plan, a address, depth int) []byte {
 		return e.value(b, p.elem, e.convertValue(p, a), depth)
 	case opOptional:
 		if state := e.stateAt(p, a); !state.isNil() {
-			return e.value(b, p.elem, state, depth)
+			outer := e.place.enterStandIn()
+			b = e.value(b, p.elem, state, depth)
+			e.place.standIn = outer
+			return b
 		}
 		return append(b, codec.Nil)
 	case opArray:

@@ -10,6 +10,26 @@ type place struct {
 	container uintptr // the start of the node whose memory has the reference
 	field     *field  // the innermost field that leads to it
 	local     bool    // that field is part of the container, and not of a node further out
+	standIn   bool    // the reference lies in a stand-in, or in an optional field, which may have one
+}
+
+// inside returns the place within a node, given the place and the type of the reference to it, and
+// the start of its memory. A stand-in has new memory in each encoding, and so may the slices and
+// maps in it. They are no containers, or no home in them would ever be found again.
+func (p place) inside(via *plan, start uintptr) place {
+	switch {
+	case via != nil && via.conv != nil:
+		p.standIn = true
+	case !p.standIn || via == nil || via.op == opPointer:
+		p = place{container: start, field: p.field}
+	}
+	return p
+}
+
+// enterStandIn sets p.standIn, and returns its previous value.
+func (p *place) enterStandIn() (outer bool) {
+	outer, p.standIn = p.standIn, true
+	return outer
 }
 
 // is reports whether two places are the same, or differ only by an index or a key.
@@ -17,10 +37,10 @@ func (p place) is(other place) bool {
 	return p.container == other.container && p.local == other.local && (!p.local || p.field == other.field)
 }
 
-// enterNode updates e.place as the encoder follows a reference into the node whose memory begins at
-// start. It returns the previous place, which is the node's home.
-func (e *encoder) enterNode(start uintptr) (home place) {
-	home, e.place = e.place, place{container: start, field: e.place.field}
+// enterNode updates e.place as the encoder follows a reference of type via into the node whose
+// memory begins at start. It returns the previous place, which is the node's home.
+func (e *encoder) enterNode(via *plan, start uintptr) (home place) {
+	home, e.place = e.place, e.place.inside(via, start)
 	return home
 }
 

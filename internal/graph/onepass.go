@@ -91,7 +91,7 @@ func (e *encoder) assumedReference(b []byte, p *plan, a address, k nodeKey, targ
 		e.occupy(k)
 	}
 	e.hosts[hostIndex(e.place, p)] = true
-	home := e.enterNode(k.start)
+	home := e.enterNode(p, k.start)
 	switch p.op {
 	case opPointer:
 		b = e.target(b, p.elem, target, 0, depth)
@@ -124,7 +124,7 @@ func (e *encoder) rememberedReference(b []byte, p *plan, a address, n *node, tar
 	if depth >= detachDepth {
 		panic(abandoned{})
 	}
-	home := e.enterNode(n.start)
+	home := e.enterNode(p, n.start)
 	b = e.body(b, n, n.id, depth)
 	e.place = home
 	return b

@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/liap-tui/savepoint/internal/codec"
@@ -49,7 +50,65 @@ type cell struct {
 	byName map[string]*cell
 	byCell map[*cell]edge
 	any    any
+	gear   *gear
+	bag    *bag
+	purse  purse
+	purses map[int]purse
+	bot    closer
+	guests []closer
 }
+
+// A gear has every kind of lock. Its pointers are never nil, because a load would allocate them.
+type gear struct {
+	mu     sync.Mutex
+	rw     sync.RWMutex
+	once   sync.Once
+	lock   *sync.Mutex
+	locks  []sync.Mutex
+	paid   *sync.Once
+	cond   *sync.Cond
+	locker sync.Locker
+}
+
+// A closer looks like a connection. A *cell is registered, and a socket is not.
+type (
+	closer interface{ Close() error }
+	socket struct{}
+)
+
+func (*cell) Close() error  { return nil }
+func (socket) Close() error { return nil }
+
+// Bags and purses have conversions, in half of the runs.
+type (
+	bag struct {
+		items []*cell
+		inner *bag
+	}
+	purse    struct{ owner *cell }
+	plainBag struct {
+		items []*cell
+		inner []*bag
+	}
+)
+
+var conversions = []Conversion{{
+	Type: reflect.TypeFor[*bag](), Plain: reflect.TypeFor[plainBag](),
+	To: func(value, plain any) error {
+		b := *value.(**bag)
+		*plain.(*plainBag) = plainBag{slices.Clone(b.items), []*bag{b.inner}}
+		return nil
+	},
+	From: func(value, plain any) error {
+		p := plain.(*plainBag)
+		*value.(**bag) = &bag{slices.Clone(p.items), p.inner[0]}
+		return nil
+	},
+}, {
+	Type: reflect.TypeFor[purse](), Plain: reflect.TypeFor[*cell](),
+	To:   func(value, plain any) error { *plain.(**cell) = value.(*purse).owner; return nil },
+	From: func(value, plain any) error { value.(*purse).owner = *plain.(**cell); return nil },
+}}
 
 type edge struct {
 	to   *cell
@@ -62,7 +121,7 @@ type seat struct {
 }
 
 func init() {
-	for name, v := range map[string]any{"cell": new(cell), "edge": edge{}} {
+	for name, v := range map[string]any{"cell": new(cell), "edge": edge{}, "bag": new(bag), "purse": purse{}} {
 		if err := codec.RegisterType(name, reflect.TypeOf(v)); err != nil {
 			panic(err)
 		}
@@ -111,6 +170,27 @@ func (m *mutator) ints() []int {
 	return part(m.Rand, [][]int{nil, m.w.numbers, m.w.grid[m.IntN(3)][:], m.cell().pair[:], m.cell().window, m.Perm(6)}[m.IntN(6)])
 }
 
+func (m *mutator) gear(c *cell) *gear {
+	if c.gear == nil {
+		c.gear = &gear{lock: new(sync.Mutex), paid: new(sync.Once)}
+	}
+	return c.gear
+}
+
+func pick[T any](m *mutator, choices ...T) T { return choices[m.IntN(len(choices))] }
+
+// changeLocks makes a random change to g.
+func (m *mutator) changeLocks(g, other *gear) {
+	pick(m,
+		func() { g.lock = pick(m, &g.mu, &other.mu, other.lock, new(sync.Mutex)) },
+		func() { g.locks = pick(m, make([]sync.Mutex, 3), part(m.Rand, other.locks)) },
+		func() { g.paid = pick(m, &other.once, other.paid, new(sync.Once)) },
+		func() { pick(m, &g.once, g.paid).Do(func() {}) },
+		func() { g.cond = pick(m, nil, other.cond, sync.NewCond(other.lock), sync.NewCond(&g.rw)) },
+		func() { g.locker = pick[sync.Locker](m, nil, other.lock, &other.rw, other.rw.RLocker()) },
+	)()
+}
+
 func (m *mutator) mutate() {
 	c, other, w := m.cell(), m.cell(), m.w
 	changes := []func(){
@@ -151,6 +231,14 @@ func (m *mutator) mutate() {
 		func() {
 			c.any = []any{nil, 1, "s", 2.0, int8(3), other, (*cell)(nil), edge{other, m.ints()}, other.any, []any{other.any, c}, m.ints()}[m.IntN(11)]
 		},
+		func() { m.changeLocks(m.gear(c), m.gear(other)) },
+		func() { m.changeLocks(m.gear(c), m.gear(c)) },
+		func() { c.bag = pick(m, nil, other.bag, &bag{[]*cell{other, m.cell()}, other.bag}, &bag{inner: c.bag}) },
+		func() { c.purse, c.purses = purse{other}, pick(m, nil, other.purses, map[int]purse{1: {c}, 2: {}}) },
+		func() { c.any = pick[any](m, other.bag, purse{other}, []any{other.purse, c.bag}) },
+		func() {
+			c.bot, c.guests = pick[closer](m, nil, other, socket{}), pick(m, nil, []closer{other}, []closer{socket{}, other})
+		},
 		func() { // a chain that is deeper than a document may be
 			for range m.IntN(8) / 7 * 40 {
 				m.tags++
@@ -163,15 +251,18 @@ func (m *mutator) mutate() {
 
 // An isomorphism checks that two graphs have equal values and share memory in the same way: their
 // variables must correspond one to one.
-type isomorphism struct{ forth, back map[variable]variable }
+type isomorphism struct {
+	forth, back map[variable]variable
+	restored    bool // references to locks are ignored, because Restore leaves them as they are
+}
 
 type variable struct {
 	at  uintptr
 	typ reflect.Type
 }
 
-func sameGraph(a, b any) error {
-	return isomorphism{map[variable]variable{}, map[variable]variable{}}.same(reflect.ValueOf(a), reflect.ValueOf(b), "")
+func sameGraph(a, b any, restored bool) error {
+	return isomorphism{map[variable]variable{}, map[variable]variable{}, restored}.same(reflect.ValueOf(a), reflect.ValueOf(b), "")
 }
 
 // pair records that x corresponds to y, and reports whether that was known.
@@ -189,6 +280,12 @@ func (s isomorphism) same(a, b reflect.Value, path string) (err error) {
 	differs := func() error { return fmt.Errorf("%s differs: %v, %v", path, a, b) }
 	if a.Type() != b.Type() {
 		return differs()
+	}
+	if last := lastPartOf(a.Type()); s.restored && isSynchronizing(last) && last != onceType {
+		return nil
+	}
+	if a.Kind() == reflect.Interface && !a.IsNil() && a.Elem().Type() == reflect.TypeFor[socket]() {
+		a = reflect.Zero(a.Type())
 	}
 	if a.CanAddr() && a.Type().Size() > 0 {
 		if known, err := s.pair(variable{a.UnsafeAddr(), a.Type()}, variable{b.UnsafeAddr(), b.Type()}, path); known {
@@ -259,11 +356,11 @@ var noMeta = []byte{0x80}
 //  3. the unchanged graph, and the decoded one, encode to the same bytes;
 //  4. Restore takes a decoded graph back to an earlier document.
 func TestRandomGraphs(t *testing.T) {
-	c := New(reflect.TypeFor[world](), Options{})
-	require.Empty(t, c.Problems())
+	codecs := []*Codec{New(reflect.TypeFor[world](), Options{}), New(reflect.TypeFor[world](), Options{Conversions: conversions})}
 	features, steps, rejected := map[string]int{"written in one pass": 0}, 0, 0
 	for seed := range long.Seeds(t, long.N(t, 20, 1000)) {
-		m, ids := newMutator(seed), new(Identities)
+		c, m, ids := codecs[seed%2], newMutator(seed), new(Identities)
+		require.Empty(t, c.Problems())
 		var previous []byte
 		var earlier *world
 		for step := range 40 {
@@ -278,7 +375,7 @@ func TestRandomGraphs(t *testing.T) {
 				continue
 			}
 			require.NoError(t, err, where)
-			if ids.misses == 0 {
+			if ids.misses == 0 && !c.converts {
 				features["written in one pass"]++
 			}
 			plain, err := codec.Document(doc)
@@ -289,7 +386,7 @@ func TestRandomGraphs(t *testing.T) {
 
 			got, gotIDs := new(world), new(Identities)
 			require.NoError(t, c.Decode(doc, got, gotIDs), where)
-			require.NoError(t, sameGraph(m.w, got), where)
+			require.NoError(t, sameGraph(m.w, got, false), where)
 
 			for g, ids := range map[*world]*Identities{m.w: ids, got: gotIDs} {
 				for _, ids.misses = range []int{0, maxMisses + 1, 0} { // in one pass, and with a scan
@@ -303,7 +400,7 @@ func TestRandomGraphs(t *testing.T) {
 				require.NoError(t, err, where)
 				require.True(t, bytes.Equal(doc, patched), where)
 				require.NoError(t, c.Restore(previous, got, gotIDs), where)
-				require.NoError(t, sameGraph(earlier, got), where)
+				require.NoError(t, sameGraph(earlier, got, true), where)
 			}
 			previous, earlier = doc, new(world)
 			require.NoError(t, c.Decode(doc, earlier, new(Identities)))
@@ -326,7 +423,7 @@ func describePatch(a, b []byte) string {
 // FuzzDecode checks that no document causes a crash, and that whatever decodes is a valid graph,
 // which survives another round trip.
 func FuzzDecode(f *testing.F) {
-	c := New(reflect.TypeFor[world](), Options{Without: []string{"cell.old"}})
+	c := New(reflect.TypeFor[world](), Options{Without: []string{"cell.old"}, Conversions: conversions})
 	for seed := range uint64(20) {
 		m := newMutator(seed)
 		for range 10 * seed {

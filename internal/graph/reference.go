@@ -25,7 +25,7 @@ type pendingObject struct {
 	id        uint32
 	via       *plan
 	place     place
-	reversing *reversal // see position
+	reversing need // see position
 }
 
 // indexObjects fills d.stored with the index of each value in the table of objects.
@@ -155,7 +155,7 @@ func (d *decoder) reference(p *plan, a address, i int) int {
 		o.pass = d.pass
 		d.bind(p, a, o)
 		reversing := d.reversing
-		d.reversing = nil // The object is shared, so a plain value is its home only by chance.
+		d.reversing = need{} // The object is shared, so a plain value is its home only by chance.
 		next := d.fill(p, o, body)
 		d.reversing = reversing
 		return next
@@ -214,7 +214,7 @@ func (d *decoder) create(p *plan, id uint32, i int) *object {
 // enter updates d.place as the decoder follows a reference of type via into the node at a. It
 // returns the previous place, which is the node's home.
 func (d *decoder) enter(via *plan, a address) (home place) {
-	home, d.place = d.place, place{container: a.number(), field: d.place.field}
+	home, d.place = d.place, d.place.inside(via, a.number())
 	d.hosts[hostIndex(home, via)] = true
 	return home
 }
@@ -226,8 +226,11 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 	o.home = d.enter(p, o.at)
 	defer d.leave(o.home)
 	if d.converts {
-		defer func(pending *pendingCopy) { d.copy = pending }(d.copy)
+		defer func(pending *pendingCopy, r need) { d.copy, d.reversing = pending, r }(d.copy, d.reversing)
 		d.copy = nil
+		if r := d.reversing.reversal; r != nil && o.len == pointerNode && p != r.plan.elem {
+			d.reversing.indirect = true
+		}
 	}
 	switch o.len {
 	case convertedNode:
@@ -355,5 +358,5 @@ func (d *decoder) fillPending() {
 		d.path = append(d.path[:0], pathStep{field: &field{goName: objectsKey}}, pathStep{index: int(next.id)})
 		d.fill(next.via, d.objects[next.id], d.stored[next.id])
 	}
-	d.path, d.reversing = d.path[:0], nil
+	d.path, d.reversing = d.path[:0], need{}
 }

@@ -44,7 +44,7 @@ func (e *encoder) scan() {
 }
 
 func (e *encoder) scanNode(n *node) {
-	e.place = place{container: n.start, field: n.place.field}
+	e.place = n.place.inside(n.via, n.start)
 	switch n.len {
 	case pointerNode:
 		if n.plan.games != "" { // Register accepted the type only because some of its values are external.
@@ -106,14 +106,18 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 		e.scanElements(p.elem, a, p.len, depth)
 	case opOptional:
 		if state := e.stateAt(p, a); !state.isNil() {
+			outer := e.place.enterStandIn()
 			e.scanValue(p.elem, state, owner, depth)
+			e.place.standIn = outer
 		}
 	case opConverted:
 		if depth > maxDepth {
 			e.failTooDeep(a)
 		}
 		e.count(1, a)
+		outer := e.place.enterStandIn()
 		e.scanValue(p.elem, e.convertValue(p, a), nil, depth+1)
+		e.place.standIn = outer
 	case opInterface:
 		if b, ok := e.boxOf(p, a); ok {
 			if depth > maxDepth {
