@@ -91,8 +91,8 @@ func (c *Codec) lookAtSeats(root any, ids *Identities) {
 // Restore is like Decode, but overwrites a graph that is in use. ids must be the Identities of the
 // graph's latest encoding or decoding. The skipped fields of *root keep their values. A resource
 // that also occurs in the document is updated in place, so it remains the same object and keeps its
-// skipped fields too. For structs that are held by value, see seats.go. After an error
-// the graph is unchanged.
+// skipped fields too. For structs that are held by value, see seats.go. After an error the graph is
+// unchanged.
 func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
 	if err := c.Decode(b, reflect.New(c.root.typ).Interface(), new(Identities)); err != nil {
 		return err

@@ -73,8 +73,8 @@ type warnings struct {
 }
 
 // SetWarnings makes c call report once for each doubt that it finds in a value. Unless tolerant is
-// set, Encode fails instead for a value that would lose precision. SetWarnings must be called before
-// the Codec is in use.
+// set, Encode fails instead for a value that would lose precision. SetWarnings must be called
+// before the Codec is in use.
 func (c *Codec) SetWarnings(report func(text string), tolerant bool) {
 	c.warnings.report, c.warnings.tolerant = report, tolerant
 }

@@ -197,8 +197,8 @@ func (p *plan) lockNamed(name string, want *plan) *field {
 }
 
 // inUse reports whether references of the type p may be in use while they are decoded. During
-// Restore the caller may hold the locks that they lead to, and goroutines that want those locks read
-// the references. So one that is set keeps its target, and is not even written.
+// Restore the caller may hold the locks that they lead to, and goroutines that want those locks
+// read the references. So one that is set keeps its target, and is not even written.
 func (d *decoder) inUse(p *plan) bool { return d.reuse != nil && p.locks && !p.once }
 
 // keepsEntries reports whether a map of the type p is in use, and so only gains entries. Keys with

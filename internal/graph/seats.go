@@ -16,7 +16,8 @@ import (
 // struct it has seen with each connection, and Restore keeps a connection only with such contents.
 //
 // That applies to a seat: a struct with personal fields that is held by value, and of which a game
-// may have several. Any other struct, and any embedded one, counts as a part of the struct around it.
+// may have several. Any other struct, and any embedded one, counts as a part of the struct around
+// it.
 
 // maxContents is how many different contents are remembered for a connection, at least.
 const maxContents = 4096
@@ -134,7 +135,7 @@ func (s *companions) has(contents uint64) bool {
 	return s != nil && (s.recent[contents] || s.earlier[contents])
 }
 
-// rememberSeats adds the sightings of an encoding to ids, and forgets the connections that are gone.
+// rememberSeats adds the sightings of an encoding to ids, and forgets connections that are gone.
 func (c *Codec) rememberSeats(ids *Identities, sightings []sighting) {
 	present := map[connectionID]*companions{}
 	for _, s := range sightings {
