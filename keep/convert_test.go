@@ -188,3 +188,45 @@ func TestConvert_Errors(t *testing.T) {
 	}, problems(t, open(t, savepoint.Memory, nil), k))
 	assert.Contains(t, problems(t, open(t, savepoint.Memory, nil), keep.Kind[rival]{Conversions: []keep.Conversion{keep.Convert(same, same)}})[0], "to itself")
 }
+
+type suit string
+
+func (s suit) suit() string { return string(s) }
+
+func TestConvert_Keys(t *testing.T) {
+	type square struct{ x, y byte }
+	type game struct {
+		board   map[square]int
+		tricks  map[trump]int
+		handles map[uintptr]int
+	}
+	k := keep.Kind[game]{Conversions: []keep.Conversion{
+		keep.Convert(func(s square) ([]byte, error) { return []byte{s.x, s.y}, nil }, func(b []byte) (square, error) { return square{b[0], b[1]}, nil }),
+		keep.Convert(func(t trump) (string, error) { return t.suit(), nil }, func(s string) (trump, error) { return suit(s), nil }),
+		keep.Convert(func(h uintptr) (uint64, error) { return uint64(h), nil }, func(n uint64) (uintptr, error) { return uintptr(n), nil }),
+	}}
+	g := &game{map[square]int{{1, 2}: 3, {2, 1}: 4}, map[trump]int{suit("clubs"): 1, suit("spades"): 2}, map[uintptr]int{5: 6}}
+	assert.Equal(t, g, roundTrip(t, k, g))
+}
+
+// The members of a club point back to the association, which cannot be rebuilt without the club.
+func TestConvert_NestedWithABackPointer(t *testing.T) {
+	type club struct{ members []any }
+	type association struct{ first *club }
+	type game struct{ all *association }
+	k := keep.Kind[game]{Conversions: []keep.Conversion{
+		keep.Convert(func(a *association) ([]*club, error) { return []*club{a.first}, nil }, func(c []*club) (*association, error) { return &association{c[0]}, nil }),
+		keep.Convert(func(c *club) ([]any, error) { return c.members, nil }, func(m []any) (*club, error) { return &club{slices.Clone(m)}, nil }),
+	}}
+	g := &game{new(association)}
+	g.all.first = &club{[]any{&fellow{g.all}}}
+	s := inMemory(t, k)
+	save(t, s, "g", g)
+	g = load(t, s, "g")
+	require.NotNil(t, g.all.first)
+	assert.Same(t, g.all, g.all.first.members[0].(*fellow).of)
+}
+
+type fellow struct{ of any }
+
+func init() { savepoint.RegisterType("fellow", &fellow{}) }

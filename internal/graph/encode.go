@@ -24,6 +24,7 @@ type encoder struct {
 	boxes     map[address]box
 	standIns  map[standInKey]standIn
 	sightings []sighting
+	ordering  int             // the nesting of stand-ins and their slices in appendOrder
 	used      map[uint32]bool // the IDs in use; nil until a random ID is needed
 
 	queue    []*node           // the visited nodes, in order
@@ -137,7 +138,7 @@ func (e *encoder) document(b, meta []byte) []byte {
 	for i := 0; i < len(e.detached); i++ { // Writing one may detach others.
 		n, from := e.detached[i], len(b)
 		e.count(2, n.home)
-		e.place = place{container: n.start, field: n.place.field}
+		e.place = n.place.inside(n.via, n.start)
 		if n.len == pointerNode {
 			b = e.value(b, n.plan, n.at, 2)
 		} else if n.isConverted() {
@@ -208,7 +209,10 @@ func (e *encoder) value(b []byte, p *plan, a address, depth int) []byte {
 		return e.value(b, p.elem, e.convertValue(p, a), depth)
 	case opOptional:
 		if state := e.stateAt(p, a); !state.isNil() {
-			return e.value(b, p.elem, state, depth)
+			outer := e.place.enterStandIn()
+			b = e.value(b, p.elem, state, depth)
+			e.place.standIn = outer
+			return b
 		}
 		return append(b, codec.Nil)
 	case opArray:
@@ -291,7 +295,7 @@ func (e *encoder) opaque(b []byte, p *plan, a address, depth int) []byte {
 	case opAtomic:
 		b = appendAtomic(b, p, a)
 	case opOnce:
-		b = codec.AppendBool(b, doneAt(a).Load())
+		b = codec.AppendBool(b, hasBegun(a))
 	case opTime:
 		if b, err = appendTime(b, *at[time.Time](a)); err != nil {
 			e.fail(a, err)
@@ -495,6 +499,7 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case ct.builtin && ct.name == "string":
 		return codec.AppendString(b, v.String())
 	}
+	e.warnAll(ct.plan.doubts)
 	if v.Kind() == reflect.Pointer && !ct.plan.external {
 		e.recentPointer, e.recentWord = ct, *at[address](a)
 	}

@@ -76,6 +76,9 @@ func (e *encoder) occupy(k nodeKey) {
 // a, which refers to the node with key k and address target. A node that Identities does not
 // remember is assumed to be unshared, and is written in place.
 func (e *encoder) assumedReference(b []byte, p *plan, a address, k nodeKey, target address, depth int) []byte {
+	if p.external {
+		e.warnAll(p.doubts)
+	}
 	if e.notable.mayHave(k.start) {
 		if n, _ := e.nodes.find(k); n != nil {
 			return e.rememberedReference(b, p, a, n, target, depth)
@@ -88,7 +91,7 @@ func (e *encoder) assumedReference(b []byte, p *plan, a address, k nodeKey, targ
 		e.occupy(k)
 	}
 	e.hosts[hostIndex(e.place, p)] = true
-	home := e.enterNode(k.start)
+	home := e.enterNode(p, k.start)
 	switch p.op {
 	case opPointer:
 		b = e.target(b, p.elem, target, 0, depth)
@@ -121,7 +124,7 @@ func (e *encoder) rememberedReference(b []byte, p *plan, a address, n *node, tar
 	if depth >= detachDepth {
 		panic(abandoned{})
 	}
-	home := e.enterNode(n.start)
+	home := e.enterNode(p, n.start)
 	b = e.body(b, n, n.id, depth)
 	e.place = home
 	return b

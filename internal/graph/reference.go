@@ -25,7 +25,7 @@ type pendingObject struct {
 	id        uint32
 	via       *plan
 	place     place
-	reversing *reversal // see position
+	reversing need // see position
 }
 
 // indexObjects fills d.stored with the index of each value in the table of objects.
@@ -119,6 +119,7 @@ func (d *decoder) externalRef(p *plan, a address, i int) bool {
 		v, ok = d.externalLocks[string(name)]
 	}
 	switch {
+	case d.inUse(p) && !a.value(p.typ).IsNil():
 	case ok && v.Type().AssignableTo(p.typ):
 		a.value(p.typ).Set(v)
 	case d.dropped[string(name)]:
@@ -154,7 +155,7 @@ func (d *decoder) reference(p *plan, a address, i int) int {
 		o.pass = d.pass
 		d.bind(p, a, o)
 		reversing := d.reversing
-		d.reversing = nil // The object is shared, so a plain value is its home only by chance.
+		d.reversing = need{} // The object is shared, so a plain value is its home only by chance.
 		next := d.fill(p, o, body)
 		d.reversing = reversing
 		return next
@@ -213,7 +214,7 @@ func (d *decoder) create(p *plan, id uint32, i int) *object {
 // enter updates d.place as the decoder follows a reference of type via into the node at a. It
 // returns the previous place, which is the node's home.
 func (d *decoder) enter(via *plan, a address) (home place) {
-	home, d.place = d.place, place{container: a.number(), field: d.place.field}
+	home, d.place = d.place, d.place.inside(via, a.number())
 	d.hosts[hostIndex(home, via)] = true
 	return home
 }
@@ -225,8 +226,11 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 	o.home = d.enter(p, o.at)
 	defer d.leave(o.home)
 	if d.converts {
-		defer func(pending *pendingCopy) { d.copy = pending }(d.copy)
+		defer func(pending *pendingCopy, r need) { d.copy, d.reversing = pending, r }(d.copy, d.reversing)
 		d.copy = nil
+		if r := d.reversing.reversal; r != nil && o.len == pointerNode && p != r.plan.elem {
+			d.reversing.indirect = true
+		}
 	}
 	switch o.len {
 	case convertedNode:
@@ -251,11 +255,8 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 // document and has not been allocated yet. The reference is then set to nil, and the decoder
 // corrects it in a second pass over the document.
 func (d *decoder) bind(p *plan, a address, o *object) {
-	if o != nil && p.locks {
-		d.adoptLock(p, a, o)
-	}
 	switch {
-	case o == nil && p.locks: // It may be in use.
+	case d.inUse(p) && (o == nil || d.adoptLock(p, a, o)):
 	case o == nil:
 		d.reset(p, a)
 	case p.conv != nil && o.plan == p && o.len == convertedNode:
@@ -357,5 +358,5 @@ func (d *decoder) fillPending() {
 		d.path = append(d.path[:0], pathStep{field: &field{goName: objectsKey}}, pathStep{index: int(next.id)})
 		d.fill(next.via, d.objects[next.id], d.stored[next.id])
 	}
-	d.path, d.reversing = d.path[:0], nil
+	d.path, d.reversing = d.path[:0], need{}
 }
