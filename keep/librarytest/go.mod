@@ -1,0 +1,23 @@
+module github.com/liap-tui/savepoint/keep/librarytest
+
+go 1.26
+
+replace github.com/liap-tui/savepoint => ../../
+
+require (
+	github.com/emirpasic/gods v1.18.1
+	github.com/google/btree v1.1.3
+	github.com/liap-tui/savepoint v0.0.0-20261229021650-5b60a0521926
+	github.com/looplab/fsm v1.0.3
+	github.com/notnil/chess v1.10.0
+	github.com/stretchr/testify v1.12.1
+)
+
+require (
+	github.com/golang/snappy v1.0.0 // indirect
+	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
+	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
+	go.etcd.io/bbolt v1.5.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
+	golang.org/x/sys v0.45.0 // indirect
+)
