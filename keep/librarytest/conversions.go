@@ -96,8 +96,8 @@ type storedFSM struct {
 // library cannot, and register the types of their values.
 //
 // The callbacks cannot be closures over a game, because create does not know it. Pass the game as
-// an argument of Event, or put it in the metadata. Do not call Save in a callback, where the machine
-// may be locked; Send is fine.
+// an argument of Event, or put it in the metadata. Do not call Save in a callback, where the
+// machine may be locked; Send is fine.
 func FSM(create func() *fsm.FSM, metadata ...string) keep.Conversion {
 	to := func(f *fsm.FSM) (storedFSM, error) {
 		if slices.ContainsFunc(f.AvailableTransitions(), f.Cannot) {
