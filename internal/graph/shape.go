@@ -248,7 +248,32 @@ func (c *comparison) implementationsIn(index int) []string {
 // adds to c.losses each part of the stored type that the current type cannot hold. where names the
 // field in which the type occurs, for messages.
 func (c *comparison) compare(index int, p *plan, where string) {
-	p = p.written()
+	n := len(c.losses)
+	c.compareWritten(index, p.written(), where)
+	if len(c.losses) > n && p.conv != nil && !c.resembles(index, p) { // Advice on single fields would mislead.
+		c.losses = append(c.losses[:n], Loss{Problem: fmt.Sprintf(`%s is not stored as a %v, probably because the conversion of %v is new or has changed: raise Kind.Version and list a migration, as "When a library changes" in docs/CHANGING.md describes`, where, p.conv.Plain, p.typ)})
+	}
+}
+
+// resembles reports whether the stored type c.old.Types[index] may be an earlier version of p's type.
+func (c *comparison) resembles(index int, p *plan) bool {
+	old := c.old.Types[index]
+	for range maxDepth {
+		switch p = p.written(); {
+		case old.Kind != p.kind():
+			return false
+		case old.Kind == "struct":
+			return slices.ContainsFunc(p.fields, func(f field) bool { return hasKey(old.Fields, f.name) })
+		case p.elem == nil:
+			return true
+		}
+		old, p = c.old.Types[old.Elem], p.elem
+	}
+	return true
+}
+
+// compareWritten is compare for a plan that is the result of written.
+func (c *comparison) compareWritten(index int, p *plan, where string) {
 	old, kind := c.old.Types[index], p.kind()
 	pair := comparedPair{index, p}
 	if c.seen[pair] || old.Kind == "invalid" { // No value of an invalid type was stored.

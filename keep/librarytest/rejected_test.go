@@ -15,13 +15,13 @@ import (
 )
 
 // requireAdvice checks that a message names the field and the cause, and suggests a conversion
-// before Packages. TestRestarts shows that the conversion works.
+// first, or second for a type in a field of type any. TestRestarts shows that the conversion works.
 func requireAdvice(t *testing.T, message, cause string) {
 	t.Helper()
 	advice, _, _ := strings.Cut(message, "Kind.Packages")
 	require.Contains(t, advice, "Room.rules")
 	require.Contains(t, advice, cause)
-	require.Contains(t, advice, "keep.Convert")
+	require.Regexp(t, `[:;] convert .* with keep.Convert|holds a .*, convert it`, advice)
 }
 
 func requireRejected[L any](t *testing.T, kind keep.Kind[Room[L]], cause string) {
@@ -151,7 +151,8 @@ func testStoredGames[L, Old any](t *testing.T, l library[L], cause string, cast 
 	kind.Conversions, kind.Skip = []keep.Conversion{l.conversion}, nil
 	_, err = keep.Register(db, kind)
 	require.ErrorAs(t, err, new(*savepoint.KindError))
-	require.ErrorContains(t, err, "migration")
+	require.ErrorContains(t, err, "When a library changes")
+	require.NotContains(t, err.Error(), "Kind.Without")
 
 	kind.Version, kind.Skip = savepoint.V(2, 0, 0), skip[len(skip)/2:]
 	kind.Migrations = []keep.Migration{{From: savepoint.V(1, 0, 0), To: kind.Version, Up: func(old *Room[Old]) (*Room[L], error) {

@@ -95,7 +95,7 @@ func TestUpgrade(t *testing.T) {
 		}{
 			{withPackages(), `lack Game.comments, .* upgraded, .* go back to the earlier version .*keep.Convert.* "Game.comments" in Kind.Without`},
 			{attached, `lack Game.comments`},
-			{withConversion(), `list a migration`},                                    // without step 1
+			{withConversion(), `Room.game .* list a migration, .* docs/CHANGING.md`},  // without step 1
 			{migrating(), `lack oldGame.comments, .* go back to the earlier version`}, // step 1 too late
 			{migrated(), `3 machines of version 1.0.0`},                               // without step 2
 		} {
