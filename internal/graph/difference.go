@@ -11,15 +11,27 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// Difference compares what is stored of two graphs, including which values are shared. It returns
-// the path of the first value that differs, and that value in each graph, or "" if there is none.
-// Times that are no further apart than slack count as equal.
-func (c *Codec) Difference(x, y any, slack time.Duration) (path, a, b string) {
+// Contents is what is stored of a graph, including which values are shared, in a form that is the
+// same for equal graphs.
+type Contents struct {
+	doc []byte
+	err error
+}
+
+// Contents returns the contents of the graph at root.
+func (c *Codec) Contents(root any) Contents {
+	doc, err := c.Encode(nil, root, codec.AppendMap(nil, 0), &Identities{Anonymous: true})
+	return Contents{doc, err}
+}
+
+// Difference returns the path of the first value that differs between two graphs, and that value in
+// each, or "" if there is none. Times that are no further apart than slack count as equal.
+func (c *Codec) Difference(x, y Contents, slack time.Duration) (path, a, b string) {
 	var docs [2]any
-	for i, root := range []any{x, y} {
-		encoded, err := c.Encode(nil, root, codec.AppendMap(nil, 0), &Identities{Anonymous: true})
+	for i, contents := range []Contents{x, y} {
+		err := contents.err
 		if err == nil {
-			docs[i], err = codec.Document(encoded)
+			docs[i], err = codec.Document(contents.doc)
 		}
 		if err != nil {
 			docs[i] = fmt.Sprintf("impossible to save (%v)", err)

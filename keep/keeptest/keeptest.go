@@ -3,7 +3,6 @@
 package keeptest
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -20,9 +19,9 @@ import (
 )
 
 // maxMoves ends a game whose move function never returns false.
-const maxMoves = 100_000
+const maxMoves = 20_000
 
-// Restarts plays the same game twice: once without interruption, and once with a save and a load
+// Restarts plays the same game twice: first without interruption, and then with a save and a load
 // before each move. It fails the test at the first stored field that differs between the two, and
 // names the field. It also fails if the kind cannot be registered, if a save or a load fails, if a
 // move panics after a load, or if the kind would degrade the database's health.
@@ -32,8 +31,9 @@ const maxMoves = 100_000
 // needs it. After each load, only Kind.Attach repairs the game. If your server does more for a
 // loaded game, do that at the start of move.
 //
-// Both functions must do the same each time, so use fixed seeds and IDs. Times that come from the
-// clock count as equal. move must not rely on pointers into the game from an earlier call, and
+// Both functions must do the same each time, so use fixed seeds and IDs. The games are played one
+// after the other, so newGame may seed a global generator. Times that come from the clock count as
+// equal. move must not rely on pointers into the game from an earlier call, and
 // goroutines that it starts must have finished changing the game when it returns. Restarts does
 // not lock the game.
 func Restarts[T any](t testing.TB, kind keep.Kind[T], newGame func() *T, move func(game *T, n int) (more bool)) {
@@ -76,35 +76,45 @@ type run[T any] struct {
 
 func (r *run[T]) play(ctx context.Context) error {
 	const id = "game"
-	plain, restarted := r.newGame(), r.newGame()
+	want := r.playPlainly(maxMoves + 1)
+	if len(want) > maxMoves+1 {
+		return fmt.Errorf("the game has not ended after %d moves: return false from the move function", maxMoves)
+	}
+	game := r.newGame()
 	for n, more := 0, true; ; n++ {
-		if _, err := r.store.Save(ctx, id, restarted); err != nil {
+		if _, err := r.store.Save(ctx, id, game); err != nil {
 			return fmt.Errorf("%s: %w", after(n), err)
 		}
 		state, err := r.store.Load(ctx, id)
 		if err != nil {
 			return fmt.Errorf("%s: %w", after(n), err)
 		}
-		restarted = state.Value
-		if difference := r.difference(plain, restarted); difference != "" {
-			return r.explain(plain, n, fmt.Sprintf("%s, %s", after(n), difference))
+		game = state.Value
+		if path, plain, restarted := r.compare(want[n], r.codec.Contents(game)); path != "" {
+			return r.explain(want[:n+1], fmt.Sprintf("%s, %s is %s with restarts, but %s without", after(n), path, restarted, plain))
+		}
+		if goesOn := n+1 < len(want); more != goesOn {
+			return r.explain(want[:n+1], fmt.Sprintf("only one of the two games has ended %s, although no stored field differs", after(n)))
 		}
 		if !more {
 			return nil
 		}
-		if n == maxMoves {
-			return fmt.Errorf("the game has not ended after %d moves: return false from the move function", n)
-		}
-		more = r.move(plain, n)
-		goesOn, err := r.try(restarted, n)
-		switch {
-		case err != nil:
+		if more, err = r.try(game, n); err != nil {
 			return fmt.Errorf("move %d works without a restart, but after one it %w%s", n, err, r.skipped())
-		case goesOn != more:
-			difference := cmp.Or(r.difference(plain, restarted), "no stored field differs")
-			return r.explain(plain, n+1, fmt.Sprintf("only one of the two games has ended %s, and %s", after(n+1), difference))
 		}
 	}
+}
+
+// playPlainly plays at most limit moves without restarts. It returns the game's contents before the
+// first move and after each.
+func (r *run[T]) playPlainly(limit int) []graph.Contents {
+	game := r.newGame()
+	all := []graph.Contents{r.codec.Contents(game)}
+	for n, more := 0, true; more && n < limit; n++ {
+		more = r.move(game, n)
+		all = append(all, r.codec.Contents(game))
+	}
+	return all
 }
 
 func after(moves int) string {
@@ -126,29 +136,17 @@ func (r *run[T]) try(game *T, n int) (more bool, err error) {
 
 // explain returns the error for a difference. It plays a third game, to find out whether the moves
 // themselves are the cause.
-func (r *run[T]) explain(plain *T, moves int, finding string) error {
-	control := r.newGame()
-	for n := range moves {
-		if more, err := r.try(control, n); !more || err != nil {
-			break
+func (r *run[T]) explain(want []graph.Contents, finding string) error {
+	for n, control := range r.playPlainly(len(want) - 1) {
+		if path, a, b := r.compare(want[n], control); path != "" {
+			return fmt.Errorf("two games without any restart differ %s: %s is %s in one and %s in the other; make newGame and move deterministic, for example with a fixed seed", after(n), path, a, b)
 		}
-	}
-	if path, a, b := r.compare(plain, control); path != "" {
-		return fmt.Errorf("two games without any restart differ %s: %s is %s in one and %s in the other; make newGame and move deterministic, for example with a fixed seed", after(moves), path, a, b)
 	}
 	return fmt.Errorf("%s%s", finding, r.skipped())
 }
 
-func (r *run[T]) difference(plain, restarted *T) string {
-	path, want, got := r.compare(plain, restarted)
-	if path == "" {
-		return ""
-	}
-	return fmt.Sprintf("%s is %s with restarts, but %s without", path, got, want)
-}
-
 // compare returns the first field that differs between two games, and its two values.
-func (r *run[T]) compare(x, y *T) (path, a, b string) {
+func (r *run[T]) compare(x, y graph.Contents) (path, a, b string) {
 	return r.codec.Difference(x, y, time.Since(r.began)+time.Second)
 }
 

@@ -53,6 +53,14 @@ func TestRestarts_Passes(t *testing.T) {
 	assert.Equal(t, 20, moves)
 }
 
+func TestRestarts_GlobalGenerator(t *testing.T) {
+	var global *rand.Rand
+	Restarts(t, keep.Kind[table]{Name: "table"}, func() *table {
+		global = rand.New(rand.NewPCG(3, 4))
+		return newTable()
+	}, roll(func(t *table, _ int) { t.current.score += global.IntN(1000) }))
+}
+
 func TestRestarts_Finds(t *testing.T) {
 	calls := 0
 	for want, extra := range map[string]func(*table, int){
