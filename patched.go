@@ -316,3 +316,17 @@ func (k *kind) removing(id string) {
 		k.patched.Removing(id)
 	}
 }
+
+// purged tells package keep that a locked machine has been purged.
+func (k *kind) purged(id string) {
+	if k.patched != nil && k.patched.Purged != nil {
+		k.patched.Purged(id)
+	}
+}
+
+func (bridged) UnfinishedAck(err error) any {
+	if doubt, ok := errors.AsType[*InDoubtError](err); ok {
+		return doubt.ack
+	}
+	return (*Ack)(nil)
+}

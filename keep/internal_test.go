@@ -57,8 +57,32 @@ func TestStore_ForgetsCollectedGames(t *testing.T) {
 		for range s.tracked.Range {
 			return false
 		}
+		for range s.typ.owners.tenures.Range {
+			return false
+		}
 		s.typ.owners.mu.Lock()
 		defer s.typ.owners.mu.Unlock()
 		return len(s.typ.owners.byID) == 0
 	}, time.Minute, 10*time.Millisecond)
+}
+
+// An application may pass a new struct to every save, and never wait for the previous one.
+func TestOwners_ForgetEndedLives(t *testing.T) {
+	o, anew := newOwners(), func(ending) bool { return true }
+	var latest *life
+	for range 100 {
+		l := o.writing(new(tenure), "a", savepoint.Head{}, anew).life
+		o.wrote(latest, nil, true)
+		latest = l
+	}
+	require.Nil(t, latest.prev.prev.prev)
+
+	var reused tenure
+	for i := range 10 * maxLives {
+		o.sending(&reused, "room")
+		o.sending(&reused, fmt.Sprint(i))
+	}
+	require.Len(t, reused.lives, maxLives)
+	require.Nil(t, reused.lifeOf("0"))
+	require.Nil(t, reused.lifeOf("room").next)
 }

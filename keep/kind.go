@@ -60,6 +60,9 @@ type Kind[T any] struct {
 	// because that save may cover several moves. The game may then change to any phase that a
 	// series of legal changes can reach. After a save has failed for another reason, the next one
 	// may also continue from the phase that was not stored.
+	//
+	// A new game that takes the ID of a stored one with Store.Send is not bound by that game's
+	// phase: if necessary, the stored game is deleted in the same save. Store.Save fails instead.
 	Legal map[string][]string
 	// Final lists the phases in which a game is finished. Store.Active omits such games.
 	Final []string
@@ -135,6 +138,7 @@ type gameType[T any] struct {
 	migrations []migration
 	codecs     []*graph.Codec // of T and of the types in migrations
 	owners     *owners
+	reachable  map[string][]string // the transitive closure of Legal
 }
 
 // compile validates k, and returns the gameType that encodes and decodes its games. Any error is a
@@ -143,7 +147,7 @@ func (k Kind[T]) compile() (*gameType[T], error) {
 	k.Version = cmp.Or(k.Version, savepoint.V(1, 0, 0))
 	conversions, problems := graphConversions(k.Conversions)
 	options := graph.Options{Skip: k.Skip, Without: k.Without, Packages: k.Packages, External: k.External, Conversions: conversions}
-	g := &gameType[T]{Kind: k, codec: graph.New(reflect.TypeFor[T](), options), version: k.Version.String(), owners: newOwners()}
+	g := &gameType[T]{Kind: k, codec: graph.New(reflect.TypeFor[T](), options), version: k.Version.String(), owners: newOwners(), reachable: reachable(k.Legal)}
 	problems = append(problems, g.codec.Problems()...)
 	codecs := map[reflect.Type]*graph.Codec{reflect.TypeFor[T](): g.codec}
 	codecOf := func(t reflect.Type) *graph.Codec {
@@ -198,7 +202,8 @@ func (g *gameType[T]) machines(repairs bool) savepoint.Kind[Document] {
 		Type:  reflect.TypeFor[*T](),
 		Game:  func(d any) (any, error) { return g.decode(d.(*Document).current(), new(graph.Identities)) },
 		Shape: g.codec.Shape(), Losses: g.losses, AcceptLoss: g.acceptLoss, Normalize: g.normalize,
-		Codec: g.codec, Doubts: g.codec.Doubts(), Repairs: repairs, Registered: g.registered, Owners: g.owners, Removing: g.owners.removing,
+		Codec: g.codec, Doubts: g.codec.Doubts(), Repairs: repairs, Registered: g.registered,
+		Owners: g.owners, Removing: g.owners.removing, Purged: g.owners.purged,
 	}, g.metaOf)
 	k.Version, k.FormerNames, k.Final = g.Version, g.FormerNames, g.Final
 	k.Snapshot, k.Retention, k.Erasable = g.Snapshot, g.Retention, g.Erasable
@@ -217,7 +222,7 @@ func (g *gameType[T]) machines(repairs bool) savepoint.Kind[Document] {
 	if g.Resume != nil {
 		k.Resume = g.resume
 	}
-	k.Legal = reachable(g.Legal)
+	k.Legal = g.reachable
 	return k
 }
 

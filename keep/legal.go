@@ -51,8 +51,9 @@ func (a *attempt) failed() bool {
 }
 
 // checkMove returns an error unless Kind.Legal allows a direct change to the phase in doc, either
-// from the current phase of m or from that of the game's previous save, if that has failed.
-func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte, previous *attempt) error {
+// from the current phase of m or from that of the game's previous save, if that has failed. first
+// means that m was not saved from this game.
+func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte, previous *attempt, first bool) error {
 	if g.Legal == nil || m.State().empty() {
 		return nil
 	}
@@ -61,5 +62,18 @@ func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte, prev
 	if allows(from) || previous != nil && previous.id == m.ID() && previous.failed() && allows(previous.phase) {
 		return nil
 	}
-	return conceal.Error{Err: fmt.Errorf("%w: the save changes the phase from %q to %q, which Legal does not allow", savepoint.ErrIllegal, from, to)}
+	var remedy string
+	if first {
+		remedy = "; if this is a new game, first delete the one that has its ID, with Machines().Delete"
+	}
+	return conceal.Error{Err: fmt.Errorf("%w: the save changes the phase from %q to %q, which Legal does not allow%s", savepoint.ErrIllegal, from, to, remedy)}
+}
+
+// canReach reports whether a series of legal changes leads from the phase of m to that in doc.
+func (g *gameType[T]) canReach(m *savepoint.Machine[Document], doc []byte) bool {
+	if g.Legal == nil || m.State().empty() {
+		return true
+	}
+	from, to := m.Head().Phase, (&Document{doc}).storedMeta().Phase
+	return from == to || slices.Contains(g.reachable[from], to)
 }

@@ -16,7 +16,20 @@ import (
 // If the stored game cannot be decoded into T, the error names the field and matches
 // savepoint.ErrShape. The other errors are the same as for [savepoint.Store.Load].
 func (s *Store[T]) Load(ctx context.Context, id string) (savepoint.State[*T], error) {
-	return s.game(s.machines.Load(ctx, id))
+	return s.game(s.document(ctx, id))
+}
+
+// document loads the document of a game. If another game takes the ID while it waits for the disk,
+// it loads that one, or a copy of the old game would count as the new owner. The attempts are
+// limited because an application may pass a new struct to every save.
+func (s *Store[T]) document(ctx context.Context, id string) (savepoint.State[Document], error) {
+	for n := 1; ; n++ {
+		before := s.typ.owners.writer(id)
+		state, err := s.machines.Load(ctx, id)
+		if err != nil || n == 3 || s.typ.owners.writer(id) == before {
+			return state, err
+		}
+	}
 }
 
 // At returns a new copy of a game as it was at a point, such as [savepoint.AtSeq]. The errors are
@@ -89,7 +102,7 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 	if game == nil {
 		return savepoint.Head{}, s.errorf("reload", id, errNilGame)
 	}
-	state, err := s.machines.Load(ctx, id)
+	state, err := s.document(ctx, id)
 	if err != nil {
 		return savepoint.Head{}, err
 	}
@@ -97,7 +110,7 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 	if err := s.typ.codec.Restore(state.Value.current(), game, &t.ids); err != nil {
 		return savepoint.Head{}, s.misfit(id, err)
 	}
-	s.typ.owners.loaded(&t.tenure, id)
+	s.typ.owners.loaded(t.tenure, id)
 	t.attempt.Store(nil)
 	s.attach(id, game)
 	s.settle(id, &t.outbox)
@@ -152,10 +165,8 @@ func (s *Store[T]) game(state savepoint.State[Document], err error) (savepoint.S
 	}
 	game := new(T)
 	t := s.track(game)
-	if err := s.typ.codec.DecodeForPlay(state.Value.current(), game, &t.ids, func() {
-		s.typ.owners.loaded(&t.tenure, state.ID)
-		s.attach(state.ID, game)
-	}); err != nil {
+	s.typ.owners.loaded(t.tenure, state.ID)
+	if err := s.typ.codec.DecodeForPlay(state.Value.current(), game, &t.ids, func() { s.attach(state.ID, game) }); err != nil {
 		return result, s.misfit(state.ID, err)
 	}
 	result.Value = game

@@ -1,6 +1,7 @@
 package keep_test
 
 import (
+	"context"
 	"log/slog"
 	"strings"
 	"sync"
@@ -30,6 +31,7 @@ type dens struct {
 	t    *testing.T
 	kind keep.Kind[den]
 	full atomic.Bool
+	slow atomic.Bool
 	log  strings.Builder
 }
 
@@ -40,6 +42,9 @@ func withDens(t *testing.T, legal map[string][]string, fn func(t *testing.T, s *
 			if s.full.Load() {
 				time.Sleep(time.Second)
 				return engine.ErrNothingStored
+			}
+			if s.slow.Load() {
+				time.Sleep(time.Second)
 			}
 			return c.Run()
 		}})
@@ -165,6 +170,226 @@ func TestOwner_DeletedGameStaysDeleted(t *testing.T) {
 			})
 		}
 	}
+}
+
+// moves checks that Send still stores a game.
+func (s *dens) moves(d *den) {
+	s.t.Helper()
+	d.host += "+"
+	s.send(d)
+	assert.Equal(s.t, d.host, s.host())
+}
+
+// In each of these cases the game owns its ID in the end, so a message means that it is stored.
+func TestOwner_IsSaved(t *testing.T) {
+	for name, prepare := range map[string]func(t *testing.T, s *dens, d *den){
+		"reloaded before its first save": func(t *testing.T, s *dens, d *den) {
+			save(t, s.Store, "a", &den{host: "bob"})
+			s.Send("a", d, nil, nil)
+			must(s.Reload(t.Context(), "a", d))
+		},
+		"first save canceled, and then failed": func(t *testing.T, s *dens, d *den) {
+			s.full.Store(true)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			_, err := s.Save(ctx, "a", d)
+			require.ErrorIs(t, err, savepoint.ErrInDoubt)
+			time.Sleep(time.Minute)
+			s.full.Store(false)
+		},
+		"saved behind a rival, and both failed": func(t *testing.T, s *dens, d *den) {
+			s.send(d)
+			s.full.Store(true)
+			s.Go(t.Context(), "a", &den{host: "bob"})
+			require.Error(t, s.Go(t.Context(), "a", d).Err())
+			s.full.Store(false)
+		},
+		"revived at the second attempt": func(t *testing.T, s *dens, d *den) {
+			s.send(d)
+			must(s.Machines().Delete(t.Context(), "a"))
+			s.full.Store(true)
+			require.Error(t, s.Go(t.Context(), "a", d).Err())
+			s.full.Store(false)
+			s.Send("a", d, nil, nil)
+			save(t, s.Store, "a", d)
+		},
+		"saved through another Store": func(t *testing.T, s *dens, d *den) {
+			s.send(d)
+			save(t, register(t, s.Machines().DB(), s.kind), "a", d)
+		},
+		"Delete failed": func(t *testing.T, s *dens, d *den) {
+			s.send(d)
+			s.full.Store(true)
+			require.Error(t, s.Delete(t.Context(), "a", d))
+			s.full.Store(false)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDens(t, nil, func(t *testing.T, s *dens) {
+				d := &den{host: "ann"}
+				prepare(t, s, d)
+				s.moves(d)
+			})
+		})
+	}
+}
+
+// In each of these cases, bob's game has followed the one that is returned.
+func TestOwner_IsNotOverwritten(t *testing.T) {
+	for name, prepare := range map[string]func(t *testing.T, s *dens, old, next *den) *den{
+		"deleted before its first save": func(t *testing.T, s *dens, old, next *den) *den {
+			s.Send("a", old, nil, nil)
+			_, _ = s.Machines().Delete(t.Context(), "a")
+			s.send(next)
+			return old
+		},
+		"purged, and a fork": func(t *testing.T, s *dens, old, next *den) *den {
+			s.send(old)
+			save(t, s.Store, "b", next)
+			require.NoError(t, s.Machines().Purge(t.Context(), "a"))
+			must(s.Machines().Fork(t.Context(), "b", savepoint.Latest(), "a"))
+			return old
+		},
+		"a canceled save that is stored": func(t *testing.T, s *dens, old, next *den) *den {
+			s.send(old)
+			s.slow.Store(true)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			_, err := s.Save(ctx, "a", next)
+			require.ErrorIs(t, err, savepoint.ErrInDoubt)
+			return old
+		},
+		"an illegal save behind the first": func(t *testing.T, s *dens, old, next *den) *den {
+			s.send(old)
+			s.slow.Store(true)
+			s.Go(t.Context(), "a", next)
+			next.phase = "unknown"
+			_, err := s.Save(t.Context(), "a", next)
+			require.ErrorIs(t, err, savepoint.ErrIllegal)
+			return old
+		},
+		"loaded during the takeover": func(t *testing.T, s *dens, old, next *den) *den {
+			s.slow.Store(true)
+			s.Go(t.Context(), "a", old)
+			loaded := make(chan *den)
+			go func() { loaded <- load(t, s.Store, "a") }()
+			synctest.Wait()
+			s.Go(t.Context(), "a", next)
+			s.send(<-loaded)
+			return old
+		},
+		"saved under several IDs": func(t *testing.T, s *dens, old, next *den) *den {
+			for _, id := range []string{"x", "a", "y", "z"} {
+				save(t, s.Store, id, old)
+			}
+			s.send(next)
+			return old
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDens(t, map[string][]string{"lobby": {"over"}}, func(t *testing.T, s *dens) {
+				old := prepare(t, s, &den{phase: "lobby", host: "ann"}, &den{phase: "lobby", host: "bob"})
+				s.send(old)
+				s.Send("a", old, nil, nil)
+				_, err := s.Save(t.Context(), "a", old)
+				assert.ErrorIs(t, err, savepoint.ErrConflict)
+				assert.Equal(t, "bob", s.host())
+			})
+		})
+	}
+}
+
+func TestDelete_StaysDeleted(t *testing.T) {
+	for name, remove := range map[string]func(t *testing.T, s *dens, d *den){
+		"a Save before it returns": func(t *testing.T, s *dens, d *den) {
+			s.slow.Store(true)
+			go func() { assert.NoError(t, s.Delete(t.Context(), "a", d)) }()
+			synctest.Wait()
+		},
+		"canceled": func(t *testing.T, s *dens, d *den) {
+			s.slow.Store(true)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			require.ErrorIs(t, s.Delete(ctx, "a", d), savepoint.ErrInDoubt)
+		},
+		"through a copy": func(t *testing.T, s *dens, _ *den) {
+			require.NoError(t, s.Delete(t.Context(), "a", load(t, s.Store, "a")))
+		},
+		"after its backup": func(t *testing.T, s *dens, d *den) {
+			save(t, s.Store, "backup", d)
+			require.NoError(t, s.Delete(t.Context(), "backup", d))
+			require.NoError(t, s.Delete(t.Context(), "a", d))
+		},
+		"again, after a rival failed": func(t *testing.T, s *dens, d *den) {
+			s.full.Store(true)
+			s.Go(t.Context(), "a", &den{host: "bob"})
+			require.Error(t, s.Delete(t.Context(), "a", d))
+			s.full.Store(false)
+			require.NoError(t, s.Delete(t.Context(), "a", d))
+		},
+		"with a successor that was not saved yet": func(t *testing.T, s *dens, d *den) {
+			next := &den{host: "bob"}
+			s.Send("a", next, nil, nil)
+			require.NoError(t, s.Delete(t.Context(), "a", d))
+			require.NoError(t, s.Delete(t.Context(), "a", next))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDens(t, nil, func(t *testing.T, s *dens) {
+				d := &den{host: "ann"}
+				s.send(d)
+				remove(t, s, d)
+				_, err := s.Save(t.Context(), "a", d)
+				assert.ErrorIs(t, err, savepoint.ErrDeleted)
+				assert.Empty(t, s.host())
+				s.moves(&den{host: "cy"})
+			})
+		})
+	}
+}
+
+// A message is sent without a save only when it is certain that its game is gone.
+func TestSave_RefusedSendsNothingTooEarly(t *testing.T) {
+	withDens(t, nil, func(t *testing.T, s *dens) {
+		d, sent := &den{host: "ann"}, false
+		save(t, s.Store, "backup", d)
+		require.NoError(t, s.Delete(t.Context(), "backup", d))
+		s.send(d)
+		synctest.Wait()
+		s.Send("a", d, nil, func() { sent = true })
+		_, err := s.Save(t.Context(), "backup", d)
+		assert.ErrorIs(t, err, savepoint.ErrDeleted)
+
+		s.full.Store(true)
+		go func() { assert.Error(t, s.Delete(t.Context(), "a", d)) }()
+		synctest.Wait()
+		_, err = s.Save(t.Context(), "a", d)
+		assert.Error(t, err)
+		assert.False(t, sent)
+		s.full.Store(false)
+		save(t, s.Store, "a", d)
+		assert.True(t, sent)
+	})
+}
+
+func TestLegal_NewGameTakesTheIDOfAFinishedOne(t *testing.T) {
+	withDens(t, map[string][]string{"lobby": {"over"}}, func(t *testing.T, s *dens) {
+		old, next := &den{phase: "over", host: "ann"}, &den{phase: "lobby", host: "bob"}
+		s.send(old)
+		_, err := s.Save(t.Context(), "a", next)
+		require.ErrorIs(t, err, savepoint.ErrIllegal)
+		assert.ErrorContains(t, err, "first delete")
+
+		s.full.Store(true)
+		s.Send("a", next, &next.mu, nil)
+		synctest.Wait()
+		s.full.Store(false)
+		time.Sleep(time.Minute)
+		require.Equal(t, "bob", s.host())
+		s.send(old)
+		s.moves(next)
+		assert.Equal(t, "ann", must(s.At(t.Context(), "a", savepoint.AtSeq(1))).Value.host)
+	})
 }
 
 func TestLegal_CarryOnAfterAFailure(t *testing.T) {

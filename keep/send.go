@@ -30,7 +30,8 @@ import (
 // The lock may be nil, for example if a single goroutine owns the game. The game is then not saved
 // in the background, and the callback waits for your next [Store.Save]. So call Save after the
 // game's last Send. With or without a lock, Save runs the waiting callbacks before it returns,
-// unless an earlier callback is still running.
+// unless an earlier callback is still running. It does so under any ID, so save a game under its
+// own ID before you save a copy of it under another.
 //
 // If a save fails, the error is logged, the callbacks keep waiting, and the save is retried.
 // Waiting callbacks are discarded by Reload and Revert, and when the database is closed or has
@@ -55,7 +56,7 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 		return
 	}
 	t := s.track(game)
-	s.typ.owners.sending(&t.tenure, id)
+	s.typ.owners.sending(t.tenure, id)
 	o := &t.outbox
 	o.mu.Lock()
 	defer o.mu.Unlock()

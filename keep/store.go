@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/conceal"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/patch"
 	"github.com/liap-tui/savepoint/view"
@@ -84,13 +84,13 @@ func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
 // the ID's owner; see [Store.Send]. Save also stores a former owner again, with two exceptions.
 // After [Store.Delete] the error matches savepoint.ErrDeleted. For a replaced game that has messages
 // waiting or is in a final phase, it matches savepoint.ErrConflict. The waiting messages are then
-// sent without a save.
+// sent without a save. Stop using such a game: Reload would turn it into its successor.
 func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) (savepoint.Head, error) {
 	if game == nil {
 		return savepoint.Head{}, s.errorf("save", id, errNilGame)
 	}
 	t := s.track(game)
-	_, sends := t.outbox.latest()
+	sentTo, sends := t.outbox.latest()
 	v, err := s.read(id, game, t)
 	if err != nil {
 		return savepoint.Head{}, err
@@ -98,36 +98,49 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 	defer s.buffers.Put(v.buf)
 	head, err := s.machines.Update(ctx, id, v.write, opts...)
 	v.finish(nil, err)
-	s.typ.owners.wrote(v.life, nil, err == nil && !head.Repeated || err != nil && ctx.Err() != nil) // A canceled save may still be stored.
-	if err == nil && !head.Repeated || v.refused >= replaced {
+	unfinished, _ := bridge.Of(s.machines.DB()).UnfinishedAck(err).(*savepoint.Ack) // if ctx is done
+	s.typ.owners.wrote(v.life, unfinished, err == nil && !head.Repeated)
+	switch {
+	case err != nil || head.Repeated:
+	case v.refused == alive:
 		s.deliver(id, &t.outbox, sends)
+	default:
+		if v.refused >= replaced && sentTo == id {
+			s.deliver(id, &t.outbox, sends)
+		}
+		return savepoint.Head{}, v.refusal()
 	}
 	return head, err
 }
 
 // Delete deletes a game, as [savepoint.Store.Delete] does, and keeps it from being stored again:
-// Send then only runs its callback, and Save fails with savepoint.ErrDeleted. You need not hold the
-// game's lock.
+// Send then only runs its callback, and Save fails with savepoint.ErrDeleted. The same holds for
+// the copies that were loaded before. You need not hold the game's lock.
 //
 // game is the value that was loaded, saved or passed to Send under id. If another game has taken
-// the ID since, or this one was never stored, Delete removes nothing and returns nil. To delete
+// the ID since, or this one never had it, Delete removes nothing and returns nil. To delete
 // whichever game has an ID, call Delete on [Store.Machines].
 func (s *Store[T]) Delete(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) error {
 	if game == nil {
 		return s.errorf("delete", id, errNilGame)
 	}
-	owners, tenure := s.typ.owners, &s.track(game).tenure
-	_, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) error {
-		if owners.isStored(tenure, id, m.Head()) {
-			return m.Delete()
+	owners, tenure := s.typ.owners, s.track(game).tenure
+	for {
+		status := alive
+		if _, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) error {
+			if status = owners.doom(tenure, id, m.Head()); status != alive {
+				return nil
+			}
+			return owners.delete(m)
+		}, opts...); err != nil {
+			return err
 		}
-		owners.discard(tenure, id) // Its first save may be waiting for this machine.
-		return nil
-	}, opts...)
-	if err == nil {
-		owners.discard(tenure, id)
+		if status != contested { // Otherwise Update has waited for the other game's save.
+			owners.discard(tenure, id)
+			return nil
+		}
+		runtime.Gosched()
 	}
-	return err
 }
 
 // Go is like Save, but returns before the changes are on disk. It has finished reading the game by
@@ -151,6 +164,9 @@ func (s *Store[T]) start(ctx context.Context, id string, game *T, background boo
 	ack := s.machines.GoUpdate(ctx, id, v.write, opts...)
 	v.finish(ack, nil)
 	s.typ.owners.wrote(v.life, ack, false)
+	if err := v.refusal(); err != nil {
+		return s.failedAck(err)
+	}
 	return ack
 }
 
@@ -165,8 +181,7 @@ type saving[T any] struct {
 	buf        *[]byte // the document, from Store.buffers
 
 	// These are set by write.
-	life    *life
-	refused ending // why the game may not be stored under the ID, if that is so
+	claim
 	illegal bool
 }
 
@@ -190,14 +205,19 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) error {
 		}
 	}
 	idle := t.outbox.idle()
-	v.life, v.refused = s.typ.owners.writing(&t.tenure, v.id, m.Head(), func(why ending) bool {
+	v.claim = s.typ.owners.writing(t.tenure, v.id, m.Head(), func(why ending) bool {
 		return !v.background && (why == removed || why <= replaced && idle && !v.finished())
 	})
-	if v.life == nil {
-		return v.refusal()
-	}
-	if idle {
-		if err := s.typ.checkMove(m, *v.buf, t.attempt.Load()); err != nil {
+	switch {
+	case v.life == nil:
+		return nil // The empty write waits for the writes that have ended the game's life.
+	case v.first && v.sent && !s.typ.canReach(m, *v.buf):
+		// Legal applies within one game, and Send has no way to report that this is another.
+		if err := s.typ.owners.delete(m); err != nil {
+			return err
+		}
+	case idle:
+		if err := s.typ.checkMove(m, *v.buf, t.attempt.Load(), v.first); err != nil {
 			v.illegal = true
 			return err
 		}
@@ -213,20 +233,26 @@ func (v *saving[T]) finished() bool {
 // errContested makes Send wait for the result of another game's first save.
 var errContested = classified{errors.New("another game is being saved under this ID"), savepoint.ErrConflict}
 
-// refusal returns the result of a save whose game does not own the ID.
+// refusal returns the error of a save whose game does not own the ID, and otherwise nil. For Send
+// that is no error, once it is certain.
 func (v *saving[T]) refusal() error {
+	var err error
 	switch {
+	case v.refused == alive:
+		return nil
 	case v.refused == contested:
-		return conceal.Error{Err: errContested}
+		err = errContested
 	case v.background:
 		if v.refused == replaced && !v.finished() && !v.tracked.warned.Swap(true) {
 			v.store.logError("a game is no longer saved, because another game has been saved or sent under its ID: give each game its own ID, and always pass the same pointer for a game", v.id, nil)
 		}
 		return nil
 	case v.refused == replaced:
-		return conceal.Error{Err: classified{errors.New("another game has taken the ID, so this one is no longer saved"), savepoint.ErrConflict}}
+		err = classified{errors.New("another game has taken the ID, so this one is no longer saved: stop using it"), savepoint.ErrConflict}
+	default:
+		err = fmt.Errorf("%w: the game is no longer saved", savepoint.ErrDeleted)
 	}
-	return conceal.Error{Err: fmt.Errorf("%w: the game is no longer saved", savepoint.ErrDeleted)}
+	return v.store.errorf("save", v.id, err)
 }
 
 // finish records the save's result for the next check of Kind.Legal.

@@ -13,7 +13,7 @@ import (
 type tracked struct {
 	ids     graph.Identities // from the latest save or load
 	outbox  outbox
-	tenure  tenure
+	tenure  *tenure                 // shared with the other Stores of the kind
 	attempt atomic.Pointer[attempt] // nil without Kind.Legal
 	warned  atomic.Bool             // it has been logged that another game has its ID
 	reads   atomic.Uint64           // counts the saves that have begun to read the game
@@ -24,8 +24,13 @@ func (s *Store[T]) track(game *T) *tracked {
 	key, all := weak.Make(game), s.tracked
 	t, known := all.Load(key)
 	if !known {
-		if t, known = all.LoadOrStore(key, new(tracked)); !known {
-			runtime.AddCleanup(game, func(key weak.Pointer[T]) { all.Delete(key) }, key)
+		tenures := &s.typ.owners.tenures
+		shared, _ := tenures.LoadOrStore(key, new(tenure))
+		if t, known = all.LoadOrStore(key, &tracked{tenure: shared.(*tenure)}); !known {
+			runtime.AddCleanup(game, func(key weak.Pointer[T]) {
+				tenures.Delete(key)
+				all.Delete(key)
+			}, key)
 		}
 	}
 	return t.(*tracked)

@@ -43,6 +43,8 @@ type Patched struct {
 	// Removing is called with a machine locked, when it is about to be deleted or purged, even if
 	// it does not exist.
 	Removing func(id string)
+	// Purged is called with a machine locked, when it has been purged.
+	Purged func(id string)
 	// AcceptLoss allows the data of the Loss with the given name to be dropped when games are read.
 	AcceptLoss func(name string)
 	// Normalize re-encodes doc, a document that migrations have produced, the way the game type
@@ -75,6 +77,9 @@ type Keep interface {
 	Errorf(format string, args ...any) error
 	// FailedAck returns a *savepoint.Ack that has failed with err.
 	FailedAck(err error) any
+	// UnfinishedAck returns the *savepoint.Ack of the write that has returned err, if the caller
+	// stopped waiting for it, and otherwise a nil one.
+	UnfinishedAck(err error) any
 	// Patched returns the description of a registered kind of package keep.
 	Patched(kind string) *Patched
 	// InPlay returns an iter.Seq2[savepoint.Head, error] of the games that are neither deleted nor
