@@ -52,6 +52,7 @@ var features = []feature{
 	// One of the kinds belongs to package keep.
 	{"keep", 45, nil, anywhere},
 	{"send", 60, []string{"keep"}, anywhere},
+	{"owners", 60, []string{"keep"}, anywhere},
 
 	// Writes.
 	{"go", 50, nil, anywhere},

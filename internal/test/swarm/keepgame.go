@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -28,12 +29,42 @@ type table[M any] struct {
 	deadline time.Time
 	padding  string
 	money    M
+
+	// These follow from the fields above, so that core can check them.
+	started  sync.Once // has run unless stage is 0
+	dealer   io.Closer // a *dealer if a die has been rolled, and otherwise a connection or nil
+	odometer *odometer // shows trail, and is shared with the seats
+}
+
+// A dealer looks like a connection, but is registered.
+type dealer struct{ die int64 }
+
+func (*dealer) Close() error { return nil }
+
+// An odometer can be stored only through its conversion.
+type odometer struct{ read func() int64 }
+
+func newOdometer(n int64) *odometer { return &odometer{func() int64 { return n }} }
+
+var odometerConversion = keep.Convert(
+	func(o *odometer) (int64, error) { return o.read(), nil },
+	func(n int64) (*odometer, error) { return newOdometer(n), nil },
+)
+
+// hasRun reports whether o has run, without running it.
+func hasRun(o *sync.Once) bool {
+	clone, ran := new(sync.Once), true
+	reflect.ValueOf(clone).Elem().Set(reflect.ValueOf(o).Elem())
+	clone.Do(func() { ran = false })
+	return ran
 }
 
 type seat[M any] struct {
-	name  string
-	table *table[M]
-	conn  io.Closer
+	name     string
+	table    *table[M]
+	conn     io.Closer
+	mu       *sync.Mutex // the table's
+	odometer *odometer
 }
 
 type rolled struct {
@@ -44,7 +75,10 @@ type rolled struct {
 // unregistered is a value that makes a save fail.
 type unregistered struct{}
 
-func init() { sp.RegisterType("swarm.rolled", &rolled{}) }
+func init() {
+	sp.RegisterType("swarm.rolled", &rolled{})
+	sp.RegisterType("swarm.dealer", &dealer{})
+}
 
 // A connection is not empty, so that each has an address of its own.
 type connection struct{ closed bool }
@@ -115,21 +149,29 @@ func number(doc map[string]any, path ...string) int64 {
 	return 0
 }
 
-// core returns a copy of the table's state. A pointer that is wrong shows as a wrong player.
+// core returns a copy of the table's state. A pointer or a derived field that is wrong shows as a
+// wrong player.
 func (t *table[M]) core() core {
 	c := core{Stage: t.stage, Counts: maps.Clone(t.counts), Trail: t.trail, Padding: t.padding}
+	check := func(ok bool, problem string) {
+		if !ok {
+			c.Players = append(c.Players, "("+problem+")")
+		}
+	}
 	var last *seat[M]
 	for _, last = range t.seats {
 		c.Players = append(c.Players, last.name)
-		if last.table != t {
-			c.Players = append(c.Players, "(at another table)")
-		}
+		check(last.table == t, "at another table")
+		check(last.mu == &t.mu, "another lock")
+		check(last.odometer == t.odometer, "another odometer")
 	}
-	if t.latest != last {
-		c.Players = append(c.Players, "(not the latest)")
-	}
+	check(t.latest == last, "not the latest")
+	check(hasRun(&t.started) == (t.stage != 0), "wrong Once")
+	check(t.odometer != nil && t.odometer.read() == t.trail, "wrong odometer")
 	if r, ok := t.effect.(*rolled); ok {
 		c.Roll, c.Die = r.roll, r.die
+		d, _ := t.dealer.(*dealer)
+		check(d != nil && d.die == r.die, "wrong dealer")
 	}
 	if !t.deadline.IsZero() {
 		c.Deadline = t.deadline.UnixMicro()
@@ -140,10 +182,17 @@ func (t *table[M]) core() core {
 // setCore changes the table in place. The players who stay keep their seats.
 func (t *table[M]) setCore(c core) {
 	t.stage, t.trail, t.padding = c.Stage, c.Trail, c.Padding
+	if t.started = (sync.Once{}); c.Stage != 0 {
+		t.started.Do(func() {})
+	}
+	if t.odometer == nil {
+		t.odometer = new(odometer)
+	}
+	*t.odometer, t.dealer = *newOdometer(c.Trail), new(connection)
 	free := slices.Clone(t.seats)
 	t.seats, t.latest, t.effect, t.deadline = nil, nil, nil, time.Time{}
 	for _, name := range c.Players {
-		t.latest = &seat[M]{name: name, table: t}
+		t.latest = &seat[M]{name: name, table: t, mu: &t.mu, odometer: t.odometer}
 		if i := slices.IndexFunc(free, func(s *seat[M]) bool { return s.name == name }); i >= 0 {
 			t.latest = free[i]
 			free = slices.Delete(free, i, i+1)
@@ -156,7 +205,7 @@ func (t *table[M]) setCore(c core) {
 	clear(t.counts)
 	maps.Copy(t.counts, c.Counts)
 	if c.Roll != "" {
-		t.effect = &rolled{c.Roll, c.Die}
+		t.effect, t.dealer = &rolled{c.Roll, c.Die}, &dealer{c.Die}
 	}
 	if c.Deadline != 0 {
 		t.deadline = time.UnixMicro(c.Deadline).UTC()
@@ -213,15 +262,16 @@ func (p keepProgram[M]) set(t *table[M], g game) {
 func (p keepProgram[M]) kind(s setup, k int) keep.Kind[table[M]] {
 	phase := func(stage int64) string { return s.phase(p.version, stage) }
 	kind := keep.Kind[table[M]]{
-		Version:    schemaVersion(p.version),
-		Migrations: keepMigrations[:p.version-1],
-		Snapshot:   s.Snapshots,
-		Retention:  s.retentionPolicy(k),
-		Erasable:   s.Erasable,
-		Attach:     func(_ string, t *table[M]) { t.attach() },
-		Phase:      func(t *table[M]) string { return phase(t.stage) },
-		Legal:      s.legal(p.version),
-		Final:      []string{phase(stageOver)},
+		Version:     schemaVersion(p.version),
+		Migrations:  keepMigrations[:p.version-1],
+		Conversions: []keep.Conversion{odometerConversion},
+		Snapshot:    s.Snapshots,
+		Retention:   s.retentionPolicy(k),
+		Erasable:    s.Erasable,
+		Attach:      func(_ string, t *table[M]) { t.attach() },
+		Phase:       func(t *table[M]) string { return phase(t.stage) },
+		Legal:       s.legal(p.version),
+		Final:       []string{phase(stageOver)},
 	}
 	kind.Name, kind.FormerNames = s.kindNames(k)
 	if s.on("labels") {

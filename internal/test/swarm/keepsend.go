@@ -17,18 +17,24 @@ type sender interface {
 // has arrived, so a kill must not lose it from then on.
 func (w *world) opSend(n name) {
 	n.Kind = w.KeepKind
-	st, messages := step{what: "move", move: w.randomMove()}, 1+w.rng.IntN(4)
+	st := step{what: "move", move: w.randomMove()}
 	wr := w.newUpdate(n, []step{st}, true)
 	// Send reports no errors, and does not revive a game that was deleted or purged.
 	m := w.Model[n]
 	if w.predict(wr).err == nil && (m.missing() == nil || m == nil && !slices.Contains(w.Purged, n)) {
-		wr.what = fmt.Sprint("Send ", st)
-		wr.call = func(...sp.WriteOption) (sp.Head, error) {
-			w.use("send")
-			return w.stores[n.Kind].(sender).send(n.ID, st, messages)
-		}
+		w.sendInstead(wr, st)
 	}
 	w.write(wr)
+}
+
+// sendInstead makes a write of one step use Send.
+func (w *world) sendInstead(wr *write, st step) {
+	messages := 1 + w.rng.IntN(4)
+	wr.what = fmt.Sprint("Send ", st)
+	wr.call = func(...sp.WriteOption) (sp.Head, error) {
+		w.use("send")
+		return w.stores[wr.game.Kind].(sender).send(wr.game.ID, st, messages)
+	}
 }
 
 // send makes a step with one message before it and the others after it. It returns the head that

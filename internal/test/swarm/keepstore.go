@@ -29,6 +29,8 @@ type room[M any] struct {
 	mu    sync.Mutex
 	table *table[M] // nil until it is needed
 	stale bool      // the stored game may differ
+
+	former []*table[M] // that were replaced or deleted
 }
 
 func (p keepProgram[M]) register(w *world, k int) (store, error) {
@@ -118,7 +120,7 @@ func (s keepStore[M]) change(id string, r *room[M], st step, save func() (reject
 		s.w.notice("Reload replaces the connection of a table", "%s", id)
 	}
 	for p, was := range stayed {
-		if !slices.Contains(t.seats, p) || *p != was {
+		if !slices.Contains(t.seats, p) || p.name != was.name || p.table != t || p.conn != was.conn {
 			s.w.notice("Reload replaces a seat", "%s of %s", was.name, id)
 		}
 	}
