@@ -2,7 +2,9 @@ package keep_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -295,6 +297,59 @@ func TestOwner_IsNotOverwritten(t *testing.T) {
 				assert.ErrorIs(t, err, savepoint.ErrConflict)
 				assert.Equal(t, "bob", s.host())
 			})
+		})
+	}
+}
+
+// After any series of calls that overlap, fail or are canceled, Send stores the game that the
+// database has, and none of the others that have had the ID.
+func TestOwner_RandomCalls(t *testing.T) {
+	for seed := range uint64(100) {
+		withDens(t, nil, func(t *testing.T, s *dens) {
+			rng, calls := rand.New(rand.NewPCG(seed, 0)), fmt.Sprint("seed ", seed)
+			games, sent := []*den{{host: "0"}, {host: "1"}, {host: "2"}}, map[*den]bool{}
+			s.slow.Store(true)
+			for range 12 {
+				d, op := games[rng.IntN(3)], rng.IntN(10)
+				ctx, cancel := context.WithTimeout(t.Context(), []time.Duration{time.Millisecond, time.Hour}[rng.IntN(2)])
+				calls += fmt.Sprintf(", %d by %.1s", op, d.host)
+				switch op {
+				case 0, 1:
+					s.Send("a", d, &d.mu, nil)
+					sent[d] = true
+				case 2, 3:
+					d.mu.Lock()
+					d.host += "+"
+					d.mu.Unlock()
+					s.Go(ctx, "a", d)
+				case 4, 5:
+					_, _ = s.Save(ctx, "a", d)
+				case 6:
+					_ = s.Delete(ctx, "a", d)
+				case 7:
+					s.full.Store(!s.full.Load())
+				case 8:
+					time.Sleep(time.Second)
+				case 9:
+					_, _ = s.Save(ctx, "a", d, savepoint.IfSeq(0), savepoint.Key(d.host))
+				}
+				cancel()
+				synctest.Wait()
+			}
+			s.full.Store(false)
+			time.Sleep(time.Minute)
+			s.slow.Store(false)
+			want := s.host()
+			for _, d := range games {
+				d.host += "!"
+				if want != "" && want[0] == d.host[0] {
+					want = d.host
+				} else if !sent[d] {
+					continue
+				}
+				s.send(d)
+				require.Equal(t, want, s.host(), calls)
+			}
 		})
 	}
 }
