@@ -2,9 +2,12 @@ package main_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"time"
+
+	"github.com/liap-tui/savepoint"
 )
 
 func (r *Room) loop(ctx context.Context) {
@@ -18,7 +21,10 @@ func (r *Room) loop(ctx context.Context) {
 			return
 		}
 		retry = nil
-		if _, err := rooms.Save(context.Background(), r.id, r); err != nil {
+		_, err := rooms.Save(context.Background(), r.id, r)
+		if errors.Is(err, savepoint.ErrDeleted) || errors.Is(err, savepoint.ErrConflict) {
+			return // The room was deleted, or another has taken its ID.
+		} else if err != nil {
 			log.Print(err)
 			retry = time.After(time.Second)
 		}
