@@ -82,7 +82,7 @@ var overSocket = []string{
 }
 
 // runUpgraded runs a command in a binary that has a newer version of the kind. It removes durations
-// from the output.
+// and ages from the output.
 func runUpgraded(t *testing.T, line string) (code int, stdout, stderr string) {
 	next := scores
 	next.Version = savepoint.V(2, 0, 0)
@@ -91,7 +91,7 @@ func runUpgraded(t *testing.T, line string) (code int, stdout, stderr string) {
 	return code, durations.ReplaceAllString(stdout, ""), stderr
 }
 
-var durations = regexp.MustCompile(` in [0-9][^:]*:`)
+var durations = regexp.MustCompile(` in [0-9][^:]*:| \(\d+ \w+ ago\)`)
 
 // TestLive_Busy runs all commands concurrently against a server that refuses half of the connections.
 func TestLive_Busy(t *testing.T) {
