@@ -79,8 +79,8 @@ func TestOwners_ForgetEndedLives(t *testing.T) {
 
 	var reused tenure
 	for i := range 10 * maxLives {
-		o.sending(&reused, "room")
-		o.sending(&reused, fmt.Sprint(i))
+		o.sending(&reused, "room", 0)
+		o.sending(&reused, fmt.Sprint(i), 0)
 	}
 	require.Len(t, reused.lives, maxLives)
 	require.Nil(t, reused.lifeOf("0"))

@@ -33,7 +33,8 @@ type life struct {
 	failed  bool           // it was pending, and its save has failed
 	doomed  bool           // Store.Delete has been called, but may have failed
 
-	end ending
+	end    ending
+	played opening // the latest that a game is from which has been sent or saved in this life
 }
 
 // An ending says why a life is over. If there are several reasons, the greatest counts.
@@ -45,6 +46,7 @@ const (
 	contested        // a later life is pending
 	replaced
 	discarded // by Store.Delete
+	outdated  // This applies to one game, while its life goes on; see reopen.go.
 )
 
 // settle takes the result of l.ack into account, and returns l.
@@ -109,7 +111,10 @@ func absent(head savepoint.Head) bool { return head.Seq == 0 || head.Deleted }
 
 // A tenure holds the lives of one game in memory: one for each ID that it has been used with, the
 // most recently used first. It is guarded by owners.mu.
-type tenure struct{ lives []*life }
+type tenure struct {
+	lives []*life
+	from  opening // in which the game was loaded, or first seen
+}
 
 // maxLives limits the memory of a struct that is reused for one game after another. Under an ID
 // that its tenure has forgotten, it counts as a new game.
@@ -152,6 +157,9 @@ type owners struct {
 	// that life anymore.
 	byID     map[string]weak.Pointer[life]
 	deleting map[string]bool // the IDs that owners.delete is at
+
+	opening opening // the latest
+	db      weak.Pointer[savepoint.DB]
 }
 
 func newOwners() *owners {
@@ -200,8 +208,9 @@ func (o *owners) loaded(t *tenure, id string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	l := o.current(id)
+	t.from = o.opening
 	switch {
-	case l == nil || l.end != alive:
+	case l == nil || l.end != alive || !l.drafted && l.played < o.opening:
 		l = o.begin(&life{id: id, stored: true, drafted: true})
 	case l.drafted:
 	case l == t.lifeOf(id): // A new game has been reloaded, and so continues the stored one.
@@ -212,15 +221,18 @@ func (o *owners) loaded(t *tenure, id string) {
 	t.set(l)
 }
 
-// sending is called by Send.
-func (o *owners) sending(t *tenure, id string) {
+// sending is called by Send, on a Store of the given opening.
+func (o *owners) sending(t *tenure, id string, at opening) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if at < o.opening { // That Store is closed.
+		return
+	}
 	l := t.lifeOf(id)
 	if l == nil {
 		l = o.begin(&life{id: id, sent: true})
 	}
-	l.sent = true
+	l.sent, l.played = true, max(l.played, t.from)
 	t.set(l)
 }
 
@@ -233,21 +245,27 @@ type claim struct {
 }
 
 // writing is called with the stored game locked, before a save writes to it. If the game's life
-// does not last, and renews returns true for the reason, a new life begins.
+// does not last, and renews returns true for the reason, a new life begins. An outdated game is
+// then written in the life that it shares.
 func (o *owners) writing(t *tenure, id string, head savepoint.Head, renews func(ending) bool) claim {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	l := t.lifeOf(id)
 	if l == nil {
 		l = o.begin(&life{id: id})
-	} else if why := l.status(head); why != alive {
-		if !renews(why) {
+	} else if why := l.status(head); why == alive {
+		if t.from < l.played && !renews(outdated) {
+			return claim{refused: outdated}
+		}
+	} else {
+		lost := why == removed && l.end == alive && head.Seq == 0 && t.from < o.opening // It is another file now.
+		if !lost && !renews(why) {
 			return claim{refused: why}
 		}
 		l = o.begin(&life{id: id, former: l})
 	}
 	c := claim{life: l, first: !l.drafted, sent: l.sent}
-	l.drafted = true
+	l.drafted, l.played = true, max(l.played, t.from)
 	t.set(l)
 	return c
 }

@@ -42,6 +42,10 @@ import (
 // nothing, but the callback still runs. So a late message from a finished game neither recreates
 // that game nor overwrites its successor.
 //
+// If the process closes the file and opens it again, a game from before is still saved, until a
+// copy that was loaded since is passed to Send or saved. Then its callbacks are discarded, and a
+// Save that would run them fails with savepoint.ErrClosed.
+//
 // On a nil Store, Send runs the callback immediately, so that the tests of your rules need no
 // database.
 func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
@@ -56,7 +60,7 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 		return
 	}
 	t := s.track(game)
-	s.typ.owners.sending(t.tenure, id)
+	s.typ.owners.sending(t.tenure, id, s.opening)
 	o := &t.outbox
 	o.mu.Lock()
 	defer o.mu.Unlock()

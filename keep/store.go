@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"runtime"
 	"slices"
 	"sync"
@@ -24,6 +25,7 @@ type Store[T any] struct {
 	watcher      *view.View[Document, Document]
 	maxPatch     int
 	snapshotOnly bool
+	opening      opening
 
 	buffers sync.Pool // of *[]byte
 	tracked *sync.Map // *tracked by weak.Pointer[T]
@@ -46,6 +48,9 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 	}
 	options := bridge.Of(db).Options().(*savepoint.Options)
 	g.codec.SetMaxBytes(options.MaxState)
+	if options.Engine == nil && !options.ReadOnly && db.Path() != savepoint.Memory {
+		g.owners = ownersAt(db.Path(), k.Name, reflect.TypeFor[T]())
+	}
 	machines, err := savepoint.Register(db, g.machines(k.Attach != nil))
 	if err != nil {
 		return nil, err
@@ -54,7 +59,7 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 		typ: g, machines: machines, maxPatch: options.MaxEvent, snapshotOnly: options.Strategy == savepoint.SnapshotOnly,
 		watcher: view.New(machines, func(d *Document, _ string) Document { return *d }),
 		buffers: sync.Pool{New: func() any { return new([]byte) }},
-		tracked: new(sync.Map),
+		tracked: new(sync.Map), opening: g.owners.open(db),
 	}, nil
 }
 
@@ -104,6 +109,9 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 	case err != nil || head.Repeated:
 	case v.refused == alive:
 		s.deliver(id, &t.outbox, sends)
+	case v.refused == outdated:
+		t.outbox.discard()
+		return savepoint.Head{}, v.refusal()
 	default:
 		if v.refused >= replaced && sentTo == id {
 			s.deliver(id, &t.outbox, sends)
@@ -206,7 +214,7 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) error {
 	}
 	idle := t.outbox.idle()
 	v.claim = s.typ.owners.writing(t.tenure, v.id, m.Head(), func(why ending) bool {
-		return !v.background && (why == removed || why <= replaced && idle && !v.finished())
+		return !v.background && (why == removed || why == outdated && idle || why <= replaced && idle && !v.finished())
 	})
 	switch {
 	case v.life == nil:
@@ -234,7 +242,7 @@ func (v *saving[T]) finished() bool {
 var errContested = classified{errors.New("another game is being saved under this ID"), savepoint.ErrConflict}
 
 // refusal returns the error of a save whose game does not own the ID, and otherwise nil. For Send
-// that is no error, once it is certain.
+// that is no error, once it is certain, unless the game is outdated.
 func (v *saving[T]) refusal() error {
 	var err error
 	switch {
@@ -242,6 +250,10 @@ func (v *saving[T]) refusal() error {
 		return nil
 	case v.refused == contested:
 		err = errContested
+	case v.refused == outdated:
+		if err = errOutdated; v.background && !v.tracked.warned.Swap(true) {
+			v.store.logError("a game is no longer saved, so its messages are discarded", v.id, err)
+		}
 	case v.background:
 		if v.refused == replaced && !v.finished() && !v.tracked.warned.Swap(true) {
 			v.store.logError("a game is no longer saved, because another game has been saved or sent under its ID: give each game its own ID, and always pass the same pointer for a game", v.id, nil)

@@ -15,7 +15,7 @@ type tracked struct {
 	outbox  outbox
 	tenure  *tenure                 // shared with the other Stores of the kind
 	attempt atomic.Pointer[attempt] // nil without Kind.Legal
-	warned  atomic.Bool             // it has been logged that another game has its ID
+	warned  atomic.Bool             // it has been logged that the game is no longer saved
 	reads   atomic.Uint64           // counts the saves that have begun to read the game
 }
 
@@ -25,7 +25,7 @@ func (s *Store[T]) track(game *T) *tracked {
 	t, known := all.Load(key)
 	if !known {
 		tenures := &s.typ.owners.tenures
-		shared, _ := tenures.LoadOrStore(key, new(tenure))
+		shared, _ := tenures.LoadOrStore(key, &tenure{from: s.opening})
 		if t, known = all.LoadOrStore(key, &tracked{tenure: shared.(*tenure)}); !known {
 			runtime.AddCleanup(game, func(key weak.Pointer[T]) {
 				tenures.Delete(key)

@@ -1,0 +1,125 @@
+package keep_test
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keep"
+)
+
+// withDenFile is like withDens for a file. reopen closes it, calls meanwhile, and gives s a new Store.
+func withDenFile(t *testing.T, fn func(t *testing.T, s *dens, reopen func(meanwhile ...func(path string) error))) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "games.db")
+		s := &dens{t: t, kind: keep.Kind[den]{Name: "den"}}
+		start := func() {
+			s.Store = register(t, open(t, path, &savepoint.Options{Logger: slog.New(slog.NewTextHandler(&s.log, nil))}), s.kind)
+		}
+		start()
+		fn(t, s, func(meanwhile ...func(string) error) {
+			require.NoError(t, s.Machines().DB().Close())
+			for _, do := range meanwhile {
+				require.NoError(t, do(path))
+			}
+			start()
+		})
+	})
+}
+
+// delivers reports whether a message of d is sent.
+func (s *dens) delivers(d *den) (sent bool) {
+	s.Send("a", d, &d.mu, func() { sent = true })
+	synctest.Wait()
+	return sent
+}
+
+// After a failed deploy, the old rooms' timers send through the variable that holds the new Store.
+func TestReopen_OldGameNeverTakesTheIDFromItsLoadedCopy(t *testing.T) {
+	for _, before := range []bool{false, true} {
+		withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
+			old := &den{host: "ann"}
+			s.send(old)
+			reopen()
+			loaded := load(t, s.Store, "a")
+			if before {
+				s.send(old)
+			}
+			loaded.host = "bob"
+			s.send(loaded)
+			require.Equal(t, "bob", s.host())
+
+			require.False(t, s.delivers(old), "its players would see a move that is not stored")
+			require.False(t, s.delivers(old))
+			s.Send("a", old, nil, func() { t.Error("sent") })
+			_, err := s.Save(t.Context(), "a", old)
+			require.ErrorIs(t, err, savepoint.ErrClosed)
+			require.ErrorContains(t, err, "stop using it")
+			require.Equal(t, "bob", s.host())
+
+			save(t, s.Store, "a", old) // An explicit Save stores any game, but takes nothing from the copy.
+			loaded.host = "cat"
+			s.send(loaded)
+			require.Equal(t, "cat", s.host())
+
+			_, err = s.Reload(t.Context(), "a", old)
+			require.NoError(t, err)
+			require.True(t, s.delivers(old))
+			reopen()
+			require.Equal(t, 1, strings.Count(s.log.String(), "its messages are discarded"))
+		})
+	}
+}
+
+func TestReopen_OldGamePlaysOn(t *testing.T) {
+	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
+		old := &den{host: "ann"}
+		s.send(old)
+		reopen()
+		require.Equal(t, "ann", s.host(), "a copy that is only read does not count")
+		old.host = "bob"
+		s.send(old)
+		require.Equal(t, "bob", s.host())
+
+		reopen(os.Remove)
+		s.send(old)
+		require.Equal(t, "bob", s.host())
+	})
+}
+
+func TestReopen_EndedGamesStayEnded(t *testing.T) {
+	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
+		first, second := &den{host: "ann"}, &den{host: "bob"}
+		s.send(first)
+		s.send(second)
+		reopen()
+		s.send(first)
+		require.Equal(t, "bob", s.host())
+
+		require.NoError(t, s.Delete(t.Context(), "a", load(t, s.Store, "a")))
+		reopen()
+		s.send(second)
+		require.Empty(t, s.host())
+	})
+}
+
+func TestReopen_UnsavedGameOwnsNothing(t *testing.T) {
+	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
+		s.send(&den{host: "ann"})
+		closed, unsaved, late := s.Store, &den{host: "bob"}, &den{host: "cat"}
+		s.Send("a", unsaved, nil, nil)
+		reopen()
+		loaded := load(t, s.Store, "a")
+		closed.Send("a", late, &late.mu, func() { t.Error("sent") })
+		loaded.host = "dan"
+		s.send(loaded)
+		s.send(unsaved)
+		require.Equal(t, "dan", s.host())
+	})
+}
