@@ -34,7 +34,9 @@ type life struct {
 	doomed  bool           // Store.Delete has been called, but may have failed
 
 	end    ending
+	began  opening
 	played opening // the latest that a game is from which has been sent or saved in this life
+	stale  opening // that the last game to be written is from, if that was an old one then; or 0
 }
 
 // An ending says why a life is over. If there are several reasons, the greatest counts.
@@ -177,6 +179,7 @@ func (o *owners) current(id string) *life {
 
 // begin makes l the latest life of its ID, and returns it.
 func (o *owners) begin(l *life) *life {
+	l.began = o.opening
 	if l.prev = o.current(l.id); l.prev != nil {
 		l.prev.next = l
 		l.prune()
@@ -210,11 +213,12 @@ func (o *owners) loaded(t *tenure, id string) {
 	l := o.current(id)
 	t.from = o.opening
 	switch {
-	case l == nil || l.end != alive || !l.drafted && l.played < o.opening:
+	case l == nil || l.end != alive:
 		l = o.begin(&life{id: id, stored: true, drafted: true})
 	case l.drafted:
 	case l == t.lifeOf(id): // A new game has been reloaded, and so continues the stored one.
 		l.finish(true)
+	case l.began < o.opening: // The file was closed before the new game was saved, so either may go on.
 	default: // A new game has taken the ID, but the stored one is still its predecessor.
 		l = &life{id: id, end: replaced}
 	}
@@ -253,19 +257,21 @@ func (o *owners) writing(t *tenure, id string, head savepoint.Head, renews func(
 	l := t.lifeOf(id)
 	if l == nil {
 		l = o.begin(&life{id: id})
-	} else if why := l.status(head); why == alive {
-		if t.from < l.played && !renews(outdated) {
-			return claim{refused: outdated}
-		}
-	} else {
+	} else if t.from < l.played && !renews(outdated) {
+		return claim{refused: outdated}
+	} else if why := l.status(head); why != alive {
 		lost := why == removed && l.end == alive && head.Seq == 0 && t.from < o.opening // It is another file now.
 		if !lost && !renews(why) {
 			return claim{refused: why}
 		}
 		l = o.begin(&life{id: id, former: l})
 	}
-	c := claim{life: l, first: !l.drafted, sent: l.sent}
-	l.drafted, l.played = true, max(l.played, t.from)
+	takesOver := l.stale != 0 && l.stale < t.from // The old game may have moved on since the load.
+	c := claim{life: l, first: !l.drafted && t.from <= l.began || takesOver, sent: l.sent}
+	l.drafted, l.played, l.stale = true, max(l.played, t.from), 0
+	if t.from < o.opening {
+		l.stale = t.from
+	}
 	t.set(l)
 	return c
 }
@@ -334,6 +340,9 @@ func (o *owners) doom(t *tenure, id string, head savepoint.Head) ending {
 	if l == nil { // Its first save may be waiting for this machine.
 		l = &life{id: id, end: discarded}
 		t.set(l)
+	}
+	if t.from < l.played {
+		return outdated
 	}
 	l.doomed = true
 	return l.status(head)

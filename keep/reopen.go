@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // A process may close its database and open it again, as package handover does after a failed
@@ -33,12 +34,12 @@ var homes = struct {
 	owners map[home]weak.Pointer[owners]
 }{owners: map[home]weak.Pointer[owners]{}}
 
-// ownersAt returns the owners of a kind in the file at path.
-func ownersAt(path, kind string, game reflect.Type) *owners {
-	h := home{atomicfile.Abs(path), kind, game}
+// ownersAt returns the owners of a kind in the file of db.
+func ownersAt(db *savepoint.DB, kind string, game reflect.Type) *owners {
+	h := home{atomicfile.Abs(db.Path()), kind, game}
 	homes.Lock()
 	defer homes.Unlock()
-	if o := homes.owners[h].Value(); o != nil {
+	if o := homes.owners[h].Value(); o != nil && !o.openElsewhere(db) {
 		return o
 	}
 	fresh := newOwners()
@@ -54,7 +55,25 @@ func ownersAt(path, kind string, game reflect.Type) *owners {
 	return fresh
 }
 
-// open returns the opening that db is. The file's lock ensures that the earlier ones are closed.
+// openElsewhere reports whether o belongs to another DB that is still open. The file's lock allows
+// that only if it is another file, which has been moved or removed.
+func (o *owners) openElsewhere(db *savepoint.DB) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	other := o.db.Value()
+	return other != nil && other != db && !isClosed(bridge.Of(other).Closing())
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// open returns the opening that db is. The earlier ones are closed.
 func (o *owners) open(db *savepoint.DB) opening {
 	o.mu.Lock()
 	defer o.mu.Unlock()

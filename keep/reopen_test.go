@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 
@@ -119,7 +120,126 @@ func TestReopen_UnsavedGameOwnsNothing(t *testing.T) {
 		closed.Send("a", late, &late.mu, func() { t.Error("sent") })
 		loaded.host = "dan"
 		s.send(loaded)
-		s.send(unsaved)
+		require.False(t, s.delivers(unsaved))
 		require.Equal(t, "dan", s.host())
+	})
+}
+
+// outdate returns a game from before a reopening, and the copy that has taken over from it.
+func (s *dens) outdate(reopen func(...func(string) error)) (old, loaded *den) {
+	old = &den{host: "ann"}
+	s.send(old)
+	reopen()
+	loaded = load(s.t, s.Store, "a")
+	loaded.host = "bob"
+	s.send(loaded)
+	return old, loaded
+}
+
+// The old room has lost its players, so its cleanup timer deletes it.
+func TestReopen_OldGameCannotDeleteItsLoadedCopy(t *testing.T) {
+	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
+		old, loaded := s.outdate(reopen)
+		require.NoError(t, s.Delete(t.Context(), "a", old))
+		loaded.host = "cat"
+		s.send(loaded)
+		require.Equal(t, "cat", s.host())
+		require.False(t, s.delivers(old))
+	})
+}
+
+func TestReopen_OutdatedGameStaysOutdated(t *testing.T) {
+	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
+		old, loaded := s.outdate(reopen)
+		reopen(os.Remove)
+		require.False(t, s.delivers(old))
+		s.send(loaded)
+		require.Equal(t, "bob", s.host())
+		require.False(t, s.delivers(old))
+	})
+}
+
+func TestReopen_UnsavedGameOutlastsARead(t *testing.T) {
+	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
+		s.send(&den{host: "ann"})
+		unsaved := &den{host: "bob"}
+		s.Send("a", unsaved, nil, nil)
+		reopen()
+		require.Equal(t, "ann", s.host())
+		s.send(unsaved)
+		require.Equal(t, "bob", s.host())
+	})
+}
+
+// An old timer ends the game after it has been loaded, and before the copy's first move.
+func TestReopen_CopyTakesOverFromAnyPhase(t *testing.T) {
+	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
+		s.kind.Phase, s.kind.Legal = func(d *den) string { return d.phase }, map[string][]string{"play": {"over"}, "over": {}}
+		reopen()
+		old := &den{phase: "play", host: "ann"}
+		s.send(old)
+		reopen()
+		loaded := load(t, s.Store, "a")
+		old.phase = "over"
+		s.send(old)
+		loaded.host = "bob"
+		require.True(t, s.delivers(loaded))
+		require.Equal(t, "bob", s.host())
+
+		loaded.phase = "over"
+		s.send(loaded)
+		loaded.phase = "play"
+		_, err := s.Save(t.Context(), "a", loaded)
+		require.ErrorIs(t, err, savepoint.ErrIllegal)
+	})
+}
+
+// A contendedLock runs next after the first Unlock, as if it had waited for the lock.
+type contendedLock struct {
+	sync.Mutex
+	next func()
+}
+
+func (l *contendedLock) Unlock() {
+	if next := l.next; next != nil {
+		l.next = nil
+		next()
+	}
+	l.Mutex.Unlock()
+}
+
+func TestReopen_ReloadedGameKeepsItsMessages(t *testing.T) {
+	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
+		old, _ := s.outdate(reopen)
+		lock, sent := new(contendedLock), false
+		lock.next = func() {
+			if _, err := s.Reload(t.Context(), "a", old); err != nil {
+				t.Error(err)
+			}
+			old.host = "cat"
+			s.Send("a", old, lock, func() { sent = true })
+		}
+		s.Send("a", old, lock, func() { t.Error("sent") })
+		synctest.Wait()
+		require.True(t, sent)
+		require.Equal(t, "cat", s.host())
+	})
+}
+
+func TestReopen_OpenFileThatHasMovedSharesNothing(t *testing.T) {
+	withDenFile(t, func(t *testing.T, s *dens, _ func(...func(string) error)) {
+		first := &den{host: "ann"}
+		s.send(first)
+		path := s.Machines().DB().Path()
+		if err := os.Rename(path, path+".old"); err != nil {
+			t.Skip("an open file cannot be renamed here:", err)
+		}
+		other := &dens{t: t, Store: register(t, open(t, path, nil), s.kind)}
+		other.send(&den{host: "bob"})
+		other.send(first)
+		require.Equal(t, "ann", other.host(), "it is a new game there")
+		require.NoError(t, other.Machines().DB().Close())
+		require.NoError(t, os.Rename(path+".old", path))
+		_ = s.Machines().DB().Close() // It may report that its file has been away.
 	})
 }

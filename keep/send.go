@@ -273,6 +273,11 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 			return
 		}
 		ack = s.start(ctx, id, game, true)
+		if isClosed(ack.Done()) && errors.Is(ack.Err(), errOutdated) {
+			o.discard() // Once the lock is free, the game may be reloaded and send again.
+			ack = nil
+			return
+		}
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.ack, o.covered = ack, end

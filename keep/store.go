@@ -49,7 +49,7 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 	options := bridge.Of(db).Options().(*savepoint.Options)
 	g.codec.SetMaxBytes(options.MaxState)
 	if options.Engine == nil && !options.ReadOnly && db.Path() != savepoint.Memory {
-		g.owners = ownersAt(db.Path(), k.Name, reflect.TypeFor[T]())
+		g.owners = ownersAt(db, k.Name, reflect.TypeFor[T]())
 	}
 	machines, err := savepoint.Register(db, g.machines(k.Attach != nil))
 	if err != nil {
@@ -126,8 +126,9 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 // the copies that were loaded before. You need not hold the game's lock.
 //
 // game is the value that was loaded, saved or passed to Send under id. If another game has taken
-// the ID since, or this one never had it, Delete removes nothing and returns nil. To delete
-// whichever game has an ID, call Delete on [Store.Machines].
+// the ID since, or this one never had it, Delete removes nothing and returns nil. That includes a
+// copy that has taken over after the file was opened again; see [Store.Send]. To delete whichever
+// game has an ID, call Delete on [Store.Machines].
 func (s *Store[T]) Delete(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) error {
 	if game == nil {
 		return s.errorf("delete", id, errNilGame)
@@ -142,6 +143,9 @@ func (s *Store[T]) Delete(ctx context.Context, id string, game *T, opts ...savep
 			return owners.delete(m)
 		}, opts...); err != nil {
 			return err
+		}
+		if status == outdated { // Its life goes on in the copy.
+			return nil
 		}
 		if status != contested { // Otherwise Update has waited for the other game's save.
 			owners.discard(tenure, id)
