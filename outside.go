@@ -41,7 +41,7 @@ func (db *DB) joinOutside(ctx context.Context) (err error) {
 	id := &db.report.Identity
 	if id.Backup && db.report.ReadOnly == nil && db.writable() == nil {
 		db.projections.RecordRestore(db.background)
-		offsite.NoteChosen(db.background, db.notes, db.modified)
+		offsite.NoteChosen(db.background, db.notes, id.Left)
 	}
 	file := offsite.File{ID: id.ID, History: engine.History{Eras: db.eras, Last: db.lastPos}, Chosen: id.Made}
 	if db.opt.AcceptLostPages || db.opt.AdoptCopy {

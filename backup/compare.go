@@ -4,12 +4,25 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/lineage"
 )
 
-func init() { lineage.Compare = compare }
+func init() { lineage.Compare, lineage.PointOf = compare, pointOf }
+
+// pointOf implements [lineage.PointOf].
+func pointOf(name string) lineage.Point {
+	rest, ok := strings.CutPrefix(name, generationsIn)
+	dir, object, _ := strings.Cut(rest, "/")
+	if g := parseGeneration(dir); ok && g != nil {
+		if g.add(object); g.last() > 0 {
+			return lineage.Point{Generation: g.number, Change: g.last(), Pos: g.pos()}
+		}
+	}
+	return lineage.Point{}
+}
 
 // compare implements [lineage.Compare].
 func compare(ctx context.Context, target lineage.Target, id string, file engine.History, otherWriter bool) (*lineage.Tip, error) {

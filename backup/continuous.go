@@ -59,11 +59,12 @@ type Continuous struct {
 
 	stop func() // stops Run; guarded by mu
 
-	copies  *copier       // set by Run
-	copyNow chan struct{} // signaled when a full copy is due
-	writer  logWriter
-	flush   chan struct{} // signaled when the writer should not wait for the end of its interval
-	started chan struct{} // closed once the generation exists in the target
+	copies   *copier       // set by Run
+	copyNow  chan struct{} // signaled when a full copy is due
+	checkNow chan struct{} // signaled when a self-check should not wait for its time
+	writer   logWriter
+	flush    chan struct{} // signaled when the writer should not wait for the end of its interval
+	started  chan struct{} // closed once the generation exists in the target
 }
 
 // New returns a Continuous for the database file at path. The caller must then open the file with
@@ -75,7 +76,7 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 	}
 	k := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
 	k.c, k.flush, k.stop = newClient(k.opt.Target).onFailure(k.failed), make(chan struct{}, 1), func() {}
-	k.c.lost = k.failed
+	k.c.lost, k.checkNow = k.failed, make(chan struct{}, 1)
 	k.writer.k, k.writer.joins = k, newJoiner(&k.writer)
 	return k
 }

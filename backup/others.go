@@ -61,7 +61,9 @@ const (
 	quietLooks = 4  // If the object stays the same for this many looks, the other server has stopped.
 )
 
-// watchOthers keeps Stats.OtherServer up to date until ctx is done. With a lease it does nothing.
+// watchOthers keeps Stats.OtherServer up to date until ctx is done, unless a lease is used. It also
+// starts a self-check when the lease or the writer object has disappeared, which suggests that
+// someone has emptied the target.
 func (k *Continuous) watchOthers(ctx context.Context) {
 	select {
 	case <-k.started:
@@ -69,6 +71,7 @@ func (k *Continuous) watchOthers(ctx context.Context) {
 		return
 	}
 	if term, err := leaseTerm(k.opt.Target); term > 0 || err != nil {
+		k.watchLease(ctx)
 		return
 	}
 	w := watcher{k: k, c: k.c.onFailure(nil), quiet: quietLooks}
@@ -94,6 +97,18 @@ func (k *Continuous) watchOthers(ctx context.Context) {
 	}
 }
 
+func (k *Continuous) watchLease(ctx context.Context) {
+	leased, ok := k.opt.Target.(interface{ Emptied() <-chan struct{} })
+	for ok {
+		select {
+		case <-leased.Emptied():
+			signal(k.checkNow)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // A watcher looks for other servers that write to the same target.
 type watcher struct {
 	k      *Continuous
@@ -110,6 +125,9 @@ func (w *watcher) look(ctx context.Context) error {
 		b, err := w.c.get(ctx, writerName, maxWriter)
 		if err != nil && !isMissing(err) {
 			return err
+		}
+		if err != nil {
+			signal(w.k.checkNow)
 		}
 		name := string(b)
 		w.signed = name == own

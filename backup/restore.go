@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"iter"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/boltbridge"
 )
 
 // Restored describes a restored file.
@@ -201,12 +203,21 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 // backup's log. It may do so only if it has the latest state of a history and the restore skipped
 // no corrupt copy. Otherwise its next generation starts with a full copy, so that it does not
 // depend on parts of the backup that are corrupt or about to expire.
+//
+// The file is dated just after the latest change that the restore has seen. It may thus replace the
+// changes that the operator has given up, but none that a server stored in the meantime.
 func (r *restorer) mark(f *finder, to target, path string) error {
 	change := r.applied.change
 	if to.until > 0 || to.change < to.g.last() || len(r.report.Skipped) > 0 || !slices.Contains(f.histories(), to.g) {
 		change = 0
 	}
-	return bolt.MarkRestored(path, r.applied.g.opening, change)
+	var seen time.Time
+	for _, g := range f.all {
+		if m := g.latestMoment(math.MaxUint64); m != nil && m.Time.After(seen) {
+			seen = m.Time
+		}
+	}
+	return boltbridge.MarkRestored(path, r.applied.g.opening, change, seen.Add(time.Microsecond))
 }
 
 // tryRoutes tries the routes in order until one succeeds. It writes the restored database to the

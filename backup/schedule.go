@@ -69,6 +69,7 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 	for due := false; ; {
 		select {
 		case <-time.After(wait):
+		case <-k.checkNow:
 		case <-k.copyNow:
 			due = true
 		case <-ctx.Done():

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/boltbridge"
 	"github.com/liap-tui/savepoint/internal/format"
 )
 
@@ -46,6 +47,12 @@ type restoredFrom struct{ opening, change uint64 }
 // MarkRestored only begins the era, and stores neither argument. MarkRestored needs no encryption
 // keys, even if the file is encrypted.
 func MarkRestored(path string, opening, change uint64) error {
+	return markRestored(path, opening, change, time.Now())
+}
+
+func init() { boltbridge.MarkRestored = markRestored }
+
+func markRestored(path string, opening, change uint64, taken time.Time) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -66,7 +73,12 @@ func MarkRestored(path string, opening, change uint64) error {
 		if err != nil {
 			return errors.Join(err, f.Close())
 		}
-		err = writeOnce(h, &o, func(tx *txn, _ *config) error { return restoredFrom{opening, change}.put(tx) })
+		err = writeOnce(h, &o, func(tx *txn, _ *config) error {
+			if err := (restoredFrom{opening, change}).put(tx); err != nil {
+				return err
+			}
+			return retimeMark(tx, taken)
+		})
 		return errors.Join(err, h.close())
 	})
 	if err != nil {

@@ -4,6 +4,7 @@ package boltbridge
 
 import (
 	"context"
+	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/hidden"
@@ -43,3 +44,7 @@ func FileOf(engine any) File {
 // It is a variable, which package bolt sets, because two public types cross: options is a
 // *bolt.Options, and the result is a *bolt.Engine.
 var OpenReleased func(path string, options any) (engine.Engine, error)
+
+// MarkRestored is like bolt.MarkRestored, and also sets the time that the file reports as
+// engine.Identity.Left. It is a variable, which package bolt sets, because no engine is open.
+var MarkRestored func(path string, opening, change uint64, taken time.Time) error

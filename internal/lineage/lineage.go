@@ -40,3 +40,22 @@ type Target interface {
 // Compare is a variable, which package backup sets, because it needs that package's unexported
 // reader of backups. The public type backup.Target crosses, as a [Target].
 var Compare func(ctx context.Context, target Target, id string, file engine.History, otherWriter bool) (*Tip, error)
+
+// A Point is a place in the log of a backup: a change of a generation, each by its number.
+type Point struct {
+	Generation uint64 `json:"generation"`
+	Change     uint64 `json:"change"`
+	Pos        uint64 `json:"position"` // after that change
+}
+
+// Max returns the later of two points.
+func (p Point) Max(q Point) Point {
+	if q.Generation > p.Generation || q.Generation == p.Generation && q.Change > p.Change {
+		return q
+	}
+	return p
+}
+
+// PointOf returns the last change in the log segment or full copy with the given name. For any
+// other name it returns the zero Point. Package backup sets it, as it does Compare.
+var PointOf func(name string) Point

@@ -5,7 +5,7 @@
 // The root package uses a [Backup], which also runs a continuous backup that has no URL. Open calls
 // [Backup.Locate], opens the file with [Backup.Subscriber], and calls [Backup.Join] and
 // [Backup.Start]. Close calls [Backup.Finish] and [Backup.Leave]. The requests to the location are
-// made by the Backup's [Site].
+// made by the Backup's [Site]. Package startup decides in which order a starting server makes them.
 //
 // # Terms
 //
@@ -19,7 +19,7 @@
 //
 // In addition to the objects of package backup, the location contains:
 //
-//   - lease: one line of JSON; see leaseRecord.
+//   - lease: one line of JSON; see leaseRecord. Release 0.3.0 neither writes nor reads its field end.
 //   - probe: any content. It is written to test whether the store honors conditional writes.
 //   - archive/...: the files of archive.Dir.
 //

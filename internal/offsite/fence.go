@@ -33,7 +33,11 @@ func (f fenced) Put(ctx context.Context, name string, data []byte) error {
 	if err := f.site.awaitHeld(ctx); err != nil {
 		return err
 	}
-	return f.Target.Put(ctx, name, data)
+	err := f.Target.Put(ctx, name, data)
+	if err == nil {
+		f.site.stored.add(name)
+	}
+	return err
 }
 
 func (f fenced) Delete(ctx context.Context, name string) error {
@@ -51,4 +55,13 @@ func (f fenced) LeaseTerm() (uint64, error) {
 	}
 	term, _ := f.site.lease.state()
 	return term, nil
+}
+
+// Emptied returns a channel that receives a value when the lease has disappeared from the location.
+// Package backup then checks whether its own objects are gone too.
+func (f fenced) Emptied() <-chan struct{} {
+	if f.site.lease == nil {
+		return nil
+	}
+	return f.site.lease.emptied
 }

@@ -16,12 +16,11 @@ var (
 	keyStoreURLNote = notes.Declare[[]byte](notes.Spec{Name: record.NoteKeyStoreURL, What: "the location of the key store", Encoding: notes.Raw, IfCorrupt: notes.Fail})
 )
 
-// NoteChosen stores the modification time that a restored or copied file had before it was opened.
-// That time shows when the operator put the file in place, which decides whether the file may
-// replace the history in the backup; see [File]. It has to be stored at once, because after the
-// first write the file no longer looks like a restored one.
-func NoteChosen(ctx context.Context, s notes.Store, modified time.Time) {
-	if err := chosenNote.Write(ctx, s, []byte(modified.UTC().Format(time.RFC3339Nano))); err != nil {
+// NoteChosen stores the time that a restored or copied file records in its mark. That time decides
+// whether the file may replace the history in the backup; see [File]. It has to be stored at once,
+// because Open replaces the mark.
+func NoteChosen(ctx context.Context, s notes.Store, taken time.Time) {
+	if err := chosenNote.Write(ctx, s, []byte(taken.UTC().Format(time.RFC3339Nano))); err != nil {
 		s.Log.Warn("cannot record when the database file was restored, so a later Open may mistake the file for an outdated one and fail with backup.ErrStale; if that happens and you want to keep this file's data, copy the file with `savepoint backup` and open the copy, which counts as newly restored", "error", err)
 	}
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint/backup"
@@ -18,13 +18,14 @@ import (
 type File struct {
 	ID      string
 	History engine.History
-	// Chosen is when the file was last restored, salvaged or repaired. If that was after the
-	// backup's last change, the operator is taken to have chosen this file deliberately. Join then
-	// accepts the file even though it lacks changes that the backup has.
+	// Chosen is the time up to which an operator has given up the backup's changes, by making this
+	// file with a restore, a copy, a salvage or a repair. Join accepts a file that lacks changes only
+	// if the backup has none from that time on.
 	Chosen time.Time
 }
 
-// startTimeout is how long startup waits for the store when it can also proceed without the store.
+// startTimeout is how long startup waits for the store's first answer when it can also proceed
+// without the store.
 const startTimeout = 3 * time.Second
 
 // Join takes the lease and checks that the open file may continue the backup. If the file may not,
@@ -39,37 +40,31 @@ const startTimeout = 3 * time.Second
 // using the backup. Join normally waits until then. For a file to which the exception above
 // applies, Join returns immediately instead, and takes over the lease in the background.
 func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) error {
-	j := &joining{Site: s, file: f, predecessor: predecessor, result: make(chan error)}
-	if s.lease != nil && !s.holding() {
+	if s.gate != nil && !s.admitted && !s.holding() {
 		if id := s.readSeat(f.ID); id != "" {
-			s.lease.mine.Seat, j.seated, s.lease.handedOver = id, true, predecessor != nil
+			s.gate.mine.Seat, s.seated, s.gate.handedOver = id, true, predecessor != nil
 		}
 	}
-	optional := !s.opt.Strict && !s.created && (j.seated || s.lease == nil)
-	if optional && predecessor != nil {
+	optional := !s.opt.Strict && !s.created && (s.seated || s.lease == nil)
+	j := &joining{admission: s.newAdmission(s.seated && s.lease != nil, optional), file: f, optional: optional, result: make(chan error), outage: make(chan error), gone: make(chan struct{})}
+	j.verify, j.failed = j.check, j.report
+	defer close(j.gone)
+	if predecessor != nil && j.silence() {
 		s.mu.Lock()
 		s.passBy = time.Now().Add(passGrace)
 		s.mu.Unlock()
-	}
-	gone := make(chan struct{})
-	s.running.Go(func() { j.run(optional, gone) })
-	defer close(gone)
-	if optional && predecessor != nil {
+		s.running.Go(func() { j.join(predecessor) })
 		return nil
 	}
-	var timeout <-chan time.Time
-	if optional {
-		timeout = time.After(startTimeout)
-	}
+	s.running.Go(func() { j.join(predecessor) })
 	var err error
-	for err == nil {
+	for timeout := time.After(startTimeout); err == nil; {
 		select {
-		case err = <-j.result:
-			if err == nil || !optional || j.contested.Load() || permanent(err) || refused(err) {
-				return unavailable(err)
-			}
+		case final := <-j.result:
+			return unavailable(final)
+		case err = <-j.outage:
 		case <-timeout:
-			if !j.contested.Load() {
+			if j.silence() {
 				err = errors.New("the store has not responded yet")
 			}
 		case <-ctx.Done():
@@ -90,7 +85,7 @@ func refused(err error) bool {
 // unavailable wraps a startup error in engine.ErrUnavailable, with advice, if the error is due to
 // an outage of the store. It returns other errors unchanged.
 func unavailable(err error) error {
-	if err == nil || permanent(err) || refused(err) || errors.Is(err, context.Canceled) {
+	if err == nil || permanent(err) || refused(err) || errors.Is(err, context.Canceled) || errors.Is(err, errUnlisted) {
 		return err
 	}
 	return fmt.Errorf("%w: the backup is unreachable (check the URL and the store): %w", engine.ErrUnavailable, err)
@@ -98,84 +93,81 @@ func unavailable(err error) error {
 
 // joining holds the state of one call of [Site.Join], and of its retries in the background.
 type joining struct {
-	*Site
-	file        File
-	predecessor <-chan struct{} // nil without a handover
-	seated      bool            // the file was the last holder, as far as this host knows
-	contested   atomic.Bool     // the store has shown another holder
-	result      chan error      // receives the result of each attempt until Join returns
+	*admission
+	file     File
+	optional bool
+	result   chan error    // receives the final result, if Join is still waiting
+	outage   chan error    // receives the failure after which the server starts without the backup
+	gone     chan struct{} // closed when Join returns
+	troubled bool          // a step has failed
 }
 
-// run waits for the predecessor, if there is one, and then tries to join. If repeat is true, it
-// retries every second until it succeeds or is refused. It sends each result to j.result until gone
-// is closed, which happens when Join returns.
-func (j *joining) run(repeat bool, gone <-chan struct{}) {
-	if j.predecessor != nil {
+// join waits for the predecessor, if there is one, and then joins.
+func (j *joining) join(predecessor <-chan struct{}) {
+	if predecessor != nil {
 		select {
-		case <-j.predecessor:
+		case <-predecessor:
 		case <-j.background.Done():
 			return
 		}
 	}
-	for first := true; ; first = false {
-		err := j.attempt(j.background)
-		j.noteFailure(err)
-		if refused(err) {
-			j.lose(fmt.Errorf("%w: %w", engine.ErrLost, err))
+	var err error
+	if !j.admitted {
+		if err = j.run(j.background); err == nil {
+			j.admit()
 		}
-		if first {
-			close(j.tried)
-		}
-		select {
-		case j.result <- err:
-		case <-gone:
-			if err == nil && (!first || j.predecessor == nil) {
-				j.log.Warn("connected to the backup", "backup", j.Location())
-			}
-		}
-		if err == nil || refused(err) || !repeat || pace.Rest(j.background, time.Second) != nil {
-			return
+	}
+	if err == nil {
+		err = j.finish(j.background)
+	}
+	j.noteFailure(err)
+	if refused(err) {
+		j.lose(fmt.Errorf("%w: %w", engine.ErrLost, err))
+	}
+	j.endFirstAttempt()
+	select {
+	case j.result <- err:
+	case <-j.gone:
+		if err == nil && (j.troubled || predecessor == nil) {
+			j.log.Warn("connected to the backup", "backup", j.Location())
 		}
 	}
 }
 
-func (j *joining) attempt(ctx context.Context) error {
-	if err := j.reachable(); err != nil {
-		return err
+// report records a failure that does not keep the server from accepting moves.
+func (j *joining) report(err error) {
+	j.noteFailure(err)
+	j.endFirstAttempt()
+	j.troubled = true
+	select {
+	case j.outage <- err:
+	case <-j.gone:
 	}
-	compared := j.created || j.restored
-	switch {
-	case j.holding() || compared:
-	case j.seated:
-		// After a restart, the lease is taken without waiting. So compare the file with the backup
-		// first. Otherwise a clone of a running host, with an older file, could take the lease from
-		// that host.
-		r, err := j.lease.read(ctx)
-		if compared = err == nil && !r.Free && j.lease.restarted(&r); compared {
-			err = j.check(ctx)
-		} else if err == nil && r.version == "" {
-			err = j.probe(ctx)
-		}
-		if err != nil {
-			return err
-		}
-	default:
-		if err := j.probe(ctx); err != nil {
-			return err
-		}
+}
+
+func (j *joining) endFirstAttempt() {
+	if !j.troubled {
+		close(j.tried)
 	}
-	err := j.acquire(ctx, func() { j.contested.Store(true) })
-	if err == nil && !compared {
-		err = j.check(ctx)
-	}
-	if err == nil && j.archives {
-		err = j.uploadArchive(ctx)
-	}
-	if err != nil {
-		return err
-	}
+}
+
+// finish does what remains once the file has been admitted.
+func (j *joining) finish(ctx context.Context) error {
 	if j.lease != nil && !j.seated {
 		j.writeSeat(j.lease.mine.Seat, j.file.ID)
+	}
+	for j.archives {
+		err := j.uploadArchive(ctx)
+		if err == nil {
+			break
+		}
+		if !j.serving() && (!j.optional || permanent(err)) {
+			return err
+		}
+		j.report(err)
+		if pace.Rest(ctx, time.Second) != nil {
+			return err
+		}
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -183,18 +175,32 @@ func (j *joining) attempt(ctx context.Context) error {
 	return nil
 }
 
+// serving reports whether Join has returned.
+func (j *joining) serving() bool {
+	select {
+	case <-j.gone:
+		return true
+	default:
+		return false
+	}
+}
+
 // check returns an error if the file may not continue the backup.
-func (j *joining) check(ctx context.Context) error {
-	left, err := lineage.Compare(ctx, j.target, j.file.ID, j.file.History, j.lease != nil && j.lease.tookOver)
+func (j *joining) check(ctx context.Context, l *listing) error {
+	left, err := lineage.Compare(ctx, l, j.file.ID, j.file.History, j.otherWriter())
+	// The file from which the end of the log was stored has those changes, listed or not.
+	if own := j.seated && j.file.History.Last >= l.end.Pos; err == nil && left == nil && !own {
+		err = l.complete()
+	}
 	if errors.Is(err, backup.ErrOther) {
 		return otherError{}
 	}
-	if left == nil {
+	if left == nil || err != nil {
 		return err
 	}
 	if !j.file.Chosen.After(left.Time) {
 		return fmt.Errorf("%w (the backup's latest restore point is %v): to get the missing changes, move the file aside and restart the server, which then restores the backup; "+
-			"to continue without them, copy the file with `savepoint backup` and replace the file with the copy; the server treats such a copy as a deliberate rollback", backup.ErrStale, left.Text)
+			"to continue without them, run `savepoint backup %s COPY` now and replace the file with the copy; the server treats such a copy as a deliberate rollback", backup.ErrStale, left.Text, filepath.Base(j.path))
 	}
 	j.log.Warn("this file replaces the history in the backup: the backup has changes that this file lacks, and future restores will omit those changes; to get them back before they are pruned, run `savepoint restore -generation` with the generation in this log entry's `replaced` attribute",
 		"file", j.path, "replaced", left.Text)

@@ -14,7 +14,9 @@ import (
 
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/lineage"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/startup"
 )
 
 const (
@@ -36,7 +38,8 @@ type leaseRecord struct {
 	Lasts      time.Duration `json:"lasts"`
 	Free       bool          `json:"free,omitempty"`
 	Challenged bool          `json:"challenged,omitempty"`
-	Time       time.Time     `json:"time"` // for people only: clocks of different hosts are never compared
+	Time       time.Time     `json:"time"`         // for people only: clocks of different hosts are never compared
+	End        lineage.Point `json:"end,omitzero"` // the log reaches at least this far; see listing
 
 	version string // empty if the object does not exist
 }
@@ -52,8 +55,8 @@ type lease struct {
 	store backup.Swapper
 	mine  leaseRecord // used by one goroutine at a time
 
-	tookOver   bool // the previous holder had another seat
-	handedOver bool // the previous holder has passed the file on, possibly from another container
+	emptied    chan struct{} // receives a value when the lease object was found missing
+	handedOver bool          // the previous holder has passed the file on, possibly from another container
 
 	mu        sync.Mutex
 	term      uint64
@@ -62,7 +65,7 @@ type lease struct {
 
 func newLease(store backup.Swapper, lasts time.Duration) *lease {
 	host, _ := os.Hostname() // Without a name, a restart waits like any other server.
-	return &lease{store: store, mine: leaseRecord{Object: leaseObject + leaseFormat, Holder: rand.Text(), Host: strings.ToValidUTF8(host, "?"), Lasts: lasts}}
+	return &lease{store: store, emptied: make(chan struct{}, 1), mine: leaseRecord{Object: leaseObject + leaseFormat, Holder: rand.Text(), Host: strings.ToValidUTF8(host, "?"), Lasts: lasts}}
 }
 
 func (l *lease) read(ctx context.Context) (leaseRecord, error) {
@@ -117,52 +120,20 @@ func (l *lease) confirmAt(t time.Time) {
 	l.term, l.confirmed = l.mine.Term, t
 }
 
-// restarted reports whether r was written by an earlier process that used the same database file.
-// That requires the same seat, and either the same host or a handover. The earlier process no
-// longer uses the file, because the caller holds the file's lock.
-func (l *lease) restarted(r *leaseRecord) bool {
-	return r.Seat == l.mine.Seat && (l.handedOver || r.Host == l.mine.Host && r.Host != "")
-}
-
-// acquire takes the lease. If another process holds it, acquire calls contested with that process's
-// host name, and challenges the holder. If the holder does not respond, acquire takes the lease
-// when it expires. If the holder responds, acquire keeps trying for the duration wait, and then
-// fails with engine.ErrLocked.
-func (l *lease) acquire(ctx context.Context, wait time.Duration, contested func(holder string)) error {
-	var seen leaseRecord
-	var since time.Time
-	for began := time.Now(); ; {
-		r, err := l.read(ctx)
-		if err != nil {
-			return err
-		}
-		answered := !since.IsZero() && (r.Holder != seen.Holder || r.Beat != seen.Beat)
-		if since.IsZero() || r.version != seen.version {
-			seen, since = r, time.Now()
-		}
-		switch {
-		case r.Holder == l.mine.Holder || r.version == "" || r.Free || l.restarted(&r) || r.Challenged && time.Since(since) > r.Lasts:
-			l.mine.Term = r.Term + 1
-			l.tookOver = l.tookOver || r.version != "" && r.Seat != l.mine.Seat
-			if err = l.write(ctx, r.version); !errors.Is(err, backup.ErrChanged) {
-				return err
-			}
-		case answered && time.Since(began) >= wait:
-			contested(r.Host)
-			return fmt.Errorf("%w: a server on %q is using this backup: stop that server, or give this one a backup URL of its own", engine.ErrLocked, r.Host)
-		default:
-			contested(r.Host)
-			if !r.Challenged {
-				r.Challenged = true
-				if err = l.swap(ctx, r.version, r); err != nil && !errors.Is(err, backup.ErrChanged) {
-					return err
-				}
-			}
-		}
-		if err := pace.Rest(ctx, min(l.mine.Lasts/30, time.Second)); err != nil {
-			return err
-		}
+// holder returns who has written r. A predecessor has the same seat, and either the same host or
+// has handed over. It no longer uses the file, because the caller holds the file's lock.
+func (l *lease) holder(r *leaseRecord) startup.Holder {
+	switch {
+	case r.version == "":
+		return startup.Nobody
+	case r.Holder == l.mine.Holder:
+		return startup.Self
+	case r.Seat != l.mine.Seat:
+		return startup.Stranger
+	case l.handedOver || r.Host == l.mine.Host && r.Host != "":
+		return startup.Predecessor
 	}
+	return startup.SameSeat
 }
 
 // confirm checks that this process still holds the lease. It removes another process's challenge,
@@ -180,6 +151,11 @@ func (l *lease) confirm(ctx context.Context) error {
 		case r.version != "" && !r.Challenged && r.Free == l.mine.Free:
 			l.confirmAt(began)
 			return nil
+		case r.version == "":
+			select {
+			case l.emptied <- struct{}{}:
+			default:
+			}
 		}
 		if err := l.write(ctx, r.version); !errors.Is(err, backup.ErrChanged) {
 			return err
@@ -190,9 +166,12 @@ func (l *lease) confirm(ctx context.Context) error {
 	}
 }
 
-// release lets the next server take the lease without waiting.
-func (l *lease) release(ctx context.Context) error {
-	l.mine.Free = true
+// release lets the next server take the lease without waiting. end is the furthest point of the log
+// that this process has stored.
+func (l *lease) release(ctx context.Context, end lineage.Point) error {
+	if l.mine.Free = true; end != (lineage.Point{}) {
+		l.mine.End = end
+	}
 	return l.confirm(ctx)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/atomicfile"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -25,42 +26,75 @@ func (s *Site) missing() bool {
 }
 
 // Restore restores a missing database file from the backup, and does nothing if the file exists. It
-// takes the lease first, and restores the latest state. If the store confirms that there is no
-// backup, Restore returns nil without creating a file. An unreachable store is an error.
+// downloads the latest state, takes the lease, and only then gives the file its name. If the store
+// confirms that there is no backup, Restore returns nil without creating a file. An unreachable
+// store is an error.
 func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 	if !s.missing() {
 		return nil
 	}
-	if _, err := os.Stat(filepath.Dir(s.path)); err != nil {
+	dir := filepath.Dir(s.path)
+	if _, err := os.Stat(dir); err != nil {
 		return err
 	}
-	err := s.reachable()
-	if err == nil {
-		err = s.probe(ctx)
+	hidden, err := atomicfile.NewTempDir(dir)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = s.acquire(ctx, func() {})
+	defer hidden.Remove()
+	temp := filepath.Join(hidden.Path, filepath.Base(s.path))
+	var restored *backup.Restored
+	var failed error
+	a := s.newAdmission(false, false)
+	a.verify = func(ctx context.Context, l *listing) error {
+		if !s.missing() {
+			return errAppeared
+		}
+		restored, failed = s.fetch(ctx, l, temp, keys)
+		return failed
 	}
-	if err != nil || !s.missing() { // The previous holder may have used the same path.
+	switch err := a.run(ctx); {
+	case errors.Is(err, errAppeared) || err == nil && !s.missing():
+		return nil // Join compares that file.
+	case err != nil && err == failed:
+		return err
+	case err != nil:
 		return unavailable(err)
 	}
 	if err := os.Remove(s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	r, err := s.download(ctx, keys)
-	switch _, incomplete := errors.AsType[*backup.MomentError](err); {
-	case errors.Is(err, backup.ErrEmpty):
-		err = s.checkNotNested(ctx)
-		s.created = err == nil
-		return err
-	case incomplete:
-		return fmt.Errorf("%w; choose a point in time with `savepoint backups ls`, restore it with `savepoint restore`, and restart the server", err)
-	case err != nil:
+	s.admit()
+	if s.created = restored == nil; s.created {
+		return nil
+	}
+	if err := atomicfile.InDir(dir, func() error { return atomicfile.Rename(temp, s.path) }); err != nil {
 		return err
 	}
-	s.restored = true
-	s.log.Warn("restored the file from the backup", "file", s.path, "moment", r.Moment.String(), "machines", r.Machines, "bytes", r.Bytes, "took", r.Took)
+	s.log.Warn("restored the file from the backup", "file", s.path, "moment", restored.Moment.String(), "machines", restored.Machines, "bytes", restored.Bytes, "took", restored.Took)
 	return nil
+}
+
+var errAppeared = errors.New("the previous holder of the lease has created the file")
+
+// fetch restores the latest state to path, in place of any earlier attempt. It returns nil if there
+// is no backup.
+func (s *Site) fetch(ctx context.Context, l *listing, path string, keys encryption.Keys) (*backup.Restored, error) {
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	r, err := s.download(ctx, l, path, keys)
+	_, incomplete := errors.AsType[*backup.MomentError](err)
+	empty := errors.Is(err, backup.ErrEmpty)
+	switch unlisted := l.complete(); {
+	case unlisted != nil && (err == nil || incomplete || empty):
+		return nil, unlisted
+	case empty:
+		return nil, s.checkNotNested(ctx)
+	case incomplete:
+		return nil, fmt.Errorf("%w; choose a point in time with `savepoint backups ls`, restore it with `savepoint restore`, and restart the server", err)
+	}
+	return &r, err
 }
 
 // checkNotNested is called when there is no backup at the URL. It returns an error if there is a
@@ -82,22 +116,15 @@ func (s *Site) checkNotNested(ctx context.Context) error {
 // progressEvery is the interval between progress messages while a slow part of startup is running.
 const progressEvery = 5 * time.Second
 
-// download restores the file, and logs its progress.
-func (s *Site) download(ctx context.Context, keys encryption.Keys) (backup.Restored, error) {
-	p := &progress{Target: s.target, begin: sync.OnceFunc(func() {
+// download restores the file to path, and logs its progress.
+func (s *Site) download(ctx context.Context, l *listing, path string, keys encryption.Keys) (backup.Restored, error) {
+	p := &progress{listing: l, begin: sync.OnceFunc(func() {
 		s.log.Warn("the database file is missing: restoring it from the backup", "file", s.path, "backup", s.Location())
 	})}
 	defer s.logEvery(func() {
 		s.log.Warn("restoring the file from the backup", "objects", p.read.Load(), "of", p.expected.Load())
 	})()
-	var t backup.Target = p
-	if pages, ok := s.target.(pager); ok {
-		t = struct {
-			*progress
-			pager
-		}{p, pages}
-	}
-	return backup.Restore(ctx, t, s.path, backup.Moment{}, keys)
+	return backup.Restore(ctx, p, path, backup.Moment{}, keys)
 }
 
 // logEvery calls log every progressEvery, until stop is called.
@@ -115,7 +142,7 @@ func (s *Site) logEvery(log func()) (stop func()) {
 // progress wraps a target and counts the objects that a restore reads from it, for progress
 // messages.
 type progress struct {
-	backup.Target
+	*listing
 	begin          func()
 	read, expected atomic.Int64
 }

@@ -150,13 +150,6 @@ func TestRestore_AdoptedCopy(t *testing.T) {
 	})
 }
 
-// setModified gives a file the simulated time, which the file system does not know.
-func setModified(t *testing.T, path string) {
-	time.Sleep(time.Second)
-	require.NoError(t, os.Chtimes(path, time.Time{}, time.Now()))
-	time.Sleep(time.Second)
-}
-
 func TestRestore_ByHand(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a := s.server().start().play("g", 1)
@@ -166,13 +159,11 @@ func TestRestore_ByHand(t *testing.T) {
 		early, late := s.server(), s.server()
 		_, err := backup.Restore(t.Context(), a.link, early.path, then)
 		require.NoError(t, err)
-		setModified(t, early.path)
 		a.play("g", 3).stop()
 		assert.ErrorIs(t, early.open(), backup.ErrStale, "the server went on after this restore")
 
 		_, err = backup.Restore(t.Context(), a.link, late.path, then)
 		require.NoError(t, err)
-		setModified(t, late.path)
 		db, err := savepoint.Open(late.path, nil) // as a command that changes the file does
 		require.NoError(t, err)
 		require.NoError(t, db.Close())

@@ -25,10 +25,13 @@ type Site struct {
 	wait   time.Duration // how long to wait for a running server to release the lease
 	log    *slog.Logger
 	target backup.Target
-	lease  *lease // nil if there is none
+	lease  *lease   // nil if there is none
+	gate   *lease   // the lease even if it is turned off; nil if the store cannot have one
+	stored furthest // of the objects that this process has stored
 
+	seated   bool // the seat file is valid
+	admitted bool // see admit
 	created  bool // there was neither a file nor a backup
-	restored bool
 	archives bool // the archive is at this location
 
 	background  context.Context // ends with Leave
@@ -43,6 +46,9 @@ type Site struct {
 	ended   error     // why the file will never write to the backup again; it matches engine.ErrLost
 }
 
+// unusedLease is the period in the record of a server whose lease is off. A record must have one.
+const unusedLease = 30 * time.Second
+
 // New returns the Site of the database file at an absolute path. It sends no request.
 func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*Site, error) {
 	t, err := backup.At(o.URL)
@@ -53,10 +59,16 @@ func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*
 		return nil, err
 	}
 	s := &Site{path: path, opt: o.WithDefaults(path), wait: wait, log: log, target: t, lost: make(chan struct{}), tried: make(chan struct{})}
-	if store, ok := t.(backup.Swapper); ok && s.opt.Lease > 0 {
-		s.lease = newLease(store, s.opt.Lease)
-		s.lease.mine.Seat = rand.Text()
-	} else if o.Strict {
+	if store, ok := t.(backup.Swapper); ok {
+		s.gate = newLease(store, s.opt.Lease)
+		s.gate.mine.Seat = rand.Text()
+		if s.opt.Lease > 0 {
+			s.lease = s.gate
+		} else {
+			s.gate.mine.Free, s.gate.mine.Lasts = true, unusedLease
+		}
+	}
+	if s.lease == nil && o.Strict {
 		return nil, fmt.Errorf("%w: this type of store does not support a lease, which Options.Backup.Strict requires: turn Strict off", errors.ErrUnsupported)
 	}
 	s.background, s.cancel = context.WithCancel(context.Background())
@@ -92,30 +104,20 @@ func (s *Site) holding() bool {
 	return term > 0
 }
 
-// acquire takes the lease, if one is used, and starts a goroutine that keeps it until Leave. It
-// calls contested once if another server holds the lease.
-func (s *Site) acquire(ctx context.Context, contested func()) error {
-	if s.lease == nil || s.holding() {
-		return nil
-	}
-	var once sync.Once
-	err := s.lease.acquire(ctx, s.wait, func(host string) {
-		once.Do(func() {
-			contested()
-			s.log.Warn("another server holds the backup's lease: waiting to see whether it is still running", "host", host, "backup", s.Location())
-		})
-	})
-	if err == nil {
+// admit records that the file has been through the steps of package startup, and begins to keep the
+// lease.
+func (s *Site) admit() {
+	if s.admitted = true; s.lease != nil {
 		s.running.Go(s.keepLease)
 	}
-	return err
 }
 
 // keepLease periodically checks that this process still holds the lease, and answers any challenge
 // from a server that wants to take it. It runs until the lease is lost or Leave is called.
 func (s *Site) keepLease() {
 	every := s.opt.Lease / 3
-	for wait, warned := every, false; pace.Rest(s.background, wait) == nil; {
+	_, age := s.lease.state() // The write that took the lease may have been slow.
+	for wait, warned := every-age, false; pace.Rest(s.background, wait) == nil; {
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(s.background, max(every, firstLimit))
 		err := s.lease.confirm(ctx)
@@ -291,7 +293,7 @@ func (s *Site) Leave() {
 	if s.holding() {
 		ctx, cancel := context.WithTimeout(context.Background(), releaseLimit)
 		defer cancel()
-		if err := s.lease.release(ctx); errors.Is(err, engine.ErrLost) {
+		if err := s.lease.release(ctx, s.stored.point()); errors.Is(err, engine.ErrLost) {
 			s.removeSeat()
 		}
 	}

@@ -97,7 +97,9 @@ func (w *world) opRestore(game name) {
 		m, w.moments = w.moments[i], w.moments[:i+1]
 	}
 	w.must("remove the file", os.Remove(w.path()))
-	if m.file != "" {
+	if m.file != "" && w.on("url") {
+		w.rollBackTo(m.file)
+	} else if m.file != "" {
 		w.copyFile(m.file, w.path())
 	} else {
 		w.restoreContinuous(m.at)

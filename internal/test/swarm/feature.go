@@ -124,6 +124,8 @@ var features = []feature{
 	{"recopy", 50, []string{"continuous"}, fileOnly},
 	{"url", 60, []string{"continuous"}, fileOnly},
 	{"losedisk", 80, []string{"url"}, fileOnly},
+	{"unreachable", 30, []string{"url"}, fileOnly},
+	{"rival", 50, []string{"url"}, fileOnly},
 	{"backupfile", 30, nil, fileOnly},
 	{"restore", 60, nil, fileOnly},
 	{"export", 35, nil, fileOnly},

@@ -11,7 +11,8 @@ import (
 var urlWarnings = []string{
 	"creating a new database",
 	"the file from the backup", "restoring it from the backup", "waiting for the first full copy",
-	"this file replaces the history", // after a restore to an earlier point in time
+	"has taken over the backup's lease", // on a new disk
+	"this file replaces the history",    // after a restore to an earlier point in time
 }
 
 // url returns the URL of a directory that outlives the disk of the database.

@@ -71,6 +71,8 @@ func init() {
 		{"moment", "continuous", 2, false, (*world).opMoment},
 		{"restore", "restore", 1, false, (*world).opRestore},
 		{"losedisk", "losedisk", 2, false, (*world).opLoseDisk},
+		{"unreachable", "unreachable", 1, false, (*world).opUnreachable},
+		{"rival", "rival", 2, false, (*world).opRival},
 		{"export", "export", 1, false, (*world).opExport},
 		{"stock", "stock", 1, false, (*world).opStock},
 		{"salvage", "salvage", 1, false, (*world).opSalvage},

@@ -1,0 +1,306 @@
+package offsite_test
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/encryption"
+)
+
+// These tests check that real servers carry out the decisions of package startup.
+
+// slow delays the requests whose method and name begin with prefix.
+func slow(prefix string, d time.Duration) fault {
+	return func(_ context.Context, method, name string) error {
+		if strings.HasPrefix(method+" "+name, prefix) {
+			time.Sleep(d)
+		}
+		return nil
+	}
+}
+
+func (b *bucket) remove(prefix string) {
+	b.change(func(objects map[string][]byte) {
+		maps.DeleteFunc(objects, func(name string, _ []byte) bool { return strings.HasPrefix(name, prefix) })
+	})
+}
+
+func TestStart_VerifiesAfterTheLastWait(t *testing.T) {
+	for _, missing := range []bool{false, true} {
+		inStudio(t, func(t *testing.T, s *studio) {
+			a, b := s.server().start().play("g", 3), s.server()
+			if a.stop(); missing {
+				a = s.server()
+			}
+			a.opt.LockTimeout, a.opt.Backup.Strict = time.Hour, true
+			overtake := sync.OnceFunc(func() { b.start() })
+			a.link.fail(func(_ context.Context, method, name string) error {
+				if method == "PUT" && name == "lease" {
+					overtake()
+				}
+				return nil
+			})
+			opened := make(chan error)
+			go func() { opened <- a.open() }()
+			time.Sleep(time.Minute)
+			b.play("g", 2).stop()
+			if err := <-opened; missing {
+				require.NoError(t, err)
+				assert.Equal(t, 5, a.seq("g"))
+			} else {
+				assert.ErrorIs(t, err, backup.ErrStale)
+			}
+		})
+	}
+}
+
+func TestStart_RejectedServerLeavesTheHolderAlone(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a, other, stale, keyless := s.server(), s.server(), s.server(), s.server()
+		db, err := savepoint.Open(other.path, nil)
+		require.NoError(t, err)
+		require.NoError(t, db.Close())
+		keys := filepath.Join(t.TempDir(), "keys")
+		require.NoError(t, os.WriteFile(keys, []byte("1 "+strings.Repeat("5a07", 16)+"\n"), 0o600))
+		a.opt.Encryption = encryption.File(keys)
+		stale.opt.Encryption = a.opt.Encryption
+		a.start().play("g", 1).stop()
+		a.copyDisk(stale).link.fail(nil)
+		a.start().play("g", 1).link.fail(down)
+		assert.ErrorIs(t, other.open(), backup.ErrOther)
+		assert.ErrorIs(t, stale.open(), backup.ErrStale)
+		assert.ErrorIs(t, keyless.open(), savepoint.ErrKey)
+		a.link.fail(nil)
+		time.Sleep(time.Minute)
+		assert.Equal(t, "held", a.play("g", 1).lease())
+	})
+}
+
+func TestStart_ServingServerDoesNotWait(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server().start().play("g", 1)
+		a.stop()
+		b := s.server().start()
+		assert.Regexp(t, `has taken over the backup's lease.* from=\S+ released=true`, b.log.String())
+		a.opt.LockTimeout = time.Hour
+		a.link.fail(down)
+		a.start().link.fail(nil)
+		time.Sleep(3 * time.Second)
+		assert.ErrorIs(t, a.move("g"), savepoint.ErrStopped)
+		assert.Equal(t, "held", b.play("g", 1).lease())
+	})
+}
+
+func TestStart_SlowStoreIsNotUnreachable(t *testing.T) {
+	failing := func(_ context.Context, method, _ string) error {
+		if method == "LIST" {
+			return errors.New("slow down")
+		}
+		return nil
+	}
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server().start().play("g", 1)
+		a.stop()
+		a.link.fail(slow("LIST", 5*time.Second))
+		assert.Equal(t, "held", a.start().lease())
+		a.link.fail(nil)
+		a.stop()
+
+		s.server().start().play("g", 1).stop()
+		a.link.fail(failing)
+		assert.ErrorIs(t, a.open(), savepoint.ErrUnavailable, "it has seen another server's lease")
+		a.link.fail(down)
+		assert.ErrorIs(t, a.open(), savepoint.ErrUnavailable, "it remembers that")
+		a.link.fail(slow("LIST", 5*time.Second))
+		assert.ErrorIs(t, a.open(), backup.ErrStale)
+	})
+}
+
+func TestStart_OnlyANewCopyRollsBack(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a, b := s.server().start().play("g", 1), s.server()
+		nightly := filepath.Join(t.TempDir(), "nightly.db")
+		_, err := a.db.BackupFile(t.Context(), nightly)
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		a.play("g", 2).stop()
+		time.Sleep(time.Second)
+		data, err := os.ReadFile(nightly)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(b.path, data, 0o600))
+		err = b.open()
+		assert.ErrorIs(t, err, backup.ErrStale)
+		assert.ErrorContains(t, err, "`savepoint backup games.db COPY`")
+
+		db, err := savepoint.Open(b.path, &savepoint.Options{ReadOnly: true})
+		require.NoError(t, err)
+		_, err = db.BackupFile(t.Context(), b.path+".copy")
+		require.NoError(t, errors.Join(err, db.Close(), os.Rename(b.path+".copy", b.path)))
+		assert.Equal(t, 1, b.start().seq("g"))
+		assert.Contains(t, b.log.String(), "this file replaces the history")
+	})
+}
+
+func TestStart_RestoreThatOverlapsTheLastMoves(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a, b := s.server().start().play("g", 1), s.server()
+		b.link.fail(slow("GET chunks", 4*time.Second))
+		restored := make(chan error)
+		go func() {
+			_, err := backup.Restore(t.Context(), b.link, b.path, backup.Moment{})
+			restored <- err
+		}()
+		time.Sleep(time.Second)
+		require.NoError(t, a.move("g"))
+		a.stop()
+		require.NoError(t, <-restored)
+		assert.ErrorIs(t, b.open(), backup.ErrStale)
+	})
+}
+
+func TestStart_LeaseOff(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a, b := s.server().start().play("g", 1), s.server()
+		b.opt.Backup.Lease = -1
+		assert.ErrorIs(t, b.open(), savepoint.ErrLocked)
+		assert.Empty(t, b.files())
+		assert.Equal(t, "held", a.play("g", 1).lease())
+
+		a.crash()
+		assert.InDelta(t, 33, took(func() { b.start() }).Seconds(), 3)
+		b.play("g", 1).stop()
+		assert.Less(t, took(func() { b.start() }), time.Second, "the lease has been released")
+		assert.Equal(t, 3, b.seq("g"))
+	})
+}
+
+func TestStart_StoreCannotChangeTheLease(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a, b := s.server().start().play("g", 1), s.server()
+		a.crash()
+		b.link.fail(func(_ context.Context, method, name string) error {
+			if method == "PUT" && name == "lease" {
+				return backup.ErrChanged
+			}
+			return nil
+		})
+		err := b.open()
+		assert.ErrorIs(t, err, errors.ErrUnsupported)
+		assert.ErrorContains(t, err, "BACKUP_LEASE_SECONDS=off")
+		b.opt.Backup.Lease = -1
+		assert.Equal(t, 1, b.start().seq("g"))
+	})
+}
+
+func TestStart_EveryAnswerIsLost(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a, first := s.server(), true
+		a.link.fail(func(_ context.Context, method, name string) error {
+			if method == "PUT" && name == "lease" {
+				if first = !first; !first {
+					return errAnswerLost
+				}
+			}
+			return nil
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.NoError(t, a.openContext(ctx))
+		assert.Equal(t, "held", a.play("g", 1).lease())
+	})
+}
+
+func TestStart_LateListing(t *testing.T) {
+	for _, missing := range []bool{false, true} {
+		inStudio(t, func(t *testing.T, s *studio) {
+			a, b := s.server().start().play("g", 1), s.server()
+			if a.stop(); !missing {
+				a.copyDisk(b)
+			}
+			listed, late := map[string]bool{}, map[string][]byte{}
+			for _, name := range s.objects.names("") {
+				listed[name] = true
+			}
+			a.start().play("g", 2).stop()
+			s.objects.change(func(objects map[string][]byte) {
+				for name, data := range objects {
+					if !listed[name] && strings.HasPrefix(name, "generations/") {
+						late[name] = data
+						delete(objects, name)
+					}
+				}
+			})
+			err := b.open()
+			assert.ErrorIs(t, err, savepoint.ErrUnavailable)
+			assert.ErrorContains(t, err, "remove the lease")
+
+			time.AfterFunc(20*time.Second, func() { s.objects.change(func(objects map[string][]byte) { maps.Copy(objects, late) }) })
+			if missing {
+				assert.Equal(t, 3, b.start().seq("g"))
+			} else {
+				assert.ErrorIs(t, b.open(), backup.ErrStale)
+			}
+		})
+	}
+}
+
+func TestEmptiedLocationIsRefilled(t *testing.T) {
+	for _, c := range []struct {
+		lease time.Duration
+		moves int
+	}{{0, 0}, {0, 2}, {-1, 0}, {-1, 2}} {
+		inStudio(t, func(t *testing.T, s *studio) {
+			a := s.server()
+			a.opt.Backup.Lease = c.lease
+			a.start().play("g", 1)
+			time.Sleep(10 * time.Minute)
+			s.objects.remove("")
+			a.play("g", c.moves)
+			time.Sleep(90 * time.Second)
+			assert.Contains(t, a.log.String(), "a part of the continuous backup is missing")
+			a.stop()
+			b := s.server().start()
+			assert.Equal(t, 1+c.moves, b.seq("g"))
+
+			b.stop()
+			s.objects.remove("generations/")
+			assert.Less(t, took(func() { b.start() }), time.Second, "its own file has what the lease records")
+			b.play("g", 1).crash()
+			assert.Equal(t, 2+c.moves, s.server().start().seq("g"))
+		})
+	}
+}
+
+// This follows the section "Staging" of docs/BACKUP.md.
+func TestStaging(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		production := s.server().start().play("g", 2)
+		reader := &link{bucket: s.objects}
+		reader.fail(func(_ context.Context, method, name string) error {
+			assert.Contains(t, []string{"GET", "LIST"}, method, name)
+			return nil
+		})
+		keys := newBucket()
+		s.keys.change(func(objects map[string][]byte) { maps.Copy(keys.objects, objects) })
+		staging := (&studio{t, "staging", newBucket(), keys}).server()
+		_, err := backup.Restore(t.Context(), reader, staging.path, backup.Moment{})
+		require.NoError(t, err)
+		assert.Equal(t, 3, staging.start().play("g", 1).seq("g"))
+
+		production.play("g", 5).stop()
+		assert.Equal(t, "held", staging.play("g", 1).lease())
+		assert.Equal(t, 7, s.server().start().seq("g"))
+	})
+}
