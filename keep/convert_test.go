@@ -49,7 +49,7 @@ type plainBracket struct{ inner *bracket }
 
 type (
 	trump  interface{ suit() string }
-	hearts struct{ secret func() }
+	hearts struct{ _ func() }
 	step   func() string
 	tagged struct{ r rating }
 )

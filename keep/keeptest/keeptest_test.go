@@ -33,7 +33,7 @@ var classic = &house{1}
 
 func newTable() *table {
 	t := &table{dice: rand.New(rand.NewPCG(1, 2)), bonus: map[int]int{}, rules: io.NopCloser(nil), house: classic}
-	t.players = []*player{{table: t}, {table: t}}
+	t.players = []*player{{table: t, out: make(chan string)}, {table: t}}
 	return t
 }
 
