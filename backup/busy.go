@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,6 +22,12 @@ import (
 const busyFor = 24 * time.Hour
 
 func busyName(opening uint64) string { return fmt.Sprintf("%s%016x", busyIn, opening) }
+
+// isBusyName reports whether name is a result of busyName.
+func isBusyName(name string) bool {
+	opening, err := strconv.ParseUint(strings.TrimPrefix(name, busyIn), 16, 64)
+	return err == nil && name == busyName(opening)
+}
 
 // begin stores the marker object that keeps a prune from removing chunks while a full copy is in
 // progress.
@@ -78,7 +85,7 @@ func copiesInProgress(ctx context.Context, c *client) (busy []string, err error)
 		return nil, err
 	}
 	for _, name := range names {
-		if !strings.HasPrefix(name, busyIn) {
+		if !isBusyName(name) {
 			continue
 		}
 		b, err := c.get(ctx, name, 100)

@@ -31,6 +31,13 @@ func chunkName(id [sha256.Size]byte) string {
 	return chunksIn + text[:2] + "/" + text
 }
 
+// isChunkName reports whether name is a result of chunkName. Other objects under chunksIn belong to
+// the owner of the bucket.
+func isChunkName(name string) bool {
+	id, err := hex.DecodeString(name[strings.LastIndexByte(name, '/')+1:])
+	return err == nil && len(id) == sha256.Size && name == chunkName([sha256.Size]byte(id))
+}
+
 // packedID returns the ID of a chunk that may be stored compressed, given the hash of its content.
 // Format 1 uses that hash itself as the ID. The IDs differ so that an older release, which cannot
 // decompress, neither reuses nor overwrites a compressed chunk.
@@ -121,7 +128,7 @@ func readChunks(ctx context.Context, c *client) (map[string]bool, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, name := range names {
-			if strings.HasPrefix(name, prefix) {
+			if strings.HasPrefix(name, prefix) && isChunkName(name) {
 				there[name] = true
 			}
 		}

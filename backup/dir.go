@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -83,6 +84,9 @@ func (d dir) Get(_ context.Context, name string) (io.ReadCloser, error) {
 	return os.Open(file)
 }
 
+// temporaryName matches the name under which Put writes a file before it renames it.
+var temporaryName = regexp.MustCompile(`^` + regexp.QuoteMeta(atomicfile.Unfinished) + `.+-\d+$`)
+
 // List implements Target. It also removes temporary files that a crash left more than an hour ago.
 func (d dir) List(ctx context.Context, prefix string) (names []string, err error) {
 	from := string(d)
@@ -97,7 +101,7 @@ func (d dir) List(ctx context.Context, prefix string) (names []string, err error
 			return errors.Join(err, ctx.Err())
 		}
 		if strings.HasPrefix(e.Name(), atomicfile.Unfinished) {
-			if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > time.Hour {
+			if info, err := e.Info(); err == nil && temporaryName.MatchString(e.Name()) && time.Since(info.ModTime()) > time.Hour {
 				_ = os.Remove(path) // the next List tries again
 			}
 			return nil

@@ -56,7 +56,7 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 	}
 	remains := slices.Concat(names[generationsIn], names[archiveIn])
 	if !f.firstCopyInterrupted(names[busyIn]) {
-		remains = append(remains, names[chunksIn]...)
+		remains = append(remains, slices.DeleteFunc(names[chunksIn], func(name string) bool { return !isChunkName(name) })...)
 	}
 	if len(remains) > 0 {
 		return &MomentError{Wanted: when, Why: fmt.Errorf("%w: the target contains objects of a backup (%d objects, such as %s), but no full copy that this release can read: "+

@@ -193,7 +193,7 @@ func TestPrune_Busy(t *testing.T) {
 	name := chunkName(sha256.Sum256(chunk))
 	for age, stays := range map[time.Duration]bool{time.Hour: true, 25 * time.Hour: false} {
 		require.NoError(t, c.put(t.Context(), name, chunk))
-		require.NoError(t, c.put(t.Context(), busyIn+"1", []byte(time.Now().Add(-age).Format(time.RFC3339))))
+		require.NoError(t, c.put(t.Context(), busyName(1), []byte(time.Now().Add(-age).Format(time.RFC3339))))
 		p, err := Prune(t.Context(), c.to, 1, 0)
 		require.NoError(t, err)
 		assert.Equal(t, stays, p.Busy)

@@ -133,7 +133,7 @@ func TestReadChunks(t *testing.T) {
 		target := &Memory{Objects: map[string][]byte{"generations/x": nil}, Puts: map[string]int{}}
 		for i := range each {
 			target.Objects[fmt.Sprintf("%s00/%064x", chunksIn, i)] = nil
-			target.Objects[fmt.Sprintf("%s%02x/%064x", chunksIn, chunkDirs-1-i, i)] = nil
+			target.Objects[chunkName([32]byte{byte(chunkDirs - 1 - i)})] = nil
 		}
 		pages := map[string]int{}
 		target.SetFault(func(n int, _, prefix string, b []byte) ([]byte, error) {
