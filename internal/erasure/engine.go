@@ -302,24 +302,31 @@ func (e *Engine) OpenSnapshot(ctx context.Context, machine string, b []byte) ([]
 		return b, nil
 	}
 	id, _ := record.SecretOfSnapshot(b)
-	return e.open(ctx, machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenSnapshot(machine, b) })
+	return e.open(ctx, e.keys.get, machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenSnapshot(machine, b) })
 }
 
 // OpenEvent is like OpenSnapshot, but for an event.
 func (e *Engine) OpenEvent(ctx context.Context, machine string, seq uint64, b []byte) ([]byte, error) {
+	return e.openEvent(ctx, e.keys.get, machine, seq, b)
+}
+
+func (e *Engine) openEvent(ctx context.Context, get getter, machine string, seq uint64, b []byte) ([]byte, error) {
 	if !record.EncryptedEvent(b) {
 		return b, nil
 	}
 	id, _ := record.SecretOfEvent(b)
-	return e.open(ctx, machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenEvent(machine, seq, b) })
+	return e.open(ctx, get, machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenEvent(machine, seq, b) })
 }
 
+// A getter reads a secret from the key store, like Keyring.get.
+type getter func(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error)
+
 // open finds the machine's secret with the given ID, and returns the result of calling decrypt with
-// it.
-func (e *Engine) open(ctx context.Context, machine string, id record.SecretID, decrypt func(*record.Secret) ([]byte, error)) (b []byte, err error) {
-	s, _ := e.keys.known(machine)
-	if s == nil || s.ID() != id { // another process may have purged and recreated the machine
-		if s, err = e.keys.get(ctx, machine, id); err != nil {
+// it. It calls get if the secret is not cached.
+func (e *Engine) open(ctx context.Context, get getter, machine string, id record.SecretID, decrypt func(*record.Secret) ([]byte, error)) (b []byte, err error) {
+	s := e.keys.matching(machine, id) // Another process may have purged and recreated the machine.
+	if s == nil {
+		if s, err = get(ctx, machine, id); err != nil {
 			if s = e.keys.ofPurging(machine); s == nil || s.ID() != id {
 				return nil, err
 			}

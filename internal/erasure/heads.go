@@ -27,10 +27,16 @@ func collectHeads(to *[]heading) func(machine string, h engine.Head) error {
 // passHeads decrypts the heads and calls fn with each. A missing key is reported in the head's Err,
 // unless the machine has just been purged, in which case it is skipped.
 func (e *Engine) passHeads(ctx context.Context, heads []heading, fn func(machine string, h engine.Head) error) error {
+	ahead := readAhead{keys: e.keys}
+	for _, f := range heads {
+		if id, encrypted := record.SecretOfHead(f.head.Bytes); encrypted && f.head.Err == nil {
+			ahead.refs = append(ahead.refs, keyRef{f.machine, id})
+		}
+	}
 	for _, f := range heads {
 		if f.head.Err == nil && record.Encrypted(f.head.Bytes) {
 			id, _ := record.SecretOfHead(f.head.Bytes)
-			b, err := e.open(ctx, f.machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenHead(f.machine, f.head.Bytes) })
+			b, err := e.open(ctx, ahead.get, f.machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenHead(f.machine, f.head.Bytes) })
 			if err != nil && e.purged(ctx, f.machine, id) {
 				continue
 			}

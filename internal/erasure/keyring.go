@@ -73,6 +73,14 @@ func (r *Keyring) known(machine string) (s *record.Secret, ok bool) {
 	return r.cached(machine)
 }
 
+// matching returns a machine's cached secret if it has the given ID, and nil otherwise.
+func (r *Keyring) matching(machine string, id record.SecretID) *record.Secret {
+	if s, _ := r.known(machine); s != nil && s.ID() == id {
+		return s
+	}
+	return nil
+}
+
 // cached is like known. r.mu must be held.
 func (r *Keyring) cached(machine string) (s *record.Secret, ok bool) {
 	if s, ok = r.unstored[machine]; ok {

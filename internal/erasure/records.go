@@ -18,11 +18,23 @@ func collect(to *[]engine.Record) func(engine.Record) error {
 	}
 }
 
+// aheadOf returns the readAhead for a page of records.
+func (e *Engine) aheadOf(records []engine.Record) *readAhead {
+	ahead := &readAhead{keys: e.keys}
+	for i := range records {
+		if r := &records[i]; r.Err == nil && record.EncryptedEvent(r.Bytes) {
+			id, _ := record.SecretOfEvent(r.Bytes)
+			ahead.refs = append(ahead.refs, keyRef{r.Machine, id})
+		}
+	}
+	return ahead
+}
+
 // pass decrypts a record, calls fn with it and increments *passed. It skips a record whose machine
 // has just been purged.
-func (e *Engine) pass(ctx context.Context, r engine.Record, passed *int, fn func(engine.Record) error) error {
+func (e *Engine) pass(ctx context.Context, ahead *readAhead, r engine.Record, passed *int, fn func(engine.Record) error) error {
 	if r.Err == nil {
-		b, err := e.OpenEvent(ctx, r.Machine, r.Seq, r.Bytes)
+		b, err := e.openEvent(ctx, ahead.get, r.Machine, r.Seq, r.Bytes)
 		if id, _ := record.SecretOfEvent(r.Bytes); err != nil && e.purged(ctx, r.Machine, id) {
 			return nil
 		}
@@ -47,9 +59,9 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 		}
 		var records []engine.Record
 		read, err := f.Feeder.Feed(ctx, after, most, collect(&records))
-		passed := 0
+		passed, ahead := 0, f.e.aheadOf(records)
 		for _, r := range records {
-			if err := f.e.pass(ctx, r, &passed, fn); errors.Is(err, engine.Stop) {
+			if err := f.e.pass(ctx, ahead, r, &passed, fn); errors.Is(err, engine.Stop) {
 				return r.Pos, nil
 			} else if err != nil {
 				return after, err
@@ -86,9 +98,9 @@ func (f querier) Query(ctx context.Context, q engine.Query, fn func(engine.Recor
 		}
 		var records []engine.Record
 		err := f.Querier.Query(ctx, q, collect(&records))
-		passed := 0
+		passed, ahead := 0, f.e.aheadOf(records)
 		for _, r := range records {
-			if err := f.e.pass(ctx, r, &passed, fn); errors.Is(err, engine.Stop) {
+			if err := f.e.pass(ctx, ahead, r, &passed, fn); errors.Is(err, engine.Stop) {
 				return nil
 			} else if err != nil {
 				return err

@@ -1,0 +1,78 @@
+package erasure
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+
+	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// keyReaders is the number of keys that one call reads from the key store at the same time.
+const keyReaders = 64
+
+// A keyRef identifies the secret that a value is encrypted with.
+type keyRef struct {
+	machine string
+	id      record.SecretID
+}
+
+// A readAhead provides the secrets for one page of heads or records. At the first secret that is
+// not cached, it reads those of the rest of the page concurrently.
+//
+// The secrets go to the keyring's cache, and no read is left running while the caller handles a
+// value. So the caller may purge a machine that comes later in the page.
+type readAhead struct {
+	keys  *Keyring
+	refs  []keyRef         // of the page's encrypted values
+	tried map[keyRef]error // the results of the reads so far
+}
+
+// get is like Keyring.get, but does not repeat a read that has failed.
+func (a *readAhead) get(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
+	ref := keyRef{machine, id}
+	if _, tried := a.tried[ref]; !tried {
+		a.read(ctx, ref)
+	}
+	if err := a.tried[ref]; err != nil {
+		return nil, err
+	}
+	if s := a.keys.matching(machine, id); s != nil {
+		return s, nil
+	}
+	return a.keys.get(ctx, machine, id) // It has been evicted or purged since.
+}
+
+// read reads the secret first, and the uncached ones that follow it in the page. It starts no
+// further reads once the key store fails, so that an outage is reported after a single timeout.
+func (a *readAhead) read(ctx context.Context, first keyRef) {
+	var due []keyRef
+	listed := map[keyRef]bool{}
+	for _, ref := range a.refs {
+		_, tried := a.tried[ref]
+		if !listed[ref] && (ref == first || len(due) > 0 && !tried && a.keys.matching(ref.machine, ref.id) == nil) {
+			due, listed[ref] = append(due, ref), true
+		}
+	}
+	results := make([]error, len(due))
+	started := make([]bool, len(due))
+	_ = parallel.Do(ctx, keyReaders, len(due), func(i int) (_ struct{}, err error) {
+		_, err = a.keys.get(ctx, due[i].machine, due[i].id)
+		started[i], results[i] = true, err
+		return struct{}{}, err
+	}, func(_ int, _ struct{}, err error) error {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+	if a.tried == nil {
+		a.tried = map[keyRef]error{}
+	}
+	for i, ref := range due {
+		if started[i] {
+			a.tried[ref] = results[i]
+		}
+	}
+}
