@@ -29,7 +29,8 @@ import (
 //
 // # Optional methods
 //
-// A Target for an object store should also have ListPage. Any Target may have Versioned and Expect.
+// A Target for an object store should also have ListPage. Any Target may have Versioned, Endpoint
+// and Expect.
 //
 //	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
 //
@@ -42,6 +43,12 @@ import (
 // Versioned reports whether the store keeps deleted objects, as an S3 bucket does if its versioning
 // is enabled or suspended. Such a store cannot erase an encryption key, so it is rejected as a key
 // store.
+//
+//	Endpoint() string
+//
+// Endpoint returns the address of the store, or "" for the default store of the URL's scheme. It is
+// called if the URL has no parameter "endpoint". The same URL at another endpoint counts as another
+// location, so a database that is restored from there does not own the original's keys.
 //
 //	Expect(objects int)
 //

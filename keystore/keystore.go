@@ -22,7 +22,7 @@
 //     restored backup does, so Purge deletes the shared data.
 //   - A copy on any host also replaces the original if it has taken over the original's continuous
 //     backup, that is, if it holds the lease on the backup at Options.Backup.URL. Purge then
-//     deletes the shared data too.
+//     deletes the shared data too. A bucket of the same name at another endpoint is another backup.
 //   - In any other copy, Purge keeps the shared data, and returns an error that lists what it kept.
 //     If no other database needs that data, declare this with Options.OnlyUser
 //     (OUTSIDE_ONLY_USER=true in the environment), and purge again.

@@ -41,39 +41,56 @@ func (b *Backup) Join(ctx context.Context, s notes.Store, f File) error {
 
 // InheritedTag returns the ownership tag (see ownership.Claim) that the database had when it last
 // used the current backup URL. A restored file can thus keep the tag of its original. ok is false
-// if no tag is stored for this URL, or if the backup's lease does not prove that all other copies
-// of the database are out of use.
+// if no tag is stored for this address, or if the backup's lease does not prove that all other
+// copies of the database are out of use.
 func (b *Backup) InheritedTag(ctx context.Context, s notes.Store) (tag [4]byte, ok bool) {
 	if b.site == nil || !b.site.Exclusive() {
 		return tag, false
 	}
 	note, err := backupURLNote.Read(ctx, s)
-	if err != nil || len(note) < len(tag) || string(note[len(tag):]) != b.site.Location() {
+	known, err2 := endpointsNote.Read(ctx, s)
+	if now := b.site.address(); err != nil || err2 != nil || len(note) <= len(tag) || recordedAddress(note[len(tag):], known.Backup, now) != now {
 		return tag, false
 	}
 	return [4]byte(note), true
 }
 
-// NoteLocations stores the locations of the backup and of the key store, and logs a warning if
+// NoteLocations stores the addresses of the backup and of the key store, and logs a warning if
 // either has changed. The note for the backup also holds the tag that InheritedTag reads.
-func (b *Backup) NoteLocations(ctx context.Context, s notes.Store, tag [4]byte) (err error) {
-	store := func(note notes.Note[[]byte], prefix []byte, url, warning string) error {
+func (b *Backup) NoteLocations(ctx context.Context, s notes.Store, tag [4]byte) error {
+	keys := b.env.KeyStoreURL != "" && !b.env.ReadOnly
+	if b.site == nil && !keys {
+		return nil
+	}
+	known, err := endpointsNote.Read(ctx, s)
+	if err != nil {
+		return err
+	}
+	before := known
+	store := func(note notes.Note[[]byte], prefix []byte, entry *address, now address, warning string) error {
+		last := *entry
+		*entry = now
 		return note.Update(ctx, s, func(stored *[]byte) error {
-			now := Location(url)
-			if was := *stored; len(was) > len(prefix) && string(was[len(prefix):]) != now {
-				s.Log.Warn(warning, "was", string(was[len(prefix):]), "now", now)
+			if len(*stored) > len(prefix) {
+				if was := recordedAddress((*stored)[len(prefix):], last, now); was != now {
+					s.Log.Warn(warning, "was", was.String(), "now", now.String())
+				}
 			}
-			*stored = append(prefix, now...)
+			*stored = append(prefix, now.Location...)
 			return nil
 		})
 	}
 	if b.site != nil {
-		err = store(backupURLNote, tag[:], b.env.Options.URL,
+		err = store(backupURLNote, tag[:], &known.Backup, b.site.address(),
 			"the URL of the backup has changed: archived games are missing unless you copy archive/ from the old location")
 	}
-	if b.env.KeyStoreURL != "" && !b.env.ReadOnly {
-		err = errors.Join(err, store(keyStoreURLNote, nil, b.env.KeyStoreURL,
+	if keys {
+		err = errors.Join(err, store(keyStoreURLNote, nil, &known.KeyStore, addressOf(b.env.KeyStoreURL, nil),
 			"the URL of the key store has changed: erasable games cannot be read unless you copy their keys from the old location"))
 	}
-	return err
+	if err != nil || known == before {
+		return err
+	}
+	// This comes last. Otherwise a crash could leave a copy's endpoint with the original's tag.
+	return endpointsNote.Write(ctx, s, known)
 }

@@ -109,6 +109,8 @@ const (
 	NoteChosen      = "chosen"
 	NoteBackupURL   = "backup-url"
 	NoteKeyStoreURL = "key-store-url"
+	NoteEndpoints   = "endpoints"
+	NoteRetiredKeys = "retired-keys"
 	NoteLease       = "lease/" // followed by the name of a projection
 
 	NotePlay     = "play/"     // followed by a number, a slash and the name of the kind

@@ -82,6 +82,8 @@ var storedStrings = map[string]string{
 	"NoteChosen":      "chosen",
 	"NoteBackupURL":   "backup-url",
 	"NoteKeyStoreURL": "key-store-url",
+	"NoteEndpoints":   "endpoints",
+	"NoteRetiredKeys": "retired-keys",
 	"NoteLease":       "lease/",
 	"NotePlay":        "play/",
 	"NoteProgress":    "progress/",

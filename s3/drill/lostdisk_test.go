@@ -129,7 +129,9 @@ func TestLostDisk_DuringPurge(t *testing.T) {
 	first.do(request{Do: "purge", Game: id})
 	first.loseDisk()
 
-	second := s.start("second", s.newDisk())
+	// Only a server with the same endpoint owns the keys. The withheld requests stay withheld.
+	p.withhold("", "")
+	second := s.start("second", s.newDisk(), through(p.endpoint)...)
 	assert.ErrorIs(t, second.games()[id].Err.err(), keystore.ErrNoKey)
 	second.do(request{Do: "purge", Game: id})
 	delete(games, id)
