@@ -6,6 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/boltbridge"
 	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/erasure"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -15,10 +16,14 @@ import (
 // by key ID. ID 0 stands for data that could be encrypted but is not. You can retire a key once it
 // is needed neither by the file nor by any backup, archive or mirror that you want to keep.
 //
+// A key with no Values is one that [DB.Rekey] has replaced in the file, but that a restore of the
+// latest state from the continuous backup still needs. It is listed until the backup has stored a
+// new full copy.
+//
 // Like [DB.Buckets], KeyUse reads the entire file and also works on a read-only database. The error
 // is ErrUnsupported if the engine does not support encryption.
 func (db *DB) KeyUse(ctx context.Context) ([]engine.KeyUse, error) {
-	return db.keys("count the values under each key in", func(r engine.Rekeyer) ([]engine.KeyUse, error) { return r.KeyUse(ctx) })
+	return db.keys(ctx, "count the values under each key in", func(r engine.Rekeyer) ([]engine.KeyUse, error) { return r.KeyUse(ctx) })
 }
 
 // Rekey switches to the current key of [Options.Encryption] for all further writes. It then uses
@@ -27,6 +32,11 @@ func (db *DB) KeyUse(ctx context.Context) ([]engine.KeyUse, error) {
 // file no longer needs any key that is not listed there. If Rekey fails or ctx is done, call it
 // again to resume.
 //
+// If Rekey has replaced a key, it waits for the continuous backup to store a full copy, so that a
+// restore of the latest state does not need that key either. Earlier points in time still do. If
+// the backup is failing, Rekey returns without the copy, and its result still lists the old key.
+// The copy follows when the backup works again, also after a restart.
+//
 // Archives and mirrors are not re-encrypted and still need the earlier keys. Free pages and the
 // journal still hold data in its earlier form, until that space is reused or you call [DB.Vacuum].
 // These leftovers are not copied into backups.
@@ -34,16 +44,45 @@ func (db *DB) KeyUse(ctx context.Context) ([]engine.KeyUse, error) {
 // The error matches ErrKey if Options.Encryption is not set or has no current key, and
 // ErrUnsupported if the engine does not support encryption.
 func (db *DB) Rekey(ctx context.Context) ([]engine.KeyUse, error) {
-	return db.keys("encrypt", func(r engine.Rekeyer) ([]engine.KeyUse, error) {
+	return db.keys(ctx, "encrypt", func(r engine.Rekeyer) ([]engine.KeyUse, error) {
+		file := db.encryptedFile()
+		if file != nil {
+			if err := db.backup.RetireKeys(ctx, db.notes, file); err != nil {
+				return nil, err
+			}
+		}
 		use, err := r.Rekey(ctx)
 		if err == nil {
 			err = db.outside.Renew()
+		}
+		if err == nil && file != nil {
+			err = db.backup.AwaitRelease(ctx, db.notes, file)
 		}
 		return use, err
 	})
 }
 
-func (db *DB) keys(doing string, call func(engine.Rekeyer) ([]engine.KeyUse, error)) ([]engine.KeyUse, error) {
+// encryptedFile returns the database's file if it is encrypted and was opened for writing, and nil
+// otherwise.
+func (db *DB) encryptedFile() boltbridge.File {
+	if db.opt.Encryption == nil || db.opt.ReadOnly || db.report.ReadOnly != nil {
+		return nil
+	}
+	return db.fileEngine()
+}
+
+// resumeRekey requests the full copy that the continuous backup still lacks if an earlier process
+// ended soon after Rekey.
+func (db *DB) resumeRekey() {
+	if file := db.encryptedFile(); file != nil {
+		if _, err := db.backup.ReleaseKeys(db.background, db.notes, file); err != nil {
+			db.log.Warn("cannot find out whether the continuous backup needs replaced encryption keys: keep them, and call Rekey again", "error", err)
+		}
+	}
+}
+
+// keys calls call, and adds the keys that only the backup needs to its result.
+func (db *DB) keys(ctx context.Context, doing string, call func(engine.Rekeyer) ([]engine.KeyUse, error)) ([]engine.KeyUse, error) {
 	if db.closed.Load() {
 		return nil, ErrClosed
 	}
@@ -52,6 +91,9 @@ func (db *DB) keys(doing string, call func(engine.Rekeyer) ([]engine.KeyUse, err
 		return nil, outwardf("%s %s: %w: the engine does not support encryption", doing, db.path, ErrUnsupported)
 	}
 	use, err := call(r)
+	if err == nil {
+		use, err = db.backup.AddRetiredKeys(ctx, db.notes, use)
+	}
 	if err != nil {
 		return nil, outwardf("%s %s: %w", doing, db.path, err)
 	}

@@ -63,6 +63,7 @@ func (db *DB) startServices() {
 	if db.opt.VacuumAtOpen > 0 {
 		db.tasks.Start(task.Task{Name: "vacuum", Run: db.vacuumAtOpen, Failure: "vacuum at open failed; the file is unchanged"})
 	}
+	db.resumeRekey()
 	file, _ := contract.As[engine.Backuper](db.eng)
 	db.backup.Start(file)
 	db.serveAdmin()

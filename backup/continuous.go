@@ -57,7 +57,8 @@ type Continuous struct {
 	tails   tails
 	stats   report.ContinuousStats
 
-	stop func() // stops Run; guarded by mu
+	stop     func()          // stops Run; guarded by mu
+	requests []chan struct{} // see requestCopy; guarded by mu
 
 	copies  *copier       // set by Run
 	copyNow chan struct{} // signaled when a full copy is due

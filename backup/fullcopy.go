@@ -69,6 +69,12 @@ func removeOldCopies(path string) {
 func (m *copier) make(ctx context.Context) error {
 	k := m.k
 	began := time.Now()
+	k.mu.Lock()
+	requests := k.requests
+	k.mu.Unlock()
+	if len(requests) > 0 { // The file was re-encrypted, so the earlier copies have to expire.
+		m.latest.hidden = true
+	}
 	if err := m.begin(ctx); err != nil {
 		return err
 	}
@@ -81,7 +87,11 @@ func (m *copier) make(ctx context.Context) error {
 	k.copied = max(k.copied, report.Change)
 	k.stats.Copies++
 	k.stats.Copy, k.stats.Checked, k.stats.CopyError = report.Time, report.Time, ""
-	if k.broken <= k.copied {
+	for _, stored := range requests {
+		close(stored)
+	}
+	k.requests = k.requests[len(requests):]
+	if k.broken <= k.copied && len(k.requests) == 0 {
 		select {
 		case <-k.copyNow: // This copy satisfies a request made in the meantime.
 		default:

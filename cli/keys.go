@@ -21,8 +21,9 @@ func keysLsCommand() *command {
 	return &command{name: "keys ls", args: "<file.db>", group: groupMaintain, summary: "list the encryption keys that a file uses", opens: true,
 		text: `
 List how much of a file is encrypted with each key. Key 0 stands for data that
-could be encrypted but is not. A key that is not listed is needed only for
-backups.`,
+could be encrypted but is not. A key with 0 values is still needed to restore
+the latest state from the continuous backup. A key that is not listed is needed
+only for older backups, archives and mirrors.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
 				use, err := d.KeyUse(ctx)
@@ -117,7 +118,7 @@ func nextKey(ctx context.Context, c *call, path string) (id uint32, err error) {
 		}
 		use, err := d.KeyUse(ctx)
 		for _, u := range use {
-			if u.Key != latest.ID() {
+			if u.Key != latest.ID() && u.Values > 0 {
 				return err
 			}
 		}

@@ -29,6 +29,17 @@ func (f bridged) Protection() boltbridge.Protection {
 	return boltbridge.Protection{Encrypted: f.e.opt.keys != nil, BackedUp: f.e.opt.subscriber != nil}
 }
 
+func (f bridged) Keys() (ids []uint32, err error) {
+	err = f.e.view(func(tx *txn) error {
+		file, err := parseFile(tx.meta.get(metaFile), func() bool { return true })
+		for _, k := range file.keys {
+			ids = append(ids, k.id)
+		}
+		return err
+	})
+	return ids, err
+}
+
 func (f bridged) KeepSpace() { f.e.keepSpace.Store(true) }
 
 func (f bridged) RunningCheckpoint() (await func()) {

@@ -23,6 +23,8 @@ type File interface {
 	RunningCheckpoint() (await func())
 	// Protection reports how the engine was configured to protect its data.
 	Protection() Protection
+	// Keys returns the IDs of the encryption keys without which the file does not open.
+	Keys() ([]uint32, error)
 }
 
 // Protection describes how a database's data is protected.
