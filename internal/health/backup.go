@@ -11,17 +11,24 @@ import (
 // is twice the largest allowed Options.Backup.Delay.
 const maxBehind = time.Minute
 
+// maxStalled is how long the continuous backup may make no progress before it is Failing.
+const maxStalled = 5 * time.Minute
+
 // continuous checks whether the continuous backup can restore a recent point in time. Most problems
-// count only as Degraded, not Failing. A server should still be sent players while its first full
-// copy is unfinished or its backup is unreachable.
+// count only as Degraded at first. A server should still be sent players while its first full copy
+// is being stored, or during a short outage of the store.
 func (v *verdict) continuous() {
 	const retried = "the backup keeps retrying, and writes continue"
 	c := &v.now.Continuous
-	switch {
+	switch stalled := c.Behind; {
 	case !c.On:
 	case c.OtherDatabase:
 		v.add(report.Failing, "backup_other_database", "%s", c.Error)
 	case c.Lease == "lost": // Nothing is retried, and the lease has its own reason.
+	case stalled > maxStalled:
+		// Nothing can be stored without the lease, so its error comes first.
+		cause := cmp.Or(c.LeaseError, c.Error, c.CopyError, "its target has not responded yet")
+		v.add(report.Failing, "continuous_backup", "the continuous backup has been stalled for %v, so the latest changes would be lost with the disk: %s: %s", stalled.Round(time.Second), cause, retried)
 	case c.Behind > maxBehind:
 		v.add(report.Degraded, "continuous_backup", "the continuous backup is %v behind: %s: %s", c.Behind.Round(time.Second), cmp.Or(c.Error, "its target has not responded yet"), retried)
 	case c.CopyError != "":
@@ -43,7 +50,7 @@ func (v *verdict) lease() {
 		if v.now.StrictLease {
 			status, effect = report.Failing, "writes are rejected"
 		}
-		v.add(status, "backup_lease", "%s until the lease is confirmed: %s: check the store and the network", effect, cmp.Or(c.LeaseError, "the store has not responded yet"))
+		v.add(status, "backup_lease", "%s until the lease is confirmed: %s", effect, cmp.Or(c.LeaseError, "the store has not responded yet: check the store and the network"))
 	case "lost":
 		v.add(report.Failing, "backup_lease", "the backup lease was lost: %s: stop this server, and keep its file, which may contain moves that the backup lacks", cmp.Or(c.LeaseError, "another server holds it"))
 	}

@@ -78,6 +78,8 @@ func TestJudge_EachReason(t *testing.T) {
 		{"continuous_backup", report.Degraded, func(c *Counts) { c.Continuous = report.ContinuousStats{On: true, Behind: time.Minute, Error: "no"} },
 			func(c *Counts) { c.Continuous = report.ContinuousStats{On: true, Behind: time.Minute + 1, Error: "no"} }, report.HealthLimits{}},
 		{"continuous_backup", report.Degraded, backup(stats{}), backup(stats{Incomplete: true, CopyError: "no"}), report.HealthLimits{}},
+		{"continuous_backup", report.Degraded, backup(stats{}), backup(stats{Behind: 5 * time.Minute}), report.HealthLimits{}},
+		{"continuous_backup", report.Failing, backup(stats{}), backup(stats{Behind: 5*time.Minute + 1}), report.HealthLimits{}},
 		{"backup_incomplete", report.Degraded, backup(stats{Behind: 40 * time.Second}), backup(stats{Incomplete: true}), report.HealthLimits{}},
 		{"backup_other_database", report.Failing, backup(stats{}), backup(stats{OtherDatabase: true, Incomplete: true, Behind: time.Hour}), report.HealthLimits{}},
 		{"backup_other_server", report.Degraded, backup(stats{}), backup(stats{OtherServer: true}), report.HealthLimits{}},
