@@ -1,32 +1,119 @@
 package offsite
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/liap-tui/savepoint/backup"
 )
 
 const probeName = "probe"
 
-// probe checks that the target accepts writes. If a lease is used, probe also checks that the
-// target rejects two conditional writes whose conditions are false. A store that ignores conditions
-// would give the lease to every server.
+// probe checks that the target accepts writes. If a lease is used, probe also checks that a
+// conditional write succeeds if its condition holds, and fails otherwise. A store that ignores
+// conditions would give the lease to every server. On one that rejects them all, the first server
+// would create a lease that no server could ever take over.
+//
+// Several servers may probe at the same time.
 func (s *Site) probe(ctx context.Context) error {
-	data := []byte("savepoint tests its permissions with this object.\n")
+	var unsupported error
+	if s.lease != nil {
+		err := probeChange(ctx, s.lease.store)
+		if err == nil {
+			err = probeRejection(ctx, s.lease.store)
+		}
+		if !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+		unsupported = adviseNoLease(err) // That helps only if plain writes work.
+	}
+	data := probeData()
 	_, err := retrySmall(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, s.target.Put(ctx, probeName, data) })
-	if err != nil || s.lease == nil {
+	if err != nil {
 		return err
 	}
+	return unsupported
+}
+
+// adviseNoLease adds advice to an error which shows that the store cannot support a lease. It
+// returns other errors unchanged.
+func adviseNoLease(err error) error {
+	if !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return fmt.Errorf("%w; the lease needs conditional writes: set BACKUP_LEASE_SECONDS=off (a negative Options.Backup.Lease) to back up without it; "+
+		"nothing then keeps a second server from accepting moves that a restore would omit, so never run two servers with this backup", err)
+}
+
+// probeData returns content that the probe object has never had.
+func probeData() []byte {
+	return []byte("savepoint tests the store with this object: " + rand.Text() + "\n")
+}
+
+// probeChange changes the probe object with a conditional write, after creating it with one if
+// necessary.
+func probeChange(ctx context.Context, store backup.Swapper) error {
+	current, err := readProbe(ctx, store)
+	for rejections := 0; err == nil; {
+		before := current
+		data := probeData()
+		current.version, err = swapProbe(ctx, store, before.version, data)
+		current.data = data
+		if errors.Is(err, backup.ErrChanged) {
+			// Another server is probing, the response to an earlier attempt was lost, or the store
+			// rejects true conditions. The content shows which.
+			current, err = readProbe(ctx, store)
+		}
+		switch {
+		case err != nil:
+		case bytes.Equal(current.data, data) && before.version != "":
+			return nil
+		case bytes.Equal(current.data, before.data):
+			// Once can be a coincidence, because earlier releases always write the same content.
+			if rejections++; rejections == 2 {
+				return fmt.Errorf("%w: the store rejects a conditional write whose condition holds", errors.ErrUnsupported)
+			}
+		}
+	}
+	return err
+}
+
+// probeRejection checks that the store rejects both types of conditional write if the condition is
+// false. The probe object must exist. It runs after probeChange, from which a target may have
+// learned how the store wants conditions to be written.
+func probeRejection(ctx context.Context, store backup.Swapper) error {
 	for _, version := range []string{"", `"00000000000000000000000000000000"`} {
-		_, err := retrySmall(ctx, func(ctx context.Context) (string, error) { return s.lease.store.Swap(ctx, probeName, version, data) })
-		if err == nil || errors.Is(err, errors.ErrUnsupported) {
-			return fmt.Errorf("%w: the store does not support conditional writes, which the lease needs to keep a second server out: set BACKUP_LEASE_SECONDS=off, and never run two servers with this backup", errors.ErrUnsupported)
+		_, err := swapProbe(ctx, store, version, probeData())
+		if err == nil {
+			return fmt.Errorf("%w: the store ignores the conditions of writes", errors.ErrUnsupported)
 		}
 		if !errors.Is(err, backup.ErrChanged) {
 			return err
 		}
 	}
 	return nil
+}
+
+// A probeObject is a state of the probe object. It is zero if the object does not exist.
+type probeObject struct {
+	data    []byte
+	version string
+}
+
+func readProbe(ctx context.Context, store backup.Swapper) (probeObject, error) {
+	return retrySmall(ctx, func(ctx context.Context) (probeObject, error) {
+		data, version, err := store.Read(ctx, probeName)
+		if errors.Is(err, fs.ErrNotExist) {
+			return probeObject{}, nil
+		}
+		return probeObject{data, version}, err
+	})
+}
+
+func swapProbe(ctx context.Context, store backup.Swapper, version string, data []byte) (string, error) {
+	return retrySmall(ctx, func(ctx context.Context) (string, error) { return store.Swap(ctx, probeName, version, data) })
 }
