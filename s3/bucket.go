@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"unicode"
@@ -42,6 +43,7 @@ type bucket struct {
 	name        string
 	prefix      string      // empty, or ends with a slash
 	proven      atomic.Bool // the endpoint has responded like S3 at least once
+	unquoted    atomic.Bool // If-Match last worked with an ETag without quotes
 }
 
 var bucketName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*$`)
@@ -69,6 +71,7 @@ func newBucket(client *awss3.Client, name, prefix, variables string) (backup.Tar
 		options.AuthSchemes = nil // they refer to the logger; New creates them again
 	}
 	options.Logger, options.ClientLogMode = logging.Nop{}, 0
+	options.APIOptions = append(slices.Clip(options.APIOptions), adaptBeforeSigning)
 	return &bucket{
 		client:      awss3.New(options),
 		credentials: options.Credentials,
@@ -130,12 +133,22 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 
 // Versioned reports whether the bucket keeps deleted objects. A bucket whose versioning is
 // suspended still keeps the versions from before.
+//
+// Google also keeps deleted objects under a soft delete policy, which is on by default and which its
+// S3 API does not report. So for a bucket there without versioning, the answer is unknown, and the
+// error matches [errors.ErrUnsupported].
 func (b *bucket) Versioned(ctx context.Context) (bool, error) {
 	input := &awss3.GetBucketVersioningInput{Bucket: &b.name}
-	versioning, err := call(ctx, b.begin(opVersioning), b.client.GetBucketVersioning, input)
+	x := b.begin(opVersioning)
+	versioning, err := call(ctx, x, b.client.GetBucketVersioning, input)
 	if err != nil {
 		return false, err
 	}
 	// Amazon omits the status if versioning was never enabled. Some stores report "Disabled".
-	return versioning.Status != "" && versioning.Status != "Disabled", nil
+	versioned := versioning.Status != "" && versioning.Status != "Disabled"
+	if !versioned && x.google {
+		return false, failf(errors.ErrUnsupported, "Google does not report whether the bucket %q uses soft delete, which by default keeps "+
+			"deleted objects for seven days: turn it off with `gcloud storage buckets update gs://%[1]s --clear-soft-delete`", b.name)
+	}
+	return versioned, nil
 }

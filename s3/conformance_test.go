@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/s3/internal/miniotest"
 )
 
-var otherPort = flag.Int("port", 0, "run TestConformance against the store on this port of "+
-	"127.0.0.1, which must have an empty bucket studio and accept miniotest.Root")
+var otherPort = flag.Int("port", 0, "run TestConformance and TestProviders against the store on this port of "+
+	"127.0.0.1, which must have the empty buckets studio and studio-keys, and accept miniotest.Root")
 
 func TestConformance(t *testing.T) {
 	if *otherPort != 0 {

@@ -31,8 +31,9 @@
 //   - [io/fs.ErrNotExist] only if the store reports that the object is missing;
 //   - [io/fs.ErrPermission] if credentials are missing or rejected, or lack a permission;
 //   - [io/fs.ErrInvalid] for another wrong setting, such as the bucket, region or endpoint;
-//   - [errors.ErrUnsupported] if the store lacks conditional writes or cannot report versioning.
+//   - [errors.ErrUnsupported] if the store lacks conditional writes or cannot report whether it
+//     keeps deleted objects.
 //
-// Any other error counts as a temporary outage. This package sends each request once; package
-// backup retries.
+// Any other error counts as a temporary outage. This package does not retry after one; package
+// backup does.
 package s3

@@ -47,6 +47,7 @@ type exchange struct {
 	region      string
 	transport   awss3.HTTPClient
 	request     *http.Request // nil until it is sent
+	google      bool          // the response came from Google Cloud Storage
 }
 
 func (b *bucket) begin(op operation) *exchange { return &exchange{bucket: b, op: op} }
@@ -99,12 +100,14 @@ func (x *exchange) redact(text string) string {
 // Do implements the SDK's HTTPClient.
 func (x *exchange) Do(request *http.Request) (*http.Response, error) {
 	x.request = request
+	addUnsignedHeaders(request)
 	// After a failed condition, MinIO resets the connection, which would fail the next write on it.
 	request.Close = x.op == opSwap
 	response, err := x.transport.Do(request)
 	if err != nil {
 		return nil, x.unreachable(err)
 	}
+	x.google = fromGoogle(response)
 	if x.op == opGet && response.StatusCode == http.StatusOK {
 		err = x.acceptObject(response)
 	} else {

@@ -44,6 +44,10 @@ func (x *exchange) rejected(response *http.Response, body []byte) error {
 	case r.Code == "InvalidObjectState":
 		return failf(fs.ErrInvalid, "an object in %s is in an archival storage class: restore it, "+
 			"and remove the lifecycle rule that moved it there", x.bucket)
+	case r.StatusCode == http.StatusForbidden && (r.Code == "QuotaExceeded" || strings.Contains(r.Message, "cap exceeded")):
+		// Ceph and Backblaze use the status of a missing permission for this.
+		return failf(fs.ErrPermission, "cannot %s %s, because the account has reached a limit: %s responded %s: raise the quota or cap",
+			x.op.verb, x.bucket, x.host(), x.quote(r))
 	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
 		return x.denied(r)
 	case r.Code != "" || busy(r.StatusCode):
@@ -80,6 +84,8 @@ func (x *exchange) outcome(r rejection) error {
 		return failf(backup.ErrChanged, "the object in %s has changed", x.bucket)
 	case x.op == opSwap && unsupported:
 		return failf(errors.ErrUnsupported, "the store at %s does not support conditional writes", x.host())
+	case x.op == opSwap && r.StatusCode == http.StatusBadRequest && (r.Code == "InvalidArgument" || r.Code == "InvalidRequest"):
+		return failf(errors.ErrUnsupported, "the store at %s rejects conditional writes with %s", x.host(), x.quote(r))
 	case x.op == opVersioning && unsupported:
 		return failf(errors.ErrUnsupported, "the store at %s does not report whether the bucket uses versioning", x.host())
 	}

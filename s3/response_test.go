@@ -189,10 +189,19 @@ func TestSwap_Rejected(t *testing.T) {
 		"deleted":         {respond(404, s3Error("NoSuchKey", "")), backup.ErrChanged, "has changed"},
 		"501":             {respond(501, ""), errors.ErrUnsupported, "conditional writes"},
 		"not implemented": {respond(400, s3Error("NotImplemented", "")), errors.ErrUnsupported, "conditional writes"},
+		"invalid":         {respond(400, s3Error("InvalidArgument", "")), errors.ErrUnsupported, "conditional writes with 400 InvalidArgument"},
+		"cap":             {respond(403, s3Error("AccessDenied", "Cannot upload files, storage cap exceeded.")), fs.ErrPermission, "raise the quota or cap"},
+		"quota":           {respond(403, s3Error("QuotaExceeded", "")), fs.ErrPermission, "raise the quota or cap"},
 		"no ETag":         {respond(200, "", "X-Amz-Request-Id", "1"), errors.ErrUnsupported, "no ETag"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := stub(t, r.handler).Swap(t.Context(), "lease", `"1"`, nil)
+			_, err := stub(t, func(w http.ResponseWriter, request *http.Request) {
+				if request.Method == http.MethodGet {
+					respond(200, "", "ETag", `"2"`)(w, request)
+				} else {
+					r.handler(w, request)
+				}
+			}).Swap(t.Context(), "lease", `"1"`, nil)
 			assertFailure(t, err, r.kind, r.words)
 		})
 	}
@@ -212,4 +221,37 @@ func TestSwap_SendsAStrongQuotedETag(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, read, written)
 	}
+}
+
+func TestSwap_FindsTheFormOfETag(t *testing.T) {
+	var accepted string
+	var sent []string
+	read := respond(200, "", "ETag", `"1"`)
+	to := stub(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			read(w, r)
+			return
+		}
+		sent = append(sent, r.Header.Get("If-Match"))
+		if r.Header.Get("If-Match") != accepted {
+			w.WriteHeader(http.StatusPreconditionFailed)
+			return
+		}
+		stored(w, r)
+	})
+	swap := func(accept, version string, want ...string) error {
+		t.Helper()
+		accepted, sent = accept, nil
+		_, err := to.Swap(t.Context(), "lease", version, nil)
+		assert.Equal(t, want, sent)
+		return err
+	}
+	// A store could ignore the other form, so a condition that is really false is sent only once.
+	assertFailure(t, swap(`0`, `"0"`, `"0"`), backup.ErrChanged)
+	assert.NoError(t, swap(`1`, `"1"`, `"1"`, `1`))
+	assert.NoError(t, swap(`1`, `"1"`, `1`), "the form is remembered")
+	assert.NoError(t, swap(`"1"`, `"1"`, `1`, `"1"`), "the store was upgraded")
+	assertFailure(t, swap("neither", `"1"`, `"1"`, `1`), errors.ErrUnsupported, "even if the object has the expected ETag")
+	read = respond(503, "")
+	assertFailure(t, swap(`1`, `"1"`, `"1"`), outage, "503")
 }

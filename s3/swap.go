@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -30,12 +31,46 @@ func (b *bucket) Read(ctx context.Context, name string) (data []byte, version st
 }
 
 // Swap implements [backup.Swapper] with a conditional write.
+//
+// HTTP requires quotes around the ETag in If-Match, but Ceph and the stores built on it match only
+// an ETag without them. So if the store rejects the write although the object still has the version,
+// Swap tries the other form, and uses it first from then on. It does not try the other form without
+// that evidence, because a store might ignore a condition that it considers malformed.
 func (b *bucket) Swap(ctx context.Context, name, version string, data []byte) (string, error) {
-	input := b.putInput(name, data)
 	if version == "" {
+		return b.putIf(ctx, name, "", data)
+	}
+	first := b.unquoted.Load()
+	for _, unquoted := range []bool{first, !first} {
+		etag := version
+		if unquoted {
+			etag = strings.Trim(version, `"`)
+		}
+		stored, err := b.putIf(ctx, name, etag, data)
+		if err == nil {
+			b.unquoted.Store(unquoted)
+		}
+		if !errors.Is(err, backup.ErrChanged) {
+			return stored, err
+		}
+		switch _, current, readErr := b.Read(ctx, name); {
+		case readErr != nil && !errors.Is(readErr, fs.ErrNotExist):
+			return "", readErr
+		case current != version:
+			return "", err
+		}
+	}
+	return "", failf(errors.ErrUnsupported,
+		"the store that hosts %s rejects conditional writes even if the object has the expected ETag", b)
+}
+
+// putIf stores an object if it has the given ETag or, if that is empty, if it does not exist.
+func (b *bucket) putIf(ctx context.Context, name, etag string, data []byte) (version string, err error) {
+	input := b.putInput(name, data)
+	if etag == "" {
 		input.IfNoneMatch = aws.String("*")
 	} else {
-		input.IfMatch = &version
+		input.IfMatch = &etag
 	}
 	stored, err := call(ctx, b.begin(opSwap), b.client.PutObject, input)
 	if err != nil {
@@ -44,8 +79,8 @@ func (b *bucket) Swap(ctx context.Context, name, version string, data []byte) (s
 	return b.version(stored.ETag)
 }
 
-// version returns an ETag in the strong, quoted form that If-Match requires. Some stores omit the
-// quotes, and some proxies mark the ETag as weak.
+// version returns an ETag in its strong, quoted form. Some stores omit the quotes, and some
+// proxies mark the ETag as weak.
 func (b *bucket) version(etag *string) (string, error) {
 	tag := strings.Trim(strings.TrimPrefix(aws.ToString(etag), "W/"), `"`)
 	if tag == "" {
