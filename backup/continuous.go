@@ -51,6 +51,7 @@ type Continuous struct {
 	needed  time.Time // when a segment last filled a quarter of its buffer
 	packed  uint64    // the first change taken from the queue but not yet stored; 0 if none
 	waiting int64     // size in bytes of the changes not yet stored
+	stall   stall
 	oldest  time.Time // when the first of them was committed; zero if none
 	broken  uint64    // a full copy must include this change, because the log has a gap up to it
 	copied  uint64    // the last change in the latest full copy
@@ -253,6 +254,7 @@ func (k *Continuous) stored(size int64) {
 func (k *Continuous) failed(err error) {
 	k.mu.Lock()
 	first, stop := k.stats.Error == "", k.stop
+	k.stall.log.fail(first)
 	k.stats.Error = err.Error()
 	k.mu.Unlock()
 	if errors.Is(err, engine.ErrLost) {
@@ -291,6 +293,7 @@ func (k *Continuous) Stats() report.ContinuousStats {
 		s.Behind = max(time.Since(k.oldest), 0)
 	}
 	s.Incomplete = s.Copies == 0 && !k.writer.linked || k.broken > k.copied
+	s.Stalled = k.stall.duration(&s)
 	// If nothing can be stored at all, report that now rather than after a minute.
 	if k.writer.g.name == "" && s.CopyError == "" {
 		s.CopyError = s.Error

@@ -44,6 +44,7 @@ func newCopier(k *Continuous, store engine.Backuper, tempParent string, rate int
 func (k *Continuous) copyFailed(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.stall.copyFailed(&k.stats)
 	k.stats.CopyError = err.Error()
 }
 
@@ -253,6 +254,7 @@ func (m *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err e
 				return err
 			}
 		}
+		m.k.chunkStored()
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.sure[name] = true

@@ -20,7 +20,7 @@ const maxStalled = 5 * time.Minute
 func (v *verdict) continuous() {
 	const retried = "the backup keeps retrying, and writes continue"
 	c := &v.now.Continuous
-	switch stalled := c.Behind; {
+	switch stalled := max(c.Behind, c.Stalled); {
 	case !c.On:
 	case c.OtherDatabase:
 		v.add(report.Failing, "backup_other_database", "%s", c.Error)

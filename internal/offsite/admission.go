@@ -209,7 +209,7 @@ func (a *admission) explain(reason startup.Reason, err error) error {
 	case reason == startup.Locked:
 		return fmt.Errorf("%w: a server on %q is using this backup: stop that server, or give this one a backup URL of its own", engine.ErrLocked, a.record.Host)
 	case reason == startup.Unchanged:
-		return fmt.Errorf("%w: the store rejects each change of the lease although no other server has changed it: set BACKUP_LEASE_SECONDS=off, and never run two servers with this backup", errors.ErrUnsupported)
+		return adviseNoLease(fmt.Errorf("%w: the store rejects each change of the lease although no other server has changed it", errors.ErrUnsupported))
 	}
 	return err
 }

@@ -100,7 +100,7 @@ func (l *lease) swap(ctx context.Context, version string, r leaseRecord) error {
 	_, err = retrySmall(ctx, func(ctx context.Context) (string, error) {
 		return l.store.Swap(ctx, leaseName, version, append(b, '\n'))
 	})
-	return err
+	return adviseNoLease(err)
 }
 
 // write stores this process's record as the lease, if the lease object still has the given version.

@@ -37,6 +37,10 @@ func TestBackupHealth_Stalled(t *testing.T) {
 	}{
 		"everything": {"", true},
 		"segments":   {"/log/", true},
+		// The log is stored, but nothing can be restored without a full copy.
+		"chunks":   {"chunks/", true},
+		"manifest": {"/copies/", true},
+		"idle":     {"", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
