@@ -14,7 +14,7 @@ import (
 
 // League is registered, so every field of type any in every kind could hold one.
 type League struct {
-	final   *chess.Game
+	Final   *chess.Game
 	ranking *btree.BTreeG[int]
 }
 
