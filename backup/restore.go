@@ -205,7 +205,8 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 // depend on parts of the backup that are corrupt or about to expire.
 //
 // The file is dated just after the latest change that the restore has seen. It may thus replace the
-// changes that the operator has given up, but none that a server stored in the meantime.
+// changes that the operator has given up, but none that a server stored in the meantime. A
+// date in the future would let it replace later changes too, so the present is the limit.
 func (r *restorer) mark(f *finder, to target, path string) error {
 	change := r.applied.change
 	if to.until > 0 || to.change < to.g.last() || len(r.report.Skipped) > 0 || !slices.Contains(f.histories(), to.g) {
@@ -216,6 +217,9 @@ func (r *restorer) mark(f *finder, to target, path string) error {
 		if m := g.latestMoment(math.MaxUint64); m != nil && m.Time.After(seen) {
 			seen = m.Time
 		}
+	}
+	if now := time.Now(); seen.After(now) {
+		seen = now
 	}
 	return boltbridge.MarkRestored(path, r.applied.g.opening, change, seen.Add(time.Microsecond))
 }
