@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -229,24 +230,12 @@ func TestStart_LateListing(t *testing.T) {
 			if a.stop(); !missing {
 				a.copyDisk(b)
 			}
-			listed, late := map[string]bool{}, map[string][]byte{}
-			for _, name := range s.objects.names("") {
-				listed[name] = true
-			}
-			a.start().play("g", 2).stop()
-			s.objects.change(func(objects map[string][]byte) {
-				for name, data := range objects {
-					if !listed[name] && strings.HasPrefix(name, "generations/") {
-						late[name] = data
-						delete(objects, name)
-					}
-				}
-			})
+			show := s.objects.hide(func() { a.start().play("g", 2).stop() })
 			err := b.open()
 			assert.ErrorIs(t, err, savepoint.ErrUnavailable)
 			assert.ErrorContains(t, err, "remove the lease")
 
-			time.AfterFunc(20*time.Second, func() { s.objects.change(func(objects map[string][]byte) { maps.Copy(objects, late) }) })
+			time.AfterFunc(20*time.Second, show)
 			if missing {
 				assert.Equal(t, 3, b.start().seq("g"))
 			} else {
@@ -302,5 +291,122 @@ func TestStaging(t *testing.T) {
 		production.play("g", 5).stop()
 		assert.Equal(t, "held", staging.play("g", 1).lease())
 		assert.Equal(t, 7, s.server().start().seq("g"))
+	})
+}
+
+// hide removes the objects of the log that were stored during fn, as a store that lists late would
+// hide them. The returned function brings them back.
+func (b *bucket) hide(fn func()) (show func()) {
+	listed, late := b.names(""), map[string][]byte{}
+	fn()
+	b.change(func(objects map[string][]byte) {
+		for name, data := range objects {
+			if strings.HasPrefix(name, "generations/") && !slices.Contains(listed, name) {
+				late[name] = data
+				delete(objects, name)
+			}
+		}
+	})
+	return func() { b.change(func(objects map[string][]byte) { maps.Copy(objects, late) }) }
+}
+
+// A rollback gives up the changes that the restore has seen, but not later ones that are unlisted.
+func TestStart_RollbackAndLateListing(t *testing.T) {
+	for _, deleted := range []bool{false, true} {
+		inStudio(t, func(t *testing.T, s *studio) {
+			a, b := s.server().start().play("g", 1), s.server()
+			early := time.Now()
+			time.Sleep(time.Second)
+			a.play("g", 1).stop()
+			_, err := backup.Restore(t.Context(), b.link, b.path, backup.Moment{Time: early})
+			require.NoError(t, err)
+			show := s.objects.hide(func() { a.start().play("g", 2).stop() })
+			if !deleted {
+				time.AfterFunc(20*time.Second, show)
+				assert.ErrorIs(t, b.open(), backup.ErrStale)
+				return
+			}
+			require.ErrorContains(t, b.open(), "remove the lease")
+			s.objects.remove("lease")
+			assert.Equal(t, 1, b.start().seq("g"))
+		})
+	}
+}
+
+func TestStart_BackupDatedInTheFuture(t *testing.T) {
+	objects, keys := newBucket(), newBucket()
+	inStudio(t, func(t *testing.T, s *studio) {
+		s.objects, s.keys = objects, keys
+		a := s.server().start()
+		time.Sleep(time.Hour)
+		a.play("g", 1).stop()
+	})
+	inStudio(t, func(t *testing.T, s *studio) { // The clock starts again.
+		s.objects, s.keys = objects, keys
+		time.Sleep(time.Minute)
+		b := s.server().start().play("g", 1)
+		b.stop()
+		s.server().start().play("g", 1).stop()
+		assert.ErrorIs(t, b.open(), backup.ErrStale)
+	})
+}
+
+func TestStart_StoreHangsAfterItsFirstAnswer(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server().start().play("g", 1)
+		a.stop()
+		a.link.fail(func(ctx context.Context, method, name string) error {
+			if name == "lease" {
+				return nil
+			}
+			return hanging(ctx, method, name)
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		require.NoError(t, a.openContext(ctx))
+		a.play("g", 1).link.fail(nil)
+		time.Sleep(10 * time.Minute)
+		assert.Equal(t, "held", a.lease())
+	})
+}
+
+func TestStart_StoreWithoutConditionalWrites(t *testing.T) {
+	backup.Register("plain", func(url string) (backup.Target, error) {
+		l, _ := links.Load(strings.Replace(url, "plain:", "test:", 1))
+		return struct{ backup.Target }{l.(*link)}, nil
+	})
+	inStudio(t, func(t *testing.T, s *studio) {
+		a, b := s.server(), s.server()
+		for _, v := range []*server{a, b} {
+			v.opt.Backup.URL = strings.Replace(v.opt.Backup.URL, "test:", "plain:", 1)
+		}
+		a.start().play("g", 1)
+		_, shutdown := a.handOver()
+		require.NoError(t, <-shutdown)
+		a.play("g", 1).stop()
+		a.link.fail(hanging)
+		assert.Less(t, took(func() { a.start() }), 4*time.Second)
+		a.play("g", 1).link.fail(nil)
+		time.Sleep(time.Minute)
+		a.crash()
+		assert.Equal(t, 3, b.start().seq("g"))
+		b.play("g", 1).stop()
+		assert.ErrorIs(t, a.open(), backup.ErrStale)
+	})
+}
+
+func TestHandover_TurnsTheLeaseOffAndOn(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server().start().play("g", 1)
+		for _, lease := range []time.Duration{-1, -1, 0, 0} {
+			a.opt.Backup.Lease = lease
+			gap, shutdown := a.handOver()
+			assert.Zero(t, gap)
+			require.NoError(t, <-shutdown)
+			a.play("g", 1)
+		}
+		assert.Equal(t, "held", a.lease())
+		a.crash()
+		assert.Equal(t, 5, s.server().start().seq("g"))
 	})
 }

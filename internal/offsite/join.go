@@ -188,19 +188,22 @@ func (j *joining) serving() bool {
 // check returns an error if the file may not continue the backup.
 func (j *joining) check(ctx context.Context, l *listing) error {
 	left, err := lineage.Compare(ctx, l, j.file.ID, j.file.History, j.otherWriter())
-	// The file from which the end of the log was stored has those changes, listed or not.
-	if own := j.seated && j.file.History.Last >= l.end.Pos; err == nil && left == nil && !own {
-		err = l.complete()
-	}
 	if errors.Is(err, backup.ErrOther) {
 		return otherError{}
 	}
-	if left == nil || err != nil {
+	if err != nil {
 		return err
 	}
-	if !j.file.Chosen.After(left.Time) {
+	if left != nil && !j.file.Chosen.After(left.Time) {
 		return fmt.Errorf("%w (the backup's latest restore point is %v): to get the missing changes, move the file aside and restart the server, which then restores the backup; "+
 			"to continue without them, run `savepoint backup %s COPY` now and replace the file with the copy; the server treats such a copy as a deliberate rollback", backup.ErrStale, left.Text, filepath.Base(j.path))
+	}
+	// The file from which the end of the log was stored has those changes, listed or not.
+	if own := j.seated && j.file.History.Last >= l.end.Pos; !own {
+		err = l.complete()
+	}
+	if left == nil || err != nil {
+		return err
 	}
 	j.log.Warn("this file replaces the history in the backup: the backup has changes that this file lacks, and future restores will omit those changes; to get them back before they are pruned, run `savepoint restore -generation` with the generation in this log entry's `replaced` attribute",
 		"file", j.path, "replaced", left.Text)

@@ -56,7 +56,7 @@ func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 	switch err := a.run(ctx); {
 	case errors.Is(err, errAppeared) || err == nil && !s.missing():
 		return nil // Join compares that file.
-	case err != nil && err == failed:
+	case err != nil && errors.Is(err, failed):
 		return err
 	case err != nil:
 		return unavailable(err)
