@@ -332,7 +332,12 @@ func (b *backup) mark() error {
 			return errors.Join(err, b.file.Close())
 		}
 		h.db.NoSync = true
-		err = writeOnce(h, o, func(tx *txn, o *config) error { return putMark(tx, markBackup, o.version, b.file) })
+		err = writeOnce(h, o, func(tx *txn, o *config) error {
+			if err := putMark(tx, markBackup, o.version, b.file); err != nil {
+				return err
+			}
+			return retimeMark(tx, b.report.Time) // The copy lacks what has been committed since.
+		})
 		return errors.Join(err, h.close())
 	})
 }

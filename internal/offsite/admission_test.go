@@ -154,6 +154,18 @@ func TestStart_OnlyANewCopyRollsBack(t *testing.T) {
 	})
 }
 
+func TestStart_CopyIsDatedByItsContents(t *testing.T) {
+	a := filepath.Join(t.TempDir(), "games.db")
+	db, err := savepoint.Open(a, nil)
+	require.NoError(t, err)
+	report, err := db.BackupFile(t.Context(), a+".copy")
+	require.NoError(t, errors.Join(err, db.Close()))
+	db, err = savepoint.Open(a+".copy", &savepoint.Options{ReadOnly: true})
+	require.NoError(t, err)
+	assert.Equal(t, report.Time.UnixMicro(), db.OpenReport().Identity.Left.UnixMicro())
+	require.NoError(t, db.Close())
+}
+
 func TestStart_RestoreThatOverlapsTheLastMoves(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a, b := s.server().start().play("g", 1), s.server()
