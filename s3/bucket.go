@@ -43,7 +43,8 @@ type bucket struct {
 	name        string
 	prefix      string      // empty, or ends with a slash
 	proven      atomic.Bool // the endpoint has responded like S3 at least once
-	unquoted    atomic.Bool // If-Match last worked with an ETag without quotes
+	quoted      atomic.Bool // If-Match has worked with an ETag in quotes
+	unquoted    atomic.Bool // If-Match has worked with an ETag without quotes
 }
 
 var bucketName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*$`)

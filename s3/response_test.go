@@ -250,8 +250,31 @@ func TestSwap_FindsTheFormOfETag(t *testing.T) {
 	assertFailure(t, swap(`0`, `"0"`, `"0"`), backup.ErrChanged)
 	assert.NoError(t, swap(`1`, `"1"`, `"1"`, `1`))
 	assert.NoError(t, swap(`1`, `"1"`, `1`), "the form is remembered")
-	assert.NoError(t, swap(`"1"`, `"1"`, `1`, `"1"`), "the store was upgraded")
-	assertFailure(t, swap("neither", `"1"`, `"1"`, `1`), errors.ErrUnsupported, "even if the object has the expected ETag")
+	assertFailure(t, swap("neither", `"1"`, `1`, `"1"`), errors.ErrUnsupported, "even if the object has the expected ETag")
+	current := read
 	read = respond(503, "")
-	assertFailure(t, swap(`1`, `"1"`, `"1"`), outage, "503")
+	assertFailure(t, swap(`"1"`, `"1"`, `1`), outage, "503")
+	read = current
+	assert.NoError(t, swap(`"1"`, `"1"`, `1`, `"1"`), "the store was upgraded")
+}
+
+// The store ignores a condition without quotes, and its reads lag behind its writes.
+func TestSwap_OutdatedReadMakesNoSecondWinner(t *testing.T) {
+	var writes atomic.Int32
+	to := stub(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Method == http.MethodGet:
+			respond(200, "", "ETag", `"1"`)(w, r)
+		case r.Header.Get("If-Match") == `"1"` && writes.Load() > 0:
+			w.WriteHeader(http.StatusPreconditionFailed)
+		default:
+			writes.Add(1)
+			stored(w, r)
+		}
+	})
+	_, err := to.Swap(t.Context(), "lease", `"1"`, nil)
+	assert.NoError(t, err)
+	_, err = to.Swap(t.Context(), "lease", `"1"`, nil)
+	assert.ErrorIs(t, err, backup.ErrChanged)
+	assert.EqualValues(t, 1, writes.Load())
 }

@@ -34,11 +34,12 @@ func (b *bucket) Read(ctx context.Context, name string) (data []byte, version st
 //
 // HTTP requires quotes around the ETag in If-Match, but Ceph and the stores built on it match only
 // an ETag without them. So if the store rejects the write although the object still has the version,
-// Swap tries the other form, and uses it first from then on. It does not try the other form without
-// that evidence, because a store might ignore a condition that it considers malformed.
+// Swap tries the other form, and uses it first from then on. A store might ignore a condition that
+// it considers malformed, and a read can be outdated. So once quotes have worked, as they do in the
+// probe at startup, Swap never omits them.
 func (b *bucket) Swap(ctx context.Context, name, version string, data []byte) (string, error) {
-	if version == "" {
-		return b.putIf(ctx, name, "", data)
+	if version == "" || b.quoted.Load() {
+		return b.putIf(ctx, name, version, data)
 	}
 	first := b.unquoted.Load()
 	for _, unquoted := range []bool{first, !first} {
@@ -47,8 +48,11 @@ func (b *bucket) Swap(ctx context.Context, name, version string, data []byte) (s
 			etag = strings.Trim(version, `"`)
 		}
 		stored, err := b.putIf(ctx, name, etag, data)
-		if err == nil {
-			b.unquoted.Store(unquoted)
+		switch {
+		case err == nil && unquoted:
+			b.unquoted.Store(true)
+		case err == nil:
+			b.quoted.Store(true)
 		}
 		if !errors.Is(err, backup.ErrChanged) {
 			return stored, err
