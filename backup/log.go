@@ -85,6 +85,7 @@ func (w *logWriter) store(ctx context.Context, p *packed) error {
 	if err := w.k.c.put(ctx, w.g.object(p.name()), p.object); err != nil {
 		return err
 	}
+	w.k.segmentStored()
 	w.k.stored(p.size)
 	w.joins.add(p)
 	w.k.reuse(p)

@@ -6,11 +6,12 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// A stall measures for how long errors have kept the backup from making progress. Continuous.mu
-// guards it.
+// A stall measures for how long the backup has made no progress. Continuous.mu guards it.
 type stall struct {
 	log, copy    failingSince
-	failedBefore int64 // ContinuousStats.FailedCopies when the errors of copies began
+	failedBefore int64     // ContinuousStats.FailedCopies when the errors of copies began
+	segment      time.Time // when the latest segment was stored
+	chunk        time.Time // when the latest chunk was stored; zero if an error has followed
 }
 
 // failingSince is the time of the first in a series of errors, or zero if there has been progress
@@ -34,11 +35,12 @@ func (f *failingSince) age() time.Duration {
 // duration returns the value of s.Stalled. A failing full copy counts only if the latest changes
 // cannot be restored without it.
 func (t *stall) duration(s *report.ContinuousStats) (d time.Duration) {
+	d = min(s.Behind, time.Since(t.segment))
 	if s.Error != "" {
-		d = t.log.age()
+		d = max(d, t.log.age())
 	}
 	if s.CopyError != "" && s.Incomplete {
-		d = max(d, t.copy.age())
+		d = max(d, min(t.copy.age(), time.Since(t.chunk)))
 	}
 	return d
 }
@@ -49,13 +51,22 @@ func (t *stall) copyFailed(s *report.ContinuousStats) {
 		t.failedBefore = s.FailedCopies
 	}
 	t.copy.fail(s.CopyError == "")
+	t.chunk = time.Time{}
+}
+
+// segmentStored records the progress of the log, which may still be far behind.
+func (k *Continuous) segmentStored() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.stall.segment = time.Now()
 }
 
 // chunkStored records the progress of a full copy, which can take hours and outlast an error. Once
-// entire attempts keep failing, the chunks that each of them stores no longer count.
+// entire attempts keep failing, the chunks that one of them stores count only until its next error.
 func (k *Continuous) chunkStored() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.stall.chunk = time.Now()
 	if k.stats.FailedCopies-k.stall.failedBefore < 2 {
 		k.stall.copy = failingSince{}
 	}

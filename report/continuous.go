@@ -9,8 +9,9 @@ type ContinuousStats struct {
 	On bool // a continuous backup is configured
 	// Behind is the age of the oldest change that has not been uploaded yet, or 0 if there is none.
 	Behind time.Duration
-	// Stalled is how long errors have kept the backup from storing changes, or from storing a full
-	// copy that it needs to restore them. It is 0 while the backup makes progress.
+	// Stalled is how long the backup has made no progress in storing changes, or in storing a full
+	// copy that it needs to restore them. Unlike Behind, it stays small while a slow backup catches
+	// up, and it grows while an idle one keeps failing.
 	Stalled time.Duration
 	// Incomplete reports that the backup cannot restore the latest changes until a new full copy of
 	// the database has been uploaded.

@@ -20,15 +20,15 @@ const maxStalled = 5 * time.Minute
 func (v *verdict) continuous() {
 	const retried = "the backup keeps retrying, and writes continue"
 	c := &v.now.Continuous
-	switch stalled := max(c.Behind, c.Stalled); {
+	switch {
 	case !c.On:
 	case c.OtherDatabase:
 		v.add(report.Failing, "backup_other_database", "%s", c.Error)
 	case c.Lease == "lost": // Nothing is retried, and the lease has its own reason.
-	case stalled > maxStalled:
+	case c.Stalled > maxStalled:
 		// Nothing can be stored without the lease, so its error comes first.
 		cause := cmp.Or(c.LeaseError, c.Error, c.CopyError, "its target has not responded yet")
-		v.add(report.Failing, "continuous_backup", "the continuous backup has been stalled for %v, so the latest changes would be lost with the disk: %s: %s", stalled.Round(time.Second), cause, retried)
+		v.add(report.Failing, "continuous_backup", "the continuous backup has been stalled for %v, so the latest changes would be lost with the disk: %s: %s", c.Stalled.Round(time.Second), cause, retried)
 	case c.Behind > maxBehind:
 		v.add(report.Degraded, "continuous_backup", "the continuous backup is %v behind: %s: %s", c.Behind.Round(time.Second), cmp.Or(c.Error, "its target has not responded yet"), retried)
 	case c.CopyError != "":

@@ -30,6 +30,42 @@ func (f *fullTarget) Put(ctx context.Context, name string, data []byte) error {
 	return f.Target.Put(ctx, name, data)
 }
 
+// A slowTarget takes a while to store each object whose name contains part.
+type slowTarget struct {
+	backup.Target
+	part  string
+	delay atomic.Int64 // a time.Duration
+}
+
+func (s *slowTarget) Put(ctx context.Context, name string, data []byte) error {
+	if strings.Contains(name, s.part) {
+		select {
+		case <-time.After(time.Duration(s.delay.Load())):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return s.Target.Put(ctx, name, data)
+}
+
+// A backup that is far behind is not failing as long as it stores segments.
+func TestBackupHealth_Slow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := &slowTarget{Target: backup.Dir(t.TempDir()), part: "/log/"}
+		s := startWatched(t, filepath.Join(t.TempDir(), "games.db"), backup.Options{Target: target})
+		time.Sleep(time.Minute)
+		target.delay.Store(int64(160 * time.Second))
+		for range 30 {
+			s.move()
+			time.Sleep(time.Minute)
+			assert.NotEqual(t, report.Failing, s.Health().Status, s.Health().String())
+		}
+		target.delay.Store(0)
+		time.Sleep(10 * time.Minute)
+		assert.Equal(t, "good", s.verdict())
+	})
+}
+
 func TestBackupHealth_Stalled(t *testing.T) {
 	for name, c := range map[string]struct {
 		part  string
