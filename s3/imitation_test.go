@@ -16,6 +16,7 @@ import (
 // A behavior lists the ways in which a store differs from Amazon S3.
 type behavior struct {
 	unquotedETags     bool // If-Match never matches an ETag with quotes
+	requiresQuotes    bool // an ETag without quotes in If-Match is an invalid argument
 	ignoresConditions bool
 	// conditionStatus and conditionCode, if set, are the response to every conditional write.
 	conditionStatus int
@@ -101,6 +102,8 @@ func (s *imitation) put(w http.ResponseWriter, r *http.Request, name string, bod
 	case match == "" && !create, s.ignoresConditions:
 	case s.conditionStatus != 0:
 		return s.conditionStatus, s.conditionCode
+	case s.requiresQuotes && !create && !strings.HasPrefix(match, `"`):
+		return http.StatusBadRequest, "InvalidArgument"
 	case !create && !exists:
 		return http.StatusNotFound, "NoSuchKey"
 	case create && exists, !create && match != want:

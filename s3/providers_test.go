@@ -36,7 +36,7 @@ var googleSources = []string{
 	"https://docs.cloud.google.com/storage/docs/request-preconditions",
 	"https://cloud.google.com/storage/docs/soft-delete",
 	"https://github.com/delta-io/delta-rs/issues/2451",
-	"https://github.com/aws/aws-sdk-go-v2/issues/2834",
+	"https://github.com/rclone/rclone/issues/8373",
 }
 
 var providers = []provider{
@@ -46,9 +46,13 @@ var providers = []provider{
 		"https://github.com/benbjohnson/litestream/pull/1509",
 		"https://github.com/slatedb/slatedb/issues/1818",
 	}, behavior{unquotedETags: true}},
-	{"Cloudflare R2", []string{"https://developers.cloudflare.com/r2/platform/limits"}, behavior{writeInterval: time.Second}},
+	{"Cloudflare R2", []string{
+		"https://developers.cloudflare.com/r2/platform/limits",
+		"https://github.com/apache/opendal/pull/2226",
+	}, behavior{writeInterval: time.Second, requiresQuotes: true}},
 	{"Tigris", []string{
 		"https://tigrisdata.com/docs/concepts/consistency",
+		"https://tigrisdata.com/docs/objects/consistency",
 		"https://github.com/benbjohnson/litestream.io/issues/198",
 	}, behavior{listsLate: true}},
 	// Google documents If-Match only for reads, and not what it does with a write that has one.
@@ -58,6 +62,7 @@ var providers = []provider{
 		behavior{altersEncoding: true, rejectsID: true, softDelete: true, writeInterval: time.Second, conditionStatus: 400, conditionCode: "InvalidArgument"}},
 	{"Backblaze B2", []string{
 		"https://github.com/hashicorp/terraform/issues/37143",
+		"https://github.com/sathinduga/obsidian-s3-sync-and-backup/issues/78",
 		"https://backblaze.com/docs/cloud-storage-s3-compatible-api-bucket-versions",
 	}, behavior{versioned: true, conditionStatus: 501, conditionCode: "NotImplemented"}},
 	{"ActiveScale", []string{"https://github.com/rclone/rclone/issues/8373"}, behavior{rejectsID: true}},
