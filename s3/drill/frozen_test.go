@@ -88,7 +88,8 @@ func (s *site) freezeAndReplace() (frozen *server, p *proxy, successor *server) 
 	frozen.awaitMoves(1, ordinary)
 	frozen.signal(syscall.SIGSTOP)
 
-	successor = s.start("successor", s.newDisk())
+	// The successor bypasses the proxy. With another endpoint, it would count as a copy.
+	successor = s.start("successor", s.newDisk(), "OUTSIDE_ONLY_USER=true")
 	played := frozen.reported()
 	played.assertRecovered(s.t, nil, successor.games(), played.stored)
 	return frozen, p, successor
