@@ -56,12 +56,20 @@ type Keyring struct {
 	// stored. They are used only for reading, so that a machine stays readable until its purge is
 	// committed.
 	purging map[string]*record.Secret
+
+	reading map[string]*reads // by machine key, while calls of get are running
+}
+
+// reads describes the running reads of one machine's secret.
+type reads struct {
+	running int
+	changes int // how often the secret has been forgotten or replaced
 }
 
 func newKeyring(s keystore.Store) *Keyring {
 	return &Keyring{
 		store: s, young: map[string]*record.Secret{}, changing: map[string]bool{},
-		unstored: map[string]*record.Secret{}, purging: map[string]*record.Secret{},
+		unstored: map[string]*record.Secret{}, purging: map[string]*record.Secret{}, reading: map[string]*reads{},
 	}
 }
 
@@ -103,12 +111,37 @@ func (r *Keyring) keep(machine string, s *record.Secret) {
 	r.young[machine] = s
 }
 
-// set caches the secret with which a machine is stored.
-func (r *Keyring) set(machine string, s *record.Secret) {
+// beginRead announces a read of the secret with which a machine is stored. end must be called with
+// the result, or nil. It caches the secret, unless that has been deleted or replaced in the
+// meantime: a machine that was purged and recreated would be written with a key that is gone.
+func (r *Keyring) beginRead(machine string) (end func(*record.Secret)) {
 	r.mu.Lock()
-	delete(r.unstored, machine)
-	r.keep(machine, s)
-	r.mu.Unlock()
+	defer r.mu.Unlock()
+	all := r.reading[machine]
+	if all == nil {
+		all = new(reads)
+		r.reading[machine] = all
+	}
+	all.running++
+	before := all.changes
+	return func(s *record.Secret) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if all.running--; all.running == 0 {
+			delete(r.reading, machine)
+		}
+		if s != nil && all.changes == before {
+			delete(r.unstored, machine)
+			r.keep(machine, s)
+		}
+	}
+}
+
+// outdateReads keeps the running reads of a machine's secret out of the cache. r.mu must be held.
+func (r *Keyring) outdateReads(machine string) {
+	if all := r.reading[machine]; all != nil {
+		all.changes++
+	}
 }
 
 // stored makes a machine's new secret evictable, if the stored head is encrypted with it.
@@ -154,6 +187,7 @@ func (r *Keyring) forget(machine string) {
 	delete(r.unstored, machine)
 	delete(r.young, machine)
 	delete(r.old, machine)
+	r.outdateReads(machine)
 	r.mu.Unlock()
 }
 
@@ -205,14 +239,16 @@ func noKey(machine string, why error) error {
 // get reads a machine's secret from the key store and caches it. Any error matches
 // keystore.ErrNoKey.
 func (r *Keyring) get(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
+	end := r.beginRead(machine)
 	s, _, err := r.find(ctx, machine, id)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("the machine's key is not in the key store: the machine has since been purged, or this is the wrong key store: %w", err)
 	}
 	if err != nil {
+		end(nil)
 		return nil, noKey(machine, err)
 	}
-	r.set(machine, s)
+	end(s)
 	return s, nil
 }
 
@@ -240,11 +276,16 @@ func Finder(s keystore.Store) func(ctx context.Context, machine string, id recor
 		switch {
 		case err == nil:
 			return found, nil
-		case errors.Is(err, fs.ErrNotExist), errors.Is(err, errOtherKey), errors.Is(err, errUnreadable):
+		case aboutKey(err):
 			return nil, nil
 		}
 		return nil, noKey(machine, err)
 	}
+}
+
+// aboutKey reports whether err means that the key store has answered, but has no usable secret.
+func aboutKey(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errOtherKey) || errors.Is(err, errUnreadable)
 }
 
 // read returns the secret with the given name.
@@ -325,6 +366,7 @@ func (r *Keyring) make(ctx context.Context, machine string) error {
 	}
 	r.mu.Lock()
 	r.unstored[machine] = s
+	r.outdateReads(machine)
 	r.mu.Unlock()
 	return nil
 }

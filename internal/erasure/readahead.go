@@ -2,8 +2,6 @@ package erasure
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 
 	"github.com/liap-tui/savepoint/internal/parallel"
 	"github.com/liap-tui/savepoint/internal/record"
@@ -27,21 +25,27 @@ type readAhead struct {
 	keys  *Keyring
 	refs  []keyRef         // of the page's encrypted values
 	tried map[keyRef]error // the results of the reads so far
+	works bool             // the key store has returned a key, and no read on its own has failed since
 }
 
-// get is like Keyring.get, but does not repeat a read that has failed.
+// get is like Keyring.get. A read that failed among others is repeated on its own, because the key
+// store may limit concurrent requests. During an outage, it is not repeated.
 func (a *readAhead) get(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
 	ref := keyRef{machine, id}
 	if _, tried := a.tried[ref]; !tried {
 		a.read(ctx, ref)
 	}
-	if err := a.tried[ref]; err != nil {
+	if err := a.tried[ref]; err != nil && (!a.works || aboutKey(err)) {
 		return nil, err
 	}
 	if s := a.keys.matching(machine, id); s != nil {
 		return s, nil
 	}
-	return a.keys.get(ctx, machine, id) // It has been evicted or purged since.
+	s, err := a.keys.get(ctx, machine, id) // The read failed, or the secret was evicted or purged.
+	if a.tried[ref] = err; err != nil && !aboutKey(err) {
+		a.works = false
+	}
+	return s, err
 }
 
 // read reads the secret first, and the uncached ones that follow it in the page. It starts no
@@ -62,7 +66,7 @@ func (a *readAhead) read(ctx context.Context, first keyRef) {
 		started[i], results[i] = true, err
 		return struct{}{}, err
 	}, func(_ int, _ struct{}, err error) error {
-		if errors.Is(err, fs.ErrNotExist) {
+		if aboutKey(err) {
 			return nil
 		}
 		return err
@@ -73,6 +77,7 @@ func (a *readAhead) read(ctx context.Context, first keyRef) {
 	for i, ref := range due {
 		if started[i] {
 			a.tried[ref] = results[i]
+			a.works = a.works || results[i] == nil
 		}
 	}
 }
