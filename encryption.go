@@ -34,8 +34,8 @@ func (db *DB) KeyUse(ctx context.Context) ([]engine.KeyUse, error) {
 //
 // If Rekey has replaced a key, it waits for the continuous backup to store a full copy, so that a
 // restore of the latest state does not need that key either. Earlier points in time still do. If
-// the backup is failing, Rekey returns without the copy, and its result still lists the old key.
-// The copy follows when the backup works again, also after a restart.
+// the backup is failing, or ctx is done during this wait, Rekey returns no error, but its result
+// still lists the old key. The copy follows later, also after a restart.
 //
 // Archives and mirrors are not re-encrypted and still need the earlier keys. Free pages and the
 // journal still hold data in its earlier form, until that space is reused or you call [DB.Vacuum].
@@ -44,7 +44,8 @@ func (db *DB) KeyUse(ctx context.Context) ([]engine.KeyUse, error) {
 // The error matches ErrKey if Options.Encryption is not set or has no current key, and
 // ErrUnsupported if the engine does not support encryption.
 func (db *DB) Rekey(ctx context.Context) ([]engine.KeyUse, error) {
-	return db.keys(ctx, "encrypt", func(r engine.Rekeyer) ([]engine.KeyUse, error) {
+	// The result must be complete even if ctx has ended the wait for the backup.
+	return db.keys(context.WithoutCancel(ctx), "encrypt", func(r engine.Rekeyer) ([]engine.KeyUse, error) {
 		file := db.encryptedFile()
 		if file != nil {
 			if err := db.backup.RetireKeys(ctx, db.notes, file); err != nil {

@@ -23,7 +23,8 @@ func keysLsCommand() *command {
 List how much of a file is encrypted with each key. Key 0 stands for data that
 could be encrypted but is not. A key with 0 values is still needed to restore
 the latest state from the continuous backup. A key that is not listed is needed
-only for older backups, archives and mirrors.`,
+only for older backups, archives and mirrors. If the backup has no URL, this
+holds only once the server has run after a rotation.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
 				use, err := d.KeyUse(ctx)

@@ -3,13 +3,14 @@ package offsite
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/boltbridge"
 	"github.com/liap-tui/savepoint/internal/lineage"
 	"github.com/liap-tui/savepoint/internal/notes"
-	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -22,8 +23,8 @@ var retiredNote = notes.Declare[[]retiredKey](notes.Spec{Name: record.NoteRetire
 
 type retiredKey struct {
 	Key uint32
-	// BackedUp means that the backup was running during Rekey. If it was not, there may still be
-	// one: the command opens a file without its backup.
+	// BackedUp means that the backup was running during Rekey, or that the file has been used with
+	// a backup's URL. Otherwise there may still be one: the command opens a file without its backup.
 	BackedUp bool
 }
 
@@ -37,11 +38,13 @@ func (b *Backup) RetireKeys(ctx context.Context, s notes.Store, file boltbridge.
 	if err != nil {
 		return err
 	}
+	url, err := backupURLNote.Read(ctx, s)
+	backedUp := b.continuous != nil || len(url) > 0 || err != nil
 	return retiredNote.Update(ctx, s, func(retired *[]retiredKey) error {
 		*retired = slices.DeleteFunc(*retired, func(r retiredKey) bool { return slices.Contains(used, r.Key) })
 		for _, id := range used {
 			if id != current.ID() {
-				*retired = append(*retired, retiredKey{id, b.continuous != nil})
+				*retired = append(*retired, retiredKey{id, backedUp})
 			}
 		}
 		return nil
@@ -100,25 +103,45 @@ func (b *Backup) ReleaseKeys(ctx context.Context, s notes.Store, file boltbridge
 }
 
 // AwaitRelease calls ReleaseKeys and waits for the copy. It stops waiting, without an error, if the
-// backup fails; the copy then follows in the background.
+// backup is not working or ctx is done; the copy then follows in the background.
 func (b *Backup) AwaitRelease(ctx context.Context, s notes.Store, file boltbridge.File) error {
 	ended, err := b.ReleaseKeys(ctx, s, file)
 	if ended == nil {
 		return err
 	}
-	for {
+	for began := time.Now(); ; {
 		select {
 		case <-ended:
 			return nil
-		default:
+		case <-ctx.Done():
+		case <-time.After(pollEvery):
 		}
-		if now := b.continuous.Stats(); now.Error != "" || now.CopyError != "" {
-			s.Log.Warn("the file has been re-encrypted, but its continuous backup still needs the old encryption keys: keep them until KeyUse no longer lists them",
-				"error", cmp.Or(now.Error, now.CopyError))
+		if why := cmp.Or(context.Cause(ctx), b.stalled(began)); why != nil {
+			s.Log.Warn("the file has been re-encrypted, but its continuous backup still needs the old encryption keys: keep them until KeyUse no longer lists them", "error", why)
 			return nil
 		}
-		if pace.Rest(ctx, pollEvery) != nil {
-			return context.Cause(ctx)
+	}
+}
+
+// stalled returns the reason why a full copy that was requested at the given time cannot be
+// expected soon, or nil.
+func (b *Backup) stalled(requested time.Time) error {
+	if now := b.continuous.Stats(); now.Error != "" || now.CopyError != "" {
+		return errors.New(cmp.Or(now.Error, now.CopyError))
+	}
+	if time.Since(requested) < passGrace {
+		return nil
+	}
+	// The backup reports no error while it is not running.
+	if b.site != nil {
+		return b.site.Held()
+	}
+	if b.env.Predecessor != nil {
+		select {
+		case <-b.env.Predecessor:
+		default:
+			return errors.New("the previous server has not finished its part of the backup")
 		}
 	}
+	return nil
 }

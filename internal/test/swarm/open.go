@@ -249,6 +249,8 @@ func (w *world) opRekey(name) {
 	uses, err := w.db.Rekey(ctx)
 	w.must("Rekey", err)
 	for _, u := range uses {
-		w.same("Rekey: keys in use", uses, w.Keys, u.Key)
+		if u.Values > 0 { // A backup that is failing or turned off still needs the old key.
+			w.same("Rekey: keys in use", uses, w.Keys, u.Key)
+		}
 	}
 }
