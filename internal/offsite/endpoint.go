@@ -42,7 +42,8 @@ func addressOf(rawURL string, target backup.Target) address {
 // address returns the address of the backup.
 func (s *Site) address() address { return addressOf(s.opt.URL, s.target) }
 
-// amazon matches the public endpoints of Amazon S3. They share one set of bucket names.
+// amazon matches the public endpoints of Amazon S3. They share one set of bucket names, except for
+// those of GovCloud.
 var amazon = regexp.MustCompile(`^s3(-fips|-accelerate)?(\.dualstack)?([.-][a-z]{2}(-[a-z]+)+-\d+)?\.amazonaws\.com$`)
 
 // canonicalEndpoint returns the host, port and path of an endpoint, in one spelling. It returns ""
@@ -57,7 +58,7 @@ func canonicalEndpoint(endpoint string) string {
 	if strings.EqualFold(scheme, "http") {
 		port = ":80"
 	}
-	if host = strings.TrimSuffix(strings.ToLower(host), port); amazon.MatchString(host) {
+	if host = strings.TrimSuffix(strings.ToLower(host), port); amazon.MatchString(host) && !strings.Contains(host, "us-gov-") {
 		return ""
 	}
 	return strings.TrimSuffix(host+"/"+path, "/")

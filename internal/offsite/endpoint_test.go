@@ -1,8 +1,10 @@
 package offsite_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
 	"strings"
 	"testing"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/record"
 )
@@ -47,6 +50,7 @@ func TestEndpoint_CopyDoesNotOwnKeys(t *testing.T) {
 		{"endpoint=https://store/a", "endpoint=https://store/b"},
 		{"", "endpoint=https://s3-proxy-1.eu-west-1.elb.amazonaws.com"},
 		{"$https://cloud.example", ""},
+		{"", "endpoint=https://s3.us-gov-west-1.amazonaws.com"},
 	} {
 		inStudio(t, func(t *testing.T, s *studio) {
 			s.server().via(c[0]).start().play("g", 1).stop()
@@ -109,4 +113,29 @@ func TestEndpoint_NotRecorded(t *testing.T) {
 		assert.NoError(t, b.games.Purge(t.Context(), "g"))
 		assert.NotContains(t, b.log.String(), "has changed")
 	})
+}
+
+// A seat lets a file start while its store is down. That must not extend to another store.
+func TestEndpoint_Seat(t *testing.T) {
+	for _, recorded := range []bool{true, false} { // Earlier releases did not record the endpoint.
+		inStudio(t, func(t *testing.T, s *studio) {
+			a := s.server().via("endpoint=https://one").start().play("g", 1)
+			a.stop()
+			if !recorded {
+				var seat map[string]json.RawMessage
+				b, err := os.ReadFile(a.path + ".lease")
+				require.NoError(t, err)
+				require.NoError(t, json.Unmarshal(b, &seat))
+				require.Contains(t, seat, "endpoint")
+				delete(seat, "endpoint")
+				b, err = json.Marshal(seat)
+				require.NoError(t, err)
+				require.NoError(t, os.WriteFile(a.path+".lease", b, 0o600))
+			}
+			a.link.fail(down)
+			a.via("endpoint=https://One/&region=b").start().crash()
+			a.link.fail(down)
+			assert.ErrorIs(t, a.via("endpoint=https://two").open(), engine.ErrUnavailable, "recorded: %v", recorded)
+		})
+	}
 }

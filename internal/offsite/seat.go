@@ -17,6 +17,7 @@ import (
 type seat struct {
 	ID        string          `json:"id"`
 	Location  string          `json:"location"`
+	Endpoint  *string         `json:"endpoint"` // nil if an earlier release wrote the seat
 	Database  string          `json:"database"`
 	Directory ownership.Place `json:"directory"`
 }
@@ -25,7 +26,8 @@ func (s *Site) seatPath() string { return s.path + ".lease" }
 
 // readSeat returns the ID of the seat, or "" if there is none for this database and location. A
 // seat records the identity of its directory, so it is not valid in a copy of that directory
-// elsewhere. It stays valid if the directory's volume moves to another host.
+// elsewhere. It stays valid if the directory's volume moves to another host. A seat without an
+// endpoint gets the current one.
 func (s *Site) readSeat(database string) string {
 	var was seat
 	if b, err := os.ReadFile(s.seatPath()); err != nil || json.Unmarshal(b, &was) != nil {
@@ -33,14 +35,18 @@ func (s *Site) readSeat(database string) string {
 	}
 	then, now := was.Directory, ownership.PlaceOf(filepath.Dir(s.path))
 	same := then.Host == now.Host && then.Path == now.Path || then.Number == now.Number && then.Born == now.Born && now.Born != 0
-	if !same || was.Database != database || was.Location != s.Location() {
+	moved := was.Location != s.Location() || was.Endpoint != nil && *was.Endpoint != s.address().Endpoint
+	if !same || was.Database != database || moved {
 		return ""
+	}
+	if was.Endpoint == nil { // Otherwise the seat would stay valid for every endpoint.
+		s.writeSeat(was.ID, database)
 	}
 	return was.ID
 }
 
 func (s *Site) writeSeat(id, database string) {
-	now := seat{id, s.Location(), database, ownership.PlaceOf(filepath.Dir(s.path))}
+	now := seat{id, s.Location(), new(s.address().Endpoint), database, ownership.PlaceOf(filepath.Dir(s.path))}
 	if err := atomicfile.Write(s.seatPath(), func(w io.Writer) error { return json.NewEncoder(w).Encode(now) }); err != nil {
 		s.log.Warn("cannot write the .lease file next to the database: no data is affected, but the next start will require the backup to be reachable", "error", err)
 	}

@@ -63,8 +63,8 @@ func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*
 	return s, nil
 }
 
-// Location returns a backup URL without its query parameters and trailing slashes. The parameters
-// only say how to reach the location, so they are not part of its identity.
+// Location returns a backup URL without its query parameters and trailing slashes. Together with
+// the endpoint, it identifies a location; see [address].
 func Location(url string) string {
 	location, _, _ := strings.Cut(url, "?")
 	return strings.TrimRight(location, "/")
