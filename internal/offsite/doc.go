@@ -20,7 +20,7 @@
 // In addition to the objects of package backup, the location contains:
 //
 //   - lease: one line of JSON; see leaseRecord. Release 0.3.0 neither writes nor reads its field end.
-//   - probe: any content. It is written to test whether the store honors conditional writes.
+//   - probe, probe-swap: any content. They are written to test plain and conditional writes.
 //   - archive/...: the files of archive.Dir.
 //
 // The seat is stored next to the database file, with the suffix .lease.

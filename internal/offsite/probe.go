@@ -11,7 +11,12 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-const probeName = "probe"
+// Plain and conditional writes are tested on separate objects, because a backup.Swapper need not be
+// able to change an object that Put has stored. A directory cannot.
+const (
+	plainProbeName = "probe"
+	probeName      = "probe-swap"
+)
 
 // probe checks that the target accepts writes. If a lease is used, probe also checks that a
 // conditional write succeeds if its condition holds, and fails otherwise. A store that ignores
@@ -32,7 +37,9 @@ func (s *Site) probe(ctx context.Context) error {
 		unsupported = adviseNoLease(err) // That helps only if plain writes work.
 	}
 	data := probeData()
-	_, err := retrySmall(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, s.target.Put(ctx, probeName, data) })
+	_, err := retrySmall(ctx, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, s.target.Put(ctx, plainProbeName, data)
+	})
 	if err != nil {
 		return err
 	}
@@ -73,7 +80,7 @@ func probeChange(ctx context.Context, store backup.Swapper) error {
 		case bytes.Equal(current.data, data) && before.version != "":
 			return nil
 		case bytes.Equal(current.data, before.data):
-			// Once can be a coincidence, because earlier releases always write the same content.
+			// Once can be a conflict with another request.
 			if rejections++; rejections == 2 {
 				return fmt.Errorf("%w: the store rejects a conditional write whose condition holds", errors.ErrUnsupported)
 			}

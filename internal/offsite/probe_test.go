@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -17,7 +18,7 @@ import (
 func (v *server) onProbeWrites(fn func(n int) error) {
 	n := 0
 	v.link.fail(func(_ context.Context, method, name string) error {
-		if method != "PUT" || name != "probe" {
+		if method != "PUT" || !strings.HasPrefix(name, "probe") {
 			return nil
 		}
 		n++
@@ -53,7 +54,7 @@ func TestProbe_OtherServersInterfere(t *testing.T) {
 		a := s.server()
 		a.onProbeWrites(func(n int) error {
 			if n <= 5 {
-				s.objects.change(func(objects map[string][]byte) { objects["probe"] = fmt.Append(nil, n) })
+				s.objects.change(func(objects map[string][]byte) { objects["probe-swap"] = fmt.Append(nil, n) })
 			}
 			return nil
 		})
