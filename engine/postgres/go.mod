@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20261229034614-5a5ecde1badb
-	github.com/liap-tui/savepoint/servertest v0.0.0-20261229034614-5a5ecde1badb
+	github.com/liap-tui/savepoint v0.0.0-20261229035720-e7e1c2e8163a
+	github.com/liap-tui/savepoint/servertest v0.0.0-20261229035720-e7e1c2e8163a
 	github.com/stretchr/testify v1.12.1
 )
 
