@@ -214,6 +214,9 @@ func (o *owners) loaded(t *tenure, id string) {
 	t.from = o.opening
 	switch {
 	case l == nil || l.end != alive:
+		// The new life is not linked to the ended one, which it must not replace: the load may have
+		// read that very game just before it was purged.
+		delete(o.byID, id)
 		l = o.begin(&life{id: id, stored: true, drafted: true})
 	case l.drafted:
 	case l == t.lifeOf(id): // A new game has been reloaded, and so continues the stored one.

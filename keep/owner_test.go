@@ -540,3 +540,21 @@ func TestRevert_NeverGivesAPlayerAnothersConnection(t *testing.T) {
 	assert.Equal(t, []int{3}, connected(), "a newcomer has taken a chair")
 	assert.False(t, chairs[3].mu.TryLock())
 }
+
+// A load that overlaps a purge has the same effect as the one of the fork here.
+func TestOwner_LoadDoesNotReplaceAPurgedGame(t *testing.T) {
+	withDens(t, nil, func(t *testing.T, s *dens) {
+		d := &den{host: "ann"}
+		save(t, s.Store, "a", d)
+		save(t, s.Store, "b", &den{host: "bob"})
+		require.NoError(t, s.Machines().Purge(t.Context(), "a"))
+		_, err := s.Machines().Fork(t.Context(), "b", savepoint.AtSeq(1), "a")
+		require.NoError(t, err)
+		require.Equal(t, "bob", s.host())
+		require.NoError(t, s.Machines().Purge(t.Context(), "a"))
+
+		d.phase = "over"
+		save(t, s.Store, "a", d)
+		require.Equal(t, "ann", s.host())
+	})
+}
