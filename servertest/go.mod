@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/liap-tui/savepoint v0.0.0-20261229035720-e7e1c2e8163a
+	github.com/liap-tui/savepoint v0.0.0-20261229040937-38c24b0f421c
 	github.com/stretchr/testify v1.12.1
 )
 
