@@ -73,6 +73,7 @@ type kind struct {
 	callbacks *callback.Marks
 	seed      *fixedSeed
 	machines  *machineTable
+	prepared  *sync.Map    // by ID, the preparedState that no load has used yet; nil without a warm start
 	viewed    atomic.Int32 // how many subscriptions package view has
 
 	expiring sync.Map // by ID, the *firing that may call the function of keep.Store.RunTimers

@@ -3,6 +3,7 @@ package handover
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -15,15 +16,21 @@ import (
 const extractName = "rehearsal.db"
 
 // rehearse asks the old process for an extract of its database, and checks that this program can
-// register its kinds there and replay the games.
+// register its kinds there and replay the games. It then prepares p.warm.
 func (p *process) rehearse(ctx context.Context, old *peer) error {
 	dir, err := atomicfile.NewTempDir(filepath.Dir(p.socket))
 	if err != nil {
 		return err
 	}
 	defer dir.Remove()
-	if _, err := old.call(ctx, message{Type: msgExtract, Dir: filepath.Base(dir.Path)}, msgExtracted, extractTimeout); err != nil {
+	extracted, err := old.call(ctx, message{Type: msgExtract, Dir: filepath.Base(dir.Path)}, msgExtracted, extractTimeout)
+	if err != nil {
 		return err
+	}
+	var indexes io.Reader
+	if pipe := extracted.file; pipe != nil {
+		indexes = pipe
+		context.AfterFunc(p.ended, func() { pipe.Close() })
 	}
 	p.step("has extract")
 	// The Backup option stays set, because the location of the archive comes from the backup's URL.
@@ -43,12 +50,18 @@ func (p *process) rehearse(ctx context.Context, old *peer) error {
 	if err := guard(limited, func() error { _, err := p.register(db); return err }); err != nil {
 		return err
 	}
-	if err := guard(ctx, func() error { return db.Rehearse(ctx) }); err != nil {
+	if err = guard(ctx, func() error { return db.Rehearse(ctx) }); err != nil {
 		if ctx.Err() != nil || p.Accept == nil || !p.Accept(err) {
 			return err
 		}
 		p.Logger.Warn("handover: taking over despite problems in the rehearsal (the trial of the new code on stored machines), because Options.Accept allowed it", "problems", err)
 	}
+	passed := err == nil
+	var warm any
+	if err := guard(ctx, func() error { warm = bridge.Of(db).WarmUp(ctx, indexes, passed); return nil }); err != nil {
+		return err
+	}
+	p.warm = warm
 	return nil
 }
 
@@ -73,13 +86,31 @@ func (p *process) extract(c *peer, dir string) error {
 		cancel()
 		if err == nil {
 			p.Logger.Debug("handover: step", "step", "extracted", "took", time.Since(began))
-			return c.send(message{Type: msgExtracted})
+			return p.sendExtracted(c, o.db)
 		}
 		if o.ctx.Err() == nil {
 			return fmt.Errorf("write the extract (a copy of the games in play) for the new process's rehearsal: %w", err)
 		}
 		_ = os.Remove(path) // Usually it does not exist.
 	}
+}
+
+// sendExtracted tells c that its extract is ready. The message carries a pipe, through which db
+// then sends the indexes for lists until it is closed. An earlier release never reads from it.
+func (p *process) sendExtracted(c *peer, db *savepoint.DB) error {
+	r, w, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	go func() {
+		defer w.Close()
+		defer context.AfterFunc(c.closed, func() { w.Close() })()
+		if err := bridge.Of(db).SendIndexes(c.closed, w); err != nil {
+			p.Logger.Debug("handover: the new process has to build the indexes for lists itself", "reason", err)
+		}
+	}()
+	return c.sendWith(message{Type: msgExtracted}, r)
 }
 
 // removeExtract removes dir, the directory of an extract, if the new process that created dir has

@@ -42,6 +42,13 @@ func (f bridged) Keys() (ids []uint32, err error) {
 
 func (f bridged) KeepSpace() { f.e.keepSpace.Store(true) }
 
+func (f bridged) HeadsSum() string {
+	if sum := f.e.closedHeads.Load(); sum != nil {
+		return *sum
+	}
+	return f.e.headsSum()
+}
+
 func (f bridged) RunningCheckpoint() (await func()) {
 	f.e.writing.Lock() // A vacuum replaces the journal.
 	j := f.e.journal

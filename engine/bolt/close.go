@@ -25,6 +25,9 @@ func (e *Engine) Close() error {
 		e.journal.checkpointer.stop()
 	}
 	err := e.markClosed()
+	if err == nil && e.writableErr() == nil {
+		e.closedHeads.Store(new(e.headsSum()))
+	}
 	shorten := err == nil && !e.keepSpace.Load()
 	if shorten {
 		shrinkJournal(e)

@@ -19,6 +19,9 @@ type File interface {
 	Prepare(ctx context.Context, leaving bool) error
 	// KeepSpace makes Close leave the journal and the file at their current sizes.
 	KeepSpace()
+	// HeadsSum returns a checksum of the heads in the buckets, which omits the journal. After Close,
+	// it returns the checksum that the file was closed with. The result is "" if it is unknown.
+	HeadsSum() string
 	// RunningCheckpoint returns a function that waits for the checkpoint in progress, or nil if
 	// there is none.
 	RunningCheckpoint() (await func())

@@ -11,6 +11,7 @@ package bridge
 
 import (
 	"context"
+	"io"
 	"log/slog"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -44,6 +45,13 @@ type DB interface {
 	// Extract writes a new database file with a copy of the machines in play. A new release can
 	// call Rehearse on that file instead of on this database.
 	Extract(ctx context.Context, path string) error
+	// SendIndexes writes to w what a successor needs to build the indexes for its lists. It returns
+	// when ctx is done or the file has been closed, or earlier if there is nothing to send.
+	SendIndexes(ctx context.Context, w io.Writer) error
+	// WarmUp is called on an extract after its rehearsal, and returns the argument for
+	// succession.WithWarmStart. passed reports whether the rehearsal found no problem. indexes is nil
+	// or the output of SendIndexes, and is read until it ends, even after the extract is closed.
+	WarmUp(ctx context.Context, indexes io.Reader, passed bool) any
 	// Rehearse is like DB.Rehearse, and also fills in report.
 	Rehearse(ctx context.Context, report *rehearsal.Report) error
 	// OpenProjection returns the projection.Source[savepoint.AnyRecord] of a named projection.

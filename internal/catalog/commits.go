@@ -34,6 +34,7 @@ func (db *Catalog) followWrite(w *engine.Write, doubt error) {
 	stored, id, _ := record.SplitMachineKey(w.Machine)
 	k := db.find(stored)
 	if k == nil {
+		db.disinherit(stored)
 		return
 	}
 	raw, purged := engine.Head{Bytes: w.Head, Err: doubt}, w.Purge && doubt == nil

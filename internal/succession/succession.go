@@ -22,6 +22,7 @@ type Leaving struct {
 type (
 	leavingKey  struct{}
 	arrivingKey struct{}
+	warmKey     struct{}
 )
 
 // WithLeaving returns a context that carries l. Pass it to DB.Shutdown when another process is
@@ -52,3 +53,12 @@ func Arriving(ctx context.Context) (finished <-chan struct{}) {
 	finished, _ = ctx.Value(arrivingKey{}).(<-chan struct{})
 	return finished
 }
+
+// WithWarmStart returns a context that passes the states and indexes that a new process has
+// prepared to savepoint.OpenContext. warm is nil or a result of the bridge's WarmUp.
+func WithWarmStart(ctx context.Context, warm any) context.Context {
+	return context.WithValue(ctx, warmKey{}, warm)
+}
+
+// WarmStart returns the argument of [WithWarmStart], or nil.
+func WarmStart(ctx context.Context) any { return ctx.Value(warmKey{}) }

@@ -1,8 +1,10 @@
 package swarm
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -19,6 +21,8 @@ func (w *world) opHandover(n name) {
 	w.log("a handover begins")
 	w.flush()
 	w.settle()
+	warm, stop := w.warmUp(n)
+	defer stop()
 	prepared, released, finished := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	verdict := make(chan error)
 	defer close(verdict) // Otherwise Shutdown would still be waiting when a failed run cleans up.
@@ -53,12 +57,31 @@ func (w *world) opHandover(n name) {
 	<-released
 	w.awaitAcks()
 	w.forgetReplacedLogs()
-	w.connect(succession.WithArriving(ctx, finished), w.path(), w.options())
+	w.connect(succession.WithArriving(succession.WithWarmStart(ctx, warm), finished), w.path(), w.options())
 	<-finished
 	w.must("Shutdown", err)
 	w.start()
 	w.use("handover")
 	w.maybeCheckAll()
+}
+
+// warmUp usually prepares a warm start, as the new process does after its rehearsal, and then
+// changes a game. The caller must call stop.
+func (w *world) warmUp(n name) (warm any, stop func()) {
+	if w.chance(4) {
+		return nil, func() {}
+	}
+	old, path := bridge.Of(w.db), w.file(fmt.Sprintf("warm-%d.db", w.Tick))
+	w.must("Extract", old.Extract(ctx, path))
+	sending, cancel := context.WithCancel(ctx)
+	from, to := io.Pipe()
+	go func() { to.CloseWithError(old.SendIndexes(sending, to)) }()
+	w.inCopy(path, w.options(warnErased), func() { warm = bridge.Of(w.db).WarmUp(ctx, from, true) })
+	w.must("remove the extract", os.Remove(path))
+	w.opAppend(n)
+	w.flush()
+	w.settle()
+	return warm, func() { cancel(); from.Close() }
 }
 
 // opRehearse checks that the running application passes its own rehearsal, on the open database and
