@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -34,6 +35,12 @@ func (p *process) begin(ctx context.Context) error {
 				return nil
 			}
 			old.fail(err)
+			if errors.Is(err, errOtherNetwork) {
+				if err := p.awaitStop(ctx, deadline); err != nil {
+					return err
+				}
+				continue
+			}
 			if attempts++; !errors.Is(err, errGone) || attempts == maxAttempts {
 				return fmt.Errorf("take over %s: %w", p.Path, err)
 			}
@@ -161,12 +168,18 @@ func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 	if again && welcome.Started.After(p.started) {
 		return fmt.Errorf("%w: process %d was started after this one and is already serving, so this process does not replace it", savepoint.ErrLocked, old.pid)
 	}
+	if err := checkSurvival(old.pid, os.Getpid()); err != nil {
+		return err
+	}
+	inherit := p.Addr == welcome.Addr || p.Addr == welcome.Local
+	if inherit && !p.canReach(old, welcome) {
+		return errOtherNetwork
+	}
 	p.step("welcomed")
 	if err := p.rehearse(ctx, old); err != nil {
 		return fmt.Errorf("rehearsal: %w", err)
 	}
 	p.step("rehearsed")
-	inherit := p.Addr == welcome.Addr || p.Addr == welcome.Local
 	if !inherit {
 		if err := p.listen(); err != nil {
 			return fmt.Errorf("the address has changed from %q to %q: %w; if the two addresses overlap, stop the old process first", welcome.Addr, p.Addr, err)
@@ -220,7 +233,7 @@ func (p *process) arrive(ctx context.Context, old *peer) error {
 	}
 	p.step("has socket")
 	p.serveTerm(t)
-	_ = old.send(message{Type: msgServing}) // It fails only if old is gone.
+	_ = old.send(message{Type: msgServing, Adopts: p.front.adopts}) // It fails only if old is gone.
 	p.Logger.Info("handover: took over", "from", old.pid, "startup", time.Since(began))
 	p.step("serving")
 	return nil
@@ -246,7 +259,7 @@ func (p *process) follow(old *peer, finish func()) {
 	}
 }
 
-// adopt takes over the idle connection that m carries, if any.
+// adopt takes over the connection that m carries, if any.
 func (p *process) adopt(m message) {
 	if m.Type != msgConnection || m.file == nil {
 		return
@@ -254,8 +267,8 @@ func (p *process) adopt(m message) {
 	defer m.file.Close()
 	c, err := net.FileConn(m.file)
 	if err != nil {
-		p.Logger.Warn("handover: cannot take over an idle connection from the old process; its client has to reconnect", "error", err)
+		p.Logger.Warn("handover: cannot take over a connection from the old process; its client has to reconnect", "error", err)
 		return
 	}
-	p.front.adopt(c)
+	p.front.adopt(c, m.Unread)
 }

@@ -119,6 +119,9 @@ var errRetired = errors.New("this process has stopped serving requests")
 // file, and then passes the process to p.run. Several new processes can be answered at once, so one
 // that hangs does not block the others.
 func (p *process) answerCandidate(c *peer) (err error) {
+	if err := checkSurvival(os.Getpid(), c.pid); err != nil {
+		return err
+	}
 	stopBeating := c.startBeating()
 	var dir string
 	defer func() {
@@ -133,7 +136,8 @@ func (p *process) answerCandidate(c *peer) (err error) {
 		return err
 	}
 	p.step("greeted")
-	_ = c.send(message{Type: msgWelcome, Addr: p.Addr, Local: p.front.listener.Addr().String(), Started: p.started}) // The next receive reports a failure.
+	reachable := reachableBy(c.conn, p.front.listener)
+	_ = c.send(message{Type: msgWelcome, Addr: p.Addr, Local: p.front.listener.Addr().String(), Started: p.started, Reachable: reachable}) // The next receive reports a failure.
 	for {
 		var m message
 		var ok bool
@@ -150,6 +154,8 @@ func (p *process) answerCandidate(c *peer) (err error) {
 			if err := p.extract(c, dir); err != nil {
 				return err
 			}
+		case m.Type == msgTake && m.Socket && reachable != nil && !*reachable: // An older release asks anyway.
+			return fmt.Errorf("%w: stop the old process first", errOtherNetwork)
 		case m.Type == msgTake:
 			select {
 			case p.successors <- successor{c, m.Socket, stopBeating}:

@@ -19,16 +19,24 @@
 //
 // # Requests and connections
 //
-// During the switch, new connections wait in the socket's backlog. Requests that arrive on open
-// connections wait in the old process, which then forwards them with the client's address and TLS
-// state. Idle HTTP/1 connections move to the new process. TLS connections cannot move, so the old
-// process closes them. It ends an HTTP/2 connection with GOAWAY. It closes an HTTP/1 connection
-// after the next response, or after three times Options.Timeout if no request arrives.
+// During the switch, new connections wait in the socket's backlog, and requests that arrive on open
+// connections wait in the old process. Then each connection takes one of two paths:
+//
+//   - An unencrypted HTTP/1 connection moves to the new process, together with its waiting request
+//     if it has one.
+//   - A connection of a server that uses TLS or unencrypted HTTP/2 cannot move. The old process
+//     relays its requests with their protocol, trailers, addresses and TLS state, and tells the
+//     client to reconnect, with "Connection: close" or GOAWAY. It closes an idle connection after at
+//     most three times Options.Timeout, and all others after four times Options.Timeout.
+//
+// If a request cannot reach a handler, its connection is closed or its HTTP/2 stream is reset. The
+// same happens if Serve cancels a request and the handler returns without a response.
 //
 // Running requests finish before the file closes. A GET or HEAD that has not begun to respond after
-// Options.Drain, such as a long poll, is canceled and repeated in the new process, so it must be
-// safe to repeat. Any other slow request postpones the switch while the old process keeps serving.
-// After Options.Timeout the switch happens anyway, and that request gets [savepoint.ErrClosed].
+// a tenth of Options.Drain, such as a long poll, is canceled and repeated in the new process, so it
+// must be safe to repeat. Any other slow request postpones the switch while the old process keeps
+// serving. After Options.Timeout the switch happens anyway, and that request gets
+// [savepoint.ErrClosed].
 //
 // Streams do not delay the switch. A stream is a hijacked connection such as a WebSocket, a flushed
 // response to a GET, or flushed server-sent events. Once the new process serves, the contexts of
@@ -36,6 +44,9 @@
 // reconnect. A hijacked connection that is still open a second later is closed. A move that arrives
 // over a WebSocket after the file has closed fails with ErrClosed; the client should send it again,
 // with the same [savepoint.Key], after reconnecting.
+//
+// A gRPC call is a stream once the server has sent a message. It is canceled a second later than
+// other streams, and ends with the status Unavailable.
 //
 // # Failures
 //
@@ -71,6 +82,9 @@
 // below). In those cases you must stop the old process yourself. Serve waits until the file is
 // unlocked and then listens, without a rehearsal.
 //
+// Serve also waits if the listening socket belongs to another container's network. It returns an
+// error if the old process is PID 1 of this container, whose exit would kill both processes.
+//
 // # systemd
 //
 // If NOTIFY_SOCKET is set, a process sends MAINPID and READY=1 to systemd whenever it begins to
@@ -87,8 +101,8 @@
 // each with its sender, its type and its meaning:
 //
 //	new: hello       Carries the protocol version and Options.Timeout.
-//	old: welcome     Carries the old process's Options.Addr and start time. It is sent once no
-//	                 other handover is in progress.
+//	old: welcome     Carries the old process's Options.Addr and start time, and whether its listening
+//	                 socket is in the right network. It is sent once no other handover is in progress.
 //	new: extract     Asks for the extract, and names a temporary directory for it next to the file.
 //	old: extracted   The extract is written. The new process opens it read-only, registers its
 //	                 kinds and rehearses.
@@ -100,13 +114,14 @@
 //	old: released    The file is closed. The new process opens it, calls the two functions
 //	                 passed to Serve, and replaces the handover socket with its own.
 //	new: serving     The new process is serving. The old one forwards requests and ends its streams.
-//	old: connection  Carries the descriptor of an idle connection. One is sent for each connection.
+//	old: connection  Carries the descriptor of a connection. If "serving" has allowed it, it may
+//	                 also carry the part of a request that the old process has read.
 //	old: finished    The old process has finished shutting down its database. If continuous backup
 //	                 is enabled (savepoint.Options.Backup), the new process now takes it over.
 //	                 This message may arrive at any time after "released".
 //
 // The old process also sends "alive" as a heartbeat, ten times per Options.Timeout. Either side may
 // send "error" and disconnect. To forward a request, the old process connects to the handover
-// socket and sends "forward" with the client's addresses and TLS state. It waits for "accepted",
-// and then speaks HTTP/1.1.
+// socket and sends "forward" with the client's addresses, protocol and TLS state. It waits for
+// "accepted", and then speaks HTTP/2 if the client does and "accepted" allows it, or else HTTP/1.1.
 package handover

@@ -14,77 +14,116 @@ import (
 	"time"
 )
 
-// A forwarder sends requests to the process that serves the file now, over the handover socket.
+// A forwarder is the handler of a process that has been replaced. It moves each request to the new
+// process together with its connection. If the connection has state that cannot move, as with TLS
+// and HTTP/2, it relays the request over the handover socket, and tells the client to reconnect.
 type forwarder struct {
-	successor *peer
-	proxy     httputil.ReverseProxy
+	*process
+	next   *peer
+	adopts bool // see message.Adopts
 }
 
-type originKey struct{}
-
-func (p *process) forwarder(successor *peer) *forwarder {
-	return &forwarder{successor, httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) {
-			r.Out.URL.Scheme, r.Out.URL.Host, r.Out.URL.RawQuery = "http", "successor", r.In.URL.RawQuery
-			for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"} {
-				if values, ok := r.In.Header[name]; ok { // ReverseProxy has removed them.
-					r.Out.Header[name] = values
-				}
-			}
-		},
-		Transport: &http.Transport{
-			DisableKeepAlives: true, DisableCompression: true,
-			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				return p.dialSuccessor(ctx, ctx.Value(originKey{}).(message))
-			},
-		},
-		ErrorLog: slog.NewLogLogger(p.Logger.Handler(), slog.LevelDebug),
-		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			if r.Context().Err() == nil {
-				p.Logger.Warn("handover: cannot forward a request to the new process; responding with 502 Bad Gateway", "error", err)
-			}
-			http.Error(w, "the server is restarting", http.StatusBadGateway)
-		},
-	}}
-}
+// rewrittenHeaders are the header fields that an http.Transport does not send as they are.
+var rewrittenHeaders = []string{"Content-Length", "User-Agent"}
 
 func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	ctx := r.Context()
-	origin := message{Type: msgForward, Version: protocolVersion, Remote: r.RemoteAddr, TLS: encodeTLS(r.TLS)}
-	if local, ok := ctx.Value(http.LocalAddrContextKey).(net.Addr); ok {
-		origin.Network, origin.Local = local.Network(), local.String()
+	q := w.(*request)
+	c, plain := r.Context().Value(connKey{}).(*plainConn)
+	movable := plain && f.next.gone.Err() == nil
+	if movable && f.adopts {
+		if moved, err := c.moveWith(q.ResponseWriter, r, f.next); err != nil {
+			f.fail(w, r, err)
+		} else if moved {
+			return
+		}
 	}
-	// A connection that cannot move must end, so that the client connects to the new process.
-	_, plain := ctx.Value(connKey{}).(*plainConn)
-	if movable := plain && f.successor.gone.Err() == nil; !movable && r.ProtoMajor == 1 && r.Header.Get("Upgrade") == "" {
-		w.Header().Set("Connection", "close")
+	client, err := f.connect(r)
+	if err != nil {
+		f.fail(w, r, err)
+	}
+	defer client.Close()
+	proxy := httputil.ReverseProxy{
+		Transport: client,
+		Rewrite: func(r *httputil.ProxyRequest) { // It undoes what is right only for a visible proxy.
+			r.Out.URL.Scheme, r.Out.URL.Host, r.Out.URL.RawQuery = "http", "successor", r.In.URL.RawQuery
+			r.Out.Header = r.In.Header.Clone()
+			r.Out.Trailer = r.In.Trailer // The server fills in this map at the end of the body.
+			if r.Out.Body != nil && r.In.ProtoMajor == 2 {
+				r.Out.Body = r.In.Body // Close must interrupt Read if the response ends first.
+			}
+		},
+		ModifyResponse: func(resp *http.Response) error {
+			w.Header()["Content-Type"], w.Header()["Date"] = nil, nil // This server must not add them.
+			if !movable && resp.StatusCode != http.StatusSwitchingProtocols {
+				w.Header().Set("Connection", "close") // For HTTP/2, the server sends GOAWAY.
+			}
+			return nil
+		},
+		ErrorLog:     slog.NewLogLogger(f.Logger.Handler(), slog.LevelDebug),
+		ErrorHandler: f.fail,
+	}
+	if !movable { // An unread body would disturb the next request on a connection that stays open.
+		_ = http.NewResponseController(w).EnableFullDuplex() // The real handler decides when to read.
 	}
 	defer func() {
-		if ctx.Err() != nil {
+		if q.locked(func() bool { return q.stream && q.ended }) {
 			_ = recover() // ReverseProxy aborts a canceled stream, which should end cleanly.
 		}
 	}()
-	f.proxy.ServeHTTP(w, r.WithContext(context.WithValue(ctx, originKey{}, origin)))
+	proxy.ServeHTTP(w, r)
+}
+
+// fail aborts a request that could not be passed on. It does not return.
+func (f *forwarder) fail(w http.ResponseWriter, r *http.Request, err error) {
+	if r.Context().Err() == nil {
+		f.Logger.Warn("handover: cannot forward a request to the new process; its client gets a connection error", "error", err)
+	}
+	abort(w, r)
+}
+
+// connect returns a connection on which to relay r, in the major version of HTTP that r uses.
+func (f *forwarder) connect(r *http.Request) (*http.ClientConn, error) {
+	origin := message{Type: msgForward, Version: protocolVersion, Remote: r.RemoteAddr, TLS: encodeTLS(r.TLS), Proto: r.Proto, Header: http.Header{}}
+	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
+		origin.Network, origin.Local = local.Network(), local.String()
+	}
+	for _, name := range rewrittenHeaders {
+		origin.Header[name] = r.Header[name]
+	}
+	c, http2, err := f.dialSuccessor(r.Context(), origin)
+	if err != nil {
+		return nil, err
+	}
+	t := &http.Transport{DisableCompression: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return c, nil }}
+	if http2 && r.ProtoMajor == 2 {
+		t.Protocols = new(http.Protocols)
+		t.Protocols.SetUnencryptedHTTP2(true)
+	}
+	client, err := t.NewClientConn(r.Context(), "http", "successor:80")
+	if err != nil {
+		c.Close()
+	}
+	return client, err
 }
 
 // dialSuccessor connects to the handover socket, to forward one request. origin describes the
 // client's connection. dialSuccessor retries until p.Timeout, because each handover replaces the
 // socket. Retrying is safe, because the request is not sent until the other process has accepted
-// the connection.
-func (p *process) dialSuccessor(ctx context.Context, origin message) (net.Conn, error) {
+// the connection. The result http2 reports whether that process understands HTTP/2 on it.
+func (p *process) dialSuccessor(ctx context.Context, origin message) (c net.Conn, http2 bool, err error) {
 	for deadline := time.Now().Add(p.Timeout); ; {
 		next, err := dial(p.socket, p.Timeout)
 		if next != nil {
 			_ = next.send(origin) // The reply shows a failure.
 			var reply message
 			if reply, err = next.receiveFirst(); err == nil && reply.Type == msgAccepted {
-				return next.conn, next.conn.SetDeadline(time.Time{})
+				return next.conn, reply.HTTP2, next.conn.SetDeadline(time.Time{})
 			}
 			next.close()
 			err = errors.Join(err, next.failure(reply))
 		}
 		if time.Now().After(deadline) || !sleep(ctx, 10*time.Millisecond) {
-			return nil, errors.Join(fmt.Errorf("no process accepts requests at %s", p.socket), err)
+			return nil, false, errors.Join(fmt.Errorf("no process accepts requests at %s", p.socket), err)
 		}
 	}
 }
@@ -96,11 +135,11 @@ func (p *process) acceptForwarded(from *peer, m message) error {
 	if err != nil {
 		return err
 	}
-	if err := from.send(message{Type: msgAccepted}); err != nil {
+	if err := from.send(message{Type: msgAccepted, HTTP2: true}); err != nil {
 		return err
 	}
 	_ = from.conn.SetDeadline(time.Time{}) // It fails only if reading does.
-	c := &relayedConn{Conn: from.conn, local: parseAddr(m.Network, m.Local), remote: parseAddr(m.Network, m.Remote), tls: state}
+	c := &relayedConn{Conn: from.conn, local: parseAddr(m.Network, m.Local), remote: parseAddr(m.Network, m.Remote), tls: state, proto: m.Proto, header: m.Header}
 	p.front.serve(p.front.relayed, p.front.track(c))
 	return nil
 }
@@ -110,6 +149,29 @@ type relayedConn struct {
 	net.Conn
 	local, remote net.Addr
 	tls           *tls.ConnectionState
+	proto         string
+	header        http.Header // see message.Header
+}
+
+// restore makes r, which has arrived on c, look as it did on the client's connection.
+func (c *relayedConn) restore(w http.ResponseWriter, r *http.Request) {
+	r.TLS = c.tls
+	for name, values := range c.header {
+		if r.Header[name] = values; values == nil {
+			delete(r.Header, name)
+		}
+	}
+	proto := c.proto
+	// An older release relays everything as HTTP/1.1, and does not name the client's protocol.
+	if proto == "" && (c.tls != nil && c.tls.NegotiatedProtocol == "h2" || isGRPC(r.Header)) {
+		proto = "HTTP/2.0"
+		r.Header.Del("Connection")
+		r.TransferEncoding = nil
+		_ = http.NewResponseController(w).EnableFullDuplex() // The server supports it.
+	}
+	if major, minor, ok := http.ParseHTTPVersion(proto); ok {
+		r.Proto, r.ProtoMajor, r.ProtoMinor = proto, major, minor
+	}
 }
 
 func (c *relayedConn) LocalAddr() net.Addr  { return c.local }

@@ -26,7 +26,8 @@ type front struct {
 
 	server, relay   *http.Server // for clients, and for requests that a predecessor forwards
 	direct, relayed *connQueue   // their listeners
-	movable         bool         // connections are plainConns
+	movable         bool         // accepted connections are plainConns
+	adopts          bool         // server understands unencrypted HTTP/1
 
 	mu        sync.Mutex
 	conns     map[net.Conn]connKind // for TLS, the key is the underlying connection
@@ -53,11 +54,15 @@ func newFront(s *http.Server, log *slog.Logger) (*front, error) {
 	f := &front{
 		log: log, failed: make(chan error, 1), server: s, direct: newConnQueue(), relayed: newConnQueue(), conns: map[net.Conn]connKind{},
 		movable: s.TLSConfig == nil && (s.Protocols == nil || !s.Protocols.UnencryptedHTTP2()),
+		adopts:  s.TLSConfig == nil && (s.Protocols == nil || s.Protocols.HTTP1()),
 	}
 	f.gate.init()
 	f.observe(s)
 	// The predecessor's server enforces the timeouts of forwarded requests.
 	f.relay = &http.Server{Handler: f, MaxHeaderBytes: s.MaxHeaderBytes, ErrorLog: s.ErrorLog, BaseContext: s.BaseContext, ConnContext: s.ConnContext, ConnState: s.ConnState}
+	f.relay.Protocols = new(http.Protocols)
+	f.relay.Protocols.SetHTTP1(true)
+	f.relay.Protocols.SetUnencryptedHTTP2(true)
 	go func() {
 		if s.TLSConfig != nil {
 			f.fail(s.ServeTLS(f.direct, "", ""))
@@ -101,11 +106,12 @@ func (f *front) fail(err error) {
 }
 
 func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Trailer == nil && len(r.TransferEncoding) > 0 {
+		r.Trailer = http.Header{} // Otherwise, copies of r would not get undeclared trailers.
+	}
 	switch c := r.Context().Value(connKey{}).(type) {
-	case *plainConn:
-		c.setIdle(false) // The server reports no state for a pipelined request.
 	case *relayedConn:
-		r.TLS = c.tls
+		c.restore(w, r)
 	default:
 		if r.ProtoMajor == 2 && r.TLS == nil {
 			f.setKind(c.(net.Conn), connHTTP2)
@@ -116,7 +122,7 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (f *front) wrap(c net.Conn) net.Conn {
 	if f.movable {
-		return &plainConn{Conn: c, idle: true}
+		return &plainConn{Conn: c}
 	}
 	return c
 }
@@ -160,7 +166,7 @@ func (f *front) setState(c net.Conn, state http.ConnState) {
 	kind := connHTTP1
 	switch conn := c.(type) {
 	case *plainConn:
-		conn.setIdle(state == http.StateIdle)
+		conn.setState(state)
 	case *tls.Conn:
 		c = conn.NetConn()
 		if conn.ConnectionState().NegotiatedProtocol == "h2" {
@@ -196,34 +202,35 @@ func (f *front) serve(l *connQueue, c net.Conn) {
 	}
 }
 
-// adopt serves an idle connection that the old process has passed to this one. The HTTP server
-// receives the connection only when the first byte of a request arrives. Otherwise the server would
-// treat the connection as new, and limit the wait by ReadHeaderTimeout instead of IdleTimeout.
-func (f *front) adopt(raw net.Conn) {
-	if !f.movable {
+// adopt serves a connection that the old process has passed to this one, beginning with the bytes
+// in unread. The HTTP server receives the connection only when there is a byte of a request.
+// Otherwise the server would treat the connection as new, and limit the wait by ReadHeaderTimeout
+// instead of IdleTimeout.
+func (f *front) adopt(raw net.Conn, unread []byte) {
+	if !f.adopts {
 		raw.Close()
 		return
 	}
-	c := &plainConn{Conn: raw, idle: true}
+	c := &plainConn{Conn: raw, unread: unread}
 	if idle := cmp.Or(f.server.IdleTimeout, f.server.ReadTimeout); idle > 0 {
 		_ = c.SetReadDeadline(time.Now().Add(idle)) // It fails only if Read does.
 	}
 	f.setKind(f.track(c), connHTTP1)
 	go func() {
-		first := make([]byte, 1)
-		if n, _ := c.Read(first); n == 0 {
+		if !c.awaitRequest() {
 			c.Close()
 			f.untrack(c)
 			return
 		}
 		_ = c.SetReadDeadline(time.Time{}) // See above.
-		c.peeked = first
 		f.serve(f.direct, c)
 	}()
 }
 
 // leave shuts down the HTTP side after the process next has taken over. It passes requests to
-// forward until all HTTP/1 connections have moved or ended, but for no longer than linger.
+// forward until all HTTP/1 connections have moved or ended, but for no longer than linger. Running
+// requests get the rest of that time, and next.timeout in addition.
+//
 // awaitPeers must block until no other process can send this one more requests or connections.
 func (f *front) leave(ctx context.Context, forward http.Handler, next *peer, linger time.Duration, awaitPeers func()) {
 	f.gate.exit()
@@ -242,12 +249,12 @@ func (f *front) leave(ctx context.Context, forward http.Handler, next *peer, lin
 	}
 	f.mu.Unlock()
 
-	ctx, cancel := context.WithTimeout(ctx, linger)
+	lingering, cancel := context.WithTimeout(ctx, linger)
 	defer cancel()
 	var alone atomic.Bool
 	go func() { awaitPeers(); alone.Store(true) }()
-	poll(ctx, func() bool { return alone.Load() && f.none(connHTTP1) })
-	f.finish(next.timeout)
+	poll(lingering, func() bool { return alone.Load() && f.none(connHTTP1) })
+	f.finish(lingering, next.timeout)
 }
 
 // shutdown gracefully stops serving HTTP when no new process takes over.
@@ -255,16 +262,18 @@ func (f *front) shutdown(drain, timeout time.Duration) {
 	f.closeListener()
 	// Server.Shutdown would drop the first request of a connection that was just accepted.
 	ctx, cancel := context.WithTimeout(context.Background(), drain)
-	defer cancel()
 	poll(ctx, func() bool { return f.none(connNew) })
+	cancel()
 	f.gate.endStreams(drain)
-	f.finish(timeout)
+	f.finish(ctx, timeout)
 }
 
-// finish closes idle connections, and waits up to timeout for the others.
-func (f *front) finish(timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+// finish closes idle connections, sends GOAWAY, and waits for the running requests. The timeout of
+// that wait begins when lingering is done.
+func (f *front) finish(lingering context.Context, timeout time.Duration) {
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	defer context.AfterFunc(lingering, func() { sleep(ctx, timeout); cancel() })()
 	_ = f.server.Shutdown(ctx) // After the timeout, close ends the rest.
 	_ = f.relay.Shutdown(ctx)
 	poll(ctx, f.gate.empty)
@@ -275,6 +284,7 @@ func (f *front) close() {
 	f.closeListener()
 	f.server.Close()
 	f.relay.Close()
+	f.gate.open(http.HandlerFunc(abort))
 	for _, q := range f.gate.filter(func(*request) bool { return true }) {
 		q.cancel()
 		q.closeHijacked()

@@ -26,6 +26,7 @@ import (
 type release struct {
 	Name    string
 	Path    string
+	Addr    string // if set, the server listens there instead of using the host's socket
 	Major   uint16 // of the kind "game"; default 1
 	Fault   fault
 	PauseAt string        // a step at which the server waits for the test
@@ -52,6 +53,7 @@ const (
 	hangInStart      fault = "hang in start"
 	nilHandler       fault = "nil handler"
 	writeInStart     fault = "write in start"
+	closeInClose     fault = "the handler closes the database"
 )
 
 // A game lists the IDs of its moves, so that a lost or repeated move is visible.
@@ -71,6 +73,7 @@ type lobby struct {
 }
 
 type stores struct {
+	db      *savepoint.DB
 	games   *savepoint.Store[game]
 	lobbies *keep.Store[lobby]
 }
@@ -81,6 +84,9 @@ func (r release) options(o handover.Options, out io.Writer, resume io.Reader) ha
 	o.Path, o.Timeout = r.Path, cmp.Or(r.Timeout, waitLimit)
 	o.Logger = slog.New(&stepLogger{out: out, pauseAt: r.PauseAt, resume: resume})
 	o.DB = &savepoint.Options{Backup: r.Backup, Logger: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	if r.Addr != "" {
+		o.Listen, o.Addr = nil, r.Addr
+	}
 	if r.Keys != "" {
 		o.DB.Encryption = encryption.File(r.Keys)
 	}
@@ -96,6 +102,7 @@ func (r release) serve(ctx context.Context, o handover.Options, out io.Writer, r
 }
 
 func (r release) register(db *savepoint.DB) (s stores, err error) {
+	s.db = db
 	bridge.Of(db).AwaitBackupAtClose()
 	switch rehearsal := db.Path() != r.Path; {
 	case r.Fault == hangInRehearsal, r.Fault == hangInRegister && !rehearsal:
@@ -189,6 +196,9 @@ func (r release) start(ctx context.Context, s stores, log *slog.Logger) http.Han
 			return nil
 		}
 		_, err := s.lobbies.Save(context.Background(), "main", l)
+		if r.Fault == closeInClose {
+			return errors.Join(err, s.db.Close())
+		}
 		return err
 	}}
 }

@@ -64,14 +64,14 @@ func (g *gate) pause() {
 func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	for {
 		q, h := g.enter(w, r)
-		if q == nil || !q.serve(h, r) {
+		if !q.serve(h, r) {
 			return
 		}
 	}
 }
 
-// enter waits until the gate is open and registers the request. It returns nil if the client has
-// disconnected.
+// enter waits until the gate is open and registers the request. It waits even if the request's
+// context is done, because the client may still be listening, and only a handler can answer it.
 func (g *gate) enter(w http.ResponseWriter, r *http.Request) (*request, http.Handler) {
 	for {
 		g.mu.Lock()
@@ -84,11 +84,7 @@ func (g *gate) enter(w http.ResponseWriter, r *http.Request) (*request, http.Han
 			return q, h
 		}
 		g.mu.Unlock()
-		select {
-		case <-opened:
-		case <-r.Context().Done():
-			return nil, nil
-		}
+		<-opened
 	}
 }
 
@@ -120,16 +116,18 @@ func (g *gate) awaitSlow(ctx context.Context, age time.Duration) {
 // handover (see request.blocks).
 //
 // It waits up to limit. An earlier deadline of ctx shortens the wait, but not below drain. For a
-// request that can be repeated, it waits only until that request has run for the duration drain.
+// request that can be repeated, it waits only until that request has run for a tenth of drain.
+// That is enough for an ordinary read, and a long poll would outlast any wait.
 func (g *gate) awaitRunning(ctx context.Context, drain, limit time.Duration) (late int) {
 	began := time.Now()
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = max(drain, min(limit, deadline.Sub(began)))
 	}
-	for _, q := range g.filter(func(q *request) bool { return !q.stream && !q.retired }) {
-		if !q.await(q.began.Add(drain)) && q.locked(q.blocks) {
-			q.await(began.Add(limit))
-		}
+	for _, q := range g.filter(func(q *request) bool { return q.repeatable && !q.retired }) {
+		q.await(q.began.Add(drain / 10))
+	}
+	for _, q := range g.filter((*request).blocks) {
+		q.await(began.Add(limit))
 	}
 	return len(g.filter((*request).blocks))
 }
@@ -165,7 +163,7 @@ func (g *gate) endStreams(drain time.Duration) {
 	}
 	time.AfterFunc(drain, func() {
 		for _, q := range g.filter(func(q *request) bool { return q.repeatable }) {
-			q.cancel()
+			q.end()
 		}
 	})
 }
@@ -185,7 +183,6 @@ func (g *gate) empty() bool {
 	return len(g.running) == 0
 }
 
-func unavailable(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Retry-After", "1")
-	http.Error(w, "the server is restarting", http.StatusServiceUnavailable)
-}
+// abort fails a request without a response: the server closes its connection, or resets its HTTP/2
+// stream. If a handler merely returned, the server would respond with 200 OK.
+func abort(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }

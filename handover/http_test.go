@@ -50,6 +50,12 @@ func (h *host) useTLS() *tls.Config {
 	return config
 }
 
+func withTLS(config *tls.Config) func(*handover.Options) {
+	return func(o *handover.Options) {
+		o.Server = func() *http.Server { return &http.Server{TLSConfig: config.Clone()} }
+	}
+}
+
 // forEachProtocol runs f with a host whose clients use that protocol, and a release that serves it.
 func forEachProtocol(t *testing.T, f func(t *testing.T, h *host, named func(string) release)) {
 	for _, protocol := range []string{"http1", "h2c", "tls-http1", "tls-http2"} {
@@ -102,7 +108,8 @@ func TestHTTP_NoRequestFailsOrRunsTwice(t *testing.T) {
 
 func describe(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body) // The test compares it.
-	fmt.Fprintln(w, r.RemoteAddr, r.Context().Value(http.LocalAddrContextKey), r.Host, r.RequestURI, r.Header["X-Forwarded-For"], string(body))
+	fmt.Fprintln(w, r.RemoteAddr, r.Context().Value(http.LocalAddrContextKey), r.Host, r.RequestURI, string(body))
+	fmt.Fprintln(w, r.Proto, r.ProtoMajor, r.Header, r.ContentLength, r.TransferEncoding, r.Close, r.Trailer)
 	if s := r.TLS; s != nil {
 		fmt.Fprintln(w, s.Version, s.NegotiatedProtocol, s.PeerCertificates[0].Subject, len(s.VerifiedChains))
 	}
@@ -134,26 +141,39 @@ func (h *host) runHolding(r release) (old *server, hold func(send func())) {
 	}
 }
 
-// A request that arrives on an open connection while the file is closed looks the same to the
-// handler as any other.
+// A request that arrives on an open connection while the file is closed looks like any other, and
+// so does its response.
 func TestHTTP_ForwardedRequest(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *host, named func(string) release) {
-		r := named("old")
-		r.routes = routesFunc("POST /describe/", describe)
-		old, hold := h.runHolding(r)
-		ask := func() string {
-			reply, err := h.request(h.client, http.MethodPost, "/describe/a%2Fb?x=1;y", strings.NewReader("body"))
-			assert.NoError(t, err)
-			return reply
+		describing := func(name string) release {
+			r := named(name)
+			r.routes = routesFunc("POST /describe/", func(w http.ResponseWriter, r *http.Request) {
+				w.Header()["Content-Type"], w.Header()["Date"] = nil, nil
+				w.Header().Set("Trailer", "Score")
+				fmt.Fprint(w, name)
+				describe(w, r)
+				w.Header().Set("Score", "7")
+				w.Header().Set(http.TrailerPrefix+"Undeclared", "8")
+			})
+			return r
 		}
+		ask := func() string {
+			req, err := http.NewRequest(http.MethodPost, h.scheme+"://"+h.addr+"/describe/a%2Fb?x=1;y", io.MultiReader(strings.NewReader(strings.Repeat("body", 3000))))
+			require.NoError(t, err)
+			req.Header = http.Header{"X-Forwarded-For": {"a", "b"}, "Proxy-Authorization": {"secret"}, "Te": {"trailers"}, "User-Agent": {""}}
+			req.Trailer = http.Header{"Checksum": {"abc"}}
+			resp, err := h.client.Do(req)
+			require.NoError(t, err)
+			defer resp.Body.Close()
+			body, err := io.ReadAll(resp.Body)
+			require.NoError(t, err)
+			return fmt.Sprint(strings.ReplaceAll(string(body), strings.Repeat("body", 1000), "."), resp.Header, resp.Trailer)
+		}
+		old, hold := h.runHolding(describing("old"))
 		direct := ask()
-		r = named("new")
-		r.routes = routesFunc("POST /describe/", func(w http.ResponseWriter, r *http.Request) {
-			fmt.Fprint(w, "new: ")
-			describe(w, r)
-		})
-		h.run(r)
-		hold(func() { assert.Equal(t, "new: "+direct, ask()) })
+		require.Regexp(t, `(?s)Checksum:\[abc\].*Score:\[7\] Undeclared:\[8\]`, direct)
+		h.run(describing("new"))
+		hold(func() { assert.Equal(t, "new"+strings.TrimPrefix(direct, "old"), ask()) })
 		require.NoError(t, old.wait())
 	})
 }
@@ -224,7 +244,10 @@ func TestHTTP_LongPollIsRepeated(t *testing.T) {
 	defer deploying.Wait()
 	deploying.Go(func() {
 		<-polling
-		h.run(release{Name: "new", routes: routesFunc("GET /poll", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "new") })})
+		h.run(release{Name: "new", routes: routesFunc("GET /poll", func(w http.ResponseWriter, _ *http.Request) {
+			<-old.done // The poll does not depend on the old process.
+			fmt.Fprint(w, "new")
+		})})
 	})
 	reply, err := h.request(h.client, http.MethodGet, "/poll", nil)
 	require.NoError(t, err)
@@ -328,15 +351,31 @@ func TestHTTP_WebSocket(t *testing.T) {
 	next.stop()
 }
 
-// The old process relays a connection that is upgraded during the switch, and soon ends it.
-func TestHTTP_ForwardedWebSocket(t *testing.T) {
-	startGrace := handover.HoldGrace(t)
-	defer startGrace()
+// A connection that is upgraded during the switch belongs to the new process.
+func TestHTTP_HeldWebSocketMoves(t *testing.T) {
 	h := newHost(t)
 	old, hold := h.runHolding(release{Name: "old"})
 	s := h.connect().send(http.MethodHead, http.StatusNotFound)
 	h.run(release{Name: "new", routes: socketRoutes("new")})
 	hold(func() { s.upgrade() })
+	require.NoError(t, old.wait())
+	assert.Equal(t, "new <nil>\n", s.move("a"))
+	s.Close()
+}
+
+// With TLS, the old process relays such a connection, and soon ends it.
+func TestHTTP_ForwardedWebSocket(t *testing.T) {
+	startGrace := handover.HoldGrace(t)
+	defer startGrace()
+	h := newHost(t)
+	config := h.useTLS()
+	config.ServerName = "127.0.0.1"
+	old, hold := h.runHolding(release{Name: "old", configure: withTLS(config)})
+	c := tls.Client(h.connect().Conn, config)
+	s := socket{c, bufio.NewReader(c), t}.send(http.MethodHead, http.StatusNotFound)
+	h.run(release{Name: "new", routes: socketRoutes("new"), configure: withTLS(config)})
+	hold(func() { s.upgrade() })
+	assert.Equal(t, "new <nil>\n", s.move("a"))
 	startGrace()
 	_, err := io.ReadAll(s)
 	require.NoError(t, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -13,6 +14,10 @@ import (
 // killGrace is how long the old process waits, after the new process's timeout, before it kills the
 // new process. This gives the new process time to close the file and exit by itself.
 const killGrace = time.Second
+
+// errCloseHandler interrupts DB.Shutdown after its slow work, so that the handler's Close method
+// runs outside of it. That method may close the database, which would wait for Shutdown.
+var errCloseHandler = errors.New("the handler must be closed first")
 
 // handOver runs the rest of the protocol as the old process, once next has asked for the file. If
 // the handover fails and this process serves again, p.term is non-nil afterwards.
@@ -27,14 +32,15 @@ func (p *process) handOver(ctx context.Context, next successor) error {
 	}
 	defer next.close()
 	limit := next.timeout + killGrace
-	if _, err := next.awaitWith(context.Background(), msgServing, limit, limit, nil); err != nil {
+	serving, err := next.awaitWith(context.Background(), msgServing, limit, limit, nil)
+	if err != nil {
 		p.Logger.Error("handover: the new process failed; reopening the database file to resume serving in this process", "pid", next.pid, "reason", err)
 		next.close()
 		return p.takeBack(ctx, closed, next.timeout)
 	}
 	p.step("replaced")
 	p.closeControl(false)
-	p.front.leave(ctx, p.forwarder(next.peer), next.peer, 3*next.timeout, p.peers.Wait)
+	p.front.leave(ctx, &forwarder{p, next.peer, serving.Adopts}, next.peer, 3*next.timeout, p.peers.Wait)
 	<-closed
 	p.Logger.Info("handover: handed over", "to", next.pid)
 	return nil
@@ -58,6 +64,12 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 	var called, released bool
 	var refused error
 	var paused time.Time
+	stop := func() {
+		if err := t.stop(); err != nil {
+			p.Logger.Error("handover: stopping the application failed; the handover continues", "error", err)
+		}
+		p.step("drained")
+	}
 	leaving := succession.Leaving{
 		LastCall: func() error {
 			called = true
@@ -65,10 +77,10 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 			if paused, refused = p.drain(next); refused != nil {
 				return refused
 			}
-			if err := t.stop(); err != nil {
-				p.Logger.Error("handover: stopping the application failed; the handover continues", "error", err)
+			if _, ok := t.handler.(io.Closer); ok {
+				return errCloseHandler
 			}
-			p.step("drained")
+			stop()
 			return nil
 		},
 		Released: func() {
@@ -81,9 +93,14 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 	}
 	go func() {
 		defer close(done)
-		err := shutdownLeaving(t.db, 2*next.timeout+closeTimeout, leaving)
+		limit := 2*next.timeout + closeTimeout
+		err := shutdownLeaving(t.db, limit, leaving)
 		if !called { // The application has closed the database itself.
-			_ = leaving.LastCall() // It sets refused.
+			err = errors.Join(err, leaving.LastCall())
+		}
+		if errors.Is(err, errCloseHandler) {
+			stop()
+			err = shutdownLeaving(t.db, limit, succession.Leaving{Released: leaving.Released})
 		}
 		if refused != nil {
 			outcome <- refused
@@ -145,7 +162,7 @@ func (p *process) takeBack(ctx context.Context, closed <-chan struct{}, timeout 
 	}
 	if err != nil {
 		p.closeControl(false)
-		p.front.gate.open(http.HandlerFunc(unavailable))
+		p.front.gate.open(http.HandlerFunc(abort))
 		p.front.shutdown(p.Drain, timeout)
 		<-closed
 		return fmt.Errorf("a new process failed to take over, and this one cannot serve again: %w", err)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"sync"
 	"syscall"
@@ -49,6 +50,14 @@ type message struct {
 	Socket  bool          `json:"socket,omitzero"`
 	Error   string        `json:"error,omitzero"`
 	FD      bool          `json:"fd,omitzero"` // the message carries a descriptor
+
+	// Older releases neither send nor understand the following fields.
+	Reachable *bool       `json:"reachable,omitzero"` // welcome: the result of reachableBy
+	Adopts    bool        `json:"adopts,omitzero"`    // serving: "connection" may carry Unread
+	Unread    []byte      `json:"unread,omitzero"`    // connection: bytes that precede those in the socket
+	Proto     string      `json:"proto,omitzero"`     // forward: the client's protocol
+	Header    http.Header `json:"header,omitzero"`    // forward: the client's values of rewrittenHeaders
+	HTTP2     bool        `json:"http2,omitzero"`     // accepted: a forwarded request may use HTTP/2
 
 	file *os.File
 }

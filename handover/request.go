@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,11 +23,15 @@ type request struct {
 	cancel    context.CancelFunc
 	began     time.Time
 	safe      bool          // a GET or HEAD without a body
+	grpc      bool          // a gRPC call
 	forwarded bool          // the handler is the forwarder
+	hasBody   atomic.Bool   // the handler has called Write
 	settled   chan struct{} // closed when the handler returns or the request becomes a stream
 
 	// The rest is guarded by gate.mu.
 	repeatable bool     // safe, and no response has begun
+	responded  bool     // the response has begun
+	ended      bool     // end has canceled the context
 	stream     bool     // see the package comment
 	retired    bool     // its database is closing or closed
 	abandoned  bool     // its response is discarded, and the request is repeated
@@ -38,7 +43,7 @@ func newRequest(g *gate, w http.ResponseWriter, r *http.Request) *request {
 	q := &request{ResponseWriter: w, gate: g, began: time.Now(), settled: make(chan struct{})}
 	q.ctx, q.cancel = context.WithCancel(r.Context())
 	q.safe = (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.ContentLength == 0
-	q.repeatable = q.safe
+	q.repeatable, q.grpc = q.safe, isGRPC(r.Header)
 	return q
 }
 
@@ -56,8 +61,18 @@ func (q *request) serve(h http.Handler, r *http.Request) (repeat bool) {
 		}
 	}()
 	h.ServeHTTP(q, inner)
-	// A stream often ends because the database has closed. Its client should not reconnect yet.
-	if q.locked(func() bool { return q.retired && q.stream && q.hijacked == nil }) {
+	q.gate.mu.Lock()
+	ended, responded, retiredStream := q.ended, q.responded, q.retired && q.stream && q.hijacked == nil
+	q.gate.mu.Unlock()
+	switch {
+	case q.grpc:
+		if ended {
+			setUnavailable(q.Header())
+		}
+	case ended && !responded: // The handler has given up, which must not look like a success.
+		abort(q, r)
+	case retiredStream:
+		// A stream often ends because the database has closed. Its client should not reconnect yet.
 		<-q.ctx.Done()
 	}
 	return false
@@ -102,8 +117,19 @@ func (q *request) await(deadline time.Time) bool {
 
 // end cancels the request's context. If the request has a hijacked connection that is still open
 // after hijackGrace, end closes that connection.
+//
+// A gRPC call is canceled only after hijackGrace, because a unary call looks like a stream between
+// its message and its status.
 func (q *request) end() {
-	q.cancel()
+	cancel := func() {
+		q.locked(func() bool { q.ended = true; return true })
+		q.cancel()
+	}
+	if q.grpc {
+		q.gate.afterGrace(cancel)
+		return
+	}
+	cancel()
 	q.gate.afterGrace(q.closeHijacked)
 }
 
@@ -124,7 +150,7 @@ func (q *request) respond(stream bool) bool {
 		if q.abandoned {
 			return false
 		}
-		q.repeatable = false
+		q.repeatable, q.responded = false, true
 		if stream && !q.stream && !q.returned {
 			q.stream = true
 			close(q.settled)
@@ -146,6 +172,7 @@ func (q *request) Write(b []byte) (int, error) {
 	if !q.respond(false) {
 		return 0, errAbandoned
 	}
+	q.hasBody.Store(true)
 	return q.ResponseWriter.Write(b)
 }
 
@@ -156,7 +183,8 @@ func (q *request) Flush() { _ = q.FlushError() } // The next write reports the e
 
 func (q *request) FlushError() error {
 	// The forwarder flushes every response of unknown length.
-	if !q.respond(q.safe && !q.forwarded || strings.HasPrefix(q.Header().Get("Content-Type"), "text/event-stream")) {
+	stream := !q.forwarded && (q.safe || q.grpc && q.hasBody.Load())
+	if !q.respond(stream || strings.HasPrefix(q.Header().Get("Content-Type"), "text/event-stream")) {
 		return errAbandoned
 	}
 	return http.NewResponseController(q.ResponseWriter).Flush()

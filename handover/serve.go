@@ -45,7 +45,8 @@ type Options struct {
 	// Drain is how long the old process pauses new requests during a handover, so that the running
 	// requests can finish. If some are still running after that time, the old process accepts new
 	// requests again while it waits for the slow ones. Once those have finished, it pauses again,
-	// for up to twice as long. Default 200 ms.
+	// for up to twice as long. A GET or HEAD that has not begun to respond gets only a tenth of
+	// Drain, and is then repeated in the new process. Default 200 ms.
 	Drain time.Duration
 	// Timeout is the time limit for each of the following when this process takes over:
 	//   - the old process's wait for its running requests to finish;

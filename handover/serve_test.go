@@ -82,8 +82,18 @@ func TestServe_Accept(t *testing.T) {
 	assert.Equal(t, "new 2", h.post("/visit"))
 }
 
+func TestServe_HandlerClosesTheDatabase(t *testing.T) {
+	h := newHost(t)
+	old := h.run(release{Name: "old", Fault: closeInClose})
+	assert.Equal(t, "old 1", h.post("/visit"))
+	h.run(release{Name: "new"})
+	require.NoError(t, old.wait())
+	assert.NotContains(t, old.output(), "failed")
+	assert.Equal(t, "new 2", h.post("/visit"))
+}
+
 func at(name, addr string) release {
-	return release{Name: name, configure: func(o *handover.Options) { o.Listen, o.Addr = nil, addr }}
+	return release{Name: name, Addr: addr}
 }
 
 // address waits until s has created its own listener.

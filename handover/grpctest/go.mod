@@ -1,0 +1,24 @@
+module github.com/liap-tui/savepoint/handover/grpctest
+
+go 1.26.0
+
+replace github.com/liap-tui/savepoint => ../../
+
+require (
+	github.com/liap-tui/savepoint v0.0.0-20261229040937-38c24b0f421c
+	github.com/stretchr/testify v1.12.1
+	google.golang.org/grpc v1.83.2
+)
+
+require (
+	github.com/golang/snappy v1.0.0 // indirect
+	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
+	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
+	go.etcd.io/bbolt v1.5.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
+	golang.org/x/net v0.62.0 // indirect
+	golang.org/x/sys v0.49.0 // indirect
+	golang.org/x/text v0.43.0 // indirect
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20260803160001-6ac0973c030d // indirect
+	google.golang.org/protobuf v1.36.11 // indirect
+)

@@ -1,0 +1,142 @@
+//go:build unix
+
+package handover_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/handover"
+)
+
+const visit = "POST /visit HTTP/1.1\r\nHost: game\r\nContent-Length: 0\r\n\r\n"
+
+// reply returns the body of the next response.
+func (s socket) reply() string {
+	s.t.Helper()
+	resp, err := http.ReadResponse(s.lines, nil)
+	require.NoError(s.t, err)
+	body, err := io.ReadAll(resp.Body)
+	require.NoError(s.t, err)
+	return string(body)
+}
+
+func TestHTTP_HeldRequestIsCanceled(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *host, named func(string) release) {
+		base, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		s := named("old").options(handover.Options{}, io.Discard, nil).Server()
+		s.BaseContext = func(net.Listener) context.Context { return base }
+		movable := s.TLSConfig == nil && s.Protocols == nil
+		old, hold := h.runHolding(release{Name: "old", configure: func(o *handover.Options) { o.Server = func() *http.Server { return s } }})
+		h.post("/visit")
+		h.run(named("new"))
+		hold(func() {
+			cancel()
+			if reply, err := h.request(h.client, http.MethodPost, "/visit", nil); err == nil || movable {
+				assert.Equal(t, "new 2", reply, err)
+			} else {
+				assert.Empty(t, reply, "no handler wrote this")
+			}
+		})
+		h.client.CloseIdleConnections()
+		require.NoError(t, old.wait())
+	})
+}
+
+func TestHTTP_HeldRequestsOfAHalfClosedConnection(t *testing.T) {
+	h := newHost(t)
+	old, hold := h.runHolding(release{Name: "old"})
+	s := h.connect().send(http.MethodHead, http.StatusNotFound)
+	h.run(release{Name: "new"})
+	hold(func() {
+		fmt.Fprint(s, visit, visit)
+		require.NoError(t, s.Conn.(*net.TCPConn).CloseWrite())
+	})
+	assert.Equal(t, []string{"new 1", "new 2"}, []string{s.reply(), s.reply()})
+	require.NoError(t, old.wait())
+}
+
+// The old process has answered one request on each connection, and has read a part of the next.
+func TestHTTP_PipelinedRequest(t *testing.T) {
+	h := newHost(t)
+	old := h.run(release{Name: "old", configure: func(o *handover.Options) {
+		o.Server = func() *http.Server { return new(http.Server) } // It has no ReadHeaderTimeout.
+	}})
+	var sockets []socket
+	for n := range len(visit) {
+		s := h.connect()
+		fmt.Fprint(s, visit, visit[:n])
+		require.Equal(t, fmt.Sprint("old ", n+1), s.reply())
+		sockets = append(sockets, s)
+	}
+	h.run(release{Name: "new"})
+	old.awaitStep("replaced")
+	time.Sleep(100 * time.Millisecond) // Connections that seem idle move within this time.
+	for n, s := range sockets {
+		fmt.Fprint(s, visit[n:])
+		require.Equal(t, fmt.Sprint("new ", len(visit)+n+1), s.reply(), "after %q", visit[:n])
+	}
+	require.NoError(t, old.wait())
+}
+
+func TestHTTP_CanceledRequestIsNoSuccess(t *testing.T) {
+	h := newHost(t)
+	servers := make(chan *server, 1)
+	servers <- h.run(release{Name: "only", routes: routesFunc("GET /poll", func(_ http.ResponseWriter, r *http.Request) {
+		(<-servers).cancel()
+		<-r.Context().Done()
+	})})
+	_, err := h.request(h.client, http.MethodGet, "/poll", nil)
+	require.ErrorIs(t, err, io.EOF)
+}
+
+// An idle HTTP/1 connection keeps the old process alive, but must not keep other clients there.
+func TestHTTP_RelayedClientReconnects(t *testing.T) {
+	h := newHost(t)
+	r := release{Name: "old", configure: withTLS(h.useTLS()), routes: routesFunc("POST /from", func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Proto, r.RemoteAddr)
+	})}
+	old, idle := h.run(r), h.client
+	defer idle.CloseIdleConnections()
+	require.Contains(t, h.post("/from"), "HTTP/1.1")
+	h.client = &http.Client{Transport: &http.Transport{TLSClientConfig: idle.Transport.(*http.Transport).TLSClientConfig.Clone(), ForceAttemptHTTP2: true}}
+	defer h.client.CloseIdleConnections()
+	before := h.post("/from")
+	require.Contains(t, before, "HTTP/2.0")
+	r.Name = "new"
+	h.run(r)
+	old.awaitStep("replaced")
+	await(t, "the client has a new connection", func() bool { return h.post("/from") != before })
+	assert.False(t, old.exited())
+}
+
+func TestHTTP_RelayedByAnOlderRelease(t *testing.T) {
+	h := newHost(t)
+	t.Chdir(filepath.Dir(h.path))
+	h.move(h.run(release{Name: "new", routes: routesFunc("/proto", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto) })}))
+	for _, c := range []struct{ tls, content, want string }{
+		{`null`, "text/plain", "HTTP/1.1"},
+		{`null`, "application/grpc-web", "HTTP/1.1"},
+		{`null`, "application/grpc+proto", "HTTP/2.0"},
+		{`{"protocol":"h2"}`, "text/plain", "HTTP/2.0"},
+	} {
+		conn, err := net.Dial("unix", "games.db.handover")
+		require.NoError(t, err)
+		s := socket{conn, bufio.NewReader(conn), t}
+		require.Contains(t, s.move(`{"type":"forward","version":1,"tls":`+c.tls+`}`), "accepted")
+		fmt.Fprintf(s, "POST /proto HTTP/1.1\r\nHost: game\r\nContent-Type: %s\r\nConnection: close\r\n\r\n", c.content)
+		assert.Equal(t, c.want, s.reply(), c)
+		s.Close()
+	}
+}
