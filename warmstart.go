@@ -109,8 +109,8 @@ func (db *DB) inherit(ctx context.Context) {
 		return
 	}
 	db.kinds.warm, w.kinds = w.kinds, nil
-	if w.indexes != nil && db.report.Clean {
-		db.catalog.Inherit(ctx, w.indexes, db.headsSum())
+	if w.indexes != nil && db.report.Clean && db.catalog.Inherit(ctx, w.indexes, db.headsSum()) {
+		db.fileEngine().TrustHeads()
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/liap-tui/savepoint"
@@ -42,6 +43,7 @@ func (p *process) rehearse(ctx context.Context, old *peer) error {
 	if err != nil {
 		return err
 	}
+	defer runtime.GC() // Otherwise a collection may start just when the players reconnect.
 	defer db.Close()
 
 	limited, cancel := context.WithCancelCause(ctx)

@@ -57,7 +57,7 @@ func serve(how mode, path, addr string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	if how == byHandover {
-		return handover.Serve(ctx, handover.Options{Path: path, Addr: addr}, register, start)
+		return handover.Serve(ctx, handover.Options{Path: path, Addr: addr, DB: &savepoint.Options{Logger: slog.Default()}}, register, start)
 	}
 	db, err := savepoint.Open(path, nil)
 	if err != nil {

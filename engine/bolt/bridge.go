@@ -49,6 +49,12 @@ func (f bridged) HeadsSum() string {
 	return f.e.headsSum()
 }
 
+func (f bridged) TrustHeads() {
+	if c := f.e.checks.heads; c != nil {
+		c.vouched.Store(true)
+	}
+}
+
 func (f bridged) RunningCheckpoint() (await func()) {
 	f.e.writing.Lock() // A vacuum replaces the journal.
 	j := f.e.journal

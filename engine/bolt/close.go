@@ -25,7 +25,7 @@ func (e *Engine) Close() error {
 		e.journal.checkpointer.stop()
 	}
 	err := e.markClosed()
-	if err == nil && e.writableErr() == nil {
+	if err == nil && e.writableErr() == nil && e.checks.heads.passed() {
 		e.closedHeads.Store(new(e.headsSum()))
 	}
 	shorten := err == nil && !e.keepSpace.Load()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/threshold"
@@ -24,6 +25,10 @@ import (
 // If the heads differ from their checksum, those operations fail, writing stops, and the next Open
 // checks the entire file.
 //
+// In a handover, the old process reports the checksum with which it closed the file, provided that
+// its own comparison had passed. If the file still has that checksum, reads and writes of single
+// machines do not wait, just as they would not have in the old process.
+//
 // A read-only Open always waits for the comparison. It serves a file that has lost heads, so only its
 // report can tell the caller of the loss.
 
@@ -39,6 +44,7 @@ type headComparison struct {
 	decided chan struct{}           // closed when err is set
 	ended   chan struct{}           // closed when the goroutine has ended
 	err     error
+	vouched atomic.Bool // the previous process has compared these heads
 }
 
 func newHeadComparison(e *Engine) *headComparison {
@@ -128,6 +134,20 @@ func (c *headComparison) passed() bool {
 	}
 }
 
+// trusted is like passed, but is also true during the comparison if the previous process has
+// vouched for the heads.
+func (c *headComparison) trusted() bool {
+	if c == nil {
+		return true
+	}
+	select {
+	case <-c.decided:
+		return c.err == nil
+	default:
+		return c.vouched.Load()
+	}
+}
+
 // await waits for the comparison, and returns its error.
 func (c *headComparison) await(ctx context.Context) error {
 	if c.passed() {
@@ -143,7 +163,7 @@ func (c *headComparison) await(ctx context.Context) error {
 
 // awaitFor is like await, but returns nil immediately if the machine's head is not in doubt.
 func (c *headComparison) awaitFor(ctx context.Context, machine string) error {
-	if c.passed() || !c.inDoubt(machine) {
+	if c.trusted() || !c.inDoubt(machine) {
 		return nil
 	}
 	return c.await(ctx)
@@ -152,7 +172,7 @@ func (c *headComparison) awaitFor(ctx context.Context, machine string) error {
 // admit calls awaitFor for the machines that the steps write to. Package savepoint loads a machine
 // before it writes to it, so its callers wait in Load, and its commits do not wait here.
 func (c *headComparison) admit(ctx context.Context, steps []engine.Step) error {
-	if c.passed() {
+	if c.trusted() {
 		return nil
 	}
 	for i := range steps {

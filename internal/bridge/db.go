@@ -46,7 +46,7 @@ type DB interface {
 	// call Rehearse on that file instead of on this database.
 	Extract(ctx context.Context, path string) error
 	// SendIndexes writes to w what a successor needs to build the indexes for its lists. It returns
-	// when ctx is done or the file has been closed, or earlier if there is nothing to send.
+	// when ctx is done or the file has been closed.
 	SendIndexes(ctx context.Context, w io.Writer) error
 	// WarmUp is called on an extract after its rehearsal, and returns the argument for
 	// succession.WithWarmStart. passed reports whether the rehearsal found no problem. indexes is nil

@@ -107,13 +107,15 @@ func (t *Transfer) await(ctx context.Context, done <-chan struct{}) bool {
 
 // Inherit waits for the end of t, and keeps its indexes for the kinds that are registered later.
 // sum is the checksum of the heads in the file, which nothing has written to since it was opened.
-// Inherit ignores t if the sender closed the file with other heads, as when a command has used the
-// file in between.
-func (db *Catalog) Inherit(ctx context.Context, t *Transfer, sum string) {
-	if sum != "" && !db.OthersWrite && t.await(ctx, t.ended) && t.sum == sum {
-		db.inherited, t.indexes = t.indexes, nil
-		db.indexed.Store(true)
+// If the sender closed the file with other heads, as when a command has used the file in between,
+// Inherit ignores t and returns false.
+func (db *Catalog) Inherit(ctx context.Context, t *Transfer, sum string) bool {
+	if sum == "" || db.OthersWrite || !t.await(ctx, t.ended) || t.sum != sum {
+		return false
 	}
+	db.inherited, t.indexes = t.indexes, nil
+	db.indexed.Store(len(db.inherited) > 0)
+	return true
 }
 
 // adopt gives a kind that is being registered its inherited index, if any. Catalog.mu is held.

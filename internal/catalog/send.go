@@ -89,9 +89,6 @@ func (db *Catalog) Send(ctx context.Context, w io.Writer) error {
 			first.Kinds[k.Stored], sent[k] = k.all.needed.Load(), x
 		}
 	}
-	if len(sent) == 0 {
-		return nil
-	}
 	err := writeParcel(w, &first)
 	for k := range sent {
 		if err == nil {
@@ -112,9 +109,12 @@ func (db *Catalog) Send(ctx context.Context, w io.Writer) error {
 		}
 		err = out.flush(w)
 	}
+	if err != nil {
+		return err
+	}
 	for k, x := range sent {
-		if err != nil || k.all.current.Load() != x { // An index that was released has missed commits.
-			return err
+		if k.all.current.Load() != x { // An index that was released has missed commits.
+			return nil
 		}
 	}
 	return writeParcel(w, &parcel{Sum: db.sum})

@@ -225,3 +225,23 @@ func TestDB_Shutdown_HandsTheFileOver(t *testing.T) {
 	assert.True(t, db.OpenReport().Check.Whole, "an ordinary Open checks a small file entirely")
 	require.NoError(t, db.Close())
 }
+
+func TestDB_Shutdown_KeepsOneFinalSnapshot(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		f := faulty.New(faulty.KeepOpen())
+		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, closingKind())
+		moveAll(ctx, s, 100)
+		require.NoError(t, db.Flush(ctx))
+		require.NoError(t, db.Shutdown(withLastCall(ctx, func() error { moveAll(ctx, s, 1); return nil })))
+
+		db, s = tally.OpenFaulty(t, f, savepoint.Options{}, closingKind())
+		defer db.Close()
+		stored, err := s.Snapshots(ctx, "g0")
+		require.NoError(t, err)
+		var seqs []uint64
+		for _, snapshot := range stored {
+			seqs = append(seqs, snapshot.Seq)
+		}
+		assert.ElementsMatch(t, []uint64{0, 2}, seqs)
+	})
+}
