@@ -236,10 +236,9 @@ func TestDB_Shutdown_KeepsOneFinalSnapshot(t *testing.T) {
 
 		db, s = tally.OpenFaulty(t, f, savepoint.Options{}, closingKind())
 		defer db.Close()
-		stored, err := s.Snapshots(ctx, "g0")
-		require.NoError(t, err)
 		var seqs []uint64
-		for _, snapshot := range stored {
+		for snapshot, err := range s.Snapshots(ctx, "g0", savepoint.SnapshotRange{}) {
+			require.NoError(t, err)
 			seqs = append(seqs, snapshot.Seq)
 		}
 		assert.ElementsMatch(t, []uint64{0, 2}, seqs)
