@@ -270,14 +270,16 @@ func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note)
 			return nil, fmt.Errorf("%w: cannot read the stored schema of the games: %w", ErrCorrupt, err)
 		}
 		for _, loss := range losses {
+			if loss.Severity == graph.Fatal && loss.Name != "" {
+				loss.Problem += ifRollback
+			}
 			switch {
 			case loss.Severity == graph.Notable && version != u.packed:
 			case loss.Severity != graph.Fatal:
 				u.warnings = append(u.warnings, loss)
 			case loss.Name != "" && r.acceptLostFields:
 				u.patched.AcceptLoss(loss.Name)
-				u.fields.Lossy = true
-				r.log.Warn("a stored field no longer exists in the type; AcceptLostFields is set, so machines that are written to will lose it", "kind", u.name, "field", loss.Name)
+				r.acceptLoss(u, loss.Name)
 			case !slices.Contains(problems, loss.Problem):
 				problems = append(problems, loss.Problem)
 			}

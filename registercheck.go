@@ -178,15 +178,40 @@ func (r *kindRegister) checkEvents(ctx context.Context, u *kind, n *kindnote.Not
 // checkFields rejects a kind that would lose fields that may be stored in the file.
 func (r *kindRegister) checkFields(_ context.Context, u *kind, n *kindnote.Note) (problems []string, err error) {
 	lost, err := n.LostFields(u.readsUnchanged, u.fields.Without)
+	if err != nil {
+		return nil, err
+	}
 	for _, f := range lost {
 		if f.What == codec.Gone && r.acceptLostFields {
-			u.fields.Without[f.String()], u.fields.Lossy = true, true
-			r.log.Warn("a stored field no longer exists in the type; AcceptLostFields is set, so machines that are written to will lose it", "kind", u.name, "field", f.String(), "type", f.From)
+			r.acceptLoss(u, f.String(), "type", f.From)
 			continue
 		}
 		problems = append(problems, f.Problem())
 	}
+	inMessages, err := n.LostMessageFields(u.readsUnchanged, u.fields.Without)
+	for _, f := range inMessages {
+		if r.acceptLostFields {
+			r.acceptLoss(u, f.Path, "name", f.Name)
+			continue
+		}
+		problems = append(problems, f.Problem()+ifRollback)
+	}
 	return problems, err
+}
+
+// ifRollback ends a problem about a lost field that may have been either removed by this release or
+// added by a newer one.
+const ifRollback = "; if this is a rollback, " + kindnote.RollbackAdvice
+
+// acceptLoss lets a kind drop a stored field because of Options.AcceptLostFields, and logs the
+// consequences with the given attributes.
+func (r *kindRegister) acceptLoss(u *kind, field string, attrs ...any) {
+	u.fields.Without[field], u.fields.Lossy = true, true
+	text := "a stored field no longer exists in the type; AcceptLostFields is set, so machines that are written to will lose it"
+	if u.patched == nil && u.strategy.keepsEvents() {
+		text += "; events are replayed without it, so if the newer Apply used it, any machine, even a finished one, can show states that never occurred"
+	}
+	r.log.Warn(text+"; keep the setting until a release with the field runs again", append([]any{"kind", u.name, "field", field}, attrs...)...)
 }
 
 // checkPhases rejects a kind whose Legal omits a phase that machines are in, because they could

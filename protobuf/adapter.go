@@ -10,7 +10,8 @@ import (
 )
 
 func init() {
-	a := &codec.Adapter{Handles: isMessage, ToDocument: toDocument, FromDocument: fromDocument}
+	a := &codec.Adapter{Handles: isMessage, ToDocument: toDocument, FromDocument: fromDocument,
+		Messages: messagesOf, FromDocumentWithout: fromDocumentWithout}
 	codec.AddAdapter(a)
 	codec.SetSchema(a, schemaOf)
 }
@@ -32,7 +33,7 @@ func toDocument(ptr any) (any, error) {
 		// Store the parsed form, so that the message has the same document before and after it is
 		// loaded.
 		m = m.New()
-		if err = decodeMessage(doc, m); err == nil {
+		if err = new(decoder).message(doc, m); err == nil {
 			doc, err = new(encoder).message(m, 1)
 		}
 	}
@@ -42,6 +43,8 @@ func toDocument(ptr any) (any, error) {
 	return doc, nil
 }
 
-func fromDocument(doc, ptr any) error {
-	return decodeMessage(doc, ptr.(proto.Message).ProtoReflect())
+func fromDocument(doc, ptr any) error { return fromDocumentWithout(doc, ptr, nil) }
+
+func fromDocumentWithout(doc, ptr any, drop func(path string) bool) error {
+	return decoder{drop}.message(doc, ptr.(proto.Message).ProtoReflect())
 }

@@ -10,11 +10,18 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// decodeMessage fills the empty message m from the document doc. It needs no recursion limit,
+// A decoder converts documents to messages.
+type decoder struct {
+	drop func(path string) bool // see codec.Decoder.Drop; may be nil
+}
+
+// message fills the empty message m from the document doc. It needs no recursion limit,
 // because package codec has already limited the depth of doc.
-func decodeMessage(doc any, m protoreflect.Message) error {
+func (d decoder) message(doc any, m protoreflect.Message) error {
 	md := m.Descriptor()
 	fields, ok := doc.(map[string]any)
 	if !ok {
@@ -28,7 +35,7 @@ func decodeMessage(doc any, m protoreflect.Message) error {
 		var err error
 		switch fd := fieldByKey(md, key); {
 		case fd == nil:
-			err = fmt.Errorf("%s has no such field: declare it again in the .proto file (it can be deprecated), or delete it in a migration", md.FullName())
+			err = d.undeclared(md, key)
 		case seen[fd.Number()]:
 			err = fmt.Errorf("field %d is stored under two names: delete one in a migration", fd.Number())
 		case fd.ContainingOneof() != nil && m.WhichOneof(fd.ContainingOneof()) != nil:
@@ -36,7 +43,7 @@ func decodeMessage(doc any, m protoreflect.Message) error {
 				m.WhichOneof(fd.ContainingOneof()).Name(), fd.ContainingOneof().Name())
 		default:
 			seen[fd.Number()] = true
-			err = decodeField(fields[key], m, fd)
+			err = d.field(fields[key], m, fd)
 		}
 		if err != nil {
 			return atField(key, err)
@@ -49,16 +56,33 @@ func decodeMessage(doc any, m protoreflect.Message) error {
 	return mergeUnknown(m, raw)
 }
 
-func decodeField(doc any, m protoreflect.Message, fd protoreflect.FieldDescriptor) error {
+// undeclared returns the error for a stored field that md lacks, or nil if it may be dropped.
+//
+// The field cannot become an unknown field of the message. Those are in wire format, and the stored
+// value does not tell its encoding there: 1 may be an int32, a sint32 or a fixed32.
+func (d decoder) undeclared(md protoreflect.MessageDescriptor, key string) error {
+	err := fmt.Errorf("%s has no such field: declare it again in the .proto file (it can be deprecated), or delete it in a migration", md.FullName())
+	number, ok := numberIn(key)
+	if !ok {
+		return err
+	}
+	path := codec.MessagePath(string(md.FullName()), number)
+	if d.drop != nil && d.drop(path) {
+		return nil
+	}
+	return fmt.Errorf("%w, or list %q in Kind.Without if it may be lost", err, path)
+}
+
+func (d decoder) field(doc any, m protoreflect.Message, fd protoreflect.FieldDescriptor) error {
 	switch {
 	case fd.IsMap():
 		switch doc := doc.(type) {
 		case map[string]any:
-			return decodeEntries(doc, m.Mutable(fd).Map(), fd)
+			return decodeEntries(d, doc, m.Mutable(fd).Map(), fd)
 		case map[int64]any:
-			return decodeEntries(doc, m.Mutable(fd).Map(), fd)
+			return decodeEntries(d, doc, m.Mutable(fd).Map(), fd)
 		case map[uint64]any:
-			return decodeEntries(doc, m.Mutable(fd).Map(), fd)
+			return decodeEntries(d, doc, m.Mutable(fd).Map(), fd)
 		}
 		return mismatch(doc, "a map")
 	case fd.IsList():
@@ -68,7 +92,7 @@ func decodeField(doc any, m protoreflect.Message, fd protoreflect.FieldDescripto
 		}
 		list := m.Mutable(fd).List()
 		for i, element := range elements {
-			v, err := decodeValue(element, fd, list.NewElement)
+			v, err := d.value(element, fd, list.NewElement)
 			if err != nil {
 				return atIndex(i, err)
 			}
@@ -76,23 +100,23 @@ func decodeField(doc any, m protoreflect.Message, fd protoreflect.FieldDescripto
 		}
 		return nil
 	}
-	v, err := decodeValue(doc, fd, func() protoreflect.Value { return m.NewField(fd) })
+	v, err := d.value(doc, fd, func() protoreflect.Value { return m.NewField(fd) })
 	if err == nil {
 		m.Set(fd, v)
 	}
 	return err
 }
 
-func decodeEntries[K cmp.Ordered](doc map[K]any, m protoreflect.Map, fd protoreflect.FieldDescriptor) error {
+func decodeEntries[K cmp.Ordered](d decoder, doc map[K]any, m protoreflect.Map, fd protoreflect.FieldDescriptor) error {
 	for _, k := range slices.Sorted(maps.Keys(doc)) {
-		key, err := decodeKey(k, fd.MapKey())
+		key, err := d.key(k, fd.MapKey())
 		if err != nil {
 			return atIndex(k, err)
 		}
 		if m.Has(key) {
 			return atIndex(k, errors.New("the same map key is stored twice, both with and without a leading backslash: delete one in a migration"))
 		}
-		v, err := decodeValue(doc[k], fd.MapValue(), m.NewValue)
+		v, err := d.value(doc[k], fd.MapValue(), m.NewValue)
 		if err != nil {
 			return atIndex(k, err)
 		}
@@ -101,7 +125,7 @@ func decodeEntries[K cmp.Ordered](doc map[K]any, m protoreflect.Map, fd protoref
 	return nil
 }
 
-func decodeKey(key any, fd protoreflect.FieldDescriptor) (protoreflect.MapKey, error) {
+func (d decoder) key(key any, fd protoreflect.FieldDescriptor) (protoreflect.MapKey, error) {
 	switch k := key.(type) {
 	case uint64:
 		if k <= math.MaxInt64 {
@@ -113,20 +137,20 @@ func decodeKey(key any, fd protoreflect.FieldDescriptor) (protoreflect.MapKey, e
 			key = k == "true"
 		}
 	}
-	v, err := decodeValue(key, fd, nil)
+	v, err := d.value(key, fd, nil)
 	if err != nil {
 		return protoreflect.MapKey{}, err
 	}
 	return v.MapKey(), nil
 }
 
-// decodeValue converts doc to a value of the type of fd. The value is a singular field, a list
-// element, or a map key or value. If the type is a message, decodeValue calls newMessage to
+// value converts doc to a value of the type of fd. The value is a singular field, a list
+// element, or a map key or value. If the type is a message, it calls newMessage to
 // allocate it.
-func decodeValue(doc any, fd protoreflect.FieldDescriptor, newMessage func() protoreflect.Value) (protoreflect.Value, error) {
+func (d decoder) value(doc any, fd protoreflect.FieldDescriptor, newMessage func() protoreflect.Value) (protoreflect.Value, error) {
 	if fd.Message() != nil {
 		v := newMessage()
-		return v, decodeMessage(doc, v.Message())
+		return v, d.message(doc, v.Message())
 	}
 	if v, ok := scalar(doc, fd); ok {
 		return v, nil

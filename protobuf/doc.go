@@ -29,13 +29,25 @@
 // fields, which the .proto file did not declare at the time. Once you declare such a field, it is
 // loaded as a normal field.
 //
-// If a stored message has a value for a field that you have removed, loading fails with an error
-// that names the field. Reserving the field's number does not prevent this. Either keep the field
-// and mark it as deprecated, or raise Kind.Version and delete the stored field in a migration. When
-// a migration sets a field or an enum value, it may omit the number: "rank" instead of "rank#1", or
+// Register rejects a kind if a message lacks a field that stored messages may contain. To stop
+// using a field, mark it as deprecated, or raise Kind.Version and delete the stored field in a
+// migration. If its values may be lost, list it in Kind.Without by the message's full name and the
+// field's number, as in "(game.Card)#3". That entry applies to the state and to all events. When a
+// migration sets a field or an enum value, it may omit the number: "rank" instead of "rank#1", or
 // "HEARTS" instead of "HEARTS#1".
+//
+// Register does not report a field whose number is reserved, or one that only savepoint 0.3 or
+// earlier has stored. Loading a message that has a value for it fails with an error that names the
+// field, unless Kind.Without lists it.
 //
 // If a state or event refers directly to a message's Go type, you also need a migration when you
 // rename that type or move it to another package. That migration does not have to change the stored
 // data.
+//
+// # Rolling back
+//
+// Once a release that adds a field or a case of a oneof has written to a kind, Register rejects the
+// previous release, as it does for a field of a struct. With Options.AcceptLostFields, that release
+// loads messages without the field, and a oneof that held the new case is not set. A new enum value
+// needs no option, and keeps its number.
 package protobuf

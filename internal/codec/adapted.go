@@ -44,7 +44,7 @@ func (r *reader) adapted(p *plan, i int, x slot) (next int, failed *ShapeError) 
 	in := newParser(r.b[i:next])
 	doc, err := in.value()
 	if err == nil {
-		err = p.adapter.fromDocument(doc, p.value(x).Addr().Interface())
+		err = p.adapter.fromDocument(doc, p.value(x).Addr().Interface(), r.drop)
 	}
 	if err != nil {
 		return i, &ShapeError{Why: err.Error(), Err: err}
@@ -52,12 +52,15 @@ func (r *reader) adapted(p *plan, i int, x slot) (next int, failed *ShapeError) 
 	return next, nil
 }
 
-// fromDocument calls FromDocument and returns a panic as an error.
-func (a *Adapter) fromDocument(doc, ptr any) (err error) {
+// fromDocument calls FromDocument or FromDocumentWithout, and returns a panic as an error.
+func (a *Adapter) fromDocument(doc, ptr any, drop func(string) bool) (err error) {
 	defer func() {
 		if x := recover(); x != nil {
 			err = panicError(x)
 		}
 	}()
+	if drop != nil && a.FromDocumentWithout != nil {
+		return a.FromDocumentWithout(doc, ptr, drop)
+	}
 	return a.FromDocument(doc, ptr)
 }

@@ -11,6 +11,12 @@ type Adapter struct {
 	ToDocument func(ptr any) (any, error)
 	// FromDocument sets *ptr, which holds the zero value, from a result of ToDocument.
 	FromDocument func(doc, ptr any) error
+
+	// Messages describes the fields of t. It may be nil.
+	Messages func(t reflect.Type) Messages
+	// FromDocumentWithout is like FromDocument, but skips a stored field that the type lacks if drop
+	// returns true for its [MessagePath]. It may be nil.
+	FromDocumentWithout func(doc, ptr any, drop func(path string) bool) error
 }
 
 var adapters []*Adapter

@@ -96,6 +96,8 @@ type Decoder struct {
 	// Drop is also called if the value stored for an interface with methods has a type that is not
 	// registered, or that does not implement the interface. The path is then only the type's name:
 	// `(fireball)`. If Drop returns true, the interface is left nil.
+	//
+	// For a field of a protobuf message, the path is a [MessagePath].
 	Drop func(path string) bool
 
 	typ  reflect.Type // the type decoded last

@@ -170,9 +170,13 @@ func (o *Opaque) NeverRestored() (name string) {
 }
 
 // Read sets *ptr to the value that b encodes. Scan must have accepted b.
-func (o *Opaque) Read(b []byte, ptr reflect.Value) error {
+func (o *Opaque) Read(b []byte, ptr reflect.Value) error { return o.ReadWithout(b, ptr, nil) }
+
+// ReadWithout is like Read, but skips the fields that drop allows; see [Decoder.Drop].
+func (o *Opaque) ReadWithout(b []byte, ptr reflect.Value, drop func(path string) bool) error {
 	if o.document {
-		return Unmarshal(b, ptr.Interface())
+		d := Decoder{Drop: drop}
+		return d.Unmarshal(b, ptr.Interface())
 	}
 	ptr.Elem().SetZero()
 	raw, _, ok := ReadBytes(b, 0)

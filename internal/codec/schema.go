@@ -23,6 +23,21 @@ func SetSchema(a *Adapter, describe func(reflect.Type) string) { schemas[a] = de
 // [Shape] and the Schema of its type stay the same.
 func Schema(t reflect.Type) string {
 	var found []string
+	for _, t := range adaptedIn(t) {
+		if describe := schemas[AdapterOf(t)]; describe != nil {
+			found = append(found, describe(t))
+		}
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	slices.Sort(found)
+	sum := sha256.Sum256([]byte(strings.Join(found, "\x00")))
+	return hex.EncodeToString(sum[:8])
+}
+
+// adaptedIn returns the adapted types that a value of type t can refer to directly.
+func adaptedIn(t reflect.Type) (found []reflect.Type) {
 	seen := map[reflect.Type]bool{}
 	var visit func(reflect.Type)
 	visit = func(t reflect.Type) {
@@ -30,8 +45,8 @@ func Schema(t reflect.Type) string {
 			return
 		}
 		seen[t] = true
-		if describe := schemas[AdapterOf(t)]; describe != nil {
-			found = append(found, describe(t))
+		if AdapterOf(t) != nil {
+			found = append(found, t)
 			return
 		}
 		switch t.Kind() {
@@ -52,10 +67,5 @@ func Schema(t reflect.Type) string {
 		}
 	}
 	visit(t)
-	if len(found) == 0 {
-		return ""
-	}
-	slices.Sort(found)
-	sum := sha256.Sum256([]byte(strings.Join(found, "\x00")))
-	return hex.EncodeToString(sum[:8])
+	return found
 }

@@ -296,7 +296,7 @@ func (d *decoder) opaque(p *plan, a address, i int) int {
 	case opAtomic:
 		err = readAtomic(d.b[i:next], p, a)
 	case opLeaf:
-		err = p.leaf.Read(d.b[i:next], a.pointer(p.typ))
+		err = p.leaf.ReadWithout(d.b[i:next], a.pointer(p.typ), d.dropInMessage)
 	case opTime:
 		if t, _, ok := codec.ReadTime(d.b, i); ok {
 			*at[time.Time](a) = t

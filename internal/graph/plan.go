@@ -41,6 +41,8 @@ type Codec struct {
 	maxBytes      int
 	dropped       map[string]bool // stored fields, types and external values that may be lost
 	matched       map[string]bool // the entries of Options.Skip that name a field
+
+	dropInMessage func(path string) bool // see codec.Decoder.Drop; nil if no such field may be lost
 }
 
 // A concreteType is a type that an interface may hold.

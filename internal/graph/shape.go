@@ -28,6 +28,8 @@ type shapeType struct {
 	Key    int            `json:"key,omitempty"`
 	Elem   int            `json:"elem,omitempty"`
 	Fields map[string]int `json:"fields,omitempty"` // a struct's fields, or the types that an interface may hold
+
+	Messages codec.Messages `json:"messages,omitempty"` // set for a protobuf message
 }
 
 // written returns the plan of what is written for a value whose plan is p.
@@ -80,7 +82,7 @@ func (c *Codec) Shape() string {
 		t := shapeType{Kind: p.kind(), Len: p.len, Key: add(p.key), Elem: add(p.elem), Fields: map[string]int{}}
 		switch p.op {
 		case opLeaf:
-			t.Name = p.typ.String()
+			t.Name, t.Messages = p.typ.String(), codec.MessagesOf(p.typ)
 		case opStruct:
 			for _, f := range p.fields {
 				t.Fields[f.name] = add(f.plan)
@@ -121,7 +123,12 @@ const (
 )
 
 // AcceptLoss adds a name to Options.Without. It must be called before the Codec is in use.
-func (c *Codec) AcceptLoss(name string) { c.dropped[name], c.listed[name] = true, true }
+func (c *Codec) AcceptLoss(name string) {
+	c.dropped[name], c.listed[name] = true, true
+	if codec.IsMessagePath(name) {
+		c.dropInMessage = func(path string) bool { return c.dropped[path] }
+	}
+}
 
 // Losses returns what c would fail to decode in the documents of earlier Codecs, given their
 // results of Shape.
@@ -301,6 +308,11 @@ func (c *comparison) compareWritten(index int, p *plan, where string) {
 	case kind == "pointer" && p.elem.op < opSlice:
 		c.compare(index, p.elem, where)
 	case old.Kind == "opaque" && kind == "opaque" && old.Name == p.typ.String():
+		for _, f := range codec.MessagesOf(p.typ).Lost(old.Messages) {
+			if !c.listed[f.Path] {
+				c.losses = append(c.losses, Loss{f.Path, f.Problem(), Fatal})
+			}
+		}
 	case old.Kind != "opaque" && old.Kind != "array" && widens(old.Kind, kind):
 	default:
 		c.losses = append(c.losses, Loss{Problem: fmt.Sprintf("%s is stored as %s, which %v cannot hold: raise Kind.Version and list a migration that converts it, or give the field a new name and list the old one in Kind.Without", where, old.describe(), p.typ)})

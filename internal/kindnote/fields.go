@@ -106,7 +106,7 @@ func (f *LostField) Problem() string {
 	case f.What == codec.Retyped:
 		return fmt.Sprintf("%s: %s is stored as %s, and %s cannot hold that: list a migration, or give the new field a different name and list %q in Kind.Without if the old one may be lost", what, at, f.From, f.To, f)
 	case f.older:
-		return fmt.Sprintf("%s: this version of the application is older than the previous one to run, and has no field for %s (%s), which would be lost: run the newer version again, or accept the loss with %s=true or Options.AcceptLostFields", what, at, f.From, AcceptVariable)
+		return fmt.Sprintf("%s: this version of the application is older than the previous one to run, and has no field for %s (%s), which would be lost: %s", what, at, f.From, RollbackAdvice)
 	case f.now != "":
 		return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: if it was renamed to %s, tag that field `msgpack:\"%s,alias:%s\"` or list a migration; if it may be lost, list %q in Kind.Without", what, at, f.From, f.now, f.now, f.Path[strings.LastIndexByte(f.Path, '.')+1:], f)
 	}
@@ -129,6 +129,10 @@ func whyUnregistered(name string) string {
 // AcceptVariable is the environment variable for Options.AcceptLostFields. Open reads it directly,
 // so that an operator can roll back in an emergency without rebuilding the application.
 const AcceptVariable = "SAVEPOINT_ACCEPT_LOST_FIELDS"
+
+// RollbackAdvice says how to proceed if a release lacks a field that a newer one has stored.
+const RollbackAdvice = "run the newer version again, or accept the loss with " + AcceptVariable +
+	"=true or Options.AcceptLostFields, which must stay set for every start of this release"
 
 // AcceptsLoss reports whether AcceptVariable is set to true.
 func AcceptsLoss() (bool, error) {
@@ -176,6 +180,9 @@ func (f *Fields) Dropper(kind, event string) func(path string) bool {
 		return nil
 	}
 	return func(path string) bool {
+		if codec.IsMessagePath(path) {
+			return f.Without[path]
+		}
 		name := fieldName(event, path)
 		if f.Without[name] {
 			return true
@@ -193,6 +200,9 @@ func (f *Fields) Dropper(kind, event string) func(path string) bool {
 // before already had it: such data can contain fields that no recorded shape has, and migrations
 // pass them through unchanged.
 func (f *Fields) MayLose(event, path string, before any) bool {
+	if codec.IsMessagePath(path) {
+		return f.Without[path]
+	}
 	return f.Without[fieldName(event, path)] || f.Old && hasField(before, strings.Split(path, "."))
 }
 

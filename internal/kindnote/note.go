@@ -2,8 +2,8 @@
 // versions, and every shape (type description) in which its states and events may be stored.
 //
 //   - A shape's number never changes.
-//   - If [Note.LostFields] finds nothing, the application's types can read all stored values, and
-//     lose only the fields that the application has listed.
+//   - If [Note.LostFields] and [Note.LostMessageFields] find nothing, the application's types
+//     have all stored fields, and lose only the fields that the application has listed.
 //   - A changed note is stored before the first write that depends on it; see [Pending].
 package kindnote
 
@@ -154,12 +154,13 @@ func (n *Note) fillShapes() {
 // reports whether the note changed.
 func (n *Note) Add(version uint64, state reflect.Type, events map[string]reflect.Type) (shape uint32, changed bool) {
 	shape, changed = n.addShape("", ShapeOf(state), codec.Schema(state), version)
+	changed = n.addMessages("", state, version) || changed
 	if n.Version < version { // n.Version is higher after a rollback
 		n.Version, changed = version, true
 	}
 	for _, name := range slices.Sorted(maps.Keys(events)) {
 		_, added := n.addShape(name, ShapeOf(events[name]), "", version)
-		changed = changed || added || n.Last[name] != version
+		changed = n.addMessages(name, events[name], version) || changed || added || n.Last[name] != version
 		n.Events[name], n.Last[name] = "", version
 	}
 	return shape, changed

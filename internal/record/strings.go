@@ -17,6 +17,10 @@ const (
 	GraphShape = "_graph"  // a kind's note lists the game type's shapes under this event name
 )
 
+// MessagesShape starts the event names under which a kind's note lists the fields of protobuf
+// messages. It is followed by the name of the event that contains them, or by nothing for the state.
+const MessagesShape = "_messages/"
+
 // Values of Envelope.Reason, which tells why the library wrote one of its own records. Restored,
 // Rebuilt, Forked and Migrated are also used in Snapshot.Reason.
 const (

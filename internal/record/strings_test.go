@@ -20,8 +20,9 @@ var storedStrings = map[string]string{
 	"Deleted":  "_deleted",
 	"Marked":   "_marked",
 
-	"Changed":    "changed",
-	"GraphShape": "_graph",
+	"Changed":       "changed",
+	"MessagesShape": "_messages/",
+	"GraphShape":    "_graph",
 
 	"Saved":    "saved",
 	"Restored": "restored",
