@@ -49,10 +49,22 @@ func (k *kind) markNondeterministic(t *eventType) bool {
 	return true
 }
 
+// nondeterministicEvents returns the events whose Apply this process has found to be
+// nondeterministic.
+func (k *kind) nondeterministicEvents() (names []string) {
+	for name, t := range k.types {
+		if t.again.unsteady.Load() {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // storeOutcome adds a snapshot of the state after the draft's latest record, a nondeterministic
 // event, so that the event never has to be replayed. It never rejects the write: if the state
-// cannot be stored, the event is stored without it.
-func (d *draft) storeOutcome() {
+// cannot be stored, the event is stored without it. before is the result of stateBefore.
+func (d *draft) storeOutcome(before []byte) {
 	k, s := d.m.kind, &d.state
 	if k.undecodable(d.value()) != nil {
 		return
@@ -67,9 +79,25 @@ func (d *draft) storeOutcome() {
 		return
 	}
 	d.ensureBase()
+	d.snaps.outcome = &record.Outcome{Events: k.nondeterministicEvents()}
+	defer func() { d.snaps.outcome = nil }()
+	if before != nil {
+		d.snaps.outcome.Before, _ = sumState(k, before) // The digest is optional.
+	}
 	if err := d.snapshot(record.TagNondeterministic, tagsFor(record.TagNondeterministic)); err != nil {
 		d.db.log.Warn("cannot take a snapshot after a nondeterministic event: only the event is stored, so a replay may produce a different state", "kind", k.name, "id", d.m.id, "error", err)
 	}
+}
+
+// outcome returns the Outcome of a snapshot with the given tags that the draft is adding.
+func (d *draft) outcome(tags []string) record.Outcome {
+	switch {
+	case d.snaps.outcome != nil:
+		return *d.snaps.outcome
+	case d.m.dependsOn == record.TagNondeterministic && isOutcome(tags): // See machine.rescue.
+		return record.Outcome{Events: d.m.kind.nondeterministicEvents()}
+	}
+	return record.Outcome{}
 }
 
 // makeRoomForOutcome reports whether the write has room for the snapshot after a nondeterministic
@@ -255,12 +283,16 @@ type appliedEvent struct {
 	at            time.Time
 }
 
-// beforeSecondRun decides whether the event about to be applied will be applied a second time, to
-// test that Apply is deterministic. If so, it returns the encoded state before the event. Otherwise
-// it returns nil.
-func (d *draft) beforeSecondRun(t *eventType) []byte {
+// stateBefore returns the encoded state before the event that is about to be applied, if it is
+// needed: for a second run, which tests that Apply is deterministic, or for the outcome of an Apply
+// that is known not to be. Otherwise it returns nil.
+func (d *draft) stateBefore(t *eventType) []byte {
 	k := d.m.kind
-	if t.again.made.Load() >= sampling.SecondRuns || !k.strategy.keepsEvents() && !d.state.unsaved ||
+	if t.again.unsteady.Load() {
+		if !k.strategy.keepsEvents() {
+			return nil
+		}
+	} else if t.again.made.Load() >= sampling.SecondRuns || !k.strategy.keepsEvents() && !d.state.unsaved ||
 		len(d.m.encoded.state) > sampling.MaxSecondRun || !sampling.SecondRunAttempts.First(&t.again.tried) {
 		return nil
 	}
@@ -271,7 +303,7 @@ func (d *draft) beforeSecondRun(t *eventType) []byte {
 }
 
 // runAgain tests that Apply is deterministic, by applying the draft's latest event a second time.
-// before is the result of beforeSecondRun; if it is nil, the event gets no second run.
+// before is the result of stateBefore; if it is nil, the event gets no second run.
 //
 // An immediate second run would miss an Apply that reads a clock in seconds. So runAgain keeps the
 // first tested event of each type, unless it takes more than maxKept bytes. A later call applies
@@ -281,7 +313,7 @@ func (d *draft) runAgain(t *eventType, before []byte) {
 	if a := r.kept.Load(); a != nil && time.Since(a.at) >= laterRun && r.kept.CompareAndSwap(a, nil) {
 		applyAgain(d.db, k, a)
 	}
-	if before == nil {
+	if before == nil || r.unsteady.Load() {
 		return
 	}
 	a := &appliedEvent{typ: t, id: d.m.id, seq: d.seq, record: bytes.Clone(d.made.records[len(d.made.records)-1]),

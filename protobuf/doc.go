@@ -36,9 +36,9 @@
 // migration sets a field or an enum value, it may omit the number: "rank" instead of "rank#1", or
 // "HEARTS" instead of "HEARTS#1".
 //
-// Register does not report a field whose number is reserved, or one that only savepoint 0.3 or
-// earlier has stored. Loading a message that has a value for it fails with an error that names the
-// field, unless Kind.Without lists it.
+// Register does not report a field whose number is reserved, or one that was removed before the
+// file began to record the fields of messages. Loading a message that has a value for it fails with
+// an error that names the field, unless Kind.Without lists it.
 //
 // If a state or event refers directly to a message's Go type, you also need a migration when you
 // rename that type or move it to another package. That migration does not have to change the stored

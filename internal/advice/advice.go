@@ -1,6 +1,7 @@
 // Package advice defines sentinel errors that tell an operator what to do. The library wraps them
 // in its own errors. The command-line tool recognizes them, so that it can give advice that names
-// its own commands and flags instead of Go APIs.
+// its own commands and flags instead of Go APIs. The package also holds the remedies for the
+// problems that a rehearsal finds.
 package advice
 
 import "errors"

@@ -23,8 +23,11 @@ const (
 	fieldDerived = 11
 )
 
-// The number of the extension field that only a snapshot has.
-const fieldKeyActors = 13
+// The numbers of the extension fields that only a snapshot has.
+const (
+	fieldKeyActors = 13
+	fieldOutcome   = 15
+)
 
 // A fieldList is a partly encoded event, head or snapshot, to which extension fields are being
 // appended.

@@ -11,7 +11,7 @@ import (
 // A Report is the result of a rehearsal.
 type Report struct {
 	Machines   int       // that were rehearsed
-	Uncompared int       // of those, the ones whose latest moves had no stored state to compare with
+	Uncompared int       // of those, the ones with moves that had no stored state to compare with
 	Skipped    []Problem // machines that are corrupt or have no key
 	Problems   Problems
 }

@@ -173,6 +173,7 @@ func TestRegister_OlderProgram(t *testing.T) {
 			for _, field := range []string{"Copper", "given.To.Copper", "given.Was.Copper"} {
 				assert.Contains(t, log.String(), "field="+field)
 			}
+			assert.Contains(t, log.String(), "even a finished one, can show states that never occurred; keep the setting")
 			_, err = tryWith(t, at, savepoint.Options{}, old)
 			require.Error(t, err, "it was accepted for one night only")
 			t.Setenv("SAVEPOINT_ACCEPT_LOST_FIELDS", "true")

@@ -250,6 +250,7 @@ func TestDB_Rehearse_StricterDecoder(t *testing.T) {
 		rep, err := rehearsalOf(t, path, savepoint.Options{}, registering(kind))
 		require.ErrorIs(t, err, savepoint.ErrProgram, strategy)
 		assert.ErrorContains(t, err, "clay is banned")
+		assert.ErrorContains(t, err, "what to do: change the type")
 		assert.Empty(t, rep.Skipped)
 	}
 }
