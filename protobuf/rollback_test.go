@@ -63,11 +63,15 @@ func (e merged) Apply(b *board, _ savepoint.Meta) error {
 	return nil
 }
 
+func boardKind(without []string) savepoint.Kind[board] {
+	return savepoint.Kind[board]{Name: "board", Without: without, Events: savepoint.Events[board]{"merged": merged{}}}
+}
+
 // boards has a function for each way to store a board. It registers the kind, makes the move unless
 // that is nil, and returns the game.
 var boards = map[string]func(t *testing.T, db *savepoint.DB, without []string, move *testpb.Everything) (board, error){
 	"events": func(t *testing.T, db *savepoint.DB, without []string, move *testpb.Everything) (board, error) {
-		s, err := savepoint.Register(db, savepoint.Kind[board]{Name: "board", Without: without, Events: savepoint.Events[board]{"merged": merged{}}})
+		s, err := savepoint.Register(db, boardKind(without))
 		if err != nil {
 			return board{}, err
 		}
@@ -139,7 +143,15 @@ func TestRollback(t *testing.T) {
 			require.NoError(t, start(false, nil, nil, full), "reading loses nothing")
 
 			asOlder(t, func() { require.NoError(t, start(true, nil, &testpb.Everything{Move: passed.Move}, passed)) })
-			require.NoError(t, start(false, nil, nil, passed))
+			err := start(false, nil, nil, passed)
+			if name == "events" { // They still have the field that the state has lost.
+				require.ErrorContains(t, err, "a field that a rollback lost")
+				db, s := open(t, path, boardKind(nil))
+				_, err = s.Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
+				require.NoError(t, errors.Join(err, db.Close()))
+				err = start(false, nil, nil, &testpb.Everything{ByName: full.ByName, Move: passed.Move})
+			}
+			require.NoError(t, err)
 		})
 	}
 }

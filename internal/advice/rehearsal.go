@@ -5,7 +5,7 @@ const (
 	// ChangedApply is for a replay that differs from what is stored.
 	ChangedApply = "make Apply and Phase give their old results for stored events, for example by putting the new rule behind a new field of the event; " +
 		"if Apply sets a new field of the state, raise Kind.Version and add a migration that computes it; " +
-		"if the old result was a bug, deploy anyway (handover.Options.Accept) and call Store.Rebuild"
+		"if the stored result is wrong, because of a bug or a field that a rollback lost, deploy anyway (handover.Options.Accept) and call Store.Rebuild"
 	// ChangedByMigration replaces ChangedApply for a machine that the release migrates.
 	ChangedByMigration = "change the migrations or Apply, so that replaying the migrated events gives the migrated state; " +
 		"if a new field cannot be computed from the old state, give migrated events a flag that tells Apply to leave it alone"
