@@ -55,6 +55,7 @@ func (db *DB) openServices() {
 // startServices starts the background work of an open database. A new job is started here.
 // Shutdown needs no change, because it stops all tasks by their stage.
 func (db *DB) startServices() {
+	db.logCrash()
 	db.tasks.Start(task.Task{Name: "look for unregistered kinds", After: registerWithin, Run: db.warnUnregistered,
 		Failure: "the kinds in the database cannot be listed, so the check for machines of unregistered kinds was skipped"})
 	if store, ok := db.scrubbed(); ok && db.opt.ScrubEvery > 0 {

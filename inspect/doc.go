@@ -14,7 +14,8 @@
 //     can play the game back, compare two moves, search it, follow it live, and see it as a player
 //     does ([ViewOf]). If a game has more than 10,000 moves, the timeline shows only a part of
 //     them, which you select with a slider. If the latest state cannot be rebuilt, the inspector
-//     shows the cause and the last good move.
+//     shows the cause and the last good move. The timeline marks the events of timers, each with
+//     its deadline, and the outages between moves (see [savepoint.DB.Downtime]).
 //   - Records: the records of all machines, with the filters of [savepoint.Query].
 //   - Days: the number of records, and the time between them, for each UTC day. Counting stops
 //     after two seconds; the inspector then says so and offers to count everything.
@@ -118,8 +119,10 @@
 //	machine     kind, id, at, from, as, picture, bytes: the state at the point "at", and its
 //	            differences from the state at the point "from"
 //	states      kind, id, at, as, n, picture, bytes: up to 500 consecutive states
-//	timeline    kind, id, after or around: up to 10,000 records, as one array per field; for a
-//	            longer game, also its phase at even intervals
+//	timeline    kind, id, after or around: up to 10,000 records, as one array per field, and
+//	            the outages between them; for a longer game, also its phase at even intervals
+//	deadline    kind, id, at: the deadline of the timer whose event is record "at", or the
+//	            reason why it is unknown
 //	find        kind, id, where, event, actor, after: the moves that match
 //	quarantine  kind, id: a report on a machine that cannot be rebuilt, or {} for any other
 //	records     kind, id, event, actor, from, to, origin, tag, correlation, since, until, n,

@@ -41,6 +41,8 @@ type timeline struct {
 	Reasons   map[uint64]string `json:"reasons,omitempty"` // for tagged snapshots
 	Marks     []mark            `json:"marks"`
 	Gaps      []gap             `json:"gaps"`
+	Timeouts  []uint64          `json:"timeouts,omitempty"` // the seqs of the records with OriginTimeout
+	Outages   []outage          `json:"outages,omitempty"`
 	Problem   string            `json:"problem,omitempty"` // an error with the machine itself; there may be more records
 
 	names map[string]map[string]int
@@ -136,6 +138,7 @@ func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, a
 	if after >= t.To {
 		return nil
 	}
+	outages := bridge.Of(h.db).Outages(ctx)
 	for rec, err := range h.db.Events(ctx, kind, id, savepoint.EventRange{After: after, To: t.To}) {
 		g, isGap := errors.AsType[*savepoint.GapError](err)
 		switch {
@@ -148,6 +151,7 @@ func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, a
 			return err
 		default: // a record that the application cannot decode still has its Meta
 			t.add(&rec)
+			t.Outages = appendOutages(t.Outages, outages, &rec.Meta)
 		}
 	}
 	for s, err := range h.db.Snapshots(ctx, kind, id, savepoint.SnapshotRange{}) {
@@ -170,6 +174,9 @@ func (t *timeline) add(r *savepoint.AnyRecord) {
 	us := r.Time.UnixMicro()
 	t.Time = append(t.Time, us-t.last)
 	t.last = us
+	if r.Origin == savepoint.OriginTimeout {
+		t.Timeouts = append(t.Timeouts, r.Seq)
+	}
 	if r.Marked > 0 {
 		t.Marks = append(t.Marks, mark{r.Seq, r.Marked, r.Error})
 	}

@@ -1,11 +1,16 @@
 // A part of a game's history, built from the server's timeline responses.
 import { number } from './dom.js';
+import { byline } from './timers.js';
 
 // Game stores a game's records as columns. Gaps in the history also have an index.
 export class Game {
 	seq = []; event = []; actor = []; phase = []; time = [];
 	events = []; actors = []; phases = [];
 	snapshots = []; marks = []; problems = new Map(); match = null; reasons = {};
+	/** @type {Set<number>} The seqs of the events of timers. */
+	timeouts = new Set();
+	/** @type {Map<number, import('./timers.js').Outage[]>} Outages, by the seq of the next record. */
+	outages = new Map();
 
 	constructor(t) {
 		Object.assign(this, { base: t.base || 0, after: t.after, outline: t.outline || [], outlined: t.head.seq });
@@ -36,6 +41,8 @@ export class Game {
 		for (const g of gaps) this.gap(g, put, time);
 		this.snapshots.push(...t.snapshots);
 		this.marks.push(...t.marks);
+		for (const seq of t.timeouts || []) this.timeouts.add(seq);
+		for (const o of t.outages || []) this.outages.set(o.seq, [...(this.outages.get(o.seq) || []), o]);
 		if (this.states || (!this.seq.length && t.snapshots.length)) { // a kind that stores only states
 			this.states = true;
 			this.events = ['snapshot']; this.actors = [''];
@@ -47,6 +54,12 @@ export class Game {
 		this.problems.set(g.from, g.to > g.from ? number(g.from) + ' to ' + number(g.to) + ' cannot be read' : 'cannot be read');
 		put(g.from, 0, 0, this.phase.at(-1) ?? 0, time);
 	}
+
+	/**
+	 * Returns who made a move: its actor, a timer, or both.
+	 * @param {number} i The index of the record.
+	 */
+	by(i) { return byline(this.actors[this.actor[i]], this.timeouts.has(this.seq[i])); }
 
 	// placeOf returns the index of a record. If the record is missing, it returns -1, or the index
 	// of the next record if near is set.

@@ -8,6 +8,7 @@ import { Moves } from './moves.js';
 import { Finder } from './finder.js';
 import { act } from './actions.js';
 import { Picture } from './picture.js';
+import { byline, deadlineNote, outageNotes } from './timers.js';
 import { report } from './quarantine.js';
 import { state, reveal, changes, changeList, text, unknown } from './state.js';
 
@@ -114,7 +115,8 @@ export function machine(main, query, { name, about, visit }) {
 		const h = game.head;
 		put(title, el('h1', {}, id), t.problem && el('span', { class: 'bad' }, t.problem), h.deleted ? el('span', {}, 'deleted') : h.phase && el('span', { class: 'phase' }, dot(game.phases.indexOf(h.phase)), h.phase),
 			el('span', {}, count(h.seq, 'move')), el('span', {}, date(h.created), ', ', clock(h.created), el('small', {}, ' for ', span((new Date(h.updated) - new Date(h.created)) / 1000))),
-			el('span', { class: 'legend' }, game.phases.slice(0, 9).map((p, i) => p && el('span', {}, dot(i), p))));
+			el('span', { class: 'legend' }, game.phases.slice(0, 9).map((p, i) => p && el('span', {}, dot(i), p)),
+				game.timeouts.size > 0 && el('span', {}, el('i', { class: 'dot ring' }), 'timer'), game.outages.size > 0 && el('span', {}, el('i', { class: 'dot down' }), 'outage')));
 		of.textContent = 'of ' + number(h.seq);
 		whole.hidden = game.has(0) && game.has(Infinity);
 		Object.assign(outline, { min: game.base + 1, max: h.seq });
@@ -213,6 +215,7 @@ export function machine(main, query, { name, about, visit }) {
 			const stepping = step !== 0 && Math.abs(step) <= 10, many = stepping ? batch : Math.min(2, batch);
 			if (stepping && step < 0 && !states.has(seq - 1)) row(Math.max(0, seq - many), many);
 			const [old, now] = await Promise.all([get(before, base ? 1 : many), get(seq, many)]);
+			if (now.record?.origin === 'timeout') now.deadline ??= await ask('deadline', { kind, id, at: seq }).catch(e => ({ unknown: e.message }));
 			if (ended) return;
 			drawn = seq;
 			draw(now, old, before);
@@ -234,8 +237,10 @@ export function machine(main, query, { name, about, visit }) {
 		offerViews(now.viewers || []);
 		if (!as) finder.suggest(now.state);
 		const r = now.record, list = was === unknown ? [] : changes(was, now.state);
+		const who = r && byline(r.actor, r.origin === 'timeout');
 		put(event,
-			r && el('h2', {}, eventName(r), r.actor && el('small', {}, r.actor)),
+			r && el('h2', {}, eventName(r), who && el('small', {}, who)),
+			now.deadline && deadlineNote(now.deadline), outageNotes(game.outages.get(now.seq)),
 			r?.data && Object.keys(r.data).length > 0 && r.event[0] !== '_' && el('div', { class: 'data', tabIndex: 0 }, state(r.data, unknown, 'event')),
 			game.marks.filter(m => m.marked === now.seq || m.seq === now.seq).map(m => el('p', { class: 'problem' }, 'Marked' + (m.seq === now.seq ? ' move ' + number(m.marked) : '') + ': ' + m.error)),
 			game.reasons[now.seq] && el('p', { class: 'note' }, 'Snapshot: ' + game.reasons[now.seq]),

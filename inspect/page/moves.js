@@ -1,6 +1,7 @@
 // The list of a game's records. Only the visible rows are in the DOM, so the list can be of any
 // length.
 import { el, number, span, colour, soon } from './dom.js';
+import { outageSummary } from './timers.js';
 
 const height = 26;
 
@@ -71,10 +72,11 @@ export class Moves {
 	 * @param {number} i Its index in the game.
 	 */
 	row(r, i) {
-		const g = this.game, problem = g.problems.get(g.seq[i]), event = problem || g.events[g.event[i]], actor = problem ? '' : g.actors[g.actor[i]];
-		return el('div', { class: problem ? 'row bad' : 'row', 'data-i': i, style: { top: r * height + 'px' } },
+		const g = this.game, problem = g.problems.get(g.seq[i]), event = problem || g.events[g.event[i]], actor = problem ? '' : g.by(i);
+		const outage = outageSummary(g.outages.get(g.seq[i]));
+		return el('div', { class: problem ? 'row bad' : outage ? 'row interrupted' : 'row', 'data-i': i, style: { top: r * height + 'px' } },
 			el('span', { class: 'n' }, number(g.seq[i])), el('i', { style: { background: problem ? 'var(--bad)' : colour(g.phase[i]) } }),
 			el('span', { class: 'move' }, el('span', { class: 'event', title: event }, event), el('span', { class: 'actor', title: actor }, actor)),
-			el('span', { class: 'n took' }, i && !problem ? '+' + span(Math.max(0, g.time[i] - g.time[i - 1]) / 1e6) : ''));
+			el('span', { class: 'n took', title: outage }, i && !problem ? '+' + span(Math.max(0, g.time[i] - g.time[i - 1]) / 1e6) : ''));
 	}
 }

@@ -1,5 +1,6 @@
 // The records of all machines, latest first.
 import { el, put, number, count, date, clock, dot, eventName, options, walkLinks } from './dom.js';
+import { byline } from './timers.js';
 import { ask, address, listen } from './server.js';
 import { text } from './text.js';
 
@@ -31,7 +32,7 @@ export function records(main, query, { name, condition, about }) {
 		const data = [r.large ? 'too long for this list' : r.event[0] !== '_' && Object.keys(r.data ?? {}).length > 0 && text(r.data), r.because || r.error].filter(Boolean).join(' · ');
 		return el('tr', {},
 			el('td', { class: 'id' }, el('a', { href: address('machine', { kind: r.kind, id: r.id, at: r.seq }) }, el('span', { title: r.id }, r.id), el('small', {}, number(r.seq))), !kind.value && el('small', {}, r.kind)),
-			el('td', {}, eventName(r)), el('td', { title: r.actor }, r.actor), el('td', {}, r.to && [dot(kinds.find(k => k.name === r.kind)?.phases.findIndex(p => p.name === r.to) ?? -1), r.to]),
+			el('td', {}, eventName(r)), el('td', { title: r.actor }, byline(r.actor, r.origin === 'timeout')), el('td', {}, r.to && [dot(kinds.find(k => k.name === r.kind)?.phases.findIndex(p => p.name === r.to) ?? -1), r.to]),
 			el('td', {}, data), el('td', { class: 'n' }, date(r.time) !== date(Date.now()) && el('small', {}, date(r.time)), clock(r.time)));
 	}
 

@@ -1,6 +1,7 @@
 // Draws a game's records on a canvas, with a lane for each actor and a colour for each phase. If
 // the game does not fit, a strip above the lanes shows all of it.
 import { el, number, colour, soon } from './dom.js';
+import { outageSummary } from './timers.js';
 
 const lane = 17, strip = 12, axis = 20, widths = [1.5, 3, 5, 8, 12, 18], mostLanes = 8;
 
@@ -62,7 +63,8 @@ export class Timeline {
 		const own = order.slice(0, order.length > mostLanes ? mostLanes - 1 : mostLanes);
 		const last = name => name === '' || /^(system|server)$/.test(name);
 		own.sort((a, b) => last(g.actors[a]) - last(g.actors[b]) || g.actors[a].localeCompare(g.actors[b], 'en', { numeric: true }));
-		this.names = own.map(i => g.actors[i] || 'nobody');
+		const onlyTimers = g.seq.every((seq, i) => g.actors[g.actor[i]] || g.timeouts.has(seq));
+		this.names = own.map(i => g.actors[i] || (onlyTimers ? 'timer' : 'nobody'));
 		this.laneOf = g.actors.map((_, i) => own.indexOf(i));
 		if (order.length > own.length) this.names.push(number(order.length - own.length) + ' others');
 		this.laneOf = this.laneOf.map(l => (l < 0 ? this.names.length - 1 : l));
@@ -83,7 +85,7 @@ export class Timeline {
 		this.tip.hidden = !there;
 		if (!there) return;
 		const problem = g.problems.get(g.seq[i]);
-		this.tip.textContent = number(g.seq[i]) + '  ' + (problem || g.events[g.event[i]] + (g.actors[g.actor[i]] ? ' · ' + g.actors[g.actor[i]] : '') + ' · ' + g.phases[g.phase[i]]);
+		this.tip.textContent = number(g.seq[i]) + '  ' + (problem || [g.events[g.event[i]], g.by(i), g.phases[g.phase[i]], outageSummary(g.outages.get(g.seq[i]))].filter(Boolean).join(' · '));
 		this.tip.style.left = Math.min(e.offsetX + 12, this.width - this.tip.offsetWidth - 4) + 'px';
 	}
 
@@ -115,8 +117,9 @@ export class Timeline {
 		if (this.long()) this.drawStrip(c, ink, inner);
 		this.drawLanes(c, ink, top, inner);
 		this.drawMarks(c, ink, top, height);
+		this.drawTimers(c, ink, top);
 		const seq = g.seq[this.at];
-		for (const [k, v] of Object.entries({ valuemin: g.seq[0], valuemax: g.seq[n - 1], valuenow: seq, valuetext: `move ${seq}: ${g.events[g.event[this.at]] || ''} ${g.actors[g.actor[this.at]] || ''}` })) this.element.setAttribute('aria-' + k, v);
+		for (const [k, v] of Object.entries({ valuemin: g.seq[0], valuemax: g.seq[n - 1], valuenow: seq, valuetext: `move ${seq}: ${g.events[g.event[this.at]] || ''} ${g.by(this.at)}` })) this.element.setAttribute('aria-' + k, v);
 	}
 
 	drawStrip(c, ink, inner) {
@@ -172,6 +175,32 @@ export class Timeline {
 		}
 		c.globalAlpha = 1;
 		c.restore();
+	}
+
+	/**
+	 * Draws a bar across the lanes for each outage, and a ring on each event of a timer.
+	 * @param {CanvasRenderingContext2D} c
+	 * @param {(name: string) => string} ink Returns the value of a CSS variable.
+	 * @param {number} top The upper edge of the first lane.
+	 */
+	drawTimers(c, ink, top) {
+		const g = this.game;
+		c.strokeStyle = ink('--text');
+		c.lineWidth = 1;
+		for (let i = Math.ceil(this.from); i < Math.min(g.seq.length, this.from + this.fit); i++) {
+			const x = this.gutter + (i - this.from) * this.cell;
+			if (g.outages.has(g.seq[i])) {
+				c.fillStyle = ink('--warn');
+				c.fillRect(x - 1.5, top - 2, 3, this.names.length * lane + 4);
+			}
+			if (g.timeouts.has(g.seq[i])) {
+				c.fillStyle = ink('--ground');
+				c.beginPath();
+				c.arc(x + this.cell / 2, top + (this.laneOf[g.actor[i]] + 0.5) * lane, Math.min(3, this.cell / 2), 0, 2 * Math.PI);
+				c.fill();
+				c.stroke();
+			}
+		}
 	}
 
 	drawMarks(c, ink, top, height) {

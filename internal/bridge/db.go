@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/rehearsal"
+	"github.com/liap-tui/savepoint/internal/timers"
 )
 
 // Of returns the unexported operations of a *savepoint.DB.
@@ -62,6 +63,11 @@ type Inspection interface {
 	// Records calls fn for each record of a machine, starting at seq from, until fn returns false.
 	// Unreadable records are skipped. The payload is valid only during the call.
 	Records(ctx context.Context, kind, id string, from uint64, fn func(seq uint64, e *record.Envelope) bool) error
+	// Outages returns the known outages of the database, oldest first.
+	Outages(ctx context.Context) timers.Outages
+	// Deadline returns the deadline that had passed when record seq of a machine was written, at
+	// the time fired in Unix microseconds. The error explains why that deadline is unknown.
+	Deadline(ctx context.Context, kind, id string, seq uint64, fired int64) (timers.Deadline, error)
 	// Engine returns a decrypted view of the database's engine.
 	Engine() engine.Engine
 	// Store returns the *savepoint.Store[S] of a kind, or nil if the kind is not registered.

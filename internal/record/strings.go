@@ -102,16 +102,17 @@ const (
 	NoteDamages = "damages"
 	NoteIDs     = "\x00ids"
 
-	NoteProjections = "projections"
-	NotePurges      = "purges"
-	NoteTimeline    = "timeline"
-	NoteDowntime    = "downtime"
-	NoteChosen      = "chosen"
-	NoteBackupURL   = "backup-url"
-	NoteKeyStoreURL = "key-store-url"
-	NoteEndpoints   = "endpoints"
-	NoteRetiredKeys = "retired-keys"
-	NoteLease       = "lease/" // followed by the name of a projection
+	NoteProjections  = "projections"
+	NotePurges       = "purges"
+	NoteTimeline     = "timeline"
+	NoteDowntime     = "downtime"
+	NoteOutageCauses = "outage-causes"
+	NoteChosen       = "chosen"
+	NoteBackupURL    = "backup-url"
+	NoteKeyStoreURL  = "key-store-url"
+	NoteEndpoints    = "endpoints"
+	NoteRetiredKeys  = "retired-keys"
+	NoteLease        = "lease/" // followed by the name of a projection
 
 	NotePlay     = "play/"     // followed by a number, a slash and the name of the kind
 	NoteProgress = "progress/" // followed by the name of the kind

@@ -58,7 +58,7 @@ func (d *Downtime) Unblock(now func() time.Time) bool {
 	v := d.view()
 	if v.blocked {
 		at := now().UnixMicro()
-		d.current.Store(&downtimeView{ended: v.ended.Ended(at, v.from), unblocked: at})
+		d.current.Store(&downtimeView{ended: v.ended.Ended(Blocked, at, v.from), unblocked: at})
 	}
 	return v.blocked
 }
@@ -76,7 +76,7 @@ func (d *Downtime) BlockedSince(t int64) bool {
 func (d *Downtime) All(now func() time.Time) Outages {
 	v := d.view()
 	if v.blocked {
-		return v.ended.Ended(now().UnixMicro(), v.from)
+		return v.ended.Ended(Blocked, now().UnixMicro(), v.from)
 	}
 	return v.ended
 }
@@ -88,9 +88,9 @@ func (d *Downtime) Between(from, to int64, now func() time.Time) time.Duration {
 		to, r.asked = min(to, r.to), true
 	}
 	v := d.view()
-	sum := v.ended.between(from, to)
+	sum := v.ended.Between(from, to)
 	if v.blocked {
-		sum += Outages{{v.from, now().UnixMicro()}}.between(from, to)
+		sum += Outages{{v.from, now().UnixMicro(), Blocked}}.Between(from, to)
 	}
 	return duration(sum)
 }

@@ -15,7 +15,7 @@ func TestDowntime_AsOf(t *testing.T) {
 	now := int64(50)
 	clock := func() time.Time { return time.UnixMicro(now) }
 	total := func() int64 { return d.Between(0, math.MaxInt64, clock).Microseconds() }
-	d.Set(Outages{{10, 20}, {30, 40}})
+	d.Set(Outages{{10, 20, Stopped}, {30, 40, Stopped}})
 	d.Block(clock)
 	now = 57
 	assert.EqualValues(t, 27, total())
@@ -42,13 +42,13 @@ func TestDowntime_AsOf(t *testing.T) {
 	assert.True(t, d.Unblock(clock))
 	now = 100
 	assert.False(t, d.Unblock(clock))
-	assert.Equal(t, Outages{{10, 20}, {30, 40}, {50, 57}}, d.All(clock))
+	assert.Equal(t, Outages{{10, 20, Stopped}, {30, 40, Stopped}, {50, 57, Blocked}}, d.All(clock))
 }
 
 // The Timers of two databases ask for the downtime of one of them.
 func TestDowntime_AsOfInTwoDatabases(t *testing.T) {
 	var b Downtime
-	b.Set(Outages{{10, 20}})
+	b.Set(Outages{{10, 20, Stopped}})
 	total := func() int64 { return b.Between(0, math.MaxInt64, time.Now).Microseconds() }
 	var wg sync.WaitGroup
 	for _, at := range []int64{12, 15} {

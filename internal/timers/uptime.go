@@ -25,6 +25,7 @@ type UptimeEnv struct {
 	Writable func() error // returns why nothing can be written, or nil
 
 	ReadOnly, Shared bool
+	Crashed          bool // the database was not closed cleanly
 }
 
 // An Uptime finds and stores the outages of one database, for savepoint.DB.Downtime. A server is a
@@ -36,7 +37,9 @@ type Uptime struct {
 	loaded  atomic.Bool // the note has been read
 	used    atomic.Bool // Downtime has been called
 	serving atomic.Bool // timers have been started, without UptimeEnv.Shared
+	closing atomic.Bool // NoteShutdown has been called
 	storing pace.Mutex  // held while the note is prepared and stored
+	notedUp int64       // the stored causeNote.Running, if this server wrote it; guarded by storing
 
 	mu      pace.Mutex
 	stored  serverNote // the note that the previous server stored
@@ -69,13 +72,14 @@ func (u *Uptime) Credit(from, to int64) int64 {
 func (u *Uptime) now() int64 { return record.Micros(u.env.Now()) }
 
 // serverNote is what a server stores when its timers start, when it is no longer blocked, and when
-// it closes the database.
+// it closes the database. It cannot get new stored fields, because earlier releases reject them.
 type serverNote struct {
 	Outages Outages
 	Up      int64  // the last time at which the server is known to have run, in Unix microseconds
 	Era     uint64 // the ID of the engine.Era in which it wrote its records
 
 	lastRecord int64 // the time of the last of those records, or 0
+	running    bool  // the server had not begun to shut down
 }
 
 const withoutNote = "DB.Downtime counts only the time since the last record: timers that add Downtime may fire earlier than they should"
@@ -107,7 +111,11 @@ func (u *Uptime) Load(ctx context.Context) error {
 func (u *Uptime) endOutage() {
 	outages := u.stored.Outages
 	if !u.env.ReadOnly && (u.stored.Up != 0 || u.stored.lastRecord != 0) {
-		outages = outages.Ended(u.now(), u.stored.Up, u.stored.lastRecord)
+		cause := Stopped
+		if u.env.Crashed || u.stored.running { // A tool may have closed the file since the crash.
+			cause = Crashed
+		}
+		outages = outages.Ended(cause, u.now(), u.stored.Up, u.stored.lastRecord)
 	}
 	u.outages.Set(outages)
 }
@@ -122,6 +130,7 @@ func (u *Uptime) readNote(ctx context.Context) (serverNote, error) {
 	if err != nil {
 		u.env.Notes.Log.Warn("the stored list of earlier outages cannot be read, so "+withoutNote, "error", err)
 	}
+	u.readCauses(ctx, &note)
 	if !u.env.ReadOnly {
 		after, last := u.positionsOfServer(&note)
 		note.lastRecord, err = u.timeOfLastRecord(ctx, after, last)
@@ -211,7 +220,11 @@ func (u *Uptime) store(ctx context.Context) error {
 	if eras := u.env.Opened.Eras; len(eras) > 0 {
 		note.Era = eras[len(eras)-1].ID
 	}
-	return downtimeNote.Write(ctx, u.env.Notes, note)
+	if err := downtimeNote.Write(ctx, u.env.Notes, note); err != nil {
+		return err
+	}
+	u.storeCauses(ctx, &note, u.closing.Load())
+	return nil
 }
 
 // shutdownWait is the longest that NoteShutdown waits.
@@ -224,6 +237,7 @@ func (u *Uptime) NoteShutdown(ctx context.Context) {
 	if !u.serving.Load() || ctx.Err() != nil {
 		return
 	}
+	u.closing.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, shutdownWait)
 	defer cancel()
 	// A commit that hangs must not keep the shutdown beyond its deadline.

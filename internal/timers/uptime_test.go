@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/task"
@@ -180,4 +181,17 @@ func TestUptime_NoteShutdown_GivesUpOnAHungStore(t *testing.T) {
 		u.NoteShutdown(t.Context())
 		assert.Equal(t, shutdownWait, time.Since(began))
 	})
+}
+
+// After a rollback, a release that knows only these fields must be able to read the note.
+func TestUptime_NoteKeepsItsFields(t *testing.T) {
+	var earlier struct {
+		Outages []struct{ From, To int64 }
+		Up      int64
+		Era     uint64
+	}
+	stored, err := codec.Marshal(&serverNote{Outages: Outages{{1, 2, Crashed}}, Up: 3, Era: 4, running: true})
+	require.NoError(t, err)
+	require.NoError(t, codec.Unmarshal(stored, &earlier))
+	assert.Len(t, earlier.Outages, 1)
 }
