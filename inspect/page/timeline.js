@@ -185,7 +185,7 @@ export class Timeline {
 	 */
 	drawTimers(c, ink, top) {
 		const g = this.game;
-		c.strokeStyle = ink('--text');
+		c.strokeStyle = ink('--muted');
 		c.lineWidth = 1;
 		for (let i = Math.ceil(this.from); i < Math.min(g.seq.length, this.from + this.fit); i++) {
 			const x = this.gutter + (i - this.from) * this.cell;
