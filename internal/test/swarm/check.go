@@ -17,6 +17,7 @@ func (w *world) checkAll() {
 	w.checkStored()
 	w.awaitWatchers()
 	w.checkTimerStats()
+	w.checkDeadlines()
 	if w.on("preview") {
 		for _, n := range w.Model.names() {
 			w.checkPreview(n, nil)
