@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -17,6 +18,7 @@ func (db *DB) serveAdmin() {
 	}
 	s, err := admin.Serve(db.path, admin.Database{
 		Engine: db.eng, States: db.statesForAdmin, Stats: db.Stats, Health: db.Health, Backup: db.BackupFile, Extract: db.extract,
+		Migrate: db.migrateForAdmin,
 		Verify: func(ctx context.Context, kind, id string) (*report.Verify, error) {
 			store, err := db.kinds.served(kind)
 			if err != nil {
@@ -40,6 +42,21 @@ func (db *DB) serveAdmin() {
 // state type of the Store is not known here.
 type servedStore interface {
 	Verify(ctx context.Context, id string) (*report.Verify, error)
+	Migrate(ctx context.Context, o MigrateOptions) (*MigrateReport, error)
+}
+
+// migrateForAdmin runs Migrate for a client of the admin socket.
+func (db *DB) migrateForAdmin(ctx context.Context, m admin.Migration) (admin.Migrated, error) {
+	store, err := db.kinds.served(db.kinds.any(m.Kind).stored)
+	if err != nil {
+		return admin.Migrated{}, err
+	}
+	rep, err := store.Migrate(ctx, MigrateOptions{To: V(m.To[0], m.To[1], m.To[2]), Reason: m.Reason, Actor: record.ActorAdmin})
+	sent := admin.Migrated{To: [3]uint16{rep.To.Major, rep.To.Minor, rep.To.Patch}, Machines: rep.Machines, Migrated: rep.Migrated, Behind: rep.Behind}
+	for _, failure := range rep.Failed {
+		sent.Failed = append(sent.Failed, failure.Error())
+	}
+	return sent, err
 }
 
 // statesForAdmin serves the results of States to a client of the admin socket.

@@ -23,6 +23,15 @@ func (db *DB) openProjections() {
 			}
 			return pos, err
 		},
+		Last: func(ctx context.Context) (uint64, error) {
+			reader, err := db.newFeedReader()
+			if err != nil {
+				return 0, nil // Without a feed, there is nothing to read.
+			}
+			history, err := reader.engine.History(ctx)
+			return history.Last, err
+		},
+		RollingBack: func() bool { return len(db.rollbacks()) > 0 },
 	})
 }
 
@@ -101,10 +110,14 @@ func (s *projectionSource) Next(ctx context.Context, after uint64, limit int, fn
 			items = append(items, s.purgeItem(p))
 		}
 		for i := range page.records {
-			items = append(items, s.recordItem(&page.records[i]))
+			items = append(items, s.recordItem(ctx, &page.records[i]))
 		}
 		slices.SortFunc(items, func(a, b projection.Item[AnyRecord]) int { return cmp.Compare(a.Record.Pos, b.Record.Pos) })
-		return fn(projection.Page[AnyRecord]{Items: items, UpTo: upTo, More: page.full()})
+		if err := fn(projection.Page[AnyRecord]{Items: items, UpTo: upTo, More: page.full()}); err != nil {
+			return err
+		}
+		s.Reached(upTo)
+		return nil
 	})
 }
 
@@ -123,7 +136,7 @@ func (s *projectionSource) purgeItem(p projection.Purge) projection.Item[AnyReco
 
 // recordItem decodes a record for a projection. Like Feed, it falls back to a document if it cannot
 // decode the event into its Go type. Unlike Feed, it also reports the reason.
-func (s *projectionSource) recordItem(rec *engine.Record) projection.Item[AnyRecord] {
+func (s *projectionSource) recordItem(ctx context.Context, rec *engine.Record) projection.Item[AnyRecord] {
 	db := s.db
 	var item projection.Item[AnyRecord]
 	out, env, err := db.parseFeedRecord(rec)
@@ -139,10 +152,29 @@ func (s *projectionSource) recordItem(rec *engine.Record) projection.Item[AnyRec
 	switch {
 	case errors.Is(rec.Err, engine.ErrTrimmed):
 		item.State = projection.Compacted
+	case errors.Is(err, ErrNewer):
+		item.State, item.Err = s.newerRecord(ctx, &out.Meta, err)
 	case err != nil:
 		item.State, item.Err = projection.Unreadable, outward(err)
 	}
 	return item
+}
+
+// newerRecord classifies a record that cannot be decoded because of why, which matches ErrNewer. If
+// another process still runs the newer version, the record must be left for that process.
+func (s *projectionSource) newerRecord(ctx context.Context, m *Meta, why error) (projection.State, error) {
+	k := s.db.kinds.find(m.Kind)
+	if k == nil || m.Version.Compare(k.version) <= 0 {
+		return projection.Unreadable, outward(why)
+	}
+	head, _, err := s.db.durableHead(ctx, k, m.ID)
+	if err != nil {
+		return projection.Unreadable, outward(err)
+	}
+	if head.Version.Compare(k.version) > 0 && !(head.Deleted && k.rolledBack) {
+		return projection.Unreadable, outward(why)
+	}
+	return projection.RolledBack, outwardf("%w: version %s wrote the record, and was rolled back before the projection had read it", ErrNewer, m.Version)
 }
 
 func (s *projectionSource) Kinds() map[string]bool {

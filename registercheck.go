@@ -111,6 +111,9 @@ func (r *kindRegister) checkVersions(ctx context.Context, u *kind, _ *kindnote.N
 	for _, v := range inOrder(counts) {
 		_, err := u.path(unpackVersion(v))
 		if errors.Is(err, ErrNewer) {
+			if unpackVersion(v).Major > u.version.Major {
+				err = fmt.Errorf(`%w; to roll back, run "migrate <file.db> -kind %s -to %s" with the newer binary (or call Store.Migrate with To), and then start this one again`, err, u.name, u.version)
+			}
 			return nil, fmt.Errorf("the database has %d machines of version %s: %w", counts[v], unpackVersion(v), err)
 		}
 		if err != nil {

@@ -385,7 +385,7 @@ func (d *draft) setJoint(joint bool) error {
 		if err := env.Parse(b, &env); err != nil {
 			return err
 		}
-		env.Joint = joint
+		env.Joint = joint && env.Reason != reasonMigrated
 		if d.m.kind.erasable {
 			env.Salt = newSalt()
 		}

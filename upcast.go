@@ -63,6 +63,14 @@ func (u *upcaster) state(seq, version uint64, b []byte) ([]byte, error) {
 	return u.runUp(seq, c, b, u.kind.state, "")
 }
 
+// live is like state, and also decodes the result.
+func (u *upcaster) live(seq, version uint64, b []byte) (up []byte, st any, err error) {
+	if up, err = u.state(seq, version, b); err == nil {
+		st, err = u.kind.decode(up)
+	}
+	return up, st, err
+}
+
 // event converts an event's name and its encoding b from the given version to the kind's version.
 // The returned name is empty if the event was dropped.
 func (u *upcaster) event(seq, version uint64, name string, b []byte) (string, []byte, error) {

@@ -62,6 +62,10 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 		if s.db.Extract != nil {
 			return nil, s.db.Extract(ctx, q.Machine)
 		}
+	case "migrate":
+		if s.db.Migrate != nil {
+			return s.db.Migrate(ctx, q.Migration)
+		}
 	case "status":
 		st := Status{Process: os.Getpid(), Stats: s.db.Stats(), Health: s.db.Health()}
 		st.Stats.Stopped = nil // Health reports it.

@@ -193,6 +193,8 @@ func assign(to, v any) bool {
 		return as(to, v)
 	case *report.Verify:
 		return as(to, v)
+	case *Migrated:
+		return as(to, v)
 	case *Status:
 		return as(to, v)
 	}
@@ -259,4 +261,13 @@ func (c *Client) Extract(ctx context.Context, path string) error {
 		return err
 	}
 	return c.get(ctx, &request{Call: "extract", Machine: path}, nil)
+}
+
+// Migrate makes the server migrate the machines of a kind, using the server's own migrations. After
+// an error, the result describes what was done until then. The error matches
+// [engine.ErrUnsupported] if the server has not registered the kind, or runs a release of savepoint
+// that lacks this call.
+func (c *Client) Migrate(ctx context.Context, m Migration) (r Migrated, err error) {
+	err = c.get(ctx, &request{Call: "migrate", Migration: m}, &r)
+	return r, err
 }

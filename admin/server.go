@@ -38,6 +38,8 @@ type Database struct {
 	// Extract writes a copy of the machines in play to a new file at path; see [Client.Extract].
 	// This field may be nil.
 	Extract func(ctx context.Context, path string) error
+	// Migrate migrates the machines of a kind; see [Client.Migrate]. This field may be nil.
+	Migrate func(ctx context.Context, m Migration) (Migrated, error)
 	Stats   func() report.Stats
 	Health  func() report.Health
 }

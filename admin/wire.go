@@ -30,6 +30,22 @@ type request struct {
 	Load     engine.LoadRange
 	Query    engine.Query
 	Moment   Moment
+
+	Migration Migration
+}
+
+// A Migration asks the server to call savepoint.Store.Migrate.
+type Migration struct {
+	Kind   string
+	To     [3]uint16 // major, minor and patch; zero means the version of the server's kind
+	Reason string
+}
+
+// Migrated is the result of a [Migration]. The fields are those of savepoint.MigrateReport.
+type Migrated struct {
+	To                 [3]uint16
+	Machines, Migrated int
+	Failed, Behind     []string
 }
 
 // A Moment is a point in a machine's history. The zero value selects the latest state.
@@ -88,7 +104,7 @@ type (
 var register = sync.OnceFunc(func() {
 	for _, v := range []any{
 		engine.Head{}, engine.Limits{}, engine.Size{}, engine.History{}, engine.Usage{}, engine.CheckReport{}, engine.OpenReport{}, engine.BackupReport{},
-		[]engine.Count{}, []engine.KeyUse{}, note{}, uint64(0), State{}, report.Verify{}, Status{},
+		[]engine.Count{}, []engine.KeyUse{}, note{}, uint64(0), State{}, report.Verify{}, Status{}, Migrated{},
 	} {
 		gob.Register(v)
 	}

@@ -1,84 +1,182 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/admin"
+	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
 func migrateCommand() *command {
-	var o savepoint.MigrateOptions
-	kind := ""
-	return &command{name: "migrate", args: "<file.db>", group: groupModify, summary: "migrate machines to the current version of their kind", opens: true, asks: true,
+	m := migration{options: savepoint.MigrateOptions{Actor: record.ActorAdmin}}
+	return &command{name: "migrate", args: "<file.db>", group: groupModify, summary: "migrate machines to another version of their kind", opens: true, asks: true,
 		text: `
 Migrate the machines of all kinds, or of one kind, to the version in this
-binary, using its migrations. The state before the migration is kept.
+binary, using its migrations. The state before the migration is kept. If a
+server has the file open with ADMIN_SOCKET=true, that server does the work, with
+its own version and migrations, while play continues.
+
+Use -to to roll a kind back, and then start the older release. Until that takes
+over, a running server also converts the result of each move to the older
+version. To cancel the rollback, run migrate without -to.
 
 Use -dry-run before a deployment to see what would change. It migrates copies of
-the states and writes nothing.`,
+the states in this binary, and writes nothing.`,
 		flags: func(f *flag.FlagSet) {
-			f.StringVar(&kind, "kind", "", "migrate only machines of this `kind`")
-			f.BoolVar(&o.DryRun, "dry-run", false, "show what would change, without writing anything")
-			f.StringVar(&o.Reason, "because", "", "store this `reason` with the records")
+			f.StringVar(&m.kind, "kind", "", "migrate only machines of this `kind`")
+			f.StringVar(&m.to, "to", "", "roll back to this `version`, such as 1.0.0")
+			f.BoolVar(&m.options.DryRun, "dry-run", false, "show what would change, without writing anything")
+			f.StringVar(&m.options.Reason, "because", "", "store this `reason` with the records")
 		},
-		run: func(ctx context.Context, c *call) error {
-			o.Actor = record.ActorAdmin
-			reports, without := []*savepoint.MigrateReport{}, []string{}
-			migrate := func(db *savepoint.DB) error {
-				kinds, err := db.Kinds(ctx)
-				if err != nil {
-					return err
-				}
-				for _, k := range kinds {
-					if kind != "" && k.Name != kind {
-						continue
-					}
-					m, err := c.machines(ctx, db, k.Name)
-					if errors.Is(err, errNoTypes) && kind == "" {
-						without = append(without, k.Name)
-						continue
-					}
-					if err != nil {
-						return err
-					}
-					migrated := progress{noun: "machine"}
-					o.Progress = migrated.machines
-					stop := migrated.show(c)
-					rep, err := m.Migrate(ctx, o)
-					stop()
-					if err != nil {
-						return err
-					}
-					reports = append(reports, rep)
-				}
-				return nil
-			}
-			var err error
-			if o.DryRun {
-				err = c.read(ctx, func(d *database) error { return migrate(d.DB) })
-			} else if err = c.writable(ctx); err != nil {
-				return err
-			} else if err = c.confirm(ctx, "Machines of older versions will be migrated, and each will get a record with its new state. Older releases of the application will no longer be able to read them."); err == nil {
-				err = c.write(migrate)
-			}
-			if err != nil {
-				return err
-			}
-			if err := printMigrations(c, reports); err != nil || len(without) == 0 {
-				return err
-			}
-			return fmt.Errorf("%w %s", errNoTypes, quoted(without))
-		}}
+		run: m.run}
+}
+
+// A migration holds the flags and the results of the migrate command.
+type migration struct {
+	kind, to string
+	options  savepoint.MigrateOptions
+
+	reports []*savepoint.MigrateReport
+	without []string // kinds that were skipped, because their types are missing
+}
+
+func (m *migration) run(ctx context.Context, c *call) error {
+	if to := &m.options.To; m.to != "" {
+		_, err := fmt.Sscanf(m.to, "%d.%d.%d", &to.Major, &to.Minor, &to.Patch)
+		if err != nil || to.String() != m.to || *to == (savepoint.Version{}) {
+			return usageErrorf("-to %q is not a version: use a form such as 1.0.0", m.to)
+		}
+	}
+	done := false
+	err := c.read(ctx, func(d *database) error {
+		if err := m.chooseKind(ctx, d); err != nil {
+			return err
+		}
+		done = m.options.DryRun || d.live != nil
+		switch {
+		case m.options.DryRun:
+			return m.here(ctx, c, d.DB)
+		case d.live != nil:
+			return m.inServer(ctx, c, d)
+		}
+		return nil
+	})
+	if err == nil && !done {
+		if err = m.confirm(ctx, c); err == nil {
+			err = c.write(func(db *savepoint.DB) error { return m.here(ctx, c, db) })
+		}
+	}
+	if err != nil && len(m.reports) == 0 {
+		return err
+	}
+	if err := cmp.Or(err, printMigrations(c, m.reports)); err != nil || len(m.without) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w %s", errNoTypes, quoted(m.without))
+}
+
+// chooseKind determines the kind that -to applies to, if -kind is missing. Each kind has its own
+// versions, so there must be only one candidate.
+func (m *migration) chooseKind(ctx context.Context, d *database) error {
+	if m.to == "" || m.kind != "" {
+		return nil
+	}
+	kinds, err := d.Kinds(ctx)
+	if err != nil {
+		return err
+	}
+	var newer []string
+	for _, k := range kinds {
+		note, _, err := kindnote.Read(ctx, d.store, cmp.Or(k.StoredAs, k.Name))
+		if err != nil {
+			return err
+		}
+		if len(kinds) == 1 || savepoint.V(record.SplitVersion(note.Version)).Compare(m.options.To) > 0 {
+			newer = append(newer, k.Name)
+		}
+	}
+	if len(newer) != 1 {
+		return usageErrorf("%d kinds have had a version newer than %s: name the one to migrate with -kind", len(newer), m.to)
+	}
+	m.kind = newer[0]
+	return nil
+}
+
+func (m *migration) confirm(ctx context.Context, c *call) error {
+	if m.to != "" {
+		return c.confirm(ctx, fmt.Sprintf("Machines of kind %q will be converted to version %s, and their states will lose what that version cannot hold.", m.kind, m.to))
+	}
+	return c.confirm(ctx, "Machines of older versions will be migrated, and each will get a record with its new state. Older releases of the application will no longer be able to read them.")
+}
+
+// each calls migrate for the selected kinds, and collects the reports.
+func (m *migration) each(ctx context.Context, db *savepoint.DB, migrate func(kind string) (*savepoint.MigrateReport, error)) (err error) {
+	kinds := []savepoint.KindInfo{{Name: m.kind}}
+	if m.kind == "" {
+		if kinds, err = db.Kinds(ctx); err != nil {
+			return err
+		}
+	}
+	for _, k := range kinds {
+		rep, err := migrate(k.Name)
+		if rep != nil && (err == nil || len(rep.Failed) > 0) {
+			m.reports = append(m.reports, rep)
+		}
+		if errors.Is(err, errNoTypes) && m.kind == "" {
+			m.without = append(m.without, k.Name)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// here migrates with the types of this binary.
+func (m *migration) here(ctx context.Context, c *call, db *savepoint.DB) error {
+	return m.each(ctx, db, func(kind string) (*savepoint.MigrateReport, error) {
+		store, err := c.machines(ctx, db, kind)
+		if err != nil {
+			return nil, err
+		}
+		o, migrated := m.options, progress{noun: "machine"}
+		o.Progress = migrated.machines
+		defer migrated.show(c)()
+		return store.Migrate(ctx, o)
+	})
+}
+
+// inServer has the running server migrate.
+func (m *migration) inServer(ctx context.Context, c *call, d *database) error {
+	if err := m.confirm(ctx, c); err != nil {
+		return err
+	}
+	return m.each(ctx, d.DB, func(kind string) (*savepoint.MigrateReport, error) {
+		to := m.options.To
+		r, err := d.live.Migrate(ctx, admin.Migration{Kind: kind, To: [3]uint16{to.Major, to.Minor, to.Patch}, Reason: m.options.Reason})
+		if errors.Is(err, savepoint.ErrUnsupported) {
+			return nil, fmt.Errorf("%w: select another kind with -kind, or stop the server and run this command again", err)
+		}
+		rep := &savepoint.MigrateReport{Kind: kind, To: savepoint.V(r.To[0], r.To[1], r.To[2]), Machines: r.Machines, Migrated: r.Migrated, Behind: r.Behind}
+		for _, text := range r.Failed {
+			rep.Failed = append(rep.Failed, errors.New(text))
+		}
+		return rep, err
+	})
 }
 
 func printMigrations(c *call, reports []*savepoint.MigrateReport) error {
 	failed := 0
 	for _, r := range reports {
 		failed += len(r.Failed)
+		for _, name := range r.Behind {
+			c.warn(fmt.Sprintf("projection %q is behind, and the older release cannot decode newer records for it: let it catch up in the newer release, and run this command again", name))
+		}
 		if c.json {
 			continue
 		}
@@ -108,7 +206,7 @@ func printMigrations(c *call, reports []*savepoint.MigrateReport) error {
 
 // migrationsJSON converts reports to their JSON form, with errors as strings.
 func migrationsJSON(reports []*savepoint.MigrateReport) any {
-	type migration struct {
+	type result struct {
 		Kind     string                    `json:"kind"`
 		To       string                    `json:"to"`
 		DryRun   bool                      `json:"dry_run"`
@@ -116,10 +214,11 @@ func migrationsJSON(reports []*savepoint.MigrateReport) any {
 		Migrated int                       `json:"migrated"`
 		Failed   []string                  `json:"failed"`
 		Changes  []savepoint.MachineChange `json:"changes"`
+		Behind   []string                  `json:"behind,omitempty"`
 	}
-	all := []migration{}
+	all := []result{}
 	for _, r := range reports {
-		m := migration{Kind: r.Kind, To: r.To.String(), DryRun: r.DryRun, Machines: r.Machines, Migrated: r.Migrated, Changes: r.Changes, Failed: []string{}}
+		m := result{Kind: r.Kind, Behind: r.Behind, To: r.To.String(), DryRun: r.DryRun, Machines: r.Machines, Migrated: r.Migrated, Changes: r.Changes, Failed: []string{}}
 		for _, err := range r.Failed {
 			m.Failed = append(m.Failed, err.Error())
 		}

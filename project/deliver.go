@@ -88,7 +88,7 @@ func (r *run) deliver(ctx context.Context, records []savepoint.AnyRecord) error 
 	f, n, last := &r.failure, len(records), records[len(records)-1].Meta // fn may change records
 	err := r.call(ctx, records)
 	switch {
-	case err == nil, ctx.Err() != nil, fatal(err):
+	case err == nil, ctx.Err() != nil, r.overtime, fatal(err):
 		return err
 	case transient(err):
 		f.batchEnd = last.Pos
@@ -125,6 +125,11 @@ func (r *run) reject(ctx context.Context, it *item) error {
 		return r.reportCompacted(ctx, it.Record)
 	case projection.Purged:
 		return r.reportPurged(ctx, it)
+	case projection.RolledBack:
+		if r.Aside == nil { // Stopping would not help, because this release can never decode it.
+			r.countLoss("a projection has skipped a record that this release cannot decode, so its results omit it; set Options.Aside to receive such records", describe(&it.Record.Meta, why))
+			return nil
+		}
 	case projection.Unreadable:
 		if transient(why) || fatal(why) { // such as a key store that is unreachable
 			return why

@@ -57,10 +57,11 @@ type Options struct {
 	//     set. Aside receives an empty record. The error is a [*savepoint.HistoryError]. Its Common
 	//     field is the position after which Run continues.
 	//
-	// If Aside is nil, Run skips nothing: it stops and returns the error. In three cases, however,
+	// If Aside is nil, Run skips nothing: it stops and returns the error. In four cases, however,
 	// Run only reports the problem in the log and in DB.Health, and continues:
 	//
 	//   - A machine was purged.
+	//   - A record was written by a newer version of its kind, which has since been rolled back.
 	//   - The file was restored, or records were imported.
 	//   - A kind stores no events, and Options.Kinds is empty.
 	Aside func(savepoint.AnyRecord, error) error
@@ -114,6 +115,10 @@ const maxBatch = 100_000
 // projection with a given name, and the others wait. A waiting process takes over as soon as the
 // active Run returns, or 10 seconds after the active process crashes. The context of fn is canceled
 // if its process loses the right to run the projection.
+//
+// After [savepoint.Store.Migrate] has rolled a kind back, Run does not return as soon as ctx is
+// done, because the older release cannot decode the last moves. It continues until the database
+// closes or, if that has not begun after half a second, until it has caught up.
 //
 // A retention policy postpones the removal of records that the projection has not read yet, for at
 // most savepoint.Options.RetainUnread. DB.Stats and DB.Health report a projection that lags, is

@@ -46,6 +46,7 @@ type run struct {
 	eventless map[string]bool     // kinds without events that have been reported
 	absent    map[string]bool     // kinds for which Register did not come in time
 	documents bool                // the wait for a first Register is over
+	overtime  bool                // the context of Run is done; see finish
 }
 
 // errReread tells the run to abandon the current page of records and read them again, without a
@@ -58,6 +59,7 @@ type retryable struct{ error }
 // untilStopped runs the projection whenever this process holds its lease, until ctx is done or an
 // error stops it. It records such an error in the log and in the projection's statistics.
 func (r *run) untilStopped(ctx context.Context) error {
+	defer r.source.Attend()()
 	r.source.Report(func(s *projection.Status) { s.Stopped, s.Error, s.Eventless, s.BusySince = false, "", "", time.Time{} })
 	err := r.retry(ctx, func() error {
 		for {
@@ -67,6 +69,9 @@ func (r *run) untilStopped(ctx context.Context) error {
 			r.Logger.Warn("a projection has lost the lease that lets only one process run it; it pauses in this process until it acquires the lease again")
 		}
 	})
+	if ctx.Err() != nil {
+		r.source.Overtime(ctx, r.finish)
+	}
 	if ctx.Err() != nil || errors.Is(err, savepoint.ErrClosed) && r.source.Closed() {
 		r.source.Report(func(s *projection.Status) { s.Error, s.BusySince = "", time.Time{} })
 		return err
@@ -75,6 +80,22 @@ func (r *run) untilStopped(ctx context.Context) error {
 	r.stalled(err)
 	r.source.Report(func(s *projection.Status) { s.Stopped = true })
 	return err
+}
+
+// finish delivers the last records before a rollback. It stops at the first error, because the
+// application is shutting down and may have closed what the handler needs.
+func (r *run) finish(ctx context.Context) {
+	r.overtime = true
+	err := r.source.Lead(ctx, func(ctx context.Context) error {
+		err := r.begin(ctx)
+		for err == nil {
+			err = r.step(ctx)
+		}
+		return err
+	})
+	if ctx.Err() == nil && !r.source.Closed() {
+		r.Logger.Warn("a projection has failed on the last records before a rollback; the older release cannot pass it those of this version", "error", err)
+	}
 }
 
 // lead delivers records for as long as this process holds the lease to run the projection.

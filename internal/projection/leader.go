@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -25,6 +26,8 @@ type Leader struct {
 	name     string
 	lease    *lease.Lease // nil without Env.Shared
 	saved    []byte       // the position as SavePosition last stored it under the current lease
+
+	reached atomic.Uint64 // see Reached
 }
 
 // Leader returns a Leader for the named projection.
@@ -41,7 +44,7 @@ func (r *Registry) Leader(name string) *Leader {
 
 // Lead is [Source.Lead]. It calls waiting whenever it sees that another process holds the lease.
 func (l *Leader) Lead(ctx context.Context, waiting func(), fn func(context.Context) error) error {
-	ctx, cancel := l.registry.env.Tasks.Bind(ctx)
+	ctx, cancel := l.registry.env.Tasks.Bind(context.WithValue(ctx, handlerKey{}, true))
 	defer cancel(nil)
 	if l.lease == nil {
 		return fn(ctx)

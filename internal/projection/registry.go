@@ -17,6 +17,10 @@ type Env struct {
 	// Position returns the saved position of a projection. One that is corrupt, or belongs to
 	// another history of the database, counts as 0.
 	Position func(ctx context.Context, name string) (uint64, error)
+	// Last returns the position of the latest durable write.
+	Last func(ctx context.Context) (uint64, error)
+	// RollingBack reports whether a kind has been rolled back for an older release.
+	RollingBack func() bool
 
 	Shared       bool          // other processes may run the same projections
 	RetainUnread time.Duration // see savepoint.Options
@@ -27,6 +31,7 @@ type Env struct {
 type Registry struct {
 	env Env
 	statuses
+	runners
 }
 
 // New returns the Registry of a database.

@@ -11,6 +11,11 @@ import "context"
 // A Source is the database as one projection sees it. R is savepoint.AnyRecord. Its methods are
 // called from one goroutine.
 type Source[R any] interface {
+	// Attend makes a rollback wait for the projection, until leave is called.
+	Attend() (leave func())
+	// Overtime is called when the projection's ctx is done. During a rollback it calls fn, which
+	// should continue to deliver records until its own context is done or the database closes.
+	Overtime(ctx context.Context, fn func(context.Context))
 	// Lead waits until no other process runs the projection, and then calls fn. The context passed
 	// to fn is canceled when the database closes. It is also canceled, with the cause
 	// lease.ErrLost, once another process may take the projection over.
@@ -54,7 +59,7 @@ type Page[R any] struct {
 type Item[R any] struct {
 	Record R
 	State  State
-	Err    error // set if State is Unreadable or Purged
+	Err    error // set if State is Unreadable, Purged or RolledBack
 }
 
 // State tells whether the record of an Item can be delivered.
@@ -67,4 +72,5 @@ const (
 	Unreadable         // it is corrupt, or its kind cannot decode or migrate it
 	Compacted          // it was removed by Compact, retention or archiving
 	Purged             // it was the last record of a purged machine
+	RolledBack         // a newer version wrote it, and that version has since been rolled back
 )
