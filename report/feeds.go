@@ -23,7 +23,7 @@ type FeedStats struct {
 	// they could not be decoded.
 	SetAside int64
 	// Losses counts the incidents that may have made the projection's results wrong. One cause is
-	// that records were compacted or purged before the projection read them. The other is that a
+	// that records were compacted, purged or rolled back before it read them. The other is that a
 	// restore or an import replaced the database's history.
 	Losses int64
 	// Eventless names a kind whose writes the projection cannot see, because the kind stores no

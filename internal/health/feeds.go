@@ -24,7 +24,7 @@ func (v *verdict) feeds() {
 			v.add(report.Degraded, "projection_lag", "projection %q has not caught up for %v (the limit is %v): its handler is slow or blocked", name, now.Lag.Round(time.Second), limit)
 		}
 		if aside, losses := now.SetAside-before.SetAside, now.Losses-before.Losses; aside+losses > 0 {
-			v.add(report.Degraded, "projection_skipped", "projection %q may be incomplete (records set aside: %d, losses to compaction, purge, restore or import: %d); see the log", name, aside, losses)
+			v.add(report.Degraded, "projection_skipped", "projection %q may be incomplete (records set aside: %d, losses to compaction, purge, rollback, restore or import: %d); see the log", name, aside, losses)
 		}
 		if now.Eventless != "" {
 			v.add(report.Degraded, "projection_eventless", "projection %q cannot see kind %q, which keeps no events: use another strategy, or list the kinds it needs in project.Options.Kinds", name, now.Eventless)

@@ -67,6 +67,7 @@ func (d *draft) added() []record { return d.Records[max(d.stored, d.First)+1-d.F
 // finish completes the draft and returns the game after it. content is what a retry with the same
 // key has to repeat.
 func (d *draft) finish(content string) *machine {
+	d.goBack()
 	added := d.added()
 	for i := range added {
 		added[i].Content, added[i].KeyLife = content, d.last().Life

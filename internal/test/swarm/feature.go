@@ -112,6 +112,7 @@ var features = []feature{
 	{"version3", 50, []string{"migrate"}, anywhere},
 	{"newphases", 40, []string{"migrate"}, anywhere},
 	{"rollback", 60, []string{"migrate"}, anywhere},
+	{"playon", 70, []string{"rollback"}, anywhere},
 	{"takeback", 50, []string{"rollback"}, anywhere},
 	{"handover", 45, nil, fileOnly},
 	{"rehearse", 45, nil, anywhere},

@@ -147,7 +147,7 @@ func (w *world) opDeploy(name) {
 	w.maybeCheckAll()
 }
 
-// rollBack prepares the games for an older version. Nothing may write to them afterwards.
+// rollBack prepares the games for an older version.
 func (w *world) rollBack(to int) {
 	w.stopObservers()
 	o := sp.MigrateOptions{To: schemaVersion(to)}
@@ -158,5 +158,8 @@ func (w *world) rollBack(to int) {
 		}
 	} else if w.migrate(o, func(d *draft) { d.migrateDown(to) }) {
 		w.use("rollback")
+		if w.on("playon") {
+			w.playOn(to)
+		}
 	}
 }

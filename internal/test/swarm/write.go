@@ -221,7 +221,7 @@ func (w *world) predict(wr *write) prediction {
 	}
 	if p.seq = d.seq(); p.seq > d.stored {
 		d.finish(wr.content)
-		p.draft = d
+		p.draft, p.seq = d, d.seq()
 	}
 	return p
 }

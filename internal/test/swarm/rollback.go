@@ -1,0 +1,25 @@
+package swarm
+
+// playOn writes to games after Migrate has rolled them back to a version, and before that version
+// starts.
+func (w *world) playOn(version int) {
+	w.rolledBackTo = version
+	defer func() { w.rolledBackTo = 0 }()
+	writes := []string{"append", "append", "append", "update", "save", "undo", "redo", "across", "delete", "fork", "recover", "mark", "wait"}
+	for range 10 {
+		w.do(op{pick(w.rng, writes), w.randomGame(), w.rng.Uint64()})
+	}
+	w.flush()
+	w.maybeCheckAll()
+}
+
+// goBack adds the record that ends each write during a rollback.
+func (d *draft) goBack() {
+	to := d.w.rolledBackTo
+	if to == 0 || d.last().Version <= to || d.last().Deleted {
+		return
+	}
+	r := d.add("_replaced", "migrated")
+	r.Version, r.Actor, r.Key = to, "", ""
+	d.w.use("playon")
+}

@@ -1,0 +1,178 @@
+//go:build unix
+
+package rollback_test
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
+)
+
+var olderBinary = flag.String("older", "", "a test `binary` of server_test.go that was built with an earlier release of the library")
+
+// migrate runs the command in the newer release, and returns its exit status and output.
+func migrate(t *testing.T, args ...string) (int, string) {
+	var out bytes.Buffer
+	code := cli.Run(t.Context(), append([]string{"migrate", "-yes"}, args...), strings.NewReader(""), &out, &out, cli.Kind(newer))
+	return code, out.String()
+}
+
+// TestHandover follows the documented procedure while players and a timer move and new games begin.
+func TestHandover(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "games.db")
+	listener := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
+	defer listener.Close()
+	socket := must(listener.File())
+	defer socket.Close()
+	// start returns a channel that receives "" when the process exits, or its log if it fails.
+	start := func(release string, files ...*os.File) (*os.Process, <-chan string) {
+		binary := must(os.Executable())
+		if release != "newer" {
+			binary = cmp.Or(*olderBinary, binary)
+		}
+		var log bytes.Buffer
+		cmd, exited := exec.CommandContext(t.Context(), binary), make(chan string, 1)
+		cmd.Dir, cmd.Env, cmd.Stderr = filepath.Dir(path), append(os.Environ(), releaseVariable+"="+release), &log
+		cmd.ExtraFiles = files
+		require.NoError(t, cmd.Start())
+		go func() {
+			defer close(exited)
+			if err := cmd.Wait(); err != nil {
+				exited <- fmt.Sprint(err, "\n", &log)
+			}
+		}()
+		t.Cleanup(func() { <-exited })
+		return cmd.Process, exited
+	}
+	server, exited := start("older", socket)
+	// deploy returns the log of the new process if it fails to take over.
+	deploy := func(release string) string {
+		next, nextExited := start(release)
+		select {
+		case log := <-nextExited:
+			return cmp.Or(log, "it has exited")
+		case log := <-exited:
+			require.Empty(t, log)
+			server, exited = next, nextExited
+			return ""
+		}
+	}
+
+	var moves atomic.Int64
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
+	move := func(id string) bool {
+		res, err := client.Post(fmt.Sprintf("http://%s/%s", listener.Addr(), id), "", nil)
+		if !assert.NoError(t, err) {
+			return false
+		}
+		defer res.Body.Close()
+		return assert.Equal(t, http.StatusOK, res.StatusCode, "%s", must(io.ReadAll(res.Body)))
+	}
+	move("timed")
+	var players sync.WaitGroup
+	defer players.Wait()
+	playing, stop := context.WithCancel(t.Context())
+	defer stop()
+	for p := range 4 {
+		players.Go(func() {
+			for i := 0; playing.Err() == nil && move(fmt.Sprintf("game-%d-%d", p, i/(3<<(3*p)))); i++ {
+				moves.Add(1)
+				time.Sleep(5 * time.Millisecond)
+			}
+		})
+	}
+	play := func() {
+		goal := moves.Load() + 30
+		require.Eventually(t, func() bool { return moves.Load() > goal }, time.Minute, time.Millisecond)
+	}
+	rollBack := func() {
+		play()
+		code, out := migrate(t, path, "-to", "1.0.0")
+		require.Zero(t, code, out)
+		play()
+	}
+
+	play()
+	require.Empty(t, deploy("newer"))
+	play()
+	require.Contains(t, deploy("older"), "machines of version 2.0.0")
+	rollBack()
+	require.Contains(t, deploy("broken"), "this release does not start")
+	rollBack()
+	require.Empty(t, deploy("older"))
+	play()
+	require.Empty(t, deploy("newer"))
+	rollBack()
+	require.Empty(t, deploy("older"))
+	stop()
+	players.Wait()
+	require.NoError(t, server.Signal(os.Interrupt))
+	require.Empty(t, <-exited)
+
+	games := open(t, path, older)
+	posted, all := 0, 0
+	for head, err := range games.List(t.Context(), sp.ListOptions{}) {
+		require.NoError(t, err)
+		assert.Equal(t, "raising", head.Phase)
+		n := must(games.Load(t.Context(), head.ID)).Value.Raises
+		if all += n; strings.HasPrefix(head.ID, "game") {
+			posted += n
+		}
+	}
+	assert.EqualValues(t, moves.Load(), posted)
+	assert.Equal(t, all, tallied(t, games), "the moves that the projection has counted")
+}
+
+func TestCommand(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "games.db")
+	games := open(t, path, newer)
+	expect := func(status int, text string, args ...string) {
+		t.Helper()
+		code, out := migrate(t, append(args, path)...)
+		assert.Equal(t, status, code, out)
+		assert.Contains(t, out, text)
+	}
+	move := func(n int) sp.Version { return must(games.Append(t.Context(), "g", bid{n})).Version }
+
+	move(tooHigh)
+	for _, bad := range []string{"1", "1.0.0x", "0.0.0", "70000.0.0"} {
+		expect(2, "not a version", "-to", bad)
+	}
+	expect(3, "[1.0.0]", "-to", "1.5.0")
+	expect(3, "deploy the newer release", "-to", "3.0.0")
+	expect(3, "too high", "-to", "1.0.0")
+	assert.Equal(t, v2, move(-tooHigh), "after a failed rollback")
+	expect(0, "1 can be migrated", "-to", "1.0.0", "-dry-run")
+	assert.Equal(t, v2, move(1), "after a dry run")
+	expect(0, "1 migrated", "-to", "1.0.0")
+	assert.Equal(t, v1, move(1))
+	expect(0, "1 migrated")
+	assert.Equal(t, v2, move(1), "after a canceled rollback")
+
+	other := newer
+	other.Name = "other"
+	must(must(sp.Register(games.DB(), other)).Append(t.Context(), "g", bid{1}))
+	require.NoError(t, games.DB().Close())
+	expect(2, "-kind", "-to", "1.0.0")
+	expect(0, "1 migrated", "-to", "1.0.0", "-kind", "dice")
+	assert.Equal(t, 3, must(open(t, path, older).Load(t.Context(), "g")).Value.Raises)
+}
