@@ -568,8 +568,8 @@ func migrateBack(t *testing.T, place dbtest.Place, strategy savepoint.Strategy, 
 	})
 }
 
-// TestMigrate_BackAndUsedAgain checks that the older release is rejected if the newer one writes
-// again after a rollback.
+// TestMigrate_BackAndUsedAgain checks that the older release is rejected if the newer one restarts
+// after a rollback and writes again.
 func TestMigrate_BackAndUsedAgain(t *testing.T) {
 	place := dbtest.Somewhere(t)
 	ctx := t.Context()
@@ -579,7 +579,9 @@ func TestMigrate_BackAndUsedAgain(t *testing.T) {
 		require.NoError(t, err)
 		_, err = s.Migrate(ctx, savepoint.MigrateOptions{To: v1})
 		require.NoError(t, err)
-		_, err = s.Append(ctx, "d-1", laid{1, "8", "S"}) // stores the migration again
+	})
+	dbtest.Use(t, place, duelKind(0), func(s *savepoint.Store[duel]) {
+		_, err := s.Append(ctx, "d-1", laid{1, "8", "S"}) // stores the migration again
 		require.NoError(t, err)
 		assert.Equal(t, map[savepoint.Version]int64{v1: 1, v2: 1}, counts(t, s))
 	})

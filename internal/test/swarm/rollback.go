@@ -5,6 +5,7 @@ package swarm
 func (w *world) playOn(version int) {
 	w.rolledBackTo = version
 	defer func() { w.rolledBackTo = 0 }()
+	w.startObservers()
 	writes := []string{"append", "append", "append", "update", "save", "undo", "redo", "across", "delete", "fork", "recover", "mark", "wait"}
 	for range 10 {
 		w.do(op{pick(w.rng, writes), w.randomGame(), w.rng.Uint64()})
