@@ -126,7 +126,7 @@ func (w *world) opRecover(n name) {
 		rep, err := s.Recover(ctx, n.ID, o)
 		if err == nil && want == nil {
 			w.same("Recover: report", n,
-				[]any{report.Restored, seq, m.seq()}, []any{rep.Status, rep.Seq, rep.Restored})
+				[]any{report.Restored, seq, old.seq() + 1}, []any{rep.Status, rep.Seq, rep.Restored})
 			w.use("recover")
 		}
 		return err
