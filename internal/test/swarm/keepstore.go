@@ -119,6 +119,9 @@ func (s keepStore[M]) change(id string, r *room[M], st step, save func() (reject
 	if t.conn != conn {
 		s.w.notice("Reload replaces the connection of a table", "%s", id)
 	}
+	if s.w.rolledBackTo != 0 { // The migrations have created new seats.
+		return nil
+	}
 	for p, was := range stayed {
 		if !slices.Contains(t.seats, p) || p.name != was.name || p.table != t || p.conn != was.conn {
 			s.w.notice("Reload replaces a seat", "%s of %s", was.name, id)
