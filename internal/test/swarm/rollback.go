@@ -1,0 +1,33 @@
+package swarm
+
+// playOn writes to games after Migrate has rolled them back to a version, and before that version
+// starts.
+func (w *world) playOn(version int) {
+	w.rolledBackTo = version
+	defer func() { w.rolledBackTo = 0 }()
+	w.startObservers()
+	writes := []string{"append", "append", "append", "update", "save", "undo", "redo", "across", "delete", "fork", "recover", "mark", "wait"}
+	for range 10 {
+		w.do(op{pick(w.rng, writes), w.randomGame(), w.rng.Uint64()})
+	}
+	w.flush()
+	w.maybeCheckAll()
+}
+
+// goBack adds the record that ends each write during a rollback.
+func (d *draft) goBack() {
+	to := d.w.rolledBackTo
+	if to == 0 || d.last().Version <= to || d.last().Deleted {
+		return
+	}
+	r := d.add("_replaced", "migrated")
+	r.Version, r.Actor, r.Key = to, "", ""
+	d.w.use("playon")
+}
+
+// unspecified reports whether a write during a rollback has more than one correct result. A repeat
+// returns the seq of the move or of the record after it, and the save of an unchanged game of
+// package keep may be stored.
+func (w *world) unspecified(n name, p prediction) bool {
+	return w.rolledBackTo != 0 && p.err == nil && p.draft == nil && (p.repeated || w.keeps(n))
+}
