@@ -105,7 +105,8 @@
 //	                 socket is in the right network. It is sent once no other handover is in progress.
 //	new: extract     Asks for the extract, and names a temporary directory for it next to the file.
 //	old: extracted   The extract is written. The new process opens it read-only, registers its
-//	                 kinds and rehearses.
+//	                 kinds and rehearses. The message may carry a pipe, through which the old process
+//	                 sends the heads for the index of labels until it has closed the file.
 //	new: take        Asks for the database file. If both processes have the same address, it also
 //	                 asks for the listening socket. Otherwise the new process starts listening on
 //	                 its own address before it sends this message.

@@ -100,7 +100,7 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 		}
 		if errors.Is(err, errCloseHandler) {
 			stop()
-			err = shutdownLeaving(t.db, limit, succession.Leaving{Released: leaving.Released})
+			err = shutdownLeaving(t.db, limit, succession.Leaving{Prepared: true, Released: leaving.Released})
 		}
 		if refused != nil {
 			outcome <- refused

@@ -15,6 +15,8 @@ type Leaving struct {
 	// work that is possible while the database still accepts writes. If LastCall returns an error,
 	// Shutdown returns that error and the database stays open.
 	LastCall func() error
+	// Prepared is set if an earlier Shutdown has just done that work, and was canceled by LastCall.
+	Prepared bool
 	// Released is called after the file has been closed, even if closing it failed.
 	Released func()
 }
