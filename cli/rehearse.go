@@ -138,7 +138,7 @@ func (c *call) rehearse(ctx context.Context, d *database, source string) error {
 		return problemsf("the rehearsal found %s", count(n, "problem"))
 	}
 	if rep.Uncompared > 0 {
-		c.note("the latest moves of %s have no stored state to compare with, so a changed Apply may go unnoticed; this is usual in a backup, and after a migration", count(rep.Uncompared, "machine"))
+		c.note("some moves of %s have no stored state to compare with, so a changed Apply may go unnoticed; this is usual in a backup, and after a migration", count(rep.Uncompared, "machine"))
 	}
 	if rep.Machines == 0 {
 		c.note("nothing was replayed, because no readable machine is in play")

@@ -110,7 +110,7 @@ func TestRehearse_OlderServer(t *testing.T) {
 	require.Zero(t, code, errs)
 	assert.Contains(t, out, "rehearsed 1 machine")
 	assert.Contains(t, errs, "older savepoint")
-	assert.Contains(t, errs, "the latest moves of 1 machine have no stored state to compare with")
+	assert.Contains(t, errs, "some moves of 1 machine have no stored state to compare with")
 	_, out, _ = rehearse(t, cli.Kind(scores), path, "-json")
 	assert.Regexp(t, `"uncompared": ?1\b`, out)
 }
