@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Runs ESLint on the JavaScript, ShellCheck on the shell scripts, and actionlint on the GitHub
-# workflows. ESLint and actionlint are installed in bin/ on first use; ShellCheck comes from the PATH.
+# Runs ESLint on the JavaScript, TypeScript's type checker on each directory with a jsconfig.json,
+# ShellCheck on the shell scripts, and actionlint on the GitHub workflows. ShellCheck comes from the
+# PATH; the others are installed in bin/ on first use.
 # A linter that is unavailable is reported as "not done:", and does not fail the run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-eslint_packages=(eslint@10.17.0 @eslint/js@10.0.1 eslint-plugin-html@8.2.1 globals@17.15.1)
+eslint_packages=(eslint@10.17.0 @eslint/js@10.0.1 eslint-plugin-html@8.2.1 globals@17.15.1 typescript@7.1.2)
 actionlint_version=v1.7.12
 
 # The directory names depend on the versions, so changing a version causes a new installation.
@@ -35,8 +36,12 @@ status=0
 if command -v node >/dev/null && { [ -d "$eslint_dir" ] || install_eslint; }; then
 	echo "eslint"
 	NODE_PATH=$eslint_dir/node_modules "$eslint_dir/node_modules/.bin/eslint" --max-warnings 0 . || status=1
+	while read -r project; do
+		echo "tsc $project"
+		"$eslint_dir/node_modules/.bin/tsc" --project "$project" </dev/null || status=1
+	done < <(find . \( -path ./bin -o -path ./.git \) -prune -o -name jsconfig.json -print)
 else
-	echo "not done: ESLint: it could not be installed (it needs npm and a recent Node.js)"
+	echo "not done: ESLint and tsc: they could not be installed (they need npm and a recent Node.js)"
 fi
 
 if command -v shellcheck >/dev/null; then

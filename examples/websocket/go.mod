@@ -1,0 +1,20 @@
+module github.com/liap-tui/savepoint/examples/websocket
+
+go 1.26
+
+replace github.com/liap-tui/savepoint => ../../
+
+require (
+	github.com/coder/websocket v1.8.16
+	github.com/liap-tui/savepoint v0.0.0-20261229040937-38c24b0f421c
+	github.com/stretchr/testify v1.12.1
+)
+
+require (
+	github.com/golang/snappy v1.0.0 // indirect
+	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
+	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
+	go.etcd.io/bbolt v1.5.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
+	golang.org/x/sys v0.45.0 // indirect
+)

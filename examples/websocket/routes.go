@@ -1,0 +1,75 @@
+package main
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"embed"
+	"encoding/hex"
+	"errors"
+	"log"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/view"
+)
+
+//go:embed page
+var page embed.FS
+
+func routes(games *savepoint.Store[Game]) http.Handler {
+	tables := &sockets[Game, Table]{
+		games: games,
+		views: view.New(games, see),
+		parse: parseMove,
+		deadline: func(s savepoint.State[Table]) time.Time {
+			return deadline(games.DB(), s.Head, s.Value.Seconds)
+		},
+	}
+	mux := http.NewServeMux()
+	mux.Handle("GET /page/", http.FileServerFS(page))
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
+		login(w, r)
+		http.ServeFileFS(w, r, page, "page/index.html")
+	})
+	mux.HandleFunc("POST /tables", func(w http.ResponseWriter, r *http.Request) {
+		id := rand.Text()[:12]
+		seconds, _ := strconv.Atoi(r.FormValue("seconds")) // Check refuses the result of an error.
+		_, err := games.Append(r.Context(), id, Opened{seconds}, savepoint.By(playerOf(r)))
+		if no, ok := errors.AsType[*savepoint.RefusedError](err); ok {
+			http.Error(w, no.Why.Error(), http.StatusBadRequest)
+		} else if err != nil {
+			log.Print(err)
+			http.Error(w, "no table can be opened now; try again", http.StatusServiceUnavailable)
+		} else {
+			http.Redirect(w, r, "/?table="+id, http.StatusSeeOther)
+		}
+	})
+	mux.HandleFunc("GET /tables/{id}", func(w http.ResponseWriter, r *http.Request) {
+		tables.serve(w, r, r.PathValue("id"), playerOf(r))
+	})
+	return http.NewCrossOriginProtection().Handler(mux)
+}
+
+// login gives a new browser a secret. The server keeps no session, so a deploy logs nobody out.
+// Behind HTTPS, also set Secure.
+func login(w http.ResponseWriter, r *http.Request) {
+	if playerOf(r) == "" {
+		http.SetCookie(w, &http.Cookie{
+			Name: "dice", Value: rand.Text(), MaxAge: 365 * 24 * 60 * 60,
+			HttpOnly: true, SameSite: http.SameSiteLaxMode,
+		})
+	}
+}
+
+// playerOf returns the ID of the player who sent a request, or "" if there is none. The ID is a
+// hash, so that the database does not contain the secret.
+func playerOf(r *http.Request) string {
+	cookie, err := r.Cookie("dice")
+	if err != nil {
+		return ""
+	}
+	hash := sha256.Sum256([]byte(cookie.Value))
+	return hex.EncodeToString(hash[:12])
+}

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"encoding/json"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// A Table is what one player or spectator sees of a Game.
+type Table struct {
+	Phase                       string
+	Seconds, Turn, Next, Bidder int
+	You                         int // the viewer's seat, or -1
+	Cups                        []Cup
+	Bid                         Bid
+	Last                        *Round
+}
+
+// A Cup is what a viewer sees of a Seat. A hidden die is 0.
+type Cup struct {
+	Name string
+	Dice []int
+}
+
+func see(g *Game, viewer string) Table {
+	t := Table{
+		Phase: g.Phase, Seconds: g.Seconds, Turn: g.Turn, Next: g.Next, Bidder: g.Bidder,
+		You: g.seatOf(viewer), Cups: []Cup{}, Bid: g.Bid, Last: g.Last,
+	}
+	for i, s := range g.Seats {
+		cup := Cup{s.Name, make([]int, len(s.Dice))}
+		if i == t.You {
+			copy(cup.Dice, s.Dice)
+		}
+		t.Cups = append(t.Cups, cup)
+	}
+	return t
+}
+
+// A Move is what a player does at a Table. Pages stay open through a deploy or a rollback, so
+// both types must remain compatible with the pages of neighboring releases.
+type Move struct {
+	Type, Name        string
+	Turn, Count, Face int
+}
+
+// parseMove lists the events that players may send, which excludes Opened and TimedOut.
+func parseMove(data []byte) savepoint.Event[Game] {
+	var m Move
+	if json.Unmarshal(data, &m) != nil {
+		return nil
+	}
+	switch m.Type {
+	case "join":
+		return Joined{m.Name}
+	case "start":
+		return Started{}
+	case "raise":
+		return Raised{m.Turn, m.Count, m.Face}
+	case "call":
+		return Called{m.Turn}
+	}
+	return nil
+}
