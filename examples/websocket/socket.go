@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log"
 	"net/http"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -66,15 +67,26 @@ func (s *sockets[S, V]) serve(w http.ResponseWriter, r *http.Request, id, player
 	// A handover cancels the request's context, and so does the first goroutine to fail.
 	ctx, stop := context.WithCancelCause(r.Context())
 	views := make(chan savepoint.State[V])
-	go func() { stop(s.watch(ctx, id, player, views)) }()
-	go func() { stop(s.answer(ctx, conn, id, player)) }()
-	stop(s.push(ctx, conn, views))
+	go runPart(stop, func() error { return s.watch(ctx, id, player, views) })
+	go runPart(stop, func() error { return s.answer(ctx, conn, id, player) })
+	runPart(stop, func() error { return s.push(ctx, conn, views) })
 
 	if isAny(context.Cause(ctx), savepoint.ErrNotFound, savepoint.ErrBadID) {
 		conn.Close(statusGone, "this game does not exist")
 	} else {
 		conn.Close(websocket.StatusServiceRestart, "reconnect")
 	}
+}
+
+// runPart ends a connection when part returns. A panic in the game's code does not end the server.
+func runPart(stop context.CancelCauseFunc, part func() error) {
+	defer func() {
+		if p := recover(); p != nil {
+			log.Printf("panic in a connection: %v\n%s", p, debug.Stack())
+			stop(nil)
+		}
+	}()
+	stop(part())
 }
 
 // watch passes on the current view, and then the later ones in order.

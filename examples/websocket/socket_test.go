@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/savepointtest"
+	"github.com/liap-tui/savepoint/view"
 )
 
 const patience = 2 * time.Minute
@@ -102,6 +103,22 @@ func TestSocket_SendItAgain(t *testing.T) {
 			assert.Len(t, s.Value.Seats, 1)
 		})
 	}
+}
+
+func TestSocket_Panic(t *testing.T) {
+	games := openGames(t, savepoint.Memory, nil)
+	serveTable(t, games)
+	faulty := &sockets[Game, Table]{
+		games:    games,
+		views:    view.New(games, see),
+		parse:    func([]byte) savepoint.Event[Game] { panic("a bug") },
+		deadline: func(savepoint.State[Table]) time.Time { return time.Time{} },
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		faulty.serve(w, r, "t", "ann")
+	}))
+	defer server.Close()
+	assert.Equal(t, websocket.StatusServiceRestart, ask(t, server.URL, "ann", "1", join))
 }
 
 func TestSocket_Heartbeat(t *testing.T) {
