@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/netip"
+	"net/url"
 	"time"
 )
 
@@ -84,6 +85,7 @@ func (f *forwarder) fail(w http.ResponseWriter, r *http.Request, err error) {
 // connect returns a connection on which to relay r, in the major version of HTTP that r uses.
 func (f *forwarder) connect(r *http.Request) (*http.ClientConn, error) {
 	origin := message{Type: msgForward, Version: protocolVersion, Remote: r.RemoteAddr, TLS: encodeTLS(r.TLS), Proto: r.Proto, Header: http.Header{}}
+	origin.Target = &target{Host: r.Host, URI: []byte(r.RequestURI)}
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
 		origin.Network, origin.Local = local.Network(), local.String()
 	}
@@ -139,7 +141,7 @@ func (p *process) acceptForwarded(from *peer, m message) error {
 		return err
 	}
 	_ = from.conn.SetDeadline(time.Time{}) // It fails only if reading does.
-	c := &relayedConn{Conn: from.conn, local: parseAddr(m.Network, m.Local), remote: parseAddr(m.Network, m.Remote), tls: state, proto: m.Proto, header: m.Header}
+	c := &relayedConn{Conn: from.conn, local: parseAddr(m.Network, m.Local), remote: parseAddr(m.Network, m.Remote), tls: state, proto: m.Proto, target: m.Target, header: m.Header}
 	p.front.serve(p.front.relayed, p.front.track(c))
 	return nil
 }
@@ -150,12 +152,25 @@ type relayedConn struct {
 	local, remote net.Addr
 	tls           *tls.ConnectionState
 	proto         string
+	target        *target     // nil if an older release relays
 	header        http.Header // see message.Header
+}
+
+// A target holds the host and the URI of a request, which an http.Transport would normalize.
+type target struct {
+	Host string `json:"host"`
+	URI  []byte `json:"uri"` // It need not be UTF-8.
 }
 
 // restore makes r, which has arrived on c, look as it did on the client's connection.
 func (c *relayedConn) restore(w http.ResponseWriter, r *http.Request) {
 	r.TLS = c.tls
+	if t := c.target; t != nil {
+		r.Host, r.RequestURI = t.Host, string(t.URI)
+		if u, err := url.ParseRequestURI(r.RequestURI); err == nil && r.Method != http.MethodConnect {
+			r.URL = u
+		}
+	}
 	for name, values := range c.header {
 		if r.Header[name] = values; values == nil {
 			delete(r.Header, name)
@@ -186,18 +201,20 @@ func parseAddr(network, address string) net.Addr {
 
 // tlsState is the part of a tls.ConnectionState that a forwarded request keeps.
 type tlsState struct {
-	Version     uint16     `json:"version"`
-	CipherSuite uint16     `json:"cipher"`
-	ServerName  string     `json:"server"`
-	Protocol    string     `json:"protocol"`
-	Chains      [][][]byte `json:"chains"` // in DER: the client's certificates, then the verified chains
+	Version     uint16      `json:"version"`
+	CipherSuite uint16      `json:"cipher"`
+	Curve       tls.CurveID `json:"curve"`
+	Resumed     bool        `json:"resumed"`
+	ServerName  string      `json:"server"`
+	Protocol    string      `json:"protocol"`
+	Chains      [][][]byte  `json:"chains"` // in DER: the client's certificates, then the verified chains
 }
 
 func encodeTLS(c *tls.ConnectionState) *tlsState {
 	if c == nil {
 		return nil
 	}
-	s := &tlsState{Version: c.Version, CipherSuite: c.CipherSuite, ServerName: c.ServerName, Protocol: c.NegotiatedProtocol}
+	s := &tlsState{Version: c.Version, CipherSuite: c.CipherSuite, Curve: c.CurveID, Resumed: c.DidResume, ServerName: c.ServerName, Protocol: c.NegotiatedProtocol}
 	for _, chain := range append([][]*x509.Certificate{c.PeerCertificates}, c.VerifiedChains...) {
 		var raw [][]byte
 		for _, cert := range chain {
@@ -212,7 +229,7 @@ func (s *tlsState) decode() (*tls.ConnectionState, error) {
 	if s == nil {
 		return nil, nil
 	}
-	c := &tls.ConnectionState{HandshakeComplete: true, Version: s.Version, CipherSuite: s.CipherSuite, ServerName: s.ServerName, NegotiatedProtocol: s.Protocol}
+	c := &tls.ConnectionState{HandshakeComplete: true, Version: s.Version, CipherSuite: s.CipherSuite, CurveID: s.Curve, DidResume: s.Resumed, ServerName: s.ServerName, NegotiatedProtocol: s.Protocol}
 	for i, raw := range s.Chains {
 		var chain []*x509.Certificate
 		for _, der := range raw {

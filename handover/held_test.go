@@ -5,6 +5,7 @@ package handover_test
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -93,12 +94,13 @@ func TestHTTP_PipelinedRequest(t *testing.T) {
 func TestHTTP_CanceledRequestIsNoSuccess(t *testing.T) {
 	h := newHost(t)
 	servers := make(chan *server, 1)
-	servers <- h.run(release{Name: "only", routes: routesFunc("GET /poll", func(_ http.ResponseWriter, r *http.Request) {
+	servers <- h.run(release{Name: "only", routes: routesFunc("GET /poll", func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(http.StatusEarlyHints) // This is not yet a response.
 		(<-servers).cancel()
 		<-r.Context().Done()
 	})})
 	_, err := h.request(h.client, http.MethodGet, "/poll", nil)
-	require.ErrorIs(t, err, io.EOF)
+	require.ErrorContains(t, err, "EOF")
 }
 
 // An idle HTTP/1 connection keeps the old process alive, but must not keep other clients there.
@@ -138,5 +140,45 @@ func TestHTTP_RelayedByAnOlderRelease(t *testing.T) {
 		fmt.Fprintf(s, "POST /proto HTTP/1.1\r\nHost: game\r\nContent-Type: %s\r\nConnection: close\r\n\r\n", c.content)
 		assert.Equal(t, c.want, s.reply(), c)
 		s.Close()
+	}
+}
+
+// Each request is one that an http.Client would not send like this.
+func TestHTTP_HeldRequestKeepsItsForm(t *testing.T) {
+	for name, request := range map[string]string{
+		"unescaped": "GET /form/a%2Fb|é? HTTP/1.1\r\nHost: game\r\n\r\n",
+		"absolute":  "GET http://game/form/ HTTP/1.1\r\nHost: game\r\n\r\n",
+		"no host":   "GET /form/ HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
+		"trailer":   "POST /form/ HTTP/1.1\r\nHost: game\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nUndeclared: 1\r\n\r\n",
+		"no chunks": "GET /form/ HTTP/1.1\r\nHost: game\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+	} {
+		for _, path := range []string{"moved", "relayed"} {
+			t.Run(name+"/"+path, func(t *testing.T) {
+				t.Parallel()
+				h := newHost(t)
+				r := release{Name: "old", routes: routesFunc("/form/", func(w http.ResponseWriter, r *http.Request) {
+					describe(w, r)
+					fmt.Fprintf(w, "%#v", *r.URL)
+					if r.TLS != nil {
+						fmt.Fprint(w, r.TLS.CurveID)
+					}
+				})}
+				s := h.connect()
+				if path == "relayed" {
+					config := h.useTLS()
+					config.ServerName = "127.0.0.1"
+					c := tls.Client(s.Conn, config)
+					r.configure, s = withTLS(config), socket{c, bufio.NewReader(c), t}
+				}
+				defer s.Close()
+				_, hold := h.runHolding(r)
+				fmt.Fprint(s, request)
+				direct := s.reply()
+				r.Name = "new"
+				h.run(r)
+				hold(func() { fmt.Fprint(s, request) })
+				assert.Equal(t, direct, s.reply())
+			})
+		}
 	}
 }

@@ -56,6 +56,7 @@ type message struct {
 	Adopts    bool        `json:"adopts,omitzero"`    // serving: "connection" may carry Unread
 	Unread    []byte      `json:"unread,omitzero"`    // connection: bytes that precede those in the socket
 	Proto     string      `json:"proto,omitzero"`     // forward: the client's protocol
+	Target    *target     `json:"target,omitzero"`    // forward: what the client has asked for
 	Header    http.Header `json:"header,omitzero"`    // forward: the client's values of rewrittenHeaders
 	HTTP2     bool        `json:"http2,omitzero"`     // accepted: a forwarded request may use HTTP/2
 

@@ -163,7 +163,9 @@ func (q *request) respond(stream bool) bool {
 }
 
 func (q *request) WriteHeader(status int) {
-	if q.respond(false) {
+	// Any number of informational responses may precede the real one, whichever process writes it.
+	informational := status < http.StatusOK && status != http.StatusSwitchingProtocols
+	if informational || q.respond(false) {
 		q.ResponseWriter.WriteHeader(status)
 	}
 }
