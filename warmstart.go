@@ -35,8 +35,7 @@ type preparedState struct {
 const preloadAfter = 5 * time.Second
 
 // warmUp returns the warmStart of db, which is an extract. indexes delivers what the old process's
-// catalog sends, and may be nil. States are prepared only if the rehearsal has passed, because a
-// replay then gives the same state as the snapshot that the old process stores when it closes.
+// catalog sends, and may be nil. States are prepared only if the rehearsal has passed.
 func (db *DB) warmUp(ctx context.Context, indexes io.Reader, passed bool) *warmStart {
 	w := &warmStart{kinds: map[string]*kind{}}
 	if m, _ := rehearsal.ReadManifest(ctx, db.eng); m != nil && passed && !db.opt.Cache.Off {
@@ -199,6 +198,10 @@ func (p preparedState) leadsTo(k *kind, now *rebuiltState) bool {
 		return false // That snapshot is closer, and may be the outcome of a nondeterministic event.
 	case p.seq < now.stored.Seq && (h.Version != k.packed || p.head.Version != k.packed):
 		return false // Where a replay across versions starts depends on the later records.
+	case h.Snapshot == p.latest.Snapshot && h.SnapshotTime == p.latest.SnapshotTime:
+		return true // A load from the file would replay the same records from the same snapshot.
 	}
-	return h.StateSeq != p.seq || h.Version != k.packed || h.State.Shape != p.sum.Shape || h.State == p.sum
+	// A load would start at another snapshot, which holds what the old release has computed. The
+	// rehearsal does not prove that p is the same, because it cannot compare every move.
+	return h.Snapshot == p.seq && h.StateSeq == p.seq && h.Version == k.packed && h.State == p.sum
 }

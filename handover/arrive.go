@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/succession"
 )
 
 const (
@@ -176,7 +177,10 @@ func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 		return errOtherNetwork
 	}
 	p.step("welcomed")
-	if err := p.rehearse(ctx, old); err != nil {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	warm, err := p.rehearse(ctx, old)
+	if err != nil {
 		return fmt.Errorf("rehearsal: %w", err)
 	}
 	p.step("rehearsed")
@@ -199,11 +203,12 @@ func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 		return err
 	}
 	p.step("may open")
-	return p.arrive(ctx, old)
+	return p.arrive(ctx, old, warm)
 }
 
 // arrive opens the file that old has released, and serves it. After an error the file is closed.
-func (p *process) arrive(ctx context.Context, old *peer) error {
+// warm is the result of rehearse.
+func (p *process) arrive(ctx context.Context, old *peer, warm any) error {
 	began := time.Now()
 	finished := make(chan struct{})
 	p.peers.Go(func() { p.follow(old, sync.OnceFunc(func() { close(finished) })) })
@@ -217,7 +222,7 @@ func (p *process) arrive(ctx context.Context, old *peer) error {
 			cancel(p.tooSlow("opening the file, register and start"))
 		}
 	})()
-	db, err := p.openReleased(ctx, finished)
+	db, err := p.openReleased(succession.WithWarmStart(ctx, warm), finished)
 	if err != nil {
 		return err
 	}

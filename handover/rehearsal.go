@@ -17,21 +17,22 @@ import (
 const extractName = "rehearsal.db"
 
 // rehearse asks the old process for an extract of its database, and checks that this program can
-// register its kinds there and replay the games. It then prepares p.warm.
-func (p *process) rehearse(ctx context.Context, old *peer) error {
+// register its kinds there and replay the games. It returns what it has prepared for a warm start,
+// which receives updates from the old process until ctx is done.
+func (p *process) rehearse(ctx context.Context, old *peer) (any, error) {
 	dir, err := atomicfile.NewTempDir(filepath.Dir(p.socket))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer dir.Remove()
 	extracted, err := old.call(ctx, message{Type: msgExtract, Dir: filepath.Base(dir.Path)}, msgExtracted, extractTimeout)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var indexes io.Reader
 	if pipe := extracted.file; pipe != nil {
 		indexes = pipe
-		context.AfterFunc(p.ended, func() { pipe.Close() })
+		context.AfterFunc(ctx, func() { pipe.Close() })
 	}
 	p.step("has extract")
 	// The Backup option stays set, because the location of the archive comes from the backup's URL.
@@ -41,7 +42,7 @@ func (p *process) rehearse(ctx context.Context, old *peer) error {
 	o.Hooks, o.Mirrors = nil, nil
 	db, err := savepoint.OpenContext(ctx, filepath.Join(dir.Path, extractName), &o)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer runtime.GC() // Otherwise a collection may start just when the players reconnect.
 	defer db.Close()
@@ -50,21 +51,20 @@ func (p *process) rehearse(ctx context.Context, old *peer) error {
 	defer cancel(nil)
 	defer afterTicks(p.Timeout, func() { cancel(p.tooSlow("register")) })()
 	if err := guard(limited, func() error { _, err := p.register(db); return err }); err != nil {
-		return err
+		return nil, err
 	}
 	if err = guard(ctx, func() error { return db.Rehearse(ctx) }); err != nil {
 		if ctx.Err() != nil || p.Accept == nil || !p.Accept(err) {
-			return err
+			return nil, err
 		}
 		p.Logger.Warn("handover: taking over despite problems in the rehearsal (the trial of the new code on stored machines), because Options.Accept allowed it", "problems", err)
 	}
 	passed := err == nil
 	var warm any
 	if err := guard(ctx, func() error { warm = bridge.Of(db).WarmUp(ctx, indexes, passed); return nil }); err != nil {
-		return err
+		return nil, err
 	}
-	p.warm = warm
-	return nil
+	return warm, nil
 }
 
 // extract writes the extract for the new process c into dir, a directory next to the database file.

@@ -112,7 +112,6 @@ type process struct {
 
 	front   *front
 	term    *term             // nil while the file is not open
-	warm    any               // what rehearse has prepared for the next openReleased, or nil
 	control *net.UnixListener // the handover socket, or nil
 	peers   sync.WaitGroup    // goroutines that talk to other processes
 

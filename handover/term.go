@@ -44,7 +44,6 @@ func (t *term) stop() error {
 func (p *process) openReleased(ctx context.Context, finished <-chan struct{}) (*savepoint.DB, error) {
 	o := *p.DB
 	o.MustExist, o.AdoptCopy = true, false
-	ctx, p.warm = succession.WithWarmStart(ctx, p.warm), nil
 	for deadline := time.Now().Add(lockTimeout); ; {
 		db, err := savepoint.OpenContext(succession.WithArriving(ctx, finished), p.Path, &o)
 		if !errors.Is(err, savepoint.ErrLocked) || time.Now().After(deadline) || !sleep(ctx, time.Millisecond) {

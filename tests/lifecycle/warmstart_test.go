@@ -47,7 +47,7 @@ func (h warmHandover) run(t *testing.T, ctx context.Context) (inherited bool) {
 	now := time.Now() // Games with the same ID differ only in their digests.
 	o := savepoint.Options{Now: func() time.Time { return now }}
 
-	path, extract := dbtest.NewPath(t), dbtest.NewPath(t)
+	path := dbtest.NewPath(t)
 	old := dbtest.Open(t, path, &o)
 	s := register(old)
 	for _, id := range []string{"a", "b", "c"} {
@@ -55,32 +55,43 @@ func (h warmHandover) run(t *testing.T, ctx context.Context) (inherited bool) {
 	}
 	require.Len(t, gamesOf(t, s, "ann"), 3)
 
-	require.NoError(t, bridge.Of(old).Extract(ctx, extract))
-	r, w := io.Pipe()
-	defer r.Close()
-	go func() { w.CloseWithError(bridge.Of(old).SendIndexes(ctx, w)) }()
-	rehearsed := dbtest.Open(t, extract, &savepoint.Options{ReadOnly: true})
-	register(rehearsed)
-	warm := bridge.Of(rehearsed).WarmUp(ctx, r, true)
-	require.NoError(t, rehearsed.Close())
-
+	warm := warmUp(t, ctx, old, o, func(db *savepoint.DB) { register(db) })
 	if h.playing != nil {
 		h.playing(s)
 	}
-	require.NoError(t, old.Shutdown(succession.WithLeaving(ctx, succession.Leaving{})))
+	leave(t, ctx, old)
 	if h.between != nil {
 		dbtest.WithKind(t, path, o, k, h.between)
 	}
 
 	var log bytes.Buffer
 	o.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	db, err := savepoint.OpenContext(succession.WithWarmStart(ctx, warm), path, &o)
+	db, err := savepoint.OpenContext(warm, path, &o)
 	require.NoError(t, err)
 	defer db.Close()
 	seatings.Store(0)
 	h.check(register(db))
 	require.NoError(t, db.Close())
 	return bytes.Contains(log.Bytes(), []byte("prepared before the handover"))
+}
+
+// warmUp does what a new process does while old is serving. It returns the context for its Open.
+// It omits the rehearsal, which cannot compare every move, so no result may depend on it.
+func warmUp(t *testing.T, ctx context.Context, old *savepoint.DB, o savepoint.Options, register func(*savepoint.DB)) context.Context {
+	extract := dbtest.NewPath(t)
+	require.NoError(t, bridge.Of(old).Extract(ctx, extract))
+	r, w := io.Pipe()
+	t.Cleanup(func() { r.Close() })
+	go func() { w.CloseWithError(bridge.Of(old).SendIndexes(ctx, w)) }()
+	o.ReadOnly = true
+	db := dbtest.Open(t, extract, &o)
+	defer db.Close()
+	register(db)
+	return succession.WithWarmStart(ctx, bridge.Of(db).WarmUp(ctx, r, true))
+}
+
+func leave(t *testing.T, ctx context.Context, old *savepoint.DB) {
+	require.NoError(t, old.Shutdown(succession.WithLeaving(ctx, succession.Leaving{})))
 }
 
 func gamesOf(t *testing.T, s lobbies, player string) []string {
@@ -129,4 +140,17 @@ func TestWarmStart_SeesEveryChange(t *testing.T) {
 			assert.False(t, warmHandover{strategy: strategy, between: change, check: check}.run(t, ctx))
 		})
 	}
+}
+
+func TestWarmStart_OneMoveByAThirdProcess(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		var labeled []string
+		inherited := warmHandover{
+			strategy: savepoint.Hybrid,
+			between:  func(s lobbies) { dbtest.AppendAll(t, s, "b", seated{"bob"}) },
+			check:    func(s lobbies) { labeled = gamesOf(t, s, "bob") },
+		}.run(t, ctx)
+		assert.False(t, inherited)
+		assert.Equal(t, []string{"b"}, labeled)
+	})
 }
