@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -87,6 +88,25 @@ func (d *draft) storeOutcome(before []byte) {
 	if err := d.snapshot(record.TagNondeterministic, tagsFor(record.TagNondeterministic)); err != nil {
 		d.db.log.Warn("cannot take a snapshot after a nondeterministic event: only the event is stored, so a replay may produce a different state", "kind", k.name, "id", d.m.id, "error", err)
 	}
+}
+
+// storedOutcome returns the Outcome of the stored snapshot at the draft's seq, for a snapshot that
+// replaces it for the given reason. It returns nil if that snapshot is missing or corrupt.
+func (d *draft) storedOutcome(ctx context.Context, reason string) (*record.Outcome, error) {
+	if err := d.m.awaitQueued(ctx); err != nil {
+		return nil, err
+	}
+	old, err := d.db.logOf(d.m.kind, d.m.id).Snapshot(ctx, d.seq)
+	if errors.Is(err, ErrUnavailable) {
+		return nil, err
+	}
+	if old == nil { // A corrupt one must be replaceable.
+		return nil, nil
+	}
+	if reason == reasonRebuilt { // The earlier state may have changed too.
+		old.Outcome.Before = record.StateSum{}
+	}
+	return &old.Outcome, nil
 }
 
 // outcome returns the Outcome of a snapshot with the given tags that the draft is adding.

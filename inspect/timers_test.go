@@ -178,6 +178,22 @@ func TestDeadline_NotExtended(t *testing.T) {
 	})
 }
 
+func TestOpen_NoCrashLogged(t *testing.T) {
+	inArena(t, func(a *arena) {
+		a.start()
+		a.move()
+		backup := a.path + ".copy"
+		_, err := a.db.BackupFile(a.Context(), backup)
+		require.NoError(a, err)
+		for _, a.path = range []string{a.path, backup, savepoint.Memory} {
+			a.stop()
+			a.start()
+			assert.NotContains(a, a.log.String(), "crashed", a.path)
+			a.log.Reset()
+		}
+	})
+}
+
 func TestDeadline_FullDisk(t *testing.T) {
 	inArena(t, func(a *arena) {
 		disk := faulty.NewMemory()

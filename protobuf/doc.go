@@ -38,7 +38,11 @@
 //
 // Register does not report a field whose number is reserved, or one that was removed before the
 // file began to record the fields of messages. Loading a message that has a value for it fails with
-// an error that names the field, unless Kind.Without lists it.
+// an error that names the field, unless Kind.Without lists it. Options.AcceptLostFields does not
+// cover such a field.
+//
+// An extension counts as a field of the message that it extends. Every program that registers the
+// kind must therefore import the generated packages of the same extensions.
 //
 // If a state or event refers directly to a message's Go type, you also need a migration when you
 // rename that type or move it to another package. That migration does not have to change the stored

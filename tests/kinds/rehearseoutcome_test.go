@@ -54,6 +54,56 @@ func TestDB_Rehearse_BeforeNondeterministicEvent(t *testing.T) {
 	assert.NotContains(t, err.Error(), "gusty0")
 }
 
+func TestDB_Rehearse_OutcomeReplacedByHand(t *testing.T) {
+	path, o := filepath.Join(t.TempDir(), "games.db"), savepoint.Options{}
+	db, s := openRallies(t, path, o)
+	playRallies(t, db, s, "calm", 1, rallyHit{N: 1})
+	playRallies(t, db, s, "gusty", 1, rallyHit{N: 1}, rallyGust{})
+	playRallies(t, db, s, "calm", 1, rallyHit{N: 1})
+	playRallies(t, db, s, "other", 1, rallyHit{N: 1})
+	for _, id := range []string{"calm0", "gusty0"} {
+		_, err := s.Snapshot(t.Context(), id, savepoint.Tag("final"))
+		require.NoError(t, err)
+	}
+	require.NoError(t, db.Close())
+	require.NoError(t, rehearseRallies(t, path, o))
+	assert.ErrorContains(t, rehearseRallies(t, path, o, hitsTwice), "3 problems")
+}
+
+// rallyLull is a corrected rallyGust. It clears the note.
+type rallyLull struct{}
+
+func (rallyLull) Apply(s *rally, _ savepoint.Meta) error { s.Note = ""; return nil }
+
+// Rebuild appends no record if only earlier states change, but it must still settle a rehearsal.
+func TestDB_Rehearse_OutcomeRebuilt(t *testing.T) {
+	path, o := filepath.Join(t.TempDir(), "games.db"), savepoint.Options{}
+	db, s := openRallies(t, path, o)
+	playRallies(t, db, s, "g", 1, rallyGust{}, rallyLet{}, rallyGust{}, rallyHit{N: 1})
+	require.NoError(t, db.Close())
+	db, s = openRallies(t, path, o, func(k *rallyKind) { k.Events["gust"] = rallyLull{} })
+	require.NoError(t, db.Rehearse(t.Context()))
+	rep, err := s.Rebuild(t.Context(), "g0", savepoint.RebuildOptions{})
+	require.NoError(t, err)
+	require.Zero(t, rep.Rebuilt)
+	assert.NoError(t, db.Rehearse(t.Context()))
+}
+
+// An outcome holds a digest of the state before it, which must not outlive a redaction.
+func TestDB_Rehearse_OutcomeRedacted(t *testing.T) {
+	db, s := openRallies(t, savepoint.Memory, savepoint.Options{})
+	playRallies(t, db, s, "g", 1, rallyHit{Note: "secret"}, rallyGust{}, rallyHit{N: 1})
+	require.NoError(t, s.Redact(t.Context(), "g0", []uint64{1}, func(r *savepoint.Record[rally]) error {
+		r.Event = rallyHit{}
+		return nil
+	}))
+	for info, err := range s.Snapshots(t.Context(), "g0", savepoint.SnapshotRange{}) {
+		require.NoError(t, err)
+		assert.Zero(t, info.Seq)
+	}
+	assert.NoError(t, db.Rehearse(t.Context()))
+}
+
 func sameDoc(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
 
 // rallyHitPlain is a hit from before it had a note.
