@@ -244,3 +244,26 @@ func TestDB_Shutdown_KeepsOneFinalSnapshot(t *testing.T) {
 		assert.ElementsMatch(t, []uint64{0, 2}, seqs)
 	})
 }
+
+func TestDB_Shutdown_KeepsARequestedSnapshot(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		f := faulty.New(faulty.KeepOpen())
+		db, s := tally.OpenFaulty(t, f, savepoint.Options{}, closingKind())
+		moveAll(ctx, s, 100)
+		require.NoError(t, db.Flush(ctx))
+		require.NoError(t, db.Shutdown(withLastCall(ctx, func() error {
+			_, err := s.Snapshot(ctx, "g0", savepoint.Because("end of the round"))
+			moveAll(ctx, s, 1)
+			return err
+		})))
+
+		db, s = tally.OpenFaulty(t, f, savepoint.Options{}, closingKind())
+		defer db.Close()
+		var seqs []uint64
+		for snapshot, err := range s.Snapshots(ctx, "g0", savepoint.SnapshotRange{}) {
+			require.NoError(t, err)
+			seqs = append(seqs, snapshot.Seq)
+		}
+		assert.ElementsMatch(t, []uint64{0, 1, 2}, seqs)
+	})
+}
