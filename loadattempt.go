@@ -288,6 +288,8 @@ func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
 	if e.Key != "" {
 		a.out.keys = appendKey(a.out.keys, keyOfRecord(seq, life, e))
 		a.out.keys[len(a.out.keys)-1].Time = h.Active()
+	} else if endsWrite(e) {
+		extendKey(a.out.keys, seq)
 	}
 }
 
@@ -375,7 +377,10 @@ func (a *attempt) deleted(ctx context.Context) (*rebuiltState, error) {
 func (a *attempt) readKeys(ctx context.Context) error {
 	out := a.out
 	out.head = headOf(&a.snap)
-	out.keys = slices.DeleteFunc(out.keys, func(k knownKey) bool { return k.Seq > out.from })
+	out.keys = nil
+	for _, key := range a.snap.Keys {
+		out.keys = append(out.keys, knownKey{Key: key})
+	}
 	_, err := a.log.Walk(ctx, machinelog.Records(out.from, a.stored.Seq), func(e *machinelog.Entry) error {
 		if e.Record != nil {
 			a.updateHead(e.Seq, e.Record, e.Bytes)
@@ -512,6 +517,7 @@ type replacedRecord struct {
 
 	revision     uint64 // the latest revision saved before the record, or 0
 	revisionName string
+	ends         []uint64 // the earlier records for which endsWrite is true
 }
 
 // latestReplaced starts a new attempt, and finds the latest readable record up to the target that
@@ -527,6 +533,8 @@ func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err
 		case found.Record != nil && env != nil:
 			if env.Key != "" && len(found.keys) < maxKeys && (!ended || env.KeySum == deletionSum) {
 				found.keys = append(found.keys, keyOfRecord(e.Seq, 0, env))
+			} else if endsWrite(env) {
+				found.ends = append(found.ends, e.Seq)
 			}
 			if found.revision == 0 && env.Revision != 0 {
 				found.revision, found.revisionName = env.Revision, strings.Clone(env.RevisionName)
@@ -573,6 +581,9 @@ func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*rebu
 	a.out.head = record.Head{Created: a.out.latest.Created, Revision: found.revision, RevisionName: found.revisionName}
 	for _, k := range slices.Backward(found.keys) {
 		a.out.keys = appendKey(a.out.keys, k)
+		if slices.Contains(found.ends, k.Seq+1) {
+			extendKey(a.out.keys, k.Seq+1)
+		}
 	}
 	if err := a.followTimes(ctx, found.Seq-1); err != nil {
 		return nil, err

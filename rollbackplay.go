@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/internal/projection"
@@ -86,8 +87,9 @@ func (d *draft) goBack(ctx context.Context) error {
 		return err
 	}
 	d.key.final = new(d.newKey(nil).Key)
+	d.key.final.Seq++ // See extendKey.
 	env := record.Envelope{Time: d.now, Version: r.to.pack(), Name: replacedName, Reason: reasonMigrated, From: d.h.Phase,
-		Origin: uint8(OriginSystem), Cause: fmt.Sprintf(record.CauseMigrated, k.version, r.to), Payload: old}
+		Origin: uint8(OriginSystem), Cause: fmt.Sprintf(record.CauseMigrated, k.version, r.to) + record.CauseAfterWrite, Payload: old}
 	if err := d.addState(&env, st, up, false); err != nil {
 		return err
 	}
@@ -96,6 +98,20 @@ func (d *draft) goBack(ctx context.Context) error {
 		d.stateSnapshot(env.Version, old, cmp.Or(d.snaps.because, reasonMigrated), nil)
 	}
 	return nil
+}
+
+// endsWrite reports whether goBack has added e, so that it belongs to the same write as the record
+// before it.
+func endsWrite(e *record.Envelope) bool {
+	return e.Reason == reasonMigrated && strings.HasSuffix(e.Cause, record.CauseAfterWrite)
+}
+
+// extendKey makes a repeat of the write that record seq ends (see endsWrite) return that seq, as
+// the write did. The record itself has no key, or readers would count the move twice.
+func extendKey(keys []knownKey, seq uint64) {
+	if n := len(keys); n > 0 && keys[n-1].Seq+1 == seq {
+		keys[n-1].Seq = seq
+	}
 }
 
 // rollbacks returns the rollbacks of all kinds that have one.

@@ -107,9 +107,14 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 		return savepoint.Head{}, err
 	}
 	t := s.track(game)
-	if err := s.typ.codec.Restore(state.Value.current(), game, &t.ids); err != nil {
+	from := state
+	if t.converted(state.Head) {
+		from = s.unconverted(context.WithoutCancel(ctx), state)
+	}
+	if err := s.typ.codec.Restore(from.Value.current(), game, &t.ids); err != nil {
 		return savepoint.Head{}, s.misfit(id, err)
 	}
+	t.decoded.Store(from.Seq)
 	s.typ.owners.loaded(t.tenure, id)
 	t.attempt.Store(nil)
 	s.attach(id, game)
@@ -169,6 +174,7 @@ func (s *Store[T]) game(state savepoint.State[Document], err error) (savepoint.S
 	if err := s.typ.codec.DecodeForPlay(state.Value.current(), game, &t.ids, func() { s.attach(state.ID, game) }); err != nil {
 		return result, s.misfit(state.ID, err)
 	}
+	t.decoded.Store(state.Seq)
 	result.Value = game
 	return result, nil
 }

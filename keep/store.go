@@ -234,6 +234,9 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) error {
 			return err
 		}
 	}
+	if !v.first && t.converted(m.Head()) && !m.State().empty() && s.typ.sameGame(m.State().current(), *v.buf) {
+		return nil
+	}
 	return s.write(m, *v.buf)
 }
 

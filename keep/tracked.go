@@ -17,6 +17,7 @@ type tracked struct {
 	attempt atomic.Pointer[attempt] // nil without Kind.Legal
 	warned  atomic.Bool             // it has been logged that the game is no longer saved
 	reads   atomic.Uint64           // counts the saves that have begun to read the game
+	decoded atomic.Uint64           // the seq of the state that was last decoded into the game
 }
 
 // track returns the Store's data for a game in memory, creating it on first use.

@@ -92,6 +92,8 @@ const (
 const (
 	CauseMigrated = "from version %s to %s"
 	CauseRestored = ": restored from record "
+
+	CauseAfterWrite = ", after a write" // follows CauseMigrated in the last record of a write
 )
 
 // Names of the notes in which the database keeps its own metadata.

@@ -69,8 +69,9 @@ var storedStrings = map[string]string{
 	"BecauseRecoverAll":   "recover all",
 	"ActorAdmin":          "admin",
 
-	"CauseMigrated": "from version %s to %s",
-	"CauseRestored": ": restored from record ",
+	"CauseAfterWrite": ", after a write",
+	"CauseMigrated":   "from version %s to %s",
+	"CauseRestored":   ": restored from record ",
 
 	"NoteKinds":        "kinds",
 	"NoteKind":         "kind/",

@@ -119,7 +119,7 @@ func (s keepStore[M]) change(id string, r *room[M], st step, save func() (reject
 	if t.conn != conn {
 		s.w.notice("Reload replaces the connection of a table", "%s", id)
 	}
-	if s.w.rolledBackTo != 0 { // The migrations have created new seats.
+	if s.w.rolledBackTo != 0 && s.w.snapshotOnly(name{Kind: s.w.KeepKind, ID: id}) { // Only the seats that the migrations created are stored.
 		return nil
 	}
 	for p, was := range stayed {

@@ -58,24 +58,26 @@ type machine struct {
 
 // A record is a record of a game together with everything that holds after it.
 type record struct {
-	Name     string // "move", "_replaced", "_deleted" or "_marked"
-	Reason   string // of a "_replaced" record, and "migrated" for a deletion that Migrate repeats
-	Move     move
-	Version  int
-	NamedBy  int   // the version whose phase names it may have; see draft.convert
-	Time     int64 // in Unix microseconds
-	Tick     int   // see handover.Tick
-	Actor    string
-	Key      string
-	Content  string // what a retry with Key has to repeat
-	KeyLife  int    // the life in which Key counts
-	Timer    bool   // a timer appended it
-	Joint    bool   // its DB.Update also wrote to another game
-	From     uint64 // of a restored record or a rollback with Restore: the seq whose state it has
-	WentBack bool   // From is set
-	Unlogged bool   // the database never had it as a record: see SnapshotOnly and opExport
-	Paused   int64  // of a restored record: the argument of Kind.Resume
-	Saved    bool   // it created a revision
+	Name    string // "move", "_replaced", "_deleted" or "_marked"
+	Reason  string // of a "_replaced" record, and "migrated" for a deletion that Migrate repeats
+	Move    move
+	Version int
+	NamedBy int   // the version whose phase names it may have; see draft.convert
+	Time    int64 // in Unix microseconds
+	Tick    int   // see handover.Tick
+	Actor   string
+	Key     string
+	Content string // what a retry with Key has to repeat
+	KeyLife int    // the life in which Key counts
+
+	EndsWrite bool   // see draft.goBack
+	Timer     bool   // a timer appended it
+	Joint     bool   // its DB.Update also wrote to another game
+	From      uint64 // of a restored record or a rollback with Restore: the seq whose state it has
+	WentBack  bool   // From is set
+	Unlogged  bool   // the database never had it as a record: see SnapshotOnly and opExport
+	Paused    int64  // of a restored record: the argument of Kind.Resume
+	Saved     bool   // it created a revision
 
 	timing
 	State      game
@@ -160,6 +162,9 @@ func (m *machine) keyed(key, actor, content string) (uint64, error) {
 		}
 		if first := m.actorOfKey(seq); r.Content != content || first != "" && actor != "" && first != actor {
 			return 0, sp.ErrKeyReused
+		}
+		if seq < m.seq() && m.record(seq+1).EndsWrite {
+			seq++
 		}
 		return seq, nil
 	}

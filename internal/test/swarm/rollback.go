@@ -21,13 +21,6 @@ func (d *draft) goBack() {
 		return
 	}
 	r := d.add("_replaced", "migrated")
-	r.Version, r.Actor, r.Key = to, "", ""
+	r.Version, r.Actor, r.Key, r.EndsWrite = to, "", "", true
 	d.w.use("playon")
-}
-
-// unspecified reports whether a write during a rollback has more than one correct result. A repeat
-// returns the seq of the move or of the record after it, and the save of an unchanged game of
-// package keep may be stored.
-func (w *world) unspecified(n name, p prediction) bool {
-	return w.rolledBackTo != 0 && p.err == nil && p.draft == nil && (p.repeated || w.keeps(n))
 }

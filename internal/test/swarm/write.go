@@ -230,9 +230,6 @@ func (w *world) predict(wr *write) prediction {
 // zero Head unless the write succeeded and waited for the disk.
 func (w *world) write(wr *write) (head sp.Head) {
 	n, want := wr.game, w.predict(wr)
-	if w.unspecified(n, want) {
-		return head
-	}
 	w.log("%v: seq %d, error %v", wr, want.seq, want.err)
 	if want.draft != nil {
 		w.intend(n, want.draft.machine)

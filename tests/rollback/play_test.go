@@ -1,0 +1,140 @@
+package rollback_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keep"
+)
+
+// raisedAloud is the event raised with an added field.
+type raisedAloud struct {
+	N    int
+	Said string
+}
+
+func (e raisedAloud) Apply(g *newGame, _ sp.Meta) error { g.Bids += e.N; return nil }
+
+func TestRepeat_SameSeq(t *testing.T) {
+	for _, strategy := range []sp.Strategy{sp.Hybrid, sp.EventSourced, sp.SnapshotOnly} {
+		ctx, path, newer := t.Context(), filepath.Join(t.TempDir(), "games.db"), newer
+		newer.Strategy = strategy
+		games := open(t, path, newer)
+		must(games.Migrate(ctx, back))
+		first := must(games.Append(ctx, "g", bid{1}, sp.Key("k"), sp.By("ann")))
+		require.NoError(t, games.DB().Close())
+
+		games = open(t, path, newer)
+		assert.Equal(t, first.Seq, must(games.Append(ctx, "g", bid{1}, sp.Key("k"), sp.By("ann"))).Seq, strategy)
+		_, err := games.Append(ctx, "g", bid{1}, sp.Key("k"), sp.By("bob"))
+		assert.ErrorIs(t, err, sp.ErrKeyReused, strategy)
+	}
+}
+
+func TestRepeat_AddedField(t *testing.T) {
+	for _, strategy := range []sp.Strategy{sp.Hybrid, sp.EventSourced} {
+		ctx, path, older, newer := t.Context(), filepath.Join(t.TempDir(), "games.db"), older, newer
+		older.Strategy, newer.Strategy = strategy, strategy
+		newer.Events, newer.Migrations = sp.Events[newGame]{"raised": raisedAloud{}}, newer.Migrations[1:]
+		games, seqs := open(t, path, newer), map[string]uint64{}
+		seqs["before"] = must(games.Append(ctx, "g", raisedAloud{1, "one"}, sp.Key("before"))).Seq
+		must(games.Migrate(ctx, back))
+		seqs["during"] = must(games.Append(ctx, "g", raisedAloud{1, "two"}, sp.Key("during"))).Seq
+		require.NoError(t, games.DB().Close())
+
+		old := open(t, path, older)
+		for key, seq := range seqs {
+			head, err := old.Append(ctx, "g", raised{1}, sp.Key(key))
+			require.NoError(t, err)
+			assert.Equal(t, []any{true, seq}, []any{head.Repeated, head.Seq}, key)
+			_, err = old.Append(ctx, "g", raised{2}, sp.Key(key))
+			assert.ErrorIs(t, err, sp.ErrKeyReused)
+		}
+	}
+}
+
+func TestUndo(t *testing.T) {
+	ctx, games := t.Context(), open(t, sp.Memory, newer)
+	must(games.Append(ctx, "g", bid{1}))
+	must(games.Migrate(ctx, back))
+	must(games.Append(ctx, "g", bid{2}))
+	must(games.Append(ctx, "g", bid{4}))
+	undo, redo := sp.BeforeLast(), sp.BeforeUndo()
+	var bids []int
+	for _, p := range []sp.Point{undo, undo, undo, redo, redo, redo} {
+		head := must(games.Update(ctx, "g", func(m *sp.Machine[newGame]) error { return m.RevertTo(p) }))
+		assert.Equal(t, v1, head.Version)
+		bids = append(bids, must(games.Load(ctx, "g")).Value.Bids)
+	}
+	assert.Equal(t, []int{3, 1, 0, 1, 3, 7}, bids)
+}
+
+// The older release can use the ID of a game that was deleted during the rollback.
+func TestDelete(t *testing.T) {
+	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+	games := open(t, path, newer)
+	must(games.Append(ctx, "g", bid{5}))
+	must(games.Migrate(ctx, back))
+	must(games.Update(ctx, "g", func(m *sp.Machine[newGame]) error { return m.Delete() }))
+	require.NoError(t, games.DB().Close())
+
+	old := open(t, path, older)
+	_, err := old.Load(ctx, "g")
+	assert.ErrorIs(t, err, sp.ErrDeleted)
+	_, err = old.Append(ctx, "g", raised{1})
+	require.NoError(t, err)
+	assert.Equal(t, 1, must(old.Load(ctx, "g")).Value.Raises)
+}
+
+type (
+	table  struct{ host *player }
+	player struct {
+		score int
+		conn  chan string
+	}
+)
+
+// openTables returns a store of package keep whose migrations create new players.
+func openTables(t *testing.T) *keep.Store[table] {
+	convert := func(t *table) (*table, error) { return &table{&player{score: t.host.score}}, nil }
+	return must(keep.Register(open(t, sp.Memory, tallies).DB(), keep.Kind[table]{
+		Name: "table", Version: v2, Migrations: []keep.Migration{{From: v1, To: v2, Up: convert, Down: convert}},
+	}))
+}
+
+func TestKeep_ReloadKeepsConnections(t *testing.T) {
+	ctx, tables, game := t.Context(), openTables(t), &table{&player{score: 1}}
+	reload := func(when string) {
+		game.host.conn = make(chan string)
+		want := *game.host
+		for range 2 {
+			game.host.score = -1
+			must(tables.Reload(ctx, "t", game))
+			assert.Equal(t, want, *game.host, when)
+		}
+	}
+	must(tables.Save(ctx, "t", game))
+	must(tables.Machines().Migrate(ctx, back))
+	reload("after Migrate")
+	game.host.score++
+	must(tables.Save(ctx, "t", game))
+	reload("after Save")
+	game = must(tables.Load(ctx, "t")).Value
+	reload("after Load")
+}
+
+// A stored save would use up the player's next undo.
+func TestKeep_UnchangedSave(t *testing.T) {
+	ctx, tables, game := t.Context(), openTables(t), &table{&player{score: 1}}
+	must(tables.Save(ctx, "t", game))
+	must(tables.Machines().Migrate(ctx, back))
+	game.host.score++
+	head := must(tables.Save(ctx, "t", game))
+	assert.Equal(t, head.Seq, must(tables.Save(ctx, "t", game)).Seq)
+	must(tables.Revert(ctx, "t", game, sp.BeforeLast()))
+	assert.Equal(t, 1, game.host.score)
+}
