@@ -40,7 +40,7 @@
 //
 // Streams do not delay the switch. A stream is a hijacked connection such as a WebSocket, a flushed
 // response to a GET, or flushed server-sent events. Once the new process serves, the contexts of
-// the streams' requests are canceled over a period of up to two seconds, and clients must
+// the streams' requests are canceled over a period of up to four seconds, and clients must
 // reconnect. A hijacked connection that is still open a second later is closed. A move that arrives
 // over a WebSocket after the file has closed fails with ErrClosed; the client should send it again,
 // with the same [savepoint.Key], after reconnecting.

@@ -11,8 +11,8 @@ import (
 const (
 	// Streams and idle connections leave the old process at random times within a period that grows
 	// with their number, so that their reconnects do not delay moves.
-	spreadEach = time.Millisecond
-	maxSpread  = 2 * time.Second
+	spreadEach = 2 * time.Millisecond
+	maxSpread  = 4 * time.Second
 
 	// hijackGrace is how long a hijacked connection stays open after its context is canceled.
 	hijackGrace = time.Second

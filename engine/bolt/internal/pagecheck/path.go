@@ -31,6 +31,7 @@ type Prover struct {
 	// Intact reports whether a value matches its checksum.
 	Intact func(value []byte) bool
 
+	first []byte // the first page of the branch or leaf that is being checked
 	steps [deepest]branchStep
 }
 
@@ -98,7 +99,10 @@ func (p *Prover) edge(l Leaf, by int) error {
 // part of p.Map that starts with the page.
 func (p *Prover) page(l Leaf) (h header, b []byte, err error) {
 	if l.ID >= p.Pages || !p.Leaves.Has(l.ID) && !p.Branches.Has(l.ID) {
-		if h, err = p.header(l.ID); err != nil {
+		if int64(len(p.first)) != p.Page {
+			p.first = make([]byte, p.Page)
+		}
+		if h, err = p.readStart(l.ID, p.first); err != nil {
 			return h, nil, err
 		}
 		valid := p.Leaves
@@ -179,9 +183,12 @@ func (p *Prover) checkLeaf(h header, l Leaf) error {
 	if h.flags != flagLeaf || h.count == 0 && l.Lo != nil || array > h.length {
 		return damaged(l.ID, "invalid leaf: flags %#x and %d keys in a page of %d bytes", h.flags, h.count, h.length)
 	}
-	b := make([]byte, min(h.length, max(array, f.Page)))
-	if _, err := readPage(f.R, b, h.at, h.id); err != nil {
-		return err
+	b := p.first
+	if array > f.Page {
+		b = make([]byte, array)
+		if _, err := readPage(f.R, b, h.at, h.id); err != nil {
+			return err
+		}
 	}
 	at, last := array, []byte(nil)
 	for i := range h.count {
