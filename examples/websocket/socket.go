@@ -65,6 +65,7 @@ func (s *sockets[S, V]) serve(w http.ResponseWriter, r *http.Request, id, player
 	conn.SetReadLimit(maxRequest)
 
 	// A handover cancels the request's context, and so does the first goroutine to fail.
+	// After Accept, a disconnection need not cancel it, so answer detects that by reading.
 	ctx, stop := context.WithCancelCause(r.Context())
 	views := make(chan savepoint.State[V])
 	go runPart(stop, func() error { return s.watch(ctx, id, player, views) })
@@ -178,6 +179,7 @@ func (s *sockets[S, V]) move(ctx context.Context, id, player string, req request
 var temporary = []error{
 	savepoint.ErrClosed, savepoint.ErrInDoubt, savepoint.ErrBusy, savepoint.ErrAborted,
 	savepoint.ErrDiskFull, savepoint.ErrUnavailable, savepoint.ErrStopped,
+	savepoint.ErrConflict, // Without IfSeq, it means that another server has written first.
 }
 
 func isAny(err error, targets ...error) bool {

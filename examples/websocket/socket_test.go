@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/savepointtest"
 	"github.com/liap-tui/savepoint/view"
@@ -156,4 +158,31 @@ func TestDeadline_OmitsDowntime(t *testing.T) {
 	require.NoError(t, err)
 	due, _ := kind(games.DB()).Timer(&s)
 	assert.GreaterOrEqual(t, due.Sub(s.Updated), time.Hour+outage)
+}
+
+// contested is an engine that runs rival, if it is set, just before each commit.
+type contested struct {
+	engine.Engine
+	rival atomic.Pointer[func()]
+}
+
+func (e *contested) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+	if rival := e.rival.Load(); rival != nil {
+		(*rival)()
+	}
+	return e.Engine.Commit(ctx, steps, out)
+}
+
+// A move that keeps losing the race with another server is sent again.
+func TestSocket_Conflict(t *testing.T) {
+	shared := &contested{Engine: savepointtest.NewFaults(nil)}
+	url := serveTable(t, openGames(t, "", &savepoint.Options{Engine: shared, Shared: true}))
+	other := openGames(t, "", &savepoint.Options{Engine: shared.Engine, Shared: true})
+	shared.rival.Store(new(func() {
+		_, err := other.Append(t.Context(), "t", Opened{60})
+		assert.NoError(t, err)
+	}))
+	assert.Equal(t, websocket.StatusServiceRestart, ask(t, url, "ann", "1", join))
+	shared.rival.Store(nil)
+	assert.Equal(t, "", ask(t, url, "ann", "1", join))
 }
