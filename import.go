@@ -256,6 +256,7 @@ func (d importer) importOther(env *record.Envelope) error {
 // importState adds a record that holds the full state.
 func (d importer) importState(env *record.Envelope) error {
 	k, r := d.m.kind, d.r
+	d.key.ends = endsWrite(env)
 	st, enc, err := d.stateOf(d.seq+1, env.Version, env.Payload)
 	if err != nil {
 		return err

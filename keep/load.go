@@ -109,7 +109,7 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 	t := s.track(game)
 	from := state
 	if t.converted(state.Head) {
-		from = s.unconverted(context.WithoutCancel(ctx), state)
+		from = s.unconverted(context.WithoutCancel(ctx), t, state)
 	}
 	if err := s.typ.codec.Restore(from.Value.current(), game, &t.ids); err != nil {
 		return savepoint.Head{}, s.misfit(id, err)

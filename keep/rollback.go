@@ -17,16 +17,22 @@ import (
 // in memory was not decoded from that result.
 func (t *tracked) converted(h savepoint.Head) bool { return h.Upcast && t.decoded.Load() != h.Seq }
 
-// unconverted returns the state that a rollback passed to Down to get state. It returns state itself
-// if there is no such state, or if it cannot be read.
-func (s *Store[T]) unconverted(ctx context.Context, state savepoint.State[Document]) savepoint.State[Document] {
-	for r, err := range s.machines.Events(ctx, state.ID, savepoint.EventRange{After: state.Seq - 1, To: state.Seq}) {
-		if err != nil || r.Reason != record.Migrated || strings.Contains(r.Cause, record.CauseRestored) {
+// unconverted returns the state that t's game last saved or was decoded from, if only migrations and
+// marks lead from there to state. Otherwise, or if it cannot be read, it returns state itself.
+func (s *Store[T]) unconverted(ctx context.Context, t *tracked, state savepoint.State[Document]) savepoint.State[Document] {
+	seq, decoded := state.Seq, t.decoded.Load()
+	if decoded == 0 && t.reads.Load() == 0 { // The game has no objects to preserve.
+		return state
+	}
+	for r, err := range s.machines.Events(ctx, state.ID, savepoint.EventRange{To: seq, Newest: true}) {
+		converts := r.Reason == record.Migrated && !strings.Contains(r.Cause, record.CauseRestored)
+		if err != nil || r.Seq != seq || seq == decoded || !converts && r.Name != record.Marked {
 			break
 		}
-		if before, err := s.machines.At(ctx, state.ID, savepoint.AtSeq(state.Seq-1)); err == nil && !before.Upcast {
-			return before
-		}
+		seq--
+	}
+	if before, err := s.machines.At(ctx, state.ID, savepoint.AtSeq(seq)); err == nil && (!before.Upcast || seq == decoded) {
+		return before
 	}
 	return state
 }
