@@ -72,6 +72,8 @@ func (w *world) enroll(name string) {
 
 func (p *projector) run(running context.Context) {
 	expected := []string{errOutage.Error(), "set a record aside", "lost records", "cannot see a kind", "restored", "import"}
+	// Aside uses running, which is canceled by the time that a rollback delivers the last records.
+	expected = append(expected, "failed on the last records")
 	o := &project.Options{
 		Batch:  pick(rand.New(rand.NewPCG(rand.Uint64(), 0)), []int{0, 0, 3}),
 		Aside:  func(r sp.AnyRecord, err error) error { return p.aside(running, r, err) },
