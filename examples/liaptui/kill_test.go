@@ -71,7 +71,9 @@ func killed(t *testing.T, after time.Duration, args ...string) (acked map[string
 	}
 	require.Error(t, cmd.Wait(), "it ended by itself: %s", &lines)
 	require.Equal(t, -1, cmd.ProcessState.ExitCode(), "something else than the kill ended it: %s%s", &lines, &errs)
-	require.Empty(t, errs.String())
+	for line := range strings.Lines(errs.String()) {
+		require.Contains(t, line, "the last run crashed")
+	}
 	return acked, lines.String()
 }
 
