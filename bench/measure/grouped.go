@@ -19,9 +19,8 @@ type Grouped struct {
 // Groups appends events to random machines in consecutive groups of the given size, as the
 // committer does for many writers.
 func Groups(p peer.Peer, dir string, load *workload.Load, machines, size, events int) (g Grouped, err error) {
-	watchPeak() // returns unused memory to the system
-	before, memory := status("RssAnon:"), watchAnon()
-	defer func() { g.Memory = max(memory.end()-before, 0) }()
+	memory := watchGrowth()
+	defer func() { g.Memory = memory.end().Own }()
 	s, err := p.Open(dir, load)
 	if err != nil {
 		return g, fmt.Errorf("%s: %w", p.Name, err)

@@ -52,9 +52,9 @@ func Grow(p peer.Peer, dir string, load *workload.Load, machines, events int, d 
 			return g, fmt.Errorf("%s: %w", p.Name, err)
 		}
 		total += run.result.Events
-		g.Many = run.result.Rate
+		g.Many = run.result.Acked
 		if writers == 1 {
-			g.Alone = run.result.Rate
+			g.Alone = run.result.Acked
 		}
 	}
 	err, s = s.Close(), nil

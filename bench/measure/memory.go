@@ -6,23 +6,56 @@ import (
 	"runtime/debug"
 	"strconv"
 	"strings"
+	"time"
 )
 
-// peak measures the largest increase of the process's memory.
-type peak struct{ before int64 }
+// Memory is the resident memory of the process in bytes. It is zero if the system does not report it.
+type Memory struct {
+	Own    int64 // the heap, the stacks and other anonymous memory
+	Mapped int64 // mapped pages of files, which the system can reclaim
+}
 
-// watchPeak returns unused memory to the system and starts a new measurement.
-func watchPeak() peak {
+func resident() Memory { return Memory{status("RssAnon:"), status("RssFile:")} }
+
+// A memoryWatch samples the process's memory to find its peaks.
+type memoryWatch struct {
+	quit, ended  chan struct{}
+	before, most Memory
+}
+
+func watchMemory() *memoryWatch {
+	w := &memoryWatch{quit: make(chan struct{}), ended: make(chan struct{})}
+	go func() {
+		defer close(w.ended)
+		for {
+			now := resident()
+			w.most = Memory{max(w.most.Own, now.Own), max(w.most.Mapped, now.Mapped)}
+			select {
+			case <-w.quit:
+				return
+			case <-time.After(50 * time.Millisecond):
+			}
+		}
+	}()
+	return w
+}
+
+// watchGrowth returns unused memory to the system, and measures only the increase from then on.
+func watchGrowth() *memoryWatch {
 	runtime.GC() // an object that contains a sync.Pool, such as the previous store, survives two collections
 	runtime.GC()
 	debug.FreeOSMemory()
-	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) // resets VmHWM
-	return peak{status("VmRSS:")}
+	w := watchMemory()
+	w.before = resident()
+	return w
 }
 
-// bytes returns the largest increase since watchPeak, including mapped file pages, or 0 if the
-// system does not report it.
-func (p peak) bytes() int64 { return max(status("VmHWM:")-p.before, 0) }
+// end stops the measurement and returns the peaks.
+func (w *memoryWatch) end() Memory {
+	close(w.quit)
+	<-w.ended
+	return Memory{max(0, w.most.Own-w.before.Own), max(0, w.most.Mapped-w.before.Mapped)}
+}
 
 func status(name string) int64 {
 	b, err := os.ReadFile("/proc/self/status")

@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -59,7 +60,7 @@ func tail(s peer.Store, load *workload.Load, o Rated, seqs []uint64) (Tail, erro
 	var mu sync.Mutex
 	var errs []error
 	var all sync.WaitGroup
-	memory := watchAnon()
+	memory := watchMemory()
 	start := time.Now()
 	for w := range o.Writers {
 		all.Go(func() {
@@ -71,7 +72,7 @@ func tail(s peer.Store, load *workload.Load, o Rated, seqs []uint64) (Tail, erro
 		})
 	}
 	all.Wait()
-	t.Memory = memory.end()
+	t.Memory = memory.end().Own
 	return t, errors.Join(errs...)
 }
 
@@ -80,11 +81,13 @@ func rated(s peer.Store, load *workload.Load, o Rated, seqs []uint64, w int, sta
 	h := hdrhistogram.New(1, longest, 3)
 	random := rand.New(rand.NewPCG(uint64(w), 13))
 	apart := time.Duration(o.Writers) * time.Second / time.Duration(o.Rate)
+	request, cancel := context.WithCancel(context.Background())
+	defer cancel()
 	var a peer.Append
 	for at := time.Duration(random.Int64N(int64(apart))); at < o.Duration; at += apart {
 		machine := w + random.IntN((o.Machines-w+o.Writers-1)/o.Writers)*o.Writers
 		seqs[machine]++
-		a = peer.Append{Number: machine, Machine: workload.Key(machine), Seq: seqs[machine], Event: load.At(machine, seqs[machine])}
+		a = peer.Append{Number: machine, Machine: workload.Key(machine), Seq: seqs[machine], Event: load.At(machine, seqs[machine]), Request: request}
 		due := start.Add(at)
 		time.Sleep(time.Until(due))
 		wait, err := s.Start(&a)
@@ -103,34 +106,4 @@ func rated(s peer.Store, load *workload.Load, o Rated, seqs []uint64, w int, sta
 		}
 	}
 	return h, nil
-}
-
-// anonWatch tracks the peak size of the process's anonymous memory, which excludes file-backed
-// pages.
-type anonWatch struct {
-	quit, ended chan struct{}
-	most        int64
-}
-
-func watchAnon() *anonWatch {
-	a := &anonWatch{quit: make(chan struct{}), ended: make(chan struct{})}
-	go func() {
-		defer close(a.ended)
-		for {
-			a.most = max(a.most, status("RssAnon:"))
-			select {
-			case <-a.quit:
-				return
-			case <-time.After(50 * time.Millisecond):
-			}
-		}
-	}()
-	return a
-}
-
-// end stops the measurement and returns its result.
-func (a *anonWatch) end() int64 {
-	close(a.quit)
-	<-a.ended
-	return a.most
 }

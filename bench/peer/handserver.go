@@ -31,6 +31,7 @@ type gameLog interface {
 	// events calls fn for each event of a game after seq, in order.
 	events(id string, seq uint64, fn func(event []byte) error) error
 	Counter
+	settler
 	Close() error
 }
 

@@ -85,16 +85,21 @@ func Play(seed uint64, events int) ([]savepoint.Event[game.Game], error) {
 	return list, nil
 }
 
-// games plays distinct games, each for the given number of events or to its end.
+// distinctGames limits the memory of a load. The garbage collector lets garbage grow in proportion
+// to all live data, so a large load would count towards the memory of each store that allocates.
+const distinctGames = 251
+
+// games plays games for the given number of events or to their end. Beyond distinctGames, several
+// machines play the same game.
 func games(machines, events int) (*Load, error) {
-	lists := make([][]savepoint.Event[game.Game], machines)
+	lists := make([][]savepoint.Event[game.Game], min(machines, distinctGames))
 	var next atomic.Int64
 	var mu sync.Mutex
 	var first error
 	var all sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		all.Go(func() {
-			for i := int(next.Add(1) - 1); i < machines; i = int(next.Add(1) - 1) {
+			for i := int(next.Add(1) - 1); i < len(lists); i = int(next.Add(1) - 1) {
 				list, err := Play(uint64(i), events)
 				if err != nil {
 					mu.Lock()
@@ -110,7 +115,7 @@ func games(machines, events int) (*Load, error) {
 	if first != nil {
 		return nil, first
 	}
-	return captured("games", GameKind(), lists)
+	return captured("games", GameKind(), lists, machines)
 }
 
 // stored returns an event of the game in the form that savepoint stores.

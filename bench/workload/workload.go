@@ -17,18 +17,19 @@ type Payload struct {
 	Terms engine.Terms
 }
 
-// Load is the content of one run: a different list of events for each machine. It is immutable, and
+// Load is the content of one run: a list of events for each machine. It is immutable, and
 // safe for concurrent use.
 type Load struct {
 	Name     string
+	machines int
 	payloads [][]Payload
 	average  float64
 	typed    func() Typed
 	rules    Rules
 }
 
-// Machines returns how many machines have their own list.
-func (l *Load) Machines() int { return len(l.payloads) }
+// Machines returns the number of machines.
+func (l *Load) Machines() int { return l.machines }
 
 // Average returns the mean length of an event in bytes, uncompressed.
 func (l *Load) Average() float64 { return l.average }
@@ -59,6 +60,9 @@ type Typed interface {
 	// GoRef is like Go, but uses a Ref that is created on the machine's first call and then reused,
 	// as a room's goroutine would. Calls for one machine must not be concurrent.
 	GoRef(ctx context.Context, machine int, seq uint64) *savepoint.Ack
+	// Append and AppendRef are like Go and GoRef, but wait until the record is durable.
+	Append(ctx context.Context, machine int, seq uint64) error
+	AppendRef(ctx context.Context, machine int, seq uint64) error
 	// View reads the state of a machine after seq without copying it. Load copies it, and Snapshot
 	// stores a snapshot of it.
 	View(ctx context.Context, machine int, seq uint64) error

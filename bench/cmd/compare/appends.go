@@ -90,7 +90,7 @@ func (s *session) cell(scenario string, load *workload.Load, peers []peer.Peer, 
 	}
 	sheet := &report.Sheet{
 		Title: fmt.Sprintf("%s, %s (%.0f bytes an event), %d machines, %s", scenario, load.Name, load.Average(), o.Machines, who),
-		Head:  []string{"peer", "appends/s", "engine / peer", "api / peer", "ref / peer", "p50", "p99", "processor time / event", "device bytes / event byte", "file bytes / event", "peak memory", "own memory"},
+		Head:  []string{"peer", "appends/s", "engine / peer", "api / peer", "ref / peer", "without deferred work", "p50, ms", "p99, ms", "CPU µs / event", "device bytes / event byte", "file bytes / event", "own memory, MiB", "mapped pages, MiB"},
 	}
 	group := report.Group{Name: who}
 	for _, p := range run {
@@ -110,13 +110,14 @@ func (s *session) cell(scenario string, load *workload.Load, peers []peer.Peer, 
 		}
 		mid := func(get func(measure.Appended) float64) float64 { return measure.Median(r.of(get)) }
 		cells = append(cells,
-			micros(mid(func(a measure.Appended) float64 { return float64(a.P50) })),
-			micros(mid(func(a measure.Appended) float64 { return float64(a.P99) })),
-			fmt.Sprintf("%.1f µs", mid(func(a measure.Appended) float64 { return float64(a.Processor) })/1000),
+			report.Number(mid(func(a measure.Appended) float64 { return a.Acked })),
+			report.Number(mid(func(a measure.Appended) float64 { return a.P50.Seconds() * 1e3 })),
+			report.Number(mid(func(a measure.Appended) float64 { return a.P99.Seconds() * 1e3 })),
+			report.Number(mid(func(a measure.Appended) float64 { return a.Processor.Seconds() * 1e6 })),
 			report.Number(mid(func(a measure.Appended) float64 { return a.Written })),
 			report.Number(mid(func(a measure.Appended) float64 { return float64(a.FileBytes) / float64(a.Total) })),
-			report.Bytes(mid(func(a measure.Appended) float64 { return float64(a.PeakMemory) })),
-			report.Bytes(mid(func(a measure.Appended) float64 { return float64(a.OwnMemory) })))
+			report.Number(mid(func(a measure.Appended) float64 { return float64(a.Memory.Own) / (1 << 20) })),
+			report.Number(mid(func(a measure.Appended) float64 { return float64(a.Memory.Mapped) / (1 << 20) })))
 		sheet.Add(cells...)
 		group.Bars = append(group.Bars, report.Bar{Name: p.Name, Value: mid(rate), Ours: p.Ours})
 	}
