@@ -113,7 +113,7 @@ func sampleInterfaces(writes *sampling.Counter) codec.Scope {
 func (d *draft) auditEvent(t *eventType, ev any) (after codec.Scope, err error) {
 	k := d.m.kind
 	a := &t.audit
-	if a.auditor == nil && a.sharing == nil && k.audit.state == nil {
+	if !t.audited {
 		return 0, nil
 	}
 	defer guard(t.encoding, &err)

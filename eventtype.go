@@ -15,7 +15,10 @@ import (
 type eventType struct {
 	name string
 	typ  reflect.Type // the prototype's type: a struct or a pointer to one
-	flat bool         // a plain copy equals a decoded copy and shares no memory
+
+	// These are set by planWrites.
+	direct  bool // Apply may get the event itself, instead of a decoded copy
+	audited bool // the event or the state has parts that auditEvent examines
 
 	drop     func(path string) bool // selects stored fields to discard; nil if there are none
 	place    int                    // index among the kind's types
@@ -50,17 +53,17 @@ func (k *kind) addEvent(name string, proto any, problem func(string, ...any)) {
 		problem("event %q is a %s: use a struct or a pointer to one", name, t)
 		return
 	}
-	if first, twice := k.names[t]; twice {
-		problem("type %s has two names, %q and %q: list it once, and use a Migration with Rename for a former name", t, min(first, name), max(first, name))
+	if first, twice := k.byType[t]; twice {
+		problem("type %s has two names, %q and %q: list it once, and use a Migration with Rename for a former name", t, min(first.name, name), max(first.name, name))
 		return
 	}
 	if p := ignoredCheck(t, k.state); p != "" {
 		problem("event %q: %s", name, p)
 	}
 	_, checks := t.MethodByName("Check")
-	k.names[t] = name
-	k.types[name] = &eventType{name: name, typ: t, checks: checks, flat: t.Kind() != reflect.Pointer && flat(t), place: len(k.types),
+	k.types[name] = &eventType{name: name, typ: t, checks: checks, place: len(k.types),
 		encoding: "the encoding of event " + name, settled: codec.KeepSettled[t]}
+	k.byType[t] = k.types[name]
 }
 
 var errNilEvent = errors.New("the event is nil")
@@ -71,18 +74,18 @@ func (k *kind) typeOf(ev any) (*eventType, error) {
 		return nil, fmt.Errorf("%w: %w", ErrBadEvent, errNilEvent)
 	}
 	t := reflect.TypeOf(ev)
-	if name, ok := k.names[t]; ok {
+	if listed, ok := k.byType[t]; ok {
 		if t.Kind() == reflect.Pointer && reflect.ValueOf(ev).IsNil() {
 			return nil, fmt.Errorf("%w: %w", ErrBadEvent, errNilEvent)
 		}
-		return k.types[name], nil
+		return listed, nil
 	}
 	hint := ""
 	if t.Kind() == reflect.Pointer {
-		if _, ok := k.names[t.Elem()]; ok {
+		if _, ok := k.byType[t.Elem()]; ok {
 			hint = ": Kind.Events lists the type as a value, so append a value, not a pointer"
 		}
-	} else if _, ok := k.names[reflect.PointerTo(t)]; ok {
+	} else if _, ok := k.byType[reflect.PointerTo(t)]; ok {
 		hint = ": Kind.Events lists the type as a pointer, so append a pointer"
 	}
 	return nil, fmt.Errorf("%w: kind %q lists no event of type %s%s", ErrBadEvent, k.name, t, hint)
@@ -169,6 +172,8 @@ func flat(t reflect.Type) bool {
 	case reflect.Bool, reflect.String, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
 		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Float32, reflect.Float64:
 		return t.PkgPath() == "" || t.NumMethod() == 0 && reflect.PointerTo(t).NumMethod() == 0
+	case reflect.Array:
+		return !customCoding(t) && flat(t.Elem())
 	case reflect.Struct:
 		if customCoding(t) {
 			return false

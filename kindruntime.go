@@ -39,7 +39,7 @@ type kind struct {
 	// The application's types and functions.
 	kindFuncs
 	state    reflect.Type
-	names    map[reflect.Type]string
+	byType   map[reflect.Type]*eventType
 	types    map[string]*eventType
 	decoders sync.Pool       // of *eventDecoder
 	patched  *bridge.Patched // nil unless the kind belongs to package keep
@@ -62,6 +62,7 @@ type kind struct {
 	onConflict ConflictPolicy
 	retention  RetentionPolicy
 	erasable   bool
+	derive     []func(*draft) error // what each write computes from its new state; see planWrites
 
 	// The checks of the application's code.
 	normal      normalization
@@ -127,7 +128,7 @@ func setOf(texts []string) map[string]bool {
 // complete computes the derived fields of the kind and returns any reasons why it cannot be
 // registered.
 func (k *kind) complete(given reflect.Value, legal map[string][]string, migrations []Migration) (problems []string) {
-	k.names, k.types, k.given = map[reflect.Type]string{}, map[string]*eventType{}, fieldsOf(given)
+	k.byType, k.types, k.given = map[reflect.Type]*eventType{}, map[string]*eventType{}, fieldsOf(given)
 	if k.version == (Version{}) {
 		k.version = V(1, 0, 0)
 	}

@@ -33,8 +33,7 @@ func checkLabels(labels []string) ([]string, error) {
 //     not rejected.
 func (d *draft) setLabels() error {
 	k := d.m.kind
-	d.h.Labels, d.h.Derived = nil, nil
-	if k.labels == nil || d.m.live == nil || d.h.Version != k.packed {
+	if d.m.live == nil || d.h.Version != k.packed {
 		return nil
 	}
 	var err error

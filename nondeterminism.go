@@ -286,6 +286,11 @@ type repeats struct {
 	unsteady atomic.Bool // Apply is known not to be deterministic
 }
 
+// pending reports whether stateBefore or runAgain may have work for the next event.
+func (r *repeats) pending() bool {
+	return r.made.Load() < sampling.SecondRuns || r.kept.Load() != nil || r.unsteady.Load()
+}
+
 // end disables further second runs of the type.
 func (r *repeats) end() {
 	r.made.Store(sampling.SecondRuns)

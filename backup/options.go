@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/budget"
 )
 
 // Options configure where a continuous backup is stored and how much of it is kept. The backup is
@@ -60,7 +62,8 @@ type Options struct {
 	KeepFor time.Duration
 	// Memory limits the size, in bytes, of the changes that wait in memory while the target is slow
 	// or failing. If the limit is exceeded, the waiting changes are not uploaded, which leaves a
-	// gap in the backup's log. The backup then resumes with a new full copy. The default is 64 MiB.
+	// gap in the backup's log. The backup then resumes with a new full copy. The default is 64 MiB,
+	// or an eighth of the memory limit of the process (GOMEMLIMIT or its cgroup) if that is less.
 	Memory int64
 }
 
@@ -100,7 +103,7 @@ func (o Options) WithDefaults(path string) Options {
 	orDefault(&o.Every, time.Hour)
 	orDefault(&o.Keep, 3)
 	orDefault(&o.KeepFor, 7*24*time.Hour)
-	orDefault(&o.Memory, 64<<20)
+	orDefault(&o.Memory, budget.Backup.AtMost(64<<20))
 	return o
 }
 

@@ -21,6 +21,7 @@ const (
 	bbolt   = "go.etcd.io/bbolt"
 	msgpack = "github.com/vmihailenco/msgpack/v5"
 	snappy  = "github.com/golang/snappy"
+	cgroups = "github.com/KimMachineGun/automemlimit"
 	testify = "github.com/stretchr/testify"
 	system  = "golang.org/x/sys"
 )
@@ -33,6 +34,7 @@ var (
 		msgpack: {"internal/codec"},
 		snappy:  {"internal/format", "backup"},
 		system:  {"engine/bolt", "internal/fileid", "handover"},
+		cgroups: {"internal/budget"},
 		testify: nil,
 	}
 
