@@ -58,18 +58,17 @@ func Tails(p peer.Peer, dir string, load *workload.Load, o Rated, runs int) (tai
 func tail(s peer.Store, load *workload.Load, o Rated, seqs []uint64) (Tail, error) {
 	t := Tail{Latency: hdrhistogram.New(1, longest, 3)}
 	var mu sync.Mutex
-	var errs []error
+	errs := make([]error, o.Writers)
 	var all sync.WaitGroup
 	memory := watchMemory()
 	start := time.Now()
+	record := func(took time.Duration) error { // A histogram for each writer would distort the memory.
+		mu.Lock()
+		defer mu.Unlock()
+		return t.Latency.RecordValue(min(max(took.Microseconds(), 1), longest))
+	}
 	for w := range o.Writers {
-		all.Go(func() {
-			h, err := rated(s, load, o, seqs, w, start)
-			mu.Lock()
-			defer mu.Unlock()
-			t.Latency.Merge(h)
-			errs = append(errs, err)
-		})
+		all.Go(func() { errs[w] = rated(s, load, o, seqs, w, start, record) })
 	}
 	all.Wait()
 	t.Memory = memory.end().Own
@@ -77,8 +76,7 @@ func tail(s peer.Store, load *workload.Load, o Rated, seqs []uint64) (Tail, erro
 }
 
 // rated runs writer w. It owns the machines whose number, modulo the number of writers, equals w.
-func rated(s peer.Store, load *workload.Load, o Rated, seqs []uint64, w int, start time.Time) (*hdrhistogram.Histogram, error) {
-	h := hdrhistogram.New(1, longest, 3)
+func rated(s peer.Store, load *workload.Load, o Rated, seqs []uint64, w int, start time.Time, record func(time.Duration) error) error {
 	random := rand.New(rand.NewPCG(uint64(w), 13))
 	apart := time.Duration(o.Writers) * time.Second / time.Duration(o.Rate)
 	request, cancel := context.WithCancel(context.Background())
@@ -95,15 +93,15 @@ func rated(s peer.Store, load *workload.Load, o Rated, seqs []uint64, w int, sta
 			err = wait.Wait()
 		}
 		if err != nil {
-			return h, err
+			return err
 		}
 		took := time.Since(due)
 		if took > SlowAppend && o.Slow != nil {
 			o.Slow(took)
 		}
-		if err := h.RecordValue(min(max(took.Microseconds(), 1), longest)); err != nil {
-			return h, err
+		if err := record(took); err != nil {
+			return err
 		}
 	}
-	return h, nil
+	return nil
 }
