@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httputil"
 	"net/netip"
 	"net/url"
 	"time"
+	"unicode/utf8"
 )
 
 // A forwarder is the handler of a process that has been replaced. It moves each request to the new
@@ -43,8 +45,9 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.fail(w, r, err)
 	}
 	defer client.Close()
+	transport := &headerKeeper{RoundTripper: client}
 	proxy := httputil.ReverseProxy{
-		Transport: client,
+		Transport: transport,
 		Rewrite: func(r *httputil.ProxyRequest) { // It undoes what is right only for a visible proxy.
 			r.Out.URL.Scheme, r.Out.URL.Host, r.Out.URL.RawQuery = "http", "successor", r.In.URL.RawQuery
 			r.Out.Header = r.In.Header.Clone()
@@ -54,6 +57,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			}
 		},
 		ModifyResponse: func(resp *http.Response) error {
+			resp.Header = transport.header
 			w.Header()["Content-Type"], w.Header()["Date"] = nil, nil // This server must not add them.
 			if !movable && resp.StatusCode != http.StatusSwitchingProtocols {
 				w.Header().Set("Connection", "close") // For HTTP/2, the server sends GOAWAY.
@@ -74,6 +78,21 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	proxy.ServeHTTP(w, r)
 }
 
+// A headerKeeper remembers the header of a response, from which a ReverseProxy removes the
+// hop-by-hop fields, such as Upgrade.
+type headerKeeper struct {
+	http.RoundTripper
+	header http.Header
+}
+
+func (k *headerKeeper) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := k.RoundTripper.RoundTrip(r)
+	if err == nil {
+		k.header = resp.Header.Clone()
+	}
+	return resp, err
+}
+
 // fail aborts a request that could not be passed on. It does not return.
 func (f *forwarder) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() == nil {
@@ -90,13 +109,16 @@ func (f *forwarder) connect(r *http.Request) (*http.ClientConn, error) {
 		origin.Network, origin.Local = local.Network(), local.String()
 	}
 	for _, name := range rewrittenHeaders {
-		origin.Header[name] = r.Header[name]
+		if utf8.ValidString(r.Header.Get(name)) { // JSON would alter it, and the Transport does not.
+			origin.Header[name] = r.Header[name]
+		}
 	}
 	c, http2, err := f.dialSuccessor(r.Context(), origin)
 	if err != nil {
 		return nil, err
 	}
 	t := &http.Transport{DisableCompression: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return c, nil }}
+	t.ExpectContinueTimeout = math.MaxInt64 // Reading the body sends "100 Continue", which is up to the handler.
 	if http2 && r.ProtoMajor == 2 {
 		t.Protocols = new(http.Protocols)
 		t.Protocols.SetUnencryptedHTTP2(true)

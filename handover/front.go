@@ -60,6 +60,7 @@ func newFront(s *http.Server, log *slog.Logger) (*front, error) {
 	f.observe(s)
 	// The predecessor's server enforces the timeouts of forwarded requests.
 	f.relay = &http.Server{Handler: f, MaxHeaderBytes: s.MaxHeaderBytes, ErrorLog: s.ErrorLog, BaseContext: s.BaseContext, ConnContext: s.ConnContext, ConnState: s.ConnState}
+	f.relay.DisableGeneralOptionsHandler = true // The predecessor has passed "OPTIONS *" to its handler.
 	f.relay.Protocols = new(http.Protocols)
 	f.relay.Protocols.SetHTTP1(true)
 	f.relay.Protocols.SetUnencryptedHTTP2(true)

@@ -150,6 +150,7 @@ func TestHTTP_HeldRequestKeepsItsForm(t *testing.T) {
 		"absolute":  "GET http://game/form/ HTTP/1.1\r\nHost: game\r\n\r\n",
 		"no host":   "GET /form/ HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
 		"trailer":   "POST /form/ HTTP/1.1\r\nHost: game\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nUndeclared: 1\r\n\r\n",
+		"latin-1":   "GET /form/ HTTP/1.1\r\nHost: game\r\nUser-Agent: caf\xe9\r\n\r\n",
 		"no chunks": "GET /form/ HTTP/1.1\r\nHost: game\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
 	} {
 		for _, path := range []string{"moved", "relayed"} {
@@ -181,4 +182,68 @@ func TestHTTP_HeldRequestKeepsItsForm(t *testing.T) {
 			})
 		}
 	}
+}
+
+// connectTLS returns a function that opens a connection that cannot move, and the servers' side.
+func (h *host) connectTLS() (connect func() socket, config *tls.Config) {
+	config = h.useTLS()
+	config.ServerName = "127.0.0.1"
+	return func() socket {
+		c := tls.Client(h.connect().Conn, config)
+		return socket{c, bufio.NewReader(c), h.t}
+	}, config
+}
+
+// The first response to a relayed request is the one that the handler has written.
+func TestHTTP_RelayedResponseIsTheHandlers(t *testing.T) {
+	for name, request := range map[string]string{
+		"options":  "OPTIONS * HTTP/1.1\r\nHost: game\r\n\r\n",
+		"continue": "POST /refuse HTTP/1.1\r\nHost: game\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n",
+		"upgrade":  "GET /refuse HTTP/1.1\r\nHost: game\r\n\r\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHost(t)
+			connect, config := h.connectTLS()
+			r := release{Name: "old", routes: routesFunc("/refuse", func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Upgrade", "websocket")
+				w.WriteHeader(http.StatusUpgradeRequired)
+			})}
+			r.configure = func(o *handover.Options) {
+				o.Server = func() *http.Server {
+					return &http.Server{TLSConfig: config.Clone(), DisableGeneralOptionsHandler: true}
+				}
+			}
+			ask := func(s socket) string {
+				defer s.Close()
+				fmt.Fprint(s, request)
+				resp, err := http.ReadResponse(s.lines, nil)
+				require.NoError(t, err)
+				return resp.Status + resp.Header.Get("Upgrade")
+			}
+			old := h.run(r)
+			direct, s := ask(connect()), connect().send(http.MethodHead, http.StatusNotFound)
+			r.Name = "new"
+			h.run(r)
+			old.awaitStep("replaced")
+			assert.Equal(t, direct, ask(s))
+		})
+	}
+}
+
+func TestHTTP_RelayedUploadWaitsForContinue(t *testing.T) {
+	h := newHost(t)
+	connect, config := h.connectTLS()
+	old := h.run(release{Name: "old", configure: withTLS(config)})
+	s := connect().send(http.MethodHead, http.StatusNotFound)
+	defer s.Close()
+	h.run(release{Name: "new", configure: withTLS(config)})
+	old.awaitStep("replaced")
+	fmt.Fprint(s, "POST /move/a HTTP/1.1\r\nHost: game\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n")
+	resp, err := http.ReadResponse(s.lines, nil)
+	require.NoError(t, err)
+	require.Equal(t, http.StatusContinue, resp.StatusCode)
+	fmt.Fprint(s, "body")
+	rest, _ := io.ReadAll(s.lines) // The old process closes the connection.
+	assert.Contains(t, string(rest), "new 1")
 }
