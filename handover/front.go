@@ -87,16 +87,31 @@ func (f *front) observe(s *http.Server) {
 	s.Handler = f
 	s.ConnState = func(c net.Conn, state http.ConnState) {
 		if connState != nil {
-			connState(unwrap(c), state)
+			f.callHook(c, func() { connState(unwrap(c), state) })
 		}
 		f.setState(c, state)
 	}
 	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		if connContext != nil {
-			ctx = connContext(ctx, unwrap(c))
+			f.callHook(c, func() { ctx = connContext(ctx, unwrap(c)) })
 		}
 		return context.WithValue(ctx, connKey{}, c)
 	}
+}
+
+// callHook runs one of the application's hooks for c. The hook may assume a type of connection that
+// a relayed one does not have. Its panic then fails only that request: the server calls hooks in
+// its accept loop, where a panic would end the process just after it has taken over.
+func (f *front) callHook(c net.Conn, hook func()) {
+	if _, relayed := c.(*relayedConn); relayed {
+		defer func() {
+			if v := recover(); v != nil {
+				f.log.Error("handover: ConnContext or ConnState panicked for a request that the old process relays, so its client gets a connection error: the connection of such a request is not a *tls.Conn or a *net.TCPConn, so check its type", "panic", v)
+				c.Close()
+			}
+		}()
+	}
+	hook()
 }
 
 func (f *front) fail(err error) {

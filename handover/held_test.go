@@ -247,3 +247,34 @@ func TestHTTP_RelayedUploadWaitsForContinue(t *testing.T) {
 	rest, _ := io.ReadAll(s.lines) // The old process closes the connection.
 	assert.Contains(t, string(rest), "new 1")
 }
+
+// The hooks of a server with TLS may assume a *tls.Conn, which a relayed request does not have.
+func TestHTTP_HookPanicsOnARelayedConnection(t *testing.T) {
+	for name, hook := range map[string]func(*http.Server){
+		"ConnContext": func(s *http.Server) {
+			s.ConnContext = func(ctx context.Context, c net.Conn) context.Context { _ = c.(*tls.Conn); return ctx }
+		},
+		"ConnState": func(s *http.Server) { s.ConnState = func(c net.Conn, _ http.ConnState) { _ = c.(*tls.Conn) } },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHost(t)
+			connect, config := h.connectTLS()
+			r := release{Name: "old", configure: func(o *handover.Options) {
+				s := &http.Server{TLSConfig: config.Clone()}
+				hook(s)
+				o.Server = func() *http.Server { return s }
+			}}
+			old := h.run(r)
+			s := connect().send(http.MethodHead, http.StatusNotFound)
+			r.Name = "new"
+			next := h.run(r)
+			old.awaitStep("replaced")
+			fmt.Fprint(s, visit)
+			_, err := http.ReadResponse(s.lines, nil)
+			require.Error(t, err)
+			next.awaitLog("is not a *tls.Conn")
+			assert.Equal(t, "new 1", h.post("/visit"))
+		})
+	}
+}

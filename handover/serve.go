@@ -41,6 +41,9 @@ type Options struct {
 	// Server, if set, is called once and returns a server with your settings, but no Handler. If it
 	// has a TLSConfig, Serve serves HTTPS, including HTTP/2. The default server has a
 	// ReadHeaderTimeout of 10 seconds.
+	//
+	// For a request that the old process relays, ConnContext and ConnState get a connection that
+	// has the client's addresses, but is neither a *tls.Conn nor a *net.TCPConn. Use Request.TLS.
 	Server func() *http.Server
 	// Drain is how long the old process pauses new requests during a handover, so that the running
 	// requests can finish. If some are still running after that time, the old process accepts new
