@@ -30,7 +30,8 @@
 //     most three times Options.Timeout, and all others after four times Options.Timeout.
 //
 // If a request cannot reach a handler, its connection is closed or its HTTP/2 stream is reset. The
-// same happens if Serve cancels a request and the handler returns without a response.
+// same happens if Serve cancels a request and the handler returns without a response, or if Serve
+// cancels it in the middle of a response that is not a stream and has no Content-Length.
 //
 // Running requests finish before the file closes. A GET or HEAD that has not begun to respond after
 // a tenth of Options.Drain, such as a long poll, is canceled and repeated in the new process, so it

@@ -278,3 +278,22 @@ func TestHTTP_HookPanicsOnARelayedConnection(t *testing.T) {
 		})
 	}
 }
+
+// The response outlasts Options.Timeout, and its handler stops as it would for a client that has left.
+func TestHTTP_CanceledResponseIsNotComplete(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *host, named func(string) release) {
+		old, next := named("old"), named("new")
+		next.Timeout = 2 * time.Second
+		old.routes = routesFunc("GET /export", func(w http.ResponseWriter, r *http.Request) {
+			_, _ = w.Write(make([]byte, 1<<16)) // This exceeds the server's buffer.
+			<-r.Context().Done()
+		})
+		h.run(old)
+		resp, err := h.client.Get(h.scheme + "://" + h.addr + "/export")
+		require.NoError(t, err)
+		defer resp.Body.Close()
+		h.run(next)
+		_, err = io.ReadAll(resp.Body)
+		require.Error(t, err)
+	})
+}

@@ -32,6 +32,7 @@ type request struct {
 	repeatable bool     // safe, and no response has begun
 	responded  bool     // the response has begun
 	ended      bool     // end has canceled the context
+	midway     bool     // it did so after the response had begun
 	stream     bool     // see the package comment
 	retired    bool     // its database is closing or closed
 	abandoned  bool     // its response is discarded, and the request is repeated
@@ -63,6 +64,7 @@ func (q *request) serve(h http.Handler, r *http.Request) (repeat bool) {
 	h.ServeHTTP(q, inner)
 	q.gate.mu.Lock()
 	ended, responded, retiredStream := q.ended, q.responded, q.retired && q.stream && q.hijacked == nil
+	midway := q.midway && !q.stream
 	q.gate.mu.Unlock()
 	switch {
 	case q.grpc:
@@ -70,6 +72,8 @@ func (q *request) serve(h http.Handler, r *http.Request) (repeat bool) {
 			setUnavailable(q.Header())
 		}
 	case ended && !responded: // The handler has given up, which must not look like a success.
+		abort(q, r)
+	case midway && q.Header().Get("Content-Length") == "": // Its client could not tell that a part is missing.
 		abort(q, r)
 	case retiredStream:
 		// A stream often ends because the database has closed. Its client should not reconnect yet.
@@ -122,7 +126,12 @@ func (q *request) await(deadline time.Time) bool {
 // its message and its status.
 func (q *request) end() {
 	cancel := func() {
-		q.locked(func() bool { q.ended = true; return true })
+		q.locked(func() bool {
+			if !q.ended {
+				q.ended, q.midway = true, q.responded
+			}
+			return true
+		})
 		q.cancel()
 	}
 	if q.grpc {
