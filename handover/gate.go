@@ -112,13 +112,12 @@ func (g *gate) awaitSlow(ctx context.Context, age time.Duration) {
 	}
 }
 
-// awaitRunning waits for the running requests to finish, and returns how many still block the
-// handover (see request.blocks).
+// awaitRunning waits for the running requests that block the handover (see request.blocks).
 //
 // It waits up to limit. An earlier deadline of ctx shortens the wait, but not below drain. For a
 // request that can be repeated, it waits only until that request has run for a tenth of drain.
 // That is enough for an ordinary read, and a long poll would outlast any wait.
-func (g *gate) awaitRunning(ctx context.Context, drain, limit time.Duration) (late int) {
+func (g *gate) awaitRunning(ctx context.Context, drain, limit time.Duration) {
 	began := time.Now()
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = max(drain, min(limit, deadline.Sub(began)))
@@ -129,20 +128,32 @@ func (g *gate) awaitRunning(ctx context.Context, drain, limit time.Duration) (la
 	for _, q := range g.filter((*request).blocks) {
 		q.await(began.Add(limit))
 	}
-	return len(g.filter((*request).blocks))
 }
 
 // retire marks the running requests as belonging to a database that is about to close. Those that
 // can be repeated are canceled, and pass through the gate again.
-func (g *gate) retire() {
-	g.filter(func(q *request) bool {
+//
+// It returns how many requests still block the handover. If there are any, it marks none unless
+// force is set. Counting and marking are atomic, because a GET blocks once it begins to respond.
+func (g *gate) retire(force bool) (late int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for q := range g.running {
+		if q.blocks() {
+			late++
+		}
+	}
+	if late > 0 && !force {
+		return late
+	}
+	for q := range g.running {
 		q.retired = true
 		if q.repeatable {
 			q.abandoned = true
 			q.cancel()
 		}
-		return false
-	})
+	}
+	return late
 }
 
 // endRetired ends the requests that retire has marked and that are still running: streams, and

@@ -136,13 +136,15 @@ func (p *process) drain(next successor) (paused time.Time, err error) {
 			p.front.stopAccepting()
 		}
 		g.pause()
-		late := g.awaitRunning(ctx, p.Drain, limit)
-		if next.gone.Err() == nil && (late == 0 || ctx.Err() != nil) {
-			if late > 0 {
+		g.awaitRunning(ctx, p.Drain, limit)
+		if next.gone.Err() == nil {
+			overdue := ctx.Err() != nil
+			if late := g.retire(overdue); late == 0 {
+				return paused, nil
+			} else if overdue {
 				p.Logger.Warn("handover: closing the database although requests are still running; their further writes in this process will fail", "requests", late, "waited", next.timeout)
+				return paused, nil
 			}
-			g.retire()
-			return paused, nil
 		}
 		g.open(p.term.handler)
 		p.front.startAccepting()

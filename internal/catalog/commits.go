@@ -32,9 +32,8 @@ func (db *Catalog) Committed(steps []engine.Step, results []engine.Result, err e
 // followWrite applies a write that has been stored, or that may have been if doubt is not nil.
 func (db *Catalog) followWrite(w *engine.Write, doubt error) {
 	stored, id, _ := record.SplitMachineKey(w.Machine)
-	k := db.find(stored)
+	k := db.writtenTo(stored)
 	if k == nil {
-		db.disinherit(stored)
 		return
 	}
 	raw, purged := engine.Head{Bytes: w.Head, Err: doubt}, w.Purge && doubt == nil

@@ -135,9 +135,14 @@ func (k *Kind) adopt() {
 	k.db.Log.Debug("the index for lists was prepared before the handover", "kind", k.Name, "machines", x.search.Len())
 }
 
-// disinherit drops the inherited index of a kind that is written to before it is registered.
-func (db *Catalog) disinherit(stored string) {
+// writtenTo returns the kind that a write belongs to. If the kind is not registered, it returns nil
+// and drops the inherited index, atomically, so that Register cannot adopt one that lacks the write.
+func (db *Catalog) writtenTo(stored string) *Kind {
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	delete(db.inherited, stored)
+	k := db.kinds[stored]
+	if k == nil {
+		delete(db.inherited, stored)
+	}
+	return k
 }
