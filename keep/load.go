@@ -107,11 +107,14 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 		return savepoint.Head{}, err
 	}
 	t := s.track(game)
-	from := state
-	if t.converted(state.Head) {
-		from = s.unconverted(context.WithoutCancel(ctx), t, state)
+	from := s.unconverted(context.WithoutCancel(ctx), t, state)
+	doc := from.Value.current()
+	if save := t.skipped.Load(); save != nil && save.seq >= from.Seq && s.typ.sameGame(save.doc, state.Value.current()) {
+		doc = save.doc
+	} else {
+		t.skipped.Store(nil)
 	}
-	if err := s.typ.codec.Restore(from.Value.current(), game, &t.ids); err != nil {
+	if err := s.typ.codec.Restore(doc, game, &t.ids); err != nil {
 		return savepoint.Head{}, s.misfit(id, err)
 	}
 	t.decoded.Store(from.Seq)

@@ -17,10 +17,21 @@ import (
 // in memory was not decoded from that result.
 func (t *tracked) converted(h savepoint.Head) bool { return h.Upcast && t.decoded.Load() != h.Seq }
 
+// A skippedSave has stored nothing, because the migrations had already produced an equal game. It
+// may still differ from the save before it, in what Down drops.
+type skippedSave struct {
+	seq uint64 // of the machine at the time
+	doc []byte
+}
+
 // unconverted returns the state that t's game last saved or was decoded from, if only migrations and
-// marks lead from there to state. Otherwise, or if it cannot be read, it returns state itself.
+// marks lead from there to state. Otherwise, or if it cannot be read, it returns state itself. After
+// a canceled rollback, state has the current version but is still the result of migrations.
 func (s *Store[T]) unconverted(ctx context.Context, t *tracked, state savepoint.State[Document]) savepoint.State[Document] {
 	seq, decoded := state.Seq, t.decoded.Load()
+	if seq == decoded || len(s.typ.migrations) == 0 {
+		return state
+	}
 	if decoded == 0 && t.reads.Load() == 0 { // The game has no objects to preserve.
 		return state
 	}
@@ -30,6 +41,9 @@ func (s *Store[T]) unconverted(ctx context.Context, t *tracked, state savepoint.
 			break
 		}
 		seq--
+	}
+	if seq == state.Seq {
+		return state
 	}
 	if before, err := s.machines.At(ctx, state.ID, savepoint.AtSeq(seq)); err == nil && (!before.Upcast || seq == decoded) {
 		return before

@@ -235,6 +235,7 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) error {
 		}
 	}
 	if !v.first && t.converted(m.Head()) && !m.State().empty() && s.typ.sameGame(m.State().current(), *v.buf) {
+		t.skipped.Store(&skippedSave{m.Head().Seq, bytes.Clone(*v.buf)})
 		return nil
 	}
 	return s.write(m, *v.buf)

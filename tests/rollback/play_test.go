@@ -1,6 +1,7 @@
 package rollback_test
 
 import (
+	"errors"
 	"path/filepath"
 	"testing"
 
@@ -94,6 +95,7 @@ type (
 	table  struct{ host *player }
 	player struct {
 		score int
+		ready bool
 		conn  chan string
 	}
 )
@@ -137,4 +139,40 @@ func TestKeep_UnchangedSave(t *testing.T) {
 	assert.Equal(t, head.Seq, must(tables.Save(ctx, "t", game)).Seq)
 	must(tables.Revert(ctx, "t", game, sp.BeforeLast()))
 	assert.Equal(t, 1, game.host.score)
+}
+
+func TestKeep_ReloadAfterMarkOrCancel(t *testing.T) {
+	ctx, tables, game := t.Context(), openTables(t), &table{host: &player{score: 1, conn: make(chan string)}}
+	want := *game.host
+	reload := func(when string) {
+		game.host.score, game.host.conn = -1, want.conn
+		must(tables.Reload(ctx, "t", game))
+		assert.Equal(t, want, *game.host, when)
+	}
+	must(tables.Save(ctx, "t", game))
+	must(tables.Machines().Migrate(ctx, back))
+	must(tables.Machines().Mark(ctx, "t", 1, errors.New("suspect")))
+	reload("after Mark")
+	must(tables.Machines().Migrate(ctx, sp.MigrateOptions{}))
+	reload("after the rollback was canceled")
+}
+
+// The second save stores nothing, because Down has already dropped what it takes back.
+func TestKeep_ReloadAfterASaveThatEqualsDown(t *testing.T) {
+	ctx, tables, game := t.Context(), openTables(t), &table{host: &player{score: 1, conn: make(chan string)}}
+	must(tables.Save(ctx, "t", game))
+	must(tables.Machines().Migrate(ctx, back))
+	for _, game.host.ready = range []bool{true, false} {
+		must(tables.Save(ctx, "t", game))
+	}
+	want := *game.host
+	for range 2 {
+		game.host.score = -1
+		must(tables.Reload(ctx, "t", game))
+		assert.Equal(t, want, *game.host)
+	}
+	game.host.ready = true
+	must(tables.Save(ctx, "t", game))
+	must(tables.Reload(ctx, "t", game))
+	assert.True(t, game.host.ready, "after a later save")
 }
