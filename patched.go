@@ -3,6 +3,7 @@ package savepoint
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -257,15 +258,7 @@ func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note)
 		}
 	}
 	for _, version := range slices.Sorted(maps.Keys(shapes)) {
-		path, err := u.path(unpackVersion(version))
-		if err != nil {
-			continue
-		}
-		var from, to uint64
-		if len(path) > 0 {
-			from, to = path[0].from.pack(), path[0].to.pack()
-		}
-		losses, err := u.patched.Losses(shapes[version], from, to)
+		losses, err := u.graphLosses(version, shapes[version])
 		if err != nil {
 			return nil, fmt.Errorf("%w: cannot read the stored schema of the games: %w", ErrCorrupt, err)
 		}
@@ -286,6 +279,50 @@ func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note)
 		}
 	}
 	return problems, nil
+}
+
+// graphLosses returns what a kind of package keep would lose of the games that a version has stored
+// in the given shapes. Of a newer major version, only the messages count; see readsMessages.
+func (k *kind) graphLosses(version uint64, shapes []string) ([]graph.Loss, error) {
+	if unpackVersion(version).Major > k.version.Major {
+		rolledBack := make([]string, len(shapes))
+		for i, newer := range shapes {
+			var err error
+			if rolledBack[i], err = withMessagesOf(k.patched.Shape, newer); err != nil {
+				return nil, err
+			}
+		}
+		return k.patched.Losses(rolledBack, 0, 0)
+	}
+	path, err := k.path(unpackVersion(version))
+	if err != nil {
+		return nil, nil // checkVersions reports the machines that have this version.
+	}
+	var from, to uint64
+	if len(path) > 0 {
+		from, to = path[0].from.pack(), path[0].to.pack()
+	}
+	return k.patched.Losses(shapes, from, to)
+}
+
+// withMessagesOf returns the shape own, with its protobuf messages as the shape other describes
+// them. Both are results of graph.Codec.Shape.
+func withMessagesOf(own, other string) (string, error) {
+	var a, b struct {
+		Types []map[string]any `json:"types"`
+	}
+	if err := errors.Join(json.Unmarshal([]byte(own), &a), json.Unmarshal([]byte(other), &b)); err != nil {
+		return "", err
+	}
+	for _, t := range a.Types {
+		for _, o := range b.Types {
+			if t["messages"] != nil && t["name"] == o["name"] {
+				t["messages"] = o["messages"]
+			}
+		}
+	}
+	text, err := json.Marshal(a)
+	return string(text), err
 }
 
 // tolerant reports whether the doubts about a kind of package keep are only warnings.

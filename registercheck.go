@@ -191,7 +191,7 @@ func (r *kindRegister) checkFields(_ context.Context, u *kind, n *kindnote.Note)
 		}
 		problems = append(problems, f.Problem())
 	}
-	inMessages, err := n.LostMessageFields(u.readsUnchanged, u.fields.Without)
+	inMessages, err := n.LostMessageFields(u.readsMessages, u.fields.Without)
 	for _, f := range inMessages {
 		if r.acceptLostFields {
 			r.acceptLoss(u, f.Path, "name", f.Name)
@@ -283,6 +283,16 @@ func (k *kind) readsUnchanged(event string, version uint64) (string, reflect.Typ
 		return event, t.typ
 	}
 	return "", nil
+}
+
+// readsMessages is like readsUnchanged for the protobuf messages in a value. It also returns the
+// type of the state for a newer major version: that version's Down functions have only its own
+// generated types, so the states that they roll back keep the fields that it has added.
+func (k *kind) readsMessages(event string, version uint64) (string, reflect.Type) {
+	if event == "" && unpackVersion(version).Major > k.version.Major {
+		return "", k.state
+	}
+	return k.readsUnchanged(event, version)
 }
 
 // setDroppers configures which fields may be skipped when states and events are decoded.

@@ -54,4 +54,7 @@
 // previous release, as it does for a field of a struct. With Options.AcceptLostFields, that release
 // loads messages without the field, and a oneof that held the new case is not set. A new enum value
 // needs no option, and keeps its number.
+//
+// After a rollback across a major version, the same applies to the messages in the state, because
+// a Down function keeps their added fields. Register cannot tell whether yours has cleared them.
 package protobuf

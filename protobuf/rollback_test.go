@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"path/filepath"
@@ -152,6 +153,80 @@ func TestRollback(t *testing.T) {
 				err = start(false, nil, nil, &testpb.Everything{ByName: full.ByName, Move: passed.Move})
 			}
 			require.NoError(t, err)
+		})
+	}
+}
+
+// A Down function works with the newer release's messages, so its result keeps their added fields.
+func TestRollback_MajorVersion(t *testing.T) {
+	v1, v2 := savepoint.V(1, 0, 0), savepoint.V(2, 0, 0)
+	full := &testpb.Everything{ByName: map[string]*testpb.Card{"ann": {Rank: 7, Suit: testpb.Suit_HEARTS}}}
+	reduced := &testpb.Everything{ByName: map[string]*testpb.Card{"ann": {Rank: 7}}}
+	type migrator interface {
+		Migrate(context.Context, savepoint.MigrateOptions) (*savepoint.MigrateReport, error)
+	}
+	// Each function registers a version of the kind. The newer one stores the game.
+	for name, use := range map[string]func(*savepoint.DB, savepoint.Version, []string) (migrator, board, error){
+		"events": func(db *savepoint.DB, v savepoint.Version, without []string) (migrator, board, error) {
+			k, same := boardKind(without), savepoint.StructMigration(func(b board) (board, error) { return b, nil })
+			if k.Version = v; v == v2 {
+				k.Migrations = []savepoint.Migration{{From: v1, To: v2, Up: same, Down: same}}
+			}
+			s, err := savepoint.Register(db, k)
+			if err == nil && v == v2 {
+				_, err = s.Append(t.Context(), "g", merged{full})
+			}
+			if err != nil {
+				return nil, board{}, err
+			}
+			st, err := s.Load(t.Context(), "g")
+			return s, st.Value, err
+		},
+		"keep": func(db *savepoint.DB, v savepoint.Version, without []string) (migrator, board, error) {
+			k, same := keep.Kind[board]{Name: "board", Version: v, Without: without}, func(b *board) (*board, error) { return b, nil }
+			if v == v2 {
+				k.Migrations = []keep.Migration{{From: v1, To: v2, Up: same, Down: same}}
+			}
+			s, err := keep.Register(db, k)
+			if err == nil && v == v2 {
+				_, err = s.Save(t.Context(), "g", &board{full})
+			}
+			if err != nil {
+				return nil, board{}, err
+			}
+			st, err := s.Load(t.Context(), "g")
+			if err != nil {
+				return nil, board{}, err
+			}
+			return s.Machines(), *st.Value, nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "boards.db")
+			start := func(v savepoint.Version, accept bool, without ...string) (board, error) {
+				db, err := savepoint.Open(path, &savepoint.Options{AcceptLostFields: accept, Logger: slog.New(slog.DiscardHandler)})
+				require.NoError(t, err)
+				defer db.Close()
+				s, b, err := use(db, v, without)
+				if err == nil && v == v2 {
+					_, err = s.Migrate(t.Context(), savepoint.MigrateOptions{To: v1})
+				}
+				return b, err
+			}
+			_, err := start(v2, false)
+			require.NoError(t, err)
+			asOlder(t, func() {
+				_, err := start(v1, false)
+				assert.ErrorAs(t, err, new(*savepoint.KindError))
+				assert.ErrorContains(t, err, "SAVEPOINT_ACCEPT_LOST_FIELDS=true")
+				b, err := start(v1, true)
+				require.NoError(t, err)
+				assert.True(t, proto.Equal(reduced, b.Last), "got %v", b.Last)
+				_, err = start(v1, false, "(savepoint.test.Card)#2", "(savepoint.test.Everything)#29")
+				assert.NoError(t, err)
+			})
+			_, err = start(v1, false)
+			assert.NoError(t, err, "with the same fields")
 		})
 	}
 }
