@@ -78,7 +78,7 @@ func (d *draft) goBack(ctx context.Context) error {
 		return err
 	}
 	u := &upcaster{kind: k, id: d.m.id}
-	old, err := u.downcast(d.seq, r.to, d.snaps.encoded)
+	old, err := u.rollBack(d.seq, r.to, d.snaps.encoded)
 	if err != nil {
 		return err
 	}

@@ -132,6 +132,39 @@ func (u *upcaster) downcast(seq uint64, to Version, b []byte) ([]byte, error) {
 	return b, err
 }
 
+// rollBack is like downcast for a state that the older version will load. If the major version
+// after that one migrates only events, there is no Down that could remove the fields that it has
+// added to the state. rollBack then omits those that the older version's recorded shape lacks.
+func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
+	k := u.kind
+	path, err := u.hops(to.pack())
+	if err == nil {
+		b, err = u.downcast(seq, to, b)
+	}
+	if err != nil {
+		return nil, err
+	}
+	reached, shape := k.version, kindnote.ShapeOf(k.state) // what the Down functions have produced
+	if i := slices.IndexFunc(path, func(h *hop) bool { return h.state != nil }); i >= 0 {
+		reached = path[i].from
+		shape = k.latestShape(reached.Major)
+	}
+	if older := k.latestShape(to.Major); reached.Major != to.Major && shape != "" && older != "" && older != shape {
+		return codec.Narrow(b, shape, older)
+	}
+	return b, nil
+}
+
+// latestShape returns the last shape of the state that a major version has recorded, or "".
+func (k *kind) latestShape(major uint16) string {
+	for _, s := range slices.Backward(k.fields.Stored) {
+		if s.Event == "" && slices.ContainsFunc(s.Versions, func(v uint64) bool { return unpackVersion(v).Major == major }) {
+			return s.Text
+		}
+	}
+	return ""
+}
+
 // course is the sequence of migrations that converts a value from one version to another.
 type course struct {
 	list []*Migration

@@ -176,3 +176,47 @@ func TestKeep_ReloadAfterASaveThatEqualsDown(t *testing.T) {
 	must(tables.Reload(ctx, "t", game))
 	assert.True(t, game.host.ready, "after a later save")
 }
+
+// notedGame is oldGame with an added field.
+type notedGame struct {
+	Raises int
+	Note   string
+}
+
+type noted struct{ N int }
+
+func (e noted) Apply(g *notedGame, _ sp.Meta) error {
+	g.Raises, g.Note = g.Raises+e.N, "new"
+	return nil
+}
+
+// A major version that only renames an event has no Down that could remove an added field. Nor
+// does the Down of a later version remove it.
+func TestAddedField_WithoutStateMigration(t *testing.T) {
+	second := sp.Kind[notedGame]{Name: "dice", Version: v2, Events: sp.Events[notedGame]{"bid": noted{}}, Migrations: newer.Migrations[:1:1]}
+	third, same := second, func(d sp.Doc) (sp.Doc, error) { return d, nil }
+	third.Version = sp.V(3, 0, 0)
+	third.Migrations = append(third.Migrations, sp.Migration{From: v2, To: third.Version, Up: same, Down: same})
+	for _, releases := range [][]sp.Kind[notedGame]{{second}, {second, third}} {
+		ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+		old := open(t, path, older)
+		must(old.Append(ctx, "g", raised{1}))
+		require.NoError(t, old.DB().Close())
+		for i, release := range releases {
+			games := open(t, path, release)
+			must(games.Append(ctx, "g", noted{1}))
+			if i == len(releases)-1 {
+				must(games.Migrate(ctx, back))
+				must(games.Append(ctx, "during", noted{1}))
+			}
+			require.NoError(t, games.DB().Close())
+		}
+
+		old = open(t, path, older)
+		for id, want := range map[string]int{"g": 1 + len(releases), "during": 1} {
+			got, err := old.Load(ctx, id)
+			require.NoError(t, err, "after %d releases", len(releases))
+			assert.Equal(t, want, got.Value.Raises, id)
+		}
+	}
+}
