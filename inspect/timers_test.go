@@ -59,11 +59,15 @@ type arena struct {
 	began   int64 // in Unix microseconds
 	db      *savepoint.DB
 	duels   *savepoint.Store[duel]
+
+	version    savepoint.Version
+	migrations []savepoint.Migration
 }
 
 func inArena(t *testing.T, test func(*arena)) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &arena{T: t, path: filepath.Join(t.TempDir(), "games.db"), turn: 8 * time.Second, pauses: true, began: time.Now().UnixMicro()}
+		a.version = savepoint.V(1, 0, 0)
 		a.options.Logger = slog.New(slog.NewTextHandler(&a.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		defer a.stop()
 		test(a)
@@ -79,6 +83,7 @@ func (a *arena) open() {
 func (a *arena) start() {
 	a.open()
 	duels, err := savepoint.Register(a.db, savepoint.Kind[duel]{Name: "duels", Events: savepoint.Events[duel]{"turned": turned{}},
+		Version: a.version, Migrations: a.migrations,
 		Timer: func(d *savepoint.State[duel]) (time.Time, savepoint.Event[duel]) {
 			switch {
 			case !d.Value.Waiting:
@@ -175,6 +180,26 @@ func TestDeadline_NotExtended(t *testing.T) {
 		a.wait(1)
 		assert.Equal(a, deadline{Since: a.at(0), Due: a.at(8), Fired: a.at(12), Down: 8 * second}, a.deadline("2"))
 		assert.Equal(a, []outage{{2, a.at(0), a.at(12), "crashed"}}, a.turns("0").Outages)
+	})
+}
+
+// The records of a rollback surround the timer's event, and do not move its deadline.
+func TestDeadline_DuringARollback(t *testing.T) {
+	inArena(t, func(a *arena) {
+		a.start()
+		a.move()
+		a.wait(1)
+		a.stop()
+		a.wait(2)
+		v1, same := savepoint.V(1, 0, 0), func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
+		a.version = savepoint.V(2, 0, 0)
+		a.migrations = []savepoint.Migration{{From: v1, To: a.version, Up: same, Down: same}}
+		a.start()
+		_, err := a.duels.Migrate(a.Context(), savepoint.MigrateOptions{To: v1})
+		require.NoError(a, err)
+		a.wait(9)
+		assert.Equal(a, turns{[]uint64{3}, []outage{{2, a.at(1), a.at(3), "stopped"}}}, a.turns("0"))
+		assert.Equal(a, deadline{Since: a.at(0), Due: a.at(10), Fired: a.at(10), Added: 2 * second, Down: 2 * second}, a.deadline("3"))
 	})
 }
 

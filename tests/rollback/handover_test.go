@@ -176,3 +176,19 @@ func TestCommand(t *testing.T) {
 	expect(0, "1 migrated", "-to", "1.0.0", "-kind", "dice")
 	assert.Equal(t, 3, must(open(t, path, older).Load(t.Context(), "g")).Value.Raises)
 }
+
+// An export and an import keep the seq that a repeat returns.
+func TestRepeat_AfterImport(t *testing.T) {
+	ctx, dir := t.Context(), t.TempDir()
+	from, to := filepath.Join(dir, "games.db"), filepath.Join(dir, "copy.db")
+	games := open(t, from, newer)
+	must(games.Migrate(ctx, back))
+	first := must(games.Append(ctx, "g", bid{1}, sp.Key("k")))
+	require.NoError(t, games.DB().Close())
+
+	var export, log bytes.Buffer
+	require.Zero(t, cli.Run(ctx, []string{"export", from}, strings.NewReader(""), &export, &log, cli.Kind(newer)), "%s", &log)
+	require.Zero(t, cli.Run(ctx, []string{"import", to, "-"}, &export, &log, &log, cli.Kind(newer)), "%s", &log)
+	repeat := must(open(t, to, newer).Append(ctx, "g", bid{1}, sp.Key("k")))
+	assert.Equal(t, []any{true, first.Seq}, []any{repeat.Repeated, repeat.Seq})
+}

@@ -101,6 +101,20 @@ func TestRegister_NamesTheCommand(t *testing.T) {
 	assert.ErrorContains(t, err, "migrate <file.db> -kind dice -to 1.0.0")
 }
 
+func TestRegister_SaysToKeepTheSetting(t *testing.T) {
+	for _, version := range []sp.Version{v1, sp.V(1, 1, 0)} {
+		path := filepath.Join(t.TempDir(), "games.db")
+		old := open(t, path, older)
+		must(old.Append(t.Context(), "g", raised{1}))
+		require.NoError(t, old.DB().Close())
+		games := open(t, path, sp.Kind[notedGame]{Name: "dice", Version: version, Events: sp.Events[notedGame]{"raised": noted{}}})
+		must(games.Append(t.Context(), "g", noted{1}))
+		require.NoError(t, games.DB().Close())
+		_, err := sp.Register(open(t, path, tallies).DB(), older)
+		assert.Regexp(t, "SAVEPOINT_ACCEPT_LOST_FIELDS=true.* set for every start of this release", err, version)
+	}
+}
+
 // A projection that was not running reports the records of the newer version, and continues.
 func TestProjection_NotRunning(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
