@@ -1,6 +1,7 @@
 package rollback_test
 
 import (
+	"errors"
 	"path/filepath"
 	"testing"
 
@@ -94,6 +95,7 @@ type (
 	table  struct{ host *player }
 	player struct {
 		score int
+		ready bool
 		conn  chan string
 	}
 )
@@ -137,4 +139,84 @@ func TestKeep_UnchangedSave(t *testing.T) {
 	assert.Equal(t, head.Seq, must(tables.Save(ctx, "t", game)).Seq)
 	must(tables.Revert(ctx, "t", game, sp.BeforeLast()))
 	assert.Equal(t, 1, game.host.score)
+}
+
+func TestKeep_ReloadAfterMarkOrCancel(t *testing.T) {
+	ctx, tables, game := t.Context(), openTables(t), &table{host: &player{score: 1, conn: make(chan string)}}
+	want := *game.host
+	reload := func(when string) {
+		game.host.score, game.host.conn = -1, want.conn
+		must(tables.Reload(ctx, "t", game))
+		assert.Equal(t, want, *game.host, when)
+	}
+	must(tables.Save(ctx, "t", game))
+	must(tables.Machines().Migrate(ctx, back))
+	must(tables.Machines().Mark(ctx, "t", 1, errors.New("suspect")))
+	reload("after Mark")
+	must(tables.Machines().Migrate(ctx, sp.MigrateOptions{}))
+	reload("after the rollback was canceled")
+}
+
+// The second save stores nothing, because Down has already dropped what it takes back.
+func TestKeep_ReloadAfterASaveThatEqualsDown(t *testing.T) {
+	ctx, tables, game := t.Context(), openTables(t), &table{host: &player{score: 1, conn: make(chan string)}}
+	must(tables.Save(ctx, "t", game))
+	must(tables.Machines().Migrate(ctx, back))
+	for _, game.host.ready = range []bool{true, false} {
+		must(tables.Save(ctx, "t", game))
+	}
+	want := *game.host
+	for range 2 {
+		game.host.score = -1
+		must(tables.Reload(ctx, "t", game))
+		assert.Equal(t, want, *game.host)
+	}
+	game.host.ready = true
+	must(tables.Save(ctx, "t", game))
+	must(tables.Reload(ctx, "t", game))
+	assert.True(t, game.host.ready, "after a later save")
+}
+
+// notedGame is oldGame with an added field.
+type notedGame struct {
+	Raises int
+	Note   string
+}
+
+type noted struct{ N int }
+
+func (e noted) Apply(g *notedGame, _ sp.Meta) error {
+	g.Raises, g.Note = g.Raises+e.N, "new"
+	return nil
+}
+
+// A major version that only renames an event has no Down that could remove an added field. Nor
+// does the Down of a later version remove it.
+func TestAddedField_WithoutStateMigration(t *testing.T) {
+	second := sp.Kind[notedGame]{Name: "dice", Version: v2, Events: sp.Events[notedGame]{"bid": noted{}}, Migrations: newer.Migrations[:1:1]}
+	third, same := second, func(d sp.Doc) (sp.Doc, error) { return d, nil }
+	third.Version = sp.V(3, 0, 0)
+	third.Migrations = append(third.Migrations, sp.Migration{From: v2, To: third.Version, Up: same, Down: same})
+	for _, releases := range [][]sp.Kind[notedGame]{{second}, {second, third}} {
+		ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+		old := open(t, path, older)
+		must(old.Append(ctx, "g", raised{1}))
+		require.NoError(t, old.DB().Close())
+		for i, release := range releases {
+			games := open(t, path, release)
+			must(games.Append(ctx, "g", noted{1}))
+			if i == len(releases)-1 {
+				must(games.Migrate(ctx, back))
+				must(games.Append(ctx, "during", noted{1}))
+			}
+			require.NoError(t, games.DB().Close())
+		}
+
+		old = open(t, path, older)
+		for id, want := range map[string]int{"g": 1 + len(releases), "during": 1} {
+			got, err := old.Load(ctx, id)
+			require.NoError(t, err, "after %d releases", len(releases))
+			assert.Equal(t, want, got.Value.Raises, id)
+		}
+	}
 }
