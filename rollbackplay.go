@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -19,8 +20,8 @@ import (
 // A rollback exists only in memory. If it were stored, an older release could not be relied on to
 // remove it, and it would apply to the next deploy of the newer version.
 type rollback struct {
-	to      Version
-	restore bool // Down is not used, so no write can be converted
+	to     Version
+	noDown bool // Down is missing or is not used, so no write can be converted
 
 	closing atomic.Bool  // only the handlers of projections may still write
 	writes  atomic.Int64 // counts the writes that were admitted
@@ -30,7 +31,8 @@ type rollback struct {
 // is written as it was before the call.
 func (m *migrator) rollBack(ctx context.Context) (err error) {
 	db, k := m.db, m.kind
-	r := &rollback{to: m.opt.To, restore: m.opt.Restore}
+	path, _ := k.path(m.opt.To) // checkTarget has reported an error.
+	r := &rollback{to: m.opt.To, noDown: m.opt.Restore || !hasDown(path)}
 	before := k.rollback.Swap(r)
 	defer func() {
 		if err != nil {
@@ -55,6 +57,11 @@ func (m *migrator) rollBack(ctx context.Context) (err error) {
 	return nil
 }
 
+// hasDown reports whether every state migration on a path has a Down function.
+func hasDown(path []*hop) bool {
+	return !slices.ContainsFunc(path, func(h *hop) bool { return h.state != nil && h.state.Down == nil })
+}
+
 // goesBack reports whether a rollback applies to the draft's records.
 func (d *draft) goesBack() bool {
 	return d.back != nil && d.seq > d.m.seq && d.h.Version > d.back.to.pack() && d.m.live != nil
@@ -71,8 +78,8 @@ func (d *draft) goBack(ctx context.Context) error {
 	if d.h.Deleted {
 		return nil
 	}
-	if r.restore {
-		return fmt.Errorf("%w: the kind was rolled back to version %s with MigrateOptions.Restore: repeat the write in the older release, or call Migrate without To to cancel the rollback", ErrUnavailable, r.to)
+	if r.noDown {
+		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: repeat the write in the older release, or call Migrate without To to cancel the rollback", ErrUnavailable, r.to)
 	}
 	if err := d.encodeState(); err != nil {
 		return err

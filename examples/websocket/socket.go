@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -166,7 +167,7 @@ func (s *sockets[S, V]) move(ctx context.Context, id, player string, req request
 	_, err = s.games.Append(ctx, id, event,
 		savepoint.By(player), savepoint.Key(player+"/"+req.Key), savepoint.MustExist())
 	if no, ok := errors.AsType[*savepoint.RefusedError](err); ok {
-		return no.Why.Error(), nil
+		return cmp.Or(no.Why.Error(), "this move is not allowed"), nil // "" would mean that it is stored.
 	}
 	if err == nil || ctx.Err() != nil || isAny(err, temporary...) {
 		return "", err

@@ -91,6 +91,33 @@ func TestRestore_RejectsMoves(t *testing.T) {
 	assert.Equal(t, v2, must(games.Append(ctx, "g", bid{1})).Version)
 }
 
+// Without games of the newer version, a rollback needs no Down. A move can then only wait.
+func TestMissingDown_MovesCanBeRepeated(t *testing.T) {
+	oneWay := newer
+	oneWay.Migrations = []sp.Migration{newer.Migrations[0], {From: v1, To: v2, Up: newer.Migrations[1].Up}}
+	games := open(t, sp.Memory, oneWay)
+	must(games.Migrate(t.Context(), back))
+	_, err := games.Append(t.Context(), "g", bid{1})
+	assert.ErrorIs(t, err, sp.ErrUnavailable)
+}
+
+// The older release could not load such a game, so the rollback must not appear to succeed.
+func TestDown_LeavesANewField(t *testing.T) {
+	ctx, path, forgetful := t.Context(), filepath.Join(t.TempDir(), "games.db"), newer
+	forgetful.Migrations = []sp.Migration{newer.Migrations[0], {From: v1, To: v2, Up: newer.Migrations[1].Up,
+		Down: func(d sp.Doc) (sp.Doc, error) { d["Raises"] = d["Bids"]; return d, nil }}}
+	old := open(t, path, older)
+	must(old.Append(ctx, "g", raised{1}))
+	require.NoError(t, old.DB().Close())
+	games := open(t, path, forgetful)
+	must(games.Append(ctx, "g", bid{1}))
+
+	_, err := games.Migrate(ctx, back)
+	assert.ErrorContains(t, err, "Bids")
+	assert.ErrorContains(t, err, "make Down delete or rename it")
+	assert.Equal(t, v2, must(games.Append(ctx, "g", bid{1})).Version, "play continues")
+}
+
 func TestRegister_NamesTheCommand(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	games := open(t, path, newer)
