@@ -138,7 +138,7 @@ func TestCache_DemoteClips(t *testing.T) {
 	m.encoded.tail.add([]byte("first"))
 	before := m.size().encoded
 	assert.True(t, c.demote(m))
-	assert.Less(t, m.size().encoded, before-1000)
+	assert.Less(t, m.size().encoded, before-firstBytes/2)
 	m.encoded.tail.add([]byte("second"))
 	assert.Equal(t, "first second", string(m.encoded.tail.record(0))+" "+string(m.encoded.tail.record(1)))
 }

@@ -21,6 +21,9 @@ const (
 	// yieldEvery is the number of groups or machines that the checkpointer processes before it
 	// yields to other goroutines. The runtime would otherwise let it run for 10 ms.
 	yieldEvery = 16
+	// A part is small so that it delays commits only briefly. If a caller waits for the checkpoint,
+	// as in Close, the size doubles after each part that has met no commit, at most this often.
+	mostDoublings = 3
 )
 
 var (
@@ -40,6 +43,7 @@ type checkpointParts struct {
 	last      uint64            // the LSN of the latest group
 	left      []*machineState   // machines whose events and snapshots are not stored yet, by number
 	snapshots []pendingSnapshot // the snapshots of those machines, in the same order
+	doublings int               // of the next part; see mostDoublings
 	refs      []entryRef        // one machine's writes, latest first
 	write     format.StepWrite
 	pending   []pendingEvent // one machine's events
@@ -83,11 +87,17 @@ func (p *checkpointParts) store() error {
 	}
 	defer p.j.throttle.setLeft(0)
 	for all := float64(len(p.left)); len(p.left) > 0; {
+		before := p.j.journal.Load().State().Last
 		if err := p.next(); err != nil {
 			return err
 		}
 		p.j.throttle.setLeft(float64(len(p.left)) / all)
 		p.pause()
+		if p.j.awaited && p.j.journal.Load().State().Last == before {
+			p.doublings = min(p.doublings+1, mostDoublings)
+		} else {
+			p.doublings = 0
+		}
 	}
 	return nil
 }
@@ -97,7 +107,7 @@ func (p *checkpointParts) store() error {
 // stays a small share of what is written. The list grows while copyHold preserves pages.
 func (p *checkpointParts) machines() int {
 	e := p.j.e
-	return max(e.opt.partMachines, 4*e.handle.db.Stats().FreelistInuse/int(e.handle.pageSize()))
+	return max(e.opt.partMachines<<p.doublings, 4*e.handle.db.Stats().FreelistInuse/int(e.handle.pageSize()))
 }
 
 // next stores the next part.

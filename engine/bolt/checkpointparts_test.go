@@ -97,3 +97,21 @@ func TestCheckpointParts_Snapshots(t *testing.T) {
 		require.NoError(t, e.Close())
 	}
 }
+
+// TestCheckpointParts_GrowWhileIdle checks that a requested checkpoint takes fewer transactions if
+// it delays no commits.
+func TestCheckpointParts_GrowWhileIdle(t *testing.T) {
+	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: 16 << 20, partMachines: 4})
+	var steps []engine.Step
+	for m := range 4 + 8 + 16 + 32 + 32 {
+		steps = append(steps, stepOf(writeOf(fmt.Sprint("m", m), 0, 1)))
+	}
+	require.NoError(t, commitSteps(e, steps...))
+	lastTx := func() (id uint64) {
+		require.NoError(t, e.view(func(tx *txn) error { id = tx.id(); return nil }))
+		return id
+	}
+	before := lastTx()
+	require.NoError(t, bridged{e}.checkpoint(true))
+	require.EqualValues(t, 5+1, lastTx()-before, "five parts, and the heads")
+}

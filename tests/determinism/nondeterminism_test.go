@@ -184,10 +184,10 @@ func TestApply_FewRuns(t *testing.T) {
 		s, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), savepoint.Kind[felt]{Name: "table", Events: savepoint.Events[felt]{"Deal": dealtAgain{}}})
 		require.NoError(t, err)
 		deals.runs.Store(0)
-		for range 50 {
+		for range 20 { // Later, the state is encoded for the cache or a digest, and compared with a replay.
 			_, err := s.Append(t.Context(), "a", dealtAgain{1})
 			require.NoError(t, err)
 		}
-		assert.EqualValues(t, 53, deals.runs.Load())
+		assert.EqualValues(t, 23, deals.runs.Load())
 	})
 }

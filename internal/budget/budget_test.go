@@ -1,0 +1,27 @@
+package budget
+
+import (
+	"math"
+	"runtime/debug"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestShare_AtMost(t *testing.T) {
+	const none, most = math.MaxInt64, 512 << 20
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	defer func(limit func() int64) { cgroupLimit = limit }(cgroupLimit)
+	for name, c := range map[string]struct{ runtime, cgroup, want int64 }{
+		"no limit":            {none, none, most},
+		"a generous limit":    {8 << 30, 4 << 30, most},
+		"GOMEMLIMIT":          {256 << 20, none, 96 << 20},
+		"a container":         {none, 256 << 20, 96 << 20},
+		"the lower of both":   {128 << 20, 256 << 20, 48 << 20},
+		"an impossible limit": {none, 1 << 20, 24 << 20},
+	} {
+		debug.SetMemoryLimit(c.runtime)
+		cgroupLimit = func() int64 { return c.cgroup }
+		assert.Equal(t, c.want, Cache.AtMost(most), name)
+	}
+}
