@@ -16,8 +16,8 @@ type Share int64
 // The shares of one database. The buffers are rarely full at the same time. What remains is for
 // checkpoints and for the application.
 const (
-	Cache    Share = 12 // includes the room for garbage
-	Memtable Share = 2  // up to twice as much during a checkpoint
+	Cache    Share = 9 // includes the room for garbage
+	Memtable Share = 2 // up to twice as much during a checkpoint
 	Queue    Share = 1
 	Backup   Share = 4
 )

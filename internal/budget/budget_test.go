@@ -15,10 +15,10 @@ func TestShare_AtMost(t *testing.T) {
 	for name, c := range map[string]struct{ runtime, cgroup, want int64 }{
 		"no limit":            {none, none, most},
 		"a generous limit":    {8 << 30, 4 << 30, most},
-		"GOMEMLIMIT":          {256 << 20, none, 96 << 20},
-		"a container":         {none, 256 << 20, 96 << 20},
-		"the lower of both":   {128 << 20, 256 << 20, 48 << 20},
-		"an impossible limit": {none, 1 << 20, 24 << 20},
+		"GOMEMLIMIT":          {256 << 20, none, 72 << 20},
+		"a container":         {none, 256 << 20, 72 << 20},
+		"the lower of both":   {128 << 20, 256 << 20, 36 << 20},
+		"an impossible limit": {none, 1 << 20, 18 << 20},
 	} {
 		debug.SetMemoryLimit(c.runtime)
 		cgroupLimit = func() int64 { return c.cgroup }
