@@ -173,7 +173,7 @@ func flat(t reflect.Type) bool {
 		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Float32, reflect.Float64:
 		return t.PkgPath() == "" || t.NumMethod() == 0 && reflect.PointerTo(t).NumMethod() == 0
 	case reflect.Array:
-		return !customCoding(t) && flat(t.Elem())
+		return !customCoding(t) && flat(t.Elem()) && !hasFloat32(t.Elem())
 	case reflect.Struct:
 		if customCoding(t) {
 			return false
@@ -187,4 +187,13 @@ func flat(t reflect.Type) bool {
 		return true
 	}
 	return false
+}
+
+// hasFloat32 reports whether the flat type t contains a float32. Decoding one changes the bits of a
+// signaling NaN.
+func hasFloat32(t reflect.Type) bool {
+	if t.Kind() == reflect.Struct {
+		return slices.ContainsFunc(slices.Collect(t.Fields()), func(f reflect.StructField) bool { return hasFloat32(f.Type) })
+	}
+	return t.Kind() == reflect.Float32 // A flat array contains none.
 }
