@@ -51,6 +51,7 @@ type Continuous struct {
 	needed  time.Time // when a segment last filled a quarter of its buffer
 	packed  uint64    // the first change taken from the queue but not yet stored; 0 if none
 	waiting int64     // size in bytes of the changes not yet stored
+	largest int64     // size of the largest change since waiting was 0, if it is large; see capacity
 	stall   stall
 	oldest  time.Time // when the first of them was committed; zero if none
 	broken  uint64    // a full copy must include this change, because the log has a gap up to it
@@ -138,7 +139,13 @@ func (k *Continuous) Committed(c engine.Change) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.tails.add(&c, k.origin.Repeated)
-	if k.waiting+size > k.opt.Memory {
+	if k.waiting == 0 {
+		k.largest = 0
+	}
+	if size > k.opt.Memory/4 {
+		k.largest = max(k.largest, size)
+	}
+	if k.waiting+size > k.capacity() {
 		for _, p := range k.queue {
 			k.waiting -= p.size
 		}
@@ -161,6 +168,15 @@ func (k *Continuous) Committed(c engine.Change) {
 	if len(k.queue) > 1 || p.size >= k.opt.Memory/4 { // Waiting longer could exhaust Options.Memory.
 		signal(k.flush)
 	}
+}
+
+// capacity returns how many bytes of changes may wait. Below the usual Options.Memory, one large
+// change does not count: it would leave a gap however fast the target is. The caller holds mu.
+func (k *Continuous) capacity() int64 {
+	if k.opt.Memory >= defaultMemory {
+		return k.opt.Memory
+	}
+	return min(k.opt.Memory+k.largest, defaultMemory)
 }
 
 // signal puts a value into a channel of capacity 1, unless it already holds one.

@@ -64,8 +64,11 @@ type Options struct {
 	// or failing. If the limit is exceeded, the waiting changes are not uploaded, which leaves a
 	// gap in the backup's log. The backup then resumes with a new full copy. The default is 64 MiB,
 	// or an eighth of the memory limit of the process (GOMEMLIMIT or its cgroup) if that is less.
+	// A limit below 64 MiB may be exceeded by the size of one large change, up to 64 MiB in all.
 	Memory int64
 }
+
+const defaultMemory = 64 << 20
 
 const (
 	maxDelay = 30 * time.Second
@@ -103,7 +106,7 @@ func (o Options) WithDefaults(path string) Options {
 	orDefault(&o.Every, time.Hour)
 	orDefault(&o.Keep, 3)
 	orDefault(&o.KeepFor, 7*24*time.Hour)
-	orDefault(&o.Memory, budget.Backup.AtMost(64<<20))
+	orDefault(&o.Memory, budget.Backup.AtMost(defaultMemory))
 	return o
 }
 
