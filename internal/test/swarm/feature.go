@@ -35,6 +35,7 @@ var features = []feature{
 	{"uncompressed", 20, nil, fileOnly},
 	{"smallcache", 45, nil, anywhere},
 	{"smallqueue", 15, nil, anywhere},
+	{"smallqueuebytes", 15, nil, anywhere},
 	{"encryption", 35, nil, fileOnly},
 	{"hideids", 35, []string{"encryption"}, fileOnly},
 	{"erasable", 30, nil, anywhere},

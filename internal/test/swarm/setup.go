@@ -199,6 +199,9 @@ func (s *setup) options() *sp.Options {
 	if s.on("smallqueue") {
 		o.Queue = 1
 	}
+	if s.on("smallqueuebytes") {
+		o.QueueBytes = 1
+	}
 	if s.on("background") {
 		o.RetainEvery = time.Millisecond
 	}
