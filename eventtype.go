@@ -170,10 +170,10 @@ func flat(t reflect.Type) bool {
 	}
 	switch t.Kind() {
 	case reflect.Bool, reflect.String, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
-		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Float32, reflect.Float64:
+		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Float64: // Decoding a float32 changes a signaling NaN.
 		return t.PkgPath() == "" || t.NumMethod() == 0 && reflect.PointerTo(t).NumMethod() == 0
 	case reflect.Array:
-		return !customCoding(t) && flat(t.Elem()) && !hasFloat32(t.Elem())
+		return !customCoding(t) && flat(t.Elem())
 	case reflect.Struct:
 		if customCoding(t) {
 			return false
@@ -187,13 +187,4 @@ func flat(t reflect.Type) bool {
 		return true
 	}
 	return false
-}
-
-// hasFloat32 reports whether the flat type t contains a float32. Decoding one changes the bits of a
-// signaling NaN.
-func hasFloat32(t reflect.Type) bool {
-	if t.Kind() == reflect.Struct {
-		return slices.ContainsFunc(slices.Collect(t.Fields()), func(f reflect.StructField) bool { return hasFloat32(f.Type) })
-	}
-	return t.Kind() == reflect.Float32 // A flat array contains none.
 }

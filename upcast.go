@@ -152,41 +152,17 @@ func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
 	if older := k.latestShape(to.Major); reached.Major != to.Major && shape != "" && older != "" && older != shape {
 		return codec.Narrow(b, shape, older)
 	}
-	if extra := k.extraField(to.Major, b); extra != "" && reached != k.version && reached.Major == to.Major {
-		return nil, &MigrationError{Kind: k.name, ID: u.id, Seq: seq, From: k.version, To: to,
-			Err: fmt.Errorf("the result of Down has a field that the older version cannot load (%s): make Down delete or rename it", extra)}
-	}
 	return b, nil
 }
 
-// extraField describes a field of the encoded state b that keeps it from fitting any of the shapes
-// that a major version has recorded. It returns "" if b fits one, or if there are none.
-func (k *kind) extraField(major uint16, b []byte) (extra string) {
-	for _, shape := range k.stateShapes(major) {
-		known, err := codec.Narrow(b, shape, shape)
-		if err != nil {
-			return ""
-		}
-		dropped := differences(b, known)
-		if len(dropped) == 0 {
-			return ""
-		}
-		extra = cmp.Or(extra, dropped[0])
-	}
-	return extra
-}
-
 // latestShape returns the last shape of the state that a major version has recorded, or "".
-func (k *kind) latestShape(major uint16) string { return cmp.Or(k.stateShapes(major)...) }
-
-// stateShapes returns the shapes of the state that a major version has recorded, the latest first.
-func (k *kind) stateShapes(major uint16) (shapes []string) {
+func (k *kind) latestShape(major uint16) string {
 	for _, s := range slices.Backward(k.fields.Stored) {
 		if s.Event == "" && slices.ContainsFunc(s.Versions, func(v uint64) bool { return unpackVersion(v).Major == major }) {
-			shapes = append(shapes, s.Text)
+			return s.Text
 		}
 	}
-	return shapes
+	return ""
 }
 
 // course is the sequence of migrations that converts a value from one version to another.

@@ -101,10 +101,11 @@ func TestMissingDown_MovesCanBeRepeated(t *testing.T) {
 	assert.ErrorIs(t, err, sp.ErrUnavailable)
 }
 
-// The older release could not load such a game, so the rollback must not appear to succeed.
+// Only the older release knows which fields it can load, so its rehearsal has to find the fault.
 func TestDown_LeavesANewField(t *testing.T) {
 	ctx, path, forgetful := t.Context(), filepath.Join(t.TempDir(), "games.db"), newer
-	forgetful.Migrations = []sp.Migration{newer.Migrations[0], {From: v1, To: v2, Up: newer.Migrations[1].Up,
+	forgetful.Migrations = []sp.Migration{newer.Migrations[0], {From: v1, To: v2,
+		Up:   func(d sp.Doc) (sp.Doc, error) { return sp.Doc{"Bids": d["Raises"]}, nil },
 		Down: func(d sp.Doc) (sp.Doc, error) { d["Raises"] = d["Bids"]; return d, nil }}}
 	old := open(t, path, older)
 	must(old.Append(ctx, "g", raised{1}))
@@ -112,10 +113,11 @@ func TestDown_LeavesANewField(t *testing.T) {
 	games := open(t, path, forgetful)
 	must(games.Append(ctx, "g", bid{1}))
 
-	_, err := games.Migrate(ctx, back)
-	assert.ErrorContains(t, err, "Bids")
-	assert.ErrorContains(t, err, "make Down delete or rename it")
-	assert.Equal(t, v2, must(games.Append(ctx, "g", bid{1})).Version, "play continues")
+	must(games.Migrate(ctx, back))
+	require.NoError(t, games.DB().Close())
+
+	err := open(t, path, older).DB().Rehearse(ctx)
+	assert.ErrorContains(t, err, `"g"`)
 }
 
 func TestRegister_NamesTheCommand(t *testing.T) {
