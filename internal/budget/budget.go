@@ -4,8 +4,10 @@ package budget
 
 import (
 	"math"
+	"os"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
@@ -27,8 +29,33 @@ const leastLimit = 64 << 20
 
 // AtMost returns the share in bytes, or most if that is less or the memory is not limited.
 func (s Share) AtMost(most int64) int64 {
-	limit := min(debug.SetMemoryLimit(-1), cgroupLimit())
+	limit := cgroupLimit()
+	if heap := debug.SetMemoryLimit(-1); heap != ownHeapLimit.Load() {
+		limit = min(limit, heap)
+	}
 	return min(most, max(limit, leastLimit)/32*int64(s))
+}
+
+// smallContainer is the size below which LimitHeap acts.
+const smallContainer = 2 << 30
+
+var ownHeapLimit atomic.Int64 // the limit that LimitHeap has set, or 0
+
+// LimitHeap sets the runtime's soft memory limit to three quarters of a small container, and returns
+// that limit. It does nothing and returns 0 if the process has a soft limit, or GOMEMLIMIT is "off".
+//
+// Smaller defaults are not enough. The last transaction of a checkpoint holds a page on the heap for
+// each machine that has moved. If a collection ends just then, the collector lets the heap grow to
+// twice that peak. The remaining quarter is for the memtable and the file's pages.
+func LimitHeap() int64 {
+	container := cgroupLimit()
+	if container >= smallContainer || os.Getenv("GOMEMLIMIT") != "" || debug.SetMemoryLimit(-1) != math.MaxInt64 {
+		return 0
+	}
+	limit := container / 4 * 3
+	ownHeapLimit.Store(limit)
+	debug.SetMemoryLimit(limit)
+	return limit
 }
 
 var cgroupLimit = sync.OnceValue(func() int64 {
