@@ -156,13 +156,16 @@ func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
 }
 
 // latestShape returns the last shape of the state that a major version has recorded, or "".
-func (k *kind) latestShape(major uint16) string {
+func (k *kind) latestShape(major uint16) string { return cmp.Or(k.stateShapes(major)...) }
+
+// stateShapes returns the shapes of the state that a major version has recorded, the latest first.
+func (k *kind) stateShapes(major uint16) (shapes []string) {
 	for _, s := range slices.Backward(k.fields.Stored) {
 		if s.Event == "" && slices.ContainsFunc(s.Versions, func(v uint64) bool { return unpackVersion(v).Major == major }) {
-			return s.Text
+			shapes = append(shapes, s.Text)
 		}
 	}
-	return ""
+	return shapes
 }
 
 // course is the sequence of migrations that converts a value from one version to another.

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/budget"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -22,7 +23,7 @@ var (
 	// The size of a segment is unknown until it arrives, so it is estimated from recent segments.
 	// If the estimate is too low, the limit can be exceeded. No more requests are then made until
 	// enough segments have been consumed.
-	aheadBytes = threshold.New("backup.aheadBytes", 64<<20, 256)
+	aheadBytes = threshold.New("backup.aheadBytes", int(budget.Backup.AtMost(64<<20)), 256)
 )
 
 // placedSegment is a segment and its generation.

@@ -30,7 +30,7 @@ const leastLimit = 64 << 20
 // AtMost returns the share in bytes, or most if that is less or the memory is not limited.
 func (s Share) AtMost(most int64) int64 {
 	limit := cgroupLimit()
-	if heap := debug.SetMemoryLimit(-1); heap != ownHeapLimit.Load() {
+	if heap := debug.SetMemoryLimit(-1); heap == 0 || heap != ownHeapLimit.Load() {
 		limit = min(limit, heap)
 	}
 	return min(most, max(limit, leastLimit)/32*int64(s))
@@ -42,7 +42,8 @@ const smallContainer = 2 << 30
 var ownHeapLimit atomic.Int64 // the limit that LimitHeap has set, or 0
 
 // LimitHeap sets the runtime's soft memory limit to three quarters of a small container, and returns
-// that limit. It does nothing and returns 0 if the process has a soft limit, or GOMEMLIMIT is "off".
+// that limit. It does nothing and returns 0 if the process has a soft limit, if GOMEMLIMIT is "off",
+// or if it has acted before.
 //
 // Smaller defaults are not enough. The last transaction of a checkpoint holds a page on the heap for
 // each machine that has moved. If a collection ends just then, the collector lets the heap grow to
@@ -53,7 +54,9 @@ func LimitHeap() int64 {
 		return 0
 	}
 	limit := container / 4 * 3
-	ownHeapLimit.Store(limit)
+	if !ownHeapLimit.CompareAndSwap(0, limit) {
+		return 0
+	}
 	debug.SetMemoryLimit(limit)
 	return limit
 }

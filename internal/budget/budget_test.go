@@ -18,6 +18,7 @@ func TestShare_AtMost(t *testing.T) {
 		"GOMEMLIMIT":          {256 << 20, none, 72 << 20},
 		"a container":         {none, 256 << 20, 72 << 20},
 		"the lower of both":   {128 << 20, 256 << 20, 36 << 20},
+		"a limit of zero":     {0, none, 18 << 20},
 		"an impossible limit": {none, 1 << 20, 18 << 20},
 	} {
 		debug.SetMemoryLimit(c.runtime)
@@ -41,6 +42,7 @@ func TestLimitHeap(t *testing.T) {
 		"a limit in code":   {"", 224 << 20, 256 << 20, 224 << 20, 63 << 20},
 		"turned off":        {"off", none, 256 << 20, none, 72 << 20},
 	} {
+		ownHeapLimit.Store(0)
 		t.Setenv("GOMEMLIMIT", c.variable)
 		debug.SetMemoryLimit(c.runtime)
 		cgroupLimit = func() int64 { return c.cgroup }
@@ -48,5 +50,9 @@ func TestLimitHeap(t *testing.T) {
 		assert.Zero(t, LimitHeap(), "%s: a second database", name)
 		assert.Equal(t, c.want, debug.SetMemoryLimit(-1), name)
 		assert.Equal(t, c.cache, Cache.AtMost(512<<20), name)
+		if c.want != c.runtime {
+			debug.SetMemoryLimit(none)
+			assert.Zero(t, LimitHeap(), "the application has removed the limit")
+		}
 	}
 }

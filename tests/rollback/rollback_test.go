@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -101,7 +102,7 @@ func TestMissingDown_MovesCanBeRepeated(t *testing.T) {
 	assert.ErrorIs(t, err, sp.ErrUnavailable)
 }
 
-// Only the older release knows which fields it can load, so its rehearsal has to find the fault.
+// Only the older release knows which fields it can load, so Migrate warns, and the rehearsal fails.
 func TestDown_LeavesANewField(t *testing.T) {
 	ctx, path, forgetful := t.Context(), filepath.Join(t.TempDir(), "games.db"), newer
 	forgetful.Migrations = []sp.Migration{newer.Migrations[0], {From: v1, To: v2,
@@ -110,12 +111,14 @@ func TestDown_LeavesANewField(t *testing.T) {
 	old := open(t, path, older)
 	must(old.Append(ctx, "g", raised{1}))
 	require.NoError(t, old.DB().Close())
-	games := open(t, path, forgetful)
+	var logged strings.Builder
+	games := must(sp.Register(must(sp.Open(path, &sp.Options{Logger: slog.New(slog.NewTextHandler(&logged, nil))})), forgetful))
 	must(games.Append(ctx, "g", bid{1}))
 
 	must(games.Migrate(ctx, back))
 	require.NoError(t, games.DB().Close())
 
+	assert.Contains(t, logged.String(), "id=g field=Bids")
 	err := open(t, path, older).DB().Rehearse(ctx)
 	assert.ErrorContains(t, err, `"g"`)
 }
