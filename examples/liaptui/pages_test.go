@@ -26,6 +26,7 @@ var notRun = []struct{ command, why string }{
 	{`^make `, "is a step of CI, a longer form of one, or changes the tree; TestDocs_Names finds the target"},
 	{`^((SAVEPOINT|CRASHLOAD)_\w+=\S+ )+go test `, "is a long test, which CI runs at a smaller size; only make long runs the one for etcd"},
 	{`go test .*-bench|go run (-C bench )?\./cmd/(compare|tables)`, "measures for minutes: make bench-short and make modules run it briefly"},
+	{`^(go build -C bench .*/soak$|systemd-run )`, "plays for ten minutes, and needs systemd for the memory limit: TestRun of bench/cmd/soak plays briefly"},
 	{`liaptui -http \S+$`, "serves until it is stopped: TestRun_Page"},
 	{`^savepoint (page \S+|tail \S+ -f)$`, "serves or follows until it is stopped: TestPage and TestLive_Tail of package cli"},
 	{`^(docker run |go build -o cluster |\./cluster )`, "needs PostgreSQL: TestCluster_Kill of examples/cluster"},

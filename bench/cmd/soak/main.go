@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log"
 	"os"
 	"time"
@@ -27,12 +28,12 @@ func main() {
 	minutes := flag.Int("minutes", 10, "how long to play")
 	dir := flag.String("dir", ".", "where to put the temporary database, on a real disk")
 	flag.Parse()
-	if err := run(*dir, o, *minutes); err != nil {
+	if err := run(os.Stdout, *dir, o, *minutes); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(parent string, o measure.Rated, minutes int) error {
+func run(w io.Writer, parent string, o measure.Rated, minutes int) error {
 	if o.Machines < 1 || o.Rate < 1 || minutes < 1 {
 		return errors.New("-games, -rate and -minutes must be positive")
 	}
@@ -51,10 +52,10 @@ func run(parent string, o measure.Rated, minutes int) error {
 	}
 	defer os.RemoveAll(dir)
 	tails, err := measure.Tails(peer.WithPolicy(peers[0], savepoint.SnapshotPolicy{}), dir, load, o, minutes)
-	fmt.Println("minute\tmoves\tmedian, ms\tp99, ms\tslowest, ms\town memory, MiB")
+	fmt.Fprintln(w, "minute\tmoves\tmedian, ms\tp99, ms\tslowest, ms\town memory, MiB")
 	for i, t := range tails {
 		ms := func(percentile float64) float64 { return float64(t.Latency.ValueAtPercentile(percentile)) / 1e3 }
-		fmt.Printf("%d\t%d\t%.1f\t%.0f\t%.0f\t%d\n", i+1, t.Latency.TotalCount(), ms(50), ms(99), ms(100), t.Memory>>20)
+		fmt.Fprintf(w, "%d\t%d\t%.1f\t%.0f\t%.0f\t%d\n", i+1, t.Latency.TotalCount(), ms(50), ms(99), ms(100), t.Memory>>20)
 	}
 	return err
 }
