@@ -3,7 +3,6 @@ package savepoint
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -288,7 +287,7 @@ func (k *kind) graphLosses(version uint64, shapes []string) ([]graph.Loss, error
 		rolledBack := make([]string, len(shapes))
 		for i, newer := range shapes {
 			var err error
-			if rolledBack[i], err = withMessagesOf(k.patched.Shape, newer); err != nil {
+			if rolledBack[i], err = graph.WithMessagesOf(k.patched.Shape, newer); err != nil {
 				return nil, err
 			}
 		}
@@ -303,26 +302,6 @@ func (k *kind) graphLosses(version uint64, shapes []string) ([]graph.Loss, error
 		from, to = path[0].from.pack(), path[0].to.pack()
 	}
 	return k.patched.Losses(shapes, from, to)
-}
-
-// withMessagesOf returns the shape own, with its protobuf messages as the shape other describes
-// them. Both are results of graph.Codec.Shape.
-func withMessagesOf(own, other string) (string, error) {
-	var a, b struct {
-		Types []map[string]any `json:"types"`
-	}
-	if err := errors.Join(json.Unmarshal([]byte(own), &a), json.Unmarshal([]byte(other), &b)); err != nil {
-		return "", err
-	}
-	for _, t := range a.Types {
-		for _, o := range b.Types {
-			if t["messages"] != nil && t["name"] == o["name"] {
-				t["messages"] = o["messages"]
-			}
-		}
-	}
-	text, err := json.Marshal(a)
-	return string(text), err
 }
 
 // tolerant reports whether the doubts about a kind of package keep are only warnings.

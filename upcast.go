@@ -134,7 +134,8 @@ func (u *upcaster) downcast(seq uint64, to Version, b []byte) ([]byte, error) {
 
 // rollBack is like downcast for a state that the older version will load. If the major version
 // after that one migrates only events, there is no Down that could remove the fields that it has
-// added to the state. rollBack then omits those that the older version's recorded shape lacks.
+// added to the state. rollBack then omits those that the older version's recorded shape lacks. If
+// the database has skipped that version, its fields are unknown, so all are kept.
 func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
 	k := u.kind
 	path, err := u.hops(to.pack())
@@ -147,21 +148,20 @@ func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
 	reached, shape := k.version, kindnote.ShapeOf(k.state) // what the Down functions have produced
 	if i := slices.IndexFunc(path, func(h *hop) bool { return h.state != nil }); i >= 0 {
 		reached = path[i].from
-		shape = k.latestShape(reached.Major)
+		shape = cmp.Or(k.stateShapes(Version{Major: reached.Major})...)
 	}
-	if older := k.latestShape(to.Major); reached.Major != to.Major && shape != "" && older != "" && older != shape {
+	if older := cmp.Or(k.stateShapes(to)...); reached.Major != to.Major && shape != "" && older != "" && older != shape {
 		return codec.Narrow(b, shape, older)
 	}
 	return b, nil
 }
 
-// latestShape returns the last shape of the state that a major version has recorded, or "".
-func (k *kind) latestShape(major uint16) string { return cmp.Or(k.stateShapes(major)...) }
-
-// stateShapes returns the shapes of the state that a major version has recorded, the latest first.
-func (k *kind) stateShapes(major uint16) (shapes []string) {
+// stateShapes returns the shapes of the state that least and the later versions with its major
+// number have recorded, the latest first.
+func (k *kind) stateShapes(least Version) (shapes []string) {
+	covers := func(v uint64) bool { return v >= least.pack() && unpackVersion(v).Major == least.Major }
 	for _, s := range slices.Backward(k.fields.Stored) {
-		if s.Event == "" && slices.ContainsFunc(s.Versions, func(v uint64) bool { return unpackVersion(v).Major == major }) {
+		if s.Event == "" && slices.ContainsFunc(s.Versions, covers) {
 			shapes = append(shapes, s.Text)
 		}
 	}

@@ -336,3 +336,24 @@ func widens(from, to string) bool {
 	changes, err := codec.CompareShapes(from, to)
 	return err == nil && len(changes) == 0
 }
+
+// WithMessagesOf returns the shape own, with its protobuf messages as the shape other describes
+// them. Both are results of [Codec.Shape].
+func WithMessagesOf(own, other string) (string, error) {
+	var a, b shape
+	if err := json.Unmarshal([]byte(own), &a); err != nil {
+		return "", err
+	}
+	if err := json.Unmarshal([]byte(other), &b); err != nil {
+		return "", err
+	}
+	for i, t := range a.Types {
+		for _, o := range b.Types {
+			if t.Messages != nil && t.Name == o.Name {
+				a.Types[i].Messages = o.Messages
+			}
+		}
+	}
+	text, err := json.Marshal(a)
+	return string(text), err
+}

@@ -220,3 +220,22 @@ func TestAddedField_WithoutStateMigration(t *testing.T) {
 		}
 	}
 }
+
+// The database has never seen the minor version that added the field, so it cannot tell that field
+// from one of the new major version.
+func TestAddedField_OfASkippedVersion(t *testing.T) {
+	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+	skipped := sp.Kind[notedGame]{Name: "dice", Version: sp.V(1, 1, 0), Events: sp.Events[notedGame]{newer.Migrations[0].Event: noted{}}}
+	rename := newer.Migrations[0]
+	rename.From = skipped.Version
+	old := open(t, path, older)
+	must(old.Append(ctx, "g", raised{1}))
+	require.NoError(t, old.DB().Close())
+
+	games := open(t, path, sp.Kind[notedGame]{Name: "dice", Version: v2, Events: sp.Events[notedGame]{"bid": noted{}}, Migrations: []sp.Migration{rename}})
+	must(games.Append(ctx, "g", noted{1}))
+	must(games.Migrate(ctx, sp.MigrateOptions{To: skipped.Version}))
+	require.NoError(t, games.DB().Close())
+
+	assert.Equal(t, notedGame{Raises: 2, Note: "new"}, must(open(t, path, skipped).Load(ctx, "g")).Value)
+}

@@ -115,10 +115,11 @@ func TestDown_LeavesANewField(t *testing.T) {
 	games := must(sp.Register(must(sp.Open(path, &sp.Options{Logger: slog.New(slog.NewTextHandler(&logged, nil))})), forgetful))
 	must(games.Append(ctx, "g", bid{1}))
 
+	must(games.Migrate(ctx, sp.MigrateOptions{To: v1, DryRun: true}))
 	must(games.Migrate(ctx, back))
 	require.NoError(t, games.DB().Close())
 
-	assert.Contains(t, logged.String(), "id=g field=Bids")
+	assert.Equal(t, 2, strings.Count(logged.String(), "id=g field=Bids"), "one warning for each call")
 	err := open(t, path, older).DB().Rehearse(ctx)
 	assert.ErrorContains(t, err, `"g"`)
 }
