@@ -22,8 +22,8 @@ var (
 	// aheadBytes limits the memory of the segments that have been requested but not yet consumed.
 	// The size of a segment is unknown until it arrives, so it is estimated from recent segments.
 	// If the estimate is too low, the limit can be exceeded. No more requests are then made until
-	// enough segments have been consumed.
-	aheadBytes = threshold.New("backup.aheadBytes", int(budget.Backup.AtMost(64<<20)), 256)
+	// enough segments have been consumed. A memory limit lowers it.
+	aheadBytes = threshold.New("backup.aheadBytes", 64<<20, 256)
 )
 
 // placedSegment is a segment and its generation.
@@ -73,10 +73,11 @@ func (a *readAhead) run(ctx context.Context, c *client, plan []placedSegment) {
 	sizes := map[*fetched]int{} // the sizes of the segments in window that have arrived
 	arrived := make(chan *fetched, segmentRequests)
 	held, estimate := 0, segmentSize
+	limit := int(budget.Backup.AtMost(int64(aheadBytes)))
 	hasRoom := func() bool {
 		requests := len(window) - len(sizes) + 1
 		return len(window) == 0 ||
-			requests <= segmentRequests && len(window) < aheadSegments && held+requests*estimate <= aheadBytes
+			requests <= segmentRequests && len(window) < aheadSegments && held+requests*estimate <= limit
 	}
 	for len(plan)+len(window) > 0 {
 		for ; len(plan) > 0 && hasRoom(); plan = plan[1:] {
