@@ -302,7 +302,7 @@ func (b *backup) storeAll(ctx context.Context) (resume func(), err error) {
 	if err := lockWithin(ctx, &j.checkpointing); err != nil {
 		return nil, err
 	}
-	if err := j.checkpointNow(nil, false); err != nil {
+	if err := j.checkpointNow(nil, mostDoublings); err != nil {
 		j.checkpointing.Unlock()
 		return nil, err
 	}

@@ -101,9 +101,7 @@ func (f bridged) checkpoint(all bool) error {
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
 	j.lastCheckpoint = time.Time{} // Otherwise checkpoints in quick succession would grow the journal.
-	j.awaited = true
-	defer func() { j.awaited = false }()
-	return j.checkpointNow(nil, true)
+	return j.checkpointNow(nil, mostDoublings)
 }
 
 // openReleased opens a file that another server has just handed over. To open quickly, it defers

@@ -76,8 +76,9 @@ func (p *checkpointParts) begin(entries []journalEntry) error {
 
 // store stores the events and snapshots, in one transaction per part. If they all fit in one part,
 // it does nothing and leaves them to storeLast. After an error, some parts may have been stored;
-// journalWriter.ahead records how far store got.
-func (p *checkpointParts) store() error {
+// journalWriter.ahead records how far store got. The size of the parts doubles at most doublings
+// times.
+func (p *checkpointParts) store(doublings int) error {
 	bytes := int64(0)
 	for _, gen := range p.frozen {
 		bytes += gen.bytes
@@ -93,8 +94,8 @@ func (p *checkpointParts) store() error {
 		}
 		p.j.throttle.setLeft(float64(len(p.left)) / all)
 		p.pause()
-		if p.j.awaited && p.j.journal.Load().State().Last == before {
-			p.doublings = min(p.doublings+1, mostDoublings)
+		if p.j.journal.Load().State().Last == before {
+			p.doublings = min(p.doublings+1, doublings)
 		} else {
 			p.doublings = 0
 		}

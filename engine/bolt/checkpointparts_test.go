@@ -115,3 +115,49 @@ func TestCheckpointParts_GrowWhileIdle(t *testing.T) {
 	require.NoError(t, bridged{e}.checkpoint(true))
 	require.EqualValues(t, 5+1, lastTx()-before, "five parts, and the heads")
 }
+
+// TestCheckpointParts_BoundMemory checks that no cause of a checkpoint makes one transaction hold
+// the pages of all machines.
+func TestCheckpointParts_BoundMemory(t *testing.T) {
+	const machines, eventBytes = 1000, 3000
+	large := func(machine string, size int) engine.Step {
+		w := writeOf(machine, 0, 1)
+		w.Events[0].Bytes = make([]byte, size)
+		return stepOf(w)
+	}
+	for name, cause := range map[string]func(*Engine) error{
+		"purge": func(e *Engine) error {
+			return commitSteps(e, stepOf(engine.Write{Machine: "m0", Expect: 1, Purge: true}))
+		},
+		"large group": func(e *Engine) error { return commitSteps(e, large("large", 300<<10)) },
+		"backup": func(e *Engine) error {
+			resume, err := (&backup{e: e}).storeAll(t.Context())
+			if err == nil {
+				resume()
+			}
+			return err
+		},
+		"close": (*Engine).Close,
+	} {
+		t.Run(name, func(t *testing.T) {
+			var most int64
+			c := config{journalBytes: 16 << 20, journalSegment: 256 << 10, partMachines: 8, noCompression: true}
+			c.seams.commit = func(tx *txn) error {
+				err := tx.commit()
+				stats := tx.tx.Stats()
+				most = max(most, stats.GetPageAlloc())
+				return err
+			}
+			e := openAt(t, filepath.Join(t.TempDir(), "test.db"), c)
+			for m := range machines {
+				require.NoError(t, commitSteps(e, large(fmt.Sprint("m", m), eventBytes)))
+			}
+			most = 0
+
+			require.NoError(t, cause(e))
+
+			require.Positive(t, most)
+			require.Less(t, most, int64(machines*eventBytes/4))
+		})
+	}
+}

@@ -41,8 +41,8 @@ func (e *Engine) Close() error {
 	return errors.Join(err, e.letGo())
 }
 
-// markClosed checkpoints the journal and marks the file as closed, in one transaction. It does
-// nothing if the file cannot be written.
+// markClosed checkpoints the journal and marks the file as closed. It does nothing if the file
+// cannot be written.
 func (e *Engine) markClosed() (err error) {
 	if e.opt.readOnly {
 		return nil
@@ -60,12 +60,7 @@ func (e *Engine) markClosed() (err error) {
 		mark = func(tx *txn) error { return markCopied(e, tx) }
 	}
 	if e.journal != nil {
-		if _, all := e.memtable.sizes(); all.bytes > int64(maxKept) { // a single transaction would use too much memory
-			err = e.journal.checkpointInParts()
-		}
-		if err == nil {
-			err = e.journal.checkpoint(mark)
-		}
+		err = e.journal.checkpoint(mark)
 	} else {
 		err = e.update(mark)
 	}
