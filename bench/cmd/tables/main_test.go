@@ -21,6 +21,11 @@ func TestFigures(t *testing.T) {
 	require.ErrorContains(t, err, "matches 0 figures")
 }
 
+func TestJobs(t *testing.T) {
+	jobs := table{commands: []string{"a", "b -count {rounds}"}}.jobs(2)
+	require.Equal(t, []job{{"a", 0}, {"b -count 2", 0}, {"a", 1}}, jobs)
+}
+
 // TestPage checks that each table in the page matches its definition, with a number for each
 // placeholder.
 func TestPage(t *testing.T) {
