@@ -134,8 +134,8 @@ func (u *upcaster) downcast(seq uint64, to Version, b []byte) ([]byte, error) {
 
 // rollBack is like downcast for a state that the older version will load. If the major version
 // after that one migrates only events, there is no Down that could remove the fields that it has
-// added to the state. rollBack then omits those that the older version's recorded shape lacks. If
-// the database has skipped that version, its fields are unknown, so all are kept.
+// added to the state. rollBack then omits those that no recorded shape of the older version has.
+// If the database has skipped a version, its fields are unknown, so all are kept.
 func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
 	k := u.kind
 	path, err := u.hops(to.pack())
@@ -145,13 +145,13 @@ func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	reached, shape := k.version, kindnote.ShapeOf(k.state) // what the Down functions have produced
+	reached, shapes := k.version, []string{kindnote.ShapeOf(k.state)} // what the Down functions have produced
 	if i := slices.IndexFunc(path, func(h *hop) bool { return h.state != nil }); i >= 0 {
 		reached = path[i].from
-		shape = cmp.Or(k.stateShapes(Version{Major: reached.Major})...)
+		shapes = k.stateShapes(reached)
 	}
-	if older := cmp.Or(k.stateShapes(to)...); reached.Major != to.Major && shape != "" && older != "" && older != shape {
-		return codec.Narrow(b, shape, older)
+	if older := k.stateShapes(to); reached.Major != to.Major && len(shapes) > 0 && len(older) > 0 && !slices.Equal(older, shapes) {
+		return codec.NarrowToAny(b, shapes, older)
 	}
 	return b, nil
 }

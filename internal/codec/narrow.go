@@ -4,11 +4,18 @@ package codec
 // encoded: it omits the fields that old lacks, and gives renamed fields their former names. All
 // other differences between the shapes are ignored, so the result need not fit old.
 func Narrow(b []byte, now, old string) ([]byte, error) {
-	from, err := parseShape(now)
+	return NarrowToAny(b, []string{now}, []string{old})
+}
+
+// NarrowToAny is like Narrow if each side is only known to have one of several shapes. It keeps the
+// fields that any shape in old has. Where shapes disagree otherwise, the first one counts. Neither
+// list may be empty.
+func NarrowToAny(b []byte, now, old []string) ([]byte, error) {
+	from, err := parseUnion(now)
 	if err != nil {
 		return nil, err
 	}
-	to, err := parseShape(old)
+	to, err := parseUnion(old)
 	if err != nil {
 		return nil, err
 	}
@@ -17,6 +24,59 @@ func Narrow(b []byte, now, old string) ([]byte, error) {
 		return nil, err
 	}
 	return Marshal(narrow(doc, from, to))
+}
+
+// parseUnion returns the first shape, extended by the fields that only later ones have.
+func parseUnion(texts []string) (union *shape, err error) {
+	for _, text := range texts {
+		s, err := parseShape(text)
+		switch {
+		case err != nil:
+			return nil, err
+		case union == nil:
+			union = s
+		default:
+			union.extend(s, map[[2]*shape]bool{})
+		}
+	}
+	return union, nil
+}
+
+// extend adds the fields of other that s lacks, at any depth. seen ends the cycles of recursive
+// types.
+func (s *shape) extend(other *shape, seen map[[2]*shape]bool) {
+	if s == nil || other == nil || seen[[2]*shape{s, other}] {
+		return
+	}
+	seen[[2]*shape{s, other}] = true
+	switch {
+	case s.kind == '*':
+		s.elem.extend(other, seen)
+		return
+	case other.kind == '*':
+		s.extend(other.elem, seen)
+		return
+	}
+	s.elem.extend(other.elem, seen)
+	for _, v := range other.variants {
+		s.variant(v.name).extend(v.shape, seen)
+	}
+	if s.kind != other.kind {
+		return
+	}
+	for i, f := range other.fields {
+		own := s.field(f.name)
+		if s.kind == '(' {
+			if own = nil; i < len(s.fields) {
+				own = &s.fields[i]
+			}
+		}
+		if own == nil {
+			s.fields = append(s.fields, f)
+		} else {
+			own.shape.extend(f.shape, seen)
+		}
+	}
 }
 
 // narrow implements Narrow for a document, which it may modify.

@@ -60,3 +60,32 @@ func TestNarrow_RegisteredType(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, spell(map[string]any{"Damage": int64(3)}), got)
 }
+
+func TestNarrowToAny(t *testing.T) {
+	type withA struct {
+		A    int
+		Next []*withA
+	}
+	type withB struct {
+		B    int
+		Next []withB
+	}
+	type both struct {
+		A, B int
+		Next []both
+	}
+	type wider struct {
+		A, B, C int
+		Next    []wider
+	}
+	shapeOf := func(v any) string { return codec.Shape(reflect.TypeOf(v)) }
+	b, err := codec.Marshal([]wider{{1, 2, 3, []wider{{4, 5, 6, nil}}}})
+	require.NoError(t, err)
+	b, err = codec.NarrowToAny(b, []string{shapeOf([]wider{})}, []string{shapeOf([]withA{}), shapeOf([]*withB{})})
+	require.NoError(t, err)
+	got, err := codec.Document(b)
+	require.NoError(t, err)
+	want, err := codec.Normalize([]both{{1, 2, []both{{4, 5, nil}}}})
+	require.NoError(t, err)
+	assert.Equal(t, want, got)
+}
