@@ -151,7 +151,8 @@ func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
 		shapes = k.stateShapes(reached)
 	}
 	if older := k.stateShapes(to); reached.Major != to.Major && len(shapes) > 0 && len(older) > 0 && !slices.Equal(older, shapes) {
-		return codec.NarrowToAny(b, shapes, older)
+		// An earlier minor version may know the former name of a field.
+		return codec.NarrowToAny(b, append(shapes, k.stateShapes(Version{Major: reached.Major})...), older)
 	}
 	return b, nil
 }

@@ -1,5 +1,7 @@
 package codec
 
+import "cmp"
+
 // Narrow converts b, an encoded value of the shape now, to what a type of the shape old would have
 // encoded: it omits the fields that old lacks, and gives renamed fields their former names. All
 // other differences between the shapes are ignored, so the result need not fit old.
@@ -59,7 +61,11 @@ func (s *shape) extend(other *shape, seen map[[2]*shape]bool) {
 	}
 	s.elem.extend(other.elem, seen)
 	for _, v := range other.variants {
-		s.variant(v.name).extend(v.shape, seen)
+		if own := s.variant(v.name); own != nil {
+			own.extend(v.shape, seen)
+		} else {
+			s.variants = append(s.variants, v)
+		}
 	}
 	if s.kind != other.kind {
 		return
@@ -74,6 +80,7 @@ func (s *shape) extend(other *shape, seen map[[2]*shape]bool) {
 		if own == nil {
 			s.fields = append(s.fields, f)
 		} else {
+			own.alias = cmp.Or(own.alias, f.alias)
 			own.shape.extend(f.shape, seen)
 		}
 	}
@@ -90,7 +97,7 @@ func narrow(doc any, now, old *shape) any {
 	containers := now.elem != nil && old.elem != nil
 	switch v := doc.(type) {
 	case []any:
-		if now.kind == '(' && old.kind == '(' && len(v) == len(now.fields) {
+		if now.kind == '(' && old.kind == '(' && len(v) <= len(now.fields) {
 			v = v[:min(len(v), len(old.fields))]
 			for i := range v {
 				v[i] = narrow(v[i], now.fields[i].shape, old.fields[i].shape)
@@ -125,9 +132,15 @@ func narrow(doc any, now, old *shape) any {
 func narrowStruct(fields map[string]any, now, old *shape) map[string]any {
 	kept := make(map[string]any, len(old.fields))
 	for _, was := range old.fields {
+		name, from := was.name, was.shape
 		if f := now.field(was.name); f != nil {
-			if v, ok := fields[f.name]; ok {
-				kept[was.name] = narrow(v, f.shape, was.shape)
+			name, from = f.name, f.shape
+		}
+		// The result of a migration need not have the shape now.
+		for _, key := range []string{was.name, name, cmp.Or(was.alias, name)} {
+			if v, ok := fields[key]; ok {
+				kept[was.name] = narrow(v, from, was.shape)
+				break
 			}
 		}
 	}
