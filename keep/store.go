@@ -354,7 +354,8 @@ func onlyMeta(p []byte) bool {
 //
 // If an undo brings back a deadline that has passed, RunTimers delays the call of expire. A call
 // that was already due may still come, and then sees that deadline. To rule this out, move the
-// deadline in Kind.Resume.
+// deadline in Kind.Resume. A later deadline is delayed too if it could be the old one plus the
+// downtime between the undo and the latest save, because the two cannot be told apart.
 //
 // The deadline is saved with the game, so it fires again after a restart unless a save has changed
 // it. A deadline that passed while the server was down fires immediately. To give the player that

@@ -72,6 +72,7 @@ func (d *draft) finish(content string) *machine {
 	for i := range added {
 		added[i].Content, added[i].KeyLife = content, d.last().Life
 		added[i].Unlogged = d.w.snapshotOnly(d.name)
+		d.w.noteCredit(d.name, &added[i])
 		if content == deleteContent {
 			added[i].KeyLife--
 		}

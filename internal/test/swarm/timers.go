@@ -2,6 +2,7 @@ package swarm
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/liap-tui/savepoint/report"
 )
@@ -12,12 +13,23 @@ type timing struct {
 
 	// A timer that is due by Resumed, when the game last went back, fires Postponed later.
 	Resumed, Postponed int64
+
+	// Credit is the downtime between Resumed and Active, for a game of package keep. A save may have
+	// added it to such a deadline, so the postponement also covers a timer that is that much later.
+	Credit int64
+}
+
+// noteCredit sets the Credit of a new record.
+func (w *world) noteCredit(n name, r *record) {
+	if w.keeps(n) && r.Postponed != 0 && r.Active == w.Clock {
+		r.Credit = w.db.Downtime(time.UnixMicro(r.Resumed)).Microseconds()
+	}
 }
 
 // due returns when the timer fires after a record, or 0 if there is none.
 func (r *record) due() int64 {
 	at := r.State.timer(r.Active)
-	if at != 0 && at <= r.Resumed {
+	if at != 0 && at <= r.Resumed+r.Credit {
 		at += r.Postponed
 	}
 	return at
