@@ -6,6 +6,7 @@ func (w *world) playOn(version int) {
 	w.rolledBackTo = version
 	defer func() { w.rolledBackTo = 0 }()
 	w.startObservers()
+	w.awaitRetention() // It may already be removing the records that Migrate has added.
 	writes := []string{"append", "append", "append", "update", "save", "undo", "redo", "across", "delete", "fork", "recover", "mark", "wait"}
 	for range 10 {
 		w.do(op{pick(w.rng, writes), w.randomGame(), w.rng.Uint64()})
