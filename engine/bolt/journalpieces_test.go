@@ -218,7 +218,8 @@ func TestJournal_OtherThanGrown(t *testing.T) {
 }
 
 // TestJournal_LongGroups: a journal of the largest size whose segments are short gets longer ones
-// when a group needs them, once.
+// when a group needs them, once. The new journal is also written in pieces, because a transaction
+// needs twice as much memory as it writes.
 func TestJournal_LongGroups(t *testing.T) {
 	o := config{journalBytes: 64 << 10, journalMaxBytes: 1 << 20, journalPiece: 32 << 10}
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), o)
@@ -234,6 +235,7 @@ func TestJournal_LongGroups(t *testing.T) {
 		w.Events[0].Bytes = make([]byte, 100<<10)
 		require.NoError(t, commitSteps(e, stepOf(w)))
 		require.EqualValues(t, 128<<10, e.journal.place.head.Segment)
+		require.Len(t, e.journal.place.pieces.values, journalSegments)
 		require.Equal(t, i > 0, before == e.journal.place.salt)
 	}
 }
