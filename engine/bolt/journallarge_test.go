@@ -1,0 +1,71 @@
+package bolt
+
+import (
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+func commitLarge(e *Engine, m string, seq uint64, n int) error {
+	w := writeOf(m, seq, 1)
+	w.Events[0].Bytes = noise(rand.New(rand.NewPCG(seq, 1)), n)
+	return commitSteps(e, stepOf(w))
+}
+
+func TestLargeGroup_Rejected(t *testing.T) {
+	e, err := Open(filepath.Join(t.TempDir(), "t.db"), nil)
+	require.NoError(t, err)
+	defer e.Close()
+	for range 3 {
+		require.Error(t, commitLarge(e, "a", 5, 3<<20))
+	}
+	info, _ := os.Stat(e.path)
+	t.Log("file", info.Size())
+	require.Equal(t, 1<<20, int(journalSize(e)))
+}
+
+func TestLargeGroup_RejectedOnFullDisk(t *testing.T) {
+	var full atomic.Bool
+	o := config{journalBytes: 1 << 20, journalMaxBytes: 40 << 20}
+	o.seams.allocate = func(*os.File, int64, int64) error {
+		if full.Load() {
+			return syscall.ENOSPC
+		}
+		return nil
+	}
+	e := openAt(t, filepath.Join(t.TempDir(), "t.db"), o)
+	full.Store(true)
+	require.ErrorIs(t, commitLarge(e, "a", 0, 1<<20), engine.ErrDiskFull)
+	full.Store(false)
+	require.NoError(t, commitLarge(e, "a", 0, 1<<20))
+	require.Greater(t, journalSize(e), int64(1<<20))
+}
+
+// A disk without preallocation that holds 14 MiB of pages.
+func TestLargeGroup_LeftoverPieces(t *testing.T) {
+	o := config{journalBytes: 4 << 20, journalMaxBytes: 40 << 20}
+	o.seams.allocate = func(*os.File, int64, int64) error { return syscall.EOPNOTSUPP }
+	o.seams.commit = func(tx *txn) error {
+		root, there := tx.journalRoot()
+		s := tx.tx.Bucket(bucketSpare)
+		if s != nil && s.Bucket(bucketJournal).Bucket([]byte("04")) != nil || there && root == 0 && tx.tx.Size() > 4<<20 {
+			return diskFull(tx)
+		}
+		return tx.commit()
+	}
+	e := openAt(t, filepath.Join(t.TempDir(), "t.db"), o)
+	require.NoError(t, commitLarge(e, "b", 0, 600<<10))
+	busy(t, e, 0, 10)
+	require.NoError(t, e.journal.checkpoint(nil))
+	used, free := e.reserve.pages()
+	t.Log("used", used, "free", free, "journal", journalSize(e))
+	require.NoError(t, e.view(func(tx *txn) error { assert.True(t, tx.tx.Bucket(bucketSpare) == nil, "pieces remain"); return nil }))
+}
