@@ -151,8 +151,16 @@ func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
 		shapes = k.stateShapes(reached)
 	}
 	if older := k.stateShapes(to); reached.Major != to.Major && len(shapes) > 0 && len(older) > 0 && !slices.Equal(older, shapes) {
-		// An earlier minor version may know the former name of a field.
-		return codec.NarrowToAny(b, append(shapes, k.stateShapes(Version{Major: reached.Major})...), older)
+		// A version in between may know the former name of a field.
+		for _, s := range slices.Backward(k.fields.Stored) {
+			if s.Event == "" && slices.ContainsFunc(s.Versions, func(v uint64) bool {
+				major := unpackVersion(v).Major
+				return to.Major < major && major <= reached.Major
+			}) {
+				shapes = append(shapes, s.Text)
+			}
+		}
+		return codec.NarrowToAny(b, shapes, older)
 	}
 	return b, nil
 }

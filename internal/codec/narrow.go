@@ -82,6 +82,10 @@ func (s *shape) extend(other *shape, seen map[[2]*shape]bool) {
 		} else {
 			own.alias = cmp.Or(own.alias, f.alias)
 			own.shape.extend(f.shape, seen)
+			if s.kind == '{' && f.alias != "" && s.field(f.alias) == nil { // The field was renamed twice.
+				f.name, f.shape = own.name, own.shape
+				s.fields = append(s.fields, f)
+			}
 		}
 	}
 }
@@ -135,6 +139,9 @@ func narrowStruct(fields map[string]any, now, old *shape) map[string]any {
 		name, from := was.name, was.shape
 		if f := now.field(was.name); f != nil {
 			name, from = f.name, f.shape
+			if other := now.field(was.alias); other != nil && other.name != name {
+				was.alias = "" // The name now belongs to a different field.
+			}
 		}
 		// The result of a migration need not have the shape now.
 		for _, key := range []string{was.name, name, cmp.Or(was.alias, name)} {
