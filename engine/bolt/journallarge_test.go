@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -27,8 +29,6 @@ func TestLargeGroup_Rejected(t *testing.T) {
 	for range 3 {
 		require.Error(t, commitLarge(e, "a", 5, 3<<20))
 	}
-	info, _ := os.Stat(e.path)
-	t.Log("file", info.Size())
 	require.Equal(t, 1<<20, int(journalSize(e)))
 }
 
@@ -65,7 +65,45 @@ func TestLargeGroup_LeftoverPieces(t *testing.T) {
 	require.NoError(t, commitLarge(e, "b", 0, 600<<10))
 	busy(t, e, 0, 10)
 	require.NoError(t, e.journal.checkpoint(nil))
-	used, free := e.reserve.pages()
-	t.Log("used", used, "free", free, "journal", journalSize(e))
 	require.NoError(t, e.view(func(tx *txn) error { assert.True(t, tx.tx.Bucket(bucketSpare) == nil, "pieces remain"); return nil }))
+}
+
+// The disk becomes full in the transaction that switches to the larger journal.
+func TestLargeGroup_SwitchOnFullDisk(t *testing.T) {
+	var opened atomic.Pointer[journalState]
+	o := config{journalBytes: 1 << 20, journalMaxBytes: 40 << 20}
+	o.seams.commit = func(tx *txn) error {
+		if root, _ := tx.journalRoot(); opened.Load() != nil && root != opened.Load().root {
+			return diskFull(tx)
+		}
+		return tx.commit()
+	}
+	e := openAt(t, filepath.Join(t.TempDir(), "t.db"), o)
+	opened.Store(new(e.journal.place))
+	require.NoError(t, commitLarge(e, "b", 0, 600<<10))
+	assert.EqualValues(t, 1<<20, journalSize(e))
+	require.NoError(t, e.view(func(tx *txn) error { assert.True(t, tx.tx.Bucket(bucketSpare) == nil, "pieces remain"); return nil }))
+	busy(t, e, 0, 10)
+}
+
+// The pauses between pieces are for other commits, which cannot run while the committer waits.
+func TestLargeGroup_NoPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := openAt(t, filepath.Join(t.TempDir(), "t.db"), config{journalBytes: 1 << 20, journalMaxBytes: 40 << 20})
+		start := time.Now()
+		require.NoError(t, commitLarge(e, "a", 0, 600<<10))
+		assert.Greater(t, journalSize(e), int64(1<<20))
+		assert.Zero(t, time.Since(start))
+	})
+}
+
+// A journal that is replaced during a copy keeps its size, and the size of its segments.
+func TestPieceSizes_SameJournal(t *testing.T) {
+	o := config{journalPiece: journalPiece}
+	for size := int64(1); size < 2*maxJournal; size += size/7 + 1 {
+		segment, segments := o.segmentSize(size)
+		next, each, n := o.pieceSizes(segment*segments, segment)
+		require.Equal(t, []int64{segment, segments}, []int64{next, each * n}, "a journal of %d bytes", size)
+		require.LessOrEqual(t, n, int64(mostPieces))
+	}
 }
