@@ -152,14 +152,10 @@ func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
 	}
 	if older := k.stateShapes(to); reached.Major != to.Major && len(shapes) > 0 && len(older) > 0 && !slices.Equal(older, shapes) {
 		// A version in between may know the former name of a field.
-		for _, s := range slices.Backward(k.fields.Stored) {
-			if s.Event == "" && slices.ContainsFunc(s.Versions, func(v uint64) bool {
-				major := unpackVersion(v).Major
-				return to.Major < major && major <= reached.Major
-			}) {
-				shapes = append(shapes, s.Text)
-			}
-		}
+		shapes = append(shapes, k.stateShapesOf(func(v uint64) bool {
+			major := unpackVersion(v).Major
+			return to.Major < major && major <= reached.Major
+		})...)
 		return codec.NarrowToAny(b, shapes, older)
 	}
 	return b, nil
@@ -167,8 +163,13 @@ func (u *upcaster) rollBack(seq uint64, to Version, b []byte) ([]byte, error) {
 
 // stateShapes returns the shapes of the state that least and the later versions with its major
 // number have recorded, the latest first.
-func (k *kind) stateShapes(least Version) (shapes []string) {
-	covers := func(v uint64) bool { return v >= least.pack() && unpackVersion(v).Major == least.Major }
+func (k *kind) stateShapes(least Version) []string {
+	return k.stateShapesOf(func(v uint64) bool { return v >= least.pack() && unpackVersion(v).Major == least.Major })
+}
+
+// stateShapesOf returns the shapes of the state that the selected versions have recorded, the
+// latest first.
+func (k *kind) stateShapesOf(covers func(version uint64) bool) (shapes []string) {
 	for _, s := range slices.Backward(k.fields.Stored) {
 		if s.Event == "" && slices.ContainsFunc(s.Versions, covers) {
 			shapes = append(shapes, s.Text)
