@@ -30,6 +30,7 @@ const SlowAppend = 50 * time.Millisecond
 type Tail struct {
 	Latency *hdrhistogram.Histogram // in microseconds, from the time at which an append was due until it was durable
 	Memory  int64                   // the peak size of the process's anonymous memory
+	Closing int64                   // the same while the store is closed; set only for the last run
 }
 
 // longest is the largest latency that a Tail can hold, in microseconds.
@@ -42,7 +43,13 @@ func Tails(p peer.Peer, dir string, load *workload.Load, o Rated, runs int) (tai
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Name, err)
 	}
-	defer func() { err = errors.Join(err, s.Close()) }()
+	defer func() {
+		memory := watchMemory()
+		err = errors.Join(err, s.Close())
+		if peak := memory.end().Own; len(tails) > 0 {
+			tails[len(tails)-1].Closing = peak
+		}
+	}()
 	seqs := make([]uint64, o.Machines)
 	for range runs {
 		t, err := tail(s, load, o, seqs)

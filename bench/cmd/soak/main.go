@@ -57,5 +57,8 @@ func run(w io.Writer, parent string, o measure.Rated, minutes int) error {
 		ms := func(percentile float64) float64 { return float64(t.Latency.ValueAtPercentile(percentile)) / 1e3 }
 		fmt.Fprintf(w, "%d\t%d\t%.1f\t%.0f\t%.0f\t%d\n", i+1, t.Latency.TotalCount(), ms(50), ms(99), ms(100), t.Memory>>20)
 	}
+	if len(tails) > 0 {
+		fmt.Fprintf(w, "Close\t\t\t\t\t%d\n", tails[len(tails)-1].Closing>>20)
+	}
 	return err
 }
