@@ -354,7 +354,7 @@ func TestFullCopy_WhileRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := newMetered()
 		o := scheduled(target)
-		o.BackupRate = 200 << 20
+		o.BackupRate = 128 << 20
 		g := openFilled(t, filepath.Join(t.TempDir(), "games.db"), 2048, o)
 		g.play(t, 1)
 		want := g.contents(t)

@@ -107,3 +107,40 @@ func TestPieceSizes_SameJournal(t *testing.T) {
 		require.LessOrEqual(t, n, int64(mostPieces))
 	}
 }
+
+// Segments of 3 MiB make a journal of 39 MiB, which is as close to the maximum as it can get.
+func TestLargeGroup_GrowthEnds(t *testing.T) {
+	e := openAt(t, filepath.Join(t.TempDir(), "t.db"), config{journalBytes: 6 << 20, journalMaxBytes: 40 << 20})
+	require.NoError(t, commitLarge(e, "b", 0, 1<<20))
+	growTo(t, e, 40<<20)
+	require.EqualValues(t, 39<<20, journalSize(e))
+	assert.False(t, e.journal.grows())
+}
+
+func growTo(t *testing.T, e *Engine, size int64) {
+	e.journal.targetSize.Store(size)
+	e.writing.Lock()
+	defer e.writing.Unlock()
+	e.journal.awaitLarger()
+	require.NoError(t, e.writableErr())
+}
+
+func TestLargeGroup_OneAttemptOnFullDisk(t *testing.T) {
+	var full atomic.Bool
+	var attempts atomic.Int64
+	o := config{journalBytes: 4 << 20, journalMaxBytes: 16 << 20}
+	o.seams.commit = func(tx *txn) error {
+		if full.Load() && tx.tx.Bucket(bucketSpare) != nil {
+			attempts.Add(1)
+			return diskFull(tx)
+		}
+		return tx.commit()
+	}
+	e := openAt(t, filepath.Join(t.TempDir(), "t.db"), o)
+	growTo(t, e, 16<<20)
+	full.Store(true)
+	for seq := range uint64(3) {
+		require.NoError(t, commitLarge(e, "a", seq, 1100<<10))
+	}
+	assert.EqualValues(t, 1, attempts.Load())
+}
