@@ -71,22 +71,38 @@ func (s *shape) extend(other *shape, seen map[[2]*shape]bool) {
 		return
 	}
 	for i, f := range other.fields {
-		own := s.field(f.name)
-		if s.kind == '(' {
-			if own = nil; i < len(s.fields) {
-				own = &s.fields[i]
-			}
-		}
-		if own == nil {
+		switch {
+		case s.kind != '(':
+			s.extendField(f, seen)
+		case i < len(s.fields):
+			s.fields[i].shape.extend(f.shape, seen)
+		default:
 			s.fields = append(s.fields, f)
-		} else {
-			own.alias = cmp.Or(own.alias, f.alias)
+		}
+	}
+}
+
+// extendField merges f, a field of an earlier shape, into the struct s. A field with several former
+// names is listed once for each.
+func (s *shape) extendField(f shapeField, seen map[[2]*shape]bool) {
+	heir := -1 // If one field was renamed from f and another has reused the name, it is the former.
+	for i, own := range s.fields {
+		if own.name == f.name || own.alias == f.name {
 			own.shape.extend(f.shape, seen)
-			if s.kind == '{' && f.alias != "" && s.field(f.alias) == nil { // The field was renamed twice.
-				f.name, f.shape = own.name, own.shape
-				s.fields = append(s.fields, f)
+			if heir < 0 || own.alias == f.name {
+				heir = i
 			}
 		}
+	}
+	if heir < 0 {
+		s.fields = append(s.fields, f)
+		return
+	}
+	own := &s.fields[heir]
+	own.alias = cmp.Or(own.alias, f.alias)
+	if f.alias != "" && s.field(f.alias) == nil {
+		f.name, f.shape = own.name, own.shape
+		s.fields = append(s.fields, f)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	sp "github.com/liap-tui/savepoint"
 )
 
@@ -57,4 +59,21 @@ func TestRenames_NameReusedAndRenamed(t *testing.T) {
 	saveOnce(t, path, v1, coinPurse{1})
 	saveOnce(t, path, v1, both{2, 3})
 	requireRollback(t, path, purseKind[bars](v2), bars{7, 8}, both{7, 8})
+}
+
+// Gold becomes Coins and then Money, and a new field takes the name Coins.
+func TestRollback_MiddleNameReused(t *testing.T) {
+	type renamed struct {
+		Money int `msgpack:"Money,alias:Coins"`
+	}
+	type both struct{ Money, Coins int }
+	path := filepath.Join(t.TempDir(), "games.db")
+	saveOnce(t, path, v1, goldPurse{1})
+	saveOnce(t, path, v2, coinPurse{2})
+	second, third := purseKind[renamed](sp.V(2, 1, 0)), purseKind[both](sp.V(2, 2, 0))
+	second.Without, third.Without = []string{"Gold"}, []string{"Gold"}
+	g := open(t, path, second)
+	must(g.Save(t.Context(), "g", renamed{3}))
+	require.NoError(t, g.DB().Close())
+	requireRollback(t, path, third, both{Money: 7, Coins: 99}, goldPurse{7})
 }
