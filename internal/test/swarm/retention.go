@@ -18,6 +18,10 @@ const (
 type retentionState struct {
 	spared  map[name]bool     // retention skips them after Unarchive
 	settled map[name]*machine // background retention has finished with the game in this state
+
+	// overdue is the last record that background retention wanted to remove, but could not because
+	// of its version. A pass that has examined the game before its next write may succeed after it.
+	overdue map[name]uint64
 }
 
 // retentionBounds returns between which seqs the log of a game may start after retention. passes
@@ -73,7 +77,7 @@ func (w *world) awaitRetention() {
 	}
 	names := slices.DeleteFunc(w.Model.names(), func(n name) bool {
 		_, high := w.retentionBounds(n, 0)
-		return high == w.Model[n].Base || w.retention.settled[n] == w.Model[n]
+		return max(high, w.retention.overdue[n]) == w.Model[n].Base || w.retention.settled[n] == w.Model[n]
 	})
 	if len(names) == 0 {
 		return
@@ -83,8 +87,13 @@ func (w *world) awaitRetention() {
 	w.awaitProjections()
 	w.awaitPasses(2)
 	for _, n := range names {
-		if low, high := w.retentionBounds(n, 2); w.readBase(n, low, high) {
+		low, high := w.retentionBounds(n, 2)
+		if w.readBase(n, low, max(high, w.retention.overdue[n])) {
 			w.use("retention", "background")
+		}
+		delete(w.retention.overdue, n)
+		if m := w.Model[n]; m.Base < high && m.hasOther(w.Version, m.Base) {
+			w.retention.overdue[n] = high
 		}
 		w.retention.settled[n] = w.Model[n]
 	}
