@@ -89,19 +89,20 @@ func (s *shape) extendField(f shapeField, seen map[[2]*shape]bool) {
 	for i, own := range s.fields {
 		if own.name == f.name || own.alias == f.name {
 			own.shape.extend(f.shape, seen)
-			if heir < 0 || own.alias == f.name {
+			if heir < 0 || own.alias == f.name && !own.gone {
 				heir = i
 			}
 		}
 	}
 	if heir < 0 {
+		f.gone = true
 		s.fields = append(s.fields, f)
 		return
 	}
 	own := &s.fields[heir]
 	own.alias = cmp.Or(own.alias, f.alias)
 	if f.alias != "" && s.field(f.alias) == nil {
-		f.name, f.shape = own.name, own.shape
+		f.name, f.shape, f.gone = own.name, own.shape, own.gone
 		s.fields = append(s.fields, f)
 	}
 }

@@ -421,6 +421,7 @@ type shape struct {
 type shapeField struct {
 	name, alias string
 	shape       *shape
+	gone        bool // in the result of parseUnion: the first shape lacks the field
 }
 
 // field returns the field that a stored name is decoded into, or nil.

@@ -61,19 +61,32 @@ func TestRenames_NameReusedAndRenamed(t *testing.T) {
 	requireRollback(t, path, purseKind[bars](v2), bars{7, 8}, both{7, 8})
 }
 
-// Gold becomes Coins and then Money, and a new field takes the name Coins.
-func TestRollback_MiddleNameReused(t *testing.T) {
+// renamedTwice returns a file in which Gold has become Coins, and then Money.
+func renamedTwice(t *testing.T) (path string) {
 	type renamed struct {
 		Money int `msgpack:"Money,alias:Coins"`
 	}
-	type both struct{ Money, Coins int }
-	path := filepath.Join(t.TempDir(), "games.db")
+	path = filepath.Join(t.TempDir(), "games.db")
 	saveOnce(t, path, v1, goldPurse{1})
 	saveOnce(t, path, v2, coinPurse{2})
-	second, third := purseKind[renamed](sp.V(2, 1, 0)), purseKind[both](sp.V(2, 2, 0))
-	second.Without, third.Without = []string{"Gold"}, []string{"Gold"}
-	g := open(t, path, second)
+	k := purseKind[renamed](sp.V(2, 1, 0))
+	k.Without = []string{"Gold"}
+	g := open(t, path, k)
 	must(g.Save(t.Context(), "g", renamed{3}))
 	require.NoError(t, g.DB().Close())
-	requireRollback(t, path, third, both{Money: 7, Coins: 99}, goldPurse{7})
+	return path
+}
+
+func TestRollback_MiddleNameReused(t *testing.T) {
+	type both struct{ Money, Coins int }
+	k := purseKind[both](sp.V(2, 2, 0))
+	k.Without = []string{"Gold"}
+	requireRollback(t, renamedTwice(t), k, both{Money: 7, Coins: 99}, goldPurse{7})
+}
+
+func TestRollback_SecondRenameReverted(t *testing.T) {
+	type reverted struct{ Coins int }
+	k := purseKind[reverted](sp.V(2, 2, 0))
+	k.Without = []string{"Gold", "Money"}
+	requireRollback(t, renamedTwice(t), k, reverted{7}, goldPurse{7})
 }
