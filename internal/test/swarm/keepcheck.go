@@ -94,12 +94,27 @@ func (w *world) opStock(n name) {
 				w.checkShown(game, n, seq)
 			}
 		}
-		if seq := m.Base + w.rng.Uint64N(m.seq()-m.Base+1); !m.record(seq).Deleted {
+		if seq := m.Base + w.rng.Uint64N(m.seq()-m.Base+1); !m.record(seq).Deleted && !w.hidesRollback() {
 			w.checkStockWrite(game, n, seq)
 		}
 		w.use("stock")
 	}
 	w.open()
+}
+
+// hidesRollback reports whether all kept games are deleted, one of them by a newer version than the
+// one that runs. Nothing in the file then tells the stock command about the rollback.
+func (w *world) hidesRollback() (newer bool) {
+	for n, m := range w.Model {
+		if !w.keeps(n) {
+			continue
+		}
+		if !m.last().Deleted {
+			return false
+		}
+		newer = newer || m.last().Version > w.Version
+	}
+	return newer
 }
 
 func (w *world) checkShown(game string, n name, seq uint64) {

@@ -22,7 +22,8 @@ type timing struct {
 // noteCredit sets the Credit of a new record.
 func (w *world) noteCredit(n name, r *record) {
 	if w.keeps(n) && r.Postponed != 0 && r.Active == w.Clock {
-		r.Credit = w.db.Downtime(time.UnixMicro(r.Resumed)).Microseconds()
+		later := w.db.Downtime(time.UnixMicro(w.Clock)) // The clock may have gone back into an outage.
+		r.Credit = max(0, w.db.Downtime(time.UnixMicro(r.Resumed))-later).Microseconds()
 	}
 }
 
