@@ -30,7 +30,7 @@ const SlowAppend = 50 * time.Millisecond
 type Tail struct {
 	Latency *hdrhistogram.Histogram // in microseconds, from the time at which an append was due until it was durable
 	Memory  int64                   // the peak size of the process's anonymous memory
-	Closing int64                   // the same while the store is closed; set only for the last run
+	Closing int64                   // the same during the store's Close; set only for the last run
 }
 
 // longest is the largest latency that a Tail can hold, in microseconds.

@@ -85,7 +85,9 @@ func (s *shape) extend(other *shape, seen map[[2]*shape]bool) {
 // extendField merges f, a field of an earlier shape, into the struct s. A field with several former
 // names is listed once for each.
 func (s *shape) extendField(f shapeField, seen map[[2]*shape]bool) {
-	heir := -1 // If one field was renamed from f and another has reused the name, it is the former.
+	// heir is the index of the field that f has become. A field that was renamed from f and still
+	// exists takes precedence over one that has reused f's name.
+	heir := -1
 	for i, own := range s.fields {
 		if own.name == f.name || own.alias == f.name {
 			own.shape.extend(f.shape, seen)
