@@ -189,7 +189,7 @@ func (m *salvagedMachine) sortHeads() {
 		return 0
 	}
 	slices.SortStableFunc(m.heads, func(a, b foundVersion) int {
-		return cmp.Or(cmp.Compare(rank(&b), rank(&a)), cmp.Compare(b.seq, a.seq), cmp.Compare(b.lsn, a.lsn), cmp.Compare(b.last, a.last))
+		return cmp.Or(cmp.Compare(rank(&b), rank(&a)), cmp.Compare(b.seq, a.seq), b.compareWritten(&a.foundValue), cmp.Compare(b.last, a.last))
 	})
 }
 
@@ -326,9 +326,10 @@ func (m *salvagedMachine) carry() error {
 		return nil
 	}
 	s.report.Encrypted++
+	m.dropSnapshots()
 	latest := func(a, b foundVersion) int {
 		rank := map[bool]int{true: 1}
-		return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(rank[b.live], rank[a.live]), cmp.Compare(b.lsn, a.lsn), cmp.Compare(b.size, a.size))
+		return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(rank[b.live], rank[a.live]), b.compareWritten(&a.foundValue), cmp.Compare(b.size, a.size))
 	}
 	kept := map[foundPart][]*foundVersion{}
 	for _, part := range []struct {

@@ -2,6 +2,7 @@ package bolt
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
@@ -312,7 +313,7 @@ func (c *salvageScan) write(lsn uint64, w *format.StepWrite) {
 	head.part, head.seq, head.key = foundHead, w.Seq, w.Machine
 	c.store(&head, value)
 	for _, seq := range w.Drop {
-		c.add(&foundValue{number: w.Number, part: foundDrop, seq: seq, lsn: lsn})
+		c.add(&foundValue{number: w.Number, part: foundDrop, seq: seq, lsn: lsn, at: c.s.asideEnd})
 	}
 	for _, s := range w.Snaps {
 		c.aside(f, foundSnapshot, &format.Header{Type: format.TypeSnapshot, Seq: s.Seq, Kind: w.Kind, Schema: w.Schema}, s.Bytes)
@@ -415,6 +416,16 @@ type foundValue struct {
 	key   []byte // the machine key; set only for a head
 }
 
+// compareWritten orders two values by when they were written to the journal. Values in pages come
+// first, and are equal. One journal record can hold several writes to a machine, so its values are
+// ordered by their offsets in salvage.aside. A foundDrop has the offset of the value that follows it.
+func (f *foundValue) compareWritten(g *foundValue) int {
+	if f.lsn > 0 && f.lsn == g.lsn {
+		return cmp.Compare(f.at, g.at)
+	}
+	return cmp.Compare(f.lsn, g.lsn)
+}
+
 // foundPart is the type of a found value. A machine's values are sorted by type first.
 type foundPart uint8
 
@@ -479,7 +490,7 @@ func eachNumber(from *sorter.Sorter, live func(*foundValue) bool, fn func([]foun
 			}
 			all = all[:0]
 		} else if len(all) > 0 && bytes.Equal(before, rec[:sameValue]) {
-			if have := &all[len(all)-1]; live(&f) && (!live(have) || f.lsn > have.lsn) {
+			if have := &all[len(all)-1]; live(&f) && (!live(have) || f.compareWritten(have) > 0) {
 				*have = f
 			}
 			return nil

@@ -223,7 +223,7 @@ func (m *salvagedMachine) chooseSnapshots() error {
 func (m *salvagedMachine) sortSnapshots() {
 	m.dropSnapshots()
 	slices.SortStableFunc(m.snapshots, func(a, b foundVersion) int {
-		return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(rankOf(&b), rankOf(&a)), cmp.Compare(b.lsn, a.lsn), cmp.Compare(a.flags&isShared, b.flags&isShared))
+		return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(rankOf(&b), rankOf(&a)), b.compareWritten(&a.foundValue), cmp.Compare(a.flags&isShared, b.flags&isShared))
 	})
 }
 
@@ -239,7 +239,7 @@ func (m *salvagedMachine) dropSnapshots() {
 	for i := range m.drops {
 		d := &m.drops[i]
 		if m.s.isLive(d) {
-			m.snapshots = slices.DeleteFunc(m.snapshots, func(v foundVersion) bool { return v.seq == d.seq && v.lsn < d.lsn })
+			m.snapshots = slices.DeleteFunc(m.snapshots, func(v foundVersion) bool { return v.seq == d.seq && v.compareWritten(d) < 0 })
 		}
 	}
 }
