@@ -185,9 +185,18 @@ func (p *projector) enter(running context.Context, rows []row) error {
 
 // allowRepeats lets the projection "project" receive its last batch again, after a kill.
 func (w *world) allowRepeats() {
-	if b := w.Books["project"]; b.LastBatch > 0 {
-		w.post("project", posting{Position: w.db.PositionText(b.Rows[len(b.Rows)-b.LastBatch].Pos - 1)})
+	b := w.Books["project"]
+	if b.LastBatch == 0 {
+		return
 	}
+	first := len(b.Rows) - b.LastBatch
+	saved := b.Rows[first].Pos - 1
+	if first > 0 {
+		// The batch may have begun with compacted records that an earlier report covered. They have
+		// no rows, and the next Run reports them again.
+		saved = min(saved, b.Rows[first-1].Pos)
+	}
+	w.post("project", posting{Position: w.db.PositionText(saved)})
 }
 
 // changeTimeline must be called after a restore or an import, before the database is opened.

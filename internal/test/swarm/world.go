@@ -86,6 +86,7 @@ func (w *world) run(ops []op) {
 		ops = ops[1:]
 		if o.What == "kill" {
 			ops = ops[w.kill(o.Seed, ops):]
+			w.failIfNoticed()
 		} else {
 			w.do(o)
 		}
