@@ -1,0 +1,276 @@
+package bolt
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/internal/pace"
+)
+
+// spareJournal is the journal that will replace the current one. [spareJournal.prepare] adds it to
+// the file piece by piece, usually while groups are still committed to the current journal. It then
+// copies the groups that are not yet checkpointed into it, keeping their LSNs.
+//
+// The final switch is short: it copies the last few groups, and moves the spare journal's bucket
+// into the place of the current journal. Before the switch nothing refers to the spare journal, so
+// after a crash the next Open removes it.
+type spareJournal struct {
+	making pace.Mutex // held by prepare; locked before journalWriter.checkpointing
+
+	// Guarded by journalWriter.checkpointing.
+	next   *journalState // in the file; nil if there is none
+	opened *journal.Journal
+
+	ready atomic.Bool // the next group may use it
+
+	// awaited is set while the committer waits for the spare journal after a group that did not fit.
+	// No commit can then run between the pieces, so they follow each other without a pause, and are
+	// large enough for segments of the full length.
+	awaited atomic.Bool
+}
+
+const (
+	// The spare journal is ready once a round of copying has at most fewGroups groups to copy,
+	// because the next commit can afford to wait for that many. It is also declared ready after
+	// followRounds rounds, and the switch then copies whatever is left.
+	fewGroups    = 4
+	followRounds = 8
+)
+
+// prepare builds the spare journal, if a new journal has been requested because checkpoints are too
+// frequent or the current journal is blocked. The checkpointer calls prepare, and so does the
+// committer when a group does not fit into the current journal.
+func (s *spareJournal) prepare(j *journalWriter) error {
+	s.making.Lock()
+	defer s.making.Unlock()
+	if j.targetSize.Load() == 0 {
+		return nil
+	}
+	if err := s.put(j); err != nil {
+		return err
+	}
+	for range followRounds {
+		n, err := s.catchUp(j)
+		if errors.Is(err, journal.ErrFull) { // a checkpoint frees space in both journals
+			err = j.checkpointInParts()
+		}
+		if err != nil {
+			return err
+		}
+		if n <= fewGroups {
+			break
+		}
+	}
+	j.checkpointing.Lock()
+	defer j.checkpointing.Unlock()
+	s.ready.Store(s.next != nil)
+	return nil
+}
+
+// put adds the spare journal to the file. If the disk has no space for it, the current journal
+// stays in use permanently.
+func (s *spareJournal) put(j *journalWriter) error {
+	next, salt, err := s.lay(j)
+	if err != nil || next == nil {
+		return err
+	}
+	defer next.free()
+	value := next.blank(j.journal.Load().State().Last) // a copy of the file must not mistake the new blocks for unused blocks of the current journal
+	for i := range next.pieces.values {
+		if i > 0 && !s.awaited.Load() && !j.pause(j.journal.Load().State().Segments/2) {
+			return nil
+		}
+		err := s.change(j, salt, func() error {
+			if err := j.e.reserve.fullWith(j.e.memtable.unstored(), next.place.Length-int64(i*len(value))); err != nil {
+				return err
+			}
+			err := j.e.update(func(tx *txn) error { return tx.addToSpare(i, len(next.pieces.values), value) })
+			if err == nil {
+				j.e.reserve.holds(j.place.place.Length + int64(i+1)*int64(len(value)))
+			}
+			return err
+		})
+		switch {
+		case errors.Is(err, errOtherJournal):
+			return nil
+		case errors.Is(err, engine.ErrDiskFull):
+			_ = s.change(j, salt, func() error { s.abandon(j, i > 0); return nil })
+			return nil
+		case err != nil:
+			return err
+		}
+	}
+	if err := s.change(j, salt, func() error { return s.open(j, next) }); !errors.Is(err, errOtherJournal) {
+		return err
+	}
+	return nil
+}
+
+// abandon ends all growth of the journal, because the disk is full. inFile says whether the
+// file has pieces of the spare journal. The caller holds checkpointing.
+func (s *spareJournal) abandon(j *journalWriter, inFile bool) {
+	if j.maxSize.Swap(0) > 0 {
+		j.e.opt.logger.Warn("the disk has no space for a new journal, so writes may be slower until the file is opened again; check the free disk space", "file", j.e.path)
+	}
+	j.targetSize.Store(0)
+	if inFile {
+		j.e.reserve.holds(j.place.place.Length)
+		_ = j.e.update((*txn).removeSpare) // If this fails, Close or Open removes the pieces.
+	}
+}
+
+// errOtherJournal means that the journal that the spare was meant to replace is no longer in use.
+var errOtherJournal = errors.New("the journal that was to be grown has already been replaced by another one")
+
+// change calls fn with checkpointing held, so that no other write transaction runs. salt identifies
+// the journal that the spare journal is meant to replace. If that journal is no longer in use,
+// change returns errOtherJournal without calling fn.
+func (s *spareJournal) change(j *journalWriter, salt journal.Salt, fn func() error) error {
+	j.checkpointing.Lock()
+	defer j.checkpointing.Unlock()
+	if j.place.salt != salt {
+		return errOtherJournal
+	}
+	return fn()
+}
+
+// lay computes the layout of the spare journal, without writing it. It also returns the salt of the
+// current journal, which the caller passes to [spareJournal.change]. next is nil if no new journal
+// is needed.
+func (s *spareJournal) lay(j *journalWriter) (next *journalState, salt journal.Salt, err error) {
+	j.checkpointing.Lock()
+	defer j.checkpointing.Unlock()
+	if s.next != nil || j.targetSize.Load() == 0 {
+		return nil, salt, nil
+	}
+	at := j.place
+	size, least := j.nextSize(), at.head.Segment
+	if full, _ := j.e.opt.segmentSize(size); s.awaited.Load() {
+		least = max(least, full)
+	}
+	segment, segments, n := j.e.opt.pieceSizes(size, least)
+	if err := at.layPieces(j.e, segment, segments, n); err != nil {
+		return nil, salt, fmt.Errorf("grow the journal: %w", err)
+	}
+	return &at, j.place.salt, nil
+}
+
+// open opens the spare journal, which reads all of its blocks. This is done before the switch, so
+// that no commit has to wait for it.
+func (s *spareJournal) open(j *journalWriter, next *journalState) error {
+	if err := j.e.view(func(tx *txn) error { next.root = tx.spareRoot(); return nil }); err != nil {
+		return err
+	}
+	if err := next.locate(j.e); err != nil {
+		return err
+	}
+	opened, err := journal.Open(next.file(j.file), next.place, next.id, next.salt, j.journal.Load().State().Checkpointed)
+	if err != nil {
+		return journalError(j.e.path, err)
+	}
+	s.next, s.opened = next, opened
+	return nil
+}
+
+// catchUp calls follow with checkpointing held.
+func (s *spareJournal) catchUp(j *journalWriter) (groups int, err error) {
+	j.checkpointing.Lock()
+	defer j.checkpointing.Unlock()
+	if s.next == nil {
+		return 0, nil
+	}
+	return s.follow(j)
+}
+
+// follow brings the spare journal up to date. It copies the groups that are neither checkpointed
+// nor already in the spare journal, and returns how many it copied. If it returns
+// [journal.ErrFull], it can be retried after a checkpoint. The caller holds checkpointing.
+func (s *spareJournal) follow(j *journalWriter) (groups int, err error) {
+	if err := s.opened.Continue(j.journal.Load().State().Checkpointed); err != nil {
+		return 0, err
+	}
+	var r journalRecord
+	first := s.opened.Next()
+	entries := j.e.memtable.entriesFrom(first)
+	err = s.opened.Transfer(func() *journal.Group {
+		if groups == len(entries) || entries[groups].lsn != first+uint64(groups) {
+			return nil
+		}
+		r.payload = entries[groups].payload
+		r.pack(&j.e.opt, s.next.head.Segment)
+		groups++
+		return &r.group
+	})
+	switch {
+	case errors.Is(err, journal.ErrFull), errors.Is(err, journal.ErrTooLarge):
+		return groups, journal.ErrFull
+	case err == nil && groups < len(entries):
+		err = fmt.Errorf("journal record %d cannot be copied to the new journal: the record must keep its number, but the new journal expects number %d", entries[groups].lsn, s.opened.Next())
+	}
+	if err != nil { // R6
+		err = fmt.Errorf("grow the journal: %w", err)
+		j.e.halt(err)
+	}
+	return groups, err
+}
+
+// use switches to the spare journal, unless a checkpoint is running. The caller holds
+// Engine.writing. After an error, nothing more can be written.
+func (s *spareJournal) use(j *journalWriter) error {
+	if !j.checkpointing.TryLock() {
+		return nil
+	}
+	defer j.checkpointing.Unlock()
+	return s.useLocked(j)
+}
+
+// useLocked is like use, for a caller that also holds checkpointing.
+func (s *spareJournal) useLocked(j *journalWriter) error {
+	e, next, opened := j.e, s.next, s.opened
+	if next == nil {
+		return nil
+	}
+	if _, err := s.follow(j); err != nil {
+		s.ready.Store(false) // prepare continues after a checkpoint
+		return e.writableErr()
+	}
+	s.taken(j)
+	err := e.update(func(tx *txn) error {
+		if err := tx.useSpare(); err != nil {
+			return err
+		}
+		if root, _ := tx.journalRoot(); root != next.root {
+			return fmt.Errorf("%w: the new journal moved from page %d to page %d, but must never move", engine.ErrCorrupt, next.root, root)
+		}
+		return putJournalStateAhead(tx, next.checkpointed, next.salt, j.ahead)
+	})
+	s.drop()
+	j.targetSize.Store(0)
+	if err != nil {
+		if e.writableErr() == nil { // The disk is full.
+			s.abandon(j, true)
+			return nil
+		}
+		return fmt.Errorf("%w: grow the journal: %w", engine.ErrNothingStored, opaqueError{err})
+	}
+	if err = j.switchTo(next, opened); err != nil {
+		e.halt(err)
+		return e.writableErr()
+	}
+	return nil
+}
+
+// taken records in s.next the range of LSNs that were copied from the current journal: those after
+// the checkpointed LSN, up to the latest one.
+func (s *spareJournal) taken(j *journalWriter) {
+	st := j.journal.Load().State()
+	s.next.checkpointed, s.next.salt.Older, s.next.salt.Until = st.Checkpointed, s.next.salt.Own, st.Last
+}
+
+func (s *spareJournal) drop() {
+	s.next, s.opened = nil, nil
+	s.ready.Store(false)
+}
