@@ -170,6 +170,7 @@ func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha25
 	at := full{h.Change, h.Pos, h.Time}
 	name := m.k.writer.g.object(at.name())
 	if err := m.c.put(ctx, name, manifest); err != nil {
+		m.pruning.abandoned = time.Now()
 		return err
 	}
 	m.latest = baseline{name: name, head: *h, chunks: chunks, unedited: h.Change, watched: true}

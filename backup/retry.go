@@ -60,6 +60,8 @@ type request struct {
 	overlapped   bool          // set by call if two tries ran at the same time
 }
 
+func (r *request) writes() bool { return r.method == "put" || r.method == "delete" }
+
 // A try is a single call of the target's method.
 type try[T any] struct {
 	began  time.Time
@@ -208,8 +210,13 @@ func (t *tries[T]) drop(one *try[T]) {
 	t.second = nil
 }
 
-// stop cancels the remaining tries, and waits briefly for each to return.
+// stop cancels the remaining tries, and waits briefly for each to return. It waits for a write even
+// if ctx was canceled, because a write that is left running could undo the caller's next one. It
+// does not wait once the deadline of ctx has passed.
 func (t *tries[T]) stop(ctx context.Context) {
+	if t.r.writes() && errors.Is(ctx.Err(), context.Canceled) {
+		ctx = context.WithoutCancel(ctx)
+	}
 	for t.first != nil {
 		done := t.first.done
 		t.drop(t.first)
