@@ -18,20 +18,14 @@ type pruneState struct {
 	swept   time.Time // when unused chunks were last removed; zero if that is overdue
 	refused time.Time // when the target last rejected a delete; zero if it has accepted one since
 	warned  bool      // a rejected delete was logged
-
-	abandoned time.Time // when the upload of a manifest last failed or was canceled
 }
-
-// lateManifest is how long pruning is suspended after the upload of a manifest was abandoned. The
-// target may still store that manifest, which needs its chunks and the log that follows it.
-const lateManifest = 10 * time.Minute
 
 // prune removes the expired parts of the backup. It runs after each full copy, and after each
 // periodic self-check that does not lead to a copy. f is a recent listing of the target, or nil if
 // the caller has none.
 func (m *copier) prune(ctx context.Context, f *finder) {
 	m.release(ctx)
-	if time.Since(m.pruning.refused).Abs() < m.k.opt.maxCopyAge() || time.Since(m.pruning.abandoned).Abs() < lateManifest {
+	if time.Since(m.pruning.refused).Abs() < m.k.opt.maxCopyAge() {
 		return
 	}
 	removed, err := m.removeExpired(ctx, f)

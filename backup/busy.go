@@ -21,6 +21,10 @@ import (
 // assumed to have been left by a process that was killed.
 const busyFor = 24 * time.Hour
 
+// lateManifest is how long a copy still counts as in progress after the upload of its manifest was
+// abandoned. The target may yet store that manifest, which needs its chunks and the log after it.
+const lateManifest = 10 * time.Minute
+
 func busyName(opening uint64) string { return fmt.Sprintf("%s%016x", busyIn, opening) }
 
 // isBusyName reports whether name is a result of busyName.
@@ -33,20 +37,38 @@ func isBusyName(name string) bool {
 // progress.
 func (m *copier) begin(ctx context.Context) error {
 	m.busy = busyName(m.k.writer.g.opening)
-	return m.c.put(ctx, m.busy, []byte(storedTime(time.Now()).Format(time.RFC3339)))
+	return putMarker(ctx, m.c, m.busy, time.Now())
 }
 
-// release removes the marker object that begin has stored. If the target denies the delete, release
-// overwrites the marker with a time long past, so that the marker does not block a Prune that runs
-// with other credentials.
+// putMarker stores a marker that expires busyFor after since.
+func putMarker(ctx context.Context, c *client, name string, since time.Time) error {
+	return c.put(ctx, name, []byte(storedTime(since).Format(time.RFC3339)))
+}
+
+// markerLife returns the time until a marker expires. A marker that cannot be read counts as new.
+func markerLife(ctx context.Context, c *client, name string) time.Duration {
+	b, err := c.get(ctx, name, 100)
+	since, err2 := time.Parse(time.RFC3339, string(b))
+	if cmp.Or(err, err2) != nil {
+		return busyFor
+	}
+	return busyFor - time.Since(since).Abs()
+}
+
+// release removes the marker object that begin has stored. If a manifest may still arrive, release
+// instead backdates the marker, so that it expires after lateManifest. If the target denies the
+// delete, release overwrites the marker with a time long past, so that the marker does not block a
+// Prune that runs with other credentials.
 func (m *copier) release(ctx context.Context) {
 	if m.busy == "" {
 		return
 	}
 	c := m.c.onFailure(nil)
-	err := c.delete(ctx, m.busy)
-	if m.deleteRefused(err) {
-		err = c.put(ctx, m.busy, []byte(firstTime.Format(time.RFC3339)))
+	var err error
+	if time.Since(m.abandoned) < lateManifest {
+		err = putMarker(ctx, c, m.busy, m.abandoned.Add(lateManifest-busyFor))
+	} else if err = c.delete(ctx, m.busy); m.deleteRefused(err) {
+		err = putMarker(ctx, c, m.busy, firstTime)
 	} else if err == nil {
 		m.pruning.refused = time.Time{}
 	}
@@ -66,6 +88,9 @@ func endCopies(ctx context.Context, c *client, before uint64, eras []engine.Era)
 	}
 	for _, name := range busy {
 		if name != busyName(before) && !slices.ContainsFunc(eras, func(e engine.Era) bool { return name == busyName(e.ID) }) {
+			continue
+		}
+		if life := markerLife(ctx, c, name); life > 0 && life <= lateManifest { // See release.
 			continue
 		}
 		if err := c.delete(ctx, name); errors.Is(err, fs.ErrPermission) {
@@ -88,9 +113,7 @@ func copiesInProgress(ctx context.Context, c *client) (busy []string, err error)
 		if !isBusyName(name) {
 			continue
 		}
-		b, err := c.get(ctx, name, 100)
-		since, err2 := time.Parse(time.RFC3339, string(b))
-		if cmp.Or(err, err2) != nil || time.Since(since).Abs() < busyFor {
+		if markerLife(ctx, c, name) > 0 {
 			busy = append(busy, name)
 		} else if err := c.delete(ctx, name); err != nil {
 			return nil, err

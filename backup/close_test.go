@@ -41,6 +41,11 @@ func TestClose_ShortRuns(t *testing.T) {
 				target.SetFault(nil)
 				restored, _ := restore(t, target, backup.Moment{})
 				require.Equal(t, want, contents(t, restored), "run %d", run)
+				if target.Count("busy/") > 0 { // Close interrupted the retries of a manifest.
+					time.Sleep(10 * time.Minute)
+					_, err := backup.Prune(t.Context(), target, 10, time.Hour)
+					require.NoError(t, err)
+				}
 				assert.Zero(t, target.Count("busy/"))
 			}
 		}

@@ -26,6 +26,7 @@ type copier struct {
 	rate       int64
 	awaitLog   func(ctx context.Context, change uint64) error // returns once the log is stored up to a change
 	busy       string                                         // the marker of the copy in progress; "" if there is none
+	abandoned  time.Time                                      // when the upload of a manifest last ended with an unknown outcome
 	latest     baseline
 	checks     checkState
 	pruning    pruneState
@@ -169,8 +170,13 @@ func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha25
 	}
 	at := full{h.Change, h.Pos, h.Time}
 	name := m.k.writer.g.object(at.name())
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	if err := m.c.put(ctx, name, manifest); err != nil {
-		m.pruning.abandoned = time.Now()
+		if !final(err) {
+			m.abandoned = time.Now()
+		}
 		return err
 	}
 	m.latest = baseline{name: name, head: *h, chunks: chunks, unedited: h.Change, watched: true}

@@ -35,8 +35,8 @@ func (l *lateTarget) Put(ctx context.Context, name string, data []byte) error {
 }
 
 // interrupt closes a database while the target holds back its Put, and returns the games.
-func (l *lateTarget) interrupt(t *testing.T) any {
-	g := openGames(t, filepath.Join(t.TempDir(), "games.db"), savepoint.Options{Backup: backup.Options{Target: l}})
+func (l *lateTarget) interrupt(t *testing.T, path string) any {
+	g := openGames(t, path, savepoint.Options{Backup: backup.Options{Target: l}})
 	require.Eventually(t, l.held.Load, time.Second, time.Millisecond)
 	g.play(t, 3)
 	want := g.contents(t)
@@ -44,12 +44,19 @@ func (l *lateTarget) interrupt(t *testing.T) any {
 	return want
 }
 
-// Close cancels a full copy and makes another. The first one's manifest may still arrive.
+// Close cancels a full copy and makes another. The first one's manifest may still arrive, even
+// after a restart and a prune.
 func TestClose_LateManifest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		target := &lateTarget{Target: &backup.Memory{}, text: "/copies/", delay: time.Minute}
-		want := target.interrupt(t)
+		path := filepath.Join(t.TempDir(), "games.db")
+		want := target.interrupt(t, path)
+		g := openGames(t, path, savepoint.Options{Backup: backup.Options{Target: target}})
+		time.Sleep(time.Second)
+		require.NoError(t, g.db.Close())
+		_, err := backup.Prune(t.Context(), target, 3, time.Hour)
+		require.NoError(t, err)
 		require.Eventually(t, target.arrived.Load, time.Hour, time.Second)
 
 		found, err := backup.Check(t.Context(), target)
@@ -57,6 +64,11 @@ func TestClose_LateManifest(t *testing.T) {
 		assert.Empty(t, found.Problems)
 		restored, _ := restore(t, target, backup.Moment{})
 		assert.Equal(t, want, contents(t, restored))
+
+		time.Sleep(10 * time.Minute)
+		pruned, err := backup.Prune(t.Context(), target, 1, 0)
+		require.NoError(t, err)
+		assert.False(t, pruned.Busy, "the protection ends")
 	})
 }
 
@@ -66,7 +78,7 @@ func TestClose_AwaitsCanceledWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		objects := &backup.Memory{}
 		target := &lateTarget{Target: objects, text: "busy/", delay: 200 * time.Millisecond}
-		target.interrupt(t)
+		target.interrupt(t, filepath.Join(t.TempDir(), "games.db"))
 		assert.True(t, target.arrived.Load())
 		time.Sleep(time.Second)
 		assert.Zero(t, objects.Count("busy/"))

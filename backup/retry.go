@@ -97,8 +97,11 @@ func call[T any](ctx context.Context, c *client, r *request, fn func(context.Con
 		return value, errNoTarget
 	}
 	t := tries[T]{c: c, r: r, fn: fn}
-	defer t.stop(ctx)
-	if value, err = t.run(ctx); err != nil {
+	value, err = t.run(ctx)
+	if t.stop(ctx) && r.writes() && !final(err) {
+		return value, nil
+	}
+	if err != nil {
 		err = r.describe(err)
 	}
 	if errors.Is(err, engine.ErrLost) && c.lost != nil {
@@ -212,8 +215,8 @@ func (t *tries[T]) drop(one *try[T]) {
 
 // stop cancels the remaining tries, and waits briefly for each to return. It waits for a write even
 // if ctx was canceled, because a write that is left running could undo the caller's next one. It
-// does not wait once the deadline of ctx has passed.
-func (t *tries[T]) stop(ctx context.Context) {
+// does not wait if ctx has timed out. It reports whether one of the tries succeeded after all.
+func (t *tries[T]) stop(ctx context.Context) (succeeded bool) {
 	if t.r.writes() && errors.Is(ctx.Err(), context.Canceled) {
 		ctx = context.WithoutCancel(ctx)
 	}
@@ -221,11 +224,13 @@ func (t *tries[T]) stop(ctx context.Context) {
 		done := t.first.done
 		t.drop(t.first)
 		select {
-		case <-done:
+		case err := <-done:
+			succeeded = succeeded || err == nil
 		case <-time.After(overdueAfter / 10):
 		case <-ctx.Done():
 		}
 	}
+	return succeeded
 }
 
 // A requestClass identifies requests that take about equally long. It is the key of client.slow,
