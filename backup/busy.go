@@ -45,6 +45,11 @@ func putMarker(ctx context.Context, c *client, name string, since time.Time) err
 	return c.put(ctx, name, []byte(storedTime(since).Format(time.RFC3339)))
 }
 
+// shortenMarker backdates a marker so that it expires lateManifest after its copy was abandoned.
+func shortenMarker(ctx context.Context, c *client, name string, abandoned time.Time) error {
+	return putMarker(ctx, c, name, abandoned.Add(lateManifest-busyFor+time.Second)) // A marker stores whole seconds.
+}
+
 // markerLife returns the time until a marker expires. A marker that cannot be read counts as new.
 func markerLife(ctx context.Context, c *client, name string) time.Duration {
 	b, err := c.get(ctx, name, 100)
@@ -56,9 +61,8 @@ func markerLife(ctx context.Context, c *client, name string) time.Duration {
 }
 
 // release removes the marker object that begin has stored. If a manifest may still arrive, release
-// instead backdates the marker, so that it expires after lateManifest. If the target denies the
-// delete, release overwrites the marker with a time long past, so that the marker does not block a
-// Prune that runs with other credentials.
+// shortens the marker instead. If the target denies the delete, release overwrites the marker with
+// a time long past, so that the marker does not block a Prune that runs with other credentials.
 func (m *copier) release(ctx context.Context) {
 	if m.busy == "" {
 		return
@@ -66,7 +70,7 @@ func (m *copier) release(ctx context.Context) {
 	c := m.c.onFailure(nil)
 	var err error
 	if time.Since(m.abandoned) < lateManifest {
-		err = putMarker(ctx, c, m.busy, m.abandoned.Add(lateManifest-busyFor))
+		err = shortenMarker(ctx, c, m.busy, m.abandoned)
 	} else if err = c.delete(ctx, m.busy); m.deleteRefused(err) {
 		err = putMarker(ctx, c, m.busy, firstTime)
 	} else if err == nil {
@@ -79,8 +83,8 @@ func (m *copier) release(ctx context.Context) {
 	}
 }
 
-// endCopies removes the markers of full copies in progress that earlier processes of this database
-// have left behind. If the target denies the delete, the markers expire after busyFor.
+// endCopies shortens the markers of full copies in progress that earlier processes of this database
+// have left behind. If the target denies the write, the markers expire after busyFor.
 func endCopies(ctx context.Context, c *client, before uint64, eras []engine.Era) error {
 	busy, err := c.list(ctx, busyIn)
 	if err != nil {
@@ -90,10 +94,10 @@ func endCopies(ctx context.Context, c *client, before uint64, eras []engine.Era)
 		if name != busyName(before) && !slices.ContainsFunc(eras, func(e engine.Era) bool { return name == busyName(e.ID) }) {
 			continue
 		}
-		if life := markerLife(ctx, c, name); life > 0 && life <= lateManifest { // See release.
+		if markerLife(ctx, c, name) <= 2*lateManifest { // It was shortened already, perhaps by a different clock.
 			continue
 		}
-		if err := c.delete(ctx, name); errors.Is(err, fs.ErrPermission) {
+		if err := shortenMarker(ctx, c, name, time.Now()); errors.Is(err, fs.ErrPermission) {
 			return nil
 		} else if err != nil {
 			return err

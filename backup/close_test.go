@@ -42,7 +42,7 @@ func TestClose_ShortRuns(t *testing.T) {
 				restored, _ := restore(t, target, backup.Moment{})
 				require.Equal(t, want, contents(t, restored), "run %d", run)
 				if target.Count("busy/") > 0 { // Close interrupted the retries of a manifest.
-					time.Sleep(10 * time.Minute)
+					time.Sleep(11 * time.Minute)
 					_, err := backup.Prune(t.Context(), target, 10, time.Hour)
 					require.NoError(t, err)
 				}

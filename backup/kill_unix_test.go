@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -140,7 +141,15 @@ func TestContinuous_Kill(t *testing.T) {
 	g.stored(t)
 	left, err := target.List(t.Context(), "busy/")
 	require.NoError(t, err)
-	assert.Empty(t, left, "the full copies of processes that were killed have ended")
+	for _, name := range left {
+		marker, err := target.Get(t.Context(), name)
+		require.NoError(t, err)
+		text, err := io.ReadAll(marker)
+		require.NoError(t, errors.Join(err, marker.Close()))
+		since, err := time.Parse(time.RFC3339, string(text))
+		require.NoError(t, err)
+		assert.Less(t, time.Until(since.Add(24*time.Hour)), 11*time.Minute, "the marker of a process that was killed expires soon")
+	}
 	last, _ := restore(t, target, backup.Moment{})
 	assert.Equal(t, g.contents(t), contents(t, last))
 }
