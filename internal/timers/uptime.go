@@ -59,13 +59,18 @@ func (u *Uptime) Downtime(since time.Time) time.Duration {
 }
 
 // Credit returns the most that Downtime can have added to a deadline for the outages between two
-// times. The arguments and the result are in microseconds. The result is 0 if the application has
+// times. The arguments and the result are in microseconds. The result is 0 if this process has
 // never called Downtime. Call Kind.Timer first, because that is where the application would call
 // Downtime.
 func (u *Uptime) Credit(from, to int64) int64 {
 	if !u.used.Load() {
 		return 0
 	}
+	return u.Between(from, to)
+}
+
+// Between returns the total length of the outages between two times, all in microseconds.
+func (u *Uptime) Between(from, to int64) int64 {
 	return u.outages.Between(from, to, u.env.Now).Microseconds()
 }
 

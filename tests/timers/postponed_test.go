@@ -208,3 +208,19 @@ func TestPostponed_NotTheNextDeadlineOfAKeptGame(t *testing.T) {
 		assert.Zero(t, serveTurns(t, e, false, callDowntime).timeLeft())
 	})
 }
+
+// One server saves a postponed deadline with an outage added. The next one must still postpone it,
+// although it has not called Downtime yet.
+func TestPostponed_KeptGameCreditedByAnEarlierServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := faulty.New(faulty.KeepOpen())
+		s := serveTurns(t, e, false)
+		s.move()
+		time.Sleep(time.Minute)
+		s.undo()
+		require.NoError(t, s.db.Close())
+		time.Sleep(time.Hour)
+		require.NoError(t, serveTurns(t, e, true).db.Close())
+		assert.Equal(t, blitzTurn, serveTurns(t, e, true).timeLeft())
+	})
+}
