@@ -72,7 +72,7 @@ type Options struct {
 	//
 	// The position may no longer be valid, because a backup was restored or the records were
 	// exported and imported. Run then returns a [*savepoint.HistoryError], whose Common field is
-	// the last position that is still valid. Undo the results that came from later records, store
+	// the last position known to be valid. Undo the results that came from later records, store
 	// Common as your position, and call Run again.
 	//
 	// If Resume is nil, Run uses the position that it saved in the database. Run then still detects
