@@ -7,12 +7,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// A causeNote adds the causes of outages to a serverNote. It refers to that note by times, so it
-// stays true if an earlier release updates only the serverNote. No timer depends on it: if it
-// cannot be read or written, the inspector shows the outages without their causes.
+// A causeNote adds to a serverNote, which cannot get new fields. It refers to that note by times,
+// so it stays true if an earlier release updates only the serverNote. If it cannot be read or
+// written, the inspector shows the outages without their causes, and Uptime.Credit returns 0 until
+// this process calls Downtime.
 type causeNote struct {
 	Causes  map[int64]Cause // by Outage.From
 	Running int64           // equals serverNote.Up until the server shuts down
+	Used    bool            // this server or an earlier one has called Downtime
 }
 
 var outageCauses = notes.Declare[causeNote](notes.Spec{
@@ -26,6 +28,9 @@ func (u *Uptime) readCauses(ctx context.Context, note *serverNote) {
 		return
 	}
 	stored, _ := outageCauses.Read(ctx, u.env.Notes)
+	if stored.Used {
+		u.used.Store(true)
+	}
 	note.running = stored.Running == note.Up
 	for i, o := range note.Outages {
 		note.Outages[i].Cause = stored.Causes[o.From]
@@ -34,10 +39,11 @@ func (u *Uptime) readCauses(ctx context.Context, note *serverNote) {
 
 // storeCauses stores the causes of note, which has just been stored. The caller holds u.storing.
 func (u *Uptime) storeCauses(ctx context.Context, note *serverNote, closing bool) {
-	if closing && u.notedUp != 0 && u.notedUp != note.Up && !u.outages.BlockedSince(u.notedUp) {
+	used := u.used.Load()
+	if closing && used == u.notedUse && u.notedUp != 0 && u.notedUp != note.Up && !u.outages.BlockedSince(u.notedUp) {
 		return // The new Up already shows the shutdown, which need not wait for another write.
 	}
-	stored := causeNote{Causes: map[int64]Cause{}}
+	stored := causeNote{Causes: map[int64]Cause{}, Used: used}
 	if !closing {
 		stored.Running = note.Up
 	}
@@ -45,6 +51,6 @@ func (u *Uptime) storeCauses(ctx context.Context, note *serverNote, closing bool
 		stored.Causes[o.From] = o.Cause
 	}
 	if outageCauses.Write(ctx, u.env.Notes, stored) == nil {
-		u.notedUp = stored.Running
+		u.notedUp, u.notedUse = stored.Running, used
 	}
 }

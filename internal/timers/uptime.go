@@ -32,14 +32,15 @@ type UptimeEnv struct {
 // process that runs timers. This file finds the outages between servers, and blocked.go those of a
 // running server.
 type Uptime struct {
-	env     UptimeEnv
-	outages Downtime
-	loaded  atomic.Bool // the note has been read
-	used    atomic.Bool // Downtime has been called
-	serving atomic.Bool // timers have been started, without UptimeEnv.Shared
-	closing atomic.Bool // NoteShutdown has been called
-	storing pace.Mutex  // held while the note is prepared and stored
-	notedUp int64       // the stored causeNote.Running, if this server wrote it; guarded by storing
+	env      UptimeEnv
+	outages  Downtime
+	loaded   atomic.Bool // the note has been read
+	used     atomic.Bool // Downtime has been called, here or by an earlier server
+	serving  atomic.Bool // timers have been started, without UptimeEnv.Shared
+	closing  atomic.Bool // NoteShutdown has been called
+	storing  pace.Mutex  // held while the note is prepared and stored
+	notedUp  int64       // the stored causeNote.Running, if this server wrote it; guarded by storing
+	notedUse bool        // likewise, causeNote.Used
 
 	mu      pace.Mutex
 	stored  serverNote // the note that the previous server stored
@@ -52,25 +53,20 @@ func NewUptime(env UptimeEnv) *Uptime { return &Uptime{env: env} }
 
 // Downtime returns the total length of the outages since the given time.
 func (u *Uptime) Downtime(since time.Time) time.Duration {
-	if !u.used.Load() {
-		u.used.Store(true)
+	if !u.used.Load() && !u.used.Swap(true) && u.serving.Load() {
+		u.storeSoon() // The result may be saved in a deadline, which the next server has to recognize.
 	}
 	return u.outages.Between(Micros(since), math.MaxInt64, u.env.Now)
 }
 
 // Credit returns the most that Downtime can have added to a deadline for the outages between two
-// times. The arguments and the result are in microseconds. The result is 0 if this process has
+// times. The arguments and the result are in microseconds. The result is 0 if the application has
 // never called Downtime. Call Kind.Timer first, because that is where the application would call
 // Downtime.
 func (u *Uptime) Credit(from, to int64) int64 {
 	if !u.used.Load() {
 		return 0
 	}
-	return u.Between(from, to)
-}
-
-// Between returns the total length of the outages between two times, all in microseconds.
-func (u *Uptime) Between(from, to int64) int64 {
 	return u.outages.Between(from, to, u.env.Now).Microseconds()
 }
 

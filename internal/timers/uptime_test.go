@@ -75,7 +75,7 @@ func TestUptime_OutageLastsFromTheLastTimersToTheNext(t *testing.T) {
 		time.Sleep(time.Minute)
 		serving(t, second)
 		time.Sleep(time.Hour)
-		assert.Zero(t, second.Credit(0, math.MaxInt64), "Downtime has not been called")
+		assert.NotZero(t, second.Credit(0, math.MaxInt64), "the first server has called Downtime")
 		assert.Equal(t, 3*time.Minute, total(serving(t, second)))
 		assert.Equal(t, (3 * time.Minute).Microseconds(), second.Credit(0, math.MaxInt64))
 

@@ -105,6 +105,8 @@ func TestPostponed_ByOneTurn(t *testing.T) {
 
 type keptTurn struct{ Started, Deadline, Lost time.Time }
 
+var keptTurns = keep.Kind[keptTurn]{Name: "turn", Deadline: func(g *keptTurn) time.Time { return g.Deadline }}
+
 // A turnServer runs the game "g" of package keep, whose kind has no Resume.
 type turnServer struct {
 	*keep.Store[keptTurn]
@@ -119,7 +121,7 @@ type turnServer struct {
 // the time of outages back, as the documentation of keep recommends.
 func serveTurns(t *testing.T, e engine.Engine, credits bool, before ...func(*savepoint.DB)) *turnServer {
 	db := dbtest.Open(t, "games", &savepoint.Options{Engine: e})
-	store, err := keep.Register(db, keep.Kind[keptTurn]{Name: "turn", Deadline: func(g *keptTurn) time.Time { return g.Deadline }})
+	store, err := keep.Register(db, keptTurns)
 	require.NoError(t, err)
 	s := &turnServer{Store: store, t: t, db: db, game: &keptTurn{}}
 	if loaded, err := store.Load(t.Context(), "g"); err == nil {
@@ -133,7 +135,11 @@ func serveTurns(t *testing.T, e engine.Engine, credits bool, before ...func(*sav
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			g := s.game
-			if down := db.Downtime(g.Started); credits && down > 0 {
+			var down time.Duration
+			if credits {
+				down = db.Downtime(g.Started)
+			}
+			if down > 0 {
 				g.Started, g.Deadline = time.Now(), g.Deadline.Add(down)
 			} else if !time.Now().Before(g.Deadline) {
 				g.Lost, g.Deadline = time.Now(), time.Time{}
@@ -222,5 +228,26 @@ func TestPostponed_KeptGameCreditedByAnEarlierServer(t *testing.T) {
 		time.Sleep(time.Hour)
 		require.NoError(t, serveTurns(t, e, true).db.Close())
 		assert.Equal(t, blitzTurn, serveTurns(t, e, true).timeLeft())
+	})
+}
+
+// An application that never calls Downtime cannot have added an outage to a deadline.
+func TestPostponed_NotAfterAnUnrelatedSave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := faulty.New(faulty.KeepOpen())
+		s := serveTurns(t, e, false)
+		s.move()
+		time.Sleep(time.Hour)
+		s.undo()
+		s.move()
+		require.NoError(t, s.db.Close())
+		time.Sleep(time.Minute)
+
+		db := dbtest.Open(t, "games", &savepoint.Options{Engine: e})
+		store, err := keep.Register(db, keptTurns)
+		require.NoError(t, err)
+		dbtest.Must(t)(store.Save(t.Context(), "g", &keptTurn{Deadline: s.game.Deadline}))
+		require.NoError(t, db.Close())
+		assert.Zero(t, serveTurns(t, e, false).timeLeft())
 	})
 }
