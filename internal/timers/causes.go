@@ -2,7 +2,9 @@ package timers
 
 import (
 	"context"
+	"errors"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/record"
 )
@@ -19,15 +21,18 @@ type causeNote struct {
 
 var outageCauses = notes.Declare[causeNote](notes.Spec{
 	Name: record.NoteOutageCauses, What: "the stored causes of earlier outages",
-	IfCorrupt: notes.Ignore, Effect: "the inspector shows those outages without a cause",
+	IfCorrupt: notes.Ignore, Effect: "the inspector shows those outages without a cause, and a postponed timer of package keep may fire early",
 })
 
-// readCauses adds the stored causes to note.
-func (u *Uptime) readCauses(ctx context.Context, note *serverNote) {
+// readCauses adds the stored causes to note. It fails only if the engine is unavailable.
+func (u *Uptime) readCauses(ctx context.Context, note *serverNote) error {
 	if note.Up == 0 {
-		return
+		return nil
 	}
-	stored, _ := outageCauses.Read(ctx, u.env.Notes)
+	stored, err := outageCauses.Read(ctx, u.env.Notes)
+	if errors.Is(err, engine.ErrUnavailable) {
+		return err
+	}
 	if stored.Used {
 		u.used.Store(true)
 	}
@@ -35,6 +40,7 @@ func (u *Uptime) readCauses(ctx context.Context, note *serverNote) {
 	for i, o := range note.Outages {
 		note.Outages[i].Cause = stored.Causes[o.From]
 	}
+	return nil
 }
 
 // storeCauses stores the causes of note, which has just been stored. The caller holds u.storing.

@@ -131,7 +131,9 @@ func (u *Uptime) readNote(ctx context.Context) (serverNote, error) {
 	if err != nil {
 		u.env.Notes.Log.Warn("the stored list of earlier outages cannot be read, so "+withoutNote, "error", err)
 	}
-	u.readCauses(ctx, &note)
+	if err := u.readCauses(ctx, &note); err != nil {
+		return note, err
+	}
 	if !u.env.ReadOnly {
 		after, last := u.positionsOfServer(&note)
 		note.lastRecord, err = u.timeOfLastRecord(ctx, after, last)

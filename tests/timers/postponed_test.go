@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
@@ -227,8 +229,21 @@ func TestPostponed_KeptGameCreditedByAnEarlierServer(t *testing.T) {
 		require.NoError(t, s.db.Close())
 		time.Sleep(time.Hour)
 		require.NoError(t, serveTurns(t, e, true).db.Close())
-		assert.Equal(t, blitzTurn, serveTurns(t, e, true).timeLeft())
+		assert.Equal(t, blitzTurn, serveTurns(t, &flakyCauses{Engine: e}, true).timeLeft())
 	})
+}
+
+// flakyCauses is unavailable for the first read of the note that records the use of Downtime.
+type flakyCauses struct {
+	*faulty.Engine
+	failed atomic.Bool
+}
+
+func (e *flakyCauses) Note(ctx context.Context, name string) ([]byte, error) {
+	if name == record.NoteOutageCauses && !e.failed.Swap(true) {
+		return nil, engine.ErrUnavailable
+	}
+	return e.Engine.Note(ctx, name)
 }
 
 // An application that never calls Downtime cannot have added an outage to a deadline.
