@@ -53,7 +53,8 @@ type Check struct {
 	ID string
 	Timer
 
-	index int // in Queue.future; -1 in the backlog, and while the machine is held
+	index  int  // in Queue.future; -1 in the backlog, and while the machine is held
+	purged bool // the machine was purged while the check was running
 }
 
 // late is how long a check may be overdue before it moves to the queue's backlog.
@@ -148,6 +149,17 @@ func (q *Queue) Clear(id string) {
 		}
 		q.cleared[id] = true
 	}
+}
+
+// Purged is like Clear, for a machine that no longer exists. A rejection by a check that is still
+// running does not count against the machine.
+func (q *Queue) Purged(id string) {
+	q.mu.Lock()
+	for c := range q.active {
+		c.purged = c.purged || c.ID == id
+	}
+	q.mu.Unlock()
+	q.Clear(id)
 }
 
 func (q *Queue) set(id string, t Timer) {

@@ -158,3 +158,19 @@ func TestQueue_RejectedTwice(t *testing.T) {
 	}
 	assert.Equal(t, time.Minute, q.Pause(now, time.Hour))
 }
+
+func TestQueue_PurgedDuringACheck(t *testing.T) {
+	var q Queue
+	now := time.Now()
+	require.True(t, q.Start(false))
+	q.Recheck("a")
+	q.Recheck("b")
+	running := []*Check{q.Next(now), q.Next(now)}
+	q.Purged("a")
+	for _, c := range running {
+		q.Rejected(c, now, assert.AnError)
+	}
+	stats := q.Stats(now, now)
+	assert.EqualValues(t, 1, stats.Stuck)
+	assert.Equal(t, "b", stats.ID)
+}

@@ -65,6 +65,11 @@ func (q *Queue) Delayed(c *Check, now time.Time, pause time.Duration) {
 func (q *Queue) Rejected(c *Check, now time.Time, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if c.purged { // A new machine may have taken the ID, so check again.
+		q.finish(c)
+		q.retry(c, Micros(now))
+		return
+	}
 	t := q.fail(c, now)
 	if t.pauses.Last == 0 || Micros(now) >= t.until { // A check during the pause, as at the start, is no retry.
 		t.pauses.Next()
