@@ -64,7 +64,7 @@ import (
 // Nothing is changed if fn returns an error or panics, or if a changed event is rejected or would
 // lead to a different phase than the record's. Redact returns ErrUnsupported under SnapshotOnly,
 // for a machine with records from another version of the kind, and for one with records that a
-// recovery has discarded.
+// recovery has discarded. If the error matches ErrConflict, call Redact again.
 func (s *Store[S]) Redact(ctx context.Context, id string, seqs []uint64, fn func(*Record[S]) error) error {
 	return s.db.redact(ctx, s.kind, id, seqs, false, func(rec *AnyRecord) error {
 		typed := recordOf[S](*rec)
@@ -77,8 +77,9 @@ func (s *Store[S]) Redact(ctx context.Context, id string, seqs []uint64, fn func
 // redact implements [Store.Redact]. If toEnd is set, seqs holds only the first record to redact,
 // and all later records are redacted too. That first record does not have to exist yet.
 func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, toEnd bool, fn func(*AnyRecord) error) error {
-	r := redactor{db: db, kind: k, id: id, seqs: slices.Sorted(slices.Values(seqs)), toEnd: toEnd}
-	r.change = func(seq, pos uint64, env *record.Envelope) error {
+	called := false // fn may keep state, so the redaction is not retried once fn has been called.
+	change := func(seq, pos uint64, env *record.Envelope) error {
+		called = true
 		rec, err := (&upcaster{kind: k, id: id}).record(seq, pos, env)
 		if err == nil {
 			err = redactRecord(k, &rec, env, fn)
@@ -86,7 +87,12 @@ func (db *DB) redact(ctx context.Context, k *kind, id string, seqs []uint64, toE
 		return err
 	}
 	before := db.historyOf(ctx, k, id)
-	err := r.run(ctx)
+	var r redactor
+	var err error
+	for n := 1; n == 1 || !called && readAgain(ctx, n-1, err); n++ {
+		r = redactor{db: db, kind: k, id: id, seqs: slices.Sorted(slices.Values(seqs)), toEnd: toEnd, change: change}
+		err = r.run(ctx)
+	}
 	if err == nil && r.head != nil {
 		err = errors.Join(db.redactArchive(ctx, k, id, r.seqs[0], before), db.forgetMirroredBefore(ctx, k.keyOf(id), before))
 	}
@@ -146,7 +152,7 @@ func (r *redactor) run(ctx context.Context) error {
 	if len(r.seqs) == 0 {
 		return nil
 	}
-	if err := db.checkRedactable(ctx, k, r.id, r.seqs[0]); err != nil {
+	if err := db.logOf(k, r.id).retryPruned(ctx, func() error { return db.checkRedactable(ctx, k, r.id, r.seqs[0]) }); err != nil {
 		return err
 	}
 	ack := newAck(opCompact, time.Now())

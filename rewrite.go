@@ -104,7 +104,8 @@ func (db *DB) rewrite(ctx context.Context, at address, r rewriting) error {
 	if err := db.callbacks.Run(func() (err error) {
 		ack, err = r.queue(ctx, m)
 		if errors.Is(err, engine.ErrChanged) && !errors.Is(err, errRewritten) {
-			return racedError{errRewritten} // Despite the lock, a checkpoint can interrupt a long read.
+			// Despite the lock, a checkpoint can interrupt a long read.
+			return racedError{fmt.Errorf("%w: %w", errRewritten, err)}
 		}
 		return err
 	}); err != nil || ack == nil || r.noWait {

@@ -40,6 +40,7 @@ func TestChanged_WhileLocked(t *testing.T) {
 		must(s.Compact(ctx, "a", savepoint.AtSeq(6)))
 		must(s.Unarchive(ctx, "a"))
 		must(s.Snapshot(ctx, "a"))
+		must(nil, s.Redact(ctx, "a", []uint64{9}, func(*savepoint.Record[ledger.State]) error { return nil }))
 		must(s.Fork(ctx, "a", savepoint.AtSeq(7), "b"))
 		must(s.Rebuild(ctx, "a", savepoint.RebuildOptions{}))
 		must(s.Recover(ctx, "a", savepoint.RecoverOptions{}))
