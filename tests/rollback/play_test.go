@@ -239,3 +239,30 @@ func TestAddedField_OfASkippedVersion(t *testing.T) {
 
 	assert.Equal(t, notedGame{Raises: 2, Note: "new"}, must(open(t, path, skipped).Load(ctx, "g")).Value)
 }
+
+// A game of version 1 is played during a rollback from version 3 to 2. Its state in version 1 must
+// survive a compaction, like that of any other migrated game.
+func TestPlay_KeepsAStillOlderState(t *testing.T) {
+	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+	first := older
+	first.Strategy = sp.EventSourced // Close stores no snapshot.
+	old := open(t, path, first)
+	must(old.Append(ctx, "g", raised{7}))
+	require.NoError(t, old.DB().Close())
+
+	third, same := newer, func(d sp.Doc) (sp.Doc, error) { return d, nil }
+	third.Version = sp.V(3, 0, 0)
+	third.Migrations = append(third.Migrations[:2:2], sp.Migration{From: v2, To: third.Version, Up: same, Down: same})
+	require.NoError(t, open(t, path, newer).DB().Close())
+	games := open(t, path, third)
+	must(games.Migrate(ctx, sp.MigrateOptions{To: v2}))
+	must(games.Append(ctx, "g", bid{1}))
+	require.NoError(t, games.DB().Close())
+
+	games = open(t, path, newer)
+	head := must(games.Append(ctx, "g", bid{1}))
+	must(games.Compact(ctx, "g", sp.AtSeq(head.Seq)))
+	must(games.Migrate(ctx, sp.MigrateOptions{To: v1, Restore: true, TakeBack: true}))
+	require.NoError(t, games.DB().Close())
+	assert.Equal(t, 7, must(open(t, path, older).Load(ctx, "g")).Value.Raises)
+}
