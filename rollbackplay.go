@@ -76,6 +76,9 @@ func (d *draft) goBack(ctx context.Context) error {
 	}
 	r.writes.Add(1)
 	if d.h.Deleted {
+		if d.m.h.Version == r.to.pack() && d.h.Snapshot < d.m.seq {
+			d.keepStored() // No later state of that version follows.
+		}
 		return nil
 	}
 	if r.noDown {

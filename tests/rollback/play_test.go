@@ -266,3 +266,25 @@ func TestPlay_KeepsAStillOlderState(t *testing.T) {
 	require.NoError(t, games.DB().Close())
 	assert.Equal(t, 7, must(open(t, path, older).Load(ctx, "g")).Value.Raises)
 }
+
+// No state of the older version follows a deletion, so the one before it must survive a compaction.
+func TestPlay_KeepsTheStateBeforeADeletion(t *testing.T) {
+	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+	first, second := older, newer
+	first.Strategy, second.Strategy = sp.EventSourced, sp.EventSourced
+	old := open(t, path, first)
+	must(old.Append(ctx, "g", raised{7}))
+	require.NoError(t, old.DB().Close())
+
+	games := open(t, path, second)
+	must(games.Migrate(ctx, back))
+	must(games.Delete(ctx, "g"))
+	require.NoError(t, games.DB().Close())
+
+	games = open(t, path, second)
+	head := must(games.Append(ctx, "g", bid{1}))
+	must(games.Compact(ctx, "g", sp.AtSeq(head.Seq)))
+	must(games.Migrate(ctx, sp.MigrateOptions{To: v1, Restore: true, TakeBack: true}))
+	require.NoError(t, games.DB().Close())
+	assert.Equal(t, 7, must(open(t, path, first).Load(ctx, "g")).Value.Raises)
+}
