@@ -66,7 +66,7 @@
 //     generation here. If it later reads a different name, another server is using the same backup.
 //   - busy/9f3c5a1200b7d4e8: a marker for a full copy in progress. It contains the time at which
 //     the copy began, in RFC 3339. The marker keeps Prune from removing chunks for up to a day.
-//     An earlier time makes it expire sooner.
+//     The marker of an interrupted copy is backdated, so that it expires after ten minutes.
 //
 // Start objects, segments, manifests and unedited objects have the same layout: a header, which is
 // one line of JSON; a body; a newline; and a checksum line. The checksum line is "sha256 " followed

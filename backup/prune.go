@@ -21,8 +21,8 @@ type Pruned struct {
 	Segments int // the number of log segments removed
 	Chunks   int
 	// Busy reports that Prune left the unused chunks in place, because it could not tell which
-	// chunks are needed. That happens while a full copy is in progress, or if the chunk list of a
-	// full copy cannot be read. The next Prune tries again.
+	// chunks are needed. That happens while a full copy is in progress or was recently
+	// interrupted, or if the chunk list of a full copy cannot be read. The next Prune tries again.
 	Busy bool
 }
 

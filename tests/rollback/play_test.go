@@ -241,7 +241,7 @@ func TestAddedField_OfASkippedVersion(t *testing.T) {
 }
 
 // A game of version 1 is played during a rollback from version 3 to 2. Its state in version 1 must
-// survive a compaction, like that of any other migrated game.
+// survive a compaction, as it does for any other migrated game.
 func TestPlay_KeepsAStillOlderState(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
 	first := older
