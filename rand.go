@@ -28,7 +28,7 @@ import (
 //
 // Int, Uint, NormFloat64, ExpFloat64 and floating-point arithmetic can give different results on
 // different CPU architectures. If a database may move between architectures, prefer IntN, Perm and
-// Shuffle. See docs/FORMAT.md.
+// Shuffle. See docs/internals/FORMAT.md.
 func (m Meta) Rand() *rand.Rand {
 	if m.draws != nil {
 		switch m.draws.state.Load() {

@@ -136,7 +136,7 @@
 //
 // The first byte of the payload says what follows:
 //
-//   - g: a group, encoded as in the journal (see docs/FORMAT.md). Groups that bypassed the journal
+//   - g: a group, encoded as in the journal (see docs/internals/FORMAT.md). Groups that bypassed the journal
 //     are stored in this form too.
 //   - v: updates of the bbolt bucket "history" and of the notes in the bucket "meta". Each update
 //     consists of one byte for the operation (0 remove all, 1 put, 2 remove), one byte for the

@@ -19,7 +19,7 @@ import (
 )
 
 // A mapping is the content of a mapping file, which specifies how the lines of another program
-// become records. examples/import/README.md describes its fields.
+// become records. docs/IMPORTING.md describes its fields.
 //
 // Its strings are templates with field names in braces, such as {payload.phase}.
 type mapping struct {

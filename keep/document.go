@@ -18,7 +18,7 @@ import (
 // [savepoint.DB.States].
 type Document struct{ b []byte }
 
-// MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not
+// MarshalMsgpack returns the stored form, which docs/internals/FORMAT.md specifies. The caller must not
 // modify it.
 func (d Document) MarshalMsgpack() ([]byte, error) { return d.bytes(), nil }
 
@@ -110,7 +110,7 @@ type Patch struct {
 // savepoint.Kind.Events, which carries the description of the game's type to savepoint.Register.
 type kindSlot = hidden.Slot[*bridge.Patched]
 
-// MarshalMsgpack returns the stored form, which docs/FORMAT.md specifies. The caller must not
+// MarshalMsgpack returns the stored form, which docs/internals/FORMAT.md specifies. The caller must not
 // modify it.
 func (p Patch) MarshalMsgpack() ([]byte, error) {
 	if p.b == nil {

@@ -1,4 +1,4 @@
-# Alerts for the metrics of docs/METRICS.md. The thresholds are the defaults of savepoint's Options.Health.
+# Alerts for the metrics of docs/MONITORING.md. The thresholds are the defaults of savepoint's Options.Health.
 groups:
   - name: savepoint
     rules:

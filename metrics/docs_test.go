@@ -13,10 +13,10 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// TestDocs_Metrics checks that the table in docs/METRICS.md lists all metrics in order, and that
+// TestDocs_Metrics checks that the table in docs/MONITORING.md lists all metrics in order, and that
 // their types match the name suffixes that the page documents.
 func TestDocs_Metrics(t *testing.T) {
-	page, err := os.ReadFile("../docs/METRICS.md")
+	page, err := os.ReadFile("../docs/MONITORING.md")
 	require.NoError(t, err)
 	var want []string
 	for _, m := range metrics.Of(&report.Stats{}) {
@@ -27,9 +27,9 @@ func TestDocs_Metrics(t *testing.T) {
 	assert.Equal(t, want, regexp.MustCompile(`savepoint_[\w{}]+`).FindAllString(string(page), -1))
 }
 
-// TestDocs_Alerts compares the alerts of docs/METRICS.md, and their severities, with alerts.yml.
+// TestDocs_Alerts compares the alerts of docs/MONITORING.md, and their severities, with alerts.yml.
 func TestDocs_Alerts(t *testing.T) {
-	page, err := os.ReadFile("../docs/METRICS.md")
+	page, err := os.ReadFile("../docs/MONITORING.md")
 	require.NoError(t, err)
 	rules, err := os.ReadFile("alerts.yml")
 	require.NoError(t, err)

@@ -2,7 +2,7 @@
 // [WritePrometheus] writes them in the Prometheus text format. The modules metrics/prometheus and
 // metrics/otel export them through the Prometheus and OpenTelemetry client libraries.
 //
-// docs/METRICS.md lists all metrics.
+// docs/MONITORING.md lists all metrics.
 package metrics
 
 import (

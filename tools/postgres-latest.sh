@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../engine/postgres"
 
 if [ -z "${1:-}" ]; then
-	echo "not done: the tests on the latest PostgreSQL with TLS: LATEST_POSTGRES is not set (see docs/TESTING.md)"
+	echo "not done: the tests on the latest PostgreSQL with TLS: LATEST_POSTGRES is not set (see docs/internals/TESTING.md)"
 	exit
 fi
 "$1/postgres" --version

@@ -386,7 +386,7 @@ func (h *copyHold) end() {
 // transaction, which their checksums confirm. The copy's journal contains the records up to some
 // LSN, and possibly later ones after a gap. The buckets and the records before the gap together
 // form a state that the file once had. In the original, such a gap means corruption (rule R9 in
-// docs/DESIGN.md), so a file with a gap is opened only if the user declares it to be a copy.
+// docs/internals/DESIGN.md), so a file with a gap is opened only if the user declares it to be a copy.
 type copyOpening struct{ *opening }
 
 const adoptAdvice = "if the file was copied while the original was being written, open it with AdoptCopy"

@@ -1,5 +1,5 @@
 // Package format encodes and decodes the values stored in a bbolt file and the steps in its
-// journal. docs/FORMAT.md describes the byte layout. The files of the package, by subject:
+// journal. docs/internals/FORMAT.md describes the byte layout. The files of the package, by subject:
 //
 //	value.go                        the header of every value, and payload compression
 //	dictionary.go                   snapshot compression with a dictionary shared by machines
@@ -27,7 +27,7 @@
 // copies of base snapshots. Other values are converted when they next change. The upgrade cannot be
 // undone. Opening a file for reading changes nothing.
 //
-// Format 1 differs from the layouts in docs/FORMAT.md as follows:
+// Format 1 differs from the layouts in docs/internals/FORMAT.md as follows:
 //
 //   - buckets: positions, indexes, numbers, dictionaries, copies, bases and history may be missing,
 //     and there are no bucket checksums.

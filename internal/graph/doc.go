@@ -1,6 +1,6 @@
 // Package graph converts an object graph to a msgpack document and back. Unlike package codec it
 // stores unexported fields, and it preserves cycles and shared memory. Package keep uses it to save
-// games. docs/FORMAT.md specifies the document.
+// games. docs/internals/FORMAT.md specifies the document.
 //
 // Encoding takes three steps. The scan visits the graph breadth first and creates a node for each
 // pointer target, slice and map. The first reference to a node is its home, where its value is

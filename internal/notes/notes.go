@@ -6,7 +6,7 @@
 //
 //	var visits = notes.Declare[[]visit](notes.Spec{Name: "visits", What: "the list of visits", IfCorrupt: notes.Ignore})
 //
-// The table of notes in docs/FORMAT.md lists every note with that policy, which a test compares
+// The table of notes in docs/internals/FORMAT.md lists every note with that policy, which a test compares
 // with the declarations. A note's name and encoding are part of the file format.
 package notes
 

@@ -1,7 +1,7 @@
 package record
 
 // The strings in this file are stored in databases, so they are part of the file format and must
-// never change, even where they read like prose. docs/FORMAT.md lists them, and TestStoredStrings
+// never change, even where they read like prose. docs/internals/FORMAT.md lists them, and TestStoredStrings
 // pins them. Do not use them to build messages.
 
 // Names of the library's own events.

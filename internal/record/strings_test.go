@@ -117,7 +117,7 @@ func TestStoredStrings(t *testing.T) {
 	}
 	assert.Equal(t, storedStrings, declared)
 
-	page, err := os.ReadFile("../../docs/FORMAT.md")
+	page, err := os.ReadFile("../../docs/internals/FORMAT.md")
 	require.NoError(t, err)
 	for name, value := range declared {
 		listed := "`" + strings.Trim(strconv.Quote(value), `"`) + "`"

@@ -2,7 +2,7 @@
 // exports the counters and gauges, [NewProducer] exports the histograms, and [TraceWrites] creates
 // a span for each write.
 //
-// The metrics have the names and units listed in docs/METRICS.md, so the dashboard and alerts
+// The metrics have the names and units listed in docs/MONITORING.md, so the dashboard and alerts
 // described there work whether the metrics reach Prometheus through OTLP or through an exporter.
 // Each metric has a "database" attribute with the path of the database. If several databases have
 // the same path, as in-memory ones do, the second gets the suffix #2, and so on; see

@@ -1,4 +1,4 @@
-// Crashload is a workload and a verifier for crash tests. docs/TESTING.md describes how to run
+// Crashload is a workload and a verifier for crash tests. docs/internals/TESTING.md describes how to run
 // them.
 //
 // Mode "run" writes to game.db in the current directory. It prints BEGIN <machine> <lo> <hi> before

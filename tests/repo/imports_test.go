@@ -28,7 +28,7 @@ const (
 
 var (
 	// dependencies lists the root module's direct dependencies, each with the packages that may
-	// import it outside tests. Adding one needs a reason in docs/DECISIONS.md.
+	// import it outside tests. Adding one needs a reason in docs/internals/DECISIONS.md.
 	dependencies = map[string][]string{
 		bbolt:   {"engine/bolt", "cli/internal/diskrate"},
 		msgpack: {"internal/codec"},
@@ -77,7 +77,7 @@ func tableOf(t *testing.T, doc, header string) (rows [][]string) {
 // quotedIn returns the words of a cell, without their backquotes.
 func quotedIn(cell string) []string { return strings.Fields(strings.ReplaceAll(cell, "`", "")) }
 
-// A layer is a part of the map in docs/DESIGN.md.
+// A layer is a part of the map in docs/internals/DESIGN.md.
 type layer struct {
 	name     string
 	packages []string // directories; the root is "."
@@ -85,7 +85,7 @@ type layer struct {
 
 // layers returns the map, from the top down.
 func layers(t *testing.T) (all []layer) {
-	for _, row := range tableOf(t, "docs/DESIGN.md", "| layer | job | packages |") {
+	for _, row := range tableOf(t, "docs/internals/DESIGN.md", "| layer | job | packages |") {
 		if row[0] != "" {
 			all = append(all, layer{name: row[0]})
 		}
@@ -100,7 +100,7 @@ func layers(t *testing.T) (all []layer) {
 	return all
 }
 
-// TestImports_Layers checks the map in docs/DESIGN.md. If an import goes up, fix the code, not the
+// TestImports_Layers checks the map in docs/internals/DESIGN.md. If an import goes up, fix the code, not the
 // map.
 func TestImports_Layers(t *testing.T) {
 	all, files := layers(t), source.Files(t)
@@ -109,7 +109,7 @@ func TestImports_Layers(t *testing.T) {
 	}
 	for _, l := range all {
 		for _, p := range l.packages {
-			assert.True(t, slices.ContainsFunc(files, func(f source.File) bool { return matches(p, f.Dir()) }), "docs/DESIGN.md lists %s, which does not exist", p)
+			assert.True(t, slices.ContainsFunc(files, func(f source.File) bool { return matches(p, f.Dir()) }), "docs/internals/DESIGN.md lists %s, which does not exist", p)
 		}
 	}
 	for _, f := range files {
@@ -117,7 +117,7 @@ func TestImports_Layers(t *testing.T) {
 			continue
 		}
 		from := depth(f.Dir())
-		if !assert.NotEqual(t, -1, from, "list the package %s in the table of packages in docs/DESIGN.md", f.Dir()) {
+		if !assert.NotEqual(t, -1, from, "list the package %s in the table of packages in docs/internals/DESIGN.md", f.Dir()) {
 			continue
 		}
 		for _, imp := range f.Imports {
@@ -129,7 +129,7 @@ func TestImports_Layers(t *testing.T) {
 			case matchesAny(testSupport, dir):
 				t.Errorf("%s imports %s, which is only for tests", f.Path, dir)
 			case to >= 0 && to < from:
-				t.Errorf("%s (%s) imports %s, which is in a higher layer (%s); see docs/DESIGN.md", f.Path, all[from].name, dir, all[to].name)
+				t.Errorf("%s (%s) imports %s, which is in a higher layer (%s); see docs/internals/DESIGN.md", f.Path, all[from].name, dir, all[to].name)
 			case matches("examples/*", f.Dir()) && strings.Contains(dir, "internal/"):
 				t.Errorf("%s imports %s, which users who copy the example cannot", f.Path, dir)
 			}
@@ -137,10 +137,10 @@ func TestImports_Layers(t *testing.T) {
 	}
 }
 
-// TestImports_RootFiles checks that the table of the root's files in docs/DESIGN.md is complete.
+// TestImports_RootFiles checks that the table of the root's files in docs/internals/DESIGN.md is complete.
 func TestImports_RootFiles(t *testing.T) {
 	var listed []string
-	for _, row := range tableOf(t, "docs/DESIGN.md", "| subject | files |") {
+	for _, row := range tableOf(t, "docs/internals/DESIGN.md", "| subject | files |") {
 		listed = append(listed, quotedIn(row[1])...)
 	}
 	for _, f := range source.Files(t) {
@@ -148,7 +148,7 @@ func TestImports_RootFiles(t *testing.T) {
 			assert.True(t, slices.ContainsFunc(listed, func(pattern string) bool {
 				ok, _ := path.Match(pattern, f.Path)
 				return ok
-			}), "list %s under its subject in docs/DESIGN.md", f.Path)
+			}), "list %s under its subject in docs/internals/DESIGN.md", f.Path)
 		}
 	}
 }
@@ -197,7 +197,7 @@ func TestImports_Requirements(t *testing.T) {
 		}
 	}
 	for _, d := range direct {
-		assert.Contains(t, requirements, d, "go.mod requires %s: a new dependency needs a reason in docs/DECISIONS.md", d)
+		assert.Contains(t, requirements, d, "go.mod requires %s: a new dependency needs a reason in docs/internals/DECISIONS.md", d)
 	}
 	for _, r := range requirements {
 		if used[r] {

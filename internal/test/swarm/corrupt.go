@@ -130,7 +130,7 @@ func (w *world) repairAndPurge(victims []name) {
 }
 
 // corruptFile flips a bit in every snapshot of the selected games, and optionally in all their
-// records. docs/FORMAT.md describes the buckets.
+// records. docs/internals/FORMAT.md describes the buckets.
 func corruptFile(path string, selected func(id string) bool, records bool) (err error) {
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {

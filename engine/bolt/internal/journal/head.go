@@ -65,7 +65,7 @@ func (r Range) validate() error {
 }
 
 // Head is the header at the start of a ring, and describes the ring's layout. The layout is stored
-// rather than recomputed (rule R2 in docs/DESIGN.md), because the start of the record area depends
+// rather than recomputed (rule R2 in docs/internals/DESIGN.md), because the start of the record area depends
 // on the file's page size, which may differ in a copy of the file.
 type Head struct {
 	Format   uint32 // 1 in older files: such a ring can only be read
