@@ -62,7 +62,7 @@ sed -n '/^<!-- from: examples.quickstart/,/^```$/p' README.md | sed '1,2d; $d' >
 "$go" build -overlay "$out/overlay.json" -o "$temp/liaptui.exe" ./examples/liaptui
 cd "$temp"
 "$wine" first.exe && "$wine" first.exe | tee second
-grep -q '^move 2: ' second || { echo "the second run does not resume the game of the first" >&2; exit 1; }
+grep -q '^played card 2 ' second || { echo "the second run does not resume the game of the first" >&2; exit 1; }
 # play TEXT runs the program until two seconds after it has printed TEXT, and then kills it.
 play() {
 	"$wine" liaptui.exe -games 0 >played 2>&1 &

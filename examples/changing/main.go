@@ -57,7 +57,7 @@ func migrate(games *savepoint.Store[Game]) error {
 		return err
 	}
 	for _, v := range status.Versions {
-		fmt.Printf("version %s: %d games\n", v.Version, v.Machines)
+		fmt.Printf("games in version %s: %d\n", v.Version, v.Machines)
 	}
 	dry, err := games.Migrate(ctx, savepoint.MigrateOptions{DryRun: true})
 	if err != nil {
@@ -73,7 +73,7 @@ func migrate(games *savepoint.Store[Game]) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%d of %d games migrated\n", done.Migrated, done.Machines)
+	fmt.Printf("games migrated: %d of %d\n", done.Migrated, done.Machines)
 	return nil
 }
 
@@ -83,7 +83,7 @@ func goBack(games *savepoint.Store[Game]) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%d games back in version %s\n", rep.Migrated, rep.To)
+	fmt.Printf("games back in version %s: %d\n", rep.To, rep.Migrated)
 	return nil
 }
 

@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 
@@ -17,13 +18,6 @@ type Game struct { // the state: any struct of exported fields
 type Played struct { // an event: one thing that can happen
 	Seat int
 	Card string
-}
-
-func (e Played) Check(g *Game, _ savepoint.Meta) error { // the rules
-	if e.Seat != g.Turn {
-		return fmt.Errorf("seat %d is not to play", e.Seat)
-	}
-	return nil
 }
 
 func (e Played) Apply(g *Game, _ savepoint.Meta) error { // what it does
@@ -42,16 +36,14 @@ func main() {
 		Events: savepoint.Events[Game]{"played": Played{}},
 	})
 	must(err)
-	game := games.Ref("game-1")
-	head, err := game.Update(ctx, func(m *savepoint.Machine[Game]) error {
-		return m.Append(Played{m.State().Turn, fmt.Sprintf("card %d", len(m.State().Table)+1)})
-	}, savepoint.By("you")) // on disk when it returns: kill the process whenever you like
-	must(err)
-	now, err := game.Load(ctx)
-	must(err)
-	before, err := game.At(ctx, savepoint.AtSeq(head.Seq-1))
-	must(err)
-	fmt.Printf("move %d: %v, before it: %v\n", head.Seq, now.Value.Table, before.Value.Table)
+	game, err := games.Load(ctx, "game-1")
+	if !errors.Is(err, savepoint.ErrNotFound) { // The first event creates the game.
+		must(err)
+	}
+	card := fmt.Sprintf("card %d", len(game.Value.Table)+1)
+	_, err = games.Append(ctx, "game-1", Played{game.Value.Turn, card})
+	must(err) // The move is on disk: kill the process whenever you like.
+	fmt.Printf("played %s on %v\n", card, game.Value.Table)
 	must(db.Close())
 }
 

@@ -24,7 +24,7 @@ func TestMain_Remembers(t *testing.T) {
 	readme, err := os.ReadFile("../../README.md")
 	require.NoError(t, err)
 	t.Chdir(t.TempDir())
-	for _, want := range []string{"move 1: [card 1], before it: []", "move 2: [card 1 card 2], before it: [card 1]"} {
+	for _, want := range []string{"played card 1 on []", "played card 2 on [card 1]"} {
 		assert.Equal(t, want+"\n", output(t))
 		assert.Contains(t, string(readme), "`"+want+"`")
 	}
@@ -72,7 +72,7 @@ func TestReadme_Page(t *testing.T) {
 		page = string(b)
 		return err == nil
 	}, time.Minute, 10*time.Millisecond)
-	assert.Contains(t, page, `"actors":["you"]`)
+	assert.Contains(t, page, `["played"]`)
 }
 
 func output(t *testing.T) string {
