@@ -22,7 +22,7 @@ type Database interface {
 // the path of each database to its health status and the reasons for that status. The handler
 // accepts GET and HEAD.
 //
-// The handler responds promptly even if a remote database server, such as PostgreSQL, is
+// The handler responds within 100 ms even if a remote database server, such as PostgreSQL, is
 // unreachable. It then reports the reason "unavailable". Restarting the application would not fix
 // such an outage, so use the handler as a readiness probe, not as a liveness probe.
 func HealthHandler(databases ...Database) http.Handler {

@@ -198,7 +198,8 @@ func (v *verdict) latency() {
 	}
 }
 
-// errors checks for operations that failed because of the store or the application.
+// errors checks for operations that failed because of the store or the application. From minErrors
+// failures on, the status is Degraded if more than about 1% fail, and Failing if more than half do.
 func (v *verdict) errors() {
 	judge := func(what, name, advice string, failed, fine int64) {
 		switch {

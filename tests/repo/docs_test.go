@@ -471,13 +471,14 @@ func exists(name string) bool {
 	return filepath.IsLocal(filepath.FromSlash(name)) && err == nil
 }
 
-// TestDocs_HealthReasons compares the table in docs/OPERATIONS.md with the reasons that DB.Health
+// TestDocs_HealthReasons compares the table in docs/MONITORING.md with the reasons that DB.Health
 // can report.
 func TestDocs_HealthReasons(t *testing.T) {
 	find := func(file, from, pattern string) []string {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		_, text, _ = bytes.Cut(text, []byte(from))
+		text, _, _ = bytes.Cut(text, []byte("\n## ")) // Later sections of a page contain other tables.
 		names := map[string]bool{}
 		for _, m := range regexp.MustCompile(pattern).FindAllSubmatch(text, -1) {
 			for _, name := range regexp.MustCompile(`[a-z_]+`).FindAllString(string(m[1]), -1) {
@@ -488,7 +489,8 @@ func TestDocs_HealthReasons(t *testing.T) {
 	}
 	const added = `(?:\.add\([\w.]+, |judge\(|part\([\w.]+, )"(\w+)"`
 	reasons := append(find("internal/health/health.go", "", added), find("internal/health/backup.go", "", added)...)
+	reasons = append(reasons, find("internal/health/feeds.go", "", added)...)
 	slices.Sort(reasons)
 	assert.Greater(t, len(reasons), 20)
-	assert.Equal(t, reasons, find("docs/OPERATIONS.md", "\n| reason |", "(?m)^\\| (`[a-z_`, ]+`) \\|"))
+	assert.Equal(t, reasons, find("docs/MONITORING.md", "\n| reason |", "(?m)^\\| (`[a-z_`, ]+`) \\|"))
 }
