@@ -10,6 +10,25 @@
 // Start with the core rules, which are the most likely to be real rules of the game. Learn lists
 // them first; see [Rule].
 //
+// # Learning
+//
+// Half of the machines suggest rules, and the other half tests them. To estimate the rate of false
+// alarms, Learn counts the tested machines that would have broken rules learned from all the
+// others. It warns if that count, plus two as a margin, exceeds 2% of the tested machines, so it
+// always warns below about 200 machines. The warning recommends enough machines for a rate of 1%.
+// The estimate holds only for games like those that the rules were learned from.
+//
+// At most 13 rules are core rules, and a kind may have none. The choice depends on a rule's form
+// and evidence, never on field names. A core rule applies in at least half of the tested machines
+// and a third of their states, and states one of these things:
+//
+//   - A total of up to five fields is fixed, scales with a number such as that of the players, or
+//     stays the same within each machine.
+//   - Values only move between lists, or no value occurs twice.
+//   - One number equals another, or is a multiple of it.
+//   - Only one event changes a field.
+//   - The usual move changes one element.
+//
 // # Sentences
 //
 // Each rule is written as an English sentence with a fixed syntax. A subject of a sentence is a
