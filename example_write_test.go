@@ -43,6 +43,30 @@ func ExampleKey() {
 	// 1
 }
 
+// A retry succeeds although its seq is stale by then. A new move with that seq is a conflict.
+func ExampleKey_withIfSeq() {
+	ctx, db, games := inMemory(gameKind())
+	defer db.Close()
+	playGame(games, "g-1", "7H")
+	send := func(player, key string, seenSeq uint64, move Played) {
+		result, err := games.Append(ctx, "g-1", move,
+			savepoint.By(player), savepoint.Key(player+"/"+key), savepoint.IfSeq(seenSeq))
+		if errors.Is(err, savepoint.ErrConflict) {
+			fmt.Println("the game has moved on")
+			return
+		}
+		must(err)
+		fmt.Println("seq:", result.Seq, "repeated:", result.Repeated)
+	}
+	send("bob", "x7", 1, Played{Seat: 1, Card: "9H"})
+	send("bob", "x7", 1, Played{Seat: 1, Card: "9H"}) // The reply was lost, so Bob retries.
+	send("ann", "q2", 1, Played{Seat: 0, Card: "TH"}) // Ann has not seen Bob's move.
+	// Output:
+	// seq: 2 repeated: false
+	// seq: 2 repeated: true
+	// the game has moved on
+}
+
 // A handler sends the player the reason for a rejected move, and logs every other error.
 func ExampleRefusedError() {
 	db, games := openGames()

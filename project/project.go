@@ -57,6 +57,10 @@ type Options struct {
 	//     set. Aside receives an empty record. The error is a [*savepoint.HistoryError]. Its Common
 	//     field is the position after which Run continues.
 	//
+	// If Run restarts before it has passed all the records of a reported compaction, it reports the
+	// remaining ones again. Purges from before a projection's first run are not reported, and older
+	// reports are merged once 1,000 are waiting. A restore or an import is reported once per name.
+	//
 	// If Aside is nil, Run skips nothing: it stops and returns the error. In four cases, however,
 	// Run only reports the problem in the log and in DB.Health, and continues:
 	//

@@ -24,7 +24,7 @@ const heartbeat = 5 * time.Second
 //	gone     the machine does not exist or was deleted; the client should not reconnect
 //
 // If the stream ends without "gone", the client should reconnect, and then gets the current view.
-// docs/GAMES.md has browser code that does so.
+// testdata/follow.js has browser code that does so.
 //
 // So that the viewer cannot detect hidden moves, the stream contains no head, sequence number or
 // error text. For the same reason, a move that leaves the viewer's JSON unchanged sends nothing and
@@ -34,6 +34,12 @@ const heartbeat = 5 * time.Second
 // A slow client skips views and delays no one else; one that accepts no data for ten seconds is
 // dropped. Server.WriteTimeout does not apply. Middleware that wraps w should provide an Unwrap
 // method, as described at [http.NewResponseController].
+//
+// Without Unwrap, write deadlines cannot be set. If the wrapper cannot flush either, each request
+// returns one view, so browsers poll; the log reports that.
+//
+// The response has the header "X-Accel-Buffering: no", which turns off buffering in nginx. Its
+// "retry:" line tells an EventSource to wait a random 200 to 600 ms before it reconnects.
 func (v *View[S, V]) Serve(w http.ResponseWriter, r *http.Request, id, viewer string) {
 	v.ServeFunc(w, r, id, viewer, nil)
 }
