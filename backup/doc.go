@@ -1,16 +1,25 @@
 // Package backup keeps a continuous backup of a database, with point-in-time recovery.
 //
 // Options.Backup in package savepoint enables it. The backup consists of occasional full copies of
-// the database file, and a log of all changes. Each change is uploaded within a second, so losing
-// the host loses at most a second of writes. A restore downloads a full copy and replays the log on
-// it, so any point in time since the oldest full copy can be restored.
+// the database file, and a log of all changes. Losing the host loses the changes that have not been
+// uploaded yet: normally those of one [Options].Delay, and more while the target is slow or down.
 //
-// A full copy reads the entire file, but uploads only the parts that have changed. It is postponed
-// while there are few changes, and an idle database needs none; see [Options].Every.
+// A restore downloads a full copy and replays the log on it, so any point in time since the oldest
+// full copy can be restored.
+//
+// A full copy reads the entire file twice, to hash it and to check it, but uploads only the parts
+// that have changed. It is postponed while there are few changes, and an idle database needs none;
+// see [Options].Every.
 //
 // The backup checks itself, by default once an hour. It verifies that the objects that a restore
 // needs exist, and reads back the new part of the log and a sample of the latest full copy. If
 // anything is missing or corrupt, it makes a full copy immediately.
+//
+// Each successful check counts as a backup in savepoint.Stats.Backup, in Health and in the metric
+// savepoint_last_backup_timestamp_seconds. Stats.Continuous.Copy is the time of the last full copy.
+//
+// The backup removes only objects with names of the forms listed under Format, so other objects may
+// share its target.
 //
 // These functions work on a stored backup:
 //
@@ -34,9 +43,11 @@
 //     the new generation continues the previous one and needs no full copy. Otherwise it starts
 //     with a full copy.
 //   - history: one timeline of the database. Writing to an outdated copy of the file starts a
-//     second history in the same backup; see [History].
-//   - lease: a lock with an expiry time, which is stored in the target so that only one server at a
-//     time uses the backup; see [Options].Lease.
+//     second history in the same backup; see [History]. A file that is only read starts none: the
+//     latest state is still the one with the most records and, among equals, the one opened last.
+//   - lease: a lock that is stored in the target so that only one server at a time uses the backup.
+//     It does not expire, but another server can take it if the holder does not answer; see
+//     [Options].Lease.
 //
 // # Format
 //

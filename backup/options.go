@@ -20,10 +20,11 @@ type Options struct {
 	//   - If the database file is missing, savepoint.Open restores it from the backup.
 	//   - The server holds a lease, which keeps a second server from using the backup.
 	URL string
-	// Lease is how long the server's lease on the backup lasts without a renewal. After a crash, a
+	// Lease is how long the holder of the lease has to answer a server that asks for it. After a crash, a
 	// replacement server with a different disk waits this long before it takes over. Lease applies
 	// only if URL is set. The default is 30 seconds. A negative value turns the lease off, which is
-	// necessary for a store that does not support conditional writes.
+	// necessary for a store that does not support conditional writes. Such a server still respects
+	// a lease that another one holds.
 	Lease time.Duration
 	// Strict stops writes whenever the server cannot confirm that it holds the lease, for example
 	// while the backup's store is down. Open and all writes then fail with engine.ErrUnavailable.
@@ -44,15 +45,24 @@ type Options struct {
 	// copy. The default is 1 hour.
 	//
 	// Full copies keep restores fast, because a restore replays all changes since the latest copy.
-	// A new copy is made in either of these cases:
+	// A new copy is made in any of these cases:
 	//
 	//   - The changes since the latest copy take up at least 1/32 of the file's size and at least
 	//     64 MiB. If Every is below an hour, the 64 MiB threshold is lower in proportion: 32 MiB
 	//     for 30 minutes.
 	//   - The latest copy has reached its maximum age. That age is the shortest of 24*Every, one
 	//     day, KeepFor/7 and KeepFor/Keep, but at least Every.
+	//   - The log since the latest copy has 10,000 segments.
+	//   - Fewer than Keep copies follow a purge, a redaction or a Rekey. The latest Keep copies
+	//     never expire, so they are replaced, one each time that the maximum age is reached.
+	//   - Rekey has replaced a key, which the latest state would otherwise still need.
+	//   - Objects are missing or corrupt, or the file was written without the backup.
 	//
-	// A database without changes gets no new copies, unless Every is below a second.
+	// A restart needs no copy, even after a crash, unless the backup lacks changes that have left
+	// the file's journal, or the previous process died before it reached the backup. A database
+	// without a journal needs a copy after each start.
+	//
+	// Otherwise a database without changes gets no new copies, unless Every is below a second.
 	Every time.Duration
 	// Keep is the number of latest full copies that are kept regardless of their age. Default 3.
 	Keep int

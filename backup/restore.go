@@ -58,6 +58,15 @@ type Restored struct {
 // earlier point that can be restored. The error matches [ErrEmpty] only if the target is reachable
 // and contains no backup, not even an incomplete one.
 //
+// Two more cases result in a MomentError:
+//   - Only a full copy has the position, and that copy may include a later purge or similar change.
+//     The error gives the copy's time, by which it can be restored.
+//   - The time lies between the last backed-up write of one run and the start of the next, and the
+//     file received records in between: just before a crash, or from a program without the backup.
+//     The backup cannot tell when they were written. A time after the start includes them.
+//
+// A purge or redaction made without the backup counts as stored when the server next starts.
+//
 // The backup of an encrypted database is encrypted with the database's keys, so pass the value of
 // savepoint.Options.Encryption as the last argument. Without the keys, the error matches
 // encryption.ErrKey.

@@ -8,7 +8,7 @@
 // from every copy of the key store.
 //
 // The database fetches a machine's key once, when it loads the machine into memory. The request
-// times out after 10 seconds.
+// times out after 10 seconds. A list, query or feed reads up to 64 keys concurrently.
 //
 // # Several databases
 //

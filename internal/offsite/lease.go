@@ -51,6 +51,10 @@ type leaseRecord struct {
 // times per period, and removes any mark. After reading a record without a mark, the holder knows
 // that no other process can take the lease for one period. The holder reads instead of renewing the
 // record, because a read costs a twelfth as much as a write.
+//
+// No clocks are compared. A request that is already under way can arrive after a takeover. A late
+// segment stays in the old history. A late delete can remove a chunk, which the new holder's next
+// self-check replaces.
 type lease struct {
 	store backup.Swapper
 	mine  leaseRecord // used by one goroutine at a time
