@@ -21,7 +21,11 @@ import (
 //  3. The first event after a state was rebuilt is never marked, since an earlier process may have
 //     stored a snapshot there and then stopped trusting the declaration.
 //  4. The declaration is checked by each walk that is not skipped, and before the state is encoded
-//     to be stored. After a failed check no more records are marked.
+//     to be stored. After a failed check no more records are marked, and the state is replaced by
+//     a replay of its records before it is stored.
+//
+// With or without the declaration, a type needs no walk if it has no pointers, times, interfaces,
+// checked map keys or fields that a tag clears, and no two slices or maps of the same type.
 
 // normalization holds what a kind needs in order to decide whether the state must be normalized
 // after an Apply. Normalizing visits the entire state, which this file calls a walk.

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
-// cardsOf is the kind of docs/CHANGING.md with the state S.
+// cardsOf is the kind of docs/DEPLOYING.md with the state S.
 func cardsOf[S any](paid savepoint.Event[S]) savepoint.Kind[S] {
 	return savepoint.Kind[S]{Name: "cards", Events: savepoint.Events[S]{"paid": paid}}
 }
@@ -36,14 +36,14 @@ func (e coinPays) Apply(c *coinCards, _ savepoint.Meta) error     { c.Coins += e
 func (e silverPays) Apply(c *silverCards, _ savepoint.Meta) error { c.Silver += e.N; return nil }
 func (paysNot) Apply(*cards, savepoint.Meta) error                { return errors.New("no purse") }
 
-// TestOperations provokes the errors and the log line shown in docs/CHANGING.md, and checks that
+// TestOperations provokes the errors and the log line shown in docs/DEPLOYING.md, and checks that
 // the page contains each.
 func TestOperations(t *testing.T) {
-	page, err := os.ReadFile("../../docs/CHANGING.md")
+	page, err := os.ReadFile("../../docs/DEPLOYING.md")
 	require.NoError(t, err)
 	shows := func(text string) {
 		t.Helper()
-		assert.True(t, strings.Contains(string(page), "\n"+text+"\n"), "docs/CHANGING.md does not show: %s", text)
+		assert.True(t, strings.Contains(string(page), "\n"+text+"\n"), "docs/DEPLOYING.md does not show: %s", text)
 	}
 	at := dbtest.Somewhere(t)
 	dbtest.Use(t, at, cardsOf[cards](pays{}), func(s *savepoint.Store[cards]) {
