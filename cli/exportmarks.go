@@ -138,7 +138,7 @@ func (c *exportChecker) endOfExport(l *importedLine) error {
 	case began == 0:
 		return errors.New("an export ends here, but its first line is missing: import all of it, " + partialHelp)
 	case l.marks.lines != c.lines:
-		return fmt.Errorf("the export that ends here had %s, but the input has %d lines for that export: import the export unchanged, %s", count(l.marks.lines, "line"), c.lines, partialHelp)
+		return fmt.Errorf("the export that ends here had %s, but the input has %s for that export: import the export unchanged, %s", count(l.marks.lines, "line"), count(c.lines, "line"), partialHelp)
 	case l.marks.lost > 0:
 		return fmt.Errorf("the export that ends here lacks %s that could not be read: recover the affected machines in the source database and export again, or pass -partial to import without the unreadable records", count(l.marks.lost, "record"))
 	}

@@ -54,7 +54,7 @@ CSV with a header row, or chess games in PGN. The mapping file, of at most 1
 MiB, specifies which records they become. Values are converted to the types of
 the event's fields, and {payload.phase} also reads JSON in a text column. Each
 game's lines must be in order, oldest first. For an SQLite file, import prints
-the sqlite3 command that converts it. See examples/import in the savepoint
+the sqlite3 command that converts it. See docs/IMPORTING.md in the savepoint
 repository for examples and the fields of a mapping file.`,
 		flags: func(f *flag.FlagSet) {
 			f.StringVar(&mapPath, "map", "", "convert the input with this mapping `file`")
@@ -490,7 +490,7 @@ func (i *importer) print() {
 		c.note("the input lacks the random seeds of %s, because an older release exported it; new seeds were generated", count(i.drawn, "record"))
 	}
 	if i.unread > 0 {
-		c.note("%s could not be compared with the input, because they are no longer in the database: %s", count(i.unread, "record"), archivedHelp)
+		c.note("%s could not be compared with the input, because that part of the log is no longer in the database: %s", count(i.unread, "record"), archivedHelp)
 	}
 }
 

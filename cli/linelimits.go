@@ -11,7 +11,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
-// lineLimits holds the maximum stored sizes of an event and a state.
+// lineLimits holds the maximum stored sizes of an event and a state. At the defaults, a line may
+// contain 2 million values and keys. A line with a full state may contain 4 million per state,
+// which is the most that can be stored, and 8 million in all. The worst line, which has millions of
+// tiny objects, then takes under 2 GB of memory.
 type lineLimits struct{ event, state int }
 
 func limitsOf(o *savepoint.Options) lineLimits {

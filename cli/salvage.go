@@ -74,7 +74,11 @@ func printSalvage(c *call, r *engine.SalvageReport) {
 	for _, m := range r.Damaged {
 		fmt.Fprintf(c.out, "%s/%s, at record %d:", printable(m.Kind), printable(m.ID), m.Seq)
 		for _, l := range m.Lost {
-			fmt.Fprintf(c.out, " records %d to %d are lost", l.From, l.To)
+			if l.From == l.To {
+				fmt.Fprintf(c.out, " record %d is lost", l.From)
+			} else {
+				fmt.Fprintf(c.out, " records %d to %d are lost", l.From, l.To)
+			}
 			if l.At > 0 {
 				fmt.Fprintf(c.out, " (corrupt at byte %d)", l.At)
 			}
