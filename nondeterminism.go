@@ -26,6 +26,11 @@ import (
 //
 // Which event types are nondeterministic is remembered only until the database is closed. Once the
 // Apply is fixed, no more outcomes are stored.
+//
+// At, undo, Fork, export and import use the outcomes too. Verify still reports the events. Rebuild,
+// and Redact of such an event or an earlier one, do run Apply again; Redact then logs an error.
+// Under SnapshotOnly nothing is reported, because only events from Go that are still in memory are
+// ever replayed. They are protected in the same way.
 
 // maxOutcomeBytes limits how large a write grows by storing a snapshot after each nondeterministic
 // event. Above this size, each new snapshot replaces the previous one; see makeRoomForOutcome.
