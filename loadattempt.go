@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -225,7 +226,7 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	case e.Err != nil:
 		return a.log.lost(e)
 	case a.limit > 0 && out.replayed >= a.limit:
-		return fmt.Errorf("%s %q: more than %d records would have to be replayed: raise the limit (RecoverOptions.MaxReplay) or take a snapshot", a.kind.name, a.id, a.limit)
+		return fmt.Errorf("%s %q: more than %s would have to be replayed: raise the limit (RecoverOptions.MaxReplay) or take a snapshot", a.kind.name, a.id, plural.Count(a.limit, "record"))
 	case e.Seq < fullSeq:
 		err = a.replay.pass(e)
 	default:

@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/kindnote"
 	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -114,10 +115,10 @@ func (r *kindRegister) checkVersions(ctx context.Context, u *kind, _ *kindnote.N
 			if unpackVersion(v).Major > u.version.Major {
 				err = fmt.Errorf(`%w; to roll back, run "migrate <file.db> -kind %s -to %s" with the newer binary (or call Store.Migrate with To), and then start this one again`, err, u.name, u.version)
 			}
-			return nil, fmt.Errorf("the database has %d machines of version %s: %w", counts[v], unpackVersion(v), err)
+			return nil, fmt.Errorf("the database has %s of version %s: %w", plural.Count(counts[v], "machine"), unpackVersion(v), err)
 		}
 		if err != nil {
-			problems = append(problems, fmt.Sprintf("the database has %d machines of version %s, but the application declares %s, and there is no migration path between them: add migrations, or keep the major version if fields are only added", counts[v], unpackVersion(v), u.version))
+			problems = append(problems, fmt.Sprintf("the database has %s of version %s, but the application declares %s, and there is no migration path between them: add migrations, or keep the major version if fields are only added", plural.Count(counts[v], "machine"), unpackVersion(v), u.version))
 		}
 	}
 	return problems, err
@@ -169,7 +170,7 @@ func (r *kindRegister) checkEvents(ctx context.Context, u *kind, n *kindnote.Not
 	}
 	for name, c := range counts {
 		if c > 0 {
-			problems = append(problems, fmt.Sprintf("the database has %d records of event %q, which the kind does not list: list it, or add migrations that rename or drop it", c, name))
+			problems = append(problems, fmt.Sprintf("the database has %s of event %q, which the kind does not list: list it, or add migrations that rename or drop it", plural.Count(c, "record"), name))
 		} else if complete && !there[name] {
 			delete(n.Events, name)
 			delete(n.Last, name)
@@ -250,7 +251,7 @@ func (r *kindRegister) checkPhases(ctx context.Context, u *kind, n *kindnote.Not
 			r.log.Warn("machines are in a phase that the application does not know, so they cannot leave it: list the phase in Kind.Legal, or rename it in a state migration", "kind", u.name, "phase", phase, "machines", n)
 			continue
 		}
-		problems = append(problems, fmt.Sprintf("the database has %d machines in phase %q, which Legal does not list, so they could never leave it: list the phase, or add a state migration that renames it", n, phase))
+		problems = append(problems, fmt.Sprintf("the database has %s in phase %q, which Legal does not list, so %s: list the phase, or add a state migration that renames it", plural.Count(n, "machine"), phase, plural.Pick(n, "it could never leave that phase", "they could never leave it")))
 	}
 	return problems, nil
 }

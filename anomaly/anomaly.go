@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // Options sets the limits above which a machine's behavior is an anomaly. For each limit, 0 selects
@@ -86,7 +88,7 @@ type Anomaly struct {
 }
 
 func (a Anomaly) String() string {
-	return fmt.Sprintf("%s %q at %d: %s %d times %s", a.Kind, a.ID, a.Seq, a.What, a.Count, a.Path)
+	return fmt.Sprintf("%s %q at %d: %s %s %s", a.Kind, a.ID, a.Seq, a.What, plural.Count(a.Count, "time"), a.Path)
 }
 
 // Stats counts the anomalies detected so far, with one field for each value of Anomaly.What. Every

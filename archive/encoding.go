@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -166,7 +167,7 @@ func readSegment(ctx context.Context, r io.Reader) (*Segment, error) {
 		}
 		if line.End {
 			if line.Records != len(s.Records) {
-				return nil, fmt.Errorf("the segment contains %d records, expected %d", len(s.Records), line.Records)
+				return nil, fmt.Errorf("the segment contains %s, expected %d", plural.Count(len(s.Records), "record"), line.Records)
 			}
 			_, err := lines.Token() // Read to EOF, which verifies the file's checksum.
 			if err != io.EOF {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // archiveIn is the prefix of the archive's objects, which share the target with a backup that is
@@ -59,8 +60,8 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 		remains = append(remains, slices.DeleteFunc(names[chunksIn], func(name string) bool { return !isChunkName(name) })...)
 	}
 	if len(remains) > 0 {
-		return &MomentError{Wanted: when, Why: fmt.Errorf("%w: the target contains objects of a backup (%d objects, such as %s), but no full copy that this release can read: "+
-			"check whether an expiry rule of the store has removed objects, or whether a newer release of savepoint wrote the backup", engine.ErrCorrupt, len(remains), slices.Min(remains))}
+		return &MomentError{Wanted: when, Why: fmt.Errorf("%w: the target contains objects of a backup (%s, such as %s), but no full copy that this release can read: "+
+			"check whether an expiry rule of the store has removed objects, or whether a newer release of savepoint wrote the backup", engine.ErrCorrupt, plural.Count(len(remains), "object"), slices.Min(remains))}
 	}
 	if d, ok := f.c.to.(dir); ok { // Its List does not distinguish a disk that is not mounted.
 		if _, err := os.Stat(filepath.Dir(filepath.Clean(string(d)))); err != nil {

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // A Generation is the part of a backup that was written between one Open of the database and the
@@ -168,7 +169,7 @@ func (k *checker) run(ctx context.Context) error {
 			if gap.After != (Moment{}) {
 				where = fmt.Sprint("after ", gap.After)
 			}
-			k.found.Problems = append(k.found.Problems, Problem{g.object("log"), fmt.Errorf("%s: %d changes %s are missing", g.object("log"), gap.Changes, where)})
+			k.found.Problems = append(k.found.Problems, Problem{g.object("log"), fmt.Errorf("%s: %s %s %s missing", g.object("log"), plural.Count(gap.Changes, "change"), where, plural.Pick(gap.Changes, "is", "are"))})
 		}
 	}
 	return nil

@@ -200,7 +200,7 @@ A warning lists the machines whose key or archived records are missing.` + backu
 			fmt.Fprintf(c.out, "%s contains %s, as of position %s, %s: %s in %v\n", printable(restored.Path), count(restored.Machines, "machine"),
 				thousands(restored.Moment.Pos), exactly(restored.Moment.Time), size(restored.Bytes), round(restored.Took))
 			for _, s := range restored.Skipped {
-				fmt.Fprintf(c.out, "skipped a later full copy that is corrupt: %s\n", printable(singular(s)))
+				fmt.Fprintf(c.out, "skipped a later full copy that is corrupt: %s\n", printable(s))
 			}
 			return nil
 		})}

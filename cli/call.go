@@ -63,7 +63,7 @@ func isTerminal(stream any) bool {
 // note prints a message to stderr. It flushes stdout first, so that the two stay in order.
 func (c *call) note(format string, args ...any) {
 	c.out.Flush() // a write error is sticky and reported later
-	fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(singular(withoutSecrets(fmt.Sprintf(format, args...))))))
+	fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(withoutSecrets(fmt.Sprintf(format, args...)))))
 }
 
 // folded wraps a message so that it fits on a terminal after the binary's name. If stderr is not a
@@ -262,7 +262,7 @@ func (c *call) end(ctx context.Context, err error) int {
 		}
 		line = strings.ReplaceAll(line, "savepoint: ", "") // the prefix of the library's errors
 		line = strings.ReplaceAll(line, advice.ErrSalvage.Error(), advice.Salvage(`"`+c.name+` salvage"`))
-		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(printable(singular(line))))
+		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(printable(line)))
 	}
 	code := exitFailed
 	if e, ok := errors.AsType[*exitError](err); ok {

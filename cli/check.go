@@ -123,7 +123,7 @@ func checkCopy(c *call, rejected error) error {
 	if c.json {
 		c.printJSON(map[string]any{"right": copied.Complete, "copy": copied, "problem": rejected.Error()})
 	} else {
-		fmt.Fprintf(c.out, "The file cannot be opened as a database: %s\n", printable(singular(rejected.Error())))
+		fmt.Fprintf(c.out, "The file cannot be opened as a database: %s\n", printable(rejected.Error()))
 		fmt.Fprintf(c.out, "It is valid as a copy that was made while the original was being written, as of\nposition %s, %s, with %s.\n",
 			thousands(copied.Pos), exactly(copied.Time), count(copied.Machines, "machine"))
 		fmt.Fprintf(c.out, "Run \"%s adopt\" to turn it into a database. If it is not a copy, its disk\nhas lost writes: restore a backup.\n", c.name)

@@ -86,7 +86,7 @@ func (w *warnings) Handle(_ context.Context, r slog.Record) error {
 // repeatedly.
 func (c *call) warn(text string) {
 	if _, said := c.warned.LoadOrStore(text, true); !said {
-		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(singular(withoutSecrets(text)))))
+		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(withoutSecrets(text))))
 	}
 }
 

@@ -170,7 +170,7 @@ func (i *fileInfo) print(c *call) {
 	case i.Server != nil:
 		line("open", "in process %d, for %v", i.Server.Process, i.Server.Stats.Uptime.Round(time.Second))
 		for text := range strings.Lines(i.Server.Health.String()) {
-			line("health", "%s", singular(strings.TrimSpace(text)))
+			line("health", "%s", strings.TrimSpace(text))
 		}
 	case id.Backup:
 		line("backup", "taken %s; not written to since", exactly(id.Left))
@@ -211,7 +211,7 @@ func (i *fileInfo) print(c *call) {
 		}
 		for _, text := range wrap(strings.Join(phases, ", "), lineWidth-len(k.Name)-3) {
 			if text != "" {
-				fmt.Fprintf(c.out, "%s: %s\n", printable(k.Name), printable(singular(text)))
+				fmt.Fprintf(c.out, "%s: %s\n", printable(k.Name), printable(text))
 			}
 		}
 	}

@@ -107,7 +107,7 @@ func writeRules(c *call, path string, rules *invariant.Rules) error {
 	} else {
 		report := *rules
 		report.Warning = "" // The warning is printed on standard error instead, where a long list cannot hide it.
-		fmt.Fprintf(c.out, "%s\n\nwritten to %s\n", printableLines(singular(report.String())), printable(path))
+		fmt.Fprintf(c.out, "%s\n\nwritten to %s\n", printableLines(report.String()), printable(path))
 	}
 	if rules.Warning != "" {
 		c.note("warning: %s", rules.Warning)

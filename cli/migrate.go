@@ -192,7 +192,7 @@ func printMigrations(c *call, reports []*savepoint.MigrateReport) error {
 			}
 		}
 		for _, err := range r.Failed {
-			fmt.Fprintf(c.out, "  %s\n", printable(singular(err.Error())))
+			fmt.Fprintf(c.out, "  %s\n", printable(err.Error()))
 		}
 	}
 	if c.json {

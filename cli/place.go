@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -65,8 +66,8 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 		return 0, fmt.Errorf("this is record %d of %s/%s, but the database has %d of its records: the start of the export, or of this machine's lines, is missing; import the entire export, or its earlier part first",
 			l.Seq, l.kind, l.id, m.had)
 	}
-	return 0, fmt.Errorf("this is record %d of %s/%s, but the database has only %d records of that machine: import the records in between first, or remove seq from the lines to renumber them",
-		l.Seq, l.kind, l.id, m.had)
+	return 0, fmt.Errorf("this is record %d of %s/%s, but the database has only %s of that machine: import the records in between first, or remove seq from the lines to renumber them",
+		l.Seq, l.kind, l.id, plural.Count(m.had, "record"))
 }
 
 // counted returns the seq in the database for a machine's first line, if the lines have no seqs.
@@ -131,8 +132,8 @@ func (i *importer) unsure() error {
 	const advice = "if they continue a log, add their times, or seq numbers that continue from it"
 	if short.id != "" {
 		m := i.seen[short]
-		return fmt.Errorf("line %d: %s/%s has %d records, and the lines up to here look like duplicates of some of them; no seq or time shows that the lines are new, so the lines were not stored: %s",
-			m.last, short.kind, short.id, m.had, advice)
+		return fmt.Errorf("line %d: %s/%s has %s, and the lines up to here look like duplicates of %s; no seq or time shows that the lines are new, so the lines were not stored: %s",
+			m.last, short.kind, short.id, plural.Count(m.had, "record"), plural.Pick(m.had, "it", "some of them"), advice)
 	}
 	if alike > 0 {
 		i.c.note("the lines of %s were treated as duplicates of identical existing records, because no seq or time tells them apart: %s", count(alike, "machine"), advice)

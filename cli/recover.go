@@ -104,7 +104,7 @@ func printRecover(c *call, rep *report.Recover) error {
 	if c.json {
 		c.printJSON(rep)
 	} else {
-		fmt.Fprintln(c.out, printable(singular(rep.String())))
+		fmt.Fprintln(c.out, printable(rep.String()))
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func printRecoverAll(c *call, rep *report.RecoverAll) error {
 					best = a
 				}
 			}
-			fmt.Fprintf(c.out, "%s/%s: intact up to record %d: %s\n", printable(r.Kind), printable(r.ID), best.Good, printable(strings.ReplaceAll(singular(best.Err), "savepoint: ", "")))
+			fmt.Fprintf(c.out, "%s/%s: intact up to record %d: %s\n", printable(r.Kind), printable(r.ID), best.Good, printable(strings.ReplaceAll(best.Err, "savepoint: ", "")))
 		}
 		fmt.Fprintf(c.out, "%s rebuilt in %v: %s healthy, %s recovered, %s failed\n", count(rep.Machines, "machine"), round(rep.Took),
 			thousands(rep.Healthy), thousands(rep.Recovered), thousands(len(rep.Failed)))

@@ -167,7 +167,7 @@ func (f finding) String() string {
 	if f.ID != "" {
 		name += "/" + f.ID
 	}
-	return printable(name + ": " + singular(f.Problem))
+	return printable(name + ": " + f.Problem)
 }
 
 func (c *call) printRehearsal(rep *rehearsal.Report, source string) {

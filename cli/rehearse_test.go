@@ -132,7 +132,7 @@ func TestRehearse_Kinds(t *testing.T) {
 	assert.Contains(t, out, scores.Name+": cannot be registered: the database has 1 machine of version 1.0.0")
 	assert.Contains(t, out, "1 problem,")
 	_, out, _ = rehearse(t, cli.Kind(k), path, "-json")
-	assert.Contains(t, out, "1 machines of version 1.0.0", "JSON keeps the library's text")
+	assert.Contains(t, out, "1 machine of version 1.0.0")
 
 	require.NoError(t, s.Purge(t.Context(), "ann"))
 	code, _, errs = rehearse(t, cli.Kind(scores), path)

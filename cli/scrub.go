@@ -56,7 +56,7 @@ func runScrub(ctx context.Context, c *call, d *database) error {
 			if kind != "" {
 				where = fmt.Sprintf("%s/%s: %s %d", kind, id, damage.Part, damage.Seq)
 			}
-			fmt.Fprintf(c.out, "%s: %s\n", printable(where), singular(damage.Why.Error()))
+			fmt.Fprintf(c.out, "%s: %v\n", printable(where), damage.Why)
 		},
 	})
 	stop()

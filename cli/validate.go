@@ -155,7 +155,7 @@ func (v *validation) report() error {
 		c.printJSON(v)
 	} else {
 		for _, p := range v.Problems {
-			fmt.Fprintln(c.out, printable(singular(p.String())))
+			fmt.Fprintln(c.out, printable(p.String()))
 		}
 		fmt.Fprintf(c.out, "%s, %s and %s of changes read, %s: %s\n", count(v.Copies, "full copy"), count(v.Chunks, "chunk"),
 			count(v.Segments, "segment"), size(v.Bytes), count(len(v.Problems)+len(v.External.Missing), "problem"))

@@ -165,7 +165,7 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 	v.wrong++
 	for _, p := range problems {
 		if !v.c.json {
-			fmt.Fprintf(v.c.out, "%s/%s: %s\n", printable(h.Kind), printable(h.ID), printable(singular(p)))
+			fmt.Fprintf(v.c.out, "%s/%s: %s\n", printable(h.Kind), printable(h.ID), printable(p))
 			continue
 		}
 		f := jsonform.Form{}

@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strconv"
 
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
@@ -87,7 +88,7 @@ func (f keyFile) find(none string, better func(have, id uint32) bool) (found Key
 func parseLine(line []byte) (Key, error) {
 	fields := bytes.Fields(line)
 	if len(fields) != 2 {
-		return Key{}, fmt.Errorf("%w: the line has %d fields: use an ID and a secret of 64 hexadecimal digits", ErrKey, len(fields))
+		return Key{}, fmt.Errorf("%w: the line has %s: use an ID and a secret of 64 hexadecimal digits", ErrKey, plural.Count(len(fields), "field"))
 	}
 	id, err := strconv.ParseUint(string(fields[0]), 10, 32)
 	if err != nil || id == 0 {

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"strings"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // A Checker is an Engine that can verify that its store contains exactly what was written.
@@ -70,9 +72,9 @@ type Difference struct {
 // String returns a description of the difference.
 func (d Difference) String() string {
 	if d.Entries == d.Written {
-		return fmt.Sprintf("bucket %s has %d entries, but their content differs from what was written", d.Bucket, d.Entries)
+		return fmt.Sprintf("bucket %s has %s, but %s content differs from what was written", d.Bucket, plural.Count(d.Entries, "entry"), plural.Pick(d.Entries, "its", "their"))
 	}
-	return fmt.Sprintf("bucket %s has %d entries, but %d were written", d.Bucket, d.Entries, d.Written)
+	return fmt.Sprintf("bucket %s has %s, but %d %s written", d.Bucket, plural.Count(d.Entries, "entry"), d.Written, plural.Pick(d.Written, "was", "were"))
 }
 
 // LogValue returns the report as a group of attributes.

@@ -1,6 +1,10 @@
 package engine
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/plural"
+)
 
 // Check returns an error if the step breaks a rule documented on [Step] or [Write]. Such a step is
 // invalid for every engine, whatever the store contains. An engine rejects the step without
@@ -46,7 +50,7 @@ func (w *Write) check() error {
 		return fmt.Errorf("write to machine %q ends at seq %d: the maximum is %d", w.Machine, w.Seq, uint64(MaxSeq))
 	}
 	if w.Seq < w.Expect || w.Seq-w.Expect < uint64(len(w.Events)) {
-		return fmt.Errorf("write to machine %q: %d events do not fit between seq %d (Write.Expect) and seq %d (Write.Seq): Seq must be at least Expect plus the number of events", w.Machine, len(w.Events), w.Expect, w.Seq)
+		return fmt.Errorf("write to machine %q: %s %s not fit between seq %d (Write.Expect) and seq %d (Write.Seq): Seq must be at least Expect plus the number of events", w.Machine, plural.Count(len(w.Events), "event"), plural.Pick(len(w.Events), "does", "do"), w.Expect, w.Seq)
 	}
 	for i := range w.Snapshots {
 		if seq := w.Snapshots[i].Seq; seq > w.Seq {

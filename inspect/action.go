@@ -19,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/readable"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -320,7 +321,7 @@ func (a *action) backup(ctx context.Context) (outcome, error) {
 		return outcome{}, errors.Join(err, os.Remove(note.Name()))
 	}
 	if r.Damaged > 0 {
-		return outcomef("The backup is %s. It contains the database's %d corrupt values unchanged.", path, r.Damaged), nil
+		return outcomef("The backup is %s. It contains the database's %s unchanged.", path, plural.Count(r.Damaged, "corrupt value")), nil
 	}
 	return outcomef("The backup is %s.", path), nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // ErrTooFew means that there are fewer than ten machines to learn from.
@@ -222,7 +223,7 @@ func (l *learner) survey(ctx context.Context) ([]*candidate, error) {
 	s := discover(states, drawn.actors)
 	l.terms = s.terms
 	if len(s.leftOut) > 0 {
-		l.notef("the states have more than %d paths: %d are omitted, such as %.80q", maxPaths, len(s.leftOut), s.leftOut[0])
+		l.notef("the states have more than %d paths: %d %s omitted, such as %.80q", maxPaths, len(s.leftOut), plural.Pick(len(s.leftOut), "is", "are"), s.leftOut[0])
 	}
 	p := propose(s, states)
 	if p.full {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
@@ -100,7 +101,7 @@ func lineOf(file []byte, err error) string {
 // Any rules with Rule.Core set come first under their own heading.
 func (r *Rules) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %d rules from %d machines, %d states; the unseen half dropped %d", r.Kind, len(r.Rules), r.Machines, r.States, r.Dropped)
+	fmt.Fprintf(&b, "%s: %s from %s, %s; the unseen half dropped %d", r.Kind, plural.Count(len(r.Rules), "rule"), plural.Count(r.Machines, "machine"), plural.Count(r.States, "state"), r.Dropped)
 	if r.Warning != "" {
 		b.WriteString("\nwarning: " + r.Warning)
 	}
@@ -113,7 +114,7 @@ func (r *Rules) String() string {
 		if rule.Core {
 			section = &core
 		}
-		fmt.Fprintf(section, "\n%s (%d machines)", rule.Text, rule.Machines)
+		fmt.Fprintf(section, "\n%s (%s)", rule.Text, plural.Count(rule.Machines, "machine"))
 	}
 	if core.Len() > 0 {
 		b.WriteString("\n\nCore rules:" + core.String())

@@ -1,6 +1,10 @@
 package invariant
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/plural"
+)
 
 // Learn warns if it estimates that more than one in warnOneIn correct machines would break a
 // learned rule. The warning recommends enough machines to lower that rate to one in aimOneIn, so
@@ -35,6 +39,6 @@ func warning(machines, tested, outliers int) string {
 	if outliers == 0 {
 		reason = fmt.Sprintf("testing the rules on %d cannot show which hold by chance", tested)
 	}
-	return fmt.Sprintf("%d machines are too few: %s. Expect false alarms, or learn from about %d machines",
-		machines, reason, 2*(outliers+margin)*aimOneIn) // Half of them are tested.
+	return fmt.Sprintf("%s %s too few: %s. Expect false alarms, or learn from about %d machines",
+		plural.Count(machines, "machine"), plural.Pick(machines, "is", "are"), reason, 2*(outliers+margin)*aimOneIn) // Half of them are tested.
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // recover replaces [backup.mark] for an engine that serves the journal's groups from memory,
@@ -36,7 +37,7 @@ func (b *backup) recover(ctx context.Context) error {
 		return fmt.Errorf("store the journal's writes in the copy: %w", err)
 	}
 	if have, want := c.report.Replay.Groups, e.report.Replay.Groups; have != want {
-		err = fmt.Errorf("%w: the copy's journal has %d records instead of %d", engine.ErrCorrupt, have, want)
+		err = fmt.Errorf("%w: the copy's journal has %s instead of %d", engine.ErrCorrupt, plural.Count(have, "record"), want)
 	} else {
 		err = b.fillJournal(ctx, c, c.file, zeros{})
 	}

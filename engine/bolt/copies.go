@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/internal/format"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -415,7 +416,7 @@ func (o copyOpening) check() error {
 	case len(what) > 0:
 		return fmt.Errorf("%w: the copy's content differs from what was written to the original: %v", engine.ErrCorrupt, what)
 	case r.Content.Damaged > 0 || r.DamagedHeads > 0 || r.CountersRebuilt:
-		return fmt.Errorf("%w: %d values in the copy are corrupt", engine.ErrCorrupt, max(1, r.Content.Damaged))
+		return fmt.Errorf("%w: %s in the copy %s corrupt", engine.ErrCorrupt, plural.Count(max(1, r.Content.Damaged), "value"), plural.Pick(max(1, r.Content.Damaged), "is", "are"))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/siv"
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -68,7 +69,7 @@ func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
 		return nil, err
 	}
 	if size.Machines > 0 {
-		return nil, fmt.Errorf("%w: the file already has %d machines with readable IDs: set HideIDs on a new file", engine.ErrUnsupported, size.Machines)
+		return nil, fmt.Errorf("%w: the file already has %s with %s: set HideIDs on a new file", engine.ErrUnsupported, plural.Count(size.Machines, "machine"), plural.Pick(size.Machines, "a readable ID", "readable IDs"))
 	}
 	secret := make([]byte, siv.KeyLen)
 	rand.Read(secret)

@@ -23,6 +23,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 	"github.com/liap-tui/savepoint/internal/erasure"
 	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/keystore"
 )
@@ -280,7 +281,7 @@ func (s *salvage) finish(temp string) error {
 	found := e.report
 	err = e.Close()
 	if err == nil && !found.Content.OK() {
-		err = fmt.Errorf("%w: the new file's content differs from what was written to it: %d values are corrupt, %v", engine.ErrCorrupt, found.Content.Damaged, found.Content.Differs)
+		err = fmt.Errorf("%w: the new file's content differs from what was written to it: %s %s corrupt, %v", engine.ErrCorrupt, plural.Count(found.Content.Damaged, "value"), plural.Pick(found.Content.Damaged, "is", "are"), found.Content.Differs)
 	}
 	return err
 }

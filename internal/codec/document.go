@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -219,7 +220,7 @@ func (p *parser) enter(n int) error {
 		return fmt.Errorf("byte %d: nested deeper than %d levels of maps and arrays", p.i-1, maxDepth)
 	}
 	if n > len(p.b)-p.i {
-		return fmt.Errorf("byte %d: %d values are declared, but only %d bytes remain", p.i-1, n, len(p.b)-p.i)
+		return fmt.Errorf("byte %d: %s %s declared, but only %d bytes remain", p.i-1, plural.Count(n, "value"), plural.Pick(n, "is", "are"), len(p.b)-p.i)
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // A ShapeError means that a value is well formed but does not fit the type that it is decoded into.
@@ -201,7 +203,7 @@ func (r *reader) list(p *plan, i int, x slot) (int, *ShapeError) {
 	}
 	if p.op == opArray {
 		if n > p.typ.Len() {
-			return i, &ShapeError{Why: fmt.Sprintf("%d elements are stored, but the type is %v", n, p.typ)}
+			return i, &ShapeError{Why: fmt.Sprintf("%s %s stored, but the type is %v", plural.Count(n, "element"), plural.Pick(n, "is", "are"), p.typ)}
 		}
 	} else {
 		v := p.value(x)

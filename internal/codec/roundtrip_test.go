@@ -397,7 +397,7 @@ func TestMarshal_Refuses(t *testing.T) {
 		"mixed keys in an any": {struct{ A any }{map[any]any{1: 1, "a": map[string]bool{}}}, "which cannot be stored: (value) (key interface {})"},
 		"keys of no type":      {[]any{map[any]int{uint64(math.MaxUint64): 1, -1: 1}}, "which cannot be stored: (value) (key interface {})"},
 		"struct keys":          {[]any{map[any]int{point{}: 1}}, "which cannot be stored: (value) (key interface {})"},
-		"an empty raw message": {[]any{msgpack.RawMessage{}}, "msgpack.RawMessage: byte 0: unexpected end of data, expected 1 more values"},
+		"an empty raw message": {[]any{msgpack.RawMessage{}}, "msgpack.RawMessage: byte 0: unexpected end of data, expected 1 more value"},
 		"a raw message of two": {msgpack.RawMessage{1, 2}, "wrote 2 values: write exactly one"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // Limits bounds what Scan accepts. A zero field means the default.
@@ -109,7 +111,7 @@ func scan(b []byte, depth, elements int, partial bool) (exts extensions, err err
 			if partial {
 				return exts, nil
 			}
-			return exts, fmt.Errorf("byte %d: unexpected end of data, expected %d more values", i, pending)
+			return exts, fmt.Errorf("byte %d: unexpected end of data, expected %s", i, plural.Count(pending, "more value"))
 		}
 		left--
 		pending--
@@ -150,7 +152,7 @@ func scan(b []byte, depth, elements int, partial bool) (exts extensions, err err
 			return exts, fmt.Errorf("byte %d: nested deeper than %d levels of maps and arrays", i-1, depth)
 		}
 		if pending > len(b)-i && !partial {
-			return exts, fmt.Errorf("byte %d: %d values are declared, but only %d bytes remain", i-1, pending, len(b)-i)
+			return exts, fmt.Errorf("byte %d: %s %s declared, but only %d bytes remain", i-1, plural.Count(pending, "value"), plural.Pick(pending, "is", "are"), len(b)-i)
 		}
 		if total > elements {
 			return exts, fmt.Errorf("byte %d: more than %d elements in total, which is the limit", i-1, elements)

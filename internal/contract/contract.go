@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // Checked wraps an engine and validates its results.
@@ -92,7 +93,7 @@ func (c *Checked) checkResult(s *engine.Step, r *engine.Result) error {
 		return checkRejection(s, r)
 	}
 	if len(r.Pos) != len(s.Writes) {
-		return broken("%d positions for %d writes", len(r.Pos), len(s.Writes))
+		return broken("%s for %s", plural.Count(len(r.Pos), "position"), plural.Count(len(s.Writes), "write"))
 	}
 	for i := range s.Writes {
 		w, pos := &s.Writes[i], r.Pos[i]
@@ -104,7 +105,7 @@ func (c *Checked) checkResult(s *engine.Step, r *engine.Result) error {
 		case pos > engine.MaxSeq:
 			return broken("position %d of machine %q is larger than %d", pos, w.Machine, uint64(engine.MaxSeq))
 		case added > 0 && (pos < added || pos-added < c.pos):
-			return broken("machine %q has position %d after %d more records, but position %d was already assigned", w.Machine, pos, added, c.pos)
+			return broken("machine %q has position %d after %s, but position %d was already assigned", w.Machine, pos, plural.Count(added, "more record"), c.pos)
 		case added > 0:
 			c.pos = pos
 		}
@@ -193,7 +194,7 @@ func (o *items) next(it *engine.Item) error {
 func (o *items) end(h *engine.Head) error {
 	switch {
 	case h.Number == 0 && (o.n > 0 || h.Seq != 0 || h.Pos != 0 || len(h.Bytes) > 0):
-		return broken("a machine without a number has %d items and is at %d", o.n, h.Seq)
+		return broken("a machine without a number has %s and is at %d", plural.Count(o.n, "item"), h.Seq)
 	case h.Number != 0 && (h.Seq == 0 || h.Seq > engine.MaxSeq || h.Pos > engine.MaxSeq):
 		return broken("invalid head at seq %d, position %d", h.Seq, h.Pos)
 	case o.greatest > h.Seq || o.pos > h.Pos:
@@ -213,7 +214,7 @@ func (c *Checked) Scan(ctx context.Context, prefix, after string, limit int, fn 
 		case !strings.HasPrefix(machine, prefix):
 			wrong = broken("machine %q does not start with %q", machine, prefix)
 		case limit > 0 && n > limit:
-			wrong = broken("more than %d machines", limit)
+			wrong = broken("more than %s", plural.Count(limit, "machine"))
 		}
 		if wrong != nil {
 			return wrong
@@ -305,7 +306,7 @@ func (o *positions) next(pos uint64) error {
 	case o.n > 1 && (pos > o.last) == o.newest, pos == o.last:
 		o.wrong = broken("a record at position %d comes after one at %d", pos, o.last)
 	case o.limit > 0 && o.n > o.limit:
-		o.wrong = broken("more than %d records", o.limit)
+		o.wrong = broken("more than %s", plural.Count(o.limit, "record"))
 	}
 	o.last = pos
 	return o.wrong

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/bits"
 
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/internal/wire"
 )
 
@@ -170,7 +171,7 @@ func ParsePage(b []byte, first uint64, dst []IndexEntry) ([]IndexEntry, error) {
 		return dst[:at], fmt.Errorf("index page: %w", err)
 	}
 	if r.Bad || len(r.B) > 0 {
-		return dst[:at], fmt.Errorf("index page of %d bytes is malformed: it does not contain the %d entries that its header specifies", len(b), count)
+		return dst[:at], fmt.Errorf("index page of %d bytes is malformed: it does not contain the %s that its header specifies", len(b), plural.Count(count, "entry"))
 	}
 	return dst, nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // A decoder holds the state of one call of Decode or Restore. Its methods take the index of a value
@@ -370,7 +371,7 @@ func (d *decoder) length(p *plan, i int) int {
 func (d *decoder) elements(p *plan, data address, size, i int) int {
 	n := d.length(p, i)
 	if n > size {
-		d.failf("has %d stored elements, which do not fit %v", n, p.typ)
+		d.failf("has %s, which %s not fit %v", plural.Count(n, "stored element"), plural.Pick(n, "does", "do"), p.typ)
 	}
 	for j := n; j < size; j++ {
 		d.reset(p.elem, data.element(p.elem, j))

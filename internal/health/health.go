@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/histogram"
+	"github.com/liap-tui/savepoint/internal/plural"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -168,7 +169,7 @@ func (v *verdict) writing() {
 	}
 	full := float64(v.now.Queue.Steps) / float64(max(1, v.now.Queue.Limit))
 	if v.limits.Queue > 0 && full > v.limits.Queue {
-		v.add(report.Degraded, "queue", "%d writes are queued (the limit is %d): the disk cannot keep up", v.now.Queue.Steps, v.now.Queue.Limit)
+		v.add(report.Degraded, "queue", "%s %s queued (the limit is %d): the disk cannot keep up", plural.Count(v.now.Queue.Steps, "write"), plural.Pick(v.now.Queue.Steps, "is", "are"), v.now.Queue.Limit)
 	}
 }
 
@@ -194,7 +195,7 @@ func (v *verdict) latency() {
 	commits.Merge(&v.now.Commits)
 	commits.Subtract(&v.before.Commits)
 	if l := commits.Summary(); v.limits.WriteLatency > 0 && l.P99 > v.limits.WriteLatency && l.Count > 0 {
-		v.add(report.Degraded, "write_latency", "the 99th percentile latency of %d commits is %v (the limit is %v): check the disk", l.Count, l.P99.Round(time.Millisecond), v.limits.WriteLatency)
+		v.add(report.Degraded, "write_latency", "the 99th percentile latency of %s is %v (the limit is %v): check the disk", plural.Count(l.Count, "commit"), l.P99.Round(time.Millisecond), v.limits.WriteLatency)
 	}
 }
 
@@ -248,29 +249,29 @@ func (v *verdict) cache() {
 // mistakes of the application, such as a nondeterministic Apply.
 func (v *verdict) data() {
 	if n := v.now.Quarantined; n > 0 {
-		v.add(report.Degraded, "quarantine", "%d machines are quarantined because they cannot be rebuilt: list them with DB.Quarantined, and repair them with Store.Recover", n)
+		v.add(report.Degraded, "quarantine", "%s %s quarantined because %s cannot be rebuilt: list %s with DB.Quarantined, and repair %s with Store.Recover", plural.Count(n, "machine"), plural.Pick(n, "is", "are"), plural.Pick(n, "it", "they"), plural.Pick(n, "it", "them"), plural.Pick(n, "it", "them"))
 	}
 	if n := v.now.Unusable; n > 0 {
-		v.add(report.Degraded, "program", "the application cannot rebuild %d machines whose data is intact: see the log for the errors, and deploy a fix or the previous version", n)
+		v.add(report.Degraded, "program", "the application cannot rebuild %s whose data is intact: see the log for the errors, and deploy a fix or the previous version", plural.Count(n, "machine"))
 	}
 	if d := v.now.Verification; d.Diverged > 0 {
-		v.add(report.Degraded, "divergence", "the replay of %d machines differs from their stored state, most recently %s %q at seq %d: run Store.Verify for details", d.Diverged, d.Kind, d.ID, d.Seq)
+		v.add(report.Degraded, "divergence", "the replay of %s differs from %s stored state, most recently %s %q at seq %d: run Store.Verify for details", plural.Count(d.Diverged, "machine"), plural.Pick(d.Diverged, "its", "their"), d.Kind, d.ID, d.Seq)
 	}
 	if d := v.now.Scrub; d.Damaged > 0 {
 		whose := d.Part
 		if d.Kind != "" {
 			whose = fmt.Sprintf("%s %d of %s %q", d.Part, d.Seq, d.Kind, d.ID)
 		}
-		v.add(report.Degraded, "damage", "%d corrupt values in the file, most recently %s: keep a backup from before the corruption; Store.Recover repairs a machine, and DB.Damages returns the corrupt bytes", d.Damaged, whose)
+		v.add(report.Degraded, "damage", "%s in the file, most recently %s: keep a backup from before the corruption; Store.Recover repairs a machine, and DB.Damages returns the corrupt bytes", plural.Count(d.Damaged, "corrupt value"), whose)
 	}
 	if n := v.now.Scrub.Lost; n > 0 {
-		v.add(report.Failing, "lost_pages", "%d parts of the file do not contain what was written to them, because the disk has lost writes: restore a backup, or salvage the file", n)
+		v.add(report.Failing, "lost_pages", "%s of the file %s not contain what was written to %s, because the disk has lost writes: restore a backup, or salvage the file", plural.Count(n, "part"), plural.Pick(n, "does", "do"), plural.Pick(n, "it", "them"))
 	}
 	if limit, since := v.limits.Backup, v.now.Backup; limit > 0 && v.now.Uptime > limit && (since.IsZero() || v.at.Sub(since) > limit) {
 		v.add(report.Degraded, "backup", "no backup has been taken for more than %v: call DB.BackupFile", limit)
 	}
 	if m := v.now.Mirrors; m.Failing > 0 {
-		v.add(report.Degraded, "mirror", "%d mirrors are failing and are not receiving snapshots: %s", m.Failing, m.Error)
+		v.add(report.Degraded, "mirror", "%s %s failing and %s not receiving snapshots: %s", plural.Count(m.Failing, "mirror"), plural.Pick(m.Failing, "is", "are"), plural.Pick(m.Failing, "is", "are"), m.Error)
 	}
 	if m := v.now.Mutations; m.Count > 0 {
 		function := m.Function

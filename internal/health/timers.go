@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 const (
@@ -19,7 +21,7 @@ func timerProblems(c *Counts) (problems []string) {
 		t := c.Timers[kind]
 		switch overdue := t.Overdue.Round(time.Second); {
 		case t.Stuck > 0:
-			add("the timers of %d machines of kind %q are being rejected and are up to %v overdue; machine %q: %s: fix Timer or its event", t.Stuck, kind, overdue, t.ID, t.Error)
+			add("the timers of %s of kind %q are being rejected and are up to %v overdue; machine %q: %s: fix Timer or its event", plural.Count(t.Stuck, "machine"), kind, overdue, t.ID, t.Error)
 		case t.Overdue > timersOverdue:
 			add("timers of kind %q are up to %v overdue: they are catching up after downtime, or the store is too slow", kind, overdue)
 		case t.Stopped > timersStopped && c.RunsTimers:

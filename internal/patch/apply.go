@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // An Error reports a patch that is invalid or does not fit the document.
@@ -245,7 +246,7 @@ func (a *applier) elements(i, p, end int) (int, *Error) {
 			a.out = append(a.out, s.body...)
 			i, done, count = codec.Skip(a.doc, i, s.remove), index+s.remove, count+s.insert-s.remove
 		case index == n:
-			err = errorf("the stored array has %d elements, so the index is out of range", n)
+			err = errorf("the stored array has %s, so the index is out of range", plural.Count(n, "element"))
 		default:
 			i, err = a.edit(i, edit, endOfLast(n-index, end))
 			done = index + 1

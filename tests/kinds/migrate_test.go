@@ -535,7 +535,7 @@ func TestMigration_NoPath(t *testing.T) {
 	assert.ErrorContains(t, err, "version 1.0.0")
 	err = register(func(k *savepoint.Kind[duel]) { k.Migrations = k.Migrations[:2] })
 	require.ErrorAs(t, err, &ke, "the event noted would be lost")
-	assert.ErrorContains(t, err, `1 records of event "noted"`)
+	assert.ErrorContains(t, err, `1 record of event "noted"`)
 	require.NoError(t, register(func(*savepoint.Kind[duel]) {}))
 	dbtest.Use(t, place, duelKindV1(0), func(*savepoint.Store[duelV1]) {}) // a version that has written nothing does not lock out an older one
 

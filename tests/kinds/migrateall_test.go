@@ -588,7 +588,7 @@ func TestMigrate_BackAndUsedAgain(t *testing.T) {
 	path, o := place(savepoint.Options{})
 	_, err := savepoint.Register(dbtest.Open(t, path, o), duelKindV1(0))
 	require.ErrorIs(t, err, savepoint.ErrNewer)
-	require.ErrorContains(t, err, "1 machines of version 2.0.0")
+	require.ErrorContains(t, err, "1 machine of version 2.0.0")
 }
 
 // TestMigrate_RefusedTargets checks that Migrate rejects a target version that is newer than the

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // Align is the size of a block, the unit of writing. Each record is padded to a multiple of Align,
@@ -104,7 +106,7 @@ func (h *Head) validate(r Range) error {
 	case h.Start < HeadSize || h.Start > h.Length:
 		return fmt.Errorf("invalid start offset %d for the records in a journal of %d bytes", h.Start, h.Length)
 	case h.Segments < 2 || h.Segments > (h.Length-h.Start)/h.Segment:
-		return fmt.Errorf("invalid layout: %d segments of %d bytes in %d bytes", h.Segments, h.Segment, h.Length-h.Start)
+		return fmt.Errorf("invalid layout: %s of %d bytes in %d bytes", plural.Count(h.Segments, "segment"), h.Segment, h.Length-h.Start)
 	}
 	return nil
 }

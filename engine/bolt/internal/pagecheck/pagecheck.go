@@ -13,6 +13,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // ErrDamaged is matched by every error about corrupt pages. Other errors come from reading the
@@ -113,7 +115,7 @@ func New(r io.ReaderAt, size int64, metas *Metas) (*Check, error) {
 	case size > largestFile:
 		return nil, fmt.Errorf("%w: a file of %d bytes exceeds bbolt's maximum size", ErrDamaged, size)
 	case c.pages < firstPage+2 || c.pages > uint64(size/c.page):
-		return nil, fmt.Errorf("%w: %d pages of %d bytes do not fit into a file of %d", ErrDamaged, c.pages, c.page, size)
+		return nil, fmt.Errorf("%w: %s of %d bytes %s not fit into a file of %d", ErrDamaged, plural.Count(c.pages, "page"), c.page, plural.Pick(c.pages, "does", "do"), size)
 	}
 	c.rep.Pages = c.pages
 	c.buf = make([]byte, max(c.page, readAhead))
@@ -165,7 +167,7 @@ func (c *Check) Whole(visit Visit) error {
 				c.free.add(id)
 				c.rep.Free++
 			default:
-				return damaged(id, "neither in use nor free, like %d other pages", c.pages-firstPage-c.rep.Used-c.rep.Free-1)
+				return damaged(id, "neither in use nor free, like %s", plural.Count(c.pages-firstPage-c.rep.Used-c.rep.Free-1, "other page"))
 			}
 		}
 	}
@@ -203,7 +205,7 @@ func (c *Check) take(id uint64) (h header, err error) {
 	case h.id != id:
 		return h, damaged(id, "the header belongs to page %d", h.id)
 	case h.overflow >= c.pages-id:
-		return h, damaged(id, "its %d overflow pages extend past the end at page %d", h.overflow, c.pages)
+		return h, damaged(id, "its %s %s past the end at page %d", plural.Count(h.overflow, "overflow page"), plural.Pick(h.overflow, "extends", "extend"), c.pages)
 	case int64(h.overflow)*c.page > maxKeys*(longestKey+longestValue+elementSize):
 		return h, damaged(id, "too many overflow pages: %d", h.overflow)
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"sort"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // Leaf is a leaf page of a tree, with the range [Lo, Hi) of keys that belong in it. A nil bound is
@@ -181,7 +183,7 @@ func (p *Prover) checkLeaf(h header, l Leaf) error {
 	f := p.File
 	array := int64(headerSize + h.count*elementSize)
 	if h.flags != flagLeaf || h.count == 0 && l.Lo != nil || array > h.length {
-		return damaged(l.ID, "invalid leaf: flags %#x and %d keys in a page of %d bytes", h.flags, h.count, h.length)
+		return damaged(l.ID, "invalid leaf: flags %#x and %s in a page of %d bytes", h.flags, plural.Count(h.count, "key"), h.length)
 	}
 	b := p.first
 	if array > f.Page {

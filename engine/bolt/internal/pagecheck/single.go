@@ -1,6 +1,10 @@
 package pagecheck
 
-import "io"
+import (
+	"io"
+
+	"github.com/liap-tui/savepoint/internal/plural"
+)
 
 // Single locates the value in leaf page id, which must contain the given key and no other. size and
 // page are the sizes of the file and of a page, in bytes. Single returns the offset of the value in
@@ -22,9 +26,9 @@ func Single(r io.ReaderAt, size, page int64, id uint64, key string) (at, length 
 	case h.id != id:
 		return 0, 0, damaged(id, "the header belongs to page %d", h.id)
 	case h.flags != flagLeaf || h.count != 1:
-		return 0, 0, damaged(id, "expected a leaf with one key, found flags %#x and %d keys", h.flags, h.count)
+		return 0, 0, damaged(id, "expected a leaf with one key, found flags %#x and %s", h.flags, plural.Count(h.count, "key"))
 	case h.overflow >= pages-id:
-		return 0, 0, damaged(id, "its %d overflow pages extend past the end at page %d", h.overflow, pages)
+		return 0, 0, damaged(id, "its %s %s past the end at page %d", plural.Count(h.overflow, "overflow page"), plural.Pick(h.overflow, "extends", "extend"), pages)
 	case e.flags != 0:
 		return 0, 0, damaged(id, "key 0: flags %#x", e.flags)
 	}
@@ -48,7 +52,7 @@ func Buckets(r io.ReaderAt, size, page int64, id uint64) (roots []uint64, err er
 	}
 	array := int64(headerSize + h.count*elementSize)
 	if h.flags != flagLeaf || h.count == 0 || array > page {
-		return nil, damaged(id, "expected a leaf, found flags %#x and %d keys", h.flags, h.count)
+		return nil, damaged(id, "expected a leaf, found flags %#x and %s", h.flags, plural.Count(h.count, "key"))
 	}
 	b := make([]byte, page)
 	if _, err := readPage(r, b, h.at, id); err != nil {

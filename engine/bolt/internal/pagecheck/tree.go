@@ -3,6 +3,8 @@ package pagecheck
 import (
 	"bytes"
 	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // frame is an entry in the stack of a walk. It holds the children of one page, and records how many
@@ -235,7 +237,7 @@ func (c *Check) leafPage(k kid, h header) error {
 	array := int64(headerSize + h.count*elementSize)
 	switch {
 	case array > h.length:
-		return damaged(h.id, "%d keys do not fit into a page of %d bytes", h.count, h.length)
+		return damaged(h.id, "%s %s not fit into a page of %d bytes", plural.Count(h.count, "key"), plural.Pick(h.count, "does", "do"), h.length)
 	case h.count == 0 && (k.level > 0 || k.lo != nil): // bbolt removes such a page, or makes it inline
 		return damaged(h.id, "the page has no keys")
 	}
@@ -331,7 +333,7 @@ func (c *Check) inline(k kid, h header, page []byte) error {
 	own := readHeader(page)
 	at := int64(headerSize + own.count*elementSize)
 	if own.id != 0 || own.flags != flagLeaf || own.overflow != 0 || at > int64(len(page)) {
-		return wrong("invalid header: page %d, flags %#x, %d keys, %d overflow pages", own.id, own.flags, own.count, own.overflow)
+		return wrong("invalid header: page %d, flags %#x, %s, %s", own.id, own.flags, plural.Count(own.count, "key"), plural.Count(own.overflow, "overflow page"))
 	}
 	var last []byte
 	for i := range own.count {
