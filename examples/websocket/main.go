@@ -1,8 +1,8 @@
 // Websocket serves Liar's Dice to browsers at ADDR (default localhost:8080). Players keep their
 // moves and their turns through crashes, deploys and rollbacks. Start it twice to see a handover.
 //
-// For a game of your own, keep socket.go and page/socket.js, and replace the rest. docs/GAMES.md
-// explains how they work.
+// For a game of your own, keep socket.go and page/socket.js, adapt main.go and routes.go, and
+// replace the rest. docs/GAMES.md explains how they work.
 package main
 
 import (
