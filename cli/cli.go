@@ -79,7 +79,8 @@ func KeepKind[T any](k keep.Kind[T]) Option {
 
 // Options sets the options with which the database is opened, such as Options.KeyStore or
 // Options.Archive. Settings from the -config file, from environment variables and from flags
-// override these options. The fields Hooks, Logger, Now and Engine are ignored.
+// override these options. The fields Hooks and Logger are ignored. Leave Engine unset: commands
+// that write would use it, while the others read the file.
 func Options(o *savepoint.Options) Option {
 	return func(p *program) {
 		if o != nil {

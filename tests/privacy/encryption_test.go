@@ -269,7 +269,7 @@ func TestEncryption_HiddenIDs(t *testing.T) {
 	require.NoError(t, s.DB().Close())
 	o.HideIDs = true
 	_, err = savepoint.Open(path, o)
-	dbtest.AssertError(t, err, savepoint.ErrUnsupported, "1 machine")
+	dbtest.AssertError(t, err, savepoint.ErrUnsupported, "1 machine with")
 	_, err = savepoint.Open(path, &savepoint.Options{HideIDs: true})
 	dbtest.AssertError(t, err, nil, "Encryption")
 }

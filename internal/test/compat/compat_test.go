@@ -191,7 +191,7 @@ func TestReleases_Purge(t *testing.T) {
 
 	other := filepath.Join(dir, compat.Archive, "table%20hybrid", "05", "finished-3-0123456789abcdef.jsonl.gz")
 	require.NoError(t, os.WriteFile(other, nil, 0o600))
-	require.ErrorContains(t, g.Purge(t.Context(), "table hybrid", "finished"), "1 segment")
+	require.ErrorContains(t, g.Purge(t.Context(), "table hybrid", "finished"), "1 segment with")
 	require.FileExists(t, other)
 	require.Len(t, outside("finished"), 4)
 	require.NoError(t, g.DB.Close())
