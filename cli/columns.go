@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // columns prints rows with aligned columns. It buffers the first rows to determine the widths. A
@@ -140,14 +142,7 @@ func thousands[N int | int64 | uint64](n N) string {
 
 // count returns a number and its noun, in the plural unless the number is 1.
 func count[N int | int64 | uint64](n N, noun string) string {
-	switch {
-	case n == 1:
-	case strings.HasSuffix(noun, "copy"):
-		noun = strings.TrimSuffix(noun, "y") + "ies"
-	default:
-		noun += "s"
-	}
-	return thousands(n) + " " + noun
+	return thousands(n) + " " + plural.Noun(n, noun)
 }
 
 // size formats a number of bytes in a human-readable unit.
