@@ -2,7 +2,8 @@
 //
 // Options.Backup in package savepoint enables it. The backup consists of occasional full copies of
 // the database file, and a log of all changes. Losing the host loses the changes that have not been
-// uploaded yet: normally those of one [Options].Delay, and more while the target is slow or down.
+// uploaded yet: normally the changes from the last [Options].Delay, and more while the target is
+// slow or down.
 //
 // A restore downloads a full copy and replays the log on it, so any point in time since the oldest
 // full copy can be restored.

@@ -22,7 +22,7 @@
 // and evidence, never on field names. A core rule applies in at least half of the tested machines
 // and a third of their states, and states one of these things:
 //
-//   - A total of up to five fields is fixed, scales with a number such as that of the players, or
+//   - A total of up to five fields is fixed, scales with a number such as the player count, or
 //     stays the same within each machine.
 //   - Values only move between lists, or no value occurs twice.
 //   - One number equals another, or is a multiple of it.
