@@ -30,13 +30,14 @@ func TestContinuous_FullDisk(t *testing.T) {
 	g := openGames(t, filepath.Join(t.TempDir(), "games.db"), savepoint.Options{Backup: backup.Options{Target: target, Every: 50 * time.Millisecond}})
 	bridge.Of(g.db).AwaitBackupAtClose()
 	for _, size := range []string{"size=1m", "size=64m"} { // the first one is too small as well
+		var failure string
 		require.Eventually(t, func() bool {
 			g.play(t, 100)
 			s := g.db.Stats().Continuous
-			return s.Error != "" || s.CopyError != ""
+			failure = s.Error + s.CopyError // A retry may clear these at any time.
+			return failure != ""
 		}, time.Minute, time.Millisecond)
-		s := g.db.Stats().Continuous
-		assert.Contains(t, s.Error+s.CopyError, "disk full")
+		assert.Contains(t, failure, "disk full")
 		require.NoError(t, syscall.Mount("none", disk, "tmpfs", syscall.MS_REMOUNT, size))
 	}
 	g.stored(t)

@@ -104,9 +104,17 @@ func openFilled(t *testing.T, path string, kib int, o savepoint.Options) games {
 	g.fill(t, "old-", kib)
 	require.NoError(t, g.db.Close())
 	g = openGames(t, path, o)
-	time.Sleep(hour / 2)
+	g.awaitCopy(t, 1)
+	time.Sleep(hour/2 - time.Since(g.db.Stats().Continuous.Copy))
 	require.EqualValues(t, 1, g.copies())
 	return g
+}
+
+// awaitCopy waits until the nth full copy is stored. With Options.BackupRate, a copy takes a time
+// that varies even on a fake clock, because the size of the file depends on how writes were batched.
+func (g games) awaitCopy(t *testing.T, n int64) {
+	t.Helper()
+	require.Eventually(t, func() bool { return g.copies() == n }, 3*hour, time.Millisecond, "full copy %d", n)
 }
 
 func (g games) copies() int64 { return g.db.Stats().Continuous.Copies }
@@ -373,7 +381,7 @@ func TestFullCopy_WhileRead(t *testing.T) {
 		require.EqualValues(t, 1, g.copies())
 		_, err := g.db.Vacuum(t.Context())
 		require.NoError(t, err)
-		time.Sleep(hour / 2)
+		g.awaitCopy(t, 2)
 		restored, r := restore(t, target, backup.Moment{Time: g.db.Stats().Continuous.Copy})
 		assert.Zero(t, r.Changes)
 		assert.Equal(t, want, contents(t, restored))
