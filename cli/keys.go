@@ -1,20 +1,20 @@
 package cli
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
 func keysLsCommand() *command {
@@ -135,20 +135,30 @@ func nextKey(ctx context.Context, c *call, path string) (id uint32, err error) {
 // addKey durably appends a new key to a key file. A new file gets the same owner as the database,
 // because the server must read it.
 func addKey(path string, id uint32, database string) error {
-	var secret [encryption.SecretLen]byte
-	rand.Read(secret[:])
-	line := fmt.Appendf(nil, "%d %s\n", id, hex.EncodeToString(secret[:]))
-	if old, err := os.ReadFile(path); err == nil && len(old) > 0 && !bytes.HasSuffix(old, []byte("\n")) {
-		line = append([]byte("\n"), line...)
-	}
-	_, missing := os.Stat(path)
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
-	if err != nil {
+	old, err := os.ReadFile(path)
+	defer clear(old)
+	missing := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !missing {
 		return err
 	}
-	if errors.Is(missing, fs.ErrNotExist) {
-		atomicfile.Belong(path, database)
+	var secret [encryption.SecretLen]byte
+	rand.Read(secret[:])
+	write := func() error {
+		f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+		if err != nil {
+			return err
+		}
+		if missing {
+			atomicfile.Belong(path, database)
+		}
+		n, err := f.Write(textfile.NextLine(old, fmt.Sprintf("%d %x", id, secret)))
+		if err != nil && n > 0 { // A partial line would make all keys in the file unusable.
+			err = errors.Join(err, os.Truncate(path, int64(len(old))))
+		}
+		return errors.Join(err, f.Sync(), f.Close())
 	}
-	_, err = f.Write(line)
-	return errors.Join(err, f.Sync(), f.Close())
+	if missing {
+		return atomicfile.InDir(filepath.Dir(path), write)
+	}
+	return write()
 }

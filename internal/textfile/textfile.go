@@ -1,5 +1,5 @@
-// Package textfile reads text as editors and shells save it: in UTF-8 or UTF-16, with or without a
-// byte order mark.
+// Package textfile reads and extends text as editors and shells save it: in UTF-8 or UTF-16, with
+// or without a byte order mark.
 package textfile
 
 import (
@@ -129,6 +129,29 @@ func UTF8(file []byte) ([]byte, error) {
 		return text, fmt.Errorf("line %d: %w", 1+bytes.Count(text, []byte("\n")), err)
 	}
 	return text, nil
+}
+
+// NextLine returns the bytes to append to file so that it ends with the given line. They are in the
+// file's encoding, and begin with a newline if the file's last line has none.
+func NextLine(file []byte, line string) []byte {
+	order, mark := encodingOf(file)
+	if len(file) > mark && !bytes.HasSuffix(file, encode("\n", order)) {
+		line = "\n" + line
+	}
+	return encode(line+"\n", order)
+}
+
+// encode returns text in UTF-16 with the given byte order, or in UTF-8 if order is nil.
+func encode(text string, order binary.ByteOrder) []byte {
+	if order == nil {
+		return []byte(text)
+	}
+	units := utf16.Encode([]rune(text))
+	b := make([]byte, 2*len(units))
+	for i, u := range units {
+		order.PutUint16(b[2*i:], u)
+	}
+	return b
 }
 
 // Valid checks text with ValidLine, and returns an error that names the first invalid line.

@@ -120,3 +120,11 @@ func TestLines_Longest(t *testing.T) {
 		}
 	}
 }
+
+func TestNextLine(t *testing.T) {
+	for text, want := range map[string]string{"": "b😀\n", "a": "a\nb😀\n", "a\n": "a\nb😀\n", "a\r\n": "a\r\nb😀\n", "a\u0A0A": "a\u0A0A\nb😀\n"} {
+		for form, file := range saved(text) {
+			assert.Equal(t, saved(want)[form], append(file, textfile.NextLine(file, "b😀")...), "%q in %s", text, form)
+		}
+	}
+}
