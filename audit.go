@@ -1,6 +1,7 @@
 package savepoint
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -169,8 +170,17 @@ func (d *draft) encodeSaved(value any) ([]byte, error) {
 		scope &= codec.Methods | sampleInterfaces(&k.audit.saves)
 		err = d.db.auditState(k, d.m.id, value, scope)
 	}
+	if _, panicked := errors.AsType[*PanicError](err); err != nil && !panicked {
+		return nil, badState{err}
+	}
 	return enc, err
 }
+
+// badState wraps the reason why a state cannot be stored. It matches ErrBadEvent, but its message
+// does not mention an event.
+type badState struct{ error }
+
+func (e badState) Unwrap() []error { return []error{ErrBadEvent, e.error} }
 
 // auditResult returns an error if the draft's events leave a state that cannot be decoded. It makes
 // an exception if the state was already undecodable before the write. Earlier releases of the
