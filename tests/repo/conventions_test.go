@@ -30,6 +30,7 @@ func eachFunc(files []source.Parsed, fn func(f source.Parsed, recv string, d *as
 // TestHouse_OneReader checks that the engine's Load method, the only Load with four arguments, is
 // called only by package machinelog, by engines and by their wrappers.
 func TestHouse_OneReader(t *testing.T) {
+	inRoot(t)
 	engines := []string{"engine/", "admin/", "bench/", "internal/contract/", "internal/erasure/", "internal/test/faulty/"}
 	inReader := 0
 	eachFunc(source.Parse(t), func(f source.Parsed, recv string, d *ast.FuncDecl) {
@@ -53,6 +54,7 @@ func TestHouse_OneReader(t *testing.T) {
 // comment, except in Query, where Limit is the size of a page. Their types must be listed here.
 // TestLimit_ZeroIsAll tests the documented behavior.
 func TestLimit_SameWords(t *testing.T) {
+	inRoot(t)
 	var found []string
 	for _, f := range source.Parse(t) {
 		if !f.InRoot() {

@@ -35,6 +35,7 @@ func documented(t *testing.T) *doc.Package {
 
 // TestDoc_Package checks that the package documentation links only to names that exist.
 func TestDoc_Package(t *testing.T) {
+	inRoot(t)
 	p := documented(t)
 	names, examples := map[string]bool{}, map[string]bool{}
 	for _, ex := range p.Examples {
@@ -93,6 +94,7 @@ func TestDoc_Package(t *testing.T) {
 
 // Every example has an output, so that it runs.
 func TestDoc_Examples(t *testing.T) {
+	inRoot(t)
 	n := 0
 	require.NoError(t, filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(name, "_test.go") || strings.Contains(filepath.ToSlash(name), "testdata/") {

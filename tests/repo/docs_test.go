@@ -26,6 +26,7 @@ import (
 )
 
 func TestDocs_NoDates(t *testing.T) {
+	inRoot(t)
 	for _, doc := range markdown(t) {
 		assert.Empty(t, datesIn(prose(t, doc)), "%s: a page must describe the current product", doc)
 	}
@@ -53,6 +54,7 @@ var (
 // TestDocs_Names checks that every test, Go file, exported name and make target that a page
 // mentions outside its code blocks exists.
 func TestDocs_Names(t *testing.T) {
+	inRoot(t)
 	tests, files, api := testNames(t), []string(nil), ""
 	source.Walk(t, func(name string) {
 		files = append(files, "/"+name)
@@ -129,6 +131,7 @@ func testNames(t *testing.T) []string {
 
 // TestDocs_Sees tests the checks themselves, on a page that contains one mistake of each type.
 func TestDocs_Sees(t *testing.T) {
+	inRoot(t)
 	lines := []string{
 		"## 0.2.0, 1 March 2031", "measured on 2031-03-01 and 2 March 2031, not `2031-03-03`",
 		"`TestThere`, `TestGone` and `TestThereToo`; `a/there.go`, `there.go`, `gone.go`, `b/there.go`, `th*.go`, ../a/there.go, pkg.go.dev, gone2.go.",
@@ -167,6 +170,7 @@ func isExcerpt(block, file string) bool {
 // TestDocs_CodeBlocks checks that all Go code in the documentation comes from programs and examples
 // in the tree. TestPages in examples/liaptui runs the documented commands.
 func TestDocs_CodeBlocks(t *testing.T) {
+	inRoot(t)
 	for _, doc := range markdown(t) {
 		if doc == "docs/TUTORIAL.md" {
 			continue // TestTutorial in tests/tutorial compiles its code.
@@ -312,6 +316,7 @@ var (
 // TestDocs_ContinuousIntegration checks that CI runs every step of make check, starting with the
 // README's test command, and that make long runs the checks that CI omits.
 func TestDocs_ContinuousIntegration(t *testing.T) {
+	inRoot(t)
 	makefile := read(t, "Makefile")
 	assert.Contains(t, read(t, ".ci/run"), "steps=$(make -s steps)")
 	assert.Contains(t, read(t, "README.md"), "go test ./...")
@@ -328,6 +333,7 @@ func TestDocs_ContinuousIntegration(t *testing.T) {
 }
 
 func TestDocs_Links(t *testing.T) {
+	inRoot(t)
 	for _, doc := range markdown(t) {
 		for _, line := range prose(t, doc) {
 			line = inlineCode.ReplaceAllString(line, "``")
@@ -399,6 +405,7 @@ func anchors(t *testing.T, doc string) []string {
 }
 
 func TestDocs_NoLineNumbers(t *testing.T) {
+	inRoot(t)
 	for _, doc := range markdown(t) {
 		for line := range strings.Lines(read(t, doc)) {
 			assert.NotRegexp(t, lineNumber, line, "%s: lines move, names stay", doc)
@@ -407,6 +414,7 @@ func TestDocs_NoLineNumbers(t *testing.T) {
 }
 
 func TestDocs_NoForeignPaths(t *testing.T) {
+	inRoot(t)
 	workplace := "/" + "work/"
 	beside := regexp.MustCompile(`\.\.(/|", ")` + "shared")
 	for _, name := range tracked(t) {
@@ -474,6 +482,7 @@ func exists(name string) bool {
 // TestDocs_HealthReasons compares the table in docs/MONITORING.md with the reasons that DB.Health
 // can report.
 func TestDocs_HealthReasons(t *testing.T) {
+	inRoot(t)
 	find := func(file, from, pattern string) []string {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)

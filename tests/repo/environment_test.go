@@ -20,6 +20,7 @@ var (
 // TestExamples_ReadEnvironment checks that the programs that users copy call FromEnv. Otherwise a
 // server that is built from one ignores BACKUP_URL.
 func TestExamples_ReadEnvironment(t *testing.T) {
+	inRoot(t)
 	texts := map[string]string{} // by example directory, package documentation or code block
 	source.Walk(t, func(name string) {
 		switch {

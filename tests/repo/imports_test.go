@@ -103,6 +103,7 @@ func layers(t *testing.T) (all []layer) {
 // TestImports_Layers checks the map in docs/internals/DESIGN.md. If an import goes up, fix the code, not the
 // map.
 func TestImports_Layers(t *testing.T) {
+	inRoot(t)
 	all, files := layers(t), source.Files(t)
 	depth := func(dir string) int {
 		return slices.IndexFunc(all, func(l layer) bool { return matchesAny(l.packages, dir) })
@@ -139,6 +140,7 @@ func TestImports_Layers(t *testing.T) {
 
 // TestImports_RootFiles checks that the table of the root's files in docs/internals/DESIGN.md is complete.
 func TestImports_RootFiles(t *testing.T) {
+	inRoot(t)
 	var listed []string
 	for _, row := range tableOf(t, "docs/internals/DESIGN.md", "| subject | files |") {
 		listed = append(listed, quotedIn(row[1])...)
@@ -155,6 +157,7 @@ func TestImports_RootFiles(t *testing.T) {
 
 // TestImports_Dependencies checks that each dependency is imported only where it belongs.
 func TestImports_Dependencies(t *testing.T) {
+	inRoot(t)
 	for _, f := range source.Files(t) {
 		if f.Test() || matchesAny(testSupport, f.Dir()) {
 			continue
@@ -168,6 +171,7 @@ func TestImports_Dependencies(t *testing.T) {
 }
 
 func TestImports_Names(t *testing.T) {
+	inRoot(t)
 	for _, f := range source.Files(t) {
 		names := append(strings.Split(f.Dir(), "/"), stem(f.Path), strings.TrimSuffix(f.Pkg, "_test"))
 		for _, n := range names {
@@ -186,6 +190,7 @@ func stem(file string) string {
 }
 
 func TestImports_Requirements(t *testing.T) {
+	inRoot(t)
 	direct, indirect := goMod(t)
 	requirements := slices.Collect(maps.Keys(dependencies))
 	used := map[string]bool{}
@@ -212,6 +217,7 @@ func TestImports_Requirements(t *testing.T) {
 // does not allow. The other modules must all require the same downloadable commit, because their
 // replace directives do not apply to their users. make pin sets that commit.
 func TestImports_Modules(t *testing.T) {
+	inRoot(t)
 	required := ""
 	source.Walk(t, func(name string) {
 		if path.Base(name) != "go.mod" {

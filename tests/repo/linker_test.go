@@ -13,6 +13,7 @@ import (
 // If any linked function looks up a method by a name that is not a constant, the linker keeps all
 // exported methods of the program. It marks such functions in its list of dependencies.
 func TestLinker_DropsUnusedMethods(t *testing.T) {
+	inRoot(t)
 	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-dumpdep", "-o", filepath.Join(t.TempDir(), "program"), "./examples/quickstart")
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%.2000s", out)

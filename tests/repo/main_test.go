@@ -2,17 +2,15 @@
 package repo_test
 
 import (
-	"log"
 	"os"
 	"testing"
 
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
-// TestMain runs the tests in the root of the module, whose files they read.
-func TestMain(m *testing.M) {
-	if err := os.Chdir("../.."); err != nil {
-		log.Fatal(err)
-	}
-	os.Exit(long.Run(m))
-}
+func TestMain(m *testing.M) { os.Exit(long.Run(m)) }
+
+// inRoot changes to the root of the module. Every test in this package starts with it. TestMain
+// cannot do this for them: go test would not see that change of directory, would watch the wrong
+// files, and would reuse a cached result after the docs have changed.
+func inRoot(t *testing.T) { t.Chdir("../..") }

@@ -12,6 +12,7 @@ import (
 
 // TestDocs_Notes checks that the table of notes says what happens to each note if it is corrupt.
 func TestDocs_Notes(t *testing.T) {
+	inRoot(t)
 	documented, declared := map[string]string{}, map[string]string{}
 	for _, row := range tableOf(t, "docs/internals/FORMAT.md", "| name | if corrupt | bytes |") {
 		documented[strings.SplitAfter(quotedIn(row[0])[0], "/")[0]] = row[1]

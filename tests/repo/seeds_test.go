@@ -18,6 +18,7 @@ var drawn = regexp.MustCompile(`(?i)(seed\w*\b.*:?= *|NewPCG\(|NewSource\(|NewCh
 // TestHouse_Seeds checks that random tests take their seeds from internal/test/long, so that all runs
 // are alike and every failure can be reproduced.
 func TestHouse_Seeds(t *testing.T) {
+	inRoot(t)
 	assert.Regexp(t, drawn, "seed := uint64(time.Now().UnixNano())")
 	assert.Regexp(t, drawn, "r := rand.New(rand.NewPCG(rand.Uint64(), 1))")
 	files := 0
