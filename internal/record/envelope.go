@@ -21,7 +21,7 @@ type Envelope struct {
 	Origin       uint8
 	Reason       string // set on the library's own events
 	Because      string // why the caller made the write
-	Key          string // idempotency key, on the last record of its write
+	Key          string // idempotency key of the write
 	KeySum       uint64
 	KeyActor     uint64 // ActorSum of the write with Key, if its actor is not Actor; see ActorOfKey
 	Cause        string

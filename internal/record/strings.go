@@ -118,6 +118,7 @@ const (
 	NoteKeyStoreURL  = "key-store-url"
 	NoteEndpoints    = "endpoints"
 	NoteRetiredKeys  = "retired-keys"
+	NoteExtract      = "extract"
 	NoteLease        = "lease/" // followed by the name of a projection
 
 	NotePlay     = "play/"     // followed by a number, a slash and the name of the kind

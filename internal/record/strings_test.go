@@ -87,6 +87,7 @@ var storedStrings = map[string]string{
 	"NoteKeyStoreURL":  "key-store-url",
 	"NoteEndpoints":    "endpoints",
 	"NoteRetiredKeys":  "retired-keys",
+	"NoteExtract":      "extract",
 	"NoteLease":        "lease/",
 	"NotePlay":         "play/",
 	"NoteProgress":     "progress/",

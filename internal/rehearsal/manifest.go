@@ -7,14 +7,16 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/notes"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // manifestNote holds an extract's Manifest. An ordinary database has no such note. It is raw,
 // because a manifest that cannot be decoded may come from a newer release, and is then not corrupt.
-var manifestNote = notes.Declare[[]byte](notes.Spec{Name: "extract", What: "the manifest of the extract file", Encoding: notes.Raw, IfCorrupt: notes.Fail})
+var manifestNote = notes.Declare[[]byte](notes.Spec{Name: record.NoteExtract, What: "the manifest of the extract file", Encoding: notes.Raw, IfCorrupt: notes.Fail})
 
 // A Manifest is stored in an extract, and describes the database from which the extract was made.
-// Older and newer releases read it too, so fields may be added, but not changed or removed.
+// Older and newer releases read it too, and reject unknown fields. So the fields must not change;
+// store anything new in another note.
 type Manifest struct {
 	Counts   []engine.Count      // of all machines, including the finished ones
 	Unsteady map[string][]string // events that are not deterministic, by the stored name of their kind
