@@ -152,7 +152,7 @@ func (p *parser) byte() (byte, error) {
 // take returns the next n bytes of the input, not a copy.
 func (p *parser) take(n int) ([]byte, error) {
 	if n > len(p.b)-p.i {
-		return nil, fmt.Errorf("byte %d: a value is truncated: the length is %d, but only %d bytes remain", p.i, n, len(p.b)-p.i)
+		return nil, fmt.Errorf("byte %d: a value is truncated: the length is %d, but the data ends after %s", p.i, n, plural.Count(len(p.b)-p.i, "more byte"))
 	}
 	p.i += n
 	return p.b[p.i-n : p.i : p.i], nil
@@ -220,7 +220,7 @@ func (p *parser) enter(n int) error {
 		return fmt.Errorf("byte %d: nested deeper than %d levels of maps and arrays", p.i-1, maxDepth)
 	}
 	if n > len(p.b)-p.i {
-		return fmt.Errorf("byte %d: %s %s declared, but only %d bytes remain", p.i-1, plural.Count(n, "value"), plural.Pick(n, "is", "are"), len(p.b)-p.i)
+		return fmt.Errorf("byte %d: %s %s declared, but the data ends after %s", p.i-1, plural.Count(n, "value"), plural.Pick(n, "is", "are"), plural.Count(len(p.b)-p.i, "more byte"))
 	}
 	return nil
 }
@@ -413,7 +413,7 @@ func (p *parser) extension(kind int8, body []byte) (any, error) {
 	if t, ok := timeOf(kind, body); ok {
 		return t, nil
 	}
-	return nil, fmt.Errorf("byte %d: a document cannot hold an extension of type %d with %d bytes: times are the only supported msgpack extension", p.i-len(body), kind, len(body))
+	return nil, fmt.Errorf("byte %d: a document cannot hold an extension of type %d with %s: times are the only supported msgpack extension", p.i-len(body), kind, plural.Count(len(body), "byte"))
 }
 
 // The extension types for times: the one in the msgpack specification, and the one that

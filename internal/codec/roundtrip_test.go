@@ -413,7 +413,7 @@ func TestUnmarshal_Refuses(t *testing.T) {
 	good, err := codec.Marshal(point{1, 2})
 	require.NoError(t, err)
 	var p point
-	assert.ErrorContains(t, codec.Unmarshal(append(good, 0), &p), "1 bytes follow the value")
+	assert.ErrorContains(t, codec.Unmarshal(append(good, 0), &p), "the value is followed by 1 byte")
 	assert.ErrorContains(t, codec.Unmarshal(good[:len(good)-1], &p), "byte")
 	assert.ErrorContains(t, codec.Unmarshal(nil, &p), "unexpected end of data")
 	assert.ErrorContains(t, codec.Unmarshal(good, p), "want a non-nil pointer")
@@ -645,9 +645,9 @@ func TestDocument_Errors(t *testing.T) {
 		"keys of no type":   {v: map[any]int{uint64(math.MaxUint64): 1, -1: 1}, want: "but this one has a key that is"},
 		"same key":          {b: []byte{0x82, 0xa1, 'a', 1, 0xa1, 'a', 1}, want: "the same key twice"},
 		"same integer":      {b: []byte{0x82, 1, 1, 0xcc, 1, 1}, want: "the same key twice"},
-		"unknown extension": {b: []byte{0xd4, 9, 0}, want: "a document cannot hold an extension of type 9 with 1 bytes"},
-		"short time":        {b: []byte{0xd4, 0xff, 0}, want: "an extension of type -1 with 1 bytes"},
-		"two values":        {b: []byte{1, 1}, want: "1 bytes follow the value"},
+		"unknown extension": {b: []byte{0xd4, 9, 0}, want: "a document cannot hold an extension of type 9 with 1 byte:"},
+		"short time":        {b: []byte{0xd4, 0xff, 0}, want: "an extension of type -1 with 1 byte:"},
+		"two values":        {b: []byte{1, 1}, want: "the value is followed by 1 byte"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := tt.b

@@ -78,7 +78,7 @@ var leads = func() (t [256]lead) {
 type trailingError struct{ at, more int }
 
 func (e *trailingError) Error() string {
-	return fmt.Sprintf("byte %d: %d bytes follow the value", e.at, e.more)
+	return fmt.Sprintf("byte %d: the value is followed by %s", e.at, plural.Count(e.more, "byte"))
 }
 
 // scan implements Scan for explicit limits. If partial is set, b may be truncated, and only the
@@ -152,7 +152,7 @@ func scan(b []byte, depth, elements int, partial bool) (exts extensions, err err
 			return exts, fmt.Errorf("byte %d: nested deeper than %d levels of maps and arrays", i-1, depth)
 		}
 		if pending > len(b)-i && !partial {
-			return exts, fmt.Errorf("byte %d: %s %s declared, but only %d bytes remain", i-1, plural.Count(pending, "value"), plural.Pick(pending, "is", "are"), len(b)-i)
+			return exts, fmt.Errorf("byte %d: %s %s declared, but the data ends after %s", i-1, plural.Count(pending, "value"), plural.Pick(pending, "is", "are"), plural.Count(len(b)-i, "more byte"))
 		}
 		if total > elements {
 			return exts, fmt.Errorf("byte %d: more than %d elements in total, which is the limit", i-1, elements)
@@ -176,7 +176,7 @@ func scanRest(b []byte, i int, exts *extensions) (next, claimed int, short bool,
 	case l.class == unknown:
 		return i, -1, false, fmt.Errorf("byte %d: 0x%02x does not start a value in msgpack", i-1, c)
 	case w > len(b)-i:
-		return i, -1, true, fmt.Errorf("byte %d: 0x%02x needs %d more bytes, but only %d remain: the msgpack value is truncated", i-1, c, w, len(b)-i)
+		return i, -1, true, fmt.Errorf("byte %d: 0x%02x needs %s, but the data ends after %d: the msgpack value is truncated", i-1, c, plural.Count(w, "more byte"), len(b)-i)
 	case l.class == fixed:
 		return i + w, -1, false, nil
 	case l.class == fixedExt:
@@ -194,7 +194,7 @@ func scanRest(b []byte, i int, exts *extensions) (next, claimed int, short bool,
 		n++ // its type
 	}
 	if n > len(b)-i {
-		return i, -1, true, fmt.Errorf("byte %d: a value is truncated: the length is %d, but only %d bytes remain", i-1-w, n, len(b)-i)
+		return i, -1, true, fmt.Errorf("byte %d: a value is truncated: the length is %d, but the data ends after %s", i-1-w, n, plural.Count(len(b)-i, "more byte"))
 	}
 	if l.class == extension {
 		exts.note(i-1-w, c, b[i], b[i+1:i+n])

@@ -66,18 +66,18 @@ func TestScan(t *testing.T) {
 		{name: "negative fixint", b: []byte{0xe0}},
 		{name: "the unused byte", b: []byte{0xc1}, want: "byte 0: 0xc1 does not start a value"},
 		{name: "the unused byte inside", b: []byte{0x92, 0x01, 0xc1}, want: "byte 2: 0xc1 does not start a value"},
-		{name: "two values", b: []byte{0x01, 0x02}, want: "byte 1: 1 bytes follow the value"},
-		{name: "short int", b: []byte{0xcf, 0, 0, 0, 0, 0, 0, 0}, want: "byte 0: 0xcf needs 8 more bytes, but only 7 remain"},
+		{name: "two values", b: []byte{0x01, 0x02}, want: "byte 1: the value is followed by 1 byte"},
+		{name: "short int", b: []byte{0xcf, 0, 0, 0, 0, 0, 0, 0}, want: "byte 0: 0xcf needs 8 more bytes, but the data ends after 7"},
 		{name: "short string", b: []byte{0xa3, 'a', 'b'}, want: "byte 0: 0xa3 needs 3 more bytes"},
-		{name: "short str 8", b: []byte{0xd9, 3, 'a', 'b'}, want: "the length is 3, but only 2 bytes remain"},
+		{name: "short str 8", b: []byte{0xd9, 3, 'a', 'b'}, want: "the length is 3, but the data ends after 2 more bytes"},
 		{name: "short length", b: []byte{0xda, 0}, want: "needs 2 more bytes"},
-		{name: "short array", b: []byte{0x92, 0x01}, want: "2 values are declared, but only 1 bytes remain"},
-		{name: "map without its value", b: []byte{0x81, 0x01}, want: "2 values are declared, but only 1 bytes remain"},
-		{name: "short extension", b: []byte{0xc7, 1, 5}, want: "the length is 2, but only 1 bytes remain"},
+		{name: "short array", b: []byte{0x92, 0x01}, want: "2 values are declared, but the data ends after 1 more byte"},
+		{name: "map without its value", b: []byte{0x81, 0x01}, want: "2 values are declared, but the data ends after 1 more byte"},
+		{name: "short extension", b: []byte{0xc7, 1, 5}, want: "the length is 2, but the data ends after 1 more byte"},
 		{name: "extension", b: []byte{0xc7, 1, 5, 0xc1}},
 		{name: "fixed extension", b: []byte{0xd4, 5, 0xc1}},
 		{name: "bytes may hold anything", b: []byte{0xc4, 2, 0xc1, 0xdf}},
-		{name: "siblings share no bytes", b: []byte{0x92, 0x91, 0x01}, want: "byte 1: 2 values are declared, but only 1 bytes remain"},
+		{name: "siblings share no bytes", b: []byte{0x92, 0x91, 0x01}, want: "byte 1: 2 values are declared, but the data ends after 1 more byte"},
 		{name: "depth 64", b: append(bytes.Repeat([]byte{0x91}, 64), 0x01)},
 		{name: "depth 65", b: append(bytes.Repeat([]byte{0x91}, 65), 0x01), want: "byte 64: nested deeper than 64"},
 		{name: "depth 3 of 2", b: []byte{0x91, 0x91, 0x90}, lim: codec.Limits{Depth: 2}, want: "byte 2: nested deeper than 2"},
@@ -97,6 +97,7 @@ func TestScan(t *testing.T) {
 				return
 			}
 			require.ErrorContains(t, err, tt.want)
+			require.NotRegexp(t, `\b1 (more )?(byte|value)s`, err.Error())
 		})
 	}
 }

@@ -157,7 +157,7 @@ func TestContentSum_EveryChangeOfAByte(t *testing.T) {
 		}
 	}
 	_, err = codec.ContentSum(append(b, 0xc0))
-	require.ErrorContains(t, err, "follow the value")
+	require.ErrorContains(t, err, "the value is followed by")
 }
 
 func TestContentSum_AllocatesNothing(t *testing.T) {

@@ -215,7 +215,7 @@ func TestDiff_RandomDocuments(t *testing.T) {
 func TestApply_RejectsWithThePath(t *testing.T) {
 	doc := encode(t, object{"n": 1, "players": list{object{"name": "ann"}}})
 	for want, patch := range map[string]any{
-		"at players[1]: the stored array has 1 element":       object{"players": indexed{1: 2}},
+		"at players[1]: the stored array has 1 element,":      object{"players": indexed{1: 2}},
 		"at players[9]: want an index from 0 to 1":            object{"players": indexed{9: 2}},
 		"at players[0]: $remove must be a number from 0 to 1": object{"players": indexed{0: object{"$remove": 2}}},
 		"at players[0].name[0]: $insert does not fit":         object{"players": indexed{0: object{"name": indexed{0: object{"$insert": 1}}}}},

@@ -355,7 +355,7 @@ func (c *Check) inline(k kid, h header, page []byte) error {
 		}
 	}
 	if at != int64(len(page)) {
-		return wrong("%d bytes after its last key", int64(len(page))-at)
+		return wrong("%s after its last key", plural.Count(int64(len(page))-at, "byte"))
 	}
 	return nil
 }
@@ -384,7 +384,8 @@ func (e element) check(at, length int64) error {
 	case e.key == 0 || e.key > longestKey || e.value > longestValue:
 		return fmt.Errorf("invalid key length %d or value length %d", e.key, e.value)
 	case e.pos != at || at+e.key+e.value > length:
-		return fmt.Errorf("key of %d bytes and value of %d bytes start at offset %d; they should be at offset %d and fit in the page of %d bytes", e.key, e.value, e.pos, at, length)
+		return fmt.Errorf("key of %s and value of %s start at offset %d; they should be at offset %d and fit in the page of %d bytes",
+			plural.Count(e.key, "byte"), plural.Count(e.value, "byte"), e.pos, at, length)
 	}
 	return nil
 }
