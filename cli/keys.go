@@ -2,19 +2,15 @@ package cli
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/textfile"
 )
 
 func keysLsCommand() *command {
@@ -89,6 +85,9 @@ free space still contains plaintext.`,
 					return err
 				}
 			}
+			if err := syncKeys(path); err != nil {
+				return err
+			}
 			return c.write(func(db *savepoint.DB) error {
 				var read progress
 				read.total.Store(2 * used(db)) // the file is read again at the end, to find which keys are in use
@@ -130,35 +129,4 @@ func nextKey(ctx context.Context, c *call, path string) (id uint32, err error) {
 		return err
 	})
 	return id, err
-}
-
-// addKey durably appends a new key to a key file. A new file gets the same owner as the database,
-// because the server must read it.
-func addKey(path string, id uint32, database string) error {
-	old, err := os.ReadFile(path)
-	defer clear(old)
-	missing := errors.Is(err, fs.ErrNotExist)
-	if err != nil && !missing {
-		return err
-	}
-	var secret [encryption.SecretLen]byte
-	rand.Read(secret[:])
-	write := func() error {
-		f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
-		if err != nil {
-			return err
-		}
-		if missing {
-			atomicfile.Belong(path, database)
-		}
-		n, err := f.Write(textfile.NextLine(old, fmt.Sprintf("%d %x", id, secret)))
-		if err != nil && n > 0 { // A partial line would make all keys in the file unusable.
-			err = errors.Join(err, os.Truncate(path, int64(len(old))))
-		}
-		return errors.Join(err, f.Sync(), f.Close())
-	}
-	if missing {
-		return atomicfile.InDir(filepath.Dir(path), write)
-	}
-	return write()
 }
