@@ -162,14 +162,20 @@ func (d *draft) normalizeAudited(t *eventType, scope codec.Scope) (err error) {
 	return nil
 }
 
-// encodeSaved encodes the *S that was passed to Save or returned by Merge, and audits it.
-func (d *draft) encodeSaved(value any) ([]byte, error) {
+// encodeAudited encodes a *S that the application has made or changed, and audits it.
+func (d *draft) encodeAudited(value any) ([]byte, error) {
 	k := d.m.kind
 	enc, err := k.encodeGiven(value)
 	if scope := k.stateScope(); err == nil && scope != 0 {
 		scope &= codec.Methods | sampleInterfaces(&k.audit.saves)
 		err = d.db.auditState(k, d.m.id, value, scope)
 	}
+	return enc, err
+}
+
+// encodeSaved is like encodeAudited, for the *S that was passed to Save or returned by Merge.
+func (d *draft) encodeSaved(value any) ([]byte, error) {
+	enc, err := d.encodeAudited(value)
 	if _, panicked := errors.AsType[*PanicError](err); err != nil && !panicked {
 		return nil, badState{err}
 	}

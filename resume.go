@@ -47,7 +47,7 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 		if r.paused = microsBetween(since, d.now); r.paused > 0 {
 			r.paused += d.lostCredit(s, r, since, due)
 			if err = k.resume(k.value(resumed.st), r.paused); err == nil {
-				r.enc, err = d.encodeSaved(k.value(resumed.st))
+				r.enc, err = d.encodeAudited(k.value(resumed.st))
 			}
 		}
 		// Resume decides which deadlines move, but it cannot know about an earlier postponement.
