@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+
+	"github.com/liap-tui/savepoint/internal/plural"
 )
 
 // ErrKey means that an encryption key is missing or unreadable, or is not the key that the file was
@@ -52,7 +54,7 @@ func NewKey(id uint32, random []byte) (Key, error) {
 		return Key{}, fmt.Errorf("%w: the ID is 0: use a positive integer", ErrKey)
 	}
 	if len(random) != SecretLen {
-		return Key{}, fmt.Errorf("%w %d has a secret of %d bytes: use %d random bytes", ErrKey, id, len(random), SecretLen)
+		return Key{}, fmt.Errorf("%w %d has a secret of %s: use %d random bytes", ErrKey, id, plural.Count(len(random), "byte"), SecretLen)
 	}
 	block, err := aes.NewCipher(random)
 	if err != nil {
