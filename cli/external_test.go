@@ -59,6 +59,11 @@ func TestExternal_Encrypted(t *testing.T) {
 		require.NoError(t, s.Close())
 		s.setenv(t)
 		assert.NotContains(t, exits(t, 0, "backups validate rooms.db -keys "+keys), "savepoint:")
+		wrong := filepath.Join(t.TempDir(), "wrong")
+		for _, id := range []string{"1 ", "2 "} { // a wrong secret, and a file that lacks key 1
+			require.NoError(t, os.WriteFile(wrong, []byte(id+strings.Repeat("6b", 32)+"\n"), 0o600))
+			failsWith(t, 3, "failed", "backups validate rooms.db -keys "+wrong)
+		}
 		s.data.lose(t, "bob-2-")
 		assert.Regexp(t, "were not checked.*-keys", exits(t, 0, "backups validate rooms.db"))
 		assert.Contains(t, exits(t, 1, "backups validate rooms.db -keys "+keys), "room/bob: its records up to 2")

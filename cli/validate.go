@@ -63,6 +63,9 @@ func (v *validation) run(ctx context.Context) error {
 			v.Problems = append(v.Problems, backup.Problem{Object: "generations", Why: err})
 		}
 	case errors.Is(err, savepoint.ErrKey):
+		if v.b.settings.Encryption != nil && v.OK() && !v.foreign { // Findings take precedence.
+			return fmt.Errorf("the backup is intact, but cannot be restored with these keys: %w", err)
+		}
 		v.External.skip(fmt.Errorf("%w: pass -keys, or set ENCRYPTION_KEY_FILE", err))
 	case errors.Is(err, savepoint.ErrDiskFull):
 		v.External.skip(fmt.Errorf("%w: set TMPDIR to a directory with room for the database", err))
