@@ -40,6 +40,8 @@ type call struct {
 	config   string
 	keys     string
 	keyStore string
+
+	noKeys bool // ignore the encryption keys in all settings, because their file does not exist yet
 }
 
 func newCall(p *program, stdin io.Reader, stdout, stderr io.Writer) *call {

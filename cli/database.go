@@ -37,7 +37,9 @@ func (c *call) settings() (*savepoint.Options, error) {
 	if o, err = savepoint.FromEnv(o); err != nil {
 		return nil, err
 	}
-	if c.keys != "" {
+	if c.noKeys {
+		o.Encryption = nil
+	} else if c.keys != "" {
 		o.Encryption = encryption.File(c.keys)
 	}
 	if isURL(c.keyStore) {

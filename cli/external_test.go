@@ -60,6 +60,7 @@ func TestExternal_Encrypted(t *testing.T) {
 		s.setenv(t)
 		assert.NotContains(t, exits(t, 0, "backups validate rooms.db -keys "+keys), "savepoint:")
 		wrong := filepath.Join(t.TempDir(), "wrong")
+		assert.Contains(t, exits(t, 0, "backups validate rooms.db -keys "+wrong), "were not checked", "this host has no key file")
 		for _, id := range []string{"1 ", "2 "} { // a wrong secret, and a file that lacks key 1
 			require.NoError(t, os.WriteFile(wrong, []byte(id+strings.Repeat("6b", 32)+"\n"), 0o600))
 			failsWith(t, 3, "failed", "backups validate rooms.db -keys "+wrong)

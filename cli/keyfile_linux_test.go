@@ -31,9 +31,16 @@ func TestKeysRotate_FullDisk(t *testing.T) {
 	require.NoError(t, os.WriteFile(keys, []byte(before), 0o600))
 	code, _, errs := withPurses(t, strings.Join(randomLines(rand.New(rand.NewPCG(1, 1)), 3), "\n"), "import", path)
 	require.Zero(t, code, errs)
+	_, _, errs = withPurses(t, "", "keys", "rotate", path, "-keys", keys+".new", "-yes")
+	assert.Contains(t, errs, syscall.ENOSPC.Error())
+	assert.NoFileExists(t, keys+".new", "an empty key file would block the next attempt")
+
+	// The first rotation uses the existing key, so it also works if the file is read-only.
 	rotate := []string{"keys", "rotate", path, "-keys", keys, "-yes"}
-	code, _, errs = withPurses(t, "", rotate...) // The first rotation uses the existing key.
+	require.NoError(t, syscall.Mount("none", disk, "tmpfs", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
+	code, _, errs = withPurses(t, "", rotate...)
 	require.Zero(t, code, errs)
+	require.NoError(t, syscall.Mount("none", disk, "tmpfs", syscall.MS_REMOUNT, ""))
 
 	code, _, errs = withPurses(t, "", rotate...)
 	require.NotZero(t, code)

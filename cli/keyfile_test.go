@@ -1,16 +1,20 @@
 package cli_test
 
 import (
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/internal/atomicfile"
 )
@@ -55,25 +59,69 @@ func TestKeysRotate_SyncFails(t *testing.T) {
 	}
 	fails := func(failing string) {
 		t.Helper()
-		code, errs := rotate(failing, syscall.EIO)
+		code, errs := rotate(failing, syscall.ESTALE)
 		require.NotZero(t, code)
-		require.Contains(t, errs, syscall.EIO.Error())
+		require.Contains(t, errs, syscall.ESTALE.Error())
 	}
 
 	fails(keys)
-	require.NoFileExists(t, keys)
+	first, err := os.ReadFile(keys)
+	require.NoError(t, err, "a complete key must stay, because another process may have read it")
 
-	fails(filepath.Dir(keys)) // This leaves key 1 in the file, so the next rotations add no key.
+	// The file now contains an unused key, so the next rotations add none.
 	fails(filepath.Dir(keys))
 	fails(keys)
 	code, _, errs = withPurses(t, "", "export", path)
 	require.Zero(t, code, "the database must still be readable without keys: %s", errs)
 
-	code, errs = rotate(keys, syscall.EINVAL) // as on a read-only file system
+	longAgo := time.Unix(1e9, 0)
+	require.NoError(t, os.Chtimes(keys, longAgo, longAgo))
+	code, errs = rotate(filepath.Dir(keys), syscall.EINVAL) // as where directories cannot be synced
 	require.Zero(t, code, errs)
-
-	fails(keys)
-	key, err := encryption.File(keys).Current()
+	info, err := os.Stat(keys)
 	require.NoError(t, err)
-	assert.EqualValues(t, 1, key.ID(), "the key that was not synced must be removed")
+	assert.True(t, info.ModTime().After(longAgo), "the key must be written again after a failed sync")
+	last, err := os.ReadFile(keys)
+	require.NoError(t, err)
+	assert.Equal(t, first, last)
+}
+
+// inPlainDatabase changes to a new directory that contains the unencrypted database rooms.db.
+func inPlainDatabase(t *testing.T) {
+	t.Chdir(t.TempDir())
+	var s site
+	s.open(t, savepoint.Options{})
+	s.play(t, "ann", 2)
+	require.NoError(t, s.Close())
+}
+
+func TestKeysRotate_NewFileFromEnvironment(t *testing.T) {
+	inPlainDatabase(t)
+	t.Setenv("ENCRYPTION_KEY_FILE", "keys")
+	exits(t, 0, "keys rotate rooms.db -yes")
+	assert.FileExists(t, "keys")
+
+	exits(t, 3, "keys rotate rooms.db -yes -keys mistyped")
+	assert.NoFileExists(t, "mistyped")
+}
+
+// atKeyPrompt is a writer that calls itself when a rotation announces its new key.
+type atKeyPrompt func()
+
+func (f atKeyPrompt) Write(b []byte) (int, error) {
+	if strings.Contains(string(b), "will be added") {
+		f()
+	}
+	return len(b), nil
+}
+
+// TestKeysRotate_DuringPrompt completes a rotation while another one waits for its confirmation.
+func TestKeysRotate_DuringPrompt(t *testing.T) {
+	inPlainDatabase(t)
+	const line = "keys rotate rooms.db -yes -keys keys"
+	for range 2 { // without a key file, and with one
+		code := cli.Run(t.Context(), strings.Fields(line), strings.NewReader(""), io.Discard, atKeyPrompt(func() { exits(t, 0, line) }))
+		assert.Equal(t, 3, code)
+		exits(t, 0, "ls rooms.db -keys keys")
+	}
 }

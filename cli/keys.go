@@ -86,7 +86,7 @@ free space still contains plaintext.`,
 				}
 			}
 			if err := syncKeys(path); err != nil {
-				return err
+				return fmt.Errorf("the key file may not be on disk, so the database was not changed: %w", err)
 			}
 			return c.write(func(db *savepoint.DB) error {
 				var read progress
@@ -107,8 +107,8 @@ free space still contains plaintext.`,
 // should be added, if some data is not yet encrypted with the latest existing key.
 func nextKey(ctx context.Context, c *call, path string) (id uint32, err error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		c.keys = ""
-		defer func() { c.keys = path }()
+		c.noKeys = true
+		defer func() { c.noKeys = false }()
 		return 1, c.writable(ctx) // the database is not encrypted yet
 	}
 	latest, err := encryption.File(path).Current()

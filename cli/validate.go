@@ -63,8 +63,10 @@ func (v *validation) run(ctx context.Context) error {
 			v.Problems = append(v.Problems, backup.Problem{Object: "generations", Why: err})
 		}
 	case errors.Is(err, savepoint.ErrKey):
-		if v.b.settings.Encryption != nil && v.OK() && !v.foreign { // Findings take precedence.
-			return fmt.Errorf("the backup is intact, but cannot be restored with these keys: %w", err)
+		// A host may have the server's settings without access to its key file.
+		given := v.b.settings.Encryption != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission)
+		if given && v.OK() && !v.foreign { // Findings take precedence.
+			return fmt.Errorf("the backup is intact, but cannot be opened with these keys: %v; use the server's key file", err)
 		}
 		v.External.skip(fmt.Errorf("%w: pass -keys, or set ENCRYPTION_KEY_FILE", err))
 	case errors.Is(err, savepoint.ErrDiskFull):
