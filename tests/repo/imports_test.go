@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -214,8 +215,8 @@ func TestImports_Requirements(t *testing.T) {
 }
 
 // TestImports_Modules checks that the command's module has no replace directives, which go install
-// does not allow. The other modules must all require the same downloadable commit, because their
-// replace directives do not apply to their users. make pin sets that commit.
+// does not allow. The other modules must all require the same downloadable version, because their
+// replace directives do not apply to their users. make pin sets a commit, and make release a tag.
 func TestImports_Modules(t *testing.T) {
 	inRoot(t)
 	required := ""
@@ -236,7 +237,34 @@ func TestImports_Modules(t *testing.T) {
 			}
 		}
 	})
-	assert.Regexp(t, `^v0\.0\.0-\d{14}-[0-9a-f]{12}$`, required)
+	assert.Regexp(t, `^v\d+\.\d+\.\d+(-(0\.)?\d{14}-[0-9a-f]{12})?$`, required)
+	assert.NotEqual(t, "v0.0.0", required, "run make pin")
+}
+
+// TestImports_Internal checks which internal packages of other modules the published modules
+// import. An application can upgrade each module separately, so every name that is used across that
+// boundary is permanent. Do not extend the list.
+func TestImports_Internal(t *testing.T) {
+	inRoot(t)
+	allowed := map[string][]string{
+		"protobuf":        {root + "/internal/codec"},
+		"engine/postgres": {root + "/internal/pace", root + "/internal/threshold"},
+	}
+	published := regexp.MustCompile(`(?m)^PUBLISHED \?= \. (.+)$`).FindStringSubmatch(read(t, "Makefile"))
+	require.NotNil(t, published, "the Makefile has no list PUBLISHED that begins with the root")
+	for _, module := range strings.Fields(published[1]) {
+		t.Run(module, func(t *testing.T) {
+			t.Chdir(module)
+			for _, f := range source.Files(t) {
+				for _, imp := range f.Imports {
+					foreign := strings.Contains(imp+"/", "/internal/") && !within(root+"/"+module, imp)
+					if foreign && !f.Test() && !slices.Contains(allowed[module], imp) {
+						t.Errorf("%s/%s imports %s, which a newer root module may change: use the public API", module, f.Path, imp)
+					}
+				}
+			}
+		})
+	}
 }
 
 // goMod reads the module paths that go.mod requires.
