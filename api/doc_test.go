@@ -15,9 +15,7 @@
 //     different value to keep its effect.
 //   - If something is new, SAVEPOINT_UPDATE=1 go test ./api adds it to next.txt. Review the new
 //     lines, because they are permanent once released.
-//   - For a release, rename next.txt after the version, create an empty next.txt, and set
-//     libraryVersion in the root package to the version. After the release, set it to the next
-//     version followed by "-dev".
+//   - make release moves the lines of next.txt to the list of the new version.
 //
 // # Promised
 //

@@ -5,7 +5,8 @@
 # usage: tools/compat.sh RELEASE [COMMIT]
 #
 # COMMIT defaults to the tag RELEASE. The files record the host's name and paths under TMPDIR, so run
-# this where neither is private, such as in a container.
+# this where neither is private, such as in a container. On Linux, "unshare --uts" starts a shell in
+# which you can set another host name.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

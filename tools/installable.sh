@@ -1,90 +1,159 @@
 #!/usr/bin/env bash
 # Installs the latest commit as a user would: from a git host, and from a module proxy that serves it
-# as a release. With each source it follows the README's first screen, runs the example, and builds a
-# program that imports each of our modules.
+# as a release. Each module, command and copied example must get the source of that commit. The
+# modules of earlier releases must build with it too.
 #
-# usage: tools/installable.sh MODULE-DIRECTORY...
+# usage: [UNTAGGED=COMMITS] tools/installable.sh MODULE-DIRECTORY...
 set -euo pipefail
 cd "$(dirname "$0")/.."
+# shellcheck source=tools/versions.sh
+. tools/versions.sh
 
 if [ "$(git rev-parse --is-shallow-repository)" = true ]; then
 	echo "not done: installing from a git host: this clone lacks older commits, which the modules require"
 	exit
 fi
 
-root=github.com/liap-tui/savepoint
-go=${GO:-go}
+# A stale pin is the usual failure, and git alone can find it.
+for file in $(git ls-tree -r --name-only HEAD | grep '/go\.mod$'); do
+	git show "HEAD:$file" | require_current "$file"
+done
+echo "the pins are up to date"
+
+modules=()
+for dir; do [ "$dir" = . ] || modules+=("$root/$dir"); done
+head=$(git rev-parse HEAD)
 t=$(mktemp -d)
-trap 'chmod -R u+w "$t"; rm -rf "$t"' EXIT
-readme=$PWD/README.md
-proxies=$("$go" env GOPROXY)
-others="file://$("$go" env GOMODCACHE)/cache/download,$proxies" # the sources of third-party modules
-export GOFLAGS="${GOFLAGS:-} -trimpath '-gcflags=$root/...=-N -l -dwarf=false'" GOWORK=off GOSUMDB=off # unoptimized, because each version is compiled again
+trap 'rm -rf "$t"' EXIT
+host=$t/savepoint
+git clone -q -c advice.detachedHead=false . "$host"
+checkout=$host
 
-# release COMMIT VERSION MODULE-DIRECTORY adds a module to the proxy, with its files if it is built.
-release() {
-	local commit=$1 version=$2 dir=$3 mod at
-	mod=$root${dir:+/$dir}
-	at=$t/proxy/$mod/@v
-	mkdir -p "$at"
-	git show "$commit:${dir:+$dir/}go.mod" >"$at/$version.mod"
-	echo "{\"Version\":\"$version\"}" >"$at/$version.info"
-	echo "$version" >>"$at/list"
-	# shellcheck disable=SC2046 # Each excluded module must become a separate argument.
-	(cd "./$dir" && git archive --prefix="$mod@$version/" -o "$at/$version.zip" "$commit" -- . $(git ls-files '*/go.mod' | sed 's|\(.*\)/go.mod|:!\1|'))
+# The module cache is temporary, because the trial release must never get into the user's.
+GOPROXY="file://$("$go" env GOMODCACHE)/cache/download,$("$go" env GOPROXY)"
+export GOPROXY GOMODCACHE=$t/modules GOBIN=$t/bin GOWORK=off GOSUMDB=off
+# The code is not optimized, because each version is compiled again.
+export GOFLAGS="${GOFLAGS:-} -modcacherw -trimpath '-gcflags=all=-N -l -dwarf=false' -ldflags=-s"
+
+# quietly COMMAND... shows the command's output only if it fails.
+quietly() {
+	"$@" >"$t/output" 2>&1 || { cat "$t/output" >&2; fail "failed: $*"; }
 }
 
-# install_s3_command replaces the stock command with the one for s3://. That one is built with the
-# version of the root module that s3/go.mod requires, which must not be out of date.
-install_s3_command() {
-	local command=$GOPATH/bin/savepoint
-	"$go" install "$root/s3/cmd/savepoint@latest"
-	"$command" help | cmp -s - stock-help || { echo "the command for s3:// is out of date: run make pin" >&2; exit 1; }
-	"$go" version -m "$command" | grep "mod[[:space:]]*$root/s3[[:space:]]"
+new_directory() {
+	cd "$(mktemp -d "$t/user.XXXXXX")"
 }
 
-# use NAME MODULE-DIRECTORY... installs and uses the modules as a new user would.
-use() {
-	local dir=$t/from-$1 uses=()
-	shift
-	mkdir "$dir"
-	cd "$dir"
-	export GOMODCACHE=$dir/modules
-	sed -n '/^mkdir cards/,/^```$/p' "$readme" | sed '$d; s/^mkdir cards && cd cards && //' >commands
-	grep -q "^go get $root " commands || { echo "the README does not begin with the commands that install the library" >&2; exit 1; }
-	bash -e commands 2>&1 | grep -v '^go: \(creating\|downloading\)' || true
-	sed -n '/^<!-- from: examples.quickstart/,/^```$/p' "$readme" | sed '1,2d; $d' >main.go
-	"$go" run . && "$go" run .
-	"$go" run "$root/examples/liaptui" -tables 1 -games 1 | tail -n 2
-	for folder; do [ "$folder" = . ] || uses+=("$root/$folder"); done
-	"$go" get "${uses[@]}" "$root/engine/postgres/cmd/savepoint-copy" 2>&1 | grep liap-tui
-	mkdir all && { echo "package main"; printf 'import _ "%s"\n' "${uses[@]}"; echo 'func main() {}'; } >all/main.go
-	"$go" build -o /dev/null ./all
-	"$go" build "$root/engine/postgres/cmd/savepoint-copy" && ls savepoint-copy
-	"$go" install "$root/cmd/savepoint@latest" && "$("$go" env GOPATH)/bin/savepoint" help | tee stock-help | sed -n 1p
-	install_s3_command
-	cd - >/dev/null
+new_module() {
+	new_directory
+	quietly "$go" mod init user
+}
+
+# selected WHO checks the versions of our modules that standard input names. If $release is set,
+# they must all be that one.
+selected() {
+	local found
+	found=$(ours)
+	grep -q "^$root " <<<"$found" || fail "$1 does not use the library"
+	require_current "$1" <<<"$found"
+	if [ -n "$release" ] && grep -v " $release\$" <<<"$found" >&2; then
+		fail "$1 selects the versions above instead of $release"
+	fi
+	echo "  ok  ${1#"$root"/}, with $(sed -n "s|^$root ||p" <<<"$found")"
+}
+
+follow_readme() {
+	new_directory
+	sed -n '/^mkdir cards/,/^```$/p' "$host/README.md" | sed '$d; s/^mkdir cards && cd cards && //' >commands
+	grep -q "^go get $root " commands || fail "the README does not begin with the commands that install the library"
+	quietly bash -e commands
+	[ "$query" = latest ] || quietly "$go" get "$root@$query"
+	sed -n '/^<!-- from: examples.quickstart/,/^```$/p' "$host/README.md" | sed '1,2d; $d' >main.go
+	quietly "$go" run .
+	quietly "$go" run .
+	quietly "$go" run "$root/examples/liaptui" -tables 1 -games 1
+	selected "the README's program" <go.mod
+}
+
+# Each module is installed alone, so that no other requirement can raise the library's version.
+install_modules() {
+	local module
+	for module in "${modules[@]}"; do
+		new_module
+		quietly "$go" get "$module@$query"
+		"$go" build "$module"
+		selected "$module" <go.mod
+	done
+}
+
+install_commands() {
+	local command
+	new_module
+	for command in cmd/savepoint s3/cmd/savepoint; do
+		quietly "$go" install "$root/$command@$query"
+		quietly "$GOBIN/savepoint" help
+		"$go" version -m "$GOBIN/savepoint" | selected "$command"
+	done
+	quietly "$go" get -tool "$root/engine/postgres/cmd/savepoint-copy@$query"
+	"$go" version -m "$("$go" tool -n savepoint-copy)" | selected savepoint-copy
+}
+
+# copy_example follows docs/GAMES.md. TestDeploy builds the server, and plays games to their end.
+copy_example() {
+	new_directory
+	cp -R "$host/examples/websocket/." .
+	"$go" mod edit -dropreplace "$root"
+	quietly "$go" mod tidy
+	quietly "$go" test -count=1 -vet=off -v -run '^TestDeploy$' .
+	grep -q '^--- PASS: TestDeploy ' "$t/output" || fail "examples/websocket played no game: TestDeploy did not run"
+	selected "games on a copy of examples/websocket" <go.mod
+}
+
+install_everything() {
+	follow_readme
+	copy_example
+	install_modules
+	install_commands
+}
+
+# upgrade_root RELEASE builds the modules of a release with the latest root module, as happens in an
+# application that upgrades only that one.
+upgrade_root() {
+	local module commit
+	commit=$(git -C "$host" rev-parse "$1^{commit}")
+	for module in "${modules[@]}"; do
+		git -C "$host" cat-file -e "$commit:$(prefix "$module")go.mod" 2>/dev/null || continue
+		new_module
+		quietly "$go" get "$module@$commit" "$root@$head"
+		"$go" build -mod=mod -o /dev/null "$module/..." ||
+			fail "$module of release $1 does not build with the latest commit: restore the names that it uses, even in internal packages"
+	done
+	echo "  ok  the modules of release $1, with the latest commit"
 }
 
 echo "from a git host"
-git clone -q --bare . "$t/savepoint.git"
-git -C "$t/savepoint.git" update-ref refs/heads/installable HEAD
-git -C "$t/savepoint.git" symbolic-ref HEAD refs/heads/installable
-export GOPATH=$t/gopath
-(
-	export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0="url.file://$t/savepoint.git.insteadOf" GIT_CONFIG_VALUE_0="https://$root"
-	export GOPRIVATE=github.com/liap-tui GOPROXY=$others
-	use git "$@"
-)
-
-echo "from a module proxy"
-version=$(sed -n 's/^const libraryVersion = "\(.*\)"/v\1/p' file.go)
-for dir; do
-	dir=${dir#.}
-	release HEAD "$version" "$dir"
-	git show "HEAD:${dir:+$dir/}go.mod" | sed -n "s|^\(require\)\?[[:space:]]*$root\(/\S*\)\? \(v\S*\)\$|\2 \3|p"
-done | sort -u | while read -r mod pinned; do
-	[ -n "$pinned" ] || { pinned=$mod mod=; }
-	release "${pinned##*-}" "$pinned" "${mod#/}"
+export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0="url.file://$host.insteadOf" GIT_CONFIG_VALUE_0="https://$root"
+export GOPRIVATE=$root
+release='' query=latest
+[ -z "$(git tag --list 'v[0-9]*')" ] || query=$head # With tags, "latest" is an earlier release.
+install_everything
+for earlier in ${UNTAGGED:-} $(releases); do
+	upgrade_root "$earlier"
 done
-GOPROXY="file://$t/proxy,$others" use proxy "$@"
+
+echo "as a release, from a module proxy"
+cd "$host"
+release=$(sed -n 's/^const libraryVersion = "\(.*\)"/v\1/p' file.go) query=latest
+if [[ $release = *-dev ]]; then
+	release=${release%-dev}
+	git config user.name installable
+	git config user.email installable@example.com
+	GIT_CONFIG_GLOBAL=/dev/null quietly tools/release.sh "$release" "$@"
+fi
+# Go fetches the tags as a proxy would, and its downloads have the layout of one.
+new_directory
+for module in "$root" "${modules[@]}"; do
+	GOMODCACHE=$t/proxy quietly "$go" mod download "$module@$release"
+done
+GOPRIVATE=none GOPROXY=file://$t/proxy/cache/download
+install_everything

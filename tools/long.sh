@@ -16,11 +16,11 @@ step() {
 	report+="$(printf '%6d s  make %s' $((SECONDS - start)) "$*")"$'\n'
 }
 
+step installable
 step cover
 step codec
 step bench-short
 step cross
-step installable
 step postgres-latest
 step test SAVEPOINT_LONG=1 SAVEPOINT_SEED=new SAVEPOINT_SOAK=30m TIMEOUT=6h
 step race-all SAVEPOINT_LONG=0.1 SAVEPOINT_SEED=new TIMEOUT=4h
