@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/engine/transfer"
+	"github.com/liap-tui/savepoint/internal/atomicfile"
 )
 
 // A Shards function opens a shard for the copy command; see [Copies]. A shard is one savepoint
@@ -40,6 +42,8 @@ type copier struct {
 	open  Shards
 	shard string
 	keys  string // the file that -keys names
+
+	overwrite bool
 }
 
 func copyCommand(example string, open Shards) *command {
@@ -56,10 +60,14 @@ To resume an interrupted copy, run the same command again.
 
 If a server is using the source, its state at one point in time is copied. Then
 stop the server and run the command again to copy what has changed since. Do not
-let a server open the target until the command has exited with status 0.`,
+let a server open the target until the command has exited with status 0.
+
+The target must be empty, or an earlier copy of this source that no server has
+written to. Any other target is left unchanged, unless you add -overwrite.`,
 		flags: func(f *flag.FlagSet) {
 			f.StringVar(&o.shard, "shard", "", "`name` of the shard; default: savepoint")
 			f.StringVar(&o.keys, "keys", "", "read the encryption keys from `file`")
+			f.BoolVar(&o.overwrite, "overwrite", false, "destroy the data in a target that is not a copy of the source")
 		},
 		run: func(ctx context.Context, c *call) error {
 			o.c = c
@@ -76,12 +84,32 @@ func (o *copier) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, done()) }()
-	to, err := o.target(ctx, o.c.args[1])
+	if err := o.check(ctx, from, o.c.args[1]); err != nil {
+		return err
+	}
+	to, err := o.target(ctx, o.c.args[1], true)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
 	return o.copy(ctx, from, to)
+}
+
+// check rejects a target before it is opened for writing, which would already modify a file, or
+// take a shard away from the servers that share it. Other errors, such as that of a target that does
+// not exist yet, are left to the copy, which checks again.
+func (o *copier) check(ctx context.Context, from transfer.Source, place string) error {
+	if o.overwrite {
+		return nil
+	}
+	to, err := o.target(ctx, place, false)
+	if err != nil {
+		return nil
+	}
+	if err := errors.Join(transfer.Check(ctx, from, to), to.Close()); errors.Is(err, transfer.ErrNotCopy) {
+		return fmt.Errorf("%w; nothing was changed: check that the source is the first argument, or add -overwrite to destroy the target's data", err)
+	}
+	return nil
 }
 
 // copied is what the command prints with -json.
@@ -92,11 +120,17 @@ type copied struct {
 
 func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Target) error {
 	c, done := o.c, progress{noun: "machine"}
+	run := transfer.Copy
+	if o.overwrite {
+		run = transfer.Overwrite
+	}
 	stop := done.show(c)
-	rep, err := transfer.Copy(ctx, from, to, func(r transfer.Report) { done.set(r.Copied+r.Same+r.Changed, r.Machines) })
+	rep, err := run(ctx, from, to, func(r transfer.Report) { done.set(r.Copied+r.Same+r.Changed, r.Machines) })
 	stop()
 	if err != nil {
-		c.note("the target is incomplete: run the same command again before a server opens it")
+		if !errors.Is(err, transfer.ErrNotCopy) {
+			c.note("the target is incomplete: run the same command again before a server opens it")
+		}
 		return err
 	}
 	var found error
@@ -201,11 +235,56 @@ func (o *copier) backupLive(ctx context.Context, file, to string) error {
 	return errors.Join(err, live.Close())
 }
 
-func (o *copier) target(ctx context.Context, place string) (transfer.Target, error) {
+func (o *copier) target(ctx context.Context, place string, write bool) (transfer.Target, error) {
 	if isURL(place) {
-		return o.open(ctx, place, o.shard, true)
+		return o.open(ctx, place, o.shard, write)
 	}
-	return o.file(place, false)
+	e, err := o.file(place, !write)
+	if err != nil {
+		return nil, err
+	}
+	return &fileTarget{e, o, place}, nil
+}
+
+// A fileTarget is a file whose contents package transfer can replace.
+type fileTarget struct {
+	*bolt.Engine
+	o    *copier
+	path string
+}
+
+// Rewind replaces the file, which has no machines left, with a new one that has the same owner and
+// permissions. A file never assigns a position twice.
+func (f *fileTarget) Rewind(context.Context) error {
+	path, err := filepath.EvalSymlinks(f.path)
+	if err != nil {
+		return err
+	}
+	old, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	dir, err := atomicfile.NewTempDir(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer dir.Remove()
+	fresh := filepath.Join(dir.Path, "empty.db")
+	e, err := f.o.file(fresh, false)
+	if err != nil {
+		return err
+	}
+	atomicfile.Belong(fresh, path)
+	if err := errors.Join(e.Close(), os.Chmod(fresh, old.Mode()), f.Close()); err != nil {
+		return err
+	}
+	if err := atomicfile.InDir(filepath.Dir(path), func() error { return os.Rename(fresh, path) }); err != nil {
+		return err
+	}
+	if e, err = f.o.file(f.path, false); err == nil {
+		f.Engine = e
+	}
+	return err
 }
 
 func (o *copier) file(path string, readOnly bool) (*bolt.Engine, error) {

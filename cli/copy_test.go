@@ -92,3 +92,32 @@ func TestCopies_Refused(t *testing.T) {
 	require.NoError(t, err)
 	assert.Empty(t, left)
 }
+
+// TestCopies_Swapped checks that a rejected file keeps every byte, and that -overwrite replaces it.
+func TestCopies_Swapped(t *testing.T) {
+	path, db, s := live(t, savepoint.Options{})
+	shards := t.TempDir()
+	code, _, errs := copies(t, shards, path, "test://server", "-shard", "a")
+	require.Zero(t, code, errs)
+	_, err := s.Append(t.Context(), "bob", won{1})
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+	before, err := os.ReadFile(path)
+	require.NoError(t, err)
+
+	code, _, errs = copies(t, shards, "test://server", path, "-shard", "a")
+	assert.Equal(t, 3, code)
+	assert.Contains(t, errs, "the target has 2 machines, and the source has 1")
+	assert.Contains(t, errs, "-overwrite")
+	assert.NotContains(t, errs, "incomplete")
+	after, err := os.ReadFile(path)
+	require.NoError(t, err)
+	assert.True(t, bytes.Equal(before, after), "the file has changed")
+
+	code, out, errs := copies(t, shards, "test://server", path, "-shard", "a", "-overwrite")
+	require.Zero(t, code, errs)
+	assert.Contains(t, out, "removed 1\nboth sides have the digest")
+	code, out, errs = copies(t, shards, "test://server", path, "-shard", "a")
+	require.Zero(t, code, errs)
+	assert.Contains(t, out, "copied 0 of 1 machine")
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -33,6 +34,36 @@ func (s *store) Inherit(ctx context.Context, h engine.History) error {
 			own[len(own)-1].After = s.known.state.pos
 			t := s.begun()
 			t.ops = append(t.ops, clientv3.OpPut(s.at(erasKey), encodeEras(append(slices.Clone(h.Eras), own[len(own)-1]))))
+			if stored, err := s.transact(ctx, t); stored || err != nil {
+				return err
+			}
+			if p.wait(ctx) != nil {
+				return over(ctx)
+			}
+		}
+	})
+}
+
+// Rewind discards the history of a shard without machines, so that positions start at 1 again.
+// Package transfer calls it when it replaces the shard's contents.
+func (s *store) Rewind(ctx context.Context) error {
+	return s.write(ctx, func(ctx context.Context) error {
+		for p := (pause{}); ; {
+			if err := s.refresh(ctx); err != nil {
+				return err
+			}
+			r, err := s.read(ctx, clientv3.OpGet(s.at(headKey), clientv3.WithPrefix(), clientv3.WithCountOnly()))
+			if err != nil {
+				return err
+			}
+			if r.Responses[0].GetResponseRange().Count > 0 {
+				return errors.New("savepoint: cannot rewind a shard that has machines")
+			}
+			t := s.begun()
+			t.next.pos, t.next.spans = 0, garbage{}
+			t.ops = append(t.ops,
+				s.remove(of(spanKey, 0), of(spanKey, engine.All)),
+				clientv3.OpPut(s.at(erasKey), encodeEras([]engine.Era{{ID: rand.Uint64()}})))
 			if stored, err := s.transact(ctx, t); stored || err != nil {
 				return err
 			}

@@ -185,6 +185,16 @@ func (e *Engine) Inherit(ctx context.Context, h engine.History) error {
 	return e.shard.explain(e.writer.inherit(ctx, h.Eras))
 }
 
+// Rewind discards the [engine.History] of a shard without machines, so that positions start at 1
+// again. It fails if the shard has machines. Package transfer calls Rewind when it replaces the
+// shard's contents. No other process may have the shard open.
+func (e *Engine) Rewind(ctx context.Context) error {
+	if err := e.writable(ctx); err != nil {
+		return err
+	}
+	return e.shard.explain(e.writer.rewind(ctx))
+}
+
 // OpenReport implements [engine.Reporter]. It returns what the engine found when it opened the
 // shard.
 func (e *Engine) OpenReport() engine.OpenReport { return e.report }

@@ -191,6 +191,20 @@ func (w *writer) inherit(ctx context.Context, eras []engine.Era) error {
 	return err
 }
 
+// rewind implements [Engine.Rewind].
+func (w *writer) rewind(ctx context.Context) error {
+	_, err := w.transact(ctx, 0, func(ctx context.Context, c *pgx.Conn) (r receipt, err error) {
+		var b pgx.Batch
+		w.fence(&b, 0, 0, &r)
+		b.Queue(w.shard.sql("SELECT @.refuse('55000', 'cannot rewind a shard that has machines') FROM @.machines LIMIT 1"))
+		b.Queue(w.shard.sql("UPDATE @.state SET pos = 0"))
+		b.Queue(w.shard.sql(`WITH old AS (DELETE FROM @.eras RETURNING n, place)
+			INSERT INTO @.eras (id, after, place) SELECT $1::bigint, 0, place FROM old ORDER BY n DESC LIMIT 1`), int64(rand.Uint64()))
+		return r, c.SendBatch(ctx, &b).Close()
+	})
+	return err
+}
+
 // place returns a string that identifies this schema on this server. It is different for a copy,
 // and for a database that was restored to an earlier point in time.
 func (w *writer) place(ctx context.Context) (place string) {

@@ -76,6 +76,15 @@ func TestTransfer(t *testing.T) {
 	st, err := s.Load(t.Context(), "m1")
 	require.NoError(t, err)
 	require.Equal(t, "in the shard", st.Value.Last)
+
+	// The shard has a move of its own, so only Overwrite replaces it.
+	from, to := openFile(t, path), open(t, postgres.Options{Shard: shard}).(*postgres.Owned)
+	_, err = transfer.Copy(t.Context(), from, to, nil)
+	require.ErrorIs(t, err, transfer.ErrNotCopy)
+	require.ErrorContains(t, to.Rewind(t.Context()), "has machines")
+	_, err = transfer.Overwrite(t.Context(), from, to, nil)
+	require.NoError(t, err)
+	requireCopy(t, from, to)
 }
 
 // requireCopy copies, compares and closes both engines.

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -47,34 +49,82 @@ type copying struct {
 	seen   func(Report)
 
 	heads   map[string]engine.Head // the source's heads, without their bytes
+	history engine.History         // the source's, read after its heads
 	lost    map[string]engine.Record
-	steps   []engine.Step
-	places  []uint64 // the position that each step must get; 0 means any
-	bytes   int
-	tokens  uint64
-	current map[string]engine.Head // the target's heads
+
+	current      map[string]engine.Head // the target's heads
+	currentNotes []string
+	used         uint64 // the target's last position before the copy
+	stored       inventory
+
+	restart bool    // the target is emptied and rewound first
+	todo    []piece // see plan
+
+	steps  []engine.Step
+	places []uint64 // the position that each step must get; 0 means any
+	bytes  int
+	tokens uint64
 }
 
 // Copy makes the target's contents equal to the source's. It periodically reports its progress to
 // the callback seen, which may be nil.
 //
+// The target must have no machines, or be an earlier copy of this source in which nothing else has
+// changed a machine or a feed reader's position. Otherwise Copy changes nothing, and its error
+// matches [ErrNotCopy].
+//
 // If a machine in the source is corrupt, the error matches engine.ErrDamaged and names the machine.
-// Recover that machine and copy again. After any error, including a canceled ctx, the target is
-// incomplete, and no server may use it until another Copy has succeeded.
+// Recover that machine and copy again. After any error other than ErrNotCopy, including a canceled
+// ctx, the target is incomplete, and no server may use it until another Copy has succeeded.
 func Copy(ctx context.Context, from Source, to Target, seen func(Report)) (Report, error) {
-	c := &copying{from: from, to: to, limits: to.Limits(), most: groupBytes, seen: seen, heads: map[string]engine.Head{}, current: map[string]engine.Head{}, lost: map[string]engine.Record{}}
+	return newCopying(from, to, seen).run(ctx, false)
+}
+
+// Overwrite is like [Copy], but also accepts a target with data of its own, and destroys that data.
+//
+// Records keep their positions, which such a target has usually assigned already. It then needs a
+// Rewind method, as the PostgreSQL and etcd engines have; otherwise Overwrite fails and changes
+// nothing. To replace a file, copy to a new one and rename it.
+func Overwrite(ctx context.Context, from Source, to Target, seen func(Report)) (Report, error) {
+	return newCopying(from, to, seen).run(ctx, true)
+}
+
+func newCopying(from Source, to Target, seen func(Report)) *copying {
+	c := &copying{
+		from: from, to: to, limits: to.Limits(), most: groupBytes, seen: seen,
+		heads: map[string]engine.Head{}, current: map[string]engine.Head{}, lost: map[string]engine.Record{},
+		stored: inventory{hashes: map[entry]uint64{}},
+	}
 	if c.limits.MaxStep > 0 {
 		c.most = min(c.most, c.limits.MaxStep/2)
 	}
 	if c.seen == nil {
 		c.seen = func(Report) {}
 	}
-	for _, do := range []func(context.Context) error{c.examine, c.remove, c.place, c.copyMachines, c.copyNotes, c.copyHistory} {
+	return c
+}
+
+func (c *copying) run(ctx context.Context, overwrite bool) (Report, error) {
+	if err := c.examine(ctx); err != nil {
+		return c.rep, err
+	}
+	switch err := c.check(ctx); {
+	case errors.Is(err, ErrNotCopy) && overwrite:
+		_, c.restart = c.to.(rewinder)
+	case errors.Is(err, ErrNotCopy):
+		return c.rep, fmt.Errorf("%w: check the order of the arguments, or call transfer.Overwrite to destroy the target's data", err)
+	case err != nil:
+		return c.rep, err
+	}
+	if err := c.plan(); err != nil {
+		return c.rep, err
+	}
+	for _, do := range []func(context.Context) error{c.findTrimmed, c.remove, c.place, c.copyMachines, c.copyNotes, c.copyHistory} {
 		if err := do(ctx); err != nil {
 			return c.rep, err
 		}
 	}
-	return c.rep, nil
+	return c.rep, c.announce(ctx)
 }
 
 // filler is the key of a temporary machine in the target. Writes to this machine use up the
@@ -82,26 +132,61 @@ func Copy(ctx context.Context, from Source, to Target, seen func(Report)) (Repor
 // positions.
 const filler = "\x00savepoint transfer"
 
-// examine reads the heads of all machines in the source and the target. It also finds the machines
-// whose oldest records were trimmed (removed) in the source, and records them in c.lost.
-func (c *copying) examine(ctx context.Context) error {
-	read := func(e engine.Engine, into map[string]engine.Head) error {
-		return e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
-			if h.Err != nil {
-				return h.Err
-			}
-			h.Bytes = nil
-			into[machine] = h
-			return nil
-		})
-	}
-	if err := read(c.from, c.heads); err != nil {
+// examine reads the heads and the history of both sides, and takes the target's inventory.
+func (c *copying) examine(ctx context.Context) (err error) {
+	if c.history, err = readHeads(ctx, c.from, c.heads); err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
-	if err := read(c.to, c.current); err != nil {
+	c.rep.Machines = int64(len(c.heads))
+	if err := c.examineTarget(ctx); err != nil {
 		return fmt.Errorf("target: %w", err)
 	}
-	c.rep.Machines = int64(len(c.heads))
+	return nil
+}
+
+func (c *copying) examineTarget(ctx context.Context) error {
+	history, err := readHeads(ctx, c.to, c.current)
+	if err != nil {
+		return err
+	}
+	c.used = history.Last
+	for machine, h := range c.current {
+		c.stored.set(machineVersion(machine, h.Seq, h.Token))
+	}
+	if c.currentNotes, err = notesOf(ctx, c.to); err != nil {
+		return err
+	}
+	for _, name := range c.currentNotes {
+		if strings.HasPrefix(name, record.NoteFeed) {
+			value, err := c.to.Note(ctx, name)
+			if err != nil && !notes.IsCorrupt(err) {
+				return err
+			}
+			c.stored.set(entry{note: name}.with(value))
+		}
+	}
+	return nil
+}
+
+// readHeads adds an engine's heads to a map, and returns a history that includes their positions.
+func readHeads(ctx context.Context, e Source, into map[string]engine.Head) (engine.History, error) {
+	var last uint64
+	err := e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
+		h.Bytes = nil
+		into[machine], last = h, max(last, h.Pos)
+		return h.Err
+	})
+	if err != nil {
+		return engine.History{}, err
+	}
+	history, err := e.History(ctx)
+	history.Last = max(history.Last, last)
+	return history, err
+}
+
+// findTrimmed finds the machines whose oldest records were trimmed (removed) in the source, and
+// records them in c.lost.
+func (c *copying) findTrimmed(ctx context.Context) error {
 	_, err := c.from.Feed(ctx, 0, 0, func(r engine.Record) error {
 		if errors.Is(r.Err, engine.ErrTrimmed) {
 			r.Bytes = nil
@@ -115,14 +200,50 @@ func (c *copying) examine(ctx context.Context) error {
 // same reports whether two heads describe the same state of a machine.
 func same(a, b engine.Head) bool { return a.Seq == b.Seq && a.Pos == b.Pos && a.Token == b.Token }
 
-// remove purges the target's machines that were removed or recreated in the source.
+// A rewinder is a target that can assign its positions again, once it has no machines.
+type rewinder interface {
+	Rewind(ctx context.Context) error
+}
+
+// kept returns the target's head of a machine if the copy can build on it. It returns the zero Head
+// if the machine is missing, or must be purged because the source has removed or recreated it.
+func (c *copying) kept(machine string) engine.Head {
+	h, have := c.heads[machine], c.current[machine]
+	if !c.restart && (have.Seq < h.Seq && have.Pos < h.Pos || have.Seq == h.Seq && have.Pos == h.Pos) {
+		return have
+	}
+	return engine.Head{}
+}
+
+// plan decides which writes give the machines their positions; see advance. If too few positions
+// are left, the copy restarts from an empty target. That also happens to an unmodified copy, if the
+// source was written to while the previous copy was reading its heads.
+func (c *copying) plan() (err error) {
+	var all []advance
+	for machine, h := range c.heads {
+		if have := c.kept(machine); have.Seq < h.Seq {
+			all = append(all, advance{machine, have.Seq, h.Seq, h.Pos})
+		}
+	}
+	used := c.used
+	if c.restart {
+		used = 0
+	}
+	c.todo, err = pieces(all, used, c.history.Last)
+	if _, can := c.to.(rewinder); err != nil && can && !c.restart {
+		c.restart = true
+		return c.plan()
+	}
+	return err
+}
+
+// remove purges the target's machines that are not kept.
 func (c *copying) remove(ctx context.Context) error {
 	for machine, have := range c.current {
-		h, there := c.heads[machine]
-		if there && (same(h, have) || have.Seq < h.Seq && have.Pos < h.Pos || have.Seq == h.Seq && have.Pos == h.Pos) {
+		if c.kept(machine).Seq > 0 {
 			continue
 		}
-		if !there && machine != filler {
+		if _, there := c.heads[machine]; !there && machine != filler {
 			c.rep.Removed++
 		}
 		if err := c.add(ctx, engine.Write{Machine: machine, Expect: have.Seq, Purge: true}, 0); err != nil {
@@ -130,35 +251,22 @@ func (c *copying) remove(ctx context.Context) error {
 		}
 		delete(c.current, machine)
 	}
-	return c.flush(ctx)
+	if err := c.flush(ctx); err != nil || !c.restart {
+		return err
+	}
+	for _, name := range c.currentNotes { // Some of them contain positions.
+		if err := c.setNote(ctx, name, nil); err != nil {
+			return err
+		}
+	}
+	return c.to.(rewinder).Rewind(ctx)
 }
 
 // place advances every machine in the target to the seq and position that the machine has in the
 // source. It copies no records yet; see advance.
-func (c *copying) place(ctx context.Context) error {
-	var all []advance
-	for machine, h := range c.heads {
-		if have := c.current[machine]; have.Seq < h.Seq {
-			all = append(all, advance{machine, have.Seq, h.Seq, h.Pos})
-		}
-	}
-	history, err := c.from.History(ctx)
-	if err != nil {
-		return err
-	}
-	end := history.Last
-	for _, a := range all {
-		end = max(end, a.place)
-	}
-	if history, err = c.to.History(ctx); err != nil {
-		return err
-	}
-	todo, err := pieces(all, history.Last, max(end, history.Last))
-	if err != nil {
-		return err
-	}
+func (c *copying) place(ctx context.Context) (err error) {
 	filled := uint64(0)
-	for _, p := range todo {
+	for _, p := range c.todo {
 		w := engine.Write{Machine: p.machine, Expect: p.from, Seq: p.to, Token: c.token()}
 		if p.machine == "" {
 			w.Machine, w.Expect, w.Seq = filler, filled, filled+p.to
@@ -178,11 +286,13 @@ func (c *copying) place(ctx context.Context) error {
 	return c.flush(ctx)
 }
 
+const tokenPrefix = "transfer"
+
 // token returns a new token for a write to the target (see engine.Write.Token). No machine of an
 // application has such a token, so it marks the written machine as incompletely copied.
 func (c *copying) token() (t [16]byte) {
 	c.tokens++
-	copy(t[:], "transfer")
+	copy(t[:], tokenPrefix)
 	for i := range 8 {
 		t[8+i] = byte(c.tokens >> (8 * i))
 	}
@@ -210,18 +320,14 @@ func (c *copying) copyMachines(ctx context.Context) error {
 }
 
 func (c *copying) copyNotes(ctx context.Context) error {
-	names, err := c.from.Notes(ctx)
+	names, err := notesOf(ctx, c.from)
 	if err != nil {
 		return err
 	}
 	c.rep.Notes = int64(len(names))
-	old, err := c.to.Notes(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range old {
+	for _, name := range c.currentNotes {
 		if value, err := c.from.Note(ctx, name); err != nil || value == nil {
-			if err = errors.Join(err, c.to.SetNote(ctx, name, nil)); err != nil {
+			if err = errors.Join(err, c.setNote(ctx, name, nil)); err != nil {
 				return err
 			}
 		}
@@ -229,13 +335,22 @@ func (c *copying) copyNotes(ctx context.Context) error {
 	for _, name := range names {
 		value, err := c.from.Note(ctx, name)
 		if err == nil {
-			err = c.to.SetNote(ctx, name, value)
+			err = c.setNote(ctx, name, value)
 		}
 		if err != nil {
 			return fmt.Errorf("note %q: %w", name, err)
 		}
 	}
 	return nil
+}
+
+func (c *copying) setNote(ctx context.Context, name string, value []byte) error {
+	if strings.HasPrefix(name, record.NoteFeed) {
+		if err := c.announce(ctx, entry{note: name}.with(value)); err != nil {
+			return err
+		}
+	}
+	return c.to.SetNote(ctx, name, value)
 }
 
 // An heir is a target that can adopt the source's [engine.History]. Feed readers can then continue
@@ -272,7 +387,8 @@ func (c *copying) add(ctx context.Context, w engine.Write, place uint64) error {
 	for i := range w.Snapshots {
 		c.bytes += len(w.Snapshots[i].Bytes)
 	}
-	if len(c.steps) < groupSteps && c.bytes < groupBytes {
+	const receiptBytes = 18 // for each step; the target limits the size of a note
+	if len(c.steps) < min(groupSteps, c.most/receiptBytes) && c.bytes < groupBytes {
 		return ctx.Err()
 	}
 	return c.flush(ctx)
@@ -282,6 +398,13 @@ func (c *copying) add(ctx context.Context, w engine.Write, place uint64) error {
 func (c *copying) flush(ctx context.Context) error {
 	if len(c.steps) == 0 {
 		return nil
+	}
+	changes := make([]version, len(c.steps))
+	for i, step := range c.steps {
+		changes[i] = versionAfter(&step.Writes[0])
+	}
+	if err := c.announce(ctx, changes...); err != nil {
+		return err
 	}
 	out := make([]engine.Result, len(c.steps))
 	if err := c.to.Commit(ctx, c.steps, out); err != nil {

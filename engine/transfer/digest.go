@@ -12,7 +12,8 @@ import (
 // Digest returns the SHA-256 of an engine's entire contents: its machines in key order, with their
 // heads, kinds, versions, positions, snapshots and records, and the values stored with SetNote. Two
 // engines with the same digest have the same contents. The digest does not cover the numbers that
-// an engine gives its machines (engine.Head.Number), or engine.History.
+// an engine gives its machines (engine.Head.Number), engine.History, or the note by which [Copy]
+// recognizes its target.
 func Digest(ctx context.Context, e Source) (sum [32]byte, err error) {
 	d := digest{sha256.New()}
 	var machines []string
@@ -40,7 +41,7 @@ func Digest(ctx context.Context, e Source) (sum [32]byte, err error) {
 		d.bytes(h.Token[:])
 		d.bytes(h.Bytes)
 	}
-	names, err := e.Notes(ctx)
+	names, err := notesOf(ctx, e)
 	if err != nil {
 		return sum, err
 	}

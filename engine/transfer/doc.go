@@ -11,5 +11,5 @@
 // An interrupted copy resumes where it stopped. Repeating a copy brings the target up to date, and
 // copies only the machines that have changed. You can therefore copy most of a store while a server
 // is using it. Then stop the server, repeat the copy to transfer the rest, and start a server on
-// the target.
+// the target. Once that server has written to it, [Copy] rejects the target.
 package transfer

@@ -119,6 +119,7 @@ const (
 	NoteEndpoints    = "endpoints"
 	NoteRetiredKeys  = "retired-keys"
 	NoteExtract      = "extract"
+	NoteTransfer     = "transfer"
 	NoteLease        = "lease/" // followed by the name of a projection
 
 	NotePlay     = "play/"     // followed by a number, a slash and the name of the kind

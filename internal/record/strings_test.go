@@ -82,6 +82,7 @@ var storedStrings = map[string]string{
 	"NoteTimeline":     "timeline",
 	"NoteDowntime":     "downtime",
 	"NoteOutageCauses": "outage-causes",
+	"NoteTransfer":     "transfer",
 	"NoteChosen":       "chosen",
 	"NoteBackupURL":    "backup-url",
 	"NoteKeyStoreURL":  "key-store-url",

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	_ "github.com/liap-tui/savepoint" // links the packages that declare notes
+	_ "github.com/liap-tui/savepoint/engine/transfer"
 	"github.com/liap-tui/savepoint/internal/notes"
 )
 

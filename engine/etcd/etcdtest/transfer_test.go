@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/engine/etcd"
 	"github.com/liap-tui/savepoint/engine/transfer"
@@ -72,4 +73,23 @@ func TestTransfer(t *testing.T) {
 	state, err := rooms.Load(ctx, "room 0")
 	require.NoError(t, err)
 	require.Equal(t, "in the shard", state.Value.Moves[100])
+
+	// The shard has a move of its own, so only Overwrite replaces it.
+	from, to := file(path), shard()
+	_, err = transfer.Copy(ctx, from, to, nil)
+	require.ErrorIs(t, err, transfer.ErrNotCopy)
+	_, err = transfer.Overwrite(ctx, from, to, nil)
+	require.NoError(t, err)
+	feed := func(e transfer.Source) (positions []uint64) {
+		last, err := e.Feed(ctx, 0, 0, func(r engine.Record) error {
+			if r.Err == nil {
+				positions = append(positions, r.Pos)
+			}
+			return nil
+		})
+		require.NoError(t, err)
+		return append(positions, last)
+	}
+	require.Equal(t, feed(from), feed(to))
+	copied(from, to)
 }
