@@ -93,7 +93,7 @@ func (b *backup) run(ctx context.Context) error {
 	if err == nil {
 		defer keepReplaced(b.path)()
 		b.belong(temp)
-		err = atomicfile.InDirWith(dir, b.sync, func() error { return b.rename(temp) })
+		err = atomicfile.InDirWith(dir, b.sync, func() error { return b.install(temp) })
 	}
 	if err != nil {
 		return errors.Join(err, hidden.Remove())

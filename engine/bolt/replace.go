@@ -98,6 +98,7 @@ func hasAll(store, other *engine.History) bool {
 // mayReplace returns an error if the file at b.path is not a backup of this database. If it is a
 // backup with records that the database lacks, it must be kept, and mayReplace sets b.kept.
 func (b *backup) mayReplace() error {
+	b.kept = ""
 	f, err := os.Open(b.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -170,6 +171,31 @@ func (b *backup) mayKeep(old *madeBackup) error {
 	}
 	return fmt.Errorf("the existing backup contains records that the database lacks, so it must be kept under another name, but an earlier backup is already kept at %s: move one of the two backups, or choose another path", b.kept)
 }
+
+// install checks the destination again, because a server or another backup may have taken it while
+// the copy was being written, and then moves the new backup there. In between, locks keep other
+// processes from creating a database at that path, or opening it for writing.
+func (b *backup) install(temp string) error {
+	unlock, err := lockDirectory(filepath.Dir(b.path), filepath.Base(b.path), time.Now().Add(installWait))
+	if err == nil { // A backup must also work where the directory cannot be locked.
+		defer unlock()
+	}
+	if runtime.GOOS != "windows" { // an open file cannot be replaced on Windows
+		if old, err := os.Open(b.path); err == nil {
+			defer old.Close()
+			if lockFile(old, false) == nil { // otherwise mayReplace reports that it is in use
+				defer unlockFile(old)
+			}
+		}
+	}
+	if err := b.mayReplace(); err != nil {
+		return err
+	}
+	return b.rename(temp)
+}
+
+// installWait is how long a backup waits for a process that is creating a file in its directory.
+const installWait = time.Second
 
 // rename moves the new backup to its final path. If the existing file must be kept, it gets another
 // name first.

@@ -99,3 +99,44 @@ func TestBackup_LosesNothing(t *testing.T) {
 	}
 	assert.Positive(t, replaced)
 }
+
+// TestBackup_DestinationTaken starts a server on the destination while the backup is being written,
+// as a supervisor may during a restore. The server's file must not be replaced.
+func TestBackup_DestinationTaken(t *testing.T) {
+	for name, c := range map[string]struct{ exists, stops bool }{
+		"new, running": {false, false}, "new, stopped": {false, true},
+		"backup, running": {true, false}, "backup, stopped": {true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			target := filepath.Join(dir, "backup.db")
+			e, err := openWith(filepath.Join(dir, "game.db"), config{})
+			require.NoError(t, err)
+			defer e.Close()
+			if c.exists {
+				_, err = e.Backup(t.Context(), target, engine.BackupOptions{})
+				require.NoError(t, err)
+			}
+			var server *Engine
+			e.opt.seams.writeCopy = func(f *os.File, b []byte, at int64) (_ int, err error) {
+				if server == nil {
+					server, err = openWith(target, config{})
+					require.NoError(t, err)
+					commitBolt(t, server, engine.Write{Machine: "a", Seq: 1, Events: []engine.Event{{Bytes: binary.BigEndian.AppendUint64(nil, 7)}}})
+					if c.stops {
+						require.NoError(t, server.Close())
+					}
+				}
+				return f.WriteAt(b, at)
+			}
+			_, err = e.Backup(t.Context(), target, engine.BackupOptions{})
+			if c.stops {
+				assert.ErrorIs(t, err, errNoBackup)
+			} else {
+				assert.ErrorIs(t, err, engine.ErrLocked)
+				assert.NoError(t, server.Close())
+			}
+			assert.Equal(t, []uint64{7}, numbersIn(t, target))
+		})
+	}
+}
