@@ -21,7 +21,13 @@ import (
 func (i *importer) compare(ctx context.Context, m *importedMachine, l *importedLine) error {
 	differs, known, err := i.differs(ctx, m, m.at, l)
 	if err == nil && !known {
+		if m.doubt == doubtOverlaps && l.timed && l.Time > max(m.created, m.updated) { // It may be new.
+			return m.errUnchecked()
+		}
 		i.unread++
+	}
+	if known && m.doubt == doubtOverlaps { // The comparison confirms or refutes the line's place.
+		m.doubt = noDoubt
 	}
 	if err != nil || differs == "" {
 		return err

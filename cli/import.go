@@ -203,6 +203,10 @@ type importedMachine struct {
 	last   int    // the line number of its latest line
 	alike  bool   // its lines were matched to existing records by content alone; see counted
 
+	created, updated int64      // the times in its head before the import
+	doubt            doubt      // why its lines may be misplaced
+	held             []heldLine // see doubtTied
+
 	unknown error // why the application cannot compute its state; see bridge.Record
 	deleted bool  // its latest line deletes it
 
@@ -282,7 +286,7 @@ func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) 
 	if err := i.settle(0); err != nil {
 		return err
 	}
-	return cmp.Or(i.unreadable(), i.unsure())
+	return cmp.Or(i.unreadable(), i.unsure(), i.unchecked())
 }
 
 // unreadable returns an error if the application cannot compute the latest state of a machine.
@@ -360,7 +364,7 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 		i.passed++
 		return i.compare(ctx, m, l)
 	}
-	return i.put(ctx, m, l)
+	return i.putUnlessRepeated(ctx, m, l)
 }
 
 // auxiliary reports whether a line is an untagged snapshot from an export. Export prints such a
@@ -386,6 +390,7 @@ func (i *importer) machine(ctx context.Context, l *importedLine) (*importedMachi
 		return nil, err
 	}
 	m.had, m.latest, m.base = head.Seq, head.Seq, base
+	m.created, m.updated = head.Created.UnixMicro(), head.Updated.UnixMicro()
 	i.seen[name], i.names[name] = m, true
 	return m, nil
 }

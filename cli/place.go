@@ -57,6 +57,20 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 			return 1, nil
 		}
 	}
+	if l.mapped && l.Seq <= m.had+1 { // An earlier import may have stored this line as record 1.
+		r, err := i.recordAt(ctx, m, 1)
+		switch {
+		case err != nil:
+			return 0, err
+		case r.original(), l.timed && l.Time != m.created:
+		case l.Seq <= m.had:
+			m.doubt = doubtOverlaps
+		case l.timed && l.Time != m.updated:
+			return 1, nil
+		default:
+			m.doubt = doubtContinues
+		}
+	}
 	switch {
 	case l.Seq <= m.had+1:
 		return l.Seq, nil
@@ -72,9 +86,8 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 
 // counted returns the seq in the database for a machine's first line, if the lines have no seqs.
 // The line may be new, because a log may be imported in parts. It may also repeat an existing
-// record, because the same part may be imported twice. counted decides by the line's time. If the
-// time is inconclusive, it assumes that a line with the same content as an existing record repeats
-// that record.
+// record, because the same part may be imported twice. counted assumes that a line with the same
+// time and content as an existing record repeats that record. Otherwise it decides by the time.
 func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedLine) (uint64, error) {
 	if m.had == 0 || l.first != nil || l.Snapshot != nil {
 		return 1, nil
@@ -83,33 +96,43 @@ func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedL
 		m.alike = true
 		return 1, nil
 	}
-	var latest int64
+	latest := m.updated
 	if r, err := i.recordAt(ctx, m, m.had); err != nil {
 		return 0, err
 	} else if r != nil {
 		latest = r.Time
-	} else if head, _, err := headOf(ctx, i.db, m.named(), l.id); err != nil {
-		return 0, err
-	} else {
-		latest = head.Updated.UnixMicro()
 	}
-	if l.Time > latest {
-		return m.had + 1, nil
-	}
+	// Even a line that is later than the last record may exist, because times can go backward.
+	hidden := m.base > 0 // the line may be a record that cannot be compared
 	for seq := m.base + 1; seq <= m.had; seq++ {
 		r, err := i.recordAt(ctx, m, seq)
-		if err != nil {
+		switch {
+		case err != nil:
 			return 0, err
-		}
-		if r != nil && m.matches(l, r) {
+		case r != nil && m.matches(l, r):
 			m.alike = l.Time == latest
 			return seq, nil
+		case r == nil, !r.original() && r.Time == l.Time:
+			hidden = true
+		case seq == m.base+1 && r.Time < l.Time && r.Time >= m.created:
+			hidden = false
 		}
 	}
-	if l.Time == latest {
-		return m.had + 1, nil
+	switch {
+	case l.Time == m.created && l.Time != latest:
+		return 1, nil
+	case l.Time < latest:
+		m.doubt = doubtOverlaps
+		return 1, nil // the comparison with record 1, if it exists, then reports the conflict
+	case !hidden:
+	case l.Time == m.created:
+		return 0, m.errUnchecked()
+	case l.Time == latest:
+		m.doubt = doubtTied
+	case latest < m.created:
+		m.doubt = doubtContinues
 	}
-	return 1, nil // the comparison with record 1 then reports the conflict
+	return m.had + 1, nil
 }
 
 // unsure warns about machines whose lines were skipped as duplicates only because their content
