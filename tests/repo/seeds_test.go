@@ -15,15 +15,21 @@ import (
 // drawn matches a seed that cannot be reproduced.
 var drawn = regexp.MustCompile(`(?i)(seed\w*\b.*:?= *|NewPCG\(|NewSource\(|NewChaCha8\().*(UnixNano\(\)|\brand\.(Uint|Int)\w*\()`)
 
-// TestHouse_Seeds checks that random tests take their seeds from internal/test/long, so that all runs
-// are alike and every failure can be reproduced.
+// unseeded matches a use of the global generator of math/rand/v2, or of crypto/rand.
+var unseeded = regexp.MustCompile(`\brand\.(N|(Int|Uint|Float|Exp|Norm|Read)\w*|Perm|Shuffle|Text)\b`)
+
+// TestHouse_Seeds checks that random tests and their support packages take their seeds from
+// internal/test/long, so that all runs are alike and every failure can be reproduced. The swarm
+// must not draw any number without a seed.
 func TestHouse_Seeds(t *testing.T) {
 	inRoot(t)
 	assert.Regexp(t, drawn, "seed := uint64(time.Now().UnixNano())")
 	assert.Regexp(t, drawn, "r := rand.New(rand.NewPCG(rand.Uint64(), 1))")
+	assert.Regexp(t, unseeded, "fails := rand.IntN(40) == 0")
 	files := 0
 	for _, f := range source.Files(t) {
-		if !f.Test() || f.Path == "tests/repo/seeds_test.go" {
+		helper := strings.HasPrefix(f.Path, "internal/test/") || strings.HasPrefix(f.Path, "tests/")
+		if !f.Test() && !helper || f.Dir() == "internal/test/long" || f.Path == "tests/repo/seeds_test.go" {
 			continue
 		}
 		files++
@@ -32,6 +38,9 @@ func TestHouse_Seeds(t *testing.T) {
 		for line := range strings.Lines(string(text)) {
 			if lower := strings.ToLower(line); strings.Contains(lower, "unixnano") || strings.Contains(lower, "rand.") { // the expression is slow
 				assert.NotRegexp(t, drawn, line, "%s: take long.Seed or long.Seeds", f.Path)
+				if f.Dir() == "internal/test/swarm" {
+					assert.NotRegexp(t, unseeded, line, "%s: draw from world.rng or sourceFor", f.Path)
+				}
 			}
 		}
 	}

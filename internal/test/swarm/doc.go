@@ -8,8 +8,9 @@
 //
 // A run that fails is shrunk to fewer features and operations, and is reported with the command
 // that repeats it. The other seeds continue, and failures of the same kind are grouped. A seed
-// determines the operations but not the scheduling of goroutines or the timing of a kill, so a
-// race may need -count to show again.
+// determines the swarm's choices, including those of its projections and its reader. It does not
+// determine the library's own random numbers, the scheduling of goroutines or where a kill lands,
+// so a race may need -count to show again.
 //
 // # Package keep
 //
@@ -56,7 +57,8 @@
 //  1. Add it to the table in feature.go. Name the features that it needs, and where it can run.
 //  2. If it is an option, set it in setup.options or program.kind. If it is a call, write a method
 //     of world and add it to the table in operation.go. Draw every random choice from world.rng, so
-//     that a list of operations still means the same after some have been removed.
+//     that a list of operations still means the same after some have been removed. In other
+//     goroutines, use sourceFor. Where the order of games matters, iterate over model.names.
 //  3. Predict the result from the documented contract before you make the call. To change a game,
 //     build its next version with a draft and pass that to world.change or world.write, which also
 //     record the states in which a kill may leave the game.

@@ -2,9 +2,8 @@ package swarm
 
 import (
 	"fmt"
-	"hash/fnv"
 	"maps"
-	"math/rand/v2"
+	"runtime"
 	"slices"
 )
 
@@ -22,6 +21,7 @@ type scope int
 const (
 	anywhere   scope = iota
 	fileOnly         // the library supports it only for a database in a file
+	replacing        // like fileOnly, but not on Windows, which cannot replace an open file
 	durable          // the storage must outlive the process
 	builtIn          // not with Config.Engine
 	engineOnly       // only with Config.Engine
@@ -102,8 +102,8 @@ var features = []feature{
 	{"archive", 50, nil, anywhere},
 	{"retention", 35, nil, anywhere},
 	{"background", 45, []string{"retention"}, anywhere},
-	{"vacuum", 30, nil, fileOnly},
-	{"vacuumatpurge", 20, []string{"purge"}, fileOnly},
+	{"vacuum", 30, nil, replacing},
+	{"vacuumatpurge", 20, []string{"purge"}, replacing},
 
 	// Restarts and deployments.
 	{"reopen", 70, nil, anywhere},
@@ -159,6 +159,8 @@ func (f feature) runsOn(external, memory bool) bool {
 	switch f.scope {
 	case fileOnly:
 		return !external && !memory
+	case replacing:
+		return !external && !memory && runtime.GOOS != "windows"
 	case durable:
 		return !memory
 	case builtIn:
@@ -177,9 +179,7 @@ type featureSet map[string]bool
 func drawFeatures(seed uint64, external bool, with, without []string) featureSet {
 	on := featureSet{}
 	for _, f := range features {
-		h := fnv.New64a()
-		h.Write([]byte(f.name))
-		if rand.New(rand.NewPCG(seed, h.Sum64())).IntN(100) < f.percent {
+		if sourceFor(seed, f.name).IntN(100) < f.percent {
 			on[f.name] = true
 		}
 	}

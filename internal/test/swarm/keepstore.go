@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"math/rand/v2"
 	"slices"
 	"sync"
 
@@ -97,7 +96,7 @@ func (s keepStore[M]) change(id string, r *room[M], st step, save func() (reject
 	if st.what == "move" {
 		g, err = s.program.game(t).afterKept(st.move, s.w.now.Load())
 		if st.move.Name == "roll" {
-			g.Core.Die = 1 + rand.Int64N(1<<40) // A replay runs no code of the game.
+			g.Core.Die = 1 + sourceFor(uint64(st.move.N), g.Core.Roll).Int64N(1<<40)
 		}
 	}
 	s.program.set(t, g)

@@ -106,8 +106,8 @@ func (w *world) migrate(o sp.MigrateOptions, plan func(*draft)) bool {
 		w.must("Migrate with DryRun", migrateStore(s, dry))
 		w.must("Migrate", migrateStore(s, o))
 	}
-	for n, m := range changed {
-		w.commit(n, m)
+	for _, n := range changed.names() {
+		w.commit(n, changed[n])
 	}
 	return len(changed) > 0
 }

@@ -41,7 +41,8 @@ func (w *world) startObservers() {
 	w.startWatchers(running)
 	w.startProjections(running)
 	if w.on("readers") {
-		o.running.Go(func() { w.read(running, db, stores) })
+		rng := sourceFor(w.Seed, "reader", w.Tick)
+		o.running.Go(func() { w.read(running, rng, db, stores) })
 	}
 }
 
@@ -93,8 +94,7 @@ func (w *world) publish(n name, m *machine) {
 }
 
 // read makes random reads. None of them may find corruption or a state that the model never had.
-func (w *world) read(running context.Context, db *sp.DB, stores []store) {
-	rng := rand.New(rand.NewPCG(rand.Uint64(), 0))
+func (w *world) read(running context.Context, rng *rand.Rand, db *sp.DB, stores []store) {
 	for rest(running, 300*time.Microsecond) {
 		n := name{rng.IntN(len(stores)), randomID(rng)}
 		s := stores[n.Kind]

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -42,6 +41,7 @@ type projector struct {
 	setup  setup
 	name   string
 	keeper bookkeeper
+	batch  int  // project.Options.Batch
 	failed bool // it has had its outage
 }
 
@@ -58,6 +58,8 @@ func (w *world) startProjections(running context.Context) {
 	for _, name := range w.projecting() {
 		w.enroll(name)
 		p := &projector{w: w, db: w.db, setup: w.setup, name: name, keeper: w.bookkeeper(name)}
+		p.batch = pick(sourceFor(w.Seed, name, w.Tick), []int{0, 0, 3})
+		w.log("projection %q starts with Batch %d", name, p.batch)
 		w.observers.running.Go(func() { p.run(running) })
 	}
 }
@@ -75,7 +77,7 @@ func (p *projector) run(running context.Context) {
 	// Aside uses running, which is canceled by the time that a rollback delivers the last records.
 	expected = append(expected, "failed on the last records")
 	o := &project.Options{
-		Batch:  pick(rand.New(rand.NewPCG(rand.Uint64(), 0)), []int{0, 0, 3}),
+		Batch:  p.batch,
 		Aside:  func(r sp.AnyRecord, err error) error { return p.aside(running, r, err) },
 		Logger: slog.New(warningHandler{p.w, expected}),
 	}
@@ -115,20 +117,24 @@ func (p *projector) rewind(e *sp.HistoryError) error {
 }
 
 // handle is the handler. It mangles its batch, and with the feature "outage" it sometimes fails.
+// It draws for each record, because scheduling decides where a batch ends.
 func (p *projector) handle(running context.Context, records []sp.AnyRecord) error {
 	var rows []row
+	fails, commits := false, true
 	for i := range records {
-		rows = append(rows, p.setup.rowOf(&records[i], delivered))
-		records[i].Pos, records[i].Event = rand.Uint64N(2*records[i].Pos), nil
+		r := p.setup.rowOf(&records[i], delivered)
+		rows = append(rows, r)
+		rng := sourceFor(p.setup.Seed, p.name, r.Kind, r.ID, r.Seq, r.Time)
+		// Run pauses for 100 ms after a failure, so there are few.
+		if outage, late := rng.IntN(60) == 0, rng.IntN(2) == 0; outage && p.setup.on("outage") && !p.failed {
+			p.failed, fails = true, true
+			commits = late && p.name != "project" // An exact book may fail after its commit.
+			p.w.use("outage")
+		}
+		records[i].Pos, records[i].Event = rng.Uint64N(2*r.Pos), nil
 	}
 	slices.Reverse(records)
-	// Run pauses for 100 ms after a failure, so there are few.
-	fails := p.setup.on("outage") && !p.failed && rand.IntN(40) == 0
-	p.failed = p.failed || fails
-	if fails {
-		p.w.use("outage")
-	}
-	if !fails || p.name != "project" && rand.IntN(2) == 0 { // An exact book may fail after its commit.
+	if commits {
 		if err := p.enter(running, rows); err != nil || !fails {
 			return err
 		}

@@ -1,8 +1,18 @@
 package swarm
 
 import (
+	"fmt"
+	"hash/fnv"
 	"math/rand/v2"
 )
+
+// sourceFor returns a generator that depends only on a seed and a key. Its numbers are the same
+// whichever goroutine calls it, and whatever else has been drawn. The key must not contain pointers.
+func sourceFor(seed uint64, key ...any) *rand.Rand {
+	h := fnv.New64a()
+	fmt.Fprint(h, key...)
+	return rand.New(rand.NewPCG(seed, h.Sum64()))
+}
 
 // ids are the IDs of the games of each kind. There are few, so that operations meet often.
 var ids = []string{"a", "b", "c", "d"}

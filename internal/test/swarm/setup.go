@@ -18,6 +18,7 @@ import (
 // A setup describes the application that opens the database next. Operations change it between a
 // Close and the following Open.
 type setup struct {
+	Seed       uint64
 	On         featureSet
 	Dir        string   // holds the file and everything that belongs to it
 	Disk       int      // counts the disks that were lost
@@ -62,7 +63,7 @@ var smallCaches = []sp.CacheOptions{
 
 func newSetup(seed uint64, on featureSet, dir string) setup {
 	rng := rand.New(rand.NewPCG(seed, 3))
-	s := setup{On: on, Dir: dir, Version: 1, Snapshots: pick(rng, snapshotPolicies)}
+	s := setup{Seed: seed, On: on, Dir: dir, Version: 1, Snapshots: pick(rng, snapshotPolicies)}
 	for _, strategy := range strategies {
 		if s.on(strategy.String()) {
 			s.Strategies = append(s.Strategies, strategy)

@@ -31,8 +31,8 @@ func TestFeatures_Table(t *testing.T) {
 
 func TestDrawFeatures_WithAndWithout(t *testing.T) {
 	for seed := range uint64(100) {
-		on := drawFeatures(seed, false, []string{"takeback", "vacuum"}, []string{"encryption"})
-		assert.Subset(t, on.sorted(), []string{"takeback", "rollback", "migrate", "vacuum"})
+		on := drawFeatures(seed, false, []string{"takeback", "salvage"}, []string{"encryption"})
+		assert.Subset(t, on.sorted(), []string{"takeback", "rollback", "migrate", "salvage"})
 		for _, name := range []string{"encryption", "hideids", "memory", "shared"} {
 			assert.False(t, on[name], "seed %d has %s", seed, name)
 		}

@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/fnv"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"time"
@@ -41,9 +39,7 @@ type sentOutcome struct {
 func drawThresholds(seed uint64) threshold.Values {
 	lowered := threshold.Values{}
 	for _, t := range threshold.All() {
-		h := fnv.New64a()
-		h.Write([]byte(t.Name))
-		switch rng := rand.New(rand.NewPCG(seed, h.Sum64())); rng.IntN(4) {
+		switch rng := sourceFor(seed, t.Name); rng.IntN(4) {
 		case 0:
 			lowered[t.Name] = t.Lowest
 		case 1:
