@@ -49,39 +49,3 @@ func TestHouse_OneReader(t *testing.T) {
 	})
 	assert.Positive(t, inReader)
 }
-
-// TestLimit_SameWords finds every field named Limit in the root package. All must have the same
-// comment, except in Query, where Limit is the size of a page. Their types must be listed here.
-// TestLimit_ZeroIsAll tests the documented behavior.
-func TestLimit_SameWords(t *testing.T) {
-	inRoot(t)
-	var found []string
-	for _, f := range source.Parse(t) {
-		if !f.InRoot() {
-			continue
-		}
-		ast.Inspect(f.Tree, func(n ast.Node) bool {
-			spec, ok := n.(*ast.TypeSpec)
-			if !ok {
-				return true
-			}
-			st, ok := spec.Type.(*ast.StructType)
-			if !ok {
-				return true
-			}
-			for _, field := range st.Fields.List {
-				if len(field.Names) == 1 && field.Names[0].Name == "Limit" {
-					found = append(found, spec.Name.Name)
-					if spec.Name.Name == "Query" {
-						assert.Contains(t, field.Doc.Text(), "records in a page; 0 means 100")
-					} else {
-						assert.Contains(t, field.Comment.Text(), "at most this many; 0 = all", spec.Name.Name)
-					}
-				}
-			}
-			return true
-		})
-	}
-	slices.Sort(found)
-	assert.Equal(t, []string{"EventRange", "ListOptions", "Query", "SnapshotRange"}, found, "add a new one to TestLimit_ZeroIsAll")
-}

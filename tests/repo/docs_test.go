@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net/url"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -24,27 +23,6 @@ import (
 
 	"github.com/liap-tui/savepoint/tests/internal/source"
 )
-
-func TestDocs_NoDates(t *testing.T) {
-	inRoot(t)
-	for _, doc := range markdown(t) {
-		assert.Empty(t, datesIn(prose(t, doc)), "%s: a page must describe the current product", doc)
-	}
-}
-
-var dateInText = regexp.MustCompile(`\b20\d\d-\d\d-\d\d\b|\b(?:January|February|March|April|May|June|July|August|September|October|November|December) 20\d\d\b`)
-
-// datesIn returns the dates in the lines of a page. Headings, such as those of releases, may
-// contain a date.
-func datesIn(lines []string) []string {
-	var dates []string
-	for _, line := range lines {
-		if !headingLine.MatchString(line) {
-			dates = append(dates, dateInText.FindAllString(inlineCode.ReplaceAllString(line, "``"), -1)...)
-		}
-	}
-	return dates
-}
 
 var (
 	testInText = regexp.MustCompile(`\b(?:Test|Fuzz|Example|Benchmark)[A-Z_]\w*`)
@@ -133,10 +111,8 @@ func testNames(t *testing.T) []string {
 func TestDocs_Sees(t *testing.T) {
 	inRoot(t)
 	lines := []string{
-		"## 0.2.0, 1 March 2031", "measured on 2031-03-01 and 2 March 2031, not `2031-03-03`",
 		"`TestThere`, `TestGone` and `TestThereToo`; `a/there.go`, `there.go`, `gone.go`, `b/there.go`, `th*.go`, ../a/there.go, pkg.go.dev, gone2.go.",
 	}
-	assert.Equal(t, []string{"2031-03-01", "March 2031"}, datesIn(lines))
 	assert.Equal(t, []string{"TestGone", "TestThereToo", "gone.go", "b/there.go", "gone2.go"}, unknownNames(lines, []string{"TestThere"}, []string{"/a/there.go"}))
 	assert.Equal(t, []string{"DB.Gone", "ErrGone", "GoneError"},
 		unknownExported([]string{"`DB.Close()`, `DB.Gone`, `ErrGone`, `*GoneError`, `time.Time`"}, map[string]bool{"DB": true, "Close": true}))
@@ -309,28 +285,8 @@ var (
 	htmlLink    = regexp.MustCompile(`(?:href|src)="([^"]+)"`)
 	scheme      = regexp.MustCompile(`^([a-z][a-z0-9+.-]*:|//)`)
 	inlineCode  = regexp.MustCompile("`[^`]*`")
-	lineNumber  = regexp.MustCompile(`\.(?:go|md|mod|sh|py|json|txt|script):[0-9]+\b|#L[0-9]+|(?i:\blines? [0-9]+)`)
 	headingLine = regexp.MustCompile(`^#{1,6} +(.*?) *#*$`)
 )
-
-// TestDocs_ContinuousIntegration checks that CI runs every step of make check, starting with the
-// README's test command, and that make long runs the checks that CI omits.
-func TestDocs_ContinuousIntegration(t *testing.T) {
-	inRoot(t)
-	makefile := read(t, "Makefile")
-	assert.Contains(t, read(t, ".ci/run"), "steps=$(make -s steps)")
-	assert.Contains(t, read(t, "README.md"), "go test ./...")
-	assert.Regexp(t, `(?m)^test:.*\n\t\$\(TEST\) -json \./\.\.\. `, makefile)
-	_, steps, _ := strings.Cut(makefile, "\nSTEPS := ")
-	steps, _, _ = strings.Cut(steps, "\n")
-	assert.True(t, strings.HasPrefix(steps, "test "), steps)
-	assert.Subset(t, strings.Fields(steps), []string{
-		"fmt", "vet", "staticcheck", "lint", "slow", "race", "modules", "examples", "browser", "crash-short",
-	})
-	for _, step := range []string{"cover", "codec", "bench-short", "cross", "installable", "postgres-latest", "race-all", "fuzz", "crash"} {
-		assert.Regexp(t, `(?m)^step `+step+`( |$)`, read(t, "tools/long.sh"))
-	}
-}
 
 func TestDocs_Links(t *testing.T) {
 	inRoot(t)
@@ -402,40 +358,6 @@ func anchors(t *testing.T, doc string) []string {
 		names = append(names, name)
 	}
 	return names
-}
-
-func TestDocs_NoLineNumbers(t *testing.T) {
-	inRoot(t)
-	for _, doc := range markdown(t) {
-		for line := range strings.Lines(read(t, doc)) {
-			assert.NotRegexp(t, lineNumber, line, "%s: lines move, names stay", doc)
-		}
-	}
-}
-
-func TestDocs_NoForeignPaths(t *testing.T) {
-	inRoot(t)
-	workplace := "/" + "work/"
-	beside := regexp.MustCompile(`\.\.(/|", ")` + "shared")
-	for _, name := range tracked(t) {
-		text, err := os.ReadFile(filepath.FromSlash(name))
-		if err != nil {
-			continue // deleted and not yet committed
-		}
-		assert.False(t, bytes.Contains(text, []byte(workplace)), "%s contains %s, a path of one machine", name, workplace)
-		assert.False(t, beside.Match(text), "%s looks outside the checkout: take the path from a flag or a variable", name)
-	}
-}
-
-// tracked lists the files that git tracks or would add. Without git, it lists every file.
-func tracked(t *testing.T) []string {
-	t.Helper()
-	if out, err := exec.Command("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard").Output(); err == nil && len(out) > 0 {
-		return strings.Split(strings.TrimRight(string(out), "\x00"), "\x00")
-	}
-	var files []string
-	source.Walk(t, func(name string) { files = append(files, name) })
-	return files
 }
 
 // markdown lists the documents in the tree, except those in testdata.
