@@ -10,16 +10,13 @@ import (
 	"strings"
 )
 
-// rejectBinary returns an error that explains how to convert the input, if it is an SQLite or
-// savepoint database, a spreadsheet or a compressed file.
+// rejectBinary returns an error that explains how to convert the input, if it is an SQLite
+// database, a spreadsheet or a compressed file.
 func rejectBinary(c *call, in *bufio.Reader, mapPath string) error {
 	const sqlite = "SQLite format 3\x00"
-	const bbolt, bboltAt = "\xED\xDA\x0C\xED", 16
-	head, _ := in.Peek(bboltAt + len(bbolt)) // the reader of the lines reports errors
+	head, _ := in.Peek(len(sqlite)) // the reader of the lines reports errors
 	switch {
-	case len(head) > bboltAt && string(head[bboltAt:]) == bbolt:
-		return errors.New("the input is a database: name the database first and the records second, or export it to get its records")
-	case bytes.HasPrefix(head, []byte(sqlite)):
+	case string(head) == sqlite:
 		path := c.arg(1)
 		if path == "" || path == "-" {
 			path = "old.db"

@@ -64,7 +64,7 @@ func TestSlips(t *testing.T) {
 		{steps{"serve b.db", salvage}, "exists", nil},
 
 		{steps{"export a.jsonl a.db"}, "a.jsonl", nil},
-		{steps{"import a.jsonl a.db"}, "database", nil},
+		{steps{"import a.jsonl a.db"}, "not text", nil},
 		{steps{imported, imported}, "", points{"b.db ann": 2}},
 		{steps{imported, "play b.db", imported}, "", points{"b.db ann": 3}},
 		{steps{imported, "play b.db", "compact b.db ann", imported}, "", points{"b.db ann": 3}},
