@@ -4,12 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"reflect"
 	"runtime/debug"
 	"strings"
-	"sync"
 	"syscall"
-	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 )
@@ -329,63 +326,4 @@ func guarded(fn func() error) (err error) {
 		}
 	}()
 	return fn()
-}
-
-// unlockAfterPanic releases the locks that bbolt leaves held if it cannot read the meta pages while
-// starting a read transaction, for example because another program has just truncated the file.
-// These are db.metalock and a read lock on db.mmaplock. Otherwise every running transaction would
-// block forever when it ends, and Close would wait for those transactions.
-//
-// bbolt has no API for this, so the locks are found by reflection, by field name and type. If a
-// later version has different fields, or releases metalock itself, nothing is released.
-func unlockAfterPanic(db any) {
-	fields := reflect.ValueOf(db).Elem()
-	meta, mapped := fields.FieldByName("metalock"), fields.FieldByName("mmaplock")
-	if !meta.IsValid() || meta.Type() != reflect.TypeFor[sync.Mutex]() || !mapped.IsValid() || mapped.Type() != reflect.TypeFor[sync.RWMutex]() {
-		return
-	}
-	lock := (*sync.Mutex)(meta.Addr().UnsafePointer())
-	for range unlockTries { // a later version of bbolt may release them itself
-		if lock.TryLock() {
-			lock.Unlock()
-			return
-		}
-		time.Sleep(time.Millisecond)
-	}
-	(*sync.RWMutex)(mapped.Addr().UnsafePointer()).RUnlock()
-	lock.Unlock()
-}
-
-// unlockTries is how many milliseconds a lock must be held before it counts as abandoned. Other
-// transactions hold it for microseconds.
-const unlockTries = 100
-
-// noteGrowth tells bbolt that transaction tx appended the pages [from, to) to the file, so that
-// bbolt can reuse them while an old read transaction is open, as during a copy.
-//
-// In that situation, bbolt reuses a freed page only if it knows that the page was allocated after
-// the read transaction began. It records that only for pages taken from its free list. Without
-// noteGrowth, every transaction would grow the file once that list is empty.
-//
-// bbolt has no API for this, so its fields are changed by reflection. If a later version has
-// different fields, noteGrowth does nothing. No write transaction may be running.
-func noteGrowth(db any, tx uint64, from, to int64) {
-	v := reflect.ValueOf(db)
-	for _, name := range []string{"freelist", "allocs"} {
-		for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
-			v = v.Elem()
-		}
-		if v.Kind() != reflect.Struct {
-			return
-		}
-		v = v.FieldByName(name)
-	}
-	if !v.CanAddr() || v.Type().String() != "map[common.Pgid]common.Txid" {
-		return
-	}
-	made := reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem()
-	by := reflect.ValueOf(tx).Convert(v.Type().Elem())
-	for page := from; page < to; page++ {
-		made.SetMapIndex(reflect.ValueOf(page).Convert(v.Type().Key()), by)
-	}
 }
