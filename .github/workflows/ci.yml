@@ -1,4 +1,4 @@
-# Runs every step of `make check`, each in its own job.
+# Runs every step of `make check`, each in its own job, and `go test ./...` on macOS and Windows.
 name: CI
 
 on:
@@ -70,3 +70,30 @@ jobs:
         if: ${{ !cancelled() }}
         run: |
           sed -n 's/^not done: /- Not done: /p' "$RUNNER_TEMP/log" | sort -u >>"$GITHUB_STEP_SUMMARY"
+
+  # On Windows, the default shell above is Git Bash, which provides the sh, cp and tar that some
+  # tests call. .gitattributes keeps the line endings LF.
+  test:
+    name: go test on ${{ matrix.os }}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 90
+    # Some tests still assume Unix; see "Continuous integration" in docs/internals/TESTING.md.
+    continue-on-error: ${{ startsWith(matrix.os, 'windows') }}
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      # The default is behind a symbolic link, and leaves little room for the path of a Unix socket.
+      - name: Use a short temporary directory
+        if: runner.os == 'macOS'
+        run: echo TMPDIR=/private/tmp >>"$GITHUB_ENV"
+      # Only on Linux do the tests keep their files in memory. Here every sync waits for the disk.
+      - name: Run the tests
+        run: go test -timeout 40m ./...

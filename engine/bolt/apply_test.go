@@ -140,6 +140,9 @@ func applyHistory(t *testing.T, rng *rand.Rand, rounds int) {
 				linked++
 			}
 		case 3:
+			if !replaceable {
+				break
+			}
 			_, err := e.Vacuum(ctx, 0) // the change stream continues across a vacuum
 			require.NoError(t, err)
 		case 2:

@@ -232,6 +232,7 @@ func TestBackupStream_OverwrittenDuringRead(t *testing.T) {
 
 // TestBackupStream_Vacuum starts a vacuum in the middle of a backup. It runs after the backup.
 func TestBackupStream_Vacuum(t *testing.T) {
+	needsReplace(t)
 	t.Parallel()
 	e, _ := openStreamed(t, streamConfigs["journal"])
 	want := readStreamed(t, e)

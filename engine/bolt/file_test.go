@@ -19,6 +19,7 @@ import (
 // TestNewestPage_Overwritten checks that nothing is acknowledged after another program overwrites
 // an open file, and that the other program's data is left unchanged.
 func TestNewestPage_Overwritten(t *testing.T) {
+	needsReplace(t)
 	for name, content := range map[string]func(older, now []byte) []byte{
 		"an older copy": func(older, _ []byte) []byte { return older },
 		"an older copy, as long": func(older, now []byte) []byte {
@@ -68,6 +69,7 @@ func TestNewestPage_Overwritten(t *testing.T) {
 // TestNewestPage_OverwrittenReads checks that data that another program wrote into an open file is
 // not served, whether or not a write was rejected first.
 func TestNewestPage_OverwrittenReads(t *testing.T) {
+	needsReplace(t)
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 64 << 10}} {
 		for _, idle := range []bool{false, true} {
 			t.Run(mode+map[bool]string{true: "/idle"}[idle], func(t *testing.T) {
@@ -99,6 +101,7 @@ func TestNewestPage_OverwrittenReads(t *testing.T) {
 // TestNewestPage_OverwrittenMeanwhile overwrites the file while a checkpoint may be running. Close
 // must report it.
 func TestNewestPage_OverwrittenMeanwhile(t *testing.T) {
+	needsReplace(t)
 	t.Parallel()
 	for range long.Pick(10, 50) {
 		path := sampleFile(t)
@@ -116,6 +119,7 @@ func TestNewestPage_OverwrittenMeanwhile(t *testing.T) {
 
 // TestNewestPage_CutOff checks that a truncated file accepts no more writes.
 func TestNewestPage_CutOff(t *testing.T) {
+	needsReplace(t)
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 64 << 10}} {
 		for _, idle := range []bool{false, true} {
 			t.Run(mode+map[bool]string{true: "/idle"}[idle], func(t *testing.T) {
@@ -136,6 +140,7 @@ func TestNewestPage_CutOff(t *testing.T) {
 // it. bbolt panics with its locks held. Running transactions must end, later calls must return the
 // cause, and Close must return.
 func TestNewestPage_GoneAtBegin(t *testing.T) {
+	needsReplace(t)
 	for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 64 << 10}} {
 		t.Run(mode, func(t *testing.T) {
 			path := sampleFile(t)
@@ -267,6 +272,7 @@ func movableFile(t *testing.T) string {
 // TestFileName_Lost checks that no write is acknowledged to a file that the next Open would not
 // find. If the file still exists, it contains everything that was acknowledged.
 func TestFileName_Lost(t *testing.T) {
+	needsReplace(t)
 	writes := []func(e *Engine) error{
 		func(e *Engine) error { return commitSteps(e, stepOf(writeOf("a", 9, 1))) },
 		func(e *Engine) error {
@@ -314,6 +320,7 @@ func TestFileName_Lost(t *testing.T) {
 
 // TestFileName_LostBeforeClose checks that Close reports the loss if no write did.
 func TestFileName_LostBeforeClose(t *testing.T) {
+	needsReplace(t)
 	for name, c := range fileMoves {
 		for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 1 << 20}} {
 			t.Run(name+"/"+mode, func(t *testing.T) {
@@ -332,6 +339,7 @@ func TestFileName_LostBeforeClose(t *testing.T) {
 
 // TestFileName_Stays checks that writing continues as long as the path still resolves to the file.
 func TestFileName_Stays(t *testing.T) {
+	needsReplace(t)
 	for name, c := range map[string]struct {
 		path   string
 		change func(top string) error

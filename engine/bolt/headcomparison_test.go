@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -71,6 +72,9 @@ var usesOfAbsent = map[string]func(t *testing.T, e *Engine) error{
 func TestHeadComparison_Intact(t *testing.T) {
 	for name, use := range usesOfAbsent {
 		eachDeferredMode(t, name, func(t *testing.T, c config) {
+			if strings.HasSuffix(name, "vacuum") {
+				needsReplace(t)
+			}
 			e := openCorrupt(t, crowdedFile(t, 500, c), c)
 			require.NoError(t, commitSteps(e, stepOf(engine.Write{Machine: machineName(7), Expect: 3, Purge: true})))
 			require.NoError(t, e.Close())
@@ -116,6 +120,9 @@ func TestHeadComparison_DuringCheckpoint(t *testing.T) {
 func TestHeadComparison_LostHead(t *testing.T) {
 	for name, use := range usesOfAbsent {
 		eachDeferredMode(t, name, func(t *testing.T, c config) {
+			if strings.HasSuffix(name, "vacuum") {
+				needsReplace(t)
+			}
 			path := crowdedFile(t, 500, c)
 			changeSummed(t, path, dropHead(machineName(7)))
 			e, proceed := openComparing(t, path, c)

@@ -46,6 +46,7 @@ func grown(t *testing.T, path string, o config) *Engine {
 // TestVacuum_UnderLoad vacuums while two-machine steps are committed, and while a Load waits in its
 // callback. The file shrinks, nothing is lost, and the Load continues in the new file.
 func TestVacuum_UnderLoad(t *testing.T) {
+	needsReplace(t)
 	t.Parallel()
 	for name, o := range map[string]config{
 		"journal":         {journalBytes: 1 << 20, journalMaxBytes: 8 << 20},
@@ -124,6 +125,7 @@ func names(t *testing.T, dir string) (names []string) {
 // rename, the old file stays in use and accepts writes, and no temporary file remains. If the
 // directory cannot be synced afterwards, writing stops, and the new file contains everything.
 func TestVacuum_Faults(t *testing.T) {
+	needsReplace(t)
 	for name, o := range map[string]config{"journal": {journalBytes: 64 << 10}, "without journal": {}} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -200,6 +202,7 @@ func TestVacuum_Faults(t *testing.T) {
 // that the link stays. If the path resolves to a different file by then, that file is never
 // replaced.
 func TestVacuum_Path(t *testing.T) {
+	needsReplace(t)
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link.db")
 	path := filepath.Join(dir, "game.db")
 	require.NoError(t, os.Symlink(path, link))
@@ -244,6 +247,7 @@ func TestVacuum_Path(t *testing.T) {
 // TestVacuum_PathTaken puts another file at the path just before the rename, when writers are
 // already waiting. That file must not be replaced.
 func TestVacuum_PathTaken(t *testing.T) {
+	needsReplace(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "game.db")
 	e := grown(t, path, config{journalBytes: 64 << 10})
@@ -270,6 +274,7 @@ func TestVacuum_PathTaken(t *testing.T) {
 // TestVacuum_Refused checks that a vacuum fails on a read-only file, and on one that is closed
 // before or during the vacuum.
 func TestVacuum_Refused(t *testing.T) {
+	needsReplace(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "game.db")
 	e := grown(t, path, config{journalBytes: 64 << 10})
@@ -295,6 +300,7 @@ func TestVacuum_Refused(t *testing.T) {
 // TestVacuum_Damaged checks that a corrupt value is copied unchanged, and is still reported when
 // read. A file that lacks entries is rejected, because the new file would hide the loss.
 func TestVacuum_Damaged(t *testing.T) {
+	needsReplace(t)
 	path := filepath.Join(t.TempDir(), "game.db")
 	e := grown(t, path, config{journalBytes: 64 << 10})
 	commitBolt(t, e, writeOf("a", 0, 3), writeOf("b", 0, 3))
@@ -396,6 +402,7 @@ func (l *changeLog) Committed(c engine.Change) { l.lsns = append(l.lsns, c.LSN) 
 // TestVacuum_EncryptedAndSubscribed checks that an encrypted file stays encrypted, and that a
 // vacuum is invisible to a subscriber: the LSNs continue without a gap, even after a crash.
 func TestVacuum_EncryptedAndSubscribed(t *testing.T) {
+	needsReplace(t)
 	path, log := filepath.Join(t.TempDir(), "game.db"), &changeLog{}
 	o := keyed(t, 0, 1)
 	o.journalBytes, o.subscriber = 64<<10, log

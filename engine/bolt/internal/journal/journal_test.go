@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -235,6 +236,9 @@ func TestHandle(t *testing.T) {
 	_, err = Open(plain, r, ID{}, NewSalt(), 100)
 	require.NoError(t, err, "opening writes nothing")
 
+	if runtime.GOOS == "windows" {
+		return // An open file cannot be renamed.
+	}
 	same, err := f.Stat()
 	require.NoError(t, err)
 	require.NoError(t, os.Rename(f.Name(), f.Name()+".old"))

@@ -1,0 +1,21 @@
+package bolt
+
+import "testing"
+
+// needsReplace skips a test that vacuums, renames, removes or truncates an open file, on a system
+// that does not allow it.
+func needsReplace(t *testing.T) {
+	t.Helper()
+	if !replaceable {
+		t.Skip("not on this system: an open file cannot be replaced, renamed or truncated")
+	}
+}
+
+// leavesMapped skips a test in which bbolt panics, on a system where the test could not remove its
+// directory afterward.
+func leavesMapped(t *testing.T) {
+	t.Helper()
+	if !replaceable {
+		t.Skip("not on this system: the file stays mapped after a panic, and cannot be removed")
+	}
+}
