@@ -129,7 +129,7 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 	stop()
 	if err != nil {
 		if !errors.Is(err, transfer.ErrNotCopy) {
-			c.note("the target is incomplete: run the same command again before a server opens it")
+			c.note("the target may be incomplete: let no server open it until the same command has succeeded")
 		}
 		return err
 	}
@@ -255,7 +255,11 @@ type fileTarget struct {
 
 // Rewind replaces the file, which has no machines left, with a new one that has the same owner and
 // permissions. A file never assigns a position twice.
-func (f *fileTarget) Rewind(context.Context) error {
+func (f *fileTarget) Rewind(ctx context.Context) error {
+	err := f.Scan(ctx, "", "", 1, func(string, engine.Head) error { return errors.New("cannot rewind a file that has machines") })
+	if err != nil {
+		return err
+	}
 	path, err := filepath.EvalSymlinks(f.path)
 	if err != nil {
 		return err

@@ -121,3 +121,27 @@ func TestCopies_Swapped(t *testing.T) {
 	require.Zero(t, code, errs)
 	assert.Contains(t, out, "copied 0 of 1 machine")
 }
+
+// TestCopies_OlderBackup checks that a backup of the source cannot bring removed records back.
+func TestCopies_OlderBackup(t *testing.T) {
+	for _, removal := range []string{"purged", "compacted"} {
+		path, db, s := live(t, savepoint.Options{})
+		shards, older := t.TempDir(), filepath.Join(t.TempDir(), "older.db")
+		_, err := s.Append(t.Context(), "bob", won{1})
+		require.NoError(t, err)
+		_, err = db.BackupFile(t.Context(), older)
+		require.NoError(t, err)
+		if removal == "purged" {
+			err = s.Purge(t.Context(), "bob")
+		} else {
+			_, err = s.Compact(t.Context(), "bob", savepoint.AtSeq(1))
+		}
+		require.NoError(t, err)
+		require.NoError(t, db.Close())
+		code, _, errs := copies(t, shards, path, "test://server", "-shard", "a")
+		require.Zero(t, code, errs)
+		code, _, errs = copies(t, shards, older, "test://server", "-shard", "a")
+		assert.Equal(t, 3, code)
+		assert.Contains(t, errs, removal)
+	}
+}

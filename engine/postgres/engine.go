@@ -186,8 +186,8 @@ func (e *Engine) Inherit(ctx context.Context, h engine.History) error {
 }
 
 // Rewind discards the [engine.History] of a shard without machines, so that positions start at 1
-// again. It fails if the shard has machines. Package transfer calls Rewind when it replaces the
-// shard's contents. No other process may have the shard open.
+// again. It fails with [engine.ErrLocked] if another process has the shard open for writing, and
+// otherwise if the shard has machines. Package transfer calls it to replace the shard's contents.
 func (e *Engine) Rewind(ctx context.Context) error {
 	if err := e.writable(ctx); err != nil {
 		return err

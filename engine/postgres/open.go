@@ -193,15 +193,21 @@ func (w *writer) inherit(ctx context.Context, eras []engine.Era) error {
 
 // rewind implements [Engine.Rewind].
 func (w *writer) rewind(ctx context.Context) error {
+	const inUse = "55006" // object_in_use
 	_, err := w.transact(ctx, 0, func(ctx context.Context, c *pgx.Conn) (r receipt, err error) {
 		var b pgx.Batch
 		w.fence(&b, 0, 0, &r)
+		b.Queue(w.shard.sql(`SELECT @.refuse($1, 'another process has the shard open') FROM @.nodes
+			WHERE node <> $2 AND seen > now() - $3::bigint * interval '1 microsecond' LIMIT 1`), inUse, w.node, 3*seenEvery.Microseconds())
 		b.Queue(w.shard.sql("SELECT @.refuse('55000', 'cannot rewind a shard that has machines') FROM @.machines LIMIT 1"))
 		b.Queue(w.shard.sql("UPDATE @.state SET pos = 0"))
 		b.Queue(w.shard.sql(`WITH old AS (DELETE FROM @.eras RETURNING n, place)
 			INSERT INTO @.eras (id, after, place) SELECT $1::bigint, 0, place FROM old ORDER BY n DESC LIMIT 1`), int64(rand.Uint64()))
 		return r, c.SendBatch(ctx, &b).Close()
 	})
+	if codeOf(err) == inUse {
+		return fmt.Errorf("%w: another process has the shard open: stop it; if it was killed, try again in %v", engine.ErrLocked, 3*seenEvery)
+	}
 	return err
 }
 

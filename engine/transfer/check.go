@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/record"
 )
 
 // ErrNotCopy means that the target is neither empty nor an unmodified copy of the source, so a copy
@@ -33,52 +36,95 @@ func (c *copying) check(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("target: %w", err)
-	case copied && !c.stored.matches(r):
-		return c.notCopy("it was written to after the last copy")
-	case len(c.current) == 0, copied && r.Era != 0 && eraOf(c.history, r.Last) == r.Era:
+	case c.used.Last == 0:
 		return nil
 	case !copied:
-		if _, isCopy, err := receiptNote.Lookup(ctx, notes.Store{Engine: c.from}); err != nil {
-			return fmt.Errorf("source: %w", err)
-		} else if isCopy {
-			return c.notCopy("the source was created by a copy, and the target was not")
+		return c.checkWithoutReceipt(ctx)
+	case !c.stored.matches(r):
+		return c.notCopy("it was written to after the last copy")
+	case !c.descends(r.Era, r.Last):
+		if err := c.checkContents(ctx); err != nil {
+			return err
 		}
 	}
-	return c.checkContents(ctx)
+	return c.checkRemovals(r.Covered)
+}
+
+// descends reports whether the source has a position from the given era.
+func (c *copying) descends(era, pos uint64) bool { return era != 0 && eraOf(c.history, pos) == era }
+
+// checkWithoutReceipt accepts a copy that release 0.4.0 or earlier has made.
+func (c *copying) checkWithoutReceipt(ctx context.Context) error {
+	if _, isCopy, err := receiptNote.Lookup(ctx, notes.Store{Engine: c.from}); err != nil {
+		return fmt.Errorf("source: %w", err)
+	} else if _, inherits := c.to.(heir); !inherits || !c.descends(eraOf(c.used, c.used.Last), c.used.Last) {
+		if isCopy {
+			return c.notCopy("the source was created by a copy, and the target was not")
+		}
+		if err := c.checkContents(ctx); err != nil {
+			return err
+		}
+	}
+	for _, name := range c.currentNotes {
+		reader := strings.HasPrefix(name, record.NoteFeed)
+		if !reader && !strings.HasPrefix(name, record.NoteKind) {
+			continue
+		}
+		want, errFrom := c.from.Note(ctx, name)
+		have, errTo := c.to.Note(ctx, name)
+		if err := errors.Join(errFrom, errTo); err != nil {
+			return fmt.Errorf("note %q: %w", name, err)
+		}
+		if want == nil || reader && readerPosition(have) > readerPosition(want) {
+			return c.notCopy(fmt.Sprintf("its metadata %q is newer than the source's", name))
+		}
+	}
+	return c.checkRemovals(c.used.Last)
+}
+
+// readerPosition returns the position in the note of a feed reader, which follows a version byte.
+func readerPosition(note []byte) uint64 {
+	pos, _ := binary.Uvarint(note[min(1, len(note)):])
+	return pos
+}
+
+// checkRemovals rejects a source that would bring back purged or redacted data, such as an older
+// backup. Removals use no position, so the history does not show them. The target has received all
+// machines up to the position covered.
+func (c *copying) checkRemovals(covered uint64) error {
+	for machine, h := range c.heads {
+		have, there := c.current[machine]
+		if !there && h.Pos <= covered {
+			return c.notCopy("the source has machines that were purged from it")
+		}
+		if have.created == h.created && have.rewrites > h.rewrites {
+			return c.notCopy("the source has records that were redacted or compacted in it")
+		}
+	}
+	return nil
 }
 
 func (c *copying) notCopy(why string) error {
 	return fmt.Errorf("%w: %s (the target has %s, and the source has %d)", ErrNotCopy, why, plural.Count(len(c.current), "machine"), len(c.heads))
 }
 
-// checkContents accepts a target of unknown origin if the source contains all of its data. The
-// origin of a copy is unknown if release 0.4.0 or earlier made it, or if the source's history no
-// longer reaches back to it.
+// checkContents accepts a target of unknown origin if the source contains all of its records.
 func (c *copying) checkContents(ctx context.Context) error {
+	if len(c.current) == 0 {
+		return c.notCopy("it has been used, and its machines were purged")
+	}
 	for machine, have := range c.current {
 		h, there := c.heads[machine]
-		if machine == filler || there && (same(h, have) || incomplete(have)) {
+		if machine == filler || there && (same(h.Head, have.Head) || incomplete(have.Head)) {
 			continue
 		}
-		if !there || h.Seq < have.Seq || incomplete(h) {
+		if !there || h.Seq < have.Seq || incomplete(h.Head) {
 			return c.notCopy("it has records that the source lacks")
 		}
 		if continued, err := c.continues(ctx, machine, have.Seq); err != nil {
 			return fmt.Errorf("machine %q: %w", machine, err)
 		} else if !continued {
 			return c.notCopy("it has records that differ from the source's")
-		}
-	}
-	for machine, h := range c.heads {
-		if _, there := c.current[machine]; !there && h.Pos <= c.used {
-			return c.notCopy("machines were purged from it")
-		}
-	}
-	for _, name := range c.currentNotes {
-		if value, err := c.from.Note(ctx, name); err != nil {
-			return fmt.Errorf("source: note %q: %w", name, err)
-		} else if value == nil {
-			return c.notCopy(fmt.Sprintf("it has metadata that the source lacks, such as %q", name))
 		}
 	}
 	return nil

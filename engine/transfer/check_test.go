@@ -71,10 +71,11 @@ func TestCopy_ModifiedTarget(t *testing.T) {
 		{"move", func(t *testing.T, to Target) { change(t, to, "a", 1) }, false},
 		{"new machine", func(t *testing.T, to Target) { change(t, to, "c", 1) }, false},
 		{"purge", func(t *testing.T, to Target) { change(t, to, "b", -1) }, false},
+		{"purge all", func(t *testing.T, to Target) { change(t, to, "a", -1); change(t, to, "b", -1) }, false},
 		{"head", func(t *testing.T, to Target) { change(t, to, "b", 0) }, true},
 		{"reader", func(t *testing.T, to Target) {
-			require.NoError(t, to.SetNote(t.Context(), record.NoteFeed+"prizes", []byte{2}))
-		}, true},
+			require.NoError(t, to.SetNote(t.Context(), record.NoteFeed+"prizes", []byte{2, 5}))
+		}, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			from, to := played(t), memory.New()
@@ -163,7 +164,10 @@ func TestCopy_InterruptedWithinCommit(t *testing.T) {
 
 type rewinding struct{ *memory.Engine }
 
-func (r *rewinding) Rewind(context.Context) error {
+func (r *rewinding) Rewind(ctx context.Context) error {
+	if size, err := r.Size(ctx); err != nil || size.Machines > 0 {
+		return engine.ErrUnsupported
+	}
 	r.Engine = memory.New()
 	return nil
 }
@@ -200,5 +204,45 @@ func TestCopy_BusySource(t *testing.T) {
 	rep, err := Copy(t.Context(), busy{from, func() { change(t, from, "a", 1) }}, to, nil)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, rep.Changed)
+	requireCopied(t, from, to)
+}
+
+// unreadable is a source whose records are corrupt.
+type unreadable struct{ Source }
+
+func (unreadable) Load(context.Context, string, engine.LoadRange, func(engine.Item) error) (engine.Head, error) {
+	return engine.Head{}, engine.ErrDamaged
+}
+
+func TestOverwrite_Fails(t *testing.T) {
+	from, to := played(t), &rewinding{played(t)}
+	before := digestOf(t, to)
+	_, err := Overwrite(t.Context(), unreadable{from}, to, nil)
+	require.ErrorIs(t, err, engine.ErrDamaged)
+	_, err = Overwrite(t.Context(), from, &partial{to, 0}, nil)
+	require.ErrorIs(t, err, engine.ErrInDoubt)
+	require.Equal(t, before, digestOf(t, to))
+	requireRejected(t, from, to)
+}
+
+// inheriting is a target that reports the history which it has inherited.
+type inheriting struct {
+	Target
+	history engine.History
+}
+
+func (e *inheriting) Inherit(_ context.Context, h engine.History) error {
+	e.history = h
+	return nil
+}
+
+func (e *inheriting) History(context.Context) (engine.History, error) { return e.history, nil }
+
+func TestCopy_ShardWithoutReceipt(t *testing.T) {
+	from, to := played(t), &inheriting{Target: memory.New()}
+	requireCopied(t, from, to)
+	require.NoError(t, to.SetNote(t.Context(), record.NoteTransfer, nil))
+	change(t, from, "a", -1)
+	requireRejected(t, to, from)
 	requireCopied(t, from, to)
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/notes"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -48,15 +47,17 @@ type copying struct {
 	rep    Report
 	seen   func(Report)
 
-	heads   map[string]engine.Head // the source's heads, without their bytes
-	history engine.History         // the source's, read after its heads
+	heads   map[string]head // the source's heads, without their bytes
+	history engine.History  // the source's, read after its heads
 	lost    map[string]engine.Record
 
-	current      map[string]engine.Head // the target's heads
+	current      map[string]head // the target's heads
 	currentNotes []string
-	used         uint64 // the target's last position before the copy
+	used         engine.History // the target's, before the copy
 	stored       inventory
 
+	foreign bool    // the target may still have data of its own
+	covered uint64  // see receipt
 	restart bool    // the target is emptied and rewound first
 	todo    []piece // see plan
 
@@ -69,7 +70,7 @@ type copying struct {
 // Copy makes the target's contents equal to the source's. It periodically reports its progress to
 // the callback seen, which may be nil.
 //
-// The target must have no machines, or be an earlier copy of this source in which nothing else has
+// The target must be unused, or be an earlier copy of this source in which nothing else has
 // changed a machine or a feed reader's position. Otherwise Copy changes nothing, and its error
 // matches [ErrNotCopy].
 //
@@ -81,6 +82,7 @@ func Copy(ctx context.Context, from Source, to Target, seen func(Report)) (Repor
 }
 
 // Overwrite is like [Copy], but also accepts a target with data of its own, and destroys that data.
+// It first reads the entire source, and changes nothing if that fails.
 //
 // Records keep their positions, which such a target has usually assigned already. It then needs a
 // Rewind method, as the PostgreSQL and etcd engines have; otherwise Overwrite fails and changes
@@ -92,7 +94,7 @@ func Overwrite(ctx context.Context, from Source, to Target, seen func(Report)) (
 func newCopying(from Source, to Target, seen func(Report)) *copying {
 	c := &copying{
 		from: from, to: to, limits: to.Limits(), most: groupBytes, seen: seen,
-		heads: map[string]engine.Head{}, current: map[string]engine.Head{}, lost: map[string]engine.Record{},
+		heads: map[string]head{}, current: map[string]head{}, lost: map[string]engine.Record{},
 		stored: inventory{hashes: map[entry]uint64{}},
 	}
 	if c.limits.MaxStep > 0 {
@@ -105,18 +107,11 @@ func newCopying(from Source, to Target, seen func(Report)) *copying {
 }
 
 func (c *copying) run(ctx context.Context, overwrite bool) (Report, error) {
-	if err := c.examine(ctx); err != nil {
-		return c.rep, err
+	before, err := c.from.History(ctx)
+	if err != nil {
+		return c.rep, fmt.Errorf("source: %w", err)
 	}
-	switch err := c.check(ctx); {
-	case errors.Is(err, ErrNotCopy) && overwrite:
-		_, c.restart = c.to.(rewinder)
-	case errors.Is(err, ErrNotCopy):
-		return c.rep, fmt.Errorf("%w: check the order of the arguments, or call transfer.Overwrite to destroy the target's data", err)
-	case err != nil:
-		return c.rep, err
-	}
-	if err := c.plan(); err != nil {
+	if err := c.decide(ctx, overwrite); err != nil {
 		return c.rep, err
 	}
 	for _, do := range []func(context.Context) error{c.findTrimmed, c.remove, c.place, c.copyMachines, c.copyNotes, c.copyHistory} {
@@ -124,7 +119,37 @@ func (c *copying) run(ctx context.Context, overwrite bool) (Report, error) {
 			return c.rep, err
 		}
 	}
+	c.foreign, c.covered = false, before.Last
 	return c.rep, c.announce(ctx)
+}
+
+// decide checks and plans the copy, without changing the target's contents.
+func (c *copying) decide(ctx context.Context, overwrite bool) error {
+	if err := c.examine(ctx); err != nil {
+		return err
+	}
+	to, rewinds := c.to.(rewinder)
+	if overwrite {
+		c.foreign, c.restart = true, rewinds
+	} else if err := c.check(ctx); errors.Is(err, ErrNotCopy) {
+		return fmt.Errorf("%w: check the order of the arguments, or call transfer.Overwrite to destroy the target's data", err)
+	} else if err != nil {
+		return err
+	}
+	if err := c.plan(); err != nil || len(c.current) == 0 {
+		return err
+	}
+	if c.restart { // The target has machines, so the call fails; the reason matters.
+		if err := to.Rewind(ctx); errors.Is(err, engine.ErrLocked) {
+			return fmt.Errorf("target: %w", err)
+		}
+	}
+	if c.restart || overwrite { // The target may have the only intact copy of a record.
+		if _, err := Digest(ctx, c.from); err != nil {
+			return fmt.Errorf("source: %w", err)
+		}
+	}
+	return nil
 }
 
 // filler is the key of a temporary machine in the target. Writes to this machine use up the
@@ -132,75 +157,8 @@ func (c *copying) run(ctx context.Context, overwrite bool) (Report, error) {
 // positions.
 const filler = "\x00savepoint transfer"
 
-// examine reads the heads and the history of both sides, and takes the target's inventory.
-func (c *copying) examine(ctx context.Context) (err error) {
-	if c.history, err = readHeads(ctx, c.from, c.heads); err != nil {
-		return fmt.Errorf("source: %w", err)
-	}
-	c.rep.Machines = int64(len(c.heads))
-	if err := c.examineTarget(ctx); err != nil {
-		return fmt.Errorf("target: %w", err)
-	}
-	return nil
-}
-
-func (c *copying) examineTarget(ctx context.Context) error {
-	history, err := readHeads(ctx, c.to, c.current)
-	if err != nil {
-		return err
-	}
-	c.used = history.Last
-	for machine, h := range c.current {
-		c.stored.set(machineVersion(machine, h.Seq, h.Token))
-	}
-	if c.currentNotes, err = notesOf(ctx, c.to); err != nil {
-		return err
-	}
-	for _, name := range c.currentNotes {
-		if strings.HasPrefix(name, record.NoteFeed) {
-			value, err := c.to.Note(ctx, name)
-			if err != nil && !notes.IsCorrupt(err) {
-				return err
-			}
-			c.stored.set(entry{note: name}.with(value))
-		}
-	}
-	return nil
-}
-
-// readHeads adds an engine's heads to a map, and returns a history that includes their positions.
-func readHeads(ctx context.Context, e Source, into map[string]engine.Head) (engine.History, error) {
-	var last uint64
-	err := e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
-		h.Bytes = nil
-		into[machine], last = h, max(last, h.Pos)
-		return h.Err
-	})
-	if err != nil {
-		return engine.History{}, err
-	}
-	history, err := e.History(ctx)
-	history.Last = max(history.Last, last)
-	return history, err
-}
-
-// findTrimmed finds the machines whose oldest records were trimmed (removed) in the source, and
-// records them in c.lost.
-func (c *copying) findTrimmed(ctx context.Context) error {
-	_, err := c.from.Feed(ctx, 0, 0, func(r engine.Record) error {
-		if errors.Is(r.Err, engine.ErrTrimmed) {
-			r.Bytes = nil
-			c.lost[r.Machine] = r
-		}
-		return nil
-	})
-	return err
-}
-
-// same reports whether two heads describe the same state of a machine.
-func same(a, b engine.Head) bool { return a.Seq == b.Seq && a.Pos == b.Pos && a.Token == b.Token }
-
-// A rewinder is a target that can assign its positions again, once it has no machines.
+// A rewinder is a target that can assign its positions again, once it has no machines. Rewind
+// fails with engine.ErrLocked if it knows of other writers, and otherwise if there are machines.
 type rewinder interface {
 	Rewind(ctx context.Context) error
 }
@@ -210,7 +168,7 @@ type rewinder interface {
 func (c *copying) kept(machine string) engine.Head {
 	h, have := c.heads[machine], c.current[machine]
 	if !c.restart && (have.Seq < h.Seq && have.Pos < h.Pos || have.Seq == h.Seq && have.Pos == h.Pos) {
-		return have
+		return have.Head
 	}
 	return engine.Head{}
 }
@@ -225,7 +183,7 @@ func (c *copying) plan() (err error) {
 			all = append(all, advance{machine, have.Seq, h.Seq, h.Pos})
 		}
 	}
-	used := c.used
+	used := c.used.Last
 	if c.restart {
 		used = 0
 	}
@@ -259,6 +217,7 @@ func (c *copying) remove(ctx context.Context) error {
 			return err
 		}
 	}
+	c.foreign = false
 	return c.to.(rewinder).Rewind(ctx)
 }
 
@@ -301,8 +260,8 @@ func (c *copying) token() (t [16]byte) {
 
 func (c *copying) copyMachines(ctx context.Context) error {
 	for _, machine := range slices.Sorted(maps.Keys(c.heads)) {
-		h := c.heads[machine]
-		if same(h, c.current[machine]) {
+		h := c.heads[machine].Head
+		if same(h, c.current[machine].Head) {
 			c.rep.Same++
 			continue
 		}

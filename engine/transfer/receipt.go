@@ -19,6 +19,7 @@ import (
 // and describes the target however much of that change is then stored.
 type receipt struct {
 	Era, Last uint64 // the source's last position, and the ID of the era that assigned it
+	Covered   uint64 // all machines up to this position were copied; 0 until the copy has ended
 
 	Sum     uint64   // the sum of the hashes of the entries that are not being changed
 	Pending []uint64 // every hash that the other entries can have
@@ -97,9 +98,10 @@ func (in *inventory) matches(r receipt) bool {
 	return sum == r.Sum
 }
 
-// announce stores a receipt that allows for the changes which the caller is about to make.
+// announce stores a receipt that allows for the changes which the caller is about to make. It
+// stores none while the target has data of its own, which a later Copy would then destroy.
 func (c *copying) announce(ctx context.Context, changes ...version) error {
-	r := receipt{Era: eraOf(c.history, c.history.Last), Last: c.history.Last}
+	r := receipt{Era: eraOf(c.history, c.history.Last), Last: c.history.Last, Covered: c.covered}
 	for _, v := range changes {
 		r.Pending = append(r.Pending, c.stored.hashes[v.entry], v.hash)
 		c.stored.set(v.with(nil))
@@ -108,6 +110,9 @@ func (c *copying) announce(ctx context.Context, changes ...version) error {
 	r.Sum = c.stored.sum
 	for _, v := range changes {
 		c.stored.set(v)
+	}
+	if c.foreign {
+		return nil
 	}
 	if err := receiptNote.Write(ctx, notes.Store{Engine: c.to}, r); err != nil {
 		return fmt.Errorf("target: %w", err)

@@ -1,7 +1,7 @@
 // Savepoint-copy copies a savepoint database from a file to a shard in PostgreSQL, or back:
 //
 //	savepoint-copy game.db postgres://game@db.example/games -shard eu-17
-//	savepoint-copy postgres://game@db.example/games game.db -shard eu-17
+//	savepoint-copy postgres://game@db.example/games new.db -shard eu-17
 //
 // Run "savepoint-copy -help" for details.
 package main
