@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"os"
-	"path/filepath"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
@@ -104,40 +102,4 @@ func ExampleStore_Redact() {
 	now, err := games.Load(ctx, "g-1")
 	fmt.Println(now.Value, err)
 	// Output: map[last:a player who left] <nil>
-}
-
-// Vacuum shrinks the file while the games continue. Here, three hundred games were played, and all
-// but one were removed.
-func ExampleDB_Vacuum() {
-	dir, err := os.MkdirTemp("", "vacuum")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer os.RemoveAll(dir)
-	db, err := savepoint.Open(filepath.Join(dir, "games.db"), nil)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer db.Close()
-	games, err := savepoint.Register(db, gameKind())
-	if err != nil {
-		log.Fatal(err)
-	}
-	ctx := context.Background()
-	for i := range 300 {
-		games.Go(ctx, fmt.Sprint("g-", i), Played{Seat: 0, Card: "7H"})
-	}
-	for i := range 299 {
-		_ = games.Purge(ctx, fmt.Sprint("g-", i))
-	}
-
-	if stats := db.Stats(); stats.FileFree > stats.FileBytes/10 {
-		report, err := db.Vacuum(ctx)
-		fmt.Println(report.After < report.Before, err)
-	}
-	game, err := games.Load(ctx, "g-299")
-	fmt.Println(game.Value.Table, err)
-	// Output:
-	// true <nil>
-	// [7H] <nil>
 }

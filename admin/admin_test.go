@@ -29,6 +29,7 @@ func init() { admintime.Relax() }
 // serve starts a server for an engine that contains one machine with three records.
 func serve(t *testing.T, path string) (*Server, engine.Engine) {
 	t.Helper()
+	long.SkipOnWindows(t, "the admin socket")
 	e := memory.New()
 	out := make([]engine.Result, 1)
 	w := engine.Write{Machine: "m", Kind: 1, Seq: 3, Head: []byte("head"), Events: []engine.Event{{Bytes: []byte("a")}, {Bytes: []byte("b")}, {Bytes: []byte("c")}}}
@@ -106,6 +107,7 @@ func TestServe_Reads(t *testing.T) {
 // TestServe_Ends checks that a long call ends when the client's ctx is canceled, and when the
 // server is closed.
 func TestServe_Ends(t *testing.T) {
+	long.SkipOnWindows(t, "the admin socket")
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, _ := serve(t, path)
 	c, err := Dial(t.Context(), path)
@@ -132,6 +134,7 @@ func TestServe_Ends(t *testing.T) {
 // TestServe_Paths checks that Serve replaces a socket left by a crash, leaves any other file alone,
 // and accepts a path that is too long for a socket address.
 func TestServe_Paths(t *testing.T) {
+	long.SkipOnWindows(t, "the admin socket")
 	path := filepath.Join(t.TempDir(), "games.db")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: SocketOf(path), Net: "unix"})
 	require.NoError(t, err)

@@ -74,6 +74,7 @@ func TestServe_Listeners(t *testing.T) {
 
 // fakeServer returns a client of a server that passes each connection to handle, and then closes it.
 func fakeServer(t *testing.T, handle func(net.Conn)) *Client {
+	long.SkipOnWindows(t, "the admin socket")
 	register()
 	socket := SocketOf(filepath.Join(t.TempDir(), "games.db"))
 	l, err := net.Listen("unix", socket)

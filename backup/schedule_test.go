@@ -323,6 +323,7 @@ func (s *stalling) Put(ctx context.Context, name string, data []byte) error {
 // TestFullCopy_WhileStored checks that only changed chunks wait on the local disk, and that writes,
 // purges and a vacuum do not wait for the target.
 func TestFullCopy_WhileStored(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	long.Sweep(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -358,6 +359,7 @@ func TestFullCopy_WhileStored(t *testing.T) {
 
 // TestFullCopy_WhileRead writes, purges and vacuums while a slow full copy reads the file.
 func TestFullCopy_WhileRead(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		target := newMetered()

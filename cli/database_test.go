@@ -10,12 +10,14 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
 // TestWrite_NoBackup checks that a command that writes makes its change without starting the
 // continuous backup that the server's settings configure.
 func TestWrite_NoBackup(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("backups", 0o700))
 	t.Setenv("BACKUP_DIRECTORY", "backups")

@@ -268,6 +268,7 @@ func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 // TestExport_WhileWritten commits a transaction on a server while the transaction's first machine
 // is being printed and its last one has not been read yet. The export contains neither half.
 func TestExport_WhileWritten(t *testing.T) {
+	long.SkipOnWindows(t, "the admin socket")
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "live.db")
 	db := must(savepoint.Open(path, &savepoint.Options{Admin: true}))

@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 func (s *site) setenv(t *testing.T) {
@@ -140,6 +141,7 @@ func TestExternal_PurgedMeanwhile(t *testing.T) {
 		})
 	})
 	t.Run("by a server with a socket", func(t *testing.T) {
+		long.SkipOnWindows(t, "the admin socket")
 		s := newSite(t, savepoint.Options{Admin: true})
 		s.setenv(t)
 		require.Eventually(t, func() bool { c := s.Stats().Continuous; return !c.Incomplete && c.Waiting == 0 }, time.Minute, time.Millisecond)

@@ -20,6 +20,7 @@ import (
 // TestHiddenIDs runs the commands on a file with HideIDs, first through the admin socket of its
 // server and then on the closed file.
 func TestHiddenIDs(t *testing.T) {
+	long.SkipOnWindows(t, "the admin socket")
 	machines := long.Pick(12, 300) // 300 is more than one page of a list.
 	all := fmt.Sprint(machines, " machines")
 	t.Chdir(t.TempDir())

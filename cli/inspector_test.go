@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // served runs the page command. It returns a function that fetches a path from the inspector, and
@@ -50,6 +51,7 @@ func served(t *testing.T, path string, options ...cli.Option) (get func(string) 
 // states with them. A server that starts in the meantime gets the file, and the inspector continues
 // through that server.
 func TestPage(t *testing.T) {
+	long.SkipOnWindows(t, "the admin socket")
 	path, db, _ := live(t, savepoint.Options{})
 	require.NoError(t, db.Close())
 

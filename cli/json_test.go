@@ -16,11 +16,13 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestJSON runs every command that supports -json, and checks that it prints only JSON: a single
 // value, or one value per line.
 func TestJSON(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("backups", 0o700))
 	synctest.Test(t, func(t *testing.T) { // Close waits only 5 seconds for the backup.

@@ -19,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // run runs a command in a binary without kinds, and returns its exit status and output.
@@ -32,6 +33,7 @@ func run(t *testing.T, args ...string) (code int, stdout, stderr string) {
 // live opens a file with the admin socket enabled, and appends some events.
 func live(t *testing.T, o savepoint.Options) (path string, db *savepoint.DB, s *savepoint.Store[score]) {
 	t.Helper()
+	long.SkipOnWindows(t, "the admin socket")
 	path = filepath.Join(t.TempDir(), "scores.db")
 	o.Admin = true
 	db, err := savepoint.Open(path, &o)
@@ -104,6 +106,7 @@ func TestLive_Tail(t *testing.T) {
 // TestLive_NoSocket checks that a database works, and logs the reason, if its socket cannot be
 // created.
 func TestLive_NoSocket(t *testing.T) {
+	long.SkipOnWindows(t, "the admin socket")
 	dir := t.TempDir()
 	path := filepath.Join(dir, "scores.db")
 	require.NoError(t, os.WriteFile(admin.SocketOf(path), []byte("mine"), 0o600))

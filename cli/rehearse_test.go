@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -97,6 +98,7 @@ func TestRehearse_Sources(t *testing.T) {
 }
 
 func TestRehearse_OlderServer(t *testing.T) {
+	long.SkipOnWindows(t, "the admin socket")
 	_, db, _ := live(t, savepoint.Options{})
 	path := filepath.Join(t.TempDir(), "old.db")
 	server, err := admin.Serve(path, admin.Database{

@@ -16,6 +16,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 type bank struct {
@@ -104,6 +105,7 @@ func TestText_Commands(t *testing.T) {
 
 // Each version's records are read with that version's schema, even after the kind is renamed.
 func TestText_Versions(t *testing.T) {
+	long.SkipOnWindows(t, "the admin socket")
 	type before struct{ From []byte }
 	type after struct{ From netip.Addr }
 	path := filepath.Join(t.TempDir(), "versions.db")

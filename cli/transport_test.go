@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // A relay stands between the commands and the admin socket of a server.
@@ -27,6 +28,7 @@ type relay struct {
 
 // relayed starts a server for db/games.db, and puts a relay at its socket.
 func relayed(t *testing.T) *relay {
+	long.SkipOnWindows(t, "the admin socket")
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("db", 0o700))
 	db, err := savepoint.Open("db/games.db", &savepoint.Options{Admin: true})

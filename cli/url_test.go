@@ -9,9 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 func TestURL_Verbs(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	for name, urlOf := range map[string]func(*bucket) string{"file": (*bucket).fileURL, "registered": func(b *bucket) string { return b.url }} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -88,6 +90,7 @@ func TestURL_NeverAPath(t *testing.T) {
 
 // A server accepts a file that was restored by hand, and owns its keys and archive.
 func TestURL_RestoredByHand(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	for line, elsewhere := range map[string]bool{"check rooms.db": true, "vacuum rooms.db -yes": true, "recover rooms.db ann -to 1 -yes": true} {
 		t.Run(line, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -77,7 +77,7 @@ jobs:
     name: go test on ${{ matrix.os }}
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
-    # Some tests still assume Unix; see "Continuous integration" in docs/internals/TESTING.md.
+    # Remove this once the job has passed; see "Continuous integration" in docs/internals/TESTING.md.
     continue-on-error: ${{ startsWith(matrix.os, 'windows') }}
     strategy:
       fail-fast: false

@@ -28,7 +28,7 @@ func TestMain_TheWholeStory(t *testing.T) {
 	long.Sweep(t)
 	dir := t.TempDir()
 	build := func(name, pkg string) string {
-		path := filepath.Join(dir, name)
+		path := filepath.Join(dir, name+".exe") // Windows needs the extension.
 		out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", path, pkg).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return path

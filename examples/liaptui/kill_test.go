@@ -126,6 +126,7 @@ func TestKill_LosesNothing(t *testing.T) {
 // After a signal, the process reports that it stopped and exits successfully, and the next run
 // resumes the games.
 func TestMain_EndsWellOnSIGTERM(t *testing.T) {
+	long.SkipOnWindows(t, "Unix signals")
 	path := file(t)
 	self, err := os.Executable()
 	require.NoError(t, err)

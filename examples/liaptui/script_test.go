@@ -44,6 +44,7 @@ type script struct {
 // TestScripts runs all scripts and compares their output. If the variable named by
 // savepointtest.UpdateVariable is set, it rewrites the files.
 func TestScripts(t *testing.T) {
+	long.SkipOnWindows(t, "Unix signals and the admin socket")
 	files, err := filepath.Glob("testdata/script/*.txt")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)

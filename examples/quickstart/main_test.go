@@ -49,7 +49,7 @@ func TestReadme_Page(t *testing.T) {
 	dir := t.TempDir()
 	here, err := filepath.Abs("main.go")
 	require.NoError(t, err)
-	changed, overlay, cards := filepath.Join(dir, "main.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "cards")
+	changed, overlay, cards := filepath.Join(dir, "main.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "cards.exe") // Windows needs the extension.
 	require.NoError(t, os.WriteFile(changed, []byte(text), 0o600))
 	files, err := json.Marshal(map[string]any{"Replace": map[string]string{here: changed}})
 	require.NoError(t, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/salvage"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
@@ -21,6 +22,7 @@ import (
 // TestPlaces_ChangedDirectory checks that relative paths are resolved against the working directory
 // at the time they are given.
 func TestPlaces_ChangedDirectory(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	dir, later := t.TempDir(), t.TempDir()
 	t.Chdir(dir)
 	o := dbtest.OutsideIn("things")
@@ -94,6 +96,7 @@ func TestPlaces_Settings(t *testing.T) {
 // TestPlaces_LongNames checks that a database with the longest allowed name is fully functional,
 // and that a longer name is rejected.
 func TestPlaces_LongNames(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	for _, name := range []string{strings.Repeat("n", 223), strings.Repeat("é", 111)} {
 		dir := t.TempDir()
 		path, other := filepath.Join(dir, name), filepath.Join(t.TempDir(), name)

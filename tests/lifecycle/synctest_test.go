@@ -16,6 +16,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/project"
 	"github.com/liap-tui/savepoint/savepointtest"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
@@ -39,6 +40,7 @@ func crowd(t *testing.T, s *savepoint.Store[lobby.State], writes, size int) {
 
 // skipTime runs timers, retention, a projection and a view while wait passes in a bubble.
 func skipTime(t *testing.T, path string, o savepoint.Options, wait time.Duration) {
+	long.SkipOnWindows(t, "vacuums")
 	k := lobby.Expiring(wait)
 	k.Retention.MaxAge, o.RetainEvery = wait/4, wait/8
 	db, s := lobby.Open(t, path, o, k)
@@ -155,6 +157,7 @@ func TestSynctest_SlowCommit(t *testing.T) {
 // The fake clock stands still while a goroutine waits for a sync.Mutex, so none may be held during
 // a sleep. Checkpoints, backups and vacuums all pause during their work.
 func TestSynctest_UnderLoad(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	t.Parallel()
 	for _, journal := range []int64{0, 256 << 10} {
 		synctest.Test(t, func(t *testing.T) {

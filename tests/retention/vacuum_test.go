@@ -58,6 +58,7 @@ func noteOf(n int) string {
 // TestVacuum_SlowReaders vacuums while readers of every sort are paused in the middle of a read.
 // Each must continue and receive everything once.
 func TestVacuum_SlowReaders(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "game.db")
 	db := dbtest.Open(t, path, smallJournal)
@@ -135,6 +136,7 @@ func TestVacuum_SlowReaders(t *testing.T) {
 // TestVacuum_AtOpen opens a file with a lot of free space. The file shrinks only if the option is
 // set and the free fraction exceeds it.
 func TestVacuum_AtOpen(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	long.Sweep(t)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "game.db")

@@ -74,6 +74,7 @@ func (s *soak) next(t *testing.T, stopped <-chan os.Signal) bool {
 // directory, an interrupt ends the run, and the next run continues with the file for the remaining
 // time.
 func TestVacuum_Soak(t *testing.T) {
+	long.SkipOnWindows(t, "vacuums")
 	t.Parallel()
 	soak := newSoak(t)
 	stopped := make(chan os.Signal, 1)

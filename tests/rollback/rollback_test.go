@@ -13,12 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/project"
 )
 
 var back = sp.MigrateOptions{To: v1}
 
 func open[S any](t *testing.T, path string, k sp.Kind[S]) *sp.Store[S] {
+	long.SkipOnWindows(t, "the admin socket")
 	db := must(sp.Open(path, &sp.Options{Admin: true, Logger: slog.New(slog.DiscardHandler)}))
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
 	s, err := sp.Register(db, k)
