@@ -26,8 +26,13 @@ func (i *importer) compare(ctx context.Context, m *importedMachine, l *importedL
 		}
 		i.unread++
 	}
-	if known && m.doubt == doubtOverlaps { // The comparison confirms or refutes the line's place.
-		m.doubt = noDoubt
+	if known && m.doubt != noDoubt {
+		// Only a record confirms the line's place. Many lines may share the time in the head.
+		if r, err := i.recordAt(ctx, m, m.at); err != nil {
+			return err
+		} else if r != nil {
+			m.doubt = noDoubt
+		}
 	}
 	if err != nil || differs == "" {
 		return err

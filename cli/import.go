@@ -155,6 +155,7 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 		if err == nil || i.records > 0 || c.json {
 			i.print()
 		}
+		i.warnUnchecked()
 		if err == nil && exports.unmarked && !partial {
 			c.note("the export's first and last lines are not marked, so missing lines cannot be detected: either it was filtered or cut at both ends, or it comes from release 0.2.0 or earlier")
 		}
@@ -186,6 +187,8 @@ type importer struct {
 	left    int // lines that the mapping skips
 	drawn   int // records whose random seed is missing from the input
 	unread  int // records that already existed, but are no longer in the database
+
+	unchecked []*importedMachine // see warnUnchecked
 }
 
 type machineName struct{ kind, id string }
@@ -203,9 +206,8 @@ type importedMachine struct {
 	last   int    // the line number of its latest line
 	alike  bool   // its lines were matched to existing records by content alone; see counted
 
-	created, updated int64      // the times in its head before the import
-	doubt            doubt      // why its lines may be misplaced
-	held             []heldLine // see doubtTied
+	created, updated int64 // the times in its head before the import
+	doubt            doubt // why its lines may be misplaced
 
 	unknown error // why the application cannot compute its state; see bridge.Record
 	deleted bool  // its latest line deletes it
@@ -241,7 +243,7 @@ func (i *importer) advance() { i.line, i.lineErr, _ = i.next() }
 // identified, because a database does not store which records were written together. The only safe
 // place to stop is therefore the end of the export.
 func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savepoint.Options) error {
-	from, records, drawn := i.line.number, i.records, i.drawn
+	from, records, drawn, unchecked := i.line.number, i.records, i.drawn, i.unchecked
 	// An export of a kind under SnapshotOnly has records if the kind had another strategy before.
 	// They stay records until the machine's next write, as in the original.
 	i.snapshotOnly, i.strategy = map[string]bool{}, o.Strategy
@@ -253,7 +255,7 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 		return i.changed, err
 	})
 	if err != nil {
-		i.records, i.drawn = records, drawn
+		i.records, i.drawn, i.unchecked = records, drawn, unchecked
 		return fmt.Errorf("%w\nnothing from line %d on was imported", err, from)
 	}
 	return nil
@@ -286,7 +288,7 @@ func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) 
 	if err := i.settle(0); err != nil {
 		return err
 	}
-	return cmp.Or(i.unreadable(), i.unsure(), i.unchecked())
+	return cmp.Or(i.unreadable(), i.unsure())
 }
 
 // unreadable returns an error if the application cannot compute the latest state of a machine.
@@ -364,7 +366,7 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 		i.passed++
 		return i.compare(ctx, m, l)
 	}
-	return i.putUnlessRepeated(ctx, m, l)
+	return i.putUnlessMisplaced(ctx, m, l)
 }
 
 // auxiliary reports whether a line is an untagged snapshot from an export. Export prints such a

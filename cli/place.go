@@ -59,15 +59,10 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 	}
 	if l.mapped && l.Seq <= m.had+1 { // An earlier import may have stored this line as record 1.
 		r, err := i.recordAt(ctx, m, 1)
-		switch {
-		case err != nil:
+		if err != nil {
 			return 0, err
-		case r.original(), l.timed && l.Time != m.created:
-		case l.Seq <= m.had:
-			m.doubt = doubtOverlaps
-		case l.timed && l.Time != m.updated:
-			return 1, nil
-		default:
+		}
+		if !r.original() && (!l.timed || l.Time == m.created) {
 			m.doubt = doubtContinues
 		}
 	}
@@ -110,7 +105,7 @@ func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedL
 		case err != nil:
 			return 0, err
 		case r != nil && m.matches(l, r):
-			m.alike = l.Time == latest
+			m.alike = l.Time >= latest
 			return seq, nil
 		case r == nil, !r.original() && r.Time == l.Time:
 			hidden = true
@@ -119,17 +114,12 @@ func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedL
 		}
 	}
 	switch {
-	case l.Time == m.created && l.Time != latest:
+	case l.Time == m.created && l.Time < latest:
 		return 1, nil
 	case l.Time < latest:
 		m.doubt = doubtOverlaps
 		return 1, nil // the comparison with record 1, if it exists, then reports the conflict
-	case !hidden:
-	case l.Time == m.created:
-		return 0, m.errUnchecked()
-	case l.Time == latest:
-		m.doubt = doubtTied
-	case latest < m.created:
+	case hidden && (l.Time == latest || latest < m.created):
 		m.doubt = doubtContinues
 	}
 	return m.had + 1, nil

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -150,6 +149,7 @@ func slipStep(t *testing.T, line string) (err error) {
 		must(s.Append(t.Context(), "ann", won{1}, savepoint.By("ann")))
 		err = db.Close()
 	case "serve":
+		long.SkipOnWindows(t, "the admin socket")
 		openScores(t, path, savepoint.Options{Admin: true})
 	case "Client.Extract":
 		c := must(admin.Dial(t.Context(), "a.db"))
@@ -158,6 +158,9 @@ func slipStep(t *testing.T, line string) (err error) {
 	case "backup.Restore":
 		_, err = backup.Restore(t.Context(), backup.Dir("backup/a.db"), path, backup.Moment{})
 	default:
+		if verb == "vacuum" {
+			long.SkipOnWindows(t, "vacuums")
+		}
 		if code, _, errs := runProgram(t, line, cli.Kind(scores), cli.Options(&savepoint.Options{Journal: -1, LockTimeout: 1})); code != 0 {
 			err = fmt.Errorf("status %d: %s", code, errs)
 		}
@@ -253,9 +256,9 @@ func TestSlips_ImportTwice(t *testing.T) {
 				}
 				for _, text := range parts {
 					code, out := command(text, "import", path, "-map", mapping)
-					if log.name == "seq from 3" && slices.Contains([]string{"compact", "redact", "snapshots"}, between) {
-						// Nothing tells this from the second part of the log "seq".
-						require.Contains(t, out, "stored twice")
+					if between != "nothing" && between != "play" && strings.Contains(out, "stored twice") {
+						// Without the records, nothing tells this from the next part of a log.
+						require.NotContains(t, []string{"counted", "seq"}, log.name)
 						return
 					}
 					require.Contains(t, succeeds("", "show", path, "ann", "-json"), fmt.Sprintf(`"state":{"Points":%d}`, total), "status %d: %s", code, out)

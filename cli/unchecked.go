@@ -18,65 +18,34 @@ const (
 
 	// doubtContinues: the lines appear to continue the log. They are stored, with a warning.
 	doubtContinues
-	// doubtTied: the lines have the time of the latest record, as they would if they were imported
-	// twice. They are held back until a later line shows that the input is new.
-	doubtTied
 	// doubtOverlaps: the lines begin at an unknown record of the log, so none may be appended.
 	doubtOverlaps
 )
 
-// A heldLine is a line that is held back, with the seq that its record will have.
-type heldLine struct {
-	*importedLine
-	at uint64
-}
-
 // original reports whether r is still in the database as it was written.
 func (r *existingRecord) original() bool { return r != nil && r.Reason != record.Redacted }
 
-// putUnlessRepeated appends the record of a line, unless the machine may contain it already.
-func (i *importer) putUnlessRepeated(ctx context.Context, m *importedMachine, l *importedLine) error {
-	switch m.doubt {
-	case doubtOverlaps:
+// putUnlessMisplaced appends the record of a line, unless its place in the log is unknown.
+func (i *importer) putUnlessMisplaced(ctx context.Context, m *importedMachine, l *importedLine) error {
+	if m.doubt == doubtOverlaps {
 		return m.errUnchecked()
-	case doubtTied:
-		m.held = append(m.held, heldLine{l, m.at})
-		if !l.timed || l.Time <= m.held[0].Time {
-			return nil
-		}
-		held := m.held
-		m.doubt, m.held = doubtContinues, nil
-		for _, h := range held[:len(held)-1] {
-			m.at = h.at
-			if err := i.put(ctx, m, h.importedLine); err != nil {
-				return fmt.Errorf("the earlier %w", h.failed(err))
-			}
-		}
-		m.at = held[len(held)-1].at
 	}
-	return i.put(ctx, m, l)
+	err := i.put(ctx, m, l)
+	if err == nil && m.doubt == doubtContinues {
+		m.doubt = noDoubt // The warning counts each machine once.
+		i.unchecked = append(i.unchecked, m)
+	}
+	return err
 }
 
-// unchecked returns an error if lines are still held back at the end of the input. It warns about
-// machines whose lines were appended without a comparison.
-func (i *importer) unchecked() error {
-	var first *importedMachine
-	continued := 0
-	for _, m := range i.seen {
-		if len(m.held) > 0 && (first == nil || m.held[0].number < first.held[0].number) {
-			first = m
-		}
-		if m.doubt == doubtContinues {
-			continued++
-		}
+// warnUnchecked warns about machines whose lines were appended without a comparison.
+func (i *importer) warnUnchecked() {
+	if len(i.unchecked) == 0 {
+		return
 	}
-	if continued > 0 {
-		i.c.note("the lines of %s were appended as new, but the earlier records could not be compared with them: any line that was imported before is now stored twice", count(continued, "machine"))
-	}
-	if first != nil {
-		return first.held[0].failed(first.errUnchecked())
-	}
-	return nil
+	m := i.unchecked[0]
+	i.c.note("the lines of %s were appended as new, starting with %s/%s after its record %d, but the earlier records could not be compared with them: if they were imported before, they are now stored twice, and the log must be imported into a new database",
+		count(len(i.unchecked), "machine"), m.named(), m.id, m.had)
 }
 
 func (m *importedMachine) errUnchecked() error {
