@@ -43,7 +43,11 @@ set_version() {
 	done
 }
 
-require_everywhere "$version"
+released() {
+	echo "$version"
+}
+
+require_everywhere released
 set_version "$number"
 cp api/next.txt "api/$number.txt"
 : >api/next.txt

@@ -27,12 +27,13 @@ releases() {
 	git -C "$checkout" tag --merged HEAD --sort=-version:refname | sed -nE '/^v[0-9]+\.[0-9]+\.[0-9]+$/p'
 }
 
-# require_everywhere VERSION makes all modules require each other at that version.
+# require_everywhere FUNCTION makes all modules require each other at the version that
+# "FUNCTION MODULE" prints.
 require_everywhere() {
 	local file module
 	for file in $(git ls-files '*/go.mod'); do
 		for module in $(ours <"$file" | cut -d' ' -f1); do
-			"$go" mod edit -require="$module@$1" "$file"
+			"$go" mod edit -require="$module@$("$1" "$module")" "$file"
 		done
 	done
 }
@@ -44,7 +45,7 @@ changed() (
 	cd "$checkout/$(prefix "$1")" || exit
 	paths=(. ':!*_test.go' ':!*testdata/*' ':!*.md' ':!go.sum' ':!go.work')
 	if [ "$1" = "$root" ]; then
-		paths+=(':!'{'.*',Makefile,eslint.config.cjs,api/,docs/,examples/,internal/test/,tests/})
+		paths+=(':!'{'.*',Makefile,eslint.config.cjs,api/,docs/,tests/})
 	fi
 	for nested in $(git ls-files '*/go.mod'); do
 		paths+=(":!${nested%go.mod}")
