@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/transfer"
 	"github.com/liap-tui/savepoint/invariant"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/savepointtest"
@@ -89,6 +90,8 @@ var sentinels = map[string]error{
 	"savepoint/invariant.ErrTooFew":       invariant.ErrTooFew,
 	"savepoint/keystore.ErrNoKey":         keystore.ErrNoKey,
 	"savepoint/savepointtest.ErrInjected": savepointtest.ErrInjected,
+
+	"savepoint/engine/transfer.ErrNotCopy": transfer.ErrNotCopy,
 }
 
 // typed lists the error types that applications inspect with errors.As.

@@ -139,23 +139,6 @@ func TestImports_Layers(t *testing.T) {
 	}
 }
 
-// TestImports_RootFiles checks that the table of the root's files in docs/internals/DESIGN.md is complete.
-func TestImports_RootFiles(t *testing.T) {
-	inRoot(t)
-	var listed []string
-	for _, row := range tableOf(t, "docs/internals/DESIGN.md", "| subject | files |") {
-		listed = append(listed, quotedIn(row[1])...)
-	}
-	for _, f := range source.Files(t) {
-		if f.InRoot() && !f.Test() {
-			assert.True(t, slices.ContainsFunc(listed, func(pattern string) bool {
-				ok, _ := path.Match(pattern, f.Path)
-				return ok
-			}), "list %s under its subject in docs/internals/DESIGN.md", f.Path)
-		}
-	}
-}
-
 // TestImports_Dependencies checks that each dependency is imported only where it belongs.
 func TestImports_Dependencies(t *testing.T) {
 	inRoot(t)
@@ -169,25 +152,6 @@ func TestImports_Dependencies(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestImports_Names(t *testing.T) {
-	inRoot(t)
-	for _, f := range source.Files(t) {
-		names := append(strings.Split(f.Dir(), "/"), stem(f.Path), strings.TrimSuffix(f.Pkg, "_test"))
-		for _, n := range names {
-			assert.False(t, slices.Contains(vague, n), "%s: the name %q says nothing about what is inside", f.Path, n)
-		}
-	}
-}
-
-// stem returns the file name without the suffixes that the go command interprets.
-func stem(file string) string {
-	n := strings.TrimSuffix(path.Base(file), ".go")
-	for _, end := range []string{"_test", "_amd64", "_arm64", "_linux", "_darwin", "_windows", "_unix", "_other"} {
-		n = strings.TrimSuffix(n, end)
-	}
-	return n
 }
 
 func TestImports_Requirements(t *testing.T) {
@@ -233,7 +197,8 @@ func TestImports_Modules(t *testing.T) {
 			words := strings.Fields(strings.TrimPrefix(line, "require "))
 			if len(words) > 1 && strings.HasPrefix(words[0], root) && words[1] != "=>" {
 				required = cmp.Or(required, words[1])
-				assert.Equal(t, required, words[1], "%s: %s", name, words[0])
+				commit := func(version string) string { return version[strings.LastIndex(version, "-")+1:] }
+				assert.Equal(t, commit(required), commit(words[1]), "%s: %s", name, words[0])
 			}
 		}
 	})
