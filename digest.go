@@ -23,7 +23,8 @@ import (
 //   - A record holds the digest of the state after it if its seq is a multiple of
 //     sampling.DigestInterval, if it contains a full state, or if it is a deletion.
 //   - The head holds the latest digest. Close stores one for every machine in memory, and for every
-//     machine that was written to and then evicted (see lateSums).
+//     machine that was written to and then evicted (see lateSums). The write that finishes a
+//     machine stores one too.
 
 // sumState returns the digest of a state that is encoded for the kind's current version. The digest
 // covers only the content: the order of map entries and fields does not matter.
