@@ -47,9 +47,11 @@ type kind struct {
 	// settler normalizes a state that the application built to the form that it has after encoding
 	// and decoding. It is nil if every state already has that form.
 	settler *codec.Settler
+	cloner  *codec.Copier // nil if only a round trip can copy a state
 
 	// Its phases.
 	final    map[string]bool
+	asStored bool                       // see Kind.FinalAsStored
 	legal    map[string]map[string]bool // nil allows all
 	inPhases sync.Map                   // keys: the phases that machines may be in, if legal is not nil
 
@@ -112,7 +114,7 @@ func erase[S any](k *Kind[S]) (u *kind, problems []string) {
 		kindNames: kindNames{name: k.Name, stored: k.Name, former: k.FormerNames}, version: k.Version, strategy: k.Strategy, policy: k.Snapshot, retention: k.Retention,
 		revisions: k.Revisions, onConflict: k.OnConflict, erasable: k.Erasable, final: setOf(k.Final), state: reflect.TypeFor[S](), kindFuncs: eraseFuncs(k),
 	}
-	u.normal.declared = k.Normalized
+	u.normal.declared, u.asStored = k.Normalized, k.FinalAsStored
 	u.fields.Without, u.patched = setOf(k.Without), bridge.PatchedOf(k.Events[record.Changed])
 	return u, u.complete(reflect.ValueOf(k).Elem(), k.Legal, k.Migrations)
 }
@@ -213,7 +215,7 @@ func (k *kind) examineTypes() []string {
 		examine(fmt.Sprintf("event %q:", name), t)
 	}
 	if len(found) == 0 {
-		k.settler = codec.SettlerOf(k.state)
+		k.settler, k.cloner = codec.SettlerOf(k.state), codec.CopierOf(k.state)
 	}
 	return codec.Describe(found)
 }

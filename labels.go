@@ -28,11 +28,16 @@ func checkLabels(labels []string) ([]string, error) {
 // setLabels stores the labels of the state in the draft's head. In the following cases it stores
 // none, and List computes them when it needs them:
 //   - The kind has no Labels function.
-//   - A different version of the kind wrote the state.
+//   - A different version of the kind wrote the state. With Kind.FinalAsStored, a finished
+//     machine keeps that version's labels.
 //   - Labels fails on a state that this write did not change. The write is not at fault, so it is
 //     not rejected.
 func (d *draft) setLabels() error {
 	k := d.m.kind
+	if d.seq == d.m.seq && k.catalog.TrustsOlder(&d.h) {
+		d.h.Labels = d.m.h.Labels
+		return nil
+	}
 	if d.m.live == nil || d.h.Version != k.packed {
 		return nil
 	}

@@ -52,6 +52,9 @@ type ListOptions struct {
 // smaller kind, each process recomputes them once. If Kind.Phase or Kind.Labels changes without a
 // new version, List uses the stored values, and [Store.Verify] and [DB.Health] report that they are
 // stale.
+//
+// With [Kind.FinalAsStored], List waits for none of this work on finished machines: it reports the
+// phase and labels that they were stored with.
 func (s *Store[S]) List(ctx context.Context, o ListOptions) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) { s.db.list(ctx, s.kind, o, yield) }
 }

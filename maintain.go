@@ -34,7 +34,7 @@ func (m maintained) Verify(ctx context.Context, id string, pause func() error) e
 	k, findings := m.kind, &m.db.maintainer.Findings
 	v := &verifier{db: m.db, kind: k, rep: &report.Verify{Kind: k.name, ID: id}, maxSnapshotBytes: verifyBytes, pause: pause}
 	err := parallel.Contain(func() error { return v.verify(ctx) }) // An application function may exit the goroutine.
-	if k.catalog.DerivedIn(&v.head) != nil {
+	if k.catalog.DerivedIn(&v.head) != nil || k.catalog.TrustsOlder(&v.head) {
 		m.CheckHead(ctx, id)
 	}
 	if ctx.Err() != nil {
@@ -64,7 +64,7 @@ func (m maintained) Rebuild(ctx context.Context, ids []string) (failed int, err 
 }
 
 func (m maintained) MayBeStale(h *heads.Stored) bool {
-	return canBeStale(m.kind, &h.Head) || m.kind.catalog.DerivedIn(&h.Head) != nil
+	return canBeStale(m.kind, &h.Head) || m.kind.catalog.DerivedIn(&h.Head) != nil || m.kind.catalog.TrustsOlder(&h.Head)
 }
 
 // CheckHead ignores errors, which the calls that need the machine will report.

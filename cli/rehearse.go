@@ -173,8 +173,12 @@ func (f finding) String() string {
 func (c *call) printRehearsal(rep *rehearsal.Report, source string) {
 	problems, skipped := findingsOf(rep.Problems), findingsOf(rep.Skipped)
 	if c.json {
-		c.printJSON(map[string]any{"source": source, "machines": rep.Machines, "uncompared": rep.Uncompared, "problems": problems, "skipped": skipped})
+		c.printJSON(map[string]any{"source": source, "machines": rep.Machines, "uncompared": rep.Uncompared, "problems": problems, "skipped": skipped,
+			"warnings": findingsOf(rep.Warnings)})
 		return
+	}
+	for _, f := range findingsOf(rep.Warnings) {
+		fmt.Fprintln(c.out, "warning:", f)
 	}
 	for _, f := range skipped {
 		fmt.Fprintln(c.out, "skipped", f)

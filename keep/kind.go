@@ -66,6 +66,10 @@ type Kind[T any] struct {
 	Legal map[string][]string
 	// Final lists the phases in which a game is finished. Store.Active omits such games.
 	Final []string
+	// FinalAsStored keeps Open, Store.Active and lists from waiting for the finished games after
+	// Version is raised. Set it whenever you set Final. If a new version reopens or relabels
+	// finished games, call Migrate on Store.Machines. See savepoint.Kind.FinalAsStored.
+	FinalAsStored bool
 	// Labels returns the labels of a game, such as "open". savepoint.Store.List can find games by
 	// these labels. See savepoint.Kind.Labels.
 	Labels func(*T) []string
@@ -205,7 +209,7 @@ func (g *gameType[T]) machines(repairs bool) savepoint.Kind[Document] {
 		Codec: g.codec, Doubts: g.codec.Doubts(), Repairs: repairs, Registered: g.registered,
 		Owners: g.owners, Removing: g.owners.removing, Purged: g.owners.purged,
 	}, g.metaOf)
-	k.Version, k.FormerNames, k.Final = g.Version, g.FormerNames, g.Final
+	k.Version, k.FormerNames, k.Final, k.FinalAsStored = g.Version, g.FormerNames, g.Final, g.FinalAsStored
 	k.Snapshot, k.Retention, k.Erasable = g.Snapshot, g.Retention, g.Erasable
 	for _, m := range g.migrations {
 		k.Migrations = append(k.Migrations, m.Migration)

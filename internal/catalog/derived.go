@@ -22,16 +22,16 @@ var (
 	derivedAtClose = threshold.New("catalog.derivedAtClose", 16<<10, 1) // the most that Close stores
 )
 
-// PhaseKnown reports whether the stored h.Phase is certain to be the phase that Load would report.
-// It is not certain if the machine has yet to be migrated, because a migration may rename the
-// phase.
+// PhaseKnown reports whether lists use the stored h.Phase. They normally do not if the machine has
+// yet to be migrated, because a migration may rename the phase.
 func (k *Kind) PhaseKnown(h *record.Head) bool {
-	return !k.Upcasts(h.Version) || h.Deleted || k.Untyped || !k.Phases && h.Phase == ""
+	return !k.Upcasts(h.Version) || h.Deleted || k.Untyped || !k.Phases && h.Phase == "" || k.asStored(h.Phase)
 }
 
-// LabelsKnown reports whether Head.Labels was computed by this version of the kind.
+// LabelsKnown reports whether lists use the stored h.Labels. They normally do only if this version
+// of the kind has computed them.
 func (k *Kind) LabelsKnown(h *record.Head) bool {
-	return h.Labels != nil && h.Version == k.Version || h.Deleted
+	return h.Labels != nil && (h.Version == k.Version || k.asStored(h.Phase)) || h.Deleted
 }
 
 // headValues is what is known about a machine's phase and labels without rebuilding its state.

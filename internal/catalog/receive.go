@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"io"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -125,7 +126,8 @@ func (k *Kind) adopt() {
 	if x == nil {
 		return
 	}
-	if s := &x.kind.Schema; s.Version != k.Version || s.Labels != k.Labels || s.Phases != k.Phases || s.Untyped != k.Untyped {
+	if s := &x.kind.Schema; s.Version != k.Version || s.Labels != k.Labels || s.Phases != k.Phases || s.Untyped != k.Untyped ||
+		s.FinalAsStored != k.FinalAsStored || k.FinalAsStored && !maps.Equal(s.Final, k.Final) {
 		return
 	}
 	k.all.needed.Store(x.kind.all.needed.Load())

@@ -122,6 +122,7 @@ const (
 	NoteTransfer     = "transfer"
 	NoteLease        = "lease/" // followed by the name of a projection
 
+	NoteFinished = "finished/" // followed by the name of the kind
 	NotePlay     = "play/"     // followed by a number, a slash and the name of the kind
 	NoteProgress = "progress/" // followed by the name of the kind
 	NoteVersion  = "version/"  // followed by the name of the kind

@@ -90,6 +90,7 @@ var storedStrings = map[string]string{
 	"NoteRetiredKeys":  "retired-keys",
 	"NoteExtract":      "extract",
 	"NoteLease":        "lease/",
+	"NoteFinished":     "finished/",
 	"NotePlay":         "play/",
 	"NoteProgress":     "progress/",
 	"NoteVersion":      "version/",

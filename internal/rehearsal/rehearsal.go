@@ -13,6 +13,7 @@ type Report struct {
 	Machines   int       // that were rehearsed
 	Uncompared int       // of those, the ones with moves that had no stored state to compare with
 	Skipped    []Problem // machines that are corrupt or have no key
+	Warnings   []Problem // about finished machines; they do not fail the rehearsal
 	Problems   Problems
 }
 
