@@ -74,3 +74,6 @@ func (x slot) follow() slot { return slot{*(*unsafe.Pointer)(x.p)} }
 
 // clear sets the value at x, which is of type t, to its zero value.
 func (x slot) clear(t reflect.Type) { x.value(t).SetZero() }
+
+// point makes the pointer at x point to the value at y.
+func (x slot) point(y slot) { *(*unsafe.Pointer)(x.p) = y.p }

@@ -72,3 +72,6 @@ func (x slot) clear(reflect.Type) {
 		x.v.SetZero()
 	}
 }
+
+// point makes the pointer at x point to the value at y.
+func (x slot) point(y slot) { x.v.Set(y.v.Addr()) }

@@ -1,0 +1,106 @@
+package codec_test
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/test/long"
+)
+
+// copies reports whether a Copier accepts the value that build points to. If so, it checks that the
+// copy equals a round trip, and shares memory neither with the original nor among its own parts.
+func copies(t *testing.T, seed uint64, build func() reflect.Value) bool {
+	t.Helper()
+	v := build()
+	typ := v.Type().Elem()
+	c, got := codec.CopierOf(typ), reflect.New(typ)
+	if c == nil || !c.Copy(got.Interface(), v.Interface()) {
+		return false
+	}
+	require.True(t, c.Copy(reflect.New(typ).Interface(), got.Interface()), "seed %d: a copy of a %v", seed, typ)
+	want := reloaded(t, v)
+	for round := range uint64(4) {
+		require.Empty(t, unequal(got.Elem(), want.Elem(), ""), "seed %d, after %d changes: %v", seed, round, typ)
+		meddle(newRandom(round), got.Elem())
+		meddle(newRandom(round), want.Elem())
+	}
+	wipe(got)
+	require.Empty(t, unequal(reloaded(t, v).Elem(), reloaded(t, build()).Elem(), ""), "seed %d: the original %v", seed, typ)
+	return true
+}
+
+// wipe zeroes all memory that v can reach through exported fields.
+func wipe(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		wipe(v.Elem())
+	case reflect.Slice, reflect.Array, reflect.Map:
+		for _, e := range v.Seq2() {
+			wipe(e)
+		}
+		if v.Kind() == reflect.Map {
+			v.Clear()
+		}
+	case reflect.Struct:
+		for f, e := range v.Fields() {
+			if f.IsExported() {
+				wipe(e)
+			}
+		}
+	}
+	if v.CanSet() {
+		v.SetZero()
+	}
+}
+
+func TestCopier_IsARoundTrip(t *testing.T) {
+	codec.UseTypes(t, effects)
+	copied, seeds := 0, long.N(t, 1500, 50_000)
+	for seed := range uint64(seeds) {
+		typ := newRandom(seed).accepted(1 + int(seed%4))
+		if copies(t, seed, func() reflect.Value {
+			r := newRandom(seed)
+			r.wild = seed%3 == 0
+			return r.value(typ)
+		}) {
+			copied++
+		}
+	}
+	assert.Greater(t, copied, seeds/3)
+}
+
+// Documents, and collections that are long enough for slabs, need no round trip.
+func TestCopier_CommonStates(t *testing.T) {
+	type base struct{ Moves []int }
+	type state struct {
+		base
+		Small []*[2]int
+		Large []*[100]int
+		Board map[[2]int]*ring
+		Doc   map[string]any
+		At    *time.Time
+	}
+	assert.True(t, copies(t, 0, func() reflect.Value {
+		s := &state{base: base{[]int{1}}, Board: map[[2]int]*ring{}, At: new(started), Doc: map[string]any{
+			"list": []any{nil, true, 0.5, started, []byte{1}, []any{}, map[int64]any{1: map[string]any{"a": int64(1)}}},
+		}}
+		for i := range 70 {
+			s.Small, s.Large = append(s.Small, &[2]int{i}, nil), append(s.Large, &[100]int{i})
+			s.Board[[2]int{i, -i}] = &ring{Kids: make([]*ring, i%3)}
+		}
+		return reflect.ValueOf(s)
+	}))
+}
+
+func TestCopier_Cycles(t *testing.T) {
+	r, m, list := new(ring), map[string]any{}, []any{nil}
+	r.Next, m["m"], list[0] = r, m, list
+	for _, v := range []any{r, &m, &list} {
+		assert.False(t, copies(t, 0, func() reflect.Value { return reflect.ValueOf(v) }), "%T", v)
+	}
+}
