@@ -273,6 +273,7 @@ func (p keepProgram[M]) kind(s setup, k int) keep.Kind[table[M]] {
 		Legal:       s.legal(p.version),
 		Final:       []string{phase(stageOver)},
 	}
+	kind.FinalAsStored = s.AsStored
 	kind.Name, kind.FormerNames = s.kindNames(k)
 	if s.on("labels") {
 		kind.Labels = func(t *table[M]) []string { return t.core().Players }

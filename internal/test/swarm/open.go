@@ -221,6 +221,10 @@ func (w *world) opReopen(n name) {
 		w.log("the kinds become erasable")
 		w.Erasable = true
 	}
+	if w.on("asstored") && w.chance(3) {
+		w.AsStored = !w.AsStored
+		w.log("Kind.FinalAsStored becomes %t", w.AsStored)
+	}
 	if w.on("normalized") && w.chance(3) {
 		w.Normalized = !w.Normalized
 		w.log("Kind.Normalized becomes %t", w.Normalized)

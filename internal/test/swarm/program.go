@@ -211,6 +211,7 @@ func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 			return nil
 		},
 	}
+	kind.FinalAsStored = s.AsStored
 	kind.Name, kind.FormerNames = s.kindNames(k)
 	for _, m := range migrations {
 		if m.To.Compare(kind.Version) <= 0 {

@@ -68,6 +68,9 @@ func (w *world) checkList(what string, k int, o sp.ListOptions, match func(*reco
 	for _, n := range w.Model.names() {
 		if m := w.Model[n]; n.Kind == k && (o.Deleted || !m.last().Deleted) && match(m.last()) {
 			want = append(want, item{n.ID, m.seq(), m.last().Deleted})
+			if w.AsStored && m.last().State.Core.Stage == stageOver {
+				w.use("asstored")
+			}
 		}
 	}
 	for h, err := range w.stores[k].List(ctx, o) {

@@ -31,6 +31,7 @@ type setup struct {
 	Keys       int // the number of encryption keys; 0 means no encryption
 	Erasable   bool
 	Normalized bool
+	AsStored   bool // Kind.FinalAsStored
 	Naming     naming
 }
 
@@ -82,6 +83,7 @@ func newSetup(seed uint64, on featureSet, dir string) setup {
 	s.Erasable = rng.IntN(4) > 0 && s.on("erasable")
 	s.KeepKind = rng.IntN(len(s.Strategies))
 	s.Normalized = s.on("normalized")
+	s.AsStored = s.on("asstored")
 	return s
 }
 
