@@ -51,6 +51,16 @@ func (k *kind) decode(b []byte) (st any, err error) {
 	return st, nil
 }
 
+// clone returns a deep copy of a *State[S] without its head, or nil if that takes a round trip.
+func (k *kind) clone(st any) any {
+	if k.cloner != nil {
+		if to := k.fresh(); k.cloner.Copy(k.value(to), k.value(st)) {
+			return to
+		}
+	}
+	return nil
+}
+
 // customCoding reports whether t has methods that encode or decode it. The arguments of
 // MethodByName must be constants. With a variable name, the linker could not tell which methods are
 // used, and would keep every exported method in the program.

@@ -36,14 +36,13 @@ func (db *DB) wakeViews(m *machine) {
 	}
 }
 
-// readForView returns the latest durable state of a machine, encoded. A read waits for the queued
+// readForView returns the latest durable state of a machine. A read waits for the queued
 // writes that it has seen, and fails if one of them is rolled back. Such a failure must not end a
 // watch, so readForView then tries again.
-func (db *DB) readForView(ctx context.Context, at address) (latest bridge.Latest, err error) {
+func (db *DB) readForView(ctx context.Context, at address, changes *bridge.Changes) (latest bridge.Latest, err error) {
 	read := func() error {
 		return db.readDurable(ctx, at, func(m *machine) (err error) {
-			latest.Digest = m.h.Digest
-			latest.Encoded, err = m.encodeLatest()
+			latest, err = db.latestForView(m, changes)
 			return err
 		}, func(head Head) error {
 			latest.Head = head
@@ -66,24 +65,28 @@ func sawFailedWrite(err error) bool {
 		errors.Is(err, ErrAborted) || errors.Is(err, ErrTooLarge)
 }
 
-// checkSee runs call, which passes state to the see function of a view. If see has modified the
-// state, checkSee logs and counts that. It does nothing more, because state is only a copy: there
-// is nothing to undo, and no reason to check the kind's other functions for modifications more
-// often.
+// checkSee runs call, which passes state to the see function of a view, and reports it if see has
+// modified the state.
 func (db *DB) checkSee(k *kind, id string, see *bridge.Reader, state any, call func()) {
 	before, err := k.encode(state)
 	call()
 	if err != nil {
 		return
 	}
-	field, modified := k.modifiedSince(before, state)
-	if !modified {
-		return
+	see.Size.Store(int64(len(before)))
+	if field, modified := k.modifiedSince(before, state); modified {
+		db.seeModified(k, id, see, field, "the change affects only that viewer's copy of the state, and is not stored")
 	}
+}
+
+// seeModified logs and counts that a see function has modified a state, and ends the reuse of
+// copies by its view. There is nothing to undo, and no reason to check the kind's other functions
+// more often, because see gets only copies.
+func (db *DB) seeModified(k *kind, id string, see *bridge.Reader, field, detail string) {
 	see.Caught.Store(true)
 	by := borrower{function: "the see function of a view", which: see.Func}
 	if db.metrics.mutations.add(k, id, by, field) {
-		db.log.Error(fmt.Sprintf("%s changes %s of a %s: the change affects only that call's copy of the state, and is not stored; copy slices and maps before you modify them",
-			by, cmp.Or(field, "the state"), k.name), "kind", k.name, "id", id)
+		db.log.Error(fmt.Sprintf("%s changes %s of a %s: %s; each further call gets a new copy; copy slices and maps before you modify them",
+			by, cmp.Or(field, "the state"), k.name, detail), "kind", k.name, "id", id)
 	}
 }

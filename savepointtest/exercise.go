@@ -31,6 +31,8 @@ const replays = 4
 //     Exercise checks this after every event, even for large states.
 //   - Only Apply changes a state. An event's Check method, the kind's Phase, Validate,
 //     SnapshotWhen, Timer and Labels functions, and the callbacks of View and Update only read it.
+//   - The see function of a view only reads the state, as view.NewIncremental requires. Every call
+//     is checked, so create the View in play, and Load it for each player after each move.
 //   - The machine is replayed several times, and each replay produces the stored states. This fails
 //     if an Apply reads a clock or a random source or depends on map iteration order, or if your
 //     code keeps the pointer from View or Machine.State and writes through it later.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/savepointtest"
+	"github.com/liap-tui/savepoint/view"
 )
 
 // board is a state that an application can misuse in many ways.
@@ -88,6 +89,19 @@ func TestExercise(t *testing.T) {
 		kept.Seats["ann"]++
 		return err
 	}
+	seeChanges := func(ctx context.Context, s *savepoint.Store[board], id string) error {
+		calls, err := 0, acts("")(ctx, s, id)
+		v := view.NewIncremental(s, func(b *board, _ string) int64 {
+			if calls++; calls == 40 {
+				b.N++
+			}
+			return b.N
+		})
+		for calls < 40 && err == nil {
+			_, err = v.Load(ctx, id, "ann")
+		}
+		return err
+	}
 	for _, c := range []struct {
 		name string
 		play func(context.Context, *savepoint.Store[board], string) error
@@ -99,6 +113,7 @@ func TestExercise(t *testing.T) {
 		{"the order of a map", acts(append([]string{"seats"}, slices.Repeat([]string{"order"}, 20)...)...), "replayed state differs"},
 		{"a Check that changes", acts("", "check"), "Check of event act changed a state"},
 		{"a pointer kept from View", keep, "replayed state differs"},
+		{"a see that changes once", seeChanges, "the see function of a view changed a state"},
 		{"an error", func(context.Context, *savepoint.Store[board], string) error { return errors.New("lost") }, "play: lost"},
 		{"nothing played", acts(), "not found"},
 	} {

@@ -171,3 +171,24 @@ func firstMessage(url string) string {
 	}
 	return ""
 }
+
+// The function seen only reads the round, so each watcher can keep its copy from move to move.
+func ExampleNewIncremental() {
+	db, rounds := dealt()
+	defer db.Close()
+	ctx := context.Background()
+	tables := view.NewIncremental(rounds, seen)
+	for now, err := range tables.Watch(ctx, "r-1", "bob") {
+		fmt.Println(now.Value, err)
+		if now.Seq == 2 {
+			return
+		}
+		if _, err := rounds.Append(ctx, "r-1", Dealt{"bob", []int{3}}); err != nil {
+			fmt.Println(err)
+			return
+		}
+	}
+	// Output:
+	// {[] map[ann:2]} <nil>
+	// {[3] map[ann:2]} <nil>
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
@@ -13,12 +14,15 @@ import (
 // watcher that needs a newer state reads it on behalf of all that are waiting, so the table needs
 // no goroutine of its own.
 //
-// The watchers share only the encoded state, and each decodes its own copy. Sharing a decoded state
+// Each watcher makes its own copy of a state that no application code can reach. Sharing a copy
 // is unsafe even if see leaves its value unchanged: append writes to the spare capacity of a slice.
 type table[S, V any] struct {
 	view     *View[S, V]
 	id       string
 	watchers int // guarded by View.mu
+
+	needsCopy atomic.Bool // a watcher has no replica, so records are not enough in the next read
+	seq       uint64      // from the last successful read; only the read in progress uses it
 
 	mu     sync.Mutex
 	latest *read[S, V] // may be in progress; nil before the first one
@@ -31,12 +35,11 @@ type read[S, V any] struct {
 	number int
 	sub    bridge.Subscription // from before the read
 
-	done    chan struct{} // closed at the end of the read, which sets the fields below
-	void    bool          // the watcher that was reading has left
-	head    savepoint.Head
-	digest  [16]byte
-	encoded []byte
-	err     error
+	done   chan struct{} // closed at the end of the read, which sets the fields below
+	void   bool          // the watcher that was reading has left
+	head   savepoint.Head
+	latest bridge.Latest
+	err    error
 }
 
 func (v *View[S, V]) enter(id string) *table[S, V] {
@@ -134,12 +137,17 @@ func closed(c <-chan struct{}) bool {
 // another watcher reads again.
 func (t *table[S, V]) read(ctx context.Context, r *read[S, V]) {
 	defer close(r.done)
-	latest, err := bridge.Of(t.view.games.DB()).ReadLatest(ctx, t.view.games.Kind(), t.id)
+	var changes *bridge.Changes
+	if t.view.keepsReplicas() {
+		changes = &bridge.Changes{See: &t.view.reader, After: t.seq, Copy: t.needsCopy.Swap(false)}
+	}
+	latest, err := bridge.Of(t.view.games.DB()).ReadLatest(ctx, t.view.games.Kind(), t.id, changes)
 	r.err, r.void = err, err != nil && ctx.Err() != nil
 	if err != nil {
 		return
 	}
-	r.head, r.digest, r.encoded = latest.Head.(savepoint.Head), latest.Digest, latest.Encoded
+	r.head, r.latest = latest.Head.(savepoint.Head), latest
+	t.seq = r.head.Seq
 }
 
 // await waits until the machine's state may have changed since the read r.

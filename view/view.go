@@ -13,6 +13,7 @@ package view
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
@@ -26,6 +27,8 @@ type View[S, V any] struct {
 	games  *savepoint.Store[S]
 	see    func(*S, string) V
 	reader bridge.Reader // what is known about see
+
+	incremental atomic.Bool // set by NewIncremental, and cleared if a V cannot be detached
 
 	cannotFlush sync.Once // logs a ResponseWriter that cannot flush
 
@@ -86,10 +89,11 @@ func (v *View[S, V]) show(st *savepoint.State[S], viewer string, err error) (sav
 // call returns the result of the see function for a viewer and a private copy of a state. In a
 // sample of the calls, it also detects and reports whether see modifies the state.
 func (v *View[S, V]) call(id string, state *S, viewer string) (seen V) {
-	if !v.reader.CheckDue() {
+	db := bridge.Of(v.games.DB())
+	if !v.reader.CheckDue() && !db.UnderTest(v.games.Kind()) {
 		return v.see(state, viewer)
 	}
-	bridge.Of(v.games.DB()).CheckReader(v.games.Kind(), id, &v.reader, state, func() { seen = v.see(state, viewer) })
+	db.CheckReader(v.games.Kind(), id, &v.reader, state, func() { seen = v.see(state, viewer) })
 	return seen
 }
 

@@ -12,10 +12,10 @@ import (
 // If the caller's loop is slow, Watch skips states, but never the latest. The caller owns each
 // value that is yielded.
 //
-// The state is read once for all who watch the same machine. Each Watch loop then decodes its own
+// The state is read once for all who watch the same machine. Each Watch loop then makes its own
 // copy and passes it to the see function of [New], so the cost of a move grows with the size of the
-// state times the number of watchers. Writes do not wait for watchers: on a host that cannot keep
-// up, watchers skip states.
+// state times the number of watchers; [NewIncremental] avoids that. Writes do not wait for
+// watchers: on a host that cannot keep up, watchers skip states.
 //
 // Watch also yields after a move that did not change the viewer's Value. To keep such moves secret
 // use [View.Serve], or send only the encoded Value, and only if it differs from the previous one.
@@ -46,15 +46,22 @@ func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[sav
 		t := v.enter(id)
 		defer v.leave(id, t)
 		var last *revision
+		var mine bridge.Replica
 		for seen := t.reads(); ; {
+			if mine.State == nil {
+				t.needsCopy.Store(true)
+			}
 			r, err := t.after(ctx, seen)
 			if err != nil {
 				yield(savepoint.State[V]{}, err)
 				return
 			}
 			seen = r.number
-			if now := (revision{r.head.Pos, r.digest}); last == nil || !now.same(*last) {
-				value, err := v.showEncoded(id, r.encoded, viewer)
+			if now := (revision{r.head.Pos, r.latest.Digest}); last == nil || !now.same(*last) {
+				value, ok, err := v.showLatest(id, viewer, &mine, r.latest)
+				if !ok && err == nil {
+					continue
+				}
 				if !yield(savepoint.State[V]{Head: r.head, Value: value}, err) || err != nil {
 					return
 				}

@@ -16,10 +16,18 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// A room is the state of a real-time game.
+// A room is the state of a real-time game. It uses either Ships or Fleet.
 type room struct {
 	Tick  int
-	Ships map[int]*ship
+	Ships map[int]*ship `msgpack:",omitempty"`
+	Fleet []ship        `msgpack:",omitempty"`
+}
+
+func (r *room) ship(i int) *ship {
+	if r.Ships == nil {
+		return &r.Fleet[i]
+	}
+	return r.Ships[i]
 }
 
 type ship struct {
@@ -32,7 +40,8 @@ type roomTicked struct{ Ship, X, Y int }
 
 func (e roomTicked) Apply(r *room, _ savepoint.Meta) error {
 	r.Tick++
-	r.Ships[e.Ship].X, r.Ships[e.Ship].Y = e.X, e.Y
+	s := r.ship(e.Ship)
+	s.X, s.Y = e.X, e.Y
 	return nil
 }
 
@@ -49,22 +58,34 @@ const (
 )
 
 // BenchmarkTicks runs 200 rooms of 30 KB at 20 ticks per second in real time, and reports how many
-// CPU cores this takes. The run is long enough to include snapshots and a checkpoint. With watchers
-// it is shorter, because their decoding outweighs those. If the host cannot keep up, the figure is
-// the CPU time per 20 ticks.
+// CPU cores this takes. The run is long enough to include snapshots and a checkpoint. It is shorter if
+// watchers copy the state, which outweighs those. If the host cannot keep up, the figure is the CPU
+// time per 20 ticks.
 func BenchmarkTicks(b *testing.B) {
-	for _, watchers := range []int{0, roomWatchers} {
+	for _, load := range []tickLoad{
+		{name: "unwatched"},
+		{name: "structs", watchers: roomWatchers, structs: true},
+		{name: "pointers", watchers: roomWatchers},
+		{name: "incremental", watchers: roomWatchers, incremental: true},
+	} {
 		for _, normalized := range []bool{true, false} {
-			b.Run(fmt.Sprintf("watchers=%d,Normalized=%t", watchers, normalized), func(b *testing.B) {
-				benchmarkTicks(b, watchers, normalized)
+			b.Run(fmt.Sprintf("%s,Normalized=%t", load.name, normalized), func(b *testing.B) {
+				benchmarkTicks(b, load, normalized)
 			})
 		}
 	}
 }
 
-func benchmarkTicks(b *testing.B, watchers int, normalized bool) {
-	rooms, seconds := 200, 30
-	if watchers > 0 {
+type tickLoad struct {
+	name        string
+	watchers    int
+	structs     bool // a slice of structs instead of a map of pointers
+	incremental bool // view.NewIncremental
+}
+
+func benchmarkTicks(b *testing.B, load tickLoad, normalized bool) {
+	rooms, seconds, watchers := 200, 30, load.watchers
+	if watchers > 0 && !load.incremental {
 		seconds = 3
 	}
 	if testing.Short() {
@@ -76,11 +97,21 @@ func benchmarkTicks(b *testing.B, watchers int, normalized bool) {
 	store, err := savepoint.Register(db, savepoint.Kind[room]{
 		Name: "room", Events: savepoint.Events[room]{"ticked": roomTicked{}}, Normalized: normalized})
 	require.NoError(b, err)
-	cockpits := view.New(store, func(r *room, viewer string) cockpit { return cockpit{r.Tick, r.Ships[len(viewer)]} })
+	newView := view.New[room, cockpit]
+	if load.incremental {
+		newView = view.NewIncremental[room, cockpit]
+	}
+	cockpits := newView(store, func(r *room, viewer string) cockpit { return cockpit{r.Tick, r.ship(len(viewer))} })
 
 	first := room{Ships: map[int]*ship{}}
 	for i := range ships {
 		first.Ships[i] = &ship{X: i * 7 % 1000, Y: i * 13 % 1000, HP: 100, Name: fmt.Sprintf("s%06x", i*40503)}
+	}
+	if load.structs {
+		for i := range ships {
+			first.Fleet = append(first.Fleet, *first.Ships[i])
+		}
+		first.Ships = nil
 	}
 	ctx, cancel := context.WithCancel(b.Context())
 	var running, shown sync.WaitGroup

@@ -18,9 +18,29 @@ type Subscription struct {
 
 // Latest is the latest durable state of a machine.
 type Latest struct {
-	Head    any      // a savepoint.Head
-	Encoded []byte   // for Views.Decode; must not be modified
-	Digest  [16]byte // of the records; a redaction changes it although it adds no record
+	Head   any      // a savepoint.Head
+	Digest [16]byte // of the records; a redaction changes it although it adds no record
+
+	// Copy returns a new copy of the state. It may be nil if only Changes were requested.
+	Copy func() (Replica, error)
+	// Advance brings an earlier copy up to date by applying records to it. If it returns false, the
+	// copy must be discarded. Advance is nil unless Changes were requested and are available.
+	Advance func(*Replica) bool
+}
+
+// A Replica is one watcher's private copy of a state.
+type Replica struct {
+	State    any // a *savepoint.State, whose head is not set
+	Seq      uint64
+	Digest   [16]byte // of the records up to Seq
+	Unwalked bool     // normalization was skipped after the last event
+}
+
+// Changes asks ReadLatest for the records with which replicas can be advanced.
+type Changes struct {
+	See   *Reader // the function that reads the replicas
+	After uint64  // the seq that the previous read returned
+	Copy  bool    // a watcher has no replica, so Latest.Copy is needed too
 }
 
 // A Reader wraps an application function that reads states and must not modify them, such as the
@@ -29,6 +49,9 @@ type Reader struct {
 	Func   any
 	Calls  atomic.Uint32 // counts the first calls, all of which are checked
 	Caught atomic.Bool   // Func has modified a state
+	Size   atomic.Int64  // of the encoding of the state that was checked last
+
+	Comparisons atomic.Uint32 // counts the first reads at which replicas are compared with the state
 }
 
 // Views is what package view needs from a database: to learn when a machine has changed, to read
@@ -37,14 +60,16 @@ type Reader struct {
 type Views interface {
 	// Subscribe subscribes to a machine. A read that starts afterwards sees all earlier writes.
 	Subscribe(kind, id string) Subscription
-	// ReadLatest is like Store.Load, but does not decode the state. If a queued write to the machine
-	// fails and is rolled back, ReadLatest reads again instead of failing.
-	ReadLatest(ctx context.Context, kind, id string) (Latest, error)
+	// ReadLatest is like Store.Load, for any number of watchers. If a queued write to the machine
+	// fails and is rolled back, ReadLatest reads again instead of failing. changes may be nil.
+	ReadLatest(ctx context.Context, kind, id string, changes *Changes) (Latest, error)
 	// Decode decodes an encoded state into a new *savepoint.State, whose head is not set.
 	Decode(kind string, encoded []byte) (any, error)
 	// MayWait reports whether the caller may block. It returns ErrNested if the caller is inside a
 	// callback, where waiting would keep a machine locked.
 	MayWait() error
+	// UnderTest reports whether savepointtest runs the kind, so that every call is to be checked.
+	UnderTest(kind string) bool
 	// CheckReader runs call, and checks whether it modifies state. state is a *S, and call must
 	// pass it to r.Func. If the state is modified, CheckReader sets r.Caught and reports the
 	// mutation in the log, Stats and Health.
@@ -53,7 +78,10 @@ type Views interface {
 
 // CheckDue reports whether the next call of r.Func should be checked with CheckReader. The first
 // calls are all checked, and later ones at random.
-func (r *Reader) CheckDue() bool { return sampling.Sees.Due(&r.Calls) || r.Caught.Load() }
+func (r *Reader) CheckDue() bool { return r.Rate().Due(&r.Calls) || r.Caught.Load() }
+
+// Rate returns the rate at which r.Func is checked.
+func (r *Reader) Rate() sampling.Rate { return sampling.Sees.For(int(r.Size.Load())) }
 
 // View provides the unexported operations of a *view.View, for package inspect.
 type View struct {

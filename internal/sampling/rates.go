@@ -56,8 +56,9 @@ var (
 	// state.
 	StoredStates = Rate{first: comparedFirst, oneIn: 16}
 
-	// Sees selects the calls of a view's see function around which the state is compared. The rate
-	// can be high because each call needs a decoded copy of the state anyway.
+	// Sees selects the calls of a view's see function around which the state is compared, by
+	// the size of the last state that was compared. For an incremental view it also selects the reads
+	// at which the watchers' copies are compared with the machine's state.
 	Sees = Rate{first: comparedFirst, oneIn: 64}
 )
 
