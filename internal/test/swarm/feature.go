@@ -81,6 +81,7 @@ var features = []feature{
 	{"labels", 50, nil, anywhere},
 	{"feed", 50, nil, anywhere},
 	{"watch", 25, nil, anywhere},
+	{"incremental", 60, []string{"watch"}, anywhere},
 	{"serve", 25, nil, anywhere},
 	{"preview", 45, nil, anywhere},
 	{"project", 40, nil, anywhere},

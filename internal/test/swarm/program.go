@@ -247,7 +247,11 @@ func (p program[S]) register(db *sp.DB, s setup, k int) (store, error) {
 		return nil, err
 	}
 	see := func(st *S, viewer string) game { return s.see(p.game(st), viewer) }
-	return typedStore[S]{st, p, view.New(st, see), s.on("careless")}, nil
+	newView := view.New[S, game]
+	if s.on("incremental") {
+		newView = view.NewIncremental[S, game]
+	}
+	return typedStore[S]{st, p, newView(st, see), s.on("careless")}, nil
 }
 
 // replaced returns the state in an event, if it is a full-state record.

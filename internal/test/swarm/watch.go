@@ -130,6 +130,9 @@ func (w *world) awaitWatchers() {
 			}
 			if w.Model[n].missing() == nil {
 				w.use("watch", "serve")
+				if !w.keeps(n) {
+					w.use("incremental")
+				}
 			}
 		}
 	}
