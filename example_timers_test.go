@@ -42,7 +42,7 @@ func ExampleStore_RunTimers() {
 // An idle game ends automatically.
 func ExampleStore_RunTimers_idle() {
 	kind := gameKind()
-	kind.Final = []string{"over"}
+	kind.Final, kind.FinalAsStored = []string{"over"}, true
 	kind.Timer = func(s *savepoint.State[Game]) (time.Time, savepoint.Event[Game]) {
 		return s.Updated.Add(20 * time.Millisecond), Ended{} // a week, for people
 	}

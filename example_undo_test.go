@@ -44,7 +44,8 @@ func raceKind() savepoint.Kind[Race] {
 			}
 			return "playing"
 		},
-		Final: []string{"over"},
+		Final:         []string{"over"},
+		FinalAsStored: true,
 	}
 	addDeadline(&kind)
 	return kind

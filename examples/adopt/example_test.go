@@ -187,11 +187,12 @@ func Example_ending() {
 	_, tearDown := setUp()
 	defer tearDown()
 	rooms := must(keep.Register(rooms.Machines().DB(), keep.Kind[Room]{
-		Name:     "ending",
-		External: map[string]any{"hub": hub},
-		Phase:    func(r *Room) string { return r.phase },
-		Final:    []string{"finished"},
-		Deadline: func(r *Room) time.Time { return r.deadline },
+		Name:          "ending",
+		External:      map[string]any{"hub": hub},
+		Phase:         func(r *Room) string { return r.phase },
+		Final:         []string{"finished"},
+		FinalAsStored: true,
+		Deadline:      func(r *Room) time.Time { return r.deadline },
 	}))
 	for _, phase := range []string{"playing", "finished", "empty"} {
 		must(rooms.Save(ctx, phase, &Room{phase: phase}))

@@ -9,10 +9,11 @@ import (
 )
 
 var tableKind = keep.Kind[Table]{
-	Name:     "table",
-	Phase:    func(t *Table) string { return t.phase },
-	Final:    []string{finished, abandoned},
-	Deadline: func(t *Table) time.Time { return t.deadline },
+	Name:          "table",
+	Phase:         func(t *Table) string { return t.phase },
+	Final:         []string{finished, abandoned},
+	FinalAsStored: true,
+	Deadline:      func(t *Table) time.Time { return t.deadline },
 }
 
 // newServer returns a server that continues the tables which keep.Open has loaded.

@@ -163,7 +163,7 @@ func TestList_OwnGamesOnly(t *testing.T) {
 	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)
 	old, err := savepoint.Register(db, savepoint.Kind[Game]{Name: "tricks", Events: savepoint.Events[Game]{"joined": Joined{}, "played": Played{}},
-		Phase: (*Game).phase, Final: []string{"over"}, Labels: func(g *Game) []string { return g.Players }})
+		Phase: (*Game).phase, Final: []string{"over"}, FinalAsStored: true, Labels: func(g *Game) []string { return g.Players }})
 	require.NoError(t, err)
 	for id, player := range map[string]string{"old": "ann", "odd": "player:bob"} {
 		_, err = old.Append(t.Context(), id, Joined{player})

@@ -61,9 +61,10 @@ func kind(db *savepoint.DB) savepoint.Kind[Game] {
 			"opened": Opened{}, "joined": Joined{}, "started": Started{},
 			"raised": Raised{}, "called": Called{}, "timed out": TimedOut{},
 		},
-		New:   func() Game { return Game{Phase: "open"} },
-		Phase: func(g *Game) string { return g.Phase },
-		Final: []string{"over"},
+		New:           func() Game { return Game{Phase: "open"} },
+		Phase:         func(g *Game) string { return g.Phase },
+		Final:         []string{"over"},
+		FinalAsStored: true,
 		Timer: func(s *savepoint.State[Game]) (time.Time, savepoint.Event[Game]) {
 			return deadline(db, s.Head, s.Value.Seconds), TimedOut{}
 		},

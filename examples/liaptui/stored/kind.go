@@ -27,12 +27,13 @@ func Kind() savepoint.Kind[game.Game] {
 			"turn_scored":     turnScored{},
 			"round_scored":    roundScored{},
 		},
-		New:      game.New,
-		Phase:    func(g *game.Game) string { return g.Phase },
-		Legal:    game.Legal,
-		Validate: (*game.Game).Validate,
-		Final:    []string{game.GameOver},
-		Labels:   labels,
+		New:           game.New,
+		Phase:         func(g *game.Game) string { return g.Phase },
+		Legal:         game.Legal,
+		Validate:      (*game.Game).Validate,
+		Final:         []string{game.GameOver},
+		FinalAsStored: true,
+		Labels:        labels,
 
 		TimerActor: Actor, // for applications that set a Timer
 	}
