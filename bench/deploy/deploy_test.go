@@ -18,22 +18,29 @@ import (
 
 var keepIn = flag.String("dir", "", "keep the file and the servers' log in this `directory`, and reuse an existing file")
 
-func BenchmarkDeploy(b *testing.B) {
-	s, dir := fullSize, *keepIn
-	if testing.Short() {
+func BenchmarkDeploy(b *testing.B) { deploy(b, fullSize, "games.db", byHandover, byRestart) }
+
+// BenchmarkMigration hands a file with many finished games over to releases that each add a
+// migration, and list the lobby before they serve.
+func BenchmarkMigration(b *testing.B) { deploy(b, migrationSize, "aged.db", byHandover) }
+
+func deploy(b *testing.B, s size, file string, modes ...mode) {
+	dir := *keepIn
+	if migrate := s.migrate; testing.Short() {
 		s = shortSize
+		s.migrate = migrate
 	}
 	if dir == "" {
 		dir = b.TempDir()
 	}
-	path := filepath.Join(dir, "games.db")
+	path := filepath.Join(dir, file)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		require.NoError(b, createFile(b.Context(), path, s.games))
+		require.NoError(b, createFile(b.Context(), path, s))
 	}
 	logs, err := os.Create(filepath.Join(dir, "servers.log"))
 	require.NoError(b, err)
 	defer logs.Close()
-	for _, how := range []mode{byHandover, byRestart} {
+	for _, how := range modes {
 		b.Run(string(how), func(b *testing.B) { measure(b, how, s, path, logs) })
 	}
 	if b.Failed() {
@@ -44,8 +51,14 @@ func BenchmarkDeploy(b *testing.B) {
 
 // measure deploys once per iteration.
 func measure(b *testing.B, how mode, s size, path string, logs *os.File) {
-	addr := freeAddress(b)
-	current := startServer(b, how, path, addr, logs)
+	if s.migrate { // The first release could not open the file again.
+		data, err := os.ReadFile(path)
+		require.NoError(b, err)
+		path = filepath.Join(b.TempDir(), "games.db")
+		require.NoError(b, os.WriteFile(path, data, 0o600))
+	}
+	addr, migrations := freeAddress(b), 0
+	current := startServer(b, how, path, addr, migrations, logs)
 	ctx, stop := context.WithCancel(b.Context())
 	defer stop()
 	l := startLoad(ctx, s, addr)
@@ -61,11 +74,14 @@ func measure(b *testing.B, how mode, s size, path string, logs *os.File) {
 		time.Sleep(s.settle / 4)
 		quiet.add(l.nextPeriod())
 
+		if s.migrate {
+			migrations++
+		}
 		old := current
 		if how == byRestart {
 			old.stop(b)
 		}
-		current = startServer(b, how, path, addr, logs)
+		current = startServer(b, how, path, addr, migrations, logs)
 		if how == byHandover {
 			old.awaitExit(b)
 		}

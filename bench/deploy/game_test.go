@@ -84,19 +84,30 @@ func (e played) Apply(g *game, m savepoint.Meta) error {
 	return nil
 }
 
+// migrations is the number of migrations that the release in this process has.
+var migrations uint16
+
 // register registers the kind. Its turn timer is too long to fire during the benchmark.
 func register(db *savepoint.DB) (*savepoint.Store[game], error) {
+	var steps []savepoint.Migration
+	for i := range migrations {
+		steps = append(steps, savepoint.Migration{From: savepoint.V(i+1, 0, 0), To: savepoint.V(i+2, 0, 0),
+			Up: func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }})
+	}
 	return savepoint.Register(db, savepoint.Kind[game]{
-		Name:   "tricks",
-		Events: savepoint.Events[game]{"started": started{}, "played": played{}},
+		Name:       "tricks",
+		Version:    savepoint.V(migrations+1, 0, 0),
+		Migrations: steps,
+		Events:     savepoint.Events[game]{"started": started{}, "played": played{}},
 		Phase: func(g *game) string {
 			if g.Rounds == 0 && g.Players != nil {
 				return "over"
 			}
 			return "playing"
 		},
-		Final:  []string{"over"},
-		Labels: func(g *game) []string { return g.Players },
+		Final:         []string{"over"},
+		FinalAsStored: true,
+		Labels:        func(g *game) []string { return g.Players },
 		Timer: func(s *savepoint.State[game]) (time.Time, savepoint.Event[game]) {
 			return s.Updated.Add(24*time.Hour + db.Downtime(s.Updated)), s.Value.nextMove()
 		},
@@ -109,16 +120,13 @@ func playNext(m *savepoint.Machine[game]) error {
 	return m.Append(g.nextMove())
 }
 
-// One in playShare games is in play.
-const playShare = 10
-
 func gameID(i int) string { return fmt.Sprintf("g%06d", i) }
 
 // playerID returns the player at a seat of game i. Each player has about eight games.
 func playerID(i, seat int) string { return fmt.Sprint("p", i/8*seats+seat) }
 
-// createFile writes a file with the given number of games.
-func createFile(ctx context.Context, path string, games int) (err error) {
+// createFile writes a file with the games of s.
+func createFile(ctx context.Context, path string, s size) (err error) {
 	db, err := savepoint.Open(path, nil)
 	if err != nil {
 		return err
@@ -128,11 +136,11 @@ func createFile(ctx context.Context, path string, games int) (err error) {
 	if err != nil {
 		return err
 	}
-	acks := make([]*savepoint.Ack, games)
+	acks := make([]*savepoint.Ack, s.games)
 	for i := range acks {
 		start, moves := started{Rounds: 1}, deck
-		if i%playShare == 0 {
-			start.Rounds, moves = 1000, i/playShare%deck
+		if i%s.playShare == 0 {
+			start.Rounds, moves = 1000, i/s.playShare%deck
 		}
 		for seat := range seats {
 			start.Players = append(start.Players, playerID(i, seat))

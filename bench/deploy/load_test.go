@@ -23,13 +23,18 @@ import (
 // A size describes the file and the load.
 type size struct {
 	games, streams int
+	playShare      int           // one in this many games is in play
+	migrate        bool          // each release adds a migration, and lists the lobby before it serves
 	moves, lists   float64       // per second
 	settle         time.Duration // how long a deploy is observed after the old process has exited
 }
 
 var (
-	fullSize  = size{games: 100_000, streams: 2000, moves: 770, lists: 10, settle: 4 * time.Second}
-	shortSize = size{games: 1000, streams: 20, moves: 100, lists: 10, settle: 500 * time.Millisecond}
+	fullSize  = size{games: 100_000, playShare: 10, streams: 2000, moves: 770, lists: 10, settle: 4 * time.Second}
+	shortSize = size{games: 1000, playShare: 10, streams: 20, moves: 100, lists: 10, settle: 500 * time.Millisecond}
+
+	// 200,000 finished games and 100 in play. The background checks begin while a deploy settles.
+	migrationSize = size{games: 200_100, playShare: 2001, migrate: true, streams: 100, moves: 100, lists: 10, settle: 8 * time.Second}
 )
 
 // retryPause is how long a player waits after a failed request.
@@ -86,7 +91,7 @@ func (l *load) nextPeriod() (f figures) {
 
 // startLoad starts the players, who stop when ctx is done.
 func startLoad(ctx context.Context, s size, addr string) *load {
-	l := &load{size: s, url: "http://" + addr, inPlay: make([]playedGame, s.games/playShare), lastMove: time.Now()}
+	l := &load{size: s, url: "http://" + addr, inPlay: make([]playedGame, s.games/s.playShare), lastMove: time.Now()}
 	l.client.Transport = &http.Transport{MaxIdleConnsPerHost: 256}
 	l.every(ctx, s.moves, len(l.inPlay), func(i int, due time.Time) { l.move(ctx, i, due) })
 	l.every(ctx, s.lists, s.games, func(i int, due time.Time) {
@@ -94,7 +99,7 @@ func startLoad(ctx context.Context, s size, addr string) *load {
 		l.record(figures{list: time.Since(due)})
 	})
 	for n := range s.streams {
-		i := n * len(l.inPlay) / s.streams * playShare
+		i := n * len(l.inPlay) / s.streams * s.playShare
 		l.running.Go(func() { l.watch(ctx, "/live/"+gameID(i)+"/"+playerID(i, 0)) })
 	}
 	return l
@@ -126,7 +131,7 @@ func (l *load) touchAll(ctx context.Context) {
 
 // move makes a move in the i-th game in play, and checks that it follows the previous one.
 func (l *load) move(ctx context.Context, i int, due time.Time) {
-	g, id := &l.inPlay[i], gameID(i*playShare)
+	g, id := &l.inPlay[i], gameID(i*l.playShare)
 	g.moving.Lock()
 	defer g.moving.Unlock()
 	seq := l.request(ctx, http.MethodPost, fmt.Sprintf("/move/%s/%x", id, time.Now().UnixNano()))

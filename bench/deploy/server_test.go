@@ -26,7 +26,8 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// modeVariable turns the test binary into a server. Its arguments are the file and the address.
+// modeVariable turns the test binary into a server. Its arguments are the file, the address and
+// the number of migrations.
 const modeVariable = "SAVEPOINT_DEPLOY_SERVER"
 
 // A mode is a way to deploy.
@@ -48,6 +49,9 @@ func TestMain(m *testing.M) {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		log.Fatal("the benchmark has ended")
 	}()
+	if _, err := fmt.Sscan(os.Args[3], &migrations); err != nil {
+		log.Fatal(err)
+	}
 	if err := serve(how, os.Args[1], os.Args[2]); err != nil {
 		log.Fatal(err)
 	}
@@ -94,6 +98,13 @@ func see(g *game, player string) table {
 }
 
 func start(ctx context.Context, games *savepoint.Store[game]) http.Handler {
+	if migrations > 0 {
+		for _, err := range games.List(ctx, savepoint.ListOptions{Phase: "playing"}) {
+			if err != nil {
+				log.Fatal("list the lobby: ", err)
+			}
+		}
+	}
 	go func() {
 		if err := games.RunTimers(ctx); ctx.Err() == nil {
 			log.Fatal("the timers have stopped: ", err)
@@ -103,7 +114,7 @@ func start(ctx context.Context, games *savepoint.Store[game]) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /move/{id}/{key}", func(w http.ResponseWriter, r *http.Request) {
 		head, err := games.Update(r.Context(), r.PathValue("id"), playNext, savepoint.Key(r.PathValue("key")), savepoint.MustExist())
-		reply(w, head.Seq, err)
+		reply(w, head.Seq-uint64(head.Version.Major-1), err) // Each migration has added a record.
 	})
 	mux.HandleFunc("GET /live/{id}/{player}", func(w http.ResponseWriter, r *http.Request) {
 		tables.Serve(w, r, r.PathValue("id"), r.PathValue("player"))
@@ -135,10 +146,10 @@ type server struct {
 }
 
 // startServer starts a process and waits until it has opened the file. Its log goes to logs.
-func startServer(b *testing.B, how mode, path, addr string, logs *os.File) server {
+func startServer(b *testing.B, how mode, path, addr string, migrations int, logs *os.File) server {
 	self, err := os.Executable()
 	require.NoError(b, err)
-	s := server{exec.CommandContext(b.Context(), self, path, addr), make(chan error, 1)}
+	s := server{exec.CommandContext(b.Context(), self, path, addr, fmt.Sprint(migrations)), make(chan error, 1)}
 	s.Env, s.Stderr = append(os.Environ(), modeVariable+"="+string(how)), logs
 	_, err = s.StdinPipe() // The process exits when it is closed.
 	require.NoError(b, err)

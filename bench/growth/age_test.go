@@ -173,10 +173,7 @@ func BenchmarkLabelAfterVersionBump(b *testing.B) {
 // BenchmarkStartAfterMigration measures the first start of a version that has a migration.
 func BenchmarkStartAfterMigration(b *testing.B) {
 	eachAge(b, "start", func(b *testing.B, path string, _ int) cost {
-		k := cardKind()
-		k.Version = savepoint.V(2, 0, 0)
-		k.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: k.Version,
-			Up: func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }}}
+		k := migratedKind()
 		var games *savepoint.Store[cardGame]
 		c := costOf(b, func() { games = serve(b, path, savepoint.Options{}, k) })
 		require.NoError(b, games.DB().Close())

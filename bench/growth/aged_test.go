@@ -79,6 +79,15 @@ func cardKind() savepoint.Kind[cardGame] {
 	}
 }
 
+// migratedKind returns version 2.0, whose migration changes nothing.
+func migratedKind() savepoint.Kind[cardGame] {
+	k := cardKind()
+	k.Version = savepoint.V(2, 0, 0)
+	k.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: k.Version,
+		Up: func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }}}
+	return k
+}
+
 // gameID returns the ID of game i. The finished games are numbered from 0, and those in play
 // follow.
 func gameID(i int) string { return fmt.Sprintf("g-%08d", i) }

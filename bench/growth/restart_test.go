@@ -20,17 +20,13 @@ func BenchmarkRestart(b *testing.B) {
 	if finished == 0 {
 		finished = agedSizes()[1]
 	}
-	migrated := cardKind()
-	migrated.Version = savepoint.V(2, 0, 0)
-	migrated.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: migrated.Version,
-		Up: func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }}}
 
 	b.Run("unchanged", func(b *testing.B) {
 		path := agedFile(b, finished)
 		timeRestarts(b, func() string { return path }, finished, cardKind())
 	})
 	b.Run("migration", func(b *testing.B) {
-		timeRestarts(b, func() string { return agedFile(b, finished) }, finished, migrated)
+		timeRestarts(b, func() string { return agedFile(b, finished) }, finished, migratedKind())
 	})
 }
 
