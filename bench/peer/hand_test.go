@@ -42,6 +42,24 @@ func playAll(t *testing.T, s Store, load *workload.Load, events uint64) {
 	}
 }
 
+func TestByHand_ForgetsFinishedGames(t *testing.T) {
+	load, err := workload.Steady(3)
+	require.NoError(t, err)
+	eachByHand(t, load, func(t *testing.T, open func() *handStore) {
+		s := open()
+		defer s.Close()
+		playAll(t, s, load, 30) // into each machine's second game
+		var kept []*handGame
+		for _, g := range s.games.Range {
+			kept = append(kept, g.(*handGame))
+		}
+		require.ElementsMatch(t, s.current, kept)
+		stored, err := s.Count()
+		require.NoError(t, err)
+		require.EqualValues(t, 90, stored)
+	})
+}
+
 func TestByHand_LoadsFromSnapshotAndEvents(t *testing.T) {
 	const events = 2*defaultSnapshotEvents + 7
 	for _, payload := range []string{"games", "random"} {

@@ -52,7 +52,8 @@ func (s *handServer) game(id string) *handGame {
 	return g.(*handGame)
 }
 
-// play checks, applies and stores an event, and returns when it is durable.
+// play checks, applies and stores an event, and returns when it is durable. A finished game leaves
+// memory.
 func (s *handServer) play(g *handGame, event any) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -69,6 +70,9 @@ func (s *handServer) play(g *handGame, event any) error {
 		return err
 	}
 	g.seq++
+	if s.rules.Finished(g.state) {
+		s.games.Delete(g.id)
+	}
 	return nil
 }
 

@@ -39,7 +39,7 @@ func (c *capture) Commit(_ context.Context, steps []engine.Step, out []engine.Re
 
 // captured plays lists of events through the typed API once and keeps the bytes
 // that reach the engine. If there are more machines than lists, they use the lists in turn.
-func captured[S any](name string, kind savepoint.Kind[S], lists [][]savepoint.Event[S], machines int) (*Load, error) {
+func captured[S any](name string, kind savepoint.Kind[S], lists [][]savepoint.Event[S], machines int, id naming) (*Load, error) {
 	c := &capture{Engine: memory.New(), lists: map[string][]Payload{}}
 	db, err := savepoint.Open("capture", &savepoint.Options{Engine: c, Cache: savepoint.CacheOptions{Bytes: math.MaxInt64 / 4}})
 	if err != nil {
@@ -50,11 +50,11 @@ func captured[S any](name string, kind savepoint.Kind[S], lists [][]savepoint.Ev
 	if err != nil {
 		return nil, err
 	}
-	l := &Load{Name: name, machines: machines, typed: func() Typed { return newTyped(kind, lists, machines) }, rules: newRules(newTyped(kind, lists, machines))}
+	l := &Load{Name: name, machines: machines, typed: func() Typed { return newTyped(kind, lists, machines, id) }, rules: newRules(newTyped(kind, lists, machines, id))}
 	for i, list := range lists {
 		var last *savepoint.Ack
 		for _, ev := range list {
-			last = store.Go(context.Background(), id(i), ev)
+			last = store.Go(context.Background(), id(i, 0), ev)
 			if err := failed(last); err != nil {
 				return nil, fmt.Errorf("payload %s: machine %d: %w", name, i, err)
 			}

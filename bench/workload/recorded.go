@@ -117,5 +117,5 @@ func recorded(machines, events int, path string) (*Load, error) {
 		}
 	}
 	kind := savepoint.Kind[tally]{Name: "game", Events: savepoint.Events[tally]{"seen": seen{}}}
-	return captured("recorded", kind, lists, machines)
+	return captured("recorded", kind, lists, machines, numberedID)
 }

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/liap-tui/savepoint"
 )
@@ -14,6 +15,8 @@ type Rules interface {
 	// Check validates an event against the state, and Apply changes the state.
 	Check(state, event any) error
 	Apply(state, event any) error
+	// Finished reports whether the state is in a final phase.
+	Finished(state any) bool
 	// Name returns the name under which an event is stored.
 	Name(event any) string
 	// Type returns the type of the events with the given name, or nil if there is none.
@@ -55,6 +58,11 @@ func (r *rules[S]) Check(state, event any) error {
 
 func (r *rules[S]) Apply(state, event any) error {
 	return event.(savepoint.Event[S]).Apply(state.(*S), meta{})
+}
+
+func (r *rules[S]) Finished(state any) bool {
+	kind := &r.games.kind
+	return len(kind.Final) > 0 && slices.Contains(kind.Final, kind.Phase(state.(*S)))
 }
 
 func (r *rules[S]) Name(event any) string { return r.names[reflect.TypeOf(event)] }

@@ -45,7 +45,7 @@ type config struct {
 }
 
 // scenarios lists the scenarios in the order in which they run.
-var scenarios = []string{"typed", "durable", "sustained", "async", "hybrid", "load", "space", "open", "growth", "author", "tail", "memory"}
+var scenarios = []string{"typed", "durable", "sustained", "async", "hybrid", "load", "space", "open", "growth", "author", "tail", "memory", "steady"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -86,6 +86,8 @@ func (s *session) all() error {
 			err = s.tail()
 		case "memory":
 			err = s.memory()
+		case "steady":
+			err = s.steady()
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
