@@ -1,6 +1,8 @@
 package savepoint
 
 import (
+	"sync"
+
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
@@ -11,25 +13,27 @@ import (
 var replicaLag = threshold.New[uint64]("savepoint.replicaLag", 8, 1)
 
 // A replicaSource creates and advances replicas, the private states of a machine's watchers. It is
-// filled while the machine is locked, and is immutable afterwards.
+// filled while the machine is locked, and is safe for concurrent use afterwards.
 type replicaSource struct {
 	db     *DB
 	kind   *kind
 	id     string
 	seq    uint64
 	digest record.Digest
+	origin uint32
 
-	state   any    // a *State[S] that no application code can reach; or nil
-	encoded []byte // in place of state, if that cannot be cloned
-	records tail   // the last ones up to seq
+	state   any       // a *State[S] that no application code can reach; or nil
+	encoded []byte    // in place of state; see machine.copyLatest
+	decode  sync.Once // sets state from encoded
+	records tail      // the last ones up to seq
 
 	suspect *bridge.Reader // if not nil, advanced replicas are compared with the state
 }
 
 // latestForView returns what watchers need of a locked machine, except for the head.
 func (db *DB) latestForView(m *machine, changes *bridge.Changes) (latest bridge.Latest, err error) {
-	s := &replicaSource{db: db, kind: m.kind, id: m.id, seq: m.seq, digest: m.h.Digest}
-	latest.Digest = s.digest
+	s := &replicaSource{db: db, kind: m.kind, id: m.id, seq: m.seq, digest: m.h.Digest, origin: m.origin}
+	latest.Digest, latest.Origin = s.digest, s.origin
 	if changes != nil && m.kind.replaysExactly() {
 		latest.Advance = s.advance
 		for i := range m.encoded.tail.ends {
@@ -39,7 +43,7 @@ func (db *DB) latestForView(m *machine, changes *bridge.Changes) (latest bridge.
 		}
 		if rate := changes.See.Rate(); changes.Copy && rate.First(&changes.See.Comparisons) || rate.Draw() {
 			s.suspect = changes.See
-		} else if !changes.Copy && changes.After >= m.encoded.seq {
+		} else if !changes.Copy && changes.Origin == m.origin && changes.After >= m.encoded.seq {
 			return latest, nil
 		}
 		// A copy is normalized. If the live state is not, later events may act differently on the
@@ -60,20 +64,25 @@ func (k *kind) replaysExactly() bool {
 
 // copy implements [bridge.Latest.Copy].
 func (s *replicaSource) copy() (r bridge.Replica, err error) {
-	r.Seq, r.Digest = s.seq, s.digest
+	r.Seq, r.Digest, r.Origin = s.seq, s.digest, s.origin
+	if s.encoded != nil && s.kind.cloner != nil {
+		s.decode.Do(func() { s.state, _ = s.kind.decode(s.encoded) }) // An error recurs below.
+	}
 	if s.state != nil {
 		r.State = s.kind.clone(s.state)
-	} else {
+	}
+	if r.State == nil {
 		r.State, err = s.kind.decode(s.encoded)
 	}
 	return r, outward(err)
 }
 
 // advance implements [bridge.Latest.Advance]. The digest proves that the records continue the
-// replica's history, which they do not after a redaction or a purge.
+// replica's history, which they do not after a redaction or a purge. It does not cover the state
+// to which the records were applied, so the origin must match too.
 func (s *replicaSource) advance(r *bridge.Replica) bool {
 	kept := len(s.records.ends)
-	if r.Seq > s.seq || s.seq-r.Seq > uint64(kept) {
+	if r.Origin != s.origin || r.Seq > s.seq || s.seq-r.Seq > uint64(kept) {
 		return false
 	}
 	n, digest := int(s.seq-r.Seq), record.Digest(r.Digest)
@@ -85,7 +94,7 @@ func (s *replicaSource) advance(r *bridge.Replica) bool {
 	if digest != s.digest || p.applyTail(n, missing) != nil {
 		return false
 	}
-	*r = bridge.Replica{State: p.st, Seq: s.seq, Digest: digest, Unwalked: p.unwalked}
+	r.State, r.Seq, r.Digest, r.Unwalked = p.st, s.seq, digest, p.unwalked
 	return s.suspect == nil || s.confirms(r)
 }
 
@@ -93,7 +102,7 @@ func (s *replicaSource) advance(r *bridge.Replica) bool {
 // around one call of see, this finds a modification that happened only once, as that of a sort does.
 func (s *replicaSource) confirms(r *bridge.Replica) bool {
 	want := s.encoded
-	if s.state != nil {
+	if want == nil {
 		want = encodeOrNil(s.kind, s.state)
 	}
 	if want == nil || !s.kind.replaysExactly() {

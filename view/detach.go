@@ -76,6 +76,9 @@ func detachMap(v reflect.Value, depth int) error {
 	return nil
 }
 
+// plainError is the type of most sentinel errors, which a copy would not match.
+var plainError = reflect.TypeOf(errors.New(""))
+
 var selfContainedStructs sync.Map // reflect.Type -> bool
 
 // selfContained reports whether the values of type t refer to nothing mutable.
@@ -94,6 +97,6 @@ func selfContained(t reflect.Type) bool {
 		selfContainedStructs.Store(t, all)
 		return all
 	default:
-		return k <= reflect.Complex128 || k == reflect.String || t == reflect.TypeFor[*time.Location]()
+		return k <= reflect.Complex128 || k == reflect.String || t == plainError || t == reflect.TypeFor[*time.Location]()
 	}
 }

@@ -25,9 +25,9 @@ import (
 // warning and likewise reverts to the behavior of New. That happens if the result contains a cycle,
 // a func, a channel, or a reference in an unexported field or map key; a time.Time is allowed.
 //
-// The state is still copied after each snapshot, and thus always under SnapshotOnly. It is also
-// copied once the kind is found to have a nondeterministic Apply, a function that mutates states,
-// or a false Kind.Normalized.
+// The state is still copied after the machine has left the cache, and after each snapshot, and thus
+// always under SnapshotOnly. It is also copied once the kind is found to have a nondeterministic
+// Apply, a function that mutates states, or a false Kind.Normalized.
 func NewIncremental[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	v := New(games, see)
 	v.incremental.Store(true)

@@ -1,6 +1,7 @@
 package view_test
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -26,6 +27,8 @@ type room struct {
 	Seats  []seat
 	ByName map[string]*seat
 	Ticket int64
+	Opened time.Time
+	Salt   []byte
 }
 
 type dealtTo struct{ Seat, Card int }
@@ -45,11 +48,19 @@ func (ticketed) Apply(r *room, _ savepoint.Meta) error {
 	return nil
 }
 
+// opened leaves a state that is not normalized.
+type opened struct{}
+
+func (opened) Apply(r *room, m savepoint.Meta) error {
+	r.Opened = m.Time.In(time.FixedZone("east", 3600))
+	return nil
+}
+
 // newRoom returns a store with a room "r" of n seats.
 func newRoom(t *testing.T, strategy savepoint.Strategy, n int) *savepoint.Store[room] {
 	games, _ := open(t, savepoint.Options{Strategy: strategy})
 	rooms, err := savepoint.Register(games.DB(), savepoint.Kind[room]{
-		Name: "room", Events: savepoint.Events[room]{"dealt": dealtTo{}, "ticketed": ticketed{}}, Normalized: true})
+		Name: "room", Events: savepoint.Events[room]{"dealt": dealtTo{}, "ticketed": ticketed{}, "opened": opened{}}, Normalized: true})
 	require.NoError(t, err)
 	r := room{ByName: map[string]*seat{}}
 	for i := range n {
@@ -117,6 +128,104 @@ func TestIncremental_Recreated(t *testing.T) {
 		require.NoError(t, err)
 		move(t, rooms, dealtTo{0, 7})
 		assert.Equal(t, []seat{{"new", 7}}, next())
+	})
+}
+
+// The same records lead to another state if Kind.New deals other cards.
+func TestIncremental_RecreatedWithTheSameRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		games, _ := open(t, savepoint.Options{})
+		ticket := int64(1)
+		rooms, err := savepoint.Register(games.DB(), savepoint.Kind[room]{
+			Name: "room", Events: savepoint.Events[room]{"dealt": dealtTo{}},
+			New: func() room { return room{Seats: []seat{{}}, Ticket: ticket} }})
+		require.NoError(t, err)
+		move(t, rooms, dealtTo{0, 1})
+		next := follow(t, view.NewIncremental(rooms, func(r *room, _ string) int64 { return r.Ticket }), "")
+		next()
+		require.NoError(t, rooms.Purge(t.Context(), "r"))
+		ticket = 2
+		for card := 1; card < 3; card++ {
+			move(t, rooms, dealtTo{0, card})
+			assert.Equal(t, ticket, next())
+		}
+		assert.Zero(t, rooms.DB().Stats().Mutations)
+	})
+}
+
+// Once replays of a kind cannot be trusted, each move gives a watcher a new copy.
+func TestIncremental_UntrustedKind(t *testing.T) {
+	for name, fault := range map[string]func(*testing.T, *savepoint.Store[room]){
+		"nondeterminism": func(t *testing.T, rooms *savepoint.Store[room]) { move(t, rooms, ticketed{}) },
+		"not normalized": func(t *testing.T, rooms *savepoint.Store[room]) { move(t, rooms, opened{}) },
+		"mutation":       func(t *testing.T, rooms *savepoint.Store[room]) { setTicketInView(t, rooms, 7) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				rooms, states := newRoom(t, savepoint.Hybrid, 2), map[*room]bool{}
+				next := follow(t, view.NewIncremental(rooms, func(r *room, _ string) room {
+					states[r] = true
+					return *r
+				}), "")
+				copiesInThreeMoves := func() int {
+					clear(states)
+					for card := range 3 {
+						move(t, rooms, dealtTo{0, card})
+						want, err := rooms.Load(t.Context(), "r")
+						require.NoError(t, err)
+						assert.Equal(t, want.Value, next())
+					}
+					return len(states)
+				}
+				assert.Equal(t, 1, copiesInThreeMoves())
+				fault(t, rooms)
+				assert.Equal(t, 3, copiesInThreeMoves())
+			})
+		})
+	}
+}
+
+func setTicketInView(t *testing.T, rooms *savepoint.Store[room], ticket int64) {
+	require.NoError(t, rooms.View(t.Context(), "r", func(r *savepoint.State[room]) error {
+		r.Value.Ticket = ticket
+		return nil
+	}))
+}
+
+// A mutation that the samples miss is not shown while the stored encoding is up to date.
+func TestCopy_UndetectedMutation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rooms := newRoom(t, savepoint.SnapshotOnly, 2)
+		for range 20 { // The first calls are all checked.
+			setTicketInView(t, rooms, 0)
+		}
+		setTicketInView(t, rooms, 7)
+		loaded, err := rooms.Load(t.Context(), "r")
+		require.NoError(t, err)
+		assert.Zero(t, loaded.Value.Ticket)
+		assert.Zero(t, follow(t, view.New(rooms, func(r *room, _ string) int64 { return r.Ticket }), "")())
+	})
+}
+
+// Like decoded bytes, copied ones have no spare capacity that two appends would share.
+func TestCopy_AppendToBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rooms := newRoom(t, savepoint.Hybrid, 1)
+		_, err := rooms.Save(t.Context(), "r", room{Seats: []seat{{}}, Salt: []byte("x")})
+		require.NoError(t, err)
+		move(t, rooms, dealtTo{0, 1})
+		loaded, err := rooms.Load(t.Context(), "r")
+		require.NoError(t, err)
+		a, b := append(loaded.Value.Salt, 'a'), append(loaded.Value.Salt, 'b')
+		assert.Equal(t, "xa xb", fmt.Sprintf("%s %s", a, b))
+	})
+}
+
+func TestIncremental_ErrorInResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		notSeated := errors.New("not seated")
+		v := view.NewIncremental(newRoom(t, savepoint.Hybrid, 1), func(*room, string) []error { return []error{notSeated} })
+		assert.ErrorIs(t, follow(t, v, "")()[0], notSeated)
 	})
 }
 

@@ -23,6 +23,7 @@ type table[S, V any] struct {
 
 	needsCopy atomic.Bool // a watcher has no replica, so records are not enough in the next read
 	seq       uint64      // from the last successful read; only the read in progress uses it
+	origin    uint32      // likewise
 
 	mu     sync.Mutex
 	latest *read[S, V] // may be in progress; nil before the first one
@@ -139,7 +140,7 @@ func (t *table[S, V]) read(ctx context.Context, r *read[S, V]) {
 	defer close(r.done)
 	var changes *bridge.Changes
 	if t.view.keepsReplicas() {
-		changes = &bridge.Changes{See: &t.view.reader, After: t.seq, Copy: t.needsCopy.Swap(false)}
+		changes = &bridge.Changes{See: &t.view.reader, After: t.seq, Origin: t.origin, Copy: t.needsCopy.Swap(false)}
 	}
 	latest, err := bridge.Of(t.view.games.DB()).ReadLatest(ctx, t.view.games.Kind(), t.id, changes)
 	r.err, r.void = err, err != nil && ctx.Err() != nil
@@ -147,7 +148,7 @@ func (t *table[S, V]) read(ctx context.Context, r *read[S, V]) {
 		return
 	}
 	r.head, r.latest = latest.Head.(savepoint.Head), latest
-	t.seq = r.head.Seq
+	t.seq, t.origin = r.head.Seq, latest.Origin
 }
 
 // await waits until the machine's state may have changed since the read r.

@@ -20,6 +20,7 @@ type Subscription struct {
 type Latest struct {
 	Head   any      // a savepoint.Head
 	Digest [16]byte // of the records; a redaction changes it although it adds no record
+	Origin uint32   // changes whenever the machine is loaded from the engine
 
 	// Copy returns a new copy of the state. It may be nil if only Changes were requested.
 	Copy func() (Replica, error)
@@ -33,14 +34,16 @@ type Replica struct {
 	State    any // a *savepoint.State, whose head is not set
 	Seq      uint64
 	Digest   [16]byte // of the records up to Seq
+	Origin   uint32   // of the Latest that it was copied from
 	Unwalked bool     // normalization was skipped after the last event
 }
 
 // Changes asks ReadLatest for the records with which replicas can be advanced.
 type Changes struct {
-	See   *Reader // the function that reads the replicas
-	After uint64  // the seq that the previous read returned
-	Copy  bool    // a watcher has no replica, so Latest.Copy is needed too
+	See    *Reader // the function that reads the replicas
+	After  uint64  // the seq that the previous read returned
+	Origin uint32  // of the previous read
+	Copy   bool    // a watcher has no replica, so Latest.Copy is needed too
 }
 
 // A Reader wraps an application function that reads states and must not modify them, such as the

@@ -202,6 +202,9 @@ func (c *Copier) slice(to, from slot, depth int) bool {
 	}
 	v.Grow(n)
 	v.SetLen(n)
+	if c.op == opBytes { // Decoded bytes have no spare capacity.
+		v.SetCap(n)
+	}
 	if c.elem.assign {
 		reflect.Copy(v, c.value(from))
 		return true
