@@ -31,7 +31,7 @@ func (k *Kind) PhaseKnown(h *record.Head) bool {
 // LabelsKnown reports whether lists use the stored h.Labels. They normally do only if this version
 // of the kind has computed them.
 func (k *Kind) LabelsKnown(h *record.Head) bool {
-	return h.Labels != nil && (h.Version == k.Version || k.asStored(h.Phase)) || h.Deleted
+	return h.Labels != nil && (h.Version == k.Version || k.TrustsOlder(h)) || h.Deleted
 }
 
 // headValues is what is known about a machine's phase and labels without rebuilding its state.

@@ -14,9 +14,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/task"
 )
 
-// With Schema.FinalAsStored, lists trust the heads of finished machines, whichever version wrote
-// them. A version that would reopen or relabel such a machine makes its head stale until Migrate is
-// called. A background check reports those heads. Nothing waits for it, and it changes no list.
+// With Schema.FinalAsStored, lists trust the heads of finished machines that an older version
+// wrote. A version that would reopen or relabel such a machine makes its head stale until Migrate
+// is called. A background check reports those heads. Nothing waits for it, and it changes no list.
+// The labels of a newer version are not trusted, because Migrate could not correct them.
 
 const (
 	recheckAfter   = time.Minute // how long the check waits before it repeats a page with a stale head

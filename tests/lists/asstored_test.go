@@ -296,3 +296,24 @@ func TestAsStored_TheRehearsalWarns(t *testing.T) {
 	}
 	assert.Regexp(t, finishedBout(190)+".*call Migrate once this release runs", warnings(file, largeBouts, asStored(reopeningKind())))
 }
+
+// Migrate cannot relabel what a newer release has stored, so lists must not depend on it.
+func TestAsStored_ARollbackRestoresTheLabels(t *testing.T) {
+	eachSize(t, "minor", func(t *testing.T, large int64) {
+		b := agedBouts(t, asStored(shoutingKind(new(atomic.Int64))))
+		s := b.startAs(t, large, savepoint.Options{AcceptLostFields: true}, asStored(boutKind()))
+		assert.Len(t, boutsOf(t, s, "p7"), 10)
+		assert.Empty(t, boutsOf(t, s, "P7"))
+		time.Sleep(time.Minute)
+		assert.Empty(t, s.DB().Health().Reasons)
+	})
+}
+
+func TestAsStored_VerifyAsksForMigrate(t *testing.T) {
+	for name, k := range map[string]savepoint.Kind[bout]{"minor": shoutingKind(new(atomic.Int64)), "migration": reopeningKind()} {
+		s := releases(t, largeBouts, boutKind())(asStored(k))
+		rep, err := s.Verify(t.Context(), finishedBout(195))
+		require.NoError(t, err)
+		assert.Contains(t, fmt.Sprint(rep.Divergences), "call Migrate", name)
+	}
+}
