@@ -7,7 +7,9 @@ import (
 
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/repair"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -16,7 +18,7 @@ func (db *DB) serveAdmin() {
 	if !db.opt.Admin || db.opt.ReadOnly || db.opt.Engine != nil || db.path == Memory {
 		return
 	}
-	s, err := admin.Serve(db.path, admin.Database{
+	served := admin.Database{
 		Engine: db.eng, States: db.statesForAdmin, Stats: db.Stats, Health: db.Health, Backup: db.BackupFile, Extract: db.extract,
 		Migrate: db.migrateForAdmin,
 		Verify: func(ctx context.Context, kind, id string) (*report.Verify, error) {
@@ -30,7 +32,9 @@ func (db *DB) serveAdmin() {
 			sub := db.notifier.Subscribe("")
 			return sub.Signal, func() { db.notifier.Unsubscribe("", sub) }
 		},
-	}, db.log)
+	}
+	hidden.Set[repair.Repairer](&served, bridged{db})
+	s, err := admin.Serve(db.path, served, db.log)
 	if err != nil {
 		db.log.Error("cannot create the admin socket: the command-line tool cannot inspect the database while it is open", "path", db.path, "error", err)
 		return

@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -65,6 +66,10 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 	case "migrate":
 		if s.db.Migrate != nil {
 			return s.db.Migrate(ctx, q.Migration)
+		}
+	case "repair":
+		if hidden.Get(s.db.repairSlot) != nil {
+			return s.repair(ctx, q, w)
 		}
 	case "status":
 		st := Status{Process: os.Getpid(), Stats: s.db.Stats(), Health: s.db.Health()}

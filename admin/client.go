@@ -13,7 +13,9 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/admintime"
+	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/repair"
 	"github.com/liap-tui/savepoint/internal/unixsocket"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -30,6 +32,7 @@ type Client struct {
 	limits  engine.Limits
 	opened  engine.OpenReport
 	pending chan struct{} // holds a value for each call that is waiting for its response to begin
+	repairSlot
 }
 
 const (
@@ -53,6 +56,7 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, admintime.Dial, fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable))
 	defer cancel()
 	c := &Client{socket: SocketOf(path), pending: make(chan struct{}, maxPending)}
+	hidden.Set[repair.Repairer](c, remoteRepairer{c, path})
 	if err := c.get(ctx, &request{Call: "limits"}, &c.limits); err != nil {
 		return nil, err
 	}
@@ -89,7 +93,7 @@ func (c *Client) call(ctx context.Context, q *request, fn func(*frame) error) (a
 
 // A response is a connection on which the server has begun to respond.
 type response struct {
-	conn  net.Conn
+	conn  *net.UnixConn
 	buf   *bufio.Reader
 	close func()
 }
@@ -115,7 +119,7 @@ func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
 			return nil, err
 		}
 		if err = r.conn.SetDeadline(deadline); err == nil {
-			err = gob.NewEncoder(r.conn).Encode(q)
+			err = gob.NewEncoder(&proofConn{r.conn, q.proof}).Encode(q)
 		}
 		if err == nil {
 			_, err = r.buf.Peek(1)

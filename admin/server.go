@@ -42,6 +42,8 @@ type Database struct {
 	Migrate func(ctx context.Context, m Migration) (Migrated, error)
 	Stats   func() report.Stats
 	Health  func() report.Health
+
+	repairSlot
 }
 
 // A Server serves a database until it is closed.
@@ -49,6 +51,7 @@ type Server struct {
 	db       Database
 	log      *slog.Logger
 	path     string // the socket's path; absolute, because the working directory may change before Close
+	file     string // the absolute path of the database file
 	listener *net.UnixListener
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -78,7 +81,7 @@ func Serve(path string, db Database, log *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{db: db, log: log, path: atomicfile.Abs(socket), listener: l, slots: make(chan struct{}, maxConnections)}
+	s := &Server{db: db, log: log, path: atomicfile.Abs(socket), file: atomicfile.Abs(path), listener: l, slots: make(chan struct{}, maxConnections)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.running.Go(s.accept)
 	return s, nil
@@ -133,7 +136,12 @@ func (s *Server) serve(conn *net.UnixConn) {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	_ = conn.SetReadDeadline(time.Now().Add(admintime.Request)) // Any error resurfaces in the next read.
 	var q request
-	if err := gob.NewDecoder(io.LimitReader(conn, requestBytes)).Decode(&q); err != nil {
+	in := &proofConn{conn: conn}
+	err := gob.NewDecoder(io.LimitReader(in, requestBytes)).Decode(&q)
+	if q.proof = in.proof; q.proof != nil {
+		defer q.proof.Close()
+	}
+	if err != nil {
 		return // No client is waiting for a response.
 	}
 	_ = conn.SetReadDeadline(time.Time{})

@@ -5,12 +5,14 @@ import (
 	"encoding/gob"
 	"errors"
 	"io/fs"
+	"os"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/advice"
+	"github.com/liap-tui/savepoint/internal/repair"
 	"github.com/liap-tui/savepoint/internal/sentinel"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -32,6 +34,9 @@ type request struct {
 	Moment   Moment
 
 	Migration Migration
+	Repair    repair.Request
+
+	proof *os.File // travels beside the encoded request; see proofConn
 }
 
 // A Migration asks the server to call savepoint.Store.Migrate.
@@ -104,7 +109,7 @@ type (
 var register = sync.OnceFunc(func() {
 	for _, v := range []any{
 		engine.Head{}, engine.Limits{}, engine.Size{}, engine.History{}, engine.Usage{}, engine.CheckReport{}, engine.OpenReport{}, engine.BackupReport{},
-		[]engine.Count{}, []engine.KeyUse{}, note{}, uint64(0), State{}, report.Verify{}, Status{}, Migrated{},
+		[]engine.Count{}, []engine.KeyUse{}, note{}, uint64(0), State{}, report.Verify{}, Status{}, Migrated{}, repair.Result{},
 	} {
 		gob.Register(v)
 	}

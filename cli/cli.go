@@ -15,6 +15,7 @@
 //	cli.go command.go help.go     the options, the definition of a command, and the help text
 //	call.go                       one run of a command: flags, exit statuses, confirmation
 //	database.go names.go          opening a file, and finding a machine by name
+//	repair.go                     changing a machine, in the file or through a running server
 //	typed.go stored.go            machines with and without the application's types
 //	document.go record.go         printing states and records
 //	columns.go color.go           tables and colors
@@ -71,8 +72,8 @@ func Kind[S any](k savepoint.Kind[S]) Option {
 }
 
 // KeepKind adds a kind of package keep. Without this option, the commands can still show, export
-// and import the games of such a kind. The option is needed to migrate the games, and to change a
-// game that was stored under an earlier version of the kind.
+// and import the games of such a kind. The option is needed to migrate the games, to set their
+// fields, and to change a game of an earlier version, unless a running server does that work.
 func KeepKind[T any](k keep.Kind[T]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, keepRegistrar(k.Name, k)) }
 }

@@ -274,7 +274,7 @@ func (c *call) writable(ctx context.Context) error {
 }
 
 // errLive is the error for a command that would write to the file of a running server.
-var errLive = fmt.Errorf("%w: a running server has the file open, and its admin socket allows only reads, backups and migrations", savepoint.ErrLocked)
+var errLive = fmt.Errorf("%w: a running server has the file open, and this command does not work through its admin socket", savepoint.ErrLocked)
 
 // change changes a machine in two stages, so that the file is not locked while the user is asked
 // for confirmation. First, with the file open read-only, look returns a description of the change,

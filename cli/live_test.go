@@ -63,7 +63,7 @@ func TestLive_Exact(t *testing.T) {
 	require.Zero(t, code, errs)
 	code, _, errs = run(t, "check", copied)
 	require.Zero(t, code, errs)
-	code, _, errs = run(t, "purge", path, "ann", "-yes")
+	code, _, errs = run(t, "compact", path, "ann")
 	assert.Equal(t, 3, code)
 	assert.Contains(t, errs, "running server")
 	require.NoError(t, db.Close())

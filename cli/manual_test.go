@@ -36,6 +36,7 @@ var examples = map[string]string{
 	"export":           "savepoint export games.db >games.jsonl",
 	"import":           "liaptui import other.db games.jsonl",
 	"adopt":            "savepoint adopt copy.db -yes",
+	"set":              "liaptui set games.db t0001-g0001 'Players[1].Name=Ann' -yes",
 	"recover":          "liaptui recover games.db t0001-g0001 -to 40 -yes",
 	"fork":             "liaptui fork games.db t0001-g0001 again",
 	"compact":          "liaptui compact games.db t0001-g0001 -to 20",

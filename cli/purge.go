@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/repair"
 )
 
 func purgeCommand() *command {
@@ -13,20 +14,19 @@ func purgeCommand() *command {
 Permanently delete a machine and its entire history from the file, the mirrors
 and the archive. It can then be restored only from a backup, and a machine of an
 erasable kind becomes unreadable in backups too. To keep a copy, run "export"
-first. The deleted bytes remain in the file's free space until you run "vacuum".
-
-Requires your kind's Go types; those of package document are built in.`,
+first. The deleted bytes remain in the file's free space until you run "vacuum".` + repairHelp,
 		run: func(ctx context.Context, c *call) error {
-			return c.change(ctx, func(_ *database, head savepoint.Head, _ machines) (string, error) {
-				return fmt.Sprintf("%s/%s and its %s will be permanently deleted.", head.Kind, head.ID, count(head.Seq, "record")), nil
-			}, func(head savepoint.Head, m machines) error {
-				if err := m.Purge(ctx, head.ID); err != nil {
+			q := repair.Request{Op: repair.Purge}
+			return c.repair(ctx, &q, func(_ *database, head savepoint.Head) (string, error) {
+				return fmt.Sprintf("%s/%s and its %s will be permanently deleted.", q.Kind, q.ID, count(head.Seq, "record")), nil
+			}, func(_ repair.Result, err error) error {
+				if err != nil {
 					return err
 				}
 				if c.json {
-					c.printJSON(map[string]any{"kind": head.Kind, "id": head.ID, "purged": true})
+					c.printJSON(map[string]any{"kind": q.Kind, "id": q.ID, "purged": true})
 				} else {
-					fmt.Fprintf(c.out, "%s/%s was purged\n", printable(head.Kind), printable(head.ID))
+					fmt.Fprintf(c.out, "%s/%s was purged\n", printable(q.Kind), printable(q.ID))
 				}
 				return nil
 			})

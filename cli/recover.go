@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/repair"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -23,14 +23,15 @@ The resulting state is stored as a new record. Earlier records are kept, so a
 later recovery can roll forward again. If no machine is given, rebuild all
 machines and report those that fail.
 
-Requires your kind's Go types; those of package document are built in.`,
+The recovery fails if a move is made while the command waits for your answer.
+With -yes, a running server also rolls back the moves up to that instant.` + repairHelp,
 		flags: func(f *flag.FlagSet) {
 			f.Var(&o.to, "to", "roll back to this `point` in time: "+pointHelp)
 			f.BoolVar(&o.beforeError, "before-error", false, "roll back to just before the latest error mark, or before the first record that fails")
 			f.BoolVar(&o.partial, "partial", false, "as a last resort, discard corrupt records and those after them")
 			f.BoolVar(&o.takeBack, "take-back", false, "allow -partial to roll back intact records too")
 			f.BoolVar(&o.dryRun, "dry-run", false, "show what would change, without writing anything")
-			f.StringVar(&o.reason, "because", "", "store this `reason` with the record")
+			signatureFlags(f, &o.request)
 			f.StringVar(&o.rules, "rules", "", "report which rules in `file` the recovered state violates (see \"learn\")")
 		},
 		run: func(ctx context.Context, c *call) error {
@@ -47,16 +48,8 @@ type recoverFlags struct {
 	partial     bool
 	takeBack    bool
 	dryRun      bool
-	reason      string
+	request     repair.Request
 	rules       string
-}
-
-func (o *recoverFlags) options() savepoint.RecoverOptions {
-	r := savepoint.RecoverOptions{To: o.to.point(), Partial: o.partial, TakeBack: o.takeBack, Reason: o.reason, Actor: record.ActorAdmin}
-	if o.beforeError {
-		r.To = savepoint.BeforeError()
-	}
-	return r
 }
 
 func (o *recoverFlags) one(ctx context.Context, c *call) error {
@@ -64,15 +57,27 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.change(ctx, func(_ *database, head savepoint.Head, m machines) (string, error) {
-		if kind != "" && kind != m.named() {
-			return "", usageErrorf("%s contains rules for kind %q, not %q", o.rules, kind, m.named())
+	q := &o.request
+	q.Op, q.Point, q.Partial, q.TakeBack = repair.Recover, o.to.forRepair(), o.partial, o.takeBack
+	q.Point.BeforeError = o.beforeError
+	var violations []string // of -rules, which a server does not know
+	return c.repair(ctx, q, func(d *database, head savepoint.Head) (string, error) {
+		r, err := d.preview(ctx, *q)
+		rep := r.Recover
+		if rep != nil && kind != "" && kind != rep.Kind {
+			return "", usageErrorf("%s contains rules for kind %q, not %q", o.rules, kind, rep.Kind)
 		}
-		want := o.options()
-		want.DryRun = true
-		rep, err := m.Recover(ctx, head.ID, want)
+		if err == nil && d.live != nil && kind != "" {
+			violations, err = violationsAt(ctx, c, d, head, rep)
+		}
 		if err != nil {
 			return "", err
+		}
+		rep.Violations = append(rep.Violations, violations...)
+		if d.live == nil {
+			q.IfSeq = head.Seq
+		} else if !c.yes {
+			q.IfSeq = rep.Head // the head that the user is shown
 		}
 		if rep.Status == report.Healthy || o.dryRun && c.json {
 			return "", printRecover(c, rep)
@@ -89,15 +94,28 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 			return "", nil
 		}
 		return what, nil
-	}, func(head savepoint.Head, m machines) error {
-		want := o.options()
-		want.IfSeq = head.Seq // the head that the user was shown
-		rep, err := m.Recover(ctx, head.ID, want)
+	}, func(r repair.Result, err error) error {
+		if r.Conflict {
+			return fmt.Errorf("%w; play has continued, so run the command again, or pass -yes to roll back new moves too", err)
+		}
 		if err != nil {
 			return err
 		}
-		return printRecover(c, rep)
+		r.Recover.Violations = append(r.Recover.Violations, violations...)
+		return printRecover(c, r.Recover)
 	})
+}
+
+// violationsAt returns the rules of -rules that the state of a server's recovery violates.
+func violationsAt(ctx context.Context, c *call, d *database, head savepoint.Head, rep *report.Recover) ([]string, error) {
+	for st, err := range d.States(ctx, head.Kind, head.ID, savepoint.AtSeq(rep.Seq)) {
+		if err != nil {
+			return nil, fmt.Errorf("cannot check the rules through the running server: omit -rules, or stop the server: %w", err)
+		}
+		st.Kind = rep.Kind
+		return c.hooks[0].Violations(st), nil
+	}
+	return nil, nil
 }
 
 func printRecover(c *call, rep *report.Recover) error {
@@ -142,16 +160,52 @@ func (o *recoverFlags) all(ctx context.Context, c *call) error {
 		}
 		return fmt.Errorf("%w %s", errNoTypes, quoted(without))
 	}
-	if !o.partial || o.dryRun {
-		return c.read(ctx, func(d *database) error { return run(d.DB) })
-	}
-	if err := c.writable(ctx); err != nil {
+	q := repair.Request{Op: repair.RecoverAll, Partial: o.partial, DryRun: o.dryRun || !o.partial}
+	var server repair.Repairer
+	if err := c.read(ctx, func(d *database) error {
+		if d.live != nil {
+			server = d.repairer()
+		}
+		if !q.DryRun {
+			return nil
+		}
+		if server != nil && d.lacksTypes(ctx) { // Otherwise spare the server the work.
+			if err := recoverAllIn(ctx, c, server, q); !errors.Is(err, repair.ErrOldServer) {
+				return err
+			}
+		}
+		return run(d.DB)
+	}); err != nil || q.DryRun {
 		return err
 	}
 	if err := c.confirm(ctx, "Machines that cannot be rebuilt will be rolled back to their last state before the corruption. All later records will be discarded."); err != nil {
 		return err
 	}
+	if server != nil {
+		return recoverAllIn(ctx, c, server, q)
+	}
 	return c.write(run)
+}
+
+// lacksTypes reports whether the database has a kind whose types this binary lacks.
+func (d *database) lacksTypes(ctx context.Context) bool {
+	kinds, _ := d.Kinds(ctx) // The caller's next read reports an error.
+	return slices.ContainsFunc(kinds, func(k savepoint.KindInfo) bool {
+		_, err := d.program.machines(ctx, d.DB, k.Name)
+		return errors.Is(err, errNoTypes)
+	})
+}
+
+// recoverAllIn has a running server rebuild all machines.
+func recoverAllIn(ctx context.Context, c *call, server repair.Repairer, q repair.Request) error {
+	r, err := server.Repair(ctx, q)
+	if err != nil {
+		return err
+	}
+	if err := printRecoverAll(c, &r.RecoverAll); err != nil || len(r.Skipped) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w %s, and neither does the server", errNoTypes, quoted(r.Skipped))
 }
 
 func printRecoverAll(c *call, rep *report.RecoverAll) error {

@@ -38,11 +38,8 @@ type registrar interface {
 // machines is a [savepoint.Store] without its type parameter.
 type machines interface {
 	Verify(ctx context.Context, id string) (*report.Verify, error)
-	Recover(ctx context.Context, id string, o savepoint.RecoverOptions) (*report.Recover, error)
-	Fork(ctx context.Context, id string, p savepoint.Point, newID string, opts ...savepoint.WriteOption) (savepoint.Head, error)
 	Delete(ctx context.Context, id string, opts ...savepoint.WriteOption) (savepoint.Head, error)
 	Mark(ctx context.Context, id string, seq uint64, problem error, opts ...savepoint.WriteOption) (savepoint.Head, error)
-	Purge(ctx context.Context, id string) error
 	Compact(ctx context.Context, id string, p savepoint.Point) (*report.Compact, error)
 	Unarchive(ctx context.Context, id string) (*report.Compact, error)
 	Migrate(ctx context.Context, o savepoint.MigrateOptions) (*savepoint.MigrateReport, error)
@@ -50,9 +47,6 @@ type machines interface {
 
 	// named returns the name of the kind.
 	named() string
-	// redact changes records of a machine. change receives the metadata and the document of each
-	// event.
-	redact(ctx context.Context, id string, seqs []uint64, change func(m *savepoint.Meta, event any) (any, error)) error
 	// events returns the sorted names of the kind's events.
 	events() []string
 	// event converts doc to the document that would be stored for the named event, or for a state
@@ -93,20 +87,6 @@ type typedMachines[S any] struct {
 }
 
 func (m typedMachines[S]) named() string { return m.kind.Name }
-
-func (m typedMachines[S]) redact(ctx context.Context, id string, seqs []uint64, change func(*savepoint.Meta, any) (any, error)) error {
-	return m.Redact(ctx, id, seqs, func(r *savepoint.Record[S]) error {
-		doc, err := codec.Normalize(r.Event)
-		if err == nil {
-			doc, err = change(&r.Meta, doc)
-		}
-		if err != nil {
-			return err
-		}
-		r.Event, err = eventOf(r.Event, doc)
-		return err
-	})
-}
 
 // eventOf decodes a document into an event of the same type as like.
 func eventOf[S any](like savepoint.Event[S], doc any) (savepoint.Event[S], error) {
@@ -185,6 +165,9 @@ func (p *program) machines(ctx context.Context, db *savepoint.DB, kind string) (
 			if v.Compare(doc.Version) > 0 {
 				doc.Version = v
 			}
+		}
+		if k.Machines+k.Deleted == 0 && hasTypedState(ctx, db, &k) { // Register would drop its schema.
+			return nil, fmt.Errorf("%w %q", errNoTypes, kind)
 		}
 		m, err := typedKind[savepoint.Doc]{doc}.register(db)
 		if _, rejected := errors.AsType[*savepoint.KindError](err); rejected {

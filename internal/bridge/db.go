@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/hidden"
 	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/rehearsal"
+	"github.com/liap-tui/savepoint/internal/repair"
 	"github.com/liap-tui/savepoint/internal/timers"
 )
 
@@ -32,6 +33,7 @@ type DB interface {
 	Keep
 	Views
 	Testing
+	repair.Repairer
 
 	// Options returns the database's *savepoint.Options, with the defaults filled in. The caller
 	// must not modify them.

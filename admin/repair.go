@@ -1,0 +1,76 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/hidden"
+	"github.com/liap-tui/savepoint/internal/repair"
+)
+
+// repairSlot gives the root package and the command-line tool access to the call "repair".
+type repairSlot = hidden.Slot[repair.Repairer]
+
+// repair executes the call "repair".
+func (s *Server) repair(ctx context.Context, q *request, w *frameWriter) (any, error) {
+	// Access to the socket is not enough: it survives a read-only mount of its directory.
+	allowed := !q.Repair.Writes() || canWrite(q.proof, s.file)
+	q.proof.Close() // The engine takes a file that stays open for one that is being copied.
+	if !allowed {
+		return repair.Result{}, fmt.Errorf("%w: a repair requires write access to %s", fs.ErrPermission, s.file)
+	}
+	// A client repeats a request until the response begins, and a repair must not run twice.
+	if err := w.send(&frame{}, true); err != nil {
+		return repair.Result{}, err
+	}
+	return hidden.Get(s.db.repairSlot).Repair(ctx, q.Repair)
+}
+
+// A remoteRepairer has the server make repairs.
+type remoteRepairer struct {
+	client *Client
+	file   string
+}
+
+// Repair implements repair.Repairer.
+func (r remoteRepairer) Repair(ctx context.Context, asked repair.Request) (_ repair.Result, err error) {
+	q := &request{Protocol: protocol, Call: "repair", Repair: asked}
+	var encoded bytes.Buffer
+	if err := gob.NewEncoder(&encoded).Encode(q); err != nil {
+		return repair.Result{}, err
+	}
+	if encoded.Len() > requestBytes {
+		return repair.Result{}, fmt.Errorf("the request has %d bytes, and a running server accepts %d: make the change in several parts", encoded.Len(), requestBytes)
+	}
+	if asked.Writes() {
+		if q.proof, err = os.OpenFile(r.file, os.O_RDWR, 0); err != nil {
+			return repair.Result{}, fmt.Errorf("a repair requires write access to the file: %w", err)
+		}
+		defer q.proof.Close()
+	}
+	begun := false
+	v, err := r.client.call(ctx, q, func(*frame) error {
+		begun = true
+		q.proof.Close()
+		return nil
+	})
+	result, answered := v.(repair.Result)
+	switch {
+	case answered:
+	case errors.Is(err, engine.ErrUnsupported):
+		err = repair.ErrOldServer
+	case err == nil:
+		err = fmt.Errorf("%w: repair returned %T", engine.ErrContract, v)
+	case asked.Writes() && (begun || !errors.Is(err, fs.ErrNotExist)):
+		err = fmt.Errorf("%w; the change may have been made, so read the machine's log before you repeat it", err)
+	default:
+		err = fmt.Errorf("%w; nothing was changed, so run the command again", err)
+	}
+	return result, err
+}

@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"context"
+	"flag"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/hidden"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/repair"
+)
+
+// repairHelp ends the help of the commands that use call.repair, except for set.
+const repairHelp = `
+
+A running server makes the change itself, through its admin socket. Otherwise
+a kind with its own events requires your Go types; games of the packages keep
+and document do not.`
+
+// repairer returns the running server, or else the database itself.
+func (d *database) repairer() repair.Repairer {
+	if d.live != nil {
+		return hidden.Get[repair.Repairer](d.live)
+	}
+	return bridge.Of(d.DB)
+}
+
+// repair is like change, but also works through a running server. It sets q's kind and ID, and
+// calls look, which may complete q. If the user confirms, it executes q and calls done.
+func (c *call) repair(ctx context.Context, q *repair.Request, look func(*database, savepoint.Head) (string, error), done func(repair.Result, error) error) error {
+	var what string
+	var server repair.Repairer
+	if err := c.read(ctx, func(d *database) error {
+		head, err := d.find(ctx, c.args[1])
+		if err != nil {
+			return err
+		}
+		q.Kind, q.ID = head.Kind, head.ID
+		if d.live != nil {
+			server = d.repairer() // Each call connects anew, so it reaches a successor too.
+		} else if _, err := c.machines(ctx, d.DB, head.Kind); err != nil {
+			return err
+		}
+		if what, err = look(d, head); err == nil && what != "" {
+			_, err = d.repairer().Repair(ctx, repair.Request{Op: repair.Check, Kind: q.Kind, ID: q.Target()})
+		}
+		return err
+	}); err != nil || what == "" {
+		return err
+	}
+	if err := c.confirm(ctx, what); err != nil {
+		return err
+	}
+	if server != nil {
+		return done(server.Repair(ctx, *q))
+	}
+	return c.write(func(db *savepoint.DB) error {
+		if _, err := c.machines(ctx, db, q.Kind); err != nil {
+			return err
+		}
+		return done(bridge.Of(db).Repair(ctx, *q))
+	})
+}
+
+// preview returns the result of a dry run of q.
+func (d *database) preview(ctx context.Context, q repair.Request) (repair.Result, error) {
+	q.DryRun = true
+	return d.repairer().Repair(ctx, q)
+}
+
+// signatureFlags adds the flags for the operator and the reason of a repair.
+func signatureFlags(f *flag.FlagSet, q *repair.Request) {
+	q.Actor = record.ActorAdmin
+	f.StringVar(&q.Reason, "because", "", "store this `reason` with the record")
+	f.Func("by", "store the operator's `name` with the record, as the actor admin:name", func(name string) error {
+		q.Actor = operator(name)
+		return nil
+	})
+}
+
+// operator returns the actor for an operator. The prefix tells it from a player of the same name.
+func operator(name string) string {
+	if name == "" {
+		return record.ActorAdmin
+	}
+	return record.ActorAdmin + ":" + name
+}
+
+// forRepair is like point, for a repair.Request.
+func (m *pointFlag) forRepair() repair.Point {
+	return repair.Point{Time: m.at, BySeq: !m.isLatest(), Seq: m.number}
+}

@@ -1,0 +1,362 @@
+package cli_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/admin"
+	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/test/long"
+	"github.com/liap-tui/savepoint/keep"
+)
+
+// repairable opens an empty database with an admin socket.
+func repairable(t *testing.T) (string, *savepoint.DB) {
+	long.SkipOnWindows(t, "the admin socket")
+	path := filepath.Join(t.TempDir(), "games.db")
+	db, err := savepoint.Open(path, &savepoint.Options{Admin: true})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	return path, db
+}
+
+// repaired runs a command that must succeed, and returns all of its output.
+func repaired(t *testing.T, args ...string) string {
+	t.Helper()
+	code, out, errs := run(t, args...)
+	require.Zero(t, code, errs)
+	return errs + out
+}
+
+// notRepaired runs a command that must fail with a message that contains want.
+func notRepaired(t *testing.T, want string, args ...string) {
+	t.Helper()
+	code, _, errs := run(t, args...)
+	assert.NotZero(t, code, args)
+	assert.Contains(t, errs, want)
+}
+
+// setAndUndo runs set, calls check, and runs the command that set has printed to undo it.
+func setAndUndo(t *testing.T, check func(), args ...string) {
+	t.Helper()
+	code, out, errs := run(t, append([]string{"set", "-yes", "-json"}, args...)...)
+	require.Zero(t, code, errs)
+	check()
+	var result struct{ Undo []string }
+	require.NoError(t, json.Unmarshal([]byte(out), &result))
+	repaired(t, append(result.Undo, "-yes")...)
+}
+
+// A prompt calls a function when a command prints what it is about to do.
+type prompt struct {
+	text      bytes.Buffer
+	meanwhile func()
+}
+
+func (p *prompt) Write(b []byte) (int, error) {
+	if p.text.Len() == 0 {
+		p.meanwhile()
+	}
+	return p.text.Write(b)
+}
+
+func runDuring(t *testing.T, meanwhile func(), args ...string) (int, string) {
+	p := &prompt{meanwhile: meanwhile}
+	return cli.Run(t.Context(), append(args, "-yes"), nil, io.Discard, p), p.text.String()
+}
+
+type (
+	derby struct {
+		Stage   string
+		Ticks   int
+		Players []jockey
+		Scores  map[string]int
+		Lanes   map[int]string
+		Board   []byte
+		Speed   float32
+		Ends    time.Time
+		Bonus   int `msgpack:",omitempty"`
+	}
+	jockey struct {
+		Name  string
+		Score int8
+	}
+	derbyTick struct{}
+)
+
+func (derbyTick) Apply(d *derby, _ savepoint.Meta) error { d.Ticks++; return nil }
+
+var derbies = savepoint.Kind[derby]{
+	Name: "derby", Events: savepoint.Events[derby]{"tick": derbyTick{}},
+	New:   func() derby { return derby{Stage: "on"} },
+	Phase: func(d *derby) string { return d.Stage }, Legal: map[string][]string{"on": {"over"}, "over": {}},
+	Validate: func(d *derby) error {
+		if d.Ticks < 0 {
+			return errors.New("negative ticks")
+		}
+		return nil
+	},
+}
+
+func liveDerby(t *testing.T) (path string, s *savepoint.Store[derby], load func() savepoint.State[derby]) {
+	path, db := repairable(t)
+	s, err := savepoint.Register(db, derbies)
+	require.NoError(t, err)
+	_, err = s.Save(t.Context(), "g", derby{Stage: "on", Players: []jockey{{"ann", 1}, {"bob", 2}},
+		Scores: map[string]int{"ann": 1, "a=b.c": 2}, Lanes: map[int]string{3: "x"}, Board: []byte{0, 1}})
+	require.NoError(t, err)
+	return path, s, func() savepoint.State[derby] {
+		st, err := s.Load(t.Context(), "g")
+		require.NoError(t, err)
+		return st
+	}
+}
+
+func TestSet_ValuesAndUndo(t *testing.T) {
+	path, _, load := liveDerby(t)
+	before := load().Value
+	for args, change := range map[string]func(*derby){
+		`Players[1].Score=14 Players.0.Name=eve`: func(d *derby) { d.Players = []jockey{{"eve", 1}, {"bob", 14}} },
+		`Scores.ann=5 Scores["a=b.c"]=(absent)`:  func(d *derby) { d.Scores = map[string]int{"ann": 5} },
+		`Lanes[3]="7" Lanes[-1]=y -force`:        func(d *derby) { d.Lanes = map[int]string{3: "7", -1: "y"} },
+		`Players[2]={"Name":"cy"} -force`:        func(d *derby) { d.Players = append(d.Players, jockey{Name: "cy"}) },
+		`Board=[3,4,5] Board[1]=200`:             func(d *derby) { d.Board = []byte{3, 200, 5} },
+		`Speed=0.1 Bonus=3 Lanes=null`:           func(d *derby) { d.Speed, d.Bonus, d.Lanes = 0.1, 3, nil },
+		`Ends=2030-01-02T01:00:00+01:00`:         func(d *derby) { d.Ends = time.Date(2030, 1, 2, 0, 0, 0, 0, time.UTC) },
+		`Stage=over`:                             func(d *derby) { d.Stage = "over" },
+	} {
+		want := load().Value
+		change(&want)
+		setAndUndo(t, func() { assert.Equal(t, want, load().Value, args) }, append([]string{path, "g"}, strings.Fields(args)...)...)
+		require.Equal(t, before, load().Value, args)
+	}
+	repaired(t, "verify", path)
+}
+
+func TestSet_ChangesNothing(t *testing.T) {
+	path, _, load := liveDerby(t)
+	for arg, want := range map[string]string{
+		`Players[1].score=1`:                   "did you mean Score?",
+		`Plyers[1].Score=1`:                    `the state has no field or key "Plyers"`,
+		`Players[2].Score=1`:                   "its length is 2",
+		`Players[1].Score="14"`:                "it is an integer, and cannot be set to a string",
+		`Players[1].Score=300`:                 "does not fit",
+		`Players[0]={"Nme":""}`:                "Nme",
+		`Players[0]=(absent)`:                  "only the last element",
+		`Scores.anm=1`:                         "pass -force to add it",
+		`Board=AAE`:                            "$bytes",
+		`Board[0]=256`:                         "0 to 255",
+		`Ticks=1.5`:                            "does not fit",
+		`Ticks=null`:                           "cannot be null",
+		`Ticks=(absent)`:                       "cannot be removed",
+		`Ticks.x=1`:                            "has no fields",
+		`Ticks=-1`:                             "negative ticks",
+		`Stage=odd`:                            "odd",
+		`Ticks=`:                               "the value is missing",
+		`Ticks`:                                "must follow",
+		`Players[1=2`:                          "malformed",
+		`Stage=` + strings.Repeat("x", 70_000): "in several parts",
+	} {
+		notRepaired(t, want, "set", path, "g", "Bonus=1", arg, "-yes")
+	}
+	notRepaired(t, "pass -yes", "set", path, "g", "Ticks=1")
+	assert.Contains(t, repaired(t, "set", path, "g", "Ticks=1", "-dry-run"), "Ticks: 0 → 1")
+	assert.Contains(t, repaired(t, "set", path, "g", "Ticks=0", "-yes"), "already has")
+	assert.EqualValues(t, 1, load().Seq)
+}
+
+func TestSet_DuringPlay(t *testing.T) {
+	path, s, load := liveDerby(t)
+	tick := func() {
+		_, err := s.Append(t.Context(), "g", derbyTick{})
+		require.NoError(t, err)
+	}
+	code, text := runDuring(t, tick, "set", path, "g", "Players[1].Score=14", "-by", "kim", "-because", "ticket 4711")
+	require.Zero(t, code, text)
+	assert.Contains(t, text, "Players[1].Score: 2 → 14")
+	assert.Equal(t, 1, load().Value.Ticks)
+	var last savepoint.Meta
+	for r, err := range s.Events(t.Context(), "g", savepoint.EventRange{}) {
+		require.NoError(t, err)
+		last = r.Meta
+	}
+	assert.Equal(t, []any{"admin:kim", "ticket 4711", savepoint.OriginAdmin}, []any{last.Actor, last.Because, last.Origin})
+
+	_, text = runDuring(t, tick, "set", path, "g", "Ticks=50")
+	assert.Contains(t, text, "Ticks: it has changed since it was shown")
+	assert.Equal(t, 2, load().Value.Ticks)
+
+	code, text = runDuring(t, tick, "recover", path, "g", "-to", "1")
+	require.Zero(t, code, text)
+	assert.Zero(t, load().Value.Ticks)
+
+	_, text = runDuring(t, func() {
+		_, err := s.Delete(t.Context(), "g")
+		require.NoError(t, err)
+		tick()
+	}, "set", path, "g", "Speed=1")
+	assert.Contains(t, text, "a new machine has taken the ID")
+}
+
+func TestSet_Stopped(t *testing.T) {
+	path, s, _ := liveDerby(t)
+	docs, err := savepoint.Register(s.DB(), document.Kind("doc"))
+	require.NoError(t, err)
+	_, err = docs.Save(t.Context(), "d", savepoint.Doc{"score": 1, "odds": 0.5})
+	require.NoError(t, err)
+	saves, err := savepoint.Register(s.DB(), savepoint.Kind[jockey]{Name: "jockey"})
+	require.NoError(t, err)
+	_, err = saves.Save(t.Context(), "j", jockey{})
+	require.NoError(t, err)
+	repaired(t, "set", path, "d", "score=2", "-yes")
+	require.NoError(t, s.DB().Close())
+
+	assert.Contains(t, repaired(t, "set", path, "d", "score=3", "odds=2", "-yes"), "odds=0.5 score=2 -because 'undo record 3'")
+	notRepaired(t, "it is an integer, not a string", "set", path, "d", `score="4"`, "-yes")
+	notRepaired(t, "it has odds, score", "set", path, "d", "scroe=4", "-yes")
+	notRepaired(t, "Go types", "set", path, "j", "Score=300", "-yes")
+	notRepaired(t, "start the server", "set", path, "g", "Ticks=4", "-yes")
+	require.Zero(t, cli.Run(t.Context(), []string{"set", path, "g", "Ticks=4", "-yes"}, nil, io.Discard, t.Output(), cli.Kind(derbies)))
+	assert.Contains(t, repaired(t, "show", path, "g", "-json"), `"Ticks":4`)
+}
+
+func TestRepair_RunningServer(t *testing.T) {
+	path, s, load := liveDerby(t)
+	_, err := s.Append(t.Context(), "g", derbyTick{}, savepoint.By("mallory"))
+	require.NoError(t, err)
+	repaired(t, "redact", path, "g", "2", "-actor", "-yes")
+	assert.NotContains(t, repaired(t, "log", path, "g"), "mallory")
+	notRepaired(t, "use State.Players", "redact", path, "g", "1", "-clear", "Players.0.Name", "-yes")
+	repaired(t, "redact", path, "g", "1", "-clear", "State.Players.0.Name", "-yes")
+	assert.Empty(t, load().Value.Players[0].Name)
+
+	assert.Contains(t, repaired(t, "recover", path, "g", "-to", "1", "-dry-run"), "after record 1")
+	assert.Contains(t, repaired(t, "recover", path), "1 healthy")
+	assert.Contains(t, repaired(t, "recover", path, "-partial", "-yes"), "1 healthy")
+	assert.EqualValues(t, 2, load().Seq)
+
+	assert.Contains(t, repaired(t, "fork", path, "g", "h", "-at", "1"), "derby/h is at record 2, on")
+	repaired(t, "purge", path, "h", "-yes")
+	_, err = s.Load(t.Context(), "h")
+	assert.ErrorIs(t, err, savepoint.ErrNotFound)
+}
+
+func TestRepair_OldServer(t *testing.T) {
+	_, s, _ := liveDerby(t)
+	path := filepath.Join(t.TempDir(), "old.db")
+	server, err := admin.Serve(path, admin.Database{Engine: bridge.Of(s.DB()).Engine(),
+		Changes: func() (<-chan struct{}, func()) { return nil, func() {} }}, slog.Default())
+	require.NoError(t, err)
+	defer server.Close()
+	notRepaired(t, "upgrade the server", "set", path, "g", "Ticks=1")
+	notRepaired(t, "upgrade the server", "purge", path, "g")
+}
+
+type (
+	parlor struct {
+		mu     sync.Mutex
+		guests []*parlorGuest
+		turn   *parlorGuest
+		deck   []int
+		hand   []int // a part of deck
+		top    *int  // an element of deck
+		prize  any
+		tips   map[string]int
+		ends   time.Time
+	}
+	parlorGuest struct {
+		score int
+		conn  chan string
+	}
+)
+
+func liveParlor(t *testing.T, follow bool) (path string, k keep.Kind[parlor], s *keep.Store[parlor], room *parlor, reloaded chan error) {
+	path, db := repairable(t)
+	room = &parlor{guests: []*parlorGuest{{2, make(chan string)}, {2, make(chan string)}}, deck: []int{1, 2, 3, 4},
+		prize: int8(1), tips: map[string]int{"m": 1, "$": 2}, ends: time.Unix(0, 0).In(time.FixedZone("X", 3600))}
+	room.turn, room.hand, room.top = room.guests[1], room.deck[1:3], &room.deck[3]
+	lead := func(p *parlor) string { return map[bool]string{false: "close", true: "decided"}[p.turn.score > 10] }
+	k = keep.Kind[parlor]{Name: "parlor", Phase: lead, Labels: func(p *parlor) []string { return []string{lead(p)} },
+		Deadline: func(p *parlor) time.Time { return p.ends }}
+	reloaded = make(chan error, 10)
+	if follow {
+		k.Repaired = func(_ string, reload func(*parlor) error) {
+			room.mu.Lock()
+			defer room.mu.Unlock()
+			reloaded <- reload(room)
+		}
+	}
+	s, err := keep.Register(db, k)
+	require.NoError(t, err)
+	_, err = s.Save(t.Context(), "p", room)
+	require.NoError(t, err)
+	return path, k, s, room, reloaded
+}
+
+func TestSet_Keep(t *testing.T) {
+	path, k, s, room, reloaded := liveParlor(t, true)
+	guest, conn := room.turn, room.turn.conn
+	setAndUndo(t, func() {
+		require.NoError(t, <-reloaded)
+		assert.Same(t, guest, room.guests[1])
+		assert.Equal(t, parlorGuest{14, conn}, *room.turn)
+		assert.Equal(t, []any{[]int{1, 2, 8, 9}, int8(5), map[string]int{"a": 3, "m": 1, "$": 4}}, []any{room.deck, room.prize, room.tips})
+		assert.Contains(t, repaired(t, "show", path, "p", "-json"), `"deadline":"2030-01-02T00:00:00Z","labels":["decided"],"phase":"decided"`)
+	}, path, "p", "turn.score=13", "guests[1].score=14", "hand[1]=8", "top=9", "prize=5", "tips.a=3", `tips["$"]=4`, "ends=2030-01-02T00:00:00Z", "-force")
+	require.NoError(t, <-reloaded)
+	assert.Equal(t, parlorGuest{2, conn}, *guest)
+
+	for arg, want := range map[string]string{
+		`$keep.phase=x`:         "the library maintains",
+		`guests[0]={"score":1}`: "its connection",
+		`guests[0].Score=1`:     "did you mean score?",
+		`guests[0].conn=1`:      "does not store it",
+		`guests[0].score="14"`:  "cannot be set to a string",
+		`hand[2]=1`:             "its length is 2",
+		`turn=null`:             "a panic in Phase",
+	} {
+		notRepaired(t, want, "set", path, "p", arg, "-yes")
+	}
+	_, text := runDuring(t, func() {
+		room.guests[0], room.guests[1] = room.guests[1], room.guests[0]
+		_, err := s.Save(t.Context(), "p", room)
+		require.NoError(t, err)
+	}, "set", path, "p", "guests[0].score=3")
+	assert.Contains(t, text, "has changed", "another guest with the same score")
+
+	require.NoError(t, s.Machines().DB().Close())
+	args := []string{"set", path, "p", "turn.score=20", "ends=2031-01-02T00:00:00Z", "-yes"}
+	notRepaired(t, "cli.KeepKind", args...)
+	require.Zero(t, cli.Run(t.Context(), args, nil, io.Discard, t.Output(), cli.KeepKind(k)))
+	assert.Contains(t, repaired(t, "ls", path), "decided")
+}
+
+func TestRepair_RoomWithoutCallback(t *testing.T) {
+	path, _, s, room, _ := liveParlor(t, false)
+	notRepaired(t, "Repaired", "set", path, "p", "turn.score=3")
+	notRepaired(t, "Repaired", "recover", path, "p", "-to", "1")
+	notRepaired(t, "Repaired", "redact", path, "p", "1", "-actor")
+	notRepaired(t, "Repaired", "purge", path, "p")
+	repaired(t, "fork", path, "p", "q")
+	var loaded savepoint.State[*parlor]
+	_, text := runDuring(t, func() { loaded, _ = s.Load(t.Context(), "q"); s.Save(t.Context(), "q", loaded.Value) }, "purge", path, "q")
+	assert.Contains(t, text, "Repaired", "it was loaded while the command asked")
+	for id, room := range map[string]*parlor{"p": room, "q": loaded.Value} {
+		_, err := s.Save(t.Context(), id, room)
+		assert.NoError(t, err)
+	}
+}

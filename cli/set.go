@@ -1,0 +1,235 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/user"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/edit"
+	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/repair"
+)
+
+func setCommand() *command {
+	s := setter{Request: repair.Request{Op: repair.Set}}
+	return &command{name: "set", args: "<file.db> <machine> <path=value...>", group: groupModify, summary: "change fields of a machine's state", opens: true, asks: true,
+		text: `
+Change fields of a machine's latest state, in one new record. The command prints
+the old and new values and asks. Play may continue meanwhile: the command fails
+only if one of these fields has changed. It ends by printing how to undo it.
+
+A path uses the names that "show" and "log" print, as in 'Players[1].Score=14'
+or 'Scores["ann"]=3'. A value is JSON, in which plain text and times need no
+quotes. The value (absent) removes a map entry or the last element of a list.
+The operator is your login name, unless you pass -by.
+
+A running server makes the change itself, through its admin socket. Otherwise
+the command requires your Go types; those of package document are built in.`,
+		flags: func(f *flag.FlagSet) {
+			signatureFlags(f, &s.Request)
+			f.BoolVar(&s.DryRun, "dry-run", false, "show what would change, without writing anything")
+			f.BoolVar(&s.Force, "force", false, "allow a new map key or element, another type where the game permits any, and dropping an object that may have a connection")
+		},
+		run: s.run}
+}
+
+// A setter is one run of the set command.
+type setter struct{ repair.Request }
+
+// absentValue stands for a value that does not exist, as it does in the output of log and show.
+const absentValue = "(absent)"
+
+func (s *setter) run(ctx context.Context, c *call) error {
+	var paths []string
+	for _, text := range c.args[2:] {
+		a, err := parseAssignment(text)
+		if err != nil {
+			return usageErrorf("set: %.80s: %v; an example is 'Players[1].Score=14'", text, err)
+		}
+		s.Assignments, paths = append(s.Assignments, a), append(paths, a.Path)
+	}
+	if s.Actor == record.ActorAdmin {
+		s.Actor = operator(loginName())
+	}
+	if s.Reason == "" {
+		s.Reason = "set " + strings.Join(paths, ", ")
+	}
+	return c.repair(ctx, &s.Request, func(d *database, _ savepoint.Head) (string, error) {
+		return s.look(ctx, c, d)
+	}, func(r repair.Result, err error) error {
+		if r.Conflict {
+			return fmt.Errorf("%w; nothing was changed, so run the command again to see the current value", err)
+		}
+		if err == nil {
+			s.print(c, &r)
+		}
+		return err
+	})
+}
+
+func loginName() string {
+	if name := os.Getenv("SUDO_USER"); name != "" {
+		return name
+	}
+	if u, err := user.Current(); err == nil {
+		return u.Username
+	}
+	return strconv.Itoa(os.Getuid())
+}
+
+func parseAssignment(text string) (a edit.Assignment, err error) {
+	if a.Path, text, err = edit.Cut(text); err != nil || text == absentValue {
+		return a, err
+	}
+	if text == "" { // probably an unset variable in a script
+		return a, errors.New(`the value is missing (write "" for an empty string)`)
+	}
+	var value any = text
+	if json.Valid([]byte(text)) || strings.ContainsAny(text[:1], `"[{`) {
+		if value, err = parseDocument([]byte(text)); err != nil {
+			return a, err
+		}
+	}
+	a.Value, err = codec.Marshal(value)
+	return a, err
+}
+
+// look previews the changes, and makes the request depend on the values that it has seen.
+func (s *setter) look(ctx context.Context, c *call, d *database) (string, error) {
+	if err := s.checkBuiltIn(ctx, c, d); err != nil {
+		return "", err
+	}
+	r, err := d.preview(ctx, s.Request)
+	if err != nil {
+		return "", err
+	}
+	s.Game = r.Game
+	var lines string
+	for i, change := range r.Changes {
+		s.Assignments[i].Seen = change.Seen
+		lines += fmt.Sprintf("  %s: %s → %s\n", change.Path, valueForPeople(change.Old), valueForPeople(change.New))
+	}
+	if r.From != r.To {
+		lines += fmt.Sprintf("The phase will change from %q to %q.\n", r.From, r.To)
+	}
+	what := fmt.Sprintf("%s/%s will be changed:\n%s", s.Kind, s.ID, lines)
+	if !slices.ContainsFunc(r.Changes, func(c edit.Change) bool { return !bytes.Equal(c.Old, c.New) }) {
+		what = fmt.Sprintf("%s/%s already has these values:\n%s", s.Kind, s.ID, lines)
+	} else if !s.DryRun {
+		return what, nil
+	}
+	if !c.json {
+		c.out.WriteString(printableLines(what))
+	}
+	s.print(c, &r)
+	return "", nil
+}
+
+// checkBuiltIn handles a kind that this binary has taken for one of package document. A kind that
+// only saves its own struct looks like one, but its fields could not be checked.
+func (s *setter) checkBuiltIn(ctx context.Context, c *call, d *database) error {
+	_, isDoc := bridge.Of(d.DB).Store(s.Kind).(*savepoint.Store[savepoint.Doc])
+	if !isDoc || slices.ContainsFunc(c.kinds, func(k registrar) bool { return slices.Contains(k.names(), s.Kind) }) {
+		return nil
+	}
+	note, _, err := kindnote.Read(ctx, d.store, s.Kind)
+	if err != nil {
+		return err
+	}
+	doc := kindnote.ShapeOf(reflect.TypeFor[savepoint.Doc]())
+	if slices.ContainsFunc(note.Shapes, func(shape kindnote.Shape) bool { return shape.Event == "" && shape.Text != doc }) {
+		return fmt.Errorf("%w %q", errNoTypes, s.Kind)
+	}
+	c.warn("no server is running, so a Validate function that the application has added to this kind is not called")
+	return nil
+}
+
+func (s *setter) print(c *call, r *repair.Result) {
+	switch {
+	case c.json:
+		var changes []map[string]any
+		for _, change := range r.Changes {
+			fields := map[string]any{"path": change.Path}
+			for name, v := range map[string][]byte{"old": change.Old, "new": change.New} {
+				if v != nil {
+					fields[name] = json.RawMessage(exactValue(v))
+				}
+			}
+			changes = append(changes, fields)
+		}
+		out := map[string]any{"kind": s.Kind, "id": s.ID, "changes": changes}
+		if r.Seq > 0 {
+			out["seq"], out["undo"] = r.Seq, s.undo(c, r)
+		}
+		c.printJSON(out)
+	case r.Seq == 0:
+		fmt.Fprintln(c.out, "Nothing was changed.")
+	default:
+		how := "To undo it:"
+		if r.OneWay {
+			how = "To undo it, and any later moves:"
+		}
+		fmt.Fprintf(c.out, "%s/%s was changed in record %d. %s\n  %s", printable(s.Kind), printable(s.ID), r.Seq, how, c.name)
+		for _, arg := range s.undo(c, r) {
+			fmt.Fprint(c.out, " ", shellWord(arg))
+		}
+		fmt.Fprintln(c.out)
+	}
+}
+
+// undo returns the arguments of the command that reverses r.
+func (s *setter) undo(c *call, r *repair.Result) []string {
+	args := []string{"recover", c.args[0], c.args[1], "-to", strconv.FormatUint(r.Seq-1, 10)}
+	if !r.OneWay {
+		args = []string{"set", c.args[0], c.args[1]}
+		force := s.Force
+		for _, change := range slices.Backward(r.Changes) {
+			args = append(args, change.Path+"="+exactValue(change.Old))
+			force = force || change.New == nil || bytes.Contains(change.New, []byte("$id"))
+		}
+		if force {
+			args = append(args, "-force")
+		}
+	}
+	for _, f := range [][2]string{{"-config", c.config}, {"-keys", c.keys}, {"-key-store", withoutSecrets(c.keyStore)}} {
+		if f[1] != "" {
+			args = append(args, f[:]...)
+		}
+	}
+	return append(args, "-because", fmt.Sprintf("undo record %d", r.Seq))
+}
+
+// exactValue formats an encoded value so that parseAssignment reads it back.
+func exactValue(b []byte) string {
+	if b == nil {
+		return absentValue
+	}
+	v, _ := codec.Document(b) // It is part of a state.
+	return string(jsonform.Form{Exact: true}.Append(nil, v))
+}
+
+// valueForPeople formats an encoded value without type tags.
+func valueForPeople(b []byte) string {
+	if b == nil {
+		return absentValue
+	}
+	v, _ := codec.Document(b)
+	if text, ok := v.([]byte); ok && edit.IsText(text) {
+		v = string(text)
+	}
+	return string(jsonform.Form{Wide: true, ByteLists: true}.Append(nil, v))
+}

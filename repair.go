@@ -1,0 +1,140 @@
+package savepoint
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/edit"
+	"github.com/liap-tui/savepoint/internal/repair"
+)
+
+// Repair executes the repairs of the command-line tool, whether the tool has opened the file or
+// has asked a server through the admin socket.
+func (b bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result, err error) {
+	defer guard("a repair", &err) // An operator's slip must not end the server.
+	if q.Op == repair.RecoverAll {
+		return b.db.repairAll(ctx, &q)
+	}
+	k := b.db.kinds.find(b.db.kinds.any(q.Kind).name)
+	if k == nil {
+		return r, fmt.Errorf("%w: the server has not registered kind %.60q: try again if it is starting, and otherwise stop it first", ErrUnsupported, q.Kind)
+	}
+	r, err = b.db.repairMachine(ctx, k, &q)
+	r.Conflict = errors.Is(err, edit.ErrChanged) || q.IfSeq != 0 && errors.Is(err, ErrConflict)
+	return r, err
+}
+
+func (db *DB) repairMachine(ctx context.Context, k *kind, q *repair.Request) (r repair.Result, err error) {
+	if q.Writes() || q.Op == repair.Check {
+		if err := k.checkRepair(q.Target()); err != nil {
+			return r, err
+		}
+	}
+	switch q.Op {
+	case repair.Check:
+	case repair.Set:
+		if q.DryRun {
+			return db.previewSet(ctx, k, q)
+		}
+		return db.setFields(ctx, k, q)
+	case repair.Recover:
+		r.Recover, err = db.recoverMachine(ctx, k, q.ID, RecoverOptions{To: repairPoint(q.Point), Partial: q.Partial,
+			TakeBack: q.TakeBack, IfSeq: q.IfSeq, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor})
+	case repair.Fork:
+		var h Head
+		if h, err = db.fork(ctx, k, q.ID, repairPoint(q.Point), q.NewID, []WriteOption{By(q.Actor), Because(q.Reason)}); err == nil {
+			r.Head, err = json.Marshal(&h)
+		}
+	case repair.Redact:
+		err = db.redact(ctx, k, q.ID, q.Seqs, false, func(rec *AnyRecord) error { return clearRecord(rec, &q.Redaction) })
+	case repair.Purge:
+		err = db.purgeCompletely(ctx, k, q.ID)
+	default:
+		err = fmt.Errorf("%w: the server does not know the repair %.60q: upgrade it, or stop it first", ErrUnsupported, q.Op)
+	}
+	return r, err
+}
+
+// checkRepair returns an error if a repair would not reach a game that package keep has in memory.
+func (k *kind) checkRepair(id string) error {
+	if k.patched == nil || k.patched.CheckRepair == nil {
+		return nil
+	}
+	return k.patched.CheckRepair(id)
+}
+
+// repairAll runs RecoverAll, provided that every machine that it would change may be repaired.
+func (db *DB) repairAll(ctx context.Context, q *repair.Request) (r repair.Result, err error) {
+	kinds, err := db.Kinds(ctx)
+	if err != nil {
+		return r, err
+	}
+	for _, k := range kinds {
+		if db.kinds.find(k.Name) == nil {
+			r.Skipped = append(r.Skipped, k.Name)
+		}
+	}
+	if q.Writes() {
+		found, err := db.RecoverAll(ctx, RecoverAllOptions{DryRun: true, Workers: 1})
+		if err != nil {
+			return r, err
+		}
+		for _, m := range found.Failed {
+			if err := db.kinds.any(m.Kind).checkRepair(m.ID); err != nil {
+				return r, err
+			}
+		}
+	}
+	// One worker leaves the other processors to the players.
+	rep, err := db.RecoverAll(ctx, RecoverAllOptions{Partial: q.Partial, DryRun: q.DryRun, Workers: 1})
+	if err == nil {
+		r.RecoverAll = *rep
+	}
+	return r, err
+}
+
+func repairPoint(p repair.Point) Point {
+	switch {
+	case p.BeforeError:
+		return BeforeError()
+	case !p.Time.IsZero():
+		return AtTime(p.Time)
+	case p.BySeq:
+		return AtSeq(p.Seq)
+	}
+	return Latest()
+}
+
+// clearRecord removes from rec what r specifies.
+func clearRecord(rec *AnyRecord, r *repair.Redaction) error {
+	if r.Actor {
+		rec.Actor, rec.Because, rec.Cause, rec.Correlation, rec.Key, rec.Tags, rec.Error = "", "", "", "", "", nil, ""
+	}
+	doc, err := codec.Normalize(rec.Event)
+	if err != nil {
+		return err
+	}
+	if err := r.Clear(rec.Name, doc); err != nil {
+		return err
+	}
+	b, err := codec.Marshal(doc)
+	if err == nil {
+		rec.Event, err = unmarshalAs(reflect.TypeOf(rec.Event), b)
+	}
+	return err
+}
+
+// unmarshalAs decodes b into a new value of type t.
+func unmarshalAs(t reflect.Type, b []byte) (any, error) {
+	if t.Kind() == reflect.Pointer {
+		v := reflect.New(t.Elem()).Interface()
+		return v, codec.Unmarshal(b, v)
+	}
+	v := reflect.New(t)
+	err := codec.Unmarshal(b, v.Interface())
+	return v.Elem().Interface(), err
+}

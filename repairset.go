@@ -1,0 +1,122 @@
+package savepoint
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/edit"
+	"github.com/liap-tui/savepoint/internal/patch"
+	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/repair"
+)
+
+// This file implements the command set. Its record is an ordinary save, so that everything that
+// follows a machine follows it too, and earlier releases can read it.
+
+// previewSet returns what setFields would do now. It also works in a read-only database.
+func (db *DB) previewSet(ctx context.Context, k *kind, q *repair.Request) (r repair.Result, err error) {
+	var st any
+	var before []byte
+	err = db.readDurable(ctx, k.at(q.ID), func(m *machine) (err error) {
+		r.Game = repair.Game{Created: m.h.Created, Life: m.h.Life}
+		st, before, err = m.copyLatest()
+		return err
+	}, func(Head) (err error) {
+		if st != nil {
+			before, err = k.encode(k.value(st))
+		}
+		return err
+	})
+	if err != nil {
+		return r, err
+	}
+	if _, err = k.assign(k.shown(before), q, &r); err != nil {
+		err = outwardf("%s %.60q: %w", k.name, q.ID, err)
+	}
+	return r, err
+}
+
+// setFields makes the assignments in the latest state, under the machine's lock.
+func (db *DB) setFields(ctx context.Context, k *kind, q *repair.Request) (r repair.Result, err error) {
+	o := newWriteOptions([]WriteOption{By(q.Actor), Because(q.Reason), OriginAdmin, MustExist()})
+	_, err = waitForWrite(ctx, func() *Ack {
+		r = repair.Result{}
+		return db.write(ctx, request{k.at(q.ID), opUpdate, o}, func(d *draft) error { return d.setFields(q, &r) })
+	})
+	return r, err
+}
+
+func (d *draft) setFields(q *repair.Request, r *repair.Result) error {
+	k := d.m.kind
+	if r.Game = (repair.Game{Created: d.h.Created, Life: d.h.Life}); q.Game != (repair.Game{}) && q.Game != r.Game {
+		return fmt.Errorf("%w: a new machine has taken the ID", edit.ErrChanged)
+	}
+	before, err := encodeProven(d.db, d.m, d, nil)
+	if err != nil {
+		return err
+	}
+	before = k.shown(before)
+	after, err := k.assign(before, q, r)
+	if err != nil || !slices.ContainsFunc(r.Changes, func(c edit.Change) bool { return !bytes.Equal(c.Old, c.New) }) {
+		return err
+	}
+	if k.patched == nil {
+		err = d.replace(reasonSaved, after)
+	} else {
+		var ev any
+		if ev, err = unmarshalAs(k.types[record.Changed].typ, patch.Diff(before, after)); err == nil {
+			err = d.append(ev)
+		}
+	}
+	r.Seq = d.seq
+	return err
+}
+
+// assign returns the encoded state after the assignments, if the kind's rules allow it, and
+// describes the changes in r.
+func (k *kind) assign(before []byte, q *repair.Request, r *repair.Result) (after []byte, err error) {
+	defer guard("a function of the kind", &err)
+	t := edit.Type{Normalize: k.reencode}
+	switch {
+	case k.untyped():
+		return nil, fmt.Errorf("%w: the game's Go types are needed to compute its phase, labels and deadline: run this command while the server is running, or from your own binary, with cli.KeepKind", ErrUnsupported)
+	case k.patched != nil:
+		t = edit.Type{Graph: true, Normalize: k.patched.Normalize}
+	}
+	if after, r.Changes, err = t.Apply(before, q.Assignments, q.Force); err != nil {
+		return nil, err
+	}
+	was, err := k.decode(before)
+	if err != nil {
+		return nil, err
+	}
+	now, err := k.decode(after)
+	if err != nil {
+		return nil, err
+	}
+	if err := k.valid(k.value(now)); err != nil {
+		return nil, fmt.Errorf("the kind's Validate rejects the new state: %w", err)
+	}
+	if r.From, err = k.phaseOf(k.value(was)); err != nil {
+		return nil, err
+	}
+	if r.To, err = k.phaseOf(k.value(now)); err != nil {
+		return nil, err
+	}
+	if !k.allowed(r.From, r.To) {
+		return nil, fmt.Errorf("%w: Legal does not allow the phase to change from %q to %q: use recover to return to an earlier phase", ErrIllegal, r.From, r.To)
+	}
+	r.OneWay = !k.allowed(r.To, r.From)
+	return after, nil
+}
+
+// reencode decodes a state and encodes it again.
+func (k *kind) reencode(b []byte) ([]byte, error) {
+	st, err := k.decode(b)
+	if err != nil {
+		return nil, err
+	}
+	return k.encodeGiven(k.value(st))
+}
