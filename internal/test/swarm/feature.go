@@ -99,6 +99,7 @@ var features = []feature{
 	{"rebuild", 35, nil, anywhere},
 	{"purge", 40, nil, anywhere},
 	{"redact", 45, nil, anywhere},
+	{"live", 40, nil, replacing}, // Windows has no admin socket either.
 	{"compact", 50, nil, anywhere},
 	{"archive", 50, nil, anywhere},
 	{"retention", 35, nil, anywhere},

@@ -58,21 +58,21 @@ func (w *world) reach(n name, seq uint64) error {
 	return nil
 }
 
-func (w *world) opFork(n name) {
-	seq, to := w.randomSeq(n), name{n.Kind, randomID(w.rng)}
+// planFork chooses a fork of a game, and predicts its result.
+func (w *world) planFork(n name, actor string) (seq uint64, to name, m *machine, want error) {
+	seq, to = w.randomSeq(n), name{n.Kind, randomID(w.rng)}
 	for _, id := range ids {
 		if free := (name{n.Kind, id}); w.chance(2) && w.Model[free] == nil {
 			to = free
 		}
 	}
-	want := w.reach(n, seq)
+	want = w.reach(n, seq)
 	if want == nil && w.Model[to] != nil {
 		want = sp.ErrConflict
 	}
-	var m *machine
 	if want == nil {
 		from, d := w.Model[n].record(seq), w.draft(to)
-		d.First, d.Floor = seq, seq
+		d.First, d.Floor, d.actor = seq, seq, actor
 		d.setBase(seq)
 		first := &d.Records[0]
 		first.Revision, first.Saved = from.Revision, from.Saved
@@ -80,6 +80,11 @@ func (w *world) opFork(n name) {
 		d.add("_replaced", "forked")
 		m = d.finish("")
 	}
+	return seq, to, m, want
+}
+
+func (w *world) opFork(n name) {
+	seq, to, m, want := w.planFork(n, "")
 	w.change(fmt.Sprintf("Fork %v at %d to", n, seq), to, m, want, func() error {
 		head, err := w.stores[n.Kind].Fork(ctx, n.ID, sp.AtSeq(seq), to.ID)
 		if err == nil && want == nil {

@@ -52,6 +52,7 @@ func init() {
 		{"snapshot", "snapshots", 4, true, (*world).opSnapshot},
 		{"deletesnapshot", "snapshots", 2, true, (*world).opDeleteSnapshot},
 		{"redact", "redact", 4, true, (*world).opRedact},
+		{"repair", "live", 8, true, (*world).opRepair},
 		{"compact", "compact", 4, true, (*world).opCompact},
 		{"unarchive", "archive", 3, true, (*world).opUnarchive},
 		{"retain", "retention", 2, true, (*world).opRetain},

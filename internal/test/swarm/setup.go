@@ -182,6 +182,7 @@ func (s *setup) keyStore() keystore.Store {
 // options returns the options that follow from the setup.
 func (s *setup) options() *sp.Options {
 	o := &sp.Options{
+		Admin:         s.on("live"),
 		Cache:         s.Cache,
 		Encryption:    s.keys(),
 		HideIDs:       s.on("hideids"),

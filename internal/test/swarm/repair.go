@@ -1,0 +1,118 @@
+package swarm
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/bridge"
+)
+
+// With the feature "live", the stock command repairs games through the admin socket.
+
+const operator = "admin:kim"
+
+// repair runs a command on game n, which must turn game target into m, or fail if want is not nil.
+// It reports whether the game was changed.
+func (w *world) repair(n, target name, m *machine, want error, command string, args ...string) bool {
+	if w.refusesRepair(target) {
+		return false
+	}
+	w.log("the stock command runs %s %v %q: seq %d, error %v", command, n, args, m.seq(), want)
+	if rooms, ok := w.stores[n.Kind].(interface{ replacing(id string) func() }); ok {
+		defer rooms.replacing(target.ID)()
+	}
+	if want == nil {
+		w.intend(target, m)
+	}
+	var stderr strings.Builder
+	args = append([]string{command, w.path(), w.storedName(n.Kind) + "/" + n.ID}, args...)
+	if code := cli.Run(ctx, args, nil, io.Discard, &stderr); (code == 0) != (want == nil) {
+		w.fail(fmt.Sprintf("live %s: want %s, got status %d", command, class(want), code), "%s", &stderr)
+	}
+	if want == nil {
+		w.commit(target, m)
+		w.use("live")
+	}
+	return want == nil
+}
+
+func (w *world) opRepair(n name) {
+	w.flush() // The command finds only games that are stored.
+	if w.Model[n] == nil {
+		return
+	}
+	pick(w.rng, []func(name){w.liveSet, w.liveSet, w.liveSet, w.liveRecover, w.liveFork, w.liveRedact, w.livePurge})(n)
+}
+
+// refusesRepair reports whether a kept game is in memory, where no repair would reach it.
+// That depends on the garbage collector, so the model cannot predict it.
+func (w *world) refusesRepair(n name) bool {
+	if !w.keeps(n) {
+		return false
+	}
+	check := bridge.Of(w.db).Patched(w.kindName(n.Kind)).CheckRepair
+	return check(n.ID) != nil
+}
+
+func (w *world) liveSet(n name) {
+	d := w.draft(n)
+	d.actor = operator
+	g := d.current()
+	g.Core.Padding = fmt.Sprint("set", w.Tick, "-", w.rng.Int64())
+	args := []string{"-yes", "-by", "kim", "padding=" + g.Core.Padding}
+	if !w.keeps(n) {
+		g.Core.Stage = w.rng.Int64N(3)
+		args = append(args[:3], "Core.Padding="+g.Core.Padding, fmt.Sprint("Core.Stage=", g.Core.Stage))
+	}
+	want := d.missing()
+	if want == nil {
+		want = d.save(g)
+	}
+	var m *machine
+	if want == nil {
+		m = d.finish("")
+	}
+	w.repair(n, n, m, want, "set", args...)
+}
+
+func (w *world) liveRecover(n name) {
+	seq := w.randomSeq(n)
+	want := w.reach(n, seq)
+	var m *machine
+	if want == nil {
+		d := w.draft(n)
+		d.actor = operator
+		d.restore(seq)
+		m = d.finish("")
+	}
+	w.repair(n, n, m, want, "recover", "-yes", "-by", "kim", "-to", fmt.Sprint(seq))
+}
+
+func (w *world) liveFork(n name) {
+	seq, to, m, want := w.planFork(n, operator)
+	w.repair(n, to, m, want, "fork", to.ID, "-by", "kim", "-at", fmt.Sprint(seq))
+}
+
+// liveRedact removes the actor from the latest record.
+func (w *world) liveRedact(n name) {
+	old := w.Model[n]
+	if w.keeps(n) || old.seq() == old.Base || old.BaseUnknown || old.last().Key != "" || old.last().Actor == "" || old.last().Name == "_marked" {
+		return
+	}
+	red := &redaction{seqs: []uint64{old.seq()}, result: old.clone()}
+	red.result.last().Actor = ""
+	m, want := w.afterRedaction(n, red)
+	w.redacted = append(w.redacted, n)
+	w.tell(note{Redacted: &n})
+	w.repair(n, n, m, want, "redact", fmt.Sprint(old.seq()), "-actor", "-yes")
+}
+
+func (w *world) livePurge(n name) {
+	old := w.Model[n]
+	w.Purged = append(w.Purged, n)
+	if w.repair(n, n, nil, nil, "purge", "-yes") {
+		w.expectPurgeReport(n, old)
+	}
+}
