@@ -51,7 +51,7 @@ func ExampleRun() {
 	fmt.Println("exit code", code)
 	// Output:
 	// score/ann from record 1 to record 2: 1 difference
-	//   Points: 3 != 7
+	//   Points: 3 → 7
 	// verified 1 machine, 2 events, 1 state compared: 0 machines with differences
 	// exit code 0
 }

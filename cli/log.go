@@ -31,7 +31,9 @@ Records that the library wrote itself are shown in brackets.`,
 				if err != nil {
 					return err
 				}
-				p, most := newRecordPrinter(c, false, wide), r.Limit
+				p := historyPrinter{recordPrinter: newRecordPrinter(c, false, wide), d: d, history: d.texts.History(ctx, head.Kind, head.ID), newest: r.Newest}
+				defer p.history.Release()
+				most := r.Limit
 				if !since.IsZero() || !until.IsZero() {
 					r.Limit = 0 // the limit applies after filtering by time
 				}
@@ -41,14 +43,14 @@ Records that the library wrote itself are shown in brackets.`,
 						continue
 					}
 					if err != nil && r.Seq == 0 {
-						return errors.Join(p.end(), err)
+						return errors.Join(p.finish(ctx), err)
 					}
-					p.print(&r, err)
+					p.add(ctx, &r, err)
 					if printed++; printed == most {
 						break
 					}
 				}
-				if err := p.end(); err != nil || r.Newest || !since.IsZero() {
+				if err := p.finish(ctx); err != nil || r.Newest || !since.IsZero() {
 					return err
 				}
 				_, base, err := headOf(ctx, d.DB, head.Kind, head.ID)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/graph"
@@ -63,8 +64,8 @@ func newRecordPrinter(c *call, named, wide bool) *recordPrinter {
 	return p
 }
 
-// print prints a record, or why it cannot be read.
-func (p *recordPrinter) print(r *savepoint.AnyRecord, err error) {
+// print prints a record, or why it cannot be read. Any changes are printed in place of its data.
+func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...string) {
 	if err != nil {
 		p.problem(r, err)
 		return
@@ -86,19 +87,37 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error) {
 		}
 		cells = append(cells, name)
 	}
-	data := ""
-	if r.Event != nil {
+	data := strings.Join(changes, "; ")
+	var below []string
+	if !p.wide && utf8.RuneCountInString(r.Because+data) > maxInline {
+		data, below = "", changes
+	}
+	if r.Event != nil && changes == nil {
 		data = string(jsonform.Form{}.Append(nil, p.shown(r)))
 	}
 	if r.Error != "" {
 		data = fmt.Sprintf("record %d: %s", r.Marked, r.Error)
+	}
+	if r.Because != "" {
+		data = fmt.Sprintf("%q  %s", r.Because, data)
 	}
 	cells = append(cells, strconv.FormatUint(r.Seq, 10), r.Time.UTC().Format("15:04:05.000"), jsonform.EventName(&r.Meta))
 	if p.wide {
 		cells = append(cells, phases(&r.Meta))
 	}
 	p.table.row(append(cells, r.Actor, data)...)
+	for i, line := range below {
+		if i == maxBelow {
+			p.table.row(fmt.Sprintf("      and %s more (use -wide)", thousands(len(below)-i)))
+			break
+		}
+		p.table.row("      " + line)
+	}
 }
+
+// Without -wide, changes that take more than maxInline characters are printed below their record,
+// on up to maxBelow lines.
+const maxInline, maxBelow = 36, 20
 
 // shown returns the part of an event to print. If lines may be truncated, it saves space by
 // omitting empty fields and the metadata that package keep adds to a game. A patch from package

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/readable"
 )
@@ -42,7 +43,7 @@ exit status is 3, because the state is older than requested.`,
 				if err != nil {
 					return err
 				}
-				return printDifferences(c, before, s)
+				return printDifferences(ctx, c, d, before, s)
 			})
 		}}
 }
@@ -116,26 +117,57 @@ func printStateJSON(c *call, s *shown) {
 const maxDifferences = 1000
 
 // printDifferences prints the differences between states a and b.
-func printDifferences(c *call, a, b *shown) error {
+func printDifferences(ctx context.Context, c *call, d *database, a, b *shown) error {
 	for _, s := range []*shown{a, b} {
 		if err := s.notExact(); err != nil {
 			return err
 		}
 	}
-	lines := readable.Diff(a.state, b.state, maxDifferences)
 	if c.json {
 		dst := append([]byte(`{"from":`), strconv.FormatUint(a.Seq, 10)...)
 		dst = append(append(dst, `,"to":`...), strconv.FormatUint(b.Seq, 10)...)
 		dst = append(dst, `,"differences":[`...)
-		for i, line := range lines {
+		for i, line := range readable.Diff(a.state, b.state, maxDifferences) {
 			dst = jsonform.String(jsonform.Form{}.Comma(dst, i), line)
 		}
 		c.out.Write(append(dst, "]}\n"...))
 		return nil
 	}
+	lines := d.texts.Changes(ctx, b.Kind, a.state, b.state)
 	fmt.Fprintf(c.out, "%s/%s from record %d to record %d: %s\n", printable(a.Kind), printable(a.ID), a.Seq, b.Seq, count(len(lines), "difference"))
-	for _, line := range lines {
+	for _, line := range lines[:min(len(lines), maxDifferences)] {
 		fmt.Fprintf(c.out, "  %s\n", printable(line))
 	}
+	if len(lines) > maxDifferences {
+		fmt.Fprintf(c.out, "  and %s more\n", thousands(len(lines)-maxDifferences))
+	}
+	if a.Seq != b.Seq {
+		printReasons(ctx, c, d, &b.Head, savepoint.EventRange{After: min(a.Seq, b.Seq), To: max(a.Seq, b.Seq)})
+	}
 	return nil
+}
+
+// maxReasons is the maximum number of reasons printed after the differences.
+const maxReasons = 10
+
+// printReasons prints the records in a range that have a reason or start a new game.
+func printReasons(ctx context.Context, c *call, d *database, h *savepoint.Head, between savepoint.EventRange) {
+	printed := 0
+	for r, err := range d.Events(ctx, h.Kind, h.ID, between) {
+		if err != nil || r.Because == "" && !jsonform.IsNewGame(&r.Meta) { // Both states are exact anyway.
+			continue
+		}
+		if printed++; printed > maxReasons {
+			fmt.Fprintf(c.out, "for more reasons, use log -after %d -to %d\n", r.Seq-1, between.To)
+			return
+		}
+		line := fmt.Sprintf("record %d %s", r.Seq, jsonform.EventName(&r.Meta))
+		if r.Actor != "" {
+			line += " by " + r.Actor
+		}
+		if r.Because != "" {
+			line += ": " + strconv.Quote(r.Because)
+		}
+		fmt.Fprintln(c.out, printable(line))
+	}
 }

@@ -66,7 +66,7 @@ func TestText_Commands(t *testing.T) {
 	const (
 		saved = `"Pot":"987654321","Salt":"c2FsdA=="`
 		event = `"From":"192.0.2.7","Sum":"1000"`
-		diff  = `Pot: "987654321" != "987655321"`
+		diff  = `Pot: "987654321" → "987655321"`
 	)
 	for _, mode := range []string{"stock", "typed", "live"} {
 		t.Run(mode, func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestText_Commands(t *testing.T) {
 				"show a":               {`"Pot":"987655321"`, `"From":"192.0.2.7"`, card},
 				"show a -at 1 -json":   {saved},
 				"show a -diff 1":       {diff},
-				"show a -diff 1 -json": {strings.ReplaceAll(diff, `"`, `\"`)},
+				"show a -diff 1 -json": {strings.ReplaceAll(strings.Replace(diff, "→", "!=", 1), `"`, `\"`)},
 				"log a -wide":          {saved, event, card},
 				"log a -json":          {saved, event, card},
 				"tail -json":           {saved, event, card},

@@ -121,13 +121,16 @@
 //	states      kind, id, at, as, n, picture, bytes: up to 500 consecutive states
 //	timeline    kind, id, after or around: up to 10,000 records, as one array per field, and
 //	            the outages between them; for a longer game, also its phase at even intervals
+//	saves       kind, id, after, n: the reason and a summary of the changes of each save among
+//	            up to 500 records
 //	deadline    kind, id, at: the deadline of the timer whose event is record "at", or the
 //	            reason why it is unknown
 //	find        kind, id, where, event, actor, after: the moves that match
 //	quarantine  kind, id: a report on a machine that cannot be rebuilt, or {} for any other
 //	records     kind, id, event, actor, from, to, origin, tag, correlation, since, until, n,
 //	            next: here "from" and "to" are the phases before and after a record; records
-//	            over 8 KB are listed without their data
+//	            over 8 KB are listed without their data; with the parameter "changes", the
+//	            response also summarizes what each save changed
 //	download    the same filters as "records": all matching records, as a file; with id, the
 //	            file also has the machine's state at the point "at"
 //	days        kind, since, until, all: with "all", counting does not stop after two seconds

@@ -79,6 +79,10 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	list, texts := make([]json.RawMessage, len(page.Records)), readable.New(h.db)
+	response := map[string]any{"records": list, "damaged": appendTexts([]any{}, page.Damaged)}
+	if q.Has("changes") {
+		response["changes"] = summaries(r.Context(), texts, page.Records)
+	}
 	for i := range list {
 		rec := &page.Records[i]
 		showEvent(r.Context(), texts, rec, nil)
@@ -91,7 +95,8 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 	if page.Next != "" {
 		page.Next += "|" + exactTime(query.Since) + "|" + exactTime(query.Until)
 	}
-	return writeJSON(w, map[string]any{"records": list, "next": page.Next, "damaged": appendTexts([]any{}, page.Damaged)})
+	response["next"] = page.Next
+	return writeJSON(w, response)
 }
 
 func exactTime(t time.Time) string {

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/readable"
 )
 
 // A long history is served at two levels of detail. One range of up to mostRecords records is
@@ -43,6 +44,7 @@ type timeline struct {
 	Gaps      []gap             `json:"gaps"`
 	Timeouts  []uint64          `json:"timeouts,omitempty"` // the seqs of the records with OriginTimeout
 	Outages   []outage          `json:"outages,omitempty"`
+	Fields    []string          `json:"fields,omitempty"`  // the keys that paths show as fields
 	Problem   string            `json:"problem,omitempty"` // an error with the machine itself; there may be more records
 
 	names map[string]map[string]int
@@ -88,6 +90,7 @@ func (h *handler) timeline(w http.ResponseWriter, r *http.Request) error {
 		return h.missing(ctx, q.Get("kind"), q.Get("id"))
 	}
 	t := newTimeline(&head)
+	t.Fields = readable.New(h.db).FieldNames(ctx, head.Kind)
 	for _, p := range h.phaseOrder(ctx, head.Kind) {
 		index(&t.Phases, t.names["phase"], p)
 	}

@@ -57,7 +57,7 @@ func TestCommand_NeedsNoTypes(t *testing.T) {
 	for _, field := range []string{`"score": 20`, `"pot": "987654321"`, `"192.0.2.7": 1`} {
 		assert.Contains(t, state, field)
 	}
-	assert.Contains(t, command(t, "log", "-wide", path, "r"), `{"chat":{"65":{"$insert":"zebulon: 1\n"}},"players":{"1":{"score":20}}}`)
+	assert.Contains(t, command(t, "log", "-wide", path, "r"), `zebulon: 1\n"; players[1].score: 10 → 20`)
 	assert.Contains(t, command(t, "show", "-at", "4", "-diff", "3", path, "r"), "players[1].score")
 	command(t, "verify", path)
 
@@ -75,7 +75,7 @@ func TestCommand_ShowsAClearedField(t *testing.T) {
 	save(t, register(t, db, rooms), "r", r)
 	require.NoError(t, db.Close())
 	log := command(t, "log", path, "r")
-	assert.Contains(t, log, `{"pot":null}`)
+	assert.Contains(t, log, `pot: "987654321" → null`)
 	assert.NotContains(t, log, "$keep")
 }
 

@@ -34,12 +34,12 @@ func (b *tab) illustrate(name string) {
 func TestBoard_Go(t *testing.T) {
 	b := newTab(t)
 	b.open(serveGo(t, 80))
-	b.reads(".changes li", "Board › 3 › 14 0 → 2", "Turn 1 → 0", "Score › 1 39 → 40")
+	b.reads(".changes li", "Board[3][14]: 0 → 2", "Turn: 1 → 0", "Score[1]: 39 → 40")
 	b.marksCells("3 14 2")
 	assert.Equal(t, 361, value[int](b, `probe.all('.board tbody td').length`))
 	assert.Equal(t, "solid", value[string](b, `getComputedStyle(probe.all('.changed')[0]).outlineStyle`), "marked by more than color")
 	b.click(".board .changed", "")
-	b.reads(".board + p", "Board › 3 › 14: 0 → 2")
+	b.reads(".board + p", "Board[3][14]: 0 → 2")
 	b.review("state-go")
 
 	b.click("button", "Show as list")
@@ -75,7 +75,7 @@ func TestBoard_Chess(t *testing.T) {
 	b.open(serveStates(t, position(chessPieces()), position(after)))
 	b.marksCells("4 e wP", "2 e wP", "32 +4 wP", "48 +4 wP", "4 4 white P", "6 4 white P")
 	b.reads(".tree .board del", "wP", "wP", "white P")
-	b.reads(".changes .path", "Pieces › e4", "Pieces › e2", "Squares › 36 (row 4, col 4)", "Squares › 52 (row 6, col 4)", "Board › 4 › 4", "Board › 6 › 4")
+	b.reads(".changes .path", "Pieces[\"e4\"]:", "Pieces[\"e2\"]:", "Squares[36] (row 4, col 4):", "Squares[52] (row 6, col 4):", "Board[4][4]:", "Board[6][4]:")
 	b.illustrate("state-chess")
 }
 
@@ -97,7 +97,7 @@ func TestBoard_Forms(t *testing.T) {
 	b.open(serveStates(t, before, after))
 	b.marksCells("285 +15 1", "342 +18 2", "5 3 1", "3 +1 X", "14 3 2", "-3 1 b", "7 1000000 ✓")
 	b.reads(".tree details:last-child thead th", "-1000000", "…", "1000000")
-	b.sees(".changes li", "Bytes › 360 (row 18, col 18) 0 → 2")
+	b.sees(".changes li", "Bytes[360] (row 18, col 18): 0 → 2")
 	b.seesInPane(".tree .changed")
 	b.illustrate("state-boards")
 	assert.Equal(t, "AAAAAQAAAA==", value[string](b, `fetch('states?kind=game&id=g').then(r => r.json()).then(a => a.states[0].state.Rows[5])`),
@@ -137,6 +137,6 @@ func TestBoard_NotBoards(t *testing.T) {
 	before.Log = make([]int, 24)
 	b := newTab(t)
 	b.open(serveStates(t, before, after))
-	b.reads(".changes li", "Log › 24 0")
+	b.reads(".changes li", "Log[24]: 0")
 	b.reads(".tree .board")
 }

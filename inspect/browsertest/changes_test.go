@@ -21,23 +21,23 @@ func TestChanges_Lists(t *testing.T) {
 		old, now string
 		want     []string
 	}{
-		{`[0, 0]`, `[1, 0]`, []string{"L › 0: 0 → 1"}},
-		{`[0, 0]`, `[0, 1]`, []string{"L › 1: 0 → 1"}},
-		{`[10, 20]`, `[20, 10]`, []string{"L › 0: 10 → 20", "L › 1: 20 → 10"}},
-		{`[1, 2, 3, 4]`, `[1, 3, 4]`, []string{"L › 1: -2"}},
-		{`[1, 2, 3, 4]`, `[2, 3, 4, 5]`, []string{"L › 0: -1", "L › 3: 5"}},
-		{`null`, `[7, 8]`, []string{"L › 0–1: 7 8"}},
-		{`[7]`, `null`, []string{"L › 0: -7"}},
-		{`[{R: 1}, {R: 2}, {R: 3}]`, `[{R: 2}, {R: 3}]`, []string{"L › 0: -R 1"}},
+		{`[0, 0]`, `[1, 0]`, []string{"L[0]: 0 → 1"}},
+		{`[0, 0]`, `[0, 1]`, []string{"L[1]: 0 → 1"}},
+		{`[10, 20]`, `[20, 10]`, []string{"L[0]: 10 → 20", "L[1]: 20 → 10"}},
+		{`[1, 2, 3, 4]`, `[1, 3, 4]`, []string{"L[1]: -2"}},
+		{`[1, 2, 3, 4]`, `[2, 3, 4, 5]`, []string{"L[0]: -1", "L[3]: 5"}},
+		{`null`, `[7, 8]`, []string{"L[0–1]: 7 8"}},
+		{`[7]`, `null`, []string{"L[0]: -7"}},
+		{`[{R: 1}, {R: 2}, {R: 3}]`, `[{R: 2}, {R: 3}]`, []string{"L[0]: -R 1"}},
 		{`[{ID: 'a', HP: 1}, {ID: 'b', HP: 2}, {ID: 'c', HP: 3}]`, `[{ID: 'b', HP: 5}, {ID: 'c', HP: 6}]`,
-			[]string{"L › 0 (a): -ID a, HP 1", "L › 0 (b) › HP: 2 → 5", "L › 1 (c) › HP: 3 → 6"}},
+			[]string{"L[0] (a): -ID a, HP 1", "L[0].HP (b): 2 → 5", "L[1].HP (c): 3 → 6"}},
 		{`[[1, 0, 1, 0], [0, 0, 0, 0], [0, 0, 0, 0]]`, `[[0, 1, 0, 0], [0, 0, 0, 0], [0, 0, 0, 0]]`,
-			[]string{"L › 0 › 0: 1 → 0", "L › 0 › 1: 0 → 1", "L › 0 › 2: 1 → 0"}},
-		{`null`, `{'3,14': 2}`, []string{"L › 3,14: 2"}},
-		{`{}`, `{constructor: 1}`, []string{"L › constructor: 1"}},
+			[]string{"L[0][0]: 1 → 0", "L[0][1]: 0 → 1", "L[0][2]: 1 → 0"}},
+		{`null`, `{'3,14': 2}`, []string{"L[\"3,14\"]: 2"}},
+		{`{}`, `{constructor: 1}`, []string{"L[\"constructor\"]: 1"}},
 	} {
 		assert.Equal(t, c.want, value[[]string](b, `import('./changes.js').then(m => [...m.changeList(m.changes({L: `+c.old+`}, {L: `+c.now+`}), 60).children]
-			.map(li => li.firstChild.textContent + ': ' + (li.querySelector('del') ? '-' : '') + li.lastChild.textContent))`), "%s to %s", c.old, c.now)
+			.map(li => li.firstChild.textContent + ' ' + (li.querySelector('del') ? '-' : '') + li.lastChild.textContent))`), "%s to %s", c.old, c.now)
 	}
 
 	// However two lists are paired, the entries must contain both lists, and must have no more
@@ -77,7 +77,7 @@ func TestChanges_Poker(t *testing.T) {
 	after.Players[1].Chips -= 40
 	b := newTab(t)
 	b.open(serveStates(t, before, after))
-	b.reads(".changes li", "Bets › 1 0 → 40", "Board › 3 "+cards[11], "Deck › 0 "+cards[11], "Players › 1 (East) › Chips 500 → 460")
+	b.reads(".changes li", "Bets[1]: 0 → 40", "Board[3]: "+cards[11], "Deck[0]: "+cards[11], "Players[1].Chips (East): 500 → 460")
 	b.reads(".tree del", cards[11])
 	b.reads(".tree .board")
 	b.illustrate("state-poker")
@@ -103,7 +103,7 @@ func TestChanges_Drawing(t *testing.T) {
 	}
 	b := newTab(t)
 	b.open(serveStates(t, draw(150), draw(151)))
-	b.reads(".changes li", "Strokes › 59 › Points › 150 (209, 450)")
+	b.reads(".changes li", "Strokes[59].Points[150]: (209, 450)")
 	b.reads(".tree ins", "(209, 450)")
 	b.seesInPane(".tree ins")
 	b.sees(".tree button", "… 195 more")
@@ -113,7 +113,7 @@ func TestChanges_Drawing(t *testing.T) {
 func TestChanges_World(t *testing.T) {
 	b := newTab(t)
 	b.open(serveWorld(t, 3))
-	b.reads(".changes li", "Tick 1 → 2", "Units › 7000 › HP 100 → 93")
+	b.reads(".changes li", "Tick: 1 → 2", "Units[7000].HP: 100 → 93")
 	b.reads(".tree tbody th", "0", "1", "2", "6999", "7000", "7001", "9999")
 	b.reads(".tree .omitted :first-child", "… 6,996 more", "… 2,997 more")
 	b.seesInPane(".tree .sheet ins")
@@ -122,20 +122,20 @@ func TestChanges_World(t *testing.T) {
 	b.click(".tree button", "2,997 more")
 	b.sees(".tree tbody th", "7101")
 	b.press(kb.ArrowLeft)
-	b.sees(".changes li", "Units › 7037 › HP")
+	b.sees(".changes li", "Units[7037].HP:")
 	b.seesInPane(".tree .sheet ins")
 	b.sees(".tree tbody th", "7101") // still expanded
 	b.until(`(probe.all('.tree')[0].scrollTop = 1500)`)
 	b.press(kb.ArrowRight)
 	b.isAt(3)
 	b.press(kb.ArrowLeft)
-	b.sees(".changes li", "Units › 7037 › HP")
+	b.sees(".changes li", "Units[7037].HP:")
 	assert.Equal(t, 1500, value[int](b, `probe.all('.tree')[0].scrollTop`), "the user has scrolled away")
 	b.click(".tree button", "Show fewer")
 	b.reads(".tree tbody th", "0", "1", "2", "7036", "7037", "7038", "9999")
 
 	b.press(kb.Home)
-	b.reads(".changes li", "Units › 0–9999 10,000 elements")
+	b.reads(".changes li", "Units[0–9999]: 10,000 elements")
 	b.sees(".tree button", "… 9,986 more, 9,986 changed")
 }
 
@@ -182,7 +182,7 @@ func TestChanges_Omitted(t *testing.T) {
 	}
 	b := newTab(t)
 	b.open(serveStates(t, before, after))
-	b.sees(".tree ins[title='Numbers › 700: was 0']", "5")
+	b.sees(".tree ins[title='Numbers[700]: was 0']", "5")
 	b.sees(".tree ins", "-1")
 	b.reads(".tree del", "8000")
 	assert.Less(t, value[int](b, `probe.all('.tree *').length`), 500)
@@ -195,7 +195,7 @@ func TestChanges_Omitted(t *testing.T) {
 	b.click(".tree button", "… 97 more")
 	b.sees(".tree td", "70199")
 	b.click(".changes button", "… 144 more")
-	b.sees(".changes li", "Wages › 200 1 → 2")
+	b.sees(".changes li", "Wages[200]: 1 → 2")
 }
 
 func TestPage_LongNames(t *testing.T) {

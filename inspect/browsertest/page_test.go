@@ -108,7 +108,7 @@ func TestPage_Game(t *testing.T) {
 	b.isAt(later.Seq)
 	b.until(script(`location.search.includes(%s)`, fmt.Sprintf("at=%d&from=%d", later.Seq, middle.Seq)))
 	b.open(value[string](b, `location.href`)) // The URL contains all of this.
-	b.sees(".changes li", fmt.Sprintf("Round %d → %d", middle.Value.Round, later.Value.Round))
+	b.sees(".changes li", fmt.Sprintf("Round: %d → %d", middle.Value.Round, later.Value.Round))
 	b.sees(".state", fmt.Sprint("compared with move ", middle.Seq))
 	b.review("page-compare")
 	b.click("button", "Compared with")

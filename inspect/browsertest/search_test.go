@@ -35,7 +35,7 @@ func TestPage_Search(t *testing.T) {
 	b.choose("Event", "round_scored")
 	b.reads(".records .row .event", "round_scored", "round_scored", "round_scored")
 	b.click(".records .row:nth-child(3)", "")
-	b.sees(".changes li", "Round 3 → 4")
+	b.sees(".changes li", "Round: 3 → 4")
 	b.choose("Event", "All events")
 
 	b.fill("[name=where]", "Rund=3"+kb.Enter)
@@ -44,7 +44,7 @@ func TestPage_Search(t *testing.T) {
 	b.reads(".found [role=status]", fmt.Sprint(s.Value.Turn+1, " moves")) // each turn, and the move that cleared the piles of round 2
 	b.click("button", "Last")
 	b.isAt(s.Seq)
-	b.sees(".changes li", s.Value.Players[s.Value.Leader].Name+") › Piles")
+	b.sees(".changes li", ".Piles ("+s.Value.Players[s.Value.Leader].Name+")")
 	b.review("page-search")
 }
 

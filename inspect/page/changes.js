@@ -3,13 +3,15 @@ import { el, put, number, count } from './dom.js';
 import { entries, isMap, isScalar, uniqueField } from './diff.js';
 import { boardOf } from './board.js';
 import { link } from './excerpt.js';
+import { plain, steps } from './path.js';
 import { clip, isPoint, text } from './text.js';
 
 /** @typedef {import('./diff.js').Entry} Entry */
 
 /**
  * @typedef {object} Change
- * @property {string[]} path
+ * @property {string[]} path The steps of the path.
+ * @property {string[]} notes What the indexes in the path stand for, such as a player's name.
  * @property {any} was undefined if the value was added
  * @property {any} is undefined if the value was removed
  */
@@ -27,33 +29,33 @@ const maxRun = 8;
 export function changes(old, now) {
 	const out = [];
 
-	// keys is the path in the state, and path the same for display. fixed is set within a board.
-	function compare(was, is, keys, path, fixed) {
+	// keys is the path in the state, and notes explain its indexes. fixed is set within a board.
+	function compare(was, is, keys, notes, fixed) {
 		// A nil slice or board is compared as an empty one.
 		if (is === null && Array.isArray(was) && was.length > 0) is = [];
 		const filled = was === null && (Array.isArray(is) ? is.length > 0 : boardOf(keys, was, is));
 		const moved = keys.length > 0 && isPoint(was) && isPoint(is);
 		if (!filled && (moved || isScalar(was) || isScalar(is) || Array.isArray(was) !== Array.isArray(is))) {
-			out.push({ path, was, is });
+			out.push({ path: steps(keys), notes, was, is });
 			return;
 		}
 		const list = Array.isArray(is), board = list && !fixed && boardOf(keys, was, is);
 		fixed ||= !!board && was?.length === is.length;
 		const all = entries(was, is, fixed), name = list && uniqueField(/^(name|title|id)$/i, is);
-		const label = e => {
+		const note = e => {
 			const own = name && String((e.is ?? e.was)?.[name] ?? e.key), side = board && !Array.isArray(is[0]) && board.columns.length;
-			if (side) return `${e.key} (row ${Math.floor(e.key / side)}, col ${e.key % side})`;
-			return own && own !== String(e.key) ? `${e.key} (${clip(own, 20)})` : String(e.key);
+			if (side) return [`row ${Math.floor(e.key / side)}, col ${e.key % side}`];
+			return own && own !== String(e.key) ? [clip(own, 20)] : [];
 		};
 		for (const run of runs(all, list && !fixed)) {
 			const [first] = run, sign = signOf(first);
 			if (run.length > (sign !== '~' && isScalar(first.is ?? first.was ?? null) ? 1 : maxRun)) {
-				out.push({ path: [...path, `${first.key}–${run.at(-1).key}`], was: sign === '+' ? undefined : run.map(e => e.was), is: sign === '-' ? undefined : run.map(e => e.is) });
-			} else for (const e of run) compare(e.was, e.is, [...keys, e.key], [...path, label(e)], fixed);
+				out.push({ path: [...steps(keys), `[${first.key}–${run.at(-1).key}]`], notes, was: sign === '+' ? undefined : run.map(e => e.was), is: sign === '-' ? undefined : run.map(e => e.is) });
+			} else for (const e of run) compare(e.was, e.is, [...keys, e.key], [...notes, ...note(e)], fixed);
 		}
 	}
 
-	compare(old ?? {}, now ?? {}, [], [], false);
+	compare(plain(old) ?? {}, plain(now) ?? {}, [], [], false);
 	return out;
 }
 
@@ -87,9 +89,10 @@ function summary(v) {
 }
 
 /** @param {Change} change */
-function line({ path, was, is }) {
+function line({ path, notes, was, is }) {
 	return el('li', {},
-		el('span', { class: 'path' }, path.slice(0, -1).map(p => p + ' › '), el('b', {}, path.at(-1))),
+		el('span', { class: 'path' }, path.flatMap((p, i) => [el('wbr', {}), el(i < path.length - 1 ? 'span' : 'b', { class: p[0] === '[' && 'key' }, p)]),
+			notes.length > 0 && el('small', {}, ` (${notes.join(', ')})`), ':'),
 		el('span', { class: 'what' }, is === undefined ? el('del', { title: 'removed' }, summary(was))
 			: [was !== undefined && [el('span', {}, summary(was)), ' → '], el('ins', {}, summary(is))]));
 }

@@ -82,7 +82,13 @@ export function soon(fn) {
 
 // eventName returns the name of a record's event. The library's own events are in parentheses, as
 // in the timeline.
-export const eventName = r => (r.event[0] === '_' ? '(' + (r.reason && r.reason !== 'created' ? r.reason : r.event.slice(1)) + ')' : r.event);
+export function eventName(r) {
+	if (isNewGame(r)) return '(new game)';
+	return r.event[0] === '_' ? '(' + (r.reason && r.reason !== 'created' ? r.reason : r.event.slice(1)) + ')' : r.event;
+}
+
+// isNewGame reports whether a record starts another game under an ID that was in use.
+export const isNewGame = r => ['changed', '_replaced'].includes(r?.event) && !!r.tags?.includes('new game');
 
 // options fills a select with names, after a first entry that stands for all of them. A value that
 // is not among the names is added, because it still acts as a filter.

@@ -11,6 +11,8 @@ export class Game {
 	timeouts = new Set();
 	/** @type {Map<number, import('./timers.js').Outage[]>} Outages, by the seq of the next record. */
 	outages = new Map();
+	/** @type {Map<number, {because?: string, changes?: string}>} The saves fetched so far, by seq. */
+	saves = new Map();
 
 	constructor(t) {
 		Object.assign(this, { base: t.base || 0, after: t.after, outline: t.outline || [], outlined: t.head.seq });

@@ -3,6 +3,7 @@ import { el, put, number, count, colour } from './dom.js';
 import { child, entry, isScalar } from './diff.js';
 import { maxSide, skipped } from './board.js';
 import { link, redrawable } from './excerpt.js';
+import { pathText } from './path.js';
 import { clip, text } from './text.js';
 
 /** @typedef {import('./diff.js').Entry} Entry */
@@ -51,7 +52,7 @@ export function grid(board, path, old, now) {
 	const cellAt = (r, c) => {
 		const keys = board.path(r, c);
 		if (!keys) return null;
-		const cell = entry(keys.join(' › '), keys.reduce(child, old), keys.reduce(child, now));
+		const cell = entry(pathText([...path, ...keys]), keys.reduce(child, old), keys.reduce(child, now));
 		if (cell.was === undefined && Array.isArray(now) && isBlank(cell.is)) cell.changed = false; // a new, empty board
 		return cell;
 	};
@@ -90,7 +91,7 @@ function table(name, rows, columns, cells) {
 	const td = cell => {
 		if (!cell) return el('td', { class: 'blank' }, '·');
 		const { key, was, is, changed } = cell, cleared = changed && isBlank(is) && !isBlank(was);
-		return el('td', { class: changed ? 'changed' : isBlank(is) && 'blank', style: tint(is), title: `${name} › ${key}: ${changed ? text(was) + ' → ' : ''}${text(is)}` },
+		return el('td', { class: changed ? 'changed' : isBlank(is) && 'blank', style: tint(is), title: `${key}: ${changed ? text(was) + ' → ' : ''}${text(is)}` },
 			cleared ? el('del', {}, label(was)) : changed ? el('ins', {}, label(is)) : label(is));
 	};
 	const th = (scope, position) => el('th', { scope, title: position === skipped && `Empty ${scope === 'row' ? 'rows' : 'columns'} are skipped` }, String(position));

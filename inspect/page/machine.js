@@ -1,12 +1,13 @@
 // The view of one game: its timeline, the state after any move, what that move changed, and its
 // event.
-import { el, put, number, count, span, clock, date, dot, colour, eventName } from './dom.js';
+import { el, put, number, count, span, clock, date, dot, colour, eventName, isNewGame } from './dom.js';
 import { ask, address, listen, recordAt } from './server.js';
 import { Timeline } from './timeline.js';
 import { Game } from './game.js';
 import { Moves } from './moves.js';
 import { Finder } from './finder.js';
 import { act } from './actions.js';
+import { isKept, plain, useFields } from './path.js';
 import { Picture } from './picture.js';
 import { byline, deadlineNote, outageNotes } from './timers.js';
 import { report } from './quarantine.js';
@@ -58,6 +59,7 @@ export function machine(main, query, { name, about, visit }) {
 		try {
 			const t = await ask('timeline', { kind, id, around }, signal);
 			game = new Game(t);
+			useFields(t.fields);
 			at = -1;
 			reading = null;
 			describe(t);
@@ -227,32 +229,35 @@ export function machine(main, query, { name, about, visit }) {
 
 	function draw(now, old, before) {
 		const scroll = tree.scrollTop;
-		const was = old.problem || now.problem || old.behind || now.behind || before === now.seq ? unknown : old.state || {};
+		const starts = !base && isNewGame(now.record), is = plain(now.state);
+		const was = starts || old.problem || now.problem || old.behind || now.behind || before === now.seq ? unknown : plain(old.state) || {};
 		put(treeTitle, 'State after move ' + number(now.seq - (now.behind || 0)), now.behind && el('small', {}, 'the latest stored state: later ones require the Go types of the game'),
 			base > 0 && el('small', {}, 'compared with move ' + number(before)), absent && el('small', { class: 'bad' }, absent));
 		picture.show(now);
-		put(tree, now.problem ? el('p', { class: 'problem' }, now.problem) : state(now.state || {}, was));
+		put(tree, now.problem ? el('p', { class: 'problem' }, now.problem) : state(is || {}, was));
 		tree.scrollTop = scroll;
 		reveal(tree);
 		offerViews(now.viewers || []);
 		if (!as) finder.suggest(now.state);
-		const r = now.record, list = was === unknown ? [] : changes(was, now.state);
+		const r = now.record, list = was === unknown ? [] : changes(was, is);
+		const isListed = isKept(now.state) && (starts || was !== unknown); // The patch would only repeat the list.
 		const who = r && byline(r.actor, r.origin === 'timeout');
 		put(event,
 			r && el('h2', {}, eventName(r), who && el('small', {}, who)),
+			r?.because && el('p', { class: 'because' }, text(r.because)),
 			now.deadline && deadlineNote(now.deadline), outageNotes(game.outages.get(now.seq)),
-			r?.data && Object.keys(r.data).length > 0 && r.event[0] !== '_' && el('div', { class: 'data', tabIndex: 0 }, state(r.data, unknown, 'event')),
+			r?.data && Object.keys(r.data).length > 0 && r.event[0] !== '_' && !isListed && el('div', { class: 'data', tabIndex: 0 }, state(r.data, unknown, 'event')),
 			game.marks.filter(m => m.marked === now.seq || m.seq === now.seq).map(m => el('p', { class: 'problem' }, 'Marked' + (m.seq === now.seq ? ' move ' + number(m.marked) : '') + ': ' + m.error)),
 			game.reasons[now.seq] && el('p', { class: 'note' }, 'Snapshot: ' + game.reasons[now.seq]),
 			!now.problem && el('h3', {}, base > 0 ? 'Different from move ' + number(before) : 'What it changed'),
 			list.length ? changeList(list, 60)
-				: !now.problem && el('p', { class: 'none' }, was === unknown ? 'The previous state is not stored.' : 'Nothing.'),
-			r && el('dl', { class: 'meta' }, meta(r)));
+				: !now.problem && el('p', { class: 'none' }, starts ? 'A new game starts here. Earlier moves belong to another game with this ID.' : was === unknown ? 'The previous state is not stored.' : 'Nothing.'),
+			r && el('dl', { class: 'meta' }, meta(r, now.state?.$keep)));
 	}
 
-	function meta(r) {
+	function meta(r, kept) {
 		const t = new Date(r.time);
-		return [['Time', clock(t, true), date(t)], ['After', r.took_us > 0 && '+' + span(r.took_us / 1e6)], ['Phase', r.from === r.to ? r.to : (r.from || '–') + ' → ' + r.to], ['Origin', r.origin], ['Tags', r.tags?.join(', ')], ['Because', r.because],
+		return [['Time', clock(t, true), date(t)], ['After', r.took_us > 0 && '+' + span(r.took_us / 1e6)], ['Phase', r.from === r.to ? r.to : (r.from || '–') + ' → ' + r.to], ['Origin', r.origin], ['Tags', r.tags?.join(', ')], ['Labels', kept?.labels], ['Deadline', kept?.deadline],
 			['Cause', r.cause], ['Correlation', r.correlation], ['Key', r.key], ['Revision', r.revision_name || r.revision], ['Position', number(r.pos)], ['Version', r.version]]
 			.filter(([, v]) => v).map(([name, v, more]) => [el('dt', {}, name), el('dd', {}, text(v), more && el('small', {}, more))]);
 	}
@@ -262,7 +267,7 @@ export function machine(main, query, { name, about, visit }) {
 		if (at < 0) return;
 		timeline.set(game, at, base ? game.placeOf(base) : -1);
 		if (!reading) outline.value = game.seq[at];
-		records.set(game, at);
+		records.set(game, at, !!as);
 		if (document.activeElement !== move) move.value = game.seq[at];
 		live.setAttribute('aria-pressed', follow);
 		put(compared, base ? ['Compared with ' + number(base), el('span', {}, '×')] : 'Compare from here');

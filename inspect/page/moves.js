@@ -1,12 +1,15 @@
 // The list of a game's records. Only the visible rows are in the DOM, so the list can be of any
 // length.
 import { el, number, span, colour, soon } from './dom.js';
+import { ask } from './server.js';
 import { outageSummary } from './timers.js';
 
 const height = 26;
+const maxSaves = 100; // records in one request
 
 export class Moves {
 	constructor(seek, filter) {
+		this.ended = new AbortController();
 		this.draw = soon(() => this.paint());
 		this.events = el('select', { 'aria-label': 'Event', onchange: filter }, el('option', { value: '' }, 'All events'));
 		this.actors = el('select', { 'aria-label': 'Actor', onchange: filter }, el('option', { value: '' }, 'All actors'));
@@ -18,23 +21,24 @@ export class Moves {
 		this.sizes.observe(this.scroll);
 	}
 
-	end() { this.sizes.disconnect(); }
+	end() { this.sizes.disconnect(); this.ended.abort(); }
 
 	// filters returns the selected filters. Each name is wrapped in a list, because it may be
 	// empty.
 	filters() { return { event: this.events.value && [this.events.value.slice(1)], actor: this.actors.value && [this.actors.value.slice(1)] }; }
 
 	// set shows the matching records, and scrolls the one at index at to the middle if it is out of
-	// view.
-	set(game, at) {
+	// view. With discreet, as in a player's view, saves do not tell what they changed.
+	set(game, at, discreet) {
 		for (const [select, names] of [[this.events, game.events], [this.actors, game.actors]]) {
 			const there = new Set([...select.options].map(o => o.value));
 			select.append(...names.filter(n => !there.has('=' + n)).map(n => el('option', { value: '=' + n }, n || 'nobody')));
 			select.hidden = !!game.states;
 		}
+		this.element.classList.toggle('saves', game.events.includes('changed')); // Their names need room.
 		this.reveal ||= at !== this.at || game !== this.game || !game.match !== !this.list;
-		if (game !== this.game) this.drawn = new Map(); // rows, by position and index
-		this.game = game; this.at = at;
+		if (game !== this.game || discreet !== this.discreet) this.drawn = new Map(); // rows, by position and index
+		this.game = game; this.at = at; this.discreet = discreet;
 		this.list = game.match ? [...game.match.keys()].filter(i => game.match[i]) : null;
 		const n = this.list ? this.list.length : game.seq.length;
 		this.rows.style.setProperty('--digits', number(game.to).length);
@@ -64,6 +68,36 @@ export class Moves {
 		let next = this.rows.firstChild;
 		for (const row of kept) row === next ? (next = next.nextSibling) : this.rows.insertBefore(row, next);
 		this.drawn = rows;
+		if (seen) this.fetchSaves();
+	}
+
+	// fetchSaves names the visible saves, with one request at a time.
+	async fetchSaves() {
+		if (this.fetching || this.discreet) return;
+		const g = this.game, mayBeSave = i => /^(changed$|\()/.test(g.events[g.event[i]]) && !g.problems.has(g.seq[i]);
+		const seqs = [...this.drawn.values()].map(row => +row.dataset.i).filter(mayBeSave).map(i => g.seq[i])
+			.filter(seq => !g.saves.has(seq)).filter((seq, _, [first]) => seq < first + maxSaves);
+		if (!seqs.length) return;
+		this.fetching = true;
+		const after = seqs[0] - 1, query = { kind: g.head.kind, id: g.head.id, after, n: seqs.at(-1) - after };
+		const { saves } = await ask('saves', query, this.ended.signal).catch(() => ({ saves: {} })); // The rows keep their event names.
+		for (const seq of seqs) g.saves.set(seq, saves[seq] ?? {});
+		for (const row of this.drawn.values()) {
+			const label = row.querySelector('.event'), i = +row.dataset.i;
+			if (seqs.includes(this.game.seq[i])) label.textContent = label.title = this.name(i);
+		}
+		this.fetching = false;
+		this.draw();
+	}
+
+	/**
+	 * Returns the name of a move. A save is named by its reason, or else by what it changed.
+	 * @param {number} i Its index in the game.
+	 */
+	name(i) {
+		const g = this.game, event = g.events[g.event[i]], save = this.discreet ? undefined : g.saves.get(g.seq[i]);
+		const what = save?.because || save?.changes;
+		return g.problems.get(g.seq[i]) || (!what ? event : event === 'changed' ? what : event + ' ' + what);
 	}
 
 	/**
@@ -72,7 +106,7 @@ export class Moves {
 	 * @param {number} i Its index in the game.
 	 */
 	row(r, i) {
-		const g = this.game, problem = g.problems.get(g.seq[i]), event = problem || g.events[g.event[i]], actor = problem ? '' : g.by(i);
+		const g = this.game, problem = g.problems.get(g.seq[i]), event = this.name(i), actor = problem ? '' : g.by(i);
 		const outage = outageSummary(g.outages.get(g.seq[i]));
 		return el('div', { class: problem ? 'row bad' : outage ? 'row interrupted' : 'row', 'data-i': i, style: { top: r * height + 'px' } },
 			el('span', { class: 'n' }, number(g.seq[i])), el('i', { style: { background: problem ? 'var(--bad)' : colour(g.phase[i]) } }),

@@ -28,12 +28,12 @@ export function records(main, query, { name, condition, about }) {
 		options(to, 'To phase', phases, values.to);
 	}
 
-	function row(r) {
-		const data = [r.large ? 'too long for this list' : r.event[0] !== '_' && Object.keys(r.data ?? {}).length > 0 && text(r.data), r.because || r.error].filter(Boolean).join(' · ');
+	function row(r, changes) {
+		const data = [r.because || r.error, changes || (r.large ? 'too long for this list' : r.event[0] !== '_' && Object.keys(r.data ?? {}).length > 0 && text(r.data))].filter(Boolean).join(' · ');
 		return el('tr', {},
 			el('td', { class: 'id' }, el('a', { href: address('machine', { kind: r.kind, id: r.id, at: r.seq }) }, el('span', { title: r.id }, r.id), el('small', {}, number(r.seq))), !kind.value && el('small', {}, r.kind)),
 			el('td', {}, eventName(r)), el('td', { title: r.actor }, byline(r.actor, r.origin === 'timeout')), el('td', {}, r.to && [dot(kinds.find(k => k.name === r.kind)?.phases.findIndex(p => p.name === r.to) ?? -1), r.to]),
-			el('td', {}, data), el('td', { class: 'n' }, date(r.time) !== date(Date.now()) && el('small', {}, date(r.time)), clock(r.time)));
+			el('td', { title: data }, data), el('td', { class: 'n' }, date(r.time) !== date(Date.now()) && el('small', {}, date(r.time)), clock(r.time)));
 	}
 
 	async function more(first) {
@@ -47,7 +47,7 @@ export function records(main, query, { name, condition, about }) {
 			button.hidden = true;
 		}
 		try {
-			const a = await ask('records', { ...filters(), next }, signal), rows = a.records.map(row);
+			const a = await ask('records', { ...filters(), next, changes: 1 }, signal), rows = a.records.map((r, i) => row(r, a.changes?.[i]));
 			body.append(...rows);
 			if (!first) rows[0]?.querySelector('a').focus({ preventScroll: true });
 			damaged.push(...a.damaged);

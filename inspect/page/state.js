@@ -4,6 +4,7 @@ import { child, entries, entry, isMap, isScalar, uniqueField, unknown } from './
 import { boardOf, maxSide } from './board.js';
 import { excerpt, link, redrawable } from './excerpt.js';
 import { grid } from './grid.js';
+import { pathText } from './path.js';
 import { isPoint, maxText, text } from './text.js';
 
 export { changes, changeList } from './changes.js';
@@ -133,7 +134,8 @@ function section(e, path, fixed) {
  */
 function collection({ was, is }, path, fixed, redraw) {
 	const all = entries(was, is, fixed), parts = excerpt(all, path, limits.rows, redraw), abridged = parts !== all;
-	return el('div', { class: abridged && 'abridged' }, sheet(parts, is, path) ?? members(parts, path, isMap(is) && !abridged, fixed));
+	const table = sheet(parts, is, path);
+	return el('div', { class: abridged && 'abridged' }, table ? el('div', { class: 'sideways', tabIndex: 0 }, table) : members(parts, path, isMap(is) && !abridged, fixed));
 }
 
 /**
@@ -153,8 +155,8 @@ function members(parts, path, leavesFirst, fixed) {
 			continue;
 		}
 		if (!pairs) out[leavesFirst ? 'unshift' : 'push'](pairs = el('dl', { class: 'pairs' }));
-		const length = text(valueOf(part)).length + Math.max(0, String(part.key).length - 10), row = typeof part.key === 'number' && Array.isArray(part.is);
-		pairs.append(el('div', { class: row || length > 46 ? 'long' : length > 13 && 'wide' },
+		const length = text(valueOf(part)).length + Math.max(0, String(part.key).length - 8), row = typeof part.key === 'number' && Array.isArray(part.is);
+		pairs.append(el('div', { class: row || length > 36 ? 'long' : length > 13 && 'wide' },
 			el('dt', {}, String(part.key)), el('dd', {}, leaf(part, [...path, part.key], limits.values, fixed))));
 	}
 	return out;
@@ -199,7 +201,7 @@ function leaf(e, path, limit, fixed) {
 	const all = Array.isArray(list) && (list.length || isList(e.was)) ? entries(e.was, list, fixed) : [];
 	if (!all.length) return atom(e);
 	return redrawable(el('span', { class: all.length > limit.all ? 'list abridged' : 'list' }),
-		redraw => excerpt(all, path, limit, redraw).map(p => (isGap(p) ? p : atom(p, `${path.at(-1)} › ${p.key}`))));
+		redraw => excerpt(all, path, limit, redraw).map(p => (isGap(p) ? p : atom(p, pathText([...path, p.key])))));
 }
 
 /**

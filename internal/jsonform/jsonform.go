@@ -312,9 +312,18 @@ func Head(dst []byte, h *savepoint.Head, err error) []byte {
 	return append(dst, '}')
 }
 
+// IsNewGame reports whether a record is the save with which package keep starts another game under
+// an ID that was in use.
+func IsNewGame(m *savepoint.Meta) bool {
+	return (m.Name == record.Changed || m.Name == record.Replaced) && slices.Contains(m.Tags, record.TagNewGame)
+}
+
 // EventName returns the display name of an event. The library's own events are shown in
 // parentheses.
 func EventName(m *savepoint.Meta) string {
+	if IsNewGame(m) {
+		return "(new game)"
+	}
 	name, own := strings.CutPrefix(m.Name, "_")
 	if !own {
 		return name

@@ -41,10 +41,19 @@ func diff(t testing.TB, a, b any) []byte {
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(to, got), "from %v\nto %v\npatch %x", a, b, p)
 	p, outline := DiffOutlined(from, to)
+	decoded, ok := ApplyDecoded(decode(t, from), decode(t, p))
+	require.True(t, ok)
+	require.Empty(t, codec.Diff(decode(t, got), decoded, 1))
 	got, err = outline.Apply(from, p)
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(to, got), "with an outline: from %v\nto %v\npatch %x", a, b, p)
 	return p
+}
+
+func decode(t testing.TB, b []byte) any {
+	doc, err := codec.Document(b)
+	require.NoError(t, err)
+	return doc
 }
 
 func numbers(from, to int) (l list) {

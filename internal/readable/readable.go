@@ -1,5 +1,6 @@
 // Package readable prepares states and events for display. Values such as UUIDs, decimals and
-// addresses are stored as byte strings, and this package replaces them with their text.
+// addresses are stored as byte strings, and this package replaces them with their text. It also
+// describes how states differ, and what the saves in a machine's history changed.
 //
 // The type of each byte string comes from the application's Go types if they are available, and
 // otherwise from the shapes in the kind's note. The results are for people: they cannot be stored
@@ -30,6 +31,7 @@ type Reader struct {
 	// addition to the shapes in the kind's note.
 	Types func(kind, event string, version savepoint.Version) reflect.Type
 
+	db       *savepoint.DB
 	eng      engine.Engine
 	notes    map[string]*kindnote.Note
 	outlines map[source][]*codec.Outline
@@ -45,7 +47,7 @@ type source struct {
 
 // New returns a Reader for db.
 func New(db *savepoint.DB) *Reader {
-	return &Reader{eng: bridge.Of(db).Engine(), notes: map[string]*kindnote.Note{}, outlines: map[source][]*codec.Outline{}}
+	return &Reader{db: db, eng: bridge.Of(db).Engine(), notes: map[string]*kindnote.Note{}, outlines: map[source][]*codec.Outline{}}
 }
 
 // Forget clears r's cache of the kinds' notes. Call it if a running server may have changed the

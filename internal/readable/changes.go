@@ -1,0 +1,149 @@
+package readable
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// Changes returns a line of the form "path: old → new" for each difference between two states of a
+// kind. A removed element has its old index, and any other its new one.
+func (r *Reader) Changes(ctx context.Context, kind string, a, b Document) []string {
+	return newComparer(r.schema(ctx, kind)).changes(a, b)
+}
+
+// A comparer compares states of one kind.
+type comparer struct {
+	schema
+	old, now side
+	lines    []string
+}
+
+func newComparer(s schema) *comparer {
+	return &comparer{schema: s, old: side{schema: s, homes: homes{}}, now: side{schema: s, homes: homes{}}}
+}
+
+func (c *comparer) changes(a, b Document) []string {
+	c.old.root, c.now.root, c.lines = a.Stored, b.Stored, nil
+	if !c.kept { // Package keep already stores text where a value has one.
+		c.old.root, c.now.root = distinguish(a, b)
+	}
+	c.compare(nil, c.old.root, c.now.root)
+	return c.lines
+}
+
+// initial returns a line of the form "path: value" for each field of a new game.
+func (c *comparer) initial(state any) (lines []string) {
+	c.now.root = state
+	keys, _ := keysOf(state)
+	for _, key := range slices.DeleteFunc(keys, c.isHidden) {
+		lines = append(lines, c.path([]any{key})+": "+c.now.format(child(state, key)))
+	}
+	return lines
+}
+
+func (c *comparer) compare(steps []any, a, b any) {
+	if same(a, b) {
+		return
+	}
+	if id, ok := c.sameObject(a, b); ok {
+		if c.isLink(b) { // Its changes are reported where it is stored now.
+			return
+		}
+		if c.isLink(a) {
+			a, _ = c.old.homes.find(c.old.root, id)
+		}
+	}
+	a, b = c.old.content(a), c.now.content(b)
+	if !same(a, b) && !c.compareParts(steps, a, b) {
+		c.lines = append(c.lines, c.path(steps)+": "+c.old.format(a)+" → "+c.now.format(b))
+	}
+}
+
+func (c *comparer) sameObject(a, b any) (int64, bool) {
+	x, okA := objectID(a)
+	y, okB := objectID(b)
+	return x, c.kept && okA && okB && x == y
+}
+
+// compareParts compares two values part by part, or returns false if they are not alike.
+func (c *comparer) compareParts(steps []any, a, b any) bool {
+	if c.isLink(a) || c.isLink(b) || typeName(a) != typeName(b) {
+		return false
+	}
+	if typeName(a) != "" {
+		c.compare(steps, child(a, codec.ValueKey), child(b, codec.ValueKey))
+		return true
+	}
+	switch x := a.(type) {
+	case string:
+		y, _ := b.(string)
+		n := commonStart(x, y)
+		if n > 0 {
+			c.lines = append(c.lines, fmt.Sprintf("%s: ...%q → ...%q", c.path(steps), x[n:], y[n:]))
+		}
+		return n > 0
+	case []byte:
+		y, _ := b.([]byte)
+		if !isMostlyEqual(x, y) {
+			return false
+		}
+		for i := range x {
+			c.compare(append(steps, i), int64(x[i]), int64(y[i]))
+		}
+		return true
+	case []any:
+		y, ok := b.([]any)
+		if ok {
+			for _, p := range c.pairs(x, y) {
+				c.compare(append(steps, p.index), p.old, p.now)
+			}
+		}
+		return ok
+	}
+	old, okA := keysOf(a)
+	now, okB := keysOf(b)
+	if !okA || !okB {
+		return false
+	}
+	removed := slices.DeleteFunc(old, func(key any) bool { return has(b, key) })
+	for _, key := range slices.DeleteFunc(append(removed, now...), c.isHidden) {
+		c.compare(append(steps, key), child(a, key), child(b, key))
+	}
+	return true
+}
+
+// same is like codec.Equal, but does not read the parts that a and b share.
+func same(a, b any) bool {
+	switch x := a.(type) {
+	case absent:
+		return a == b
+	case []any:
+		y, ok := b.([]any)
+		return ok && len(x) == len(y) && (sharedStart(x, y) > 0 || slices.EqualFunc(x, y, same))
+	case map[string]any:
+		if y, ok := b.(map[string]any); ok {
+			return sameEntries(x, y)
+		}
+	case map[int64]any:
+		if y, ok := b.(map[int64]any); ok {
+			return sameEntries(x, y)
+		}
+	}
+	return b != absent{} && codec.Equal(a, b)
+}
+
+func sameEntries[K comparable](a, b map[K]any) bool {
+	if len(a) != len(b) || reflect.ValueOf(a).Pointer() == reflect.ValueOf(b).Pointer() {
+		return len(a) == len(b)
+	}
+	for key, x := range a {
+		if y, ok := b[key]; !ok || !same(x, y) {
+			return false
+		}
+	}
+	return true
+}
