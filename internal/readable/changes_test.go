@@ -14,14 +14,14 @@ func TestChanges(t *testing.T) {
 	type m = map[string]any
 	long := strings.Repeat("é", 30)
 	for want, states := range map[string][2]m{
-		"":                                       {{"A": []int{1}, "$keep": 1}, {"A": m{"$id": 1, "$value": []int{1}}, "$keep": 2}},
-		"B.N: 1 → 2":                             {{"A": m{"$id": 1, "N": 1}, "B": m{"$ref": 1}}, {"A": m{"$ref": 1}, "B": m{"$id": 1, "N": 2}}},
-		"B: null → &A[1] (length 1)":             {{"A": []int{1, 2}, "B": nil}, {"A": []int{1, 2}, "B": m{"$ref": 0, "$at": []any{"A", 1}, "$len": 1}}},
-		`A: null → external("rules")`:            {{"A": nil}, {"A": m{"$external": "rules"}}},
-		"A.N: 1 → 2":                             {{"A": m{"$type": "x", "$value": m{"N": 1}}}, {"A": m{"$type": "x", "$value": m{"N": 2}}}},
-		"A: x(1) → y(1)":                         {{"A": m{"$type": "x", "$value": 1}}, {"A": m{"$type": "y", "$value": 1}}},
-		"A: 1 → 1.0":                             {{"A": 1}, {"A": 1.0}},
-		`A: ..."ééééé" → ..."ééééé!"`:            {{"A": long}, {"A": long + "!"}},
+		"":                            {{"A": []int{1}, "$keep": 1}, {"A": m{"$id": 1, "$value": []int{1}}, "$keep": 2}},
+		"B.N: 1 → 2":                  {{"A": m{"$id": 1, "N": 1}, "B": m{"$ref": 1}}, {"A": m{"$ref": 1}, "B": m{"$id": 1, "N": 2}}},
+		"B: null → &A[1] (length 1)":  {{"A": []int{1, 2}, "B": nil}, {"A": []int{1, 2}, "B": m{"$ref": 0, "$at": []any{"A", 1}, "$len": 1}}},
+		`A: null → external("rules")`: {{"A": nil}, {"A": m{"$external": "rules"}}},
+		"A.N: 1 → 2":                  {{"A": m{"$type": "x", "$value": m{"N": 1}}}, {"A": m{"$type": "x", "$value": m{"N": 2}}}},
+		"A: x(1) → y(1)":              {{"A": m{"$type": "x", "$value": 1}}, {"A": m{"$type": "y", "$value": 1}}},
+		"A: 1 → 1.0":                  {{"A": 1}, {"A": 1.0}},
+		`A: ..."ééééé" → ..."ééééé!"`: {{"A": long}, {"A": long + "!"}},
 		"A[2]: 0 → 7":                            {{"A": []byte{0, 0, 0}}, {"A": []byte{0, 0, 7}}},
 		"A[0]: 1 → 0; A[1]: 0 → 1":               {{"A": []int{1, 0, 0}}, {"A": []int{0, 1, 0}}},
 		"A[1]: 2 → (absent)":                     {{"A": []int{1, 2, 3, 4}}, {"A": []int{1, 3, 4}}},
