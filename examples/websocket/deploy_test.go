@@ -18,10 +18,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coder/websocket/wsjson"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
 )
 
 // TestDeploy lets bots play through kills, handovers and rollbacks across a major version.
@@ -89,6 +91,8 @@ func TestDeploy(t *testing.T) {
 		play()
 		deploy("dice-v1")
 	}
+	repaired := openTable(t, "http://"+addr)
+	repair(ctx, t, filepath.Join(dir, "dice.db"), "http://"+addr, repaired)
 	for _, b := range bots {
 		b.goal.Store(finish)
 	}
@@ -107,6 +111,28 @@ func TestDeploy(t *testing.T) {
 	for table := range slices.Chunk(bots, players+1) {
 		audit(t, games, table)
 	}
+	s, err := games.Load(ctx, repaired)
+	require.NoError(t, err)
+	assert.Equal(t, 90, s.Value.Seconds, "the repair has survived the kill")
+}
+
+// repair changes a table with the stock command, and waits until a connected client sees that.
+func repair(ctx context.Context, t *testing.T, path, server, id string) {
+	conn, err := dial(ctx, server+"/tables/"+id, spectator)
+	require.NoError(t, err)
+	defer conn.CloseNow()
+	await := func(seconds int) {
+		for m := (struct{ View Table }{}); m.View.Seconds != seconds; {
+			require.NoError(t, wsjson.Read(ctx, conn, &m))
+		}
+	}
+	set := func(assignment string) int {
+		return cli.Run(ctx, []string{"set", path, id, assignment, "-yes"}, nil, t.Output(), t.Output())
+	}
+	await(3600)
+	require.NotZero(t, set("Next=7"))
+	require.Zero(t, set("Seconds=90"))
+	await(90)
 }
 
 // audit compares what the bots of one table were told with the stored history.

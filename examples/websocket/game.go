@@ -63,6 +63,7 @@ func kind(db *savepoint.DB) savepoint.Kind[Game] {
 		},
 		New:           func() Game { return Game{Phase: "open"} },
 		Phase:         func(g *Game) string { return g.Phase },
+		Validate:      validate,
 		Final:         []string{"over"},
 		FinalAsStored: true,
 		Timer: func(s *savepoint.State[Game]) (time.Time, savepoint.Event[Game]) {
@@ -70,6 +71,14 @@ func kind(db *savepoint.DB) savepoint.Kind[Game] {
 		},
 		TimerActor: func(g *Game) string { return g.Seats[g.Next].Player },
 	}
+}
+
+// validate keeps a mistyped repair, such as "savepoint set", from breaking a table.
+func validate(g *Game) error {
+	if min(g.Next, g.Bidder) < 0 || max(g.Next, g.Bidder) >= max(1, len(g.Seats)) {
+		return errors.New("the fields Next and Bidder must be the numbers of seats")
+	}
+	return nil
 }
 
 // deadline returns the end of the turn. The clock stops while moves cannot be stored.

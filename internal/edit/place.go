@@ -229,7 +229,7 @@ func (d document) step(i int, w window, s step) (place, error) {
 		}
 		s.name = strconv.Itoa(index)
 	case class == codec.Map || d.b[i] == codec.Nil:
-		if d.graph && strings.HasPrefix(s.name, "$") && !d.has(i, s.name) {
+		if d.graph && strings.HasPrefix(s.name, "$") && (d.has(i, "$"+s.name) || !d.has(i, s.name)) {
 			s.name = "$" + s.name
 		}
 		absent.key = codec.AppendString(nil, s.name)
