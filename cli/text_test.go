@@ -130,7 +130,7 @@ func TestText_Versions(t *testing.T) {
 	require.NoError(t, err)
 
 	_, out := runWith(t, nil, "log", path, "a")
-	assert.Regexp(t, `(?s)"From":"CgAAAQ==".*"From":"10.0.0.2"`, out)
+	assert.Regexp(t, `(?s)"From":"CgAAAQ==".*From: "10.0.0.1" → "10.0.0.2"`, out)
 	_, out = runWith(t, nil, "show", path, "a", "-at", "1")
 	assert.Contains(t, out, `"From":"10.0.0.1"`, "the server has migrated this state")
 }
