@@ -22,7 +22,13 @@ func (db *DB) put(ctx context.Context, kind, id string, r *bridge.Record) (*Ack,
 	}
 	k := kinds[0]
 	db.imported.Do(func() { db.projections.RecordImport(ctx) })
-	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error { return importer{d, r}.fill(ctx) })
+	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error {
+		fill := func() error { return importer{d, r}.fill(ctx) }
+		if r.History { // Only the latest state of an export must fit, and the caller knows which that is.
+			return fill()
+		}
+		return d.fitting(fill)
+	})
 	if err != nil && (r.Snapshot != nil || r.First != nil) {
 		err = errors.Join(err, db.forgetLive(ctx, k, id)) // A rollback of the draft does not restore the machine's initial state.
 	}

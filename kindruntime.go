@@ -43,6 +43,7 @@ type kind struct {
 	types    map[string]*eventType
 	decoders sync.Pool       // of *eventDecoder
 	patched  *bridge.Patched // nil unless the kind belongs to package keep
+	schemas  sync.Map        // such a kind's *graph.Schema by version; see schemaFor
 	warnings []graph.Loss    // what Register has found about such a kind, short of a problem
 	// settler normalizes a state that the application built to the form that it has after encoding
 	// and decoding. It is nil if every state already has that form.

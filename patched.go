@@ -35,47 +35,6 @@ func (k *kind) shown(enc []byte) []byte {
 	return enc
 }
 
-// adopt prepares an encoded state for being stored under the kind's current version. For a kind of
-// package keep, it removes the unmigrated copy (the origin) that the state may carry. It fails if
-// the state needs a conversion, but the kind was registered without its game type.
-func (k *kind) adopt(enc []byte) ([]byte, error) {
-	if k.patched == nil {
-		return enc, nil
-	}
-	enc, origin := patch.SplitOrigin(enc)
-	if k.patched.Untyped && (origin != nil || !savedBy(enc, k.version)) {
-		return nil, fmt.Errorf("%w: the state was not saved by version %s of kind %q, and converting it needs the game's types: run this command from your own binary, with cli.KeepKind", ErrUnsupported, k.version, k.name)
-	}
-	return enc, nil
-}
-
-// savedBy reports whether the phase and the labels in doc, an encoded game of package keep, were
-// computed by version v of the kind. That is not the case if a rollback wrote doc.
-func savedBy(doc []byte, v Version) bool {
-	i, ok := codec.Lookup(doc, 0, patch.MetaKey)
-	if !ok {
-		return bytes.Equal(doc, patch.Empty)
-	}
-	if i, ok = codec.Lookup(doc, i, "version"); !ok {
-		return false
-	}
-	text, _, _ := codec.ReadString(doc, i)
-	return string(text) == v.String()
-}
-
-// checkUntypedWrite rejects a record for a game whose phase cannot be computed without its types.
-func (d *draft) checkUntypedWrite() error {
-	k := d.m.kind
-	if !k.untyped() || d.h.Deleted {
-		return nil
-	}
-	enc, err := k.encode(d.value())
-	if err == nil {
-		_, err = k.adopt(enc)
-	}
-	return err
-}
-
 // checkSaved returns an error if st is the empty state that a game of package keep has before its
 // first save. No game can be loaded from that state, so a fork or a revert must not restore it.
 func (k *kind) checkSaved(st any) error {
@@ -266,6 +225,8 @@ func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note)
 				loss.Problem += ifRollback
 			}
 			switch {
+			case loss.Severity == graph.Unnamed:
+				u.patched.Codec.WatchExternal(loss.Name)
 			case loss.Severity == graph.Notable && version != u.packed:
 			case loss.Severity != graph.Fatal:
 				u.warnings = append(u.warnings, loss)

@@ -62,6 +62,11 @@ func (r *kindRegister) compareAndNote(ctx context.Context, u *kind) error {
 	}
 	u.number, u.isNew, u.rolledBack = n.Number, !there, n.Version > u.packed || importedUntyped(&n)
 	u.fields.Old, u.fields.Log, u.fields.Accept = n.Old, r.log, r.acceptLostFields
+	trimmed := r.withoutObsolete(ctx, u, n)
+	retired := trimmed != nil && !r.shared
+	if retired {
+		n = *trimmed
+	}
 	var problems []string
 	for _, check := range []func(context.Context, *kind, *kindnote.Note) ([]string, error){r.checkVersions, r.checkEvents, r.checkFields, r.checkGraphs, r.checkPhases} {
 		found, err := check(ctx, u, &n)
@@ -72,6 +77,9 @@ func (r *kindRegister) compareAndNote(ctx context.Context, u *kind) error {
 		problems = append(problems, found...)
 	}
 	if len(problems) > 0 {
+		if trimmed != nil && r.shared {
+			problems[len(problems)-1] += ifSharedAndEmpty
+		}
 		return &KindError{Kind: u.name, Problems: problems}
 	}
 	u.setDroppers()
@@ -90,7 +98,7 @@ func (r *kindRegister) compareAndNote(ctx context.Context, u *kind) error {
 	if r.readOnly {
 		return nil
 	}
-	if changed || !there {
+	if changed || retired || !there {
 		err = r.unnoted.Add(u.stored, &n)
 		if err == nil && r.shared {
 			err = r.unnoted.StoreKind(ctx, r.notes.Engine, u.number)

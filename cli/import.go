@@ -209,8 +209,9 @@ type importedMachine struct {
 	created, updated int64 // the times in its head before the import
 	doubt            doubt // why its lines may be misplaced
 
-	unknown error // why the application cannot compute its state; see bridge.Record
-	deleted bool  // its latest line deletes it
+	unknown  error // why the application cannot compute its state; see bridge.Record
+	deleted  bool  // its latest line deletes it
+	exported bool  // a line of an export has changed it
 
 	page []existingRecord // a cached page of its existing records
 }
@@ -288,7 +289,10 @@ func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) 
 	if err := i.settle(0); err != nil {
 		return err
 	}
-	return cmp.Or(i.unreadable(), i.unsure())
+	if err := cmp.Or(i.unreadable(), i.unsure()); err != nil {
+		return err
+	}
+	return i.checkGames(ctx)
 }
 
 // unreadable returns an error if the application cannot compute the latest state of a machine.
@@ -415,6 +419,8 @@ func (i *importer) kind(ctx context.Context, l *importedLine) (m machines, err e
 				i.snapshotOnly[name] = true
 			}
 			m, err = k.register(i.db)
+		} else if hasTypedState(ctx, i.db, name) { // Its machines were purged, so Register would accept doc.
+			err = fmt.Errorf("%w %q", errNoTypes, name)
 		} else {
 			m, err = typedKind[savepoint.Doc]{doc}.register(i.db)
 		}
@@ -445,6 +451,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 		i.drawn++
 	}
 	m.latest, m.unknown, i.changed = m.at, l.Unknown, true
+	m.exported = m.exported || l.History
 	if l.Name != snapshotName {
 		m.deleted = l.Name == record.Deleted || l.Snapshot != nil && l.Snapshot.Deleted
 	}

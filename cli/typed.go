@@ -166,9 +166,6 @@ func (p *program) machines(ctx context.Context, db *savepoint.DB, kind string) (
 				doc.Version = v
 			}
 		}
-		if k.Machines+k.Deleted == 0 && hasTypedState(ctx, db, &k) { // Register would drop its schema.
-			return nil, fmt.Errorf("%w %q", errNoTypes, kind)
-		}
 		m, err := typedKind[savepoint.Doc]{doc}.register(db)
 		if _, rejected := errors.AsType[*savepoint.KindError](err); rejected {
 			return nil, fmt.Errorf("%w %q", errNoTypes, kind)

@@ -34,6 +34,10 @@ type decoder struct {
 	finish    []func()              // what the pass has left to do once all values are complete
 	mixed     map[mixedField]bool   // the fields that keepOthers has seen
 	returns   []func()              // each puts back the other values of one of them
+
+	// These are collected only if external values are watched; see copies.go.
+	candidates []candidate // of this pass
+	named      []string    // the external values that the document refers to
 }
 
 // A position describes the value that is being decoded.
@@ -137,6 +141,7 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 	for d.again = true; d.again && d.pass < 3; {
 		d.pass, d.again, d.reversals, d.lockers, d.finish = d.pass+1, false, nil, nil, nil
 		clear(d.shared)
+		d.candidates = nil
 		d.objects[0].pass, d.place = d.pass, place{container: a.number()}
 		d.fields(c.root, a, 0)
 		d.fillPending()
@@ -146,7 +151,7 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 	for _, f := range append(d.finish, d.returns...) {
 		f()
 	}
-	ids.codec, ids.hosts, ids.inner = c, d.hosts, nil
+	ids.codec, ids.hosts, ids.inner, ids.copies = c, d.hosts, nil, d.copies()
 	for id, o := range d.objects {
 		o.start = o.at.number()
 		if id != 0 {
@@ -178,12 +183,17 @@ func (d *decoder) failf(format string, args ...any) {
 
 // mismatch aborts the decoding with an error, because the value at d.b[i] does not fit p's type.
 func (d *decoder) mismatch(p *plan, i int) {
+	d.failf("is stored as %s, which does not fit %v", d.describe(i), p.typ)
+}
+
+// describe names the value at d.b[i] for an error message.
+func (d *decoder) describe(i int) string {
 	what := [...]string{codec.String: "a string", codec.Binary: "bytes", codec.Array: "a list", codec.Map: "a map"}[codec.ClassOf(d.b[i])]
 	if what == "" {
 		v, _ := codec.Document(d.b[i:codec.Skip(d.b, i, 1)])
 		what = fmt.Sprint(v)
 	}
-	d.failf("is stored as %s, which does not fit %v", what, p.typ)
+	return what
 }
 
 // part is like value, for a field, an element, or a key or value of a map. It adds s to the path

@@ -33,6 +33,8 @@ type Identities struct {
 	last       uint32                       // the largest small ID so far
 	companions map[connectionID]*companions // see seats.go
 	seeded     rand.PCG                     // draws the IDs of resources if Deterministic is set
+
+	copies []string // see Copies
 }
 
 type identity struct {

@@ -361,6 +361,8 @@ func TestRandomGraphs(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, 20, 1000)) {
 		c, m, ids := codecs[seed%2], newMutator(seed), new(Identities)
 		require.Empty(t, c.Problems())
+		schema, err := NewSchema([]string{c.Shape()})
+		require.NoError(t, err)
 		var previous []byte
 		var earlier *world
 		for step := range 40 {
@@ -375,6 +377,7 @@ func TestRandomGraphs(t *testing.T) {
 				continue
 			}
 			require.NoError(t, err, where)
+			require.Empty(t, schema.Misfits(doc), where)
 			if ids.misses == 0 && !c.converts {
 				features["written in one pass"]++
 			}

@@ -114,6 +114,9 @@ func (d *decoder) externalRef(p *plan, a address, i int) bool {
 		return false
 	}
 	name, _, _ := codec.ReadString(d.b, value)
+	if d.watched != nil {
+		d.named = append(d.named, string(name))
+	}
 	v, ok := d.external[string(name)]
 	if !ok {
 		v, ok = d.externalLocks[string(name)]
@@ -225,6 +228,9 @@ func (d *decoder) leave(home place) { d.place = home }
 func (d *decoder) fill(p *plan, o *object, i int) int {
 	o.home = d.enter(p, o.at)
 	defer d.leave(o.home)
+	if p.external && d.watched != nil && p.conv == nil {
+		d.candidates = append(d.candidates, candidate{p, o.at})
+	}
 	if d.converts {
 		defer func(pending *pendingCopy, r need) { d.copy, d.reversing = pending, r }(d.copy, d.reversing)
 		d.copy = nil

@@ -120,6 +120,9 @@ const (
 	Tolerated
 	// Notable means that nothing is lost, but the application may have to adapt.
 	Notable
+	// Unnamed means that the documents may contain copies of the external value Loss.Name, because
+	// they were stored before it had a name. See [Codec.WatchExternal].
+	Unnamed
 )
 
 // AcceptLoss adds a name to Options.Without. It must be called before the Codec is in use.
@@ -160,28 +163,43 @@ type comparison struct {
 	*Codec
 	old    shape
 	seen   map[comparedPair]bool
+	met    map[reflect.Type]bool // the current types of the values that old has
 	losses []Loss
 	lacked map[*field]string // the current fields that some shape lacks, with their names
 	had    map[*field]bool   // those that some shape has
 }
 
-func (c *comparison) compareShape(stored string) error {
-	c.old, c.seen = shape{}, map[comparedPair]bool{}
-	if err := json.Unmarshal([]byte(stored), &c.old); err != nil {
-		return err
+// parseShape parses a result of Codec.Shape.
+func parseShape(stored string) (s shape, err error) {
+	if err := json.Unmarshal([]byte(stored), &s); err != nil {
+		return s, err
 	}
-	invalid := func(n int) bool { return n < 0 || n >= len(c.old.Types) }
-	if invalid(0) || slices.ContainsFunc(c.old.Types, func(t shapeType) bool {
+	invalid := func(n int) bool { return n < 0 || n >= len(s.Types) }
+	if invalid(0) || slices.ContainsFunc(s.Types, func(t shapeType) bool {
 		return invalid(t.Key) || invalid(t.Elem) || slices.ContainsFunc(slices.Collect(maps.Values(t.Fields)), invalid)
 	}) {
-		return errors.New("the stored description of the game's types refers to a type that is missing from the description")
+		return s, errors.New("the stored description of the game's types refers to a type that is missing from the description")
 	}
+	return s, nil
+}
+
+func (c *comparison) compareShape(stored string) (err error) {
+	if c.old, err = parseShape(stored); err != nil {
+		return err
+	}
+	c.seen = map[comparedPair]bool{}
 	for _, name := range c.old.External {
 		if _, ok := c.external[name]; !ok {
 			c.gone(name, fmt.Sprintf("stored games may refer to the external value %q: add it to Kind.External again", name))
 		}
 	}
+	c.met = map[reflect.Type]bool{}
 	c.compare(0, c.root, c.root.name)
+	for name, v := range c.external {
+		if _, had := slices.BinarySearch(c.old.External, name); !had && isReference(v) && c.met[v.Type()] && !c.listed[name] {
+			c.losses = append(c.losses, Loss{name, fmt.Sprintf("stored games may have their own copies of %q", name), Unnamed})
+		}
+	}
 	return nil
 }
 
@@ -286,7 +304,7 @@ func (c *comparison) compareWritten(index int, p *plan, where string) {
 	if c.seen[pair] || old.Kind == "invalid" { // No value of an invalid type was stored.
 		return
 	}
-	c.seen[pair] = true
+	c.seen[pair], c.met[p.typ] = true, true
 	switch {
 	case old.Kind == "struct" && kind == "struct":
 		c.compareFields(old, p)

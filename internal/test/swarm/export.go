@@ -26,6 +26,9 @@ func (w *world) opExport(name) {
 	w.Dir += "i"
 	w.prepareDir()
 	w.command(exported, typedImport, "import", w.path())
+	if typedImport {
+		w.importTypo(typedExport)
+	}
 	if w.chance(2) {
 		w.log("import again")
 		w.command(exported, typedImport, "import", w.path())
@@ -51,6 +54,24 @@ func (w *world) opExport(name) {
 	w.use("export")
 	w.open()
 	w.checkAll()
+}
+
+// importTypo checks that an import cannot give a game of package keep a field that its type lacks.
+// The file must have the schema.
+func (w *world) importTypo(typed bool) {
+	var first name
+	for n := range w.Model {
+		if w.keeps(n) && (first.ID == "" || n.ID < first.ID) {
+			first = n
+		}
+	}
+	if first.ID == "" || !typed && w.on("migrate") { // The import has not stored the schemas of other versions.
+		return
+	}
+	line := fmt.Appendf(nil, `{"kind":%q,"id":%q,"seq":%d,"event":"changed","data":{"typo":1}}`, w.kindName(first.Kind), first.ID, w.Model[first].seq()+1)
+	if _, err := w.runCommand(w.commandOptions(), line, typed, "import", w.path()); err == nil {
+		w.fail("an import stores an unknown field", "%s", line)
+	}
 }
 
 // specifics matches the parts of a message that differ from run to run.

@@ -1,0 +1,323 @@
+package graph
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// A Schema checks documents without their Go types. It combines the shapes of several releases, and
+// a value fits if any of them allows it. Values that encode themselves are not checked.
+type Schema struct {
+	roots    []*schemaType
+	external []string
+}
+
+// A schemaType is a shapeType with the types that its indexes refer to.
+type schemaType struct {
+	shapeType
+	all []schemaType
+}
+
+// A Misfit is a part of a document that a Schema does not allow.
+type Misfit struct {
+	Problem string // starts with the path of the value
+	// Certain is false if a compatible release could have written the value, for example because it
+	// has an additional field or a wider number.
+	Certain bool
+}
+
+// NewSchema returns the Schema for one or more results of [Codec.Shape].
+func NewSchema(shapes []string) (*Schema, error) {
+	s := new(Schema)
+	for _, text := range shapes {
+		parsed, err := parseShape(text)
+		if err != nil {
+			return nil, err
+		}
+		all := make([]schemaType, len(parsed.Types))
+		for i, t := range parsed.Types {
+			all[i] = schemaType{t, all}
+		}
+		s.roots, s.external = append(s.roots, &all[0]), append(s.external, parsed.External...)
+	}
+	return s, nil
+}
+
+// Misfits checks a document that codec.Scan has accepted.
+func (s *Schema) Misfits(doc []byte) (misfits []Misfit) {
+	c := fitting{Schema: s, d: decoder{Codec: &Codec{root: &plan{name: "game"}}, b: doc}}
+	defer func() {
+		if x := recover(); x != nil {
+			misfits = append(c.misfits, Misfit{asError(x, c.d.where).Error(), true})
+		}
+	}()
+	c.d.indexObjects()
+	c.unchecked = maps.Clone(c.d.stored)
+	c.d.drop(0) // It indexes all other objects.
+	c.value(s.roots, 0)
+	for n := 0; n < len(c.queue); n++ {
+		c.queue[n]()
+	}
+	return c.misfits
+}
+
+// A fitting holds the state of one call of Misfits. Its methods take the types that a value may
+// have, and the value's index in the document.
+type fitting struct {
+	*Schema
+	d         decoder        // only reads the document and tracks the path
+	unchecked map[uint32]int // the entries in the table of objects that no reference has reached
+	queue     []func()       // checks the others, so that a chain may have any length
+	misfits   []Misfit
+}
+
+func (c *fitting) add(certain bool, format string, args ...any) {
+	c.misfits = append(c.misfits, Misfit{c.d.where() + " " + fmt.Sprintf(format, args...), certain})
+}
+
+func (c *fitting) part(s pathStep, types []*schemaType, i int) (next int) {
+	c.d.path = append(c.d.path, s)
+	c.value(types, i)
+	c.d.path = c.d.path[:len(c.d.path)-1]
+	return codec.Skip(c.d.b, i, 1)
+}
+
+// ofKind returns the types that have one of the given kinds.
+func ofKind(types []*schemaType, kinds ...string) (found []*schemaType) {
+	for _, t := range types {
+		if slices.Contains(kinds, t.Kind) {
+			found = append(found, t)
+		}
+	}
+	return found
+}
+
+// targets replaces pointers with the types that they lead to.
+func targets(types []*schemaType) (found []*schemaType) {
+	for _, t := range types {
+		for n := 0; t.Kind == "pointer" && n < maxDepth; n++ {
+			t = &t.all[t.Elem]
+		}
+		found = append(found, t)
+	}
+	return found
+}
+
+func keysAndElems(types []*schemaType) (keys, elems []*schemaType) {
+	for _, t := range types {
+		keys, elems = append(keys, &t.all[t.Key]), append(elems, &t.all[t.Elem])
+	}
+	return keys, elems
+}
+
+// members returns the types of a struct's field, or of an interface's implementation.
+func members(types []*schemaType, name string) (found []*schemaType) {
+	for _, t := range types {
+		if n, ok := t.Fields[name]; ok {
+			found = append(found, &t.all[n])
+		}
+	}
+	return found
+}
+
+func (c *fitting) value(declared []*schemaType, i int) {
+	b, types := c.d.b, targets(declared)
+	if b[i] == codec.Nil || ofKind(types, "opaque", "invalid") != nil ||
+		ofKind(declared, "pointer", "slice", "map", "interface") != nil && c.reference(declared, i) {
+		return
+	}
+	class := codec.ClassOf(b[i])
+	if t := ofKind(types, "struct"); t != nil && class == codec.Map {
+		c.fields(t, i)
+	} else if t := ofKind(types, "slice", "array"); t != nil && class == codec.Array {
+		c.elements(t, i)
+	} else if t := ofKind(types, "map"); t != nil && (class == codec.Map || class == codec.Array) {
+		c.entries(t, i)
+	} else if t := ofKind(types, "interface"); t != nil && class == codec.Map {
+		c.dynamic(t, i)
+	} else if !slices.ContainsFunc(types, func(t *schemaType) bool { return t.holds(b, i) }) {
+		t := types[len(types)-1]
+		wider := (class == codec.Integer || isFloat(b[i])) && widens(t.Kind, "float64") || class == codec.Binary && t.Kind == "array"
+		c.add(!wider, "is %s, which does not fit %s", c.d.describe(i), t.describe())
+	}
+}
+
+func isFloat(code byte) bool { return code == 0xca || code == 0xcb }
+
+// holds reports whether b[i] is a value without parts that fits t.
+func (t *schemaType) holds(b []byte, i int) bool {
+	class, isBool := codec.ClassOf(b[i]), b[i]&^1 == 0xc2
+	kind := strings.TrimRight(t.Kind, "0123456789")
+	bits, _ := strconv.Atoi("0" + t.Kind[len(kind):])
+	switch kind {
+	case "bool":
+		return isBool
+	case "string":
+		_, _, ok := codec.ReadString(b, i)
+		return ok
+	case "int":
+		n, _, ok := codec.ReadInt(b, i)
+		return ok && n<<(64-bits)>>(64-bits) == n
+	case "uint":
+		n, _, ok := codec.ReadUint(b, i)
+		return ok && n>>bits == 0
+	case "float":
+		f, _, ok := codec.ReadFloat(b, i)
+		return ok && (bits == 64 || float64(float32(f)) == f || math.IsNaN(f))
+	case "time":
+		if _, _, ok := codec.ReadTime(b, i); ok {
+			return true
+		}
+		text, _, _ := codec.ReadString(b, i)
+		_, err := parseTime(string(text))
+		return err == nil
+	case "slice", "array":
+		raw, _, ok := codec.ReadBytes(b, i)
+		return ok && t.all[t.Elem].Kind == "uint8" && (kind == "slice" || len(raw) <= t.Len)
+	case "interface":
+		return isBool || isFloat(b[i]) || class == codec.Integer || class == codec.String
+	}
+	return false
+}
+
+// reference checks the value if it is a reference or wraps another value, and reports whether it
+// did.
+func (c *fitting) reference(types []*schemaType, i int) bool {
+	d := &c.d
+	key, value, size := d.firstKey(i)
+	switch string(key) {
+	case idKey:
+		_, body, _ := d.identified(i)
+		if body != i {
+			c.value(types, body)
+		}
+		return body != i
+	case valueKey:
+		c.value(types, value)
+	case externalKey:
+		name, _, _ := codec.ReadString(d.b, value)
+		// A lock in an external value has a name such as "hub.mu".
+		if !slices.ContainsFunc(c.external, func(e string) bool { return strings.HasPrefix(string(name)+".", e+".") }) {
+			c.add(false, "refers to the unknown external value %.60q", name)
+		}
+	case atKey:
+		if ref, ok := codec.Lookup(d.b, i, refKey); ok {
+			c.object(ref)
+			return true
+		}
+		return false
+	case refKey:
+		id := c.object(value)
+		if body, ok := c.unchecked[id]; ok {
+			delete(c.unchecked, id)
+			c.queue = append(c.queue, func() {
+				d.path = []pathStep{{field: &field{goName: objectsKey}}}
+				c.part(pathStep{index: int(id)}, types, body)
+			})
+		}
+	default:
+		return false
+	}
+	if size > 1 {
+		c.add(false, "only refers to a value, so the fields next to %q would be ignored", key)
+	}
+	return true
+}
+
+// object returns the ID at index i, and checks that the document contains that object.
+func (c *fitting) object(i int) uint32 {
+	id := c.d.id(i)
+	if _, ok := c.d.stored[id]; !ok && id != 0 {
+		c.add(true, "refers to object %d, which the game does not contain", id)
+	}
+	return id
+}
+
+func (c *fitting) fields(types []*schemaType, start int) {
+	n, i, _ := codec.ReadMap(c.d.b, start)
+	for range n {
+		key, value, ok := codec.ReadString(c.d.b, i)
+		name := string(key)
+		switch found := members(types, name); {
+		case !ok:
+			c.add(true, "is a struct, but has the key %s", c.d.describe(i))
+		case found != nil:
+			i = c.part(pathStep{field: &field{goName: name}}, found, value)
+			continue
+		case name == idKey, start == 0 && (name == MetaKey || name == objectsKey):
+		default:
+			c.unknownField(types[len(types)-1], name)
+		}
+		i = codec.Skip(c.d.b, i, 2)
+	}
+}
+
+func (c *fitting) unknownField(t *schemaType, name string) {
+	names := slices.Sorted(maps.Keys(t.Fields))
+	for _, known := range names {
+		if strings.EqualFold(known, strings.ReplaceAll(name, "_", "")) {
+			c.add(true, "has no field %.60q (did you mean %s?)", name, known)
+			return
+		}
+	}
+	c.add(false, "has no field %.60q (its fields are %.300s)", name, strings.Join(names, ", "))
+}
+
+func (c *fitting) elements(types []*schemaType, i int) {
+	n, i, _ := codec.ReadArray(c.d.b, i)
+	if !slices.ContainsFunc(types, func(t *schemaType) bool { return t.Kind == "slice" || n <= t.Len }) {
+		c.add(false, "is too long for %s", types[len(types)-1].describe())
+	}
+	_, elems := keysAndElems(types)
+	for j := range n {
+		i = c.part(pathStep{index: j}, elems, i)
+	}
+}
+
+func (c *fitting) entries(types []*schemaType, start int) {
+	n, i, isMap := codec.ReadMap(c.d.b, start)
+	if !isMap {
+		n, i, _ = codec.ReadArray(c.d.b, start)
+	}
+	keys, elems := keysAndElems(types)
+	for range n {
+		if !isMap {
+			size, first, ok := codec.ReadArray(c.d.b, i)
+			if !ok || size != 2 {
+				c.add(true, "is a list, which does not fit map")
+				return
+			}
+			i = first
+		}
+		s := pathStep{index: i, key: true}
+		i = c.part(s, elems, c.part(s, keys, i))
+	}
+}
+
+func (c *fitting) dynamic(types []*schemaType, i int) {
+	typ, hasType := codec.Lookup(c.d.b, i, codec.TypeKey)
+	value, hasValue := codec.Lookup(c.d.b, i, valueKey)
+	if !hasType || !hasValue {
+		c.add(true, "is an interface, so a map needs the keys %q and %q", codec.TypeKey, valueKey)
+		return
+	}
+	name, _, _ := codec.ReadString(c.d.b, typ)
+	if found := members(types, string(name)); found != nil {
+		c.value(found, value)
+	} else if !isBuiltin(string(name)) {
+		c.add(false, "holds the unknown type %.60q", name)
+	}
+}
+
+// isBuiltin reports whether an interface may hold the named type although shapes do not list it.
+func isBuiltin(name string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(name, "*"), "sync.") ||
+		slices.ContainsFunc(builtinTypes, func(t reflect.Type) bool { return builtinName(t) == name })
+}
