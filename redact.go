@@ -168,6 +168,7 @@ func (r *redactor) run(ctx context.Context) error {
 			return nil, err
 		}
 		m.forget()
+		k.changedOutsideKeep(r.id)
 		return db.pushHead(m, r.head, w, ack), nil
 	}})
 	if errors.Is(err, errNoRecords) {

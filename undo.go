@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/machinelog"
@@ -166,6 +167,8 @@ func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
 		return 0, r.noPoint("the log has no earlier event")
 	case env.Reason == reasonForked:
 		return 0, r.noPoint("the machine is a fork, and has no earlier moves of its own")
+	case r.kind.patched != nil && slices.Contains(env.Tags, record.TagNewGame):
+		return 0, r.noPoint(fmt.Sprintf("record %d is the first save of a new game", seq))
 	case env.Name[0] == '_' && env.Reason != reasonSaved:
 		return 0, r.noPoint(fmt.Sprintf("record %d is not an event", seq))
 	}

@@ -38,6 +38,32 @@
 // The tag `keep:"-"` skips a field. `keep:"name"` stores it under that name, even if its type would
 // be skipped.
 //
+// # Changes by others
+//
+// A struct remembers the stored state that it last loaded or saved. It never silently overwrites a
+// change that it has not seen. Snapshots, compaction and migration are not such changes.
+//
+//	Since then, the game was     Save, Go      Send       Revert       Delete
+//	---------------------------  ------------  ---------  -----------  -------------
+//	not changed                  stores        stores     reverts      deletes
+//	changed by someone else (1)  ErrStale      skips (2)  ErrStale     ErrStale
+//	replaced by a new struct     ErrConflict   skips      ErrConflict  does nothing
+//	deleted by Machines.Delete   recreates it  skips      reverts      makes it final
+//	deleted by Delete            ErrDeleted    skips      ErrDeleted   does nothing
+//	purged                       ErrDeleted    skips      ErrDeleted   does nothing
+//	loaded after a reopening     ErrClosed     discards   ErrClosed    does nothing
+//	(the struct is new)          replaces (3)  replaces   reverts      does nothing
+//
+// Reload brings any struct to the first row, if the game exists.
+//
+//  1. That is a repair, a redaction, or a save by another copy or another server.
+//  2. When Send skips the save, it still runs its callback. If the struct has changes, that is
+//     logged, and the database's health is degraded until the struct is reloaded or dropped. A game
+//     that has ended may change a few times, as its players leave. With Kind.Repaired, the messages
+//     of a changed game first wait a few seconds for the reload, which discards them.
+//  3. The history shows a new game, and undo stops there. Replacing a game that this process has
+//     not played logs a warning; see [Store.LoadOrCreate].
+//
 // # Concurrency
 //
 // A Store is safe for concurrent use, but it does not lock your games. Hold a game's lock during

@@ -57,32 +57,26 @@ func TestStore_ForgetsCollectedGames(t *testing.T) {
 		for range s.tracked.Range {
 			return false
 		}
-		for range s.typ.owners.tenures.Range {
+		for range s.typ.rooms.structs.Range {
 			return false
 		}
-		s.typ.owners.mu.Lock()
-		defer s.typ.owners.mu.Unlock()
-		return len(s.typ.owners.byID) == 0
+		s.typ.rooms.mu.Lock()
+		defer s.typ.rooms.mu.Unlock()
+		return len(s.typ.rooms.slots) == 0
 	}, time.Minute, 10*time.Millisecond)
 }
 
-// An application may pass a new struct to every save, and never wait for the previous one.
-func TestOwners_ForgetEndedLives(t *testing.T) {
-	o, anew := newOwners(), func(ending) bool { return true }
-	var latest *life
-	for range 100 {
-		l := o.writing(new(tenure), "a", savepoint.Head{}, anew).life
-		o.wrote(latest, nil, true)
-		latest = l
+// An application may pass a new struct to every save, or one struct for any number of games.
+func TestRegistry_StaysSmall(t *testing.T) {
+	s, reused := openPolls(t), new(poll)
+	for i := range 3 * maxBindings {
+		reused.votes.Add(1)
+		s.Go(t.Context(), "room", reused)
+		s.Go(t.Context(), fmt.Sprint(i), reused)
+		require.NoError(t, s.Go(t.Context(), "0", new(poll)).Err())
 	}
-	require.Nil(t, latest.prev.prev.prev)
-
-	var reused tenure
-	for i := range 10 * maxLives {
-		o.sending(&reused, "room", 0)
-		o.sending(&reused, fmt.Sprint(i), 0)
-	}
-	require.Len(t, reused.lives, maxLives)
-	require.Nil(t, reused.lifeOf("0"))
-	require.Nil(t, reused.lifeOf("room").next)
+	all := *s.track(reused).bindings
+	require.Len(t, all, maxBindings)
+	require.Negative(t, all.find("1"))
+	require.Len(t, all[all.find("room")].seen.pending, 1)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/hidden"
+	"github.com/liap-tui/savepoint/internal/logonce"
 	"github.com/liap-tui/savepoint/internal/record"
 )
 
@@ -48,6 +49,21 @@ type Kind[T any] struct {
 	// copies of past states, and after Store.Reload and Store.Revert. Those two methods update a
 	// game that is already in memory, so Attach may find skipped fields that are already set.
 	Attach func(id string, game *T)
+	// Repaired brings a change by someone else to a game in memory: a repair, a redaction, a purge,
+	// or the save of another copy. Find the game with that ID, if you have it. Pass it to reload,
+	// under its lock or on its goroutine, and then send your players the new state. You may call
+	// reload after Repaired has returned.
+	//
+	// reload is like Store.Reload, so it takes back a move that is not saved yet. It does nothing
+	// if the game is up to date. If the game was deleted or purged, its error matches
+	// savepoint.ErrDeleted.
+	//
+	// Repaired runs on a goroutine of its own, one call at a time for each ID. It may be called
+	// although nothing has changed. A change by another server is noticed at the game's next save.
+	//
+	// Without Repaired nothing is reloaded, and the savepoint command refuses to change a game that
+	// is in memory.
+	Repaired func(id string, reload func(game *T) error)
 
 	// Phase returns the phase of a game. Phase, Labels and Deadline must depend only on the stored
 	// fields, and must change nothing.
@@ -141,8 +157,9 @@ type gameType[T any] struct {
 	version    string
 	migrations []migration
 	codecs     []*graph.Codec // of T and of the types in migrations
-	owners     *owners
+	rooms      *rooms
 	reachable  map[string][]string // the transitive closure of Legal
+	missed     logonce.Set         // see warnIfMissed
 }
 
 // compile validates k, and returns the gameType that encodes and decodes its games. Any error is a
@@ -151,7 +168,8 @@ func (k Kind[T]) compile() (*gameType[T], error) {
 	k.Version = cmp.Or(k.Version, savepoint.V(1, 0, 0))
 	conversions, problems := graphConversions(k.Conversions)
 	options := graph.Options{Skip: k.Skip, Without: k.Without, Packages: k.Packages, External: k.External, Conversions: conversions}
-	g := &gameType[T]{Kind: k, codec: graph.New(reflect.TypeFor[T](), options), version: k.Version.String(), owners: newOwners(), reachable: reachable(k.Legal)}
+	g := &gameType[T]{Kind: k, codec: graph.New(reflect.TypeFor[T](), options), version: k.Version.String(), reachable: reachable(k.Legal)}
+	g.rooms = &rooms{registry: newRegistry(), kind: k.Name, since: time.Now()}
 	problems = append(problems, g.codec.Problems()...)
 	codecs := map[reflect.Type]*graph.Codec{reflect.TypeFor[T](): g.codec}
 	codecOf := func(t reflect.Type) *graph.Codec {
@@ -206,8 +224,9 @@ func (g *gameType[T]) machines(repairs bool) savepoint.Kind[Document] {
 		Type:  reflect.TypeFor[*T](),
 		Game:  func(d any) (any, error) { return g.decode(d.(*Document).current(), new(graph.Identities)) },
 		Shape: g.codec.Shape(), Losses: g.losses, AcceptLoss: g.acceptLoss, Normalize: g.normalize,
-		Codec: g.codec, Doubts: g.codec.Doubts(), Repairs: repairs, Registered: g.registered,
-		Owners: g.owners, Removing: g.owners.removing, Purged: g.owners.purged,
+		Codec: g.codec, Doubts: g.codec.Doubts(), Repairs: repairs, Registered: g.registered, WarnIfMissed: g.examine,
+		Rooms: g.rooms, Removing: g.rooms.removing, Purged: g.rooms.purged, Changed: g.rooms.changed,
+		CheckRepair: g.rooms.checkRepair, Unsaved: g.rooms.unsavedGames,
 	}, g.metaOf)
 	k.Version, k.FormerNames, k.Final, k.FinalAsStored = g.Version, g.FormerNames, g.Final, g.FinalAsStored
 	k.Snapshot, k.Retention, k.Erasable = g.Snapshot, g.Retention, g.Erasable
@@ -232,8 +251,8 @@ func (g *gameType[T]) machines(repairs bool) savepoint.Kind[Document] {
 
 // registered implements bridge.Patched.Registered.
 func (g *gameType[T]) registered(first *bridge.Patched, tolerant bool, warn func(string)) {
-	if o, ok := first.Owners.(*owners); ok {
-		g.owners = o
+	if r, ok := first.Rooms.(*rooms); ok {
+		g.rooms = r
 	}
 	for _, c := range g.codecs {
 		c.SetWarnings(warn, tolerant || c != g.codec)

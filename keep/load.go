@@ -16,27 +16,65 @@ import (
 // If the stored game cannot be decoded into T, the error names the field and matches
 // savepoint.ErrShape. The other errors are the same as for [savepoint.Store.Load].
 func (s *Store[T]) Load(ctx context.Context, id string) (savepoint.State[*T], error) {
-	return s.game(s.document(ctx, id))
+	state, b, err := s.document(ctx, id)
+	return s.examinedGame(state, b, err, func(game *T, ids *graph.Identities) {
+		s.typ.warnIfMissed(bridge.Of(s.machines.DB()).Logger(), id, &state.Value, game, ids)
+	})
 }
 
-// document loads the document of a game. If another game takes the ID while it waits for the disk,
-// it loads that one, or a copy of the old game would count as the new owner. The attempts are
-// limited because an application may pass a new struct to every save.
-func (s *Store[T]) document(ctx context.Context, id string) (savepoint.State[Document], error) {
-	for n := 1; ; n++ {
-		before := s.typ.owners.writer(id)
-		state, err := s.machines.Load(ctx, id)
-		if err != nil || n == 3 || s.typ.owners.writer(id) == before {
+// LoadOrCreate is like Load, but if the game does not exist or is deleted, it saves and returns the
+// result of create. Use it where a player can name a game that is not in memory, such as a finished
+// one, which a new struct would replace. Kind.Attach is called only for a loaded game.
+//
+// If several calls create a game concurrently, one of them succeeds, and the others load a copy of
+// it. The errors are the same as for Load and [Store.Save].
+func (s *Store[T]) LoadOrCreate(ctx context.Context, id string, create func() *T) (savepoint.State[*T], error) {
+	for {
+		state, err := s.Load(ctx, id)
+		if !errors.Is(err, savepoint.ErrNotFound) {
 			return state, err
+		}
+		game := create()
+		head, err := s.Save(ctx, id, game, savepoint.IfSeq(0))
+		if err == nil {
+			return savepoint.State[*T]{Head: head, Value: game}, nil
+		}
+		if _, exists := errors.AsType[*savepoint.ConflictError](err); !exists {
+			return savepoint.State[*T]{}, err
 		}
 	}
 }
 
+// document loads the document of a game, and returns the binding for a struct with its contents.
+func (s *Store[T]) document(ctx context.Context, id string) (state savepoint.State[Document], b *binding, err error) {
+	head, err := bridge.Of(s.machines.DB()).LoadStamped(ctx, s.typ.Name, id, func(document any, at bridge.Stamp) {
+		state.Value = *document.(*Document)
+		b = s.typ.rooms.read(id, s.opening, at, state.Value.current(), true)
+	})
+	state.Head = head.(savepoint.Head)
+	return state, b, err
+}
+
 // At returns a new copy of a game as it was at a point, such as [savepoint.AtSeq]. The errors are
 // the same as for Load and [savepoint.Store.At]. For a point before the first save, the error is
-// savepoint.ErrNoPoint.
+// savepoint.ErrNoPoint. Saving the copy restores that state, unless the game has changed since the
+// call.
 func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepoint.State[*T], error) {
-	return s.game(s.machines.At(ctx, id, p))
+	state, err := s.machines.At(ctx, id, p)
+	if err != nil {
+		return s.game(state, nil, err)
+	}
+	latest, ok := bridge.Of(s.machines.DB()).DurableStamp(ctx, s.typ.Name, id)
+	if !ok || latest.Seq > state.Seq && p == savepoint.Latest() {
+		return s.game(state, s.bindContents(state), nil)
+	}
+	return s.game(state, s.typ.rooms.read(id, s.opening, latest, nil, false), nil)
+}
+
+// bindContents returns the binding for a state whose stamp is unknown, so that a save has to
+// compare the documents.
+func (s *Store[T]) bindContents(state savepoint.State[Document]) *binding {
+	return s.typ.rooms.read(state.ID, s.opening, bridge.Stamp{Seq: state.Seq}, state.Value.current(), false)
 }
 
 // Active loads the games that are neither deleted nor in a phase of Kind.Final, ordered by ID. Call
@@ -75,7 +113,7 @@ func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], er
 func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.State[*T], error] {
 	return func(yield func(savepoint.State[*T], error) bool) {
 		for doc, err := range s.watcher.Watch(ctx, id, "") {
-			if state, err := s.game(doc, err); !yield(state, err) || err != nil {
+			if state, err := s.game(doc, s.bindContents(doc), err); !yield(state, err) || err != nil {
 				return
 			}
 		}
@@ -102,7 +140,7 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 	if game == nil {
 		return savepoint.Head{}, s.errorf("reload", id, errNilGame)
 	}
-	state, err := s.document(ctx, id)
+	state, b, err := s.document(ctx, id)
 	if err != nil {
 		return savepoint.Head{}, err
 	}
@@ -118,7 +156,10 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 		return savepoint.Head{}, s.misfit(id, err)
 	}
 	t.decoded.Store(from.Seq)
-	s.typ.owners.loaded(t.tenure, id)
+	s.typ.rooms.locked(func() {
+		t.bindings.set(b)
+		b.room = b.serial
+	})
 	t.attempt.Store(nil)
 	s.attach(id, game)
 	s.settle(id, &t.outbox)
@@ -128,7 +169,9 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 // Revert sets a game back to the state that it had at point p. It stores that state, and then
 // updates the game in memory as [Store.Reload] does. Pass [savepoint.BeforeLast] to undo the latest
 // save, and [savepoint.BeforeUndo] to redo it. Hold the game's lock during the call. The undone
-// saves stay in the history; see [savepoint.Machine.RevertTo]. The first save cannot be undone.
+// saves stay in the history; see [savepoint.Machine.RevertTo]. The first save cannot be undone,
+// even if an earlier game had the same ID. Like Save, Revert fails if the game has changes that the
+// struct has not seen.
 //
 // If an older version of the kind saved the state at p, Revert migrates that state. It may then
 // replace structs such as your players with new ones, instead of updating them in place.
@@ -141,13 +184,24 @@ func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.P
 		return savepoint.Head{}, s.errorf("revert", id, errNilGame)
 	}
 	head, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) error {
+		v, err := s.visit(m, s.track(game))
+		switch {
+		case err != nil:
+			return err
+		case v.situation == unsaved && v.sent, v.situation == current && v.seen.untagged: // The history is its predecessor's.
+			return classified{errors.New("there is nothing to undo"), errNoGame}
+		case v.situation != removed && refusals[v.situation] != nil:
+			return refusals[v.situation]
+		}
 		if err := m.RevertTo(p); err != nil {
 			return err
 		}
 		if m.State().empty() {
 			return classified{errors.New("there is nothing to undo"), errNoGame}
 		}
-		_, err := s.decode(id, m.State(), new(graph.Identities))
+		if _, err = s.decode(id, m.State(), new(graph.Identities)); err == nil {
+			s.typ.rooms.locked(func() { s.typ.rooms.played(v.binding) })
+		}
 		return err
 	}, opts...)
 	if errors.Is(err, errNoGame) {
@@ -163,7 +217,12 @@ var errNoGame = errors.New("there is no game before the first save")
 
 // game takes the results of reading a stored document, and returns them with the document decoded
 // into a new game. It calls Kind.Attach on that game.
-func (s *Store[T]) game(state savepoint.State[Document], err error) (savepoint.State[*T], error) {
+func (s *Store[T]) game(state savepoint.State[Document], b *binding, err error) (savepoint.State[*T], error) {
+	return s.examinedGame(state, b, err, func(*T, *graph.Identities) {})
+}
+
+// examinedGame is like game, but calls examine before Kind.Attach.
+func (s *Store[T]) examinedGame(state savepoint.State[Document], b *binding, err error, examine func(*T, *graph.Identities)) (savepoint.State[*T], error) {
 	result := savepoint.State[*T]{Head: state.Head}
 	if err != nil {
 		return result, err
@@ -173,8 +232,11 @@ func (s *Store[T]) game(state savepoint.State[Document], err error) (savepoint.S
 	}
 	game := new(T)
 	t := s.track(game)
-	s.typ.owners.loaded(t.tenure, state.ID)
-	if err := s.typ.codec.DecodeForPlay(state.Value.current(), game, &t.ids, func() { s.attach(state.ID, game) }); err != nil {
+	s.typ.rooms.locked(func() { t.bindings.set(b) })
+	if err := s.typ.codec.DecodeForPlay(state.Value.current(), game, &t.ids, func() {
+		examine(game, &t.ids)
+		s.attach(state.ID, game)
+	}); err != nil {
 		return result, s.misfit(state.ID, err)
 	}
 	t.decoded.Store(state.Seq)

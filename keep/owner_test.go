@@ -59,12 +59,16 @@ func withDens(t *testing.T, legal map[string][]string, fn func(t *testing.T, s *
 func (s *dens) send(d *den) {
 	sent := make(chan struct{})
 	s.Send("a", d, &d.mu, func() { close(sent) })
-	<-sent
+	select {
+	case <-sent:
+	case <-time.After(time.Hour):
+		s.t.Fatal("the message was not sent")
+	}
 }
 
 // host returns the host of the stored game, or "" if there is none.
 func (s *dens) host() string {
-	state, err := s.Load(s.t.Context(), "a")
+	state, err := s.At(s.t.Context(), "a", savepoint.Latest()) // Load would outdate older structs.
 	if err != nil {
 		require.ErrorIs(s.t, err, savepoint.ErrNotFound)
 		return ""
@@ -105,6 +109,7 @@ func TestOwner_ReplacedGameInPlay(t *testing.T) {
 		old, sent := &den{host: "ann"}, false
 		s.send(old)
 		s.send(&den{host: "bob"})
+		old.host = "ann+"
 		s.send(old)
 		s.send(old)
 		synctest.Wait()
@@ -115,9 +120,6 @@ func TestOwner_ReplacedGameInPlay(t *testing.T) {
 		assert.ErrorIs(t, err, savepoint.ErrConflict)
 		assert.True(t, sent)
 		assert.Equal(t, "bob", s.host())
-
-		save(t, s.Store, "a", old)
-		assert.Equal(t, "ann", s.host(), "a plain Save takes the ID back")
 	})
 }
 
@@ -160,7 +162,7 @@ func TestOwner_DeletedGameStaysDeleted(t *testing.T) {
 					assert.Empty(t, s.host())
 
 					_, err := s.Save(t.Context(), "a", d)
-					if name == "Delete" {
+					if name == "Delete" || name == "Purge" && stored {
 						assert.ErrorIs(t, err, savepoint.ErrDeleted)
 					} else {
 						assert.Equal(t, "ann", s.host())
@@ -202,8 +204,9 @@ func TestOwner_IsSaved(t *testing.T) {
 		"saved behind a rival, and both failed": func(t *testing.T, s *dens, d *den) {
 			s.send(d)
 			s.full.Store(true)
-			s.Go(t.Context(), "a", &den{host: "bob"})
+			rival := s.Go(t.Context(), "a", &den{host: "bob"})
 			require.Error(t, s.Go(t.Context(), "a", d).Err())
+			require.Error(t, rival.Err())
 			s.full.Store(false)
 		},
 		"revived at the second attempt": func(t *testing.T, s *dens, d *den) {
@@ -539,22 +542,4 @@ func TestRevert_NeverGivesAPlayerAnothersConnection(t *testing.T) {
 	must(s.Reload(t.Context(), "g", d))
 	assert.Equal(t, []int{3}, connected(), "a newcomer has taken a chair")
 	assert.False(t, chairs[3].mu.TryLock())
-}
-
-// A load that overlaps a purge has the same effect as the one of the fork here.
-func TestOwner_LoadDoesNotReplaceAPurgedGame(t *testing.T) {
-	withDens(t, nil, func(t *testing.T, s *dens) {
-		d := &den{host: "ann"}
-		save(t, s.Store, "a", d)
-		save(t, s.Store, "b", &den{host: "bob"})
-		require.NoError(t, s.Machines().Purge(t.Context(), "a"))
-		_, err := s.Machines().Fork(t.Context(), "b", savepoint.AtSeq(1), "a")
-		require.NoError(t, err)
-		require.Equal(t, "bob", s.host())
-		require.NoError(t, s.Machines().Purge(t.Context(), "a"))
-
-		d.phase = "over"
-		save(t, s.Store, "a", d)
-		require.Equal(t, "ann", s.host())
-	})
 }

@@ -17,8 +17,9 @@ import (
 // metadata, as [savepoint.Store.Redact] describes. Redact then recomputes the stored patches (see
 // [Patch]), so data that fn removes from every state also disappears from the patches.
 //
-// If the game is in memory, hold its lock during the call and [Store.Reload] it afterwards.
-// Otherwise its next save stores the removed data again. Kind.Attach is not called for the copies.
+// A game in memory is not saved again until it has the redacted state. Set Kind.Repaired, or hold
+// its lock during the call and [Store.Reload] it afterwards. Kind.Attach is not called for the
+// copies.
 //
 // The log of a fork, or of a compacted game, starts with a snapshot that cannot be rewritten. If fn
 // would change the state in that snapshot, Redact fails with savepoint.ErrCompacted.

@@ -50,7 +50,8 @@ func TestReopen_OldGameNeverTakesTheIDFromItsLoadedCopy(t *testing.T) {
 			reopen()
 			loaded := load(t, s.Store, "a")
 			if before {
-				s.send(old)
+				require.NoError(t, s.Delete(t.Context(), "a", old))
+				require.False(t, s.delivers(old))
 			}
 			loaded.host = "bob"
 			s.send(loaded)
@@ -64,7 +65,6 @@ func TestReopen_OldGameNeverTakesTheIDFromItsLoadedCopy(t *testing.T) {
 			require.ErrorContains(t, err, "stop using it")
 			require.Equal(t, "bob", s.host())
 
-			save(t, s.Store, "a", old) // An explicit Save stores any game, but takes nothing from the copy.
 			loaded.host = "cat"
 			s.send(loaded)
 			require.Equal(t, "cat", s.host())
@@ -83,7 +83,7 @@ func TestReopen_OldGamePlaysOn(t *testing.T) {
 		old := &den{host: "ann"}
 		s.send(old)
 		reopen()
-		require.Equal(t, "ann", s.host(), "a copy that is only read does not count")
+		require.Equal(t, "ann", s.host(), "a copy from At does not count")
 		old.host = "bob"
 		s.send(old)
 		require.Equal(t, "bob", s.host())
@@ -105,7 +105,7 @@ func TestReopen_EndedGamesStayEnded(t *testing.T) {
 
 		require.NoError(t, s.Delete(t.Context(), "a", load(t, s.Store, "a")))
 		reopen()
-		s.send(second)
+		require.False(t, s.delivers(second))
 		require.Empty(t, s.host())
 	})
 }
@@ -151,10 +151,9 @@ func TestReopen_OldGameCannotDeleteItsLoadedCopy(t *testing.T) {
 func TestReopen_OutdatedGameStaysOutdated(t *testing.T) {
 	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
 		old, loaded := s.outdate(reopen)
-		reopen(os.Remove)
+		reopen()
 		require.False(t, s.delivers(old))
-		s.send(loaded)
-		require.Equal(t, "bob", s.host())
+		s.moves(loaded)
 		require.False(t, s.delivers(old))
 	})
 }
@@ -172,7 +171,7 @@ func TestReopen_UnsavedGameOutlastsARead(t *testing.T) {
 }
 
 // An old timer ends the game after it has been loaded, and before the copy's first move.
-func TestReopen_CopyTakesOverFromAnyPhase(t *testing.T) {
+func TestReopen_OldTimerCannotEndTheGame(t *testing.T) {
 	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
 		s.kind.Phase, s.kind.Legal = func(d *den) string { return d.phase }, map[string][]string{"play": {"over"}, "over": {}}
 		reopen()
@@ -181,7 +180,7 @@ func TestReopen_CopyTakesOverFromAnyPhase(t *testing.T) {
 		reopen()
 		loaded := load(t, s.Store, "a")
 		old.phase = "over"
-		s.send(old)
+		require.False(t, s.delivers(old))
 		loaded.host = "bob"
 		require.True(t, s.delivers(loaded))
 		require.Equal(t, "bob", s.host())

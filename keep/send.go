@@ -30,21 +30,16 @@ import (
 // The lock may be nil, for example if a single goroutine owns the game. The game is then not saved
 // in the background, and the callback waits for your next [Store.Save]. So call Save after the
 // game's last Send. With or without a lock, Save runs the waiting callbacks before it returns,
-// unless an earlier callback is still running. It does so under any ID, so save a game under its
-// own ID before you save a copy of it under another.
+// unless an earlier callback is still running. It does so under any ID, and logs an error if that
+// is not the ID for which they wait. So save a game before you give its struct another ID.
 //
 // If a save fails, the error is logged, the callbacks keep waiting, and the save is retried.
 // Waiting callbacks are discarded by Reload and Revert, and when the database is closed or has
 // stopped accepting writes. At most 65,536 can wait for one game; any more are discarded.
 //
-// Each ID has one owner: the game that was loaded under it, until a new game is passed to Send or
-// saved under the same ID. For a former owner, and for a game that has been deleted, Send saves
-// nothing, but the callback still runs. So a late message from a finished game neither recreates
-// that game nor overwrites its successor.
-//
-// If the process closes the file and opens it again, a game from before is still saved, until a
-// copy that was loaded since is passed to Send or saved. Then its callbacks are discarded, and a
-// Save that would run them fails with savepoint.ErrClosed.
+// If the game was deleted, replaced or changed by someone else, Send saves nothing, but the
+// callback still runs; see the package's comment. So a late message from a finished game neither
+// recreates that game nor overwrites its successor.
 //
 // On a nil Store, Send runs the callback immediately, so that the tests of your rules need no
 // database.
@@ -60,7 +55,7 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 		return
 	}
 	t := s.track(game)
-	s.typ.owners.sending(t.tenure, id, s.opening)
+	s.typ.rooms.sending(t.bindings, id, s.opening)
 	o := &t.outbox
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -69,6 +64,9 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 			s.logError("too many messages are waiting for a save, so further ones are discarded", id, nil)
 		}
 		return
+	}
+	if o.id != id && o.unsaved() {
+		s.logChangedID(o.id, id)
 	}
 	o.id = id
 	o.waiting = append(o.waiting, send)
@@ -79,110 +77,6 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 }
 
 const maxWaiting = 1 << 16
-
-// An outbox holds the sends of one game: the functions that were passed to Store.Send, and that
-// wait for a save. Sends are numbered from 0. They are called in order, by one goroutine at a time.
-// That goroutine holds the game's lock, which may be a read lock.
-type outbox struct {
-	mu       sync.Mutex
-	id       string // of the latest Send
-	waiting  []func()
-	done     uint64        // the number of waiting[0]
-	due      uint64        // the sends before this number are saved
-	overflow int           // sends that were discarded since waiting was last empty
-	flushing bool          // a goroutine runs flush
-	calling  bool          // a goroutine runs deliver
-	emptied  chan struct{} // see whenEmpty
-
-	ack     *savepoint.Ack // of the latest save by flush
-	covered uint64         // the save of ack includes the sends before this number
-}
-
-// latest returns the game ID that was passed to the latest Store.Send, and the number that the next
-// send function will get.
-func (o *outbox) latest() (id string, end uint64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.id, o.done + uint64(len(o.waiting))
-}
-
-// idle reports whether no send function is waiting to be called.
-func (o *outbox) idle() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return len(o.waiting) == 0
-}
-
-// release marks the send functions with numbers below end as due, because their save is durable. It
-// reports whether the caller must now call them. The result is false if none is due, or if another
-// goroutine is already calling them.
-func (o *outbox) release(end uint64) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.due = max(o.due, end); o.calling || o.done >= o.due {
-		return false
-	}
-	o.calling = true
-	return true
-}
-
-// next removes and returns the first send function if it is due, which means that its save is
-// durable. Otherwise ok is false, and the caller must stop calling send functions.
-func (o *outbox) next() (send func(), ok bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.done >= o.due {
-		o.calling = false
-		return nil, false
-	}
-	send, o.waiting[0] = o.waiting[0], nil
-	if o.done, o.waiting = o.done+1, o.waiting[1:]; len(o.waiting) == 0 {
-		o.reset()
-	}
-	return send, true
-}
-
-// discard drops the send functions that are still waiting for a save, without calling them.
-func (o *outbox) discard() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.done < o.due { // They are being called. The others keep their numbers.
-		clear(o.waiting[o.due-o.done:])
-		o.due = o.done + uint64(len(o.waiting))
-		return
-	}
-	o.done += uint64(len(o.waiting))
-	o.reset()
-}
-
-// reset empties the outbox. The caller holds o.mu.
-func (o *outbox) reset() {
-	if o.emptied != nil {
-		close(o.emptied)
-	}
-	o.waiting, o.overflow, o.emptied = nil, 0, nil
-}
-
-// whenEmpty returns a channel that is closed once no send function is waiting.
-func (o *outbox) whenEmpty() <-chan struct{} {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	c := make(chan struct{})
-	o.emptied = c
-	if len(o.waiting) == 0 {
-		o.reset()
-	}
-	return c
-}
-
-// stopFlushing reports whether the goroutine that runs Store.flush must exit, because no send
-// function is waiting. If so, it clears o.flushing, so that the next Send starts a new goroutine.
-func (o *outbox) stopFlushing() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.flushing = len(o.waiting) > 0
-	return !o.flushing
-}
 
 // deliver calls the waiting send functions with numbers below end. The caller holds the game's
 // lock. If a function panics, for example because its connection has been closed, deliver logs the
@@ -245,7 +139,7 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 			s.logError("a game cannot be saved, so its messages are discarded: restart the server", id, err)
 			t.outbox.discard()
 		default:
-			if !errors.Is(err, errContested) {
+			if !errors.Is(err, ErrStale) {
 				s.logError("a game cannot be saved, so its messages are delayed", id, err)
 			}
 			select {
@@ -264,6 +158,7 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, err error) {
 	ctx, o := context.Background(), &t.outbox
 	var ack *savepoint.Ack
+	var v *saving[T]
 	var end uint64
 	if err := recovered(func() { // Kind.Phase may panic, for example.
 		lock.Lock()
@@ -272,10 +167,12 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 		if o.idle() { // Save or Reload came first.
 			return
 		}
-		ack = s.start(ctx, id, game, true)
-		if isClosed(ack.Done()) && errors.Is(ack.Err(), errOutdated) {
-			o.discard() // Once the lock is free, the game may be reloaded and send again.
-			ack = nil
+		if v, ack = s.start(ctx, id, game, true); v.refused {
+			if v.situation == outdated {
+				v.report()
+				o.discard() // Once the lock is free, the game may be reloaded and send again.
+				ack = nil
+			}
 			return
 		}
 		o.mu.Lock()
@@ -290,10 +187,21 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 	if err := ack.Err(); err != nil {
 		return id, err
 	}
+	if v.awaitsRepair {
+		return id, ErrStale
+	}
 	lock.Lock()
 	defer lock.Unlock()
+	if v.refused {
+		v.report()
+	}
 	s.deliver(id, o, end)
 	return id, nil
+}
+
+func (s *Store[T]) logChangedID(from, to string) {
+	s.logError("a game's ID has changed while messages were waiting, so their move may be missing under the old ID: call Save before you change the ID",
+		from, fmt.Errorf("the new ID is %q", to))
 }
 
 func (s *Store[T]) logError(message, id string, err error) {

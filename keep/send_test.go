@@ -194,10 +194,8 @@ func TestSend_DoesNotOverwriteTheSuccessorOfADeletedGame(t *testing.T) {
 		require.Equal(t, []int{1}, s.received)
 		require.Equal(t, "eve", load(t, s.store, "t").turn.name)
 
-		save(t, s.store, "t", s.Table) // Save does replace it, and Send then continues.
-		s.lockedMove(lock)
-		synctest.Wait()
-		require.Equal(t, 2, load(t, s.store, "t").players[1].score)
+		_, err := s.store.Save(t.Context(), "t", s.Table)
+		require.ErrorIs(t, err, savepoint.ErrConflict)
 	})
 }
 

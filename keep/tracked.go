@@ -11,13 +11,12 @@ import (
 // tracked holds the data that a Store keeps for each game in memory. It is released when the game
 // is garbage collected.
 type tracked struct {
-	ids     graph.Identities // from the latest save or load
-	outbox  outbox
-	tenure  *tenure                 // shared with the other Stores of the kind
-	attempt atomic.Pointer[attempt] // nil without Kind.Legal
-	warned  atomic.Bool             // it has been logged that the game is no longer saved
-	reads   atomic.Uint64           // counts the saves that have begun to read the game
-	decoded atomic.Uint64           // the seq of the state that was last decoded into the game
+	ids      graph.Identities // from the latest save or load
+	outbox   outbox
+	bindings *bindings               // shared with the other Stores of the kind
+	attempt  atomic.Pointer[attempt] // nil without Kind.Legal
+	reads    atomic.Uint64           // counts the saves that have begun to read the game
+	decoded  atomic.Uint64           // the seq of the state that was last decoded into the game
 
 	skipped atomic.Pointer[skippedSave] // the latest one, or nil
 }
@@ -27,11 +26,11 @@ func (s *Store[T]) track(game *T) *tracked {
 	key, all := weak.Make(game), s.tracked
 	t, known := all.Load(key)
 	if !known {
-		tenures := &s.typ.owners.tenures
-		shared, _ := tenures.LoadOrStore(key, &tenure{from: s.opening})
-		if t, known = all.LoadOrStore(key, &tracked{tenure: shared.(*tenure)}); !known {
+		structs := &s.typ.rooms.structs
+		shared, _ := structs.LoadOrStore(key, new(bindings))
+		if t, known = all.LoadOrStore(key, &tracked{bindings: shared.(*bindings)}); !known {
 			runtime.AddCleanup(game, func(key weak.Pointer[T]) {
-				tenures.Delete(key)
+				structs.Delete(key)
 				all.Delete(key)
 			}, key)
 		}

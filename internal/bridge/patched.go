@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"log/slog"
 	"reflect"
 
 	"github.com/liap-tui/savepoint/internal/graph"
@@ -19,9 +20,11 @@ type Patched struct {
 	Type reflect.Type
 	// Game decodes a *keep.Document into a new value of Type, without calling Attach.
 	Game func(document any) (any, error)
+	// WarnIfMissed logs if Deadline or External does not apply to a game's latest *keep.Document.
+	WarnIfMissed func(log *slog.Logger, id string, document any)
 	// Shape describes the game type.
 	Shape string
-	// Codec encodes the game type. It is for package keeptest.
+	// Codec encodes the game type.
 	Codec *graph.Codec
 	// Losses returns the stored data that would be lost if games with the given stored Shapes, all
 	// of one version, were read now. If the games need no migration, from and to are 0, and the
@@ -38,13 +41,21 @@ type Patched struct {
 	// first registration in this database. tolerant means that doubts are warnings. warn logs one,
 	// and degrades the database's health.
 	Registered func(first *Patched, tolerant bool, warn func(text string))
-	// Owners is private to package keep, whose Stores of one kind share it.
-	Owners any
+	// Rooms is private to package keep, whose Stores of one kind share it.
+	Rooms any
 	// Removing is called with a machine locked, when it is about to be deleted or purged, even if
 	// it does not exist.
 	Removing func(id string)
 	// Purged is called with a machine locked, when it has been purged.
 	Purged func(id string)
+	// Changed is called with a machine locked, when a redaction is queued, or records that are not
+	// from a KeptWrite.
+	Changed func(id string)
+	// CheckRepair returns an error if a game is in memory, and a change would not reach it there.
+	// It may run the garbage collector, so call it without a lock.
+	CheckRepair func(id string) error
+	// Unsaved describes the games that are being played without being saved.
+	Unsaved func() []string
 	// AcceptLoss allows the data of the Loss with the given name to be dropped when games are read.
 	AcceptLoss func(name string)
 	// Normalize re-encodes doc, a document that migrations have produced, the way the game type
@@ -82,6 +93,15 @@ type Keep interface {
 	UnfinishedAck(err error) any
 	// Patched returns the description of a registered kind of package keep.
 	Patched(kind string) *Patched
+	// LoadStamped is like Store.Load, but returns only the savepoint.Head. It passes the
+	// *keep.Document to locked, with the machine locked, and possibly more than once.
+	LoadStamped(ctx context.Context, kind, id string, locked func(document any, at Stamp)) (head any, err error)
+	// DurableStamp returns the stamp in a game's stored head, if that can be read.
+	DurableStamp(ctx context.Context, kind, id string) (Stamp, bool)
+	// KeptWrite marks the Update of a *savepoint.Machine as one by package keep.
+	KeptWrite(machine any) KeptWrite
+	// Misfits returns what would keep an encoded state of a registered kind from being loaded.
+	Misfits(kind string, state []byte) []graph.Misfit
 	// InPlay returns an iter.Seq2[savepoint.Head, error] of the games that are neither deleted nor
 	// in a final phase. Its errors are the same as for Store.List.
 	InPlay(ctx context.Context, kind string) any

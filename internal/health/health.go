@@ -24,6 +24,7 @@ type Counts struct {
 	Unsure        error // set if the store is unresponsive and another process may own it by now
 
 	Losses  []string              // descriptions of values that do not survive a round trip
+	Unsaved []string              // descriptions of the games of package keep that are not saved
 	Stale   []string              // descriptions of the kinds whose lists are stale
 	Reasons []report.HealthReason // reasons supplied by the application
 }
@@ -285,6 +286,9 @@ func (v *verdict) data() {
 	}
 	for _, loss := range v.now.Losses {
 		v.add(report.Degraded, "lossy", "%s", loss)
+	}
+	for _, text := range v.now.Unsaved {
+		v.add(report.Degraded, "unsaved_game", "%s", text)
 	}
 	for _, stale := range v.now.Stale {
 		v.add(report.Degraded, "stale_list", "%s", stale)

@@ -82,6 +82,7 @@ const (
 const (
 	TagRollback         = "rollback"         // of the snapshot before a rollback
 	TagNondeterministic = "nondeterministic" // tag and reason of a snapshot that no replay reproduces
+	TagNewGame          = "new game"         // of the save with which a game of package keep replaces another
 	BecauseRecoverAll   = "recover all"
 	ActorAdmin          = "admin"
 )

@@ -67,6 +67,7 @@ var storedStrings = map[string]string{
 	"TagNondeterministic": "nondeterministic",
 	"TagRollback":         "rollback",
 	"BecauseRecoverAll":   "recover all",
+	"TagNewGame":          "new game",
 	"ActorAdmin":          "admin",
 
 	"CauseAfterWrite": ", after a write",

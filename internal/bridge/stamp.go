@@ -1,0 +1,24 @@
+package bridge
+
+// A Stamp identifies the state of a machine. Every record changes it, and so does a redaction.
+// Snapshots and compaction do not. The fields are those of record.Head.
+type Stamp struct {
+	Seq, Life       uint64
+	Digest          [16]byte
+	Created, Active int64
+	Deleted         bool
+}
+
+// Exists reports whether the machine has records, and is not deleted.
+func (s Stamp) Exists() bool { return s.Seq > 0 && !s.Deleted }
+
+// A KeptWrite is an Update by package keep. It is valid during the Update's callback.
+type KeptWrite interface {
+	// Stamp returns the machine's stamp, including the records of this write.
+	Stamp() Stamp
+	// OnlyMaintainedSince reports whether only migrations and marks are known to lead from an
+	// earlier stamp to the start of this write.
+	OnlyMaintainedSince(Stamp) (bool, error)
+	// TagNewGame adds record.TagNewGame to the records that follow.
+	TagNewGame()
+}

@@ -1,0 +1,289 @@
+package keep
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/patch"
+)
+
+// Save stores the changes to a game since its last save, and creates the game if it does not exist.
+// The changes are durable when Save returns. If nothing has changed, nothing is stored. Save only
+// reads the game; hold its lock during the call. A read lock is enough.
+//
+// The options are the same as for [savepoint.Store.Append]. With [savepoint.IfSeq], the save fails
+// if the game has been written since the given seq. If an earlier save used the same
+// [savepoint.Key], nothing is stored and Head.Repeated is set. In that case call [Store.Reload],
+// because the game in memory still contains the repeated move.
+//
+// If a value cannot be stored, the error names the field. The error matches savepoint.ErrTooLarge
+// if the value exceeds a limit, and savepoint.ErrBadEvent otherwise. The other errors are the same
+// as for Append. After an error the game in memory is ahead of the stored one. Either call Reload,
+// or carry on: the next save that succeeds includes the changes.
+//
+// Save never overwrites a change that the struct has not seen; the package's comment lists the
+// cases. After [ErrStale], waiting messages keep waiting until Reload discards them. If the game
+// was deleted or replaced, they are sent without a save. Stop using such a struct: Reload would
+// turn it into its successor.
+func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) (savepoint.Head, error) {
+	if game == nil {
+		return savepoint.Head{}, s.errorf("save", id, errNilGame)
+	}
+	t := s.track(game)
+	sentTo, sends := t.outbox.latest()
+	v, err := s.read(id, game, t)
+	if err != nil {
+		return savepoint.Head{}, err
+	}
+	defer s.buffers.Put(v.buf)
+	head, err := s.machines.Update(ctx, id, v.write, opts...)
+	v.finish(nil, err)
+	if head.Repeated {
+		s.typ.rooms.finish(v.outcome, nil, errEvaluatedAgain)
+		return head, err
+	}
+	s.typ.rooms.finish(v.outcome, s.unfinished(err), err)
+	switch {
+	case err != nil:
+		return head, err
+	case !v.refused:
+		if sentTo != id && t.outbox.waitsFor(sentTo) {
+			s.logChangedID(sentTo, id)
+		}
+		s.deliver(id, &t.outbox, sends)
+		return head, nil
+	case v.situation == outdated:
+		t.outbox.discard()
+	case v.situation != changed && sentTo == id:
+		s.deliver(id, &t.outbox, sends)
+	}
+	return savepoint.Head{}, s.errorf("save", id, refusals[v.situation])
+}
+
+// Go is like Save, but returns before the changes are on disk. It has finished reading the game by
+// then, so you can release the lock and wait for the Ack afterwards. The Acks of one game resolve
+// in order. If one fails, those that are queued behind it fail too.
+//
+// A server that uses [Store.Send] can call Go at the end of a move, with [savepoint.By] and
+// [savepoint.Because], to name the move in the history. It can ignore the Ack, because Send retries
+// and reports a save that has failed. Like Send, Go needs no database: on a nil Store it does
+// nothing, and returns nil.
+func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) *savepoint.Ack {
+	if s == nil {
+		return nil
+	}
+	if game == nil {
+		return s.failedAck(s.errorf("save", id, errNilGame))
+	}
+	v, ack := s.start(ctx, id, game, false, opts...)
+	if v.refused {
+		return s.failedAck(s.errorf("save", id, refusals[v.situation]))
+	}
+	return ack
+}
+
+// start implements Go, and the saves that Send makes in the background. If the save is refused, the
+// Ack tells whether the writes that caused the refusal are durable.
+func (s *Store[T]) start(ctx context.Context, id string, game *T, background bool, opts ...savepoint.WriteOption) (*saving[T], *savepoint.Ack) {
+	v, err := s.read(id, game, s.track(game))
+	if err != nil {
+		return &v, s.failedAck(err)
+	}
+	defer s.buffers.Put(v.buf)
+	v.background = background
+	ack := s.machines.GoUpdate(ctx, id, v.write, opts...)
+	v.finish(ack, nil)
+	s.typ.rooms.finish(v.outcome, ack, nil)
+	return &v, ack
+}
+
+// A saving is a save in progress.
+type saving[T any] struct {
+	store      *Store[T]
+	id         string
+	game       *T
+	tracked    *tracked
+	background bool    // Send has started it
+	number     uint64  // see tracked.reads
+	buf        *[]byte // the document, from Store.buffers
+
+	// These are set by write.
+	visit
+	outcome *outcome // nil if nothing depends on it
+	illegal bool
+
+	// These are set by refuse.
+	refused, loses, awaitsRepair bool
+}
+
+// read begins a save by encoding the game. The write method of the result stores that encoding.
+func (s *Store[T]) read(id string, game *T, t *tracked) (saving[T], error) {
+	v := saving[T]{store: s, id: id, game: game, tracked: t, number: t.reads.Add(1), buf: s.buffers.Get().(*[]byte)}
+	if err := s.encode(v.buf, game, t); err != nil {
+		s.buffers.Put(v.buf)
+		v.finish(nil, err)
+		return v, s.errorf("save", id, err)
+	}
+	return v, nil
+}
+
+func (v *saving[T]) write(m *savepoint.Machine[Document]) (err error) {
+	s, t := v.store, v.tracked
+	s.typ.rooms.finish(v.outcome, nil, errEvaluatedAgain)
+	v.outcome, v.refused = nil, false
+	// Under a read lock, a later save may have come first, with newer values of atomic fields.
+	if t.reads.Load() != v.number {
+		if err := s.encode(v.buf, v.game, t); err != nil {
+			return err
+		}
+	}
+	if v.visit, err = s.visit(m, t); err != nil {
+		return err
+	}
+	if v.situation == deleted || v.situation == replaced {
+		if err := v.storeLastMove(m); err != nil {
+			return err
+		}
+	}
+	if refusals[v.situation] != nil && (v.situation != removed || v.background) {
+		v.refuse()
+		return nil // The empty write waits for the writes that have caused the refusal.
+	}
+	doc, before := *v.buf, v.Stamp()
+	takesOver := v.situation == unsaved && before.Exists()
+	// Legal applies within one game, and Send has no way to report that this is another.
+	if t.outbox.idle() && !(takesOver && v.sent) {
+		if err := s.typ.checkMove(m, doc, t.attempt.Load(), takesOver); err != nil {
+			v.illegal = true
+			return err
+		}
+	}
+	switch {
+	case takesOver:
+		v.warnOfTakeover(m)
+		err = v.takeOver(m, doc)
+	case before.Exists() && t.converted(m.Head()) && s.typ.sameGame(m.State().current(), doc):
+		t.skipped.Store(&skippedSave{before.Seq, bytes.Clone(doc)})
+	default:
+		if v.seen.untagged {
+			v.TagNewGame()
+		}
+		err = s.write(m, doc)
+	}
+	if err == nil {
+		v.remember(m, before)
+	}
+	return err
+}
+
+// remember makes the state of m the one that the struct has seen, unless the write then fails.
+func (v *saving[T]) remember(m *savepoint.Machine[Document], before bridge.Stamp) {
+	now := version{stamp: v.Stamp(), game: v.seen.game}
+	if now.stamp == v.seen.stamp {
+		return
+	}
+	now.untagged = now.stamp == before && (v.seen.untagged || v.situation == unsaved)
+	now.doc, v.outcome = m.State().current(), new(outcome)
+	r, b := v.store.typ.rooms, v.binding
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if v.seen.stamp.Seq == 0 {
+		if now.game.ticket = b.ticket; !v.sent {
+			b.tickets++
+			now.game.ticket = b.tickets
+		}
+		b.game.add(now.game, v.outcome)
+		b.room = b.serial
+	}
+	now.purges = b.purges
+	b.seen.add(now, v.outcome)
+	if n := len(b.seen.pending); n > 1 { // A burst of Go must not hold a document for each save.
+		b.seen.pending[n-2].value.doc = nil
+	}
+	b.skips, b.lastMove = skips{}, nil
+	if now.stamp != before {
+		b.savedIn = v.store.opening
+		r.played(b)
+	}
+}
+
+// takeOver stores doc as the first state of a game that replaces the one in m.
+func (v *saving[T]) takeOver(m *savepoint.Machine[Document], doc []byte) error {
+	s := v.store
+	if !s.typ.canReach(m, doc) {
+		if err := s.typ.rooms.delete(m, &v.visit); err != nil {
+			return err
+		}
+	}
+	v.TagNewGame()
+	return s.write(m, doc)
+}
+
+// warnOfTakeover logs that the game in m is being replaced, unless this process has played it, or
+// has seen that it is finished.
+func (v *saving[T]) warnOfTakeover(m *savepoint.Machine[Document]) {
+	s, b, head := v.store, v.binding, m.Head()
+	known, finished := !s.shared && head.Updated.After(s.typ.rooms.since), s.typ.finished(m.State().current())
+	s.typ.rooms.locked(func() {
+		known = known || b.warned || b.savedIn == s.opening || b.loadedIn == s.opening && finished
+		b.warned = true
+	})
+	if !known {
+		bridge.Of(s.machines.DB()).Logger().Warn("a new game replaces one that this process has not played, which remains only in the history: "+
+			"use LoadOrCreate for an ID that may exist, and do not restart a counter of IDs", "kind", s.typ.Name, "id", v.id, "seq", head.Seq)
+	}
+}
+
+// finish records the save's result for the next check of Kind.Legal.
+func (v *saving[T]) finish(ack *savepoint.Ack, err error) {
+	if g := v.store.typ; g.Legal != nil && !v.illegal {
+		v.tracked.attempt.Store(&attempt{v.id, g.Phase(v.game), ack, err})
+	}
+}
+
+// encode sets *buf to the document of a game.
+func (s *Store[T]) encode(buf *[]byte, game *T, t *tracked) error {
+	b, err := s.typ.encode((*buf)[:0], game, &t.ids)
+	switch {
+	case errors.Is(err, graph.ErrTooLarge):
+		return classified{err, savepoint.ErrTooLarge}
+	case err != nil:
+		return classified{err, savepoint.ErrBadEvent}
+	}
+	*buf = b
+	return nil
+}
+
+// write stores doc as the new state of m. It normally appends a patch against the current state,
+// and stores nothing if the game is unchanged. It saves the full document if the game is new, or if
+// the patch is too large or does not reproduce doc.
+func (s *Store[T]) write(m *savepoint.Machine[Document], doc []byte) error {
+	if old := m.State(); !old.empty() {
+		p, outline := patch.DiffOutlined(old.current(), doc)
+		if p == nil || onlyMeta(p) && old.storedMeta().Version != s.typ.version {
+			return nil
+		}
+		if len(p) <= s.maxPatch {
+			// Append applies the patch as a load would, so comparing the result with doc verifies
+			// both computing and applying the patch.
+			if err := m.Append(Patch{b: p, outline: outline}); err != nil || bytes.Equal(m.State().b, doc) {
+				return err
+			}
+		}
+	}
+	return m.Save(Document{doc})
+}
+
+// onlyMeta reports whether the patch p changes only the document's meta entry, and no field of the
+// game. If another version of the kind wrote the stored document, such a patch is not stored: the
+// game is unchanged, and an undo would count the patch as a save.
+func onlyMeta(p []byte) bool {
+	n, _, _ := codec.ReadMap(p, 0)
+	_, found := codec.Lookup(p, 0, graph.MetaKey)
+	return n == 1 && found
+}

@@ -1,0 +1,97 @@
+package keep
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// An outcome is the result of one write. It is guarded by registry.mu.
+type outcome struct {
+	ack    *savepoint.Ack // has the result, if the caller did not wait for it
+	result result
+}
+
+type result uint8
+
+const (
+	unknown result = iota
+	stored
+	failed
+	inDoubt
+)
+
+func resultOf(err error) result {
+	switch {
+	case err == nil:
+		return stored
+	case errors.Is(err, savepoint.ErrInDoubt):
+		return inDoubt
+	}
+	return failed
+}
+
+func (o *outcome) get() result {
+	if o.ack != nil && isClosed(o.ack.Done()) {
+		o.ack, o.result = nil, resultOf(o.ack.Err())
+	}
+	return o.result
+}
+
+// A trail is a value that the writes to one game change. A change applies as soon as its write is
+// queued, as it does for the stored game, and is withdrawn if the write fails.
+type trail[V any] struct {
+	durable V
+	pending []change[V] // oldest first
+}
+
+type change[V any] struct {
+	value V
+	by    *outcome
+}
+
+func (t *trail[V]) add(value V, by *outcome) {
+	t.settle()
+	t.pending = append(t.pending, change[V]{value, by})
+}
+
+// latest returns the value after the latest write that is not known to have failed.
+func (t *trail[V]) latest() V {
+	t.settle()
+	for _, c := range slices.Backward(t.pending) {
+		if c.by.get() != failed {
+			return c.value
+		}
+	}
+	return t.durable
+}
+
+// earlier returns the values that apply if pending writes turn out to have failed, latest first.
+func (t *trail[V]) earlier() (values []V) {
+	for _, c := range slices.Backward(t.pending) {
+		if result := c.by.get(); result == stored {
+			return append(values, c.value)[1:]
+		} else if result != failed {
+			values = append(values, c.value)
+		}
+	}
+	return append(values, t.durable)[1:]
+}
+
+// settle removes the oldest changes as far as their results are known. A change that is in doubt
+// stays until a later one is stored.
+func (t *trail[V]) settle() {
+	done := 0
+	for i := 0; i < len(t.pending); i++ {
+		c := t.pending[i]
+		if result := c.by.get(); result == unknown {
+			break
+		} else if result == stored {
+			t.durable, done = c.value, i+1
+		} else if result == failed && done == i {
+			done++
+		}
+	}
+	t.pending = slices.Delete(t.pending, 0, done)
+}

@@ -1,0 +1,111 @@
+package savepoint
+
+import (
+	"context"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
+)
+
+// This file tells package keep whether a game has changed since a struct was loaded or saved.
+
+func stampOf(seq uint64, h *record.Head) bridge.Stamp {
+	return bridge.Stamp{Seq: seq, Digest: h.Digest, Life: h.Life, Created: h.Created, Active: h.Active(), Deleted: h.Deleted}
+}
+
+func (b bridged) LoadStamped(ctx context.Context, kind, id string, locked func(document any, at bridge.Stamp)) (any, error) {
+	var head Head
+	err := b.db.readDurable(ctx, b.db.kinds.any(kind).at(id), func(m *machine) error {
+		locked(m.kind.value(m.live), stampOf(m.seq, &m.h))
+		return nil
+	}, func(h Head) error {
+		head = h
+		return nil
+	})
+	return head, err
+}
+
+func (b bridged) DurableStamp(ctx context.Context, kind, id string) (bridge.Stamp, bool) {
+	key := b.db.kinds.any(kind).keyOf(id)
+	var h record.Head
+	stored, err := b.db.logAt(key).Head(ctx)
+	if err != nil || stored.Number == 0 || h.Parse(stored.Bytes, key) != nil {
+		return bridge.Stamp{}, false
+	}
+	return stampOf(stored.Seq, &h), true
+}
+
+func (bridged) KeptWrite(machine any) bridge.KeptWrite {
+	return machine.(interface{ kept() keptWrite }).kept()
+}
+
+// keptWrite implements [bridge.KeptWrite].
+type keptWrite struct{ *borrowed }
+
+func (m *borrowed) kept() keptWrite {
+	m.draft.kept = true
+	return keptWrite{m}
+}
+
+func (w keptWrite) Stamp() bridge.Stamp { return stampOf(w.draft.seq, &w.draft.h) }
+
+func (w keptWrite) TagNewGame() {
+	if o := *w.draft.opt; !slices.Contains(o.tags, record.TagNewGame) {
+		o.tags = append(slices.Clip(o.tags), record.TagNewGame)
+		w.draft.opt = &o
+	}
+}
+
+func (w keptWrite) OnlyMaintainedSince(then bridge.Stamp) (bool, error) {
+	m := w.draft.m
+	now := stampOf(m.seq, &m.h)
+	if now.Seq <= then.Seq || now.Life != then.Life || now.Created != then.Created {
+		return now == then, nil
+	}
+	if !m.kind.strategy.keepsEvents() { // Only the time of the last activity tells, if the clock has moved.
+		return now.Active == then.Active && (m.h.Updated != now.Active || m.kind.upcasts(m.h.Version)), nil
+	}
+	if then.Seq < m.h.Base {
+		return false, nil
+	}
+	if err := m.awaitQueued(w.ctx); err != nil {
+		return false, err
+	}
+	if m.failed.Load() {
+		return false, errEarlierFailed
+	}
+	digest := record.Digest(then.Digest) // It also reveals a redaction of earlier records.
+	_, err := w.draft.db.logOf(m.kind, m.id).Walk(w.ctx, machinelog.Records(then.Seq, now.Seq), func(e *machinelog.Entry) error {
+		if e.Err != nil || !e.Record.IsMaintenance() && e.Record.IsActivity() {
+			return engine.Stop
+		}
+		if _, restores := restoredSeq(e.Record); restores {
+			return engine.Stop
+		}
+		digest = digest.Next(e.Bytes)
+		return nil
+	})
+	return digest == now.Digest, wrapEngineError(m.kind, m.id, err)
+}
+
+// changedOutsideKeep tells package keep that something other than its own writes may have changed a
+// locked machine.
+func (k *kind) changedOutsideKeep(id string) {
+	if k.patched != nil && k.patched.Changed != nil {
+		k.patched.Changed(id)
+	}
+}
+
+// unsavedGames describes the games of package keep that are being played without being saved.
+func (db *DB) unsavedGames() (texts []string) {
+	kinds, _ := db.kinds.named(nil)
+	for _, k := range kinds {
+		if k.patched != nil && k.patched.Unsaved != nil {
+			texts = append(texts, k.patched.Unsaved()...)
+		}
+	}
+	return texts
+}
