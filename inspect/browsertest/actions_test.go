@@ -69,7 +69,7 @@ func TestPage_Actions(t *testing.T) {
 	b.preview("Fork", "game-at-20")
 	b.confirm("what if")
 	b.reads("h1", "game-at-20")
-	b.sees(".meta", "what if")
+	b.sees(".because", "what if")
 	assert.Equal(t, then, c.load("game-at-20").Value)
 
 	show()
@@ -81,7 +81,7 @@ func TestPage_Actions(t *testing.T) {
 	b.sees(".would", "moves 21 to 32")
 	b.confirm("slip")
 	b.isAt(33)
-	b.sees(".meta", "slip")
+	b.sees(".because", "slip")
 	assert.Equal(t, then, c.load("game").Value)
 
 	b.click("nav a", "Overview")

@@ -17,6 +17,8 @@ import (
 func TestChanges_Lists(t *testing.T) {
 	b := newTab(t)
 	b.open(serveGo(t, 1))
+	b.isAt(1)
+	value[bool](b, `import('./path.js').then(m => m.useFields(['HP']) ?? true)`)
 	for _, c := range []struct {
 		old, now string
 		want     []string
