@@ -71,7 +71,7 @@ func TestRegistry_StaysSmall(t *testing.T) {
 	s, reused := openPolls(t), new(poll)
 	for i := range 3 * maxBindings {
 		reused.votes.Add(1)
-		s.Go(t.Context(), "room", reused)
+		require.NoError(t, s.Go(t.Context(), "room", reused).Err())
 		s.Go(t.Context(), fmt.Sprint(i), reused)
 		require.NoError(t, s.Go(t.Context(), "0", new(poll)).Err())
 	}
