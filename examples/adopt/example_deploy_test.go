@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/keep"
 )
 
-var roomKind = keep.Kind[Room]{Name: "room", External: map[string]any{"hub": hub, "classic": classicRules}}
+var roomKind = keep.Kind[Room]{Name: "room", Repaired: hub.forwardRepair, External: map[string]any{"hub": hub, "classic": classicRules}}
 
 func serve(ctx context.Context, path, addr string, routes func() http.Handler) error {
 	settings, err := savepoint.FromEnv(&savepoint.Options{Admin: true})
@@ -22,6 +22,8 @@ func serve(ctx context.Context, path, addr string, routes func() http.Handler) e
 	}
 	register := func(db *savepoint.DB) (*keep.Store[Room], error) { return keep.Register(db, roomKind) }
 	start := func(ctx context.Context, store *keep.Store[Room]) http.Handler {
+		hub.mu.Lock()
+		defer hub.mu.Unlock()
 		rooms, hub.rooms = store, map[string]*Room{}
 		for state, err := range store.Active(ctx) {
 			if err != nil {
@@ -29,7 +31,7 @@ func serve(ctx context.Context, path, addr string, routes func() http.Handler) e
 				continue
 			}
 			r := state.Value
-			hub.rooms[state.ID], r.inbox = r, make(chan string, 16)
+			hub.rooms[state.ID], r.inbox, r.repairs = r, make(chan string, 16), make(chan func(*Room) error, 1)
 			go r.loop(ctx)
 		}
 		return routes()

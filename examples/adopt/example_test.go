@@ -22,6 +22,7 @@ import (
 // This file contains the code of docs/ADOPTING.md. Its types stand for the reader's server.
 
 type Hub struct {
+	mu    sync.Mutex
 	rooms map[string]*Room
 }
 
@@ -37,6 +38,7 @@ type Room struct {
 	deadline time.Time
 	cache    map[string]string
 	inbox    chan string
+	repairs  chan func(*Room) error
 }
 
 type Player struct {
@@ -64,6 +66,7 @@ func openRooms(path string) (err error) {
 	savepoint.RegisterType("joker", &Joker{})
 	rooms, hub.rooms, err = keep.Open(path, keep.Kind[Room]{
 		Name:     "room",
+		Repaired: hub.repaired,
 		External: map[string]any{"hub": hub, "classic": classicRules},
 		Skip:     []string{"Player.connected", "Room.cache"},
 	})
@@ -162,12 +165,14 @@ func Example_restart() {
 	fmt.Println(r.round, r.hub == hub, r.rules == classicRules, r.pile[0].Points(), len(r.cache), r.players[0].connected)
 	fmt.Println(r.rejoin("wrong", nil) == nil, r.rejoin("secret", nil).connected)
 	// Output:
+	// Hub.mu (lock)
 	// Player.conn (connection)
 	// Player.connected (listed in Skip)
 	// Player.send (channel)
 	// Room.cache (listed in Skip)
 	// Room.inbox (channel)
 	// Room.mu (lock)
+	// Room.repairs (channel)
 	// "move"
 	// 1 true true 50 0 false
 	// true true

@@ -27,11 +27,12 @@ func main() {
 	flag.Parse()
 
 	// Every save is durable, so the server can stop at any time without closing the database.
-	store, tables, err := keep.Open(*path, tableKind)
+	s := &Server{turnTime: *turnTime}
+	store, tables, err := keep.Open(*path, s.kind())
 	if err != nil {
 		log.Fatal(err)
 	}
-	s := newServer(store, tables, *turnTime)
+	s.resume(store, tables)
 
 	listener, err := net.Listen("tcp", *addr)
 	if err != nil {

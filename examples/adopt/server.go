@@ -15,6 +15,7 @@ import (
 	"github.com/coder/websocket"
 	"github.com/coder/websocket/wsjson"
 
+	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -102,6 +103,7 @@ func (s *Server) connect(w http.ResponseWriter, r *http.Request) {
 				go p.conn.Close(websocket.StatusPolicyViolation, "you have joined from elsewhere")
 			}
 			p.conn = conn
+			s.name(t, p, "join")
 			return nil
 		})
 	}
@@ -121,10 +123,19 @@ func (s *Server) connect(w http.ResponseWriter, r *http.Request) {
 		if wsjson.Read(r.Context(), conn, &req) != nil {
 			return
 		}
-		if err := s.update(t, func() error { return p.play(req.Action) }); err != nil {
+		if err := s.update(t, func() error {
+			defer s.name(t, p, req.Action)
+			return p.play(req.Action)
+		}); err != nil {
 			s.send(t, conn, view{Error: err.Error()})
 		}
 	}
+}
+
+// name saves a move with its player and action, for the history. A rejected move has changed
+// nothing, so nothing is stored for it.
+func (s *Server) name(t *Table, p *Player, action string) {
+	s.store.Go(context.Background(), t.id, t, savepoint.By(p.name), savepoint.Because(action))
 }
 
 // expire handles a table's deadline. RunTimers expects the next one to be saved when it returns.
@@ -137,7 +148,7 @@ func (s *Server) expire(ctx context.Context, id string) error {
 	defer t.mu.Unlock()
 	t.expire()
 	s.broadcast(t)
-	_, err = s.store.Save(ctx, id, t)
+	_, err = s.store.Save(ctx, id, t, savepoint.OriginTimeout, savepoint.Because("timeout"))
 	return err
 }
 
@@ -146,10 +157,15 @@ func (s *Server) find(id string) (*Table, error) {
 	if t, ok := s.tables.Load(id); ok {
 		return t.(*Table), nil
 	}
-	if state, err := s.store.Load(context.Background(), id); err == nil && state.Value.over() {
+	state, err := s.store.Load(context.Background(), id)
+	if err != nil {
+		return nil, errNoTable
+	}
+	if state.Value.over() {
 		return state.Value, nil
 	}
-	return nil, errNoTable
+	t, _ := s.tables.LoadOrStore(id, state.Value) // A repair has reopened the game.
+	return t.(*Table), nil
 }
 
 // update changes a table under its lock, and tells the players.

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/keep"
@@ -281,9 +282,10 @@ func serve(t *testing.T, turnTime time.Duration) (url string, s *Server, disk *f
 			assert.NoError(t, err)
 		}
 	})
-	store, err := keep.Register(db, tableKind)
+	s = &Server{turnTime: turnTime}
+	store, err := keep.Register(db, s.kind())
 	require.NoError(t, err)
-	s = newServer(store, nil, turnTime)
+	s.resume(store, nil)
 	server := httptest.NewServer(s.handler())
 	t.Cleanup(server.Close)
 	return server.URL, s, disk
@@ -366,4 +368,32 @@ func TestAbandoned(t *testing.T) {
 	}, time.Minute, time.Millisecond)
 	require.NoError(t, pair[0].join(t, url))
 	assert.Equal(t, pair[1].seen.Moves, pair[0].seen.Moves)
+}
+
+// TestRepair corrects a score with the command while two players are connected.
+func TestRepair(t *testing.T) {
+	server := build(t)
+	server.start("1h")
+	pair := newClients(t, server.url)
+	require.NoError(t, pair[0].join(t, server.url))
+	require.NoError(t, pair[1].join(t, server.url))
+	bob := pair[1]
+	run := func(command string, args ...string) string {
+		var out strings.Builder
+		args = append([]string{command, filepath.Join(server.dir, "games.db"), bob.table}, args...)
+		require.Zero(t, cli.Run(t.Context(), args, strings.NewReader(""), &out, &out), &out)
+		return out.String()
+	}
+	run("set", "players[1].score=14", "-because", "ticket 4711", "-yes")
+	for bob.seen.Seats[1].Score != 14 {
+		require.NoError(t, bob.read())
+	}
+	history := run("log", "-wide")
+	assert.Regexp(t, "bob.*join", history)
+	assert.Contains(t, history, "players[1].score: 0 → 14")
+
+	server.kill()
+	server.start("1h")
+	require.NoError(t, bob.join(t, server.url))
+	assert.Equal(t, 14, bob.seen.Seats[1].Score)
 }
