@@ -54,7 +54,8 @@ func (w *world) checkStored() {
 	rates := []string{"failed_reads", "failed_writes", "failed_recoveries"}
 	for _, r := range w.db.Health().Reasons {
 		starting := r.What == "backup_incomplete" // The full copy runs in the background.
-		if !starting && !slices.Contains(rates, r.What) && !w.provoked(r) && !w.misdeclared(r) && !w.meddled(r) {
+		late := w.playsUnsaved && isUnsaved(r)
+		if !starting && !late && !slices.Contains(rates, r.What) && !w.provoked(r) && !w.misdeclared(r) && !w.meddled(r) {
 			w.fail("Health: "+r.What, "%s", r.Text)
 		}
 	}

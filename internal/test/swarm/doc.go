@@ -18,7 +18,9 @@
 // events. A small server (keepstore.go) offers it through the same interface as the other kinds, so
 // every operation applies to it. keepmodel.go holds what the model predicts differently. The
 // feature "send" (keepsend.go) also saves moves with Send, and checks when its messages arrive.
-// With "owners" (keepowner.go), tables are replaced or deleted, and go on sending messages.
+// With "owners" (keepowner.go), tables are replaced or deleted, and go on sending messages. With
+// "copies" (keepstale.go), a second struct writes to a game, and must be refused if it has missed a
+// change. With "repaired", Kind.Repaired reloads the rooms.
 //
 // # Timers, projections and views
 //

@@ -54,6 +54,8 @@ var features = []feature{
 	{"keep", 45, nil, anywhere},
 	{"send", 60, []string{"keep"}, anywhere},
 	{"owners", 60, []string{"keep"}, anywhere},
+	{"copies", 70, []string{"keep"}, anywhere},
+	{"repaired", 50, []string{"keep"}, anywhere},
 
 	// Writes.
 	{"go", 50, nil, anywhere},

@@ -79,6 +79,13 @@ func (d *draft) keep(g game) error {
 	return nil
 }
 
+// takeOver is the first save of a new struct under the ID of a live game. An undo stops there.
+func (d *draft) takeOver(g game) {
+	d.upgrade()
+	r := d.add("move", "")
+	r.State, r.Undo, r.Redo = g, nil, nil
+}
+
 // afterKeptRedaction returns a kept game after keep.Store.Redact, which rewrites every record in
 // its log. Records that a concurrent compaction has already archived stay as they are.
 func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {

@@ -2,17 +2,61 @@ package swarm
 
 import (
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/report"
 )
 
 // An owner is the store of a kind that belongs to package keep. Its server holds on to the tables
 // that have lost their ID.
 type owner interface {
 	succeed(id string) error
+	loadOrCreate(id string, g game) (sp.Head, error)
 	discard(id string) error
+	discardDuring(id string, move game, successor bool) error
 	sendLate(id string)
 }
+
+// These are parts of the warnings about a skipped save and a takeover.
+const (
+	warnUnsaved  = "a game is no longer saved"
+	warnTakeover = "a new game replaces one"
+)
+
+// takeWarnings returns how many warnings with a text were logged, and keeps them from failing the
+// run. At any other time, they still do.
+func (w *world) takeWarnings(text string) int {
+	const marker = "the log has caught up" // It is written in the background, in order.
+	bridge.Of(w.db).Logger().Warn(marker)
+	for w.takeNoticed(marker) == 0 {
+		time.Sleep(100 * time.Microsecond)
+	}
+	return w.takeNoticed(text)
+}
+
+func (w *world) takeNoticed(text string) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before := len(w.noticed)
+	w.noticed = slices.DeleteFunc(w.noticed, func(f failure) bool { return strings.Contains(f.Kind, text) })
+	return before - len(w.noticed)
+}
+
+// expectUnsaved checks whether the log and the health have reported a save that Send has skipped.
+func (w *world) expectUnsaved(id string, want bool) {
+	w.same("Send logs a skipped save", id, want, w.takeWarnings(warnUnsaved) > 0)
+	if want && !slices.ContainsFunc(w.db.Health().Reasons, isUnsaved) {
+		w.fail("Health does not show a skipped save", "%s", id)
+	}
+}
+
+func isUnsaved(r report.HealthReason) bool { return r.What == "unsaved_game" }
 
 // opSucceed lets a new table take the ID of a game, with a move that Save or Send stores.
 func (w *world) opSucceed(n name) {
@@ -22,65 +66,188 @@ func (w *world) opSucceed(n name) {
 	if w.Model[n].missing() != nil || w.predict(wr).draft == nil {
 		return
 	}
+	wr.plan = func(d *draft) error {
+		g, err := d.current().afterKept(st.move, w.Clock)
+		d.takeOver(g)
+		return err
+	}
 	if w.sometimes("send", 2) {
 		w.sendInstead(wr, st)
 	}
 	w.log("a new table takes %v", n)
 	w.must("load the table", w.stores[n.Kind].(owner).succeed(n.ID))
 	w.write(wr)
+	if w.takeWarnings(warnTakeover) > 1 {
+		w.fail("a takeover is logged more than once", "%v", n)
+	}
 	w.opLate(n)
 	w.use("owners")
 }
 
-// opDiscard deletes a game with keep.Store.Delete.
+// opLoadOrCreate must create a game that is missing, and leave any other as it is.
+func (w *world) opLoadOrCreate(n name) {
+	n.Kind = w.KeepKind
+	g := w.randomState()
+	w.write(&write{
+		what: fmt.Sprint("LoadOrCreate ", g), game: n,
+		plan: func(d *draft) error {
+			if d.missing() == nil {
+				return nil
+			}
+			return d.keep(g)
+		},
+		call: func(...sp.WriteOption) (sp.Head, error) { return w.stores[n.Kind].(owner).loadOrCreate(n.ID, g) },
+	})
+}
+
+// opDiscard deletes a game with keep.Store.Delete. A move that still waits for its save must reach
+// the history, and change neither the deletion nor a game that has taken the ID since.
 func (w *world) opDiscard(n name) {
 	n.Kind = w.KeepKind
-	if d := w.predict(w.newDelete(n)).draft; d != nil {
-		w.change("Delete the table", n, d.machine, nil, func() error { return w.stores[n.Kind].(owner).discard(n.ID) })
-		w.opLate(n)
+	s, p := w.stores[n.Kind].(owner), w.predict(w.newDelete(n))
+	if p.draft == nil {
+		return
 	}
+	what, m, call := "Delete the table", p.draft.machine, func() error { return s.discard(n.ID) }
+	then := func(plan func(*draft)) {
+		w.intend(n, m)
+		d := w.draftOn(n, m)
+		plan(d)
+		m = d.finish("")
+	}
+	if g, successor := w.randomState(), w.chance(3); w.sometimes("send", 2) && !g.equal(p.saw) {
+		what = fmt.Sprintf("Delete the table during a move, successor %t,", successor)
+		call = func() error { return s.discardDuring(n.ID, g, successor) }
+		if successor {
+			then(func(d *draft) { d.addSaved(newGame()) })
+			then(func(d *draft) {
+				d.takeOver(g)
+				d.takeOver(newGame())
+			})
+		} else {
+			then(func(d *draft) {
+				d.addSaved(g)
+				w.must("the model", d.delete())
+			})
+		}
+	}
+	w.change(what, n, m, nil, call)
+	w.opLate(n)
 }
 
 // opLate sends a message from each table that has lost an ID. That must store nothing, whatever has
 // happened to the game since.
 func (w *world) opLate(n name) {
 	n.Kind = w.KeepKind
+	w.failIfNoticed()
 	w.log("late messages of %v", n)
 	w.stores[n.Kind].(owner).sendLate(n.ID)
 	w.checkLatest(n)
 }
 
+// retire ends the game of a room's table, and replaces that with next, which may be nil.
+func (r *room[M]) retire(next *table[M]) {
+	r.former = append(r.former, r.table)
+	r.table, r.stored = next, false
+	r.endings++
+}
+
+func (p keepProgram[M]) newTable(g game) *table[M] {
+	t := new(table[M])
+	p.set(t, g)
+	return t
+}
+
 // succeed replaces the table of a room with a new one in the same state.
 func (s keepStore[M]) succeed(id string) error {
 	return s.withTable(id, func(r *room[M]) error {
-		next := new(table[M])
-		s.program.set(next, s.program.game(r.table))
-		r.table, r.former = next, append(r.former, r.table)
+		r.retire(s.program.newTable(s.program.game(r.table)))
 		return nil
 	})
 }
 
+// loadOrCreate makes two concurrent calls, which must agree, and plays on with one of the results.
+func (s keepStore[M]) loadOrCreate(id string, g game) (sp.Head, error) {
+	r := s.rooms[id]
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var (
+		states  [2]sp.State[*table[M]]
+		errs    [2]error
+		created [2]bool
+		calls   sync.WaitGroup
+	)
+	for i := range states {
+		calls.Go(func() {
+			states[i], errs[i] = s.tables.LoadOrCreate(ctx, id, func() *table[M] {
+				created[i] = true
+				return s.program.newTable(g)
+			})
+		})
+	}
+	calls.Wait()
+	if err := errors.Join(errs[:]...); err != nil {
+		return sp.Head{}, err
+	}
+	a, b := states[0], states[1]
+	if a.Seq != b.Seq || !s.program.game(a.Value).equal(s.program.game(b.Value)) {
+		s.w.notice("two calls of LoadOrCreate disagree", "%s at %d and %d", id, a.Seq, b.Seq)
+	}
+	if created[0] || created[1] {
+		r.endings++
+	}
+	r.table, r.stale, r.stored = a.Value, false, true
+	return a.Head, nil
+}
+
 func (s keepStore[M]) discard(id string) error {
 	return s.withTable(id, func(r *room[M]) error {
-		err := s.tables.Delete(ctx, id, r.table)
-		r.table, r.former = nil, append(r.former, r.table)
+		defer r.retire(nil)
+		return s.tables.Delete(ctx, id, r.table)
+	})
+}
+
+// discardDuring deletes a table while it holds the lock for which the save of a move is waiting.
+func (s keepStore[M]) discardDuring(id string, move game, successor bool) error {
+	return s.withTable(id, func(r *room[M]) error {
+		t, sent := r.table, make(chan struct{})
+		s.program.set(t, move)
+		s.tables.Send(id, t, &t.mu, func() { close(sent) })
+		err := s.tables.Delete(ctx, id, t)
+		if r.retire(nil); successor && err == nil {
+			r.table = s.program.newTable(newGame())
+			_, err = s.tables.Save(ctx, id, r.table)
+		}
+		t.mu.Unlock()
+		<-sent
+		t.mu.Lock()
 		return err
 	})
 }
 
+// sendAndWait sends a message from a table that is not locked.
+func (s keepStore[M]) sendAndWait(id string, t *table[M]) {
+	sent := make(chan struct{})
+	s.tables.Send(id, t, &t.mu, func() { close(sent) })
+	<-sent
+}
+
+// sendLate finishes the game of each former table. Send must report that loss once, unless the game
+// was already over.
 func (s keepStore[M]) sendLate(id string) {
 	r := s.rooms[id]
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, t := range r.former {
-		sent := make(chan struct{})
 		t.mu.Lock()
+		loses := t.stage != stageOver
 		s.program.set(t, game{Core: core{Stage: stageOver, Players: []string{"(late)"}}})
-		s.tables.Send(id, t, &t.mu, func() { close(sent) })
 		t.mu.Unlock()
-		<-sent
+		s.sendAndWait(id, t)
+		s.w.expectUnsaved(id, loses)
+		s.w.playsUnsaved = s.w.playsUnsaved || loses
 		t.mu.Lock()
-		if _, err := s.tables.Save(ctx, id, t); !errors.Is(err, sp.ErrConflict) && !errors.Is(err, sp.ErrDeleted) {
+		if _, err := s.tables.Save(ctx, id, t); !isAny(err, sp.ErrConflict, sp.ErrDeleted) {
 			s.w.notice("Save accepts a table that has lost its ID", "%s: %v", id, err)
 		}
 		t.mu.Unlock()

@@ -19,9 +19,9 @@ func (w *world) opSend(n name) {
 	n.Kind = w.KeepKind
 	st := step{what: "move", move: w.randomMove()}
 	wr := w.newUpdate(n, []step{st}, true)
-	// Send reports no errors, and does not revive a game that was deleted or purged.
+	// Send reports no errors, and does not revive a game that was deleted.
 	m := w.Model[n]
-	if w.predict(wr).err == nil && (m.missing() == nil || m == nil && !slices.Contains(w.Purged, n)) {
+	if w.predict(wr).err == nil && (m.missing() == nil || m == nil) {
 		w.sendInstead(wr, st)
 	}
 	w.write(wr)

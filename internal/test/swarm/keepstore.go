@@ -19,28 +19,36 @@ type keepStore[M any] struct {
 	*sp.Store[keep.Document]
 	tables  *keep.Store[table[M]]
 	program keepProgram[M]
-	w       *world // only its clock and notice may be used
+	w       *world // concurrent calls may use only its clock and notice
 	rooms   map[string]*room[M]
 }
 
 // A room holds the table of one ID.
 type room[M any] struct {
-	mu    sync.Mutex
-	table *table[M] // nil until it is needed
-	stale bool      // the stored game may differ
+	mu     sync.Mutex
+	table  *table[M] // nil until it is needed
+	stale  bool      // the stored game may differ
+	stored bool      // the table is known to have been loaded or saved
 
-	former []*table[M] // that were replaced or deleted
+	former  []*table[M] // that were replaced, deleted or purged
+	endings int         // counts the games that ended in one of these ways
+	spare   *spare[M]
 }
 
 func (p keepProgram[M]) register(w *world, k int) (store, error) {
-	tables, err := keep.Register(w.db, p.kind(w.setup, k))
-	if err != nil {
-		return nil, err
-	}
-	s := keepStore[M]{tables.Machines(), tables, p, w, map[string]*room[M]{}}
+	s := keepStore[M]{program: p, w: w, rooms: map[string]*room[M]{}}
 	for _, id := range ids {
 		s.rooms[id] = new(room[M])
 	}
+	kind := p.kind(w.setup, k)
+	if w.on("repaired") {
+		kind.Repaired = s.repaired
+	}
+	tables, err := keep.Register(w.db, kind)
+	if err != nil {
+		return nil, err
+	}
+	s.Store, s.tables = tables.Machines(), tables
 	return s, nil
 }
 
@@ -52,7 +60,7 @@ func (s keepStore[M]) withTable(id string, fn func(*room[M]) error) (err error) 
 	if r.table == nil {
 		var st sp.State[*table[M]]
 		st, err = s.tables.Load(ctx, id)
-		r.table, r.stale = st.Value, err != nil
+		r.table, r.stale, r.stored = st.Value, err != nil, err == nil
 		if err != nil {
 			r.table = new(table[M])
 		}
@@ -70,6 +78,7 @@ func (s keepStore[M]) withTable(id string, fn func(*room[M]) error) (err error) 
 // reload resets a table to the stored game, or to a new game if there is none.
 func (s keepStore[M]) reload(id string, r *room[M]) error {
 	_, err := s.tables.Reload(ctx, id, r.table)
+	r.stored = err == nil
 	if errors.Is(err, sp.ErrNotFound) {
 		s.program.set(r.table, newGame())
 		err = nil
@@ -84,6 +93,19 @@ func (s keepStore[M]) replacing(id string) (unlock func()) {
 	r := s.rooms[id]
 	r.mu.Lock()
 	r.stale = true
+	return r.mu.Unlock
+}
+
+// purging is like replacing, for a purge. A table cannot be used again after that.
+func (s keepStore[M]) purging(id string) (unlock func()) {
+	r := s.rooms[id]
+	r.mu.Lock()
+	if r.stored && !r.stale {
+		r.retire(nil)
+	} else {
+		r.table, r.stored = nil, false
+		r.endings++
+	}
 	return r.mu.Unlock
 }
 
@@ -133,7 +155,8 @@ func (s keepStore[M]) change(id string, r *room[M], st step, save func() (reject
 func (s keepStore[M]) saveStep(id string, r *room[M], st step, opts ...sp.WriteOption) (head sp.Head, err error) {
 	failed := s.change(id, r, st, func() bool {
 		head, err = s.tables.Save(ctx, id, r.table, opts...)
-		return err != nil || head.Repeated
+		r.stored = err == nil && !head.Repeated
+		return !r.stored
 	})
 	return head, errors.Join(err, failed)
 }
@@ -202,7 +225,7 @@ func (s keepStore[M]) Delete(ctx context.Context, id string, opts ...sp.WriteOpt
 }
 
 func (s keepStore[M]) Purge(ctx context.Context, id string) error {
-	defer s.replacing(id)()
+	defer s.purging(id)()
 	return s.Store.Purge(ctx, id)
 }
 

@@ -36,6 +36,8 @@ func init() {
 		{"succeed", "owners", 5, true, (*world).opSucceed},
 		{"discard", "owners", 2, true, (*world).opDiscard},
 		{"late", "owners", 4, true, (*world).opLate},
+		{"loadorcreate", "owners", 3, true, (*world).opLoadOrCreate},
+		{"copy", "copies", 8, true, (*world).opCopy},
 		{"spoil", "undecodable", 5, true, (*world).opSpoil},
 		{"streak", "streak", 3, true, (*world).opStreak},
 		{"undo", "undo", 9, true, (*world).opUndo},

@@ -20,7 +20,13 @@ func (w *world) repair(n, target name, m *machine, want error, command string, a
 		return false
 	}
 	w.log("the stock command runs %s %v %q: seq %d, error %v", command, n, args, m.seq(), want)
-	if rooms, ok := w.stores[n.Kind].(interface{ replacing(id string) func() }); ok {
+	rooms, ok := w.stores[n.Kind].(interface {
+		replacing(id string) func()
+		purging(id string) func()
+	})
+	if ok && command == "purge" {
+		defer rooms.purging(target.ID)()
+	} else if ok {
 		defer rooms.replacing(target.ID)()
 	}
 	if want == nil {
@@ -49,7 +55,7 @@ func (w *world) opRepair(n name) {
 // refusesRepair reports whether a kept game is in memory, where no repair would reach it.
 // That depends on the garbage collector, so the model cannot predict it.
 func (w *world) refusesRepair(n name) bool {
-	if !w.keeps(n) {
+	if !w.keeps(n) || w.on("repaired") {
 		return false
 	}
 	check := bridge.Of(w.db).Patched(w.kindName(n.Kind)).CheckRepair

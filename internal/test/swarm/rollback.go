@@ -8,6 +8,9 @@ func (w *world) playOn(version int) {
 	w.startObservers()
 	w.awaitRetention() // It may already be removing the records that Migrate has added.
 	writes := []string{"append", "append", "append", "update", "save", "undo", "redo", "across", "delete", "fork", "recover", "mark", "wait"}
+	if w.on("copies") {
+		writes = append(writes, "copy", "copy")
+	}
 	for range 10 {
 		w.do(op{pick(w.rng, writes), w.randomGame(), w.rng.Uint64()})
 	}

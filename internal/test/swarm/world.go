@@ -24,7 +24,8 @@ type world struct {
 	now    atomic.Int64    // Clock, for the goroutines of the database
 	ops    atomic.Int64
 
-	rolledBackTo int // the version that writes are converted to, or 0; see playOn
+	rolledBackTo int  // the version that writes are converted to, or 0; see playOn
+	playsUnsaved bool // Health reports a former table until it is garbage collected; see sendLate
 
 	acks        []pendingAck
 	positions   map[place]uint64 // every position that was seen; they must never change

@@ -1,0 +1,189 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keep"
+)
+
+// With the feature "copies", a second struct is loaded for a game, and is used after other
+// operations. The model knows whether it has missed a change. With "repaired", the kind has
+// Kind.Repaired.
+
+// A spare is a second copy of a room's table.
+type spare[M any] struct {
+	*table[M]
+	seen    *machine // the game when the copy was loaded
+	endings int      // see room.endings
+}
+
+// These operations come between the load of a copy and its use. The repairs bypass the room.
+var (
+	repairOps = []string{"recover", "redact", "repair"}
+	otherOps  = []string{
+		"snapshot", "compact", "retain", "migrate", "mark", "rebuild", "unarchive",
+		"append", "undo", "delete", "purge", "succeed", "discard",
+	}
+)
+
+func (w *world) opCopy(n name) {
+	n.Kind = w.KeepKind
+	w.stores[n.Kind].(interface{ playCopy(name) }).playCopy(n)
+}
+
+// playCopy uses the copy that an earlier call has left, and then one that has missed at most one
+// operation.
+func (s keepStore[M]) playCopy(n name) {
+	w := s.w
+	s.useCopy(n)
+	if s.loadCopy(n) && w.rolledBackTo == 0 {
+		between := op{pick(w.rng, slices.Concat(repairOps, repairOps, otherOps)), n, w.rng.Uint64()}
+		if w.do(between); slices.Contains(repairOps, between.What) {
+			s.checkRoom(n)
+		}
+		s.useCopy(n)
+		s.loadCopy(n)
+	}
+}
+
+// loadCopy brings the room up to date and loads a copy, if the game exists.
+func (s keepStore[M]) loadCopy(n name) bool {
+	w := s.w
+	if w.Model[n].missing() != nil {
+		return false
+	}
+	w.log("load a copy of %v", n)
+	w.must("Load a copy", s.withTable(n.ID, func(r *room[M]) error {
+		st, err := s.tables.Load(ctx, n.ID)
+		r.spare = &spare[M]{st.Value, w.Model[n], r.endings}
+		return err
+	}))
+	return true
+}
+
+// useCopy writes with the copy of a game, if it has one, and drops it.
+func (s keepStore[M]) useCopy(n name) {
+	w, r := s.w, s.rooms[n.ID]
+	c := r.spare
+	if r.spare = nil; c == nil {
+		return
+	}
+	w.moveClock(1)
+	w.settle()
+	m, ended := w.Model[n], c.endings != r.endings
+	switch {
+	case ended && m.missing() != nil:
+		s.expectRefusal(n, c.table, sp.ErrDeleted)
+	case ended:
+		s.expectRefusal(n, c.table, sp.ErrConflict)
+	case m.last().Deleted: // by the underlying store
+		s.saveCopy(n, c.table)
+	case m.last().State.equal(c.seen.last().State):
+		// After changes that cancel out, nothing would be overwritten, so either result is right.
+		since := m.Records[len(c.seen.Records):]
+		if !slices.ContainsFunc(since, func(r record) bool { return !r.maintenance() }) {
+			w.must("load the table", s.withTable(n.ID, func(*room[M]) error { return nil }))
+			s.saveCopy(n, c.table)
+			s.checkRoom(n)
+		}
+	case m.last().Life != c.seen.last().Life:
+		s.expectRefusal(n, c.table, sp.ErrConflict)
+	default:
+		s.expectRefusal(n, c.table, keep.ErrStale)
+		if w.sometimes("send", 2) && !w.on("repaired") { // The message would wait for a reload.
+			s.sendAndWait(n.ID, c.table)
+			w.expectUnsaved(n.ID, true)
+		}
+		c.mu.Lock()
+		_, err := s.tables.Reload(ctx, n.ID, c.table)
+		c.mu.Unlock()
+		w.must("Reload a copy", err)
+		w.sameGame("Reload a copy", n, m.last().State, s.program.game(c.table))
+	}
+	w.checkLatest(n)
+}
+
+// saveCopy saves a change to a copy, which must succeed.
+func (s keepStore[M]) saveCopy(n name, t *table[M]) {
+	g := s.program.game(t)
+	g.Gold++
+	s.program.set(t, g)
+	g.Core.Die = 0 // The model does not know it.
+	s.w.write(&write{
+		what: "Save a copy of", game: n, plan: func(d *draft) error { return d.keep(g) },
+		call: func(...sp.WriteOption) (sp.Head, error) {
+			defer s.replacing(n.ID)()
+			return s.tables.Save(ctx, n.ID, t)
+		},
+	})
+	s.w.settle()
+}
+
+// expectRefusal makes a random write with a table that has missed a change.
+func (s keepStore[M]) expectRefusal(n name, t *table[M], want error) {
+	w, what := s.w, pick(s.w.rng, []string{"Save", "Save", "Go", "Revert", "Delete"})
+	w.log("%s with an old table of %v: error %v", what, n, want)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var err error
+	switch what {
+	case "Save":
+		_, err = s.tables.Save(ctx, n.ID, t)
+	case "Go":
+		_, err = s.tables.Go(ctx, n.ID, t).Wait(ctx)
+	case "Revert":
+		_, err = s.tables.Revert(ctx, n.ID, t, sp.BeforeLast())
+	case "Delete":
+		if err = s.tables.Delete(ctx, n.ID, t); want != keep.ErrStale {
+			want = nil // It does nothing.
+		}
+	}
+	w.expect(what+" with an old table", want, err)
+	w.same("an old table gets ErrStale", err, want == keep.ErrStale, errors.Is(err, keep.ErrStale))
+	w.use("copies")
+}
+
+// checkRoom checks a room that was up to date before someone else wrote to its game. Kind.Repaired
+// must reload it, and without that it must be refused.
+func (s keepStore[M]) checkRoom(n name) {
+	w, r := s.w, s.rooms[n.ID]
+	if w.Model[n].missing() != nil {
+		return
+	}
+	w.eventually("Kind.Repaired does not reload a room", func() error {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		switch want, got := w.Model[n].last().State, s.program.game(r.table); {
+		case want.equal(got):
+			if r.stale && w.on("repaired") {
+				r.stale = false // The next move relies on that reload.
+				w.use("repaired")
+			}
+		case w.on("repaired"):
+			return fmt.Errorf("%v: want %v, got %v", n, want, got)
+		default:
+			s.expectRefusal(n, r.table, keep.ErrStale)
+		}
+		return nil
+	})
+}
+
+// repaired is Kind.Repaired.
+func (s keepStore[M]) repaired(id string, reload func(*table[M]) error) {
+	r := s.rooms[id]
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.table == nil {
+		return
+	}
+	r.table.mu.Lock()
+	defer r.table.mu.Unlock()
+	err := reload(r.table)
+	replaced := r.stale && errors.Is(err, sp.ErrConflict)
+	if err != nil && !replaced && !isAny(err, sp.ErrDeleted, sp.ErrClosed) {
+		s.w.notice("the reload of Kind.Repaired fails", "%s: %v", id, err)
+	}
+}
