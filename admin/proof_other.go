@@ -1,4 +1,4 @@
-//go:build !unix
+//go:build !unix || solaris || aix || android
 
 package admin
 
@@ -7,7 +7,11 @@ import (
 	"os"
 )
 
-// A proofConn is a plain connection here, because descriptors cannot be passed.
+// These systems either cannot pass descriptors, or lock the database file with fcntl. A server
+// would lose such a lock by closing any descriptor of the file.
+const canProve = false
+
+// A proofConn is a plain connection here.
 type proofConn struct {
 	conn  *net.UnixConn
 	proof *os.File

@@ -1,4 +1,4 @@
-//go:build unix
+//go:build unix && !solaris && !aix && !android
 
 package admin
 
@@ -12,6 +12,8 @@ import (
 
 // A client proves that it may write the database file by opening the file for writing, and passing
 // the descriptor along with its request. Servers of earlier releases discard the descriptor.
+
+const canProve = true
 
 // Write sends the proof, if any, with the first byte.
 func (c *proofConn) Write(b []byte) (n int, err error) {

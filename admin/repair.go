@@ -29,7 +29,11 @@ func (s *Server) repair(ctx context.Context, q *request, w *frameWriter) (any, e
 	if err := w.send(&frame{}, true); err != nil {
 		return repair.Result{}, err
 	}
-	return hidden.Get(s.db.repairSlot).Repair(ctx, q.Repair)
+	result, err := hidden.Get(s.db.repairSlot).Repair(ctx, q.Repair)
+	if err != nil { // An engine.Damage inside it must not replace the message and the sentinels.
+		err = &remoteError{Text: err.Error(), Is: toRemote(err).Is}
+	}
+	return result, err
 }
 
 // A remoteRepairer has the server make repairs.
@@ -49,6 +53,9 @@ func (r remoteRepairer) Repair(ctx context.Context, asked repair.Request) (_ rep
 		return repair.Result{}, fmt.Errorf("the request has %d bytes, and a running server accepts %d: make the change in several parts", encoded.Len(), requestBytes)
 	}
 	if asked.Writes() {
+		if !canProve {
+			return repair.Result{}, fmt.Errorf("%w: a running server cannot make repairs on this operating system: stop it first", engine.ErrUnsupported)
+		}
 		if q.proof, err = os.OpenFile(r.file, os.O_RDWR, 0); err != nil {
 			return repair.Result{}, fmt.Errorf("a repair requires write access to the file: %w", err)
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -359,4 +360,33 @@ func TestRepair_RoomWithoutCallback(t *testing.T) {
 		_, err := s.Save(t.Context(), id, room)
 		assert.NoError(t, err)
 	}
+}
+
+func TestRepair_CorruptGame(t *testing.T) {
+	path, db := repairable(t)
+	kind := savepoint.Kind[talk]{Name: "talk", Events: savepoint.Events[talk]{"said": said{}}}
+	s, err := savepoint.Register(db, kind)
+	require.NoError(t, err)
+	for _, text := range []string{"first", "second"} {
+		_, err = s.Append(t.Context(), "a", said{text})
+		require.NoError(t, err)
+		_, err = s.Snapshot(t.Context(), "a")
+		require.NoError(t, err)
+	}
+	require.NoError(t, db.Close())
+	b, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, bytes.ReplaceAll(b, []byte("second"), []byte("??????")), 0o600))
+	db, err = savepoint.Open(path, &savepoint.Options{Admin: true})
+	require.NoError(t, err)
+	defer db.Close()
+	s, err = savepoint.Register(db, kind)
+	require.NoError(t, err)
+
+	notRepaired(t, "help recover", "set", path, "a", "Said[0]=x", "-yes")
+	notRepaired(t, "-partial", "recover", path, "a", "-yes")
+	repaired(t, "recover", path, "a", "-partial", "-yes")
+	st, err := s.Load(t.Context(), "a")
+	require.NoError(t, err)
+	assert.Equal(t, []string{"first"}, st.Value.Said)
 }
