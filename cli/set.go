@@ -30,7 +30,8 @@ func setCommand() *command {
 		text: `
 Change fields of a machine's latest state, in one new record. The command prints
 the old and new values and asks. Play may continue meanwhile: the command fails
-only if one of these fields has changed. It ends by printing how to undo it.
+only if one of these fields has changed, or its path may now lead to another
+player. It ends by printing how to undo it.
 
 A path uses the names that "show" and "log" print, as in 'Players[1].Score=14'
 or 'Scores["ann"]=3'. A value is JSON, in which plain text and times need no
@@ -193,12 +194,13 @@ func (s *setter) print(c *call, r *repair.Result) {
 
 // undo returns the arguments of the command that reverses r.
 func (s *setter) undo(c *call, r *repair.Result) []string {
-	args := []string{"recover", c.args[0], c.args[1], "-to", strconv.FormatUint(r.Seq-1, 10)}
+	file, machine := notFlag("./", c.args[0]), notFlag(s.Kind+"//", c.args[1])
+	args := []string{"recover", file, machine, "-to", strconv.FormatUint(r.Seq-1, 10)}
 	if !r.OneWay {
-		args = []string{"set", c.args[0], c.args[1]}
+		args = []string{"set", file, machine}
 		force := s.Force
 		for _, change := range slices.Backward(r.Changes) {
-			args = append(args, change.Path+"="+exactValue(change.Old))
+			args = append(args, notFlag(".", change.Undo.Path)+"="+exactValue(change.Undo.Value))
 			force = force || change.New == nil || bytes.Contains(change.New, []byte("$id"))
 		}
 		if force {
@@ -211,6 +213,14 @@ func (s *setter) undo(c *call, r *repair.Result) []string {
 		}
 	}
 	return append(args, "-because", fmt.Sprintf("undo record %d", r.Seq))
+}
+
+// notFlag adds prefix to an argument that would be taken for a flag.
+func notFlag(prefix, arg string) string {
+	if strings.HasPrefix(arg, "-") {
+		return prefix + arg
+	}
+	return arg
 }
 
 // exactValue formats an encoded value so that parseAssignment reads it back.

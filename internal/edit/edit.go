@@ -10,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strconv"
+	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 )
@@ -26,10 +28,11 @@ type Change struct {
 	Path     string
 	Old, New []byte // encoded; nil if absent
 	Seen     []byte // a hash of Old, and of the identity of the objects that contain it
+	Undo     Assignment
 }
 
 // ErrChanged means that a value does not match Assignment.Seen.
-var ErrChanged = errors.New("it has changed since it was shown")
+var ErrChanged = errors.New("it has changed since it was shown, or may now belong to another object")
 
 // A Type describes the states of a kind.
 type Type struct {
@@ -104,6 +107,10 @@ func (e *editor) assign(a Assignment) (state []byte, err error) {
 			err = e.check(v, state)
 		}
 		if err == nil {
+			err = e.checkOthers(document{state, e.Graph})
+		}
+		if err == nil {
+			e.Undo = e.undo(document{state, e.Graph})
 			return state, nil
 		}
 		if first == nil {
@@ -132,6 +139,52 @@ func (e *editor) try(v []byte) (state, stored []byte, err error) {
 		stored = after.value(p)
 	}
 	return state, stored, nil
+}
+
+// undo returns the assignment that restores the old value in the state after.
+func (e *editor) undo(after document) Assignment {
+	for n := 1; n < len(e.steps); n++ {
+		if p, err := after.find(e.steps[:n], false); err == nil && decode(after.value(p)) == nil {
+			// The container is now empty, and is stored as null or not at all.
+			p, _ = e.doc.find(e.steps[:n], false)
+			return Assignment{Path: e.steps[n].from, Value: e.doc.value(p)}
+		}
+	}
+	path, last := e.Path, e.steps[len(e.steps)-1]
+	hasStringKey := e.place.entry < e.place.start && e.doc.class(e.place.entry) == codec.String
+	if _, err := strconv.ParseInt(last.name, 10, 64); err == nil && hasStringKey {
+		// In an empty map, only the quotes would tell this key from an integer.
+		if path = fmt.Sprintf("[%q]", last.name); len(e.steps) > 1 {
+			path = last.from + path
+		}
+	}
+	return Assignment{Path: path, Value: e.Old}
+}
+
+// checkOthers returns an error if the assignment has changed a value next to the named one, as a
+// type that decodes itself may do.
+func (e *editor) checkOthers(after document) error {
+	p, err := after.find(e.steps, e.enter)
+	if err != nil {
+		return nil // Its container is now omitted.
+	}
+	others := map[string][]byte{}
+	for name, c := range after.children(p.parent) {
+		others[name] = after.value(c)
+	}
+	for name, c := range e.doc.children(e.place.parent) {
+		was, now := e.doc.value(c), others[name]
+		if c.start == e.place.start || bytes.Equal(was, now) || reflect.DeepEqual(decode(was), decode(now)) {
+			continue
+		}
+		// The encoding of a shared object depends on what refers to it.
+		class := e.doc.class(c.start)
+		if e.Graph && (strings.HasPrefix(name, "$") || now != nil && (class == codec.Map || class == codec.Array || codec.ClassOf(now[0]) == codec.Map)) {
+			continue
+		}
+		return fmt.Errorf("the game's type would also change %q: set that first, or set the entire value that contains both", name)
+	}
+	return nil
 }
 
 // checkNew returns an error unless v may be put in a place that has no value.

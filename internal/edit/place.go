@@ -36,8 +36,8 @@ type place struct {
 	start  int
 	end    int // the same as start if the value is absent
 
-	key    []byte  // the encoded key of an absent map entry
-	owners []int64 // the lasting IDs of the objects that the path leads through
+	key    []byte   // the encoded key of an absent map entry
+	owners []string // what identifies the objects that the path leads through
 }
 
 func (d document) class(i int) codec.Class { return codec.ClassOf(d.b[i]) }
@@ -154,7 +154,7 @@ func (d document) content(p place) (_ place, w window, _ error) {
 			return p, w, nil
 		}
 		if id, _ := d.number(p.start, patch.IDKey); d.graph && id >= minLastingID {
-			owners = append(owners, id)
+			owners = append(owners, strconv.FormatInt(id, 10))
 		}
 		inner, wrapped := d.child(p.start, patch.ValueKey)
 		id, isRef := d.number(p.start, refKey)
@@ -199,6 +199,7 @@ func (d document) find(steps []step, enter bool) (place, error) {
 		if p.owners = outer.owners; p.start == p.end && n < len(steps)-1 {
 			return p, d.missing(p.parent, s)
 		}
+		p.owners = append(p.owners, d.identity(p)...)
 	}
 	if !enter || p.start == p.end {
 		return p, nil
