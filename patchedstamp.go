@@ -69,7 +69,7 @@ func (w keptWrite) OnlyMaintainedSince(then bridge.Stamp) (bool, error) {
 		return now.Active == then.Active && (m.h.Updated != now.Active || m.kind.upcasts(m.h.Version)), nil
 	}
 	if then.Seq < m.h.Base {
-		return false, nil
+		return false, ErrCompacted
 	}
 	if err := m.awaitQueued(w.ctx); err != nil {
 		return false, err

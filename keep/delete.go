@@ -35,6 +35,7 @@ func (s *Store[T]) Delete(ctx context.Context, id string, game *T, opts ...savep
 			return err
 		}
 		b := v.binding
+		r.locked(func() { b.deleting = true })
 		if v.situation == unsaved && !v.sent { // Its first save may be waiting for this machine.
 			r.locked(func() { b.deleted = true })
 			return nil
@@ -113,7 +114,9 @@ func (v *saving[T]) storeLastMove(m *savepoint.Machine[Document]) (err error) {
 		}
 	})
 	if move != nil && !allowed { // It must not undo a redaction or a recovery.
-		allowed, err = v.OnlyMaintainedSince(move.deletion)
+		if allowed, err = v.OnlyMaintainedSince(move.deletion); errors.Is(err, savepoint.ErrCompacted) {
+			return nil
+		}
 	}
 	if !allowed || err != nil {
 		return err
@@ -123,10 +126,11 @@ func (v *saving[T]) storeLastMove(m *savepoint.Machine[Document]) (err error) {
 			err = r.delete(m, &v.visit)
 		}
 	} else {
-		successor := m.State().current()
+		successor, life := m.State().current(), v.Stamp().Life
 		if err = v.takeOver(m, doc); err == nil {
 			err = v.takeOver(m, successor)
 		}
+		r.locked(func() { b.interrupted = [2]uint64{life, v.Stamp().Life} })
 	}
 	if err != nil {
 		return err

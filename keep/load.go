@@ -183,8 +183,11 @@ func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.P
 	if game == nil {
 		return savepoint.Head{}, s.errorf("revert", id, errNilGame)
 	}
-	head, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) error {
-		v, err := s.visit(m, s.track(game))
+	v, r := saving[T]{store: s}, s.typ.rooms
+	head, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) (err error) {
+		r.finish(v.outcome, nil, errEvaluatedAgain)
+		v.outcome = nil
+		v.visit, err = s.visit(m, s.track(game))
 		switch {
 		case err != nil:
 			return err
@@ -193,17 +196,24 @@ func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.P
 		case v.situation != removed && refusals[v.situation] != nil:
 			return refusals[v.situation]
 		}
+		before := v.Stamp()
 		if err := m.RevertTo(p); err != nil {
 			return err
 		}
 		if m.State().empty() {
 			return classified{errors.New("there is nothing to undo"), errNoGame}
 		}
-		if _, err = s.decode(id, m.State(), new(graph.Identities)); err == nil {
-			s.typ.rooms.locked(func() { s.typ.rooms.played(v.binding) })
+		if _, err = s.decode(id, m.State(), new(graph.Identities)); err != nil {
+			return err
 		}
-		return err
+		if v.situation == unsaved {
+			r.locked(func() { r.played(v.binding) })
+		} else { // If Revert fails although this is stored, it is not someone else's change.
+			v.remember(m, before)
+		}
+		return nil
 	}, opts...)
+	r.finish(v.outcome, s.unfinished(err), err)
 	if errors.Is(err, errNoGame) {
 		err = classified{err, savepoint.ErrNoPoint}
 	}

@@ -66,6 +66,12 @@ func (s *dens) send(d *den) {
 	}
 }
 
+// logged returns the log, which is written in the background.
+func (s *dens) logged() string {
+	synctest.Wait()
+	return s.log.String()
+}
+
 // host returns the host of the stored game, or "" if there is none.
 func (s *dens) host() string {
 	state, err := s.At(s.t.Context(), "a", savepoint.Latest()) // Load would outdate older structs.
@@ -98,7 +104,7 @@ func TestOwner_LateSendNeverOverwritesTheSuccessor(t *testing.T) {
 				assert.ErrorIs(t, err, savepoint.ErrConflict)
 				require.NoError(t, s.Delete(t.Context(), "a", old))
 				assert.Equal(t, "bob", s.host())
-				assert.Empty(t, s.log.String())
+				assert.Empty(t, s.logged())
 			})
 		})
 	}
@@ -113,7 +119,7 @@ func TestOwner_ReplacedGameInPlay(t *testing.T) {
 		s.send(old)
 		s.send(old)
 		synctest.Wait()
-		assert.Equal(t, 1, strings.Count(s.log.String(), "a game is no longer saved"))
+		assert.Equal(t, 1, strings.Count(s.logged(), "a game is no longer saved"))
 
 		s.Send("a", old, nil, func() { sent = true })
 		_, err := s.Save(t.Context(), "a", old)

@@ -38,6 +38,7 @@ type binding struct {
 	// save. New structs thus take an ID in the order of the calls, not of the background saves.
 	ticket uint64
 
+	deleting bool      // Store.Delete has been called for this struct
 	deleted  bool      // Store.Delete has succeeded for this struct
 	lastMove *lastMove // see delete.go
 	warned   bool      // its takeover of the ID has been logged
@@ -70,6 +71,9 @@ type slot struct {
 	tickets uint64            // the latest that was issued
 	removed uint64            // the value of tickets when the underlying store last deleted the ID
 	purges  uint64
+
+	// interrupted holds Stamp.Life of one game before and after its predecessor's lastMove.
+	interrupted [2]uint64
 
 	loadedIn, savedIn opening
 

@@ -73,7 +73,7 @@ func TestReopen_OldGameNeverTakesTheIDFromItsLoadedCopy(t *testing.T) {
 			require.NoError(t, err)
 			require.True(t, s.delivers(old))
 			reopen()
-			require.Equal(t, 1, strings.Count(s.log.String(), "its messages are discarded"))
+			require.Equal(t, 1, strings.Count(s.logged(), "its messages are discarded"))
 		})
 	}
 }

@@ -75,6 +75,9 @@ func (s *Store[T]) reloadIfStale(ctx context.Context, id string, game *T) error 
 	var v visit
 	_, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) (err error) {
 		v, err = s.visit(m, s.track(game))
+		if v.situation == current || v.situation == changed { // It must hear of the next change too.
+			s.typ.rooms.locked(func() { v.binding.room = v.binding.serial })
+		}
 		return err
 	})
 	switch {

@@ -101,7 +101,7 @@ func TestRepaired_MissingOrIgnored(t *testing.T) {
 			synctest.Wait()
 			assert.Equal(t, "ann", s.host())
 			assert.Equal(t, "ann+", d.host)
-			assert.Equal(t, 1, strings.Count(s.log.String(), "no longer saved"))
+			assert.Equal(t, 1, strings.Count(s.logged(), "no longer saved"))
 			assert.Contains(t, s.unsaved(), "Kind.Repaired")
 			must(s.Reload(t.Context(), "a", d))
 			assert.Empty(t, s.unsaved())
@@ -156,7 +156,7 @@ func TestDelete_StoresThePendingMove(t *testing.T) {
 			}
 			assert.Equal(t, 1, wins)
 			assert.Equal(t, successor, s.host())
-			assert.Empty(t, s.log.String())
+			assert.Empty(t, s.logged())
 			s.moves(next)
 		})
 	}
@@ -170,10 +170,10 @@ func TestSend_ReportsPlayAfterDelete(t *testing.T) {
 			d.host = fmt.Sprint(n)
 			s.send(d)
 			if n == 8 {
-				assert.Empty(t, s.log.String(), "its players may be leaving")
+				assert.Empty(t, s.logged(), "its players may be leaving")
 			}
 		}
-		assert.Contains(t, s.log.String(), "no longer saved")
+		assert.Contains(t, s.logged(), "no longer saved")
 		assert.Contains(t, s.unsaved(), `"a"`)
 		runtime.KeepAlive(d)
 	})
@@ -186,7 +186,7 @@ func TestSend_ReportsAChangeOfID(t *testing.T) {
 		s.Send("b", d, nil, nil)
 		save(t, s.Store, "c", d)
 		save(t, s.Store, "d", d)
-		assert.Equal(t, 2, strings.Count(s.log.String(), "ID has changed"))
+		assert.Equal(t, 2, strings.Count(s.logged(), "ID has changed"))
 	})
 }
 
@@ -218,7 +218,7 @@ func TestTakeover_WarnsOfAGameFromBeforeTheStart(t *testing.T) {
 			}
 			s.moves(new(den))
 			s.moves(new(den))
-			assert.Equal(t, 1, strings.Count(s.log.String(), "LoadOrCreate"))
+			assert.Equal(t, 1, strings.Count(s.logged(), "LoadOrCreate"))
 		})
 	}
 }

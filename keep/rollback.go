@@ -3,9 +3,11 @@ package keep
 import (
 	"bytes"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/graph"
 	"github.com/liap-tui/savepoint/internal/record"
 )
@@ -49,6 +51,36 @@ func (s *Store[T]) unconverted(ctx context.Context, t *tracked, state savepoint.
 		return before
 	}
 	return state
+}
+
+// rollsBackTo reports whether the game in doc is read as the one in result after a rollback to some
+// version. doc may be nil.
+func (g *gameType[T]) rollsBackTo(doc, result []byte) (same bool) {
+	latestFirst := slices.SortedFunc(slices.Values(g.migrations), func(a, b migration) int { return b.From.Compare(a.From) })
+	var steps []docFunc
+	for i, m := range latestFirst {
+		if same || doc == nil || m.Down == nil {
+			break
+		}
+		steps = slices.Insert(steps, i, m.Down, m.Up)
+		converted, err := convertDocument(doc, steps)
+		same = err == nil && g.sameGame(converted, result)
+	}
+	return same
+}
+
+func convertDocument(doc []byte, steps []docFunc) ([]byte, error) {
+	decoded, err := codec.Document(doc)
+	if err != nil {
+		return nil, err
+	}
+	fields, _ := decoded.(map[string]any)
+	for _, step := range steps {
+		if fields, err = step(fields); err != nil {
+			return nil, err
+		}
+	}
+	return codec.Marshal(fields)
 }
 
 // sameGame reports whether two documents are equal apart from the IDs of their objects.

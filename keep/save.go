@@ -52,6 +52,7 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 	case err != nil:
 		return head, err
 	case !v.refused:
+		v.forgetPrevious()
 		if sentTo != id && t.outbox.waitsFor(sentTo) {
 			s.logChangedID(sentTo, id)
 		}
@@ -209,6 +210,13 @@ func (v *saving[T]) remember(m *savepoint.Machine[Document], before bridge.Stamp
 	if now.stamp != before {
 		b.savedIn = v.store.opening
 		r.played(b)
+	}
+}
+
+// forgetPrevious releases the document from before a save that has succeeded.
+func (v *saving[T]) forgetPrevious() {
+	if v.outcome != nil {
+		v.store.typ.rooms.locked(v.binding.seen.settle)
 	}
 }
 

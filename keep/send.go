@@ -187,6 +187,7 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 	if err := ack.Err(); err != nil {
 		return id, err
 	}
+	v.forgetPrevious()
 	if v.awaitsRepair {
 		return id, ErrStale
 	}

@@ -52,6 +52,7 @@ func (s *Store[T]) visit(m *savepoint.Machine[Document], t *tracked) (v visit, e
 	v.KeptWrite = bridge.Of(s.machines.DB()).KeptWrite(m)
 	now, r := v.Stamp(), s.typ.rooms
 	var earlier []version
+	var sameLife bool
 	r.locked(func() {
 		b := r.bind(t.bindings, m.ID(), s.opening)
 		v.binding, v.seen, v.sent = b, b.seen.latest(), b.ticket != 0
@@ -62,6 +63,7 @@ func (s *Store[T]) visit(m *savepoint.Machine[Document], t *tracked) (v visit, e
 			v.seen, earlier = earlier[n-1], nil
 		}
 		v.situation = b.situation(v.seen, now)
+		sameLife = v.seen.stamp.Life == now.Life || b.interrupted == [2]uint64{v.seen.stamp.Life, now.Life}
 	})
 	if v.situation != changed {
 		return v, nil
@@ -71,13 +73,15 @@ func (s *Store[T]) visit(m *savepoint.Machine[Document], t *tracked) (v visit, e
 	same := bytes.Equal(v.seen.doc, doc)
 	for _, then := range append([]version{v.seen}, earlier...) {
 		if !same && err == nil && then.stamp.Seq > 0 {
-			same, err = v.OnlyMaintainedSince(then.stamp)
+			if same, err = v.OnlyMaintainedSince(then.stamp); errors.Is(err, savepoint.ErrCompacted) {
+				same, err = then.stamp.Active == now.Active && s.typ.rollsBackTo(then.doc, doc), nil
+			}
 		}
 	}
 	switch {
 	case same, v.seen.doc != nil && s.typ.sameGame(v.seen.doc, doc):
 		v.situation = current
-	case v.seen.stamp.Created != 0 && (v.seen.stamp.Created != now.Created || v.seen.stamp.Life != now.Life):
+	case v.seen.stamp.Created != 0 && (v.seen.stamp.Created != now.Created || !sameLife):
 		v.situation = replaced
 	}
 	return v, err

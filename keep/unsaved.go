@@ -2,6 +2,7 @@ package keep
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"hash/maphash"
 	"runtime"
@@ -18,6 +19,7 @@ import (
 // skips describes the saves of a struct that were refused since it was last loaded or saved.
 type skips struct {
 	stale    time.Time // when a save first found the game changed
+	notified time.Time // when that last led to a call of Kind.Repaired
 	changes  int       // how many of the saves had something new to store
 	sum      uint64    // of the latest one's document
 	reported error     // the reason, once it has been logged
@@ -27,6 +29,8 @@ type skips struct {
 const (
 	// repairWait is how long messages wait for Kind.Repaired to reload their game.
 	repairWait = 5 * time.Second
+	// repairRetry is the pause before a refused save calls it again, in case its reload failed.
+	repairRetry = time.Second
 	// lateChanges is how often a game may change after its end, as its players leave, before it
 	// counts as being played.
 	lateChanges = 16
@@ -42,15 +46,16 @@ func (v *saving[T]) refuse() {
 	v.refused = true
 	g.rooms.locked(func() {
 		b, skips := v.binding, &v.binding.skips
-		if v.situation == changed && skips.stale.IsZero() {
-			skips.stale, b.room = time.Now(), b.serial
+		if v.situation == changed && time.Since(skips.notified) >= repairRetry {
+			skips.notified, b.room = time.Now(), b.serial
+			skips.stale = cmp.Or(skips.stale, skips.notified)
 			g.rooms.notify(b.slot)
 		}
 		if sum != skips.sum && !bytes.Equal(doc, v.seen.doc) {
 			skips.sum, skips.changes = sum, skips.changes+1
 		}
 		allowed := 0
-		if was && is || !was && !is && v.situation == deleted && b.lastMove == nil {
+		if was && is || !was && !is && v.situation == deleted && b.deleting && b.lastMove == nil {
 			allowed = lateChanges
 		}
 		v.loses = skips.changes > allowed || v.situation == changed || v.situation == outdated

@@ -17,7 +17,8 @@ type KeptWrite interface {
 	// Stamp returns the machine's stamp, including the records of this write.
 	Stamp() Stamp
 	// OnlyMaintainedSince reports whether only migrations and marks are known to lead from an
-	// earlier stamp to the start of this write.
+	// earlier stamp to the start of this write. If the log no longer has those records, the error
+	// is savepoint.ErrCompacted.
 	OnlyMaintainedSince(Stamp) (bool, error)
 	// TagNewGame adds record.TagNewGame to the records that follow.
 	TagNewGame()
