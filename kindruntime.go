@@ -44,6 +44,7 @@ type kind struct {
 	decoders sync.Pool       // of *eventDecoder
 	patched  *bridge.Patched // nil unless the kind belongs to package keep
 	schemas  sync.Map        // such a kind's *graph.Schema by version; see schemaFor
+	doubted  sync.Once       // warns that games may not fit those schemas
 	warnings []graph.Loss    // what Register has found about such a kind, short of a problem
 	// settler normalizes a state that the application built to the form that it has after encoding
 	// and decoding. It is nil if every state already has that form.

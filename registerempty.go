@@ -35,7 +35,10 @@ func (r *kindRegister) withoutObsolete(ctx context.Context, u *kind, n kindnote.
 // conflictsWith reports whether Register would object to a note with one shape of one version. A
 // shape that cannot be read is left for Register to report.
 func (k *kind) conflictsWith(n *kindnote.Note) bool {
-	if s := n.Shapes[0]; s.Event == record.GraphShape && k.patched != nil {
+	if s := n.Shapes[0]; s.Event == record.GraphShape {
+		if k.patched == nil { // The kind no longer belongs to package keep.
+			return true
+		}
 		losses, _ := k.graphLosses(s.Versions[0], []string{s.Text})
 		return len(losses) > 0
 	}

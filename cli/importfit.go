@@ -28,7 +28,7 @@ func (i *importer) checkGames(ctx context.Context) error {
 		for n, misfit := range bridge.Of(i.db).Misfits(m.named(), stored.State) {
 			problem := fmt.Sprintf("after line %d, %s/%s does not fit its type: %s", m.last, m.named(), m.id, misfit.Problem)
 			if misfit.Certain {
-				return fmt.Errorf("%s: correct the input", problem)
+				return fmt.Errorf("%s: correct the input, or run this command with the types that wrote it (cli.KeepKind)", problem)
 			}
 			if n == 0 {
 				if doubtful++; doubtful == 1 {

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime"
 	"strings"
 	"sync"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/admin"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -135,7 +137,7 @@ func (v *verification) kind(ctx context.Context, m verifier, kind string) error 
 // machine verifies a machine, and prints what is wrong with it. It returns an error only for a
 // failure that says nothing about the machine, such as a lost connection to the server.
 func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head) error {
-	rep, err := m.Verify(ctx, h.ID)
+	rep, err := m.Verify(bridge.WithWarnings(ctx, slog.New(&warnings{c: v.c})), h.ID)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}

@@ -145,6 +145,9 @@ func (c *fitting) value(declared []*schemaType, i int) {
 	} else if !slices.ContainsFunc(types, func(t *schemaType) bool { return t.holds(b, i) }) {
 		t := types[len(types)-1]
 		wider := (class == codec.Integer || isFloat(b[i])) && widens(t.Kind, "float64") || class == codec.Binary && t.Kind == "array"
+		if key, _, _ := c.d.firstKey(i); slices.Contains([]string{idKey, refKey, atKey, externalKey}, string(key)) {
+			wider = true // A value may have become a pointer, and an array a slice.
+		}
 		c.add(!wider, "is %s, which does not fit %s", c.d.describe(i), t.describe())
 	}
 }
@@ -253,17 +256,20 @@ func (c *fitting) fields(types []*schemaType, start int) {
 			continue
 		case name == idKey, start == 0 && (name == MetaKey || name == objectsKey):
 		default:
-			c.unknownField(types[len(types)-1], name)
+			c.unknownField(types[len(types)-1], name, start)
 		}
 		i = codec.Skip(c.d.b, i, 2)
 	}
 }
 
-func (c *fitting) unknownField(t *schemaType, name string) {
+// unknownField reports a field of the struct at start. A mistyped patch leaves both spellings of a
+// name, whereas a release that spells it differently stores only its own.
+func (c *fitting) unknownField(t *schemaType, name string, start int) {
 	names := slices.Sorted(maps.Keys(t.Fields))
 	for _, known := range names {
 		if strings.EqualFold(known, strings.ReplaceAll(name, "_", "")) {
-			c.add(true, "has no field %.60q (did you mean %s?)", name, known)
+			_, both := codec.Lookup(c.d.b, start, known)
+			c.add(both, "has no field %.60q (did you mean %s?)", name, known)
 			return
 		}
 	}
