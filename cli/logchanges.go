@@ -1,12 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -24,9 +25,6 @@ type historyPrinter struct {
 	newest  bool
 	held    []logRow
 	printed int
-
-	registered bool  // registering the kind has been tried
-	unknown    error // why the changes of a save are unknown
 }
 
 type logRow struct {
@@ -45,7 +43,7 @@ func (p *historyPrinter) add(ctx context.Context, r *savepoint.AnyRecord, err er
 func (p *historyPrinter) flush(ctx context.Context) {
 	for i, r := range slices.Backward(p.held) {
 		if r.err == nil && !p.c.json && p.history.IsSave(&r.Meta) {
-			p.held[i].changes = p.changes(ctx, &r.AnyRecord)
+			p.held[i].changes = p.changes(ctx, p.d, p.history, &r.AnyRecord)
 		}
 	}
 	for _, r := range p.held {
@@ -55,13 +53,13 @@ func (p *historyPrinter) flush(ctx context.Context) {
 }
 
 // changes returns what a save changed, or nil if that is unknown.
-func (p *historyPrinter) changes(ctx context.Context, r *savepoint.AnyRecord) []string {
-	lines, err := p.history.Changes(ctx, r)
-	if err != nil && !p.registered { // The states are neither stored nor available from a server.
-		p.registered = true
-		p.history.Release()
-		if _, err = p.d.program.machines(ctx, p.d.DB, r.Kind); err == nil {
-			lines, err = p.history.Changes(ctx, r)
+func (p *recordPrinter) changes(ctx context.Context, d *database, history *readable.History, r *savepoint.AnyRecord) []string {
+	lines, err := history.Changes(ctx, r)
+	if err != nil && !p.registered[r.Kind] { // The states are neither stored nor available from a server.
+		p.registered[r.Kind] = true
+		history.Release()
+		if _, err = d.program.machines(ctx, d.DB, r.Kind); err == nil {
+			lines, err = history.Changes(ctx, r)
 		}
 	}
 	if err != nil && p.unknown == nil {
@@ -76,9 +74,29 @@ func (p *historyPrinter) changes(ctx context.Context, r *savepoint.AnyRecord) []
 // finish is like end, but first prints the records that are held.
 func (p *historyPrinter) finish(ctx context.Context) error {
 	p.flush(ctx)
-	err := p.end()
-	if p.unknown != nil {
-		p.c.note("some saves are shown as stored, not as changes: %s", printable(strings.TrimPrefix(p.unknown.Error(), "savepoint: ")))
+	return p.end()
+}
+
+// printAll prints records of any machines, each save as its changes. It replays each machine once.
+func (p *recordPrinter) printAll(ctx context.Context, d *database, records ...savepoint.AnyRecord) {
+	byMachine := map[[2]string][]int{}
+	for i, r := range records {
+		if key := [2]string{r.Kind, r.ID}; !p.c.json && (r.Name == record.Changed || r.Name == record.Replaced) {
+			byMachine[key] = append(byMachine[key], i)
+		}
 	}
-	return err
+	changes := make([][]string, len(records))
+	for key, indexes := range byMachine {
+		slices.SortFunc(indexes, func(a, b int) int { return cmp.Compare(records[a].Seq, records[b].Seq) })
+		history := d.texts.History(ctx, key[0], key[1])
+		for _, i := range indexes {
+			if history.IsSave(&records[i].Meta) {
+				changes[i] = p.changes(ctx, d, history, &records[i])
+			}
+		}
+		history.Release()
+	}
+	for i := range records {
+		p.print(d.withText(ctx, &records[i]), nil, changes[i]...)
+	}
 }

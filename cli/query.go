@@ -84,9 +84,7 @@ func (p *recordPrinter) query(ctx context.Context, d *database, q savepoint.Quer
 		for _, err := range page.Damaged {
 			p.print(&savepoint.AnyRecord{}, err)
 		}
-		for i := range page.Records {
-			p.print(d.withText(ctx, &page.Records[i]), nil)
-		}
+		p.printAll(ctx, d, page.Records...)
 		q.Cursor = page.Next
 		if left > 0 {
 			if left -= len(page.Records); left == 0 {

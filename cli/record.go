@@ -51,10 +51,14 @@ type recordPrinter struct {
 	buf   []byte
 	day   string // the day in the last heading
 	lost  int    // records that could not be printed
+
+	registered map[string]bool // the kinds that changes has tried to register
+	unknown    error           // why the changes of a save are unknown
 }
 
 func newRecordPrinter(c *call, named, wide bool) *recordPrinter {
 	p := &recordPrinter{c: c, named: named, wide: wide, table: columns{c: c, right: "r", cut: lineWidth, events: true}, list: jsonList{c: c}}
+	p.registered = map[string]bool{}
 	if named {
 		p.table.right = "lr"
 	}
@@ -89,7 +93,7 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 	}
 	data := strings.Join(changes, "; ")
 	var below []string
-	if !p.wide && utf8.RuneCountInString(r.Because+data) > maxInline {
+	if n := utf8.RuneCountInString(r.Because + data); !p.wide && (n > maxInline || p.named && n > minEvent) {
 		data, below = "", changes
 	}
 	if r.Event != nil && changes == nil {
@@ -111,8 +115,20 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 			p.table.row(fmt.Sprintf("      and %s more (use -wide)", thousands(len(below)-i)))
 			break
 		}
-		p.table.row("      " + line)
+		p.table.row(shortenOld("      " + line))
 	}
+}
+
+// shortenOld truncates the old value in a change that is too long, so that the new one is visible.
+func shortenOld(change string) string {
+	const arrow, least = " → ", 8
+	path, values, _ := strings.Cut(change, ": ")
+	old, now, ok := strings.Cut(values, arrow)
+	if !ok || strings.Contains(now, arrow) {
+		return change
+	}
+	room := lineWidth - utf8.RuneCountInString(path+": "+arrow)
+	return path + ": " + shorten(old, max(least, room/2, room-utf8.RuneCountInString(now))) + arrow + now
 }
 
 // Without -wide, changes that take more than maxInline characters are printed below their record,
@@ -175,6 +191,9 @@ func (p *recordPrinter) end() error {
 	}
 	if p.day == "" && p.lost == 0 && !p.c.json && !p.lines {
 		p.c.note("no matching records")
+	}
+	if p.unknown != nil {
+		p.c.note("some saves are shown as stored, not as changes: %s", printable(strings.TrimPrefix(p.unknown.Error(), "savepoint: ")))
 	}
 	if p.lost > 0 {
 		return problemsf("%s cannot be read", count(p.lost, "record"))

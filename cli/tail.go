@@ -63,8 +63,9 @@ func (o *tailOptions) print(ctx context.Context, c *call, d *database) error {
 		for _, err := range page.Damaged {
 			p.print(&savepoint.AnyRecord{}, err)
 		}
-		for _, r := range slices.Backward(page.Records) {
-			p.print(d.withText(ctx, &r), nil)
+		slices.Reverse(page.Records)
+		p.printAll(ctx, d, page.Records...)
+		for _, r := range page.Records {
 			from = max(from, r.Pos)
 		}
 	}
@@ -108,7 +109,11 @@ func (o *tailOptions) followFrom(ctx context.Context, d *database, p *recordPrin
 			continue
 		}
 		d.texts.Forget() // The server records a changed type with the first write that uses it.
-		p.print(d.withText(ctx, &r), err)
+		if err != nil {
+			p.problem(&r, err)
+		} else {
+			p.printAll(ctx, d, r)
+		}
 		if err := flush(); err != nil {
 			return err
 		}

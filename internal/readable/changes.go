@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/patch"
 )
 
 // Changes returns a line of the form "path: old → new" for each difference between two states of a
@@ -20,10 +21,11 @@ type comparer struct {
 	schema
 	old, now side
 	lines    []string
+	moved    map[int64]bool // the objects that were compared with what had their place before
 }
 
 func newComparer(s schema) *comparer {
-	return &comparer{schema: s, old: side{schema: s, homes: homes{}}, now: side{schema: s, homes: homes{}}}
+	return &comparer{schema: s, moved: map[int64]bool{}, old: side{schema: s, homes: homes{}}, now: side{schema: s, homes: homes{}}}
 }
 
 func (c *comparer) changes(a, b Document) []string {
@@ -32,7 +34,30 @@ func (c *comparer) changes(a, b Document) []string {
 		c.old.root, c.now.root = distinguish(a, b)
 	}
 	c.compare(nil, c.old.root, c.now.root)
+	if len(c.moved) > 0 {
+		c.compareTargets(nil, c.old.root, c.now.root)
+		clear(c.moved)
+	}
 	return c.lines
+}
+
+// compareTargets reports the unchanged references to moved objects. If two players swap seats, their
+// fields are shown as changed, so a reference would otherwise seem to lead to the other player.
+func (c *comparer) compareTargets(steps []any, a, b any) {
+	a, b = c.old.content(a), c.now.content(b)
+	if id, ok := child(b, refKey).(int64); ok && c.moved[id] && same(a, b) {
+		if old, now := c.old.format(a), c.now.format(b); old != now {
+			c.lines = append(c.lines, c.path(steps)+": "+old+" → "+now)
+		}
+	}
+	list, _ := b.([]any)
+	for i, e := range list {
+		c.compareTargets(append(steps, i), child(a, i), e)
+	}
+	keys, _ := keysOf(b)
+	for _, key := range keys {
+		c.compareTargets(append(steps, key), child(a, key), child(b, key))
+	}
 }
 
 // initial returns a line of the form "path: value" for each field of a new game.
@@ -41,6 +66,9 @@ func (c *comparer) initial(state any) (lines []string) {
 	keys, _ := keysOf(state)
 	for _, key := range slices.DeleteFunc(keys, c.isHidden) {
 		lines = append(lines, c.path([]any{key})+": "+c.now.format(child(state, key)))
+	}
+	if lines == nil {
+		return []string{c.path(nil) + ": " + c.now.format(state)}
 	}
 	return lines
 }
@@ -56,6 +84,8 @@ func (c *comparer) compare(steps []any, a, b any) {
 		if c.isLink(a) {
 			a, _ = c.old.homes.find(c.old.root, id)
 		}
+	} else if id, ok := child(b, patch.IDKey).(int64); ok && c.kept && a != (absent{}) {
+		c.moved[id] = true
 	}
 	a, b = c.old.content(a), c.now.content(b)
 	if !same(a, b) && !c.compareParts(steps, a, b) {

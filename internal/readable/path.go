@@ -24,6 +24,9 @@ type schema struct {
 func (r *Reader) schema(ctx context.Context, kind string) schema {
 	s := schema{fields: map[string]bool{}}
 	for _, shape := range r.note(ctx, kind).Shapes {
+		if len(shape.Versions) == 0 { // see kindnote.Note.Retire
+			continue
+		}
 		switch shape.Event {
 		case "":
 			codec.OutlineOfShape(shape.Text).AddFieldNames(s.fields)
