@@ -191,7 +191,7 @@ func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.P
 		switch {
 		case err != nil:
 			return err
-		case v.situation == unsaved && v.sent, v.situation == current && v.seen.untagged: // The history is its predecessor's.
+		case v.situation == unsaved && v.sent: // The history is its predecessor's.
 			return classified{errors.New("there is nothing to undo"), errNoGame}
 		case v.situation != removed && refusals[v.situation] != nil:
 			return refusals[v.situation]

@@ -51,9 +51,6 @@ type version struct {
 	doc    []byte // immutable, and usually shared with the cache; nil if unknown
 	game   generation
 	purges uint64
-	// untagged is set if the struct has replaced an equal game, which stores nothing. The history
-	// shows a new game from its first change on.
-	untagged bool
 }
 
 // A generation orders the games that this process has stored under one ID. It is not needed to

@@ -197,12 +197,10 @@ func TestTakeover_UndoStopsAtTheNewGame(t *testing.T) {
 			next := &den{host: host}
 			s.send(next)
 			s.moves(next)
-			var err error
-			for err == nil {
-				_, err = s.Revert(t.Context(), "a", next, savepoint.BeforeLast())
-			}
+			must(s.Revert(t.Context(), "a", next, savepoint.BeforeLast()))
+			_, err := s.Revert(t.Context(), "a", next, savepoint.BeforeLast())
 			assert.ErrorIs(t, err, savepoint.ErrNoPoint)
-			assert.Contains(t, next.host, host)
+			assert.Equal(t, host, next.host)
 		})
 	}
 }

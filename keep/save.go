@@ -171,9 +171,6 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) (err error) {
 	case before.Exists() && t.converted(m.Head()) && s.typ.sameGame(m.State().current(), doc):
 		t.skipped.Store(&skippedSave{before.Seq, bytes.Clone(doc)})
 	default:
-		if v.seen.untagged {
-			v.TagNewGame()
-		}
 		err = s.write(m, doc)
 	}
 	if err == nil {
@@ -188,7 +185,6 @@ func (v *saving[T]) remember(m *savepoint.Machine[Document], before bridge.Stamp
 	if now.stamp == v.seen.stamp {
 		return
 	}
-	now.untagged = now.stamp == before && (v.seen.untagged || v.situation == unsaved)
 	now.doc, v.outcome = m.State().current(), new(outcome)
 	r, b := v.store.typ.rooms, v.binding
 	r.mu.Lock()
@@ -229,7 +225,16 @@ func (v *saving[T]) takeOver(m *savepoint.Machine[Document], doc []byte) error {
 		}
 	}
 	v.TagNewGame()
-	return s.write(m, doc)
+	before := v.Stamp()
+	if err := s.write(m, doc); err != nil || v.Stamp() != before {
+		return err
+	}
+	// The games are equal. An application may rebuild its struct for each save, so a record is
+	// added only if an undo would otherwise reach the predecessor.
+	if _, err := m.Preview(savepoint.BeforeLast()); err != nil {
+		return nil
+	}
+	return m.Append(Patch{})
 }
 
 // warnOfTakeover logs that the game in m is being replaced, unless this process has played it, or

@@ -41,6 +41,9 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 		return nil, err
 	}
 	options := bridge.Of(db).Options().(*savepoint.Options)
+	if options.Now != nil {
+		g.rooms.since = options.Now()
+	}
 	g.codec.SetMaxBytes(options.MaxState)
 	if !options.ReadOnly {
 		names, err := namesOf(db, options.Engine)
