@@ -36,6 +36,7 @@ func (db *DB) repairMachine(ctx context.Context, k *kind, q *repair.Request) (r 
 	}
 	switch q.Op {
 	case repair.Check:
+		r.Game = db.storedGame(ctx, k, q.ID)
 	case repair.Set:
 		if q.DryRun {
 			return db.previewSet(ctx, k, q)
@@ -52,11 +53,35 @@ func (db *DB) repairMachine(ctx context.Context, k *kind, q *repair.Request) (r 
 	case repair.Redact:
 		err = db.redact(ctx, k, q.ID, q.Seqs, false, func(rec *AnyRecord) error { return clearRecord(rec, &q.Redaction) })
 	case repair.Purge:
-		err = db.purgeCompletely(ctx, k, q.ID)
+		err = db.purgeCompletely(ctx, k, q.ID, q.Game)
 	default:
 		err = fmt.Errorf("%w: the server does not know the repair %.60q: upgrade it, or stop it first", ErrUnsupported, q.Op)
 	}
 	return r, err
+}
+
+// storedGame identifies the game that has an ID, or had it until it was deleted. It reads only the
+// head, so it also works for a corrupt game. It returns zero if there is none.
+func (db *DB) storedGame(ctx context.Context, k *kind, id string) repair.Game {
+	_, h, err := db.logOf(k, id).readHead(ctx)
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return repair.Game{Created: -1} // differs from every readable game
+	}
+	if h.Deleted && h.Life > 0 {
+		h.Life--
+	}
+	return repair.Game{Created: h.Created, Life: h.Life}
+}
+
+// checkGame returns an error if want is not zero and another game has its ID.
+func (db *DB) checkGame(ctx context.Context, m *machine, want repair.Game) error {
+	if want == (repair.Game{}) {
+		return nil
+	}
+	if now := db.storedGame(ctx, m.kind, m.id); now != want && now != (repair.Game{}) {
+		return errors.New("a new machine may have taken the ID, so nothing was changed: run the command again to see the current one")
+	}
+	return nil
 }
 
 // checkRepair returns an error if a repair would not reach a game that package keep has in memory.

@@ -3,6 +3,7 @@ package savepoint
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -85,7 +86,22 @@ func (k *kind) assign(before []byte, q *repair.Request, r *repair.Result) (after
 	case k.patched != nil:
 		t = edit.Type{Graph: true, Normalize: k.patched.Normalize}
 	}
+	game := fmt.Sprint(r.Game.Created, r.Game.Life)
+	if q.If != "" {
+		if sum, err := t.Checksum(game, before, q.Assignments); err != nil {
+			return nil, err
+		} else if sum != q.If {
+			return nil, errors.New("a named field has changed since the repair, or may now belong to another player or game, so nothing was changed: replace -if and its value with -dry-run to see the current values, then set the ones you want")
+		}
+	}
 	if after, r.Changes, err = t.Apply(before, q.Assignments, q.Force); err != nil {
+		return nil, err
+	}
+	var undo []edit.Assignment
+	for _, c := range slices.Backward(r.Changes) {
+		undo = append(undo, c.Undo)
+	}
+	if r.UndoIf, err = t.Checksum(game, after, undo); err != nil {
 		return nil, err
 	}
 	was, err := k.decode(before)

@@ -30,6 +30,7 @@ With -yes, a running server also rolls back the moves up to that instant.` + rep
 			f.BoolVar(&o.beforeError, "before-error", false, "roll back to just before the latest error mark, or before the first record that fails")
 			f.BoolVar(&o.partial, "partial", false, "as a last resort, discard corrupt records and those after them")
 			f.BoolVar(&o.takeBack, "take-back", false, "allow -partial to roll back intact records too")
+			f.Uint64Var(&o.ifSeq, "if-seq", 0, "fail unless the machine's latest record has this `number`")
 			f.BoolVar(&o.dryRun, "dry-run", false, "show what would change, without writing anything")
 			signatureFlags(f, &o.request)
 			f.StringVar(&o.rules, "rules", "", "report which rules in `file` the recovered state violates (see \"learn\")")
@@ -48,6 +49,7 @@ type recoverFlags struct {
 	partial     bool
 	takeBack    bool
 	dryRun      bool
+	ifSeq       uint64
 	request     repair.Request
 	rules       string
 }
@@ -62,6 +64,9 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 	q.Point.BeforeError = o.beforeError
 	var violations []string // of -rules, which a server does not know
 	return c.repair(ctx, q, func(d *database, head savepoint.Head) (string, error) {
+		if o.ifSeq != 0 && o.ifSeq != head.Seq {
+			return "", fmt.Errorf("%s/%s is at record %d, not %d, so nothing was changed: omit -if-seq to roll back later moves too", head.Kind, head.ID, head.Seq, o.ifSeq)
+		}
 		r, err := d.preview(ctx, *q)
 		rep := r.Recover
 		if rep != nil && kind != "" && kind != rep.Kind {
@@ -74,7 +79,7 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 			return "", err
 		}
 		rep.Violations = append(rep.Violations, violations...)
-		if d.live == nil {
+		if d.live == nil || o.ifSeq != 0 {
 			q.IfSeq = head.Seq
 		} else if !c.yes {
 			q.IfSeq = rep.Head // the head that the user is shown
@@ -95,6 +100,9 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 		}
 		return what, nil
 	}, func(r repair.Result, err error) error {
+		if r.Conflict && o.ifSeq != 0 {
+			return fmt.Errorf("%w; omit -if-seq to roll back later moves too", err)
+		}
 		if r.Conflict {
 			return fmt.Errorf("%w; play has continued, so run the command again, or pass -yes to roll back new moves too", err)
 		}
@@ -129,8 +137,8 @@ func printRecover(c *call, rep *report.Recover) error {
 
 // all rebuilds all machines. With -partial, it repairs the corrupt ones.
 func (o *recoverFlags) all(ctx context.Context, c *call) error {
-	if o.to.text != "" || o.beforeError || o.takeBack || o.rules != "" {
-		return usageErrorf("recover: -rules, -to, -before-error and -take-back require a machine")
+	if o.to.text != "" || o.beforeError || o.takeBack || o.ifSeq != 0 || o.rules != "" {
+		return usageErrorf("recover: -if-seq, -rules, -to, -before-error and -take-back require a machine")
 	}
 	run := func(db *savepoint.DB) error {
 		kinds, err := db.Kinds(ctx)

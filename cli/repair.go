@@ -43,7 +43,11 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 			return err
 		}
 		if what, err = look(d, head); err == nil && what != "" {
-			_, err = d.repairer().Repair(ctx, repair.Request{Op: repair.Check, Kind: q.Kind, ID: q.Target()})
+			var r repair.Result
+			r, err = d.repairer().Repair(ctx, repair.Request{Op: repair.Check, Kind: q.Kind, ID: q.Target()})
+			if q.Op == repair.Purge {
+				q.Game = r.Game
+			}
 		}
 		return err
 	}); err != nil || what == "" {

@@ -154,14 +154,14 @@ func TestSet_ChangesNothing(t *testing.T) {
 		`Players[1].score=1`:                   "did you mean Score?",
 		`Plyers[1].Score=1`:                    `the state has no field or key "Plyers"`,
 		`Players[2].Score=1`:                   "its length is 2",
-		`Players[1].Score="14"`:                "it is an integer, and cannot be set to a string",
+		`Players[1].Score="14"`:                "it is an integer, and cannot be set to a string\n",
 		`Players[1].Score=300`:                 "does not fit",
 		`Players[0]={"Nme":""}`:                "Nme",
 		`Players[0]=(absent)`:                  "only the last element",
 		`Scores.anm=1`:                         "pass -force to add it",
 		`Board=AAE`:                            "$bytes",
 		`Board[0]=256`:                         "0 to 255",
-		`Ticks=1.5`:                            "does not fit",
+		`Ticks=1.5`:                            "cannot be set to a floating-point number\n",
 		`Ticks=null`:                           "cannot be null",
 		`Ticks=(absent)`:                       "cannot be removed",
 		`Ticks.x=1`:                            "has no fields",
@@ -226,7 +226,7 @@ func TestSet_Stopped(t *testing.T) {
 	repaired(t, "set", path, "d", "score=2", "-yes")
 	require.NoError(t, s.DB().Close())
 
-	assert.Contains(t, repaired(t, "set", path, "d", "score=3", "odds=2", "-yes"), "odds=0.5 score=2 -because 'undo record 3'")
+	assert.Contains(t, repaired(t, "set", path, "d", "score=3", "odds=2", "-yes"), "odds=0.5 score=2 -if ")
 	notRepaired(t, "it is an integer, not a string", "set", path, "d", `score="4"`, "-yes")
 	notRepaired(t, "it has odds, score", "set", path, "d", "scroe=4", "-yes")
 	notRepaired(t, "Go types", "set", path, "j", "Score=300", "-yes")
@@ -254,6 +254,26 @@ func TestRepair_RunningServer(t *testing.T) {
 	repaired(t, "purge", path, "h", "-yes")
 	_, err = s.Load(t.Context(), "h")
 	assert.ErrorIs(t, err, savepoint.ErrNotFound)
+}
+
+func TestPurge_NewGameTakesID(t *testing.T) {
+	path, s, load := liveDerby(t)
+	tick := func() {
+		_, err := s.Append(t.Context(), "g", derbyTick{})
+		require.NoError(t, err)
+	}
+	end := func() {
+		_, err := s.Delete(t.Context(), "g")
+		require.NoError(t, err)
+	}
+	for _, remove := range []func(){end, func() { require.NoError(t, s.Purge(t.Context(), "g")) }} {
+		code, text := runDuring(t, func() { remove(); tick() }, "purge", path, "g")
+		assert.NotZero(t, code)
+		assert.Contains(t, text, "taken the ID")
+		assert.Equal(t, 1, load().Value.Ticks)
+	}
+	code, text := runDuring(t, func() { tick(); end() }, "purge", path, "g")
+	assert.Zero(t, code, text)
 }
 
 func TestRepair_OldServer(t *testing.T) {
@@ -326,7 +346,7 @@ func TestSet_Keep(t *testing.T) {
 		`guests[0]={"score":1}`: "its connection",
 		`guests[0].Score=1`:     "did you mean score?",
 		`guests[0].conn=1`:      "does not store it",
-		`guests[0].score="14"`:  "cannot be set to a string",
+		`guests[0].score="14"`:  "cannot be set to a string\n",
 		`hand[2]=1`:             "its length is 2",
 		`turn=null`:             "a panic in Phase",
 	} {

@@ -31,7 +31,8 @@ func setCommand() *command {
 Change fields of a machine's latest state, in one new record. The command prints
 the old and new values and asks. Play may continue meanwhile: the command fails
 only if one of these fields has changed, or its path may now lead to another
-player. It ends by printing how to undo it.
+player. It ends by printing a command that undoes the change, unless one of
+these fields has changed again.
 
 A path uses the names that "show" and "log" print, as in 'Players[1].Score=14'
 or 'Scores["ann"]=3'. A value is JSON, in which plain text and times need no
@@ -43,6 +44,7 @@ the command requires your Go types; those of package document are built in.`,
 		flags: func(f *flag.FlagSet) {
 			signatureFlags(f, &s.Request)
 			f.BoolVar(&s.DryRun, "dry-run", false, "show what would change, without writing anything")
+			f.StringVar(&s.If, "if", "", "fail unless the fields still match this `checksum`, which set prints in its undo command")
 			f.BoolVar(&s.Force, "force", false, "allow a new map key or element, another type where the game permits any, and dropping an object that may have a connection")
 		},
 		run: s.run}
@@ -182,7 +184,7 @@ func (s *setter) print(c *call, r *repair.Result) {
 	default:
 		how := "To undo it:"
 		if r.OneWay {
-			how = "To undo it, and any later moves:"
+			how = "To undo it before the next move:"
 		}
 		fmt.Fprintf(c.out, "%s/%s was changed in record %d. %s\n  %s", printable(s.Kind), printable(s.ID), r.Seq, how, c.name)
 		for _, arg := range s.undo(c, r) {
@@ -195,7 +197,7 @@ func (s *setter) print(c *call, r *repair.Result) {
 // undo returns the arguments of the command that reverses r.
 func (s *setter) undo(c *call, r *repair.Result) []string {
 	file, machine := notFlag("./", c.args[0]), notFlag(s.Kind+"//", c.args[1])
-	args := []string{"recover", file, machine, "-to", strconv.FormatUint(r.Seq-1, 10)}
+	args := []string{"recover", file, machine, "-to", strconv.FormatUint(r.Seq-1, 10), "-if-seq", strconv.FormatUint(r.Seq, 10)}
 	if !r.OneWay {
 		args = []string{"set", file, machine}
 		force := s.Force
@@ -203,6 +205,7 @@ func (s *setter) undo(c *call, r *repair.Result) []string {
 			args = append(args, notFlag(".", change.Undo.Path)+"="+exactValue(change.Undo.Value))
 			force = force || change.New == nil || bytes.Contains(change.New, []byte("$id"))
 		}
+		args = append(args, "-if", r.UndoIf)
 		if force {
 			args = append(args, "-force")
 		}

@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"encoding/json"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -60,6 +61,29 @@ func TestSet_PointerNamesAnotherPlayer(t *testing.T) {
 	turn(0)
 	_, text := runDuring(t, func() { turn(1) }, "set", path, "r", "Turn.Score=3")
 	assert.Contains(t, text, "has changed")
+}
+
+func TestSet_UndoAfterPlay(t *testing.T) {
+	path, s, load := liveDerby(t)
+	setAndPlay := func(assignments ...string) (undo []string) {
+		code, out, errs := run(t, append([]string{"set", "-yes", "-json", path, "g"}, assignments...)...)
+		require.Zero(t, code, errs)
+		var result struct{ Undo []string }
+		require.NoError(t, json.Unmarshal([]byte(out), &result))
+		_, err := s.Append(t.Context(), "g", derbyTick{})
+		require.NoError(t, err)
+		return append(result.Undo, "-yes")
+	}
+	repaired(t, setAndPlay("Bonus=3")...)
+	assert.Zero(t, load().Value.Bonus)
+	assert.Equal(t, 1, load().Value.Ticks)
+
+	for _, c := range [][2]string{{"Bonus=3", "with -dry-run"}, {"Stage=over", "omit -if-seq"}} {
+		undo := setAndPlay("Ticks=14", c[0])
+		before := load()
+		notRepaired(t, c[1], undo...)
+		assert.Equal(t, before, load())
+	}
 }
 
 func TestSet_UndoOfLastEntry(t *testing.T) {

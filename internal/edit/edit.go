@@ -61,6 +61,36 @@ func (t Type) Apply(state []byte, list []Assignment, force bool) ([]byte, []Chan
 	return state, changes, nil
 }
 
+// Checksum returns a short hash of game, of the values in state that list would replace, and of the
+// identity of the objects that contain them.
+func (t Type) Checksum(game string, state []byte, list []Assignment) (string, error) {
+	state, err := t.Normalize(state)
+	if err != nil {
+		return "", err
+	}
+	doc, sum := document{state, t.Graph}, sha256.New()
+	codec.SumDocument(sum, game)
+	for _, a := range list {
+		steps, _, err := parse(a.Path)
+		if err != nil {
+			return "", err
+		}
+		var seen []byte // An earlier assignment may have to create the container first.
+		if p, err := doc.find(steps, isContent(decode(a.Value))); err == nil {
+			seen = doc.seen(p)
+		}
+		codec.SumDocument(sum, seen)
+	}
+	return fmt.Sprintf("%.6x", sum.Sum(nil)), nil
+}
+
+// seen returns the Change.Seen of the value at p.
+func (d document) seen(p place) []byte {
+	sum, v := sha256.New(), d.value(p)
+	codec.SumDocument(sum, []any{fmt.Sprint(p.owners), v == nil, decode(v)})
+	return sum.Sum(nil)
+}
+
 // An editor makes one assignment.
 type editor struct {
 	Type
@@ -87,9 +117,7 @@ func (e *editor) assign(a Assignment) (state []byte, err error) {
 		return nil, err
 	}
 	e.Old = e.doc.value(e.place)
-	sum := sha256.New()
-	codec.SumDocument(sum, []any{fmt.Sprint(e.place.owners), e.Old == nil, decode(e.Old)})
-	if e.Seen = sum.Sum(nil); a.Seen != nil && !bytes.Equal(a.Seen, e.Seen) {
+	if e.Seen = e.doc.seen(e.place); a.Seen != nil && !bytes.Equal(a.Seen, e.Seen) {
 		return nil, ErrChanged
 	}
 	if e.Old == nil {
@@ -129,8 +157,8 @@ func (e *editor) try(v []byte) (state, stored []byte, err error) {
 		state, err = e.Normalize(state)
 	}
 	if err != nil {
-		if e.Old != nil && v != nil && typeName(decode(e.Old)) != typeName(decode(v)) {
-			return nil, nil, fmt.Errorf("it is %s, and cannot be set to %s (%w)", typeName(decode(e.Old)), typeName(decode(v)), err)
+		if old, given := decode(e.Old), decode(v); isWrongType(old, given) {
+			return nil, nil, fmt.Errorf("it is %s, and cannot be set to %s", typeName(old), typeName(given))
 		}
 		return nil, nil, fmt.Errorf("the value does not fit the game's types: %w", err)
 	}

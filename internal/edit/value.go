@@ -81,6 +81,23 @@ func typeName(v any) string {
 	return "an object"
 }
 
+// isWrongType reports whether the types alone explain why given cannot replace old. They do not if
+// either is null, or if other values of given's type have a reading that fits.
+func isWrongType(old, given any) bool {
+	_, isString := given.(string)
+	_, isList := given.([]any)
+	convertible := false
+	switch old.(type) {
+	case nil:
+		return false
+	case float64:
+		_, convertible = given.(int64)
+	case []byte:
+		convertible = isString || isList
+	}
+	return given != nil && !convertible && typeName(old) != typeName(given)
+}
+
 // isTime reports whether v is a time as package keep stores it, with or without a zone.
 func isTime(v any) bool {
 	if s, ok := v.(string); ok {

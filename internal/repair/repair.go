@@ -52,7 +52,8 @@ type Request struct {
 
 	Assignments []edit.Assignment
 	Force       bool
-	Game        Game // if not zero, the Result.Game of a dry run, which must still have the ID
+	Game        Game   // if not zero, the Result.Game of a dry run or Check, which must still have the ID
+	If          string // if set, the edit.Type.Checksum that Assignments must have
 }
 
 // Writes reports whether q may change the database.
@@ -95,5 +96,6 @@ type Result struct {
 	Game     Game
 	From, To string // the phases before and after the changes
 	Seq      uint64 // of the record that Set has appended; 0 if none
+	UndoIf   string // the Request.If for undoing Changes, in reverse order
 	OneWay   bool   // Kind.Legal does not allow the way back to From
 }
