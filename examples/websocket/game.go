@@ -78,6 +78,13 @@ func validate(g *Game) error {
 	if min(g.Next, g.Bidder) < 0 || max(g.Next, g.Bidder) >= max(1, len(g.Seats)) {
 		return errors.New("the fields Next and Bidder must be the numbers of seats")
 	}
+	for _, s := range g.Seats {
+		for _, face := range s.Dice {
+			if unrolled := face == 0 && g.Phase == "open"; !unrolled && (face < 1 || face > 6) {
+				return errors.New("a die must show 1 to 6")
+			}
+		}
+	}
 	return nil
 }
 

@@ -76,3 +76,10 @@ func openGames(t *testing.T, path string, o *savepoint.Options) *savepoint.Store
 	require.NoError(t, err)
 	return games
 }
+
+func TestGame_ValidateDice(t *testing.T) {
+	for face, valid := range map[int]bool{0: false, 1: true, 6: true, 7: false, 9: false} {
+		err := kind(nil).Validate(&Game{Phase: "playing", Seats: []Seat{{Dice: []int{1, face}}}})
+		assert.Equal(t, valid, err == nil, "a die of %d", face)
+	}
+}
