@@ -6,8 +6,9 @@ import (
 	"io"
 	"net"
 	"os"
+	"syscall"
 
-	"golang.org/x/sys/unix"
+	"github.com/liap-tui/savepoint/internal/fileid"
 )
 
 // A client proves that it may write the database file by opening the file for writing, and passing
@@ -18,7 +19,7 @@ const canProve = true
 // Write sends the proof, if any, with the first byte.
 func (c *proofConn) Write(b []byte) (n int, err error) {
 	if c.proof != nil && len(b) > 0 {
-		if n, _, err = c.conn.WriteMsgUnix(b[:1], unix.UnixRights(int(c.proof.Fd())), nil); err != nil {
+		if n, _, err = c.conn.WriteMsgUnix(b[:1], syscall.UnixRights(int(c.proof.Fd())), nil); err != nil {
 			return 0, err
 		}
 		c.proof = nil
@@ -29,14 +30,14 @@ func (c *proofConn) Write(b []byte) (n int, err error) {
 
 // Read stores a descriptor that arrives in c.proof, which the caller must close.
 func (c *proofConn) Read(b []byte) (int, error) {
-	control := make([]byte, unix.CmsgSpace(4))
+	control := make([]byte, syscall.CmsgSpace(4))
 	n, length, _, _, err := c.conn.ReadMsgUnix(b, control)
 	if err != nil {
 		return 0, err
 	}
-	messages, _ := unix.ParseSocketControlMessage(control[:length]) // A malformed one proves nothing.
+	messages, _ := syscall.ParseSocketControlMessage(control[:length]) // A malformed one proves nothing.
 	for i := range messages {
-		fds, _ := unix.ParseUnixRights(&messages[i])
+		fds, _ := syscall.ParseUnixRights(&messages[i])
 		for _, fd := range fds {
 			c.proof.Close()
 			c.proof = os.NewFile(uintptr(fd), "proof")
@@ -63,6 +64,5 @@ func canWrite(proof *os.File, path string) bool {
 	if want, err := os.Stat(path); err != nil || !os.SameFile(have, want) {
 		return false
 	}
-	flags, err := unix.FcntlInt(proof.Fd(), unix.F_GETFL, 0)
-	return err == nil && flags&unix.O_ACCMODE == unix.O_RDWR
+	return fileid.OpenForWriting(proof)
 }

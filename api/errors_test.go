@@ -22,6 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/transfer"
 	"github.com/liap-tui/savepoint/invariant"
+	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
@@ -92,6 +93,7 @@ var sentinels = map[string]error{
 	"savepoint/savepointtest.ErrInjected": savepointtest.ErrInjected,
 
 	"savepoint/engine/transfer.ErrNotCopy": transfer.ErrNotCopy,
+	"savepoint/keep.ErrStale":              keep.ErrStale,
 }
 
 // typed lists the error types that applications inspect with errors.As.

@@ -50,6 +50,7 @@ var readings = map[string][]reading{
 	"import":           {},
 	"adopt":            {{"db/games.db", 2}},
 	"recover":          {{"db/games.db", 0}, {"db/games.db -partial -dry-run", 0}, {"db/games.db -partial", 2}, {"db/games.db p1", 0}, {"db/games.db p1 -to 1 -dry-run", 0}, {"db/games.db p1 -to 1", 2}},
+	"set":              {{"db/games.db p1 Points=9 -dry-run", 0}, {"db/games.db p1 Points=9", 2}},
 	"fork":             {},
 	"compact":          {},
 	"migrate":          {{"db/games.db -dry-run", 0}, {"db/games.db", 2}},
