@@ -127,12 +127,17 @@ func (c *comparer) compareParts(steps []any, a, b any) bool {
 		return true
 	case []any:
 		y, ok := b.([]any)
-		if ok {
-			for _, p := range c.pairs(x, y) {
-				c.compare(append(steps, p.index), p.old, p.now)
-			}
+		if !ok {
+			return false
 		}
-		return ok
+		pairs := c.pairs(x, y)
+		if len(pairs) > 1 && len(x) != len(y) && c.old.isShort(x) && c.now.isShort(y) {
+			return false // A mix of old and new indexes is harder to read than both lists.
+		}
+		for _, p := range pairs {
+			c.compare(append(steps, p.index), p.old, p.now)
+		}
+		return true
 	}
 	old, okA := keysOf(a)
 	now, okB := keysOf(b)

@@ -72,3 +72,18 @@ func appendPairs(pairs []pair, a, b []any, i, j int) []pair {
 	}
 	return pairs
 }
+
+// isShort reports whether list contains only scalars, and fits in half a line.
+func (s *side) isShort(list []any) bool {
+	const width = 40
+	if len(list) > width {
+		return false
+	}
+	for _, e := range list {
+		_, isList := e.([]any)
+		if _, isMap := keysOf(e); isList || isMap {
+			return false
+		}
+	}
+	return len(s.format(list)) <= width
+}
