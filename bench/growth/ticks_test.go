@@ -59,7 +59,7 @@ const (
 
 // BenchmarkTicks runs 200 rooms of 30 KB at 20 ticks per second in real time, and reports how many
 // CPU cores this takes. The run is long enough to include snapshots and a checkpoint. It is shorter if
-// watchers copy the state, which outweighs those. If the host cannot keep up, the figure is the CPU
+// watchers copy a map, which outweighs those. If the host cannot keep up, the figure is the CPU
 // time per 20 ticks.
 func BenchmarkTicks(b *testing.B) {
 	for _, load := range []tickLoad{
@@ -85,7 +85,7 @@ type tickLoad struct {
 
 func benchmarkTicks(b *testing.B, load tickLoad, normalized bool) {
 	rooms, seconds, watchers := 200, 30, load.watchers
-	if watchers > 0 && !load.incremental {
+	if watchers > 0 && !load.incremental && !load.structs {
 		seconds = 3
 	}
 	if testing.Short() {
