@@ -6,9 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/edit"
+	"github.com/liap-tui/savepoint/internal/machinelog"
+	"github.com/liap-tui/savepoint/internal/record"
 	"github.com/liap-tui/savepoint/internal/repair"
 )
 
@@ -34,6 +38,9 @@ func (db *DB) repairMachine(ctx context.Context, k *kind, q *repair.Request) (r 
 			return r, err
 		}
 	}
+	if db.takenOver(ctx, k, q.ID, q.Seen) {
+		return r, errIDTaken
+	}
 	switch q.Op {
 	case repair.Check:
 		r.Game = db.storedGame(ctx, k, q.ID)
@@ -51,6 +58,9 @@ func (db *DB) repairMachine(ctx context.Context, k *kind, q *repair.Request) (r 
 			r.Head, err = json.Marshal(&h)
 		}
 	case repair.Redact:
+		if err := db.checkGame(ctx, k, q.ID, q.Game); err != nil {
+			return r, err
+		}
 		err = db.redact(ctx, k, q.ID, q.Seqs, false, func(rec *AnyRecord) error { return clearRecord(rec, &q.Redaction) })
 	case repair.Purge:
 		err = db.purgeCompletely(ctx, k, q.ID, q.Game)
@@ -74,14 +84,29 @@ func (db *DB) storedGame(ctx context.Context, k *kind, id string) repair.Game {
 }
 
 // checkGame returns an error if want is not zero and another game has its ID.
-func (db *DB) checkGame(ctx context.Context, m *machine, want repair.Game) error {
+func (db *DB) checkGame(ctx context.Context, k *kind, id string, want repair.Game) error {
 	if want == (repair.Game{}) {
 		return nil
 	}
-	if now := db.storedGame(ctx, m.kind, m.id); now != want && now != (repair.Game{}) {
-		return errors.New("a new machine may have taken the ID, so nothing was changed: run the command again to see the current one")
+	if now := db.storedGame(ctx, k, id); now != want && now != (repair.Game{}) {
+		return errIDTaken
 	}
 	return nil
+}
+
+var errIDTaken = errors.New("a new machine may have taken the ID, so nothing was changed: run the command again to see the current one")
+
+// takenOver reports whether a new game of package keep has taken an ID after record seq, which the
+// head does not show. It ignores records that cannot be read, so that corrupt games can be repaired.
+func (db *DB) takenOver(ctx context.Context, k *kind, id string, seq uint64) (taken bool) {
+	if k.patched == nil || seq == 0 {
+		return false
+	}
+	_, _ = db.logOf(k, id).Walk(ctx, machinelog.Records(seq, engine.All), func(e *machinelog.Entry) error {
+		taken = taken || e.Record != nil && slices.Contains(e.Record.Tags, record.TagNewGame)
+		return nil
+	})
+	return taken
 }
 
 // checkRepair returns an error if a repair would not reach a game that package keep has in memory.

@@ -45,7 +45,7 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 		if what, err = look(d, head); err == nil && what != "" {
 			var r repair.Result
 			r, err = d.repairer().Repair(ctx, repair.Request{Op: repair.Check, Kind: q.Kind, ID: q.Target()})
-			if q.Op == repair.Purge {
+			if q.Seen = head.Seq; q.Op == repair.Purge || q.Op == repair.Redact {
 				q.Game = r.Game
 			}
 		}

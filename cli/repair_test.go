@@ -328,6 +328,17 @@ func liveParlor(t *testing.T, follow bool) (path string, k keep.Kind[parlor], s 
 	return path, k, s, room, reloaded
 }
 
+func TestRepair_NewRoomTakesID(t *testing.T) {
+	path, _, s, _, _ := liveParlor(t, true)
+	for n, args := range [][]string{{"purge", path, "p"}, {"set", path, "p", "turn.score=3"}, {"redact", path, "p", "1", "-actor"}} {
+		code, text := runDuring(t, func() {
+			must(s.Save(t.Context(), "p", &parlor{turn: &parlorGuest{score: 2}, deck: []int{n}}))
+		}, args...)
+		assert.NotZero(t, code)
+		assert.Contains(t, text, "taken the ID")
+	}
+}
+
 func TestSet_Keep(t *testing.T) {
 	path, k, s, room, reloaded := liveParlor(t, true)
 	guest, conn := room.turn, room.turn.conn

@@ -37,6 +37,8 @@ const (
 
 // A Request describes one repair.
 type Request struct {
+	Seen uint64 // the machine's seq when the operator was asked, or 0
+
 	Op            Op
 	Kind, ID      string
 	Actor, Reason string
