@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../../
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20261229160843-512868e9bed2
+	github.com/liap-tui/savepoint v0.0.0-20261231030910-f1b5620cdcb8
 	github.com/stretchr/testify v1.12.1
 )
 
