@@ -404,8 +404,19 @@ func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange
 		}
 		return head, err
 	}
+	// An unencrypted machine may have received its first key since. The load cannot start again
+	// once it has passed on an item, so it fetches that key. A failure is reported as errOtherKey.
+	meet := func(id record.SecretID, encrypted bool) {
+		if s == nil && encrypted {
+			if s = e.keys.matching(machine, id); s == nil {
+				s, _, _ = e.keys.find(ctx, machine, id)
+				e.keys.forgetPlain(machine)
+			}
+		}
+	}
 	head, err := e.Engine.Load(ctx, machine, want, func(it engine.Item) error {
 		if it.Err == nil {
+			meet(secretOf(&it))
 			var err error
 			if it, err = openItem(machine, it, s); err != nil {
 				return err
@@ -414,6 +425,7 @@ func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange
 		return fn(it)
 	})
 	if err == nil && record.Encrypted(head.Bytes) {
+		meet(record.SecretOfHead(head.Bytes))
 		err = openHead(machine, &head, s)
 	}
 	if errors.Is(err, errOtherKey) {

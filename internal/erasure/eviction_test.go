@@ -1,6 +1,7 @@
 package erasure
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
@@ -122,4 +123,41 @@ func TestEviction_EncryptedDuringARead(t *testing.T) {
 	require.NoError(t, c.MakeKey(t.Context(), machine, false))
 	c.append(machine, 3)
 	assert.Equal(t, first, c.storedKey(machine), "the machine has a second key")
+}
+
+// beforeLoad is an engine that calls a function before its next Load.
+type beforeLoad struct {
+	engine.Engine
+	fn func()
+}
+
+func (e *beforeLoad) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
+	if before := e.fn; before != nil {
+		e.fn = nil
+		before()
+	}
+	return e.Engine.Load(ctx, machine, want, fn)
+}
+
+// A machine gets its first key after a Load has found it unencrypted.
+func TestEviction_FirstKeyDuringALoad(t *testing.T) {
+	for to := uint64(1); to <= 2; to++ { // With 1, only the head is encrypted.
+		c, machine := newCrowded(t), record.MachineKey("plain", "p")
+		c.append(machine, 1)
+		_, err := c.Load(t.Context(), machine, engine.LoadRange{}, nil)
+		require.NoError(t, err)
+		c.Engine.Engine = &beforeLoad{c.Inner(), func() {
+			require.NoError(t, c.MakeKey(t.Context(), machine, false))
+			c.append(machine, 2)
+			c.evict()
+		}}
+		var read uint64
+		_, err = c.Load(t.Context(), machine, engine.LoadRange{Events: true, To: to}, func(it engine.Item) error {
+			read++
+			assert.Equal(t, "private", string(it.Bytes))
+			return it.Err
+		})
+		require.NoError(t, err)
+		assert.Equal(t, to, read)
+	}
 }

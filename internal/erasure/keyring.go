@@ -182,6 +182,16 @@ func (r *Keyring) setPlain(machine string, before uint64) *record.Secret {
 	return s
 }
 
+// forgetPlain undoes setPlain, for a machine that another process has encrypted.
+func (r *Keyring) forgetPlain(machine string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s, ok := r.cached(machine); ok && s == nil {
+		delete(r.young, machine)
+		delete(r.old, machine)
+	}
+}
+
 func (r *Keyring) forget(machine string) {
 	r.mu.Lock()
 	delete(r.unstored, machine)
