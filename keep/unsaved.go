@@ -58,7 +58,7 @@ func (v *saving[T]) refuse() {
 		if was && is || !was && !is && v.situation == deleted && b.deleting && b.lastMove == nil {
 			allowed = lateChanges
 		}
-		v.loses = skips.changes > allowed || v.situation == changed && !is || v.situation == outdated
+		v.loses = skips.changes > allowed || v.situation == changed || v.situation == outdated
 		v.awaitsRepair = v.situation == changed && g.rooms.repaired != nil && time.Since(skips.stale) < repairWait
 	})
 }
