@@ -22,6 +22,7 @@ import (
 // test that covers it.
 var notRun = []struct{ command, why string }{
 	{`^(mkdir cards |go get |go install |go run \.$)`, "needs a module proxy: make installable installs the same from one"},
+	{`^(go mod edit -replace \S+=DIR|go get)$`, "changes the go.mod of the reader's own module"},
 	{`^go test( \./\.\.\.)?$`, "is the first step of CI"},
 	{`^make `, "is a step of CI, a longer form of one, or changes the tree; TestDocs_Names finds the target"},
 	{`^((SAVEPOINT|CRASHLOAD)_\w+=\S+ )+go test `, "is a long test, which CI runs at a smaller size; only make long runs the one for etcd"},
