@@ -42,9 +42,6 @@ var (
 	// testSupport lists the packages that are outside the layers. They may import anything, and
 	// only tests may import them.
 	testSupport = []string{"internal/test/*", "engine/enginetest", "tests/*", "api", "handover/soak"}
-
-	// vague lists names that say nothing about the contents.
-	vague = []string{"util", "utils", "common", "helper", "helpers", "type", "types", "base", "misc"}
 )
 
 // matches reports whether a path is pattern, or lies below a pattern that ends in "/*".
