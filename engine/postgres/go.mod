@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20261231032646-7d5a20416b60
-	github.com/liap-tui/savepoint/servertest v0.0.0-20261231032646-7d5a20416b60
+	github.com/liap-tui/savepoint v0.0.0-20261231035031-5576b63a8f33
+	github.com/liap-tui/savepoint/servertest v0.0.0-20261231035031-5576b63a8f33
 	github.com/stretchr/testify v1.12.1
 )
 

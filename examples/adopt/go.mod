@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../../
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20261231032646-7d5a20416b60
+	github.com/liap-tui/savepoint v0.0.0-20261231035031-5576b63a8f33
 	github.com/stretchr/testify v1.12.1
 )
 
