@@ -29,10 +29,8 @@ func (b bridged) LoadStamped(ctx context.Context, kind, id string, locked func(d
 }
 
 func (b bridged) DurableStamp(ctx context.Context, kind, id string) (bridge.Stamp, bool) {
-	key := b.db.kinds.any(kind).keyOf(id)
-	var h record.Head
-	stored, err := b.db.logAt(key).Head(ctx)
-	if err != nil || stored.Number == 0 || h.Parse(stored.Bytes, key) != nil {
+	stored, h, err := b.db.logOf(b.db.kinds.any(kind), id).readHead(ctx)
+	if err != nil || stored.Number == 0 {
 		return bridge.Stamp{}, false
 	}
 	return stampOf(stored.Seq, &h), true

@@ -38,7 +38,7 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 		}
 		q.Kind, q.ID = head.Kind, head.ID
 		if d.live != nil {
-			server = d.repairer() // Each call connects anew, so it reaches a successor too.
+			server = d.repairer() // Each call connects again, so it reaches a successor too.
 		} else if _, err := c.machines(ctx, d.DB, head.Kind); err != nil {
 			return err
 		}
