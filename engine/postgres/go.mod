@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20261231035031-5576b63a8f33
-	github.com/liap-tui/savepoint/servertest v0.0.0-20261231035031-5576b63a8f33
+	github.com/liap-tui/savepoint v0.0.0-20261231040750-bea05ed9421e
+	github.com/liap-tui/savepoint/servertest v0.0.0-20261231040750-bea05ed9421e
 	github.com/stretchr/testify v1.12.1
 )
 
