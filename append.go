@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // append checks, encodes and applies one event.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/sampling"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
 )
 
 // Register can tell from a type whether its fields are stored, but not what its encoding methods do

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // This file compares states. An encoding method may write different bytes for equal values, as

@@ -7,7 +7,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/timers"
+	"github.com/liap-tui/savepoint/internal/service/timers"
 )
 
 // pastDeadline returns the deadline of the timer whose event is record seq, which was written at

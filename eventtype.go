@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/sampling"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
 )
 
 // eventType describes one of the event types that a kind lists in Kind.Events.

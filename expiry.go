@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/machinelog"
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/retention"
+	"github.com/liap-tui/savepoint/internal/service/retention"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/report"
 )

@@ -10,10 +10,10 @@ import (
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/erasure"
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/retention"
-	"github.com/liap-tui/savepoint/internal/sealing"
+	"github.com/liap-tui/savepoint/internal/remote/sealing"
+	"github.com/liap-tui/savepoint/internal/service/retention"
+	"github.com/liap-tui/savepoint/internal/storage/erasure"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
 

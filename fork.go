@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/snapshots"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/storage/snapshots"
 )
 
 // Fork creates the machine newID, starting from the state of machine id at point p. The new

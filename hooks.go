@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/async"
+	"github.com/liap-tui/savepoint/internal/run/async"
 	"github.com/liap-tui/savepoint/report"
 )
 

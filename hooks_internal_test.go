@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/liap-tui/savepoint/internal/async"
+	"github.com/liap-tui/savepoint/internal/run/async"
 	"github.com/liap-tui/savepoint/report"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/catalog"
+	"github.com/liap-tui/savepoint/internal/service/catalog"
 )
 
 // ListOptions selects the machines to list. A machine must match all of the fields that are set.

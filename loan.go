@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"sync/atomic"
 
-	"github.com/liap-tui/savepoint/internal/sampling"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
 )
 
 // To give a live state to an application function that may only read it, wrap the call:

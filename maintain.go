@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"github.com/liap-tui/savepoint/internal/heads"
-	"github.com/liap-tui/savepoint/internal/maintain"
-	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/service/maintain"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
 	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/report"
 )

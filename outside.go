@@ -6,12 +6,12 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/contract"
-	"github.com/liap-tui/savepoint/internal/erasure"
-	"github.com/liap-tui/savepoint/internal/mirrors"
-	"github.com/liap-tui/savepoint/internal/offsite"
-	"github.com/liap-tui/savepoint/internal/ownership"
-	"github.com/liap-tui/savepoint/internal/sealing"
+	"github.com/liap-tui/savepoint/internal/remote/mirrors"
+	"github.com/liap-tui/savepoint/internal/remote/offsite"
+	"github.com/liap-tui/savepoint/internal/remote/ownership"
+	"github.com/liap-tui/savepoint/internal/remote/sealing"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/erasure"
 	"github.com/liap-tui/savepoint/internal/succession"
 )
 

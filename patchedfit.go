@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/graph"
-	"github.com/liap-tui/savepoint/internal/kindnote"
-	"github.com/liap-tui/savepoint/internal/patch"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // This file checks the games of package keep that were not encoded from the application's struct,

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/notes"
-	"github.com/liap-tui/savepoint/internal/outdated"
-	"github.com/liap-tui/savepoint/internal/projection"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
+	"github.com/liap-tui/savepoint/internal/service/projection"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
 )
 
 // openProjections sets db.projections.

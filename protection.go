@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/protection"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/remote/protection"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // This file describes a database and its options to package protection, which checks deploys.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/archive"
-	"github.com/liap-tui/savepoint/internal/ownership"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/remote/ownership"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // This file keeps Purge from silently missing the archive that has a machine's data.

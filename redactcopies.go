@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // A redactedReplay replays a log with and without a redaction, side by side. The difference between

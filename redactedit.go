@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/liap-tui/savepoint/internal/carry"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // edit calls the application's callback, and puts its changes into r.records.

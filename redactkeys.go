@@ -3,8 +3,8 @@ package savepoint
 import (
 	"slices"
 
-	"github.com/liap-tui/savepoint/internal/carry"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // clearKeys removes the idempotency key from all records of each write whose actor was cleared,

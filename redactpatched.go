@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/patch"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 func (b bridged) RedactGame(ctx context.Context, kind, id string, r *bridge.Redaction) error {

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/liap-tui/savepoint/internal/edit"
-	"github.com/liap-tui/savepoint/internal/patch"
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/repair"
+	"github.com/liap-tui/savepoint/internal/codec/edit"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
+	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // This file implements the command set. Its record is an ordinary save, so that everything that

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/callback"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // acquireIdle returns the machine with its lock held and no writes queued. It does not load the

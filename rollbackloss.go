@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
 )
 
 // A conversion is a state in the form of an older version.

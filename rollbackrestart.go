@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/heads"
-	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
 )
 
 // A process that registers the newer version after a rollback may be a server, whose players need

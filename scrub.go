@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/contract"
 	"github.com/liap-tui/savepoint/internal/pace"
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/scrub"
+	"github.com/liap-tui/savepoint/internal/service/scrub"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
 

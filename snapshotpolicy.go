@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // A SnapshotPolicy specifies when a write stores a snapshot along with its records, and how many

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/sampling"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // Snapshots, size checks and the cache each encode the full state. For a small state that happens

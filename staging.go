@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"github.com/liap-tui/savepoint/internal/atomicfile"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // stage implements the Stage method of [bridge.Import]. It calls fn with a copy of the database. If

@@ -11,10 +11,10 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/contract"
-	"github.com/liap-tui/savepoint/internal/kindnote"
-	"github.com/liap-tui/savepoint/internal/machinelog"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // States returns the state of a machine at a point, as [Store.At] does, followed by the state after

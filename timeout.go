@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
 // storeTimeout applies the timeout of an [engine.Timeouter] to calls that wait for the store

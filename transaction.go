@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/callback"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // A Tx is the transaction that [DB.Update] passes to its callback. Use [Store.In] to access

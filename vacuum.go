@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
 // Vacuum shrinks the database file by reclaiming the free space left by removed machines and

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/callback"
-	"github.com/liap-tui/savepoint/internal/catalog"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/parallel"
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/rehearsal"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/run/task"
+	"github.com/liap-tui/savepoint/internal/service/catalog"
+	"github.com/liap-tui/savepoint/internal/service/rehearsal"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/succession"
-	"github.com/liap-tui/savepoint/internal/task"
 )
 
 // A warmStart is the work that a new process has done on an extract while the old process was still

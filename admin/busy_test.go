@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/admintime"
+	"github.com/liap-tui/savepoint/internal/bridge/admintime"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/admintime"
-	"github.com/liap-tui/savepoint/internal/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/admintime"
+	"github.com/liap-tui/savepoint/internal/bridge/hidden"
 	"github.com/liap-tui/savepoint/internal/pace"
-	"github.com/liap-tui/savepoint/internal/repair"
-	"github.com/liap-tui/savepoint/internal/unixsocket"
+	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 	"github.com/liap-tui/savepoint/report"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/liap-tui/savepoint/internal/fileid"
+	"github.com/liap-tui/savepoint/internal/sys/fileid"
 )
 
 // A client proves that it may write the database file by opening the file for writing, and passing

@@ -10,8 +10,8 @@ import (
 	"os"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/hidden"
-	"github.com/liap-tui/savepoint/internal/repair"
+	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
 // repairSlot gives the root package and the command-line tool access to the call "repair".

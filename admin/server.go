@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/admintime"
-	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/unixsocket"
+	"github.com/liap-tui/savepoint/internal/bridge/admintime"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 	"github.com/liap-tui/savepoint/report"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/histogram"
+	"github.com/liap-tui/savepoint/internal/run/histogram"
 )
 
 // A counter accumulates the statistics for a Report. All its maps have a maximum size.

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // Options sets the limits above which a machine's behavior is an anomaly. For each limit, 0 selects

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/liap-tui/savepoint/internal/safename"
+	"github.com/liap-tui/savepoint/internal/sys/safename"
 )
 
 const suffix = ".jsonl.gz"

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/async"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/run/async"
 )
 
 // maxReads is how many times an object is read before it is considered corrupt.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/lineage"
+	"github.com/liap-tui/savepoint/internal/remote/lineage"
 )
 
 func init() { lineage.Compare, lineage.PointOf = compare, pointOf }

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // Dir returns a Target that stores objects as files under the directory path. The directory is

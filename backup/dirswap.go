@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // A directory implements conditional writes without locks, so that they work on network file

@@ -5,8 +5,8 @@ import (
 	"crypto/sha256"
 	"os"
 
-	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // chunkRequests is how many chunks a restore reads concurrently.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // archiveIn is the prefix of the archive's objects, which share the target with a backup that is

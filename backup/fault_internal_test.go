@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // TestDir_PutBesideDelete checks that a Put succeeds while a concurrent Delete removes the last

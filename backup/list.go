@@ -13,7 +13,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // A Generation is the part of a backup that was written between one Open of the database and the

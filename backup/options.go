@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/budget"
+	"github.com/liap-tui/savepoint/internal/run/budget"
 )
 
 // Options configure where a continuous backup is stored and how much of it is kept. The backup is

@@ -1,6 +1,6 @@
 package backup
 
-import "github.com/liap-tui/savepoint/internal/lineage"
+import "github.com/liap-tui/savepoint/internal/remote/lineage"
 
 func init() {
 	lineage.RequestCopy = func(k any) <-chan struct{} { return k.(*Continuous).requestCopy() }

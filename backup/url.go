@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // schemes maps a URL scheme to the function that was registered for it.

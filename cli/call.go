@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/advice"
-	"github.com/liap-tui/savepoint/internal/settings"
+	"github.com/liap-tui/savepoint/internal/text/settings"
 )
 
 // A call is one invocation of a command.

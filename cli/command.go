@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/liap-tui/savepoint/internal/settings"
+	"github.com/liap-tui/savepoint/internal/text/settings"
 )
 
 // A command is one subcommand of the tool.

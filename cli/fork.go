@@ -8,7 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/jsonform"
-	"github.com/liap-tui/savepoint/internal/repair"
+	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
 func forkCommand() *command {

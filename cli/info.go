@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/contract"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
 func infoCommand() *command {

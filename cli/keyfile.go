@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/internal/atomicfile"
-	"github.com/liap-tui/savepoint/internal/textfile"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
 
 // addKey appends a new key to a key file. A new file gets the same owner as the database, because

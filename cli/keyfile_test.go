@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // TestKeysRotate_UTF16 adds a key to a file that a Windows shell has written.

@@ -11,7 +11,7 @@ import (
 	"os"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/invariant"
 )
 

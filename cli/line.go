@@ -16,11 +16,11 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/settings"
-	"github.com/liap-tui/savepoint/internal/statedoc"
-	"github.com/liap-tui/savepoint/internal/textfile"
-	"github.com/liap-tui/savepoint/internal/timeparse"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/storage/statedoc"
+	"github.com/liap-tui/savepoint/internal/text/settings"
+	"github.com/liap-tui/savepoint/internal/text/textfile"
+	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
 // An importedLine is one line of an import, either printed by export or produced by a mapping.

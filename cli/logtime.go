@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/timeparse"
+	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
 // isPartialTime reports whether a time has question marks for unknown digits, as in PGN.

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/admintime"
+	"github.com/liap-tui/savepoint/internal/bridge/admintime"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/cli/internal/csvfile"
-	"github.com/liap-tui/savepoint/internal/textfile"
+	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
 
 // This file reads the input formats that a mapping supports: JSON lines, CSV and PGN.

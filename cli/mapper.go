@@ -14,12 +14,12 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/pgn"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/pgn"
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/settings"
-	"github.com/liap-tui/savepoint/internal/timeparse"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/settings"
+	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
 // A mapper turns the lines of another program into records, in one pass over the input.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/pgn"
-	"github.com/liap-tui/savepoint/internal/textfile"
-	"github.com/liap-tui/savepoint/internal/timeparse"
+	"github.com/liap-tui/savepoint/cli/internal/pgn"
+	"github.com/liap-tui/savepoint/internal/text/textfile"
+	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
 // A mapping is the content of a mapping file, which specifies how the lines of another program

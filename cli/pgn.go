@@ -4,8 +4,8 @@ import (
 	"io"
 	"iter"
 
-	"github.com/liap-tui/savepoint/internal/pgn"
-	"github.com/liap-tui/savepoint/internal/textfile"
+	"github.com/liap-tui/savepoint/cli/internal/pgn"
+	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
 
 // pgnObjects parses the chess games in a PGN file. For each game, it yields one object for the

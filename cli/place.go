@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/plural"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // place determines the seq that a line's record has, or will have, in the database, and stores it

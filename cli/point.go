@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/timeparse"
+	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
 // A pointFlag is a flag.Value for a point in time: a number, a time, or a duration before now. The

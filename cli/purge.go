@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/repair"
+	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
 func purgeCommand() *command {

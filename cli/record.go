@@ -9,9 +9,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/jsonform"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // jsonList prints a JSON array with one element per line.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/repair"
+	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/report"
 )
 

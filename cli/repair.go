@@ -6,9 +6,9 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/hidden"
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/repair"
+	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // repairHelp ends the help of the commands that use call.repair, except for set.

@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/document"
-	"github.com/liap-tui/savepoint/internal/offsite"
+	"github.com/liap-tui/savepoint/internal/remote/offsite"
 )
 
 // A bucket is a directory that is reached as bucket://name, lists in pages, and can fail.

@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/backup"
-	"github.com/liap-tui/savepoint/internal/offsite"
+	"github.com/liap-tui/savepoint/internal/remote/offsite"
 )
 
 // continuous holds the -from flag of the commands that use a continuous backup, and the backup that

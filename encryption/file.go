@@ -11,8 +11,8 @@ import (
 	"runtime"
 	"strconv"
 
-	"github.com/liap-tui/savepoint/internal/plural"
-	"github.com/liap-tui/savepoint/internal/textfile"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
 
 // File returns a [Keys] that reads its keys from the text file at path. The file must be encoded in

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // A Checker is an Engine that can verify that its store contains exactly what was written.

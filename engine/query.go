@@ -28,7 +28,7 @@ type Query struct {
 //
 // The engine need not store Event.Terms separately, and may parse the terms from Event.Bytes
 // instead. For example, the bolt engine stores only Terms.Time. It reads the other terms from the
-// start of Event.Bytes, where savepoint encodes them (see package internal/record). If the bytes of
+// start of Event.Bytes, where savepoint encodes them (see package internal/storage/record). If the bytes of
 // an event are in some other format, the bolt engine filters that event only by kind and time.
 type Querier interface {
 	// Query calls fn for the events that q selects, in position order, or in reverse if Newest is

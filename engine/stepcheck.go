@@ -3,7 +3,7 @@ package engine
 import (
 	"fmt"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // Check returns an error if the step breaks a rule documented on [Step] or [Write]. Such a step is

@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/atomicfile"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/offsite"
+	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/succession"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // killGrace is how long the old process waits, after the new process's timeout, before it kills the

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/protection"
+	"github.com/liap-tui/savepoint/internal/remote/protection"
 )
 
 // protocolVersion changes only if a release cannot work with the previous one. Adding fields or

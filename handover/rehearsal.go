@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/atomicfile"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/protection"
+	"github.com/liap-tui/savepoint/internal/remote/protection"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 const extractName = "rehearsal.db"

@@ -13,7 +13,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/liap-tui/savepoint/internal/unixsocket"
+	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 )
 
 func listenPrivate(path string) (*net.UnixListener, error) { return unixsocket.Listen(path) }

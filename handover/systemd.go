@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/health"
+	"github.com/liap-tui/savepoint/internal/service/health"
 )
 
 // notifySystemd tells the service manager, if there is one, that this process is now the main

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/sse"
+	"github.com/liap-tui/savepoint/internal/text/sse"
 )
 
 // followEvery returns the interval at which a followed machine is checked for moves. That is ten

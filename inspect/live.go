@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/histogram"
-	"github.com/liap-tui/savepoint/internal/sse"
+	"github.com/liap-tui/savepoint/internal/run/histogram"
+	"github.com/liap-tui/savepoint/internal/text/sse"
 	"github.com/liap-tui/savepoint/report"
 )
 

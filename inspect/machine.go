@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/readable"
-	"github.com/liap-tui/savepoint/internal/timeparse"
+	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
 // Limits on a response.

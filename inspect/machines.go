@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/readable"
-	"github.com/liap-tui/savepoint/internal/timeparse"
+	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
 // A search for machines stops after searchTime, and returns its results so far with a cursor. The

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/jsonform"
-	"github.com/liap-tui/savepoint/internal/sse"
+	"github.com/liap-tui/savepoint/internal/text/sse"
 )
 
 // maxStreams limits the number of open streams.

@@ -7,7 +7,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/readable"
-	"github.com/liap-tui/savepoint/internal/timers"
+	"github.com/liap-tui/savepoint/internal/service/timers"
 )
 
 // An outage is a period in which players could not move, in Unix microseconds.

@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/inspect"
+	"github.com/liap-tui/savepoint/internal/service/timers"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
-	"github.com/liap-tui/savepoint/internal/timers"
 	"github.com/liap-tui/savepoint/keep"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/pgn"
+	"github.com/liap-tui/savepoint/cli/internal/pgn"
 )
 
 // board maps squares to pieces for each side, for example "e1" to "K".

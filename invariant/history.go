@@ -7,7 +7,7 @@ import (
 	"iter"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 var errNoTypes = fmt.Errorf("%w: some of the machine's past states are not stored and must be rebuilt from its events: register the kind first", savepoint.ErrUnsupported)

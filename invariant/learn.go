@@ -11,8 +11,8 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/parallel"
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // ErrTooFew means that there are fewer than ten machines to learn from.

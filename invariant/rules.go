@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/liap-tui/savepoint/internal/plural"
-	"github.com/liap-tui/savepoint/internal/textfile"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
 
 // Rules holds the invariants of a kind. A rules file contains a Rules value, encoded with

@@ -3,7 +3,7 @@ package invariant
 import (
 	"fmt"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // Learn warns if it estimates that more than one in warnOneIn correct machines would break a

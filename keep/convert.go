@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/liap-tui/savepoint/internal/graph"
-	"github.com/liap-tui/savepoint/internal/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
 )
 
 // A Conversion tells a [Kind] how to store a type that cannot be stored as it is. [Convert] creates

@@ -10,10 +10,10 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/graph"
-	"github.com/liap-tui/savepoint/internal/hidden"
-	"github.com/liap-tui/savepoint/internal/logonce"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
+	"github.com/liap-tui/savepoint/internal/run/logonce"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // A Kind describes the games of the struct type T. Only Name is required.

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
 )
 
 // This file warns about stored games that an option misses because it was added after their latest

@@ -5,7 +5,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
 )
 
 // Redact rewrites the history of a game, to remove a player's name, for example. It calls fn once

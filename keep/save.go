@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/graph"
-	"github.com/liap-tui/savepoint/internal/patch"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
 )
 
 // Save stores the changes to a game since its last save, and creates the game if it does not exist.

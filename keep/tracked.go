@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"weak"
 
-	"github.com/liap-tui/savepoint/internal/graph"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
 )
 
 // tracked holds the data that a Store keeps for each game in memory. It is released when the game

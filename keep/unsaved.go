@@ -10,7 +10,7 @@ import (
 	"time"
 	"weak"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // Send cannot return an error, so the saves that it has to skip are reported in the log and in the

@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/liap-tui/savepoint/internal/histogram"
+	"github.com/liap-tui/savepoint/internal/run/histogram"
 	"github.com/liap-tui/savepoint/report"
 )
 

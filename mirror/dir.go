@@ -1,6 +1,6 @@
 package mirror
 
-import "github.com/liap-tui/savepoint/internal/atomicfile"
+import "github.com/liap-tui/savepoint/internal/sys/atomicfile"
 
 // Dir returns a Mirror that stores values as files under the directory path, which is created when
 // the first value is stored. Each file is replaced atomically: it is written under a temporary

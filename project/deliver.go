@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/outdated"
-	"github.com/liap-tui/savepoint/internal/projection"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
+	"github.com/liap-tui/savepoint/internal/service/projection"
 )
 
 // failure records the recent failures of the handler, which determine how Run retries the records.

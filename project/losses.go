@@ -6,7 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/projection"
+	"github.com/liap-tui/savepoint/internal/service/projection"
 )
 
 type machine struct{ kind, id string }

@@ -19,7 +19,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/pace"
-	"github.com/liap-tui/savepoint/internal/projection"
+	"github.com/liap-tui/savepoint/internal/service/projection"
 )
 
 // Options configure [Run]. The zero value of a field selects its default.

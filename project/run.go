@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/lease"
-	"github.com/liap-tui/savepoint/internal/outdated"
 	"github.com/liap-tui/savepoint/internal/pace"
-	"github.com/liap-tui/savepoint/internal/projection"
+	"github.com/liap-tui/savepoint/internal/service/lease"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
+	"github.com/liap-tui/savepoint/internal/service/projection"
 )
 
 const (

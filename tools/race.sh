@@ -10,9 +10,9 @@ cd "$(dirname "$0")/.."
 
 concurrent=(
 	. ./admin ./backup ./cli ./engine/memory ./handover ./view
-	./internal/async ./internal/callback ./internal/catalog ./internal/maintain ./internal/mirrorqueue ./internal/mirrors
-	./internal/pace ./internal/parallel ./internal/projection ./internal/retention ./internal/timers
-	./internal/queue ./internal/sse ./internal/test/swarm ./internal/task
+	./internal/run/async ./internal/run/callback ./internal/service/catalog ./internal/service/maintain ./internal/remote/mirrorqueue ./internal/remote/mirrors
+	./internal/pace ./internal/run/parallel ./internal/service/projection ./internal/service/retention ./internal/service/timers
+	./internal/run/queue ./internal/text/sse ./internal/test/swarm ./internal/run/task
 )
 slow=(./tests/*/ ./engine/bolt ./engine/bolt/internal/journal)
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/sse"
+	"github.com/liap-tui/savepoint/internal/text/sse"
 )
 
 const heartbeat = 5 * time.Second

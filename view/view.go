@@ -17,7 +17,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/hidden"
 )
 
 // A View shows the machines of a Store. V is the part of a state that a viewer, such as a player,

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/pace"
-	"github.com/liap-tui/savepoint/internal/parallel"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 )
 
 // A size describes the file and the load.

@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // Recovered compares the rebuild of one machine (a snapshot and 50 events) with a

@@ -7,7 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/bench/workload"
-	"github.com/liap-tui/savepoint/internal/queue"
+	"github.com/liap-tui/savepoint/internal/run/queue"
 )
 
 // groupStore groups the appends of many goroutines with savepoint's own committer, and passes them

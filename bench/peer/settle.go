@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/boltbridge"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 )
 
 // A settler is a store that first writes to a log, and later moves that data to its final place.

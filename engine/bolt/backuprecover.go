@@ -10,7 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // recover replaces [backup.mark] for an engine that serves the journal's groups from memory,

@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
-	"github.com/liap-tui/savepoint/internal/format"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // betweenParts returns the file as a crash before the last transaction of a checkpoint leaves it.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"runtime"
 
-	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 

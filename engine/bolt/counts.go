@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/format"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // fileCounters holds the last numbers assigned, so that none is reused, and the number of machines.

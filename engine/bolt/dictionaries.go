@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 

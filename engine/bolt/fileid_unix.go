@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/liap-tui/savepoint/internal/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // fileID identifies a file while it is open.

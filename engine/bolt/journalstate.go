@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 	"github.com/liap-tui/savepoint/internal/advice"
-	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // journalState describes the journal of an open file: its location, and the LSN up to which it is

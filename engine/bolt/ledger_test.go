@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // TestLedger_RefusesNewerHead: a machine whose head has the format of a later build

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // Note returns the value of a note, which is a small named value that belongs to no machine. It

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/boltbridge"
-	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // fieldRestored is a field number. MarkRestored begins a new era, and stores this field in it. The

@@ -7,7 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/sorter"
-	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // salvageScan receives the entries and bytes that are found while the corrupt file is read, and

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/liap-tui/savepoint/internal/format"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // foundEvent is an event of a machine, with the kind and the schema version from its block's

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // session is the state that each write transaction saves for the next Open. It is stored as an

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/liap-tui/savepoint/internal/format"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // storeSnapshots stores or removes each of the pending snapshots. It sorts the slice in place, by

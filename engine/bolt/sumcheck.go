@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/format"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // contentChecks runs the checks that compare an open file's buckets with their checksums. Apart

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/notes"
-	"github.com/liap-tui/savepoint/internal/plural"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // ErrNotCopy means that the target is neither empty nor an unmodified copy of the source, so a copy

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/notes"
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // A receipt is the note that a copy leaves in its target. From it, the next copy learns where the

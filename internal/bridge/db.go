@@ -15,12 +15,12 @@ import (
 	"log/slog"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/hidden"
-	"github.com/liap-tui/savepoint/internal/protection"
-	"github.com/liap-tui/savepoint/internal/record"
-	"github.com/liap-tui/savepoint/internal/rehearsal"
-	"github.com/liap-tui/savepoint/internal/repair"
-	"github.com/liap-tui/savepoint/internal/timers"
+	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/remote/protection"
+	"github.com/liap-tui/savepoint/internal/service/rehearsal"
+	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/service/timers"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // Of returns the unexported operations of a *savepoint.DB.

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"sync"
 
-	"github.com/liap-tui/savepoint/internal/graph"
-	"github.com/liap-tui/savepoint/internal/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
 )
 
 // Patched is what the root package must know about a kind that package keep has registered. The

@@ -3,7 +3,7 @@ package bridge
 import (
 	"context"
 
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // Record is one item to import with [Import.Put]: either a record of a machine, with all of its

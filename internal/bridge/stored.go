@@ -4,7 +4,7 @@ import (
 	"context"
 	"reflect"
 
-	"github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // Stored is the stored form of the current value in a loop over DB.States or DB.Events. It

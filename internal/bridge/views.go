@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/liap-tui/savepoint/internal/hidden"
-	"github.com/liap-tui/savepoint/internal/sampling"
+	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
 )
 
 // A Subscription reports the next change of one machine.

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 

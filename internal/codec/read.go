@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // A ShapeError means that a value is well formed but does not fit the type that it is decoded into.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // Limits bounds what Scan accepts. A zero field means the default.

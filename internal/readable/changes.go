@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/patch"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
 )
 
 // Changes returns a line of the form "path: old → new" for each difference between two states of a

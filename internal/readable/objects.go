@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/liap-tui/savepoint/internal/patch"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
 )
 
 // Keys in the documents of package keep; see docs/internals/FORMAT.md.

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/patch"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
 )
 
 // A side is one of the two states of a comparison.

@@ -35,7 +35,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/boltbridge"
+	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 )
 
 // dbName is the name of the file in the current directory.

@@ -31,7 +31,7 @@ func eachFunc(files []source.Parsed, fn func(f source.Parsed, recv string, d *as
 // called only by package machinelog, by engines and by their wrappers.
 func TestHouse_OneReader(t *testing.T) {
 	inRoot(t)
-	engines := []string{"engine/", "admin/", "bench/", "internal/contract/", "internal/erasure/", "internal/test/faulty/"}
+	engines := []string{"engine/", "admin/", "bench/", "internal/storage/contract/", "internal/storage/erasure/", "internal/test/faulty/"}
 	inReader := 0
 	eachFunc(source.Parse(t), func(f source.Parsed, recv string, d *ast.FuncDecl) {
 		wraps := d.Name.Name == "Load" && d.Type.Params.NumFields() == 4
@@ -41,7 +41,7 @@ func TestHouse_OneReader(t *testing.T) {
 		for n := range ast.Preorder(d) {
 			if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 4 {
 				if s, ok := call.Fun.(*ast.SelectorExpr); ok && s.Sel.Name == "Load" {
-					assert.Equal(t, "internal/machinelog", f.Dir(), "%s: read the log with package machinelog", f.Fset.Position(call.Pos()))
+					assert.Equal(t, "internal/storage/machinelog", f.Dir(), "%s: read the log with package machinelog", f.Fset.Position(call.Pos()))
 					inReader++
 				}
 			}

@@ -419,9 +419,9 @@ func TestDocs_HealthReasons(t *testing.T) {
 		return slices.Sorted(maps.Keys(names))
 	}
 	const added = `(?:\.add\([\w.]+, |judge\(|part\([\w.]+, )"(\w+)"`
-	files, err := filepath.Glob("internal/health/*.go")
+	files, err := filepath.Glob("internal/service/health/*.go")
 	require.NoError(t, err)
-	reasons := find("internal/outdated/outdated.go", "", `What: "(\w+)"`)
+	reasons := find("internal/service/outdated/outdated.go", "", `What: "(\w+)"`)
 	for _, file := range files {
 		reasons = append(reasons, find(file, "", added)...)
 	}

@@ -33,9 +33,9 @@ var (
 	dependencies = map[string][]string{
 		bbolt:   {"engine/bolt", "cli/internal/diskrate"},
 		msgpack: {"internal/codec"},
-		snappy:  {"internal/format", "backup"},
-		system:  {"engine/bolt", "internal/fileid", "handover"},
-		cgroups: {"internal/budget"},
+		snappy:  {"internal/storage/format", "backup"},
+		system:  {"engine/bolt", "internal/sys/fileid", "handover"},
+		cgroups: {"internal/run/budget"},
 		testify: nil,
 	}
 

@@ -8,7 +8,7 @@ import (
 
 	_ "github.com/liap-tui/savepoint" // links the packages that declare notes
 	_ "github.com/liap-tui/savepoint/engine/transfer"
-	"github.com/liap-tui/savepoint/internal/notes"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
 )
 
 // TestDocs_Notes checks that the table of notes says what happens to each note if it is corrupt.

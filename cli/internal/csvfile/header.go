@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/liap-tui/savepoint/internal/textfile"
+	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
 
 // The header must be within this many bytes and lines of the start.

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/liap-tui/savepoint/internal/textfile"
+	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
 
 // maxColumns is the maximum number of cells in a row. It limits the memory needed for a row that

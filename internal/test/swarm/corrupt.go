@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	sp "github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/format"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // opCorrupt corrupts the stored values of the games with one ID, and checks that:

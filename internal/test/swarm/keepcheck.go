@@ -11,9 +11,9 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/kindnote"
-	"github.com/liap-tui/savepoint/internal/machinelog"
-	stored "github.com/liap-tui/savepoint/internal/record"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	stored "github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // originKey is the key under which a migrated game carries its stored form. It must stay in memory.

@@ -7,7 +7,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/kindnote"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
 )
 
 // reusingGame is the state of a mistaken successor of version 2. It has a new field Gold, and no

@@ -14,7 +14,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // ErrDamaged is matched by every error about corrupt pages. Other errors come from reading the

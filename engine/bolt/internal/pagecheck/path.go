@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sort"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // Leaf is a leaf page of a tree, with the range [Lo, Hi) of keys that belong in it. A nil bound is

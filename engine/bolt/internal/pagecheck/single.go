@@ -3,7 +3,7 @@ package pagecheck
 import (
 	"io"
 
-	"github.com/liap-tui/savepoint/internal/plural"
+	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // Single locates the value in leaf page id, which must contain the given key and no other. size and

@@ -1,0 +1,61 @@
+// Package boltbridge gives the root package and tests access to operations and settings that
+// package bolt does not export.
+package boltbridge
+
+import (
+	"context"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+)
+
+// File provides the unexported operations of a *bolt.Engine. Most serve a quick handover.
+type File interface {
+	// Prepare does part of Close's work in advance, while commits continue. That work is mainly a
+	// checkpoint of the journal. leaving means that another process is waiting for the file, so
+	// that every millisecond of Close counts. Prepare then checkpoints even a small journal, and
+	// releases the file's mapped pages.
+	Prepare(ctx context.Context, leaving bool) error
+	// KeepSpace makes Close leave the journal and the file at their current sizes.
+	KeepSpace()
+	// HeadsSum returns a checksum of the heads in the buckets, which omits the journal. After Close,
+	// it returns the checksum that the file was closed with, if the heads had been compared with it.
+	// The result is "" if it is unknown.
+	HeadsSum() string
+	// TrustHeads lets reads and writes proceed while the heads are compared with their checksum. Call
+	// it only if the previous process has just closed the file with the same HeadsSum.
+	TrustHeads()
+	// RunningCheckpoint returns a function that waits for the checkpoint in progress, or nil if
+	// there is none.
+	RunningCheckpoint() (await func())
+	// Protection reports how the engine was configured to protect its data.
+	Protection() Protection
+	// Keys returns the IDs of the encryption keys without which the file does not open.
+	Keys() ([]uint32, error)
+	// KeyChecks returns the encryption.Key.Check of each of those keys, by ID.
+	KeyChecks() (map[uint32][8]byte, error)
+}
+
+// Protection describes how a database's data is protected.
+type Protection struct{ Encrypted, BackedUp bool }
+
+// FileOf returns the File of an engine of package bolt, or of a type that embeds one. It returns
+// nil for anything else.
+func FileOf(engine any) File {
+	if e, ok := engine.(hidden.Holder[File]); ok {
+		return hidden.Get(e)
+	}
+	return nil
+}
+
+// OpenReleased is like bolt.Open, for a file that another server has just closed. To start quickly,
+// it always defers the checks of the file's pages. bolt.Open defers them only for large files.
+//
+// It is a variable, which package bolt sets, because two public types cross: options is a
+// *bolt.Options, and the result is a *bolt.Engine.
+var OpenReleased func(path string, options any) (engine.Engine, error)
+
+// MarkRestored is like bolt.MarkRestored, and also sets the time that the file reports as
+// engine.Identity.Left. It is a variable, which package bolt sets, because no engine is open.
+var MarkRestored func(path string, opening, change uint64, taken time.Time) error

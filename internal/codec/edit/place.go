@@ -1,0 +1,309 @@
+package edit
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
+)
+
+// These belong to the documents of package keep; see docs/internals/FORMAT.md.
+const (
+	refKey      = "$ref"
+	atKey       = "$at"
+	lenKey      = "$len"
+	objectsKey  = "$objects"
+	externalKey = "$external"
+
+	minLastingID = 1 << 24 // IDs from here on identify an object throughout a game's history
+)
+
+// A document is an encoded state. Its values are identified by their offsets.
+type document struct {
+	b     []byte
+	graph bool // see Type.Graph
+}
+
+// A place is where a value is, or would be inserted.
+type place struct {
+	parent int // the map, list or byte string that contains it
+	entry  int // where its key starts; the same as start if it has none
+	start  int
+	end    int // the same as start if the value is absent
+
+	key    []byte   // the encoded key of an absent map entry
+	owners []string // what identifies the objects that the path leads through
+}
+
+func (d document) class(i int) codec.Class { return codec.ClassOf(d.b[i]) }
+
+// header returns the number of children of the value at i, and the offset of the first.
+func (d document) header(i int) (n, first int) {
+	switch d.class(i) {
+	case codec.Map:
+		n, first, _ = codec.ReadMap(d.b, i)
+	case codec.Array:
+		n, first, _ = codec.ReadArray(d.b, i)
+	case codec.Binary:
+		content, end, _ := codec.ReadBytes(d.b, i)
+		n, first = len(content), end-len(content)
+	default:
+		first = codec.Skip(d.b, i, 1)
+	}
+	return n, first
+}
+
+// children yields the entries of a map or the elements of a list, by their keys or indexes.
+func (d document) children(i int) iter.Seq2[string, place] {
+	return func(yield func(string, place) bool) {
+		n, at := d.header(i)
+		for index := 0; index < n && d.class(i) != codec.Binary; index++ {
+			name, p := strconv.Itoa(index), place{parent: i, entry: at, start: at}
+			if d.class(i) == codec.Map {
+				p.start = codec.Skip(d.b, at, 1)
+				name = fmt.Sprint(decode(d.b[at:p.start]))
+			}
+			p.end = codec.Skip(d.b, p.start, 1)
+			if at = p.end; !yield(name, p) {
+				return
+			}
+		}
+	}
+}
+
+func (d document) child(i int, name string) (place, bool) {
+	for have, p := range d.children(i) {
+		if have == name {
+			return p, true
+		}
+	}
+	return place{}, false
+}
+
+// has reports whether the value at i is a map with the given key.
+func (d document) has(i int, key string) bool {
+	_, ok := d.child(i, key)
+	return ok
+}
+
+// number returns the integer that the map at i has under key.
+func (d document) number(i int, key string) (n int64, ok bool) {
+	if p, found := d.child(i, key); found {
+		n, _, ok = codec.ReadInt(d.b, p.start)
+	}
+	return n, ok
+}
+
+// objects adds the objects at and below p to found, by their IDs.
+func (d document) objects(p place, found map[int64]place) map[int64]place {
+	for name, c := range d.children(p.start) {
+		if id, _, ok := codec.ReadInt(d.b, c.start); ok && name == patch.IDKey {
+			found[id] = p
+		}
+		d.objects(c, found)
+	}
+	return found
+}
+
+// A window is the part of a list that a slice refers to. The zero value is the entire list.
+type window struct {
+	partial   bool
+	from, len int
+}
+
+// target returns what the reference at i refers to.
+func (d document) target(i int, id int64) (p place, w window, ok bool) {
+	root := place{end: len(d.b)}
+	if p, ok = d.objects(root, map[int64]place{0: root})[id]; !ok {
+		if p, ok = d.child(0, objectsKey); ok {
+			p, ok = d.child(p.start, strconv.FormatInt(id, 10))
+		}
+	}
+	var steps []any
+	if at, found := d.child(i, atKey); found {
+		steps, _ = decode(d.value(at)).([]any)
+	}
+	if n, found := d.number(i, lenKey); found {
+		w = window{partial: true, len: int(n)}
+		if last := len(steps) - 1; last >= 0 {
+			from, isIndex := steps[last].(int64)
+			w.from, steps, ok = int(from), steps[:last], ok && isIndex
+		}
+	}
+	for _, s := range steps {
+		if inner, wrapped := d.child(p.start, patch.ValueKey); wrapped {
+			p = inner
+		}
+		if ok {
+			p, ok = d.child(p.start, fmt.Sprint(s))
+		}
+	}
+	return p, w, ok
+}
+
+// content follows references, and enters the wrappers of interfaces and objects.
+func (d document) content(p place) (_ place, w window, _ error) {
+	owners := p.owners
+	for range codec.MaxDepth {
+		if p.owners = owners; d.class(p.parent) == codec.Binary || d.class(p.start) != codec.Map {
+			return p, w, nil
+		}
+		if id, _ := d.number(p.start, patch.IDKey); d.graph && id >= minLastingID {
+			owners = append(owners, strconv.FormatInt(id, 10))
+		}
+		inner, wrapped := d.child(p.start, patch.ValueKey)
+		id, isRef := d.number(p.start, refKey)
+		switch {
+		case wrapped && (d.graph || d.has(p.start, codec.TypeKey)):
+			p = inner
+		case d.graph && isRef:
+			if p, w, isRef = d.target(p.start, id); !isRef {
+				return p, w, errors.New("the path leads through a reference that cannot be followed: name the place where the value is stored")
+			}
+		case d.graph && d.has(p.start, externalKey):
+			return p, w, errors.New("the path leads into a value of Kind.External, which is not stored with the game")
+		default:
+			p.owners = owners
+			return p, w, nil
+		}
+	}
+	return p, w, errors.New("the path leads into a cycle of references")
+}
+
+// find returns the place of a path, whose last step may be absent. If the path ends at a reference
+// or a wrapper, enter selects its content.
+func (d document) find(steps []step, enter bool) (place, error) {
+	p := place{end: len(d.b)}
+	for n, s := range steps {
+		if d.graph && slices.Contains([]string{patch.MetaKey, patch.IDKey, refKey}, s.name) {
+			return p, fmt.Errorf("the library maintains %s: set the game's own fields", s.name)
+		}
+		if d.class(p.parent) == codec.Binary {
+			return p, fmt.Errorf("%s is an integer, which has no fields or elements", s.from)
+		}
+		outer, w, err := p, window{}, error(nil)
+		if s.name != patch.ValueKey || !d.has(p.start, s.name) {
+			outer, w, err = d.content(p)
+		}
+		if err == nil {
+			p, err = d.step(outer.start, w, s)
+		}
+		if err != nil {
+			return p, err
+		}
+		if p.owners = outer.owners; p.start == p.end && n < len(steps)-1 {
+			return p, d.missing(p.parent, s)
+		}
+		p.owners = append(p.owners, d.identity(p)...)
+	}
+	if !enter || p.start == p.end {
+		return p, nil
+	}
+	p, w, err := d.content(p)
+	if err == nil && w.partial {
+		err = errors.New("the list shares its elements with another: set them one by one")
+	}
+	return p, err
+}
+
+// step returns the place that s selects in the value at i.
+func (d document) step(i int, w window, s step) (place, error) {
+	n, first := d.header(i)
+	end := codec.Skip(d.b, i, 1)
+	absent := place{parent: i, entry: end, start: end, end: end}
+	switch class := d.class(i); {
+	case class == codec.Array || class == codec.Binary:
+		index, err := strconv.Atoi(s.name)
+		if err == nil && w.partial && index >= w.len {
+			return absent, fmt.Errorf("%s has no element %d: its length is %d", s.from, index, w.len)
+		}
+		if err != nil || index < 0 || index > n || index == n && class == codec.Binary {
+			return absent, d.missing(i, s)
+		}
+		if index += w.from; class == codec.Binary {
+			return place{parent: i, entry: first + index, start: first + index, end: first + index + 1}, nil
+		}
+		s.name = strconv.Itoa(index)
+	case class == codec.Map || d.b[i] == codec.Nil:
+		if d.graph && strings.HasPrefix(s.name, "$") && (d.has(i, "$"+s.name) || !d.has(i, s.name)) {
+			s.name = "$" + s.name
+		}
+		absent.key = codec.AppendString(nil, s.name)
+		if key, err := strconv.ParseInt(s.name, 10, 64); err == nil && (n == 0 && !s.quoted || n > 0 && d.class(first) == codec.Integer) {
+			absent.key, s.name = codec.AppendInt(nil, key), strconv.FormatInt(key, 10)
+		}
+	default:
+		return absent, fmt.Errorf("%s is %s, which has no fields or elements", s.from, typeName(decode(d.b[i:end])))
+	}
+	if p, ok := d.child(i, s.name); ok {
+		return p, nil
+	}
+	return absent, nil
+}
+
+// missing returns the error for a step that selects nothing in the value at i.
+func (d document) missing(i int, s step) error {
+	n, _ := d.header(i)
+	if c := d.class(i); c == codec.Array || c == codec.Binary {
+		return fmt.Errorf("%s has no element %s: its length is %d", s.from, s.name, n)
+	}
+	var names []string
+	for name := range d.children(i) {
+		if strings.EqualFold(name, strings.ReplaceAll(s.name, "_", "")) {
+			return fmt.Errorf("%s has no field or key %q (did you mean %s?)", s.from, s.name, name)
+		}
+		if !strings.HasPrefix(name, "$") {
+			names = append(names, name)
+		}
+	}
+	if names == nil {
+		return fmt.Errorf("%s has no field or key %q (it is empty)", s.from, s.name)
+	}
+	if most := 20; len(names) > most {
+		names = append(names[:most], "...")
+	}
+	return fmt.Errorf("%s has no field or key %q (it has %s)", s.from, s.name, strings.Join(names, ", "))
+}
+
+// value returns the encoded value at p, or nil if it is absent.
+func (d document) value(p place) []byte {
+	switch {
+	case p.start == p.end:
+		return nil
+	case d.class(p.parent) == codec.Binary:
+		return codec.AppendInt(nil, int64(d.b[p.start]))
+	}
+	return d.b[p.start:p.end]
+}
+
+// with returns a copy of the document that has the value v at p, or no value if v is nil.
+func (d document) with(p place, v []byte) ([]byte, error) {
+	n, first := d.header(p.parent)
+	class := d.class(p.parent)
+	switch {
+	case class == codec.Binary:
+		b, ok := decode(v).(int64)
+		if !ok || b < 0 || b > 255 {
+			return nil, errors.New("a byte must be an integer from 0 to 255")
+		}
+		return slices.Concat(d.b[:p.start], []byte{byte(b)}, d.b[p.end:]), nil
+	case p.start == p.end:
+		n++
+	case v != nil:
+		return slices.Concat(d.b[:p.start], v, d.b[p.end:]), nil
+	case class == codec.Array && p.end != codec.Skip(d.b, p.parent, 1):
+		return nil, errors.New("only the last element can be removed, because the others would move: set the entire list")
+	default:
+		n--
+	}
+	header := codec.AppendMap(nil, n)
+	if class == codec.Array {
+		header = codec.AppendArray(nil, n)
+	}
+	return slices.Concat(d.b[:p.parent], header, d.b[first:p.entry], p.key, v, d.b[p.end:]), nil
+}

@@ -1,0 +1,530 @@
+package graph
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+)
+
+// A decoder holds the state of one call of Decode or Restore. Its methods take the index of a value
+// in the document and return the index after it.
+type decoder struct {
+	*Codec
+	b       []byte
+	objects map[uint32]*object
+	reuse   map[uint32]identity // the resources that Restore fills instead of creating new ones
+	stored  map[uint32]int      // the index of each value in the table of objects
+	pending []pendingObject     // objects of the table that are allocated but not filled yet
+	unions  []pendingObject     // references into objects of the table that may be unions
+	pass    int                 // 1, 2 or 3
+	again   bool                // another pass is needed, mostly because a reference came before its target
+	hosts   []bool              // see Identities
+	position
+
+	reversals []*reversal           // of this pass, in the order in which they were completed
+	shared    map[*object]*reversal // those of converted types that can be nil
+	lockers   []reflect.Value       // the fields of this pass that are a sync.Locker or a *sync.Cond
+	bound     map[address]bool      // the references to locks that Restore has set
+	finish    []func()              // what the pass has left to do once all values are complete
+	mixed     map[mixedField]bool   // the fields that keepOthers has seen
+	returns   []func()              // each puts back the other values of one of them
+
+	// These are collected only if external values are watched; see copies.go.
+	candidates []candidate // of this pass
+	named      []string    // the external values that the document refers to
+}
+
+// A position describes the value that is being decoded.
+type position struct {
+	path      []pathStep
+	place     place
+	copy      *pendingCopy // the temporary memory that the value lies in, if any
+	reversing need         // the plain value that it is a part of, if any
+}
+
+// A pathStep is one element of the path to the value that is being decoded, for error messages. It
+// selects a struct field, an element or a map entry. For an element, index is the element's index.
+// For a map entry, key is true, and index is the byte offset of the entry's key in the document.
+type pathStep struct {
+	field *field
+	index int
+	key   bool
+}
+
+// Decode fills *root, which must be the zero value, from a document that codec.Scan has accepted.
+// It records the IDs of the new graph in ids. The error is an *Error.
+func (c *Codec) Decode(b []byte, root any, ids *Identities) error {
+	ids.mu.Lock()
+	defer ids.mu.Unlock()
+	_, err := c.decode(b, root, ids, nil)
+	return err
+}
+
+// DecodeForPlay is like Decode, for a graph that is going to be played. It then calls attach, which
+// may set skipped fields.
+func (c *Codec) DecodeForPlay(b []byte, root any, ids *Identities, attach func()) error {
+	ids.mu.Lock()
+	d, err := c.decode(b, root, ids, nil)
+	ids.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	if len(d.lockers) > 0 {
+		show := d.hideLockers()
+		attach()
+		show()
+	} else {
+		attach()
+	}
+	c.lookAtSeats(root, ids)
+	return nil
+}
+
+// lookAtSeats records which connections the seats have now.
+func (c *Codec) lookAtSeats(root any, ids *Identities) {
+	if c.seats {
+		_, _ = c.Encode(nil, root, nil, ids) // After an error, Restore keeps fewer connections.
+	}
+}
+
+// Restore is like Decode, but overwrites a graph that is in use. ids must be the Identities of the
+// graph's latest encoding or decoding. The skipped fields of *root keep their values. A resource
+// that also occurs in the document is updated in place, so it remains the same object and keeps its
+// skipped fields too. For structs that are held by value, see seats.go. After an error the graph is
+// unchanged.
+func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
+	if err := c.Decode(b, reflect.New(c.root.typ).Interface(), new(Identities)); err != nil {
+		return err
+	}
+	c.lookAtSeats(root, ids)
+	ids.mu.Lock()
+	defer ids.mu.Unlock()
+	reuse := map[uint32]identity{}
+	for _, i := range ids.known {
+		if !i.object.strong().isNil() {
+			reuse[i.id] = i
+		}
+	}
+	ids.known = nil
+	_, err := c.decode(b, root, ids, reuse)
+	for _, i := range reuse { // A later Restore may bring back the resources that were not reused.
+		ids.known = append(ids.known, i)
+	}
+	if c.seats && err == nil {
+		var sightings []sighting
+		_, sightings, err = c.encode(nil, root, nil, ids)
+		c.vacateSeats(ids, sightings)
+	}
+	return err
+}
+
+func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]identity) (_ *decoder, err error) {
+	a := addressOf(reflect.ValueOf(root))
+	ids.seed(b)
+	d := &decoder{Codec: c, b: b, reuse: reuse, hosts: make([]bool, 2*c.fieldCount), shared: map[*object]*reversal{},
+		bound: map[address]bool{}, mixed: map[mixedField]bool{}}
+	d.objects = map[uint32]*object{0: {nodeKey: nodeKey{plan: c.root, len: pointerNode}, at: a}}
+	defer func() {
+		if x := recover(); x != nil {
+			err = asError(x, d.where)
+		}
+	}()
+	d.indexObjects()
+	// If references come before their targets, the first pass allocates the targets, and the second
+	// fills the same memory again.
+	for d.again = true; d.again && d.pass < 3; {
+		d.pass, d.again, d.reversals, d.lockers, d.finish = d.pass+1, false, nil, nil, nil
+		clear(d.shared)
+		d.candidates = nil
+		d.objects[0].pass, d.place = d.pass, place{container: a.number()}
+		d.fields(c.root, a, 0)
+		d.fillPending()
+	}
+	d.pass++ // All references are set now.
+	d.reverseAll()
+	for _, f := range append(d.finish, d.returns...) {
+		f()
+	}
+	ids.codec, ids.hosts, ids.inner, ids.copies = c, d.hosts, nil, d.copies()
+	for id, o := range d.objects {
+		o.start = o.at.number()
+		if id != 0 {
+			ids.remember(identity{nodeKey: o.nodeKey, id: id, home: o.home, detached: o.detached}, o.at)
+		}
+	}
+	return d, nil
+}
+
+func (d *decoder) where() string {
+	steps := []string{d.root.name}
+	for _, s := range d.path {
+		if !s.key {
+			steps = append(steps, step{s.field, s.index}.String())
+		} else if text, _, ok := codec.ReadString(d.b, s.index); ok {
+			steps = append(steps, fmt.Sprintf("[%.40q]", unescape(text)))
+		} else if n, _, ok := codec.ReadInt(d.b, s.index); ok {
+			steps = append(steps, fmt.Sprintf("[%d]", n))
+		} else {
+			steps = append(steps, "[...]")
+		}
+	}
+	return joinPath(steps)
+}
+
+func (d *decoder) failf(format string, args ...any) {
+	panic(&Error{d.where(), fmt.Errorf(format, args...)})
+}
+
+// mismatch aborts the decoding with an error, because the value at d.b[i] does not fit p's type.
+func (d *decoder) mismatch(p *plan, i int) {
+	d.failf("is stored as %s, which does not fit %v", d.describe(i), p.typ)
+}
+
+// describe names the value at d.b[i] for an error message.
+func (d *decoder) describe(i int) string {
+	what := [...]string{codec.String: "a string", codec.Binary: "bytes", codec.Array: "a list", codec.Map: "a map"}[codec.ClassOf(d.b[i])]
+	if what == "" {
+		v, _ := codec.Document(d.b[i:codec.Skip(d.b, i, 1)])
+		what = fmt.Sprint(v)
+	}
+	return what
+}
+
+// part is like value, for a field, an element, or a key or value of a map. It adds s to the path
+// for error messages while it decodes.
+func (d *decoder) part(s pathStep, p *plan, a address, i int) int {
+	d.path = append(d.path, s)
+	i = d.value(p, a, i)
+	d.path = d.path[:len(d.path)-1]
+	return i
+}
+
+// value decodes the value at d.b[i] into the memory at a, whose plan is p. Skipped fields keep
+// their values.
+func (d *decoder) value(p *plan, a address, i int) (next int) {
+	if d.b[i] == codec.Nil && p.op < opConverted {
+		if !d.inUse(p) {
+			d.reset(p, a)
+		}
+		return i + 1
+	}
+	ok := true
+	switch p.op {
+	case opConverted, opOptional:
+		outer := d.place.enterStandIn()
+		if p.op == opConverted {
+			next = d.convertedValue(p, a, i)
+		} else {
+			next = d.optional(p, a, i)
+		}
+		d.place.standIn = outer
+	case opOnce:
+		next, ok = i+1, d.b[i]&^1 == 0xc2
+		doneAt(a).Store(d.b[i] == 0xc3)
+	case opBool:
+		*at[bool](a), next, ok = d.b[i] == 0xc3, i+1, d.b[i]&^1 == 0xc2
+	case opInt:
+		var n int64
+		n, next, ok = codec.ReadInt(d.b, i)
+		storeBits(a, p.size, uint64(n))
+		ok = ok && loadInt(a, p.size) == n
+	case opUint:
+		var n uint64
+		n, next, ok = codec.ReadUint(d.b, i)
+		storeBits(a, p.size, n)
+		ok = ok && loadUint(a, p.size) == n
+	case opFloat:
+		var f float64
+		f, next, ok = codec.ReadFloat(d.b, i)
+		if p.size == 8 {
+			*at[float64](a) = f
+		} else {
+			*at[float32](a), ok = float32(f), ok && (float64(float32(f)) == f || math.IsNaN(f))
+		}
+	case opString:
+		var s []byte
+		s, next, ok = codec.ReadString(d.b, i)
+		*at[string](a) = string(s)
+	case opStruct:
+		return d.fields(p, a, i)
+	case opArray:
+		return d.elements(p, a, p.len, i)
+	case opPointer, opSlice, opMap:
+		return d.reference(p, a, i)
+	case opSyncMap:
+		m := at[sync.Map](a)
+		m.Clear()
+		defer d.leave(d.enter(p, a))
+		return d.entries(p, i, func(k, v reflect.Value) { m.Store(k.Interface(), v.Interface()) })
+	case opInterface:
+		return d.dynamic(p, a, i)
+	default:
+		return d.opaque(p, a, i)
+	}
+	if !ok {
+		d.mismatch(p, i)
+	}
+	return next
+}
+
+// reset sets the value at a to zero, except for its skipped fields.
+func (d *decoder) reset(p *plan, a address) {
+	switch {
+	case p.op == opOptional:
+		d.resetOptional(p, a)
+	case p.op == opOnce:
+		doneAt(a).Store(false)
+	case !p.resource:
+		a.value(p.typ).SetZero()
+	case p.op == opArray:
+		for i := range p.len {
+			d.reset(p.elem, a.element(p.elem, i))
+		}
+	default:
+		for _, f := range p.fields {
+			d.reset(f.plan, a.add(f.offset))
+		}
+		reviveAll(p, a)
+	}
+}
+
+func reviveAll(p *plan, a address) {
+	for i := range p.skipped {
+		revive(p.skipped[i].typ, a.add(p.skipped[i].offset))
+	}
+}
+
+func (d *decoder) opaque(p *plan, a address, i int) int {
+	next := codec.Skip(d.b, i, 1)
+	var err error
+	switch p.op {
+	case opAtomic:
+		err = readAtomic(d.b[i:next], p, a)
+	case opLeaf:
+		err = p.leaf.ReadWithout(d.b[i:next], a.pointer(p.typ), d.dropInMessage)
+	case opTime:
+		if t, _, ok := codec.ReadTime(d.b, i); ok {
+			*at[time.Time](a) = t
+		} else if text, _, ok := codec.ReadString(d.b, i); ok {
+			*at[time.Time](a), err = parseTime(string(text))
+		} else {
+			d.mismatch(p, i)
+		}
+	default:
+		err = errors.New("it " + p.problem)
+	}
+	if err != nil {
+		d.failf("cannot be loaded as a %v: %w", p.typ, err)
+	}
+	return next
+}
+
+func (d *decoder) fields(p *plan, a address, start int) int {
+	n, i, ok := codec.ReadMap(d.b, start)
+	if !ok {
+		d.mismatch(p, start)
+	}
+	found, outer := 0, d.place
+	for range n {
+		name, value, ok := codec.ReadString(d.b, i)
+		if !ok {
+			d.mismatch(p, start)
+		}
+		index := found
+		if index >= len(p.fields) || p.fields[index].name != string(name) {
+			index, ok = p.byName[string(name)]
+		}
+		switch {
+		case ok:
+			f := &p.fields[index]
+			d.place.field, d.place.local = f, true
+			i, found = d.part(pathStep{field: f}, f.plan, a.add(f.offset), value), found+1
+		case string(name) == idKey, start == 0 && (string(name) == MetaKey || string(name) == objectsKey):
+			i = codec.Skip(d.b, value, 1)
+		case d.dropped[p.name+"."+string(name)]:
+			i = d.drop(value)
+		default:
+			d.failf("has the stored field %.60q, which would be lost because the struct no longer has that field: convert it in a migration, or list %.200q in Kind.Without", name, p.name+"."+string(name))
+		}
+	}
+	for j := 0; j < len(p.fields) && found < len(p.fields); j++ {
+		if _, ok := codec.Lookup(d.b, start, p.fields[j].name); !ok {
+			d.reset(p.fields[j].plan, a.add(p.fields[j].offset))
+		}
+	}
+	reviveAll(p, a)
+	d.place = outer
+	return i
+}
+
+// length returns the number of elements in the stored slice or array at d.b[i]. p is the plan of
+// its type.
+func (d *decoder) length(p *plan, i int) int {
+	if raw, _, ok := codec.ReadBytes(d.b, i); ok && p.elem.op == opUint && p.elem.size == 1 {
+		return len(raw)
+	}
+	n, _, ok := codec.ReadArray(d.b, i)
+	if !ok {
+		d.mismatch(p, i)
+	}
+	return n
+}
+
+// elements decodes the slice or array at d.b[i] into the memory at data, which has room for size
+// elements. It zeroes any elements that are left over.
+func (d *decoder) elements(p *plan, data address, size, i int) int {
+	n := d.length(p, i)
+	if n > size {
+		d.failf("has %s, which %s not fit %v", plural.Count(n, "stored element"), plural.Pick(n, "does", "do"), p.typ)
+	}
+	for j := n; j < size; j++ {
+		d.reset(p.elem, data.element(p.elem, j))
+	}
+	if raw, next, ok := codec.ReadBytes(d.b, i); ok {
+		copy(data.bytes(n), raw)
+		return next
+	}
+	_, i, _ = codec.ReadArray(d.b, i)
+	for j := range n {
+		i = d.part(pathStep{index: j}, p.elem, data.element(p.elem, j), i)
+	}
+	return i
+}
+
+// fillMap clears the map m, and fills it with the entries of the stored map at d.b[i].
+func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
+	if d.keepsEntries(p) {
+		return d.addLockEntries(p, m, i)
+	}
+	m.Clear()
+	return d.entries(p, i, func(k, v reflect.Value) {
+		before := m.Len()
+		m.SetMapIndex(k, v)
+		if m.Len() == before && (d.pass > 1 || !p.key.refs) {
+			d.failf("has stored keys that are equal once they are loaded as a %v, so an entry would be lost", p.key.typ)
+		}
+	})
+}
+
+// entries decodes the stored map at d.b[start], whose plan is p, and calls set with each key and
+// value.
+func (d *decoder) entries(p *plan, start int, set func(k, v reflect.Value)) int {
+	n, i, isMap := codec.ReadMap(d.b, start)
+	if !isMap {
+		var ok bool
+		if n, i, ok = codec.ReadArray(d.b, start); !ok {
+			d.mismatch(p, start)
+		}
+	}
+	key, value := allocate(p.key), allocate(p.elem)
+	k, v := key.value(p.key.sliceType.Elem()), value.value(p.elem.sliceType.Elem())
+	for range n {
+		if !isMap {
+			size, first, ok := codec.ReadArray(d.b, i)
+			if !ok || size != 2 {
+				d.mismatch(p, start)
+			}
+			i = first
+		}
+		if d.converts {
+			i = d.deferredEntry(p, isMap, i, set)
+			continue
+		}
+		k.SetZero()
+		v.SetZero()
+		i = d.entry(p, key, value, isMap, i)
+		set(k, v)
+	}
+	return i
+}
+
+// entry decodes the key at d.b[i] and the value that follows it. escaped means that the key belongs
+// to a msgpack map.
+func (d *decoder) entry(p *plan, key, value address, escaped bool, i int) int {
+	s := pathStep{index: i, key: true}
+	if text, next, ok := codec.ReadString(d.b, i); escaped && ok && len(text) != len(unescape(text)) {
+		doc, path := d.b, d.path
+		d.b, d.path = codec.AppendString(nil, string(unescape(text))), nil // The path has offsets in doc.
+		d.value(p.key, key, 0)
+		d.b, d.path, i = doc, path, next
+	} else {
+		i = d.part(s, p.key, key, i)
+	}
+	return d.part(s, p.elem, value, i)
+}
+
+// deferredEntry decodes an entry that may contain converted values, and calls set once it is
+// complete.
+func (d *decoder) deferredEntry(p *plan, escaped bool, i int, set func(k, v reflect.Value)) (next int) {
+	key, value := allocate(p.key), allocate(p.elem)
+	d.copied(func() { next = d.entry(p, key, value, escaped, i) },
+		func() { set(key.value(p.key.sliceType.Elem()), value.value(p.elem.sliceType.Elem())) })
+	return next
+}
+
+// dynamic decodes the value at d.b[i] into the interface at a.
+func (d *decoder) dynamic(p *plan, a address, i int) int {
+	next := codec.Skip(d.b, i, 1)
+	if d.externalRef(p, a, i) {
+		return next
+	}
+	var name []byte
+	switch c := d.b[i]; {
+	case codec.ClassOf(c) == codec.Integer:
+		name = []byte("int")
+	case codec.ClassOf(c) == codec.String:
+		name = []byte("string")
+	case c&^1 == 0xc2:
+		name = []byte("bool")
+	case c == 0xca || c == 0xcb:
+		name = []byte("float64")
+	default:
+		typ, hasType := codec.Lookup(d.b, i, codec.TypeKey)
+		value, hasValue := codec.Lookup(d.b, i, valueKey)
+		if !hasType || !hasValue {
+			d.mismatch(p, i)
+		}
+		name, _, _ = codec.ReadString(d.b, typ)
+		i = value
+	}
+	ct := d.byName[string(name)]
+	if ct == nil || !ct.plan.typ.Implements(p.typ) {
+		if !d.dropped[string(name)] {
+			d.failf("holds the stored type %.60q, and no type that implements %v is registered under that name: call savepoint.RegisterType", name, p.typ)
+		}
+		d.reset(p, a)
+		d.drop(i)
+		return next
+	}
+	inner := allocate(ct.plan)
+	v := a.value(p.typ)
+	if d.inUse(p) && !v.IsNil() && !d.bound[a] && ct.plan.locks {
+		if v.Elem().Type() == ct.typ {
+			inner.value(ct.typ).Set(v.Elem())
+		}
+		d.value(ct.plan, inner, i)
+		return next
+	}
+	if d.inUse(p) {
+		d.bound[a] = true
+	}
+	if d.converts {
+		d.deferredDynamic(ct, v, inner, i)
+		return next
+	}
+	d.value(ct.plan, inner, i)
+	v.Set(inner.value(ct.typ))
+	return next
+}
+
+// deferredDynamic decodes a value that may contain converted values, and sets the interface v once
+// it is complete.
+func (d *decoder) deferredDynamic(ct *concreteType, v reflect.Value, inner address, i int) {
+	d.copied(func() { d.value(ct.plan, inner, i) }, func() { v.Set(inner.value(ct.typ)) })
+}

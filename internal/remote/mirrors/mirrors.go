@@ -1,0 +1,299 @@
+// Package mirrors sends the latest snapshot of each machine to the mirrors of a database, and
+// removes it from them when the machine is purged.
+package mirrors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/mirrorqueue"
+	"github.com/liap-tui/savepoint/internal/remote/ownership"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/sys/safename"
+	"github.com/liap-tui/savepoint/mirror"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// Env is what a Set needs from its database.
+type Env struct {
+	Notes notes.Store
+	Claim *ownership.Claim
+	// Seal encrypts a snapshot, given as it is passed to the engine.
+	Seal     func(ctx context.Context, machine string, snapshot []byte) ([]byte, error)
+	Writable func() error // returns why nothing can be written, or nil
+	ReadOnly bool
+}
+
+// A Set holds the mirrors of one database. It is nil if there are none, and the exported methods do
+// nothing on a nil receiver.
+type Set struct {
+	env     Env
+	all     []*mirrorqueue.Queue
+	rebuilt atomic.Int64 // machines that could only be rebuilt from a mirror
+
+	mu   sync.Mutex
+	owed []string // keys of purged machines that a mirror may still have; stored in owedNote
+}
+
+var owedNote = notes.Declare[[]string](notes.Spec{Name: record.NoteMirrors, What: "the list of purged machines to remove from mirrors", IfCorrupt: notes.Fail})
+
+// Open starts the mirrors and queues the removal of any purged machines that they still have.
+func Open(ctx context.Context, mirrors []mirror.Mirror, env Env) (x *Set, err error) {
+	if len(mirrors) == 0 {
+		return nil, nil
+	}
+	x = &Set{env: env}
+	if !env.ReadOnly {
+		if x.owed, err = owedNote.Read(ctx, env.Notes); err != nil {
+			return nil, err
+		}
+	}
+	for i, m := range mirrors {
+		q := mirrorqueue.New(m, func(err error) {
+			env.Notes.Log.Warn("a mirror is failing: the database continues without it and will retry", "mirror", i, "type", fmt.Sprintf("%T", m), "error", err)
+		})
+		for _, key := range x.owed { // A machine recreated since is mirrored again with its next snapshot.
+			_ = q.Remove(x.name(key)) // The note holds fewer keys than a mirror's queue can take.
+		}
+		x.all = append(x.all, q)
+	}
+	return x, nil
+}
+
+// A Source lets a rebuild read a machine from one mirror.
+type Source struct {
+	queue *mirrorqueue.Queue
+	of    *Set
+}
+
+// Sources returns a Source for each mirror.
+func (x *Set) Sources() (all []Source) {
+	if x != nil {
+		for _, q := range x.all {
+			all = append(all, Source{q, x})
+		}
+	}
+	return all
+}
+
+// Name identifies the source in reports.
+func (m Source) Name() string { return record.SourceMirror }
+
+// Find returns the mirror's snapshot of a machine, whatever its seq.
+func (m Source) Find(ctx context.Context, kind, id string, _ uint64) (*machinelog.Copy, error) {
+	key := record.MachineKey(kind, id)
+	b, err := m.queue.Get(ctx, m.of.name(key))
+	for _, name := range m.of.otherNames(key) {
+		if errors.Is(err, fs.ErrNotExist) {
+			b, err = m.queue.Get(ctx, name)
+		}
+	}
+	return &machinelog.Copy{Snapshot: b}, err
+}
+
+// CountRebuilt counts a machine that was rebuilt from the result of Find.
+func (m Source) CountRebuilt() { m.of.rebuilt.Add(1) }
+
+// Stored forwards durable writes to the mirrors.
+func (x *Set) Stored(writes []engine.Write) {
+	if x == nil {
+		return
+	}
+	for i := range writes {
+		x.wrote(&writes[i])
+	}
+}
+
+// wrote updates the mirrors after a durable write. If the write stores a snapshot at the machine's
+// latest seq, wrote sends that snapshot to the mirrors. It removes the machine from the mirrors if
+// the machine is deleted, or if the write only removes snapshots, because the mirrored snapshot may
+// be one of those removed.
+func (x *Set) wrote(w *engine.Write) {
+	i := slices.IndexFunc(w.Snapshots, func(s engine.Snapshot) bool { return s.Seq == w.Seq })
+	gone := w.Deleted || len(w.Drop) > 0 && len(w.Snapshots) == 0
+	if i < 0 && !gone {
+		return
+	}
+	name, value := x.name(w.Machine), []byte(nil)
+	if !gone {
+		var err error
+		value, err = x.env.Seal(context.Background(), w.Machine, w.Snapshots[i].Bytes)
+		gone = err != nil // Without its key, the machine cannot be mirrored.
+	}
+	for _, o := range x.all {
+		if gone {
+			_ = o.Remove(name) // If the queue is full, the mirror keeps the snapshot until a purge.
+		} else {
+			o.Put(name, value)
+		}
+	}
+}
+
+// name returns the name under which the mirrors store a machine. It includes the database's
+// ownership tag (see ownership.Claim), so that names from two databases never collide.
+func (x *Set) name(key string) string { return taggedName(key, x.env.Claim.Tag) }
+
+// otherNames returns the names that a machine may have had in the mirrors before the database got
+// its current ownership tag. First come the names with the tags of the databases that this one was
+// copied from, latest first. Last comes the name without a tag, which the first release of the
+// library used.
+func (x *Set) otherNames(key string) (names []string) {
+	for _, tag := range slices.Backward(x.env.Claim.Older) {
+		names = append(names, taggedName(key, tag))
+	}
+	if x.env.Claim.Untagged {
+		kind, id, _ := record.SplitMachineKey(key)
+		names = append(names, safename.FirstPath(kind, id))
+	}
+	return names
+}
+
+func taggedName(key string, tag [4]byte) string {
+	kind, id, _ := record.SplitMachineKey(key)
+	return safename.Path(kind, fmt.Sprintf("%s\x00%x", id, tag))
+}
+
+const (
+	removalWait = time.Second // how long Purge waits for a healthy mirror
+	maxOwed     = 1000        // limit on purged machines awaiting removal from mirrors
+)
+
+// Forget removes a locked machine from the mirrors before it is purged or redacted. If a mirror
+// does not finish before ctx is done or removalWait has passed, the pending removal is stored with
+// the context storing, so that it survives a crash.
+func (x *Set) Forget(ctx, storing context.Context, key string) error {
+	if x == nil {
+		return nil
+	}
+	name, removed := x.name(key), true
+	for _, o := range x.all {
+		if err := o.Remove(name); err != nil {
+			return fmt.Errorf("nothing was removed from the database, because the machine must also be removed from a mirror: %w: repair the mirror, or open the database without it", err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, removalWait)
+	defer cancel()
+	for _, o := range x.all {
+		removed = o.Await(ctx, name) && removed
+	}
+	if removed {
+		return nil
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	owed := append(x.stillOwed(), key)
+	if len(owed) > maxOwed {
+		return fmt.Errorf("nothing was removed from the database: a mirror is failing, and the limit of %d purged machines waiting to be removed from that mirror has been reached: repair the mirror, or open the database without it", maxOwed)
+	}
+	return x.noteOwed(storing, owed)
+}
+
+// stillOwed returns the keys of the purged machines that a mirror may still have. x.mu is held.
+func (x *Set) stillOwed() []string {
+	return slices.DeleteFunc(slices.Clone(x.owed), func(key string) bool {
+		return !slices.ContainsFunc(x.all, func(o *mirrorqueue.Queue) bool { return o.Has(x.name(key)) })
+	})
+}
+
+// noteOwed stores the keys of the purged machines that a mirror may still have. x.mu is held.
+func (x *Set) noteOwed(ctx context.Context, owed []string) error {
+	if err := owedNote.Write(ctx, x.env.Notes, owed); err != nil {
+		return fmt.Errorf("store the pending removals from mirrors: %w", err)
+	}
+	x.owed = owed
+	return nil
+}
+
+// An Earlier is a snapshot that a mirror holds under a name from before the database got its
+// current ownership tag.
+type Earlier struct {
+	Snapshot []byte // as the mirror has it; nil if it cannot be read
+
+	queue *mirrorqueue.Queue
+	name  string
+}
+
+// Earlier returns the snapshots of a machine that are mirrored under such names.
+func (x *Set) Earlier(ctx context.Context, key string) (all []Earlier) {
+	if x == nil {
+		return nil
+	}
+	for _, q := range x.all {
+		for _, name := range x.otherNames(key) {
+			switch b, err := q.Get(ctx, name); {
+			case err == nil:
+				all = append(all, Earlier{b, q, name})
+			case !errors.Is(err, fs.ErrNotExist):
+				all = append(all, Earlier{nil, q, name})
+			}
+		}
+	}
+	return all
+}
+
+// RemoveEarlier removes snapshots from their mirrors, and waits for at most removalWait.
+func RemoveEarlier(ctx context.Context, all []Earlier) error {
+	ctx, cancel := context.WithTimeout(ctx, removalWait)
+	defer cancel()
+	for _, e := range all {
+		if err := e.queue.Remove(e.name); err != nil || !e.queue.Await(ctx, e.name) {
+			return errors.Join(errors.New("a mirror still has a snapshot of the machine: repair the mirror and repeat the call"), err)
+		}
+	}
+	return nil
+}
+
+// Close waits until the mirrors have received all queued snapshots, and then stops their queues. It
+// does not keep waiting for a mirror that no longer accepts data. If the database is still
+// writable then, Close stores which removals are done, with the context storing.
+func (x *Set) Close(ctx, storing context.Context) {
+	if x == nil {
+		return
+	}
+	left := 0
+	for _, o := range x.all {
+		left += o.Flush(ctx)
+	}
+	if left > 0 {
+		x.env.Notes.Log.Warn("the database was closed before its mirrors received the latest snapshots: the database itself has lost nothing, but the mirrors are out of date", "missing", left)
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if owed := x.stillOwed(); len(owed) < len(x.owed) && x.env.Writable() == nil {
+		if err := x.noteOwed(storing, owed); err != nil {
+			x.env.Notes.Log.Warn("cannot record that purged machines were removed from mirrors, so the removal will be repeated", "error", err)
+		}
+	}
+	for _, o := range x.all {
+		o.End()
+	}
+}
+
+// Stats returns the totals of the counters of all mirrors.
+func (x *Set) Stats() (s report.MirrorStats) {
+	if x == nil {
+		return s
+	}
+	s.Rebuilt = x.rebuilt.Load()
+	for _, o := range x.all {
+		c := o.Counts()
+		s.Waiting += c.Waiting
+		s.Stored += c.Stored
+		s.Failed += c.Failed
+		s.Dropped += c.Dropped
+		if c.Err != nil {
+			s.Failing++
+			s.Error = c.Err.Error()
+		}
+	}
+	return s
+}

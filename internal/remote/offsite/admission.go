@@ -1,0 +1,215 @@
+package offsite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/remote/startup"
+)
+
+// An admission carries out the steps of a startup.Machine, which makes all decisions.
+type admission struct {
+	*Site
+	// verify does the step Verify. It lists the backup through l, and asks l whether that listing
+	// was complete.
+	verify func(ctx context.Context, l *listing) error
+	// failed, if set, is called when a step has failed although the server may accept moves.
+	failed func(error)
+
+	began  time.Time
+	record leaseRecord // of the latest Read
+	readAt time.Time   // when that began
+	former leaseRecord // the latest record that another process has written
+	probed bool        // by read
+	warned bool        // of a holder
+
+	deciding sync.Mutex
+	machine  *startup.Machine
+}
+
+func (s *Site) newAdmission(seated, optional bool) *admission {
+	return &admission{Site: s, began: time.Now(), machine: startup.New(startup.Config{Leased: s.lease != nil, Seated: seated, Optional: optional, Wait: s.wait})}
+}
+
+// silence calls Machine.Silence, and reports whether the server may accept moves. It may be called
+// while run is running.
+func (a *admission) silence() bool {
+	a.deciding.Lock()
+	defer a.deciding.Unlock()
+	a.machine.Silence()
+	return a.machine.Serving()
+}
+
+// run returns nil when the server may write to the backup. It then holds the lease, if it uses one.
+func (a *admission) run(ctx context.Context) error {
+	for step := startup.Read; ; {
+		err := a.do(ctx, step)
+		if ctx.Err() != nil && err != nil {
+			return context.Cause(ctx)
+		}
+		a.deciding.Lock()
+		if now := time.Since(a.began); step == startup.Read && err == nil {
+			a.machine.Read(now, a.describe())
+		} else {
+			a.machine.Done(now, resultOf(step, err))
+		}
+		next, reason, serving := a.machine.Step(), a.machine.Reason(), a.machine.Serving()
+		a.deciding.Unlock()
+
+		switch {
+		case next == startup.Join:
+			a.hold(step)
+			return nil
+		case next == startup.Refuse:
+			return a.explain(reason, err)
+		case serving && reason == startup.Unchanged && step == startup.Read:
+			a.failed(a.explain(reason, nil))
+		case serving && err != nil && resultOf(step, err) != startup.Changed:
+			a.failed(err)
+		}
+		step = next
+	}
+}
+
+func (a *admission) do(ctx context.Context, step startup.Step) error {
+	if step == startup.Pause {
+		if a.gate == nil {
+			return pace.Rest(ctx, time.Second)
+		}
+		return pace.Rest(ctx, min(a.gate.mine.Lasts/30, time.Second))
+	}
+	if err := a.reachable(); err != nil {
+		return err
+	}
+	switch step {
+	case startup.Read:
+		return a.read(ctx)
+	case startup.Probe:
+		if a.probed {
+			return nil
+		}
+		return a.probe(ctx)
+	case startup.Challenge:
+		r := a.record
+		r.Challenged = true
+		return a.written(a.gate.swap(ctx, r.version, r))
+	case startup.Verify:
+		l := &listing{Target: a.target}
+		if a.record.Free { // In a lease that is held, End is only waiting to be passed on.
+			l.end = a.record.End
+		}
+		return a.verify(ctx, l)
+	default:
+		mine := &a.gate.mine
+		if a.record.Holder != mine.Holder {
+			mine.Term, mine.End = a.record.Term+1, a.record.End
+		}
+		return a.written(a.gate.write(ctx, a.record.version))
+	}
+}
+
+// written returns the error of a write of the lease. A server without a lease has to work with a
+// store that has no conditional writes.
+func (a *admission) written(err error) error {
+	if a.lease == nil && permanent(err) {
+		return backup.ErrChanged
+	}
+	return err
+}
+
+// read does the step Read.
+func (a *admission) read(ctx context.Context) error {
+	if a.gate == nil { // The store cannot have a lease, but it has to answer.
+		err := a.do(ctx, startup.Probe)
+		a.probed = err == nil
+		return err
+	}
+	began := time.Now()
+	r, err := a.gate.read(ctx)
+	if a.lease == nil && permanent(err) && !errors.Is(err, engine.ErrNewer) {
+		r, err = leaseRecord{}, nil // The object is not a lease, or only the backup may be read.
+	}
+	if err != nil {
+		return err
+	}
+	a.record, a.readAt = r, began
+	holder := a.gate.holder(&r)
+	if holder != startup.Self && holder != startup.Nobody {
+		a.former = r
+	}
+	if holder == startup.Stranger && a.seated {
+		a.removeSeat()
+		a.seated = false
+	}
+	if !r.Free && (holder == startup.Stranger || holder == startup.SameSeat) && !a.warned {
+		a.log.Warn("another server holds the backup's lease: waiting to see whether it is still running", "host", r.Host, "backup", a.Location())
+		a.warned = true
+	}
+	return nil
+}
+
+// describe returns the latest record in the terms of package startup.
+func (a *admission) describe() startup.Lease {
+	r := &a.record
+	if r.version == "" {
+		return startup.Lease{}
+	}
+	return startup.Lease{
+		Holder: a.gate.holder(r), Version: r.version, Beat: fmt.Sprint(r.Holder, r.Beat),
+		Free: r.Free, Challenged: r.Challenged, Lasts: r.Lasts,
+	}
+}
+
+// otherWriter reports whether a server on another disk was the last to hold the lease.
+func (a *admission) otherWriter() bool {
+	return a.lease != nil && a.former.version != "" && a.former.Seat != a.lease.mine.Seat
+}
+
+func resultOf(step startup.Step, err error) startup.Result {
+	switch {
+	case err == nil:
+		return startup.OK
+	case errors.Is(err, backup.ErrChanged) && (step == startup.Challenge || step == startup.Take):
+		return startup.Changed
+	case errors.Is(err, errUnlisted):
+		return startup.Unlisted
+	case refused(err):
+		return startup.Rejected
+	case permanent(err):
+		return startup.Denied
+	}
+	return startup.Unreachable
+}
+
+// hold records that this process has the lease. last is the step that has shown it.
+func (a *admission) hold(last startup.Step) {
+	if a.lease == nil {
+		return
+	}
+	if last != startup.Take {
+		a.lease.confirmAt(a.readAt)
+	}
+	if a.otherWriter() {
+		a.log.Warn("this server has taken over the backup's lease; if it is not meant to replace that host, stop it and give it a backup URL of its own",
+			"from", a.former.Host, "released", a.former.Free, "backup", a.Location())
+	}
+}
+
+// explain returns the error for a reason. err is that of the latest step.
+func (a *admission) explain(reason startup.Reason, err error) error {
+	switch {
+	case reason == startup.Locked && a.record.Free:
+		return fmt.Errorf("%w: a server on %q has used this backup since this one did: restart this server, which then compares its file with the backup", engine.ErrLocked, a.record.Host)
+	case reason == startup.Locked:
+		return fmt.Errorf("%w: a server on %q is using this backup: stop that server, or give this one a backup URL of its own", engine.ErrLocked, a.record.Host)
+	case reason == startup.Unchanged:
+		return adviseNoLease(fmt.Errorf("%w: the store rejects each change of the lease although no other server has changed it", errors.ErrUnsupported))
+	}
+	return err
+}

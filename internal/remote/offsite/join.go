@@ -1,0 +1,232 @@
+package offsite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/remote/lineage"
+)
+
+// File describes the open database file before this process has written to it.
+type File struct {
+	ID      string
+	History engine.History
+	// Chosen is the time up to which an operator has given up the backup's changes, by making this
+	// file with a restore, a copy, a salvage or a repair. Join accepts a file that lacks changes only
+	// if the backup has none from that time on.
+	Chosen time.Time
+	// Misdirected means that a conflict with the backup is due to the URL and not to the file,
+	// because the file has just been served or has a backup elsewhere.
+	Misdirected bool
+}
+
+// startTimeout is how long startup waits for the store's first answer when it can also proceed
+// without the store.
+const startTimeout = 3 * time.Second
+
+// Join takes the lease and checks that the open file may continue the backup. If the file may not,
+// the error matches engine.ErrLocked, backup.ErrOther or backup.ErrStale. If the store is down, the
+// error matches engine.ErrUnavailable.
+//
+// As an exception, a file that was the last to hold the lease may start while the store is down,
+// unless Options.Strict is set. Join then returns nil and keeps trying in the background. If a
+// later attempt shows that the file may not continue the backup, [Site.Lost] is closed.
+//
+// predecessor is nil except after a handover. It is closed when the previous server has stopped
+// using the backup. Join normally waits until then. For a file to which the exception above
+// applies, Join returns immediately instead, and takes over the lease in the background.
+func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) error {
+	if s.gate != nil && !s.admitted && !s.holding() {
+		if id := s.readSeat(f.ID); id != "" {
+			s.gate.mine.Seat, s.seated, s.gate.handedOver = id, true, predecessor != nil
+		}
+	}
+	optional := !s.opt.Strict && !s.created && (s.seated || s.lease == nil)
+	j := &joining{admission: s.newAdmission(s.seated && s.lease != nil, optional), file: f, optional: optional, result: make(chan error), outage: make(chan error), gone: make(chan struct{})}
+	j.verify, j.failed = j.check, j.report
+	defer close(j.gone)
+	if predecessor != nil && j.silence() {
+		s.mu.Lock()
+		s.passBy = time.Now().Add(passGrace)
+		s.mu.Unlock()
+		s.running.Go(func() { j.join(predecessor) })
+		return nil
+	}
+	s.running.Go(func() { j.join(predecessor) })
+	var err error
+	for timeout := time.After(startTimeout); err == nil; {
+		select {
+		case final := <-j.result:
+			return unavailable(final)
+		case err = <-j.outage:
+		case <-timeout:
+			if j.silence() {
+				err = errors.New("the store has not responded yet")
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	s.log.Warn("starting without the backup: the database works, but until the backup is reachable, new changes would be lost if the disk failed",
+		"backup", s.Location(), "error", err)
+	return nil
+}
+
+// refused reports whether err means that this file may not use the backup: another server holds the
+// lease, the backup belongs to another database, or the file is older than the backup.
+func refused(err error) bool {
+	return slices.ContainsFunc([]error{engine.ErrLocked, backup.ErrOther, backup.ErrStale}, func(why error) bool { return errors.Is(err, why) })
+}
+
+// unavailable wraps a startup error in engine.ErrUnavailable, with advice, if the error is due to
+// an outage of the store. It returns other errors unchanged.
+func unavailable(err error) error {
+	if err == nil || permanent(err) || refused(err) || errors.Is(err, context.Canceled) || errors.Is(err, errUnlisted) {
+		return err
+	}
+	return fmt.Errorf("%w: the backup is unreachable (check the URL and the store): %w", engine.ErrUnavailable, err)
+}
+
+// joining holds the state of one call of [Site.Join], and of its retries in the background.
+type joining struct {
+	*admission
+	file     File
+	optional bool
+	result   chan error    // receives the final result, if Join is still waiting
+	outage   chan error    // receives the failure after which the server starts without the backup
+	gone     chan struct{} // closed when Join returns
+	troubled bool          // a step has failed
+}
+
+// join waits for the predecessor, if there is one, and then joins.
+func (j *joining) join(predecessor <-chan struct{}) {
+	if predecessor != nil {
+		select {
+		case <-predecessor:
+		case <-j.background.Done():
+			return
+		}
+	}
+	var err error
+	if !j.admitted {
+		if err = j.run(j.background); err == nil {
+			j.admit()
+		}
+	}
+	if err == nil {
+		err = j.finish(j.background)
+	}
+	j.noteFailure(err)
+	if refused(err) {
+		j.lose(fmt.Errorf("%w: %w", engine.ErrLost, err))
+	}
+	j.endFirstAttempt()
+	select {
+	case j.result <- err:
+	case <-j.gone:
+		if err == nil && (j.troubled || predecessor == nil) {
+			j.log.Warn("connected to the backup", "backup", j.Location())
+		}
+	}
+}
+
+// report records a failure that does not keep the server from accepting moves.
+func (j *joining) report(err error) {
+	j.noteFailure(err)
+	j.endFirstAttempt()
+	j.troubled = true
+	select {
+	case j.outage <- err:
+	case <-j.gone:
+	}
+}
+
+func (j *joining) endFirstAttempt() {
+	if !j.troubled {
+		close(j.tried)
+	}
+}
+
+// finish does what remains once the file has been admitted.
+func (j *joining) finish(ctx context.Context) error {
+	if j.lease != nil && !j.seated {
+		j.writeSeat(j.lease.mine.Seat, j.file.ID)
+	}
+	for j.archives {
+		err := j.uploadArchive(ctx)
+		if err == nil {
+			break
+		}
+		if !j.serving() && (!j.optional || permanent(err)) {
+			return err
+		}
+		j.report(err)
+		if pace.Rest(ctx, time.Second) != nil {
+			return err
+		}
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.joined = true
+	return nil
+}
+
+// serving reports whether Join has returned.
+func (j *joining) serving() bool {
+	select {
+	case <-j.gone:
+		return true
+	default:
+		return false
+	}
+}
+
+// check returns an error if the file may not continue the backup.
+func (j *joining) check(ctx context.Context, l *listing) error {
+	left, err := lineage.Compare(ctx, l, j.file.ID, j.file.History, j.otherWriter())
+	if errors.Is(err, backup.ErrOther) {
+		return otherError{j.file.Misdirected}
+	}
+	if err != nil {
+		return err
+	}
+	if left != nil && !j.file.Chosen.After(left.Time) {
+		if j.file.Misdirected {
+			return errOtherCopy
+		}
+		return fmt.Errorf("%w (the backup's latest restore point is %v): to get the missing changes, move the file aside and restart the server, which then restores the backup; "+
+			"to continue without them, run `savepoint backup %s COPY` now and replace the file with the copy; the server treats such a copy as a deliberate rollback", backup.ErrStale, left.Text, filepath.Base(j.path))
+	}
+	// The file from which the end of the log was stored has those changes, listed or not.
+	if own := j.seated && j.file.History.Last >= l.end.Pos; !own {
+		err = l.complete()
+	}
+	if left == nil || err != nil {
+		return err
+	}
+	j.log.Warn("this file replaces the history in the backup: the backup has changes that this file lacks, and future restores will omit those changes; to get them back before they are pruned, run `savepoint restore -generation` with the generation in this log entry's `replaced` attribute",
+		"file", j.path, "replaced", left.Text)
+	return nil
+}
+
+// otherError matches backup.ErrOther, and has a message with advice for a backup that is configured
+// by URL.
+type otherError struct{ misdirected bool }
+
+func (otherError) Unwrap() error { return backup.ErrOther }
+func (e otherError) Error() string {
+	if e.misdirected {
+		return "the backup belongs to another database: correct the backup's location, and keep the file"
+	}
+	return "the backup belongs to another database: move the file aside and the next start restores that database, or give this file a backup URL of its own"
+}
+
+// Tried returns a channel that is closed when Join's first attempt has ended.
+func (s *Site) Tried() <-chan struct{} { return s.tried }

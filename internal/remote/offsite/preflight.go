@@ -1,0 +1,123 @@
+package offsite
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"log/slog"
+
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/lineage"
+)
+
+// This file predicts the result of Join for a file that another process still has open.
+
+// Denied reports whether err is a definite answer of a store, rather than an outage.
+func Denied(err error) bool { return permanent(err) || refused(err) }
+
+// Endpoint returns the endpoint of the store at a URL, without credentials.
+func Endpoint(url string) string { return addressOf(url, nil).Endpoint }
+
+// Required reports whether the file at an absolute path can be opened only while its backup works.
+func Required(path string, o backup.Options, database string) bool {
+	if o.URL == "" {
+		return false
+	}
+	s, err := New(path, o, 0, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return true
+	}
+	defer s.cancel()
+	return o.Strict || s.lease != nil && s.validSeat(database).ID == ""
+}
+
+// Preflight returns an error unless the file at an absolute path could continue the backup right
+// after a handover. It writes only the probe objects. f.ID is "" if it is unknown. f.History is
+// used only if moved is set, which means that the running process uses another backup, or none.
+func Preflight(ctx context.Context, path string, o backup.Options, f File, moved bool) error {
+	if o.URL == "" {
+		return compareOpen(ctx, o.WithDefaults(path).Target, f, false)
+	}
+	s, err := New(path, o, 0, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return fmt.Errorf("%w: %w", fs.ErrInvalid, err)
+	}
+	defer s.cancel()
+	if err := s.reachable(); err != nil {
+		return err
+	}
+	var r leaseRecord
+	if s.gate != nil {
+		if r, err = s.gate.read(ctx); err != nil && (s.lease != nil || !permanent(err)) {
+			return err
+		}
+	}
+	seat := s.validSeat(f.ID).ID
+	if seat != "" && r.Seat == seat { // The backup is this file's, so it need not be read.
+		return s.probeAccess(ctx)
+	}
+	if err := compareOpen(ctx, s.target, f, moved); err != nil {
+		return err
+	}
+	if r.version != "" && (!r.Free || seat != "" && s.lease != nil) {
+		return fmt.Errorf("%w: its lease was taken on %q, and the running process cannot pass it on: correct the URL, or stop the running process first", engine.ErrLocked, r.Host)
+	}
+	return s.probeAccess(ctx)
+}
+
+// compareOpen compares a backup with a file that is in use.
+func compareOpen(ctx context.Context, target backup.Target, f File, history bool) error {
+	if err := probeListing(ctx, target); err != nil || f.ID == "" {
+		return err
+	}
+	generations, err := backup.List(ctx, target)
+	if err != nil {
+		return err
+	}
+	var own, other bool
+	for _, g := range generations {
+		own, other = own || g.Database == f.ID, other || g.Database != ""
+	}
+	if other && !own {
+		return otherError{misdirected: true}
+	}
+	if !history || !own {
+		return nil
+	}
+	left, err := lineage.Compare(ctx, target, f.ID, f.History, false)
+	if left != nil {
+		return errOtherCopy
+	}
+	return err
+}
+
+var errOtherCopy = fmt.Errorf("%w: another copy of this database, such as a staging server, has written to it: correct the URL", backup.ErrStale)
+
+func probeListing(ctx context.Context, target backup.Target) error {
+	_, err := values{target, ""}.List(ctx, "probe-listing/")
+	return err
+}
+
+func (s *Site) probeAccess(ctx context.Context) error {
+	if err := s.reachable(); err != nil {
+		return err
+	}
+	if err := probeListing(ctx, s.target); err != nil {
+		return err
+	}
+	return s.probe(ctx)
+}
+
+// Probe returns an error if the running backup would not pass [Preflight] itself.
+func (b *Backup) Probe(ctx context.Context) error {
+	switch {
+	case b.site != nil:
+		return b.site.probeAccess(ctx)
+	case b.continuous == nil:
+		return nil
+	case b.continuous.Stats().OtherDatabase:
+		return backup.ErrOther
+	}
+	return probeListing(ctx, b.env.Options.Target)
+}

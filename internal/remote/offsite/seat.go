@@ -1,0 +1,120 @@
+package offsite
+
+import (
+	"encoding/json"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/liap-tui/savepoint/internal/remote/ownership"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+)
+
+// A seat is the content of the .lease file next to a database file. It records that the database
+// file was the last to hold the lease, as far as this host knows. With a seat, the database may
+// start while the store is down, and after a crash it need not wait for the lease to expire.
+// Nothing else depends on the seat, so it is safe to remove.
+type seat struct {
+	ID        string          `json:"id"`
+	Location  string          `json:"location"`
+	Endpoint  *string         `json:"endpoint"` // nil if an earlier release wrote the seat
+	Database  string          `json:"database"`
+	Directory ownership.Place `json:"directory"`
+	// Unused means that the latest server ran without the backup. Earlier releases ignore it.
+	Unused bool `json:"unused,omitzero"`
+}
+
+const seatSuffix = ".lease"
+
+func (s *Site) seatPath() string { return s.path + seatSuffix }
+
+// readSeat returns the ID of the seat, or "" if there is none for this database and location. A
+// seat records the identity of its directory, so it is not valid in a copy of that directory
+// elsewhere. It stays valid if the directory's volume moves to another host. A seat without an
+// endpoint gets the current one.
+func (s *Site) readSeat(database string) string {
+	was := s.validSeat(database)
+	// Without an endpoint, the seat would stay valid for all of them.
+	if was.ID != "" && (was.Endpoint == nil || was.Unused) {
+		s.writeSeat(was.ID, database)
+	}
+	return was.ID
+}
+
+// validSeat is like readSeat, but returns the seat, and changes nothing.
+func (s *Site) validSeat(database string) seat {
+	if was := localSeat(s.path); was.Database == database && s.isAt(was) {
+		return was
+	}
+	return seat{}
+}
+
+// isAt reports whether a seat is for the location of s.
+func (s *Site) isAt(was seat) bool {
+	return was.Location == s.Location() && (was.Endpoint == nil || *was.Endpoint == s.address().Endpoint)
+}
+
+// localSeat returns the seat of the database file at path, if it was written in that directory.
+func localSeat(path string) (was seat) {
+	if b, err := os.ReadFile(path + seatSuffix); err != nil || json.Unmarshal(b, &was) != nil {
+		return seat{}
+	}
+	then, now := was.Directory, ownership.PlaceOf(filepath.Dir(path))
+	if then.Host == now.Host && then.Path == now.Path || then.Number == now.Number && then.Born == now.Born && now.Born != 0 {
+		return was
+	}
+	return seat{}
+}
+
+// LastSeat returns the location of the backup whose lease the file at path held last, and the ID
+// of the database. Both are "" if there is no seat. unused means that a server has since run
+// without that backup.
+func LastSeat(path string) (location, database string, unused bool) {
+	was := localSeat(path)
+	return was.Location, was.Database, was.Unused
+}
+
+// markUnused records in the seat, if there is one, that the file runs without that backup.
+func markUnused(path string) error {
+	was := localSeat(path)
+	if was.ID == "" || was.Unused {
+		return nil
+	}
+	was.Unused = true
+	return was.write(path)
+}
+
+func (s seat) write(path string) error {
+	return atomicfile.Write(path+seatSuffix, func(w io.Writer) error { return json.NewEncoder(w).Encode(s) })
+}
+
+// KeepSeat returns a function that restores the current seat of the file at path. A successor with
+// another URL may replace the seat and then fail. Without it, the old process would wait for its
+// own lease to expire.
+func KeepSeat(path string) (restore func() error) {
+	was := localSeat(path)
+	return func() error {
+		if was.ID == "" || localSeat(path).ID == was.ID {
+			return nil
+		}
+		return was.write(path)
+	}
+}
+
+func (s *Site) writeSeat(id, database string) {
+	now := seat{id, s.Location(), new(s.address().Endpoint), database, ownership.PlaceOf(filepath.Dir(s.path)), false}
+	if err := now.write(s.path); err != nil {
+		s.log.Warn("cannot write the .lease file next to the database: no data is affected, but the next start will require the backup to be reachable", "error", err)
+	}
+}
+
+// removeSeat removes the seat for this location. What happens here says nothing about the lease of
+// another one.
+func (s *Site) removeSeat() {
+	if !s.isAt(localSeat(s.path)) {
+		return
+	}
+	if err := atomicfile.Remove(s.seatPath()); err != nil {
+		s.log.Warn("another server has taken over the backup's lease, but the .lease file next to this database cannot be removed: remove it, or this server could start again with outdated data while the backup is unreachable", "error", err)
+	}
+}

@@ -1,0 +1,104 @@
+package ownership
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+var claimNote = notes.Declare[Claim](notes.Spec{Name: record.NoteOutside, What: "the database's ownership tag", IfCorrupt: notes.Fail})
+
+// An Owner decides which data outside the file a database may delete. It does not change once the
+// database is in use.
+type Owner struct {
+	Claim
+	OnlyUser bool // no other database needs the data, whatever its tag
+}
+
+// An Opening describes the database that calls [Owner.Load].
+type Opening struct {
+	Place    Place
+	ReadOnly bool
+	// Inherited returns the tag of an earlier copy of the database that is out of use, if there is
+	// one; see [Claim.Inherit].
+	Inherited   func() (tag [4]byte, ok bool)
+	HasMachines func() (bool, error)
+}
+
+// Load reads the database's claim. It updates the claim if the file has been moved or copied since
+// it was last opened.
+func (o *Owner) Load(ctx context.Context, s notes.Store, db Opening) (err error) {
+	if db.ReadOnly {
+		o.Claim, err = claimNote.Read(ctx, s)
+		return err
+	}
+	return claimNote.Update(ctx, s, func(c *Claim) (err error) {
+		first := c.Tag == [4]byte{}
+		if tag, ok := db.Inherited(); ok && !first {
+			c.Inherit(tag, db.Place)
+		} else {
+			c.MoveTo(db.Place, Taken)
+		}
+		if first {
+			c.Untagged, err = db.HasMachines()
+		}
+		o.Claim = *c
+		return err
+	})
+}
+
+// ClaimNewFile records that a vacuum has replaced the database's file. Otherwise the new file would
+// count as a copy after being renamed or moved to another host.
+func (o *Owner) ClaimNewFile(ctx context.Context, s notes.Store) error {
+	c := o.Claim
+	if c.Place.Path == "" {
+		return nil
+	}
+	c.Place = PlaceOf(c.Place.Path)
+	return claimNote.Write(ctx, s, c)
+}
+
+// Succeed gives a copy at path the claim of the original, whose file it is going to replace.
+func (o *Owner) Succeed(ctx context.Context, s notes.Store, original *Owner, path string) error {
+	if original.Place.Path == "" {
+		return nil
+	}
+	file := PlaceOf(path)
+	o.Claim = original.Claim
+	o.Place.Number, o.Place.Born = file.Number, file.Born
+	return claimNote.Write(ctx, s, o.Claim)
+}
+
+// HexTag returns the tag as an archive segment records it.
+func (o *Owner) HexTag() string { return hex.EncodeToString(o.Tag[:]) }
+
+// Owns reports whether data with the given HexTag belongs to this database, which may therefore
+// delete it. proven means that its digest matches the history of the database's machine.
+func (o *Owner) Owns(tag string, proven bool) bool {
+	return o.OnlyUser || tag == o.HexTag() || tag == "" && len(o.Older) == 0 && proven
+}
+
+// MayOwn reports whether data with the given HexTag, whose ownership is uncertain, could hold
+// records of this database. That is so if it was stored by a database from which this one was
+// copied, or by the first release of savepoint, which recorded no owner.
+func (o *Owner) MayOwn(tag string) bool {
+	return tag == "" && o.Untagged ||
+		slices.ContainsFunc(o.Older, func(older [4]byte) bool { return tag == hex.EncodeToString(older[:]) })
+}
+
+// MayBelongToOthers returns an error that explains why data outside the file may belong to another
+// database and must not be deleted. It returns nil if OnlyUser allows the deletion.
+func (o *Owner) MayBelongToOthers() error {
+	const only = "if no other database needs the data, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and repeat the call"
+	switch {
+	case o.OnlyUser:
+		return nil
+	case o.Other != "":
+		return fmt.Errorf("this database is a copy, and %s may need the data: %s", o.Other, only)
+	}
+	return fmt.Errorf("the data was stored by the first released version of savepoint, which did not record which database owns it: %s", only)
+}

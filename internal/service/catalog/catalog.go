@@ -1,0 +1,227 @@
+// Package catalog knows which machines a kind has, without loading any of them. It answers List,
+// tracks the machines in play, and records how far each background pass has got.
+//
+// Everything in a catalog is derived from the stored heads and can be rebuilt. The package never
+// sees a state or takes a machine's lock. For the few things that need one, it calls [Machines].
+// The files of the package, by subject:
+//
+//	list.go unreadable.go         List; which unreadable heads a list of machines in play reports
+//	index.go commits.go           the index of heads, and how commits reach it
+//	all.go                        the index of all machines
+//	inplay.go inplaystorage.go    the index of the machines in play, and the notes that store it
+//	send.go receive.go            passing the index of all machines on in a handover
+//	census.go                     the check that this index lacks no machine
+//	derived.go survey.go          phases and labels of machines that an older version wrote
+//	finished.go                   finished machines that are listed as stored, and their check
+//	stale.go                      heads whose stored phase or labels are out of date
+//	progress.go corrected.go      how far background passes and the correction of phases have got
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/task"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+const (
+	defaultLargeKind = 1000            // machines; reading that many heads takes about 2 ms
+	storeWait        = 5 * time.Second // the longest that Store waits for each of its parts
+)
+
+// Env is what a Catalog needs from its database. It does not change after New.
+type Env struct {
+	Engine   engine.Engine
+	Notes    notes.Store
+	Commits  *pace.Mutex  // held during each Commit of the engine
+	Writable func() error // returns why nothing can be written, or nil
+	Closed   func() bool
+
+	Tasks     *task.Group
+	Callbacks *callback.Marks
+	Log       *slog.Logger
+	Now       func() time.Time
+
+	ReadOnly    bool
+	OthersWrite bool // other processes may write to the store
+}
+
+// Machines provides the operations that need a machine's state or its lock.
+type Machines interface {
+	// Derive rebuilds a machine to compute its phase and labels with the current version. A failure
+	// that concerns only this machine is in Derivation.Err.
+	Derive(ctx context.Context, id string) (Derivation, error)
+	// StoreDerived calls values with the ID and current digest of each machine, and stores a
+	// result that is not nil in the machine's head. It returns the stored values by ID.
+	StoreDerived(ctx context.Context, ids []string, values func(id string, at record.Digest) *record.Derived) (map[string]*record.Derived, error)
+	// Reopened reports that a migration has put a finished machine back in play.
+	Reopened(id string)
+}
+
+// A Derivation is the result of Machines.Derive.
+type Derivation struct {
+	Entry
+	Labels  []string // nil if the kind has none, or computing them has failed
+	Corrupt bool     // Err means that the machine's stored data is corrupt
+	Missing bool     // Err means that the machine does not exist
+}
+
+// A Schema is what a catalog needs to know about a kind. It does not change after Register.
+type Schema struct {
+	Name, Stored string // Stored is the name in the keys of its machines
+	Number       uint32
+	Version      uint64 // in its stored form
+	Final        map[string]bool
+	Upcasts      func(version uint64) bool // whether a machine of that version needs a migration
+
+	Phases, Labels bool // whether the kind has these functions
+	FinalAsStored  bool // see finished.go
+	KeepsEvents    bool
+	Untyped        bool // it was registered without the application's types
+	IsNew          bool // the database did not know the kind before
+}
+
+// A Catalog holds the [Kind] of each registered kind of a database.
+type Catalog struct {
+	Env
+	large   atomic.Int64 // replaces defaultLargeKind in tests
+	writes  atomic.Int64 // records since Open
+	indexed atomic.Bool  // a kind has an index of its machines; see index
+	stale   atomic.Bool  // a stale head has been found; see staleHeads
+	written heads.Stored // reused by Committed; guarded by Commits
+
+	closed chan struct{} // closed by FileClosed
+	sum    string        // its argument
+
+	mu        sync.Mutex
+	kinds     map[string]*Kind  // by Schema.Stored
+	inherited map[string]*index // for kinds that are not registered yet; see Inherit
+}
+
+// A Kind is the catalog of one kind.
+type Kind struct {
+	Schema
+	db       *Catalog
+	machines Machines // nil if the kind is not registered
+
+	all            allOwner
+	play           playOwner
+	stale          staleHeads
+	derived        derivedCache
+	derivedStoring callback.Lock
+	survey         survey
+	noting         callback.Lock // held while a note that contains IDs is prepared and stored
+	corrected      atomic.Bool   // Register has corrected all phases that a rollback left
+}
+
+// New returns a Catalog without kinds.
+func New(env Env) *Catalog {
+	return &Catalog{Env: env, kinds: map[string]*Kind{}, closed: make(chan struct{})}
+}
+
+// Register adds a kind, whose catalog then follows all commits.
+func (db *Catalog) Register(s Schema, m Machines) *Kind {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	k := &Kind{Schema: s, db: db, machines: m}
+	k.adopt()
+	db.kinds[s.Stored] = k
+	return k
+}
+
+// Unregistered returns a catalog that lists a kind by reading all its heads.
+func (db *Catalog) Unregistered(name string) *Kind {
+	return &Kind{Schema: Schema{Name: name, Stored: name, Upcasts: func(uint64) bool { return false }}, db: db}
+}
+
+func (db *Catalog) find(stored string) *Kind {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	return db.kinds[stored]
+}
+
+func (db *Catalog) all() []*Kind {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	return slices.Collect(maps.Values(db.kinds))
+}
+
+func (k *Kind) keyOf(id string) string { return record.MachineKey(k.Stored, id) }
+
+func (db *Catalog) head(ctx context.Context, key string) (engine.Head, error) {
+	return machinelog.Log{Source: db.Engine, Key: key}.Head(ctx)
+}
+
+// SetLargeKind sets the number of machines at which a kind counts as large. It is for tests.
+func (db *Catalog) SetLargeKind(machines int64) { db.large.Store(machines) }
+
+// Writes returns the number of records that were sent to the engine since New. A write without
+// records counts as one.
+func (db *Catalog) Writes() int64 { return db.writes.Load() }
+
+// largeKind returns the number of machines at which a kind counts as large. Only for a large kind
+// is it worth storing bookkeeping to avoid reading all machines.
+func (db *Catalog) largeKind() int64 { return cmp.Or(db.large.Load(), defaultLargeKind) }
+
+// NewYielder returns a Yielder that lets background work give way to writes. It is for work that
+// visits many machines after a start, when players are reconnecting. The result is nil for a store
+// on the network, where such work mostly waits anyway.
+func (db *Catalog) NewYielder() *pace.Yielder {
+	if _, owned := contract.As[engine.Owner](db.Engine); owned || db.OthersWrite {
+		return nil
+	}
+	return pace.NewYielder(&db.writes)
+}
+
+// IsLarge reports whether a kind has at least largeKind machines.
+func (k *Kind) IsLarge(ctx context.Context) (bool, error) {
+	n, err := k.Count(ctx)
+	return n >= k.db.largeKind(), err
+}
+
+// Count returns the number of stored machines of a kind, including deleted ones.
+func (k *Kind) Count(ctx context.Context) (n int64, err error) {
+	byVersion, err := engine.Versions(ctx, k.db.Engine, k.Number, engine.All)
+	for _, machines := range byVersion {
+		n += machines
+	}
+	return n, err
+}
+
+// FeedSuffices reports whether the next process can bring the stored bookkeeping of all kinds up
+// to date from the feed alone.
+func (db *Catalog) FeedSuffices() bool {
+	return !slices.ContainsFunc(db.all(), func(k *Kind) bool {
+		return (k.play.set.Load() != nil || k.corrected.Load()) && !k.Feeds()
+	})
+}
+
+// Store stores the bookkeeping of all kinds for the next start. It does nothing if the database is
+// not writable or ctx is already done.
+func (db *Catalog) Store(ctx context.Context) error {
+	if db.Writable() != nil || ctx.Err() != nil {
+		return nil
+	}
+	for _, k := range db.all() {
+		limited, cancel := context.WithTimeout(ctx, storeWait)
+		_ = k.storeDerived(limited, derivedAtClose) // The next survey or List finds the rest.
+		cancel()
+	}
+	limited, cancel := context.WithTimeout(ctx, storeWait)
+	defer cancel()
+	return db.savePlay(limited, true)
+}

@@ -1,0 +1,72 @@
+package catalog
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// Committed is called with the results of each engine Commit, before the writes return to their
+// callers and while Env.Commits is held. It updates the in-memory data that depends on the
+// machines' heads: each kind's indexes and staleHeads.
+func (db *Catalog) Committed(steps []engine.Step, results []engine.Result, err error) {
+	defer db.countWrites(steps)
+	if !db.indexed.Load() && !db.stale.Load() {
+		return
+	}
+	for i := range steps {
+		refused := results[i].Err != nil && !errors.Is(results[i].Err, engine.ErrInDoubt)
+		doubt := cmp.Or(results[i].Err, err)
+		if refused || errors.Is(doubt, engine.ErrNothingStored) {
+			continue
+		}
+		for j := range steps[i].Writes {
+			db.followWrite(&steps[i].Writes[j], doubt)
+		}
+	}
+}
+
+// followWrite applies a write that has been stored, or that may have been if doubt is not nil.
+func (db *Catalog) followWrite(w *engine.Write, doubt error) {
+	stored, id, _ := record.SplitMachineKey(w.Machine)
+	k := db.writtenTo(stored)
+	if k == nil {
+		return
+	}
+	raw, purged := engine.Head{Bytes: w.Head, Err: doubt}, w.Purge && doubt == nil
+	if purged {
+		raw.Err = heads.ErrMissing
+	}
+	if doubt == nil {
+		k.stale.follow(k, id, w.Seq, w.Head)
+	}
+	all, play := k.all.current.Load(), k.play.set.Load()
+	if db.OthersWrite {
+		// An index may already have a later write of another process, which this one must not
+		// replace. A purge is applied to the playSet anyway, so that the ID is not stored again.
+		// If that removes a new machine with the same ID, the next census notices.
+		all = nil
+		if !purged {
+			play = nil
+		}
+	}
+	if all == nil && play == nil {
+		return
+	}
+	m := &db.written
+	m.Set(w.Machine, raw)
+	if all != nil {
+		all.commit(m)
+	}
+	if play == nil {
+		return
+	}
+	// Under SnapshotOnly there are no records, so after a crash the feed would not show that the
+	// machine has come into play. Store the set soon instead.
+	if added := play.commit(m); added && !k.KeepsEvents {
+		db.savePlaySoon()
+	}
+}

@@ -1,0 +1,183 @@
+package catalog
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+)
+
+// An index mirrors the stored heads of a kind's machines in memory, so that List can search them.
+// It is only a hint: the stored head is authoritative.
+//
+// A kind has at most two indexes. They differ in their scope, and in their source of changes:
+//
+//	scope                      first filled from        if other processes write
+//	all machines (all.go)      a scan                   engine.ChangeTracker
+//	those in play (inplay.go)  stored IDs, or a scan    the feed
+//
+// If only this process writes, the source of changes is its commits; see Catalog.Committed.
+//
+// Heads enter an index through commit, scan and reread. The owner of the index runs one scan or
+// reread at a time, but commits arrive at any time. A head that has been read may therefore be
+// older than one that a commit has just delivered. So a commit always wins, and a read is ignored
+// if its machine was committed to since the reading began. The opposite order is harmless: if a
+// read sees a write before commit is called for it, that call follows and has the last word.
+type index struct {
+	kind      *Kind
+	scope     scope
+	search    *heads.Index
+	ready     atomic.Bool // it has been filled, and Lists may use it; set by the owner
+	abandoned atomic.Bool // it will never be used, so a scan may stop
+
+	scannedTo string // key of the last machine that scan has passed
+
+	mu        sync.Mutex
+	committed map[string]bool // IDs committed to since the current reading began; nil if none runs
+	missing   []string        // IDs that a List has found in the index but not in the store
+	outboxes  []*outbox       // receive the commits too; see Catalog.Send
+}
+
+// A scope selects the machines of an index.
+type scope interface {
+	// skips reports whether a scan ignores a machine.
+	skips(m *heads.Stored) bool
+	// admit is called, with index.mu held, for each head that the index accepts as the latest one.
+	// It reports whether the machine belongs in the index. v is zero if m.Err is set.
+	admit(m *heads.Stored, v headValues) bool
+}
+
+// newIndex returns an empty index. It receives commits as soon as the caller has stored it in k.
+func (k *Kind) newIndex(s scope) *index {
+	k.db.indexed.Store(true)
+	return &index{kind: k, scope: s, search: heads.New(k.db.Now().UnixMicro())}
+}
+
+// commit applies a write of this process, and reports whether it has added a machine to the index.
+func (x *index) commit(m *heads.Stored) (added bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.committed != nil {
+		x.committed[strings.Clone(m.ID)] = true
+	}
+	for _, o := range x.outboxes {
+		o.add(m)
+	}
+	before := x.search.Len()
+	x.apply(m)
+	return x.search.Len() > before
+}
+
+// scan reads the heads of all machines. After an error, the next call continues where this one
+// stopped.
+func (x *index) scan(ctx context.Context) error {
+	defer x.beginReading()()
+	y := x.kind.db.NewYielder()
+	for m, err := range x.kind.scan(ctx, x.scannedTo, 0) {
+		if err != nil || x.abandoned.Load() {
+			return err
+		}
+		y.Yield()
+		if !x.scope.skips(m) {
+			x.read(m)
+		}
+		x.scannedTo = m.Key
+	}
+	return nil
+}
+
+// reread reads the heads of some machines, and of those that were passed to reportMissing. It
+// reports whether any of them does not exist. ids may be unsorted and contain duplicates.
+func (x *index) reread(ctx context.Context, ids []string) (vanished bool, err error) {
+	defer x.beginReading()()
+	x.mu.Lock()
+	ids, x.missing = append(x.missing, ids...), nil
+	x.mu.Unlock()
+	slices.Sort(ids)
+	y := x.kind.db.NewYielder()
+	for page := range slices.Chunk(slices.Compact(ids), listPage) {
+		for m, err := range x.kind.lookup(ctx, page) {
+			if err != nil {
+				return false, err
+			}
+			y.Yield()
+			x.read(m)
+			vanished = vanished || m.Missing()
+		}
+	}
+	return vanished, nil
+}
+
+// reportMissing makes the next reread check a machine that is in the index but not in the store.
+// This is needed only for the purges of other processes, which no source of changes reports.
+func (x *index) reportMissing(id string) {
+	if x.kind.db.OthersWrite {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.missing = append(x.missing, id)
+	}
+}
+
+// beginReading records which machines are committed to, until end is called.
+func (x *index) beginReading() (end func()) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.committed = map[string]bool{}
+	return func() {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.committed = nil
+	}
+}
+
+// read applies a head that was read since beginReading, unless a commit may have replaced it.
+func (x *index) read(m *heads.Stored) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if !x.committed[m.ID] {
+		x.apply(m)
+	}
+}
+
+// apply replaces what the index knows about a machine. x.mu is held.
+func (x *index) apply(m *heads.Stored) {
+	var v headValues
+	if m.Err == nil {
+		v = x.kind.valuesOf(m.ID, &m.Head)
+	}
+	switch {
+	case !x.scope.admit(m, v):
+		x.search.Remove(m.ID)
+	case m.Err != nil:
+		x.search.Doubt(m.ID)
+	case (v.noPhase || v.noLabel) && x.kind.db.OthersWrite && x.ready.Load():
+		// Another version has written the head, so its labels or phase must be recomputed. A
+		// concurrent List may be doing that for the machine's previous state, and the index would
+		// accept the result for the new state.
+		x.search.Doubt(m.ID)
+	default:
+		h := heads.Head{ID: m.ID, Phase: v.phase, AnyPhase: v.noPhase, Deleted: m.Head.Deleted, Updated: m.Head.Active()}
+		if x.kind.Labels {
+			h.Labels, h.Unasked = v.labels, v.noLabel
+		}
+		x.search.Put(&h)
+	}
+}
+
+// scan returns the heads of up to limit machines whose keys follow after. A limit of 0 means all.
+func (k *Kind) scan(ctx context.Context, after string, limit int) iter.Seq2[*heads.Stored, error] {
+	return heads.Scan(ctx, k.db.Engine, k.keyOf(""), after, limit)
+}
+
+// lookup returns the heads of the machines with the given IDs, which must be sorted and unique.
+func (k *Kind) lookup(ctx context.Context, ids []string) iter.Seq2[*heads.Stored, error] {
+	keys := make([]string, len(ids))
+	for i, id := range ids {
+		keys[i] = k.keyOf(id)
+	}
+	return heads.Lookup(ctx, k.db.Engine, keys)
+}

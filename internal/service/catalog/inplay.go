@@ -1,0 +1,354 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// A machine is in play unless it is deleted or in a phase of Kind.Final. So that listing the
+// machines in play does not have to read all finished ones, a kind with many finished machines
+// keeps those in play in a playSet. Their IDs are stored from time to time; see inplaystorage.go.
+//
+// The stored IDs are only a hint. After they are loaded, the feed supplies the machines that have
+// been written to since. The result is then compared with the engine's counts of machines per
+// version and phase. If a machine is missing, for whatever reason, all heads are read once.
+
+var maxInPlay = threshold.New[int64]("catalog.maxInPlay", 1<<18, 1) // a kind with more machines in play has no playSet
+
+// playOwner owns the playSet of a kind.
+type playOwner struct {
+	purges  atomic.Int64            // counts the edits of the stored notes by ForgetPurged
+	reading callback.Lock           // held while stored heads are read into a set
+	set     atomic.Pointer[playSet] // receives all commits; nil if there is none
+	tooMany atomic.Bool             // a set has grown beyond maxInPlay
+	needed  atomic.Bool             // a set is built even if few machines are finished
+}
+
+// A phaseGroup identifies the machines whose stored heads have a given version and phase. The
+// engine counts machines per such group.
+type phaseGroup struct {
+	Version uint64
+	Phase   string
+}
+
+// finalPhases returns Kind.Final, sorted.
+func (k *Kind) finalPhases() []string { return slices.Sorted(maps.Keys(k.Final)) }
+
+// renames reports whether a migration may rename the phase of the machines in g, so that Load would
+// report a phase other than the stored one.
+func (k *Kind) renames(g phaseGroup) bool {
+	return !k.PhaseKnown(&record.Head{Version: g.Version, Phase: g.Phase})
+}
+
+// A playSet is the index of a kind's machines that are in play, and the scope of that index. It
+// also contains the machines whose phase is not known yet, because they may be in play. Once it is
+// ready, it is complete, apart from what partial describes.
+type playSet struct {
+	*index
+
+	// These are guarded by index.mu.
+	members map[string]playMember
+	// partial is set while the set may lack machines that an older version stored as finished, but
+	// that a migration puts back in play. The survey finds those machines.
+	partial bool
+	playStored
+
+	// These are guarded by playOwner.reading.
+	pos     uint64               // the feed has been read up to here
+	settled map[phaseGroup]int64 // unmigrated machines that are known to be finished
+}
+
+type playMember struct {
+	phaseGroup
+	unreadable bool // the group is unknown
+	based      bool // the ID is in the base notes; see inplaystorage.go
+}
+
+func (s *playSet) ids() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.members))
+}
+
+func (s *playSet) isPartial() bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.partial
+}
+
+func (s *playSet) setPartial(partial bool) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.partial = partial
+}
+
+// skips implements scope. A scan ignores the machines that were stored as finished, unless it is
+// known that a migration puts them back in play. If that is not known yet, the survey decides.
+func (s *playSet) skips(m *heads.Stored) bool {
+	k := s.kind
+	switch {
+	case m.Err != nil || !k.Final[m.Head.Phase]:
+		return false
+	case k.PhaseKnown(&m.Head):
+		return true
+	case k.valuesOf(m.ID, &m.Head).noPhase:
+		s.setPartial(true)
+		return true
+	}
+	return false
+}
+
+// admit implements scope, and updates s.members. A machine whose head is unreadable is a member.
+func (s *playSet) admit(m *heads.Stored, v headValues) bool {
+	k := s.kind
+	if m.Missing() || m.Err == nil && (m.Head.Deleted || !v.noPhase && k.Final[v.phase]) {
+		delete(s.members, m.ID)
+		return false
+	}
+	old, known := s.members[m.ID]
+	member := old
+	if member.unreadable = m.Err != nil; !member.unreadable {
+		member.phaseGroup = phaseGroup{m.Head.Version, m.Head.Phase}
+	}
+	if !known || member != old {
+		s.members[strings.Clone(m.ID)] = member
+	}
+	if int64(len(s.members)) > maxInPlay && k.play.set.CompareAndSwap(s, nil) {
+		k.play.tooMany.Store(true)
+		s.abandoned.Store(true)
+	}
+	return true
+}
+
+// playSetOf returns the up-to-date playSet of a kind, loading it if necessary. It returns nil if
+// the kind cannot have one, or has too few finished machines or too many unfinished ones to
+// benefit.
+func (k *Kind) playSetOf(ctx context.Context) (*playSet, error) {
+	p := &k.play
+	if s := p.set.Load(); s != nil && s.ready.Load() && !k.db.OthersWrite {
+		return s, nil
+	}
+	if k.machines == nil || k.Untyped || p.tooMany.Load() ||
+		k.db.OthersWrite && (!k.Feeds() || k.db.Engine.Limits().Unordered) {
+		return nil, nil
+	}
+	if err := p.reading.Acquire(ctx, k.db.Callbacks, callback.Call); err != nil {
+		return nil, err
+	}
+	defer p.reading.Release()
+	s := p.set.Load()
+	var err error
+	switch {
+	case s == nil || !s.ready.Load():
+		s, err = k.loadPlaySet(ctx)
+	case k.db.OthersWrite:
+		s, err = k.refreshPlaySet(ctx, s)
+	}
+	if err != nil {
+		if s := p.set.Load(); s != nil && !s.ready.Load() {
+			p.set.Store(nil)
+		}
+		return nil, err
+	}
+	if s == nil || p.set.Load() != s {
+		return nil, nil
+	}
+	if !s.ready.Swap(true) && s.scanned {
+		k.db.savePlaySoon()
+	}
+	if s.isPartial() {
+		k.StartSurvey()
+	}
+	return s, nil
+}
+
+// newPlaySet replaces the set of a kind by an empty one.
+func (k *Kind) newPlaySet() *playSet {
+	s := &playSet{members: map[string]playMember{}}
+	s.index = k.newIndex(s)
+	k.play.set.Store(s)
+	return s
+}
+
+// loadPlaySet builds the set of a kind, from the stored IDs if possible.
+func (k *Kind) loadPlaySet(ctx context.Context) (*playSet, error) {
+	counts, err := k.db.Engine.Counts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var finished, unfinished int64
+	for _, c := range counts {
+		switch {
+		case c.Kind != k.Number:
+		case c.Deleted || k.Final[c.Phase] || len(k.Final) > 0 && k.renames(phaseGroup{c.Schema, c.Phase}):
+			finished += c.Machines
+		default:
+			unfinished += c.Machines
+		}
+	}
+	if finished == 0 || finished < k.db.largeKind() && !k.play.needed.Load() || unfinished > maxInPlay {
+		return nil, nil
+	}
+	purges := k.play.purges.Load()
+	note, base, stored, err := k.readPlayNotes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Equal(note.Final, k.finalPhases()) {
+		note = playNote{IDs: note.IDs}
+	}
+	s := k.newPlaySet()
+	s.pos = note.Pos
+	if note.Version == k.Version {
+		s.settled = map[phaseGroup]int64{}
+		for _, g := range note.Settled {
+			s.settled[phaseGroup{g.Version, g.Phase}] = g.Machines
+		}
+	}
+	vanished, err := s.reread(ctx, slices.Concat(base, note.IDs))
+	if err != nil {
+		return nil, err
+	}
+	s.setStored(stored, base, vanished || note.Version != k.Version)
+	if k.play.purges.Load() != purges { // The stored base may now lack an ID that is in use again.
+		s.requireRebase()
+	}
+	if vanished { // An older release has purged a machine, and left its ID.
+		defer k.db.savePlaySoon()
+	}
+	if complete, err := k.catchUp(ctx, s, finished+unfinished); complete || err != nil {
+		return s, err
+	}
+	return k.scanPlaySet(ctx)
+}
+
+// refreshPlaySet brings s up to date with what other processes have written.
+func (k *Kind) refreshPlaySet(ctx context.Context, s *playSet) (*playSet, error) {
+	complete, err := k.catchUp(ctx, s, maxInPlay)
+	if !complete && err == nil { // Purges do not appear in the feed.
+		if _, err = s.reread(ctx, s.ids()); err == nil {
+			complete, err = k.catchUp(ctx, s, maxInPlay)
+		}
+	}
+	if complete || err != nil {
+		return s, err
+	}
+	return k.scanPlaySet(ctx)
+}
+
+// catchUp updates s with the machines that have records in the feed after s.pos. It skips that step
+// if reading the feed would cost much more than reading the heads of all machines. The argument
+// machines is the number of those heads. catchUp then checks s against the engine's counts, and
+// reports whether s is complete.
+func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complete bool, err error) {
+	last, err := k.db.LastPosition(ctx)
+	if err != nil {
+		return false, err
+	}
+	caughtUp := k.Feeds() && s.pos <= last && last-s.pos <= uint64(machines+k.db.savePlayEvery())
+	var outdated []string
+	switch {
+	case caughtUp:
+		w, err := k.WrittenBetween(ctx, s.pos, last)
+		if err != nil {
+			return false, err
+		}
+		outdated = w.IDs
+	case s.ready.Load(): // A member that has finished since would offset a new machine in the counts.
+		return false, nil
+	case k.Feeds():
+		s.settled = nil // An older version may have changed those machines.
+		if k.db.OthersWrite {
+			outdated = s.ids() // The skipped records may be newer than the heads that were loaded.
+		}
+	}
+	if _, err := s.reread(ctx, outdated); err != nil {
+		return false, err
+	}
+	s.pos = last
+
+	c, err := k.takeCensus(ctx, s)
+	if errors.Is(err, errCommitting) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	missing, unsurveyed := c.compare(k, s.settled, caughtUp)
+	if missing > 0 && caughtUp && k.db.OthersWrite {
+		// Another process may have written machines during the census. Each of them can make two
+		// counts differ: the counts of its old and its new phaseGroup.
+		if last, err = k.db.LastPosition(ctx); err != nil {
+			return false, err
+		}
+		w, err := k.WrittenBetween(ctx, s.pos, last)
+		if err != nil {
+			return false, err
+		}
+		missing -= 2 * int64(len(w.IDs))
+	}
+	if !s.ready.Load() {
+		s.setPartial(unsurveyed)
+	}
+	return missing <= 0 && !c.corrupt, nil
+}
+
+// scanPlaySet builds the set of a kind from all heads.
+func (k *Kind) scanPlaySet(ctx context.Context) (s *playSet, err error) {
+	s = k.newPlaySet()
+	if s.pos, err = k.db.LastPosition(ctx); err != nil {
+		return nil, err
+	}
+	s.setScanned()
+	return s, s.scan(ctx)
+}
+
+// reclassify reads the heads of some machines into s again. The survey calls it for machines whose
+// phases it has just recomputed.
+func (k *Kind) reclassify(ctx context.Context, s *playSet, ids []string) error {
+	if err := k.play.reading.Acquire(ctx, k.db.Callbacks, callback.Library); err != nil {
+		return err
+	}
+	defer k.play.reading.Release()
+	_, err := s.reread(ctx, ids)
+	return err
+}
+
+// Feeds reports whether the records of a kind appear in the engine's feed.
+func (k *Kind) Feeds() bool {
+	_, ok := contract.As[engine.Feeder](k.db.Engine)
+	return ok && k.KeepsEvents
+}
+
+// InPlayIDs returns the sorted IDs in the kind's set of machines in play, which may include other
+// machines too. ok is false if there is no up-to-date set. If load is set, InPlayIDs first builds
+// the set if necessary. If reopened is set, a set does not count as up to date while it may lack
+// finished machines that a migration puts back in play.
+func (k *Kind) InPlayIDs(ctx context.Context, load, reopened bool) (ids []string, ok bool, err error) {
+	s := k.play.set.Load()
+	if load {
+		if s, err = k.playSetOf(ctx); err != nil {
+			return nil, false, err
+		}
+	}
+	if s == nil || !s.ready.Load() || !load && k.db.OthersWrite || reopened && s.isPartial() {
+		return nil, false, nil
+	}
+	return slices.Sorted(slices.Values(s.ids())), true, nil
+}

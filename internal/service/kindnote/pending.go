@@ -1,0 +1,118 @@
+package kindnote
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// Pending holds the notes of kinds that have changed but are not stored yet. Each note is stored
+// just before the first write to a machine of its kind, so the file never lists a shape that was
+// not used. An unused shape could make Register reject an older version of the application for no
+// reason.
+type Pending struct {
+	mu    sync.Mutex
+	notes map[uint32]namedNote // by the number of the kind
+}
+
+// namedNote is an encoded note, with its name in the engine and its previous value.
+type namedNote struct {
+	name       string
+	old, value []byte
+}
+
+// Add adds the changed note of a kind to the pending notes. kind is the name under which the file
+// stores the kind.
+func (u *Pending) Add(kind string, n *Note) error {
+	b, err := codec.Marshal(n)
+	if err != nil {
+		return err
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.notes == nil {
+		u.notes = map[uint32]namedNote{}
+	}
+	u.notes[n.Number] = namedNote{Name(kind), n.encoded, b}
+	return nil
+}
+
+// Store stores the pending notes of the kinds that the steps write to. It is called before the
+// steps are committed, so any error matches engine.ErrNothingStored. If it is unknown whether a
+// note was stored, the note stays pending, and the next write reads it back to find out.
+func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.Step) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if len(u.notes) == 0 {
+		return nil
+	}
+	for i := range steps {
+		for j := range steps[i].Writes {
+			if onlyDerives(&steps[i].Writes[j]) {
+				continue
+			}
+			number := steps[i].Writes[j].Kind
+			n, pending := u.notes[number]
+			if !pending {
+				continue
+			}
+			switch err := n.store(ctx, eng); {
+			case errors.Is(err, engine.ErrInDoubt): // only the note is in doubt, not the steps
+				return fmt.Errorf("%w: store kind metadata: %v", engine.ErrNothingStored, err)
+			case err != nil:
+				return fmt.Errorf("store kind metadata: %w", errors.Join(engine.ErrNothingStored, err))
+			}
+			delete(u.notes, number)
+		}
+	}
+	return nil
+}
+
+// onlyDerives reports whether a write only caches a computed phase and labels in a machine's head;
+// see record.Derived. Such a write stores nothing in a new shape. It therefore does not cause the
+// pending note to be stored, which could keep an older program from registering the kind.
+func onlyDerives(w *engine.Write) bool {
+	var h record.Head
+	return w.Seq == w.Expect && len(w.Snapshots) == 0 && len(w.Restore) == 0 && h.Parse(w.Head, w.Machine) == nil && h.Derived != nil
+}
+
+// StoreKind stores the pending note of the kind with the given number, if there is one. The error
+// matches ErrChanged if another process changed the note first, in which case the note must be read
+// again.
+func (u *Pending) StoreKind(ctx context.Context, eng notes.Engine, number uint32) error {
+	u.mu.Lock()
+	n, pending := u.notes[number]
+	delete(u.notes, number)
+	u.mu.Unlock() // eng waits for the running commit, which calls Store.
+	if !pending {
+		return nil
+	}
+	return n.store(ctx, eng)
+}
+
+// store replaces the note's previous value. It also succeeds if the note has the new value already.
+func (n namedNote) store(ctx context.Context, eng notes.Engine) error {
+	swapped, err := eng.SwapNote(ctx, n.name, n.old, n.value)
+	if err == nil && !swapped || errors.Is(err, engine.ErrInDoubt) {
+		have, readErr := eng.Note(ctx, n.name)
+		switch {
+		case readErr != nil:
+			err = errors.Join(err, readErr)
+		case bytes.Equal(have, n.value): // stored by an earlier attempt, or by another process running the same code
+			err = nil
+		case err == nil:
+			err = ErrChanged
+		}
+	}
+	return err
+}
+
+// ErrChanged means that another process has changed the note of a kind since it was read.
+var ErrChanged = errors.New("another process registered the kind concurrently: open the database in only one process, or set Options.Shared in all of them")

@@ -1,0 +1,164 @@
+package kindnote
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// Releases records a kind's upgrades, and the rollback that can still be canceled. It is separate
+// from [Note], in which earlier releases of the library reject unknown fields.
+type Releases struct {
+	Upgrades []Upgrade
+	Rollback *Rollback // nil once it is canceled, or an older version has started
+	Handed   *Rollback // the one after which an older version has started, which may still fail
+}
+
+// An Upgrade states that no older version has run since Time, in Unix microseconds.
+type Upgrade struct {
+	Version uint64
+	Time    int64
+}
+
+// A Rollback describes the start of a rollback.
+type Rollback struct {
+	From, To uint64
+	Pos      uint64 // the kind's last position before it
+	Time     int64
+	Closed   *Closed // nil unless it was complete when its process closed the database
+}
+
+// Closed describes a complete rollback at the end of its process.
+type Closed struct {
+	Pos                 uint64 // the database's last position
+	Time                int64
+	To                  uint64
+	Restore, AcceptLoss bool
+}
+
+// Brief is the longest run that counts as a failed start or as the work of a tool, provided that it
+// writes nothing to the kind.
+const Brief = time.Hour
+
+// Label ends the reason of the snapshots that hold what the rollback has dropped.
+func (r *Rollback) Label() string { return fmt.Sprintf(record.SnapshotSetAside, r.Pos) }
+
+var releasesNote = notes.Declare[Releases](notes.Spec{Name: record.NoteReleases, What: "the list of a kind's upgrades", IfCorrupt: notes.Warn,
+	Effect: "canceling a rollback that has already begun does not restore the values that it dropped"})
+
+// ReadReleases returns the releases of the kind with the given stored name.
+func ReadReleases(ctx context.Context, s notes.Store, kind string) (Releases, error) {
+	return releasesNote.Of(kind).Read(ctx, s)
+}
+
+// NewerRanAt reports whether a version after the given one is known to have been in use at a time.
+func (r Releases) NewerRanAt(version uint64, at int64) bool {
+	return slices.ContainsFunc(r.Upgrades, func(u Upgrade) bool { return u.Version > version && u.Time <= at })
+}
+
+// NoteStart records that a version of a kind starts, and returns the rollback that it can cancel, or
+// nil. prefix starts the keys of the kind's machines, and number is the kind's. resumed
+// means that the process reopens the database because its successor has failed.
+func NoteStart(ctx context.Context, eng engine.Engine, s notes.Store, kind, prefix string, number uint32, start Upgrade, resumed bool) (open *Rollback, err error) {
+	counts, err := engine.Versions(ctx, eng, number, start.Version)
+	if err != nil {
+		return nil, err
+	}
+	latest := uint64(0) // An older release may have run, unless machines keep it from starting.
+	for version, n := range counts {
+		if n > 0 {
+			latest = max(latest, version)
+		}
+	}
+	err = releasesNote.Of(kind).Update(ctx, s, func(r *Releases) error {
+		last, handed := cmp.Or(r.Rollback, r.Handed), r.Handed != nil
+		r.Rollback, r.Handed = last, nil
+		switch {
+		case last == nil:
+		case start.Version < last.From:
+			latest, r.Rollback, r.Handed = min(latest, last.To), nil, last
+		case !resumed:
+			done, err := last.takenOver(ctx, eng, prefix, handed, start.Time)
+			if err != nil {
+				return err
+			}
+			if done {
+				latest, r.Rollback = min(latest, r.Rollback.To), nil
+			}
+		}
+		if open = r.Rollback; open != nil {
+			return nil
+		}
+		r.Upgrades = slices.DeleteFunc(r.Upgrades, func(u Upgrade) bool { return u.Version > min(latest, start.Version) })
+		if !r.NewerRanAt(start.Version-1, start.Time) {
+			r.Upgrades = append(r.Upgrades, start)
+		}
+		return nil
+	})
+	return open, err
+}
+
+// takenOver reports whether an older version has served since the rollback. started means that one
+// is known to have started. It may not know this note, but only it can have added the digest of the
+// state to a rolled-back head.
+func (r *Rollback) takenOver(ctx context.Context, eng engine.Engine, prefix string, started bool, now int64) (bool, error) {
+	c := r.Closed
+	for h, err := range heads.Scan(ctx, eng, prefix, "", 0) {
+		switch {
+		case err != nil:
+			return false, err
+		case h.Err != nil || h.Raw.Pos <= r.Pos || h.Head.Version >= r.From:
+		case c != nil && h.Raw.Pos > c.Pos:
+			return true, nil
+		case h.Head.StateSeq == h.Raw.Seq:
+			started = true
+		}
+	}
+	// Restore may be meant to discard the moves of a faulty release, so a guess must not undo it.
+	failed := c != nil && !c.Restore && now-c.Time < Brief.Microseconds()
+	return started && !failed, nil
+}
+
+// CloseRollback records that the process of a complete rollback ends.
+func CloseRollback(ctx context.Context, s notes.Store, kind string, c Closed) error {
+	return releasesNote.Of(kind).Update(ctx, s, func(all *Releases) error {
+		if all.Rollback != nil {
+			all.Rollback.Closed = &c
+		}
+		return nil
+	})
+}
+
+// BeginRollback sets r.Pos and stores r. If a rollback has already begun, it returns that one.
+func BeginRollback(ctx context.Context, eng engine.Engine, s notes.Store, kind, prefix string, r Rollback) (begun *Rollback, err error) {
+	for h, err := range heads.Scan(ctx, eng, prefix, "", 0) {
+		if err != nil {
+			return nil, err
+		}
+		r.Pos, r.Time = max(r.Pos, h.Raw.Pos), max(r.Time, h.Head.Active()) // The clock may have gone back.
+	}
+	err = releasesNote.Of(kind).Update(ctx, s, func(all *Releases) error {
+		if all.Rollback == nil {
+			all.Rollback = &r
+		}
+		begun = all.Rollback
+		begun.To, begun.Closed, all.Handed = min(begun.To, r.To), nil, nil
+		return nil
+	})
+	return begun, err
+}
+
+// EndRollback records that the kind's rollback has been canceled.
+func EndRollback(ctx context.Context, s notes.Store, kind string) error {
+	return releasesNote.Of(kind).Update(ctx, s, func(all *Releases) error {
+		all.Rollback = nil
+		return nil
+	})
+}

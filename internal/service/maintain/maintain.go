@@ -1,0 +1,119 @@
+// Package maintain visits the machines of a database in the background, to find problems before a
+// player does.
+//
+// Every job is a [Pass] with a visitor: the verification, the check after a crash, the correction
+// of phases after a rollback, the sample of stale heads, and package retention. The package chooses
+// the machines and sets the pace. It never sees a state; for that it calls [Machines].
+package maintain
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/run/task"
+	"github.com/liap-tui/savepoint/internal/service/catalog"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+)
+
+const (
+	firstPass = time.Minute // the delay of a job's first slow pass, so that it does not compete with the start
+	passEvery = time.Hour   // from the end of a pass to the next one
+)
+
+// Env is what a Maintainer needs from its database.
+type Env struct {
+	Catalog  *catalog.Catalog // also provides the engine, the tasks and the log
+	OpenedAt uint64           // the last position when the database was opened
+
+	Verify     bool // run the verification, and sample for stale heads
+	CheckCrash bool // run the check after a crash
+	Crashed    bool // the database was not closed cleanly
+	Repairs    bool // Machines.Rebuild repairs a corrupt machine
+}
+
+// Machines provides the operations that need the states of a kind's machines. None of them loads a
+// machine into the cache, except Correct.
+type Machines interface {
+	// Verify replays a machine, and compares the result with everything that is stored. It calls
+	// pause between pieces of work, and reports what it finds to the [Findings]. An error means
+	// that the pass cannot continue.
+	Verify(ctx context.Context, id string, pause func() error) error
+	// Rebuild rebuilds the latest states of machines, and returns how many it could not rebuild.
+	Rebuild(ctx context.Context, ids []string) (failed int, err error)
+
+	// MayBeStale reports whether the kind's functions might now return another phase or other
+	// labels than a head contains.
+	MayBeStale(h *heads.Stored) bool
+	// CheckHead compares a machine's head with its state, and tells the catalog the result.
+	CheckHead(ctx context.Context, id string)
+
+	// RolledBack reports whether a newer version may have stored the phase in a head.
+	RolledBack(h *heads.Stored) bool
+	// Correct stores the phase that the current version computes for a machine.
+	Correct(ctx context.Context, id string) error
+}
+
+// A Maintainer runs the jobs of one database.
+type Maintainer struct {
+	Findings
+	env Env
+
+	mu    sync.Mutex
+	kinds []*Kind // sorted by name
+}
+
+// A Kind is a kind whose machines are maintained.
+type Kind struct {
+	*catalog.Kind
+	of       *Maintainer
+	machines Machines
+
+	// Only the verification's task uses these.
+	verified cursor
+	begun    bool // this process has verified the machines in play
+}
+
+// New returns a Maintainer without kinds.
+func New(env Env) *Maintainer { return &Maintainer{Findings: Findings{log: env.Catalog.Log}, env: env} }
+
+// Register adds a kind. Call [Kind.Start] when the kind is ready for use.
+func (m *Maintainer) Register(c *catalog.Kind, machines Machines) *Kind {
+	k := &Kind{Kind: c, of: m, machines: machines, verified: cursor{kind: c, sweep: catalog.VerifySweep}}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.kinds = append(m.kinds, k)
+	slices.SortFunc(m.kinds, func(a, b *Kind) int { return strings.Compare(a.Name, b.Name) })
+	return k
+}
+
+func (m *Maintainer) all() []*Kind {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.kinds)
+}
+
+// Start starts the background jobs that the kind needs.
+func (k *Kind) Start() {
+	env := &k.of.env
+	tasks := env.Catalog.Tasks
+	if env.Verify {
+		tasks.Start(task.Task{Name: "verify", Stage: task.BeforeWrites, After: firstPass, Every: passEvery, Run: k.of.verify,
+			Failure: "background verification did not finish: some machines were not replayed and compared with their stored states; the check will be retried"})
+	}
+	if env.Verify && k.headsMayBeStale() {
+		tasks.Start(task.Task{Name: "sample the heads of " + k.Name, After: sampleAfter, Run: k.sampleStale})
+	}
+	if env.CheckCrash && (env.Crashed || !k.IsNew) {
+		tasks.Start(task.Task{Name: "rebuild the machines of " + k.Name, Run: k.checkAfterCrash,
+			Failure: "the check for corrupt machines after an unclean close stopped early; no data is lost, but some machines are unchecked: call DB.RecoverAll to check them all"})
+	}
+}
+
+// headsMayBeStale reports whether an earlier release may have stored phases or labels.
+func (k *Kind) headsMayBeStale() bool { return !k.IsNew && (k.Phases || k.Labels) }
+
+// recent returns the position after which records count as written shortly before the start.
+func (k *Kind) recent() uint64 { return k.of.env.Catalog.RecentFrom(k.of.env.OpenedAt) }

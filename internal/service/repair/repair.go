@@ -1,0 +1,103 @@
+// Package repair describes the changes that the command-line tool makes to machines. The root
+// package executes them, either in the tool's process or, through the admin socket, in the server.
+//
+// The types cross the socket in gob encoding, so their names and fields must stay compatible.
+package repair
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec/edit"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// A Repairer executes requests.
+type Repairer interface {
+	Repair(context.Context, Request) (Result, error)
+}
+
+// ErrOldServer means that the server does not know repairs.
+var ErrOldServer = errors.New("the running server uses an earlier release of savepoint, which cannot make repairs: upgrade the server, or stop it and run this command again")
+
+// An Op is a type of repair.
+type Op string
+
+// The types of repairs.
+const (
+	Set        Op = "set"
+	Recover    Op = "recover"
+	RecoverAll Op = "recover all"
+	Fork       Op = "fork"
+	Redact     Op = "redact"
+	Purge      Op = "purge"
+	Check      Op = "check" // changes nothing, and fails if the machine cannot be repaired now
+)
+
+// A Request describes one repair.
+type Request struct {
+	Seen uint64 // the machine's seq when the operator was asked, or 0
+
+	Op            Op
+	Kind, ID      string
+	Actor, Reason string
+	DryRun        bool // for Set, Recover and RecoverAll
+
+	Point             Point // for Recover and Fork
+	Partial, TakeBack bool
+	IfSeq             uint64
+	NewID             string
+
+	Seqs      []uint64
+	Redaction Redaction
+
+	Assignments []edit.Assignment
+	Force       bool
+	Game        Game   // if not zero, the Result.Game of a dry run or Check, which must still have the ID
+	If          string // if set, the edit.Type.Checksum that Assignments must have
+}
+
+// Writes reports whether q may change the database.
+func (q *Request) Writes() bool {
+	return q.Op != Check && !(q.DryRun && (q.Op == Set || q.Op == Recover || q.Op == RecoverAll))
+}
+
+// Target returns the ID of the machine that q changes.
+func (q *Request) Target() string {
+	if q.Op == Fork {
+		return q.NewID
+	}
+	return q.ID
+}
+
+// A Point is a savepoint.Point. The zero value is the latest.
+type Point struct {
+	BeforeError bool
+	Time        time.Time
+	BySeq       bool
+	Seq         uint64
+}
+
+// A Game tells apart the games that have had one ID.
+type Game struct {
+	Created int64
+	Life    uint64
+}
+
+// A Result describes what a repair has done, or would do.
+type Result struct {
+	Conflict bool // the error is due to a change since the dry run
+
+	Recover    *report.Recover
+	RecoverAll report.RecoverAll
+	Skipped    []string // the kinds that RecoverAll has omitted, because they are not registered
+	Head       []byte   // the savepoint.Head of a fork, as JSON
+
+	Changes  []edit.Change
+	Game     Game
+	From, To string // the phases before and after the changes
+	Seq      uint64 // of the record that Set has appended; 0 if none
+	UndoIf   string // the Request.If for undoing Changes, in reverse order
+	OneWay   bool   // Kind.Legal does not allow the way back to From
+}

@@ -1,0 +1,183 @@
+// Package settings parses a JSON settings file and records the line number of each setting.
+package settings
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/text/textfile"
+)
+
+// Setting is one value in a settings file.
+type Setting struct {
+	Key  string // includes the names of the enclosing objects: "snapshot.interval"
+	Line int    // starting at 1
+	Text string // the value, if it is a Scalar
+	List []string
+	Is   Type
+}
+
+// Type is the type of a value.
+type Type int
+
+// The types of a value.
+const (
+	Scalar Type = iota // a string, a number or a boolean
+	List
+	Null
+)
+
+// The maximum size in bytes and the maximum number of keys of a settings file. They bound the cost
+// of parsing, which is quadratic: each key is compared with all earlier keys, and includes the
+// names of the enclosing objects.
+const (
+	maxFile = 64 << 10
+	maxKeys = 1000
+)
+
+// ReadFile returns the content of a settings file, or an error if it is too large to be one.
+func ReadFile(path string) ([]byte, error) { return textfile.ReadFile(path, maxFile) }
+
+// Parse returns the settings in file, in order. Objects may be nested, and lists may contain only
+// scalars. Errors include the line number.
+func Parse(file []byte) ([]Setting, error) {
+	file, err := textfile.UTF8(file)
+	if err == nil {
+		err = textfile.Valid(file)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p := &parser{file: file, dec: json.NewDecoder(bytes.NewReader(file))}
+	p.dec.UseNumber()
+	first, err := p.next()
+	if err == nil && first != json.Delim('{') {
+		err = p.errorf("the file begins with %v: it must begin with {", first)
+	}
+	if err == nil {
+		err = p.object("")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if _, err := p.dec.Token(); !errors.Is(err, io.EOF) {
+		return nil, p.errorf("unexpected text after the closing }: remove it, or remove an extra } before it")
+	}
+	return p.found, nil
+}
+
+type parser struct {
+	file  []byte
+	dec   *json.Decoder
+	found []Setting
+	keys  int
+}
+
+// line returns the line number of the latest token.
+func (p *parser) line() int {
+	return 1 + bytes.Count(p.file[:min(int(p.dec.InputOffset()), len(p.file))], []byte("\n"))
+}
+
+func (p *parser) errorf(format string, args ...any) error {
+	return fmt.Errorf("line %d: %w", p.line(), fmt.Errorf(format, args...))
+}
+
+func (p *parser) next() (json.Token, error) {
+	t, err := p.dec.Token()
+	var syntax *json.SyntaxError
+	switch {
+	case errors.As(err, &syntax):
+		at := p.wrong(int(syntax.Offset), err.Error())
+		return nil, fmt.Errorf("line %d: the file is not valid JSON: %s", 1+bytes.Count(p.file[:at], []byte("\n")), p.advice(at, err))
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return nil, p.errorf("unexpected end of file: is a } missing?")
+	case err != nil:
+		return nil, p.errorf("%w", err)
+	}
+	return t, nil
+}
+
+// wrong returns the index in the file of the character that caused a JSON syntax error, given the
+// error's offset and text. The character is either the one just before offset, or the first one
+// from offset on that is not white space.
+func (p *parser) wrong(offset int, text string) int {
+	offset = min(offset, len(p.file))
+	if offset > 0 && strings.HasPrefix(text, fmt.Sprintf("invalid character %q", rune(p.file[offset-1]))) {
+		return offset - 1
+	}
+	return len(p.file) - len(bytes.TrimLeft(p.file[offset:], " \t\r\n"))
+}
+
+// advice explains a syntax error at the given index, with specific advice for common mistakes.
+func (p *parser) advice(at int, err error) string {
+	rest, before := p.file[at:], bytes.TrimSpace(p.file[:at])
+	switch {
+	case bytes.IndexByte(p.file, 0) >= 0:
+		return "save it as UTF-8"
+	case bytes.HasPrefix(rest, []byte("/")) || bytes.HasPrefix(rest, []byte("#")):
+		return "remove the comment"
+	case bytes.HasSuffix(before, []byte(",")) && len(rest) > 0 && (rest[0] == '}' || rest[0] == ']'):
+		return "remove the comma before " + string(rest[0])
+	case bytes.HasPrefix(rest, []byte(`"`)) && len(before) > 0:
+		return "a comma is missing before this line or value"
+	}
+	return err.Error()
+}
+
+// object reads settings up to the end of the current object. around is the object's key followed by
+// a dot, or "" at the top level.
+func (p *parser) object(around string) error {
+	for {
+		t, err := p.next()
+		if err != nil || t == json.Delim('}') {
+			return err
+		}
+		if p.keys++; p.keys > maxKeys {
+			return p.errorf("the file has more than %d keys: is it the right file?", maxKeys)
+		}
+		key, line := around+t.(string), p.line()
+		if i := slices.IndexFunc(p.found, func(s Setting) bool { return s.Key == key || strings.HasPrefix(s.Key, key+".") }); i >= 0 {
+			return p.errorf("%s is set twice, first on line %d: remove one", key, p.found[i].Line)
+		}
+		if t, err = p.next(); err != nil {
+			return err
+		}
+		s := Setting{Key: key, Line: line}
+		switch t {
+		case json.Delim('{'):
+			if err := p.object(key + "."); err != nil {
+				return err
+			}
+			continue
+		case json.Delim('['):
+			s.Is = List
+			if s.List, err = p.list(key); err != nil {
+				return err
+			}
+		case nil:
+			s.Is = Null
+		default:
+			s.Text = fmt.Sprint(t)
+		}
+		p.found = append(p.found, s)
+	}
+}
+
+func (p *parser) list(key string) ([]string, error) {
+	list := []string{}
+	for {
+		t, err := p.next()
+		if err != nil || t == json.Delim(']') {
+			return list, err
+		}
+		if _, nested := t.(json.Delim); nested || t == nil {
+			return nil, p.errorf("%s has %v in its list, which is not allowed: use quoted strings", key, t)
+		}
+		list = append(list, fmt.Sprint(t))
+	}
+}
