@@ -236,7 +236,7 @@ func (d importer) importEvent(env *record.Envelope) error {
 }
 
 // keepsUnwalked reports whether an imported event keeps its Unwalked mark, so that the state is not
-// normalized after it, just as in the original database; see normalize.go.
+// normalized after it, just as in the original database; see state_normalize.go.
 //
 // An import avoids encoding a state that violates Kind.Normalized. If it could not, for example
 // because it was interrupted there, the mark is dropped so that all replays agree.

@@ -108,7 +108,7 @@ const reasonRedacted = record.Redacted
 var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records to redact: instead, save a state without the data to be erased, and delete the snapshots before it", ErrUnsupported)
 
 // A redactor redacts one machine. It reads the log into memory, lets the caller edit it
-// (redactedit.go), brings the library's copies in line (redactcopies.go, redactkeys.go), and
+// (redact_edit.go), brings the library's copies in line (redact_copies.go, redact_edit.go), and
 // writes the result.
 type redactor struct {
 	db *DB

@@ -20,7 +20,7 @@ import (
 // down, all in one step. So the file never holds a head of the newer version, not even after a
 // crash, and the older release can rehearse and take over at any time.
 //
-// It ends with the process. What is stored serves only to cancel it; see rollbackcancel.go.
+// It ends with the process. What is stored serves only to cancel it; see rollback_cancel.go.
 type rollback struct {
 	to         Version
 	label      string // see kindnote.Rollback.Label

@@ -88,7 +88,7 @@ func (d *draft) addExamined(t *eventType, ev any, env *record.Envelope) (before 
 // apply applies an event to the live state. ev is the value that the application passed, and
 // payload is its encoding. Apply gets a copy decoded from payload, as in a replay, unless ev itself
 // or a plain copy is known to be equivalent. scope selects what to audit in the resulting state;
-// see audit.go.
+// see audit_encoding.go.
 func (d *draft) apply(t *eventType, ev any, payload []byte, scope codec.Scope) error {
 	k := d.m.kind
 	if t.direct {

@@ -16,7 +16,7 @@ import (
 // A draft is one machine's part of a write that is under construction. All checking, applying and
 // encoding happens here, in the caller's goroutine, with the machine's lock held from newDraft
 // until publish or rollback. The committer only stores the result. The methods from fill to
-// rollback are in write.go, an event's path is in append.go, and the methods for a single feature
+// rollback are in write.go, an event's path is in write_append.go, and the methods for a single feature
 // are in that feature's file.
 type draft struct {
 	db  *DB
@@ -71,7 +71,7 @@ type draftState struct {
 	grows       bool   // an event was applied, so the state may be larger than before
 
 	checked   *eventType // the type of the latest event whose Check was called
-	skipsWalk bool       // the state is not normalized after the current event; see normalize.go
+	skipsWalk bool       // the state is not normalized after the current event; see state_normalize.go
 
 	appended bool // the application has appended an event since the last full state; see auditResult
 	unsaved  bool // the write may stay in memory, where a replay can happen even under SnapshotOnly

@@ -70,12 +70,12 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*engine.Sa
 
 // salvage builds a new file from a corrupt one, in four steps.
 //
-//  1. The file is read once, sequentially (salvagescan.go). The location of each intact value is
+//  1. The file is read once, sequentially (salvage_scan.go). The location of each intact value is
 //     added to a sorter. The journal's records are converted to values too, which are written to
 //     a temporary file, salvage.aside.
 //  2. The root of the latest transaction is found. Values in pages that are reachable from it are
 //     live, and take precedence.
-//  3. The values are read in order, machine by machine (salvagemachine.go). Anything missing from
+//  3. The values are read in order, machine by machine (salvage_machine.go). Anything missing from
 //     the live pages is taken from the other pages: freed pages hold older versions of most values,
 //     and records are immutable.
 //  4. The new file is opened once in the normal way, which verifies all pages and checksums and
