@@ -9,7 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -38,7 +38,7 @@ func (db *DB) serveAdmin() {
 			return sub.Signal, func() { db.notifier.Unsubscribe("", sub) }
 		},
 	}
-	hidden.Set[repair.Repairer](&served, bridged{db})
+	unexported.Set[repair.Repairer](&served, bridged{db})
 	path := atomicfile.Abs(db.path) // The working directory may change before a retry.
 	listen := func() (*admin.Server, error) {
 		s, err := admin.Serve(path, served, db.log)

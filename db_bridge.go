@@ -8,7 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
@@ -19,7 +19,7 @@ import (
 )
 
 // bridgeSlot holds the result of [bridge.Of].
-type bridgeSlot = hidden.Slot[bridge.DB]
+type bridgeSlot = unexported.Slot[bridge.DB]
 
 // bridged implements [bridge.DB], which documents the methods.
 type bridged struct{ db *DB }

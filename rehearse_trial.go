@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/liap-tui/savepoint/internal/advice"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
@@ -216,15 +216,15 @@ func (t *trial) remedy(k *kind, err error) string {
 	case t.stale || unknownVersion(err):
 		return ""
 	case errors.As(err, new(*MigrationError)):
-		return advice.FailedMigration
+		return errs.FailedMigration
 	case errors.Is(err, ErrShape):
-		return advice.Misfit
+		return errs.Misfit
 	case k.fields.Lossy || t.version > k.packed:
-		return advice.ChangedByLoss
+		return errs.ChangedByLoss
 	case t.err != nil || errors.Is(err, ErrProgram):
-		return advice.FailedFunction
+		return errs.FailedFunction
 	case k.upcasts(t.version):
-		return advice.ChangedByMigration
+		return errs.ChangedByMigration
 	}
-	return advice.ChangedApply
+	return errs.ChangedApply
 }

@@ -17,8 +17,8 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/advice"
 	"github.com/liap-tui/savepoint/internal/bridge/admintime"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -231,9 +231,9 @@ func TestClient_Silent(t *testing.T) {
 
 // TestRemoteError_Advice checks that the sentinels behind the command's advice reach the client.
 func TestRemoteError_Advice(t *testing.T) {
-	for _, sentinel := range []error{advice.ErrSalvage, advice.ErrKeyStore} {
+	for _, sentinel := range []error{errs.ErrSalvage, errs.ErrKeyStore} {
 		require.ErrorIs(t, toRemote(fmt.Errorf("load: %w", sentinel)).local(), sentinel)
 	}
-	damage := &engine.Damage{Part: "event", Why: advice.ErrSalvage}
-	require.ErrorIs(t, toRemote(damage).local(), advice.ErrSalvage)
+	damage := &engine.Damage{Part: "event", Why: errs.ErrSalvage}
+	require.ErrorIs(t, toRemote(damage).local(), errs.ErrSalvage)
 }

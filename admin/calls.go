@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -68,7 +68,7 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 			return s.db.Migrate(ctx, q.Migration)
 		}
 	case "repair":
-		if hidden.Get(s.db.repairSlot) != nil {
+		if unexported.Get(s.db.repairSlot) != nil {
 			return s.repair(ctx, q, w)
 		}
 	case "status":

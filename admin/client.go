@@ -13,7 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge/admintime"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
@@ -56,7 +56,7 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, admintime.Dial, fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable))
 	defer cancel()
 	c := &Client{socket: SocketOf(path), pending: make(chan struct{}, maxPending)}
-	hidden.Set[repair.Repairer](c, remoteRepairer{c, path})
+	unexported.Set[repair.Repairer](c, remoteRepairer{c, path})
 	if err := c.get(ctx, &request{Call: "limits"}, &c.limits); err != nil {
 		return nil, err
 	}

@@ -10,12 +10,12 @@ import (
 	"os"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
 // repairSlot gives the root package and the command-line tool access to the call "repair".
-type repairSlot = hidden.Slot[repair.Repairer]
+type repairSlot = unexported.Slot[repair.Repairer]
 
 // repair executes the call "repair".
 func (s *Server) repair(ctx context.Context, q *request, w *frameWriter) (any, error) {
@@ -29,7 +29,7 @@ func (s *Server) repair(ctx context.Context, q *request, w *frameWriter) (any, e
 	if err := w.send(&frame{}, true); err != nil {
 		return repair.Result{}, err
 	}
-	result, err := hidden.Get(s.db.repairSlot).Repair(ctx, q.Repair)
+	result, err := unexported.Get(s.db.repairSlot).Repair(ctx, q.Repair)
 	if err != nil { // An engine.Damage inside it must not replace the message and the sentinels.
 		err = &remoteError{Text: err.Error(), Is: toRemote(err).Is}
 	}

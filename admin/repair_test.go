@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
@@ -28,7 +28,7 @@ func (f repairFunc) Repair(ctx context.Context, _ repair.Request) (repair.Result
 func serveRepairs(t *testing.T, path string, fn repairFunc) (*Server, *Client) {
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
 	db := Database{Engine: memory.New()}
-	hidden.Set[repair.Repairer](&db, fn)
+	unexported.Set[repair.Repairer](&db, fn)
 	s, err := Serve(path, db, slog.Default())
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
@@ -52,7 +52,7 @@ func TestRepair_NeedsWriteAccess(t *testing.T) {
 		_, err := c.call(t.Context(), &request{Call: "repair", Repair: purge, proof: proof}, func(*frame) error { return nil })
 		assert.ErrorIs(t, err, fs.ErrPermission)
 	}
-	_, err = hidden.Get(c.repairSlot).Repair(t.Context(), purge)
+	_, err = unexported.Get(c.repairSlot).Repair(t.Context(), purge)
 	require.NoError(t, err)
 	assert.EqualValues(t, 1, calls.Load())
 }
@@ -67,7 +67,7 @@ func TestRepair_IsNotRepeated(t *testing.T) {
 		return ctx.Err()
 	})
 	go func() {
-		_, err := hidden.Get(c.repairSlot).Repair(t.Context(), repair.Request{Op: repair.Purge})
+		_, err := unexported.Get(c.repairSlot).Repair(t.Context(), repair.Request{Op: repair.Purge})
 		result <- err
 	}()
 	<-begun

@@ -11,8 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/advice"
-	"github.com/liap-tui/savepoint/internal/sentinel"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -142,8 +141,8 @@ type Status struct {
 var sentinels = []error{
 	engine.ErrDamaged, engine.ErrChanged, engine.ErrTrimmed, engine.ErrCorrupt, engine.ErrNewer, engine.ErrUnsupported, engine.ErrDiskFull, engine.ErrReadOnly,
 	engine.ErrStopped, engine.ErrClosed, engine.ErrUnavailable, fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, context.Canceled,
-	sentinel.ErrNotFound, sentinel.ErrDeleted, sentinel.ErrNoPoint, sentinel.ErrCompacted, sentinel.ErrQuarantined,
-	advice.ErrSalvage, advice.ErrKeyStore,
+	errs.ErrNotFound, errs.ErrDeleted, errs.ErrNoPoint, errs.ErrCompacted, errs.ErrQuarantined,
+	errs.ErrSalvage, errs.ErrKeyStore,
 }
 
 // remoteError is the wire form of a server's error.
@@ -182,8 +181,8 @@ func (r *remoteError) local() error {
 	}
 	if r.Part != "" {
 		why := &remoteError{Text: r.Text}
-		if errors.Is(r, advice.ErrSalvage) { // This is the only sentinel that the cause keeps.
-			why.Is = []int{slices.Index(sentinels, advice.ErrSalvage)}
+		if errors.Is(r, errs.ErrSalvage) { // This is the only sentinel that the cause keeps.
+			why.Is = []int{slices.Index(sentinels, errs.ErrSalvage)}
 		}
 		return &engine.Damage{Machine: r.Machine, Part: r.Part, Seq: r.Seq, Why: why}
 	}

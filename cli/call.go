@@ -16,7 +16,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
-	"github.com/liap-tui/savepoint/internal/advice"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/text/settings"
 )
 
@@ -263,7 +263,7 @@ func (c *call) end(ctx context.Context, err error) int {
 			break
 		}
 		line = strings.ReplaceAll(line, "savepoint: ", "") // the prefix of the library's errors
-		line = strings.ReplaceAll(line, advice.ErrSalvage.Error(), advice.Salvage(`"`+c.name+` salvage"`))
+		line = strings.ReplaceAll(line, errs.ErrSalvage.Error(), errs.Salvage(`"`+c.name+` salvage"`))
 		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(printable(line)))
 	}
 	code := exitFailed
@@ -297,10 +297,10 @@ func (c *call) advice(err error, code int) string {
 		}
 		return fmt.Sprintf("run \"%s backups ls\" to see what can be restored, or pass -nearest", c.name)
 	}
-	if errors.Is(err, advice.ErrSalvage) { // the error already contains advice
+	if errors.Is(err, errs.ErrSalvage) { // the error already contains advice
 		return ""
 	}
-	if errors.Is(err, advice.ErrKeyStore) {
+	if errors.Is(err, errs.ErrKeyStore) {
 		return "specify the key store's directory or URL with -key-store or KEY_STORE_URL"
 	}
 	if c.command != nil && c.command.name == "recover" && errors.Is(err, savepoint.ErrCorrupt) {

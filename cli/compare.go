@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -245,8 +245,8 @@ func difference(have, want any, text func(any) any) string {
 	if codec.Equal(have, want) {
 		return ""
 	}
-	a, b := readable.Document{Stored: have, Text: text(have)}, readable.Document{Stored: want, Text: text(want)}
-	lines := readable.Diff(a, b, 1)
+	a, b := display.Document{Stored: have, Text: text(have)}, display.Document{Stored: want, Text: text(want)}
+	lines := display.Diff(a, b, 1)
 	if len(lines) == 0 { // The line has text where bytes are stored.
 		lines = codec.Diff(have, want, 1)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/keystore"
@@ -105,7 +105,7 @@ type database struct {
 	live    *admin.Client // the server that has the file open, or nil
 	program *program
 	store   engine.Engine // the engine that DB reads
-	texts   *readable.Reader
+	texts   *display.Reader
 }
 
 // read opens the file that the first argument names, calls fn and closes it.

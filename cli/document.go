@@ -8,15 +8,14 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/jsonform"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 )
 
 // pretty appends the document v to dst as indented JSON, keeping each value on one line if it fits.
 // indent is the indentation of the current line, and used is the number of columns that the line
 // already has.
 func pretty(dst []byte, v any, indent, used int) []byte {
-	f := jsonform.Form{Wide: true}
+	f := display.JSON{Wide: true}
 	one := f.Append(nil, v)
 	if used+len(one) < lineWidth {
 		return append(dst, one...)
@@ -33,7 +32,7 @@ func pretty(dst []byte, v any, indent, used int) []byte {
 		}
 		dst = append(dst, '[')
 		for i, e := range v {
-			dst = pretty(append(jsonform.Form{}.Comma(dst, i), inner...), e, indent+2, indent+2)
+			dst = pretty(append(display.JSON{}.Comma(dst, i), inner...), e, indent+2, indent+2)
 		}
 		return append(append(dst, end...), ']')
 	case map[string]any:
@@ -48,7 +47,7 @@ func pretty(dst []byte, v any, indent, used int) []byte {
 func plain(list []any) bool {
 	return !slices.ContainsFunc(list, func(v any) bool {
 		switch v.(type) {
-		case nil, bool, int64, uint64, float64, string, readable.Number, time.Time:
+		case nil, bool, int64, uint64, float64, string, display.Number, time.Time:
 			return false
 		}
 		return true
@@ -59,7 +58,7 @@ func plain(list []any) bool {
 func fillLines(dst []byte, list []any, indent, used int) []byte {
 	dst, used = append(dst, '['), used+1
 	for i, v := range list {
-		one := jsonform.Form{}.Append(nil, v)
+		one := display.JSON{}.Append(nil, v)
 		switch {
 		case i == 0:
 		case used+2+len(one) < lineWidth:
@@ -74,11 +73,11 @@ func fillLines(dst []byte, list []any, indent, used int) []byte {
 }
 
 func prettyFields[K string | int64](dst []byte, m map[K]any, indent int, text func(K) string) []byte {
-	f := jsonform.Form{Wide: true}
+	f := display.JSON{Wide: true}
 	inner := "\n" + strings.Repeat(" ", indent+2)
 	dst = append(dst, '{')
 	for i, k := range slices.Sorted(maps.Keys(m)) {
-		dst = append(jsonform.Form{}.Comma(dst, i), inner...)
+		dst = append(display.JSON{}.Comma(dst, i), inner...)
 		from := len(dst)
 		dst = f.Key(dst, text(k))
 		dst = pretty(dst, m[k], indent+2, indent+2+len(dst)-from)

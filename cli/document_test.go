@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 )
 
 // TestJSON_Exact checks that documents of all types survive a round trip through JSON.
@@ -22,12 +22,12 @@ func TestJSON_Exact(t *testing.T) {
 		map[int64]any{-1: "x", 2: nil}, map[uint64]any{math.MaxUint64: int64(1), 2: int64(2)}, map[string]any{"$time": "a field", "x": map[string]any{"$": 1.0}},
 		map[string]any{"\xFF": "a key that is no text", "$é": map[string]any{"\xFE": nil}}, time.Date(290000, 2, 29, 1, 2, 3, 4000, time.UTC), time.Date(-4, 2, 29, 1, 2, 3, 0, time.UTC), math.Copysign(0, -1),
 	} {
-		text := jsonform.Form{Exact: true}.Append(nil, doc)
+		text := display.JSON{Exact: true}.Append(nil, doc)
 		back, err := parseDocument(text)
 		require.NoError(t, err, "%s", text)
 		assert.True(t, codec.Equal(doc, back), "%s: %v is not %v", text, back, doc)
 	}
-	nan, err := parseDocument(jsonform.Form{Exact: true}.Append(nil, math.NaN()))
+	nan, err := parseDocument(display.JSON{Exact: true}.Append(nil, math.NaN()))
 	require.NoError(t, err)
 	assert.True(t, codec.Equal(math.NaN(), nan))
 	for _, bad := range []string{`{"$none": 1}`, `{"$time": "now"}`, `{"$numbered": {"x": 1}}`, `[1`, `[1,]`, `{"a":1,}`, `1 2`, `{"a":1,"a":2}`, `"\udc00"`, `"\\\ud800\u0041"`,
@@ -55,7 +55,7 @@ func TestPretty(t *testing.T) {
 	assert.Contains(t, text, `  "short": {"a": 1}`)
 	back, err := parseDocument([]byte(text))
 	require.NoError(t, err)
-	want, err := parseDocument(jsonform.Form{}.Append(nil, doc))
+	want, err := parseDocument(display.JSON{}.Append(nil, doc))
 	require.NoError(t, err)
 	assert.True(t, codec.Equal(want, back), text)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -272,7 +272,7 @@ func (p *printer) send() error {
 	}
 }
 
-var exact = jsonform.Form{Exact: true}
+var exact = display.JSON{Exact: true}
 
 // line appends a record as a line, with additional fields that only the export contains.
 func (p *printer) line(r *savepoint.AnyRecord, more ...lineField) error {

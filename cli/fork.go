@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
@@ -42,7 +42,7 @@ state at an earlier point in time. The original is not changed.` + repairHelp,
 					return err
 				}
 				if c.json {
-					c.out.Write(append(jsonform.Head(nil, &made, nil), '\n'))
+					c.out.Write(append(display.AppendHead(nil, &made, nil), '\n'))
 				} else {
 					phase := ""
 					if made.Phase != "" {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -18,7 +18,7 @@ var firstBatch = threshold.New("cli.firstBatch", 1024, 2)
 type historyPrinter struct {
 	*recordPrinter
 	d       *database
-	history *readable.History
+	history *display.History
 
 	// A replay only runs forward, so records that come latest first are held in batches. Each is
 	// larger than all earlier ones together, which keeps the number of replays small.
@@ -53,7 +53,7 @@ func (p *historyPrinter) flush(ctx context.Context) {
 }
 
 // changes returns what a save changed, or nil if that is unknown.
-func (p *recordPrinter) changes(ctx context.Context, d *database, history *readable.History, r *savepoint.AnyRecord) []string {
+func (p *recordPrinter) changes(ctx context.Context, d *database, history *display.History, r *savepoint.AnyRecord) []string {
 	lines, err := history.Changes(ctx, r)
 	if err != nil && !p.registered[r.Kind] { // The states are neither stored nor available from a server.
 		p.registered[r.Kind] = true

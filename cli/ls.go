@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 )
 
 func lsCommand() *command {
@@ -84,7 +84,7 @@ type headPrinter struct {
 
 func (p *headPrinter) print(h *savepoint.Head, err error) {
 	if p.c.json {
-		p.buf = jsonform.Head(p.buf[:0], h, err)
+		p.buf = display.AppendHead(p.buf[:0], h, err)
 		p.list.add(p.buf)
 	} else {
 		phase, look := h.Phase, style("")

@@ -16,7 +16,7 @@ import (
 )
 
 // parseDocument parses JSON into a document. It resolves the type tags, such as {"$time": ...},
-// that jsonform.Form writes when Exact is set.
+// that display.JSON writes when Exact is set.
 func parseDocument(text []byte) (any, error) {
 	r := jsonReader{dialect: exportJSON, left: math.MaxInt, perField: math.MaxInt}
 	v, err := r.parse(text)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -75,7 +75,7 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 		return
 	}
 	if p.c.json {
-		p.buf = jsonform.Form{}.Record(p.buf[:0], r)
+		p.buf = display.JSON{}.Record(p.buf[:0], r)
 		p.json()
 		return
 	}
@@ -97,7 +97,7 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 		data, below = "", changes
 	}
 	if r.Event != nil && changes == nil {
-		data = string(jsonform.Form{}.Append(nil, p.shown(r)))
+		data = string(display.JSON{}.Append(nil, p.shown(r)))
 	}
 	if r.Error != "" {
 		data = fmt.Sprintf("record %d: %s", r.Marked, r.Error)
@@ -105,7 +105,7 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 	if r.Because != "" {
 		data = fmt.Sprintf("%q  %s", r.Because, data)
 	}
-	cells = append(cells, strconv.FormatUint(r.Seq, 10), r.Time.UTC().Format("15:04:05.000"), jsonform.EventName(&r.Meta))
+	cells = append(cells, strconv.FormatUint(r.Seq, 10), r.Time.UTC().Format("15:04:05.000"), display.EventName(&r.Meta))
 	if p.wide {
 		cells = append(cells, phases(&r.Meta))
 	}
@@ -175,7 +175,7 @@ func (p *recordPrinter) problem(r *savepoint.AnyRecord, err error) {
 		p.lost += int(gap.To - gap.From)
 	}
 	if p.c.json {
-		p.buf = fmt.Appendf(p.buf[:0], `{"kind":%s,"id":%s,"seq":%d,"problem":%s}`, jsonform.String(nil, r.Kind), jsonform.String(nil, r.ID), r.Seq, jsonform.String(nil, text))
+		p.buf = fmt.Appendf(p.buf[:0], `{"kind":%s,"id":%s,"seq":%d,"problem":%s}`, display.AppendString(nil, r.Kind), display.AppendString(nil, r.ID), r.Seq, display.AppendString(nil, text))
 		p.json()
 		return
 	}

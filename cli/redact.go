@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -77,7 +77,7 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 				if d.live != nil && rec.Name == record.Replaced { // Only the server decodes it as a savepoint.Replaced.
 					rec.Event = map[string]any{"State": rec.Event}
 				}
-				what += fmt.Sprintf("  %d %s %s: %s\n", seq, jsonform.EventName(&rec.Meta), rec.Actor, jsonform.Form{}.Append(nil, rec.Event))
+				what += fmt.Sprintf("  %d %s %s: %s\n", seq, display.EventName(&rec.Meta), rec.Actor, display.JSON{}.Append(nil, rec.Event))
 				err = r.Clear(rec.Name, rec.Event)
 			}
 			if err != nil {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -21,7 +21,7 @@ and document do not.`
 // repairer returns the running server, or else the database itself.
 func (d *database) repairer() repair.Repairer {
 	if d.live != nil {
-		return hidden.Get[repair.Repairer](d.live)
+		return unexported.Get[repair.Repairer](d.live)
 	}
 	return bridge.Of(d.DB)
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -45,10 +45,10 @@ func runScrub(ctx context.Context, c *call, d *database) error {
 		Found: func(damage *engine.Damage, _ []byte) {
 			kind, id, _ := record.SplitMachineKey(damage.Machine)
 			if c.json {
-				f := jsonform.Form{}
+				f := display.JSON{}
 				b := f.Text(append(f.Text([]byte(`{"kind":`), kind), `,"id":`...), id)
 				b = f.Text(append(b, `,"part":`...), damage.Part)
-				b = fmt.Appendf(b, `,"seq":%d,"problem":%s}`, damage.Seq, jsonform.String(nil, damage.Why.Error()))
+				b = fmt.Appendf(b, `,"seq":%d,"problem":%s}`, damage.Seq, display.AppendString(nil, damage.Why.Error()))
 				list.add(b)
 				return
 			}

@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/edit"
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -232,7 +232,7 @@ func exactValue(b []byte) string {
 		return absentValue
 	}
 	v, _ := codec.Document(b) // It is part of a state.
-	return string(jsonform.Form{Exact: true}.Append(nil, v))
+	return string(display.JSON{Exact: true}.Append(nil, v))
 }
 
 // valueForPeople formats an encoded value without type tags.
@@ -244,5 +244,5 @@ func valueForPeople(b []byte) string {
 	if text, ok := v.([]byte); ok && edit.IsText(text) {
 		v = string(text)
 	}
-	return string(jsonform.Form{Wide: true, ByteLists: true}.Append(nil, v))
+	return string(display.JSON{Wide: true, ByteLists: true}.Append(nil, v))
 }

@@ -7,8 +7,7 @@ import (
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/jsonform"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 )
 
 func showCommand() *command {
@@ -101,12 +100,12 @@ func (s *shown) title() string {
 func printStateJSON(c *call, s *shown) {
 	head := s.Head
 	head.Behind = 0 // the events show this
-	b := jsonform.Head(nil, &head, nil)
-	b = jsonform.Form{}.Append(append(b[:len(b)-1], `,"state":`...), s.state.Text)
+	b := display.AppendHead(nil, &head, nil)
+	b = display.JSON{}.Append(append(b[:len(b)-1], `,"state":`...), s.state.Text)
 	if len(s.after) > 0 {
 		b = append(b, `,"events":[`...)
 		for i := range s.after {
-			b = jsonform.Form{}.Record(jsonform.Form{}.Comma(b, i), &s.after[i])
+			b = display.JSON{}.Record(display.JSON{}.Comma(b, i), &s.after[i])
 		}
 		b = append(b, ']')
 	}
@@ -127,8 +126,8 @@ func printDifferences(ctx context.Context, c *call, d *database, a, b *shown) er
 		dst := append([]byte(`{"from":`), strconv.FormatUint(a.Seq, 10)...)
 		dst = append(append(dst, `,"to":`...), strconv.FormatUint(b.Seq, 10)...)
 		dst = append(dst, `,"differences":[`...)
-		for i, line := range readable.Diff(a.state, b.state, maxDifferences) {
-			dst = jsonform.String(jsonform.Form{}.Comma(dst, i), line)
+		for i, line := range display.Diff(a.state, b.state, maxDifferences) {
+			dst = display.AppendString(display.JSON{}.Comma(dst, i), line)
 		}
 		c.out.Write(append(dst, "]}\n"...))
 		return nil
@@ -154,14 +153,14 @@ const maxReasons = 10
 func printReasons(ctx context.Context, c *call, d *database, h *savepoint.Head, between savepoint.EventRange) {
 	printed := 0
 	for r, err := range d.Events(ctx, h.Kind, h.ID, between) {
-		if err != nil || r.Because == "" && !jsonform.IsNewGame(&r.Meta) { // Both states are exact anyway.
+		if err != nil || r.Because == "" && !display.IsNewGame(&r.Meta) { // Both states are exact anyway.
 			continue
 		}
 		if printed++; printed > maxReasons {
 			fmt.Fprintf(c.out, "for more reasons, use log -after %d -to %d\n", r.Seq-1, between.To)
 			return
 		}
-		line := fmt.Sprintf("record %d %s", r.Seq, jsonform.EventName(&r.Meta))
+		line := fmt.Sprintf("record %d %s", r.Seq, display.EventName(&r.Meta))
 		if r.Actor != "" {
 			line += " by " + r.Actor
 		}

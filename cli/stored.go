@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -42,7 +42,7 @@ func timeOf(micros int64) time.Time { return time.UnixMicro(micros).UTC() }
 // shown is the state of a machine at a point in time, as the show command prints it.
 type shown struct {
 	savepoint.Head
-	state readable.Document
+	state display.Document
 	// after holds the records between the state and the requested point, which cannot be applied
 	// without the application's types. It is empty if the state is exact.
 	after []savepoint.AnyRecord
@@ -77,7 +77,7 @@ func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *pointFla
 		return s, err
 	}
 	doc, err := codec.Document(stored.State)
-	s.state = readable.Document{Stored: doc, Text: d.texts.State(ctx, &h, stored.Typed, doc)}
+	s.state = display.Document{Stored: doc, Text: d.texts.State(ctx, &h, stored.Typed, doc)}
 	if err != nil || s.Behind == 0 {
 		return s, err
 	}

@@ -7,13 +7,13 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 )
 
-// reader returns a readable.Reader that uses the application's types even if a command does not
+// reader returns a display.Reader that uses the application's types even if a command does not
 // register them.
-func (p *program) reader(db *savepoint.DB) *readable.Reader {
-	r := readable.New(db)
+func (p *program) reader(db *savepoint.DB) *display.Reader {
+	r := display.NewReader(db)
 	r.Types = func(kind, event string, version savepoint.Version) reflect.Type {
 		for _, k := range p.kinds {
 			if slices.Contains(k.names(), kind) && k.version() == version {

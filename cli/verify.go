@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -170,7 +170,7 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 			fmt.Fprintf(v.c.out, "%s/%s: %s\n", printable(h.Kind), printable(h.ID), printable(p))
 			continue
 		}
-		f := jsonform.Form{}
+		f := display.JSON{}
 		b := f.Text(append(f.Text([]byte(`{"kind":`), h.Kind), `,"id":`...), h.ID)
 		v.list.add(append(f.Text(append(b, `,"problem":`...), p), '}'))
 	}

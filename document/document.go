@@ -8,7 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/conceal"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -47,7 +47,7 @@ type Transition struct {
 // Check rejects the transition if From is set and the machine is in a different phase.
 func (t Transition) Check(d *savepoint.Doc, _ savepoint.Meta) error {
 	if have := phase(d); t.From != "" && t.From != have {
-		return conceal.Error{Err: fmt.Errorf("transition %q starts from phase %q, but the machine is in phase %q", t.Action, t.From, have)}
+		return errs.Concealed{Err: fmt.Errorf("transition %q starts from phase %q, but the machine is in phase %q", t.Action, t.From, have)}
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 	"github.com/liap-tui/savepoint/report"
@@ -235,7 +235,7 @@ func (a *action) revert(ctx context.Context) (outcome, error) {
 }
 
 func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
-	texts := readable.New(a.h.db)
+	texts := display.NewReader(a.h.db)
 	then, err := a.h.textAt(ctx, texts, a.Kind, a.ID, savepoint.AtSeq(a.At))
 	if err != nil {
 		return outcome{}, err

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/jsonform"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -71,7 +70,7 @@ func (h *handler) find(w http.ResponseWriter, r *http.Request) error {
 
 func (f *finding) wants(m *savepoint.Meta) bool {
 	q := f.query
-	return (!q.Has("event") || q.Get("event") == jsonform.EventName(m)) && (!q.Has("actor") || q.Get("actor") == m.Actor)
+	return (!q.Has("event") || q.Get("event") == display.EventName(m)) && (!q.Has("actor") || q.Get("actor") == m.Actor)
 }
 
 func (h *handler) findRecords(ctx context.Context, f *finding) error {
@@ -101,7 +100,7 @@ func (h *handler) findRecords(ctx context.Context, f *finding) error {
 func (h *handler) findStates(ctx context.Context, f *finding, conditions where) error {
 	kind, id, base := f.head.Kind, f.head.ID, h.base(ctx, &f.head)
 	var start time.Time
-	texts := readable.New(h.db)
+	texts := display.NewReader(h.db)
 	for from := f.To; from <= f.head.Seq && f.To < f.head.Seq; from = h.storedAfter(ctx, &f.head, max(from, f.To)) {
 		for st, err := range h.textStates(ctx, texts, kind, id, savepoint.AtSeq(from)) {
 			if errors.Is(err, savepoint.ErrClosed) || ctx.Err() != nil {

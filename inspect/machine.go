@@ -14,8 +14,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/jsonform"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
@@ -32,7 +31,7 @@ type state struct {
 	savepoint.State[savepoint.Doc]
 	text    map[string]any // Value, with UUIDs, decimals and the like as text
 	ordered any
-	form    jsonform.Form   // how ordered and the record are encoded
+	form    display.JSON    // how ordered and the record are encoded
 	viewers []string        // the names of the players whose views are available
 	seen    json.RawMessage // the requested player's view; nil if none was requested
 	picture picture
@@ -40,7 +39,7 @@ type state struct {
 
 // statesFrom is like DB.States, but prepares each state for display. It preserves the order of
 // fields, and applies the view of the player that the parameter "as" names.
-func (h *handler) statesFrom(ctx context.Context, texts *readable.Reader, q url.Values, p savepoint.Point) iter.Seq2[state, error] {
+func (h *handler) statesFrom(ctx context.Context, texts *display.Reader, q url.Values, p savepoint.Point) iter.Seq2[state, error] {
 	return func(yield func(state, error) bool) {
 		var stored bridge.Stored
 		for st, err := range h.db.States(bridge.WithStored(ctx, &stored), q.Get("kind"), q.Get("id"), p) {
@@ -73,7 +72,7 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	texts := readable.New(h.db)
+	texts := display.NewReader(h.db)
 	st, err := h.stateAt(r.Context(), texts, q, at)
 	if err != nil {
 		return err
@@ -94,7 +93,7 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 		b = strconv.AppendUint(append(b[:len(b)-1], `,"from":`...), before.Seq, 10)
 		b = append(b, `,"differences":[`...)
 		for i, line := range differences(&before, &st, mostDifferences) {
-			b = jsonform.String(jsonform.Form{}.Comma(b, i), line)
+			b = display.AppendString(display.JSON{}.Comma(b, i), line)
 		}
 		b = append(b, "]}"...)
 	}
@@ -114,11 +113,11 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	b, given, drawing := []byte(`{"states":[`), 0, time.Duration(0)
-	texts := readable.New(h.db)
+	texts := display.NewReader(h.db)
 	for st, err := range h.statesFrom(r.Context(), texts, q, at.Point) {
 		switch {
 		case err == nil:
-			b = h.appendPoint(r.Context(), texts, jsonform.Form{}.Comma(b, given), &st)
+			b = h.appendPoint(r.Context(), texts, display.JSON{}.Comma(b, given), &st)
 		case given == 0: // an error after the first state only shortens the list
 			if b, err = h.appendProblem(r.Context(), texts, b, q, err); err != nil {
 				return err
@@ -136,7 +135,7 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 // problem says why the state cannot be rebuilt. The object holds that error, and the record that
 // the parameter "at" names. If that record cannot be read, appendProblem appends nothing and
 // returns problem.
-func (h *handler) appendProblem(ctx context.Context, texts *readable.Reader, b []byte, q url.Values, problem error) ([]byte, error) {
+func (h *handler) appendProblem(ctx context.Context, texts *display.Reader, b []byte, q url.Values, problem error) ([]byte, error) {
 	seq, _ := strconv.ParseUint(q.Get("at"), 10, 63) // 0 matches no record
 	rec, ok := h.record(ctx, texts, q.Get("kind"), q.Get("id"), seq)
 	if !ok {
@@ -145,9 +144,9 @@ func (h *handler) appendProblem(ctx context.Context, texts *readable.Reader, b [
 	if q.Get("as") != "" {
 		rec.Event = nil
 	}
-	b = jsonform.Head(b, &savepoint.Head{Kind: rec.Kind, ID: rec.ID}, problem)
+	b = display.AppendHead(b, &savepoint.Head{Kind: rec.Kind, ID: rec.ID}, problem)
 	b = strconv.AppendUint(append(b[:len(b)-1], `,"seq":`...), seq, 10)
-	return append(jsonform.Form{}.Record(append(b, `,"record":`...), &rec), '}'), nil
+	return append(display.JSON{}.Record(append(b, `,"record":`...), &rec), '}'), nil
 }
 
 // appendPoint appends st to b as a JSON object with the head, the state's document, and the record
@@ -156,7 +155,7 @@ func (h *handler) appendProblem(ctx context.Context, texts *readable.Reader, b [
 // If the kind is not registered, the document may be a stored state from before the requested
 // point. The head and the record still describe the requested point, and the member "behind" is the
 // number of records between the two.
-func (h *handler) appendPoint(ctx context.Context, texts *readable.Reader, b []byte, st *state) []byte {
+func (h *handler) appendPoint(ctx context.Context, texts *display.Reader, b []byte, st *state) []byte {
 	head := st.Head
 	head.Seq += head.Behind
 	rec, ok := h.record(ctx, texts, st.Kind, st.ID, head.Seq)
@@ -167,7 +166,7 @@ func (h *handler) appendPoint(ctx context.Context, texts *readable.Reader, b []b
 		latest, _ := h.head(ctx, st.Kind, st.ID)
 		head.Created = latest.Created
 	}
-	b = jsonform.Head(b, &head, nil)
+	b = display.AppendHead(b, &head, nil)
 	b = b[:len(b)-1] // remove the closing brace
 	if st.seen != nil {
 		rec.Event = nil // a player's view does not cover events
@@ -178,7 +177,7 @@ func (h *handler) appendPoint(ctx context.Context, texts *readable.Reader, b []b
 	}
 	b = st.picture.append(b)
 	if len(st.viewers) > 0 {
-		b = jsonform.Form{}.Append(append(b, `,"viewers":`...), st.viewers)
+		b = display.JSON{}.Append(append(b, `,"viewers":`...), st.viewers)
 	}
 	if st.seen != nil {
 		return append(append(append(b, `,"state":`...), st.seen...), '}')
@@ -187,7 +186,7 @@ func (h *handler) appendPoint(ctx context.Context, texts *readable.Reader, b []b
 }
 
 // record returns a record of a machine. ok is false if the record is missing or unreadable.
-func (h *handler) record(ctx context.Context, texts *readable.Reader, kind, id string, seq uint64) (rec savepoint.AnyRecord, ok bool) {
+func (h *handler) record(ctx context.Context, texts *display.Reader, kind, id string, seq uint64) (rec savepoint.AnyRecord, ok bool) {
 	if seq == 0 {
 		return rec, false
 	}
@@ -207,7 +206,7 @@ func (h *handler) docAt(ctx context.Context, kind, id string, p savepoint.Point)
 	return st, err
 }
 
-func (h *handler) stateAt(ctx context.Context, texts *readable.Reader, q url.Values, m moment) (st state, err error) {
+func (h *handler) stateAt(ctx context.Context, texts *display.Reader, q url.Values, m moment) (st state, err error) {
 	for st, err := range h.statesFrom(ctx, texts, q, m.Point) {
 		return st, err
 	}

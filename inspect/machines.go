@@ -15,8 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/jsonform"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
@@ -33,7 +32,7 @@ const (
 
 // A search is a request for machines.
 type search struct {
-	texts        *readable.Reader // for where
+	texts        *display.Reader // for where
 	handler      *handler
 	ctx          context.Context
 	kind, prefix string // filters on the kind and the ID prefix
@@ -52,7 +51,7 @@ type search struct {
 // fields is ordered by ID.
 func (h *handler) machines(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	s := search{handler: h, ctx: r.Context(), texts: readable.New(h.db), kind: q.Get("kind"), prefix: q.Get("id"), phase: q.Get("phase"), next: q.Get("next"),
+	s := search{handler: h, ctx: r.Context(), texts: display.NewReader(h.db), kind: q.Get("kind"), prefix: q.Get("id"), phase: q.Get("phase"), next: q.Get("next"),
 		deadline: time.Now().Add(searchTime), found: []json.RawMessage{}}
 	for name, t := range map[string]*time.Time{"within": &s.since, "idle": &s.until} {
 		if q.Get(name) == "" {
@@ -108,7 +107,7 @@ func (h *handler) latest(ctx context.Context, kinds []kind) ([]json.RawMessage, 
 			if key := [2]string{r.Kind, r.ID}; !seen[key] {
 				seen[key] = true
 				if head, ok := h.head(ctx, r.Kind, r.ID); ok && !head.Deleted {
-					s.found = append(s.found, jsonform.Head(nil, &head, nil))
+					s.found = append(s.found, display.AppendHead(nil, &head, nil))
 				}
 			}
 			if len(s.found) == latestMachines {
@@ -213,7 +212,7 @@ func (s *search) fromHeads(heads []listed) (next string) {
 		if len(s.found) >= s.most && h.Pos > 0 {
 			return next
 		}
-		s.found = append(s.found, jsonform.Head(nil, &h.Head, h.problem))
+		s.found = append(s.found, display.AppendHead(nil, &h.Head, h.problem))
 		next = byPosition + strconv.FormatUint(h.Pos, 10)
 	}
 	return ""
@@ -253,7 +252,7 @@ func (s *search) fromRecords(cursor string) (next string, err error) {
 		}
 		slices.SortFunc(heads, func(a, b savepoint.Head) int { return cmp.Compare(b.Pos, a.Pos) })
 		for i := range heads {
-			s.found = append(s.found, jsonform.Head(nil, &heads[i], nil))
+			s.found = append(s.found, display.AppendHead(nil, &heads[i], nil))
 		}
 		if cursor = page.Next; cursor == "" {
 			return "", nil
@@ -281,7 +280,7 @@ func (s *search) list() (next string, err error) {
 		for head, err := range s.handler.db.List(s.ctx, name, savepoint.ListOptions{Prefix: s.prefix, After: after}) {
 			if errors.Is(err, savepoint.ErrUnsupported) { // hidden IDs cannot be searched by prefix
 				if head, ok := s.handler.head(s.ctx, name, s.prefix); ok && s.matches(&head) {
-					s.found = append(s.found, jsonform.Head(nil, &head, nil))
+					s.found = append(s.found, display.AppendHead(nil, &head, nil))
 				}
 				break
 			}
@@ -289,7 +288,7 @@ func (s *search) list() (next string, err error) {
 				return "", err
 			}
 			if err != nil || s.matches(&head) {
-				s.found = append(s.found, jsonform.Head(nil, &head, err))
+				s.found = append(s.found, display.AppendHead(nil, &head, err))
 			}
 			if s.full() {
 				return byID + name + "\x00" + head.ID, nil

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 )
 
 const (
@@ -116,9 +116,9 @@ func checkSVG(svg string) error {
 func (p picture) append(b []byte) []byte {
 	switch {
 	case p.err != nil:
-		return jsonform.String(append(b, `,"picture_error":`...), plain(p.err))
+		return display.AppendString(append(b, `,"picture_error":`...), plain(p.err))
 	case p.svg != "":
-		return jsonform.String(append(b, `,"picture":`...), p.svg)
+		return display.AppendString(append(b, `,"picture":`...), p.svg)
 	}
 	return b
 }

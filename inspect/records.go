@@ -11,8 +11,7 @@ import (
 	"unicode"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/jsonform"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
@@ -78,7 +77,7 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	list, texts := make([]json.RawMessage, len(page.Records)), readable.New(h.db)
+	list, texts := make([]json.RawMessage, len(page.Records)), display.NewReader(h.db)
 	response := map[string]any{"records": list, "damaged": appendTexts([]any{}, page.Damaged)}
 	if q.Has("changes") {
 		response["changes"] = summaries(r.Context(), texts, page.Records)
@@ -86,9 +85,9 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 	for i := range list {
 		rec := &page.Records[i]
 		showEvent(r.Context(), texts, rec, nil)
-		if list[i] = (jsonform.Form{}).Record(nil, rec); len(list[i]) > listedBytes {
+		if list[i] = (display.JSON{}).Record(nil, rec); len(list[i]) > listedBytes {
 			rec.Event = nil
-			b := jsonform.Form{}.Record(nil, rec)
+			b := display.JSON{}.Record(nil, rec)
 			list[i] = append(b[:len(b)-1], `,"large":true}`...)
 		}
 	}
@@ -124,7 +123,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	if q.Get("as") != "" {
 		return wrongf("a download contains data that players may not see: omit the parameter as, or use the machine endpoint")
 	}
-	b, damaged, texts := []byte("{"), []any{}, readable.New(h.db)
+	b, damaged, texts := []byte("{"), []any{}, display.NewReader(h.db)
 	if query.ID != "" {
 		at, err := parsePoint(q.Get("at"))
 		if err != nil {
@@ -137,7 +136,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 		if st, err := h.stateAt(ctx, texts, q, at); err == nil {
 			b = h.appendPoint(ctx, texts, b, &st)
 		} else {
-			b = jsonform.Head(b, &savepoint.Head{Kind: query.Kind, ID: query.ID}, err)
+			b = display.AppendHead(b, &savepoint.Head{Kind: query.Kind, ID: query.ID}, err)
 		}
 		b = append(b, ",\n"...)
 	}
@@ -160,7 +159,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 				break
 			}
 			showEvent(ctx, texts, rec, nil)
-			b = jsonform.Form{}.Record(append(jsonform.Form{}.Comma(b, n), '\n'), rec)
+			b = display.JSON{}.Record(append(display.JSON{}.Comma(b, n), '\n'), rec)
 			n++
 		}
 		if err == nil {
@@ -170,7 +169,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 			panic(http.ErrAbortHandler) // so that the client does not mistake a partial file for a complete one
 		}
 	}
-	return writeBytes(w, append(jsonform.Form{}.Append([]byte("\n],\"damaged\":"), damaged), '}'))
+	return writeBytes(w, append(display.JSON{}.Append([]byte("\n],\"damaged\":"), damaged), '}'))
 }
 
 func fileName(id string) string {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 )
 
 const maxSummary = 300 // characters
@@ -37,7 +37,7 @@ func (h *handler) saves(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return h.missing(ctx, q.Get("kind"), q.Get("id"))
 	}
-	history := readable.New(h.db).History(ctx, head.Kind, head.ID)
+	history := display.NewReader(h.db).History(ctx, head.Kind, head.ID)
 	defer history.Release()
 	saves := map[uint64]save{}
 	for rec, err := range h.db.Events(ctx, head.Kind, head.ID, savepoint.EventRange{After: after, To: after + uint64(n)}) {
@@ -49,7 +49,7 @@ func (h *handler) saves(w http.ResponseWriter, r *http.Request) error {
 }
 
 // summary returns what a save changed as one line, or "" if its states cannot be rebuilt.
-func summary(ctx context.Context, history *readable.History, rec *savepoint.AnyRecord) string {
+func summary(ctx context.Context, history *display.History, rec *savepoint.AnyRecord) string {
 	lines, _ := history.Changes(ctx, rec)
 	text := strings.Join(lines, "; ")
 	if short := fmt.Sprintf("%.*s", maxSummary, text); short != text {
@@ -59,7 +59,7 @@ func summary(ctx context.Context, history *readable.History, rec *savepoint.AnyR
 }
 
 // summaries returns the summary of each of records, which are latest first, or "" if it is no save.
-func summaries(ctx context.Context, texts *readable.Reader, records []savepoint.AnyRecord) []string {
+func summaries(ctx context.Context, texts *display.Reader, records []savepoint.AnyRecord) []string {
 	byMachine := map[[2]string][]int{}
 	for i, rec := range slices.Backward(records) {
 		key := [2]string{rec.Kind, rec.ID}

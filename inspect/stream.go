@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/jsonform"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/text/sse"
 )
 
@@ -79,7 +79,7 @@ func isPoll(r *http.Request) bool { return r.URL.Query().Has("poll") }
 func writeEvents(w http.ResponseWriter, events []event) error {
 	b := []byte{'{'}
 	for i, e := range events {
-		b = fmt.Appendf(jsonform.Form{}.Comma(b, i), "%q:%s", e.name, e.data)
+		b = fmt.Appendf(display.JSON{}.Comma(b, i), "%q:%s", e.name, e.data)
 	}
 	return writeBytes(w, append(b, '}'))
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 )
 
 // textOf returns the value of a state with UUIDs, decimals and the like as text.
-func textOf(ctx context.Context, texts *readable.Reader, st *savepoint.State[savepoint.Doc], stored *bridge.Stored) map[string]any {
+func textOf(ctx context.Context, texts *display.Reader, st *savepoint.State[savepoint.Doc], stored *bridge.Stored) map[string]any {
 	// A Doc holds a state without named fields, such as a list, under the empty key.
 	if v, ok := st.Value[""]; ok && len(st.Value) == 1 {
 		doc, _ := codec.Document(stored.State) // cannot fail: States has already decoded it
@@ -24,7 +24,7 @@ func textOf(ctx context.Context, texts *readable.Reader, st *savepoint.State[sav
 
 // textStates is like DB.States, but also sets the text field of each state. Use it for states that
 // are searched or compared, and statesFrom for states that are displayed.
-func (h *handler) textStates(ctx context.Context, texts *readable.Reader, kind, id string, p savepoint.Point) iter.Seq2[state, error] {
+func (h *handler) textStates(ctx context.Context, texts *display.Reader, kind, id string, p savepoint.Point) iter.Seq2[state, error] {
 	return func(yield func(state, error) bool) {
 		var stored bridge.Stored
 		for st, err := range h.db.States(bridge.WithStored(ctx, &stored), kind, id, p) {
@@ -36,7 +36,7 @@ func (h *handler) textStates(ctx context.Context, texts *readable.Reader, kind, 
 }
 
 // textAt returns the state at p, prepared as by textStates.
-func (h *handler) textAt(ctx context.Context, texts *readable.Reader, kind, id string, p savepoint.Point) (st state, err error) {
+func (h *handler) textAt(ctx context.Context, texts *display.Reader, kind, id string, p savepoint.Point) (st state, err error) {
 	for st, err = range h.textStates(ctx, texts, kind, id, p) {
 		break
 	}
@@ -45,12 +45,12 @@ func (h *handler) textAt(ctx context.Context, texts *readable.Reader, kind, id s
 
 // differences returns a line for each value that differs between two states.
 func differences(a, b *state, limit int) []string {
-	return readable.Diff(readable.Document{Stored: a.Value, Text: a.text}, readable.Document{Stored: b.Value, Text: b.text}, limit)
+	return display.Diff(display.Document{Stored: a.Value, Text: a.text}, display.Document{Stored: b.Value, Text: b.text}, limit)
 }
 
 // showEvent replaces rec.Event with a document for display, whose fields are in the order of their
 // struct. stored is the encoded event, or nil if that is not known.
-func showEvent(ctx context.Context, texts *readable.Reader, rec *savepoint.AnyRecord, stored []byte) {
+func showEvent(ctx context.Context, texts *display.Reader, rec *savepoint.AnyRecord, stored []byte) {
 	if rec.Event == nil {
 		return
 	}

@@ -9,8 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/jsonform"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 )
 
 // A long history is served at two levels of detail. One range of up to mostRecords records is
@@ -67,7 +66,7 @@ type gap struct {
 }
 
 func newTimeline(head *savepoint.Head) *timeline {
-	return &timeline{Head: jsonform.Head(nil, head, nil), To: head.Seq, Reasons: map[uint64]string{},
+	return &timeline{Head: display.AppendHead(nil, head, nil), To: head.Seq, Reasons: map[uint64]string{},
 		Events: []string{}, Actors: []string{}, Phases: []string{}, Runs: runs{}, Event: []int{}, Actor: []int{}, Phase: []int{}, Time: []int64{},
 		Snapshots: []uint64{}, Marks: []mark{}, Gaps: []gap{}, names: map[string]map[string]int{"event": {}, "actor": {}, "phase": {}}}
 }
@@ -90,7 +89,7 @@ func (h *handler) timeline(w http.ResponseWriter, r *http.Request) error {
 		return h.missing(ctx, q.Get("kind"), q.Get("id"))
 	}
 	t := newTimeline(&head)
-	t.Fields = readable.New(h.db).FieldNames(ctx, head.Kind)
+	t.Fields = display.NewReader(h.db).FieldNames(ctx, head.Kind)
 	for _, p := range h.phaseOrder(ctx, head.Kind) {
 		index(&t.Phases, t.names["phase"], p)
 	}
@@ -171,7 +170,7 @@ func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, a
 
 func (t *timeline) add(r *savepoint.AnyRecord) {
 	t.Runs.add(r.Seq)
-	t.Event = append(t.Event, index(&t.Events, t.names["event"], jsonform.EventName(&r.Meta)))
+	t.Event = append(t.Event, index(&t.Events, t.names["event"], display.EventName(&r.Meta)))
 	t.Actor = append(t.Actor, index(&t.Actors, t.names["actor"], r.Actor))
 	t.Phase = append(t.Phase, index(&t.Phases, t.names["phase"], r.To))
 	us := r.Time.UnixMicro()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/service/timers"
 )
 
@@ -52,7 +52,7 @@ func (h *handler) deadline(w http.ResponseWriter, r *http.Request) error {
 	if _, ok := h.head(ctx, kind, id); !ok {
 		return h.missing(ctx, kind, id)
 	}
-	rec, _ := h.record(ctx, readable.New(h.db), kind, id, seq) // Its Meta is enough.
+	rec, _ := h.record(ctx, display.NewReader(h.db), kind, id, seq) // Its Meta is enough.
 	if rec.Origin != savepoint.OriginTimeout {
 		return wrongf("at is %d: use the number of a record whose origin is timeout", seq)
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/readable"
+	"github.com/liap-tui/savepoint/internal/display"
 )
 
 // Limits on a field search.
@@ -201,7 +201,7 @@ func (c *condition) matches(v any) bool {
 		return c.matches(strconv.FormatBool(v))
 	case time.Time:
 		return c.matches(v.Format(time.RFC3339Nano))
-	case readable.Number:
+	case display.Number:
 		have, want := longNumber(string(v)), longNumber(c.text)
 		if have == nil || want == nil || c.op == "~" {
 			return c.op == "~" && c.matches(string(v))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/conceal"
+	"github.com/liap-tui/savepoint/internal/errs"
 )
 
 // A Violation reports a state that breaks a rule.
@@ -219,7 +219,7 @@ func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
 		}
 		doc, err := document(s, names)
 		if err != nil {
-			return conceal.Error{Err: err}
+			return errs.Concealed{Err: err}
 		}
 		if same(doc, first) { // The initial state is exempt: replays start from it, and no record produces it.
 			return nil
@@ -229,7 +229,7 @@ func Validator[S any](r *Rules, k savepoint.Kind[S]) (func(*S) error, error) {
 			at.phase = k.Phase(s)
 		}
 		for rule, found := range c.violations(new(frame).set(c.terms, doc, at)) {
-			return conceal.Error{Err: fmt.Errorf("invariant: %s, but %s", rule, found())}
+			return errs.Concealed{Err: fmt.Errorf("invariant: %s, but %s", rule, found())}
 		}
 		return nil
 	}, nil

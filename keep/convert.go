@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 )
 
@@ -12,7 +12,7 @@ import (
 // one.
 type Conversion struct{ conversionSlot }
 
-type conversionSlot = hidden.Slot[graph.Conversion]
+type conversionSlot = unexported.Slot[graph.Conversion]
 
 // Convert returns a Conversion that stores each value of type T as a value of the plain type P. It
 // is the way to store a library's tree, state machine or game, and works for any type, including an
@@ -46,7 +46,7 @@ func Convert[T, P any](to func(T) (P, error), from func(P) (T, error)) Conversio
 		}
 	}
 	var c Conversion
-	hidden.Set(&c.conversionSlot, conv)
+	unexported.Set(&c.conversionSlot, conv)
 	return c
 }
 
@@ -54,7 +54,7 @@ func Convert[T, P any](to func(T) (P, error), from func(P) (T, error)) Conversio
 func graphConversions(list []Conversion) (valid []graph.Conversion, problems []string) {
 	seen := map[reflect.Type]bool{}
 	for i, c := range list {
-		conv, problem := hidden.Get[graph.Conversion](c), ""
+		conv, problem := unexported.Get[graph.Conversion](c), ""
 		switch t := conv.Type; {
 		case conv.To == nil:
 			problem = "lacks its functions: create it with keep.Convert, and pass two functions"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
@@ -108,7 +108,7 @@ type Patch struct {
 
 // kindSlot holds the result of [bridge.PatchedOf]. It is set only in the Patch that is listed in
 // savepoint.Kind.Events, which carries the description of the game's type to savepoint.Register.
-type kindSlot = hidden.Slot[*bridge.Patched]
+type kindSlot = unexported.Slot[*bridge.Patched]
 
 // MarshalMsgpack returns the stored form, which docs/internals/FORMAT.md specifies. The caller must not
 // modify it.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/run/logonce"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -138,7 +138,7 @@ func init() {
 // The kind gets the phase, labels and deadline of a state from metaOf.
 func documentKind(name string, p *bridge.Patched, metaOf func(*Document) meta) savepoint.Kind[Document] {
 	var prototype Patch
-	hidden.Set(&prototype.kindSlot, p)
+	unexported.Set(&prototype.kindSlot, p)
 	return savepoint.Kind[Document]{
 		Name:   name,
 		Events: savepoint.Events[Document]{record.Changed: prototype},

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/conceal"
+	"github.com/liap-tui/savepoint/internal/errs"
 )
 
 // reachable returns the transitive closure of legal: for each phase, all phases that a series of
@@ -66,7 +66,7 @@ func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte, prev
 	if first {
 		remedy = "; if this is a new game, first delete the one that has its ID, with Machines().Delete"
 	}
-	return conceal.Error{Err: fmt.Errorf("%w: the save changes the phase from %q to %q, which Legal does not allow%s", savepoint.ErrIllegal, from, to, remedy)}
+	return errs.Concealed{Err: fmt.Errorf("%w: the save changes the phase from %q to %q, which Legal does not allow%s", savepoint.ErrIllegal, from, to, remedy)}
 }
 
 // canReach reports whether a series of legal changes leads from the phase of m to that in doc.

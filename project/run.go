@@ -9,7 +9,6 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/pace"
-	"github.com/liap-tui/savepoint/internal/service/lease"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/service/projection"
 )
@@ -74,7 +73,7 @@ func (r *run) untilStopped(ctx context.Context) error {
 				}
 				continue
 			}
-			if !errors.Is(err, lease.ErrLost) {
+			if !errors.Is(err, projection.ErrLeaseLost) {
 				return err
 			}
 			r.Logger.Warn("a projection has lost the lease that lets only one process run it; it pauses in this process until it acquires the lease again")
@@ -228,7 +227,7 @@ func (r *run) save(ctx context.Context) error {
 // this process has lost the projection's lease or ctx is done.
 func (r *run) mayDeliver(ctx context.Context) error {
 	if !r.source.Leading() {
-		return lease.ErrLost
+		return projection.ErrLeaseLost
 	}
 	return context.Cause(ctx)
 }

@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 
 concurrent=(
 	. ./admin ./backup ./cli ./engine/memory ./handover ./view
-	./internal/run/async ./internal/run/callback ./internal/service/catalog ./internal/service/maintain ./internal/remote/mirrorqueue ./internal/remote/mirrors
+	./internal/run/async ./internal/run/callback ./internal/service/catalog ./internal/service/maintain ./internal/remote/mirrors
 	./internal/pace ./internal/run/parallel ./internal/service/projection ./internal/service/retention ./internal/service/timers
 	./internal/run/queue ./internal/text/sse ./internal/test/swarm ./internal/run/task
 )

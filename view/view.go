@@ -17,7 +17,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 )
 
 // A View shows the machines of a Store. V is the part of a state that a viewer, such as a player,
@@ -41,7 +41,7 @@ type View[S, V any] struct {
 // bridgeSlot gives package inspect a way to compute a view from an encoded state. The inspector
 // shows many consecutive states as a player sees them, and View.At would need a separate replay for
 // each.
-type bridgeSlot = hidden.Slot[bridge.View]
+type bridgeSlot = unexported.Slot[bridge.View]
 
 // New returns a View of the machines in a store. The see argument is a function that returns the
 // part of a state that is visible to a viewer. The viewer is the string that you pass to the View's
@@ -58,7 +58,7 @@ type bridgeSlot = hidden.Slot[bridge.View]
 // method call or Watch loop of that viewer.
 func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	v := &View[S, V]{games: games, see: see, reader: bridge.Reader{Func: see}, watched: map[string]*table[S, V]{}}
-	hidden.Set(&v.bridgeSlot, bridge.View{Kind: games.Kind, See: func(id string, encoded []byte, viewer string) (any, error) {
+	unexported.Set(&v.bridgeSlot, bridge.View{Kind: games.Kind, See: func(id string, encoded []byte, viewer string) (any, error) {
 		return v.showEncoded(id, encoded, viewer)
 	}})
 	return v

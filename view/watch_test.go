@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/view"
 )
@@ -33,7 +33,7 @@ func inMemory(t *testing.T, kind savepoint.Kind[game], fn func(t *testing.T, gam
 		require.NoError(t, err)
 		draw(t, games, "ann", 1)
 		open := new(atomic.Int32)
-		hidden.Set[bridge.DB](db, countingDB{bridge.Of(db), open})
+		unexported.Set[bridge.DB](db, countingDB{bridge.Of(db), open})
 		fn(t, games, view.New(games, see))
 		synctest.Wait()
 		require.Zero(t, open.Load(), "nothing is left of those who have gone")

@@ -6,7 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 )
 
 func init() {
@@ -20,7 +20,7 @@ func init() {
 }
 
 // bridgeSlot holds the result of [boltbridge.FileOf].
-type bridgeSlot = hidden.Slot[boltbridge.File]
+type bridgeSlot = unexported.Slot[boltbridge.File]
 
 // bridged implements [boltbridge.File], which documents the methods.
 type bridged struct{ e *Engine }

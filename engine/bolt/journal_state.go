@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
-	"github.com/liap-tui/savepoint/internal/advice"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -45,9 +45,9 @@ func (s *journalState) read(tx *txn, clean bool) (err error) {
 		return fmt.Errorf("%w: journal state: %w", engine.ErrNewer, err)
 	case err != nil && s.there && !clean:
 		return fmt.Errorf("%w: journal state: %w: the file was not closed, so the journal may contain acknowledged writes, "+
-			"and without the journal state those writes cannot be distinguished from older ones that are already checkpointed: %w", engine.ErrCorrupt, err, advice.ErrSalvage)
+			"and without the journal state those writes cannot be distinguished from older ones that are already checkpointed: %w", engine.ErrCorrupt, err, errs.ErrSalvage)
 	case !s.there && tx.counters.get(countersJournal) != nil && !clean:
-		return fmt.Errorf("%w: the journal's bucket is missing, and the file was not closed: the journal may contain acknowledged writes: %w", engine.ErrCorrupt, advice.ErrSalvage)
+		return fmt.Errorf("%w: the journal's bucket is missing, and the file was not closed: the journal may contain acknowledged writes: %w", engine.ErrCorrupt, errs.ErrSalvage)
 	case err != nil && s.there:
 		s.lost = fmt.Errorf("journal state: %w", err)
 	}

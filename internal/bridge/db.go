@@ -15,7 +15,7 @@ import (
 	"log/slog"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/remote/protection"
 	"github.com/liap-tui/savepoint/internal/service/rehearsal"
 	"github.com/liap-tui/savepoint/internal/service/repair"
@@ -24,7 +24,7 @@ import (
 )
 
 // Of returns the unexported operations of a *savepoint.DB.
-func Of(db hidden.Holder[DB]) DB { return hidden.Get(db) }
+func Of(db unexported.Holder[DB]) DB { return unexported.Get(db) }
 
 // DB provides the unexported operations of a *savepoint.DB. Its methods are safe for concurrent
 // use.

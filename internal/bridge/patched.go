@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"sync"
 
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 )
 
@@ -72,8 +72,8 @@ type Patched struct {
 // PatchedOf takes an event value from Kind.Events. It returns the kind's Patched if package keep
 // created that event, and otherwise nil.
 func PatchedOf(prototype any) *Patched {
-	if p, ok := prototype.(hidden.Holder[*Patched]); ok {
-		return hidden.Get(p)
+	if p, ok := prototype.(unexported.Holder[*Patched]); ok {
+		return unexported.Get(p)
 	}
 	return nil
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/run/sampling"
 )
 
@@ -93,7 +93,7 @@ type View struct {
 }
 
 // ViewOf returns the View of a *view.View.
-func ViewOf(v hidden.Holder[View]) View { return hidden.Get(v) }
+func ViewOf(v unexported.Holder[View]) View { return unexported.Get(v) }
 
 // See returns the part of a machine's encoded state that a viewer is allowed to see.
 type See func(id string, encoded []byte, viewer string) (any, error)

@@ -1,11 +1,12 @@
-// Package readable prepares states and events for display. Values such as UUIDs, decimals and
-// addresses are stored as byte strings, and this package replaces them with their text. It also
+// Package display prepares states and events for the command line and the inspector. [JSON] encodes
+// them. A [Reader] makes them readable: values such as UUIDs, decimals and
+// addresses are stored as byte strings, and it replaces them with their text. It also
 // describes how states differ, and what the saves in a machine's history changed.
 //
 // The type of each byte string comes from the application's Go types if they are available, and
-// otherwise from the shapes in the kind's note. The results are for people: they cannot be stored
+// otherwise from the shapes in the kind's note. Its results are for people: they cannot be stored
 // or imported. No function modifies the document that it is given.
-package readable
+package display
 
 import (
 	"context"
@@ -45,8 +46,8 @@ type source struct {
 	version savepoint.Version
 }
 
-// New returns a Reader for db.
-func New(db *savepoint.DB) *Reader {
+// NewReader returns a Reader for db.
+func NewReader(db *savepoint.DB) *Reader {
 	return &Reader{db: db, eng: bridge.Of(db).Engine(), notes: map[string]*kindnote.Note{}, outlines: map[source][]*codec.Outline{}}
 }
 

@@ -1,4 +1,4 @@
-package readable
+package display
 
 import (
 	"net/netip"
@@ -22,7 +22,7 @@ func TestReader(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)
 	defer db.Close()
-	r, address := New(db), []byte{10, 0, 0, 1}
+	r, address := NewReader(db), []byte{10, 0, 0, 1}
 	state := func(version savepoint.Version, doc any) any {
 		return r.Stored(t.Context(), "lobby", record.Replaced, version, doc)
 	}

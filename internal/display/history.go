@@ -1,4 +1,4 @@
-package readable
+package display
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
-	"github.com/liap-tui/savepoint/internal/jsonform"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -57,7 +56,7 @@ func (h *History) IsSave(m *savepoint.Meta) bool {
 // Changes returns what a save changed, as [Reader.Changes] does. For the first save of a game, it
 // returns the game's fields.
 func (h *History) Changes(ctx context.Context, r *savepoint.AnyRecord) ([]string, error) {
-	isFirst := r.Seq == 1 || h.comparer.kept && jsonform.IsNewGame(&r.Meta)
+	isFirst := r.Seq == 1 || h.comparer.kept && IsNewGame(&r.Meta)
 	if !isFirst {
 		err := h.seek(ctx, r.Seq-1)
 		if isFirst = errors.Is(err, savepoint.ErrDeleted); err != nil && !isFirst {

@@ -1,6 +1,4 @@
-// Package jsonform encodes documents, records and heads as JSON, for the command line and the
-// inspector.
-package jsonform
+package display
 
 import (
 	"encoding/base64"
@@ -20,9 +18,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// Form controls how documents are encoded as JSON. The zero Form is meant for people and other
+// This file encodes documents, records and heads as JSON, for the command line and the
+// inspector.
+
+// JSON controls how documents are encoded as JSON. The zero JSON is meant for people and other
 // programs: bytes become base64, and times and integer keys become strings.
-type Form struct {
+type JSON struct {
 	// Exact tags the values that JSON cannot represent, so that import reads back the same
 	// document:
 	//
@@ -44,7 +45,7 @@ type Form struct {
 // Integers are written with all their digits. A reader that parses numbers as floats, as JavaScript
 // does, must therefore read integers above 2^53 as strings. The inspector does so in a reviver for
 // JSON.parse, which receives the source text of each number.
-func (f Form) Append(dst []byte, v any) []byte {
+func (f JSON) Append(dst []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
 		return append(dst, "null"...)
@@ -106,7 +107,7 @@ func (f Form) Append(dst []byte, v any) []byte {
 }
 
 // Comma appends the separator that precedes element i. The first element has none.
-func (f Form) Comma(dst []byte, i int) []byte {
+func (f JSON) Comma(dst []byte, i int) []byte {
 	if i > 0 {
 		dst = append(dst, ',')
 		if f.Wide {
@@ -118,7 +119,7 @@ func (f Form) Comma(dst []byte, i int) []byte {
 
 // marked calls value to append a JSON value. If f.Exact is set, it wraps that value in an object
 // whose only key is mark, as in {"$time": "..."}.
-func (f Form) marked(dst []byte, mark string, value func([]byte) []byte) []byte {
+func (f JSON) marked(dst []byte, mark string, value func([]byte) []byte) []byte {
 	if !f.Exact {
 		return value(dst)
 	}
@@ -126,15 +127,15 @@ func (f Form) marked(dst []byte, mark string, value func([]byte) []byte) []byte 
 }
 
 // Key appends the name of a field and the colon after it.
-func (f Form) Key(dst []byte, name string) []byte {
-	dst = append(String(dst, name), ':')
+func (f JSON) Key(dst []byte, name string) []byte {
+	dst = append(AppendString(dst, name), ':')
 	if f.Wide {
 		dst = append(dst, ' ')
 	}
 	return dst
 }
 
-func (f Form) appendMap(dst []byte, m map[string]any) []byte {
+func (f JSON) appendMap(dst []byte, m map[string]any) []byte {
 	if f.Exact {
 		mark := ""
 		for k := range m {
@@ -161,7 +162,7 @@ func encodedKeys(m map[string]any) map[string]any {
 	return encoded
 }
 
-func (f Form) appendFields(dst []byte, m map[string]any) []byte {
+func (f JSON) appendFields(dst []byte, m map[string]any) []byte {
 	dst = append(dst, '{')
 	var few [16]string
 	names := few[:0]
@@ -175,7 +176,7 @@ func (f Form) appendFields(dst []byte, m map[string]any) []byte {
 	return append(dst, '}')
 }
 
-func appendNumbered[K int64 | uint64](f Form, dst []byte, m map[K]any, text func(K) string) []byte {
+func appendNumbered[K int64 | uint64](f JSON, dst []byte, m map[K]any, text func(K) string) []byte {
 	dst = append(dst, '{')
 	for i, k := range slices.Sorted(maps.Keys(m)) {
 		dst = f.Append(f.Key(f.Comma(dst, i), text(k)), m[k])
@@ -183,7 +184,7 @@ func appendNumbered[K int64 | uint64](f Form, dst []byte, m map[K]any, text func
 	return append(dst, '}')
 }
 
-func (f Form) appendFloat(dst []byte, v float64) []byte {
+func (f JSON) appendFloat(dst []byte, v float64) []byte {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return f.marked(dst, "$float", func(dst []byte) []byte {
 			return append(strconv.AppendFloat(append(dst, '"'), v, 'g', -1, 64), '"')
@@ -199,17 +200,17 @@ func (f Form) appendFloat(dst []byte, v float64) []byte {
 
 // Text appends a string. JSON cannot represent invalid UTF-8, so with Exact such a string is
 // written as {"$text": "..."}, in base64.
-func (f Form) Text(dst []byte, s string) []byte {
+func (f JSON) Text(dst []byte, s string) []byte {
 	if f.Exact && !utf8.ValidString(s) {
 		return f.marked(dst, "$text", func(dst []byte) []byte {
 			return append(base64.StdEncoding.AppendEncode(append(dst, '"'), []byte(s)), '"')
 		})
 	}
-	return String(dst, s)
+	return AppendString(dst, s)
 }
 
-// String appends a JSON string.
-func String(dst []byte, s string) []byte {
+// AppendString appends a JSON string.
+func AppendString(dst []byte, s string) []byte {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c >= 0x7f || c == '"' || c == '\\' {
 			b, _ := json.Marshal(s) // cannot fail for a string
@@ -233,7 +234,7 @@ func appendEscaped(dst, text []byte) []byte {
 }
 
 // Record appends a record as a JSON object.
-func (f Form) Record(dst []byte, r *savepoint.AnyRecord) []byte {
+func (f JSON) Record(dst []byte, r *savepoint.AnyRecord) []byte {
 	text := func(name, value string) {
 		if value != "" {
 			dst = f.Append(append(append(append(dst, `,"`...), name...), `":`...), value)
@@ -283,10 +284,10 @@ func (f Form) Record(dst []byte, r *savepoint.AnyRecord) []byte {
 	return append(dst, '}')
 }
 
-// Head appends a head as a JSON object. If err is not nil, the object has only the machine's kind
+// AppendHead appends a head as a JSON object. If err is not nil, the object has only the machine's kind
 // and ID, and the error as "problem".
-func Head(dst []byte, h *savepoint.Head, err error) []byte {
-	f := Form{}
+func AppendHead(dst []byte, h *savepoint.Head, err error) []byte {
+	f := JSON{}
 	dst = f.Text(append(dst, `{"kind":`...), h.Kind)
 	dst = f.Text(append(dst, `,"id":`...), h.ID)
 	if err != nil {

@@ -1,4 +1,4 @@
-package readable
+package display
 
 // A pair is an element of a list before and after a change. Either may be absent{}.
 type pair struct {

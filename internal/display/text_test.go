@@ -1,4 +1,4 @@
-package readable
+package display
 
 import (
 	"encoding/hex"
@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/readable/testdata/decimal"
+	"github.com/liap-tui/savepoint/internal/display/testdata/decimal"
 )
 
 func unhex(s string) []byte {

@@ -1,11 +1,10 @@
-// Package advice defines sentinel errors that tell an operator what to do. The library wraps them
-// in its own errors. The command-line tool recognizes them, so that it can give advice that names
-// its own commands and flags instead of Go APIs. The package also holds the remedies for the
-// problems that a rehearsal finds.
-package advice
+package errs
 
 import "errors"
 
+// These errors tell an operator what to do. The library wraps them in its own errors. The
+// command-line tool recognizes them, so that it can give advice that names its own commands and
+// flags instead of Go APIs.
 var (
 	// ErrSalvage marks corruption that calls for a backup or for salvaging the file.
 	ErrSalvage = errors.New(Salvage("package salvage"))

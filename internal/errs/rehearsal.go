@@ -1,4 +1,4 @@
-package advice
+package errs
 
 // These texts say what to do about each class of problem that a rehearsal finds in a machine.
 const (

@@ -1,13 +1,12 @@
-// Package sentinel declares those errors of the root package that lower packages must know. The
-// root package exports and documents them.
-package sentinel
+// Package errs declares the errors and remedies that packages of several layers share.
+package errs
 
 import (
 	"errors"
 	"fmt"
 )
 
-// Errors related to a machine.
+// Errors related to a machine. The root package exports and documents them.
 var (
 	ErrNotFound    = errors.New("savepoint: not found")
 	ErrDeleted     = fmt.Errorf("%w: deleted", ErrNotFound)

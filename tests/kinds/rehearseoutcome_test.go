@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/advice"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -115,11 +115,11 @@ func TestDB_Rehearse_SaysWhatToDo(t *testing.T) {
 	playRallies(t, db, s, "g", 3, rallyHit{N: 1, Note: "ace"})
 	path := extractRallies(t, db)
 	for remedy, change := range map[string]func(*rallyKind){
-		advice.ChangedApply:       hitsTwice,
-		advice.ChangedByMigration: func(k *rallyKind) { hitsTwice(k); rallyMigration(sameDoc)(k) },
-		advice.ChangedByLoss:      func(k *rallyKind) { k.Events["hit"] = rallyHitPlain{} },
-		advice.FailedMigration:    rallyMigration(func(savepoint.Doc) (savepoint.Doc, error) { return nil, errors.New("no") }),
-		advice.FailedFunction:     hitPanics,
+		errs.ChangedApply:       hitsTwice,
+		errs.ChangedByMigration: func(k *rallyKind) { hitsTwice(k); rallyMigration(sameDoc)(k) },
+		errs.ChangedByLoss:      func(k *rallyKind) { k.Events["hit"] = rallyHitPlain{} },
+		errs.FailedMigration:    rallyMigration(func(savepoint.Doc) (savepoint.Doc, error) { return nil, errors.New("no") }),
+		errs.FailedFunction:     hitPanics,
 	} {
 		err := rehearseRallies(t, path, savepoint.Options{AcceptLossOf: []string{"rally:hit.Note"}}, change)
 		require.ErrorContains(t, err, "3 problems")

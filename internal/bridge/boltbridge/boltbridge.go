@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 )
 
 // File provides the unexported operations of a *bolt.Engine. Most serve a quick handover.
@@ -43,8 +43,8 @@ type Protection struct{ Encrypted, BackedUp bool }
 // FileOf returns the File of an engine of package bolt, or of a type that embeds one. It returns
 // nil for anything else.
 func FileOf(engine any) File {
-	if e, ok := engine.(hidden.Holder[File]); ok {
-		return hidden.Get(e)
+	if e, ok := engine.(unexported.Holder[File]); ok {
+		return unexported.Get(e)
 	}
 	return nil
 }

@@ -1,15 +1,15 @@
-// Package hidden lets a public type carry a value for the other packages of this module, without
-// adding an exported name to that type.
+// Package unexported lets a public type carry a value for the other packages of this module,
+// without adding an exported name to that type.
 //
 // The type embeds a [Slot] under an unexported alias:
 //
-//	type operations = hidden.Slot[bridge.DB]
+//	type operations = unexported.Slot[bridge.DB]
 //
 //	type DB struct{ operations }
 //
 // It then has the Slot's unexported methods, so it is a [Holder], and only this package can call
 // them.
-package hidden
+package unexported
 
 // A Slot stores the value.
 type Slot[T any] struct{ value T }

@@ -1,4 +1,4 @@
-package hidden_test
+package unexported_test
 
 import (
 	"reflect"
@@ -6,19 +6,19 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/liap-tui/savepoint/internal/bridge/hidden"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 )
 
-type secret = hidden.Slot[string]
+type secret = unexported.Slot[string]
 
 type Public struct{ secret }
 
 func TestSlot(t *testing.T) {
 	var p, other Public
-	hidden.Set(&p.secret, "value")
-	assert.Equal(t, "value", hidden.Get[string](p))
-	assert.Equal(t, "value", hidden.Get[string](struct{ *Public }{&p}), "through a wrapper")
-	assert.Empty(t, hidden.Get[string](other))
+	unexported.Set(&p.secret, "value")
+	assert.Equal(t, "value", unexported.Get[string](p))
+	assert.Equal(t, "value", unexported.Get[string](struct{ *Public }{&p}), "through a wrapper")
+	assert.Empty(t, unexported.Get[string](other))
 }
 
 func TestSlot_ExportsNothing(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/remote/mirrorqueue"
 	"github.com/liap-tui/savepoint/internal/remote/ownership"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
@@ -37,7 +36,7 @@ type Env struct {
 // nothing on a nil receiver.
 type Set struct {
 	env     Env
-	all     []*mirrorqueue.Queue
+	all     []*Queue
 	rebuilt atomic.Int64 // machines that could only be rebuilt from a mirror
 
 	mu   sync.Mutex
@@ -58,7 +57,7 @@ func Open(ctx context.Context, mirrors []mirror.Mirror, env Env) (x *Set, err er
 		}
 	}
 	for i, m := range mirrors {
-		q := mirrorqueue.New(m, func(err error) {
+		q := newQueue(m, func(err error) {
 			env.Notes.Log.Warn("a mirror is failing: the database continues without it and will retry", "mirror", i, "type", fmt.Sprintf("%T", m), "error", err)
 		})
 		for _, key := range x.owed { // A machine recreated since is mirrored again with its next snapshot.
@@ -71,7 +70,7 @@ func Open(ctx context.Context, mirrors []mirror.Mirror, env Env) (x *Set, err er
 
 // A Source lets a rebuild read a machine from one mirror.
 type Source struct {
-	queue *mirrorqueue.Queue
+	queue *Queue
 	of    *Set
 }
 
@@ -200,7 +199,7 @@ func (x *Set) Forget(ctx, storing context.Context, key string) error {
 // stillOwed returns the keys of the purged machines that a mirror may still have. x.mu is held.
 func (x *Set) stillOwed() []string {
 	return slices.DeleteFunc(slices.Clone(x.owed), func(key string) bool {
-		return !slices.ContainsFunc(x.all, func(o *mirrorqueue.Queue) bool { return o.Has(x.name(key)) })
+		return !slices.ContainsFunc(x.all, func(o *Queue) bool { return o.Has(x.name(key)) })
 	})
 }
 
@@ -218,7 +217,7 @@ func (x *Set) noteOwed(ctx context.Context, owed []string) error {
 type Earlier struct {
 	Snapshot []byte // as the mirror has it; nil if it cannot be read
 
-	queue *mirrorqueue.Queue
+	queue *Queue
 	name  string
 }
 

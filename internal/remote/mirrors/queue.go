@@ -1,6 +1,4 @@
-// Package mirrorqueue delivers values asynchronously to a store that may be slow, fail, block or
-// panic. Callers wait for the store only if they choose to.
-package mirrorqueue
+package mirrors
 
 import (
 	"container/list"
@@ -14,6 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/run/async"
 )
+
+// This file delivers values asynchronously to a store that may be slow, fail, block or
+// panic. Callers wait for the store only if they choose to.
 
 // Store is the destination of the values.
 type Store interface {
@@ -77,9 +78,9 @@ type item struct {
 	tries  int
 }
 
-// New returns a Queue for a store. failed is called on the Queue's goroutine when the store starts
+// newQueue returns a Queue for a store. failed is called on the Queue's goroutine when the store starts
 // failing.
-func New(s Store, failed func(err error)) *Queue {
+func newQueue(s Store, failed func(err error)) *Queue {
 	o := &Queue{store: s, failed: failed, most: mostWaiting, gets: make(chan struct{}, maxGets), byName: map[string]*list.Element{}, changed: make(chan struct{})}
 	o.ctx, o.end = context.WithCancel(context.Background())
 	return o

@@ -1,4 +1,4 @@
-package mirrorqueue
+package mirrors
 
 import (
 	"context"
@@ -21,18 +21,18 @@ import (
 
 var errStore = errors.New("the store fails")
 
-// store is a Store that calls before in each method.
-type store struct {
+// fakeStore is a Store that calls before in each method.
+type fakeStore struct {
 	mu     sync.Mutex
 	values map[string]string
 	before func(method, name string) error
 }
 
-func newStore() *store {
-	return &store{values: map[string]string{}, before: func(string, string) error { return nil }}
+func newFakeStore() *fakeStore {
+	return &fakeStore{values: map[string]string{}, before: func(string, string) error { return nil }}
 }
 
-func (s *store) Put(_ context.Context, name string, value []byte) error {
+func (s *fakeStore) Put(_ context.Context, name string, value []byte) error {
 	if err := s.before("Put", name); err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (s *store) Put(_ context.Context, name string, value []byte) error {
 	return nil
 }
 
-func (s *store) Get(_ context.Context, name string) ([]byte, error) {
+func (s *fakeStore) Get(_ context.Context, name string) ([]byte, error) {
 	if err := s.before("Get", name); err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (s *store) Get(_ context.Context, name string) ([]byte, error) {
 	return nil, fs.ErrNotExist
 }
 
-func (s *store) Delete(_ context.Context, name string) error {
+func (s *fakeStore) Delete(_ context.Context, name string) error {
 	if err := s.before("Delete", name); err != nil {
 		return err
 	}
@@ -71,8 +71,8 @@ func TestQueue_Random(t *testing.T) {
 	for seed := range long.Seeds(t, 20) {
 		synctest.Test(t, func(t *testing.T) {
 			r, inStore := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
-			s, told := newStore(), 0
-			o := New(s, func(error) { told++ })
+			s, told := newFakeStore(), 0
+			o := newQueue(s, func(error) { told++ })
 			defer o.End()
 			var well atomic.Bool
 			s.before = func(method, _ string) error {
@@ -131,9 +131,9 @@ func TestQueue_Random(t *testing.T) {
 // is carried out even if the value that followed it was dropped.
 func TestQueue_Bounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, gate := newStore(), make(chan struct{})
+		s, gate := newFakeStore(), make(chan struct{})
 		s.before = func(string, string) error { <-gate; return nil }
-		o := New(s, func(error) {})
+		o := newQueue(s, func(error) {})
 		o.most = 100
 		o.Put("first", []byte("x"))
 		synctest.Wait()
@@ -166,9 +166,9 @@ func TestQueue_Bounded(t *testing.T) {
 // number of abandoned calls to the store is bounded.
 func TestQueue_Blocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, gate := newStore(), make(chan struct{})
+		s, gate := newFakeStore(), make(chan struct{})
 		s.before = func(string, string) error { <-gate; return nil }
-		o := New(s, func(error) {})
+		o := newQueue(s, func(error) {})
 		o.Put("a", []byte("x"))
 		began := time.Now()
 		require.Equal(t, 1, o.Flush(t.Context()))
@@ -198,7 +198,7 @@ func TestQueue_Blocked(t *testing.T) {
 // and that the other values are stored.
 func TestQueue_Refused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStore()
+		s := newFakeStore()
 		s.before = func(_, name string) error {
 			if name == "too large" {
 				return errStore
@@ -206,7 +206,7 @@ func TestQueue_Refused(t *testing.T) {
 			return nil
 		}
 		var told []error
-		o := New(s, func(err error) { told = append(told, err) })
+		o := newQueue(s, func(err error) { told = append(told, err) })
 		defer o.End()
 		o.Put("too large", []byte("x"))
 		o.Put("a", []byte("y"))

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/service/lease"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -24,8 +23,8 @@ const handoverWait = 2 * time.Second
 type Leader struct {
 	registry *Registry
 	name     string
-	lease    *lease.Lease // nil without Env.Shared
-	saved    []byte       // the position as SavePosition last stored it under the current lease
+	lease    *Lease // nil without Env.Shared
+	saved    []byte // the position as SavePosition last stored it under the current lease
 
 	reached atomic.Uint64 // see Reached
 }
@@ -34,7 +33,7 @@ type Leader struct {
 func (r *Registry) Leader(name string) *Leader {
 	l := &Leader{registry: r, name: name}
 	if note, store := leaseNote.Of(name), r.env.Notes; r.env.Shared {
-		l.lease = lease.New(lease.Cell{
+		l.lease = newLease(leaseCell{
 			Read: func(ctx context.Context) ([]byte, error) { return note.Read(ctx, store) },
 			Swap: func(ctx context.Context, old, value []byte) (bool, error) { return note.Swap(ctx, store, old, value) },
 		})
@@ -73,7 +72,7 @@ func (l *Leader) Lead(ctx context.Context, waiting func(), fn func(context.Conte
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	l.saved = nil
-	renewing.Go(func() { l.lease.Keep(held, func() { cancel(lease.ErrLost) }) })
+	renewing.Go(func() { l.lease.Keep(held, func() { cancel(ErrLeaseLost) }) })
 	return fn(ctx)
 }
 

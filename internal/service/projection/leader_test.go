@@ -12,7 +12,6 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/run/task"
-	"github.com/liap-tui/savepoint/internal/service/lease"
 )
 
 // A process runs the projection "a" until it is canceled, and then takes linger to stop.
@@ -43,9 +42,9 @@ func (p process) standby() bool { return p.registry.Stats(0)["a"].Standby }
 func TestLeader_HoldsTheLeaseUntilTheHandlerHasStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := memory.New()
-		first, second := start(t, e, 3*lease.Expiry), start(t, e, 0)
+		first, second := start(t, e, 3*leaseExpiry), start(t, e, 0)
 		first.cancel()
-		time.Sleep(2 * lease.Expiry)
+		time.Sleep(2 * leaseExpiry)
 		assert.True(t, first.Leading())
 		assert.False(t, second.Leading())
 		assert.True(t, second.standby())
@@ -67,11 +66,11 @@ func TestLeader_NeverOverwritesItsSuccessor(t *testing.T) {
 
 		require.NoError(t, e.SetNote(ctx, "lease/a", []byte("successor")))
 		require.NoError(t, e.SetNote(ctx, "feed/a", []byte("9")))
-		assert.ErrorIs(t, p.SavePosition(ctx, []byte("3")), lease.ErrLost)
+		assert.ErrorIs(t, p.SavePosition(ctx, []byte("3")), ErrLeaseLost)
 		b, err := e.Note(ctx, "feed/a")
 		require.NoError(t, err)
 		assert.Equal(t, "9", string(b))
-		assert.ErrorIs(t, <-p.result, lease.ErrLost)
+		assert.ErrorIs(t, <-p.result, ErrLeaseLost)
 	})
 }
 

@@ -1,10 +1,4 @@
-// Package lease lets one process at a time hold a named lock in a shared store.
-//
-// A lease is a stored value that its holder keeps changing. Another process may take the lease once
-// it has seen the same value for the duration Expiry. A holder that cannot renew the lease gives it
-// up earlier than that. Each process measures only durations on its own monotonic clock, so their
-// wall clocks need not agree.
-package lease
+package projection
 
 import (
 	"bytes"
@@ -17,35 +11,42 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
+// This file lets one process at a time hold a named lock in a shared store.
+//
+// A lease is a stored value that its holder keeps changing. Another process may take the lease once
+// it has seen the same value for the duration leaseExpiry. A holder that cannot renew the lease gives it
+// up earlier than that. Each process measures only durations on its own monotonic clock, so their
+// wall clocks need not agree.
+
 const (
-	// Expiry is how long a lease must stay unchanged before another process takes it.
-	Expiry = 10 * time.Second
+	// leaseExpiry is how long a lease must stay unchanged before another process takes it.
+	leaseExpiry = 10 * time.Second
 
 	validFor   = 8 * time.Second // how long the holder relies on a renewal
 	renewEvery = 2 * time.Second
 	pollEvery  = 250 * time.Millisecond
 )
 
-// ErrLost means that the lease has expired or that another process has taken it.
-var ErrLost = errors.New("the lease has expired, and another process may have taken over")
+// ErrLeaseLost means that the lease has expired or that another process has taken it.
+var ErrLeaseLost = errors.New("the lease has expired, and another process may have taken over")
 
-// A Cell reads and compare-and-swaps the stored value of a lease. A nil value means that the lease
+// A leaseCell reads and compare-and-swaps the stored value of a lease. A nil value means that the lease
 // is free.
-type Cell struct {
+type leaseCell struct {
 	Read func(ctx context.Context) ([]byte, error)
 	Swap func(ctx context.Context, old, value []byte) (swapped bool, err error)
 }
 
-// A Lease represents one contender, that is, one process that holds or wants the lease in a Cell.
+// A Lease represents one contender, that is, one process that holds or wants the lease in a leaseCell.
 // It can be acquired again after it is lost.
 type Lease struct {
-	cell    Cell
+	cell    leaseCell
 	holder  []byte                    // the prefix of every value that this contender writes
 	renewed atomic.Pointer[time.Time] // when the last successful write began
 }
 
-// New returns a contender that does not hold the lease yet.
-func New(cell Cell) *Lease { return &Lease{cell: cell, holder: []byte(rand.Text())} }
+// newLease returns a contender that does not hold the lease yet.
+func newLease(cell leaseCell) *Lease { return &Lease{cell: cell, holder: []byte(rand.Text())} }
 
 // Acquire waits until l holds the lease. It calls waiting each time it sees that another process
 // has acquired or renewed the lease.
@@ -57,7 +58,7 @@ func (l *Lease) Acquire(ctx context.Context, waiting func()) error {
 		switch {
 		case err != nil:
 			return err
-		case value == nil, l.owns(value), bytes.Equal(value, seen) && time.Since(since) >= Expiry:
+		case value == nil, l.owns(value), bytes.Equal(value, seen) && time.Since(since) >= leaseExpiry:
 			if taken, err := l.write(ctx, value); taken || err != nil {
 				return err
 			}
@@ -79,7 +80,7 @@ func (l *Lease) Keep(ctx context.Context, lost func()) {
 	defer expiry.Stop()
 	for pause := renewEvery; pace.Rest(ctx, pause) == nil; {
 		value, err := l.read(ctx)
-		if errors.Is(err, ErrLost) || !l.Valid() {
+		if errors.Is(err, ErrLeaseLost) || !l.Valid() {
 			lost()
 			return
 		}
@@ -97,7 +98,7 @@ func (l *Lease) Keep(ctx context.Context, lost func()) {
 // Valid reports whether the last renewal is so recent that no other process can hold the lease.
 func (l *Lease) Valid() bool { return l.left() > 0 }
 
-// Verify reads the store, and returns ErrLost if this contender is not the holder.
+// Verify reads the store, and returns ErrLeaseLost if this contender is not the holder.
 func (l *Lease) Verify(ctx context.Context) error {
 	_, err := l.read(ctx)
 	return err
@@ -120,11 +121,11 @@ func (l *Lease) left() time.Duration {
 	return 0
 }
 
-// read returns the stored value, or ErrLost if this contender did not write it.
+// read returns the stored value, or ErrLeaseLost if this contender did not write it.
 func (l *Lease) read(ctx context.Context) ([]byte, error) {
 	value, err := l.cell.Read(ctx)
 	if err == nil && !l.owns(value) {
-		err = ErrLost
+		err = ErrLeaseLost
 	}
 	return value, err
 }

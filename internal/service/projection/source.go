@@ -18,7 +18,7 @@ type Source[R any] interface {
 	Overtime(ctx context.Context, fn func(context.Context))
 	// Lead waits until no other process runs the projection, and then calls fn. The context passed
 	// to fn is canceled when the database closes. It is also canceled, with the cause
-	// lease.ErrLost, once another process may take the projection over.
+	// ErrLeaseLost, once another process may take the projection over.
 	Lead(ctx context.Context, fn func(context.Context) error) error
 	// Leading reports whether this process still has the right to run the projection. Unlike the
 	// context that Lead provides, Leading is up to date even right after the process was suspended.
@@ -34,7 +34,7 @@ type Source[R any] interface {
 	// again.
 	Announce(ctx context.Context, saved uint64, report func(error) error) error
 	// Save stores the position up to which the projection has processed the feed. If another
-	// process has taken the projection over, Save stores nothing and returns lease.ErrLost.
+	// process has taken the projection over, Save stores nothing and returns ErrLeaseLost.
 	Save(ctx context.Context, pos uint64) error
 	// Next reads and decodes about limit records after a position, and calls fn with them. If there
 	// are none, it calls fn with an empty page and then waits for a write.

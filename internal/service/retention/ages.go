@@ -1,10 +1,4 @@
-// Package ages tells how old the records of a database are, without a wall clock.
-//
-// A [Clock] counts the time for which the database has been open, over all restarts. Each retention
-// pass leaves a mark: the latest position, and the clock's reading. The records up to that position
-// are at least as old as the mark. Jumps of the wall clock and time during which the database is
-// closed do not count, and every inaccuracy makes a record count as younger than it is.
-package ages
+package retention
 
 import (
 	"context"
@@ -20,8 +14,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// Env is what a Clock needs from its database to load and save its note.
-type Env struct {
+// This file tells how old the records of a database are, without a wall clock.
+//
+// A [Clock] counts the time for which the database has been open, over all restarts. Each retention
+// pass leaves a mark: the latest position, and the clock's reading. The records up to that position
+// are at least as old as the mark. Jumps of the wall clock and time during which the database is
+// closed do not count, and every inaccuracy makes a record count as younger than it is.
+
+// clockEnv is what a Clock needs from its database to load and save its note.
+type clockEnv struct {
 	Notes  notes.Store
 	Shared bool                   // other processes store the note too
 	Limits func() []time.Duration // see [Clock.Mark]; needed if Shared is set
@@ -57,12 +58,12 @@ var storedNote = notes.Declare[note](notes.Spec{Name: record.NoteAges, What: "th
 // maxMarks is the number of marks beyond which Mark drops one for each that it adds.
 const maxMarks = 512
 
-// New returns a Clock that counts from now. Load adds the time of earlier processes.
-func New() *Clock { return &Clock{start: time.Now()} }
+// newClock returns a Clock that counts from now. Load adds the time of earlier processes.
+func newClock() *Clock { return &Clock{start: time.Now()} }
 
 // Load reads the stored note. Unless the note is shared, only the first successful call does
 // anything.
-func (c *Clock) Load(ctx context.Context, env Env) error {
+func (c *Clock) Load(ctx context.Context, env clockEnv) error {
 	c.mu.Lock()
 	loaded := c.loaded
 	c.mu.Unlock()
@@ -220,7 +221,7 @@ func (c *Clock) UntilSave() time.Duration {
 }
 
 // Save calls Load, and then stores the clock's reading and its marks.
-func (c *Clock) Save(ctx context.Context, env Env) error {
+func (c *Clock) Save(ctx context.Context, env clockEnv) error {
 	err := c.Load(ctx, env)
 	c.mu.Lock()
 	c.saved = time.Since(c.start) // A failed attempt is not repeated at once.

@@ -1,4 +1,4 @@
-package ages
+package retention
 
 import (
 	"log/slog"
@@ -16,11 +16,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-const day = 24 * time.Hour
-
-// envOf returns an Env whose notes are in e.
-func envOf(e *memory.Engine) Env {
-	return Env{
+// envOf returns a clockEnv whose notes are in e.
+func envOf(e *memory.Engine) clockEnv {
+	return clockEnv{
 		Notes:  notes.Store{Engine: e, Log: slog.New(slog.DiscardHandler)},
 		Limits: func() []time.Duration { return []time.Duration{30 * day} },
 	}
@@ -41,12 +39,12 @@ func TestOlder_IsNeverEarlyAndAtMostOnePercentLate(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				stored := memory.New()
-				clock, env := New(), envOf(stored)
+				clock, env := newClock(), envOf(stored)
 				for pass := uint64(1); time.Duration(pass)*c.every < c.limits[len(c.limits)-1]*9/4; pass++ {
 					if pass%1000 == 0 {
 						require.NoError(t, clock.Save(t.Context(), env))
 						time.Sleep(7 * day)
-						clock = New()
+						clock = newClock()
 					}
 					require.NoError(t, clock.Load(t.Context(), env))
 					for _, limit := range c.limits {
@@ -67,7 +65,7 @@ func TestOlder_IsNeverEarlyAndAtMostOnePercentLate(t *testing.T) {
 
 func TestOlder_AfterALimitIsRaised(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clock := New()
+		clock := newClock()
 		for pass := range uint64(400 * 24) {
 			clock.Mark(pass+1, []time.Duration{7 * day})
 			time.Sleep(time.Hour)
@@ -80,7 +78,7 @@ func TestOlder_AfterALimitIsRaised(t *testing.T) {
 
 func TestMark_WithoutNewRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clock := New()
+		clock := newClock()
 		for range 1000 {
 			clock.Mark(7, nil)
 			time.Sleep(time.Hour)
@@ -93,7 +91,7 @@ func TestMark_WithoutNewRecords(t *testing.T) {
 
 func TestSave_EarlierReleasesReadTheNote(t *testing.T) {
 	stored := memory.New()
-	clock := New()
+	clock := newClock()
 	require.NoError(t, clock.Load(t.Context(), envOf(stored)))
 	clock.Mark(7, nil)
 	require.NoError(t, clock.Save(t.Context(), envOf(stored)))
@@ -113,11 +111,11 @@ func TestLoad_SharedProcessesOverlap(t *testing.T) {
 		stored := memory.New()
 		env := envOf(stored)
 		env.Shared = true
-		start, old := time.Now(), New()
+		start, old := time.Now(), newClock()
 		require.NoError(t, old.Load(t.Context(), env))
 		for pos := uint64(1); pos <= 5; pos++ {
 			time.Sleep(5 * time.Hour)
-			next := New()
+			next := newClock()
 			require.NoError(t, next.Load(t.Context(), env))
 			next.Mark(pos, nil)
 			time.Sleep(time.Hour)
@@ -135,10 +133,10 @@ func TestLoad_SharedProcessesOverlap(t *testing.T) {
 func TestLoad_SharedAdoptsTheMarksOfJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored := memory.New()
-		env, server := envOf(stored), New()
+		env, server := envOf(stored), newClock()
 		env.Shared = true
 		for pass := uint64(1); pass <= 1000; pass++ {
-			job := New()
+			job := newClock()
 			require.NoError(t, job.Load(t.Context(), env))
 			if old := job.Older(30 * day); pass > 31*24 {
 				require.GreaterOrEqual(t, time.Duration(pass-old)*time.Hour, 30*day)
@@ -157,7 +155,7 @@ func TestLoad_SharedAdoptsTheMarksOfJobs(t *testing.T) {
 func TestLoad_WarnsOnceOfACorruptSharedNote(t *testing.T) {
 	var log strings.Builder
 	stored := memory.New()
-	clock, env := New(), envOf(stored)
+	clock, env := newClock(), envOf(stored)
 	env.Shared, env.Notes.Log = true, slog.New(slog.NewTextHandler(&log, nil))
 	require.NoError(t, stored.SetNote(t.Context(), record.NoteAges, []byte("garbage")))
 	for range 3 {

@@ -1,4 +1,4 @@
-package ages
+package retention
 
 import (
 	"context"

@@ -1,7 +1,7 @@
 // Package retention removes the records that are over the limits of a savepoint.RetentionPolicy.
 //
 // A pass reads all heads, works out which records each machine has to lose, and asks [Machines] to
-// compact them, many at a time. Package ages tells it how old the records are, and package
+// compact them, many at a time. A [Clock] tells it how old the records are, and package
 // projection which ones have not been read yet. The same pass deletes what has expired under
 // Policy.PurgeAfter.
 package retention
@@ -16,7 +16,6 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/task"
-	"github.com/liap-tui/savepoint/internal/service/ages"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/service/projection"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -100,7 +99,7 @@ type Compaction struct {
 type Retainer struct {
 	env     Env
 	catalog *catalog.Catalog
-	ages    *ages.Clock
+	ages    *Clock
 	passing callback.Lock // held by the pass that is under way
 
 	mu     sync.Mutex // guards the fields below
@@ -118,7 +117,7 @@ type kind struct {
 
 // New returns a Retainer without kinds.
 func New(env Env) *Retainer {
-	return &Retainer{env: env, catalog: env.Catalog, ages: ages.New(), spared: map[string]time.Time{}}
+	return &Retainer{env: env, catalog: env.Catalog, ages: newClock(), spared: map[string]time.Time{}}
 }
 
 // Register adds a kind. The first one that has a limit starts the background work.
@@ -151,8 +150,8 @@ func (r *Retainer) logOf(k *kind, id string) machinelog.Log {
 }
 
 // agesEnv returns the storage of r.ages.
-func (r *Retainer) agesEnv() ages.Env {
-	return ages.Env{Notes: r.catalog.Notes, Shared: r.env.Shared, Limits: r.ageLimits}
+func (r *Retainer) agesEnv() clockEnv {
+	return clockEnv{Notes: r.catalog.Notes, Shared: r.env.Shared, Limits: r.ageLimits}
 }
 
 // ageLimits returns the ages that passes compare records with.

@@ -7,14 +7,14 @@ import (
 	"hash/crc32"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/advice"
+	"github.com/liap-tui/savepoint/internal/errs"
 )
 
 // ErrNewer indicates data in a format that only a newer release can read. The data is not corrupt.
 var ErrNewer = engine.ErrNewer
 
 // errEncrypted is returned when parsing a value that a Secret has encrypted.
-var errEncrypted = fmt.Errorf("%w: the machine is encrypted with its own key: %w", ErrNewer, advice.ErrKeyStore)
+var errEncrypted = fmt.Errorf("%w: the machine is encrypted with its own key: %w", ErrNewer, errs.ErrKeyStore)
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
