@@ -99,11 +99,13 @@ func (o *Options) Sources() string {
 //	BACKUP_DIRECTORY                Backup.Directory
 //	BACKUP_INTERVAL_SECONDS         Backup.Every
 //	BACKUP_RETENTION_DAYS           Backup.KeepFor
-//	RECOVERY_ENABLED, AUTO_RECOVERY true or false; false in either sets NoRecoverAll
+//	RECOVERY_ENABLED                true or false; false sets NoRecoverAll
 //
-// Numbers must be positive, and must be integers except for VACUUM_AT_OPEN. RECOVERY_ENABLED and
-// AUTO_RECOVERY control only the background check after a crash. Even if they are false, a machine
-// is rebuilt when it is used. docs/CONFIG.md describes each variable.
+// Numbers must be positive, and must be integers except for VACUUM_AT_OPEN. docs/CONFIG.md
+// describes each variable.
+//
+// The variable AUTO_RECOVERY is deprecated, but still works. Use RECOVERY_ENABLED, which has the
+// same effect. If both are set, false in either one sets NoRecoverAll.
 //
 // [Open] does not read these variables itself. It logs a warning if BACKUP_URL, BACKUP_DIRECTORY,
 // SNAPSHOT_STORES, ENCRYPTION_KEY_FILE or KEY_STORE_URL is set, and its options neither come from
@@ -134,6 +136,14 @@ func fromVariable(name string) string { return "variable " + name }
 //	opts, err := savepoint.FromFile("savepoint.json", nil)
 //	opts, err = savepoint.FromEnv(opts)
 //	opts.Logger = slog.Default()
+//
+// The following settings are deprecated, but still work:
+//   - "preset" replaces Strategy, Snapshot, Retention and Cache with the values of a [Preset]. The
+//     file's other settings override it. Use the individual settings instead.
+//   - "event_sourcing.enabled" selects SnapshotOnly if it is false, and replaces SnapshotOnly with
+//     Hybrid if it is true. Use "strategy" instead. If both are set, they must agree.
+//   - "event_sourcing.stores" must be an empty list, and has no effect. Remove it.
+//   - "recovery.auto_recover" has the same effect as "recovery.enabled". Use that instead.
 func FromFile(path string, base *Options) (*Options, error) {
 	file, err := settings.ReadFile(path)
 	if err != nil {
@@ -181,12 +191,13 @@ func configure(base *Options, found []settings.Setting, from func(*settings.Sett
 // setting is an option that a file or the environment can set.
 type setting struct {
 	key      string // in a file
-	variable string // in the environment; "" if it is in files only
+	variable string // in the environment
 	field    string // of Options
 	set      func(o *Options, text string) error
 }
 
-// configurable lists the settings in the order of docs/CONFIG.md.
+// configurable lists the settings that have both a key and a variable. For those that exist only in
+// files, see configuration.apply.
 var configurable = []setting{
 	{"strategy", "PERSISTENCE_STRATEGY", "Strategy", func(o *Options, text string) error {
 		i := slices.Index(strategyNames[:], text)
@@ -278,8 +289,8 @@ type configuration struct {
 func (c *configuration) apply(s *settings.Setting) (sets string, err error) {
 	switch s.Key {
 	case "preset":
-		p, err := Preset(s.Text)
-		if err != nil {
+		p, ok := presets[s.Text]
+		if !ok {
 			return "", fmt.Errorf("use one of %q", presetNames())
 		}
 		c.o.Strategy, c.o.Snapshot, c.o.Retention, c.o.Cache = p.Strategy, p.Snapshot, p.Retention, p.Cache
