@@ -196,8 +196,7 @@ type setting struct {
 	set      func(o *Options, text string) error
 }
 
-// configurable lists the settings that have both a key and a variable. For those that exist only in
-// files, see configuration.apply.
+// configurable lists the settings that have both a key and a variable; see also fileOnly.
 var configurable = []setting{
 	{"strategy", "PERSISTENCE_STRATEGY", "Strategy", func(o *Options, text string) error {
 		i := slices.Index(strategyNames[:], text)
@@ -324,8 +323,11 @@ func (c *configuration) apply(s *settings.Setting) (sets string, err error) {
 	return sets, err
 }
 
+// fileOnly lists the keys of the settings that have no variable.
+var fileOnly = []string{"preset", "event_sourcing.enabled", "event_sourcing.stores", "recovery.strategies"}
+
 func unknownSetting(key string) string {
-	known := []string{"preset", "event_sourcing.enabled", "event_sourcing.stores", "recovery.strategies"}
+	known := slices.Clone(fileOnly)
 	for _, s := range configurable {
 		known = append(known, s.key)
 	}
@@ -591,7 +593,7 @@ func warnUnusedVariables(ctx context.Context, o *Options, log *slog.Logger) {
 	for _, v := range []struct {
 		name, risk string
 		covered    bool
-		fileOnly   bool // Open rejects the option together with Options.Engine
+		needsFile  bool // Open rejects the option together with Options.Engine
 	}{
 		{"BACKUP_URL", "nothing is backed up", has.BackedUp, true},
 		{"BACKUP_DIRECTORY", "nothing is backed up", has.BackedUp, true},
@@ -603,9 +605,9 @@ func warnUnusedVariables(ctx context.Context, o *Options, log *slog.Logger) {
 		if v.covered || read || os.Getenv(v.name) == "" {
 			continue
 		}
-		advice := "call savepoint.FromEnv, and pass its result to savepoint.Open, or as handover.Options.DB"
-		if v.fileOnly && o.Engine != nil {
-			advice = "it needs savepoint.FromEnv and a database without Options.Engine; protect the engine's storage by its own means, and unset the variable"
+		advice := "pass the result of savepoint.FromEnv to savepoint.Open, or as handover.Options.DB"
+		if v.needsFile && o.Engine != nil {
+			advice = "savepoint.FromEnv does not help with Options.Engine, so configure this in the engine's storage and unset the variable"
 		}
 		log.Warn(v.name + " is set but not used, so " + v.risk + ": " + advice)
 	}

@@ -1,6 +1,10 @@
 package savepoint
 
 import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	gotoken "go/token"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -11,48 +15,72 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/text/settings"
 )
 
-// TestConfig_Documented checks that docs/CONFIG.md has a row for each setting, with its variable,
-// and no other rows. Its example files must cover all settings and be readable, and a database must
-// open with the first one.
+// TestConfig_Documented checks that each setting is documented in one place. A deprecated setting
+// is named in the comments of FromFile and FromEnv, and a preset in the comment of Preset. For each
+// other setting, docs/CONFIG.md has a row with its variable, and there are no further rows. A
+// database must open with the page's example file.
 func TestConfig_Documented(t *testing.T) {
 	b, err := os.ReadFile("docs/CONFIG.md")
 	require.NoError(t, err)
-	text := string(b)
-	rows := map[string]bool{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\| (?:`([A-Z_]+)`)? ?\\|").FindAllStringSubmatch(text, -1) {
-		if slices.ContainsFunc(configurable, func(s setting) bool { return s.key == m[1] }) {
-			rows[m[1]+" "+m[2]] = true
-		}
+	page := string(b)
+	rows := map[string]string{}
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\| (?:`([A-Z_]+)`)? ?\\|").FindAllStringSubmatch(page, -1) {
+		rows[m[1]] = m[2]
 	}
+	variables := map[string]string{}
+	for _, key := range fileOnly {
+		variables[key] = ""
+	}
+	fromEnv := docComment(t, "options_sources.go", "FromEnv")
 	for _, s := range configurable {
-		assert.True(t, rows[s.key+" "+s.variable], "%s, %s", s.key, s.variable)
+		variables[s.key] = s.variable
+		assert.Contains(t, fromEnv, s.variable)
 		assert.Contains(t, slices.Collect((&Options{}).fieldNames()), s.field)
 	}
-	assert.Len(t, rows, len(configurable))
+	_, deprecated, _ := strings.Cut(docComment(t, "options_sources.go", "FromFile"), "deprecated")
+	for _, m := range regexp.MustCompile(`(?m)^ +- "([a-z_.]+)"`).FindAllStringSubmatch(deprecated, -1) {
+		assert.Contains(t, variables, m[1])
+		delete(variables, m[1])
+	}
+	assert.Equal(t, variables, rows)
+	for key := range rows {
+		_, err := configure(nil, []settings.Setting{{Key: key, Text: "1"}}, func(*settings.Setting) string { return "" })
+		assert.NotContains(t, fmt.Sprint(err), "unknown setting")
+	}
+	for _, name := range presetNames() {
+		assert.Contains(t, docComment(t, "options.go", "Preset"), "- "+name+":")
+	}
 
-	var all string
-	for _, m := range regexp.MustCompile("(?s)```json\n(.*?)```").FindAllStringSubmatch(text, -1) {
+	examples := regexp.MustCompile("(?s)```json\n(.*?)```").FindAllStringSubmatch(page, -1)
+	require.NotEmpty(t, examples)
+	for _, m := range examples {
 		path := t.TempDir() + "/savepoint.json"
 		require.NoError(t, os.WriteFile(path, []byte(strings.Replace(m[1], "/mnt/backup", filepath.ToSlash(t.TempDir()), 1)), 0o600))
 		o, err := FromFile(path, nil)
 		require.NoError(t, err)
 		assert.Contains(t, o.Sources(), path)
-		all += m[1]
-		if !strings.Contains(m[1], "key_file") && !strings.Contains(m[1], "s3://") { // Neither exists here.
-			db, err := Open(filepath.Join(t.TempDir(), "games.db"), o)
-			require.NoError(t, err)
-			require.NoError(t, db.Close())
+		db, err := Open(filepath.Join(t.TempDir(), "games.db"), o)
+		require.NoError(t, err)
+		require.NoError(t, db.Close())
+	}
+}
+
+// docComment returns the doc comment of a function in a source file.
+func docComment(t *testing.T, file, function string) string {
+	t.Helper()
+	parsed, err := parser.ParseFile(gotoken.NewFileSet(), file, nil, parser.ParseComments)
+	require.NoError(t, err)
+	for _, d := range parsed.Decls {
+		if f, ok := d.(*ast.FuncDecl); ok && f.Name.Name == function {
+			return f.Doc.Text()
 		}
 	}
-	for _, s := range configurable {
-		assert.Contains(t, all, `"`+s.key[strings.Index(s.key, ".")+1:]+`"`)
-	}
-	for name := range presets {
-		assert.Contains(t, text, "| `"+name+"` |")
-		assert.Contains(t, presetNames(), name)
-	}
+	t.Fatalf("%s has no function %s", file, function)
+	return ""
 }
 
 func (o *Options) fieldNames() func(yield func(string) bool) {
