@@ -1,22 +1,46 @@
 // Package invariant learns the rules that every state of a kind satisfies, and finds states that
-// break them: states that decode and pass Kind.Validate, but are wrong.
+// break them: states that decode and pass Kind.Validate, but are wrong, as when a card is in two
+// hands. Nothing is stored in the database.
 //
-// [Learn] infers [Rules] from stored histories. Their JSON is a file that you read, edit and
-// commit, and [Parse] reads it back. [Rules.Check] tests stored states against the rules, a
-// [Watcher] tests new states, and a [Validator] rejects writes. Nothing is stored in the database.
+//  1. Run "savepoint learn" with your types, or call [Learn], to get [Rules]. Their JSON is the
+//     rules file, which [Parse] reads back.
+//  2. Read the rules, which are English sentences, and edit or remove those that your game does not
+//     guarantee. Rules learned from chess games may allow only two knights a side, although a third
+//     is legal.
+//  3. Commit the file, after checking that it quotes no IDs or names that must stay private. When
+//     you rename a field, rename it in the rules too.
 //
-// A learned rule describes what has happened so far, which may be less than the game allows. Learn
-// from several hundred games, check [Rules.Warning], and read the rules before they reject writes.
-// Start with the core rules, which are the most likely to be real rules of the game. Learn lists
-// them first; see [Rule].
+// You can then use the rules in four ways:
 //
-// # Learning
+//   - "savepoint check -rules" and [Rules.Check] test stored games.
+//   - A [Watcher] reports new violations to the log, DB.Health and the inspector.
+//   - "savepoint recover -rules -dry-run" and [Watcher.Hooks] show which rules a recovered state
+//     would break.
+//   - A [Validator] rejects writes. Check the stored games before you add one, because a game that
+//     breaks a rule can then no longer be loaded.
+//
+// # Which games to learn from
+//
+// Start with 400 games. Ten are the minimum, but rules from few games often hold only by chance,
+// and correct games then break them. If you need more games, [Rules.Warning] says how many. The
+// command prints that warning, but still writes the file and exits with status 0.
+//
+//   - Include every variant of your game: each table size, and people as well as bots.
+//   - Use only correct games, because one broken game removes the rule that it breaks.
+//   - Name each player with savepoint.By. Rules do not list the values of a field that contains an
+//     actor's name, so games of bots then produce no rule that demands 'Bot 1'.
 //
 // Half of the machines suggest rules, and the other half tests them. To estimate the rate of false
 // alarms, Learn counts the tested machines that would have broken rules learned from all the
 // others. It warns if that count, plus two as a margin, exceeds 2% of the tested machines, so it
 // always warns below about 200 machines. The warning recommends enough machines for a rate of 1%.
 // The estimate holds only for games like those that the rules were learned from.
+//
+// # Core rules
+//
+// Most learned rules are true but uninformative, such as the range of each number in each phase.
+// The few that are most likely to be real rules of the game come first, with "core": true in the
+// file. Read them first; they are checked like all others.
 //
 // At most 13 rules are core rules, and a kind may have none. The choice depends on a rule's form
 // and evidence, never on field names. A core rule applies in at least half of the tested machines
@@ -28,6 +52,11 @@
 //   - One number equals another, or is a multiple of it.
 //   - Only one event changes a field.
 //   - The usual move changes one element.
+//
+// If chips enter or leave in the middle of a game, as with a rebuy or a rake, their total is not
+// learned. Write the rule yourself, and name those events:
+//
+//	except with 'rebought' or 'raked', `Pot` and `Chips.*` keep their total
 //
 // # Sentences
 //
