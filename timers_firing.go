@@ -261,5 +261,5 @@ func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err e
 			return events + 1, nil
 		}
 	}
-	return 0, fmt.Errorf("the timer would fire endlessly, as it would still be due after %d more events: Apply must change the state so that Timer returns something else, or Timer must return a later time, such as s.Updated.Add(30 * time.Second)", maxImmediate)
+	return 0, fmt.Errorf("the timer would fire endlessly, as it would still be due after %d more events: after its event, Timer must return a later time or the zero time", maxImmediate)
 }

@@ -29,7 +29,7 @@ const (
 	surveyStates   = 30_000
 )
 
-var errCells = fmt.Errorf("the histories contain more than %d combinations of previous phase, event and next phase, which is too many to learn from: use a small fixed set of phases, without variable parts such as round numbers or player names", maxCells)
+var errCells = fmt.Errorf("the histories contain more than %d combinations of previous phase, event and next phase: keep round numbers and player names out of phase names", maxCells)
 
 // Learn infers the rules that hold in every state of the machines that o selects. The kind must be
 // registered. Under SnapshotOnly, Learn reads only the latest state of each machine.

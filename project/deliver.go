@@ -158,7 +158,7 @@ func (r *run) reject(ctx context.Context, it *item) error {
 	if err := r.setAside(ctx, it.Record, why); err != nil {
 		return err
 	}
-	r.Logger.Warn("a projection has set a record aside: the record could not be processed and was passed to Options.Aside; the projection continues with the next record", "error", describe(&it.Record.Meta, why))
+	r.Logger.Warn("a projection has set a record aside and continues: Options.Aside has accepted the error", "error", describe(&it.Record.Meta, why))
 	r.source.Report(func(s *projection.Status) { s.SetAside++ })
 	return nil
 }

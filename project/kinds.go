@@ -57,7 +57,7 @@ func (r *run) awaitKind(ctx context.Context, kind string) error {
 		r.absent[kind] = !ready
 	}
 	if r.documents {
-		r.Logger.Warn("no kind is registered, so a projection receives documents (generic decoded values) instead of typed events; if it needs typed events, register the kinds before project.Run")
+		r.Logger.Warn("no kind is registered, so a projection receives documents (maps and slices) instead of typed events: register the kinds before project.Run")
 	}
 	if r.documents || r.source.Registered(kind) {
 		return errReread

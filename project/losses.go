@@ -48,8 +48,8 @@ func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) er
 		return err
 	}
 	removed := removal{max(base, first.Seq), head.(savepoint.Head).Pos}
-	why := fmt.Errorf("%w: the machine's records up to seq %d were removed before the projection had read them all; "+
-		"to accept the loss, return nil from Options.Aside; to restore archived records with Store.Unarchive, see docs/PROJECTIONS.md", savepoint.ErrCompacted, removed.lastSeq)
+	why := fmt.Errorf("%w: the machine's records up to seq %d were removed before the projection had read them all: "+
+		"restore them with Store.Unarchive, or return nil from Options.Aside to skip them", savepoint.ErrCompacted, removed.lastSeq)
 	if err := r.setAside(ctx, first, why); err != nil {
 		return err
 	}

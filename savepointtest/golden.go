@@ -80,7 +80,7 @@ func Golden[S any](t testing.TB, k savepoint.Kind[S], samples ...savepoint.Event
 			continue
 		}
 		for _, p := range old.differs(now) {
-			t.Errorf("savepointtest: golden %q: %s. Old data can still be read, but a changed format needs a new version: raise Kind.Version above %s, or run the test with %s=1 if nothing was stored with that version yet", k.Name, p, old.Version, UpdateVariable)
+			t.Errorf("savepointtest: golden %q: %s. Old data can still be read, but raise Kind.Version above %s, or run the test with %s=1 if no database has that version yet", k.Name, p, old.Version, UpdateVariable)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (r *Registry) BeginHold(ctx context.Context, now time.Duration) (h Hold, er
 				*p = enrolled{Name: p.Name, Timeline: p.Timeline}
 			case !p.Expired && now-p.Since > r.env.RetainUnread:
 				p.Expired, p.At = true, pos
-				r.env.Notes.Log.Warn("retention has stopped waiting for a projection, which will lose records: the projection did not read some old records within Options.RetainUnread, so retention may now remove them", "name", string(p.Name), "position", pos, "waited", now-p.Since)
+				r.env.Notes.Log.Warn("retention has stopped waiting for a projection, which will lose records that it did not read within Options.RetainUnread", "name", string(p.Name), "position", pos, "waited", now-p.Since)
 			}
 			if !p.Expired {
 				h.ReadUpTo = min(h.ReadUpTo, pos)

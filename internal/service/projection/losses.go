@@ -102,7 +102,7 @@ func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, kind, i
 		if marked, err := feed.Feed(ctx, first-1, 1, func(engine.Record) error { return nil }); err != nil || marked == first {
 			return err
 		}
-		r.env.Notes.Log.Error("a projection skipped records because they were in the archive, and will not receive them when they are unarchived: rebuild the projection, unless it read them before they were archived",
+		r.env.Notes.Log.Error("a projection has passed these archived records and will not receive them: rebuild it, unless it read them before they were archived",
 			"name", name, "kind", kind, "id", id, "from_seq", records[0].Seq)
 		r.Report(name, func(s *Status) { s.Losses++ })
 	}
