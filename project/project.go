@@ -5,6 +5,39 @@
 //	err := project.Run(ctx, db, "leaderboard", handle, &project.Options{Kinds: []string{"game"}})
 //
 // docs/PROJECTIONS.md shows how to get exactly-once results and how to handle an undo.
+//
+// # What a projection sees
+//
+// In addition to your events, the handler receives [*savepoint.Replaced] records, which contain a
+// full state. Their Meta.Reason identifies the operation:
+//
+//   - "restored" is an undo, a redo, a RevertTo or a Store.Recover. The records that it undoes are
+//     still delivered. Meta.Report is a report.Recover in JSON, whose Seq is the record that the
+//     machine returned to.
+//   - "forked" is a Store.Fork. It has the new ID, and the earlier events do not come again.
+//   - "migrated" is a migration, or a rollback to an older version.
+//   - "rebuilt" is a Store.Rebuild. Results that came from the faulty code are not corrected.
+//   - "saved" is a Store.Save.
+//   - "created" precedes the first event under the ID of a deleted machine.
+//
+// Store.Delete produces a [*savepoint.Unchanged] with the name "_deleted". Store.Redact produces no
+// record: unread records arrive redacted, and the others do not come again. Store.Unarchive returns
+// records to their old positions.
+//
+// # Removed records
+//
+// A retention policy postpones the removal of records that a projection has not read, even if the
+// projection is stopped or runs in another process. It waits for at most
+// savepoint.Options.RetainUnread, and does not wait for a name that has never run. Store.Compact
+// and Store.Purge never wait. [Options.Aside] describes how Run reports the loss.
+//
+// If unread records were archived from a file, Run stops before the first of them, so you can call
+// Store.Unarchive and then Run again. On PostgreSQL and etcd, Run may already have passed some.
+// Unarchive then reports that in the log and in DB.Health, and only a projection under a new name
+// receives them.
+//
+// If you restore a backup from before a purge, rebuild the projections that lost records to that
+// purge, because they may already be past them.
 package project
 
 import (
@@ -26,7 +59,8 @@ import (
 type Options struct {
 	// Kinds lists the kinds that the projection reads. Records of other kinds are ignored, and
 	// their removal by a compaction or a purge is not reported. Run waits for the listed kinds to
-	// be registered, and returns an error if that takes more than 30 seconds. Default: all kinds.
+	// be registered, and returns an error if that takes more than 30 seconds. Set Kinds if the
+	// database contains records of a kind that you no longer register. Default: all kinds.
 	Kinds []string
 	// Batch is the maximum number of records in one call of the handler. Default 256, at most
 	// 100,000.
@@ -56,6 +90,9 @@ type Options struct {
 	//   - The file was restored from a backup, or records were imported into it, and Resume is not
 	//     set. Aside receives an empty record. The error is a [*savepoint.HistoryError]. Its Common
 	//     field is the position after which Run continues.
+	//
+	// Like the handler, Aside may see a record again after a crash. One call can stand for several
+	// lost records, so do not ignore a call because of its position.
 	//
 	// If Run restarts before it has passed all the records of a reported compaction, it reports the
 	// remaining ones again. Purges from before a projection's first run are not reported, and older
@@ -104,10 +141,10 @@ const maxBatch = 100_000
 // fn may modify the records, and may call the database. If it returns an error or panics, the
 // records are read again and retried one at a time, with pauses that grow from 100 ms to a minute.
 // Transient errors are retried indefinitely and do not count toward [Options.Tries]. These errors
-// are transient: a full disk, a timeout, a network error, and any error that matches
-// ErrUnavailable, ErrInDoubt, ErrBusy or ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any
-// other error as transient. ErrClosed, ErrStopped and a HistoryError end Run without skipping the
-// record.
+// are transient: a full disk, a timeout, a network error, a deadlock or serialization failure from
+// a PostgreSQL driver, and any error that matches ErrUnavailable, ErrInDoubt, ErrBusy or
+// ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any other error as transient. ErrClosed,
+// ErrStopped and a HistoryError end Run without skipping the record.
 //
 // fn receives each event as the Go type that its kind has registered. If a record's kind is not
 // registered yet, Run waits up to 30 seconds for it. As an exception, if Options.Kinds is empty and
@@ -117,17 +154,21 @@ const maxBatch = 100_000
 //
 // If several processes share the database (savepoint.Options.Shared), only one at a time runs the
 // projection with a given name, and the others wait. A waiting process takes over as soon as the
-// active Run returns, or 10 seconds after the active process crashes. The context of fn is canceled
-// if its process loses the right to run the projection. A process that meets the data of a newer
-// release leaves the projection to a process of that release.
+// active Run returns, or 10 seconds after the active process crashes; their clocks need not agree.
+// The context of fn is canceled if its process loses the right to run the projection, and that
+// process cannot overwrite its successor's position. A handler that ignores its context may overlap
+// with the successor, which is harmless with exactly-once results. A process that meets the data of
+// a newer release leaves the projection to a process of that release.
 //
 // After [savepoint.Store.Migrate] has rolled a kind back, Run does not return as soon as ctx is
 // done, because the older release cannot decode the last moves. It continues until the database
-// closes or, if that has not begun after half a second, until it has caught up.
+// closes or, if that has not begun after half a second, until it has caught up. For that to
+// work, fn must use the context that it is given, and a shutdown that waits for Run or closes what
+// fn needs must stop accepting moves first. The older release passes any records that remain unread
+// to [Options.Aside] as generic values, with an error that matches ErrNewer. The "migrated" record
+// after them contains the machine's full state.
 //
-// A retention policy postpones the removal of records that the projection has not read yet, for at
-// most savepoint.Options.RetainUnread. DB.Stats and DB.Health report a projection that lags, is
-// stuck or has stopped.
+// DB.Stats and DB.Health report a projection that lags, is stuck or has stopped.
 func Run(ctx context.Context, db *savepoint.DB, name string, fn func(context.Context, []savepoint.AnyRecord) error, o *Options) error {
 	return fmt.Errorf("project %.60q: %w", name, start(ctx, db, name, fn, o))
 }
