@@ -34,6 +34,9 @@ func MustExist() WriteOption {
 // last 256 keys, and also the latest key of each actor (see [By]), until more than 1,024 other
 // actors have written since. For writes to several machines, see [DB.Update].
 //
+// Keys survive a restart. A refused write does not use up its key. The key is checked before
+// [IfSeq], so a retry does not conflict with its own first attempt.
+//
 // All writers of a machine share its keys, so include the player in the key, as in "ann/17". If
 // both writes are given an actor with [By] and the actors differ, the second fails with
 // ErrKeyReused, whatever its content.
@@ -41,7 +44,8 @@ func MustExist() WriteOption {
 // A repeat is recognized after a release has renamed the event or added fields to it. The added
 // fields are not compared. After other changes, such as a migration that converts the event's
 // values, it is recognized for as long as the first write's record is in the log, and otherwise
-// fails with ErrKeyReused.
+// fails with ErrKeyReused. A repeat can also fail in that way after a rollback that changes the
+// event. In either case it stores nothing.
 //
 // Deleting a machine resets its keys: after a Delete, a write with an earlier key creates the
 // machine again, unless it has [MustExist]. Only the key of the Delete itself is remembered, so

@@ -8,6 +8,24 @@
 //
 // [View.Serve] sends a browser the view and nothing else. Load, At and Watch are for server code:
 // they also return the machine's head and detailed errors, both of which reveal hidden moves.
+//
+// # Hidden moves
+//
+// If players must not learn that a hidden move was made, or when, send them only the view's Value,
+// even in the answer to a move. These things can also reveal such a move:
+//
+//   - [View.Watch] yields after every move. Use [View.Serve], or skip a view whose encoding is
+//     unchanged.
+//   - Any move makes a seq outdated, so do not pass one from a player to savepoint.IfSeq. Count the
+//     public moves in the state, show the count in the view, and compare it in Check.
+//   - A turn clock that counts from Head.Updated restarts at every move. Keep the deadline in the
+//     state instead.
+//   - A lobby can filter by time, or by a secret phase or label. Filter by public labels only.
+//   - An undo or a redo is rejected depending on the last move. Offer neither while hidden moves
+//     are possible.
+//   - Players see whether a move is accepted, so rules should not reject it for a secret reason.
+//
+// Response times are not equalized: a request can wait behind a hidden move that is being written.
 package view
 
 import (

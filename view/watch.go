@@ -18,6 +18,11 @@ import (
 // state times the number of watchers; [NewIncremental] avoids that. Writes do not wait for
 // watchers: on a host that cannot keep up, watchers skip states.
 //
+// A slice of structs is copied several times faster than a map of pointers. A state that contains
+// registered types or types with encoding methods is slowest, because it is encoded and decoded.
+// For a large audience that sees the same view, run one Watch loop and send its encoded result to
+// everyone.
+//
 // Watch also yields after a move that did not change the viewer's Value. To keep such moves secret
 // use [View.Serve], or send only the encoded Value, and only if it differs from the previous one.
 //
