@@ -46,7 +46,11 @@ func TestDocs_Names(t *testing.T) {
 	}
 	for _, doc := range markdown(t) {
 		lines := prose(t, doc)
-		assert.Empty(t, unknownNames(lines, tests, files), "%s names tests or files that are not in the tree", doc)
+		known := slices.Clone(files)
+		for _, m := range createdInText.FindAllStringSubmatch(read(t, doc), -1) {
+			known = append(known, "/"+m[1])
+		}
+		assert.Empty(t, unknownNames(lines, tests, known), "%s names tests or files that are not in the tree", doc)
 		assert.Empty(t, unknownExported(lines, exported), "%s has names that are not in the lists of api/", doc)
 		for _, m := range targetInText.FindAllStringSubmatch(read(t, doc), -1) {
 			assert.True(t, strings.Contains(makefile, "\n"+m[1]+":"), "%s: the Makefile has no target %s", doc, m[1])
@@ -55,6 +59,7 @@ func TestDocs_Names(t *testing.T) {
 }
 
 var (
+	createdInText  = regexp.MustCompile("Create `(\\w+\\.go)`:") // a file that the reader writes
 	targetInText   = regexp.MustCompile("`make ([a-z-]+)")
 	exportedInText = regexp.MustCompile("`\\*?((?:[A-Z]\\w*|savepoint)(?:\\.[A-Z]\\w*)+|Err[A-Z]\\w*|[A-Z]\\w*Error)\\b")
 )
