@@ -30,17 +30,25 @@ type MigrateOptions struct {
 	// A rollback first tries all machines, and changes none if one fails.
 	//
 	// Play can continue until the older release takes over. Each write through this DB then ends
-	// with a "migrated" record that converts its result with Down, and fails if Down fails.
+	// with a "migrated" record that converts its result with Down, and fails if Down fails. The
+	// write loses whatever Down drops, and its Head has the seq of that record. If the write is sent
+	// again to the older release with the same Key, it is not stored twice. It counts as a repeat if
+	// it is an Update, if both versions encode it alike, or if its event has only gained fields and
+	// is still in the log. Otherwise it fails with ErrKeyReused.
 	//
 	// Until an older release has taken over, the rollback is canceled by Migrate without To, by an
 	// error while machines are converted, and by the next Register of the newer version unless
 	// Options.Shared is set. Machines that were not played since get back the state that they had.
 	// If that process closes the DB within an hour and has not written to the kind, as a tool does,
-	// Close repeats the rollback.
+	// Close repeats the rollback. The savepoint command does not cancel it by opening the file.
+	//
+	// An older release has not taken over if its handover fails. Without Restore, the same holds if
+	// it writes nothing to the kind and the newer release is back within an hour of closing.
 	To Version
 	// AcceptLoss allows a rollback to drop the values of fields that version To lacks, where no
 	// Down removes them. Otherwise Migrate refuses to start, and a write during the rollback that
-	// would lose such a value fails with ErrUnavailable. Zero values are always dropped.
+	// would lose such a value fails with ErrUnavailable. Zero values are always dropped. The added
+	// fields of protobuf messages always remain, so the older release needs Options.AcceptLossOf.
 	AcceptLoss bool
 	// Restore rolls back without using Down. Each machine returns to the last state that it had
 	// under version To or an older version; that state was saved when the machine was upgraded.
@@ -48,10 +56,14 @@ type MigrateOptions struct {
 	// written to since its upgrade would lose those writes. Unless TakeBack is set, the rollback
 	// then fails, with a *LossError in the report. Without Down, new moves cannot be converted, so
 	// they fail with ErrUnavailable for as long as the rollback lasts, which [DB.Downtime] counts.
+	//
+	// Retention may remove the saved state once the kind's version has run for a day; see
+	// [RetentionPolicy]. The rollback then fails, with ErrCompacted in the report.
 	Restore bool
 	// TakeBack allows Restore to roll back a machine even if that undoes records written since the
 	// machine was upgraded, or deletes the machine (see MachineChange.Deleted). The undone records
-	// remain in the machine's history.
+	// remain in the machine's history, where undo and redo skip them. The newer version can bring a
+	// deleted machine back by calling [Store.Recover] with the record before the deletion.
 	TakeBack bool
 	// Workers is the number of machines that are migrated concurrently. The default is 16.
 	Workers int
@@ -127,6 +139,10 @@ type MachineChange struct {
 //
 // With [Kind.FinalAsStored], an upgrade also includes each finished machine of an older version
 // whose state needs no migration, but whose phase or labels now differ from the stored ones.
+//
+// Call Migrate after a migration that renames phases, because RetentionPolicy.ArchiveAfter and the
+// counts of [DB.Kinds] use the old names until then. If a renamed phase is in Kind.Final, list both
+// names there, or the finished machines count as unfinished until they have been examined.
 //
 // When upgrading, Migrate and its dry run first convert all records and snapshots of a machine in
 // memory, and report the machine as failed if the application could not read one of them. An
@@ -559,7 +575,7 @@ func (d *draft) keepStored() {
 	}
 	if err != nil {
 		if !errors.Is(err, ErrNotFound) {
-			d.db.log.Warn("cannot keep a machine's state from before its migration: the migration continues, but a later rollback to the old version may lose the machine's last moves before the migration", "kind", k.name, "id", m.id, "version", unpackVersion(m.h.Version), "error", err)
+			d.db.log.Warn("cannot keep a machine's state from before its migration, so a rollback without Down may lose its last moves", "kind", k.name, "id", m.id, "version", unpackVersion(m.h.Version), "error", err)
 		}
 		return
 	}

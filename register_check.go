@@ -140,14 +140,14 @@ func (r *kindRegister) checkVersions(ctx context.Context, u *kind, n *kindnote.N
 		_, err := u.path(unpackVersion(v))
 		if errors.Is(err, ErrNewer) {
 			if unpackVersion(v).Major > u.version.Major {
-				err = fmt.Errorf(`%w; to roll back, run "migrate <file.db> -kind %s -to %s" with the newer binary (or call Store.Migrate with To), and then start this one again`, err, u.name, u.version)
+				err = fmt.Errorf(`%w; to roll back, run "migrate <file.db> -kind %s -to %s" with the newer binary, and then start this one again`, err, u.name, u.version)
 			} else {
 				err = r.newerMinor(ctx, u, n, unpackVersion(v))
 			}
 			return nil, fmt.Errorf("the database has %s of version %s: %w", plural.Count(counts[v], "machine"), unpackVersion(v), err)
 		}
 		if err != nil {
-			problems = append(problems, fmt.Sprintf("the database has %s of version %s, but the application declares %s, and there is no migration path between them: add migrations, or keep the major version if fields are only added", plural.Count(counts[v], "machine"), unpackVersion(v), u.version))
+			problems = append(problems, fmt.Sprintf("the database has %s of version %s, but the application declares %s, and there is no migration path between them: add a migration, or keep the major version if you only added fields", plural.Count(counts[v], "machine"), unpackVersion(v), u.version))
 		}
 	}
 	return problems, err
@@ -339,5 +339,4 @@ func (k *kind) conflictsWith(n *kindnote.Note) bool {
 }
 
 // ifSharedAndEmpty ends the problems of a kind that has no machines in a shared database.
-const ifSharedAndEmpty = "; the kind has no machines, but another server may still create some with the former types: " +
-	"to drop those types, stop all servers, and run this one without Options.Shared until it has stored a machine"
+const ifSharedAndEmpty = "; the kind has no machines, but its stored types apply because of Options.Shared (see savepoint.Register)"

@@ -54,11 +54,11 @@ func (r *kindRegister) acceptLoss(u *kind, field string, attrs ...any) bool {
 	if r.accepted.Blanket(u.name) {
 		option = "AcceptLostFields"
 	}
-	text := "a stored field no longer exists in the type; " + option + " is set, so machines that are written to will lose it"
+	text := "this release lacks a stored field; " + option + " is set, so machines lose the field at their next write"
 	if u.patched == nil && u.strategy.keepsEvents() {
-		text += "; events are replayed without it, so if the newer Apply used it, any machine, even a finished one, can show states that never occurred"
+		text += ", and replays are wrong if the newer Apply used it"
 	}
-	r.log.Warn(text+"; keep the setting until a release with the field runs again", append([]any{"kind", u.name, "field", field}, attrs...)...)
+	r.log.Warn(text, append([]any{"kind", u.name, "field", field}, attrs...)...)
 	return true
 }
 
@@ -80,7 +80,7 @@ func (r *kindRegister) newerMinor(ctx context.Context, u *kind, n *kindnote.Note
 	// The version is the reason to report. Any others follow once it is accepted.
 	_, _ = r.checkFields(ctx, u, n)
 	_, _ = r.checkGraphs(ctx, u, n)
-	return fmt.Errorf("%w: the data has version %s, but the application has %s: run the newer release, or accept the loss of what it has added%s",
+	return fmt.Errorf("%w: the data has version %s, but the application has %s: to roll back, accept the loss of any added fields%s",
 		ErrNewer, stored, u.version, r.accepted.Advice(u.name, u.fields.Lost))
 }
 
@@ -102,8 +102,8 @@ func (r *kindRegister) checkSuccession(ctx context.Context, u *kind, n *kindnote
 			what = fmt.Sprintf("event %q", s.Now.Event)
 		}
 		for _, field := range slices.DeleteFunc(u.reusedIn(&s), s.Accepted) {
-			problems = append(problems, fmt.Sprintf("%s: the new field %s has the name of one that an earlier release removed or renamed, and would get its stored values: "+
-				"give the new field a different name, or raise Kind.Version and list a migration of %[1]s that removes, moves or keeps those values", what, field))
+			problems = append(problems, fmt.Sprintf("%s: the new field %s would get the stored values of an earlier field of that name: "+
+				"choose a different name, or add a migration of %[1]s", what, field))
 		}
 	}
 	if len(problems) > 0 && !r.shared && r.isEmpty(ctx, u) {

@@ -178,7 +178,7 @@ func (m *migrator) cancelRollback(ctx context.Context, r *kindnote.Rollback) err
 			err = kindnote.EndRollback(ctx, db.notes, k.stored)
 		}
 		if err != nil {
-			return fmt.Errorf("cancel the rollback: %w; call Migrate without To, or restart this release, to give the remaining machines their values back", err)
+			return fmt.Errorf("cancel the rollback: %w; call Migrate without To to finish canceling it", err)
 		}
 	}
 	if db.setRollback(k, nil) != nil {

@@ -117,7 +117,7 @@ func (m *migrator) checkLoss(id string, lost []string) error {
 // refusal returns the error of a rollback whose trial has failed for some machines.
 func (m *migrator) refusal() error {
 	if len(m.rep.Lost) > 0 && !m.opt.AcceptLoss {
-		return fmt.Errorf("nothing was changed: the rollback would lose the values of %s, which version %s has never stored here: add a migration of the state with a Down, or accept the loss with MigrateOptions.AcceptLoss or the newer binary's \"migrate -accept-loss\"", strings.Join(m.rep.Lost, ", "), m.opt.To)
+		return fmt.Errorf("nothing was changed: the rollback would lose the values of %s, which version %s lacks: to allow that, pass -accept-loss (MigrateOptions.AcceptLoss)", strings.Join(m.rep.Lost, ", "), m.opt.To)
 	}
 	return fmt.Errorf("nothing was changed: %w", m.remainingError(int64(m.rep.Machines)))
 }
@@ -142,7 +142,7 @@ func (m *migrator) warnOfExtraField(id string, state []byte) {
 		extra, _, _ = strings.Cut(dropped[0], ": ") // The values may be secret.
 	}
 	if extra != "" && !m.warned.Swap(true) {
-		m.db.log.Warn("the result of Down has a field that the older version has never stored, so the older release may be unable to load the rolled-back games: if so, cancel the rollback, and make Down delete or rename the field",
+		m.db.log.Warn("the result of Down has a field that the older version has never stored, so the older release may fail to load it: cancel the rollback and correct Down",
 			"kind", m.kind.name, "id", id, "field", extra)
 	}
 }

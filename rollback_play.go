@@ -126,7 +126,7 @@ func (d *draft) checkReinstated(ctx context.Context) error {
 	}
 	aside, _, err := d.findAside(ctx, d.back.label)
 	if err == nil && len(aside) > 0 {
-		err = fmt.Errorf("%w: a rollback is being canceled, and the machine has yet to get its values back: repeat the write, and if this lasts, call Migrate without To", ErrUnavailable)
+		err = fmt.Errorf("%w: a rollback is being canceled: retry the write, and if this lasts, call Migrate without To", ErrUnavailable)
 	}
 	return err
 }
@@ -146,7 +146,7 @@ func (d *draft) goBack(ctx context.Context) error {
 		return nil
 	}
 	if r.noDown {
-		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: repeat the write in the older release, or call Migrate without To to cancel the rollback", ErrUnavailable, r.to)
+		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: retry the write in the older release", ErrUnavailable, r.to)
 	}
 	if err := d.encodeState(); err != nil {
 		return err
@@ -157,7 +157,7 @@ func (d *draft) goBack(ctx context.Context) error {
 		return err
 	}
 	if len(c.lost) > 0 && !r.acceptLoss || !k.readsBack(r.to, c) {
-		return fmt.Errorf("%w: the kind was rolled back to version %s without Down, and the write would lose %s: repeat it in the older release, or call Migrate without To to cancel the rollback", ErrUnavailable, r.to, cmp.Or(strings.Join(c.lost, ", "), "a renamed field"))
+		return fmt.Errorf("%w: the kind was rolled back to version %s without Down, and the write would lose %s: retry it in the older release", ErrUnavailable, r.to, cmp.Or(strings.Join(c.lost, ", "), "a renamed field"))
 	}
 	if d.m.seq > 0 && d.m.h.Version > r.to.pack() && !k.hasValues(c.st, d.snaps.encoded) { // Migrate has not reached it yet.
 		if err := d.setAsideLive(r.label); err != nil {

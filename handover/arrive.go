@@ -58,7 +58,7 @@ func (p *process) begin(ctx context.Context) error {
 				return err
 			}
 			if locked == nil {
-				p.Logger.Info("handover: waiting for a process that cannot hand over; it has the database file locked, and must close the file before this process can start", "error", err)
+				p.Logger.Info("handover: waiting for a process that cannot hand over to close the database file", "error", err)
 			}
 			locked = err
 		}
@@ -108,7 +108,7 @@ func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
 	err := awaitAddress(ctx, p.Timeout, p.listen)
 	if addressInUse(err) {
 		path, _ := filepath.Abs(p.Path) // It fails only without a working directory.
-		err = fmt.Errorf("%w; the server at that address is not using the database file %s: to take over from that server, use its Path (its database file) as Options.Path", err, cmp.Or(path, p.Path))
+		err = fmt.Errorf("%w; the server at that address is not using the database file %s: to take over from it, set Options.Path to its file", err, cmp.Or(path, p.Path))
 	}
 	if err == nil {
 		err = awaitAddress(ctx, p.Timeout/10, p.openPrivate) // A process closes both ports together.
@@ -143,7 +143,7 @@ func (p *process) resume(ctx context.Context, db *savepoint.DB) error {
 	if err := p.openControl(); err != nil && !errors.Is(err, errNoSockets) {
 		p.noControl = err
 		bridge.Of(db).SetHandoverError(err)
-		p.Logger.Warn("handover: there is no handover socket, because creating it failed; this process serves normally and keeps trying, but no new release can take over until it succeeds", "error", err)
+		p.Logger.Warn("handover: there is no handover socket, so no new release can take over; this process keeps trying to create it", "error", err)
 	}
 	p.serveTerm(t)
 	return nil
@@ -269,7 +269,7 @@ func (p *process) follow(old *peer, finish func()) {
 	// must therefore be killed before arrive times out.
 	_, err := old.awaitWith(p.ended, msgFinished, p.Timeout/2, 3*p.Timeout+closeTimeout, p.adopt)
 	if errors.Is(err, errHung) {
-		p.Logger.Error("handover: the old process did not finish shutting down in time, so its last changes may not be backed up yet; this process takes over the continuous backup without waiting longer", "error", err)
+		p.Logger.Error("handover: the old process did not finish shutting down in time; taking over the continuous backup, which may still lack its last changes", "error", err)
 	}
 	finish()
 	p.step("followed")

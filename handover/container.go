@@ -17,7 +17,7 @@ var errOtherNetwork = errors.New("the two processes are in different network nam
 // PID of a process in another container is 0.
 func checkSurvival(old, next int) error {
 	if old == 1 && next > 1 {
-		return errors.New("the old process is PID 1, so its exit would stop the container and the new process with it: replace the container, or run the server under a supervisor that outlives it")
+		return errors.New("the old process is PID 1, so its exit would stop the container: replace the container, or run the server under a supervisor")
 	}
 	return nil
 }

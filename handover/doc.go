@@ -1,5 +1,6 @@
-// Package handover serves a game over HTTP and lets a new release take over without failing a
-// request. To deploy, start the new binary while the old one is running:
+// Package handover serves a game over HTTP and lets a new release take over while people play.
+// Requests wait for the switch, and streams reconnect; the section Requests and connections lists
+// what can fail. To deploy, start the new binary while the old one is running:
 //
 //	settings, err := savepoint.FromEnv(nil)
 //	...
@@ -17,9 +18,26 @@
 // fails at any step, the old one continues. The two can never write at the same time, because a
 // process must hold the file's lock to write.
 //
+// # Settings
+//
 // The rehearsal also fails if the new process lacks the old one's backup, encryption keys, key
 // store, archive or mirrors, or cannot use them. To give one up on purpose, set the environment
-// variable SAVEPOINT_DROP to the value in the error. docs/DEPLOYING.md lists the rules.
+// variable SAVEPOINT_DROP to the value in the error. These are the rules in detail:
+//
+//   - A backup or a mirror may move to an empty location. It may be omitted if it is failing in the
+//     old process and holds no archived games. A backup of another database or server is rejected.
+//   - A key store or an archive may move if the new location has its data. Only a sample is checked,
+//     so run "savepoint backups validate" afterwards.
+//   - A store that denies access is rejected, unless it denies the old process too. An unreachable
+//     one is accepted if its URL is unchanged and the old process cannot reach it either, except
+//     with BACKUP_STRICT. A backup.Target or an archive that you implement is only read.
+//   - A key that the file needs cannot be dropped. One that only the backup, the archive or a mirror
+//     needs can. An unused key may be omitted.
+//
+// If one process has a release of savepoint without this check, the other compares the environments
+// with which both were started, on Linux. The deploy fails if BACKUP_URL, BACKUP_DIRECTORY,
+// KEY_STORE_URL or SNAPSHOT_STORES has lost a location. A rollback to such a release tests neither
+// credentials nor settings from code or a file.
 //
 // # Requests and connections
 //
@@ -50,8 +68,15 @@
 // over a WebSocket after the file has closed fails with ErrClosed; the client should send it again,
 // with the same [savepoint.Key], after reconnecting.
 //
-// A gRPC call is a stream once the server has sent a message. It is canceled a second later than
-// other streams, and ends with the status Unavailable.
+// # gRPC
+//
+// Return your *grpc.Server from the start function, or call its ServeHTTP from your handler. In
+// Options.Server, set TLSConfig, or enable unencrypted HTTP/2 in Protocols.
+//
+// A gRPC call is a stream once the server has sent a message. Until then it counts as a slow
+// request, so send a first message when a stream opens. A stream is canceled a second later than
+// other streams, and ends with the status Unavailable. Report ErrClosed with that status too, so
+// that clients call again.
 //
 // # Failures
 //
@@ -83,12 +108,17 @@
 // only then begin timers and migrations. Once the new process serves, the old one never takes the
 // file back.
 //
+// [savepoint.DB.Health] reports backup_incomplete for a moment after a handover. If the new process
+// dies after it has opened the file, the backup starts with a new full copy.
+//
 // A handover is not possible on Windows, or if the old process has no handover socket (see Protocol
 // below). In those cases you must stop the old process yourself. Serve waits until the file is
 // unlocked and then listens, without a rehearsal.
 //
 // Serve also waits if the listening socket belongs to another container's network. It returns an
-// error if the old process is PID 1 of this container, whose exit would kill both processes.
+// error if the old process is PID 1 of this container, whose exit would kill both processes. It
+// does not detect a wrapper that exits with the server, such as "docker run --init" or "sh -c",
+// which stops the container after the handover.
 //
 // # systemd
 //

@@ -107,7 +107,7 @@ func (f *front) callHook(c net.Conn, hook func()) {
 	if _, relayed := c.(*relayedConn); relayed {
 		defer func() {
 			if v := recover(); v != nil {
-				f.log.Error("handover: ConnContext or ConnState panicked for a request that the old process relays, so its client gets a connection error: the connection of such a request is not a *tls.Conn or a *net.TCPConn, so check its type", "panic", v)
+				f.log.Error("handover: ConnContext or ConnState panicked, so a relayed request fails: do not assume that the connection is a *tls.Conn or a *net.TCPConn", "panic", v)
 				c.Close()
 			}
 		}()

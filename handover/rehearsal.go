@@ -69,7 +69,7 @@ func (p *process) rehearse(ctx context.Context, old *peer) (any, error) {
 		if ctx.Err() != nil || p.Accept == nil || !p.Accept(err) {
 			return nil, err
 		}
-		p.Logger.Warn("handover: taking over despite problems in the rehearsal (the trial of the new code on stored machines), because Options.Accept allowed it", "problems", err)
+		p.Logger.Warn("handover: taking over despite problems in the rehearsal, because Options.Accept allowed it", "problems", err)
 	}
 	passed := err == nil
 	var warm any

@@ -70,7 +70,8 @@ type Options struct {
 	// Accept decides whether to take over although the rehearsal has found problems. It is called
 	// with the error from [savepoint.DB.Rehearse], and returns true to take over anyway. You need
 	// this for a release that fixes a bug in an Apply method, because the fix makes stored games
-	// replay differently. If Accept is nil, a failed rehearsal stops the handover.
+	// replay differently. Returning true overrules all problems, so set Accept for that release
+	// only. If Accept is nil, a failed rehearsal stops the handover.
 	Accept func(problems error) bool
 	// Logger receives the outcome of each handover, and its steps at level Debug. Default
 	// slog.Default().
@@ -91,7 +92,13 @@ type Options struct {
 // HTTP handler. The background work must stop when the context passed to start is done.
 //
 // Requests wait while register and start run. Both functions are called again if this process has
-// to reopen the file because a new process failed to take over.
+// to reopen the file because a new process failed to take over. Each call of register gets a
+// different database, so build a kind that uses [savepoint.DB.Downtime] from that argument.
+//
+// A new process fails if register and start take longer than Options.Timeout. After a migration, a
+// List rebuilds the unmigrated games in play, and without Kind.FinalAsStored it may wait for all
+// finished games too. If there are thousands, list them in a goroutine, or load each game at its
+// first request.
 //
 // If the handler implements [io.Closer], Serve calls Close after the last request has finished and
 // start's context has been canceled. The database still accepts writes at that point, so use Close

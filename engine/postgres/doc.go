@@ -21,6 +21,11 @@
 // With Options.Shared, several processes write to a shard concurrently. With Options.ReadOnly, a
 // process is a follower: it only reads what others write.
 //
+// With Options.Shared, a call that writes nothing is also checked against the store, such as a
+// refusal or a DB.Update that finds a machine absent. The repeat of another server's write waits
+// for a commit, so it is as durable as a new write. Only a refusal from Go or GoUpdate, and an
+// error from the callback of View, may rest on a write that later fails.
+//
 // A process that freezes in the middle of a write delays the others by 5 to about 11 seconds, and
 // then loses its connection. For that, all writers of a shard must use the same role, or be members
 // of pg_signal_backend and pg_read_all_stats. Only a superuser can end a superuser's connection.
@@ -80,9 +85,8 @@
 // the same URL share a pool for reads, which starts with one connection. They share one more
 // connection for notifications if any of the engines is a follower or uses Options.Shared. So 64
 // shards, divided among up to 16 processes, fit PostgreSQL's default max_connections of 100.
-// docs/SCALING.md has a table. Followers share connections only with other followers, because an
-// engine that writes never reads from a standby. A slow search briefly opens one more connection
-// to check on the server.
+// Followers share connections only with other followers, because an engine that writes never reads
+// from a standby. A slow search briefly opens one more connection to check on the server.
 //
 // When reads have to wait, a process opens more connections for them: by default up to 4 for each
 // shard, and up to 16 in total. If the latency to the database is high, raise the limit for each
@@ -120,6 +124,11 @@
 // The engine then finds the new primary automatically after a promotion. Writes block while no
 // standby responds. If an operator cancels a blocked write (pg_cancel_backend), the engine does not
 // acknowledge it yet, but keeps waiting until a standby has received the write.
+//
+// After a failover to a synchronous standby, timers and projections continue, and saved positions
+// stay valid. An asynchronous standby may lack acknowledged writes. Each process that has seen one
+// of them then stops with ErrStopped, and must open the shard again. A projection that keeps its
+// position outside the shard gets a savepoint.HistoryError.
 //
 // # Durability
 //

@@ -68,8 +68,7 @@ func (s *shard) explain(err error) error {
 		if !errors.Is(err, engine.ErrUnavailable) {
 			err = fmt.Errorf("%w: %w", engine.ErrUnavailable, err)
 		}
-		err = fmt.Errorf("%w (raise max_connections, or the CONNECTION LIMIT of the role or database: "+
-			"each process needs one connection per shard that it writes to, one for reads, and one for notifications if it uses Options.ReadOnly or Options.Shared)", err)
+		err = fmt.Errorf("%w (raise max_connections, or the CONNECTION LIMIT of the role or database; see Connections in package postgres)", err)
 	case errors.Is(err, engine.ErrUnavailable):
 	case code == codeProtocol:
 		err = fmt.Errorf("%w: %s: %w", engine.ErrUnavailable, s.needs(), err)

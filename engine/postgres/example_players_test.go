@@ -52,6 +52,9 @@ type playerIndex struct {
 }
 
 // refresh replaces the rows of a game with its current players. A deleted or purged game has none.
+// It copies the state instead of applying each record, so repeated records, undos and deletes need
+// no code of their own. Under SnapshotOnly there are no records, so call it after each write that
+// changes the players.
 func (x playerIndex) refresh(ctx context.Context, id string) error {
 	return pgx.BeginFunc(ctx, x.sql, func(tx pgx.Tx) error {
 		// Lock before Load, so that an earlier state cannot overwrite a later one.
@@ -72,7 +75,8 @@ func (x playerIndex) refresh(ctx context.Context, id string) error {
 	})
 }
 
-// run refreshes each game whose players may have changed, until ctx is canceled.
+// run refreshes each game whose players may have changed, until ctx is canceled. If you restore a
+// shard without the table, delete the shard's rows and run the projection under a new name.
 func (x playerIndex) run(ctx context.Context) error {
 	handle := func(ctx context.Context, records []savepoint.AnyRecord) error {
 		for _, r := range records {

@@ -165,7 +165,7 @@ func TestRegister_OlderProgram(t *testing.T) {
 				require.NoError(t, err)
 			})
 			_, err := tryWith(t, at, savepoint.Options{}, old)
-			dbtest.AssertError(t, err, nil, "run the newer ", "SAVEPOINT_ACCEPT_LOSS_OF='purse:Copper,purse:given.To.Copper,purse:given.Was.Copper'")
+			dbtest.AssertError(t, err, nil, "to roll back, accept the loss", "SAVEPOINT_ACCEPT_LOSS_OF='purse:Copper,purse:given.To.Copper,purse:given.Was.Copper'")
 			var log bytes.Buffer
 			st, err := tryWith(t, at, savepoint.Options{AcceptLostFields: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, old)
 			require.NoError(t, err)
@@ -173,7 +173,7 @@ func TestRegister_OlderProgram(t *testing.T) {
 			for _, field := range []string{"Copper", "given.To.Copper", "given.Was.Copper"} {
 				assert.Contains(t, log.String(), "field="+field)
 			}
-			assert.Contains(t, log.String(), "even a finished one, can show states that never occurred; keep the setting")
+			assert.Contains(t, log.String(), "replays are wrong if the newer Apply used it")
 			_, err = tryWith(t, at, savepoint.Options{}, old)
 			require.Error(t, err, "it was accepted for one night only")
 			t.Setenv("SAVEPOINT_ACCEPT_LOST_FIELDS", "true")

@@ -102,7 +102,7 @@ func TestRegister_RetiredFields(t *testing.T) {
 			return pending.StoreKind(t.Context(), eng, n.Number)
 		}, err
 	}
-	const gold = "the state: the new field Gold has the name"
+	const gold = "the state: the new field Gold would get the stored values"
 	for name, c := range map[string]struct {
 		releases series
 		want     string

@@ -18,7 +18,7 @@ const (
 
 // RollbackAdvice says how to proceed if a release lacks a field that a newer one has stored.
 // [Acceptance.Advice] continues the sentence.
-const RollbackAdvice = "run the newer version again, or accept the loss"
+const RollbackAdvice = "accept the loss"
 
 // AcceptsLoss reports whether AcceptVariable is set to true.
 func AcceptsLoss() (bool, error) {
@@ -91,5 +91,5 @@ func (a Acceptance) Advice(kind string, fields []string) string {
 	}
 	slices.Sort(entries)
 	value := strings.ReplaceAll(strings.Join(slices.Compact(entries), ","), "'", `'\''`)
-	return fmt.Sprintf(" with %s='%s' or Options.AcceptLossOf, which must stay set for every start of this release", AcceptNamedVariable, value)
+	return fmt.Sprintf(" with %s='%s', and keep that set for every start of this release", AcceptNamedVariable, value)
 }

@@ -99,16 +99,15 @@ func (f *LostField) Problem() string {
 	name, isType := codec.VariantOfPath(f.Path)
 	switch {
 	case f.What == codec.Gone && isType && !f.older:
-		return fmt.Sprintf("%s: the database may hold values of type %q, %s; list a migration if the type was replaced, or list %q in Kind.Without "+
-			"to load such values as nil (in an any, as maps)", what, name, whyUnregistered(name), f)
+		return fmt.Sprintf("%s: the database may hold values of type %q, %s; if they may be lost, list %q in Kind.Without", what, name, whyUnregistered(name), f)
 	case f.What == codec.Retyped:
-		return fmt.Sprintf("%s: %s is stored as %s, and %s cannot hold that: list a migration, or give the new field a different name and list %q in Kind.Without if the old one may be lost", what, at, f.From, f.To, f)
+		return fmt.Sprintf("%s: %s is stored as %s, and %s cannot hold that: raise the major version and add a migration", what, at, f.From, f.To)
 	case f.older:
-		return fmt.Sprintf("%s: this version of the application is older than the previous one to run, and has no field for %s (%s), which would be lost: %s", what, at, f.From, RollbackAdvice)
+		return fmt.Sprintf("%s: a newer release has stored the field %s (%s), which this one lacks: to roll back, %s", what, at, f.From, RollbackAdvice)
 	case f.now != "":
-		return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: if it was renamed to %s, tag that field `msgpack:\"%s,alias:%s\"` or list a migration; if it may be lost, list %q in Kind.Without", what, at, f.From, f.now, f.now, f.Path[strings.LastIndexByte(f.Path, '.')+1:], f)
+		return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: if it was renamed to %s, tag that field `msgpack:\"%s,alias:%s\"`; if it may be lost, list %q in Kind.Without", what, at, f.From, f.now, f.now, f.Path[strings.LastIndexByte(f.Path, '.')+1:], f)
 	}
-	return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: list a migration, or list %q in Kind.Without if it may be lost", what, at, f.From, f)
+	return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: list %q in Kind.Without if it may be lost, or add a migration", what, at, f.From, f)
 }
 
 // whyUnregistered returns the part of an error message that says why the type stored under name can
@@ -227,6 +226,6 @@ func (f *Fields) ignore(kind, field string) {
 		return
 	}
 	if f.ignored = append(f.ignored, field); len(f.ignored) == 1 {
-		f.Log.Warn("ignoring fields of old records: records written in file format 1 contain fields that the application has since removed from its types; the records are read without these fields", "kind", kind, "first", field)
+		f.Log.Warn("ignoring fields of old records: they were written in file format 1, and the application's types no longer have those fields", "kind", kind, "first", field)
 	}
 }
