@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
-// cardsOf is the kind of docs/DEPLOYING.md with the state S.
+// cardsOf is the kind of docs/CHANGING.md with the state S.
 func cardsOf[S any](paid savepoint.Event[S]) savepoint.Kind[S] {
 	return savepoint.Kind[S]{Name: "cards", Events: savepoint.Events[S]{"paid": paid}}
 }
@@ -36,15 +36,11 @@ func (e coinPays) Apply(c *coinCards, _ savepoint.Meta) error     { c.Coins += e
 func (e silverPays) Apply(c *silverCards, _ savepoint.Meta) error { c.Silver += e.N; return nil }
 func (paysNot) Apply(*cards, savepoint.Meta) error                { return errors.New("no purse") }
 
-// TestOperations provokes the errors and the log line shown in docs/DEPLOYING.md, and checks that
-// the page contains each.
+// TestOperations checks the wording of the errors and the log line that a failed deploy and a
+// rollback produce. docs/CHANGING.md quotes one of them.
 func TestOperations(t *testing.T) {
-	page, err := os.ReadFile("../../docs/DEPLOYING.md")
+	page, err := os.ReadFile("../../docs/CHANGING.md")
 	require.NoError(t, err)
-	shows := func(text string) {
-		t.Helper()
-		assert.True(t, strings.Contains(string(page), "\n"+text+"\n"), "docs/DEPLOYING.md does not show: %s", text)
-	}
 	at := dbtest.Somewhere(t)
 	dbtest.Use(t, at, cardsOf[cards](pays{}), func(s *savepoint.Store[cards]) {
 		_, err := s.Append(t.Context(), "game-1", pays{5})
@@ -53,8 +49,8 @@ func TestOperations(t *testing.T) {
 	path, o := at(savepoint.Options{})
 	db := dbtest.Open(t, path, o)
 	_, err = savepoint.Register(db, cardsOf[coinCards](coinPays{}))
-	require.Error(t, err)
-	shows(err.Error())
+	assert.EqualError(t, err, `savepoint: kind "cards" cannot be registered: the state: the database has the field Gold (int64), but the application does not: `+
+		"if it was renamed to Coins, tag that field `msgpack:\"Coins,alias:Gold\"`; if it may be lost, list \"Gold\" in Kind.Without")
 	require.NoError(t, db.Close())
 
 	failing := cardsOf[cards](paysNot{})
@@ -64,7 +60,7 @@ func TestOperations(t *testing.T) {
 		require.NoError(t, err)
 		_, err = s.Load(t.Context(), "game-1")
 		require.ErrorIs(t, err, savepoint.ErrProgram)
-		shows(err.Error())
+		assert.EqualError(t, err, `savepoint: load cards "game-1": the application cannot use event 1 of cards "game-1": record 1 (paid): no purse (the data is intact; fix the application)`)
 	})
 
 	dbtest.Use(t, at, cardsOf[silverCards](silverPays{}), func(s *savepoint.Store[silverCards]) {
@@ -74,11 +70,13 @@ func TestOperations(t *testing.T) {
 	db = dbtest.Open(t, path, o)
 	_, err = savepoint.Register(db, cardsOf[cards](pays{}))
 	require.Error(t, err)
-	shows(err.Error())
+	shown := strings.Replace(err.Error(), `savepoint: kind "cards"`, "cards:", 1) // as the command prints it
+	assert.True(t, strings.Contains(string(page), "\n"+shown+"\n"), "docs/CHANGING.md does not show: %s", shown)
 	require.NoError(t, db.Close())
 	var log bytes.Buffer
 	dbtest.UseWith(t, at, savepoint.Options{AcceptLossOf: []string{"cards:Silver"}, Logger: slog.New(slog.NewTextHandler(&log, nil))}, cardsOf[cards](pays{}), func(*savepoint.Store[cards]) {})
 	_, line, _ := bytes.Cut(log.Bytes(), []byte("level=WARN"))
 	line, _, _ = bytes.Cut(line, []byte("\n"))
-	shows("level=WARN" + string(line))
+	assert.Equal(t, ` msg="this release lacks a stored field; AcceptLossOf is set, so machines lose the field at their next write, `+
+		`and replays are wrong if the newer Apply used it" kind=cards field=Silver type=int64`, string(line))
 }
