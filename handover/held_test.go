@@ -273,7 +273,7 @@ func TestHTTP_HookPanicsOnARelayedConnection(t *testing.T) {
 			fmt.Fprint(s, visit)
 			_, err := http.ReadResponse(s.lines, nil)
 			require.Error(t, err)
-			next.awaitLog("is not a *tls.Conn")
+			next.awaitLog("do not assume that the connection is a *tls.Conn")
 			assert.Equal(t, "new 1", h.post("/visit"))
 		})
 	}

@@ -275,5 +275,5 @@ func TestServe_WrongPath(t *testing.T) {
 		o.Listen, o.Addr, o.Timeout = nil, taken.Addr().String(), 50*time.Millisecond
 	}}).wait()
 	require.ErrorIs(t, err, syscall.EADDRINUSE)
-	require.ErrorContains(t, err, "use its Path")
+	require.ErrorContains(t, err, "set Options.Path to its file")
 }

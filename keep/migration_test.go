@@ -206,7 +206,7 @@ func TestMigration_FromStoreSave(t *testing.T) {
 	deploy := deploys(t)
 	plain := must(savepoint.Register(deploy(), savepoint.Kind[Canvas]{Name: "game"}))
 	must(plain.Save(t.Context(), "g", Canvas{"cat", []int{1}}))
-	require.Contains(t, problems(t, deploy(), keep.Kind[Canvas]{})[0], "list a migration")
+	require.Contains(t, problems(t, deploy(), keep.Kind[Canvas]{})[0], "add a migration")
 
 	s := register(t, deploy(), keep.Kind[Canvas]{Name: "game", Version: v2,
 		Migrations: []keep.Migration{{From: v1, To: v2, Up: func(c *Canvas) (*Canvas, error) { return c, nil }}}})

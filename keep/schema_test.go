@@ -231,7 +231,7 @@ func (unclosedEngine) Close() error { return nil }
 func TestSharedSchemaWithoutMachines(t *testing.T) {
 	e := unclosedEngine{memory.New()}
 	require.NoError(t, fillPurse[int](t, "", &savepoint.Options{Engine: e, Shared: true}, true))
-	require.ErrorContains(t, fillPurse[string](t, "", &savepoint.Options{Engine: e, Shared: true}, false), "without Options.Shared")
+	require.ErrorContains(t, fillPurse[string](t, "", &savepoint.Options{Engine: e, Shared: true}, false), "because of Options.Shared")
 	require.NoError(t, fillPurse[string](t, "", &savepoint.Options{Engine: e}, false))
 	require.NoError(t, fillPurse[string](t, "", &savepoint.Options{Engine: e, Shared: true}, false))
 }
