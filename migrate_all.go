@@ -135,7 +135,8 @@ type MachineChange struct {
 //
 // After a crash, or if ctx is done, call Migrate again to resume. Machines may be in use in the
 // meantime; writing to a machine also migrates it. An upgrade skips the machines whose state needs
-// no migration. A rollback skips the machines whose version is already o.To or older.
+// no migration. A rollback skips the machines whose version is already o.To or older. The
+// "migrated" record that a write adds before its own does not count for [IfSeq].
 //
 // With [Kind.FinalAsStored], an upgrade also includes each finished machine of an older version
 // whose state needs no migration, but whose phase or labels now differ from the stored ones.
