@@ -23,13 +23,13 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 			return w.send(&frame{Items: []item{sent}}, false)
 		})
 	case "scan":
-		return nil, e.Scan(ctx, q.Machine, q.After, q.Limit, func(machine string, h engine.Head) error {
+		return nil, e.Scan(ctx, q.prefix(), q.After, q.Limit, func(machine string, h engine.Head) error {
 			sent := namedHead{Machine: machine, Head: h, Damage: toRemote(h.Err)}
 			sent.Err = nil
 			return w.send(&frame{Heads: []namedHead{sent}}, false)
 		})
 	case "note":
-		b, err := e.Note(ctx, q.Machine)
+		b, err := e.Note(ctx, q.noteName())
 		return note{b != nil, b}, err
 	case "counts":
 		return some(e.Counts(ctx))
@@ -45,23 +45,23 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 		}
 	case "states":
 		if s.db.States != nil {
-			return nil, s.db.States(ctx, q.Machine, q.After, q.Moment, func(st State) error {
+			return nil, s.db.States(ctx, q.kind(), q.id(), q.Moment, func(st State) error {
 				return w.send(&frame{States: []State{st}}, true)
 			})
 		}
 	case "state":
 		return s.state(ctx, q)
 	case "verify":
-		rep, err := s.db.Verify(ctx, q.Machine, q.After)
+		rep, err := s.db.Verify(ctx, q.kind(), q.id())
 		if rep == nil {
 			rep = &report.Verify{}
 		}
 		return *rep, err
 	case "backup":
-		return s.db.Backup(ctx, q.Machine)
+		return s.db.Backup(ctx, q.path())
 	case "extract":
 		if s.db.Extract != nil {
-			return nil, s.db.Extract(ctx, q.Machine)
+			return nil, s.db.Extract(ctx, q.path())
 		}
 	case "migrate", "migrate checked":
 		if s.db.Migrate != nil {
@@ -83,14 +83,14 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 // is not registered, state returns an error rather than an older stored state.
 func (s *Server) state(ctx context.Context, q *request) (st State, err error) {
 	if s.db.State != nil {
-		return s.db.State(ctx, q.Machine, q.After, q.Moment)
+		return s.db.State(ctx, q.kind(), q.id(), q.Moment)
 	}
-	err = s.db.States(ctx, q.Machine, q.After, q.Moment, func(first State) error {
+	err = s.db.States(ctx, q.kind(), q.id(), q.Moment, func(first State) error {
 		st = first
 		return engine.Stop
 	})
 	if err = unlessStopped(err); err == nil && st.Behind > 0 {
-		err = fmt.Errorf("%w: kind %.60q is not registered in the server, so the server cannot rebuild this state", engine.ErrUnsupported, q.Machine)
+		err = fmt.Errorf("%w: kind %.60q is not registered in the server, so the server cannot rebuild this state", engine.ErrUnsupported, q.kind())
 	}
 	return st, err
 }

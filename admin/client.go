@@ -214,7 +214,7 @@ func as[T any](to *T, v any) (ok bool) {
 // later record. The server computes these states with savepoint.DB.States. fn can return
 // [engine.Stop] to end the iteration.
 func (c *Client) States(ctx context.Context, kind, id string, m Moment, fn func(State) error) error {
-	_, err := c.call(ctx, &request{Call: "states", Machine: kind, After: id, Moment: m}, func(f *frame) error {
+	_, err := c.call(ctx, machineRequest("states", kind, id, m), func(f *frame) error {
 		for _, s := range f.States {
 			if err := fn(s); err != nil {
 				return err
@@ -227,14 +227,14 @@ func (c *Client) States(ctx context.Context, kind, id string, m Moment, fn func(
 
 // State returns the state of a machine at the point m, as rebuilt by the server.
 func (c *Client) State(ctx context.Context, kind, id string, m Moment) (s State, err error) {
-	err = c.get(ctx, &request{Call: "state", Machine: kind, After: id, Moment: m}, &s)
+	err = c.get(ctx, machineRequest("state", kind, id, m), &s)
 	return s, err
 }
 
 // Verify asks the server to verify a machine.
 func (c *Client) Verify(ctx context.Context, kind, id string) (*report.Verify, error) {
 	r := &report.Verify{}
-	err := c.get(ctx, &request{Call: "verify", Machine: kind, After: id}, r)
+	err := c.get(ctx, machineRequest("verify", kind, id, Moment{}), r)
 	return r, err
 }
 
@@ -250,7 +250,7 @@ func (c *Client) Backup(ctx context.Context, path string, _ engine.BackupOptions
 	if path, err = filepath.Abs(path); err != nil {
 		return r, err
 	}
-	err = c.get(ctx, &request{Call: "backup", Machine: path}, &r)
+	err = c.get(ctx, fileRequest("backup", path), &r)
 	return r, err
 }
 
@@ -264,7 +264,7 @@ func (c *Client) Extract(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	return c.get(ctx, &request{Call: "extract", Machine: path}, nil)
+	return c.get(ctx, fileRequest("extract", path), nil)
 }
 
 // Migrate makes the server migrate the machines of a kind, using the server's own migrations. After

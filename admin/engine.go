@@ -59,7 +59,7 @@ func (c *Client) Load(ctx context.Context, machine string, want engine.LoadRange
 // Scan implements [engine.Engine]. It calls fn with the head of each machine whose key has the
 // given prefix and satisfies key > after. It visits at most limit machines (0 means no limit).
 func (c *Client) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
-	_, err := c.call(ctx, &request{Call: "scan", Machine: prefix, After: after, Limit: limit}, func(f *frame) error {
+	_, err := c.call(ctx, scanRequest(prefix, after, limit), func(f *frame) error {
 		for _, h := range f.Heads {
 			h.Err = h.Damage.local()
 			if err := fn(h.Machine, h.Head); err != nil {
@@ -82,7 +82,7 @@ func unlessStopped(err error) error {
 // none.
 func (c *Client) Note(ctx context.Context, name string) ([]byte, error) {
 	var n note
-	err := c.get(ctx, &request{Call: "note", Machine: name}, &n)
+	err := c.get(ctx, noteRequest(name), &n)
 	if n.There && n.Bytes == nil {
 		n.Bytes = []byte{}
 	}

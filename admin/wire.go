@@ -21,11 +21,15 @@ const protocol = 1
 
 // request is the single message that a client sends on a connection. Which fields are used depends
 // on Call.
+//
+// gob sends the names of the fields, so they cannot change. Machine and After have the meaning of
+// their names only in the calls "load" (Machine) and "scan" (After). Other calls use them for their
+// string arguments, through the constructors and accessors below.
 type request struct {
 	Protocol int
 	Call     string
-	Machine  string // or a key prefix, a note's name, a kind or a path
-	After    string // or an ID
+	Machine  string
+	After    string
 	Pos      uint64
 	Limit    int
 	Load     engine.LoadRange
@@ -37,6 +41,32 @@ type request struct {
 
 	proof *os.File // travels beside the encoded request; see proofConn
 }
+
+// machineRequest returns a request for a call that names a machine by its kind and ID. m is the
+// point in the machine's history, if the call takes one.
+func machineRequest(call, kind, id string, m Moment) *request {
+	return &request{Call: call, Machine: kind, After: id, Moment: m}
+}
+
+func (q *request) kind() string { return q.Machine }
+func (q *request) id() string   { return q.After }
+
+// fileRequest returns a request for a call that writes a file at path.
+func fileRequest(call, path string) *request { return &request{Call: call, Machine: path} }
+
+func (q *request) path() string { return q.Machine }
+
+// scanRequest returns the request for engine.Engine.Scan.
+func scanRequest(prefix, after string, limit int) *request {
+	return &request{Call: "scan", Machine: prefix, After: after, Limit: limit}
+}
+
+func (q *request) prefix() string { return q.Machine }
+
+// noteRequest returns the request for engine.Engine.Note.
+func noteRequest(name string) *request { return &request{Call: "note", Machine: name} }
+
+func (q *request) noteName() string { return q.Machine }
 
 // A Migration asks the server to call savepoint.Store.Migrate.
 type Migration struct {
