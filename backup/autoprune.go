@@ -23,18 +23,18 @@ type pruneState struct {
 // prune removes the expired parts of the backup. It runs after each full copy, and after each
 // periodic self-check that does not lead to a copy. f is a recent listing of the target, or nil if
 // the caller has none.
-func (m *copier) prune(ctx context.Context, f *finder) {
-	m.release(ctx)
-	if time.Since(m.pruning.refused).Abs() < m.k.opt.maxCopyAge() {
+func (c *copier) prune(ctx context.Context, f *finder) {
+	c.release(ctx)
+	if time.Since(c.pruning.refused).Abs() < c.backup.opt.maxCopyAge() {
 		return
 	}
-	removed, err := m.removeExpired(ctx, f)
+	removed, err := c.removeExpired(ctx, f)
 	switch {
-	case m.deleteRefused(err) || ctx.Err() != nil: // If Close interrupted it, the next prune finishes the work.
+	case c.deleteRefused(err) || ctx.Err() != nil: // If Close interrupted it, the next prune finishes the work.
 	case err != nil:
-		m.k.log.Warn("removing old parts of the continuous backup failed; nothing is lost, but the old parts take up space until a later attempt succeeds", "error", err)
+		c.backup.log.Warn("removing old parts of the continuous backup failed; nothing is lost, but the old parts take up space until a later attempt succeeds", "error", err)
 	case removed.Copies > 0:
-		m.k.log.Info("removed old parts of the continuous backup", "report", removed)
+		c.backup.log.Info("removed old parts of the continuous backup", "report", removed)
 	}
 }
 
@@ -42,16 +42,16 @@ func (m *copier) prune(ctx context.Context, f *finder) {
 // latest full copy. Finding unused chunks means reading every manifest. removeExpired therefore
 // looks for them only when a full copy has expired, or when Options.maxCopyAge has passed since it
 // last looked.
-func (m *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err error) {
-	c, o, state := m.c.onFailure(nil), &m.k.opt, &m.pruning
+func (c *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err error) {
+	quiet, o, state := c.client.onFailure(nil), &c.backup.opt, &c.pruning
 	if f == nil {
-		if f, err = newFinder(ctx, c); err != nil {
+		if f, err = newFinder(ctx, quiet); err != nil {
 			return Pruned{}, err
 		}
 	}
-	f.c = c
-	p := pruner{finder: f, keep: o.Keep, keepFor: o.KeepFor, most: maxPruned, idle: max(0, m.k.copyAge()), stays: map[string]bool{}}
-	own := f.named(m.k.writer.g.name)
+	f.client = quiet
+	p := pruner{finder: f, keep: o.Keep, keepFor: o.KeepFor, most: maxPruned, idle: max(0, c.backup.copyAge()), stays: map[string]bool{}}
+	own := f.named(c.backup.writer.g.name)
 	for _, way := range f.routes(target{g: own, change: math.MaxUint64}) {
 		if len(p.stays) < o.Keep { // An idle database must not look like an abandoned history.
 			p.stays[way.g.object(way.copy.name())] = true
@@ -78,14 +78,14 @@ func (m *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err er
 
 // deleteRefused reports whether err is a permission error. If so, it suspends pruning, and logs a
 // warning the first time.
-func (m *copier) deleteRefused(err error) bool {
+func (c *copier) deleteRefused(err error) bool {
 	if !errors.Is(err, fs.ErrPermission) {
 		return false
 	}
-	m.pruning.refused = time.Now()
-	if !m.pruning.warned {
-		m.pruning.warned = true
-		m.k.log.Warn("no permission to remove old parts of the continuous backup: the backup works, but it keeps growing and purged data stays in it; allow deletes, or run `savepoint backups prune` with credentials that allow them",
+	c.pruning.refused = time.Now()
+	if !c.pruning.warned {
+		c.pruning.warned = true
+		c.backup.log.Warn("no permission to remove old parts of the continuous backup: the backup works, but it keeps growing and purged data stays in it; allow deletes, or run `savepoint backups prune` with credentials that allow them",
 			"error", err)
 	}
 	return true

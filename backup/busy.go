@@ -35,9 +35,9 @@ func isBusyName(name string) bool {
 
 // begin stores the marker object that keeps a prune from removing chunks while a full copy is in
 // progress.
-func (m *copier) begin(ctx context.Context) error {
-	m.busy = busyName(m.k.writer.g.opening)
-	return putMarker(ctx, m.c, m.busy, time.Now())
+func (c *copier) begin(ctx context.Context) error {
+	c.busy = busyName(c.backup.writer.g.opening)
+	return putMarker(ctx, c.client, c.busy, time.Now())
 }
 
 // putMarker stores a marker that expires busyFor after since.
@@ -63,23 +63,23 @@ func markerLife(ctx context.Context, c *client, name string) time.Duration {
 // release removes the marker object that begin has stored. If a manifest may still arrive, release
 // shortens the marker instead. If the target denies the delete, release overwrites the marker with
 // a time long past, so that the marker does not block a Prune that runs with other credentials.
-func (m *copier) release(ctx context.Context) {
-	if m.busy == "" {
+func (c *copier) release(ctx context.Context) {
+	if c.busy == "" {
 		return
 	}
-	c := m.c.onFailure(nil)
+	quiet := c.client.onFailure(nil)
 	var err error
-	if time.Since(m.abandoned) < lateManifest {
-		err = shortenMarker(ctx, c, m.busy, m.abandoned)
-	} else if err = c.delete(ctx, m.busy); m.deleteRefused(err) {
-		err = putMarker(ctx, c, m.busy, firstTime)
+	if time.Since(c.abandoned) < lateManifest {
+		err = shortenMarker(ctx, quiet, c.busy, c.abandoned)
+	} else if err = quiet.delete(ctx, c.busy); c.deleteRefused(err) {
+		err = putMarker(ctx, quiet, c.busy, firstTime)
 	} else if err == nil {
-		m.pruning.refused = time.Time{}
+		c.pruning.refused = time.Time{}
 	}
 	if err == nil {
-		m.busy = ""
+		c.busy = ""
 	} else if !errors.Is(ctx.Err(), context.Canceled) { // Otherwise Close tries again.
-		m.k.log.Warn("the continuous backup could not delete its marker object for a full copy in progress; nothing is lost, but the marker blocks cleanup, so unused data stays in the backup until a retry succeeds", "error", err)
+		c.backup.log.Warn("the continuous backup could not delete its marker object for a full copy in progress; nothing is lost, but the marker blocks cleanup, so unused data stays in the backup until a retry succeeds", "error", err)
 	}
 }
 

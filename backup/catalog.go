@@ -177,10 +177,10 @@ func (g *generation) add(object string) {
 }
 
 // readStart reads the generation's start object.
-func (g *generation) readStart(ctx context.Context, c *client) (s startHead, err error) {
+func (g *generation) readStart(ctx context.Context, c *client) (s startHeader, err error) {
 	err = c.read(ctx, g.object(startName), maxStart, func(b []byte) error {
-		s = startHead{}
-		b, err := unseal(b, "start", &s)
+		s = startHeader{}
+		b, err := decodeObject(b, "start", &s)
 		if err != nil {
 			return err
 		}
@@ -268,10 +268,10 @@ func (g *generation) gaps() (gaps []Gap) {
 }
 
 // readCopy reads the manifest of a full copy.
-func (g *generation) readCopy(ctx context.Context, c *client, f *full) (h copyHead, chunks [][sha256.Size]byte, err error) {
+func (g *generation) readCopy(ctx context.Context, c *client, f *full) (h copyHeader, chunks [][sha256.Size]byte, err error) {
 	err = c.read(ctx, g.object(f.name()), maxManifest, func(b []byte) error {
-		h = copyHead{}
-		b, err := unseal(b, "copy", &h)
+		h = copyHeader{}
+		b, err := decodeObject(b, "copy", &h)
 		if err != nil {
 			return err
 		}

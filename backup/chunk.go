@@ -89,7 +89,7 @@ func readChunk(ctx context.Context, c *client, id [sha256.Size]byte, length int6
 
 // stored yields the index and the ID of each chunk of a full copy that is stored in the target. It
 // skips chunks of zeros, which are not stored.
-func (h *copyHead) stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.Size]byte] {
+func (h *copyHeader) stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.Size]byte] {
 	return func(yield func(int, [sha256.Size]byte) bool) {
 		zeros := h.zeros()
 		for i, id := range chunks {
@@ -102,7 +102,7 @@ func (h *copyHead) stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.Siz
 
 // missingChunk returns the name of a chunk that the full copy needs but the target lacks, or "" if
 // none is missing. there is the set of the chunk names in the target.
-func (h *copyHead) missingChunk(chunks [][sha256.Size]byte, there map[string]bool) string {
+func (h *copyHeader) missingChunk(chunks [][sha256.Size]byte, there map[string]bool) string {
 	for _, id := range h.stored(chunks) {
 		if name := chunkName(id); !there[name] {
 			return name

@@ -50,14 +50,14 @@ func randomChunk() []byte {
 func TestChunk_Stored(t *testing.T) {
 	text, random := bytes.Repeat([]byte("move"), minChunk/4), randomChunk()
 	target := &Memory{}
-	m := copierTo(target)
-	s, stored, err := storeFile(t, m, slices.Concat(text, make([]byte, minChunk), random))
+	c := copierTo(target)
+	s, stored, err := storeFile(t, c, slices.Concat(text, make([]byte, minChunk), random))
 	require.NoError(t, err)
 	require.Len(t, target.Objects, 2, "zeros are not stored")
 	assert.Less(t, stored, int64(minChunk+minChunk/10))
 	assert.Equal(t, random, target.Objects[chunkName(s.chunks[2])])
 	for i, want := range map[int][]byte{0: text, 2: random} {
-		got, err := readChunk(t.Context(), m.c, s.chunks[i], minChunk)
+		got, err := readChunk(t.Context(), c.client, s.chunks[i], minChunk)
 		require.NoError(t, err)
 		assert.Equal(t, want, got)
 		assert.NotContains(t, target.Objects, chunkName(sha256.Sum256(want)), "format 1 must not find it")
@@ -110,20 +110,20 @@ func TestChunk_Corrupt(t *testing.T) {
 // that it can be restored from.
 func TestChunk_Format1(t *testing.T) {
 	target := &Memory{}
-	m := copierTo(target)
+	c := copierTo(target)
 	var file []byte
 	var ids [][sha256.Size]byte
 	for _, b := range []byte("ab") {
 		chunk := bytes.Repeat([]byte{b}, minChunk)
 		file, ids = append(file, chunk...), append(ids, sha256.Sum256(chunk))
 	}
-	manifest, err := seal(&copyHead{Object: objectFor + "copy" + format, Time: firstTime, Bytes: 2 * minChunk, Chunk: minChunk}, appendHashes(nil, ids))
+	manifest, err := encodeObject(&copyHeader{Object: objectFor + "copy" + format, Time: firstTime, Bytes: 2 * minChunk, Chunk: minChunk}, appendHashes(nil, ids))
 	require.NoError(t, err)
 	g, at := generation{name: generationName(1, 1)}, full{time: firstTime}
-	require.NoError(t, m.c.put(t.Context(), g.object(at.name()), manifest))
-	require.NoError(t, m.c.put(t.Context(), chunkName(ids[0]), file[:minChunk]))
+	require.NoError(t, c.client.put(t.Context(), g.object(at.name()), manifest))
+	require.NoError(t, c.client.put(t.Context(), chunkName(ids[0]), file[:minChunk]))
 
-	s, stored, err := storeFile(t, m, file)
+	s, stored, err := storeFile(t, c, file)
 	require.NoError(t, err)
 	assert.Equal(t, ids, s.chunks)
 	assert.EqualValues(t, minChunk, stored)
@@ -131,9 +131,9 @@ func TestChunk_Format1(t *testing.T) {
 }
 
 func TestManifest_Newer(t *testing.T) {
-	b, err := seal(&copyHead{Object: objectFor + "copy 3"}, nil)
+	b, err := encodeObject(&copyHeader{Object: objectFor + "copy 3"}, nil)
 	require.NoError(t, err)
-	_, err = unseal(b, "copy", new(copyHead))
+	_, err = decodeObject(b, "copy", new(copyHeader))
 	assert.ErrorIs(t, err, engine.ErrNewer)
 }
 

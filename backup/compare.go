@@ -62,7 +62,7 @@ func (f *finder) editedElsewhere(ctx context.Context, end *generation, eras []en
 		if f.starts[g] == nil || slices.ContainsFunc(eras, func(e engine.Era) bool { return e.ID == g.opening }) {
 			break
 		}
-		edited, err := g.hasEdits(ctx, f.c, f.starts[g].Pos, g.readUnedited(ctx, f.c))
+		edited, err := g.hasEdits(ctx, f.client, f.starts[g].Pos, g.readUnedited(ctx, f.client))
 		if err = unlessMissing(err); edited || err != nil {
 			return edited, err
 		}

@@ -38,10 +38,10 @@ var segmentSize = threshold.New("backup.segmentSize", 8<<20, 256)
 //
 // [savepoint.Open]: https://pkg.go.dev/github.com/liap-tui/savepoint#Open
 type Continuous struct {
-	path string
-	opt  Options
-	log  *slog.Logger
-	c    *client
+	path   string
+	opt    Options
+	log    *slog.Logger
+	client *client
 
 	mu      sync.Mutex
 	origin  engine.Origin
@@ -77,30 +77,30 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	k := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
-	k.c, k.flush, k.stop = newClient(k.opt.Target).onFailure(k.failed), make(chan struct{}, 1), func() {}
-	k.c.lost, k.checkNow = k.failed, make(chan struct{}, 1)
-	k.writer.k, k.writer.joins = k, newJoiner(&k.writer)
-	return k
+	c := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
+	c.client, c.flush, c.stop = newClient(c.opt.Target).onFailure(c.failed), make(chan struct{}, 1), func() {}
+	c.client.lost, c.checkNow = c.failed, make(chan struct{}, 1)
+	c.writer.backup, c.writer.joins = c, newJoiner(&c.writer)
+	return c
 }
 
 // Opened implements [engine.Subscriber]. The engine calls it once, before any write, to identify
 // the database whose changes will be backed up.
-func (k *Continuous) Opened(o engine.Origin) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.origin, k.since = o, time.Now()
+func (c *Continuous) Opened(o engine.Origin) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.origin, c.since = o, time.Now()
 }
 
 // opened reports whether the engine has called Opened, and will therefore deliver its changes. It
 // has not if the file could only be opened read-only.
-func (k *Continuous) opened() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.origin.Opening != 0
+func (c *Continuous) opened() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.origin.Opening != 0
 }
 
-// Restore restores the database that k backs up to a new file at path. It restores the state at the
+// Restore restores the database that c backs up to a new file at path. It restores the state at the
 // given time, or the latest state if the time is zero. Changes that have not reached the target yet
 // are not included. If the database is encrypted, pass the value of savepoint.Options.Encryption as
 // the last argument. The errors are the same as for the function [Restore].
@@ -111,11 +111,11 @@ func (k *Continuous) opened() bool {
 // that call, a backup with several histories results in an error that wraps a [*HistoriesError].
 //
 // Restore may be called from any goroutine, even while Run is running.
-func (k *Continuous) Restore(ctx context.Context, path string, at time.Time, keys ...encryption.Keys) (Restored, error) {
-	r := restorer{c: newClient(k.opt.Target), when: Moment{Time: at}}
-	k.mu.Lock()
-	r.origin = k.origin
-	k.mu.Unlock()
+func (c *Continuous) Restore(ctx context.Context, path string, at time.Time, keys ...encryption.Keys) (Restored, error) {
+	r := restorer{client: newClient(c.opt.Target), when: Moment{Time: at}}
+	c.mu.Lock()
+	r.origin = c.origin
+	c.mu.Unlock()
 	return r.restore(ctx, path, keys)
 }
 
@@ -134,49 +134,49 @@ func storedTime(t time.Time) time.Time {
 }
 
 // Committed implements [engine.Subscriber]. It queues the change for upload, and never blocks.
-func (k *Continuous) Committed(c engine.Change) {
-	size := int64(len(c.Bytes)) + perChange
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.tails.add(&c, k.origin.Repeated)
-	if k.waiting == 0 {
-		k.largest = 0
+func (c *Continuous) Committed(change engine.Change) {
+	size := int64(len(change.Bytes)) + perChange
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tails.add(&change, c.origin.Repeated)
+	if c.waiting == 0 {
+		c.largest = 0
 	}
-	if size > k.opt.Memory/4 {
-		k.largest = max(k.largest, size)
+	if size > c.opt.Memory/4 {
+		c.largest = max(c.largest, size)
 	}
-	if k.waiting+size > k.capacity() {
-		for _, p := range k.queue {
-			k.waiting -= p.size
+	if c.waiting+size > c.capacity() {
+		for _, p := range c.queue {
+			c.waiting -= p.size
 		}
-		k.queue = nil
-		k.stats.Dropped++
-		k.needCopy(c.Number)
+		c.queue = nil
+		c.stats.Dropped++
+		c.needCopy(change.Number)
 		return
 	}
-	if c.Bytes == nil { // The change leaves a gap in the log.
-		k.needCopy(c.Number)
+	if change.Bytes == nil { // The change leaves a gap in the log.
+		c.needCopy(change.Number)
 		return
 	}
-	if k.waiting == 0 {
-		k.oldest = c.Time
+	if c.waiting == 0 {
+		c.oldest = change.Time
 	}
-	p := k.last(&c)
-	p.add(&c)
+	p := c.last(&change)
+	p.add(&change)
 	p.size += size
-	k.waiting += size
-	if len(k.queue) > 1 || p.size >= k.opt.Memory/4 { // Waiting longer could exhaust Options.Memory.
-		signal(k.flush)
+	c.waiting += size
+	if len(c.queue) > 1 || p.size >= c.opt.Memory/4 { // Waiting longer could exhaust Options.Memory.
+		signal(c.flush)
 	}
 }
 
 // capacity returns how many bytes of changes may wait. Below the usual Options.Memory, one large
 // change does not count: it would leave a gap however fast the target is. The caller holds mu.
-func (k *Continuous) capacity() int64 {
-	if k.opt.Memory >= defaultMemory {
-		return k.opt.Memory
+func (c *Continuous) capacity() int64 {
+	if c.opt.Memory >= defaultMemory {
+		return c.opt.Memory
 	}
-	return min(k.opt.Memory+k.largest, defaultMemory)
+	return min(c.opt.Memory+c.largest, defaultMemory)
 }
 
 // signal puts a value into a channel of capacity 1, unless it already holds one.
@@ -187,49 +187,49 @@ func signal(c chan struct{}) {
 	}
 }
 
-// last returns the queued segment to which c should be added. It starts a new segment if the last
-// one is full, or if c does not follow it directly. The caller holds mu.
-func (k *Continuous) last(c *engine.Change) *packed {
-	if n := len(k.queue); n > 0 {
-		if p := k.queue[n-1]; p.head.Last+1 == c.Number && len(p.body)+len(c.Bytes) < segmentSize {
+// last returns the queued segment to which change should be added. It starts a new segment if the last
+// one is full, or if change does not follow it directly. The caller holds mu.
+func (c *Continuous) last(change *engine.Change) *packed {
+	if n := len(c.queue); n > 0 {
+		if p := c.queue[n-1]; p.header.Last+1 == change.Number && len(p.body)+len(change.Bytes) < segmentSize {
 			return p
 		}
 	}
 	p := new(packed)
-	if n := len(k.spare); n > 0 {
-		p.body, k.spare = k.spare[n-1], k.spare[:n-1]
+	if n := len(c.spare); n > 0 {
+		p.body, c.spare = c.spare[n-1], c.spare[:n-1]
 	}
-	k.queue = append(k.queue, p)
+	c.queue = append(c.queue, p)
 	return p
 }
 
 // needCopy requests a full copy that includes the given change. The caller holds mu.
-func (k *Continuous) needCopy(change uint64) {
-	k.broken = change
-	signal(k.copyNow)
+func (c *Continuous) needCopy(change uint64) {
+	c.broken = change
+	signal(c.copyNow)
 }
 
 // beginRound is called when the log writer starts a round of uploads. It returns the number of the
 // latest change. The writer will store all changes up to that one, so beginRound also clears any
 // pending request for a flush.
-func (k *Continuous) beginRound() (last uint64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (c *Continuous) beginRound() (last uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	select {
-	case <-k.flush:
+	case <-c.flush:
 	default:
 	}
-	return k.tails.last
+	return c.tails.last
 }
 
 // take removes the oldest segment from the queue. It returns nil if there is none that begins at or
 // before the change last.
-func (k *Continuous) take(last uint64) (p *packed) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if len(k.queue) > 0 && k.queue[0].head.First <= last {
-		p, k.queue = k.queue[0], k.queue[1:]
-		k.packed = p.head.First
+func (c *Continuous) take(last uint64) (p *packed) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.queue) > 0 && c.queue[0].header.First <= last {
+		p, c.queue = c.queue[0], c.queue[1:]
+		c.packed = p.header.First
 	}
 	return p
 }
@@ -239,57 +239,57 @@ func (k *Continuous) take(last uint64) (p *packed) {
 const keepSpare = time.Minute
 
 // reuse keeps the memory of a stored segment for the next ones, to reduce garbage collection.
-func (k *Continuous) reuse(p *packed) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (c *Continuous) reuse(p *packed) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if len(p.body) >= cap(p.body)/4 {
-		k.needed = time.Now()
+		c.needed = time.Now()
 	}
-	if time.Since(k.needed) > keepSpare {
-		k.spare = nil
-	} else if len(k.spare) < 2 { // One is filled while the other is being stored.
-		k.spare = append(k.spare, p.body[:0])
+	if time.Since(c.needed) > keepSpare {
+		c.spare = nil
+	} else if len(c.spare) < 2 { // One is filled while the other is being stored.
+		c.spare = append(c.spare, p.body[:0])
 	}
 }
 
 // stored records that size bytes of changes have reached the target.
-func (k *Continuous) stored(size int64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.stats.Error = ""
-	k.waiting, k.packed = k.waiting-size, 0
-	k.oldest = time.Time{}
-	if len(k.queue) > 0 {
-		k.oldest = k.queue[0].began
+func (c *Continuous) stored(size int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stats.Error = ""
+	c.waiting, c.packed = c.waiting-size, 0
+	c.oldest = time.Time{}
+	if len(c.queue) > 0 {
+		c.oldest = c.queue[0].began
 	}
 }
 
 // failed records why changes cannot be stored now. If another server has taken over the backup,
 // failed stops Run. It logs no warning in that case, because the code that manages this server's
 // lease reports the takeover.
-func (k *Continuous) failed(err error) {
-	k.mu.Lock()
-	first, stop := k.stats.Error == "", k.stop
-	k.stall.log.fail(first)
-	k.stats.Error = err.Error()
-	k.mu.Unlock()
+func (c *Continuous) failed(err error) {
+	c.mu.Lock()
+	first, stop := c.stats.Error == "", c.stop
+	c.stall.log.fail(first)
+	c.stats.Error = err.Error()
+	c.mu.Unlock()
 	if errors.Is(err, engine.ErrLost) {
 		stop()
 	} else if first {
-		k.log.Warn("writing to the continuous backup failed; retrying, but the latest changes are not backed up until that succeeds", "error", err)
+		c.log.Warn("writing to the continuous backup failed; retrying, but the latest changes are not backed up until that succeeds", "error", err)
 	}
 }
 
 // awaitLog flushes the changes up to the given one, and waits until they are stored.
-func (k *Continuous) awaitLog(ctx context.Context, change uint64) error {
+func (c *Continuous) awaitLog(ctx context.Context, change uint64) error {
 	for {
-		k.mu.Lock()
-		queued := len(k.queue) > 0 && k.queue[0].head.First <= change
-		waits := queued || k.packed > 0 && k.packed <= change
+		c.mu.Lock()
+		queued := len(c.queue) > 0 && c.queue[0].header.First <= change
+		waits := queued || c.packed > 0 && c.packed <= change
 		if queued {
-			signal(k.flush)
+			signal(c.flush)
 		}
-		k.mu.Unlock()
+		c.mu.Unlock()
 		if !waits {
 			return nil
 		}
@@ -300,18 +300,18 @@ func (k *Continuous) awaitLog(ctx context.Context, change uint64) error {
 }
 
 // Stats returns the backup's statistics.
-func (k *Continuous) Stats() report.ContinuousStats {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	s := k.stats
-	s.On, s.Waiting = true, k.waiting
-	if !k.oldest.IsZero() {
-		s.Behind = max(time.Since(k.oldest), 0)
+func (c *Continuous) Stats() report.ContinuousStats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.stats
+	s.On, s.Waiting = true, c.waiting
+	if !c.oldest.IsZero() {
+		s.Behind = max(time.Since(c.oldest), 0)
 	}
-	s.Incomplete = s.Copies == 0 && !k.writer.linked || k.broken > k.copied
-	s.Stalled = k.stall.duration(&s)
+	s.Incomplete = s.Copies == 0 && !c.writer.linked || c.broken > c.copied
+	s.Stalled = c.stall.duration(&s)
 	// If nothing can be stored at all, report that now rather than after a minute.
-	if k.writer.g.name == "" && s.CopyError == "" {
+	if c.writer.g.name == "" && s.CopyError == "" {
 		s.CopyError = s.Error
 	}
 	return s
@@ -325,22 +325,22 @@ func (k *Continuous) Stats() report.ContinuousStats {
 // While a full copy is in progress, the chunks that still have to be uploaded are kept in a
 // temporary file next to the database. The parameter rate limits the speed of a full copy, in bytes
 // per second; 0 means no limit.
-func (k *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64) {
-	tempParent := filepath.Dir(k.path)
+func (c *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64) {
+	tempParent := filepath.Dir(c.path)
 	atomicfile.RemoveTemp(tempParent)
-	removeOldCopies(k.path)
-	k.copies = newCopier(k, store, tempParent, rate)
+	removeOldCopies(c.path)
+	c.copies = newCopier(c, store, tempParent, rate)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	k.mu.Lock()
-	k.stop = stop
-	k.mu.Unlock()
+	c.mu.Lock()
+	c.stop = stop
+	c.mu.Unlock()
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	tasks.Go(func() { k.runCopies(ctx, k.copies) })
-	tasks.Go(func() { k.watchOthers(ctx) })
-	tasks.Go(func() { k.writer.joins.run(ctx) })
-	k.writer.run(ctx)
+	tasks.Go(func() { c.runCopies(ctx, c.copies) })
+	tasks.Go(func() { c.watchOthers(ctx) })
+	tasks.Go(func() { c.writer.joins.run(ctx) })
+	c.writer.run(ctx)
 }
 
 // ErrBehind means that [Continuous.Close] could not bring the backup up to date, so a restore would
@@ -356,8 +356,8 @@ const maxCopyAtClose = 512 << 20
 // restored otherwise, for example because the backup has no full copy yet. Call Close after Run has
 // returned and the database has stopped accepting writes, but before the engine is closed. Any
 // error matches [ErrBehind].
-func (k *Continuous) Close(ctx context.Context) error {
-	if !k.opened() {
+func (c *Continuous) Close(ctx context.Context) error {
+	if !c.opened() {
 		return nil
 	}
 	storing, cancel := ctx, func() {}
@@ -366,13 +366,13 @@ func (k *Continuous) Close(ctx context.Context) error {
 		storing, cancel = context.WithDeadline(ctx, end.Add(-time.Until(end)/10))
 	}
 	defer cancel()
-	err := k.writer.ship(storing)
+	err := c.writer.ship(storing)
 	// After a handover the store is already closed, and the successor makes the full copy.
-	if err == nil && k.Stats().Incomplete && succession.LeavingOf(ctx) == nil {
-		err = k.lastCopy(storing)
+	if err == nil && c.Stats().Incomplete && succession.LeavingOf(ctx) == nil {
+		err = c.lastCopy(storing)
 	}
-	if k.copies != nil {
-		k.copies.end(ctx)
+	if c.copies != nil {
+		c.copies.end(ctx)
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrBehind, err)
@@ -380,17 +380,17 @@ func (k *Continuous) Close(ctx context.Context) error {
 	return err
 }
 
-func (k *Continuous) lastCopy(ctx context.Context) error {
-	if k.copies == nil {
+func (c *Continuous) lastCopy(ctx context.Context) error {
+	if c.copies == nil {
 		return errors.New("the backup needs a full copy, but Close cannot make one because Run was not called")
 	}
-	info, err := os.Stat(k.path)
+	info, err := os.Stat(c.path)
 	if err != nil {
 		return err
 	}
 	if info.Size() > maxCopyAtClose {
 		return fmt.Errorf("the backup needs a full copy, but the file is too large (%d MiB) to copy without delaying Close", info.Size()>>20)
 	}
-	k.copies.rate, k.copies.awaitLog = 0, func(ctx context.Context, _ uint64) error { return k.writer.ship(ctx) }
-	return k.copies.make(ctx)
+	c.copies.rate, c.copies.awaitLog = 0, func(ctx context.Context, _ uint64) error { return c.writer.ship(ctx) }
+	return c.copies.make(ctx)
 }

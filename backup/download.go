@@ -14,7 +14,7 @@ const chunkRequests = 32
 
 // A download lists the chunks that must be fetched to write a full copy to a file.
 type download struct {
-	head   *copyHead
+	header *copyHeader
 	chunks []wantedChunk
 }
 
@@ -25,8 +25,8 @@ type wantedChunk struct {
 }
 
 // newDownload lists each chunk of a full copy once. It omits zeros, which are not stored.
-func newDownload(h *copyHead, chunks [][sha256.Size]byte) *download {
-	d := &download{head: h}
+func newDownload(h *copyHeader, chunks [][sha256.Size]byte) *download {
+	d := &download{header: h}
 	zeros, index := h.zeros(), map[[sha256.Size]byte]int{}
 	for i, hash := range chunks {
 		if hash == zeros {
@@ -47,17 +47,17 @@ func (d *download) writeTo(ctx context.Context, c *client, to *os.File) error {
 	if err := to.Truncate(0); err != nil {
 		return err
 	}
-	if err := to.Truncate(d.head.Bytes); err != nil { // Holes read as zeros.
+	if err := to.Truncate(d.header.Bytes); err != nil { // Holes read as zeros.
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	workers := int(min(chunkRequests, maxChunk/d.head.Chunk))
+	workers := int(min(chunkRequests, maxChunk/d.header.Chunk))
 	err := parallel.Do(ctx, workers, len(d.chunks), func(n int) (struct{}, error) {
 		chunk := &d.chunks[n]
-		b, err := readChunk(ctx, c, chunk.hash, d.head.length(chunk.at[0]))
+		b, err := readChunk(ctx, c, chunk.hash, d.header.length(chunk.at[0]))
 		for i := 0; err == nil && i < len(chunk.at); i++ {
-			_, err = to.WriteAt(b, int64(chunk.at[i])*d.head.Chunk)
+			_, err = to.WriteAt(b, int64(chunk.at[i])*d.header.Chunk)
 		}
 		return struct{}{}, err
 	}, func(_ int, _ struct{}, err error) error {

@@ -74,22 +74,22 @@ func (t *tails) after(change uint64) tail {
 	return tailUnknown
 }
 
-// trackTails makes k.tails remember every switch between records and edits from now on, instead of
+// trackTails makes c.tails remember every switch between records and edits from now on, instead of
 // only the last one. It must be called before the first full copy.
-func (k *Continuous) trackTails() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.tails.enabled = true
+func (c *Continuous) trackTails() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tails.enabled = true
 }
 
 // describeEnd sets h.Tail, which says whether a full copy ends with a record or an edit. If the
 // copy ends with the latest change, it also sets h.LSN.
-func (k *Continuous) describeEnd(h *copyHead) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	h.Tail = k.tails.after(h.Change)
-	if h.Change == k.tails.last {
-		h.LSN = k.tails.lsn
+func (c *Continuous) describeEnd(h *copyHeader) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h.Tail = c.tails.after(h.Change)
+	if h.Change == c.tails.last {
+		h.LSN = c.tails.lsn
 	}
 }
 
@@ -113,7 +113,7 @@ func (f *finder) findEdits(ctx context.Context) error {
 	}
 	edited := make([]bool, len(suspects))
 	err := inParallel(ctx, len(suspects), func(ctx context.Context, i int) (err error) {
-		edited[i], err = suspects[i].hasEdits(ctx, f.c, f.starts[suspects[i]].Pos, uneditedHead{})
+		edited[i], err = suspects[i].hasEdits(ctx, f.client, f.starts[suspects[i]].Pos, uneditedHeader{})
 		if isMissing(err) || errors.Is(err, engine.ErrNewer) {
 			return nil
 		}
@@ -128,7 +128,7 @@ func (f *finder) findEdits(ctx context.Context) error {
 // hasEdits reports whether a generation contains an edit, such as a purge. The generation must have
 // begun at position pos and added no records. The log does not distinguish an edit from a write
 // that only stores snapshots, so such a write also counts, unless it is in the range except.
-func (g *generation) hasEdits(ctx context.Context, c *client, pos uint64, except uneditedHead) (bool, error) {
+func (g *generation) hasEdits(ctx context.Context, c *client, pos uint64, except uneditedHeader) (bool, error) {
 	var copied uint64
 	if n := len(g.copies); n > 0 {
 		h, _, err := g.readCopy(ctx, c, &g.copies[n-1])
@@ -142,7 +142,7 @@ func (g *generation) hasEdits(ctx context.Context, c *client, pos uint64, except
 
 // logHasEdits is like hasEdits, but examines only the log after the given change. pos is the
 // position after that change.
-func (g *generation) logHasEdits(ctx context.Context, c *client, change, pos uint64, except uneditedHead) (bool, error) {
+func (g *generation) logHasEdits(ctx context.Context, c *client, change, pos uint64, except uneditedHeader) (bool, error) {
 	var plan []placedSegment
 	covered := change
 	for _, s := range g.log {

@@ -38,7 +38,7 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 				return nil
 			}
 			// A kill can leave an incomplete start, but not a corrupt one.
-			if _, err := g.readStart(ctx, f.c); !errors.Is(err, errIncomplete) {
+			if _, err := g.readStart(ctx, f.client); !errors.Is(err, errIncomplete) {
 				return nil
 			}
 		}
@@ -49,7 +49,7 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 	}
 	names := map[string][]string{}
 	for _, prefix := range []string{generationsIn, chunksIn, archiveIn, busyIn} {
-		listed, err := f.c.list(ctx, prefix)
+		listed, err := f.client.list(ctx, prefix)
 		if err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 		return &MomentError{Wanted: when, Why: fmt.Errorf("%w: the target contains objects of a backup (%s, such as %s), but no full copy that this release can read: "+
 			"check whether an expiry rule of the store has removed objects, or whether a newer release of savepoint wrote the backup", engine.ErrCorrupt, plural.Count(len(remains), "object"), slices.Min(remains))}
 	}
-	if d, ok := f.c.to.(dir); ok { // Its List does not distinguish a disk that is not mounted.
+	if d, ok := f.client.to.(dir); ok { // Its List does not distinguish a disk that is not mounted.
 		if _, err := os.Stat(filepath.Dir(filepath.Clean(string(d)))); err != nil {
 			return &MomentError{Wanted: when, Why: err}
 		}

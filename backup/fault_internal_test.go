@@ -78,8 +78,8 @@ func TestDir_Faults(t *testing.T) {
 func copierTo(t Target) *copier { return newCopier(New("x.db", Options{Target: t}, nil), nil, "", 0) }
 
 // storeFile stores the chunks of a file as a full copy does, but with the smallest chunk size.
-func storeFile(t *testing.T, m *copier, file []byte) (s *spool, stored int64, err error) {
-	known, _, err := m.knownChunks(t.Context())
+func storeFile(t *testing.T, c *copier, file []byte) (s *spool, stored int64, err error) {
+	known, _, err := c.knownChunks(t.Context())
 	require.NoError(t, err)
 	f, err := os.Create(filepath.Join(t.TempDir(), "chunks"))
 	require.NoError(t, err)
@@ -89,22 +89,22 @@ func storeFile(t *testing.T, m *copier, file []byte) (s *spool, stored int64, er
 		_, err := s.Write(part)
 		require.NoError(t, err)
 	}
-	stored, err = m.storeChunks(t.Context(), s)
+	stored, err = c.storeChunks(t.Context(), s)
 	return s, stored, err
 }
 
 // TestKnownChunks checks that a chunk that no full copy lists does not count as known, because a
 // killed process may have left it incomplete.
 func TestKnownChunks(t *testing.T) {
-	m := copierTo(Dir(t.TempDir()))
-	c := m.c
+	copies := copierTo(Dir(t.TempDir()))
+	c := copies.client
 	putRandomBackup(t, c, rand.New(rand.NewPCG(1, 0)))
-	known, _, err := m.knownChunks(t.Context())
+	known, _, err := copies.knownChunks(t.Context())
 	require.NoError(t, err)
 	require.NotEmpty(t, known)
 	half := chunkName(sha256.Sum256([]byte("whole")))
 	require.NoError(t, c.put(t.Context(), half, []byte("who")))
-	again, _, err := m.knownChunks(t.Context())
+	again, _, err := copies.knownChunks(t.Context())
 	require.NoError(t, err)
 	known[half] = false
 	assert.Equal(t, known, again)
@@ -128,8 +128,8 @@ func TestFollowed(t *testing.T) {
 		for n := range uint64(3) {
 			p.add(&engine.Change{Number: n + 1, Pos: n + 1, Time: firstTime, Bytes: []byte("x")})
 		}
-		p.head.LSN = test.lsn
-		require.NoError(t, p.seal())
+		p.header.LSN = test.lsn
+		require.NoError(t, p.encode())
 		g := generation{name: generationName(1, test.lsn), log: []segment{p.segment}}
 		require.NoError(t, c.put(t.Context(), g.object(p.name()), p.object))
 		got := followed(t.Context(), c, &g, &engine.Origin{LSN: test.from, Repeated: test.repeated})
@@ -149,7 +149,7 @@ func TestFinder_Refuses(t *testing.T) {
 	hour := func(n int) time.Time { return time.Date(2026, 12, 21, n, 0, 0, 0, time.UTC) }
 	begin := func(number uint64, at time.Time) *generation {
 		g := &generation{number: number, opening: number, name: generationName(number, number)}
-		object, err := seal(&startHead{Object: objectFor + "start" + format, Store: "x", Opening: number, Time: at}, nil)
+		object, err := encodeObject(&startHeader{Object: objectFor + "start" + format, Store: "x", Opening: number, Time: at}, nil)
 		require.NoError(t, err)
 		require.NoError(t, c.put(t.Context(), g.object(startName), object))
 		return g
@@ -157,7 +157,7 @@ func TestFinder_Refuses(t *testing.T) {
 	commit := func(g *generation, change uint64, at time.Time) {
 		var p packed
 		p.add(&engine.Change{Number: change, Time: at, Pos: change, Bytes: []byte("x")})
-		require.NoError(t, p.seal())
+		require.NoError(t, p.encode())
 		require.NoError(t, c.put(t.Context(), g.object(p.name()), p.object))
 	}
 	find := func(when Moment) (uint64, *MomentError) {

@@ -20,8 +20,8 @@ import (
 
 // copier makes full copies.
 type copier struct {
-	k          *Continuous
-	c          *client
+	backup     *Continuous
+	client     *client
 	store      engine.Backuper
 	tempParent string // the directory for temporary files
 	rate       int64
@@ -36,18 +36,18 @@ type copier struct {
 	sure map[string]bool // the chunks that were found intact or corrupt since the latest copy
 }
 
-func newCopier(k *Continuous, store engine.Backuper, tempParent string, rate int64) *copier {
-	m := &copier{k: k, c: k.c.onFailure(k.copyFailed), store: store, tempParent: tempParent, rate: rate, awaitLog: k.awaitLog, sure: map[string]bool{}}
-	m.checks = checkState{turn: int(rand.Uint32() >> 2), unwatched: k.watchEdits()}
-	return m
+func newCopier(c *Continuous, store engine.Backuper, tempParent string, rate int64) *copier {
+	copies := &copier{backup: c, client: c.client.onFailure(c.copyFailed), store: store, tempParent: tempParent, rate: rate, awaitLog: c.awaitLog, sure: map[string]bool{}}
+	copies.checks = checkState{turn: int(rand.Uint32() >> 2), unwatched: c.watchEdits()}
+	return copies
 }
 
 // copyFailed records why a full copy cannot be stored right now.
-func (k *Continuous) copyFailed(err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.stall.copyFailed(&k.stats)
-	k.stats.CopyError = err.Error()
+func (c *Continuous) copyFailed(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stall.copyFailed(&c.stats)
+	c.stats.CopyError = err.Error()
 }
 
 // copyWorkers is the number of chunks that are stored concurrently.
@@ -69,60 +69,60 @@ func removeOldCopies(path string) {
 }
 
 // make stores a full copy, and then prunes the backup.
-func (m *copier) make(ctx context.Context) error {
-	k := m.k
+func (c *copier) make(ctx context.Context) error {
+	b := c.backup
 	began := time.Now()
-	k.mu.Lock()
-	requests := k.requests
-	k.mu.Unlock()
+	b.mu.Lock()
+	requests := b.requests
+	b.mu.Unlock()
 	if len(requests) > 0 { // The file was re-encrypted, so the earlier copies have to expire.
-		m.latest.hidden = true
+		c.latest.hidden = true
 	}
-	if err := m.begin(ctx); err != nil {
+	if err := c.begin(ctx); err != nil {
 		return err
 	}
-	report, stored, err := m.copy(ctx)
+	report, stored, err := c.copy(ctx)
 	for errors.Is(err, errPruned) {
-		report, stored, err = m.copy(ctx)
+		report, stored, err = c.copy(ctx)
 	}
 	if err != nil {
 		return err // The next attempt reuses the stored chunks.
 	}
-	clear(m.sure)
-	k.mu.Lock()
-	k.copied = max(k.copied, report.Change)
-	k.stats.Copies++
-	k.stats.Copy, k.stats.Checked, k.stats.CopyError = report.Time, report.Time, ""
+	clear(c.sure)
+	b.mu.Lock()
+	b.copied = max(b.copied, report.Change)
+	b.stats.Copies++
+	b.stats.Copy, b.stats.Checked, b.stats.CopyError = report.Time, report.Time, ""
 	for _, stored := range requests {
 		close(stored)
 	}
-	k.requests = k.requests[len(requests):]
-	if k.broken <= k.copied && len(k.requests) == 0 {
+	b.requests = b.requests[len(requests):]
+	if b.broken <= b.copied && len(b.requests) == 0 {
 		select {
-		case <-k.copyNow: // This copy satisfies a request made in the meantime.
+		case <-b.copyNow: // This copy satisfies a request made in the meantime.
 		default:
 		}
 	}
-	k.mu.Unlock()
-	k.log.Info("stored a full copy of the database file in the continuous backup", "bytes", report.Bytes, "new", stored, "took", time.Since(began))
-	m.pruning.clean = false
-	m.prune(ctx, nil)
+	b.mu.Unlock()
+	b.log.Info("stored a full copy of the database file in the continuous backup", "bytes", report.Bytes, "new", stored, "took", time.Since(began))
+	c.pruning.clean = false
+	c.prune(ctx, nil)
 	return nil
 }
 
 // end is called by Close, after the last change has been stored.
-func (m *copier) end(ctx context.Context) {
-	m.release(ctx)
-	m.storeUnedited(ctx)
+func (c *copier) end(ctx context.Context) {
+	c.release(ctx)
+	c.storeUnedited(ctx)
 }
 
 // copy stores a full copy, and returns how many of its bytes were new to the target.
-func (m *copier) copy(ctx context.Context) (report engine.BackupReport, stored int64, err error) {
-	known, first, err := m.knownChunks(ctx)
+func (c *copier) copy(ctx context.Context) (report engine.BackupReport, stored int64, err error) {
+	known, first, err := c.knownChunks(ctx)
 	if err != nil {
 		return report, 0, err
 	}
-	hidden, err := atomicfile.NewTempDir(m.tempParent)
+	hidden, err := atomicfile.NewTempDir(c.tempParent)
 	if err != nil {
 		return report, 0, err
 	}
@@ -133,61 +133,61 @@ func (m *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 	}
 	defer file.Close()
 	s, path := newSpool(file, chunkSize, known), filepath.Join(hidden.Path, "copy.db")
-	if report, err = m.store.Backup(ctx, path, engine.BackupOptions{Rate: m.rate, Temporary: true, Stream: s}); err != nil {
+	if report, err = c.store.Backup(ctx, path, engine.BackupOptions{Rate: c.rate, Temporary: true, Stream: s}); err != nil {
 		return report, 0, err
 	}
 	if s.bytes == 0 && len(s.partial) == 0 { // The store ignores Stream.
 		err = s.writeFile(path)
 	}
 	if err == nil {
-		stored, err = m.storeChunks(ctx, s)
+		stored, err = c.storeChunks(ctx, s)
 	}
 	if err != nil {
 		return report, 0, err
 	}
-	h := copyHead{Object: copyObject, Change: report.Change, Pos: report.Pos, Time: storedTime(report.Time),
+	h := copyHeader{Object: copyObject, Change: report.Change, Pos: report.Pos, Time: storedTime(report.Time),
 		Machines: report.Machines, Bytes: s.bytes, Chunk: int64(chunkSize)}
-	h.Edited = m.lastEdited(&h, first)
-	return report, stored, m.storeManifest(ctx, &h, s.chunks)
+	h.Edited = c.lastEdited(&h, first)
+	return report, stored, c.storeManifest(ctx, &h, s.chunks)
 }
 
 // storeManifest completes a full copy by storing its manifest. It first checks that the target has
 // all the copy's chunks, and waits until the log is stored up to the copy's last change.
-func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha256.Size]byte) error {
-	if err := m.awaitPrunes(ctx, chunks); err != nil {
+func (c *copier) storeManifest(ctx context.Context, h *copyHeader, chunks [][sha256.Size]byte) error {
+	if err := c.awaitPrunes(ctx, chunks); err != nil {
 		return err
 	}
-	there, err := readChunks(ctx, m.c)
+	there, err := readChunks(ctx, c.client)
 	if err != nil {
 		return err
 	}
 	if name := h.missingChunk(chunks, there); name != "" {
 		return fmt.Errorf("%w: the chunk %s was stored earlier, but is missing from the target now", engine.ErrCorrupt, name)
 	}
-	m.k.describeEnd(h)
-	manifest, err := seal(h, appendHashes(nil, chunks))
+	c.backup.describeEnd(h)
+	manifest, err := encodeObject(h, appendHashes(nil, chunks))
 	if err != nil {
 		return err
 	}
-	if err := m.awaitLog(ctx, h.Change); err != nil {
+	if err := c.awaitLog(ctx, h.Change); err != nil {
 		return err
 	}
-	if err := m.restoreStart(ctx); err != nil {
+	if err := c.restoreStart(ctx); err != nil {
 		return err
 	}
 	at := full{h.Change, h.Pos, h.Time}
-	name := m.k.writer.g.object(at.name())
+	name := c.backup.writer.g.object(at.name())
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if err := m.c.put(ctx, name, manifest); err != nil {
+	if err := c.client.put(ctx, name, manifest); err != nil {
 		if !final(err) {
-			m.abandoned = time.Now()
+			c.abandoned = time.Now()
 		}
 		return err
 	}
-	m.latest = baseline{name: name, head: *h, chunks: chunks, unedited: h.Change, watched: true}
-	m.k.forgetEdits(h.Change)
+	c.latest = baseline{name: name, header: *h, chunks: chunks, unedited: h.Change, watched: true}
+	c.backup.forgetEdits(h.Change)
 	return nil
 }
 
@@ -196,14 +196,14 @@ func (m *copier) storeManifest(ctx context.Context, h *copyHead, chunks [][sha25
 // exists and either the latest copy lists it or this process has stored or read it. Other chunks
 // may have been left incomplete by a killed process. first reports that the target has no full copy
 // yet.
-func (m *copier) knownChunks(ctx context.Context) (known map[string]bool, first bool, err error) {
-	there, err := readChunks(ctx, m.c)
+func (c *copier) knownChunks(ctx context.Context) (known map[string]bool, first bool, err error) {
+	there, err := readChunks(ctx, c.client)
 	if err != nil {
 		return nil, false, err
 	}
-	latest := m.latest.chunks
+	latest := c.latest.chunks
 	if latest == nil {
-		if latest, first, err = readLatestChunks(ctx, m.c); err != nil {
+		if latest, first, err = readLatestChunks(ctx, c.client); err != nil {
 			return nil, false, err
 		}
 	}
@@ -215,7 +215,7 @@ func (m *copier) knownChunks(ctx context.Context) (known map[string]bool, first 
 		name := chunkName(id)
 		known[name] = there[name]
 	}
-	for name, intact := range m.sure {
+	for name, intact := range c.sure {
 		known[name] = intact && there[name]
 	}
 	return known, first, nil
@@ -243,19 +243,19 @@ var maxDeflated = threshold.New("backup.maxDeflated", 1024, 1)
 
 // storeChunks uploads the chunks that the spool s has buffered, except for chunks that the target
 // already has intact. It returns the number of bytes uploaded.
-func (m *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err error) {
+func (c *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err error) {
 	if err := s.flush(); err != nil {
 		return 0, err
 	}
 	codec := byte(codecDeflate)
-	if len(s.kept) > maxDeflated || m.k.Stats().Incomplete { // Speed matters more than size.
+	if len(s.kept) > maxDeflated || c.backup.Stats().Incomplete { // Speed matters more than size.
 		codec = codecSnappy
 	}
 	err = inParallel(ctx, len(s.kept), func(ctx context.Context, i int) error {
 		chunk, name := s.kept[i], chunkName(s.kept[i].id)
 		_, intact := s.known[name]
 		if intact {
-			_, err := readChunk(ctx, m.c, chunk.id, int64(chunk.length))
+			_, err := readChunk(ctx, c.client, chunk.id, int64(chunk.length))
 			intact = err == nil
 		}
 		var object []byte
@@ -264,14 +264,14 @@ func (m *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err e
 			if object, err = s.object(i, codec); err != nil {
 				return err
 			}
-			if err := m.c.put(ctx, name, object); err != nil {
+			if err := c.client.put(ctx, name, object); err != nil {
 				return err
 			}
 		}
-		m.k.chunkStored()
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.sure[name] = true
+		c.backup.chunkStored()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.sure[name] = true
 		stored += int64(len(object))
 		return nil
 	})

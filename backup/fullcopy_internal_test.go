@@ -26,10 +26,10 @@ func TestFullCopy_Requests(t *testing.T) {
 	for change, left := range map[uint64]int{5: 0, 6: 1} {
 		dir := t.TempDir()
 		require.NoError(t, os.Mkdir(filepath.Join(dir, "backup"), 0o700))
-		k := New(filepath.Join(dir, "game.db"), Options{Target: Dir(filepath.Join(dir, "backup"))}, nil)
-		k.writer.g = generation{name: "000001-0000000000000001", number: 1, opening: 1}
-		k.needCopy(change)
-		require.NoError(t, newCopier(k, copiesUpTo(5), dir, 0).make(t.Context()))
-		assert.Len(t, k.copyNow, left, "change %d", change)
+		c := New(filepath.Join(dir, "game.db"), Options{Target: Dir(filepath.Join(dir, "backup"))}, nil)
+		c.writer.g = generation{name: "000001-0000000000000001", number: 1, opening: 1}
+		c.needCopy(change)
+		require.NoError(t, newCopier(c, copiesUpTo(5), dir, 0).make(t.Context()))
+		assert.Len(t, c.copyNow, left, "change %d", change)
 	}
 }

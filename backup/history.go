@@ -54,9 +54,9 @@ func (e *HistoriesError) Error() string {
 // A finder holds a listing of a backup's generations. It works out how they form histories, and
 // locates points in time in them.
 type finder struct {
-	c      *client
+	client *client
 	all    []*generation
-	starts map[*generation]*startHead // nil if the start object is unreadable
+	starts map[*generation]*startHeader // nil if the start object is unreadable
 	eras   map[*generation][]engine.Era
 	edited map[*generation]bool // see findEdits
 }
@@ -66,8 +66,8 @@ func newFinder(ctx context.Context, c *client) (*finder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &finder{c: c, all: all, starts: map[*generation]*startHead{}, eras: map[*generation][]engine.Era{}, edited: map[*generation]bool{}}
-	starts := make([]*startHead, len(all))
+	f := &finder{client: c, all: all, starts: map[*generation]*startHeader{}, eras: map[*generation][]engine.Era{}, edited: map[*generation]bool{}}
+	starts := make([]*startHeader, len(all))
 	err = inParallel(ctx, len(all), func(ctx context.Context, i int) error {
 		s, err := all[i].readStart(ctx, c)
 		if err == nil {
@@ -109,12 +109,12 @@ func (f *finder) ofOpening(o *engine.Origin) *generation {
 
 // next creates, in memory, the generation that begins with the Open that o describes. It also
 // returns the generation's start object, with Follows unset.
-func (f *finder) next(o *engine.Origin) (*generation, *startHead) {
+func (f *finder) next(o *engine.Origin) (*generation, *startHeader) {
 	number := uint64(1)
 	for _, g := range f.all {
 		number = max(number, g.number+1)
 	}
-	s := &startHead{Object: objectFor + "start" + format, Store: fmt.Sprintf("%x", o.Store), Opening: o.Opening, Time: storedTime(time.Now()), Pos: o.Pos, Made: o.Made}
+	s := &startHeader{Object: objectFor + "start" + format, Store: fmt.Sprintf("%x", o.Store), Opening: o.Opening, Time: storedTime(time.Now()), Pos: o.Pos, Made: o.Made}
 	if o.History != nil {
 		s.eras = o.History.Eras
 	}
@@ -143,7 +143,7 @@ func (f *finder) erasOf(g *generation) []engine.Era {
 
 // linkedEras returns the eras of a generation written by release 0.1, which did not store them. It
 // derives them, as far as possible, from the chain of generations that g continues.
-func (f *finder) linkedEras(g *generation, s *startHead) (eras []engine.Era) {
+func (f *finder) linkedEras(g *generation, s *startHeader) (eras []engine.Era) {
 	own := engine.Era{ID: g.opening, After: s.Pos}
 	if s.Follows != nil {
 		if before := f.named(s.Follows.Generation); before != nil && before.number < g.number {
@@ -339,7 +339,7 @@ func (f *finder) copied(ctx context.Context, g *generation, change uint64) (time
 		if s := f.starts[g]; s != nil && s.Copied.Equal(way.copy.time) {
 			return s.Copied, nil
 		}
-		_, _, err := way.g.readCopy(ctx, f.c, &way.copy)
+		_, _, err := way.g.readCopy(ctx, f.client, &way.copy)
 		if err == nil {
 			return way.copy.time, nil
 		}
@@ -365,7 +365,7 @@ func (f *finder) belongsTo(store string) bool {
 
 // otherHistory returns the latest Moment of a history that the new generation g does not continue,
 // or nil if there is none.
-func (f *finder) otherHistory(g *generation, s *startHead) *Moment {
+func (f *finder) otherHistory(g *generation, s *startHeader) *Moment {
 	f.starts[g] = s
 	for _, end := range f.histories() {
 		if end.pos() > f.common(end, g) {

@@ -24,17 +24,17 @@ type worldFile struct {
 
 // world writes the generations that result from opening several files with one target.
 type world struct {
-	t     *testing.T
-	c     *client
-	rng   *rand.Rand
-	now   time.Time
-	last  uint64           // generation
-	old   bool             // use the format of release 0.1
-	has   map[string][]int // records, by the name of the generation that ends with them
-	from  map[string]int   // how many of those records existed when the generation began
-	when  map[string]time.Time
-	made  int          // records
-	saved map[int]bool // records written in a run that had a backup
+	t      *testing.T
+	client *client
+	rng    *rand.Rand
+	now    time.Time
+	last   uint64           // generation
+	old    bool             // use the format of release 0.1
+	has    map[string][]int // records, by the name of the generation that ends with them
+	from   map[string]int   // how many of those records existed when the generation began
+	when   map[string]time.Time
+	made   int          // records
+	saved  map[int]bool // records written in a run that had a backup
 }
 
 // open simulates opening a file and adding records. The run is backed up if stored is true.
@@ -56,7 +56,7 @@ func (w *world) open(f *worldFile, records int, stored bool) {
 	}
 	w.last++
 	g := generation{name: generationName(w.last, opening), number: w.last, opening: opening}
-	s := startHead{Object: objectFor + "start" + format, Store: "x", Opening: opening, Time: w.now, Pos: pos}
+	s := startHeader{Object: objectFor + "start" + format, Store: "x", Opening: opening, Time: w.now, Pos: pos}
 	eras := f.eras
 	if w.old {
 		eras = nil
@@ -66,20 +66,20 @@ func (w *world) open(f *worldFile, records int, stored bool) {
 			}
 		}
 	}
-	object, err := seal(&s, appendEras(nil, eras))
+	object, err := encodeObject(&s, appendEras(nil, eras))
 	require.NoError(w.t, err)
-	require.NoError(w.t, w.c.put(w.t.Context(), g.object(startName), object))
+	require.NoError(w.t, w.client.put(w.t.Context(), g.object(startName), object))
 	var p packed
 	end := uint64(len(f.records))
 	p.add(&engine.Change{Number: end + 1, Pos: end, Time: w.now, Bytes: []byte("x")})
-	require.NoError(w.t, p.seal())
-	require.NoError(w.t, w.c.put(w.t.Context(), g.object(p.name()), p.object))
+	require.NoError(w.t, p.encode())
+	require.NoError(w.t, w.client.put(w.t.Context(), g.object(p.name()), p.object))
 	w.has[g.name], w.from[g.name], w.when[g.name] = f.records, int(pos), w.now
 	w.now = w.now.Add(time.Minute)
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	return &world{t: t, c: newClient(&Memory{}), rng: rand.New(rand.NewPCG(seed, 0)), now: firstTime, has: map[string][]int{}, from: map[string]int{}, when: map[string]time.Time{}, saved: map[int]bool{}}
+	return &world{t: t, client: newClient(&Memory{}), rng: rand.New(rand.NewPCG(seed, 0)), now: firstTime, has: map[string][]int{}, from: map[string]int{}, when: map[string]time.Time{}, saved: map[int]bool{}}
 }
 
 // restored returns a file as it was after a number of records.
@@ -125,7 +125,7 @@ func TestHistories_Random(t *testing.T) {
 				want[fmt.Sprint(state)] = true
 			}
 		}
-		f, err := newFinder(t.Context(), w.c)
+		f, err := newFinder(t.Context(), w.client)
 		require.NoError(t, err)
 		got := map[string]bool{}
 		for _, end := range f.histories() {
@@ -195,7 +195,7 @@ func TestHistories_BetweenOpenings(t *testing.T) {
 		for _, records := range []int{5, 0, 5} {
 			w.open(file, records, true)
 		}
-		f, err := newFinder(t.Context(), w.c)
+		f, err := newFinder(t.Context(), w.client)
 		require.NoError(t, err)
 		f.all[copied].copies = []full{{change: 6, pos: 5}}
 		to, err := f.find(t.Context(), Moment{Pos: 5})
@@ -223,7 +223,7 @@ func TestHistories_Old(t *testing.T) {
 			other := &worldFile{f.records, slices.Clone(f.eras)}
 			w.open(f, test.real, true)
 			w.open(other, test.copied, true)
-			all, err := newFinder(t.Context(), w.c)
+			all, err := newFinder(t.Context(), w.client)
 			require.NoError(t, err)
 			var got []int
 			for _, end := range all.histories() {
@@ -249,10 +249,10 @@ func TestPrune_Histories(t *testing.T) {
 	for range 5 {
 		copyOf(other)
 	}
-	p, err := Prune(t.Context(), w.c.to, 1, 0)
+	p, err := Prune(t.Context(), w.client.to, 1, 0)
 	require.NoError(t, err)
 	assert.Equal(t, 4, p.Copies)
-	all, err := List(t.Context(), w.c.to)
+	all, err := List(t.Context(), w.client.to)
 	require.NoError(t, err)
 	var left [][]int
 	for _, g := range all {
@@ -267,11 +267,11 @@ func TestPrune_Histories(t *testing.T) {
 func (w *world) putCopy(f *worldFile, number uint64) string {
 	g := generation{name: generationName(number, f.eras[len(f.eras)-1].ID)}
 	pos := uint64(len(f.records))
-	h := copyHead{Object: objectFor + "copy" + format, Change: pos + 1, Pos: pos, Time: w.now, Bytes: minChunk, Chunk: minChunk}
-	object, err := seal(&h, appendHashes(nil, [][32]byte{h.zeros()}))
+	h := copyHeader{Object: objectFor + "copy" + format, Change: pos + 1, Pos: pos, Time: w.now, Bytes: minChunk, Chunk: minChunk}
+	object, err := encodeObject(&h, appendHashes(nil, [][32]byte{h.zeros()}))
 	require.NoError(w.t, err)
 	name := g.object((&full{h.Change, h.Pos, h.Time}).name())
-	require.NoError(w.t, w.c.put(w.t.Context(), name, object))
+	require.NoError(w.t, w.client.put(w.t.Context(), name, object))
 	return name
 }
 
@@ -287,9 +287,9 @@ func TestPrune_Abandoned(t *testing.T) {
 		w.putCopy(older, 2)
 		w.now = w.now.Add(time.Hour)
 		w.putCopy(older, 2)
-		_, err := Prune(t.Context(), w.c.to, 1, 0)
+		_, err := Prune(t.Context(), w.client.to, 1, 0)
 		require.NoError(t, err)
-		assert.Equal(t, 1-want, w.c.to.(*Memory).Count(name), "after %d days", days)
+		assert.Equal(t, 1-want, w.client.to.(*Memory).Count(name), "after %d days", days)
 	}
 }
 
@@ -306,7 +306,7 @@ func TestPrune_OutlivesCopy(t *testing.T) {
 		w.now = w.now.Add(time.Hour)
 		w.putCopy(f, 1)
 	}
-	p, err := Prune(t.Context(), w.c.to, 1, 12*time.Hour)
+	p, err := Prune(t.Context(), w.client.to, 1, 12*time.Hour)
 	require.NoError(t, err)
 	assert.Zero(t, p.Copies)
 }

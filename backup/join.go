@@ -101,8 +101,8 @@ func (j *joiner) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		err := j.joinAll(ctx, j.w.k.c.onFailure(nil))
-		switch log := j.w.k.log; {
+		err := j.joinAll(ctx, j.w.backup.client.onFailure(nil))
+		switch log := j.w.backup.log; {
 		case err == nil || warned || ctx.Err() != nil:
 		case errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported):
 			log.Warn("the continuous backup is complete, but cannot merge its small log segments; allow it to delete objects, or restores will get slower as the segments accumulate", "error", err)
@@ -146,7 +146,7 @@ func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
 		} else if err != nil {
 			return err
 		}
-		if err := b.joint.sealWith(codecDeflate); err != nil {
+		if err := b.joint.encodeWith(codecDeflate); err != nil {
 			return err
 		}
 		if err := c.put(ctx, g.object(b.joint.name()), b.joint.object); err != nil {

@@ -41,11 +41,11 @@ func die() {
 	select {}
 }
 
-func (d *killingTarget) call(fn func() error, half func()) error {
-	if d.left.Add(-1) != 0 {
+func (k *killingTarget) call(fn func() error, half func()) error {
+	if k.left.Add(-1) != 0 {
 		return fn()
 	}
-	switch d.where % 3 {
+	switch k.where % 3 {
 	case 0:
 		half()
 	case 1:
@@ -55,20 +55,20 @@ func (d *killingTarget) call(fn func() error, half func()) error {
 	return nil
 }
 
-func (d *killingTarget) Put(ctx context.Context, name string, data []byte) error {
-	return d.call(func() error { return d.Target.Put(ctx, name, data) }, func() {
-		file := filepath.Join(d.dir, name)
+func (k *killingTarget) Put(ctx context.Context, name string, data []byte) error {
+	return k.call(func() error { return k.Target.Put(ctx, name, data) }, func() {
+		file := filepath.Join(k.dir, name)
 		_ = os.MkdirAll(filepath.Dir(file), 0o700)
 		_ = os.WriteFile(file, data[:len(data)/2], 0o600) // as a store without atomic writes would leave it
 	})
 }
 
-func (d *killingTarget) Delete(ctx context.Context, name string) error {
-	return d.call(func() error { return d.Target.Delete(ctx, name) }, func() {})
+func (k *killingTarget) Delete(ctx context.Context, name string) error {
+	return k.call(func() error { return k.Target.Delete(ctx, name) }, func() {})
 }
 
-func (d *killingTarget) List(ctx context.Context, prefix string) (names []string, err error) {
-	err = d.call(func() (err error) { names, err = d.Target.List(ctx, prefix); return err }, func() {})
+func (k *killingTarget) List(ctx context.Context, prefix string) (names []string, err error) {
+	err = k.call(func() (err error) { names, err = k.Target.List(ctx, prefix); return err }, func() {})
 	return names, err
 }
 

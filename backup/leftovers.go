@@ -21,7 +21,7 @@ func (f *finder) dropLeftovers(ctx context.Context) (bool, error) {
 	// A restore stops before an incomplete last segment. Once the restored file has records of its
 	// own, the name of that segment looks like a second history.
 	for _, g := range ends[min(1, len(ends)):] {
-		log, err := g.completeLog(ctx, f.c)
+		log, err := g.completeLog(ctx, f.client)
 		if err != nil {
 			return false, err
 		}
@@ -73,14 +73,14 @@ func (f *finder) abortive(ctx context.Context, g *generation) (bool, error) {
 		return false, nil
 	}
 	for _, way := range f.routes(target{g: g, change: g.last()}) {
-		if _, _, err := way.g.readCopy(ctx, f.c, &way.copy); !errors.Is(err, errIncomplete) {
+		if _, _, err := way.g.readCopy(ctx, f.client, &way.copy); !errors.Is(err, errIncomplete) {
 			return false, unlessMissing(err)
 		}
 	}
-	log, err := g.completeLog(ctx, f.c)
+	log, err := g.completeLog(ctx, f.client)
 	if err != nil {
 		return false, err
 	}
-	edited, err := (&generation{name: g.name, log: log}).logHasEdits(ctx, f.c, skipped, s.Pos, uneditedHead{})
+	edited, err := (&generation{name: g.name, log: log}).logHasEdits(ctx, f.client, skipped, s.Pos, uneditedHeader{})
 	return err == nil && !edited, unlessMissing(err)
 }

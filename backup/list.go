@@ -92,17 +92,17 @@ func (p Problem) String() string { return p.Why.Error() }
 // To repair a corrupt chunk, remove it from the target. The next full copy uploads the chunk again,
 // provided that the database file still contains the same bytes.
 func Check(ctx context.Context, t Target) (Checked, error) {
-	k := checker{c: newClient(t), chunks: map[[sha256.Size]byte]int64{}}
-	err := k.run(ctx)
+	c := checker{client: newClient(t), chunks: map[[sha256.Size]byte]int64{}}
+	err := c.run(ctx)
 	if err != nil {
 		err = fmt.Errorf("backup: check: %w", err)
 	}
-	slices.SortFunc(k.found.Problems, func(a, b Problem) int { return cmp.Compare(a.Object, b.Object) })
-	return k.found, err
+	slices.SortFunc(c.found.Problems, func(a, b Problem) int { return cmp.Compare(a.Object, b.Object) })
+	return c.found, err
 }
 
 type checker struct {
-	c      *client
+	client *client
 	chunks map[[sha256.Size]byte]int64 // the chunks of all full copies, with their lengths
 
 	mu    sync.Mutex
@@ -110,53 +110,53 @@ type checker struct {
 }
 
 // add records the result of reading an object. It returns an error if the check cannot continue.
-func (k *checker) add(ctx context.Context, object string, err error, count *int, bytes int64) error {
+func (c *checker) add(ctx context.Context, object string, err error, count *int, bytes int64) error {
 	if errors.Is(err, fs.ErrNotExist) && !strings.HasPrefix(object, chunksIn) { // It may have been joined or pruned.
-		if names, err := k.c.list(ctx, object); err == nil && len(names) == 0 {
+		if names, err := c.client.list(ctx, object); err == nil && len(names) == 0 {
 			return nil
 		}
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err == nil:
 		*count++
-		k.found.Bytes += bytes
+		c.found.Bytes += bytes
 	case isMissing(err) || errors.Is(err, engine.ErrNewer):
-		k.found.Problems = append(k.found.Problems, Problem{object, err})
+		c.found.Problems = append(c.found.Problems, Problem{object, err})
 	default:
 		return err
 	}
 	return nil
 }
 
-func (k *checker) run(ctx context.Context) error {
-	all, err := readCatalog(ctx, k.c)
+func (c *checker) run(ctx context.Context) error {
+	all, err := readCatalog(ctx, c.client)
 	if err != nil {
 		return err
 	}
 	copies := copiesOf(all)
-	err = inParallel(ctx, len(copies), func(ctx context.Context, i int) error { return k.manifest(ctx, &copies[i]) })
+	err = inParallel(ctx, len(copies), func(ctx context.Context, i int) error { return c.manifest(ctx, &copies[i]) })
 	if err != nil {
 		return err
 	}
 	var reads []func(context.Context) error
-	f := finder{all: all, starts: map[*generation]*startHead{}}
+	f := finder{all: all, starts: map[*generation]*startHeader{}}
 	for _, g := range all {
-		reads = append(reads, func(ctx context.Context) error { return k.start(ctx, &f, g) })
+		reads = append(reads, func(ctx context.Context) error { return c.start(ctx, &f, g) })
 		for i := range g.log {
-			reads = append(reads, func(ctx context.Context) error { return k.segment(ctx, g, &g.log[i]) })
+			reads = append(reads, func(ctx context.Context) error { return c.segment(ctx, g, &g.log[i]) })
 		}
 	}
-	for id, length := range k.chunks {
+	for id, length := range c.chunks {
 		reads = append(reads, func(ctx context.Context) error {
-			_, err := readChunk(ctx, k.c, id, length)
-			return k.add(ctx, chunkName(id), err, &k.found.Chunks, length)
+			_, err := readChunk(ctx, c.client, id, length)
+			return c.add(ctx, chunkName(id), err, &c.found.Chunks, length)
 		})
 	}
-	if err := k.c.expect(ctx, len(reads)); err != nil {
+	if err := c.client.expect(ctx, len(reads)); err != nil {
 		return err
 	}
 	if err := inParallel(ctx, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) }); err != nil {
@@ -169,59 +169,59 @@ func (k *checker) run(ctx context.Context) error {
 			if gap.After != (Moment{}) {
 				where = fmt.Sprint("after ", gap.After)
 			}
-			k.found.Problems = append(k.found.Problems, Problem{g.object("log"), fmt.Errorf("%s: %s %s %s missing", g.object("log"), plural.Count(gap.Changes, "change"), where, plural.Pick(gap.Changes, "is", "are"))})
+			c.found.Problems = append(c.found.Problems, Problem{g.object("log"), fmt.Errorf("%s: %s %s %s missing", g.object("log"), plural.Count(gap.Changes, "change"), where, plural.Pick(gap.Changes, "is", "are"))})
 		}
 	}
 	return nil
 }
 
 // start reads the start object of a generation and adds it to f.
-func (k *checker) start(ctx context.Context, f *finder, g *generation) error {
-	s, err := g.readStart(ctx, k.c)
-	k.mu.Lock()
+func (c *checker) start(ctx context.Context, f *finder, g *generation) error {
+	s, err := g.readStart(ctx, c.client)
+	c.mu.Lock()
 	if err == nil {
 		f.starts[g] = &s
 	} else if errors.Is(err, fs.ErrNotExist) { // It may have been pruned since it was listed.
 		g.started = false
 	}
-	k.mu.Unlock()
+	c.mu.Unlock()
 	copiedBefore := func(h *generation) bool { return h.number < g.number && len(h.copies) > 0 }
 	if errors.Is(err, fs.ErrNotExist) && len(g.copies) == 0 && slices.ContainsFunc(f.all, copiedBefore) {
 		// Only the start links this log to a full copy, and a prune removes it after the log.
-		left, err := k.c.list(ctx, g.object("log/"))
+		left, err := c.client.list(ctx, g.object("log/"))
 		if err != nil || len(left) == 0 {
 			return err
 		}
 		err = fmt.Errorf("%w: %s is missing, so the log of its generation cannot be restored", engine.ErrCorrupt, g.object(startName))
-		return k.add(ctx, g.object(startName), err, &k.found.Generations, 0)
+		return c.add(ctx, g.object(startName), err, &c.found.Generations, 0)
 	}
-	return k.add(ctx, g.object(startName), err, &k.found.Generations, 0)
+	return c.add(ctx, g.object(startName), err, &c.found.Generations, 0)
 }
 
 // manifest reads the manifest of a full copy and collects its chunks.
-func (k *checker) manifest(ctx context.Context, at *placed) error {
-	h, chunks, err := at.g.readCopy(ctx, k.c, &at.full)
+func (c *checker) manifest(ctx context.Context, at *placed) error {
+	h, chunks, err := at.g.readCopy(ctx, c.client, &at.full)
 	if err == nil {
-		k.mu.Lock()
+		c.mu.Lock()
 		for i, id := range h.stored(chunks) {
-			k.chunks[id] = h.length(i)
+			c.chunks[id] = h.length(i)
 		}
-		k.mu.Unlock()
+		c.mu.Unlock()
 	} else if errors.Is(err, fs.ErrNotExist) { // It may have been pruned, along with its log.
-		k.mu.Lock()
-		at.g.copies = slices.DeleteFunc(at.g.copies, func(c full) bool { return c == at.full })
-		k.mu.Unlock()
+		c.mu.Lock()
+		at.g.copies = slices.DeleteFunc(at.g.copies, func(f full) bool { return f == at.full })
+		c.mu.Unlock()
 	}
-	return k.add(ctx, at.g.object(at.name()), err, &k.found.Copies, 0)
+	return c.add(ctx, at.g.object(at.name()), err, &c.found.Copies, 0)
 }
 
-func (k *checker) segment(ctx context.Context, g *generation, s *segment) error {
-	_, changes, err := g.readSegment(ctx, k.c, s)
+func (c *checker) segment(ctx context.Context, g *generation, s *segment) error {
+	_, changes, err := g.readSegment(ctx, c.client, s)
 	var bytes int64
-	for _, c := range changes {
-		bytes += int64(len(c.Bytes))
+	for _, change := range changes {
+		bytes += int64(len(change.Bytes))
 	}
-	return k.add(ctx, g.object(s.name()), err, &k.found.Segments, bytes)
+	return c.add(ctx, g.object(s.name()), err, &c.found.Segments, bytes)
 }
 
 // neededGaps returns the gaps in each generation's log that a restore could have to cross. If one

@@ -10,7 +10,7 @@ import (
 
 // logWriter writes the log of a generation.
 type logWriter struct {
-	k      *Continuous
+	backup *Continuous
 	g      generation
 	linked bool   // the log continues another generation's; guarded by Continuous.mu
 	skip   uint64 // changes up to this one are in that log
@@ -21,8 +21,8 @@ type logWriter struct {
 
 // run stores the waiting changes once per interval, or earlier on request, until ctx is done.
 func (w *logWriter) run(ctx context.Context) {
-	k := w.k
-	interval := k.opt.Delay
+	c := w.backup
+	interval := c.opt.Delay
 	if interval == 0 {
 		interval = shipEvery
 	}
@@ -42,7 +42,7 @@ func (w *logWriter) run(ctx context.Context) {
 		pauses.Reset()
 		select {
 		case <-due:
-		case <-k.flush:
+		case <-c.flush:
 		case <-ctx.Done():
 			return
 		}
@@ -54,10 +54,10 @@ func (w *logWriter) run(ctx context.Context) {
 // request had returned.
 func (w *logWriter) ship(ctx context.Context) error {
 	err := w.start(ctx)
-	for last := w.k.beginRound(); err == nil; {
+	for last := w.backup.beginRound(); err == nil; {
 		if w.next == nil {
-			if w.next = w.k.take(last); w.next == nil {
-				w.k.stored(0)
+			if w.next = w.backup.take(last); w.next == nil {
+				w.backup.stored(0)
 				return nil
 			}
 		}
@@ -66,28 +66,28 @@ func (w *logWriter) ship(ctx context.Context) error {
 		}
 	}
 	if ctx.Err() == nil {
-		w.k.failed(err)
+		w.backup.failed(err)
 	}
 	return err
 }
 
 // store stores p, unless an earlier generation already contains its changes.
 func (w *logWriter) store(ctx context.Context, p *packed) error {
-	if p.head.Last <= w.skip {
-		w.k.stored(p.size)
+	if p.header.Last <= w.skip {
+		w.backup.stored(p.size)
 		return nil
 	}
 	if p.object == nil {
-		if err := errors.Join(p.skip(w.skip), p.seal()); err != nil {
+		if err := errors.Join(p.skip(w.skip), p.encode()); err != nil {
 			return err
 		}
 	}
-	if err := w.k.c.put(ctx, w.g.object(p.name()), p.object); err != nil {
+	if err := w.backup.client.put(ctx, w.g.object(p.name()), p.object); err != nil {
 		return err
 	}
-	w.k.segmentStored()
-	w.k.stored(p.size)
+	w.backup.segmentStored()
+	w.backup.stored(p.size)
 	w.joins.add(p)
-	w.k.reuse(p)
+	w.backup.reuse(p)
 	return nil
 }

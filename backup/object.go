@@ -31,8 +31,8 @@ const (
 	maxStart    = 1 << 20
 )
 
-// startHead is the header of a generation's start object.
-type startHead struct {
+// startHeader is the header of a generation's start object.
+type startHeader struct {
 	Object  string    `json:"object"`
 	Store   string    `json:"store"`   // the ID of the database file
 	Opening uint64    `json:"opening"` // the ID of the Open that writes the generation
@@ -60,8 +60,8 @@ type link struct {
 	Next uint64 `json:"next,omitempty"`
 }
 
-// copyHead is the header of a full copy's manifest. The IDs of the chunks follow it, one per line.
-type copyHead struct {
+// copyHeader is the header of a full copy's manifest. The IDs of the chunks follow it, one per line.
+type copyHeader struct {
 	Object   string    `json:"object"`
 	Change   uint64    `json:"change"` // the last change that it includes
 	Pos      uint64    `json:"pos"`
@@ -76,24 +76,24 @@ type copyHead struct {
 	Edited time.Time `json:"edited,omitzero"`
 }
 
-// seal encodes an object from its header and body, and appends the checksum line. head is a struct
-// such as startHead or copyHead, and is encoded as JSON.
-func seal(head any, body []byte) ([]byte, error) {
-	return sealInPlace(head, append(make([]byte, headRoom, headRoom+len(body)+endLen), body...))
+// encodeObject encodes an object from its header and body, and appends the checksum line. header is a struct
+// such as startHeader or copyHeader, and is encoded as JSON.
+func encodeObject(header any, body []byte) ([]byte, error) {
+	return encodeInPlace(header, append(make([]byte, headerRoom, headerRoom+len(body)+endLen), body...))
 }
 
-// headRoom is the space that is reserved for an object's header in front of its body. It exceeds
+// headerRoom is the space that is reserved for an object's header in front of its body. It exceeds
 // the length of the longest header.
-const headRoom = 1 << 10
+const headerRoom = 1 << 10
 
-// sealInPlace is like seal, but reuses b, which must contain headRoom spare bytes followed by the
+// encodeInPlace is like encodeObject, but reuses b, which must contain headerRoom spare bytes followed by the
 // body.
-func sealInPlace(head any, b []byte) ([]byte, error) {
-	line, err := json.Marshal(head)
+func encodeInPlace(header any, b []byte) ([]byte, error) {
+	line, err := json.Marshal(header)
 	if err != nil {
 		return nil, err
 	}
-	at := headRoom - len(line) - 1
+	at := headerRoom - len(line) - 1
 	if at < 0 {
 		return nil, fmt.Errorf("the object's header is too long (%d bytes)", len(line))
 	}
@@ -106,9 +106,9 @@ func sealInPlace(head any, b []byte) ([]byte, error) {
 // errIncomplete means that the process or its host died while the object was being stored.
 var errIncomplete = fmt.Errorf("%w: the object is incomplete", engine.ErrCorrupt)
 
-// unseal reverses seal. It verifies the checksum of the object b, and checks that its type is what,
-// such as "start" or "copy". It decodes the header into head, and returns the body.
-func unseal(b []byte, what string, head any) ([]byte, error) {
+// decodeObject reverses encodeObject. It verifies the checksum of the object b, and checks that its type is what,
+// such as "start" or "copy". It decodes the header into header, and returns the body.
+func decodeObject(b []byte, what string, header any) ([]byte, error) {
 	if len(b) < endLen || !bytes.HasPrefix(b[len(b)-endLen:], []byte(endMark)) {
 		return nil, errIncomplete
 	}
@@ -127,7 +127,7 @@ func unseal(b []byte, what string, head any) ([]byte, error) {
 	if is.Object != objectFor+what+format && is.Object != copyObject {
 		return nil, fmt.Errorf("%w: the object has format %q, which this release cannot read", engine.ErrNewer, is.Object)
 	}
-	if err := json.Unmarshal(line, head); err != nil {
+	if err := json.Unmarshal(line, header); err != nil {
 		return nil, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
 	}
 	return body, nil
@@ -162,7 +162,7 @@ func parseEras(b []byte) (eras []engine.Era, err error) {
 }
 
 // parseHashes parses the lines of a manifest. There must be one for each chunk of the copy.
-func (h *copyHead) parseHashes(b []byte) ([][sha256.Size]byte, error) {
+func (h *copyHeader) parseHashes(b []byte) ([][sha256.Size]byte, error) {
 	const line = 2*sha256.Size + 1
 	if h.Chunk < minChunk || h.Chunk > maxChunk || h.Bytes < 1 || h.Bytes > math.MaxInt64-h.Chunk || (h.Bytes+h.Chunk-1)/h.Chunk != int64(len(b)/line) || len(b)%line != 0 {
 		return nil, fmt.Errorf("%w: the manifest's chunk list does not match a file of %d bytes in chunks of %d bytes", engine.ErrCorrupt, h.Bytes, h.Chunk)
@@ -177,7 +177,7 @@ func (h *copyHead) parseHashes(b []byte) ([][sha256.Size]byte, error) {
 }
 
 // zeros returns the ID of a chunk of zeros, which is not stored.
-func (h *copyHead) zeros() [sha256.Size]byte { return sha256.Sum256(make([]byte, h.Chunk)) }
+func (h *copyHeader) zeros() [sha256.Size]byte { return sha256.Sum256(make([]byte, h.Chunk)) }
 
 // length returns the number of bytes of chunk i.
-func (h *copyHead) length(i int) int64 { return min(h.Chunk, h.Bytes-int64(i)*h.Chunk) }
+func (h *copyHeader) length(i int) int64 { return min(h.Chunk, h.Bytes-int64(i)*h.Chunk) }

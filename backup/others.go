@@ -17,21 +17,21 @@ var ErrOther = errors.New("the target contains the backup of another database")
 
 // rejectOther records that the target belongs to another database, and returns an error that
 // matches ErrOther. The usual cause is a server that has lost its disk and started with a new file.
-func (k *Continuous) rejectOther() error {
+func (c *Continuous) rejectOther() error {
 	restore := "restore the file with backup.Restore and the same Target"
-	if d, ok := k.opt.Target.(dir); ok {
-		restore = fmt.Sprintf("run `savepoint restore %s -from %s`", shellWord(k.path), shellWord(string(d)))
-	} else if k.opt.URL != "" {
+	if d, ok := c.opt.Target.(dir); ok {
+		restore = fmt.Sprintf("run `savepoint restore %s -from %s`", shellWord(c.path), shellWord(string(d)))
+	} else if c.opt.URL != "" {
 		restore = "restart the server"
 	}
 	err := fmt.Errorf("%w, so nothing is backed up. To get that database back, stop the server, move %s aside, and %s. "+
-		"To keep both databases, give this one a different backup location", ErrOther, k.path, restore)
-	k.mu.Lock()
-	known := k.stats.OtherDatabase
-	k.stats.OtherDatabase, k.stats.Error = true, err.Error()
-	k.mu.Unlock()
+		"To keep both databases, give this one a different backup location", ErrOther, c.path, restore)
+	c.mu.Lock()
+	known := c.stats.OtherDatabase
+	c.stats.OtherDatabase, c.stats.Error = true, err.Error()
+	c.mu.Unlock()
 	if !known {
-		k.log.Error("the continuous backup belongs to another database, so this database is not being backed up", "error", err)
+		c.log.Error("the continuous backup belongs to another database, so this database is not being backed up", "error", err)
 	}
 	return err
 }
@@ -64,26 +64,26 @@ const (
 // watchOthers keeps Stats.OtherServer up to date until ctx is done, unless a lease is used. It also
 // starts a self-check when the lease or the writer object has disappeared, which suggests that
 // someone has emptied the target.
-func (k *Continuous) watchOthers(ctx context.Context) {
+func (c *Continuous) watchOthers(ctx context.Context) {
 	select {
-	case <-k.started:
+	case <-c.started:
 	case <-ctx.Done():
 		return
 	}
-	if term, err := leaseTerm(k.opt.Target); term > 0 || err != nil {
-		k.watchLease(ctx)
+	if term, err := leaseTerm(c.opt.Target); term > 0 || err != nil {
+		c.watchLease(ctx)
 		return
 	}
-	w := watcher{k: k, c: k.c.onFailure(nil), quiet: quietLooks}
+	w := watcher{backup: c, client: c.client.onFailure(nil), quiet: quietLooks}
 	for look, wait, seen := 0, firstLook, uint64(0); ; look++ {
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
 			return
 		}
-		k.mu.Lock()
-		last := k.tails.last
-		k.mu.Unlock()
+		c.mu.Lock()
+		last := c.tails.last
+		c.mu.Unlock()
 		wait = lookEvery
 		if last == seen && w.quiet >= quietLooks && look >= eagerLooks && look%idleLooks != 0 {
 			continue
@@ -97,12 +97,12 @@ func (k *Continuous) watchOthers(ctx context.Context) {
 	}
 }
 
-func (k *Continuous) watchLease(ctx context.Context) {
-	leased, ok := k.opt.Target.(interface{ Emptied() <-chan struct{} })
+func (c *Continuous) watchLease(ctx context.Context) {
+	leased, ok := c.opt.Target.(interface{ Emptied() <-chan struct{} })
 	for ok {
 		select {
 		case <-leased.Emptied():
-			signal(k.checkNow)
+			signal(c.checkNow)
 		case <-ctx.Done():
 			return
 		}
@@ -111,8 +111,8 @@ func (k *Continuous) watchLease(ctx context.Context) {
 
 // A watcher looks for other servers that write to the same target.
 type watcher struct {
-	k      *Continuous
-	c      *client
+	backup *Continuous
+	client *client
 	signed bool // it has stored its name since it last read another
 	quiet  int  // looks since it last read another name
 }
@@ -120,14 +120,14 @@ type watcher struct {
 // look reads the writer object to find out whether another server is running. Unless the object
 // already contains the name of this server's generation, look then writes that name to it.
 func (w *watcher) look(ctx context.Context) error {
-	own := w.k.writer.g.name
+	own := w.backup.writer.g.name
 	if w.signed {
-		b, err := w.c.get(ctx, writerName, maxWriter)
+		b, err := w.client.get(ctx, writerName, maxWriter)
 		if err != nil && !isMissing(err) {
 			return err
 		}
 		if err != nil {
-			signal(w.k.checkNow)
+			signal(w.backup.checkNow)
 		}
 		name := string(b)
 		w.signed = name == own
@@ -140,23 +140,23 @@ func (w *watcher) look(ctx context.Context) error {
 	if w.signed {
 		return nil
 	}
-	err := w.c.put(ctx, writerName, []byte(own))
+	err := w.client.put(ctx, writerName, []byte(own))
 	w.signed = err == nil
 	return err
 }
 
 // report records whether another server is running, and logs when that changes.
 func (w *watcher) report(running bool, generation string) {
-	k := w.k
-	k.mu.Lock()
-	was := k.stats.OtherServer
-	k.stats.OtherServer = running
-	k.mu.Unlock()
+	c := w.backup
+	c.mu.Lock()
+	was := c.stats.OtherServer
+	c.stats.OtherServer = running
+	c.mu.Unlock()
 	switch {
 	case running && !was:
-		k.log.Warn("another server with a copy of this database stores its changes in the same continuous backup: stop one of the two servers, or give one a different backup location",
-			"file", k.path, "other", generation)
+		c.log.Warn("another server with a copy of this database stores its changes in the same continuous backup: stop one of the two servers, or give one a different backup location",
+			"file", c.path, "other", generation)
 	case was && !running:
-		k.log.Info("the other server no longer writes to the continuous backup that it shared with this server; if both servers stored records, the backup now has two versions of the database, and `savepoint restore` needs -generation to select one", "file", k.path)
+		c.log.Info("the other server no longer writes to the continuous backup that it shared with this server; if both servers stored records, the backup now has two versions of the database, and `savepoint restore` needs -generation to select one", "file", c.path)
 	}
 }

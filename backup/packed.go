@@ -9,8 +9,8 @@ import (
 // packed is a segment of the log that is not stored yet.
 type packed struct {
 	segment
-	head   logHead
-	body   []byte    // headRoom bytes, and the encoded changes
+	header logHeader
+	body   []byte    // headerRoom bytes, and the encoded changes
 	object []byte    // the encoded object to store
 	began  time.Time // when the first change was committed
 	size   int64     // the size that counts against Options.Memory
@@ -18,9 +18,9 @@ type packed struct {
 
 // add appends c, which must follow the changes in p.
 func (p *packed) add(c *engine.Change) {
-	h, at := &p.head, storedTime(c.Time)
+	h, at := &p.header, storedTime(c.Time)
 	if len(p.body) == 0 {
-		p.body = append(p.body, make([]byte, headRoom)...)
+		p.body = append(p.body, make([]byte, headerRoom)...)
 		h.First, h.From, p.began = c.Number, at, c.Time
 	}
 	if at.Before(h.From) {
@@ -32,43 +32,43 @@ func (p *packed) add(c *engine.Change) {
 
 // skip removes the changes up to and including the given one.
 func (p *packed) skip(change uint64) error {
-	b := p.body[headRoom:]
-	for ; p.head.First <= min(change, p.head.Last); p.head.First++ {
+	b := p.body[headerRoom:]
+	for ; p.header.First <= min(change, p.header.Last); p.header.First++ {
 		var err error
 		if _, b, err = cutChange(b); err != nil {
 			return err
 		}
 	}
-	p.body = p.body[len(p.body)-len(b)-headRoom:]
+	p.body = p.body[len(p.body)-len(b)-headerRoom:]
 	return nil
 }
 
 // join appends the changes of next, which must follow the changes in p.
 func (p *packed) join(next *packed) {
 	if len(p.body) == 0 {
-		p.body, p.head = append(p.body, next.body...), next.head
+		p.body, p.header = append(p.body, next.body...), next.header
 		return
 	}
-	h := &p.head
-	h.Last, h.LSN, h.Pos, h.To = next.head.Last, next.head.LSN, next.head.Pos, next.head.To
-	if next.head.From.Before(h.From) {
-		h.From = next.head.From
+	h := &p.header
+	h.Last, h.LSN, h.Pos, h.To = next.header.Last, next.header.LSN, next.header.Pos, next.header.To
+	if next.header.From.Before(h.From) {
+		h.From = next.header.From
 	}
-	p.body = append(p.body, next.body[headRoom:]...)
+	p.body = append(p.body, next.body[headerRoom:]...)
 }
 
-// seal encodes and compresses the segment into p.object. It is called after the last change has
+// encode encodes and compresses the segment into p.object. It is called after the last change has
 // been added. A large segment means that the database is busy, so it is compressed with Snappy,
 // which leaves more processor time for the writes than DEFLATE does.
-func (p *packed) seal() error {
+func (p *packed) encode() error {
 	if len(p.body) >= largeSegment {
-		return p.sealWith(codecSnappy)
+		return p.encodeWith(codecSnappy)
 	}
-	return p.sealWith(codecDeflate)
+	return p.encodeWith(codecDeflate)
 }
 
-func (p *packed) sealWith(codec byte) (err error) {
-	h := &p.head
+func (p *packed) encodeWith(codec byte) (err error) {
+	h := &p.header
 	p.segment = segment{h.First, h.Last, h.Pos, h.From, h.To}
 	p.object, err = encodeSegment(h, p.body, codec)
 	return err

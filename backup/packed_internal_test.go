@@ -31,7 +31,7 @@ func TestPacked(t *testing.T) {
 		p           *packed
 		first, last uint64
 	}{{p, 3, 4}, {q, 3, 6}} {
-		require.NoError(t, test.p.seal())
+		require.NoError(t, test.p.encode())
 		h, body, err := decodeSegment(test.p.object)
 		require.NoError(t, err)
 		assert.Equal(t, []uint64{test.first, test.last, 10 + test.last, 100 + test.last}, []uint64{h.First, h.Last, h.LSN, h.Pos})
@@ -49,14 +49,14 @@ func TestPacked(t *testing.T) {
 // memory and of the compressor's.
 func TestReuse(t *testing.T) {
 	for _, codec := range []byte{codecDeflate, codecSnappy} {
-		k, p := New("x.db", Options{}, nil), packedOf(1)
-		require.NoError(t, p.sealWith(codec))
+		c, p := New("x.db", Options{}, nil), packedOf(1)
+		require.NoError(t, p.encodeWith(codec))
 		want := slices.Clone(p.object)
-		k.reuse(p)
-		require.Len(t, k.spare, 1)
-		k.Committed(engine.Change{Number: 2, Bytes: []byte("other")})
-		require.Empty(t, k.spare)
-		require.NoError(t, k.take(2).sealWith(codec))
+		c.reuse(p)
+		require.Len(t, c.spare, 1)
+		c.Committed(engine.Change{Number: 2, Bytes: []byte("other")})
+		require.Empty(t, c.spare)
+		require.NoError(t, c.take(2).encodeWith(codec))
 		assert.Equal(t, want, p.object)
 	}
 }

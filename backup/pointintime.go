@@ -259,7 +259,7 @@ func (f *finder) findBoth(ctx context.Context, end *generation, when Moment) (ta
 		if change := g.named(when); change > 0 {
 			return f.withoutLate(target{g: g, change: change, pos: when.Pos}, end), nil
 		}
-		one, err := g.atTime(ctx, f.c, when, when.Time, when.Pos)
+		one, err := g.atTime(ctx, f.client, when, when.Time, when.Pos)
 		if err != nil || one.change > 0 && one.pos == when.Pos {
 			return f.withoutLate(one, end), err
 		}
@@ -296,9 +296,9 @@ func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t t
 		if !better(min(g.pos(), own)) {
 			continue
 		}
-		one, err := g.atTime(ctx, f.c, when, t, math.MaxUint64)
+		one, err := g.atTime(ctx, f.client, when, t, math.MaxUint64)
 		if err == nil && one.pos > own {
-			one, err = g.lastShared(ctx, f.c, when, t, own)
+			one, err = g.lastShared(ctx, f.client, when, t, own)
 		} else if err == nil && better(one.pos) {
 			err = f.unsure(g, one.change, when)
 		}

@@ -123,7 +123,7 @@ func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most
 func (p *pruner) remove(ctx context.Context, names []string, count *int) error {
 	var n atomic.Int64
 	err := inParallel(ctx, len(names), func(ctx context.Context, i int) error {
-		err := p.c.delete(ctx, names[i])
+		err := p.client.delete(ctx, names[i])
 		if err == nil {
 			n.Add(1)
 		}
@@ -157,7 +157,7 @@ func (p *pruner) copies(ctx context.Context) error {
 			before = &copies[i]
 			continue
 		}
-		if err := p.c.delete(ctx, old.g.object(old.name())); err != nil {
+		if err := p.client.delete(ctx, old.g.object(old.name())); err != nil {
 			return err
 		}
 		old.g.copies = slices.DeleteFunc(old.g.copies, func(at full) bool { return at == old.full })
@@ -244,7 +244,7 @@ func (f *finder) uselessLogs(busy []string) map[*generation]uint64 {
 // logs removes the segments that are useless because there is no earlier full copy to replay them
 // on. It also removes the generations that this leaves empty.
 func (p *pruner) logs(ctx context.Context) error {
-	busy, err := copiesInProgress(ctx, p.c)
+	busy, err := copiesInProgress(ctx, p.client)
 	if err != nil {
 		return err
 	}
@@ -256,7 +256,7 @@ func (p *pruner) logs(ctx context.Context) error {
 		}
 		err := p.removeSegments(ctx, g, func(s segment) bool { return s.last <= last })
 		if err == nil && len(g.copies) == 0 {
-			err = p.c.delete(ctx, g.object(startName))
+			err = p.client.delete(ctx, g.object(startName))
 		}
 		if err != nil {
 			return err
@@ -265,9 +265,9 @@ func (p *pruner) logs(ctx context.Context) error {
 	return p.unedited(ctx)
 }
 
-// unedited removes the uneditedHead objects of the generations that no longer have a log.
+// unedited removes the uneditedHeader objects of the generations that no longer have a log.
 func (p *pruner) unedited(ctx context.Context) error {
-	names, err := p.c.list(ctx, uneditedIn)
+	names, err := p.client.list(ctx, uneditedIn)
 	if err != nil {
 		return err
 	}
@@ -309,7 +309,7 @@ func (p *pruner) covered(ctx context.Context) error {
 		var mu sync.Mutex
 		unused := map[segment]bool{}
 		err := inParallel(ctx, len(joins), func(ctx context.Context, i int) error {
-			_, _, err := g.readSegment(ctx, p.c, &joins[i][0])
+			_, _, err := g.readSegment(ctx, p.client, &joins[i][0])
 			if isMissing(err) || errors.Is(err, engine.ErrNewer) {
 				return nil
 			}
@@ -335,14 +335,14 @@ func (p *pruner) covered(ctx context.Context) error {
 // if one of its chunks is in the first list, the copy appears in the second list or in the third.
 // For a copy that begins later, see sweep.
 func (p *pruner) chunks(ctx context.Context) error {
-	_, expired, err := listPrunes(ctx, p.c)
+	_, expired, err := listPrunes(ctx, p.client)
 	if err == nil {
 		_ = p.remove(ctx, expired, new(int)) // They do no harm, and a policy may deny access to them.
 	}
 	read := map[string]bool{}
 	for more := err == nil; more; clear(read) {
 		var unused map[string]bool
-		if unused, err = readChunks(ctx, p.c); err != nil {
+		if unused, err = readChunks(ctx, p.client); err != nil {
 			return err
 		}
 		if err = p.dropUsed(ctx, unused, read); err != nil || p.removed.Busy || len(unused) == 0 {
@@ -356,18 +356,18 @@ func (p *pruner) chunks(ctx context.Context) error {
 // dropUsed takes the chunks that manifests refer to out of unused, or sets Pruned.Busy if it cannot
 // tell. It skips the manifests in read, and adds the others.
 func (p *pruner) dropUsed(ctx context.Context, unused, read map[string]bool) error {
-	busy, err := copiesInProgress(ctx, p.c)
+	busy, err := copiesInProgress(ctx, p.client)
 	if p.removed.Busy = len(busy) > 0; err != nil || p.removed.Busy {
 		return err
 	}
-	all, err := readCatalog(ctx, p.c)
+	all, err := readCatalog(ctx, p.client)
 	if err != nil {
 		return err
 	}
 	var mu sync.Mutex
 	copies := slices.DeleteFunc(copiesOf(all), func(at placed) bool { return read[at.g.object(at.name())] })
 	err = inParallel(ctx, len(copies), func(ctx context.Context, i int) error {
-		_, chunks, err := copies[i].g.readCopy(ctx, p.c, &copies[i].full)
+		_, chunks, err := copies[i].g.readCopy(ctx, p.client, &copies[i].full)
 		mu.Lock()
 		defer mu.Unlock()
 		read[copies[i].g.object(copies[i].name())] = true

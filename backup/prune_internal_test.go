@@ -21,8 +21,8 @@ import (
 // other, and have full copies and clock jumps.
 func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 	ctx := t.Context()
-	put := func(name string, head any, body []byte) {
-		object, err := seal(head, body)
+	put := func(name string, header any, body []byte) {
+		object, err := encodeObject(header, body)
 		require.NoError(t, err)
 		require.NoError(t, c.put(ctx, name, object))
 	}
@@ -32,7 +32,7 @@ func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 	for number := range uint64(1 + rng.IntN(6)) {
 		g := &generation{number: number + 1, opening: rng.Uint64()}
 		g.name = generationName(g.number, g.opening)
-		s := startHead{Object: objectFor + "start" + format, Store: "x", Opening: g.opening}
+		s := startHeader{Object: objectFor + "start" + format, Store: "x", Opening: g.opening}
 		if before != nil && rng.IntN(3) > 0 {
 			s.Follows = &link{Generation: before.name, Change: last, First: 1}
 		}
@@ -46,10 +46,10 @@ func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 			for n := last + 1; n <= last+2; n++ {
 				p.add(&engine.Change{Number: n, Time: now, Pos: n, Bytes: []byte("x")})
 			}
-			require.NoError(t, p.seal())
+			require.NoError(t, p.encode())
 			require.NoError(t, c.put(ctx, g.object(p.name()), p.object))
 			if last += 2; rng.IntN(3) == 0 {
-				h := copyHead{Object: objectFor + "copy" + format, Change: last, Pos: last, Time: now, Bytes: 2 * minChunk, Chunk: minChunk}
+				h := copyHeader{Object: objectFor + "copy" + format, Change: last, Pos: last, Time: now, Bytes: 2 * minChunk, Chunk: minChunk}
 				var chunks [][sha256.Size]byte
 				for range 2 {
 					b := make([]byte, minChunk)
@@ -216,7 +216,7 @@ func TestPrune_Covered(t *testing.T) {
 			for n := first; n <= last; n++ {
 				p.add(&engine.Change{Number: n, Time: firstTime, Pos: n, Bytes: []byte("x")})
 			}
-			require.NoError(t, p.seal())
+			require.NoError(t, p.encode())
 			require.NoError(t, c.put(t.Context(), g.object(p.name()), p.object))
 			return g.object(p.name())
 		}
@@ -275,8 +275,8 @@ func TestCheck_InterruptedPrune(t *testing.T) {
 		{}, // its first copy is still to come
 	}
 	ctx, target := t.Context(), &Memory{}
-	put := func(name string, head any, body []byte) {
-		object, err := seal(head, body)
+	put := func(name string, header any, body []byte) {
+		object, err := encodeObject(header, body)
 		require.NoError(t, err)
 		require.NoError(t, target.Put(ctx, name, object))
 	}
@@ -288,7 +288,7 @@ func TestCheck_InterruptedPrune(t *testing.T) {
 	for i, spec := range generations {
 		number := uint64(i + 1)
 		g := generation{name: generationName(number, number)}
-		s := startHead{Object: objectFor + "start" + format, Store: "x", Opening: number}
+		s := startHeader{Object: objectFor + "start" + format, Store: "x", Opening: number}
 		if spec.follows {
 			s.Follows = &link{Generation: before, Change: 5, First: 1}
 		}
@@ -297,13 +297,13 @@ func TestCheck_InterruptedPrune(t *testing.T) {
 			c := engine.Change{Number: n, Time: firstTime, Pos: 5*number + n, Bytes: []byte("x")}
 			var p packed
 			p.add(&c)
-			require.NoError(t, p.seal())
+			require.NoError(t, p.encode())
 			require.NoError(t, target.Put(ctx, g.object(p.name()), p.object))
 			if n > 1 && n < 5 { // A missing first or last segment leaves no gap.
 				needed[g.object(p.name())] = n > spec.useless
 			}
 			if n == spec.copy {
-				h := copyHead{Object: objectFor + "copy" + format, Change: n, Pos: c.Pos, Time: c.Time, Bytes: minChunk, Chunk: minChunk}
+				h := copyHeader{Object: objectFor + "copy" + format, Change: n, Pos: c.Pos, Time: c.Time, Bytes: minChunk, Chunk: minChunk}
 				at := full{h.Change, h.Pos, h.Time}
 				put(g.object(at.name()), &h, appendHashes(nil, [][sha256.Size]byte{id}))
 			}

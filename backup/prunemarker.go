@@ -31,8 +31,8 @@ const (
 // errPruned means that a full copy has waited for a prune, and must store its chunks again.
 var errPruned = errors.New("a prune has removed chunks of the full copy")
 
-// pruningHead is the header of a prune's marker. The names of the chunks follow it, one per line.
-type pruningHead struct {
+// pruningHeader is the header of a prune's marker. The names of the chunks follow it, one per line.
+type pruningHeader struct {
 	Object string `json:"object"`
 }
 
@@ -64,7 +64,7 @@ func listPrunes(ctx context.Context, c *client) (current, expired []string, err 
 // sweep announces that it will delete the unused chunks, checks that they are still unused, and
 // deletes them for at most deleteFor. It reports whether it should be called again for the rest.
 func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more bool, err error) {
-	marker, err := seal(pruningHead{objectFor + "pruning" + format}, []byte(strings.Join(slices.Sorted(maps.Keys(unused)), "\n")))
+	marker, err := encodeObject(pruningHeader{objectFor + "pruning" + format}, []byte(strings.Join(slices.Sorted(maps.Keys(unused)), "\n")))
 	if err != nil {
 		return false, err
 	}
@@ -75,15 +75,15 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	defer cancel()
 	// A prune must also work on a target that is full, or with credentials that can only delete.
 	// It then relies on the server's periodic check, which replaces a copy that lacks a chunk.
-	_ = p.c.put(announce, name, marker)
+	_ = p.client.put(announce, name, marker)
 
 	var open, removed atomic.Int64 // deletes that may yet take effect, and chunks that are gone
 	if err = p.dropUsed(round, unused, read); err == nil && !p.removed.Busy {
 		names := slices.Collect(maps.Keys(unused))
 		err = inParallel(round, len(names), func(ctx context.Context, i int) error {
-			_, err := call(ctx, p.c, &request{method: "delete", name: names[i]}, func(context.Context) (struct{}, error) {
+			_, err := call(ctx, p.client, &request{method: "delete", name: names[i]}, func(context.Context) (struct{}, error) {
 				open.Add(1)
-				err := p.c.to.Delete(round, names[i]) // A slow try goes on, so that its outcome is known.
+				err := p.client.to.Delete(round, names[i]) // A slow try goes on, so that its outcome is known.
 				if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
 					open.Add(-1)
 				}
@@ -99,8 +99,8 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	for end := time.Now().Add(time.Second); open.Load() > 0 && time.Now().Before(end) && round.Err() == nil; {
 		_ = pace.Rest(round, 10*time.Millisecond)
 	}
-	if round.Err() == nil && open.Load() == 0 && errors.Is(p.c.delete(round, name), fs.ErrPermission) {
-		_ = p.c.put(round, name, nil) // After any failure, the marker expires.
+	if round.Err() == nil && open.Load() == 0 && errors.Is(p.client.delete(round, name), fs.ErrPermission) {
+		_ = p.client.put(round, name, nil) // After any failure, the marker expires.
 	}
 	if err != nil && round.Err() != nil && ctx.Err() == nil && removed.Load() > 0 {
 		return true, nil
@@ -110,9 +110,9 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 
 // awaitPrunes waits until no prune may delete any of the chunks. If it had to wait, it returns
 // errPruned.
-func (m *copier) awaitPrunes(ctx context.Context, chunks [][sha256.Size]byte) (waited error) {
+func (c *copier) awaitPrunes(ctx context.Context, chunks [][sha256.Size]byte) (waited error) {
 	for pauses := (pace.Backoff{First: time.Second / 4, Max: 10 * time.Second}); ; waited = errPruned {
-		doomed, err := doomedChunks(ctx, m.c)
+		doomed, err := doomedChunks(ctx, c.client)
 		if err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (m *copier) awaitPrunes(ctx context.Context, chunks [][sha256.Size]byte) (w
 			return waited
 		}
 		if waited == nil {
-			m.k.log.Info("a full copy for the continuous backup is waiting for a prune that is deleting some of its chunks", "limit", pruningFor)
+			c.backup.log.Info("a full copy for the continuous backup is waiting for a prune that is deleting some of its chunks", "limit", pruningFor)
 		}
 		if err := pauses.Rest(ctx); err != nil {
 			return err
@@ -137,7 +137,7 @@ func doomedChunks(ctx context.Context, c *client) (map[string]bool, error) {
 	doomed := map[string]bool{}
 	for _, name := range markers {
 		err := c.read(ctx, name, maxManifest, func(b []byte) error {
-			b, err := unseal(b, "pruning", &pruningHead{})
+			b, err := decodeObject(b, "pruning", &pruningHeader{})
 			for chunk := range strings.FieldsSeq(string(b)) {
 				doomed[chunk] = true
 			}

@@ -68,16 +68,16 @@ func TestPrune_ConcurrentCopy(t *testing.T) {
 					assert.Equal(t, c.limit < c.delay, err != nil, "%v", err)
 				}()
 				synctest.Wait()
-				k, began := New(filepath.Join(dir, "game.db"), Options{Target: target}, nil), time.Now()
-				k.writer.g = generation{name: generationName(1, 1), number: 1, opening: 1}
-				m := newCopier(k, copiesUpTo(5), dir, 0)
-				require.NoError(t, m.make(t.Context()))
+				b, began := New(filepath.Join(dir, "game.db"), Options{Target: target}, nil), time.Now()
+				b.writer.g = generation{name: generationName(1, 1), number: 1, opening: 1}
+				copies := newCopier(b, copiesUpTo(5), dir, 0)
+				require.NoError(t, copies.make(t.Context()))
 				assert.Equal(t, c.waits, time.Since(began) >= c.delay)
 
 				time.Sleep(pruningFor)
 				_, err := Prune(t.Context(), target, 1, 0)
 				require.NoError(t, err)
-				assert.Equal(t, 1, target.Count(chunkName(m.latest.chunks[0])))
+				assert.Equal(t, 1, target.Count(chunkName(copies.latest.chunks[0])))
 				assert.Zero(t, target.Count(pruningIn))
 			})
 		})

@@ -12,40 +12,40 @@ import (
 
 // watchEdits starts recording which changes are edits. It returns the number of the last change
 // before the recording began.
-func (k *Continuous) watchEdits() uint64 {
-	k.trackTails()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.tails.last
+func (c *Continuous) watchEdits() uint64 {
+	c.trackTails()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.tails.last
 }
 
 // forgetEdits discards the information about edits before the given change. It keeps only the tail
 // at that change, that is, whether an edit had followed the latest record.
-func (k *Continuous) forgetEdits(change uint64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for t := &k.tails; len(t.switches) > 1 && t.switches[1].change <= change; {
+func (c *Continuous) forgetEdits(change uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for t := &c.tails; len(t.switches) > 1 && t.switches[1].change <= change; {
 		t.switches = t.switches[1:]
 	}
 }
 
 // edited reports whether one of the changes from first to last may be an edit.
-func (k *Continuous) edited(first, last uint64) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (c *Continuous) edited(first, last uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	within := func(s tailSwitch) bool { return s.tail == tailEdit && first <= s.change && s.change <= last }
-	return first <= last && k.tails.after(first) == tailEdit || slices.ContainsFunc(k.tails.switches, within)
+	return first <= last && c.tails.after(first) == tailEdit || slices.ContainsFunc(c.tails.switches, within)
 }
 
 // lastEdited returns the value of h.Edited for the new full copy h. That is the copy's own time if
 // an edit may have happened since the previous copy, and otherwise the previous copy's value. first
 // reports whether h is the first full copy in the backup.
-func (m *copier) lastEdited(h *copyHead, first bool) time.Time {
-	b := &m.latest
-	if !first && (b.hidden || !b.watched) || m.k.edited(b.unedited+1, h.Change) || b.head.Edited.After(h.Time) {
+func (c *copier) lastEdited(h *copyHeader, first bool) time.Time {
+	b := &c.latest
+	if !first && (b.hidden || !b.watched) || c.backup.edited(b.unedited+1, h.Change) || b.header.Edited.After(h.Time) {
 		return h.Time
 	}
-	return b.head.Edited
+	return b.header.Edited
 }
 
 // rolledBack reports whether any generation after earlier, up to g, continues its predecessor from
@@ -64,7 +64,7 @@ func (f *finder) rolledBack(g, earlier *generation) bool {
 // keepsEdited reports whether another full copy is needed so that data removed by an edit can
 // expire. keep is the number of latest copies that never expire. A new copy is needed if one of
 // those copies, or their log, may contain data from before the edit. edited is the latest copy's
-// copyHead.Edited, and ways are the routes to the latest change.
+// copyHeader.Edited, and ways are the routes to the latest change.
 func keepsEdited(f *finder, ways []route, keep int, edited time.Time) bool {
 	if edited.IsZero() {
 		return false
@@ -79,40 +79,40 @@ func keepsEdited(f *finder, ways []route, keep int, edited time.Time) bool {
 	return oldest.copy.time.Before(edited) || slices.ContainsFunc(oldest.g.log, straddles)
 }
 
-// uneditedHead is the header of an "unedited" object. It states that none of a generation's changes
+// uneditedHeader is the header of an "unedited" object. It states that none of a generation's changes
 // from First to Last is an edit. In the log, an edit looks the same as the snapshots that Close
 // stores. Without this object, the next generation would have to assume an edit, and make full
 // copies after every restart.
-type uneditedHead struct {
+type uneditedHeader struct {
 	Object string `json:"object"`
 	First  uint64 `json:"first"`
 	Last   uint64 `json:"last"`
 }
 
-// storeUnedited stores this generation's "unedited" object (see uneditedHead), provided that no
+// storeUnedited stores this generation's "unedited" object (see uneditedHeader), provided that no
 // edit has followed the latest full copy.
-func (m *copier) storeUnedited(ctx context.Context) {
-	k := m.k
-	k.mu.Lock()
-	h := uneditedHead{objectFor + "unedited" + format, max(m.latest.unedited, m.checks.unwatched) + 1, k.tails.last}
-	k.mu.Unlock()
-	if s := k.Stats(); s.Incomplete || s.Waiting > 0 || h.First > h.Last || k.edited(h.First, h.Last) {
+func (c *copier) storeUnedited(ctx context.Context) {
+	b := c.backup
+	b.mu.Lock()
+	h := uneditedHeader{objectFor + "unedited" + format, max(c.latest.unedited, c.checks.unwatched) + 1, b.tails.last}
+	b.mu.Unlock()
+	if s := b.Stats(); s.Incomplete || s.Waiting > 0 || h.First > h.Last || b.edited(h.First, h.Last) {
 		return
 	}
-	if object, err := seal(&h, nil); err == nil {
-		_ = m.c.onFailure(nil).put(ctx, uneditedIn+k.writer.g.name, object) // A failure only causes extra full copies.
+	if object, err := encodeObject(&h, nil); err == nil {
+		_ = c.client.onFailure(nil).put(ctx, uneditedIn+b.writer.g.name, object) // A failure only causes extra full copies.
 	}
 }
 
 // readUnedited returns the range of g's changes that is known to contain no edit. The range is
 // empty if g has no readable "unedited" object.
-func (g *generation) readUnedited(ctx context.Context, c *client) (h uneditedHead) {
+func (g *generation) readUnedited(ctx context.Context, c *client) (h uneditedHeader) {
 	b, err := c.get(ctx, uneditedIn+g.name, maxStart)
 	if err == nil {
-		_, err = unseal(b, "unedited", &h)
+		_, err = decodeObject(b, "unedited", &h)
 	}
 	if err != nil {
-		return uneditedHead{}
+		return uneditedHeader{}
 	}
 	return h
 }

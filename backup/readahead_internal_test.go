@@ -50,20 +50,20 @@ func TestReadAhead_Limits(t *testing.T) {
 
 func TestDownload_RepeatedChunks(t *testing.T) {
 	target := &Bucket{}
-	m := copierTo(target)
+	c := copierTo(target)
 	var want []byte
 	for _, b := range []byte{1, 2, 1, 0, 1, 2} {
 		want = append(want, bytes.Repeat([]byte{b}, minChunk)...)
 	}
 	want = append(want, 1)
-	s, _, err := storeFile(t, m, want)
+	s, _, err := storeFile(t, c, want)
 	require.NoError(t, err)
 
-	d := newDownload(&copyHead{Bytes: int64(len(want)), Chunk: minChunk}, s.chunks)
+	d := newDownload(&copyHeader{Bytes: int64(len(want)), Chunk: minChunk}, s.chunks)
 	to, err := os.Create(filepath.Join(t.TempDir(), "file"))
 	require.NoError(t, err)
 	defer to.Close()
-	used := target.During(func() { require.NoError(t, d.writeTo(t.Context(), m.c, to)) })
+	used := target.During(func() { require.NoError(t, d.writeTo(t.Context(), c.client, to)) })
 	assert.Equal(t, 3, used.Get)
 	got, err := os.ReadFile(to.Name())
 	require.NoError(t, err)
@@ -83,7 +83,7 @@ func TestFindEdits_Parallel(t *testing.T) {
 		}
 		bucket.Latency = time.Millisecond
 		began := time.Now()
-		edited, err := g.hasEdits(t.Context(), newClient(bucket), 7, uneditedHead{})
+		edited, err := g.hasEdits(t.Context(), newClient(bucket), 7, uneditedHeader{})
 		require.NoError(t, err)
 		assert.True(t, edited)
 		assert.LessOrEqual(t, time.Since(began), 22*time.Millisecond)
@@ -93,13 +93,13 @@ func TestFindEdits_Parallel(t *testing.T) {
 // quietLog returns a finder for generations that continue each other and have the given number of
 // one-change segments each.
 func quietLog(generations, segments int) *finder {
-	f := &finder{starts: map[*generation]*startHead{}, eras: map[*generation][]engine.Era{}, edited: map[*generation]bool{}}
+	f := &finder{starts: map[*generation]*startHeader{}, eras: map[*generation][]engine.Era{}, edited: map[*generation]bool{}}
 	var eras []engine.Era
 	var pos uint64
 	for n := range uint64(generations) {
 		g := &generation{name: generationName(n+1, n+1), number: n + 1, opening: n + 1, started: true}
 		eras = append(eras, engine.Era{ID: g.opening, After: pos})
-		f.starts[g] = &startHead{Pos: pos, eras: eras}
+		f.starts[g] = &startHeader{Pos: pos, eras: eras}
 		if n == 0 {
 			g.copies = []full{{change: 1, pos: 1, time: firstTime}}
 		} else {

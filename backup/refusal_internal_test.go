@@ -71,8 +71,8 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 	for i := range file {
 		file[i] = byte(1 + i/minChunk)
 	}
-	store := func(m *copier) error {
-		_, _, err := storeFile(t, m, file)
+	store := func(c *copier) error {
+		_, _, err := storeFile(t, c, file)
 		return err
 	}
 	refuseFrom := func(put int) {
@@ -89,11 +89,11 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 			return b, nil
 		})
 	}
-	m := copierTo(target)
+	c := copierTo(target)
 	for _, from := range []int{20, 20, 1} {
 		refuseFrom(from)
-		require.ErrorIs(t, store(m), fs.ErrPermission)
-		require.Eventually(t, func() bool { return m.c.running.Load() == 0 }, time.Minute, time.Millisecond, "abandoned calls may still store chunks")
+		require.ErrorIs(t, store(c), fs.ErrPermission)
+		require.Eventually(t, func() bool { return c.client.running.Load() == 0 }, time.Minute, time.Millisecond, "abandoned calls may still store chunks")
 	}
 	reads := 0
 	target.SetFault(func(_ int, what, _ string, b []byte) ([]byte, error) {
@@ -104,7 +104,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 		}
 		return b, nil
 	})
-	require.NoError(t, store(m))
+	require.NoError(t, store(c))
 	assert.LessOrEqual(t, reads, 4, "the process knows what it has stored")
 
 	half, again := "", 0

@@ -8,11 +8,11 @@ func init() {
 
 // requestCopy implements [lineage.RequestCopy]. Unlike needCopy, it does not mark the backup as
 // incomplete, because the log has no gap.
-func (k *Continuous) requestCopy() <-chan struct{} {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (c *Continuous) requestCopy() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	stored := make(chan struct{})
-	k.requests = append(k.requests, stored)
-	signal(k.copyNow)
+	c.requests = append(c.requests, stored)
+	signal(c.copyNow)
 	return stored
 }

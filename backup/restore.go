@@ -71,12 +71,12 @@ type Restored struct {
 // savepoint.Options.Encryption as the last argument. Without the keys, the error matches
 // encryption.ErrKey.
 func Restore(ctx context.Context, t Target, path string, when Moment, keys ...encryption.Keys) (Restored, error) {
-	r := restorer{c: newClient(t), when: when}
+	r := restorer{client: newClient(t), when: when}
 	return r.restore(ctx, path, keys)
 }
 
 type restorer struct {
-	c       *client
+	client  *client
 	when    Moment
 	origin  engine.Origin // identifies the open database whose history to restore; zero if when selects it
 	opt     bolt.Options
@@ -118,7 +118,7 @@ func (r *restorer) run(ctx context.Context) error {
 	if _, err := os.Lstat(r.report.Path); !errors.Is(err, fs.ErrNotExist) {
 		return cmp.Or[error](err, fileExistsError{})
 	}
-	f, err := newFinder(ctx, r.c)
+	f, err := newFinder(ctx, r.client)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (r *restorer) run(ctx context.Context) error {
 			return err
 		}
 		var failed error
-		if f, failed = newFinder(ctx, r.c); failed != nil {
+		if f, failed = newFinder(ctx, r.client); failed != nil {
 			return failed
 		}
 		now := f.copyNames()
@@ -264,7 +264,7 @@ func (r *restorer) noRouteError(ctx context.Context, f *finder, to target, why e
 		if g == to.g || g.pos() > min(to.pos, f.own(g, to.g)) || !r.hasCopy(ctx, f.routes(target{g: g, change: g.last()})) {
 			continue
 		}
-		if e.Nearest = g.latestIntactMoment(ctx, r.c); e.Nearest != nil {
+		if e.Nearest = g.latestIntactMoment(ctx, r.client); e.Nearest != nil {
 			break
 		}
 	}
@@ -297,7 +297,7 @@ func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 // hasCopy reports whether one of the routes begins with a full copy that was stored completely.
 func (r *restorer) hasCopy(ctx context.Context, routes []route) bool {
 	return slices.ContainsFunc(routes, func(way route) bool {
-		_, _, err := way.g.readCopy(ctx, r.c, &way.copy)
+		_, _, err := way.g.readCopy(ctx, r.client, &way.copy)
 		return err == nil && !slices.Contains(r.corrupt, way.g.object(way.copy.name()))
 	})
 }
@@ -322,7 +322,7 @@ func copyFailure(ctx context.Context, err error) error {
 // follow restores one route into the file to: it downloads the route's full copy and replays the
 // route's log on it. It starts reading the log while the copy's chunks are still being downloaded.
 func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
-	h, hashes, err := way.g.readCopy(ctx, r.c, &way.copy)
+	h, hashes, err := way.g.readCopy(ctx, r.client, &way.copy)
 	if err != nil {
 		return copyFailure(ctx, err)
 	}
@@ -330,12 +330,12 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 		return &copyError{fmt.Errorf("%w (%s)", errEdited, h.Time.Format(time.RFC3339Nano))}
 	}
 	file := newDownload(&h, hashes)
-	log, err := readRoute(ctx, r.c, way, func(segments int) error { return r.c.expect(ctx, len(file.chunks)+segments) })
+	log, err := readRoute(ctx, r.client, way, func(segments int) error { return r.client.expect(ctx, len(file.chunks)+segments) })
 	if err != nil {
 		return err
 	}
 	defer log.stop()
-	if err := file.writeTo(ctx, r.c, to); err != nil {
+	if err := file.writeTo(ctx, r.client, to); err != nil {
 		return copyFailure(ctx, err)
 	}
 	r.logErr, r.applied = nil, target{g: way.g, change: h.Change}

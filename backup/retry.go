@@ -81,7 +81,7 @@ func (t *try[T]) result() <-chan error {
 
 // tries holds the running tries of one call. There are at most two.
 type tries[T any] struct {
-	c             *client
+	client        *client
 	r             *request
 	fn            func(context.Context) (T, error)
 	first, second *try[T]
@@ -96,7 +96,7 @@ func call[T any](ctx context.Context, c *client, r *request, fn func(context.Con
 	if c.to == nil {
 		return value, errNoTarget
 	}
-	t := tries[T]{c: c, r: r, fn: fn}
+	t := tries[T]{client: c, r: r, fn: fn}
 	value, err = t.run(ctx)
 	if t.stop(ctx) && r.writes() && !final(err) {
 		return value, nil
@@ -115,7 +115,7 @@ func (r *request) describe(err error) error { return fmt.Errorf("%s %s: %w", r.m
 func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 	pauses := pace.Backoff{First: firstPause, Max: longestPause}
 	began, pause := time.Now(), pauses.Next()
-	usual := t.c.overdue(t.r)
+	usual := t.client.overdue(t.r)
 	limit := max(t.r.limit, tryTime, 2*usual) + time.Duration(t.r.size)*timePerByte
 	for {
 		if ctx.Err() != nil {
@@ -126,9 +126,9 @@ func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 			wait *= 2
 		}
 		t.start(ctx)
-		ended, failure := t.await(ctx, min(wait+t.c.backoff(), limit-time.Since(t.first.began)))
+		ended, failure := t.await(ctx, min(wait+t.client.backoff(), limit-time.Since(t.first.began)))
 		if failure == nil {
-			t.c.succeeded(t.r, usual, time.Since(ended.began))
+			t.client.succeeded(t.r, usual, time.Since(ended.began))
 			return ended.value, nil
 		}
 		if ctx.Err() != nil {
@@ -140,11 +140,11 @@ func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 			t.drop(t.first)
 			limit *= 2
 		}
-		if final(err) || (t.first == nil || expired) && time.Since(began)+pause > t.c.retryLimit(t.r.method) {
+		if final(err) || (t.first == nil || expired) && time.Since(began)+pause > t.client.retryLimit(t.r.method) {
 			return none, err
 		}
-		if t.count >= reportAfter && t.c.failing != nil {
-			t.c.failing(t.r.describe(err))
+		if t.count >= reportAfter && t.client.failing != nil {
+			t.client.failing(t.r.describe(err))
 		}
 		if ended != nil && t.first == nil {
 			_ = pace.Rest(ctx, pause/2+rand.N(pause/2+1)) // The jitter spreads the retries of parallel calls.
@@ -165,9 +165,9 @@ func withCause(ctx context.Context, last error) error {
 func (t *tries[T]) start(ctx context.Context) {
 	next := &try[T]{began: time.Now()}
 	ctx, next.cancel = context.WithCancel(ctx)
-	t.c.running.Add(1)
+	t.client.running.Add(1)
 	next.done = async.Call("the target", func() (err error) {
-		defer t.c.running.Add(-1)
+		defer t.client.running.Add(-1)
 		next.value, err = t.fn(ctx)
 		return err
 	})

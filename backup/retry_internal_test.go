@@ -118,10 +118,10 @@ func TestPut_LimitGrowsWithSize(t *testing.T) {
 // tearing is a target whose canceled Put leaves half of the object.
 type tearing struct{ *Bucket }
 
-func (b tearing) Put(ctx context.Context, name string, data []byte) error {
-	err := b.Bucket.Put(ctx, name, data)
+func (t tearing) Put(ctx context.Context, name string, data []byte) error {
+	err := t.Bucket.Put(ctx, name, data)
 	if err != nil {
-		err = errors.Join(err, b.Memory.Put(ctx, name, data[:len(data)/2]))
+		err = errors.Join(err, t.Memory.Put(ctx, name, data[:len(data)/2]))
 	}
 	return err
 }

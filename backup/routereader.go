@@ -11,7 +11,7 @@ import (
 // may be corrupt, or may be gone because a running server has merged it into a longer one. The
 // reader then looks for another segment with the same changes.
 type routeReader struct {
-	c        *client
+	client   *client
 	way      *route
 	ahead    *readAhead
 	unusable map[string]bool // objects that are missing or corrupt
@@ -20,7 +20,7 @@ type routeReader struct {
 // readRoute starts to read the log of a route. Before the first request, it calls planned with the
 // number of segments. After a nil error the caller must call stop.
 func readRoute(ctx context.Context, c *client, way *route, planned func(segments int) error) (*routeReader, error) {
-	l := &routeReader{c: c, way: way, unusable: map[string]bool{}}
+	l := &routeReader{client: c, way: way, unusable: map[string]bool{}}
 	var plan []placedSegment
 	if len(way.log) > 0 {
 		plan = l.plan(0, way.log[0].first)
@@ -32,13 +32,13 @@ func readRoute(ctx context.Context, c *client, way *route, planned func(segments
 	return l, nil
 }
 
-func (l *routeReader) stop() { l.ahead.stop() }
+func (r *routeReader) stop() { r.ahead.stop() }
 
 // plan returns the segments to read, in order, starting at change number next in stretch i of the
 // route. The list stops at the end of the route or at the first missing change. If several segments
 // contain a change, plan chooses the one that begins first, or the longest of those.
-func (l *routeReader) plan(i int, next uint64) (plan []placedSegment) {
-	for n, part := range l.way.log[i:] {
+func (r *routeReader) plan(i int, next uint64) (plan []placedSegment) {
+	for n, part := range r.way.log[i:] {
 		if n > 0 {
 			next = part.first
 		}
@@ -46,11 +46,11 @@ func (l *routeReader) plan(i int, next uint64) (plan []placedSegment) {
 			if next > part.last || s.first > next {
 				break
 			}
-			if s.last < next || len(l.unusable) > 0 && l.unusable[part.g.object(s.name())] {
+			if s.last < next || len(r.unusable) > 0 && r.unusable[part.g.object(s.name())] {
 				continue
 			}
 			plan, next = append(plan, placedSegment{part.g, s}), s.last+1
-			if l.way.reached(s.pos) {
+			if r.way.reached(s.pos) {
 				return plan
 			}
 		}
@@ -64,11 +64,11 @@ func (l *routeReader) plan(i int, next uint64) (plan []placedSegment) {
 // read returns all changes of the segment that contains the given change, which is in stretch i of
 // the route. The route must be read in order: change must be the route's first change that no
 // earlier call has returned.
-func (l *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.Change, error) {
-	g := l.way.log[i].g
+func (r *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.Change, error) {
+	g := r.way.log[i].g
 	var missing error
 	for {
-		f := <-l.ahead.results
+		f := <-r.ahead.results
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
@@ -76,15 +76,15 @@ func (l *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.
 			if !isMissing(f.err) {
 				return f.changes, f.err
 			}
-			missing, l.unusable[g.object(f.name())] = f.err, true
+			missing, r.unusable[g.object(f.name())] = f.err, true
 		}
-		plan := l.plan(i, change)
-		if len(plan) == 0 && g.refresh(ctx, l.c) {
-			plan = l.plan(i, change)
+		plan := r.plan(i, change)
+		if len(plan) == 0 && g.refresh(ctx, r.client) {
+			plan = r.plan(i, change)
 		}
 		if len(plan) > 0 {
-			l.stop()
-			l.ahead = startReadAhead(ctx, l.c, plan)
+			r.stop()
+			r.ahead = startReadAhead(ctx, r.client, plan)
 			continue
 		}
 		if missing == nil {

@@ -54,23 +54,23 @@ func (o *Options) longLog(size int64) int64 {
 }
 
 // runCopies makes full copies when they are due, until ctx is done.
-func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
+func (c *Continuous) runCopies(ctx context.Context, copies *copier) {
 	select {
-	case <-k.started:
+	case <-c.started:
 	case <-ctx.Done():
 		return
 	}
 	copies.rememberStart(ctx)
-	wait := k.untilCheck()
-	if k.copyAge() >= k.opt.maxCopyAge() {
+	wait := c.untilCheck()
+	if c.copyAge() >= c.opt.maxCopyAge() {
 		wait = 0
 	}
 	pauses := pace.Backoff{First: 2 * shipEvery, Max: 10 * longestWait}
 	for due := false; ; {
 		select {
 		case <-time.After(wait):
-		case <-k.checkNow:
-		case <-k.copyNow:
+		case <-c.checkNow:
+		case <-c.copyNow:
 			due = true
 		case <-ctx.Done():
 			return
@@ -87,22 +87,22 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 			return
 		case err == nil && due:
 			pauses.Reset()
-			wait, due = k.opt.Every, false
+			wait, due = c.opt.Every, false
 			continue
 		case err == nil:
 			pauses.Reset()
-			wait = k.untilCheck()
+			wait = c.untilCheck()
 			continue
 		case due:
-			k.log.Warn("storing a full copy of the database file in the continuous backup failed; the file is not affected; retrying", "error", err)
-			k.mu.Lock()
-			k.stats.FailedCopies++
-			k.mu.Unlock()
+			c.log.Warn("storing a full copy of the database file in the continuous backup failed; the file is not affected; retrying", "error", err)
+			c.mu.Lock()
+			c.stats.FailedCopies++
+			c.mu.Unlock()
 		default:
-			k.log.Warn("the periodic check of the continuous backup could not be completed; retrying", "error", err)
+			c.log.Warn("the periodic check of the continuous backup could not be completed; retrying", "error", err)
 			err = fmt.Errorf("check the backup: %w", err)
 		}
-		k.copyFailed(err)
+		c.copyFailed(err)
 		if pauses.Rest(ctx) != nil { // A request on copyNow does not shorten the pause.
 			return
 		}
@@ -112,27 +112,27 @@ func (k *Continuous) runCopies(ctx context.Context, copies *copier) {
 
 // untilCheck returns the time until the backup's next self-check. Checks happen at intervals of
 // Options.Every, counted from the latest full copy, so that a restart does not shift them.
-func (k *Continuous) untilCheck() time.Duration {
-	age := k.copyAge()
+func (c *Continuous) untilCheck() time.Duration {
+	age := c.copyAge()
 	if age < 0 {
 		return 0
 	}
-	wait := k.opt.Every - age%k.opt.Every
-	if left := k.opt.maxCopyAge() - age; left > 0 {
+	wait := c.opt.Every - age%c.opt.Every
+	if left := c.opt.maxCopyAge() - age; left > 0 {
 		return min(wait, left)
 	}
 	return wait
 }
 
 // copyAge returns the age of the latest full copy. It is negative if the clock was set back.
-func (k *Continuous) copyAge() time.Duration { return time.Since(k.Stats().Copy) }
+func (c *Continuous) copyAge() time.Duration { return time.Since(c.Stats().Copy) }
 
 // copyDue reports whether a backup that is intact needs a full copy. ways are the routes to the
 // latest change.
-func (m *copier) copyDue(f *finder, ways []route) bool {
-	o, age := &m.k.opt, m.k.copyAge()
+func (c *copier) copyDue(f *finder, ways []route) bool {
+	o, age := &c.backup.opt, c.backup.copyAge()
 	if age < o.maxCopyAge() {
 		return age < 0
 	}
-	return m.latest.changed || m.latest.hidden || o.Every < shortPeriod || keepsEdited(f, ways, o.Keep, m.latest.head.Edited)
+	return c.latest.changed || c.latest.hidden || o.Every < shortPeriod || keepsEdited(f, ways, o.Keep, c.latest.header.Edited)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// logHead describes a segment of the log: the changes First to Last. Format 1 stores it as JSON.
-type logHead struct {
+// logHeader describes a segment of the log: the changes First to Last. Format 1 stores it as JSON.
+type logHeader struct {
 	First uint64    `json:"first"`
 	Last  uint64    `json:"last"`
 	LSN   uint64    `json:"lsn"`  // of the last change
@@ -21,7 +21,7 @@ type logHead struct {
 }
 
 // readSegment reads and checks a segment, and returns its changes.
-func (g *generation) readSegment(ctx context.Context, c *client, s *segment) (h logHead, changes []engine.Change, err error) {
+func (g *generation) readSegment(ctx context.Context, c *client, s *segment) (h logHeader, changes []engine.Change, err error) {
 	err = c.read(ctx, g.object(s.name()), maxLog, func(b []byte) error {
 		changes = nil
 		var err error

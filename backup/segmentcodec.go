@@ -18,7 +18,7 @@ import (
 
 // The object type and the header line of a segment in format 2, which is compressed. Such a segment
 // still has a JSON header line and a checksum line like other objects, so that a release that knows
-// only format 1 reports ErrNewer. The fields of logHead are stored in binary to save space, because
+// only format 1 reports ErrNewer. The fields of logHeader are stored in binary to save space, because
 // a segment often holds just one change.
 const (
 	compressedLog  = objectFor + "log 2"
@@ -39,17 +39,17 @@ type compressor struct {
 
 var compressors = sync.Pool{New: func() any { return new(compressor) }}
 
-// encodeSegment returns the object that stores a segment. body must consist of headRoom spare bytes
+// encodeSegment returns the object that stores a segment. body must consist of headerRoom spare bytes
 // followed by the encoded changes. encodeSegment overwrites the spare bytes. The result does not
 // share memory with body.
-func encodeSegment(h *logHead, body []byte, codec byte) ([]byte, error) {
-	var head []byte
+func encodeSegment(h *logHeader, body []byte, codec byte) ([]byte, error) {
+	var header []byte
 	for _, n := range []uint64{h.First, h.Last, h.LSN, h.Pos} {
-		head = binary.AppendUvarint(head, n)
+		header = binary.AppendUvarint(header, n)
 	}
-	head = binary.AppendVarint(binary.AppendVarint(head, h.From.UnixMicro()), h.To.UnixMicro())
-	plain := body[headRoom-len(head):]
-	copy(plain, head)
+	header = binary.AppendVarint(binary.AppendVarint(header, h.From.UnixMicro()), h.To.UnixMicro())
+	plain := body[headerRoom-len(header):]
+	copy(plain, header)
 
 	z := compressors.Get().(*compressor)
 	defer compressors.Put(z)
@@ -57,33 +57,33 @@ func encodeSegment(h *logHead, body []byte, codec byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	object := make([]byte, headRoom, headRoom+1+len(compressed)+endLen)
-	return sealInPlace(map[string]string{"object": compressedLog}, append(append(object, codec), compressed...))
+	object := make([]byte, headerRoom, headerRoom+1+len(compressed)+endLen)
+	return encodeInPlace(map[string]string{"object": compressedLog}, append(append(object, codec), compressed...))
 }
 
 // compress returns the compressed form of plain, which is valid until the next call.
-func (z *compressor) compress(plain []byte, codec byte) (_ []byte, err error) {
+func (c *compressor) compress(plain []byte, codec byte) (_ []byte, err error) {
 	if codec == codecSnappy {
-		z.buffer = slices.Grow(z.buffer[:0], snappy.MaxEncodedLen(len(plain)))
-		return snappy.Encode(z.buffer[:cap(z.buffer)], plain), nil
+		c.buffer = slices.Grow(c.buffer[:0], snappy.MaxEncodedLen(len(plain)))
+		return snappy.Encode(c.buffer[:cap(c.buffer)], plain), nil
 	}
-	if z.deflate == nil {
-		if z.deflate, err = flate.NewWriter(nil, flate.DefaultCompression); err != nil {
+	if c.deflate == nil {
+		if c.deflate, err = flate.NewWriter(nil, flate.DefaultCompression); err != nil {
 			return nil, err
 		}
 	}
-	out := bytes.NewBuffer(z.buffer[:0])
-	z.deflate.Reset(out)
-	_, err = z.deflate.Write(plain)
-	err = errors.Join(err, z.deflate.Close())
-	z.buffer = out.Bytes()
-	return z.buffer, err
+	out := bytes.NewBuffer(c.buffer[:0])
+	c.deflate.Reset(out)
+	_, err = c.deflate.Write(plain)
+	err = errors.Join(err, c.deflate.Close())
+	c.buffer = out.Bytes()
+	return c.buffer, err
 }
 
-// decodeSegment checks the object of a segment in either format, and returns its head and its
+// decodeSegment checks the object of a segment in either format, and returns its header and its
 // encoded changes.
-func decodeSegment(object []byte) (h logHead, changes []byte, err error) {
-	changes, err = unseal(object, "log", &h) // It verifies the checksum before the format.
+func decodeSegment(object []byte) (h logHeader, changes []byte, err error) {
+	changes, err = decodeObject(object, "log", &h) // It verifies the checksum before the format.
 	if !errors.Is(err, engine.ErrNewer) || !bytes.HasPrefix(object[:len(object)-endLen], []byte(compressedLine)) {
 		return h, changes, err
 	}

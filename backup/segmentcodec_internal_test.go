@@ -23,24 +23,24 @@ func ExpandSegment(object []byte) []byte {
 func TestSegment_Formats(t *testing.T) {
 	p := packedOf(1, 2, 3)
 	p.add(&engine.Change{Number: 4, LSN: 14, Pos: 104, Time: lastTime, Bytes: bytes.Repeat([]byte("move"), 1000)})
-	changes := p.body[headRoom:]
-	first, err := seal(struct {
+	changes := p.body[headerRoom:]
+	first, err := encodeObject(struct {
 		Object string `json:"object"`
-		logHead
-	}{objectFor + "log 1", p.head}, changes)
+		logHeader
+	}{objectFor + "log 1", p.header}, changes)
 	require.NoError(t, err)
 	objects := [][]byte{first}
 	for _, codec := range []byte{codecDeflate, codecSnappy} {
-		require.NoError(t, p.sealWith(codec))
+		require.NoError(t, p.encodeWith(codec))
 		assert.Less(t, len(p.object), len(changes)/4)
-		_, err := unseal(p.object, "log", new(logHead))
+		_, err := decodeObject(p.object, "log", new(logHeader))
 		assert.ErrorIs(t, err, engine.ErrNewer, "for a reader of format 1")
 		objects = append(objects, p.object)
 	}
 	for _, object := range objects {
 		h, got, err := decodeSegment(object)
 		require.NoError(t, err)
-		assert.Equal(t, p.head, h)
+		assert.Equal(t, p.header, h)
 		assert.Equal(t, changes, got)
 		for i := range len(object) - 1 { // The final newline is not checked.
 			_, _, err := decodeSegment(object[:i])
@@ -63,12 +63,12 @@ func TestSegment_Invalid(t *testing.T) {
 		"no head":       []byte("s\x00"),
 		"too long":      binary.AppendUvarint([]byte("s"), 1<<31),
 	} {
-		object, err := seal(map[string]string{"object": compressedLog}, body)
+		object, err := encodeObject(map[string]string{"object": compressedLog}, body)
 		require.NoError(t, err)
 		_, _, err = decodeSegment(object)
 		assert.ErrorIs(t, err, engine.ErrCorrupt, name)
 	}
-	object, err := seal(map[string]string{"object": objectFor + "log 3"}, nil)
+	object, err := encodeObject(map[string]string{"object": objectFor + "log 3"}, nil)
 	require.NoError(t, err)
 	_, _, err = decodeSegment(object)
 	assert.ErrorIs(t, err, engine.ErrNewer)

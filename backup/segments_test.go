@@ -15,7 +15,7 @@ func putSegment(t testing.TB, to Target, g *generation, changes ...engine.Change
 	for i := range changes {
 		p.add(&changes[i])
 	}
-	require.NoError(t, p.seal())
+	require.NoError(t, p.encode())
 	require.NoError(t, to.Put(t.Context(), g.object(p.name()), p.object))
 	return p.segment
 }
@@ -48,6 +48,6 @@ func Resegment(t testing.TB, b *Bucket, size int) {
 
 // Newer returns a start object in a format that no release has written.
 func Newer([]byte) []byte {
-	b, _ := seal(&startHead{Object: objectFor + "start 999"}, nil) // The head is short and valid.
+	b, _ := encodeObject(&startHeader{Object: objectFor + "start 999"}, nil) // The header is short and valid.
 	return b
 }

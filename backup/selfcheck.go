@@ -23,7 +23,7 @@ import (
 // the log since that copy.
 type baseline struct {
 	name   string // of the manifest; "" until it has been read or written
-	head   copyHead
+	header copyHeader
 	chunks [][sha256.Size]byte
 
 	read     map[string]uint64 // the last change that was read back, by generation
@@ -45,66 +45,66 @@ type checkState struct {
 
 // check runs the backup's periodic self-check, and reports whether a full copy is due. If no copy
 // is due, it also prunes the backup. It returns an error if the target is unreachable.
-func (m *copier) check(ctx context.Context) (due bool, err error) {
-	k := m.k
-	k.mu.Lock()
-	now, last := time.Now(), k.tails.last
-	k.mu.Unlock()
-	if err := m.awaitLog(ctx, last); err != nil || k.Stats().Incomplete {
+func (c *copier) check(ctx context.Context) (due bool, err error) {
+	b := c.backup
+	b.mu.Lock()
+	now, last := time.Now(), b.tails.last
+	b.mu.Unlock()
+	if err := c.awaitLog(ctx, last); err != nil || b.Stats().Incomplete {
 		return err == nil, err
 	}
-	there, err := readChunks(ctx, m.c)
+	there, err := readChunks(ctx, c.client)
 	if err != nil {
 		return false, err
 	}
-	m.checks.turn++
-	f, ways, err := m.findRoutes(ctx, last)
+	c.checks.turn++
+	f, ways, err := c.findRoutes(ctx, last)
 	if err == nil {
-		err = m.checkCopy(ctx, &ways[0], there)
+		err = c.checkCopy(ctx, &ways[0], there)
 	}
 	if err == nil {
-		m.latest.hidden = m.latest.hidden || f.rolledBack(f.named(k.writer.g.name), ways[0].g)
-		due, err = m.checkLog(ctx, &ways[0])
+		c.latest.hidden = c.latest.hidden || f.rolledBack(f.named(b.writer.g.name), ways[0].g)
+		due, err = c.checkLog(ctx, &ways[0])
 	}
 	if isMissing(err) {
-		m.requireRepair(err)
+		c.requireRepair(err)
 	}
-	if err != nil || due || m.copyDue(f, ways) { // After an error, the full copy either repairs the backup or fails and reports it.
+	if err != nil || due || c.copyDue(f, ways) { // After an error, the full copy either repairs the backup or fails and reports it.
 		return true, nil
 	}
-	k.mu.Lock()
-	k.stats.Checked, k.stats.CopyError = now, ""
-	k.mu.Unlock()
-	m.prune(ctx, f)
+	b.mu.Lock()
+	b.stats.Checked, b.stats.CopyError = now, ""
+	b.mu.Unlock()
+	c.prune(ctx, f)
 	return false, nil
 }
 
 // requireRepair makes Stats report the backup as incomplete until the next full copy is stored.
-func (m *copier) requireRepair(why error) {
-	k := m.k
-	k.mu.Lock()
-	known := k.broken > k.copied
-	k.copied, k.broken = 0, max(k.broken, 1)
-	k.mu.Unlock()
-	m.latest.hidden = true // Treat it as an edit, so that Options.Keep new copies are made.
+func (c *copier) requireRepair(why error) {
+	b := c.backup
+	b.mu.Lock()
+	known := b.broken > b.copied
+	b.copied, b.broken = 0, max(b.broken, 1)
+	b.mu.Unlock()
+	c.latest.hidden = true // Treat it as an edit, so that Options.Keep new copies are made.
 	if !known {
-		k.log.Warn("a part of the continuous backup is missing or corrupt; storing a full copy to repair it; check that no lifecycle rule of the bucket and no other program removes objects from the backup", "error", why)
+		b.log.Warn("a part of the continuous backup is missing or corrupt; storing a full copy to repair it; check that no lifecycle rule of the bucket and no other program removes objects from the backup", "error", why)
 	}
 }
 
 // findRoutes returns the routes to a change of this generation, starting with the one from the
 // latest full copy. The error matches engine.ErrCorrupt if a part of that route is missing.
-func (m *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways []route, err error) {
-	copied := storedTime(m.k.Stats().Copy)
+func (c *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways []route, err error) {
+	copied := storedTime(c.backup.Stats().Copy)
 	for range 2 { // A list can miss segments that are joined while it runs.
-		if f, err = newFinder(ctx, m.c); err != nil {
+		if f, err = newFinder(ctx, c.client); err != nil {
 			return nil, nil, err
 		}
-		g := f.named(m.k.writer.g.name)
-		m.checks.lostStart = f.starts[g] == nil && m.checks.start != nil
+		g := f.named(c.backup.writer.g.name)
+		c.checks.lostStart = f.starts[g] == nil && c.checks.start != nil
 		ways = f.routes(target{g: g, change: change})
 		i := slices.IndexFunc(ways, func(r route) bool { return r.copy.time.Equal(copied) })
-		if i >= 0 && ways[i].complete() && !m.checks.lostStart {
+		if i >= 0 && ways[i].complete() && !c.checks.lostStart {
 			return f, ways[i:], nil
 		}
 	}
@@ -113,13 +113,13 @@ func (m *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways
 
 // rememberStart reads the generation's start object and keeps it in memory, so that restoreStart
 // can store it again if it is lost.
-func (m *copier) rememberStart(ctx context.Context) {
+func (c *copier) rememberStart(ctx context.Context) {
 	// An error is ignored: the generation's own full copies can be restored without the start
 	// object.
-	_ = m.c.onFailure(nil).read(ctx, m.k.writer.g.object(startName), maxStart, func(b []byte) error {
-		_, err := unseal(b, "start", new(startHead))
+	_ = c.client.onFailure(nil).read(ctx, c.backup.writer.g.object(startName), maxStart, func(b []byte) error {
+		_, err := decodeObject(b, "start", new(startHeader))
 		if err == nil {
-			m.checks.start = b
+			c.checks.start = b
 		}
 		return err
 	})
@@ -127,46 +127,46 @@ func (m *copier) rememberStart(ctx context.Context) {
 
 // restoreStart stores the generation's start object again if a check has found it missing or
 // corrupt.
-func (m *copier) restoreStart(ctx context.Context) error {
-	if !m.checks.lostStart {
+func (c *copier) restoreStart(ctx context.Context) error {
+	if !c.checks.lostStart {
 		return nil
 	}
-	err := m.c.put(ctx, m.k.writer.g.object(startName), m.checks.start)
-	m.checks.lostStart = err != nil
+	err := c.client.put(ctx, c.backup.writer.g.object(startName), c.checks.start)
+	c.checks.lostStart = err != nil
 	return err
 }
 
 // checkCopy checks that all chunks of a route's full copy exist, and reads a sample of them. The
 // set there contains the names of all chunks in the target.
-func (m *copier) checkCopy(ctx context.Context, way *route, there map[string]bool) error {
-	b := &m.latest
-	if b.name == "" || m.checks.turn%maxPeriods == 0 {
-		h, chunks, err := way.g.readCopy(ctx, m.c, &way.copy)
+func (c *copier) checkCopy(ctx context.Context, way *route, there map[string]bool) error {
+	b := &c.latest
+	if b.name == "" || c.checks.turn%maxPeriods == 0 {
+		h, chunks, err := way.g.readCopy(ctx, c.client, &way.copy)
 		if err != nil {
 			return err
 		}
 		if h.Object != copyObject { // Format 1 does not record edits.
 			h.Edited = h.Time
 		}
-		b.name, b.head, b.chunks = way.g.object(way.copy.name()), h, chunks
+		b.name, b.header, b.chunks = way.g.object(way.copy.name()), h, chunks
 	}
-	if name := b.head.missingChunk(b.chunks, there); name != "" {
+	if name := b.header.missingChunk(b.chunks, there); name != "" {
 		return fmt.Errorf("%s: %w", name, fs.ErrNotExist)
 	}
 	var all []int
-	for i := range b.head.stored(b.chunks) {
+	for i := range b.header.stored(b.chunks) {
 		all = append(all, i)
 	}
 	var sample []int
-	for n, step := 0, m.sampleStep(len(all)); n < len(all); n++ {
-		if (n+m.checks.turn)%step == 0 {
+	for n, step := 0, c.sampleStep(len(all)); n < len(all); n++ {
+		if (n+c.checks.turn)%step == 0 {
 			sample = append(sample, all[n])
 		}
 	}
-	err := m.checkChunks(ctx, sample)
+	err := c.checkChunks(ctx, sample)
 	if isMissing(err) { // Where one chunk is corrupt, others are likely to be.
-		m.requireRepair(err)
-		return errors.Join(err, m.checkChunks(ctx, all))
+		c.requireRepair(err)
+		return errors.Join(err, c.checkChunks(ctx, all))
 	}
 	return err
 }
@@ -174,8 +174,8 @@ func (m *copier) checkCopy(ctx context.Context, way *route, there map[string]boo
 // sampleStep returns n such that each self-check reads every nth chunk of the full copy. After n
 // checks, every chunk has been read once. An object store charges for downloads and verifies its
 // own checksums, so for such a target a check reads only one chunk.
-func (m *copier) sampleStep(chunks int) int {
-	o := &m.k.opt
+func (c *copier) sampleStep(chunks int) int {
+	o := &c.backup.opt
 	if _, local := o.Target.(dir); local || strings.HasPrefix(strings.ToLower(o.URL), "file:") {
 		return min(chunks, maxPeriods)
 	}
@@ -184,17 +184,17 @@ func (m *copier) sampleStep(chunks int) int {
 
 // checkChunks reads the chunks with the given indexes in the latest full copy. It marks those that
 // are missing or corrupt, so that the next copy uploads them again.
-func (m *copier) checkChunks(ctx context.Context, indexes []int) error {
+func (c *copier) checkChunks(ctx context.Context, indexes []int) error {
 	var corrupt error
 	err := inParallel(ctx, len(indexes), func(ctx context.Context, n int) error {
-		id := m.latest.chunks[indexes[n]]
-		_, err := readChunk(ctx, m.c, id, m.latest.head.length(indexes[n]))
+		id := c.latest.chunks[indexes[n]]
+		_, err := readChunk(ctx, c.client, id, c.latest.header.length(indexes[n]))
 		if !isMissing(err) {
 			return err
 		}
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.sure[chunkName(id)], corrupt = false, err
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.sure[chunkName(id)], corrupt = false, err
 		return nil
 	})
 	return errors.Join(corrupt, err)
@@ -202,41 +202,41 @@ func (m *copier) checkChunks(ctx context.Context, indexes []int) error {
 
 // checkLog reads the changes of a route that no earlier check has read. It stops, and returns true,
 // when the log is long enough for a full copy.
-func (m *copier) checkLog(ctx context.Context, way *route) (long bool, err error) {
-	info, err := os.Stat(m.k.path)
+func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error) {
+	info, err := os.Stat(c.backup.path)
 	if err != nil {
 		return true, nil
 	}
-	b, limit := &m.latest, m.k.opt.longLog(info.Size())
+	b, limit := &c.latest, c.backup.opt.longLog(info.Size())
 	if b.read == nil {
 		b.read = map[string]uint64{}
 	}
 	b.watched = true
 	for _, part := range way.log {
-		own := part.g.name == m.k.writer.g.name
-		seen := func(n uint64) bool { return n > m.checks.unwatched }
+		own := part.g.name == c.backup.writer.g.name
+		seen := func(n uint64) bool { return n > c.checks.unwatched }
 		if !own {
-			unedited := sync.OnceValue(func() uneditedHead { return part.g.readUnedited(ctx, m.c) })
+			unedited := sync.OnceValue(func() uneditedHeader { return part.g.readUnedited(ctx, c.client) })
 			seen = func(n uint64) bool { return unedited().First <= n && n <= unedited().Last }
 		}
 		for next := max(part.first, b.read[part.g.name]+1); next <= part.last; {
-			changes, err := part.g.readCurrent(ctx, m.c, next)
+			changes, err := part.g.readCurrent(ctx, c.client, next)
 			if err != nil {
 				b.hidden = true
 				return false, err
 			}
-			for _, c := range changes {
-				if c.Number != next || next > part.last {
+			for _, change := range changes {
+				if change.Number != next || next > part.last {
 					continue
 				}
-				group := len(c.Bytes) > 0 && c.Bytes[0] == groupChange
-				rekeyed := !group && len(c.Bytes) <= 1 // A change without updates means that the file was re-encrypted.
+				group := len(change.Bytes) > 0 && change.Bytes[0] == groupChange
+				rekeyed := !group && len(change.Bytes) <= 1 // A change without updates means that the file was re-encrypted.
 				b.hidden = b.hidden || rekeyed || group && !seen(next)
-				b.changed = b.changed || b.hidden || c.Pos > way.copy.pos || group && own && m.k.edited(next, next)
+				b.changed = b.changed || b.hidden || change.Pos > way.copy.pos || group && own && c.backup.edited(next, next)
 				if own && !b.changed {
 					b.unedited = next
 				}
-				b.bytes += int64(len(c.Bytes)) + perChange
+				b.bytes += int64(len(change.Bytes)) + perChange
 				b.read[part.g.name] = next
 				next++
 			}

@@ -32,42 +32,42 @@ func (f *failingSince) age() time.Duration {
 	return time.Since(f.Time)
 }
 
-// duration returns the value of s.Stalled. A failing full copy counts only if the latest changes
+// duration returns the value of stats.Stalled. A failing full copy counts only if the latest changes
 // cannot be restored without it.
-func (t *stall) duration(s *report.ContinuousStats) (d time.Duration) {
-	d = min(s.Behind, time.Since(t.segment))
-	if s.Error != "" {
-		d = max(d, t.log.age())
+func (s *stall) duration(stats *report.ContinuousStats) (d time.Duration) {
+	d = min(stats.Behind, time.Since(s.segment))
+	if stats.Error != "" {
+		d = max(d, s.log.age())
 	}
-	if s.CopyError != "" && s.Incomplete {
-		d = max(d, min(t.copy.age(), time.Since(t.chunk)))
+	if stats.CopyError != "" && stats.Incomplete {
+		d = max(d, min(s.copy.age(), time.Since(s.chunk)))
 	}
 	return d
 }
 
-// copyFailed records an error of a full copy, before it is added to s.
-func (t *stall) copyFailed(s *report.ContinuousStats) {
-	if s.CopyError == "" {
-		t.failedBefore = s.FailedCopies
+// copyFailed records an error of a full copy, before it is added to stats.
+func (s *stall) copyFailed(stats *report.ContinuousStats) {
+	if stats.CopyError == "" {
+		s.failedBefore = stats.FailedCopies
 	}
-	t.copy.fail(s.CopyError == "")
-	t.chunk = time.Time{}
+	s.copy.fail(stats.CopyError == "")
+	s.chunk = time.Time{}
 }
 
 // segmentStored records the progress of the log, which may still be far behind.
-func (k *Continuous) segmentStored() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.stall.segment = time.Now()
+func (c *Continuous) segmentStored() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stall.segment = time.Now()
 }
 
 // chunkStored records the progress of a full copy, which can take hours and outlast an error. Once
 // entire attempts keep failing, the chunks that one of them stores count only until its next error.
-func (k *Continuous) chunkStored() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.stall.chunk = time.Now()
-	if k.stats.FailedCopies-k.stall.failedBefore < 2 {
-		k.stall.copy = failingSince{}
+func (c *Continuous) chunkStored() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stall.chunk = time.Now()
+	if c.stats.FailedCopies-c.stall.failedBefore < 2 {
+		c.stall.copy = failingSince{}
 	}
 }

@@ -13,15 +13,15 @@ import (
 // resumes with the next error.
 func TestStall_ChunksAreProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := New("games.db", Options{Target: Dir(t.TempDir())}, nil)
+		c := New("games.db", Options{Target: Dir(t.TempDir())}, nil)
 		for failed, want := range []time.Duration{0, 0, 0, time.Minute, 2 * time.Minute} {
-			k.stats.FailedCopies = int64(failed)
-			k.copyFailed(errors.New("connection refused"))
-			assert.Equal(t, want, k.Stats().Stalled, "after %d failed copies", failed)
+			c.stats.FailedCopies = int64(failed)
+			c.copyFailed(errors.New("connection refused"))
+			assert.Equal(t, want, c.Stats().Stalled, "after %d failed copies", failed)
 			time.Sleep(time.Minute)
-			assert.Positive(t, k.Stats().Stalled)
-			k.chunkStored()
-			assert.Zero(t, k.Stats().Stalled, "after %d failed copies", failed)
+			assert.Positive(t, c.Stats().Stalled)
+			c.chunkStored()
+			assert.Zero(t, c.Stats().Stalled, "after %d failed copies", failed)
 		}
 	})
 }

@@ -17,40 +17,40 @@ func (w *logWriter) start(ctx context.Context) error {
 	if w.g.name != "" {
 		return nil
 	}
-	w.k.mu.Lock()
-	origin, since := w.k.origin, w.k.since
-	w.k.mu.Unlock()
+	w.backup.mu.Lock()
+	origin, since := w.backup.origin, w.backup.since
+	w.backup.mu.Unlock()
 	if origin.Opening == 0 {
 		return errors.New("the continuous backup cannot start, because the database is open read-only")
 	}
-	term, err := leaseTerm(w.k.opt.Target)
+	term, err := leaseTerm(w.backup.opt.Target)
 	if err != nil {
 		return err
 	}
-	stored, err := newFinder(ctx, w.k.c)
+	stored, err := newFinder(ctx, w.backup.client)
 	if err != nil {
-		return w.k.explain(err)
+		return w.backup.explain(err)
 	}
-	next, head := stored.next(&origin)
-	head.Term, head.Time = term, storedTime(since) // The target may have been unreachable since then.
-	if !stored.belongsTo(head.Store) {
-		return w.k.rejectOther()
+	next, header := stored.next(&origin)
+	header.Term, header.Time = term, storedTime(since) // The target may have been unreachable since then.
+	if !stored.belongsTo(header.Store) {
+		return w.backup.rejectOther()
 	}
-	if head.Follows, head.Copied, err = stored.predecessor(ctx, &origin); err != nil {
+	if header.Follows, header.Copied, err = stored.predecessor(ctx, &origin); err != nil {
 		return err
 	}
-	if err := endCopies(ctx, w.k.c, origin.Before, head.eras); err != nil {
+	if err := endCopies(ctx, w.backup.client, origin.Before, header.eras); err != nil {
 		return err
 	}
-	if err := putStart(ctx, w.k.c, next, head); err != nil {
-		return w.k.explain(err)
+	if err := putStart(ctx, w.backup.client, next, header); err != nil {
+		return w.backup.explain(err)
 	}
-	if other := stored.otherHistory(next, head); other != nil && term == 0 {
-		w.k.log.Warn("the continuous backup contains newer records than this file, so writing to this file creates a second version of the database in the backup, and a restore will have to choose between the two; if this file is a test copy, give it a different backup location",
-			"file", w.k.path, "position", origin.Pos, "newest", other.String())
+	if other := stored.otherHistory(next, header); other != nil && term == 0 {
+		w.backup.log.Warn("the continuous backup contains newer records than this file, so writing to this file creates a second version of the database in the backup, and a restore will have to choose between the two; if this file is a test copy, give it a different backup location",
+			"file", w.backup.path, "position", origin.Pos, "newest", other.String())
 	}
-	w.adopt(next, head)
-	close(w.k.started)
+	w.adopt(next, header)
+	close(w.backup.started)
 	return nil
 }
 
@@ -67,7 +67,7 @@ func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follow
 		if g.opening != origin.Before {
 			continue
 		}
-		if follows = followed(ctx, f.c, g, origin); follows != nil {
+		if follows = followed(ctx, f.client, g, origin); follows != nil {
 			copied, err = f.copied(ctx, g, follows.Change)
 			return follows, copied, err
 		}
@@ -76,33 +76,33 @@ func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follow
 }
 
 // putStart stores the object that begins generation g.
-func putStart(ctx context.Context, c *client, g *generation, head *startHead) error {
-	object, err := seal(head, appendEras(nil, head.eras))
+func putStart(ctx context.Context, c *client, g *generation, header *startHeader) error {
+	object, err := encodeObject(header, appendEras(nil, header.eras))
 	if err != nil {
 		return err
 	}
 	return c.put(ctx, g.object(startName), object)
 }
 
-// adopt makes w write to generation g, which begins with head. It requests a full copy if there is
+// adopt makes w write to generation g, which begins with header. It requests a full copy if there is
 // none to build on.
-func (w *logWriter) adopt(g *generation, head *startHead) {
-	w.k.mu.Lock()
-	defer w.k.mu.Unlock()
+func (w *logWriter) adopt(g *generation, header *startHeader) {
+	w.backup.mu.Lock()
+	defer w.backup.mu.Unlock()
 	w.g = *g
-	if head.Follows != nil {
-		w.linked, w.skip = true, head.Follows.First-1
+	if header.Follows != nil {
+		w.linked, w.skip = true, header.Follows.First-1
 	}
-	w.k.stats.OtherDatabase, w.k.stats.Copy = false, head.Copied
-	if head.Copied.IsZero() {
-		w.k.needCopy(max(w.k.broken, 1))
+	w.backup.stats.OtherDatabase, w.backup.stats.Copy = false, header.Copied
+	if header.Copied.IsZero() {
+		w.backup.needCopy(max(w.backup.broken, 1))
 	}
 }
 
 // explain returns an error with advice if err is caused by a missing backup directory. Otherwise it
 // returns err.
-func (k *Continuous) explain(err error) error {
-	if dir := k.opt.Directory; dir != "" && errors.Is(err, fs.ErrNotExist) {
+func (c *Continuous) explain(err error) error {
+	if dir := c.opt.Directory; dir != "" && errors.Is(err, fs.ErrNotExist) {
 		if _, missing := os.Stat(dir); errors.Is(missing, fs.ErrNotExist) {
 			return fmt.Errorf("the directory %s does not exist: create it, or mount its disk: %w", dir, fs.ErrNotExist)
 		}
