@@ -140,14 +140,14 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 // error matches [errors.ErrUnsupported].
 func (b *bucket) Versioned(ctx context.Context) (bool, error) {
 	input := &awss3.GetBucketVersioningInput{Bucket: &b.name}
-	x := b.begin(opVersioning)
-	versioning, err := call(ctx, x, b.client.GetBucketVersioning, input)
+	ex := b.begin(opVersioning)
+	versioning, err := call(ctx, ex, b.client.GetBucketVersioning, input)
 	if err != nil {
 		return false, err
 	}
 	// Amazon omits the status if versioning was never enabled. Some stores report "Disabled".
 	versioned := versioning.Status != "" && versioning.Status != "Disabled"
-	if !versioned && x.google {
+	if !versioned && ex.google {
 		return false, failf(errors.ErrUnsupported, "Google does not report whether the bucket %q uses soft delete, which by default keeps "+
 			"deleted objects for seven days: turn it off with `gcloud storage buckets update gs://%[1]s --clear-soft-delete`", b.name)
 	}

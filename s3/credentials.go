@@ -78,22 +78,22 @@ func limitCredentialFetch(stack *middleware.Stack) error {
 }
 
 // retrieveCredentials gets the credentials for the request from the bucket's provider, and stores
-// them in x.credentials. It does nothing if the client is anonymous.
-func (x *exchange) retrieveCredentials(ctx context.Context) error {
-	if x.bucket.credentials == nil {
+// them in ex.credentials. It does nothing if the client is anonymous.
+func (ex *exchange) retrieveCredentials(ctx context.Context) error {
+	if ex.bucket.credentials == nil {
 		return nil
 	}
-	c, err := x.bucket.credentials.Retrieve(ctx)
+	c, err := ex.bucket.credentials.Retrieve(ctx)
 	if err != nil {
-		return x.credentialsUnavailable(err)
+		return ex.credentialsUnavailable(err)
 	}
-	x.credentials = c
+	ex.credentials = c
 	for suffix, value := range map[string]string{
 		"ACCESS_KEY_ID": c.AccessKeyID, "SECRET_ACCESS_KEY": c.SecretAccessKey, "SESSION_TOKEN": c.SessionToken,
 	} {
 		if value != strings.TrimSpace(value) {
 			return failf(fs.ErrPermission, "a credential for %s begins or ends with a space or "+
-				"newline: remove the white space from %s", x.bucket, x.credentialSetting(suffix))
+				"newline: remove the white space from %s", ex.bucket, ex.credentialSetting(suffix))
 		}
 	}
 	return nil
@@ -101,18 +101,18 @@ func (x *exchange) retrieveCredentials(ctx context.Context) error {
 
 // credentialSetting tells the user where the request's credentials came from, for an error message.
 // If they came from the environment, it returns the name of the variable that ends with suffix.
-func (x *exchange) credentialSetting(suffix string) string {
-	if x.credentials.Source != config.CredentialsSourceName {
+func (ex *exchange) credentialSetting(suffix string) string {
+	if ex.credentials.Source != config.CredentialsSourceName {
 		return "the credentials of the profile, role or client"
 	}
-	return x.bucket.variables + "_" + suffix
+	return ex.bucket.variables + "_" + suffix
 }
 
 // credentialsUnavailable converts an error from the credentials provider to an error of this
 // package. The result matches fs.ErrPermission only if there is evidence of a wrong setting. A
 // service that does not respond counts as a temporary outage. That includes the instance metadata
 // service, because a host without that service looks the same as a host whose network is down.
-func (x *exchange) credentialsUnavailable(err error) error {
+func (ex *exchange) credentialsUnavailable(err error) error {
 	var (
 		kind      error
 		reason    = err.Error()
@@ -156,5 +156,5 @@ func (x *exchange) credentialsUnavailable(err error) error {
 		advice = "unless this is an outage, " + advice
 	}
 	return failf(kind, "no credentials for %s (%s): "+advice,
-		x.bucket, redact(reason), keyVariables(x.bucket.variables))
+		ex.bucket, redact(reason), keyVariables(ex.bucket.variables))
 }

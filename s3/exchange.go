@@ -52,116 +52,116 @@ type exchange struct {
 
 func (b *bucket) begin(op operation) *exchange { return &exchange{bucket: b, op: op} }
 
-// call calls a method of the SDK's client, with x as its HTTP client. It converts any error to an
+// call calls a method of the SDK's client, with ex as its HTTP client. It converts any error to an
 // error of this package.
-func call[In, Out any](ctx context.Context, x *exchange,
+func call[In, Out any](ctx context.Context, ex *exchange,
 	method func(context.Context, *In, ...func(*awss3.Options)) (*Out, error), input *In,
 ) (output *Out, err error) {
-	if err = x.retrieveCredentials(ctx); err == nil {
-		output, err = method(ctx, input, x.attach)
+	if err = ex.retrieveCredentials(ctx); err == nil {
+		output, err = method(ctx, input, ex.attach)
 	}
 	if err != nil {
-		return nil, x.translate(ctx, err)
+		return nil, ex.translate(ctx, err)
 	}
 	return output, nil
 }
 
-func (x *exchange) attach(o *awss3.Options) {
-	x.region, x.transport, o.HTTPClient = o.Region, o.HTTPClient, x
+func (ex *exchange) attach(o *awss3.Options) {
+	ex.region, ex.transport, o.HTTPClient = o.Region, o.HTTPClient, ex
 	if o.Credentials != nil {
-		o.Credentials = &fixedCredentials{x.credentials}
+		o.Credentials = &fixedCredentials{ex.credentials}
 	}
 }
 
 // translate converts any error that occurred during the exchange to a *failure, this package's
 // error type.
-func (x *exchange) translate(ctx context.Context, err error) error {
+func (ex *exchange) translate(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return failf(errors.Join(ctx.Err(), context.Cause(ctx)),
-			"cannot %s %s: %v", x.op.verb, x.bucket, context.Cause(ctx))
+			"cannot %s %s: %v", ex.op.verb, ex.bucket, context.Cause(ctx))
 	}
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f
 	}
-	if x.request == nil {
+	if ex.request == nil {
 		return failf(fs.ErrInvalid, "cannot build a request for %s (%s): correct the URL or the "+
-			"AWS setting that is named in parentheses", x.bucket, x.redact(err.Error()))
+			"AWS setting that is named in parentheses", ex.bucket, ex.redact(err.Error()))
 	}
-	return failf(nil, "the response from %s is incomplete or malformed: %s", x.host(), x.redact(err.Error()))
+	return failf(nil, "the response from %s is incomplete or malformed: %s", ex.host(), ex.redact(err.Error()))
 }
 
-func (x *exchange) host() string { return x.request.URL.Host }
+func (ex *exchange) host() string { return ex.request.URL.Host }
 
-func (x *exchange) redact(text string) string {
-	c := x.credentials
+func (ex *exchange) redact(text string) string {
+	c := ex.credentials
 	return redact(text, c.SessionToken, c.SecretAccessKey, c.AccessKeyID)
 }
 
 // Do implements the SDK's HTTPClient.
-func (x *exchange) Do(request *http.Request) (*http.Response, error) {
-	x.request = request
+func (ex *exchange) Do(request *http.Request) (*http.Response, error) {
+	ex.request = request
 	addUnsignedHeaders(request)
 	// After a failed condition, MinIO resets the connection, which would fail the next write on it.
-	request.Close = x.op == opSwap
-	response, err := x.transport.Do(request)
+	request.Close = ex.op == opSwap
+	response, err := ex.transport.Do(request)
 	if err != nil {
-		return nil, x.unreachable(err)
+		return nil, ex.unreachable(err)
 	}
-	x.google = fromGoogle(response)
-	if x.op == opGet && response.StatusCode == http.StatusOK {
-		err = x.acceptObject(response)
+	ex.google = fromGoogle(response)
+	if ex.op == opGet && response.StatusCode == http.StatusOK {
+		err = ex.acceptObject(response)
 	} else {
-		err = x.acceptDocument(response)
+		err = ex.acceptDocument(response)
 	}
 	if err != nil {
 		response.Body.Close()
 		return nil, err
 	}
-	x.bucket.proven.Store(true)
+	ex.bucket.proven.Store(true)
 	return response, nil
 }
 
 // unreachable returns this package's error for a request that failed with err before it got a
 // response.
-func (x *exchange) unreachable(err error) error {
+func (ex *exchange) unreachable(err error) error {
 	if inner, ok := errors.AsType[*url.Error](err); ok {
 		err = inner.Err
 	}
 	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return failf(fs.ErrInvalid, "the certificate of %s is not trusted (%s): set AWS_CA_BUNDLE "+
-			"to the file with the certificate of the issuing CA, or correct %s", x.host(), x.redact(bad.Err.Error()), endpointSetting)
+			"to the file with the certificate of the issuing CA, or correct %s", ex.host(), ex.redact(bad.Err.Error()), endpointSetting)
 	}
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		return failf(fs.ErrInvalid, "%s does not use TLS: correct the port in %s, or begin the endpoint with "+
-			"http://", x.host(), endpointSetting)
+			"http://", ex.host(), endpointSetting)
 	}
 	return failf(nil, "cannot reach %s (%s): unless this is an outage, correct endpoint= or "+
-		"region= in the URL", x.host(), x.redact(err.Error()))
+		"region= in the URL", ex.host(), ex.redact(err.Error()))
 }
 
 // acceptObject returns an error unless the response to a GET of an object looks like a valid S3
 // response. It checks only the headers, and does not read the body.
-func (x *exchange) acceptObject(response *http.Response) error {
+func (ex *exchange) acceptObject(response *http.Response) error {
 	if !hasS3Headers(response) || isHTML(response) {
-		return x.notS3(response)
+		return ex.notS3(response)
 	}
 	if response.ContentLength < 0 && response.TransferEncoding == nil && response.ProtoMajor == 1 {
-		return failf(nil, "the response from %s has no Content-Length, so it may be incomplete", x.host())
+		return failf(nil, "the response from %s has no Content-Length, so it may be incomplete", ex.host())
 	}
-	response.Body = &objectBody{response.Body, x}
+	response.Body = &objectBody{response.Body, ex}
 	return nil
 }
 
 // acceptDocument reads the body of a response that does not contain an object, such as a listing or
 // the reply to a write. It returns an error unless the response is a successful S3 response.
-func (x *exchange) acceptDocument(response *http.Response) error {
+func (ex *exchange) acceptDocument(response *http.Response) error {
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxDocument))
 	// Go and nginx respond like this on a TLS port, and may then reset the connection.
 	if response.StatusCode == http.StatusBadRequest && response.TLS == nil && bytes.Contains(body, []byte("HTTPS")) {
-		return failf(fs.ErrInvalid, "%s requires TLS: begin %s with https://", x.host(), endpointSetting)
+		return failf(fs.ErrInvalid, "%s requires TLS: begin %s with https://", ex.host(), endpointSetting)
 	}
 	if err != nil {
-		return x.translate(x.request.Context(), err)
+		return ex.translate(ex.request.Context(), err)
 	}
 	response.Body.Close()
 	response.Body = io.NopCloser(bytes.NewReader(body))
@@ -169,17 +169,17 @@ func (x *exchange) acceptDocument(response *http.Response) error {
 	var accepted bool
 	switch {
 	case status/100 != 2 || root == "Error":
-		return x.rejected(response, body)
-	case x.op.document != "":
-		accepted = root == x.op.document
-	case x.op == opDelete && status == http.StatusNoContent:
+		return ex.rejected(response, body)
+	case ex.op.document != "":
+		accepted = root == ex.op.document
+	case ex.op == opDelete && status == http.StatusNoContent:
 		accepted = true
-	case x.op != opGet:
+	case ex.op != opGet:
 		// Some stores label an empty body as HTML.
 		accepted = hasS3Headers(response) && (len(body) == 0 || !isHTML(response))
 	}
 	if !accepted {
-		return x.notS3(response)
+		return ex.notS3(response)
 	}
 	return nil
 }
@@ -208,16 +208,16 @@ func rootElement(document []byte) string {
 // objectBody is the body of a downloaded object. It converts read errors to errors of this package.
 type objectBody struct {
 	io.ReadCloser
-	x *exchange
+	exchange *exchange
 }
 
 func (b *objectBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if err != nil && err != io.EOF {
-		err = b.x.translate(b.x.request.Context(), err)
+		err = b.exchange.translate(b.exchange.request.Context(), err)
 	}
 	return n, err
 }
 
 // Format keeps package fmt from printing the credentials of the exchange.
-func (b *objectBody) Format(f fmt.State, _ rune) { fmt.Fprint(f, "object in ", b.x.bucket) }
+func (b *objectBody) Format(f fmt.State, _ rune) { fmt.Fprint(f, "object in ", b.exchange.bucket) }

@@ -58,22 +58,22 @@ func recordFile(t *testing.T, rng *rand.Rand) *writtenFile {
 // copied returns a copy that began at the recorded state first. If inOrder is set, successive pages
 // come from the same or a later state; otherwise from any later state. Between two states only some
 // of the pages are new, and the meta pages come last, as bbolt writes them.
-func (r *writtenFile) copied(rng *rand.Rand, first int, inOrder bool) (file []byte) {
+func (w *writtenFile) copied(rng *rand.Rand, first int, inOrder bool) (file []byte) {
 	at, upTo, pause := first, 0, 1+rng.IntN(100)
-	last := min(len(r.files)-1, first+rng.IntN(30))
+	last := min(len(w.files)-1, first+rng.IntN(30))
 	for id := 0; ; id++ {
 		switch {
 		case !inOrder:
 			at, upTo = first+rng.IntN(last-first+1), 0
 		case rng.IntN(pause) > 0:
 		case upTo == 0 && at < last:
-			upTo = 2 + rng.IntN(len(r.files[at])/recordedPage)
+			upTo = 2 + rng.IntN(len(w.files[at])/recordedPage)
 		case upTo > 0:
 			at, upTo = at+1, 0
 		}
-		from := r.files[at]
+		from := w.files[at]
 		if id >= 2 && id < upTo {
-			from = r.files[at+1]
+			from = w.files[at+1]
 		}
 		page := pageOf(from, id)
 		if len(page) == 0 {

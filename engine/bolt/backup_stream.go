@@ -68,8 +68,8 @@ func (b *backup) stream(ctx context.Context) error {
 // begin fixes the image's point in time. It copies to the overlay the pages that bbolt will need in
 // order to mark the image as a backup. It also arranges for w to save the pages that later
 // transactions free.
-func (m *image) begin(ctx context.Context, w *writtenPages) error {
-	b, e := m.b, m.b.e
+func (img *image) begin(ctx context.Context, w *writtenPages) error {
+	b, e := img.b, img.b.e
 	resume, err := b.storeAll(ctx)
 	if err != nil {
 		return err
@@ -91,33 +91,33 @@ func (m *image) begin(ctx context.Context, w *writtenPages) error {
 		}
 		b.size = e.handle.pageSize()
 		b.buf = make([]byte, max(backupChunk, b.size))
-		m.pages, m.read = w.pages.Now(), e.file.ReadAt
-		m.saved = make([]atomic.Uint64, m.pages.End/64+1)
-		m.saved[0].Store(0b11) // the meta pages
-		w.after, e.vacuums.written = func() { m.saveFreed(w) }, w
-		return errors.Join(m.overlay.Truncate(tx.size()), b.putMetas(meta), m.save(top.Reached()))
+		img.pages, img.read = w.pages.Now(), e.file.ReadAt
+		img.saved = make([]atomic.Uint64, img.pages.End/64+1)
+		img.saved[0].Store(0b11) // the meta pages
+		w.after, e.vacuums.written = func() { img.saveFreed(w) }, w
+		return errors.Join(img.overlay.Truncate(tx.size()), b.putMetas(meta), img.save(top.Reached()))
 	})
 }
 
 // saveFreed copies the pages that the last transaction freed to the overlay. If that fails, the
 // backup fails, but the transaction does not.
-func (m *image) saveFreed(w *writtenPages) {
-	if m.lost.Load() != nil {
+func (img *image) saveFreed(w *writtenPages) {
+	if img.lost.Load() != nil {
 		return
 	}
 	err := errors.New("cannot read the file's list of free pages")
 	if !w.unknown {
-		err = m.save(w.pages.Now().FreedSince(m.pages))
+		err = img.save(w.pages.Now().FreedSince(img.pages))
 	}
 	if err != nil {
-		m.lost.Store(&err)
+		img.lost.Store(&err)
 	}
 }
 
 // save copies the given pages from the database file to the overlay, except for those that are
 // already there. ids must be in ascending order.
-func (m *image) save(ids iter.Seq[uint64]) error {
-	b := m.b
+func (img *image) save(ids iter.Seq[uint64]) error {
+	b := img.b
 	var first, end uint64 // a run of adjacent pages that have yet to be copied
 	flush := func() error {
 		if first == end {
@@ -127,16 +127,16 @@ func (m *image) save(ids iter.Seq[uint64]) error {
 		if _, err := b.e.file.ReadAt(run, at); err != nil {
 			return fmt.Errorf("read %s at offset %d: %w", b.e.path, at, err)
 		}
-		if _, err := b.e.opt.seams.writeCopy(m.overlay, run, at); err != nil {
+		if _, err := b.e.opt.seams.writeCopy(img.overlay, run, at); err != nil {
 			return err
 		}
 		for id := first; id < end; id++ {
-			m.saved[id/64].Or(1 << (id % 64))
+			img.saved[id/64].Or(1 << (id % 64))
 		}
 		return nil
 	}
 	for id := range ids {
-		if m.inOverlay(id) {
+		if img.inOverlay(id) {
 			continue
 		}
 		if id != end || int64(end-first+1)*b.size > int64(len(b.buf)) {
@@ -151,33 +151,33 @@ func (m *image) save(ids iter.Seq[uint64]) error {
 }
 
 // inOverlay reports whether a page has to be read from the overlay.
-func (m *image) inOverlay(id uint64) bool {
-	return m.pages.Free(id) || m.saved[id/64].Load()&(1<<(id%64)) != 0 || m.b.inRing(id)
+func (img *image) inOverlay(id uint64) bool {
+	return img.pages.Free(id) || img.saved[id/64].Load()&(1<<(id%64)) != 0 || img.b.inRing(id)
 }
 
 // run reports whether the byte at offset at must be read from the overlay rather than from the
 // database file. length is the number of consecutive bytes, up to n, that come from the same file.
-func (m *image) run(at int64, n int) (length int, inOverlay bool) {
-	size := m.b.size
-	inOverlay = m.inOverlay(uint64(at / size))
+func (img *image) run(at int64, n int) (length int, inOverlay bool) {
+	size := img.b.size
+	inOverlay = img.inOverlay(uint64(at / size))
 	end := at - at%size + size
-	for end < at+int64(n) && m.inOverlay(uint64(end/size)) == inOverlay {
+	for end < at+int64(n) && img.inOverlay(uint64(end/size)) == inOverlay {
 		end += size
 	}
 	return int(min(end-at, int64(n))), inOverlay
 }
 
 // ReadAt implements io.ReaderAt.
-func (m *image) ReadAt(p []byte, off int64) (n int, err error) {
+func (img *image) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		at := off + int64(n)
-		length, inOverlay := m.run(at, len(p)-n)
+		length, inOverlay := img.run(at, len(p)-n)
 		if inOverlay {
-			_, err = m.overlay.ReadAt(p[n:n+length], at)
-		} else if err = m.readFile(p[n:n+length], at); err == nil {
+			_, err = img.overlay.ReadAt(p[n:n+length], at)
+		} else if err = img.readFile(p[n:n+length], at); err == nil {
 			// If a page was saved to the overlay during the read, the file's page may have been
 			// overwritten, so read it again from the overlay.
-			if length, inOverlay = m.run(at, length); inOverlay {
+			if length, inOverlay = img.run(at, length); inOverlay {
 				length = 0
 			}
 		}
@@ -190,28 +190,28 @@ func (m *image) ReadAt(p []byte, off int64) (n int, err error) {
 }
 
 // readFile reads from the database's file.
-func (m *image) readFile(p []byte, at int64) error {
-	e := m.b.e
+func (img *image) readFile(p []byte, at int64) error {
+	e := img.b.e
 	e.open.RLock()
 	defer e.open.RUnlock()
 	if err := e.usable(); err != nil {
 		return err
 	}
-	if _, err := m.read(p, at); err != nil {
+	if _, err := img.read(p, at); err != nil {
 		return fmt.Errorf("read %s at offset %d: %w", e.path, at, err)
 	}
-	if lost := m.lost.Load(); lost != nil {
+	if lost := img.lost.Load(); lost != nil {
 		return fmt.Errorf("save the pages that changed during the backup: %w", *lost)
 	}
 	return nil
 }
 
 // writeTo writes the image to w, no faster than the backup's rate.
-func (m *image) writeTo(ctx context.Context, w io.Writer) error {
+func (img *image) writeTo(ctx context.Context, w io.Writer) error {
 	buf, began := make([]byte, backupChunk), time.Now()
-	for at, size := int64(0), m.b.report.Bytes; at < size; {
+	for at, size := int64(0), img.b.report.Bytes; at < size; {
 		chunk := buf[:min(backupChunk, size-at)]
-		if _, err := m.ReadAt(chunk, at); err != nil {
+		if _, err := img.ReadAt(chunk, at); err != nil {
 			return err
 		}
 		if _, err := w.Write(chunk); err != nil {
@@ -219,7 +219,7 @@ func (m *image) writeTo(ctx context.Context, w io.Writer) error {
 		}
 		at += int64(len(chunk))
 		runtime.Gosched() // Writers should not have to wait for a time slice.
-		if err := pace.Rest(ctx, pace.Due(m.b.opt.Rate, at, began)); err != nil {
+		if err := pace.Rest(ctx, pace.Due(img.b.opt.Rate, at, began)); err != nil {
 			return err
 		}
 	}
@@ -227,22 +227,22 @@ func (m *image) writeTo(ctx context.Context, w io.Writer) error {
 }
 
 // check checks all pages of the image, and compares its buckets with their checksums.
-func (m *image) check(ctx context.Context, metas *pagecheck.Metas) error {
-	b := m.b
-	_, top, err := readTop(m.overlay, b.report.Bytes, metas)
+func (img *image) check(ctx context.Context, metas *pagecheck.Metas) error {
+	b := img.b
+	_, top, err := readTop(img.overlay, b.report.Bytes, metas)
 	if err != nil {
 		return pageError(err)
 	}
 	if _, err := parseFile(top.file, func() bool { return true }); err != nil {
 		return err
 	}
-	content, err := m.checkPages(ctx, metas)
+	content, err := img.checkPages(ctx, metas)
 	if err != nil {
 		return pageError(err)
 	}
 	return guarded(func() error {
 		// The overlay contains the checksums and the list of buckets, but not the buckets.
-		h, err := openHandle(m.overlay.Name(), true, &b.e.opt, 0, os.OpenFile)
+		h, err := openHandle(img.overlay.Name(), true, &b.e.opt, 0, os.OpenFile)
 		if err != nil {
 			return err
 		}
@@ -262,8 +262,8 @@ func (m *image) check(ctx context.Context, metas *pagecheck.Metas) error {
 // checkPages checks all pages of the image, and feeds every value that a bucket checksum covers to
 // the contentPass that it returns. If a value is too long for the read buffer, it starts again with
 // a larger buffer.
-func (m *image) checkPages(ctx context.Context, metas *pagecheck.Metas) (*contentPass, error) {
-	pages, err := pagecheck.New(cancelableReader{ctx, m}, m.b.report.Bytes, metas)
+func (img *image) checkPages(ctx context.Context, metas *pagecheck.Metas) (*contentPass, error) {
+	pages, err := pagecheck.New(cancelableReader{ctx, img}, img.b.report.Bytes, metas)
 	if err != nil {
 		return nil, err
 	}

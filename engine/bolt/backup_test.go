@@ -31,14 +31,14 @@ type transfers struct {
 	acked [8]atomic.Uint64
 }
 
-func (w *transfers) run(ctx context.Context, t *testing.T) {
+func (tr *transfers) run(ctx context.Context, t *testing.T) {
 	payload := make([]byte, 600)
 	for ctx.Err() == nil {
 		var steps []engine.Step
-		for pair := range w.acked {
+		for pair := range tr.acked {
 			var s engine.Step
 			for _, side := range "ab" {
-				seq := w.acked[pair].Load()
+				seq := tr.acked[pair].Load()
 				binary.BigEndian.PutUint64(payload, seq+1)
 				s.Writes = append(s.Writes, engine.Write{Machine: fmt.Sprint(pair, string(side)), Kind: 1, Expect: seq, Seq: seq + 1,
 					Head: payload[:20], Events: []engine.Event{{Bytes: append([]byte(nil), payload...)}}})
@@ -46,14 +46,14 @@ func (w *transfers) run(ctx context.Context, t *testing.T) {
 			steps = append(steps, s)
 		}
 		out := make([]engine.Result, len(steps))
-		if !assert.NoError(t, w.e.Commit(context.Background(), steps, out)) {
+		if !assert.NoError(t, tr.e.Commit(context.Background(), steps, out)) {
 			return
 		}
-		for pair := range w.acked {
+		for pair := range tr.acked {
 			if !assert.NoError(t, out[pair].Err) {
 				return
 			}
-			w.acked[pair].Add(1)
+			tr.acked[pair].Add(1)
 		}
 	}
 }

@@ -22,30 +22,30 @@ type corruptBases struct {
 	found map[uint64][]uint64 // seqs by machine number
 }
 
-func (d *corruptBases) add(number, seq uint64) (first bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if slices.Contains(d.found[number], seq) {
+func (c *corruptBases) add(number, seq uint64) (first bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if slices.Contains(c.found[number], seq) {
 		return false
 	}
-	if d.found == nil {
-		d.found = map[uint64][]uint64{}
+	if c.found == nil {
+		c.found = map[uint64][]uint64{}
 	}
-	d.found[number] = append(d.found[number], seq)
+	c.found[number] = append(c.found[number], seq)
 	return true
 }
 
 // take returns the seqs of a machine's corrupt snapshots, and forgets them.
-func (d *corruptBases) take(number uint64) []uint64 {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	seqs := d.found[number]
-	delete(d.found, number)
+func (c *corruptBases) take(number uint64) []uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	seqs := c.found[number]
+	delete(c.found, number)
 	return seqs
 }
 
 // readBase reads the spare copy of a base snapshot. The caller owns the result.
-func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h format.Header, text []byte, err error) {
+func (d *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h format.Header, text []byte, err error) {
 	if !tx.bases.there() {
 		return h, nil, fmt.Errorf("the spare copy of the base snapshot is missing")
 	}
@@ -60,13 +60,13 @@ func (b *dictionaries) readBase(tx *txn, number, seq uint64, limit int) (h forma
 		text, _, err = format.Decode(nil, h.Codec, payload, h.Raw)
 		return h, bytes.Clone(text), err
 	}
-	b.readAll(tx)
+	d.readAll(tx)
 	id, err := format.DictionaryID(payload)
-	d, ok := b.known.Load(id)
+	cached, ok := d.known.Load(id)
 	if err != nil || !ok {
 		return h, nil, fmt.Errorf("the compression dictionary for the copy of the base snapshot is missing")
 	}
-	text, _, err = d.(*format.Dictionary).Decode(nil, payload, h.Raw)
+	text, _, err = cached.(*format.Dictionary).Decode(nil, payload, h.Raw)
 	return h, text, err
 }
 

@@ -35,7 +35,7 @@ type dictionaries struct {
 // choose returns the dictionary for each kind among the snapshots to be stored. If there are enough
 // samples and they yield a better dictionary than the kind's current one, it stores the new one
 // first.
-func (b *dictionaries) choose(w *bucketWriter, snapshots []pendingSnapshot) (map[uint32]*format.Dictionary, error) {
+func (d *dictionaries) choose(w *bucketWriter, snapshots []pendingSnapshot) (map[uint32]*format.Dictionary, error) {
 	if len(snapshots) == 0 || w.opt.noCompression {
 		return nil, nil
 	}
@@ -47,20 +47,20 @@ func (b *dictionaries) choose(w *bucketWriter, snapshots []pendingSnapshot) (map
 	}
 	chosen := map[uint32]*format.Dictionary{}
 	for kind, n := range counts {
-		s := b.samplesOf(kind, w.opt.dictionaryDue)
+		s := d.samplesOf(kind, w.opt.dictionaryDue)
 		s.sample(snapshots, kind, max(1, n/(4*sampledMachines)))
-		d, generations := b.latest(w.tx, kind)
+		dict, generations := d.latest(w.tx, kind)
 		if s.ready() && generations < maxDictionaries {
-			b.readAll(w.tx) // a new dictionary must not reuse an ID
-			if better := s.better(d); better != nil && b.learn(better) {
-				d = better
-				if err := b.put(w, kind, generations+1, d); err != nil {
+			d.readAll(w.tx) // a new dictionary must not reuse an ID
+			if better := s.better(dict); better != nil && d.learn(better) {
+				dict = better
+				if err := d.put(w, kind, generations+1, dict); err != nil {
 					return nil, err
 				}
 			}
 		}
-		if d != nil {
-			chosen[kind] = d
+		if dict != nil {
+			chosen[kind] = dict
 		}
 	}
 	return chosen, nil
@@ -68,21 +68,21 @@ func (b *dictionaries) choose(w *bucketWriter, snapshots []pendingSnapshot) (map
 
 // samplesOf returns the samples of a kind, and creates an empty set if the kind has none. due is
 // the number of snapshots after which a new set is first used to build a dictionary.
-func (b *dictionaries) samplesOf(kind uint32, due int) *samples {
-	if b.samples == nil {
-		b.samples = map[uint32]*samples{}
+func (d *dictionaries) samplesOf(kind uint32, due int) *samples {
+	if d.samples == nil {
+		d.samples = map[uint32]*samples{}
 	}
-	s := b.samples[kind]
+	s := d.samples[kind]
 	if s == nil {
 		s = &samples{due: due}
-		b.samples[kind] = s
+		d.samples[kind] = s
 	}
 	return s
 }
 
 // latest returns the latest intact dictionary of a kind, or nil if there is none, and the number of
 // dictionaries that have been created for the kind.
-func (b *dictionaries) latest(tx *txn, kind uint32) (d *format.Dictionary, generations uint32) {
+func (d *dictionaries) latest(tx *txn, kind uint32) (dict *format.Dictionary, generations uint32) {
 	for _, t := range []*tree{&tx.dictionaries, &tx.copies} {
 		cur := t.cursor()
 		for k, v := cur.before(dictionaryKey(kind, ^uint32(0))); len(k) == dictionaryKeyLen && binary.BigEndian.Uint32(k) == kind; k, v = cur.prev() {
@@ -94,33 +94,33 @@ func (b *dictionaries) latest(tx *txn, kind uint32) (d *format.Dictionary, gener
 		}
 	}
 	for n := generations; n > 0; n-- {
-		if d, err := b.get(tx, dictionaryKey(kind, n)); err == nil {
-			return d, generations
+		if dict, err := d.get(tx, dictionaryKey(kind, n)); err == nil {
+			return dict, generations
 		}
 	}
 	return nil, generations
 }
 
 // get reads the dictionary stored under k. If that is corrupt or missing, it reads the spare copy.
-func (b *dictionaries) get(tx *txn, k []byte) (*format.Dictionary, error) {
-	d, err := b.parse(k, tx.dictionaries.get(k))
+func (d *dictionaries) get(tx *txn, k []byte) (*format.Dictionary, error) {
+	dict, err := d.parse(k, tx.dictionaries.get(k))
 	if err != nil && tx.copies.there() {
-		if d, err2 := b.parse(k, tx.copies.get(k)); err2 == nil {
-			return d, nil
+		if dict, err2 := d.parse(k, tx.copies.get(k)); err2 == nil {
+			return dict, nil
 		}
 	}
-	return d, err
+	return dict, err
 }
 
-// parse parses v, the dictionary stored under k, and adds it to the cache b.known. v is nil if the
+// parse parses v, the dictionary stored under k, and adds it to the cache d.known. v is nil if the
 // dictionary is missing.
-func (b *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
+func (d *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
 	if v == nil {
 		return nil, fmt.Errorf("compression dictionary %x is missing", k)
 	}
 	h, payload, err := format.ParseSealed(v, format.LongestDictionary)
 	if err == nil {
-		payload, _, err = b.keys.Open(nil, &h, payload)
+		payload, _, err = d.keys.Open(nil, &h, payload)
 	}
 	switch {
 	case err != nil:
@@ -133,34 +133,34 @@ func (b *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dictionary %x: %w", k, err)
 	}
-	if d, ok := b.known.Load(keySum(text)); ok && bytes.Equal(d.(*format.Dictionary).Bytes(), text) {
-		return d.(*format.Dictionary), nil
+	if cached, ok := d.known.Load(keySum(text)); ok && bytes.Equal(cached.(*format.Dictionary).Bytes(), text) {
+		return cached.(*format.Dictionary), nil
 	}
-	d, err := format.NewDictionary(bytes.Clone(text))
-	if err == nil && !b.learn(d) {
-		err = fmt.Errorf("duplicate compression dictionary ID %08x", d.ID())
+	dict, err := format.NewDictionary(bytes.Clone(text))
+	if err == nil && !d.learn(dict) {
+		err = fmt.Errorf("duplicate compression dictionary ID %08x", dict.ID())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("dictionary %x: %w", k, err)
 	}
-	return d, nil
+	return dict, nil
 }
 
-// learn adds a dictionary to the cache b.known. It returns false if the cache has a different
+// learn adds a dictionary to the cache d.known. It returns false if the cache has a different
 // dictionary with the same ID.
-func (b *dictionaries) learn(d *format.Dictionary) (ok bool) {
-	have, _ := b.known.LoadOrStore(d.ID(), d)
-	return bytes.Equal(have.(*format.Dictionary).Bytes(), d.Bytes())
+func (d *dictionaries) learn(dict *format.Dictionary) (ok bool) {
+	have, _ := d.known.LoadOrStore(dict.ID(), dict)
+	return bytes.Equal(have.(*format.Dictionary).Bytes(), dict.Bytes())
 }
 
 // put stores a dictionary in the bucket dictionaries, and a spare copy in the bucket copies.
-func (b *dictionaries) put(w *bucketWriter, kind, generation uint32, d *format.Dictionary) error {
+func (d *dictionaries) put(w *bucketWriter, kind, generation uint32, dict *format.Dictionary) error {
 	key := dictionaryKey(kind, generation)
-	h := format.Header{Type: format.TypeDictionary, Kind: kind, Number: uint64(d.ID()), Seq: uint64(generation)}
+	h := format.Header{Type: format.TypeDictionary, Kind: kind, Number: uint64(dict.ID()), Seq: uint64(generation)}
 	if w.tx.cipher() != nil {
 		h.Number = 0 // the ID is a checksum of the plaintext
 	}
-	text := w.encode(&h, d.Bytes(), nil)
+	text := w.encode(&h, dict.Bytes(), nil)
 	value := w.tx.cipher().AppendValue(nil, h, text, nil)
 	return errors.Join(w.tx.dictionaries.put(key, value), w.tx.copies.put(key, value))
 }
@@ -175,56 +175,56 @@ func dictionaryKey(kind, generation uint32) []byte {
 
 // forget discards the sampled snapshot of a purged machine, so that its data cannot end up in a
 // dictionary.
-func (b *dictionaries) forget(number uint64) {
-	for _, s := range b.samples {
+func (d *dictionaries) forget(number uint64) {
+	for _, s := range d.samples {
 		s.of = slices.DeleteFunc(s.of, func(have machineSample) bool { return have.number == number })
 	}
 }
 
 // decode decodes a payload that was encoded with one of the file's
 // dictionaries. The scratch buffer is used as in [format.Decode].
-func (b *dictionaries) decode(scratch, payload []byte, raw uint32) (decoded, newScratch []byte, err error) {
+func (d *dictionaries) decode(scratch, payload []byte, raw uint32) (decoded, newScratch []byte, err error) {
 	id, err := format.DictionaryID(payload)
 	if err != nil {
 		return nil, scratch, err
 	}
-	d, ok := b.known.Load(id)
+	cached, ok := d.known.Load(id)
 	if !ok {
-		if err := b.e.view(func(tx *txn) error { b.readAll(tx); return nil }); err != nil {
+		if err := d.e.view(func(tx *txn) error { d.readAll(tx); return nil }); err != nil {
 			return nil, scratch, err
 		}
-		if d, ok = b.known.Load(id); !ok {
+		if cached, ok = d.known.Load(id); !ok {
 			return nil, scratch, fmt.Errorf("the snapshot needs compression dictionary %08x, which is missing or corrupt", id)
 		}
 	}
-	return d.(*format.Dictionary).Decode(scratch, payload, raw)
+	return cached.(*format.Dictionary).Decode(scratch, payload, raw)
 }
 
-// readAll adds all intact dictionaries of the file to the cache b.known.
-func (b *dictionaries) readAll(tx *txn) {
+// readAll adds all intact dictionaries of the file to the cache d.known.
+func (d *dictionaries) readAll(tx *txn) {
 	for _, t := range []*tree{&tx.dictionaries, &tx.copies} {
 		if !t.there() {
 			continue
 		}
 		cur := t.cursor()
 		for k, v := cur.first(); k != nil; k, v = cur.next() {
-			b.parse(k, v) // a corrupt one may have an intact copy; if not, decode reports it
+			d.parse(k, v) // a corrupt one may have an intact copy; if not, decode reports it
 		}
 	}
 }
 
 // repairCopies rewrites each missing or corrupt copy of a dictionary from the other copy, and
 // returns the number of copies written.
-func (b *dictionaries) repairCopies(tx *txn) (repaired int, err error) {
+func (d *dictionaries) repairCopies(tx *txn) (repaired int, err error) {
 	for _, pair := range [][2]*tree{{&tx.dictionaries, &tx.copies}, {&tx.copies, &tx.dictionaries}} {
 		from, to := pair[0], pair[1]
 		var keys [][]byte
 		cur := from.cursor()
 		for k, v := cur.first(); k != nil; k, v = cur.next() {
-			if _, err := b.parse(k, v); err != nil {
+			if _, err := d.parse(k, v); err != nil {
 				continue
 			}
-			if _, err := b.parse(k, to.get(k)); err != nil {
+			if _, err := d.parse(k, to.get(k)); err != nil {
 				keys = append(keys, bytes.Clone(k))
 			}
 		}

@@ -31,8 +31,8 @@ type game struct{ Cards []string }
 
 type played struct{ Card string }
 
-func (e played) Apply(g *game, _ savepoint.Meta) error {
-	g.Cards = append(g.Cards, e.Card)
+func (p played) Apply(g *game, _ savepoint.Meta) error {
+	g.Cards = append(g.Cards, p.Card)
 	return nil
 }
 

@@ -75,40 +75,40 @@ type Source struct {
 }
 
 // Sources returns a Source for each mirror.
-func (x *Set) Sources() (all []Source) {
-	if x != nil {
-		for _, q := range x.all {
-			all = append(all, Source{q, x})
+func (s *Set) Sources() (all []Source) {
+	if s != nil {
+		for _, q := range s.all {
+			all = append(all, Source{q, s})
 		}
 	}
 	return all
 }
 
 // Name identifies the source in reports.
-func (m Source) Name() string { return record.SourceMirror }
+func (s Source) Name() string { return record.SourceMirror }
 
 // Find returns the mirror's snapshot of a machine, whatever its seq.
-func (m Source) Find(ctx context.Context, kind, id string, _ uint64) (*machinelog.Copy, error) {
+func (s Source) Find(ctx context.Context, kind, id string, _ uint64) (*machinelog.Copy, error) {
 	key := record.MachineKey(kind, id)
-	b, err := m.queue.Get(ctx, m.of.name(key))
-	for _, name := range m.of.otherNames(key) {
+	b, err := s.queue.Get(ctx, s.of.name(key))
+	for _, name := range s.of.otherNames(key) {
 		if errors.Is(err, fs.ErrNotExist) {
-			b, err = m.queue.Get(ctx, name)
+			b, err = s.queue.Get(ctx, name)
 		}
 	}
 	return &machinelog.Copy{Snapshot: b}, err
 }
 
 // CountRebuilt counts a machine that was rebuilt from the result of Find.
-func (m Source) CountRebuilt() { m.of.rebuilt.Add(1) }
+func (s Source) CountRebuilt() { s.of.rebuilt.Add(1) }
 
 // Stored forwards durable writes to the mirrors.
-func (x *Set) Stored(writes []engine.Write) {
-	if x == nil {
+func (s *Set) Stored(writes []engine.Write) {
+	if s == nil {
 		return
 	}
 	for i := range writes {
-		x.wrote(&writes[i])
+		s.wrote(&writes[i])
 	}
 }
 
@@ -116,19 +116,19 @@ func (x *Set) Stored(writes []engine.Write) {
 // latest seq, wrote sends that snapshot to the mirrors. It removes the machine from the mirrors if
 // the machine is deleted, or if the write only removes snapshots, because the mirrored snapshot may
 // be one of those removed.
-func (x *Set) wrote(w *engine.Write) {
-	i := slices.IndexFunc(w.Snapshots, func(s engine.Snapshot) bool { return s.Seq == w.Seq })
+func (s *Set) wrote(w *engine.Write) {
+	i := slices.IndexFunc(w.Snapshots, func(snap engine.Snapshot) bool { return snap.Seq == w.Seq })
 	gone := w.Deleted || len(w.Drop) > 0 && len(w.Snapshots) == 0
 	if i < 0 && !gone {
 		return
 	}
-	name, value := x.name(w.Machine), []byte(nil)
+	name, value := s.name(w.Machine), []byte(nil)
 	if !gone {
 		var err error
-		value, err = x.env.Seal(context.Background(), w.Machine, w.Snapshots[i].Bytes)
+		value, err = s.env.Seal(context.Background(), w.Machine, w.Snapshots[i].Bytes)
 		gone = err != nil // Without its key, the machine cannot be mirrored.
 	}
-	for _, o := range x.all {
+	for _, o := range s.all {
 		if gone {
 			_ = o.Remove(name) // If the queue is full, the mirror keeps the snapshot until a purge.
 		} else {
@@ -139,17 +139,17 @@ func (x *Set) wrote(w *engine.Write) {
 
 // name returns the name under which the mirrors store a machine. It includes the database's
 // ownership tag (see ownership.Claim), so that names from two databases never collide.
-func (x *Set) name(key string) string { return taggedName(key, x.env.Claim.Tag) }
+func (s *Set) name(key string) string { return taggedName(key, s.env.Claim.Tag) }
 
 // otherNames returns the names that a machine may have had in the mirrors before the database got
 // its current ownership tag. First come the names with the tags of the databases that this one was
 // copied from, latest first. Last comes the name without a tag, which the first release of the
 // library used.
-func (x *Set) otherNames(key string) (names []string) {
-	for _, tag := range slices.Backward(x.env.Claim.Older) {
+func (s *Set) otherNames(key string) (names []string) {
+	for _, tag := range slices.Backward(s.env.Claim.Older) {
 		names = append(names, taggedName(key, tag))
 	}
-	if x.env.Claim.Untagged {
+	if s.env.Claim.Untagged {
 		kind, id, _ := record.SplitMachineKey(key)
 		names = append(names, safename.FirstPath(kind, id))
 	}
@@ -169,46 +169,46 @@ const (
 // Forget removes a locked machine from the mirrors before it is purged or redacted. If a mirror
 // does not finish before ctx is done or removalWait has passed, the pending removal is stored with
 // the context storing, so that it survives a crash.
-func (x *Set) Forget(ctx, storing context.Context, key string) error {
-	if x == nil {
+func (s *Set) Forget(ctx, storing context.Context, key string) error {
+	if s == nil {
 		return nil
 	}
-	name, removed := x.name(key), true
-	for _, o := range x.all {
+	name, removed := s.name(key), true
+	for _, o := range s.all {
 		if err := o.Remove(name); err != nil {
 			return fmt.Errorf("nothing was removed from the database, because the machine must also be removed from a mirror: %w: repair the mirror, or open the database without it", err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
 	defer cancel()
-	for _, o := range x.all {
+	for _, o := range s.all {
 		removed = o.Await(ctx, name) && removed
 	}
 	if removed {
 		return nil
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	owed := append(x.stillOwed(), key)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	owed := append(s.stillOwed(), key)
 	if len(owed) > maxOwed {
 		return fmt.Errorf("nothing was removed from the database: a mirror is failing, and the limit of %d purged machines waiting to be removed from that mirror has been reached: repair the mirror, or open the database without it", maxOwed)
 	}
-	return x.noteOwed(storing, owed)
+	return s.noteOwed(storing, owed)
 }
 
-// stillOwed returns the keys of the purged machines that a mirror may still have. x.mu is held.
-func (x *Set) stillOwed() []string {
-	return slices.DeleteFunc(slices.Clone(x.owed), func(key string) bool {
-		return !slices.ContainsFunc(x.all, func(o *Queue) bool { return o.Has(x.name(key)) })
+// stillOwed returns the keys of the purged machines that a mirror may still have. s.mu is held.
+func (s *Set) stillOwed() []string {
+	return slices.DeleteFunc(slices.Clone(s.owed), func(key string) bool {
+		return !slices.ContainsFunc(s.all, func(o *Queue) bool { return o.Has(s.name(key)) })
 	})
 }
 
-// noteOwed stores the keys of the purged machines that a mirror may still have. x.mu is held.
-func (x *Set) noteOwed(ctx context.Context, owed []string) error {
-	if err := owedNote.Write(ctx, x.env.Notes, owed); err != nil {
+// noteOwed stores the keys of the purged machines that a mirror may still have. s.mu is held.
+func (s *Set) noteOwed(ctx context.Context, owed []string) error {
+	if err := owedNote.Write(ctx, s.env.Notes, owed); err != nil {
 		return fmt.Errorf("store the pending removals from mirrors: %w", err)
 	}
-	x.owed = owed
+	s.owed = owed
 	return nil
 }
 
@@ -222,12 +222,12 @@ type Earlier struct {
 }
 
 // Earlier returns the snapshots of a machine that are mirrored under such names.
-func (x *Set) Earlier(ctx context.Context, key string) (all []Earlier) {
-	if x == nil {
+func (s *Set) Earlier(ctx context.Context, key string) (all []Earlier) {
+	if s == nil {
 		return nil
 	}
-	for _, q := range x.all {
-		for _, name := range x.otherNames(key) {
+	for _, q := range s.all {
+		for _, name := range s.otherNames(key) {
 			switch b, err := q.Get(ctx, name); {
 			case err == nil:
 				all = append(all, Earlier{b, q, name})
@@ -254,45 +254,45 @@ func RemoveEarlier(ctx context.Context, all []Earlier) error {
 // Close waits until the mirrors have received all queued snapshots, and then stops their queues. It
 // does not keep waiting for a mirror that no longer accepts data. If the database is still
 // writable then, Close stores which removals are done, with the context storing.
-func (x *Set) Close(ctx, storing context.Context) {
-	if x == nil {
+func (s *Set) Close(ctx, storing context.Context) {
+	if s == nil {
 		return
 	}
 	left := 0
-	for _, o := range x.all {
+	for _, o := range s.all {
 		left += o.Flush(ctx)
 	}
 	if left > 0 {
-		x.env.Notes.Log.Warn("the database was closed before its mirrors received the latest snapshots: the database itself has lost nothing, but the mirrors are out of date", "missing", left)
+		s.env.Notes.Log.Warn("the database was closed before its mirrors received the latest snapshots: the database itself has lost nothing, but the mirrors are out of date", "missing", left)
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if owed := x.stillOwed(); len(owed) < len(x.owed) && x.env.Writable() == nil {
-		if err := x.noteOwed(storing, owed); err != nil {
-			x.env.Notes.Log.Warn("cannot record that purged machines were removed from mirrors, so the removal will be repeated", "error", err)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if owed := s.stillOwed(); len(owed) < len(s.owed) && s.env.Writable() == nil {
+		if err := s.noteOwed(storing, owed); err != nil {
+			s.env.Notes.Log.Warn("cannot record that purged machines were removed from mirrors, so the removal will be repeated", "error", err)
 		}
 	}
-	for _, o := range x.all {
+	for _, o := range s.all {
 		o.End()
 	}
 }
 
 // Stats returns the totals of the counters of all mirrors.
-func (x *Set) Stats() (s report.MirrorStats) {
-	if x == nil {
-		return s
+func (s *Set) Stats() (stats report.MirrorStats) {
+	if s == nil {
+		return stats
 	}
-	s.Rebuilt = x.rebuilt.Load()
-	for _, o := range x.all {
+	stats.Rebuilt = s.rebuilt.Load()
+	for _, o := range s.all {
 		c := o.Counts()
-		s.Waiting += c.Waiting
-		s.Stored += c.Stored
-		s.Failed += c.Failed
-		s.Dropped += c.Dropped
+		stats.Waiting += c.Waiting
+		stats.Stored += c.Stored
+		stats.Failed += c.Failed
+		stats.Dropped += c.Dropped
 		if c.Err != nil {
-			s.Failing++
-			s.Error = c.Err.Error()
+			stats.Failing++
+			stats.Error = c.Err.Error()
 		}
 	}
-	return s
+	return stats
 }

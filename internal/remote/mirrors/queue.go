@@ -88,169 +88,169 @@ func newQueue(s Store, failed func(err error)) *Queue {
 
 // Put queues a value for delivery. The caller must not modify value afterwards. If the queue is
 // full, the oldest values are dropped.
-func (o *Queue) Put(name string, value []byte) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (q *Queue) Put(name string, value []byte) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	it := item{name: name, value: value}
-	if old := o.byName[name]; old != nil {
-		it.remove = o.take(old).remove
+	if old := q.byName[name]; old != nil {
+		it.remove = q.take(old).remove
 	}
-	o.add(&it)
-	for o.bytes > mostBytes || o.values.Len() > o.most {
-		o.counts.Dropped++
-		o.withoutValue(o.take(o.values.Front()))
+	q.add(&it)
+	for q.bytes > mostBytes || q.values.Len() > q.most {
+		q.counts.Dropped++
+		q.withoutValue(q.take(q.values.Front()))
 	}
 }
 
 // Remove queues the removal of a name's value. The only possible error is ErrFull.
-func (o *Queue) Remove(name string) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if old := o.byName[name]; old != nil {
-		o.take(old)
+func (q *Queue) Remove(name string) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if old := q.byName[name]; old != nil {
+		q.take(old)
 	}
-	if o.removals.Len() >= o.most {
+	if q.removals.Len() >= q.most {
 		return ErrFull
 	}
-	o.add(&item{name: name, remove: true})
+	q.add(&item{name: name, remove: true})
 	return nil
 }
 
 // add queues an item, and starts the delivering goroutine if necessary. No item with the same name
-// may be queued. The caller must hold o.mu, and so must the callers of take and withoutValue.
-func (o *Queue) add(it *item) {
+// may be queued. The caller must hold q.mu, and so must the callers of take and withoutValue.
+func (q *Queue) add(it *item) {
 	if it.value != nil {
-		o.byName[it.name] = o.values.PushBack(it)
-		o.bytes += int64(len(it.value))
+		q.byName[it.name] = q.values.PushBack(it)
+		q.bytes += int64(len(it.value))
 	} else {
-		o.byName[it.name] = o.removals.PushBack(it)
+		q.byName[it.name] = q.removals.PushBack(it)
 	}
-	if !o.running {
-		o.running = true
-		go o.run()
+	if !q.running {
+		q.running = true
+		go q.run()
 	}
 }
 
 // take removes an item from the queue.
-func (o *Queue) take(el *list.Element) *item {
+func (q *Queue) take(el *list.Element) *item {
 	it := el.Value.(*item)
 	if it.value != nil {
-		o.values.Remove(el)
-		o.bytes -= int64(len(it.value))
+		q.values.Remove(el)
+		q.bytes -= int64(len(it.value))
 	} else {
-		o.removals.Remove(el)
+		q.removals.Remove(el)
 	}
-	delete(o.byName, it.name)
+	delete(q.byName, it.name)
 	return it
 }
 
 // withoutValue is called for an item whose value is being dropped. If the item was also meant to
 // delete the previously stored value, withoutValue queues that removal again.
-func (o *Queue) withoutValue(it *item) {
+func (q *Queue) withoutValue(it *item) {
 	if it.remove {
-		o.add(&item{name: it.name, remove: true})
+		q.add(&item{name: it.name, remove: true})
 	}
 }
 
 // run delivers items until the queue is empty.
-func (o *Queue) run() {
+func (q *Queue) run() {
 	pauses := pace.Backoff{First: firstPause, Max: maxPause}
 	for {
-		it := o.next()
+		it := q.next()
 		if it == nil {
 			return
 		}
-		err := o.deliver(it)
-		o.finish(it, err)
+		err := q.deliver(it)
+		q.finish(it, err)
 		if err == nil {
 			pauses.Reset()
 		} else {
-			_ = pauses.Rest(o.ctx) // next notices that the queue is closed.
+			_ = pauses.Rest(q.ctx) // next notices that the queue is closed.
 		}
 	}
 }
 
 // next dequeues the next item to deliver, removals first. If it returns nil, the goroutine must
 // exit.
-func (o *Queue) next() *item {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	el := o.removals.Front()
+func (q *Queue) next() *item {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	el := q.removals.Front()
 	if el == nil {
-		el = o.values.Front()
+		el = q.values.Front()
 	}
-	if el == nil || o.ctx.Err() != nil {
-		o.running = false
+	if el == nil || q.ctx.Err() != nil {
+		q.running = false
 		return nil
 	}
-	o.current, o.since = o.take(el), time.Now()
-	return o.current
+	q.current, q.since = q.take(el), time.Now()
+	return q.current
 }
 
 // deliver sends an item to the store. It first deletes the stored value if it.remove is set, and
 // then puts it.value if there is one.
-func (o *Queue) deliver(it *item) error {
+func (q *Queue) deliver(it *item) error {
 	if it.remove {
-		if err := o.call("Delete", func(ctx context.Context) error { return o.store.Delete(ctx, it.name) }); err != nil {
+		if err := q.call("Delete", func(ctx context.Context) error { return q.store.Delete(ctx, it.name) }); err != nil {
 			return err
 		}
 	}
 	if it.value == nil {
 		return nil
 	}
-	return o.call("Put", func(ctx context.Context) error { return o.store.Put(ctx, it.name, it.value) })
+	return q.call("Put", func(ctx context.Context) error { return q.store.Put(ctx, it.name, it.value) })
 }
 
 // call runs fn, which calls the given method of the store. It waits until fn returns, even after
 // the timeout, so that a later call cannot take effect before this one.
-func (o *Queue) call(method string, fn func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeout(o.ctx, callTime)
+func (q *Queue) call(method string, fn func(ctx context.Context) error) error {
+	ctx, cancel := context.WithTimeout(q.ctx, callTime)
 	defer cancel()
 	return <-async.Call(method, func() error { return fn(ctx) })
 }
 
 // finish records the result of a delivery. A failed item is requeued, unless there is a newer item
 // with the same name or its value has used up its attempts.
-func (o *Queue) finish(it *item, err error) {
-	o.mu.Lock()
-	begins := err != nil && o.counts.Err == nil
-	o.counts.Err, o.current, o.since = err, nil, time.Time{}
-	close(o.changed)
-	o.changed = make(chan struct{})
-	newer := o.byName[it.name]
+func (q *Queue) finish(it *item, err error) {
+	q.mu.Lock()
+	begins := err != nil && q.counts.Err == nil
+	q.counts.Err, q.current, q.since = err, nil, time.Time{}
+	close(q.changed)
+	q.changed = make(chan struct{})
+	newer := q.byName[it.name]
 	switch {
 	case err == nil && it.value != nil:
-		o.counts.Stored++
+		q.counts.Stored++
 	case err == nil:
 	case newer != nil:
 		newer.Value.(*item).remove = newer.Value.(*item).remove || it.remove
 	case it.value != nil && it.tries+1 >= maxTries:
-		o.counts.Dropped++
-		o.withoutValue(it)
+		q.counts.Dropped++
+		q.withoutValue(it)
 	default:
 		it.tries++
-		o.add(it)
+		q.add(it)
 	}
 	if err != nil {
-		o.counts.Failed++
+		q.counts.Failed++
 	}
-	o.mu.Unlock()
+	q.mu.Unlock()
 	if begins {
-		o.failed(err)
+		q.failed(err)
 	}
 }
 
 // Get returns the latest value of a name, from the queue or else from the store. If there is none,
 // the error matches fs.ErrNotExist. Get waits at most 5 seconds for the store.
-func (o *Queue) Get(ctx context.Context, name string) ([]byte, error) {
-	if it := o.latestItem(name); it != nil {
+func (q *Queue) Get(ctx context.Context, name string) ([]byte, error) {
+	if it := q.latestItem(name); it != nil {
 		if it.value == nil {
 			return nil, fs.ErrNotExist
 		}
 		return it.value, nil
 	}
 	select {
-	case o.gets <- struct{}{}:
+	case q.gets <- struct{}{}:
 	default:
 		return nil, fmt.Errorf("the mirror is not responding: %d calls to Get have not returned", maxGets)
 	}
@@ -258,8 +258,8 @@ func (o *Queue) Get(ctx context.Context, name string) ([]byte, error) {
 	defer cancel()
 	var value []byte
 	result := async.Call("Get", func() (err error) {
-		defer func() { <-o.gets }()
-		value, err = o.store.Get(ctx, name)
+		defer func() { <-q.gets }()
+		value, err = q.store.Get(ctx, name)
 		return err
 	})
 	var err error
@@ -272,37 +272,37 @@ func (o *Queue) Get(ctx context.Context, name string) ([]byte, error) {
 		err = context.Cause(ctx)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		o.mu.Lock()
-		o.counts.Failed++
-		o.mu.Unlock()
+		q.mu.Lock()
+		q.counts.Failed++
+		q.mu.Unlock()
 	}
 	return nil, err
 }
 
 // latestItem returns the undelivered item for a name, or nil.
-func (o *Queue) latestItem(name string) *item {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if el := o.byName[name]; el != nil {
+func (q *Queue) latestItem(name string) *item {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if el := q.byName[name]; el != nil {
 		return el.Value.(*item)
 	}
-	if o.current != nil && o.current.name == name {
-		return o.current
+	if q.current != nil && q.current.name == name {
+		return q.current
 	}
 	return nil
 }
 
 // Has reports whether a put or removal is pending for a name.
-func (o *Queue) Has(name string) bool { return o.latestItem(name) != nil }
+func (q *Queue) Has(name string) bool { return q.latestItem(name) != nil }
 
 // Await waits until nothing is pending for a name, and then returns true. It returns false when ctx
 // is done, and immediately if the store is failing.
-func (o *Queue) Await(ctx context.Context, name string) bool {
+func (q *Queue) Await(ctx context.Context, name string) bool {
 	for {
-		o.mu.Lock()
-		changed, failing := o.changed, o.counts.Err != nil // first, so that no delivery is missed
-		o.mu.Unlock()
-		if !o.Has(name) {
+		q.mu.Lock()
+		changed, failing := q.changed, q.counts.Err != nil // first, so that no delivery is missed
+		q.mu.Unlock()
+		if !q.Has(name) {
 			return true
 		}
 		if failing {
@@ -318,11 +318,11 @@ func (o *Queue) Await(ctx context.Context, name string) bool {
 
 // Flush waits until everything is delivered, and returns the number of items left. It gives up when
 // ctx is done, when the store is failing, or when no call succeeds for a second.
-func (o *Queue) Flush(ctx context.Context) (left int) {
+func (q *Queue) Flush(ctx context.Context) (left int) {
 	for {
-		o.mu.Lock()
-		left, changed, failing := o.left(), o.changed, o.counts.Err != nil
-		o.mu.Unlock()
+		q.mu.Lock()
+		left, changed, failing := q.left(), q.changed, q.counts.Err != nil
+		q.mu.Unlock()
 		if left == 0 || failing {
 			return left
 		}
@@ -339,25 +339,25 @@ func (o *Queue) Flush(ctx context.Context) (left int) {
 	}
 }
 
-func (o *Queue) left() int {
-	n := o.values.Len() + o.removals.Len()
-	if o.current != nil {
+func (q *Queue) left() int {
+	n := q.values.Len() + q.removals.Len()
+	if q.current != nil {
 		n++
 	}
 	return n
 }
 
 // End cancels the calls to the store and drops the queued items.
-func (o *Queue) End() { o.end() }
+func (q *Queue) End() { q.end() }
 
 // Counts returns the current statistics.
-func (o *Queue) Counts() Counts {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	c := o.counts
-	c.Waiting = o.left()
-	if o.current != nil {
-		if took := time.Since(o.since); took > callTime {
+func (q *Queue) Counts() Counts {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	c := q.counts
+	c.Waiting = q.left()
+	if q.current != nil {
+		if took := time.Since(q.since); took > callTime {
 			c.Err = fmt.Errorf("the mirror is not responding: a call has not returned for %v", took.Round(time.Second))
 		}
 	}

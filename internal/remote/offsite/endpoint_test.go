@@ -33,14 +33,14 @@ func init() {
 }
 
 // via sets the parameters of the backup's URL. "$" and a value set the endpoint outside the URL.
-func (v *server) via(parameters string) *server {
-	l := environmentLink{link: v.link}
+func (s *server) via(parameters string) *server {
+	l := environmentLink{link: s.link}
 	if endpoint, ok := strings.CutPrefix(parameters, "$"); ok {
 		l.endpoint, parameters = endpoint, ""
 	}
-	v.opt.Backup.URL = fmt.Sprintf("endpoint://studio/games?link=%p&%s", v, parameters)
-	links.Store(v.opt.Backup.URL, l)
-	return v
+	s.opt.Backup.URL = fmt.Sprintf("endpoint://studio/games?link=%p&%s", s, parameters)
+	links.Store(s.opt.Backup.URL, l)
+	return s
 }
 
 func TestEndpoint_CopyDoesNotOwnKeys(t *testing.T) {

@@ -203,79 +203,79 @@ func (l *logBuffer) String() string {
 	return l.b.String()
 }
 
-func (v *server) open() error { return v.openContext(context.Background()) }
+func (s *server) open() error { return s.openContext(context.Background()) }
 
-func (v *server) openContext(ctx context.Context) error {
-	db, err := savepoint.OpenContext(ctx, v.path, &v.opt)
+func (s *server) openContext(ctx context.Context) error {
+	db, err := savepoint.OpenContext(ctx, s.path, &s.opt)
 	if err != nil {
 		return err
 	}
-	v.t.Cleanup(func() { _ = db.Close() })
+	s.t.Cleanup(func() { _ = db.Close() })
 	k := document.Kind("game")
 	k.Erasable, k.Final, k.Retention.ArchiveAfter = true, []string{"over"}, time.Second
-	v.db = db
-	v.games, err = savepoint.Register(db, k)
+	s.db = db
+	s.games, err = savepoint.Register(db, k)
 	return err
 }
 
-func (v *server) start() *server {
-	v.t.Helper()
-	require.NoError(v.t, v.open())
-	return v
+func (s *server) start() *server {
+	s.t.Helper()
+	require.NoError(s.t, s.open())
+	return s
 }
 
-func (v *server) stop() {
-	v.t.Helper()
-	require.NoError(v.t, v.db.Close())
+func (s *server) stop() {
+	s.t.Helper()
+	require.NoError(s.t, s.db.Close())
 }
 
 // crash stops the server without letting it store anything more or release its lease.
-func (v *server) crash() {
-	v.link.fail(down)
-	_ = v.db.Close()
-	v.link.fail(nil)
+func (s *server) crash() {
+	s.link.fail(down)
+	_ = s.db.Close()
+	s.link.fail(nil)
 }
 
-func (v *server) move(id string) error {
-	_, err := v.games.Append(context.Background(), id, document.Transition{Action: "play", To: "playing", Update: map[string]any{"by": "ann"}})
+func (s *server) move(id string) error {
+	_, err := s.games.Append(context.Background(), id, document.Transition{Action: "play", To: "playing", Update: map[string]any{"by": "ann"}})
 	return err
 }
 
 // play makes moves, and lets the time pass in which the backup stores them.
-func (v *server) play(id string, moves int) *server {
-	v.t.Helper()
+func (s *server) play(id string, moves int) *server {
+	s.t.Helper()
 	for range moves {
-		require.NoError(v.t, v.move(id))
+		require.NoError(s.t, s.move(id))
 	}
 	time.Sleep(2 * time.Second)
-	return v
+	return s
 }
 
 // archive finishes a game and lets retention archive it.
-func (v *server) archive(id string) {
-	v.t.Helper()
-	_, err := v.games.Append(context.Background(), id, document.Transition{Action: "finish", To: "over"})
-	require.NoError(v.t, err)
+func (s *server) archive(id string) {
+	s.t.Helper()
+	_, err := s.games.Append(context.Background(), id, document.Transition{Action: "finish", To: "over"})
+	require.NoError(s.t, err)
 	for range 2 {
-		_, err = v.db.Retain(context.Background())
-		require.NoError(v.t, err)
+		_, err = s.db.Retain(context.Background())
+		require.NoError(s.t, err)
 		time.Sleep(2 * time.Second)
 	}
 }
 
-func (v *server) seq(id string) int {
-	v.t.Helper()
-	st, err := v.games.Load(context.Background(), id)
-	require.NoError(v.t, err)
+func (s *server) seq(id string) int {
+	s.t.Helper()
+	st, err := s.games.Load(context.Background(), id)
+	require.NoError(s.t, err)
 	return int(st.Seq)
 }
 
-func (v *server) lease() string { return v.db.Stats().Continuous.Lease }
+func (s *server) lease() string { return s.db.Stats().Continuous.Lease }
 
 // files returns the names on the server's disk.
-func (v *server) files() (names []string) {
-	entries, err := os.ReadDir(filepath.Dir(v.path))
-	require.NoError(v.t, err)
+func (s *server) files() (names []string) {
+	entries, err := os.ReadDir(filepath.Dir(s.path))
+	require.NoError(s.t, err)
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
@@ -283,8 +283,8 @@ func (v *server) files() (names []string) {
 }
 
 // copyDisk copies all files of a stopped server to another one.
-func (v *server) copyDisk(to *server) *server {
-	require.NoError(v.t, os.CopyFS(filepath.Dir(to.path), os.DirFS(filepath.Dir(v.path))))
+func (s *server) copyDisk(to *server) *server {
+	require.NoError(s.t, os.CopyFS(filepath.Dir(to.path), os.DirFS(filepath.Dir(s.path))))
 	return to
 }
 

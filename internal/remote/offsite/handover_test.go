@@ -17,8 +17,8 @@ import (
 )
 
 // handOver replaces the server's process, and returns how long writes were unavailable.
-func (v *server) handOver() (gap time.Duration, shutdown <-chan error) {
-	old, released, finished, result := v.db, make(chan struct{}), make(chan struct{}), make(chan error, 1)
+func (s *server) handOver() (gap time.Duration, shutdown <-chan error) {
+	old, released, finished, result := s.db, make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	var stopped time.Time
 	go func() {
 		defer close(finished)
@@ -28,7 +28,7 @@ func (v *server) handOver() (gap time.Duration, shutdown <-chan error) {
 		}))
 	}()
 	<-released
-	require.NoError(v.t, v.openContext(succession.WithArriving(context.Background(), finished)))
+	require.NoError(s.t, s.openContext(succession.WithArriving(context.Background(), finished)))
 	return time.Since(stopped), result
 }
 

@@ -92,9 +92,9 @@ func (s slowAnswer) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 // count returns the number of games that List returns without an error.
-func (v *server) count() (n int) {
-	for _, err := range v.games.List(v.t.Context(), savepoint.ListOptions{}) {
-		if assert.NoError(v.t, err) {
+func (s *server) count() (n int) {
+	for _, err := range s.games.List(s.t.Context(), savepoint.ListOptions{}) {
+		if assert.NoError(s.t, err) {
 			n++
 		}
 	}

@@ -15,9 +15,9 @@ import (
 
 // onProbeWrites makes fn the outcome of each write of the probe object. Its argument is the number
 // of the write, from 1.
-func (v *server) onProbeWrites(fn func(n int) error) {
+func (s *server) onProbeWrites(fn func(n int) error) {
 	n := 0
-	v.link.fail(func(_ context.Context, method, name string) error {
+	s.link.fail(func(_ context.Context, method, name string) error {
 		if method != "PUT" || !strings.HasPrefix(name, "probe") {
 			return nil
 		}

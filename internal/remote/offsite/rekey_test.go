@@ -21,22 +21,22 @@ import (
 )
 
 // withKeys gives the server a key file with the given keys.
-func (v *server) withKeys(ids ...int) *server {
+func (s *server) withKeys(ids ...int) *server {
 	var lines []byte
 	for _, id := range ids {
 		lines = fmt.Appendf(lines, "%d %064x\n", id, id)
 	}
-	path := filepath.Join(filepath.Dir(v.path), "keys")
-	require.NoError(v.t, os.WriteFile(path, lines, 0o600))
-	v.opt.Encryption = encryption.File(path)
-	return v
+	path := filepath.Join(filepath.Dir(s.path), "keys")
+	require.NoError(s.t, os.WriteFile(path, lines, 0o600))
+	s.opt.Encryption = encryption.File(path)
+	return s
 }
 
 // keyIDs returns the keys in the result of KeyUse or Rekey.
-func (v *server) keyIDs(call func(context.Context) ([]engine.KeyUse, error)) (ids []uint32) {
-	v.t.Helper()
-	use, err := call(v.t.Context())
-	require.NoError(v.t, err)
+func (s *server) keyIDs(call func(context.Context) ([]engine.KeyUse, error)) (ids []uint32) {
+	s.t.Helper()
+	use, err := call(s.t.Context())
+	require.NoError(s.t, err)
 	for _, u := range use {
 		ids = append(ids, u.Key)
 	}

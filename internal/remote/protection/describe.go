@@ -76,35 +76,35 @@ func Describe(ctx context.Context, db *Running, next *Inventory) (_ *Inventory, 
 // errMirrorFailing may be a denial: the statistics keep only the text of the cause.
 var errMirrorFailing = errors.New("a mirror is failing")
 
-func (db *Running) probe(ctx context.Context, st Store) error {
+func (r *Running) probe(ctx context.Context, st Store) error {
 	switch {
 	case st.Kind == kindBackup:
-		if err := db.Backup.Probe(ctx); err != nil {
+		if err := r.Backup.Probe(ctx); err != nil {
 			return err
 		}
 	case st.Kind == kindMirror && st.Opaque: // Only its queue may write to it.
-		if db.Mirrors.Stats().Failing > 0 {
+		if r.Mirrors.Stats().Failing > 0 {
 			return errMirrorFailing
 		}
 		_, err := st.value.(mirror.Mirror).Get(ctx, probeName)
 		return unless(err, fs.ErrNotExist)
 	}
-	return db.Setup.probe(ctx, st, slog.New(slog.DiscardHandler))
+	return r.Setup.probe(ctx, st, slog.New(slog.DiscardHandler))
 }
 
 // listKeys adds the keys that the file and the latest state of its backup need.
-func (db *Running) listKeys(ctx context.Context, inv *Inventory) error {
-	if db.Setup.Encryption == nil {
+func (r *Running) listKeys(ctx context.Context, inv *Inventory) error {
+	if r.Setup.Encryption == nil {
 		return nil
 	}
-	checks, err := db.File.KeyChecks()
+	checks, err := r.File.KeyChecks()
 	if err != nil {
 		return err
 	}
 	for _, id := range slices.Sorted(maps.Keys(checks)) {
 		inv.addKey(Key{id, checks[id], userFile})
 	}
-	retired, err := db.Backup.AddRetiredKeys(ctx, db.Notes, nil)
+	retired, err := r.Backup.AddRetiredKeys(ctx, r.Notes, nil)
 	for _, use := range retired {
 		inv.addKey(Key{ID: use.Key, User: kindBackup})
 	}
@@ -138,9 +138,9 @@ func (s *sample) add(m sampled) {
 
 // sample adds some of the data that this process can read outside the file, and the encryption
 // keys that it needs. A store that lacks this data is not the database's own.
-func (db *Running) sample(ctx context.Context, inv *Inventory) error {
+func (r *Running) sample(ctx context.Context, inv *Inventory) error {
 	var all, erasable, compacted sample
-	err := db.Engine.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
+	err := r.Engine.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
 		secret, sealed := record.SecretOfHead(h.Bytes)
 		m := sampled{h.Number, machine, secret}
 		all.add(m)
@@ -163,7 +163,7 @@ func (db *Running) sample(ctx context.Context, inv *Inventory) error {
 		st.Unread = st.Failing && used
 	}
 	needs := func(user string, value []byte) {
-		if key, ok := db.Sealing.KeyOf(value); ok {
+		if key, ok := r.Sealing.KeyOf(value); ok {
 			inv.addKey(Key{key.ID(), key.Check(), user})
 		}
 	}
@@ -171,7 +171,7 @@ func (db *Running) sample(ctx context.Context, inv *Inventory) error {
 		compacted = append(compacted, erasable...) // Their heads do not show it without the key.
 		for _, m := range erasable {
 			name := erasure.NameOf(m.machine, m.secret)
-			if within(ctx, longLimit, func(ctx context.Context) error { return db.Setup.findSecret(ctx, name) }) == nil {
+			if within(ctx, longLimit, func(ctx context.Context) error { return r.Setup.findSecret(ctx, name) }) == nil {
 				inv.Secrets = append(inv.Secrets, name)
 			}
 		}
@@ -179,9 +179,9 @@ func (db *Running) sample(ctx context.Context, inv *Inventory) error {
 	if works(kindArchive) {
 		for _, m := range compacted {
 			var base []byte
-			s, ok := db.LastSegment(ctx, m.machine)
+			s, ok := r.LastSegment(ctx, m.machine)
 			if ok && within(ctx, longLimit, func(ctx context.Context) (err error) {
-				base, err = db.Setup.findSegment(ctx, s)
+				base, err = r.Setup.findSegment(ctx, s)
 				return err
 			}) == nil {
 				inv.Segments = append(inv.Segments, s)
@@ -189,8 +189,8 @@ func (db *Running) sample(ctx context.Context, inv *Inventory) error {
 			}
 		}
 	}
-	if works(kindMirror) && db.Sealing != nil {
-		for _, source := range db.Mirrors.Sources() {
+	if works(kindMirror) && r.Sealing != nil {
+		for _, source := range r.Mirrors.Sources() {
 			for _, m := range all {
 				kind, id, _ := record.SplitMachineKey(m.machine)
 				if found, err := source.Find(ctx, kind, id, 0); err == nil {

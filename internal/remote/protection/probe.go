@@ -92,8 +92,8 @@ func (s *Setup) probe(ctx context.Context, st Store, log *slog.Logger) error {
 // process cannot test whether its own may delete.
 type optionalDelete struct{ keystore.Store }
 
-func (s optionalDelete) Delete(ctx context.Context, name string) error {
-	_ = s.Store.Delete(ctx, name)
+func (o optionalDelete) Delete(ctx context.Context, name string) error {
+	_ = o.Store.Delete(ctx, name)
 	return nil
 }
 

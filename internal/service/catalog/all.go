@@ -66,13 +66,13 @@ func (a *allOwner) release() {
 // heads. After an error, the next call continues where this one stopped.
 func (a *allOwner) get(ctx context.Context, k *Kind) (*index, error) {
 	a.listed.Store(true)
-	if k.db.OthersWrite {
+	if k.catalog.OthersWrite {
 		return a.getTracked(ctx, k)
 	}
 	if x := a.ready(); x != nil {
 		return x, nil
 	}
-	if err := a.reading.Acquire(ctx, k.db.Callbacks, callback.Call); err != nil {
+	if err := a.reading.Acquire(ctx, k.catalog.Callbacks, callback.Call); err != nil {
 		return nil, err
 	}
 	defer a.reading.Release()
@@ -82,13 +82,13 @@ func (a *allOwner) get(ctx context.Context, k *Kind) (*index, error) {
 
 // getTracked implements get if other processes write.
 func (a *allOwner) getTracked(ctx context.Context, k *Kind) (*index, error) {
-	tracker, ok := contract.As[engine.ChangeTracker](k.db.Engine)
+	tracker, ok := contract.As[engine.ChangeTracker](k.catalog.Engine)
 	if !ok {
 		return nil, nil
 	}
 	a.needed.Store(true) // This spares each List the round trips that a playSet takes.
 	before := a.started.Load()
-	if err := a.reading.Acquire(ctx, k.db.Callbacks, callback.Call); err != nil {
+	if err := a.reading.Acquire(ctx, k.catalog.Callbacks, callback.Call); err != nil {
 		return nil, err
 	}
 	defer a.reading.Release()

@@ -14,7 +14,7 @@ import (
 // once the kind has a playSet, unless another List has needed it.
 func TestAllOwner_Release(t *testing.T) {
 	for by, release := range map[string]func(*fake){
-		"save": func(f *fake) { require.NoError(t, f.db.savePlay(t.Context(), false)) },
+		"save": func(f *fake) { require.NoError(t, f.catalog.savePlay(t.Context(), false)) },
 		"list": func(f *fake) { f.list(Filter{InPlay: true}) },
 	} {
 		for _, needed := range []bool{false, true} {

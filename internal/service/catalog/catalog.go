@@ -115,7 +115,7 @@ type Catalog struct {
 // A Kind is the catalog of one kind.
 type Kind struct {
 	Schema
-	db       *Catalog
+	catalog  *Catalog
 	machines Machines // nil if the kind is not registered
 
 	all            allOwner
@@ -134,68 +134,68 @@ func New(env Env) *Catalog {
 }
 
 // Register adds a kind, whose catalog then follows all commits.
-func (db *Catalog) Register(s Schema, m Machines) *Kind {
-	db.mu.Lock()
-	defer db.mu.Unlock()
-	k := &Kind{Schema: s, db: db, machines: m}
+func (c *Catalog) Register(s Schema, m Machines) *Kind {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := &Kind{Schema: s, catalog: c, machines: m}
 	k.adopt()
-	db.kinds[s.Stored] = k
+	c.kinds[s.Stored] = k
 	return k
 }
 
 // Unregistered returns a catalog that lists a kind by reading all its heads.
-func (db *Catalog) Unregistered(name string) *Kind {
-	return &Kind{Schema: Schema{Name: name, Stored: name, Upcasts: func(uint64) bool { return false }}, db: db}
+func (c *Catalog) Unregistered(name string) *Kind {
+	return &Kind{Schema: Schema{Name: name, Stored: name, Upcasts: func(uint64) bool { return false }}, catalog: c}
 }
 
-func (db *Catalog) find(stored string) *Kind {
-	db.mu.Lock()
-	defer db.mu.Unlock()
-	return db.kinds[stored]
+func (c *Catalog) find(stored string) *Kind {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.kinds[stored]
 }
 
-func (db *Catalog) all() []*Kind {
-	db.mu.Lock()
-	defer db.mu.Unlock()
-	return slices.Collect(maps.Values(db.kinds))
+func (c *Catalog) all() []*Kind {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Values(c.kinds))
 }
 
 func (k *Kind) keyOf(id string) string { return record.MachineKey(k.Stored, id) }
 
-func (db *Catalog) head(ctx context.Context, key string) (engine.Head, error) {
-	return machinelog.Log{Source: db.Engine, Key: key}.Head(ctx)
+func (c *Catalog) head(ctx context.Context, key string) (engine.Head, error) {
+	return machinelog.Log{Source: c.Engine, Key: key}.Head(ctx)
 }
 
 // SetLargeKind sets the number of machines at which a kind counts as large. It is for tests.
-func (db *Catalog) SetLargeKind(machines int64) { db.large.Store(machines) }
+func (c *Catalog) SetLargeKind(machines int64) { c.large.Store(machines) }
 
 // Writes returns the number of records that were sent to the engine since New. A write without
 // records counts as one.
-func (db *Catalog) Writes() int64 { return db.writes.Load() }
+func (c *Catalog) Writes() int64 { return c.writes.Load() }
 
 // largeKind returns the number of machines at which a kind counts as large. Only for a large kind
 // is it worth storing bookkeeping to avoid reading all machines.
-func (db *Catalog) largeKind() int64 { return cmp.Or(db.large.Load(), defaultLargeKind) }
+func (c *Catalog) largeKind() int64 { return cmp.Or(c.large.Load(), defaultLargeKind) }
 
 // NewYielder returns a Yielder that lets background work give way to writes. It is for work that
 // visits many machines after a start, when players are reconnecting. The result is nil for a store
 // on the network, where such work mostly waits anyway.
-func (db *Catalog) NewYielder() *pace.Yielder {
-	if _, owned := contract.As[engine.Owner](db.Engine); owned || db.OthersWrite {
+func (c *Catalog) NewYielder() *pace.Yielder {
+	if _, owned := contract.As[engine.Owner](c.Engine); owned || c.OthersWrite {
 		return nil
 	}
-	return pace.NewYielder(&db.writes)
+	return pace.NewYielder(&c.writes)
 }
 
 // IsLarge reports whether a kind has at least largeKind machines.
 func (k *Kind) IsLarge(ctx context.Context) (bool, error) {
 	n, err := k.Count(ctx)
-	return n >= k.db.largeKind(), err
+	return n >= k.catalog.largeKind(), err
 }
 
 // Count returns the number of stored machines of a kind, including deleted ones.
 func (k *Kind) Count(ctx context.Context) (n int64, err error) {
-	byVersion, err := engine.Versions(ctx, k.db.Engine, k.Number, engine.All)
+	byVersion, err := engine.Versions(ctx, k.catalog.Engine, k.Number, engine.All)
 	for _, machines := range byVersion {
 		n += machines
 	}
@@ -204,24 +204,24 @@ func (k *Kind) Count(ctx context.Context) (n int64, err error) {
 
 // FeedSuffices reports whether the next process can bring the stored bookkeeping of all kinds up
 // to date from the feed alone.
-func (db *Catalog) FeedSuffices() bool {
-	return !slices.ContainsFunc(db.all(), func(k *Kind) bool {
+func (c *Catalog) FeedSuffices() bool {
+	return !slices.ContainsFunc(c.all(), func(k *Kind) bool {
 		return (k.play.set.Load() != nil || k.corrected.Load()) && !k.Feeds()
 	})
 }
 
 // Store stores the bookkeeping of all kinds for the next start. It does nothing if the database is
 // not writable or ctx is already done.
-func (db *Catalog) Store(ctx context.Context) error {
-	if db.Writable() != nil || ctx.Err() != nil {
+func (c *Catalog) Store(ctx context.Context) error {
+	if c.Writable() != nil || ctx.Err() != nil {
 		return nil
 	}
-	for _, k := range db.all() {
+	for _, k := range c.all() {
 		limited, cancel := context.WithTimeout(ctx, storeWait)
 		_ = k.storeDerived(limited, derivedAtClose) // The next survey or List finds the rest.
 		cancel()
 	}
 	limited, cancel := context.WithTimeout(ctx, storeWait)
 	defer cancel()
-	return db.savePlay(limited, true)
+	return c.savePlay(limited, true)
 }

@@ -28,15 +28,15 @@ func (k *Kind) takeCensus(ctx context.Context, s *playSet) (census, error) {
 	var c census
 	done := make(chan error, 1)
 	count := func() {
-		defer k.db.Commits.Unlock()
+		defer k.catalog.Commits.Unlock()
 		done <- c.take(ctx, k, s)
 	}
-	if k.db.Commits.TryLock() {
+	if k.catalog.Commits.TryLock() {
 		count()
 		return c, <-done
 	}
 	go func() {
-		k.db.Commits.Lock()
+		k.catalog.Commits.Lock()
 		count()
 	}()
 	select {
@@ -50,12 +50,12 @@ func (k *Kind) takeCensus(ctx context.Context, s *playSet) (census, error) {
 }
 
 func (c *census) take(ctx context.Context, k *Kind, s *playSet) (err error) {
-	if !k.db.OthersWrite {
-		if c.pos, err = k.db.LastPosition(ctx); err != nil {
+	if !k.catalog.OthersWrite {
+		if c.pos, err = k.catalog.LastPosition(ctx); err != nil {
 			return err
 		}
 	}
-	counts, err := k.db.Engine.Counts(ctx)
+	counts, err := k.catalog.Engine.Counts(ctx)
 	c.outside = map[phaseGroup]int64{}
 	for _, n := range counts {
 		c.corrupt = c.corrupt || n.Kind == 0

@@ -12,9 +12,9 @@ import (
 // Committed is called with the results of each engine Commit, before the writes return to their
 // callers and while Env.Commits is held. It updates the in-memory data that depends on the
 // machines' heads: each kind's indexes and staleHeads.
-func (db *Catalog) Committed(steps []engine.Step, results []engine.Result, err error) {
-	defer db.countWrites(steps)
-	if !db.indexed.Load() && !db.stale.Load() {
+func (c *Catalog) Committed(steps []engine.Step, results []engine.Result, err error) {
+	defer c.countWrites(steps)
+	if !c.indexed.Load() && !c.stale.Load() {
 		return
 	}
 	for i := range steps {
@@ -24,15 +24,15 @@ func (db *Catalog) Committed(steps []engine.Step, results []engine.Result, err e
 			continue
 		}
 		for j := range steps[i].Writes {
-			db.followWrite(&steps[i].Writes[j], doubt)
+			c.followWrite(&steps[i].Writes[j], doubt)
 		}
 	}
 }
 
 // followWrite applies a write that has been stored, or that may have been if doubt is not nil.
-func (db *Catalog) followWrite(w *engine.Write, doubt error) {
+func (c *Catalog) followWrite(w *engine.Write, doubt error) {
 	stored, id, _ := record.SplitMachineKey(w.Machine)
-	k := db.writtenTo(stored)
+	k := c.writtenTo(stored)
 	if k == nil {
 		return
 	}
@@ -44,7 +44,7 @@ func (db *Catalog) followWrite(w *engine.Write, doubt error) {
 		k.stale.follow(k, id, w.Seq, w.Head)
 	}
 	all, play := k.all.current.Load(), k.play.set.Load()
-	if db.OthersWrite {
+	if c.OthersWrite {
 		// An index may already have a later write of another process, which this one must not
 		// replace. A purge is applied to the playSet anyway, so that the ID is not stored again.
 		// If that removes a new machine with the same ID, the next census notices.
@@ -56,7 +56,7 @@ func (db *Catalog) followWrite(w *engine.Write, doubt error) {
 	if all == nil && play == nil {
 		return
 	}
-	m := &db.written
+	m := &c.written
 	m.Set(w.Machine, raw)
 	if all != nil {
 		all.commit(m)
@@ -67,6 +67,6 @@ func (db *Catalog) followWrite(w *engine.Write, doubt error) {
 	// Under SnapshotOnly there are no records, so after a crash the feed would not show that the
 	// machine has come into play. Store the set soon instead.
 	if added := play.commit(m); added && !k.KeepsEvents {
-		db.savePlaySoon()
+		c.savePlaySoon()
 	}
 }

@@ -20,10 +20,10 @@ func (k *Kind) SetCorrected(ctx context.Context, pos uint64) error {
 // position, because the writes of this process need no correction. It does nothing if other
 // processes write too.
 func (k *Kind) extendCorrected(ctx context.Context) error {
-	if !k.corrected.Load() || k.db.OthersWrite {
+	if !k.corrected.Load() || k.catalog.OthersWrite {
 		return nil
 	}
-	last, err := k.db.LastPosition(ctx)
+	last, err := k.catalog.LastPosition(ctx)
 	if err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func (k *Kind) Phase(id string, h *record.Head) (phase string, known bool) {
 // stored for the machine id have proved wrong.
 func (k *Kind) Distrust(id string) {
 	if !k.survey.distrust.Swap(true) {
-		k.db.Log.Warn("the phase or labels that List has stored for a migrated machine are out of date, probably because Phase, Labels or a migration changed without a new Kind.Version: recomputing them in the background for all machines that an older version wrote",
+		k.catalog.Log.Warn("the phase or labels that List has stored for a migrated machine are out of date, probably because Phase, Labels or a migration changed without a new Kind.Version: recomputing them in the background for all machines that an older version wrote",
 			"kind", k.Name, "id", id)
 		k.StartSurvey()
 	}
@@ -143,7 +143,7 @@ func (c *derivedCache) done(n int, stored map[string]*record.Derived) {
 
 // WarnUnlabeled logs that the labels of a machine cannot be computed.
 func (k *Kind) WarnUnlabeled(id string, why error) {
-	k.db.Log.Warn("cannot compute the labels of a machine, so List will not find it by label", "kind", k.Name, "id", id, "error", why)
+	k.catalog.Log.Warn("cannot compute the labels of a machine, so List will not find it by label", "kind", k.Name, "id", id, "error", why)
 }
 
 // Remember caches d, the recomputed phase and labels of the machine with head h, and starts a
@@ -153,7 +153,7 @@ func (k *Kind) Remember(id string, h *record.Head, d *record.Derived) {
 		return
 	}
 	k.derived.add(id, derivedEntry{h.Digest, d})
-	k.db.Tasks.Request(k, "store derived values", func(ctx context.Context) error {
+	k.catalog.Tasks.Request(k, "store derived values", func(ctx context.Context) error {
 		return k.storeDerived(ctx, -1)
 	})
 }
@@ -162,7 +162,7 @@ func (k *Kind) Remember(id string, h *record.Head, d *record.Derived) {
 // limit machines, or all if limit is negative. For a small kind it stores nothing and the values
 // stay in the cache, so that reading such a kind never causes a write.
 func (k *Kind) storeDerived(ctx context.Context, limit int) error {
-	if err := k.derivedStoring.Acquire(ctx, k.db.Callbacks, callback.Library); err != nil {
+	if err := k.derivedStoring.Acquire(ctx, k.catalog.Callbacks, callback.Library); err != nil {
 		return err
 	}
 	defer k.derivedStoring.Release()
@@ -172,7 +172,7 @@ func (k *Kind) storeDerived(ctx context.Context, limit int) error {
 			break
 		}
 		var stored map[string]*record.Derived
-		if k.db.Writable() == nil {
+		if k.catalog.Writable() == nil {
 			large, err := k.IsLarge(ctx)
 			if large {
 				stored, err = k.machines.StoreDerived(ctx, ids, k.derived.get)

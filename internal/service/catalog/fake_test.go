@@ -63,8 +63,8 @@ type fake struct {
 	games  map[string]game // the stored machines
 	writes uint64
 
-	db   *Catalog
-	kind *Kind
+	catalog *Catalog
+	kind    *Kind
 
 	// These hooks may be nil.
 	onHead     func(id string) error // after the engine has read a head, and before it is delivered
@@ -99,11 +99,11 @@ type hookedCounts struct {
 	f *fake
 }
 
-func (e hookedCounts) Counts(ctx context.Context) ([]engine.Count, error) {
-	if e.f.onCounts != nil {
-		e.f.onCounts()
+func (h hookedCounts) Counts(ctx context.Context) ([]engine.Count, error) {
+	if h.f.onCounts != nil {
+		h.f.onCounts()
 	}
-	return e.Memory.Counts(ctx)
+	return h.Memory.Counts(ctx)
 }
 
 // restart replaces the catalog by a new one, as after a crash.
@@ -112,14 +112,14 @@ func (f *fake) restart() {
 	tasks, marks := task.NewGroup(log), callback.NewMarks(10)
 	tasks.Stop(task.BeforeEngine)
 	f.t.Cleanup(marks.End)
-	f.db = New(Env{
+	f.catalog = New(Env{
 		Engine: hookedCounts{f.engine, f}, Notes: notes.Store{Engine: f.engine, Log: log}, Commits: new(pace.Mutex),
 		Writable: func() error { return nil }, Closed: func() bool { return false },
 		Tasks: tasks, Callbacks: marks, Log: log, Now: func() time.Time { return time.Unix(0, 0) },
 		OthersWrite: f.shared,
 	})
-	f.db.SetLargeKind(f.large)
-	f.kind = f.db.Register(Schema{
+	f.catalog.SetLargeKind(f.large)
+	f.kind = f.catalog.Register(Schema{
 		Name: kindName, Stored: kindName, Number: 1, Version: currentVersion, Final: map[string]bool{"over": true},
 		Upcasts: func(v uint64) bool { return v == oldVersion }, Phases: true, Labels: true, KeepsEvents: !f.snapshotOnly,
 	}, f)
@@ -168,9 +168,9 @@ func (f *fake) store(c change) {
 
 // report tells the catalog the result of a change.
 func (f *fake) report(c change, stepErr, commitErr error) {
-	f.db.Commits.Lock()
-	defer f.db.Commits.Unlock()
-	f.db.Committed(c.steps, []engine.Result{{Err: stepErr}}, commitErr)
+	f.catalog.Commits.Lock()
+	defer f.catalog.Commits.Unlock()
+	f.catalog.Committed(c.steps, []engine.Result{{Err: stepErr}}, commitErr)
 }
 
 // write gives a machine the state g, or purges it if g is nil. If the database is shared, another

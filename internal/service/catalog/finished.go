@@ -70,21 +70,21 @@ func (k *Kind) olderFinished(counts []engine.Count) (older, unmigrated int64) {
 
 // StartFinishedCheck checks the heads for which TrustsOlder is true, in the background.
 func (k *Kind) StartFinishedCheck() {
-	if k.FinalAsStored && !k.IsNew && !k.db.ReadOnly {
-		k.db.Tasks.Start(task.Task{Name: "check the finished machines of " + k.Name, After: surveyDelay, Stage: task.BeforeWrites, Run: k.checkFinished})
+	if k.FinalAsStored && !k.IsNew && !k.catalog.ReadOnly {
+		k.catalog.Tasks.Start(task.Task{Name: "check the finished machines of " + k.Name, After: surveyDelay, Stage: task.BeforeWrites, Run: k.checkFinished})
 	}
 }
 
 // checkFinished never moves past a stale head. So one is reported for as long as any exists, also
 // after a restart, and a release that relabels every machine does not fill the memory with reports.
 func (k *Kind) checkFinished(ctx context.Context) error {
-	counts, err := k.db.Engine.Counts(ctx)
+	counts, err := k.catalog.Engine.Counts(ctx)
 	older, _ := k.olderFinished(counts)
 	if err != nil || older == 0 {
 		return err
 	}
 	note := finishedNote.Of(k.Stored)
-	c, err := note.Read(ctx, k.db.Notes)
+	c, err := note.Read(ctx, k.catalog.Notes)
 	if c.Version != k.Version || !slices.Equal(c.Final, k.finalPhases()) || c.Machines < older {
 		c = finishedCheck{Version: k.Version, Final: k.finalPhases(), Machines: older}
 	}
@@ -103,11 +103,11 @@ func (k *Kind) checkFinished(ctx context.Context) error {
 			continue
 		}
 		after, c.After, c.Done = p.last, p.bookmark, p.heads < listPage
-		if (c.Done || time.Since(saved) >= saveCheckEvery) && older >= k.db.largeKind() && k.db.Writable() == nil {
-			_ = note.Write(ctx, k.db.Notes, c) // Without it, the next process repeats some work.
+		if (c.Done || time.Since(saved) >= saveCheckEvery) && older >= k.catalog.largeKind() && k.catalog.Writable() == nil {
+			_ = note.Write(ctx, k.catalog.Notes, c) // Without it, the next process repeats some work.
 			saved = time.Now()
 		}
-		err = k.db.Tasks.Rest(ctx, task.Steady, began)
+		err = k.catalog.Tasks.Rest(ctx, task.Steady, began)
 	}
 	return err
 }
@@ -125,7 +125,7 @@ func (k *Kind) findBookmark(ctx context.Context, b bookmark) (key string, err er
 				return key, nil
 			}
 		}
-		err = k.db.Tasks.Rest(ctx, task.Steady, began)
+		err = k.catalog.Tasks.Rest(ctx, task.Steady, began)
 	}
 	return "", err
 }
@@ -152,7 +152,7 @@ func (k *Kind) checkPage(ctx context.Context, after string) (p checkedPage, err 
 			trusted = append(trusted, Entry{ID: m.ID, Seq: m.Raw.Seq, Head: m.Head})
 		}
 	}
-	y := k.db.NewYielder()
+	y := k.catalog.NewYielder()
 	err = parallel.Do(ctx, 1, len(trusted), func(i int) (Derivation, error) {
 		y.Yield()
 		return k.machines.Derive(ctx, trusted[i].ID)
@@ -172,7 +172,7 @@ func (k *Kind) checkPage(ctx context.Context, after string) (p checkedPage, err 
 // FirstStaleFinished runs the check without pauses, up to the first stale head. It returns that
 // machine and a description, or empty strings if there is none.
 func (k *Kind) FirstStaleFinished(ctx context.Context) (id, problem string, err error) {
-	counts, err := k.db.Engine.Counts(ctx)
+	counts, err := k.catalog.Engine.Counts(ctx)
 	older, _ := k.olderFinished(counts)
 	p := checkedPage{heads: listPage}
 	for older > 0 && err == nil && p.heads == listPage && p.problem == "" {
@@ -192,7 +192,7 @@ func (k *Kind) LongWait(counts []engine.Count) int64 {
 	hasRun := slices.ContainsFunc(counts, func(c engine.Count) bool {
 		return c.Kind == k.Number && c.Schema == k.Version && !c.Deleted && c.Machines > 0
 	})
-	if k.FinalAsStored || len(k.Final) == 0 || hasRun || n < 10*k.db.largeKind() {
+	if k.FinalAsStored || len(k.Final) == 0 || hasRun || n < 10*k.catalog.largeKind() {
 		return 0
 	}
 	return n

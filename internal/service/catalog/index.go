@@ -53,59 +53,59 @@ type scope interface {
 
 // newIndex returns an empty index. It receives commits as soon as the caller has stored it in k.
 func (k *Kind) newIndex(s scope) *index {
-	k.db.indexed.Store(true)
-	return &index{kind: k, scope: s, search: heads.New(k.db.Now().UnixMicro())}
+	k.catalog.indexed.Store(true)
+	return &index{kind: k, scope: s, search: heads.New(k.catalog.Now().UnixMicro())}
 }
 
 // commit applies a write of this process, and reports whether it has added a machine to the index.
-func (x *index) commit(m *heads.Stored) (added bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.committed != nil {
-		x.committed[strings.Clone(m.ID)] = true
+func (ix *index) commit(m *heads.Stored) (added bool) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	if ix.committed != nil {
+		ix.committed[strings.Clone(m.ID)] = true
 	}
-	for _, o := range x.outboxes {
+	for _, o := range ix.outboxes {
 		o.add(m)
 	}
-	before := x.search.Len()
-	x.apply(m)
-	return x.search.Len() > before
+	before := ix.search.Len()
+	ix.apply(m)
+	return ix.search.Len() > before
 }
 
 // scan reads the heads of all machines. After an error, the next call continues where this one
 // stopped.
-func (x *index) scan(ctx context.Context) error {
-	defer x.beginReading()()
-	y := x.kind.db.NewYielder()
-	for m, err := range x.kind.scan(ctx, x.scannedTo, 0) {
-		if err != nil || x.abandoned.Load() {
+func (ix *index) scan(ctx context.Context) error {
+	defer ix.beginReading()()
+	y := ix.kind.catalog.NewYielder()
+	for m, err := range ix.kind.scan(ctx, ix.scannedTo, 0) {
+		if err != nil || ix.abandoned.Load() {
 			return err
 		}
 		y.Yield()
-		if !x.scope.skips(m) {
-			x.read(m)
+		if !ix.scope.skips(m) {
+			ix.read(m)
 		}
-		x.scannedTo = m.Key
+		ix.scannedTo = m.Key
 	}
 	return nil
 }
 
 // reread reads the heads of some machines, and of those that were passed to reportMissing. It
 // reports whether any of them does not exist. ids may be unsorted and contain duplicates.
-func (x *index) reread(ctx context.Context, ids []string) (vanished bool, err error) {
-	defer x.beginReading()()
-	x.mu.Lock()
-	ids, x.missing = append(x.missing, ids...), nil
-	x.mu.Unlock()
+func (ix *index) reread(ctx context.Context, ids []string) (vanished bool, err error) {
+	defer ix.beginReading()()
+	ix.mu.Lock()
+	ids, ix.missing = append(ix.missing, ids...), nil
+	ix.mu.Unlock()
 	slices.Sort(ids)
-	y := x.kind.db.NewYielder()
+	y := ix.kind.catalog.NewYielder()
 	for page := range slices.Chunk(slices.Compact(ids), listPage) {
-		for m, err := range x.kind.lookup(ctx, page) {
+		for m, err := range ix.kind.lookup(ctx, page) {
 			if err != nil {
 				return false, err
 			}
 			y.Yield()
-			x.read(m)
+			ix.read(m)
 			vanished = vanished || m.Missing()
 		}
 	}
@@ -114,63 +114,63 @@ func (x *index) reread(ctx context.Context, ids []string) (vanished bool, err er
 
 // reportMissing makes the next reread check a machine that is in the index but not in the store.
 // This is needed only for the purges of other processes, which no source of changes reports.
-func (x *index) reportMissing(id string) {
-	if x.kind.db.OthersWrite {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.missing = append(x.missing, id)
+func (ix *index) reportMissing(id string) {
+	if ix.kind.catalog.OthersWrite {
+		ix.mu.Lock()
+		defer ix.mu.Unlock()
+		ix.missing = append(ix.missing, id)
 	}
 }
 
 // beginReading records which machines are committed to, until end is called.
-func (x *index) beginReading() (end func()) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.committed = map[string]bool{}
+func (ix *index) beginReading() (end func()) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.committed = map[string]bool{}
 	return func() {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.committed = nil
+		ix.mu.Lock()
+		defer ix.mu.Unlock()
+		ix.committed = nil
 	}
 }
 
 // read applies a head that was read since beginReading, unless a commit may have replaced it.
-func (x *index) read(m *heads.Stored) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if !x.committed[m.ID] {
-		x.apply(m)
+func (ix *index) read(m *heads.Stored) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	if !ix.committed[m.ID] {
+		ix.apply(m)
 	}
 }
 
-// apply replaces what the index knows about a machine. x.mu is held.
-func (x *index) apply(m *heads.Stored) {
+// apply replaces what the index knows about a machine. ix.mu is held.
+func (ix *index) apply(m *heads.Stored) {
 	var v headValues
 	if m.Err == nil {
-		v = x.kind.valuesOf(m.ID, &m.Head)
+		v = ix.kind.valuesOf(m.ID, &m.Head)
 	}
 	switch {
-	case !x.scope.admit(m, v):
-		x.search.Remove(m.ID)
+	case !ix.scope.admit(m, v):
+		ix.search.Remove(m.ID)
 	case m.Err != nil:
-		x.search.Doubt(m.ID)
-	case (v.noPhase || v.noLabel) && x.kind.db.OthersWrite && x.ready.Load():
+		ix.search.Doubt(m.ID)
+	case (v.noPhase || v.noLabel) && ix.kind.catalog.OthersWrite && ix.ready.Load():
 		// Another version has written the head, so its labels or phase must be recomputed. A
 		// concurrent List may be doing that for the machine's previous state, and the index would
 		// accept the result for the new state.
-		x.search.Doubt(m.ID)
+		ix.search.Doubt(m.ID)
 	default:
 		h := heads.Head{ID: m.ID, Phase: v.phase, AnyPhase: v.noPhase, Deleted: m.Head.Deleted, Updated: m.Head.Active()}
-		if x.kind.Labels {
+		if ix.kind.Labels {
 			h.Labels, h.Unasked = v.labels, v.noLabel
 		}
-		x.search.Put(&h)
+		ix.search.Put(&h)
 	}
 }
 
 // scan returns the heads of up to limit machines whose keys follow after. A limit of 0 means all.
 func (k *Kind) scan(ctx context.Context, after string, limit int) iter.Seq2[*heads.Stored, error] {
-	return heads.Scan(ctx, k.db.Engine, k.keyOf(""), after, limit)
+	return heads.Scan(ctx, k.catalog.Engine, k.keyOf(""), after, limit)
 }
 
 // lookup returns the heads of the machines with the given IDs, which must be sorted and unique.
@@ -179,5 +179,5 @@ func (k *Kind) lookup(ctx context.Context, ids []string) iter.Seq2[*heads.Stored
 	for i, id := range ids {
 		keys[i] = k.keyOf(id)
 	}
-	return heads.Lookup(ctx, k.db.Engine, keys)
+	return heads.Lookup(ctx, k.catalog.Engine, keys)
 }

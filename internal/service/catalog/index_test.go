@@ -28,7 +28,7 @@ func TestIndex_CommitWinsOverRead(t *testing.T) {
 				f.write("changed", waiting("bob"))
 				f.write("purged", waiting("ann"))
 				if start == "notes" {
-					require.NoError(t, f.db.savePlay(t.Context(), false))
+					require.NoError(t, f.catalog.savePlay(t.Context(), false))
 				}
 				f.restart()
 				f.onHead = func(string) error {

@@ -142,14 +142,14 @@ func (s *playSet) admit(m *heads.Stored, v headValues) bool {
 // benefit.
 func (k *Kind) playSetOf(ctx context.Context) (*playSet, error) {
 	p := &k.play
-	if s := p.set.Load(); s != nil && s.ready.Load() && !k.db.OthersWrite {
+	if s := p.set.Load(); s != nil && s.ready.Load() && !k.catalog.OthersWrite {
 		return s, nil
 	}
 	if k.machines == nil || k.Untyped || p.tooMany.Load() ||
-		k.db.OthersWrite && (!k.Feeds() || k.db.Engine.Limits().Unordered) {
+		k.catalog.OthersWrite && (!k.Feeds() || k.catalog.Engine.Limits().Unordered) {
 		return nil, nil
 	}
-	if err := p.reading.Acquire(ctx, k.db.Callbacks, callback.Call); err != nil {
+	if err := p.reading.Acquire(ctx, k.catalog.Callbacks, callback.Call); err != nil {
 		return nil, err
 	}
 	defer p.reading.Release()
@@ -158,7 +158,7 @@ func (k *Kind) playSetOf(ctx context.Context) (*playSet, error) {
 	switch {
 	case s == nil || !s.ready.Load():
 		s, err = k.loadPlaySet(ctx)
-	case k.db.OthersWrite:
+	case k.catalog.OthersWrite:
 		s, err = k.refreshPlaySet(ctx, s)
 	}
 	if err != nil {
@@ -171,7 +171,7 @@ func (k *Kind) playSetOf(ctx context.Context) (*playSet, error) {
 		return nil, nil
 	}
 	if !s.ready.Swap(true) && s.scanned {
-		k.db.savePlaySoon()
+		k.catalog.savePlaySoon()
 	}
 	if s.isPartial() {
 		k.StartSurvey()
@@ -189,7 +189,7 @@ func (k *Kind) newPlaySet() *playSet {
 
 // loadPlaySet builds the set of a kind, from the stored IDs if possible.
 func (k *Kind) loadPlaySet(ctx context.Context) (*playSet, error) {
-	counts, err := k.db.Engine.Counts(ctx)
+	counts, err := k.catalog.Engine.Counts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +203,7 @@ func (k *Kind) loadPlaySet(ctx context.Context) (*playSet, error) {
 			unfinished += c.Machines
 		}
 	}
-	if finished == 0 || finished < k.db.largeKind() && !k.play.needed.Load() || unfinished > maxInPlay {
+	if finished == 0 || finished < k.catalog.largeKind() && !k.play.needed.Load() || unfinished > maxInPlay {
 		return nil, nil
 	}
 	purges := k.play.purges.Load()
@@ -231,7 +231,7 @@ func (k *Kind) loadPlaySet(ctx context.Context) (*playSet, error) {
 		s.requireRebase()
 	}
 	if vanished { // An older release has purged a machine, and left its ID.
-		defer k.db.savePlaySoon()
+		defer k.catalog.savePlaySoon()
 	}
 	if complete, err := k.catchUp(ctx, s, finished+unfinished); complete || err != nil {
 		return s, err
@@ -258,11 +258,11 @@ func (k *Kind) refreshPlaySet(ctx context.Context, s *playSet) (*playSet, error)
 // machines is the number of those heads. catchUp then checks s against the engine's counts, and
 // reports whether s is complete.
 func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complete bool, err error) {
-	last, err := k.db.LastPosition(ctx)
+	last, err := k.catalog.LastPosition(ctx)
 	if err != nil {
 		return false, err
 	}
-	caughtUp := k.Feeds() && s.pos <= last && last-s.pos <= uint64(machines+k.db.savePlayEvery())
+	caughtUp := k.Feeds() && s.pos <= last && last-s.pos <= uint64(machines+k.catalog.savePlayEvery())
 	var outdated []string
 	switch {
 	case caughtUp:
@@ -275,7 +275,7 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 		return false, nil
 	case k.Feeds():
 		s.settled = nil // An older version may have changed those machines.
-		if k.db.OthersWrite {
+		if k.catalog.OthersWrite {
 			outdated = s.ids() // The skipped records may be newer than the heads that were loaded.
 		}
 	}
@@ -291,10 +291,10 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 		return false, err
 	}
 	missing, unsurveyed := c.compare(k, s.settled, caughtUp)
-	if missing > 0 && caughtUp && k.db.OthersWrite {
+	if missing > 0 && caughtUp && k.catalog.OthersWrite {
 		// Another process may have written machines during the census. Each of them can make two
 		// counts differ: the counts of its old and its new phaseGroup.
-		if last, err = k.db.LastPosition(ctx); err != nil {
+		if last, err = k.catalog.LastPosition(ctx); err != nil {
 			return false, err
 		}
 		w, err := k.WrittenBetween(ctx, s.pos, last)
@@ -312,7 +312,7 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 // scanPlaySet builds the set of a kind from all heads.
 func (k *Kind) scanPlaySet(ctx context.Context) (s *playSet, err error) {
 	s = k.newPlaySet()
-	if s.pos, err = k.db.LastPosition(ctx); err != nil {
+	if s.pos, err = k.catalog.LastPosition(ctx); err != nil {
 		return nil, err
 	}
 	s.setScanned()
@@ -322,7 +322,7 @@ func (k *Kind) scanPlaySet(ctx context.Context) (s *playSet, err error) {
 // reclassify reads the heads of some machines into s again. The survey calls it for machines whose
 // phases it has just recomputed.
 func (k *Kind) reclassify(ctx context.Context, s *playSet, ids []string) error {
-	if err := k.play.reading.Acquire(ctx, k.db.Callbacks, callback.Library); err != nil {
+	if err := k.play.reading.Acquire(ctx, k.catalog.Callbacks, callback.Library); err != nil {
 		return err
 	}
 	defer k.play.reading.Release()
@@ -332,7 +332,7 @@ func (k *Kind) reclassify(ctx context.Context, s *playSet, ids []string) error {
 
 // Feeds reports whether the records of a kind appear in the engine's feed.
 func (k *Kind) Feeds() bool {
-	_, ok := contract.As[engine.Feeder](k.db.Engine)
+	_, ok := contract.As[engine.Feeder](k.catalog.Engine)
 	return ok && k.KeepsEvents
 }
 
@@ -347,7 +347,7 @@ func (k *Kind) InPlayIDs(ctx context.Context, load, reopened bool) (ids []string
 			return nil, false, err
 		}
 	}
-	if s == nil || !s.ready.Load() || !load && k.db.OthersWrite || reopened && s.isPartial() {
+	if s == nil || !s.ready.Load() || !load && k.catalog.OthersWrite || reopened && s.isPartial() {
 		return nil, false, nil
 	}
 	return slices.Sorted(slices.Values(s.ids())), true, nil

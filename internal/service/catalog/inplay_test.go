@@ -19,7 +19,7 @@ func TestPlaySet_StartReadsNoFinishedMachine(t *testing.T) {
 		f := newFake(t, config{shared: shared, large: 2})
 		f.writeMany("over", 50, finishedGame)
 		f.write("saved", waiting("ann"))
-		require.NoError(t, f.db.savePlay(t.Context(), false))
+		require.NoError(t, f.catalog.savePlay(t.Context(), false))
 		f.write("in the feed", waiting("ann"))
 		f.restart()
 		assert.Equal(t, 2, f.headsRead(func() { assert.Equal(t, []string{"in the feed", "saved"}, f.inPlay()) }))
@@ -29,7 +29,7 @@ func TestPlaySet_StartReadsNoFinishedMachine(t *testing.T) {
 func TestPlaySet_CensusFindsUnsavedMachine(t *testing.T) {
 	f := newFake(t, config{snapshotOnly: true, large: 2})
 	f.writeMany("over", 3, finishedGame)
-	require.NoError(t, f.db.savePlay(t.Context(), false))
+	require.NoError(t, f.catalog.savePlay(t.Context(), false))
 	f.write("unsaved", waiting("ann"))
 	f.restart()
 	assert.Equal(t, []string{"unsaved"}, f.inPlay())
@@ -56,7 +56,7 @@ func TestPlaySet_WriteWhileOldNotesAreLoaded(t *testing.T) {
 	f := newFake(t, config{shared: true, large: 2})
 	f.writeMany("over", 3, finishedGame)
 	f.write("g", waiting("bob"))
-	require.NoError(t, f.db.savePlay(t.Context(), false))
+	require.NoError(t, f.catalog.savePlay(t.Context(), false))
 	for range 20 {
 		f.write("g", waiting("bob"))
 	}

@@ -91,7 +91,7 @@ func (s *playSet) setScanned() {
 // eachPlayNote calls fn for each stored note. value is empty if the note is corrupt.
 func (k *Kind) eachPlayNote(ctx context.Context, fn func(i int, value []byte) error) error {
 	for i := 0; ; i++ {
-		value, exists, err := k.playNote(i).Lookup(ctx, k.db.Notes)
+		value, exists, err := k.playNote(i).Lookup(ctx, k.catalog.Notes)
 		switch {
 		case exists:
 			err = fn(i, value)
@@ -140,30 +140,30 @@ func (k *Kind) FormerlyInPlay(ctx context.Context) []string {
 
 // savePlayEvery returns the number of records after which the playSets of all kinds are stored
 // again. It limits how much of the feed has to be read at startup after a crash.
-func (db *Catalog) savePlayEvery() int64 { return 4 * db.largeKind() }
+func (c *Catalog) savePlayEvery() int64 { return 4 * c.largeKind() }
 
 // countWrites counts the records in committed steps, and schedules a save of the playSets after
 // every savePlayEvery records.
-func (db *Catalog) countWrites(steps []engine.Step) {
+func (c *Catalog) countWrites(steps []engine.Step) {
 	var n int64
 	for i := range steps {
 		for j := range steps[i].Writes {
 			n += max(1, int64(len(steps[i].Writes[j].Events)))
 		}
 	}
-	if total, every := db.writes.Add(n), db.savePlayEvery(); total/every != (total-n)/every {
-		db.savePlaySoon()
+	if total, every := c.writes.Add(n), c.savePlayEvery(); total/every != (total-n)/every {
+		c.savePlaySoon()
 	}
 }
 
 // savePlaySoon stores the playSets of all kinds in the background.
-func (db *Catalog) savePlaySoon() {
-	db.Tasks.Request(nil, "store the list of machines in play", func(ctx context.Context) error {
-		if db.Writable() != nil {
+func (c *Catalog) savePlaySoon() {
+	c.Tasks.Request(nil, "store the list of machines in play", func(ctx context.Context) error {
+		if c.Writable() != nil {
 			return nil
 		}
 		start := time.Now()
-		if err := db.savePlay(ctx, false); err != nil && !errors.Is(err, errCommitting) {
+		if err := c.savePlay(ctx, false); err != nil && !errors.Is(err, errCommitting) {
 			return err
 		}
 		return pace.Rest(ctx, max(savePlayRest, min(time.Minute, pace.Share(time.Since(start), savePlayShare))))
@@ -174,12 +174,12 @@ func (db *Catalog) savePlaySoon() {
 // (closing is set), building a set could take too long, so it is done only for a kind whose
 // machines were all written by this process. Such a kind has few machines, because otherwise an
 // earlier save would have built its set.
-func (db *Catalog) savePlay(ctx context.Context, closing bool) error {
+func (c *Catalog) savePlay(ctx context.Context, closing bool) error {
 	var errs []error
-	for _, k := range db.all() {
+	for _, k := range c.all() {
 		errs = append(errs, k.extendCorrected(ctx))
 		s := k.play.set.Load()
-		if closing && (s == nil || !s.ready.Load()) && (!k.IsNew || db.writes.Load() < db.largeKind()) {
+		if closing && (s == nil || !s.ready.Load()) && (!k.IsNew || c.writes.Load() < c.largeKind()) {
 			continue
 		}
 		s, err := k.playSetOf(ctx)
@@ -193,7 +193,7 @@ func (db *Catalog) savePlay(ctx context.Context, closing bool) error {
 }
 
 func (k *Kind) savePlaySet(ctx context.Context, s *playSet, closing bool) error {
-	if err := k.noting.Acquire(ctx, k.db.Callbacks, callback.Library); err != nil {
+	if err := k.noting.Acquire(ctx, k.catalog.Callbacks, callback.Library); err != nil {
 		return err
 	}
 	defer k.noting.Release()
@@ -210,11 +210,11 @@ func (k *Kind) savePlaySet(ctx context.Context, s *playSet, closing bool) error 
 		}
 	}
 	outdated := len(note.IDs) + s.baseLen - (len(s.members) - len(note.IDs))
-	tolerated := int(k.db.largeKind()) + len(s.members)/4
+	tolerated := int(k.catalog.largeKind()) + len(s.members)/4
 	if closing {
 		tolerated += len(s.members)
 	}
-	rebase := s.rebase || size > k.db.playNoteLimit() || outdated > tolerated
+	rebase := s.rebase || size > k.catalog.playNoteLimit() || outdated > tolerated
 	var base []string
 	if rebase {
 		base, note.IDs = slices.Collect(maps.Keys(s.members)), nil
@@ -234,7 +234,7 @@ func (k *Kind) savePlaySet(ctx context.Context, s *playSet, closing bool) error 
 	if err != nil || bytes.Equal(value, old) {
 		return err
 	}
-	if err := k.playNote(0).Write(ctx, k.db.Notes, value); err != nil {
+	if err := k.playNote(0).Write(ctx, k.catalog.Notes, value); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -245,11 +245,11 @@ func (k *Kind) savePlaySet(ctx context.Context, s *playSet, closing bool) error 
 
 // describePlaySet returns the playNote to store as note 0 of s, with all fields set except IDs.
 func (k *Kind) describePlaySet(ctx context.Context, s *playSet) (note playNote, err error) {
-	if err := k.play.reading.Acquire(ctx, k.db.Callbacks, callback.Library); err != nil {
+	if err := k.play.reading.Acquire(ctx, k.catalog.Callbacks, callback.Library); err != nil {
 		return note, err
 	}
 	defer k.play.reading.Release()
-	if k.db.OthersWrite { // They may have purged a member, whose ID must not be stored again.
+	if k.catalog.OthersWrite { // They may have purged a member, whose ID must not be stored again.
 		if _, err := s.reread(ctx, s.ids()); err != nil {
 			return note, err
 		}
@@ -273,8 +273,8 @@ func (k *Kind) describePlaySet(ctx context.Context, s *playSet) (note playNote, 
 
 // playNoteLimit returns how many bytes of IDs one playNote may contain. It stays well below the
 // engine's limit on a step, to leave room for the overhead of encoding.
-func (db *Catalog) playNoteLimit() int {
-	if limit := db.Engine.Limits().MaxStep; limit > 0 {
+func (c *Catalog) playNoteLimit() int {
+	if limit := c.Engine.Limits().MaxStep; limit > 0 {
 		return min(playNoteBytes, limit/4)
 	}
 	return playNoteBytes
@@ -296,7 +296,7 @@ func (k *Kind) storeBase(ctx context.Context, ids []string) error {
 	}); err != nil {
 		return err
 	}
-	i, limit := 1, k.db.playNoteLimit()
+	i, limit := 1, k.catalog.playNoteLimit()
 	for ; len(ids) > 0; i++ {
 		n := 0
 		for size := 0; n < len(ids) && size < limit; n++ {
@@ -304,7 +304,7 @@ func (k *Kind) storeBase(ctx context.Context, ids []string) error {
 		}
 		value, err := codec.Marshal(&playNote{IDs: ids[:n]})
 		if err == nil {
-			err = k.playNote(i).Write(ctx, k.db.Notes, value)
+			err = k.playNote(i).Write(ctx, k.catalog.Notes, value)
 		}
 		if err != nil {
 			return err
@@ -312,7 +312,7 @@ func (k *Kind) storeBase(ctx context.Context, ids []string) error {
 		ids = ids[n:]
 	}
 	for ; last >= i; last-- { // from the end, because readers stop at the first missing note
-		if err := k.playNote(last).Write(ctx, k.db.Notes, nil); err != nil {
+		if err := k.playNote(last).Write(ctx, k.catalog.Notes, nil); err != nil {
 			return err
 		}
 	}
@@ -321,7 +321,7 @@ func (k *Kind) storeBase(ctx context.Context, ids []string) error {
 
 // ForgetPurged removes the ID of a purged machine from all notes of its kind.
 func (k *Kind) ForgetPurged(ctx context.Context, id string) error {
-	if err := k.noting.Acquire(ctx, k.db.Callbacks, callback.Library); err != nil {
+	if err := k.noting.Acquire(ctx, k.catalog.Callbacks, callback.Library); err != nil {
 		return err
 	}
 	defer k.noting.Release()
@@ -340,7 +340,7 @@ func (k *Kind) ForgetPurged(ctx context.Context, id string) error {
 			if err != nil {
 				return err
 			}
-			swapped, err := k.playNote(i).Swap(ctx, k.db.Notes, old, value)
+			swapped, err := k.playNote(i).Swap(ctx, k.catalog.Notes, old, value)
 			k.play.purges.Add(1)
 			again = again || !swapped
 			return err

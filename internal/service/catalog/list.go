@@ -31,25 +31,25 @@ type Filter struct {
 }
 
 // indexed reports whether the in-memory index of heads speeds up the filter.
-func (o *Filter) indexed() bool {
-	return o.Label != "" || o.Phase != "" || !o.Since.IsZero() || !o.Until.IsZero()
+func (f *Filter) indexed() bool {
+	return f.Label != "" || f.Phase != "" || !f.Since.IsZero() || !f.Until.IsZero()
 }
 
 // has reports whether a machine matches the filter, ignoring Label and InPlay.
-func (o *Filter) has(e *Entry) bool {
+func (f *Filter) has(e *Entry) bool {
 	updated := time.UnixMicro(e.Head.Active())
-	return (o.Deleted || !e.Head.Deleted) && (o.Phase == "" || o.Phase == e.Phase) &&
-		(o.Since.IsZero() || !updated.Before(o.Since)) && (o.Until.IsZero() || !updated.After(o.Until))
+	return (f.Deleted || !e.Head.Deleted) && (f.Phase == "" || f.Phase == e.Phase) &&
+		(f.Since.IsZero() || !updated.Before(f.Since)) && (f.Until.IsZero() || !updated.After(f.Until))
 }
 
 // query converts the filter to an index query.
-func (o *Filter) query() heads.Query {
-	q := heads.Query{Prefix: o.Prefix, Label: o.Label, Phase: o.Phase, Deleted: o.Deleted, Since: math.MinInt64, Until: math.MaxInt64}
-	if !o.Since.IsZero() {
-		q.Since = record.Micros(o.Since)
+func (f *Filter) query() heads.Query {
+	q := heads.Query{Prefix: f.Prefix, Label: f.Label, Phase: f.Phase, Deleted: f.Deleted, Since: math.MinInt64, Until: math.MaxInt64}
+	if !f.Since.IsZero() {
+		q.Since = record.Micros(f.Since)
 	}
-	if !o.Until.IsZero() {
-		q.Until = record.Micros(o.Until)
+	if !f.Until.IsZero() {
+		q.Until = record.Micros(f.Until)
 	}
 	return q
 }
@@ -97,7 +97,7 @@ type listed struct {
 
 // pending reports whether the machine's state must be rebuilt, to compute its phase or labels,
 // before the machine can be listed.
-func (m *listed) pending() bool { return m.unasked || m.upcast }
+func (l *listed) pending() bool { return l.unasked || l.upcast }
 
 // has reports whether a machine matches, apart from its labels.
 func (l *listing) has(e *Entry) bool { return l.o.has(e) && !(l.o.InPlay && l.kind.Final[e.Phase]) }
@@ -116,7 +116,7 @@ func (l *listing) run(ctx context.Context, yield func(*Entry) bool) error {
 		return err
 	}
 	for n, more := 0, true; more; {
-		if l.kind.db.Closed() {
+		if l.kind.catalog.Closed() {
 			return engine.ErrClosed
 		}
 		var err error
@@ -186,7 +186,7 @@ func (l *listing) begin(ctx context.Context) (err error) {
 // playIndex returns the index of the machines in play, or nil if the kind has none.
 func (l *listing) playIndex(ctx context.Context) (*index, error) {
 	for {
-		if l.kind.db.Closed() {
+		if l.kind.catalog.Closed() {
 			return nil, engine.ErrClosed
 		}
 		s, err := l.kind.playSetOf(ctx)
@@ -209,7 +209,7 @@ func (l *listing) playIndex(ctx context.Context) (*index, error) {
 // whether more heads may follow.
 func (l *listing) scan(ctx context.Context) (more bool, err error) {
 	n := 0
-	for m, err := range heads.Scan(ctx, l.kind.db.Engine, l.kind.keyOf(l.o.Prefix), l.last, l.size) {
+	for m, err := range heads.Scan(ctx, l.kind.catalog.Engine, l.kind.keyOf(l.o.Prefix), l.last, l.size) {
 		if err != nil {
 			return false, err
 		}
@@ -281,7 +281,7 @@ func (l *listing) ask(ctx context.Context, machines []listed) error {
 		}
 	}
 	if l.o.Label != "" { // The Labels function runs in other goroutines, which cannot detect a callback.
-		if err := l.kind.db.Callbacks.Check(); err != nil {
+		if err := l.kind.catalog.Callbacks.Check(); err != nil {
 			return err
 		}
 	}

@@ -130,14 +130,14 @@ func (r *randomRun) step() {
 	case n < 30:
 		r.randomWrite(r.id())
 	case n < 36:
-		err = r.db.savePlay(ctx, false)
+		err = r.catalog.savePlay(ctx, false)
 	case n < 40:
 		_, err = r.kind.surveyPage(ctx, 1, nil)
 	case n < 43:
 		err = r.kind.storeDerived(ctx, -1)
 	case n < 52:
 		if r.IntN(2) == 0 {
-			err = r.db.Store(ctx)
+			err = r.catalog.Store(ctx)
 		}
 		// Another release runs in between. Without a feed, the counts cannot reveal every write of
 		// the old version.

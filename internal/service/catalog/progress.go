@@ -61,18 +61,18 @@ func (s *Sweep) Advance(from, next string) {
 }
 
 // SweepSize returns how many machines a sweep visits per pass.
-func (db *Catalog) SweepSize() int64 { return 4 * db.largeKind() }
+func (c *Catalog) SweepSize() int64 { return 4 * c.largeKind() }
 
 var progressNote = notes.Declare[Progress](notes.Spec{Name: record.NoteProgress, What: "the progress of the background passes", IfCorrupt: notes.Ignore})
 
 // Progress returns the progress of the background passes over the kind.
 func (k *Kind) Progress(ctx context.Context) (Progress, error) {
-	return progressNote.Of(k.Stored).Read(ctx, k.db.Notes)
+	return progressNote.Of(k.Stored).Read(ctx, k.catalog.Notes)
 }
 
 // UpdateProgress changes the progress of a kind atomically. After a conflict it calls change again.
 func (k *Kind) UpdateProgress(ctx context.Context, change func(*Progress)) error {
-	return progressNote.Of(k.Stored).Update(ctx, k.db.Notes, func(p *Progress) error {
+	return progressNote.Of(k.Stored).Update(ctx, k.catalog.Notes, func(p *Progress) error {
 		change(p)
 		return nil
 	})
@@ -82,7 +82,7 @@ func (k *Kind) UpdateProgress(ctx context.Context, change func(*Progress)) error
 // there is none. If after is empty, it is the ID of the kind's first machine. fn may store the ID
 // in the Progress: if the machine is purged, [Kind.ForgetPurged] will find it there.
 func (k *Kind) WithNextID(ctx context.Context, after string, fn func(next string) error) error {
-	if err := k.noting.Acquire(ctx, k.db.Callbacks, callback.Library); err != nil {
+	if err := k.noting.Acquire(ctx, k.catalog.Callbacks, callback.Library); err != nil {
 		return err
 	}
 	defer k.noting.Release()
@@ -121,7 +121,7 @@ func (k *Kind) nextID(ctx context.Context, after string) (id string, err error) 
 	if after != "" {
 		after = k.keyOf(after)
 	}
-	err = k.db.Engine.Scan(ctx, k.keyOf(""), after, 1, func(key string, _ engine.Head) error {
+	err = k.catalog.Engine.Scan(ctx, k.keyOf(""), after, 1, func(key string, _ engine.Head) error {
 		_, id, _ = record.SplitMachineKey(key)
 		return nil
 	})
@@ -129,8 +129,8 @@ func (k *Kind) nextID(ctx context.Context, after string) (id string, err error) 
 }
 
 // LastPosition returns the last position that the engine has assigned, or 0 if it has no feed.
-func (db *Catalog) LastPosition(ctx context.Context) (uint64, error) {
-	f, ok := contract.As[engine.Feeder](db.Engine)
+func (c *Catalog) LastPosition(ctx context.Context) (uint64, error) {
+	f, ok := contract.As[engine.Feeder](c.Engine)
 	if !ok {
 		return 0, nil
 	}
@@ -147,7 +147,7 @@ type Written struct {
 // WrittenBetween reads the feed to find the machines of kind k that have records at positions in
 // the range (after, upTo].
 func (k *Kind) WrittenBetween(ctx context.Context, after, upTo uint64) (w Written, err error) {
-	f, ok := contract.As[engine.Feeder](k.db.Engine)
+	f, ok := contract.As[engine.Feeder](k.catalog.Engine)
 	if !ok || after >= upTo {
 		return Written{Complete: ok && after == upTo}, nil
 	}
@@ -177,6 +177,6 @@ func (k *Kind) MachinesFinish(ctx context.Context) (bool, error) {
 
 // RecentFrom returns the position after which records count as recent: savePlayEvery positions
 // before last, the database's last position.
-func (db *Catalog) RecentFrom(last uint64) uint64 {
-	return last - min(last, uint64(db.savePlayEvery()))
+func (c *Catalog) RecentFrom(last uint64) uint64 {
+	return last - min(last, uint64(c.savePlayEvery()))
 }

@@ -29,9 +29,9 @@ type Transfer struct {
 	sum     string
 }
 
-// Receive starts to build indexes for the kinds that are registered in db, which may be closed
+// Receive starts to build indexes for the kinds that are registered in c, which may be closed
 // afterwards. It reads until the transfer is complete or r fails.
-func (db *Catalog) Receive(r io.Reader) *Transfer {
+func (c *Catalog) Receive(r io.Reader) *Transfer {
 	t := &Transfer{filled: make(chan struct{}), ended: make(chan struct{}), indexes: map[string]*index{}}
 	go func() {
 		filled := sync.OnceFunc(func() { close(t.filled) })
@@ -42,7 +42,7 @@ func (db *Catalog) Receive(r io.Reader) *Transfer {
 			if err != nil {
 				return
 			}
-			t.add(db, &p)
+			t.add(c, &p)
 			if p.Filled {
 				filled()
 			}
@@ -63,10 +63,10 @@ func readParcel(r io.Reader) (p parcel, err error) {
 	return p, err
 }
 
-func (t *Transfer) add(db *Catalog, p *parcel) {
+func (t *Transfer) add(c *Catalog, p *parcel) {
 	for stored, needed := range p.Kinds {
-		if registered := db.find(stored); registered != nil {
-			k := &Kind{Schema: registered.Schema, db: db}
+		if registered := c.find(stored); registered != nil {
+			k := &Kind{Schema: registered.Schema, catalog: c}
 			k.all.needed.Store(needed)
 			t.indexes[stored] = k.newIndex(allMachines{})
 		}
@@ -110,19 +110,19 @@ func (t *Transfer) await(ctx context.Context, done <-chan struct{}) bool {
 // sum is the checksum of the heads in the file, which nothing has written to since it was opened.
 // If the sender closed the file with other heads, as when a command has used the file in between,
 // Inherit ignores t and returns false.
-func (db *Catalog) Inherit(ctx context.Context, t *Transfer, sum string) bool {
-	if sum == "" || db.OthersWrite || !t.await(ctx, t.ended) || t.sum != sum {
+func (c *Catalog) Inherit(ctx context.Context, t *Transfer, sum string) bool {
+	if sum == "" || c.OthersWrite || !t.await(ctx, t.ended) || t.sum != sum {
 		return false
 	}
-	db.inherited, t.indexes = t.indexes, nil
-	db.indexed.Store(len(db.inherited) > 0)
+	c.inherited, t.indexes = t.indexes, nil
+	c.indexed.Store(len(c.inherited) > 0)
 	return true
 }
 
 // adopt gives a kind that is being registered its inherited index, if any. Catalog.mu is held.
 func (k *Kind) adopt() {
-	x := k.db.inherited[k.Stored]
-	delete(k.db.inherited, k.Stored)
+	x := k.catalog.inherited[k.Stored]
+	delete(k.catalog.inherited, k.Stored)
 	if x == nil {
 		return
 	}
@@ -134,17 +134,17 @@ func (k *Kind) adopt() {
 	x.kind = k
 	x.ready.Store(true)
 	k.all.current.Store(x)
-	k.db.Log.Debug("the index for lists was prepared before the handover", "kind", k.Name, "machines", x.search.Len())
+	k.catalog.Log.Debug("the index for lists was prepared before the handover", "kind", k.Name, "machines", x.search.Len())
 }
 
 // writtenTo returns the kind that a write belongs to. If the kind is not registered, it returns nil
 // and drops the inherited index, atomically, so that Register cannot adopt one that lacks the write.
-func (db *Catalog) writtenTo(stored string) *Kind {
-	db.mu.Lock()
-	defer db.mu.Unlock()
-	k := db.kinds[stored]
+func (c *Catalog) writtenTo(stored string) *Kind {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := c.kinds[stored]
 	if k == nil {
-		delete(db.inherited, stored)
+		delete(c.inherited, stored)
 	}
 	return k
 }

@@ -80,11 +80,11 @@ func (o *outbox) flush(w io.Writer) error {
 
 // Send writes the heads for [Catalog.Receive] to w, until [Catalog.FileClosed] is called or ctx is
 // done. It omits the indexes that no List of this process has used.
-func (db *Catalog) Send(ctx context.Context, w io.Writer) error {
+func (c *Catalog) Send(ctx context.Context, w io.Writer) error {
 	out := &outbox{ready: make(chan struct{}, 1), heads: map[string]sentHead{}}
 	first, sent := parcel{Kinds: map[string]bool{}}, map[*Kind]*index{}
-	for _, k := range db.all() {
-		if x := k.all.ready(); x != nil && k.all.listed.Load() && !db.OthersWrite {
+	for _, k := range c.all() {
+		if x := k.all.ready(); x != nil && k.all.listed.Load() && !c.OthersWrite {
 			defer x.copyCommitsTo(out)()
 			first.Kinds[k.Stored], sent[k] = k.all.needed.Load(), x
 		}
@@ -102,7 +102,7 @@ func (db *Catalog) Send(ctx context.Context, w io.Writer) error {
 	for closed := false; !closed && err == nil; {
 		select {
 		case <-out.ready:
-		case <-db.closed:
+		case <-c.closed:
 			closed = true
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -117,31 +117,31 @@ func (db *Catalog) Send(ctx context.Context, w io.Writer) error {
 			return nil
 		}
 	}
-	return writeParcel(w, &parcel{Sum: db.sum})
+	return writeParcel(w, &parcel{Sum: c.sum})
 }
 
 // FileClosed ends the calls of Send. sum is the checksum of the heads in the closed file, or "" if
 // it is unknown. FileClosed must be called at most once.
-func (db *Catalog) FileClosed(sum string) {
-	db.sum = sum
-	close(db.closed)
+func (c *Catalog) FileClosed(sum string) {
+	c.sum = sum
+	close(c.closed)
 }
 
 // copyCommitsTo adds the heads that are committed to the index to out, until stop is called.
-func (x *index) copyCommitsTo(out *outbox) (stop func()) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.outboxes = append(x.outboxes, out)
+func (ix *index) copyCommitsTo(out *outbox) (stop func()) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	ix.outboxes = append(ix.outboxes, out)
 	return func() {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.outboxes = slices.DeleteFunc(x.outboxes, func(o *outbox) bool { return o == out })
+		ix.mu.Lock()
+		defer ix.mu.Unlock()
+		ix.outboxes = slices.DeleteFunc(ix.outboxes, func(o *outbox) bool { return o == out })
 	}
 }
 
 // sendAll sends all heads of the kind. It does not write within a scan, because w may block.
 func (k *Kind) sendAll(ctx context.Context, w io.Writer) error {
-	y := k.db.NewYielder()
+	y := k.catalog.NewYielder()
 	for after := ""; ; y.Yield() {
 		var p parcel
 		for m, err := range k.scan(ctx, after, listPage) {

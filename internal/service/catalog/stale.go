@@ -61,12 +61,12 @@ func (k *Kind) CompareHead(ctx context.Context, id string, h *record.Head, want 
 		k.stale.remove(id, func(l Listed) bool { return l.Seq <= want.Seq })
 		return ""
 	}
-	k.db.stale.Store(true)
+	k.catalog.stale.Store(true)
 	if n := k.stale.add(id, want, fmt.Sprintf("%s %q: %s", k.Name, id, problem)); n > 0 && n <= staleLogged {
-		k.db.Log.Error("a machine's stored phase or labels differ from what Kind.Phase and Kind.Labels now compute: Store.List is stale, and timers and retention may be wrong, for this machine and possibly others of its kind", "kind", k.Name, "id", id, "problem", problem)
+		k.catalog.Log.Error("a machine's stored phase or labels differ from what Kind.Phase and Kind.Labels now compute: Store.List is stale, and timers and retention may be wrong, for this machine and possibly others of its kind", "kind", k.Name, "id", id, "problem", problem)
 	}
 	// The machine is not locked, so a write may have replaced h before the entry was added.
-	if now, err := k.db.head(ctx, k.keyOf(id)); err == nil {
+	if now, err := k.catalog.head(ctx, k.keyOf(id)); err == nil {
 		k.stale.follow(k, id, now.Seq, now.Bytes)
 	}
 	return problem
@@ -116,8 +116,8 @@ func (s *staleHeads) follow(k *Kind, id string, seq uint64, head []byte) {
 }
 
 // StaleMachines returns the number of stale machines, and a description for each affected kind.
-func (db *Catalog) StaleMachines() (total int, problems []string) {
-	for _, k := range db.all() {
+func (c *Catalog) StaleMachines() (total int, problems []string) {
+	for _, k := range c.all() {
 		k.stale.mu.Lock()
 		if n := len(k.stale.byID); n > 0 {
 			total += n

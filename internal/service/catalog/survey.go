@@ -32,10 +32,10 @@ type survey struct {
 
 // StartSurvey surveys a kind in the background, if that is necessary.
 func (k *Kind) StartSurvey() {
-	if k.db.ReadOnly {
+	if k.catalog.ReadOnly {
 		return
 	}
-	k.db.Tasks.Request(k, "derive the phases and labels of older machines", func(ctx context.Context) error {
+	k.catalog.Tasks.Request(k, "derive the phases and labels of older machines", func(ctx context.Context) error {
 		if err := pace.Rest(ctx, surveyDelay); err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (k *Kind) StartSurvey() {
 			if done, err = k.surveyPage(ctx, 1, nil); err != nil {
 				return err
 			}
-			if err := k.db.Tasks.Rest(ctx, task.Steady, start); err != nil {
+			if err := k.catalog.Tasks.Rest(ctx, task.Steady, start); err != nil {
 				return err
 			}
 		}
@@ -76,7 +76,7 @@ func (k *Kind) surveyMark() uint64 {
 // needsSurvey reports whether k needs a survey: many of its machines may lack a recomputed phase
 // and labels, the stored values have proved wrong, or its playSet is incomplete without one.
 func (k *Kind) needsSurvey(ctx context.Context) (bool, error) {
-	counts, err := k.db.Engine.Counts(ctx)
+	counts, err := k.catalog.Engine.Counts(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -89,7 +89,7 @@ func (k *Kind) needsSurvey(ctx context.Context) (bool, error) {
 	if k.survey.distrust.Load() || older > 0 && k.play.set.Load().isPartial() {
 		return true, nil
 	}
-	if older < k.db.largeKind() {
+	if older < k.catalog.largeKind() {
 		return false, nil
 	}
 	p, err := k.Progress(ctx)
@@ -99,9 +99,9 @@ func (k *Kind) needsSurvey(ctx context.Context) (bool, error) {
 // awaitSurvey runs the survey until s contains all machines in play, including finished machines
 // that a migration puts back in play, or until s is replaced. It gives way to writes.
 func (k *Kind) awaitSurvey(ctx context.Context, s *playSet) error {
-	y := k.db.NewYielder()
+	y := k.catalog.NewYielder()
 	for s.isPartial() && k.play.set.Load() == s {
-		if k.db.Closed() {
+		if k.catalog.Closed() {
 			return engine.ErrClosed
 		}
 		if _, err := k.surveyPage(ctx, runtime.GOMAXPROCS(0), y); err != nil {
@@ -114,7 +114,7 @@ func (k *Kind) awaitSurvey(ctx context.Context, s *playSet) error {
 // surveyPage surveys the next few machines, and reports whether the survey is complete.
 func (k *Kind) surveyPage(ctx context.Context, workers int, y *pace.Yielder) (done bool, err error) {
 	v := &k.survey
-	if err := v.stepping.Acquire(ctx, k.db.Callbacks, callback.Library); err != nil {
+	if err := v.stepping.Acquire(ctx, k.catalog.Callbacks, callback.Library); err != nil {
 		return false, err
 	}
 	defer v.stepping.Release()
@@ -135,7 +135,7 @@ func (k *Kind) surveyPage(ctx context.Context, workers int, y *pace.Yielder) (do
 			set.setPartial(false)
 		}
 		k.play.tooMany.Store(false) // Machines with an unknown phase were counted as in play.
-		k.db.savePlaySoon()
+		k.catalog.savePlaySoon()
 	}
 	return v.done, nil
 }

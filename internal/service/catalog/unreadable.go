@@ -34,7 +34,7 @@ func (f *unreadableFilter) finished(ctx context.Context, k *Kind, id string) boo
 func (k *Kind) provenInPlay(ctx context.Context) map[string]phaseGroup {
 	k.play.needed.Store(true)
 	s, _ := k.playSetOf(ctx)
-	if s == nil || k.play.reading.Acquire(ctx, k.db.Callbacks, callback.Call) != nil {
+	if s == nil || k.play.reading.Acquire(ctx, k.catalog.Callbacks, callback.Call) != nil {
 		return nil
 	}
 	defer k.play.reading.Release()
@@ -47,7 +47,7 @@ func (k *Kind) provenInPlay(ctx context.Context) map[string]phaseGroup {
 	if missing, unsurveyed := c.compare(k, nil, false); missing > 0 || unsurveyed {
 		return nil
 	}
-	if k.db.OthersWrite {
+	if k.catalog.OthersWrite {
 		// The census cannot hold off other processes. A member that one of them has purged or
 		// finished would have offset an unreadable machine in the counts.
 		if _, err := s.reread(ctx, s.ids()); err != nil || !maps.Equal(members, s.readableMembers()) {
