@@ -43,18 +43,18 @@ func (c *copier) prune(ctx context.Context, f *finder) {
 // looks for them only when a full copy has expired, or when Options.maxCopyAge has passed since it
 // last looked.
 func (c *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err error) {
-	quiet, o, state := c.client.onFailure(nil), &c.backup.opt, &c.pruning
+	quiet, o, state := c.client.OnFailure(nil), &c.backup.opt, &c.pruning
 	if f == nil {
 		if f, err = newFinder(ctx, quiet); err != nil {
 			return Pruned{}, err
 		}
 	}
-	f.client = quiet
+	f.Client = quiet
 	p := pruner{finder: f, keep: o.Keep, keepFor: o.KeepFor, most: maxPruned, idle: max(0, c.backup.copyAge()), stays: map[string]bool{}}
-	own := f.named(c.backup.writer.g.name)
+	own := f.Named(c.backup.writer.g.Name)
 	for _, way := range f.routes(target{g: own, change: math.MaxUint64}) {
 		if len(p.stays) < o.Keep { // An idle database must not look like an abandoned history.
-			p.stays[way.g.object(way.copy.name())] = true
+			p.stays[way.g.Object(way.copy.Name())] = true
 		}
 	}
 	err = p.copies(ctx)

@@ -36,13 +36,13 @@ func isBusyName(name string) bool {
 // begin stores the marker object that keeps a prune from removing chunks while a full copy is in
 // progress.
 func (c *copier) begin(ctx context.Context) error {
-	c.busy = busyName(c.backup.writer.g.opening)
+	c.busy = busyName(c.backup.writer.g.Opening)
 	return putMarker(ctx, c.client, c.busy, time.Now())
 }
 
 // putMarker stores a marker that expires busyFor after since.
 func putMarker(ctx context.Context, c *client, name string, since time.Time) error {
-	return c.put(ctx, name, []byte(storedTime(since).Format(time.RFC3339)))
+	return c.Put(ctx, name, []byte(storedTime(since).Format(time.RFC3339)))
 }
 
 // shortenMarker backdates a marker so that it expires lateManifest after its copy was abandoned.
@@ -52,7 +52,7 @@ func shortenMarker(ctx context.Context, c *client, name string, abandoned time.T
 
 // markerLife returns the time until a marker expires. A marker that cannot be read counts as new.
 func markerLife(ctx context.Context, c *client, name string) time.Duration {
-	b, err := c.get(ctx, name, 100)
+	b, err := c.Get(ctx, name, 100)
 	since, err2 := time.Parse(time.RFC3339, string(b))
 	if cmp.Or(err, err2) != nil {
 		return busyFor
@@ -67,11 +67,11 @@ func (c *copier) release(ctx context.Context) {
 	if c.busy == "" {
 		return
 	}
-	quiet := c.client.onFailure(nil)
+	quiet := c.client.OnFailure(nil)
 	var err error
 	if time.Since(c.abandoned) < lateManifest {
 		err = shortenMarker(ctx, quiet, c.busy, c.abandoned)
-	} else if err = quiet.delete(ctx, c.busy); c.deleteRefused(err) {
+	} else if err = quiet.Delete(ctx, c.busy); c.deleteRefused(err) {
 		err = putMarker(ctx, quiet, c.busy, firstTime)
 	} else if err == nil {
 		c.pruning.refused = time.Time{}
@@ -86,7 +86,7 @@ func (c *copier) release(ctx context.Context) {
 // endCopies shortens the markers of full copies in progress that earlier processes of this database
 // have left behind. If the target denies the write, the markers expire after busyFor.
 func endCopies(ctx context.Context, c *client, before uint64, eras []engine.Era) error {
-	busy, err := c.list(ctx, busyIn)
+	busy, err := c.List(ctx, busyIn)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func endCopies(ctx context.Context, c *client, before uint64, eras []engine.Era)
 // copiesInProgress returns the names of the marker objects of the full copies that may still be in
 // progress. It removes the markers that are older than busyFor.
 func copiesInProgress(ctx context.Context, c *client) (busy []string, err error) {
-	names, err := c.list(ctx, busyIn)
+	names, err := c.List(ctx, busyIn)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func copiesInProgress(ctx context.Context, c *client) (busy []string, err error)
 		}
 		if markerLife(ctx, c, name) > 0 {
 			busy = append(busy, name)
-		} else if err := c.delete(ctx, name); err != nil {
+		} else if err := c.Delete(ctx, name); err != nil {
 			return nil, err
 		}
 	}

@@ -7,12 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -43,65 +42,65 @@ const (
 
 // segment describes a log object, as parsed from its name.
 type segment struct {
-	first, last uint64
-	pos         uint64    // after the last change
-	from, to    time.Time // times of the earliest and the last change
+	First, Last uint64
+	Pos         uint64    // after the last change
+	From, To    time.Time // times of the earliest and the last change
 }
 
-func (s *segment) name() string {
-	return fmt.Sprintf("log/%012d-%012d-p%012d-%s-%s", s.first, s.last, s.pos, s.from.UTC().Format(timeForm), s.to.UTC().Format(timeForm))
+func (s *segment) Name() string {
+	return fmt.Sprintf("log/%012d-%012d-p%012d-%s-%s", s.First, s.Last, s.Pos, s.From.UTC().Format(timeForm), s.To.UTC().Format(timeForm))
 }
 
 // full describes a full copy, as parsed from its name.
 type full struct {
-	change, pos uint64
-	time        time.Time
+	Change, Pos uint64
+	Time        time.Time
 }
 
-func (f *full) name() string {
-	return fmt.Sprintf("copies/%012d-p%012d-%s", f.change, f.pos, f.time.UTC().Format(timeForm))
+func (f *full) Name() string {
+	return fmt.Sprintf("copies/%012d-p%012d-%s", f.Change, f.Pos, f.Time.UTC().Format(timeForm))
 }
 
 // generation describes a generation, as derived from the object names in a target.
 type generation struct {
-	name    string
-	number  uint64
-	opening uint64
-	copies  []full    // ascending
-	log     []segment // sorted by first change; a longer segment precedes those that it covers
-	started bool      // its start object exists
+	Name    string
+	Number  uint64
+	Opening uint64
+	Copies  []full    // ascending
+	Log     []segment // sorted by first change; a longer segment precedes those that it covers
+	Started bool      // its start object exists
 }
 
-// last returns the number of the generation's last change, or 0 if there is none.
-func (g *generation) last() (n uint64) {
-	for i := range g.log {
-		n = max(n, g.log[i].last)
+// Last returns the number of the generation's last change, or 0 if there is none.
+func (g *generation) Last() (n uint64) {
+	for i := range g.Log {
+		n = max(n, g.Log[i].Last)
 	}
-	if k := len(g.copies); k > 0 {
-		n = max(n, g.copies[k-1].change)
+	if k := len(g.Copies); k > 0 {
+		n = max(n, g.Copies[k-1].Change)
 	}
 	return n
 }
 
-// reach returns the last change that a replay of the generation's log can reach without crossing a
+// Reach returns the last change that a replay of the generation's log can reach without crossing a
 // gap. The replay starts after the change numbered from.
-func (g *generation) reach(from uint64) uint64 {
-	for _, s := range g.log { // sorted by first change
-		if s.first <= from+1 {
-			from = max(from, s.last)
+func (g *generation) Reach(from uint64) uint64 {
+	for _, s := range g.Log { // sorted by first change
+		if s.First <= from+1 {
+			from = max(from, s.Last)
 		}
 	}
 	return from
 }
 
-func (g *generation) object(name string) string { return generationsIn + g.name + "/" + name }
+func (g *generation) Object(name string) string { return generationsIn + g.Name + "/" + name }
 
 func generationName(number, opening uint64) string { return fmt.Sprintf("%06d-%016x", number, opening) }
 
-// readCatalog lists the generations in a target, oldest first. It ignores names that do not belong
+// listGenerations lists the generations in a target, oldest first. It ignores names that do not belong
 // to a backup.
-func readCatalog(ctx context.Context, c *client) ([]*generation, error) {
-	names, err := c.list(ctx, generationsIn)
+func listGenerations(ctx context.Context, c *client) ([]*generation, error) {
+	names, err := c.List(ctx, generationsIn)
 	if err != nil {
 		return nil, err
 	}
@@ -119,38 +118,38 @@ func readCatalog(ctx context.Context, c *client) ([]*generation, error) {
 			}
 			found[dir] = g
 		}
-		g.add(object)
+		g.Add(object)
 	}
 	var all []*generation
 	for _, g := range found {
-		slices.SortFunc(g.copies, func(a, b full) int { return cmp.Compare(a.change, b.change) })
-		slices.SortFunc(g.log, func(a, b segment) int {
-			return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(b.last, a.last))
+		slices.SortFunc(g.Copies, func(a, b full) int { return cmp.Compare(a.Change, b.Change) })
+		slices.SortFunc(g.Log, func(a, b segment) int {
+			return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last))
 		})
 		all = append(all, g)
 	}
 	slices.SortFunc(all, func(a, b *generation) int {
-		return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.name, b.name))
+		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Name, b.Name))
 	})
 	return all, nil
 }
 
 func parseGeneration(dir string) *generation {
 	number, opening, ok := strings.Cut(dir, "-")
-	g := &generation{name: dir}
+	g := &generation{Name: dir}
 	var err, err2 error
-	g.number, err = strconv.ParseUint(number, 10, 64)
-	g.opening, err2 = strconv.ParseUint(opening, 16, 64)
-	if !ok || err != nil || err2 != nil || dir != generationName(g.number, g.opening) {
+	g.Number, err = strconv.ParseUint(number, 10, 64)
+	g.Opening, err2 = strconv.ParseUint(opening, 16, 64)
+	if !ok || err != nil || err2 != nil || dir != generationName(g.Number, g.Opening) {
 		return nil
 	}
 	return g
 }
 
-// add adds an object, given its name relative to the generation.
-func (g *generation) add(object string) {
+// Add adds an object, given its name relative to the generation.
+func (g *generation) Add(object string) {
 	if object == startName {
-		g.started = true
+		g.Started = true
 		return
 	}
 	kind, name := path.Split(object)
@@ -166,28 +165,28 @@ func (g *generation) add(object string) {
 	}
 	switch {
 	case kind == "log/" && len(parts) == 5:
-		if s := (segment{number(0), number(1), number(2), at(3), at(4)}); s.name() == object && s.first > 0 && s.first <= s.last {
-			g.log = append(g.log, s)
+		if s := (segment{number(0), number(1), number(2), at(3), at(4)}); s.Name() == object && s.First > 0 && s.First <= s.Last {
+			g.Log = append(g.Log, s)
 		}
 	case kind == "copies/" && len(parts) == 3:
-		if f := (full{number(0), number(1), at(2)}); f.name() == object {
-			g.copies = append(g.copies, f)
+		if f := (full{number(0), number(1), at(2)}); f.Name() == object {
+			g.Copies = append(g.Copies, f)
 		}
 	}
 }
 
-// readStart reads the generation's start object.
-func (g *generation) readStart(ctx context.Context, c *client) (s startHeader, err error) {
-	err = c.read(ctx, g.object(startName), maxStart, func(b []byte) error {
+// ReadStart reads the generation's start object.
+func (g *generation) ReadStart(ctx context.Context, c *client) (s startHeader, err error) {
+	err = c.Read(ctx, g.Object(startName), maxStart, func(b []byte) error {
 		s = startHeader{}
 		b, err := decodeObject(b, "start", &s)
 		if err != nil {
 			return err
 		}
-		if s.eras, err = parseEras(b); err != nil {
+		if s.Eras, err = parseEras(b); err != nil {
 			return err
 		}
-		if s.Opening != g.opening || s.Follows != nil && s.Follows.First == 0 {
+		if s.Opening != g.Opening || s.Follows != nil && s.Follows.First == 0 {
 			return fmt.Errorf("%w: the object's name and its content identify different generations of the backup", engine.ErrCorrupt)
 		}
 		return nil
@@ -195,33 +194,28 @@ func (g *generation) readStart(ctx context.Context, c *client) (s startHeader, e
 	return s, err
 }
 
-// isMissing reports whether err means that part of a backup is missing or corrupt.
-func isMissing(err error) bool {
-	return errors.Is(err, engine.ErrCorrupt) || errors.Is(err, fs.ErrNotExist)
-}
-
-// refresh lists the target again to update g.log, and reports whether it succeeded.
-func (g *generation) refresh(ctx context.Context, c *client) bool {
-	all, err := readCatalog(ctx, c)
-	i := slices.IndexFunc(all, func(now *generation) bool { return now.name == g.name })
+// Refresh lists the target again to update g.log, and reports whether it succeeded.
+func (g *generation) Refresh(ctx context.Context, c *client) bool {
+	all, err := listGenerations(ctx, c)
+	i := slices.IndexFunc(all, func(now *generation) bool { return now.Name == g.Name })
 	if err != nil || i < 0 {
 		return false
 	}
-	g.log = all[i].log
+	g.Log = all[i].Log
 	return true
 }
 
-// readFrom returns all changes of the longest segment that contains the given change. If that
+// ReadFrom returns all changes of the longest segment that contains the given change. If that
 // segment is corrupt, it tries the other segments that contain the change.
-func (g *generation) readFrom(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
-	err := fmt.Errorf("%w: no log segment of generation %s contains change %d", engine.ErrCorrupt, g.name, change)
-	for i := range g.log {
-		s := &g.log[i]
-		if s.first > change || s.last < change {
+func (g *generation) ReadFrom(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
+	err := fmt.Errorf("%w: no log segment of generation %s contains change %d", engine.ErrCorrupt, g.Name, change)
+	for i := range g.Log {
+		s := &g.Log[i]
+		if s.First > change || s.Last < change {
 			continue
 		}
 		var changes []engine.Change
-		if _, changes, err = g.readSegment(ctx, c, s); err == nil {
+		if _, changes, err = g.ReadSegment(ctx, c, s); err == nil {
 			return changes, nil
 		}
 		if !isMissing(err) {
@@ -231,51 +225,25 @@ func (g *generation) readFrom(ctx context.Context, c *client, change uint64) ([]
 	return nil, err
 }
 
-// readCurrent is like readFrom, but lists the generation again if the segment no longer exists. It
+// ReadCurrent is like ReadFrom, but lists the generation again if the segment no longer exists. It
 // may have been merged into a larger one since the last listing.
-func (g *generation) readCurrent(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
-	changes, err := g.readFrom(ctx, c, change)
-	if errors.Is(err, fs.ErrNotExist) && g.refresh(ctx, c) {
-		return g.readFrom(ctx, c, change)
+func (g *generation) ReadCurrent(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
+	changes, err := g.ReadFrom(ctx, c, change)
+	if errors.Is(err, fs.ErrNotExist) && g.Refresh(ctx, c) {
+		return g.ReadFrom(ctx, c, change)
 	}
 	return changes, err
 }
 
-// gaps returns the ranges of changes that are missing from the generation's log, up to its last
-// segment or full copy.
-func (g *generation) gaps() (gaps []Gap) {
-	all := slices.Clone(g.log)
-	// Unless changes were dropped, the log contains every change up to a full copy.
-	for _, c := range g.copies {
-		all = append(all, segment{first: c.change + 1, last: c.change, pos: c.pos, to: c.time})
-	}
-	slices.SortStableFunc(all, func(a, b segment) int { return cmp.Compare(a.first, b.first) })
-	var before *segment // the segment that reaches furthest so far
-	for i := range all {
-		s := &all[i]
-		if before != nil && s.first > before.last+1 {
-			gap := Gap{Changes: s.first - before.last - 1}
-			if !before.to.IsZero() { // Otherwise it only marks a link; see finder.neededGaps.
-				gap.After = Moment{Generation: g.name, Pos: before.pos, Time: before.to}
-			}
-			gaps = append(gaps, gap)
-		}
-		if before == nil || s.last > before.last {
-			before = s
-		}
-	}
-	return gaps
-}
-
-// readCopy reads the manifest of a full copy.
-func (g *generation) readCopy(ctx context.Context, c *client, f *full) (h copyHeader, chunks [][sha256.Size]byte, err error) {
-	err = c.read(ctx, g.object(f.name()), maxManifest, func(b []byte) error {
+// ReadCopy reads the manifest of a full copy.
+func (g *generation) ReadCopy(ctx context.Context, c *client, f *full) (h copyHeader, chunks [][sha256.Size]byte, err error) {
+	err = c.Read(ctx, g.Object(f.Name()), maxManifest, func(b []byte) error {
 		h = copyHeader{}
 		b, err := decodeObject(b, "copy", &h)
 		if err != nil {
 			return err
 		}
-		if h.Change != f.change || h.Pos != f.pos || !h.Time.Equal(f.time) {
+		if h.Change != f.Change || h.Pos != f.Pos || !h.Time.Equal(f.Time) {
 			return fmt.Errorf("%w: the manifest does not match its name: its content describes a different full copy, which ends with change %d", engine.ErrCorrupt, h.Change)
 		}
 		chunks, err = h.parseHashes(b)
@@ -284,26 +252,73 @@ func (g *generation) readCopy(ctx context.Context, c *client, f *full) (h copyHe
 	return h, chunks, err
 }
 
-// inParallel calls fn for each number below n, in up to copyWorkers goroutines, and stops at the
-// first error.
-func inParallel(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var next atomic.Int64
-	var workers sync.WaitGroup
-	for range min(copyWorkers, n) {
-		workers.Go(func() {
-			for ctx.Err() == nil {
-				i := int(next.Add(1)) - 1
-				if i >= n {
-					return
-				}
-				if err := fn(ctx, i); err != nil {
-					cancel(err)
-				}
-			}
-		})
+// Pos returns the generation's last position, or 0 if there is none.
+func (g *generation) Pos() uint64 {
+	if m := g.Latest(math.MaxUint64); m != nil {
+		return m.Pos
 	}
-	workers.Wait()
-	return context.Cause(ctx)
+	return 0
+}
+
+// posAfter returns the position after the given change, which should be the last change of a
+// segment. Otherwise it returns the generation's last position.
+func (g *generation) posAfter(change uint64) uint64 {
+	for i := range g.Log {
+		if g.Log[i].Last == change {
+			return g.Log[i].Pos
+		}
+	}
+	return g.Pos()
+}
+
+// A moment0 is a point in time of a generation. It converts to backup.Moment.
+type moment0 struct {
+	Generation string
+	Pos        uint64
+	Time       time.Time
+}
+
+// Latest returns the latest point in time of g whose position is at most upTo, or nil if there is
+// none. It considers only the positions and times in the names of g's objects.
+func (g *generation) Latest(upTo uint64) *moment0 {
+	var last uint64
+	var latest *segment
+	for i := range g.Log {
+		if s := &g.Log[i]; s.Last >= last && s.Pos <= upTo {
+			last, latest = s.Last, s
+		}
+	}
+	for _, c := range slices.Backward(g.Copies) {
+		if c.Change >= last && c.Pos <= upTo {
+			return &moment0{g.Name, c.Pos, c.Time}
+		}
+	}
+	if latest == nil {
+		return nil
+	}
+	return &moment0{g.Name, latest.Pos, latest.To}
+}
+
+// AtPos returns the number of the first change after which the position is at least pos, or 0 if
+// there is none. It does not read the segments, so it may return a later change in the same
+// segment.
+func (g *generation) AtPos(pos uint64) (change uint64) {
+	for _, s := range g.Log {
+		if s.Pos >= pos && (change == 0 || s.Last < change) {
+			change = s.Last
+		}
+	}
+	for _, c := range g.Copies {
+		if c.Pos == pos && (change == 0 || c.Change < change) {
+			change = c.Change
+		}
+	}
+	return change
+}
+
+// EndsWith reports whether the segment that begins with change number first is at the end of g: no
+// later segment or full copy was stored.
+func (g *generation) EndsWith(first uint64) bool {
+	return !slices.ContainsFunc(g.Log, func(s segment) bool { return s.First > first }) &&
+		!slices.ContainsFunc(g.Copies, func(c full) bool { return c.Change >= first })
 }

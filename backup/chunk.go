@@ -77,7 +77,7 @@ func unpackChunk(b []byte, id [sha256.Size]byte, length int64) (chunk []byte, ok
 
 // readChunk reads, decompresses and verifies a chunk whose content has the given length.
 func readChunk(ctx context.Context, c *client, id [sha256.Size]byte, length int64) (chunk []byte, err error) {
-	err = c.read(ctx, chunkName(id), length, func(b []byte) error {
+	err = c.Read(ctx, chunkName(id), length, func(b []byte) error {
 		var ok bool
 		if chunk, ok = unpackChunk(b, id, length); !ok {
 			return fmt.Errorf("%w: the chunk's content (%d bytes) does not match its checksum", engine.ErrCorrupt, len(b))
@@ -87,11 +87,11 @@ func readChunk(ctx context.Context, c *client, id [sha256.Size]byte, length int6
 	return chunk, err
 }
 
-// stored yields the index and the ID of each chunk of a full copy that is stored in the target. It
+// Stored yields the index and the ID of each chunk of a full copy that is stored in the target. It
 // skips chunks of zeros, which are not stored.
-func (h *copyHeader) stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.Size]byte] {
+func (h *copyHeader) Stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.Size]byte] {
 	return func(yield func(int, [sha256.Size]byte) bool) {
-		zeros := h.zeros()
+		zeros := h.Zeros()
 		for i, id := range chunks {
 			if id != zeros && !yield(i, id) {
 				return
@@ -100,10 +100,10 @@ func (h *copyHeader) stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.S
 	}
 }
 
-// missingChunk returns the name of a chunk that the full copy needs but the target lacks, or "" if
+// MissingChunk returns the name of a chunk that the full copy needs but the target lacks, or "" if
 // none is missing. there is the set of the chunk names in the target.
-func (h *copyHeader) missingChunk(chunks [][sha256.Size]byte, there map[string]bool) string {
-	for _, id := range h.stored(chunks) {
+func (h *copyHeader) MissingChunk(chunks [][sha256.Size]byte, there map[string]bool) string {
+	for _, id := range h.Stored(chunks) {
 		if name := chunkName(id); !there[name] {
 			return name
 		}
@@ -124,7 +124,7 @@ func readChunks(ctx context.Context, c *client) (map[string]bool, error) {
 	var mu sync.Mutex
 	there := map[string]bool{}
 	list := func(ctx context.Context, prefix string) error {
-		names, err := c.list(ctx, prefix)
+		names, err := c.List(ctx, prefix)
 		mu.Lock()
 		defer mu.Unlock()
 		for _, name := range names {
@@ -135,7 +135,7 @@ func readChunks(ctx context.Context, c *client) (map[string]bool, error) {
 		return err
 	}
 	listDir := func(ctx context.Context, i int) error { return list(ctx, fmt.Sprintf("%s%02x/", chunksIn, i)) }
-	if _, paged := c.to.(pageLister); !paged {
+	if _, paged := c.Target.(pageLister); !paged {
 		if err := listDir(ctx, 0); err != nil {
 			return nil, err
 		}

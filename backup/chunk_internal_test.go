@@ -27,11 +27,11 @@ func (m *Memory) Contains(t *testing.T, text string) bool {
 		all = append(all, b)
 	}
 	c := newClient(m)
-	generations, err := readCatalog(t.Context(), c)
+	generations, err := listGenerations(t.Context(), c)
 	require.NoError(t, err)
 	for _, g := range generations {
-		for i := range g.log {
-			_, changes, err := g.readSegment(t.Context(), c, &g.log[i])
+		for i := range g.Log {
+			_, changes, err := g.ReadSegment(t.Context(), c, &g.Log[i])
 			require.NoError(t, err)
 			for _, change := range changes {
 				all = append(all, change.Bytes)
@@ -119,9 +119,9 @@ func TestChunk_Format1(t *testing.T) {
 	}
 	manifest, err := encodeObject(&copyHeader{Object: objectFor + "copy" + format, Time: firstTime, Bytes: 2 * minChunk, Chunk: minChunk}, appendHashes(nil, ids))
 	require.NoError(t, err)
-	g, at := generation{name: generationName(1, 1)}, full{time: firstTime}
-	require.NoError(t, c.client.put(t.Context(), g.object(at.name()), manifest))
-	require.NoError(t, c.client.put(t.Context(), chunkName(ids[0]), file[:minChunk]))
+	g, at := generation{Name: generationName(1, 1)}, full{Time: firstTime}
+	require.NoError(t, c.client.Put(t.Context(), g.Object(at.Name()), manifest))
+	require.NoError(t, c.client.Put(t.Context(), chunkName(ids[0]), file[:minChunk]))
 
 	s, stored, err := storeFile(t, c, file)
 	require.NoError(t, err)

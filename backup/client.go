@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/bits"
 	"sync"
 	"sync/atomic"
@@ -21,22 +22,22 @@ const maxReads = 3
 
 // A client makes the requests to a Target, and retries them; see call.
 type client struct {
-	to      Target
-	doubt   time.Duration
+	Target  Target
+	Doubt   time.Duration
 	worked  *sync.Map     // the methods that have succeeded
 	slow    *sync.Map     // when a request is overdue, by requestClass; only for slow classes
-	running *atomic.Int64 // tries that have not returned, including canceled ones
+	Running *atomic.Int64 // tries that have not returned, including canceled ones
 	failing func(error)   // if set, it receives the errors of a call that keeps failing
-	lost    func(error)   // if set, it receives the errors that match engine.ErrLost
+	OnLost  func(error)   // if set, it receives the errors that match engine.ErrLost
 }
 
 func newClient(t Target) *client {
-	return &client{to: t, doubt: doubt, worked: new(sync.Map), slow: new(sync.Map), running: new(atomic.Int64)}
+	return &client{Target: t, Doubt: doubt, worked: new(sync.Map), slow: new(sync.Map), Running: new(atomic.Int64)}
 }
 
-// onFailure returns a copy of the client that reports the errors of a repeatedly failing request to
+// OnFailure returns a copy of the client that reports the errors of a repeatedly failing request to
 // failing, which may be nil.
-func (c *client) onFailure(failing func(error)) *client {
+func (c *client) OnFailure(failing func(error)) *client {
 	d := *c
 	d.failing = failing
 	return &d
@@ -46,18 +47,18 @@ func (c *client) onFailure(failing func(error)) *client {
 // compared with requests of a similar size.
 func sizeClass(size int64) int { return bits.Len64(uint64(size)) / 4 }
 
-// put stores an object. If several attempts were running at the same time, it reads the object back
+// Put stores an object. If several attempts were running at the same time, it reads the object back
 // to verify it, because a canceled attempt may have overwritten the complete object with an
 // incomplete one.
-func (c *client) put(ctx context.Context, name string, data []byte) error {
+func (c *client) Put(ctx context.Context, name string, data []byte) error {
 	size := int64(len(data))
 	for try := 1; ; try++ {
-		r := request{method: "put", name: name, size: len(data), class: sizeClass(size)}
-		_, err := call(ctx, c, &r, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.to.Put(ctx, name, data) })
+		r := request{Method: "put", Name: name, size: len(data), class: sizeClass(size)}
+		_, err := call(ctx, c, &r, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.Target.Put(ctx, name, data) })
 		if err != nil || !r.overlapped {
 			return err
 		}
-		b, err := c.get(ctx, name, size)
+		b, err := c.Get(ctx, name, size)
 		if err == nil && !bytes.Equal(b, data) {
 			err = r.describe(errIncomplete)
 		}
@@ -67,10 +68,10 @@ func (c *client) put(ctx context.Context, name string, data []byte) error {
 	}
 }
 
-// get reads an object of at most limit bytes.
-func (c *client) get(ctx context.Context, name string, limit int64) ([]byte, error) {
-	return call(ctx, c, &request{method: "get", name: name, class: sizeClass(limit)}, func(ctx context.Context) ([]byte, error) {
-		r, err := c.to.Get(ctx, name)
+// Get reads an object of at most limit bytes.
+func (c *client) Get(ctx context.Context, name string, limit int64) ([]byte, error) {
+	return call(ctx, c, &request{Method: "get", Name: name, class: sizeClass(limit)}, func(ctx context.Context) ([]byte, error) {
+		r, err := c.Target.Get(ctx, name)
 		if err != nil {
 			return nil, err
 		}
@@ -85,11 +86,11 @@ func (c *client) get(ctx context.Context, name string, limit int64) ([]byte, err
 	})
 }
 
-// read reads an object of at most limit bytes and passes it to check. If the object appears to be
+// Read reads an object of at most limit bytes and passes it to check. If the object appears to be
 // corrupt, read tries again, up to maxReads times in all.
-func (c *client) read(ctx context.Context, name string, limit int64, check func(b []byte) error) error {
+func (c *client) Read(ctx context.Context, name string, limit int64, check func(b []byte) error) error {
 	for try := 1; ; try++ {
-		b, err := c.get(ctx, name, limit)
+		b, err := c.Get(ctx, name, limit)
 		if err == nil {
 			if err = check(b); err != nil {
 				err = fmt.Errorf("%s: %w", name, err)
@@ -107,15 +108,15 @@ type pageLister interface {
 	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
 }
 
-// list returns the names that begin with prefix.
-func (c *client) list(ctx context.Context, prefix string) ([]string, error) {
-	if to, ok := c.to.(pageLister); ok {
+// List returns the names that begin with prefix.
+func (c *client) List(ctx context.Context, prefix string) ([]string, error) {
+	if to, ok := c.Target.(pageLister); ok {
 		if names, err := c.listPages(ctx, to, prefix); !errors.Is(err, errors.ErrUnsupported) {
 			return names, err
 		}
 	}
-	r := request{method: "list", name: prefix, class: prefix, limit: entireListTime}
-	return call(ctx, c, &r, func(ctx context.Context) ([]string, error) { return c.to.List(ctx, prefix) })
+	r := request{Method: "list", Name: prefix, class: prefix, limit: entireListTime}
+	return call(ctx, c, &r, func(ctx context.Context) ([]string, error) { return c.Target.List(ctx, prefix) })
 }
 
 // listPages is like list, with a separate time limit and retries for each page.
@@ -127,7 +128,7 @@ func (c *client) listPages(ctx context.Context, to pageLister, prefix string) (n
 	for token, seen := "", map[string]bool{}; !seen[token]; {
 		seen[token] = true
 		from := token // An abandoned try may still read it.
-		p, err := call(ctx, c, &request{method: "list", name: prefix}, func(ctx context.Context) (p page, err error) {
+		p, err := call(ctx, c, &request{Method: "list", Name: prefix}, func(ctx context.Context) (p page, err error) {
 			p.names, p.next, err = to.ListPage(ctx, prefix, from)
 			return p, err
 		})
@@ -141,14 +142,14 @@ func (c *client) listPages(ctx context.Context, to pageLister, prefix string) (n
 	return nil, fmt.Errorf("list %s: the target's ListPage returned the same token twice, so the list would never end", prefix)
 }
 
-func (c *client) delete(ctx context.Context, name string) error {
-	_, err := call(ctx, c, &request{method: "delete", name: name}, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.to.Delete(ctx, name) })
+func (c *client) Delete(ctx context.Context, name string) error {
+	_, err := call(ctx, c, &request{Method: "delete", Name: name}, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.Target.Delete(ctx, name) })
 	return err
 }
 
-// expect tells a target that has an Expect method how many objects will be read; see [Target].
-func (c *client) expect(ctx context.Context, objects int) error {
-	to, ok := c.to.(interface{ Expect(objects int) })
+// Expect tells a target that has an Expect method how many objects will be read; see [Target].
+func (c *client) Expect(ctx context.Context, objects int) error {
+	to, ok := c.Target.(interface{ Expect(objects int) })
 	if !ok {
 		return nil
 	}
@@ -160,4 +161,43 @@ func (c *client) expect(ctx context.Context, objects int) error {
 	case <-ctx.Done():
 		return fmt.Errorf("the target's Expect method did not return in time: %w", context.Cause(ctx))
 	}
+}
+
+// isMissing reports whether err means that part of a backup is missing or corrupt.
+func isMissing(err error) bool {
+	return errors.Is(err, engine.ErrCorrupt) || errors.Is(err, fs.ErrNotExist)
+}
+
+// unlessMissing returns err, or nil if it means that an object is missing or corrupt.
+func unlessMissing(err error) error {
+	if isMissing(err) {
+		return nil
+	}
+	return err
+}
+
+// concurrency is the number of calls that inParallel makes at the same time.
+const concurrency = 8
+
+// inParallel calls fn for each number below n, concurrently, and stops at the first error.
+func inParallel(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var next atomic.Int64
+	var workers sync.WaitGroup
+	for range min(concurrency, n) {
+		workers.Go(func() {
+			for ctx.Err() == nil {
+				i := int(next.Add(1)) - 1
+				if i >= n {
+					return
+				}
+				if err := fn(ctx, i); err != nil {
+					cancel(err)
+				}
+			}
+		})
+	}
+	workers.Wait()
+	return context.Cause(ctx)
 }

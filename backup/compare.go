@@ -2,8 +2,6 @@ package backup
 
 import (
 	"context"
-	"math"
-	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -17,8 +15,8 @@ func pointOf(name string) lineage.Point {
 	rest, ok := strings.CutPrefix(name, generationsIn)
 	dir, object, _ := strings.Cut(rest, "/")
 	if g := parseGeneration(dir); ok && g != nil {
-		if g.add(object); g.last() > 0 {
-			return lineage.Point{Generation: g.number, Change: g.last(), Pos: g.pos()}
+		if g.Add(object); g.Last() > 0 {
+			return lineage.Point{Generation: g.Number, Change: g.Last(), Pos: g.Pos()}
 		}
 	}
 	return lineage.Point{}
@@ -30,42 +28,12 @@ func compare(ctx context.Context, target lineage.Target, id string, file engine.
 	if err != nil {
 		return nil, err
 	}
-	if !f.belongsTo(id) {
+	if !f.BelongsTo(id) {
 		return nil, ErrOther
 	}
-	g, start := f.next(&engine.Origin{History: &file, Pos: file.Last})
-	start.Store, f.starts[g] = id, start
-	for _, end := range f.histories() { // most recently started first
-		if !f.sameStore(end, g) {
-			continue
-		}
-		if end.pos() <= f.common(end, g) {
-			if !otherWriter {
-				break
-			}
-			if edited, err := f.editedElsewhere(ctx, end, file.Eras); !edited {
-				return nil, err
-			}
-		}
-		tip := end.latestMoment(math.MaxUint64)
-		return &lineage.Tip{Time: tip.Time, Text: tip.String()}, nil
+	tip, err := f.Compare(ctx, id, file, otherWriter)
+	if tip == nil {
+		return nil, err
 	}
-	return nil, nil
-}
-
-// editedElsewhere reports whether another copy of a database file has made an edit, such as a
-// purge, that the file itself lacks. eras are the file's eras. end is the last generation of the
-// history to examine, and the file must contain all records of that history. The search goes back
-// from end, and stops at the first generation that the file itself wrote.
-func (f *finder) editedElsewhere(ctx context.Context, end *generation, eras []engine.Era) (bool, error) {
-	for _, g := range f.ancestors(end) {
-		if f.starts[g] == nil || slices.ContainsFunc(eras, func(e engine.Era) bool { return e.ID == g.opening }) {
-			break
-		}
-		edited, err := g.hasEdits(ctx, f.client, f.starts[g].Pos, g.readUnedited(ctx, f.client))
-		if err = unlessMissing(err); edited || err != nil {
-			return edited, err
-		}
-	}
-	return false, nil
+	return &lineage.Tip{Time: tip.Time, Text: Moment(*tip).String()}, nil
 }

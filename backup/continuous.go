@@ -15,7 +15,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
-	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -27,8 +26,6 @@ const (
 	longestWait = 30 * time.Second // between two attempts to start a generation that the target rejects
 	perChange   = 32               // bytes of overhead per change
 )
-
-var segmentSize = threshold.New("backup.segmentSize", 8<<20, 256)
 
 // Continuous keeps a continuous backup of an open database. [savepoint.Open] creates and runs one
 // if Options.Backup names a location, so most applications do not use this type.
@@ -78,8 +75,8 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 		log = slog.New(slog.DiscardHandler)
 	}
 	c := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
-	c.client, c.flush, c.stop = newClient(c.opt.Target).onFailure(c.failed), make(chan struct{}, 1), func() {}
-	c.client.lost, c.checkNow = c.failed, make(chan struct{}, 1)
+	c.client, c.flush, c.stop = newClient(c.opt.Target).OnFailure(c.failed), make(chan struct{}, 1), func() {}
+	c.client.OnLost, c.checkNow = c.failed, make(chan struct{}, 1)
 	c.writer.backup, c.writer.joins = c, newJoiner(&c.writer)
 	return c
 }
@@ -117,20 +114,6 @@ func (c *Continuous) Restore(ctx context.Context, path string, at time.Time, key
 	r.origin = c.origin
 	c.mu.Unlock()
 	return r.restore(ctx, path, keys)
-}
-
-// The range of times that object names and headers can represent.
-var firstTime, lastTime = time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
-
-// storedTime returns t as the backup stores it: in UTC, truncated to microseconds, and limited to
-// the range from firstTime to lastTime.
-func storedTime(t time.Time) time.Time {
-	if t = t.UTC().Truncate(time.Microsecond); t.Before(firstTime) {
-		return firstTime
-	} else if t.After(lastTime) {
-		return lastTime
-	}
-	return t
 }
 
 // Committed implements [engine.Subscriber]. It queues the change for upload, and never blocks.
@@ -311,7 +294,7 @@ func (c *Continuous) Stats() report.ContinuousStats {
 	s.Incomplete = s.Copies == 0 && !c.writer.linked || c.broken > c.copied
 	s.Stalled = c.stall.duration(&s)
 	// If nothing can be stored at all, report that now rather than after a minute.
-	if c.writer.g.name == "" && s.CopyError == "" {
+	if c.writer.g.Name == "" && s.CopyError == "" {
 		s.CopyError = s.Error
 	}
 	return s

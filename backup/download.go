@@ -27,7 +27,7 @@ type wantedChunk struct {
 // newDownload lists each chunk of a full copy once. It omits zeros, which are not stored.
 func newDownload(h *copyHeader, chunks [][sha256.Size]byte) *download {
 	d := &download{header: h}
-	zeros, index := h.zeros(), map[[sha256.Size]byte]int{}
+	zeros, index := h.Zeros(), map[[sha256.Size]byte]int{}
 	for i, hash := range chunks {
 		if hash == zeros {
 			continue
@@ -55,7 +55,7 @@ func (d *download) writeTo(ctx context.Context, c *client, to *os.File) error {
 	workers := int(min(chunkRequests, maxChunk/d.header.Chunk))
 	err := parallel.Do(ctx, workers, len(d.chunks), func(n int) (struct{}, error) {
 		chunk := &d.chunks[n]
-		b, err := readChunk(ctx, c, chunk.hash, d.header.length(chunk.at[0]))
+		b, err := readChunk(ctx, c, chunk.hash, d.header.Length(chunk.at[0]))
 		for i := 0; err == nil && i < len(chunk.at); i++ {
 			_, err = to.WriteAt(b, int64(chunk.at[i])*d.header.Chunk)
 		}

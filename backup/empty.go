@@ -17,39 +17,29 @@ import (
 // configured by Options.URL.
 const archiveIn = "archive/"
 
-// unused reports whether a generation belongs to a new database that stopped before it had stored a
-// record or a full copy.
-func (f *finder) unused(g *generation) bool {
-	s := f.starts[g]
-	if s == nil || s.Pos > 0 || !s.Copied.IsZero() || len(g.copies) > 0 || g.pos() > 0 {
-		return false
-	}
-	return !slices.ContainsFunc(s.eras, func(e engine.Era) bool { return e.After > 0 }) // s.Pos excludes the journal.
-}
-
 // requireBackup returns nil if some generation in the target may contain something to restore.
 // Otherwise it returns a *MomentError, which matches ErrEmpty only if the target contains no trace
 // of an earlier backup.
 func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 	known := map[string]bool{}
-	for _, g := range f.all {
-		if !f.unused(g) {
-			if f.starts[g] != nil || g.last() > 0 || !g.started {
+	for _, g := range f.All {
+		if !f.Unused(g) {
+			if f.Starts[g] != nil || g.Last() > 0 || !g.Started {
 				return nil
 			}
 			// A kill can leave an incomplete start, but not a corrupt one.
-			if _, err := g.readStart(ctx, f.client); !errors.Is(err, errIncomplete) {
+			if _, err := g.ReadStart(ctx, f.Client); !errors.Is(err, errIncomplete) {
 				return nil
 			}
 		}
-		known[g.object(startName)] = true
-		for i := range g.log {
-			known[g.object(g.log[i].name())] = true
+		known[g.Object(startName)] = true
+		for i := range g.Log {
+			known[g.Object(g.Log[i].Name())] = true
 		}
 	}
 	names := map[string][]string{}
 	for _, prefix := range []string{generationsIn, chunksIn, archiveIn, busyIn} {
-		listed, err := f.client.list(ctx, prefix)
+		listed, err := f.Client.List(ctx, prefix)
 		if err != nil {
 			return err
 		}
@@ -63,7 +53,7 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 		return &MomentError{Wanted: when, Why: fmt.Errorf("%w: the target contains objects of a backup (%s, such as %s), but no full copy that this release can read: "+
 			"check whether an expiry rule of the store has removed objects, or whether a newer release of savepoint wrote the backup", engine.ErrCorrupt, plural.Count(len(remains), "object"), slices.Min(remains))}
 	}
-	if d, ok := f.client.to.(dir); ok { // Its List does not distinguish a disk that is not mounted.
+	if d, ok := f.Client.Target.(dir); ok { // Its List does not distinguish a disk that is not mounted.
 		if _, err := os.Stat(filepath.Dir(filepath.Clean(string(d)))); err != nil {
 			return &MomentError{Wanted: when, Why: err}
 		}
@@ -78,7 +68,7 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 // is that its log still begins with change 1, which the prune after a complete copy would have
 // removed.
 func (f *finder) firstCopyInterrupted(busy []string) bool {
-	return slices.ContainsFunc(f.all, func(g *generation) bool {
-		return f.unused(g) && (g.reach(0) > 0 || slices.Contains(busy, busyName(g.opening)))
+	return slices.ContainsFunc(f.All, func(g *generation) bool {
+		return f.Unused(g) && (g.Reach(0) > 0 || slices.Contains(busy, busyName(g.Opening)))
 	})
 }

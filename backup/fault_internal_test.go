@@ -103,7 +103,7 @@ func TestKnownChunks(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, known)
 	half := chunkName(sha256.Sum256([]byte("whole")))
-	require.NoError(t, c.put(t.Context(), half, []byte("who")))
+	require.NoError(t, c.Put(t.Context(), half, []byte("who")))
 	again, _, err := copies.knownChunks(t.Context())
 	require.NoError(t, err)
 	known[half] = false
@@ -130,14 +130,14 @@ func TestFollowed(t *testing.T) {
 		}
 		p.header.LSN = test.lsn
 		require.NoError(t, p.encode())
-		g := generation{name: generationName(1, test.lsn), log: []segment{p.segment}}
-		require.NoError(t, c.put(t.Context(), g.object(p.name()), p.object))
+		g := generation{Name: generationName(1, test.lsn), Log: []segment{p.segment}}
+		require.NoError(t, c.Put(t.Context(), g.Object(p.Name()), p.object))
 		got := followed(t.Context(), c, &g, &engine.Origin{LSN: test.from, Repeated: test.repeated})
 		if test.first == 0 {
 			assert.Nil(t, got, "%+v", test)
 			continue
 		}
-		assert.Equal(t, &link{Generation: g.name, Change: 3, First: test.first}, got, "%+v", test)
+		assert.Equal(t, &link{Generation: g.Name, Change: 3, First: test.first}, got, "%+v", test)
 	}
 }
 
@@ -148,17 +148,17 @@ func TestFinder_Refuses(t *testing.T) {
 	c := newClient(Dir(t.TempDir()))
 	hour := func(n int) time.Time { return time.Date(2026, 12, 21, n, 0, 0, 0, time.UTC) }
 	begin := func(number uint64, at time.Time) *generation {
-		g := &generation{number: number, opening: number, name: generationName(number, number)}
+		g := &generation{Number: number, Opening: number, Name: generationName(number, number)}
 		object, err := encodeObject(&startHeader{Object: objectFor + "start" + format, Store: "x", Opening: number, Time: at}, nil)
 		require.NoError(t, err)
-		require.NoError(t, c.put(t.Context(), g.object(startName), object))
+		require.NoError(t, c.Put(t.Context(), g.Object(startName), object))
 		return g
 	}
 	commit := func(g *generation, change uint64, at time.Time) {
 		var p packed
 		p.add(&engine.Change{Number: change, Time: at, Pos: change, Bytes: []byte("x")})
 		require.NoError(t, p.encode())
-		require.NoError(t, c.put(t.Context(), g.object(p.name()), p.object))
+		require.NoError(t, c.Put(t.Context(), g.Object(p.Name()), p.object))
 	}
 	find := func(when Moment) (uint64, *MomentError) {
 		f, err := newFinder(t.Context(), c)
@@ -190,7 +190,7 @@ func TestFinder_Refuses(t *testing.T) {
 	_, refused = find(Moment{})
 	require.NotNil(t, refused)
 	assert.ErrorContains(t, refused, "specify the generation")
-	change, refused = find(Moment{Generation: g.name})
+	change, refused = find(Moment{Generation: g.Name})
 	assert.Nil(t, refused)
 	assert.EqualValues(t, 5, change)
 }

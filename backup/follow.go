@@ -34,19 +34,19 @@ func followedRestart(ctx context.Context, c *client, g *generation, o *engine.Or
 		if lsn < o.LSN || lsn-o.LSN > o.Repeated {
 			return nil
 		}
-		return &link{Generation: g.name, Change: change, First: lsn - o.LSN + 1}
+		return &link{Generation: g.Name, Change: change, First: lsn - o.LSN + 1}
 	}
-	log := slices.Clone(g.log)
-	slices.SortFunc(log, func(a, b segment) int { return cmp.Compare(b.last, a.last) })
+	log := slices.Clone(g.Log)
+	slices.SortFunc(log, func(a, b segment) int { return cmp.Compare(b.Last, a.Last) })
 	// If nothing followed the last full copy, the log up to it may have been pruned or dropped.
-	if n := len(g.copies); n > 0 && (len(log) == 0 || log[0].last < g.copies[n-1].change) {
-		if h, _, err := g.readCopy(ctx, c, &g.copies[n-1]); err == nil && h.LSN > 0 {
+	if n := len(g.Copies); n > 0 && (len(log) == 0 || log[0].Last < g.Copies[n-1].Change) {
+		if h, _, err := g.ReadCopy(ctx, c, &g.Copies[n-1]); err == nil && h.LSN > 0 {
 			return at(h.Change, h.LSN)
 		}
 	}
 	var last uint64
 	for i := range log {
-		h, _, err := g.readSegment(ctx, c, &log[i])
+		h, _, err := g.ReadSegment(ctx, c, &log[i])
 		if errors.Is(err, errIncomplete) { // The process was killed while storing it.
 			continue
 		}
@@ -60,7 +60,7 @@ func followedRestart(ctx context.Context, c *client, g *generation, o *engine.Or
 		break
 	}
 	// The process stored no group, or had no journal. Only its start can tell which.
-	s, err := g.readStart(ctx, c)
+	s, err := g.ReadStart(ctx, c)
 	if err != nil || s.Follows == nil || s.Follows.Next == 0 {
 		return nil
 	}
@@ -72,10 +72,10 @@ func followedRestart(ctx context.Context, c *client, g *generation, o *engine.Or
 // link. But if g has a later full copy, the result is nil. The server that writes g is then
 // probably still running, and may prune the older copy that the link depends on.
 func followedRestore(g *generation, change uint64) *link {
-	if n := len(g.copies); change > g.last() || n > 0 && g.copies[n-1].change > change {
+	if n := len(g.Copies); change > g.Last() || n > 0 && g.Copies[n-1].Change > change {
 		return nil
 	}
-	return &link{Generation: g.name, Change: change, First: 1}
+	return &link{Generation: g.Name, Change: change, First: 1}
 }
 
 // followedCopy returns a set with the name of the full copy that the last generation is restored
@@ -86,12 +86,12 @@ func followedRestore(g *generation, change uint64) *link {
 // not count as such an end if it has no records of its own, and the generation that it continues
 // has since received more segments.
 func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool {
-	g := f.all[len(f.all)-1]
-	routes := f.routes(target{g: g, change: g.last()})
-	if s := f.starts[g]; s == nil || s.Follows == nil || len(routes) == 0 || now.Sub(s.Time) > age {
+	g := f.All[len(f.All)-1]
+	routes := f.routes(target{g: g, change: g.Last()})
+	if s := f.Starts[g]; s == nil || s.Follows == nil || len(routes) == 0 || now.Sub(s.Time) > age {
 		return map[string]bool{}
 	}
-	return map[string]bool{routes[0].g.object(routes[0].copy.name()): true}
+	return map[string]bool{routes[0].g.Object(routes[0].copy.Name()): true}
 }
 
 // leftAt returns the change of generation g at which a history branched off from g. end is the last
@@ -100,19 +100,19 @@ func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool 
 // leftAt returns 0 if no generation of the history continues g. It also returns 0 if the one that
 // continues g began by repeating later records of g, which Open delivered again from the journal.
 func (f *finder) leftAt(g, end *generation) uint64 {
-	for next := end; next != nil && next.number > g.number; {
-		s := f.starts[next]
+	for next := end; next != nil && next.Number > g.Number; {
+		s := f.Starts[next]
 		if s == nil || s.Follows == nil {
 			break
 		}
-		if s.Follows.Generation == g.name {
-			if eras := f.erasOf(next); s.Follows.First == 1 && eras[len(eras)-1].After == s.Pos {
+		if s.Follows.Generation == g.Name {
+			if eras := f.ErasOf(next); s.Follows.First == 1 && eras[len(eras)-1].After == s.Pos {
 				return s.Follows.Change
 			}
 			break
 		}
-		before := f.named(s.Follows.Generation)
-		if before != nil && before.number >= next.number {
+		before := f.Named(s.Follows.Generation)
+		if before != nil && before.Number >= next.Number {
 			break
 		}
 		next = before

@@ -37,7 +37,7 @@ type copier struct {
 }
 
 func newCopier(c *Continuous, store engine.Backuper, tempParent string, rate int64) *copier {
-	copies := &copier{backup: c, client: c.client.onFailure(c.copyFailed), store: store, tempParent: tempParent, rate: rate, awaitLog: c.awaitLog, sure: map[string]bool{}}
+	copies := &copier{backup: c, client: c.client.OnFailure(c.copyFailed), store: store, tempParent: tempParent, rate: rate, awaitLog: c.awaitLog, sure: map[string]bool{}}
 	copies.checks = checkState{turn: int(rand.Uint32() >> 2), unwatched: c.watchEdits()}
 	return copies
 }
@@ -49,9 +49,6 @@ func (c *Continuous) copyFailed(err error) {
 	c.stall.copyFailed(&c.stats)
 	c.stats.CopyError = err.Error()
 }
-
-// copyWorkers is the number of chunks that are stored concurrently.
-const copyWorkers = 8
 
 // removeOldCopies removes the partial full copies left by a killed process of release 0.1. That is
 // safe because no other process copies a file that this process has open.
@@ -161,7 +158,7 @@ func (c *copier) storeManifest(ctx context.Context, h *copyHeader, chunks [][sha
 	if err != nil {
 		return err
 	}
-	if name := h.missingChunk(chunks, there); name != "" {
+	if name := h.MissingChunk(chunks, there); name != "" {
 		return fmt.Errorf("%w: the chunk %s was stored earlier, but is missing from the target now", engine.ErrCorrupt, name)
 	}
 	c.backup.describeEnd(h)
@@ -175,12 +172,12 @@ func (c *copier) storeManifest(ctx context.Context, h *copyHeader, chunks [][sha
 	if err := c.restoreStart(ctx); err != nil {
 		return err
 	}
-	at := full{h.Change, h.Pos, h.Time}
-	name := c.backup.writer.g.object(at.name())
+	at := full{Change: h.Change, Pos: h.Pos, Time: h.Time}
+	name := c.backup.writer.g.Object(at.Name())
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if err := c.client.put(ctx, name, manifest); err != nil {
+	if err := c.client.Put(ctx, name, manifest); err != nil {
 		if !final(err) {
 			c.abandoned = time.Now()
 		}
@@ -224,13 +221,13 @@ func (c *copier) knownChunks(ctx context.Context) (known map[string]bool, first 
 // readLatestChunks returns the chunks of the latest full copy whose manifest can be read, and
 // whether the target has no copy at all.
 func readLatestChunks(ctx context.Context, c *client) (chunks [][sha256.Size]byte, none bool, err error) {
-	all, err := readCatalog(ctx, c)
+	all, err := listGenerations(ctx, c)
 	if err != nil {
 		return nil, false, err
 	}
 	copies := copiesOf(all)
 	for _, at := range slices.Backward(copies) {
-		if _, chunks, err := at.g.readCopy(ctx, c, &at.full); err == nil || ctx.Err() != nil {
+		if _, chunks, err := at.g.ReadCopy(ctx, c, &at.full); err == nil || ctx.Err() != nil {
 			return chunks, false, context.Cause(ctx)
 		}
 	}
@@ -264,7 +261,7 @@ func (c *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err e
 			if object, err = s.object(i, codec); err != nil {
 				return err
 			}
-			if err := c.client.put(ctx, name, object); err != nil {
+			if err := c.client.Put(ctx, name, object); err != nil {
 				return err
 			}
 		}

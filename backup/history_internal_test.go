@@ -55,7 +55,7 @@ func (w *world) open(f *worldFile, records int, stored bool) {
 		return
 	}
 	w.last++
-	g := generation{name: generationName(w.last, opening), number: w.last, opening: opening}
+	g := generation{Name: generationName(w.last, opening), Number: w.last, Opening: opening}
 	s := startHeader{Object: objectFor + "start" + format, Store: "x", Opening: opening, Time: w.now, Pos: pos}
 	eras := f.eras
 	if w.old {
@@ -68,13 +68,13 @@ func (w *world) open(f *worldFile, records int, stored bool) {
 	}
 	object, err := encodeObject(&s, appendEras(nil, eras))
 	require.NoError(w.t, err)
-	require.NoError(w.t, w.client.put(w.t.Context(), g.object(startName), object))
+	require.NoError(w.t, w.client.Put(w.t.Context(), g.Object(startName), object))
 	var p packed
 	end := uint64(len(f.records))
 	p.add(&engine.Change{Number: end + 1, Pos: end, Time: w.now, Bytes: []byte("x")})
 	require.NoError(w.t, p.encode())
-	require.NoError(w.t, w.client.put(w.t.Context(), g.object(p.name()), p.object))
-	w.has[g.name], w.from[g.name], w.when[g.name] = f.records, int(pos), w.now
+	require.NoError(w.t, w.client.Put(w.t.Context(), g.Object(p.Name()), p.object))
+	w.has[g.Name], w.from[g.Name], w.when[g.Name] = f.records, int(pos), w.now
 	w.now = w.now.Add(time.Minute)
 }
 
@@ -128,36 +128,36 @@ func TestHistories_Random(t *testing.T) {
 		f, err := newFinder(t.Context(), w.client)
 		require.NoError(t, err)
 		got := map[string]bool{}
-		for _, end := range f.histories() {
-			state := fmt.Sprint(w.has[end.name])
+		for _, end := range f.Histories() {
+			state := fmt.Sprint(w.has[end.Name])
 			assert.False(t, got[state], "seed %d: twice", seed)
 			got[state] = true
-			for pos := 1; pos <= len(w.has[end.name]); pos++ {
-				to, err := f.find(t.Context(), Moment{Generation: end.name, Pos: uint64(pos)})
+			for pos := 1; pos <= len(w.has[end.Name]); pos++ {
+				to, err := f.find(t.Context(), Moment{Generation: end.Name, Pos: uint64(pos)})
 				if err != nil {
 					for name, other := range w.has {
-						require.False(t, w.from[name] < pos && len(other) >= pos && slices.Equal(other[:pos], w.has[end.name][:pos]), "seed %d: %s has position %d: %v", seed, name, pos, err)
+						require.False(t, w.from[name] < pos && len(other) >= pos && slices.Equal(other[:pos], w.has[end.Name][:pos]), "seed %d: %s has position %d: %v", seed, name, pos, err)
 					}
 					continue
 				}
-				require.Equal(t, w.has[end.name][:pos], w.has[to.g.name][:pos], "seed %d", seed)
+				require.Equal(t, w.has[end.Name][:pos], w.has[to.g.Name][:pos], "seed %d", seed)
 			}
 			for _, at := range w.when {
-				to, err := f.find(t.Context(), Moment{Generation: end.name, Time: at})
-				n := w.at(w.has[end.name], at)
+				to, err := f.find(t.Context(), Moment{Generation: end.Name, Time: at})
+				n := w.at(w.has[end.Name], at)
 				if n <= 0 {
 					continue
 				}
-				if state := w.has[end.name]; err != nil && n < len(state) && !w.saved[state[n]] {
+				if state := w.has[end.Name]; err != nil && n < len(state) && !w.saved[state[n]] {
 					require.ErrorIs(t, err, errGap, "seed %d: the time of the next record is not known", seed)
 					continue
 				}
 				require.NoError(t, err, "seed %d", seed)
-				records := w.has[to.g.name]
+				records := w.has[to.g.Name]
 				if to.until > 0 {
 					records = records[:to.until]
 				}
-				require.Equal(t, w.has[end.name][:n], records, "seed %d: %s at %v", seed, end.name, at)
+				require.Equal(t, w.has[end.Name][:n], records, "seed %d: %s at %v", seed, end.Name, at)
 				if _, err = f.find(t.Context(), Moment{Time: at}); err != nil {
 					require.ErrorAs(t, err, new(*HistoriesError), "seed %d", seed)
 				}
@@ -176,11 +176,11 @@ func TestHistories_Random(t *testing.T) {
 				assert.EqualValues(t, len(state), h.Common.Pos+h.Records, "seed %d", seed)
 				to, err := f.find(t.Context(), Moment{Generation: h.Newest.Generation})
 				require.NoError(t, err)
-				assert.Equal(t, h.Newest.Generation, to.g.name)
+				assert.Equal(t, h.Newest.Generation, to.g.Name)
 			}
 		} else if len(want) == 1 {
 			require.NoError(t, err)
-			assert.True(t, want[fmt.Sprint(w.has[to.g.name])], "seed %d", seed)
+			assert.True(t, want[fmt.Sprint(w.has[to.g.Name])], "seed %d", seed)
 		}
 	}
 	assert.Positive(t, several)
@@ -197,7 +197,7 @@ func TestHistories_BetweenOpenings(t *testing.T) {
 		}
 		f, err := newFinder(t.Context(), w.client)
 		require.NoError(t, err)
-		f.all[copied].copies = []full{{change: 6, pos: 5}}
+		f.All[copied].Copies = []full{{Change: 6, Pos: 5}}
 		to, err := f.find(t.Context(), Moment{Pos: 5})
 		require.NoError(t, err)
 		assert.NotEmpty(t, f.routes(to), "generation %d has the copy", copied)
@@ -226,8 +226,8 @@ func TestHistories_Old(t *testing.T) {
 			all, err := newFinder(t.Context(), w.client)
 			require.NoError(t, err)
 			var got []int
-			for _, end := range all.histories() {
-				got = append(got, int(end.pos()))
+			for _, end := range all.Histories() {
+				got = append(got, int(end.Pos()))
 			}
 			assert.Equal(t, test.want, got)
 		})
@@ -249,10 +249,10 @@ func TestPrune_Histories(t *testing.T) {
 	for range 5 {
 		copyOf(other)
 	}
-	p, err := Prune(t.Context(), w.client.to, 1, 0)
+	p, err := Prune(t.Context(), w.client.Target, 1, 0)
 	require.NoError(t, err)
 	assert.Equal(t, 4, p.Copies)
-	all, err := List(t.Context(), w.client.to)
+	all, err := List(t.Context(), w.client.Target)
 	require.NoError(t, err)
 	var left [][]int
 	for _, g := range all {
@@ -265,13 +265,13 @@ func TestPrune_Histories(t *testing.T) {
 
 // putCopy adds an empty full copy to the end of the latest generation of a file.
 func (w *world) putCopy(f *worldFile, number uint64) string {
-	g := generation{name: generationName(number, f.eras[len(f.eras)-1].ID)}
+	g := generation{Name: generationName(number, f.eras[len(f.eras)-1].ID)}
 	pos := uint64(len(f.records))
 	h := copyHeader{Object: objectFor + "copy" + format, Change: pos + 1, Pos: pos, Time: w.now, Bytes: minChunk, Chunk: minChunk}
-	object, err := encodeObject(&h, appendHashes(nil, [][32]byte{h.zeros()}))
+	object, err := encodeObject(&h, appendHashes(nil, [][32]byte{h.Zeros()}))
 	require.NoError(w.t, err)
-	name := g.object((&full{h.Change, h.Pos, h.Time}).name())
-	require.NoError(w.t, w.client.put(w.t.Context(), name, object))
+	name := g.Object((&full{Change: h.Change, Pos: h.Pos, Time: h.Time}).Name())
+	require.NoError(w.t, w.client.Put(w.t.Context(), name, object))
 	return name
 }
 
@@ -287,9 +287,9 @@ func TestPrune_Abandoned(t *testing.T) {
 		w.putCopy(older, 2)
 		w.now = w.now.Add(time.Hour)
 		w.putCopy(older, 2)
-		_, err := Prune(t.Context(), w.client.to, 1, 0)
+		_, err := Prune(t.Context(), w.client.Target, 1, 0)
 		require.NoError(t, err)
-		assert.Equal(t, 1-want, w.client.to.(*Memory).Count(name), "after %d days", days)
+		assert.Equal(t, 1-want, w.client.Target.(*Memory).Count(name), "after %d days", days)
 	}
 }
 
@@ -306,7 +306,7 @@ func TestPrune_OutlivesCopy(t *testing.T) {
 		w.now = w.now.Add(time.Hour)
 		w.putCopy(f, 1)
 	}
-	p, err := Prune(t.Context(), w.client.to, 1, 12*time.Hour)
+	p, err := Prune(t.Context(), w.client.Target, 1, 12*time.Hour)
 	require.NoError(t, err)
 	assert.Zero(t, p.Copies)
 }

@@ -57,7 +57,7 @@ func newJoiner(w *logWriter) *joiner { return &joiner{w: w, wake: make(chan stru
 // add adds a stored segment to the open batch. It does not wait, and does not keep p.
 func (j *joiner) add(p *packed) {
 	large := len(p.body) >= largeSegment
-	if parts := j.open.parts; len(parts) > 0 && (large || parts[len(parts)-1].last+1 != p.first || p.to.Sub(parts[0].from) > joinSpan) {
+	if parts := j.open.parts; len(parts) > 0 && (large || parts[len(parts)-1].Last+1 != p.First || p.To.Sub(parts[0].From) > joinSpan) {
 		j.submit()
 	}
 	if large {
@@ -101,7 +101,7 @@ func (j *joiner) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		err := j.joinAll(ctx, j.w.backup.client.onFailure(nil))
+		err := j.joinAll(ctx, j.w.backup.client.OnFailure(nil))
 		switch log := j.w.backup.log; {
 		case err == nil || warned || ctx.Err() != nil:
 		case errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported):
@@ -135,7 +135,7 @@ func (j *joiner) joinAll(ctx context.Context, c *client) error {
 func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
 	g := &j.w.g
 	if !j.mayDelete { // Deleting a missing object tests for permission, without which joining is pointless.
-		if err := c.delete(ctx, g.object("log/probe")); err != nil {
+		if err := c.Delete(ctx, g.Object("log/probe")); err != nil {
 			return err
 		}
 		j.mayDelete = true
@@ -149,7 +149,7 @@ func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
 		if err := b.joint.encodeWith(codecDeflate); err != nil {
 			return err
 		}
-		if err := c.put(ctx, g.object(b.joint.name()), b.joint.object); err != nil {
+		if err := c.Put(ctx, g.Object(b.joint.Name()), b.joint.object); err != nil {
 			return err
 		}
 		b.joint, b.stored = nil, true
@@ -160,18 +160,18 @@ func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
 		}
 	}
 	return inParallel(ctx, len(b.parts), func(ctx context.Context, i int) error {
-		return c.delete(ctx, g.object(b.parts[i].name()))
+		return c.Delete(ctx, g.Object(b.parts[i].Name()))
 	})
 }
 
 // load reads the changes of a batch from the target, unless they are in memory and recent.
 func (b *batch) load(ctx context.Context, c *client, g *generation) error {
-	if b.joint != nil && time.Since(b.parts[0].from) <= joinSpan {
+	if b.joint != nil && time.Since(b.parts[0].From) <= joinSpan {
 		return nil
 	}
 	joint := new(packed)
 	for i := range b.parts {
-		_, changes, err := g.readSegment(ctx, c, &b.parts[i])
+		_, changes, err := g.ReadSegment(ctx, c, &b.parts[i])
 		if err != nil {
 			return err
 		}

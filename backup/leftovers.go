@@ -14,19 +14,19 @@ func (f *finder) dropLeftovers(ctx context.Context) (bool, error) {
 	if len(ends) == 1 {
 		abortive, err := f.abortive(ctx, ends[0])
 		if abortive {
-			ends[0].log, ends[0].copies = nil, nil
+			ends[0].Log, ends[0].Copies = nil, nil
 		}
 		return abortive, err
 	}
 	// A restore stops before an incomplete last segment. Once the restored file has records of its
 	// own, the name of that segment looks like a second history.
 	for _, g := range ends[min(1, len(ends)):] {
-		log, err := g.completeLog(ctx, f.client)
+		log, err := completeLog(ctx, f.Client, g)
 		if err != nil {
 			return false, err
 		}
-		if len(log) < len(g.log) {
-			g.log = log
+		if len(log) < len(g.Log) {
+			g.Log = log
 			return true, nil
 		}
 	}
@@ -35,33 +35,25 @@ func (f *finder) dropLeftovers(ctx context.Context) (bool, error) {
 
 // completeLog returns the generation's log. It omits the last segment if that segment was only
 // partly stored and nothing follows it.
-func (g *generation) completeLog(ctx context.Context, c *client) ([]segment, error) {
-	n := len(g.log) - 1
-	if n < 0 || g.log[n].last < g.last() || !g.endsWith(g.log[n].first) {
-		return g.log, nil
+func completeLog(ctx context.Context, c *client, g *generation) ([]segment, error) {
+	n := len(g.Log) - 1
+	if n < 0 || g.Log[n].Last < g.Last() || !g.EndsWith(g.Log[n].First) {
+		return g.Log, nil
 	}
-	_, _, err := g.readSegment(ctx, c, &g.log[n])
+	_, _, err := g.ReadSegment(ctx, c, &g.Log[n])
 	if errors.Is(err, errIncomplete) {
-		return g.log[:n], nil
+		return g.Log[:n], nil
 	}
-	return g.log, unlessMissing(err)
-}
-
-// unlessMissing returns err, or nil if it means that an object is missing or corrupt.
-func unlessMissing(err error) error {
-	if isMissing(err) {
-		return nil
-	}
-	return err
+	return g.Log, unlessMissing(err)
 }
 
 // abortive reports whether a generation can be ignored because it was cut short. That is the case
 // if it ended before there was a complete full copy to restore it from, and it has no record or
 // edit that the earlier generations lack.
 func (f *finder) abortive(ctx context.Context, g *generation) (bool, error) {
-	s, pos := f.starts[g], g.pos()
-	if s == nil || !slices.ContainsFunc(f.all, func(h *generation) bool {
-		return h.number < g.number && h.last() > 0 && f.sameStore(h, g) && min(h.pos(), f.common(h, g)) >= pos
+	s, pos := f.Starts[g], g.Pos()
+	if s == nil || !slices.ContainsFunc(f.All, func(h *generation) bool {
+		return h.Number < g.Number && h.Last() > 0 && f.SameStore(h, g) && min(h.Pos(), f.Common(h, g)) >= pos
 	}) {
 		return false, nil
 	}
@@ -69,18 +61,18 @@ func (f *finder) abortive(ctx context.Context, g *generation) (bool, error) {
 	if s.Follows != nil {
 		skipped = s.Follows.First - 1
 	}
-	if g.reach(skipped) < g.last() {
+	if g.Reach(skipped) < g.Last() {
 		return false, nil
 	}
-	for _, way := range f.routes(target{g: g, change: g.last()}) {
-		if _, _, err := way.g.readCopy(ctx, f.client, &way.copy); !errors.Is(err, errIncomplete) {
+	for _, way := range f.routes(target{g: g, change: g.Last()}) {
+		if _, _, err := way.g.ReadCopy(ctx, f.Client, &way.copy); !errors.Is(err, errIncomplete) {
 			return false, unlessMissing(err)
 		}
 	}
-	log, err := g.completeLog(ctx, f.client)
+	log, err := completeLog(ctx, f.Client, g)
 	if err != nil {
 		return false, err
 	}
-	edited, err := (&generation{name: g.name, log: log}).logHasEdits(ctx, f.client, skipped, s.Pos, uneditedHeader{})
+	edited, err := (&generation{Name: g.Name, Log: log}).LogHasEdits(ctx, f.Client, skipped, s.Pos, uneditedHeader{})
 	return err == nil && !edited, unlessMissing(err)
 }

@@ -52,16 +52,16 @@ func List(ctx context.Context, t Target) ([]Generation, error) {
 	}
 	var all []Generation
 	gaps := f.neededGaps()
-	for _, g := range f.all {
-		one := Generation{Name: g.name, Newest: g.latestMoment(math.MaxUint64), Gaps: gaps[g]}
-		if s := f.starts[g]; s != nil {
+	for _, g := range f.All {
+		one := Generation{Name: g.Name, Newest: latestMoment(g, math.MaxUint64), Gaps: gaps[g]}
+		if s := f.Starts[g]; s != nil {
 			one.Database = s.Store
 			if s.Follows != nil {
 				one.Follows = s.Follows.Generation
 			}
 		}
-		for _, c := range g.copies {
-			one.Copies = append(one.Copies, Moment{Generation: g.name, Pos: c.pos, Time: c.time})
+		for _, c := range g.Copies {
+			one.Copies = append(one.Copies, Moment{Generation: g.Name, Pos: c.Pos, Time: c.Time})
 		}
 		all = append(all, one)
 	}
@@ -112,7 +112,7 @@ type checker struct {
 // add records the result of reading an object. It returns an error if the check cannot continue.
 func (c *checker) add(ctx context.Context, object string, err error, count *int, bytes int64) error {
 	if errors.Is(err, fs.ErrNotExist) && !strings.HasPrefix(object, chunksIn) { // It may have been joined or pruned.
-		if names, err := c.client.list(ctx, object); err == nil && len(names) == 0 {
+		if names, err := c.client.List(ctx, object); err == nil && len(names) == 0 {
 			return nil
 		}
 	}
@@ -133,7 +133,7 @@ func (c *checker) add(ctx context.Context, object string, err error, count *int,
 }
 
 func (c *checker) run(ctx context.Context) error {
-	all, err := readCatalog(ctx, c.client)
+	all, err := listGenerations(ctx, c.client)
 	if err != nil {
 		return err
 	}
@@ -143,11 +143,11 @@ func (c *checker) run(ctx context.Context) error {
 		return err
 	}
 	var reads []func(context.Context) error
-	f := finder{all: all, starts: map[*generation]*startHeader{}}
+	f := finder{newCatalog(c.client, all)}
 	for _, g := range all {
 		reads = append(reads, func(ctx context.Context) error { return c.start(ctx, &f, g) })
-		for i := range g.log {
-			reads = append(reads, func(ctx context.Context) error { return c.segment(ctx, g, &g.log[i]) })
+		for i := range g.Log {
+			reads = append(reads, func(ctx context.Context) error { return c.segment(ctx, g, &g.Log[i]) })
 		}
 	}
 	for id, length := range c.chunks {
@@ -156,7 +156,7 @@ func (c *checker) run(ctx context.Context) error {
 			return c.add(ctx, chunkName(id), err, &c.found.Chunks, length)
 		})
 	}
-	if err := c.client.expect(ctx, len(reads)); err != nil {
+	if err := c.client.Expect(ctx, len(reads)); err != nil {
 		return err
 	}
 	if err := inParallel(ctx, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) }); err != nil {
@@ -169,7 +169,7 @@ func (c *checker) run(ctx context.Context) error {
 			if gap.After != (Moment{}) {
 				where = fmt.Sprint("after ", gap.After)
 			}
-			c.found.Problems = append(c.found.Problems, Problem{g.object("log"), fmt.Errorf("%s: %s %s %s missing", g.object("log"), plural.Count(gap.Changes, "change"), where, plural.Pick(gap.Changes, "is", "are"))})
+			c.found.Problems = append(c.found.Problems, Problem{g.Object("log"), fmt.Errorf("%s: %s %s %s missing", g.Object("log"), plural.Count(gap.Changes, "change"), where, plural.Pick(gap.Changes, "is", "are"))})
 		}
 	}
 	return nil
@@ -177,51 +177,51 @@ func (c *checker) run(ctx context.Context) error {
 
 // start reads the start object of a generation and adds it to f.
 func (c *checker) start(ctx context.Context, f *finder, g *generation) error {
-	s, err := g.readStart(ctx, c.client)
+	s, err := g.ReadStart(ctx, c.client)
 	c.mu.Lock()
 	if err == nil {
-		f.starts[g] = &s
+		f.Starts[g] = &s
 	} else if errors.Is(err, fs.ErrNotExist) { // It may have been pruned since it was listed.
-		g.started = false
+		g.Started = false
 	}
 	c.mu.Unlock()
-	copiedBefore := func(h *generation) bool { return h.number < g.number && len(h.copies) > 0 }
-	if errors.Is(err, fs.ErrNotExist) && len(g.copies) == 0 && slices.ContainsFunc(f.all, copiedBefore) {
+	copiedBefore := func(h *generation) bool { return h.Number < g.Number && len(h.Copies) > 0 }
+	if errors.Is(err, fs.ErrNotExist) && len(g.Copies) == 0 && slices.ContainsFunc(f.All, copiedBefore) {
 		// Only the start links this log to a full copy, and a prune removes it after the log.
-		left, err := c.client.list(ctx, g.object("log/"))
+		left, err := c.client.List(ctx, g.Object("log/"))
 		if err != nil || len(left) == 0 {
 			return err
 		}
-		err = fmt.Errorf("%w: %s is missing, so the log of its generation cannot be restored", engine.ErrCorrupt, g.object(startName))
-		return c.add(ctx, g.object(startName), err, &c.found.Generations, 0)
+		err = fmt.Errorf("%w: %s is missing, so the log of its generation cannot be restored", engine.ErrCorrupt, g.Object(startName))
+		return c.add(ctx, g.Object(startName), err, &c.found.Generations, 0)
 	}
-	return c.add(ctx, g.object(startName), err, &c.found.Generations, 0)
+	return c.add(ctx, g.Object(startName), err, &c.found.Generations, 0)
 }
 
 // manifest reads the manifest of a full copy and collects its chunks.
 func (c *checker) manifest(ctx context.Context, at *placed) error {
-	h, chunks, err := at.g.readCopy(ctx, c.client, &at.full)
+	h, chunks, err := at.g.ReadCopy(ctx, c.client, &at.full)
 	if err == nil {
 		c.mu.Lock()
-		for i, id := range h.stored(chunks) {
-			c.chunks[id] = h.length(i)
+		for i, id := range h.Stored(chunks) {
+			c.chunks[id] = h.Length(i)
 		}
 		c.mu.Unlock()
 	} else if errors.Is(err, fs.ErrNotExist) { // It may have been pruned, along with its log.
 		c.mu.Lock()
-		at.g.copies = slices.DeleteFunc(at.g.copies, func(f full) bool { return f == at.full })
+		at.g.Copies = slices.DeleteFunc(at.g.Copies, func(f full) bool { return f == at.full })
 		c.mu.Unlock()
 	}
-	return c.add(ctx, at.g.object(at.name()), err, &c.found.Copies, 0)
+	return c.add(ctx, at.g.Object(at.Name()), err, &c.found.Copies, 0)
 }
 
 func (c *checker) segment(ctx context.Context, g *generation, s *segment) error {
-	_, changes, err := g.readSegment(ctx, c.client, s)
+	_, changes, err := g.ReadSegment(ctx, c.client, s)
 	var bytes int64
 	for _, change := range changes {
 		bytes += int64(len(change.Bytes))
 	}
-	return c.add(ctx, g.object(s.name()), err, &c.found.Segments, bytes)
+	return c.add(ctx, g.Object(s.Name()), err, &c.found.Segments, bytes)
 }
 
 // neededGaps returns the gaps in each generation's log that a restore could have to cross. If one
@@ -229,45 +229,71 @@ func (c *checker) segment(ctx context.Context, g *generation, s *segment) error 
 func (f *finder) neededGaps() map[*generation][]Gap {
 	linked := map[*generation]bool{} // a restore can enter its log from an earlier generation
 	left := map[*generation]uint64{} // the last change after which a restore can leave its log
-	for _, g := range f.all {
-		s := f.starts[g]
+	for _, g := range f.All {
+		s := f.Starts[g]
 		if s == nil || s.Follows == nil {
 			continue
 		}
-		before := f.named(s.Follows.Generation)
-		if before == nil || before.number >= g.number {
+		before := f.Named(s.Follows.Generation)
+		if before == nil || before.Number >= g.Number {
 			continue
 		}
-		if linked[before] || len(before.copies) > 0 && before.copies[0].change <= s.Follows.Change {
+		if linked[before] || len(before.Copies) > 0 && before.Copies[0].Change <= s.Follows.Change {
 			linked[g], left[before] = true, max(left[before], s.Follows.Change)
 		}
 	}
 	useless, gaps := f.uselessLogs(nil), map[*generation][]Gap{}
-	for _, g := range f.all {
+	for _, g := range f.All {
 		// An empty segment marks each link, so that changes missing next to it form a gap.
 		marked := *g
-		marked.log = slices.Clone(g.log)
+		marked.Log = slices.Clone(g.Log)
 		if linked[g] {
-			first := f.starts[g].Follows.First
-			marked.log = append(marked.log, segment{first: first, last: first - 1})
+			first := f.Starts[g].Follows.First
+			marked.Log = append(marked.Log, segment{First: first, Last: first - 1})
 		}
-		if last := left[g]; last > g.last() {
-			marked.log = append(marked.log, segment{first: last + 1, last: last})
+		if last := left[g]; last > g.Last() {
+			marked.Log = append(marked.Log, segment{First: last + 1, Last: last})
 		}
 		if last, ok := useless[g]; ok {
-			gaps[g] = marked.gapsAfter(last)
+			gaps[g] = gapsAfter(&marked, last)
 		} else {
-			gaps[g] = marked.gaps()
+			gaps[g] = gapsOf(&marked)
 		}
 	}
 	return gaps
 }
 
-// gapsAfter is like gaps, but ignores the segments that end at or before the given change, which
+// gapsOf returns the ranges of changes that are missing from the generation's log, up to its last
+// segment or full copy.
+func gapsOf(g *generation) (gaps []Gap) {
+	all := slices.Clone(g.Log)
+	// Unless changes were dropped, the log contains every change up to a full copy.
+	for _, c := range g.Copies {
+		all = append(all, segment{First: c.Change + 1, Last: c.Change, Pos: c.Pos, To: c.Time})
+	}
+	slices.SortStableFunc(all, func(a, b segment) int { return cmp.Compare(a.First, b.First) })
+	var before *segment // the segment that reaches furthest so far
+	for i := range all {
+		s := &all[i]
+		if before != nil && s.First > before.Last+1 {
+			gap := Gap{Changes: s.First - before.Last - 1}
+			if !before.To.IsZero() { // Otherwise it only marks a link; see finder.neededGaps.
+				gap.After = Moment{Generation: g.Name, Pos: before.Pos, Time: before.To}
+			}
+			gaps = append(gaps, gap)
+		}
+		if before == nil || s.Last > before.Last {
+			before = s
+		}
+	}
+	return gaps
+}
+
+// gapsAfter is like gapsOf, but ignores the segments that end at or before the given change, which
 // comes from [finder.uselessLogs]. No restore needs those segments, and gaps between them are
 // normal, because a prune removes them in any order and can be interrupted.
-func (g *generation) gapsAfter(change uint64) []Gap {
+func gapsAfter(g *generation, change uint64) []Gap {
 	needed := *g
-	needed.log = slices.DeleteFunc(slices.Clone(g.log), func(s segment) bool { return s.last <= change })
-	return needed.gaps()
+	needed.Log = slices.DeleteFunc(slices.Clone(g.Log), func(s segment) bool { return s.Last <= change })
+	return gapsOf(&needed)
 }

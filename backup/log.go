@@ -31,7 +31,7 @@ func (w *logWriter) run(ctx context.Context) {
 		due := time.After(interval)
 		if err := w.ship(ctx); err != nil {
 			pauses.Max = longestPause
-			if w.g.name == "" && (final(err) || errors.Is(err, ErrOther)) { // Each try lists the target.
+			if w.g.Name == "" && (final(err) || errors.Is(err, ErrOther)) { // Each try lists the target.
 				pauses.Max = longestWait
 			}
 			if pauses.Rest(ctx) != nil {
@@ -82,7 +82,7 @@ func (w *logWriter) store(ctx context.Context, p *packed) error {
 			return err
 		}
 	}
-	if err := w.backup.client.put(ctx, w.g.object(p.name()), p.object); err != nil {
+	if err := w.backup.client.Put(ctx, w.g.Object(p.Name()), p.object); err != nil {
 		return err
 	}
 	w.backup.segmentStored()

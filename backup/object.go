@@ -45,7 +45,7 @@ type startHeader struct {
 	// found intact. It saves the next Open from reading that manifest again.
 	Copied time.Time `json:"copied,omitzero"`
 
-	eras []engine.Era // the file's eras, one per line after the header; release 0.1 wrote none
+	Eras []engine.Era `json:"-"` // the file's eras, one per line after the header; release 0.1 wrote none
 }
 
 // link identifies the generation that a new one continues. In the old generation, the last change
@@ -176,8 +176,44 @@ func (h *copyHeader) parseHashes(b []byte) ([][sha256.Size]byte, error) {
 	return chunks, nil
 }
 
-// zeros returns the ID of a chunk of zeros, which is not stored.
-func (h *copyHeader) zeros() [sha256.Size]byte { return sha256.Sum256(make([]byte, h.Chunk)) }
+// Zeros returns the ID of a chunk of zeros, which is not stored.
+func (h *copyHeader) Zeros() [sha256.Size]byte { return sha256.Sum256(make([]byte, h.Chunk)) }
 
-// length returns the number of bytes of chunk i.
-func (h *copyHeader) length(i int) int64 { return min(h.Chunk, h.Bytes-int64(i)*h.Chunk) }
+// Length returns the number of bytes of chunk i.
+func (h *copyHeader) Length(i int) int64 { return min(h.Chunk, h.Bytes-int64(i)*h.Chunk) }
+
+// A tail says whether the last write before a full copy added a record or was an edit, such as a
+// purge. After an edit, the copy differs from the state that the database had when it reached the
+// copy's position. Notes and new snapshots, which every Close stores, do not count as writes here.
+// The values are stored in manifests, so they must not change.
+type tail string
+
+const (
+	tailUnknown tail = ""       // The last write was before Open, or an earlier release made the copy.
+	tailRecord  tail = "record" // The last write added the record at the copy's position.
+	tailEdit    tail = "edit"   // The last write was an edit.
+)
+
+// uneditedHeader is the header of an "unedited" object. It states that none of a generation's changes
+// from First to Last is an edit. In the log, an edit looks the same as the snapshots that Close
+// stores. Without this object, the next generation would have to assume an edit, and make full
+// copies after every restart.
+type uneditedHeader struct {
+	Object string `json:"object"`
+	First  uint64 `json:"first"`
+	Last   uint64 `json:"last"`
+}
+
+// The range of times that object names and headers can represent.
+var firstTime, lastTime = time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
+
+// storedTime returns t as the backup stores it: in UTC, truncated to microseconds, and limited to
+// the range from firstTime to lastTime.
+func storedTime(t time.Time) time.Time {
+	if t = t.UTC().Truncate(time.Microsecond); t.Before(firstTime) {
+		return firstTime
+	} else if t.After(lastTime) {
+		return lastTime
+	}
+	return t
+}

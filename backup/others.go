@@ -74,7 +74,7 @@ func (c *Continuous) watchOthers(ctx context.Context) {
 		c.watchLease(ctx)
 		return
 	}
-	w := watcher{backup: c, client: c.client.onFailure(nil), quiet: quietLooks}
+	w := watcher{backup: c, client: c.client.OnFailure(nil), quiet: quietLooks}
 	for look, wait, seen := 0, firstLook, uint64(0); ; look++ {
 		select {
 		case <-time.After(wait):
@@ -120,9 +120,9 @@ type watcher struct {
 // look reads the writer object to find out whether another server is running. Unless the object
 // already contains the name of this server's generation, look then writes that name to it.
 func (w *watcher) look(ctx context.Context) error {
-	own := w.backup.writer.g.name
+	own := w.backup.writer.g.Name
 	if w.signed {
-		b, err := w.client.get(ctx, writerName, maxWriter)
+		b, err := w.client.Get(ctx, writerName, maxWriter)
 		if err != nil && !isMissing(err) {
 			return err
 		}
@@ -140,7 +140,7 @@ func (w *watcher) look(ctx context.Context) error {
 	if w.signed {
 		return nil
 	}
-	err := w.client.put(ctx, writerName, []byte(own))
+	err := w.client.Put(ctx, writerName, []byte(own))
 	w.signed = err == nil
 	return err
 }

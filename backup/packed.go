@@ -69,7 +69,7 @@ func (p *packed) encode() error {
 
 func (p *packed) encodeWith(codec byte) (err error) {
 	h := &p.header
-	p.segment = segment{h.First, h.Last, h.Pos, h.From, h.To}
+	p.segment = segment{First: h.First, Last: h.Last, Pos: h.Pos, From: h.From, To: h.To}
 	p.object, err = encodeSegment(h, p.body, codec)
 	return err
 }

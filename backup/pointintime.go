@@ -113,7 +113,7 @@ type route struct {
 // complete reports whether the backup has a segment for every change of the route. It looks only at
 // the names of the segments, and does not read them.
 func (r *route) complete() bool {
-	return !slices.ContainsFunc(r.log, func(s stretch) bool { return s.g.reach(s.first-1) < s.last })
+	return !slices.ContainsFunc(r.log, func(s stretch) bool { return s.g.Reach(s.first-1) < s.last })
 }
 
 // reached reports whether pos is at or beyond the position at which the route stops.
@@ -122,7 +122,7 @@ func (r *route) reached(pos uint64) bool { return r.until > 0 && pos >= r.until 
 // direct reports whether the route's full copy was made at exactly the requested position, so that
 // no log has to be replayed. Such a copy has the requested state only if no edit, such as a purge,
 // followed its last record (see tailRecord).
-func (r *route) direct() bool { return r.until > 0 && r.copy.pos == r.until }
+func (r *route) direct() bool { return r.until > 0 && r.copy.Pos == r.until }
 
 // target identifies the last change to restore.
 type target struct {
@@ -137,13 +137,13 @@ type target struct {
 // has several histories and their states at that point differ, find fails, even if only one of
 // those states can be restored.
 func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
-	ends := f.histories()
+	ends := f.Histories()
 	if when == (Moment{}) {
 		ends = f.current()
 	}
 	if when.Generation != "" {
 		ends = nil
-		if g := f.named(when.Generation); g != nil {
+		if g := f.Named(when.Generation); g != nil {
 			ends = []*generation{g}
 		}
 	}
@@ -154,7 +154,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 		one, err := f.findIn(ctx, end, when)
 		if e, ok := errors.AsType[*MomentError](err); ok {
 			refused = cmp.Or(refused, err)
-			if e.Why != errNoMoment || when.Pos > 0 && when.Pos <= end.pos() {
+			if e.Why != errNoMoment || when.Pos > 0 && when.Pos <= end.Pos() {
 				lacking = append(lacking, end)
 			}
 			continue
@@ -173,7 +173,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 		return to, cmp.Or[error](refused, &MomentError{Wanted: when, Why: errNoMoment})
 	}
 	for _, end := range lacking {
-		if when.Pos == 0 || f.common(found[0].g, end) < when.Pos {
+		if when.Pos == 0 || f.Common(found[0].g, end) < when.Pos {
 			having = append(having, end)
 		}
 	}
@@ -185,7 +185,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 
 // same reports whether two targets are the same state.
 func (f *finder) same(a, b target) bool {
-	return a == b || a.until > 0 && a.until == b.until && f.common(a.g, b.g) >= a.until
+	return a == b || a.until > 0 && a.until == b.until && f.Common(a.g, b.g) >= a.until
 }
 
 // findIn is like find, but searches only the history that ends with the generation end.
@@ -197,10 +197,10 @@ func (f *finder) findIn(ctx context.Context, end *generation, when Moment) (to t
 		return f.findPos(end, when)
 	case !when.Time.IsZero():
 		return f.findTime(ctx, end, when, when.Time)
-	case end.last() == 0: // The generation has no changes of its own yet.
+	case end.Last() == 0: // The generation has no changes of its own yet.
 		return f.findTime(ctx, end, when, lastTime)
 	}
-	return target{g: end, change: end.last(), pos: end.pos()}, nil
+	return target{g: end, change: end.Last(), pos: end.Pos()}, nil
 }
 
 // own returns the last position up to which the records of g are part of the history that ends with
@@ -209,7 +209,7 @@ func (f *finder) own(g, end *generation) uint64 {
 	if g == end {
 		return math.MaxUint64
 	}
-	return f.common(g, end)
+	return f.Common(g, end)
 }
 
 // findPos implements findIn for a Moment that has only a position. If the database was reopened at
@@ -217,12 +217,12 @@ func (f *finder) own(g, end *generation) uint64 {
 // position by replaying the log over one that only has a full copy at the position.
 func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 	refused, best := &MomentError{Wanted: when, Why: errNoMoment}, -1
-	for _, g := range f.history(end) {
-		s := f.starts[g]
+	for _, g := range f.History(end) {
+		s := f.Starts[g]
 		if s != nil && s.Pos > when.Pos {
 			continue
 		}
-		if change := g.atPos(when.Pos); change > 0 && f.own(g, end) >= when.Pos {
+		if change := g.AtPos(when.Pos); change > 0 && f.own(g, end) >= when.Pos {
 			one := target{g: g, change: change, pos: when.Pos, until: when.Pos}
 			rank := 0
 			switch routes := f.routes(one); {
@@ -238,7 +238,7 @@ func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 				to, best = one, rank
 			}
 		}
-		if near := g.latestMoment(min(when.Pos, f.own(g, end))); near != nil && (refused.Nearest == nil || near.Pos > refused.Nearest.Pos) {
+		if near := latestMoment(g, min(when.Pos, f.own(g, end))); near != nil && (refused.Nearest == nil || near.Pos > refused.Nearest.Pos) {
 			refused.Nearest = near
 		}
 	}
@@ -252,14 +252,14 @@ func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 // share a position, because edits add no record. findBoth selects the last of them that is not
 // later than the time. If all of them are later, it selects the first.
 func (f *finder) findBoth(ctx context.Context, end *generation, when Moment) (target, error) {
-	for _, g := range f.ancestors(end) {
-		if s := f.starts[g]; s != nil && s.Pos > when.Pos || min(g.pos(), f.own(g, end)) < when.Pos {
+	for _, g := range f.Ancestors(end) {
+		if s := f.Starts[g]; s != nil && s.Pos > when.Pos || min(g.Pos(), f.own(g, end)) < when.Pos {
 			continue
 		}
-		if change := g.named(when); change > 0 {
+		if change := changeNamed(g, when); change > 0 {
 			return f.withoutLate(target{g: g, change: change, pos: when.Pos}, end), nil
 		}
-		one, err := g.atTime(ctx, f.client, when, when.Time, when.Pos)
+		one, err := targetAt(ctx, f.Client, g, when, when.Time, when.Pos)
 		if err != nil || one.change > 0 && one.pos == when.Pos {
 			return f.withoutLate(one, end), err
 		}
@@ -267,17 +267,17 @@ func (f *finder) findBoth(ctx context.Context, end *generation, when Moment) (ta
 	return f.findPos(end, when)
 }
 
-// named looks for a full copy or segment whose object name contains exactly the position and time
+// changeNamed looks for a full copy or segment whose object name contains exactly the position and time
 // in when. It returns the number of that object's last change, or 0 if there is no such object.
-func (g *generation) named(when Moment) (change uint64) {
-	for _, c := range g.copies {
-		if c.pos == when.Pos && c.time.Equal(when.Time) {
-			change = max(change, c.change)
+func changeNamed(g *generation, when Moment) (change uint64) {
+	for _, c := range g.Copies {
+		if c.Pos == when.Pos && c.Time.Equal(when.Time) {
+			change = max(change, c.Change)
 		}
 	}
-	for _, s := range g.log {
-		if s.pos == when.Pos && s.to.Equal(when.Time) {
-			change = max(change, s.last)
+	for _, s := range g.Log {
+		if s.Pos == when.Pos && s.To.Equal(when.Time) {
+			change = max(change, s.Last)
 		}
 	}
 	return change
@@ -291,14 +291,14 @@ func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t t
 		return to.g == nil || pos > to.pos || pos == to.pos && to.parted && len(f.routes(to)) == 0
 	}
 	parted := false
-	for _, g := range f.ancestors(end) {
+	for _, g := range f.Ancestors(end) {
 		own := f.own(g, end)
-		if !better(min(g.pos(), own)) {
+		if !better(min(g.Pos(), own)) {
 			continue
 		}
-		one, err := g.atTime(ctx, f.client, when, t, math.MaxUint64)
+		one, err := targetAt(ctx, f.Client, g, when, t, math.MaxUint64)
 		if err == nil && one.pos > own {
-			one, err = g.lastShared(ctx, f.client, when, t, own)
+			one, err = lastShared(ctx, f.Client, g, when, t, own)
 		} else if err == nil && better(one.pos) {
 			err = f.unsure(g, one.change, when)
 		}
@@ -314,8 +314,8 @@ func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t t
 		return to, &MomentError{Wanted: when, Why: errNoMoment}
 	}
 	to.parted = parted
-	if last := to.g.latestMoment(math.MaxUint64); when.Time.After(last.Time) && (f.unsaved(to, end) || f.pruned(to.g, end, t)) {
-		return to, &MomentError{Wanted: when, Why: errGap, Nearest: to.g.latestMoment(to.pos)}
+	if last := latestMoment(to.g, math.MaxUint64); when.Time.After(last.Time) && (f.unsaved(to, end) || f.pruned(to.g, end, t)) {
+		return to, &MomentError{Wanted: when, Why: errGap, Nearest: latestMoment(to.g, to.pos)}
 	}
 	return to, nil
 }
@@ -323,10 +323,10 @@ func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t t
 // lastShared returns the last state of g at position own, which is the last position that g shares
 // with the requested history. The caller has established that g went beyond that position at or
 // before time t.
-func (g *generation) lastShared(ctx context.Context, c *client, when Moment, t time.Time, own uint64) (target, error) {
-	to, err := g.atTime(ctx, c, when, t, own)
+func lastShared(ctx context.Context, c *client, g *generation, when Moment, t time.Time, own uint64) (target, error) {
+	to, err := targetAt(ctx, c, g, when, t, own)
 	if err == nil && to.pos != own { // The histories diverge in the middle of a change.
-		to = target{g: g, change: cmp.Or(g.atPos(own), g.last()), pos: own, until: own}
+		to = target{g: g, change: cmp.Or(g.AtPos(own), g.Last()), pos: own, until: own}
 	}
 	to.parted = true
 	return to, err
@@ -337,12 +337,12 @@ func (g *generation) lastShared(ctx context.Context, c *client, when Moment, t t
 // 0 if none was found.
 func (f *finder) unsure(g *generation, change uint64, when Moment) error {
 	if change > 0 {
-		if change < g.last() && g.reach(change) == change {
-			return &MomentError{Wanted: when, Why: errGap, Nearest: g.until(change)}
+		if change < g.Last() && g.Reach(change) == change {
+			return &MomentError{Wanted: when, Why: errGap, Nearest: momentAfter(g, change)}
 		}
 		return nil
 	}
-	if s := f.starts[g]; s != nil && !s.Time.After(when.Time) && (s.Follows == nil || g.reach(s.Follows.First-1) < s.Follows.First) {
+	if s := f.Starts[g]; s != nil && !s.Time.After(when.Time) && (s.Follows == nil || g.Reach(s.Follows.First-1) < s.Follows.First) {
 		return &MomentError{Wanted: when, Why: errGap}
 	}
 	return nil
@@ -356,14 +356,14 @@ func (f *finder) unsure(g *generation, change uint64, when Moment) error {
 // if the jump starts exactly at the target, and the era before the jump was backed up as far as the
 // target. The salvaged file and the backup then ended with the same record.
 func (f *finder) unsaved(to target, end *generation) bool {
-	eras, pos := f.erasOf(end), to.pos
+	eras, pos := f.ErasOf(end), to.pos
 	for i, e := range eras[:len(eras)-1] {
 		next := eras[i+1].After
 		if next <= max(e.After, pos) {
 			continue
 		}
 		reached := func(pos uint64) bool {
-			return slices.ContainsFunc(f.all, func(g *generation) bool { return g.opening == e.ID && g.pos() >= pos })
+			return slices.ContainsFunc(f.All, func(g *generation) bool { return g.Opening == e.ID && g.Pos() >= pos })
 		}
 		if reached(pos + 1) {
 			return false
@@ -379,117 +379,76 @@ func (f *finder) unsaved(to target, end *generation) bool {
 // pruned reports whether a generation between g and end has been removed from the backup, and may
 // have begun at or before time t.
 func (f *finder) pruned(g, end *generation, t time.Time) bool {
-	number := g.number
-	for _, next := range f.all {
-		if next.number <= g.number || next.number > end.number {
+	number := g.Number
+	for _, next := range f.All {
+		if next.Number <= g.Number || next.Number > end.Number {
 			continue
 		}
-		if next.number > number+1 {
+		if next.Number > number+1 {
 			return true
 		}
-		if s := f.starts[next]; s != nil && s.Time.After(t) {
+		if s := f.Starts[next]; s != nil && s.Time.After(t) {
 			break
 		}
-		number = next.number
+		number = next.Number
 	}
 	return false
 }
 
-// until returns the Moment right after the given change. Object names give the position and time of
-// only some changes. If the given change is not one of them, until uses the latest earlier change
+// momentAfter returns the Moment right after the given change. Object names give the position and time of
+// only some changes. If the given change is not one of them, momentAfter uses the latest earlier change
 // that is.
-func (g *generation) until(change uint64) *Moment {
+func momentAfter(g *generation, change uint64) *Moment {
 	part := *g
-	part.log = slices.DeleteFunc(slices.Clone(g.log), func(s segment) bool { return s.last > change })
-	part.copies = slices.DeleteFunc(slices.Clone(g.copies), func(c full) bool { return c.change > change })
-	return part.latestMoment(math.MaxUint64)
+	part.Log = slices.DeleteFunc(slices.Clone(g.Log), func(s segment) bool { return s.Last > change })
+	part.Copies = slices.DeleteFunc(slices.Clone(g.Copies), func(c full) bool { return c.Change > change })
+	return latestMoment(&part, math.MaxUint64)
 }
 
 // latestMoment returns the latest Moment of g whose position is at most upTo, or nil if there is
-// none. It considers only the positions and times in the names of g's objects.
-func (g *generation) latestMoment(upTo uint64) *Moment {
-	var last uint64
-	var latest *segment
-	for i := range g.log {
-		if s := &g.log[i]; s.last >= last && s.pos <= upTo {
-			last, latest = s.last, s
-		}
-	}
-	for _, c := range slices.Backward(g.copies) {
-		if c.change >= last && c.pos <= upTo {
-			return &Moment{g.name, c.pos, c.time}
-		}
-	}
-	if latest == nil {
-		return nil
-	}
-	return &Moment{g.name, latest.pos, latest.to}
-}
+// none.
+func latestMoment(g *generation, upTo uint64) *Moment { return (*Moment)(g.Latest(upTo)) }
 
 // latestIntactMoment is like latestMoment, but ignores corrupt segments at the end of the log.
-func (g *generation) latestIntactMoment(ctx context.Context, c *client) *Moment {
+func latestIntactMoment(ctx context.Context, c *client, g *generation) *Moment {
 	intact := *g
-	intact.log = slices.Clone(g.log)
-	slices.SortStableFunc(intact.log, func(a, b segment) int { return cmp.Compare(a.last, b.last) })
-	for n := len(intact.log); n > 0; n-- {
-		if _, _, err := g.readSegment(ctx, c, &intact.log[n-1]); err == nil {
+	intact.Log = slices.Clone(g.Log)
+	slices.SortStableFunc(intact.Log, func(a, b segment) int { return cmp.Compare(a.Last, b.Last) })
+	for n := len(intact.Log); n > 0; n-- {
+		if _, _, err := g.ReadSegment(ctx, c, &intact.Log[n-1]); err == nil {
 			break
 		}
-		intact.log = intact.log[:n-1]
+		intact.Log = intact.Log[:n-1]
 	}
-	return intact.latestMoment(math.MaxUint64)
+	return latestMoment(&intact, math.MaxUint64)
 }
 
-// endsWith reports whether the segment that begins with change number first is at the end of g: no
-// later segment or full copy was stored.
-func (g *generation) endsWith(first uint64) bool {
-	return !slices.ContainsFunc(g.log, func(s segment) bool { return s.first > first }) &&
-		!slices.ContainsFunc(g.copies, func(c full) bool { return c.change >= first })
-}
-
-// atPos returns the number of the first change after which the position is at least pos, or 0 if
-// there is none. It does not read the segments, so it may return a later change in the same
-// segment.
-func (g *generation) atPos(pos uint64) (change uint64) {
-	for _, s := range g.log {
-		if s.pos >= pos && (change == 0 || s.last < change) {
-			change = s.last
-		}
-	}
-	for _, c := range g.copies {
-		if c.pos == pos && (change == 0 || c.change < change) {
-			change = c.change
-		}
-	}
-	return change
-}
-
-// atTime returns a target for the last change of g that was committed at or before t and whose
+// targetAt returns a target for the last change of g that was committed at or before t and whose
 // position is at most upTo. If there is no such change, the target's change field is 0.
-func (g *generation) atTime(ctx context.Context, c *client, when Moment, t time.Time, upTo uint64) (target, error) {
+func targetAt(ctx context.Context, c *client, g *generation, when Moment, t time.Time, upTo uint64) (target, error) {
 	to := target{g: g}
-	for _, f := range g.copies {
-		if !f.time.After(t) && f.pos <= upTo {
-			to.change, to.pos = f.change, f.pos
+	for _, f := range g.Copies {
+		if !f.Time.After(t) && f.Pos <= upTo {
+			to.change, to.pos = f.Change, f.Pos
 		}
 	}
 	beyond := uint64(math.MaxUint64) // a change that is known to go beyond upTo
-	for _, s := range g.log {
-		if s.pos > upTo {
-			beyond = min(beyond, s.last)
+	for _, s := range g.Log {
+		if s.Pos > upTo {
+			beyond = min(beyond, s.Last)
 		}
 	}
-	for _, s := range slices.Backward(g.log) {
-		if s.from.After(t) || s.last <= to.change || s.first >= beyond {
+	for _, s := range slices.Backward(g.Log) {
+		if s.From.After(t) || s.Last <= to.change || s.First >= beyond {
 			continue
 		}
-		if !s.to.After(t) && s.pos <= upTo {
-			to.change, to.pos = s.last, s.pos
+		if !s.To.After(t) && s.Pos <= upTo {
+			to.change, to.pos = s.Last, s.Pos
 			continue
 		}
-		changes, err := g.readFrom(ctx, c, s.first)
+		changes, err := g.ReadFrom(ctx, c, s.First)
 		if errors.Is(err, engine.ErrCorrupt) {
-			return to, &MomentError{Wanted: when, Why: err, Nearest: g.until(max(to.change, s.first-1))}
+			return to, &MomentError{Wanted: when, Why: err, Nearest: momentAfter(g, max(to.change, s.First-1))}
 		}
 		if err != nil {
 			return to, err
@@ -510,29 +469,29 @@ func (f *finder) routes(to target) (routes []route) {
 	var after []stretch
 	var direct []route
 	for g, last := to.g, to.change; g != nil; {
-		for _, c := range slices.Backward(g.copies) {
+		for _, c := range slices.Backward(g.Copies) {
 			r := route{g: g, copy: c, until: to.until}
-			if r.direct() && (g == to.g || c.change <= last) {
+			if r.direct() && (g == to.g || c.Change <= last) {
 				direct = append(direct, r)
 			}
-			if c.change > last || r.reached(c.pos) {
+			if c.Change > last || r.reached(c.Pos) {
 				continue
 			}
-			if c.change < last {
-				r.log = append(r.log, stretch{g, c.change + 1, last})
+			if c.Change < last {
+				r.log = append(r.log, stretch{g, c.Change + 1, last})
 			}
 			r.log = append(r.log, after...)
 			routes = append(routes, r)
 		}
-		s := f.starts[g]
+		s := f.Starts[g]
 		if s == nil || s.Follows == nil {
 			break
 		}
 		if s.Follows.First <= last {
 			after = append([]stretch{{g, s.Follows.First, last}}, after...)
 		}
-		before := f.named(s.Follows.Generation)
-		if before != nil && before.number >= g.number {
+		before := f.Named(s.Follows.Generation)
+		if before != nil && before.Number >= g.Number {
 			break
 		}
 		g, last = before, s.Follows.Change

@@ -74,16 +74,16 @@ const longestThinned = thinAfter + time.Hour
 // redundant reports whether p can be thinned out. before is the last earlier copy that stays, and
 // next is the copy after p.
 func (p *placed) redundant(before, next *placed) bool {
-	if before == nil || before.g != p.g || p.time.Sub(before.time).Abs() >= thinAfter {
+	if before == nil || before.g != p.g || p.Time.Sub(before.Time).Abs() >= thinAfter {
 		return false
 	}
-	return next.time.Sub(before.time) <= longestThinned && p.g.reach(before.change) >= p.change
+	return next.Time.Sub(before.Time) <= longestThinned && p.g.Reach(before.Change) >= p.Change
 }
 
 // copiesOf returns the full copies of all generations, oldest first.
 func copiesOf(all []*generation) (copies []placed) {
 	for _, g := range all {
-		for _, at := range g.copies {
+		for _, at := range g.Copies {
 			copies = append(copies, placed{g, at})
 		}
 	}
@@ -123,7 +123,7 @@ func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most
 func (p *pruner) remove(ctx context.Context, names []string, count *int) error {
 	var n atomic.Int64
 	err := inParallel(ctx, len(names), func(ctx context.Context, i int) error {
-		err := p.client.delete(ctx, names[i])
+		err := p.Client.Delete(ctx, names[i])
 		if err == nil {
 			n.Add(1)
 		}
@@ -135,17 +135,17 @@ func (p *pruner) remove(ctx context.Context, names []string, count *int) error {
 
 // copies removes the manifests of the full copies that are no longer kept.
 func (p *pruner) copies(ctx context.Context) error {
-	copies := copiesOf(p.all)
+	copies := copiesOf(p.All)
 	if len(copies) == 0 {
 		return nil
 	}
-	nows := p.nows(copies[len(copies)-1].time)
+	nows := p.nows(copies[len(copies)-1].Time)
 	stays := p.protected(nows[0].Add(p.idle), p.keep, max(p.keepFor, forgetAfter))
 	maps.Copy(stays, p.stays)
 	age := func(i int) time.Duration {
 		least := time.Duration(math.MaxInt64)
 		for _, now := range nows {
-			least = min(least, now.Add(p.idle).Sub(copies[i].time).Abs())
+			least = min(least, now.Add(p.idle).Sub(copies[i].Time).Abs())
 		}
 		return least
 	}
@@ -153,14 +153,14 @@ func (p *pruner) copies(ctx context.Context) error {
 	for i := 0; i < len(copies)-p.keep && (p.most == 0 || p.removed.Copies < p.most); i++ {
 		old := copies[i]
 		needed := min(age(i), age(i+1)) <= p.keepFor // A copy is also needed to restore the time until the next one.
-		if stays[old.g.object(old.name())] || needed && !(age(i) > thinAfter && old.redundant(before, &copies[i+1])) {
+		if stays[old.g.Object(old.Name())] || needed && !(age(i) > thinAfter && old.redundant(before, &copies[i+1])) {
 			before = &copies[i]
 			continue
 		}
-		if err := p.client.delete(ctx, old.g.object(old.name())); err != nil {
+		if err := p.Client.Delete(ctx, old.g.Object(old.Name())); err != nil {
 			return err
 		}
-		old.g.copies = slices.DeleteFunc(old.g.copies, func(at full) bool { return at == old.full })
+		old.g.Copies = slices.DeleteFunc(old.g.Copies, func(at full) bool { return at == old.full })
 		p.removed.Copies++
 		p.expired = p.expired || !needed
 	}
@@ -179,9 +179,9 @@ const forgetAfter = 30 * 24 * time.Hour
 // result also contains the time of its latest copy.
 func (f *finder) nows(last time.Time) []time.Time {
 	nows := []time.Time{last}
-	for _, end := range f.histories() {
-		if n := len(end.copies); n > 0 && end.copies[n-1].time.After(last) {
-			nows = append(nows, end.copies[n-1].time)
+	for _, end := range f.Histories() {
+		if n := len(end.Copies); n > 0 && end.Copies[n-1].Time.After(last) {
+			nows = append(nows, end.Copies[n-1].Time)
 		}
 	}
 	return nows
@@ -196,18 +196,18 @@ func (f *finder) nows(last time.Time) []time.Time {
 // not displace the copies that have those records.
 func (f *finder) protected(now time.Time, keep int, age time.Duration) map[string]bool {
 	stays := f.followedCopy(now, age)
-	for _, end := range append(f.histories(), f.salvagedEnds()...) {
-		if now.Sub(end.latestMoment(math.MaxUint64).Time) > age {
+	for _, end := range append(f.Histories(), f.salvagedEnds()...) {
+		if now.Sub(latestMoment(end, math.MaxUint64).Time) > age {
 			continue
 		}
 		own := map[string]bool{}
-		for _, g := range f.ancestors(end) {
+		for _, g := range f.Ancestors(end) {
 			if len(own) == keep {
 				break
 			}
-			for _, way := range f.routes(target{g: g, change: g.last()}) {
-				if len(own) < keep && way.copy.pos <= f.own(way.g, end) {
-					own[way.g.object(way.copy.name())] = true
+			for _, way := range f.routes(target{g: g, change: g.Last()}) {
+				if len(own) < keep && way.copy.Pos <= f.own(way.g, end) {
+					own[way.g.Object(way.copy.Name())] = true
 				}
 			}
 		}
@@ -222,19 +222,19 @@ func (f *finder) protected(now time.Time, keep int, age time.Duration) map[strin
 func (f *finder) uselessLogs(busy []string) map[*generation]uint64 {
 	useless := map[*generation]uint64{}
 	reached := map[string]bool{} // generations whose log has a full copy before its end
-	for i, g := range f.all {
-		s := f.starts[g]
-		if s == nil && g.started || slices.Contains(busy, busyName(g.opening)) { // Its start object is unreadable, or its first copy may be in progress.
-			reached[g.name] = true
+	for i, g := range f.All {
+		s := f.Starts[g]
+		if s == nil && g.Started || slices.Contains(busy, busyName(g.Opening)) { // Its start object is unreadable, or its first copy may be in progress.
+			reached[g.Name] = true
 			continue
 		}
 		fromBefore := s != nil && s.Follows != nil && reached[s.Follows.Generation]
-		reached[g.name] = fromBefore || len(g.copies) > 0
+		reached[g.Name] = fromBefore || len(g.Copies) > 0
 		switch {
 		case fromBefore:
-		case len(g.copies) > 0:
-			useless[g] = g.copies[0].change
-		case i < len(f.all)-1:
+		case len(g.Copies) > 0:
+			useless[g] = g.Copies[0].Change
+		case i < len(f.All)-1:
 			useless[g] = math.MaxUint64
 		}
 	}
@@ -244,19 +244,19 @@ func (f *finder) uselessLogs(busy []string) map[*generation]uint64 {
 // logs removes the segments that are useless because there is no earlier full copy to replay them
 // on. It also removes the generations that this leaves empty.
 func (p *pruner) logs(ctx context.Context) error {
-	busy, err := copiesInProgress(ctx, p.client)
+	busy, err := copiesInProgress(ctx, p.Client)
 	if err != nil {
 		return err
 	}
 	useless := p.uselessLogs(busy)
-	for _, g := range p.all {
+	for _, g := range p.All {
 		last, ok := useless[g]
 		if !ok {
 			continue
 		}
-		err := p.removeSegments(ctx, g, func(s segment) bool { return s.last <= last })
-		if err == nil && len(g.copies) == 0 {
-			err = p.client.delete(ctx, g.object(startName))
+		err := p.removeSegments(ctx, g, func(s segment) bool { return s.Last <= last })
+		if err == nil && len(g.Copies) == 0 {
+			err = p.Client.Delete(ctx, g.Object(startName))
 		}
 		if err != nil {
 			return err
@@ -267,26 +267,26 @@ func (p *pruner) logs(ctx context.Context) error {
 
 // unedited removes the uneditedHeader objects of the generations that no longer have a log.
 func (p *pruner) unedited(ctx context.Context) error {
-	names, err := p.client.list(ctx, uneditedIn)
+	names, err := p.Client.List(ctx, uneditedIn)
 	if err != nil {
 		return err
 	}
 	return p.remove(ctx, slices.DeleteFunc(names, func(name string) bool {
 		dir, ok := strings.CutPrefix(name, uneditedIn)
-		g := p.named(dir)
-		return !ok || parseGeneration(dir) == nil || g != nil && len(g.log) > 0
+		g := p.Named(dir)
+		return !ok || parseGeneration(dir) == nil || g != nil && len(g.Log) > 0
 	}), new(int))
 }
 
 // removeSegments removes the segments of a generation for which unused returns true.
 func (p *pruner) removeSegments(ctx context.Context, g *generation, unused func(segment) bool) error {
 	var names []string
-	for _, s := range g.log {
+	for _, s := range g.Log {
 		if unused(s) {
-			names = append(names, g.object(s.name()))
+			names = append(names, g.Object(s.Name()))
 		}
 	}
-	g.log = slices.DeleteFunc(g.log, unused)
+	g.Log = slices.DeleteFunc(g.Log, unused)
 	return p.remove(ctx, names, &p.removed.Segments)
 }
 
@@ -294,11 +294,11 @@ func (p *pruner) removeSegments(ctx context.Context, g *generation, unused func(
 // backup joins short segments into long ones and then deletes the short ones. They are left behind
 // if the process exits in between, or if the delete fails.
 func (p *pruner) covered(ctx context.Context) error {
-	for _, g := range p.all {
+	for _, g := range p.All {
 		var joins [][]segment // each is a segment, followed by the ones that it covers
-		for rest := g.log; len(rest) > 0; {
+		for rest := g.Log; len(rest) > 0; {
 			n := 1
-			for n < len(rest) && rest[n].last <= rest[0].last {
+			for n < len(rest) && rest[n].Last <= rest[0].Last {
 				n++
 			}
 			if n > 1 {
@@ -309,7 +309,7 @@ func (p *pruner) covered(ctx context.Context) error {
 		var mu sync.Mutex
 		unused := map[segment]bool{}
 		err := inParallel(ctx, len(joins), func(ctx context.Context, i int) error {
-			_, _, err := g.readSegment(ctx, p.client, &joins[i][0])
+			_, _, err := g.ReadSegment(ctx, p.Client, &joins[i][0])
 			if isMissing(err) || errors.Is(err, engine.ErrNewer) {
 				return nil
 			}
@@ -335,14 +335,14 @@ func (p *pruner) covered(ctx context.Context) error {
 // if one of its chunks is in the first list, the copy appears in the second list or in the third.
 // For a copy that begins later, see sweep.
 func (p *pruner) chunks(ctx context.Context) error {
-	_, expired, err := listPrunes(ctx, p.client)
+	_, expired, err := listPrunes(ctx, p.Client)
 	if err == nil {
 		_ = p.remove(ctx, expired, new(int)) // They do no harm, and a policy may deny access to them.
 	}
 	read := map[string]bool{}
 	for more := err == nil; more; clear(read) {
 		var unused map[string]bool
-		if unused, err = readChunks(ctx, p.client); err != nil {
+		if unused, err = readChunks(ctx, p.Client); err != nil {
 			return err
 		}
 		if err = p.dropUsed(ctx, unused, read); err != nil || p.removed.Busy || len(unused) == 0 {
@@ -356,21 +356,21 @@ func (p *pruner) chunks(ctx context.Context) error {
 // dropUsed takes the chunks that manifests refer to out of unused, or sets Pruned.Busy if it cannot
 // tell. It skips the manifests in read, and adds the others.
 func (p *pruner) dropUsed(ctx context.Context, unused, read map[string]bool) error {
-	busy, err := copiesInProgress(ctx, p.client)
+	busy, err := copiesInProgress(ctx, p.Client)
 	if p.removed.Busy = len(busy) > 0; err != nil || p.removed.Busy {
 		return err
 	}
-	all, err := readCatalog(ctx, p.client)
+	all, err := listGenerations(ctx, p.Client)
 	if err != nil {
 		return err
 	}
 	var mu sync.Mutex
-	copies := slices.DeleteFunc(copiesOf(all), func(at placed) bool { return read[at.g.object(at.name())] })
+	copies := slices.DeleteFunc(copiesOf(all), func(at placed) bool { return read[at.g.Object(at.Name())] })
 	err = inParallel(ctx, len(copies), func(ctx context.Context, i int) error {
-		_, chunks, err := copies[i].g.readCopy(ctx, p.client, &copies[i].full)
+		_, chunks, err := copies[i].g.ReadCopy(ctx, p.Client, &copies[i].full)
 		mu.Lock()
 		defer mu.Unlock()
-		read[copies[i].g.object(copies[i].name())] = true
+		read[copies[i].g.Object(copies[i].Name())] = true
 		for _, id := range chunks {
 			delete(unused, chunkName(id))
 		}

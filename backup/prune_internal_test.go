@@ -24,19 +24,19 @@ func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 	put := func(name string, header any, body []byte) {
 		object, err := encodeObject(header, body)
 		require.NoError(t, err)
-		require.NoError(t, c.put(ctx, name, object))
+		require.NoError(t, c.Put(ctx, name, object))
 	}
 	now := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
 	var before *generation
 	last := uint64(0)
 	for number := range uint64(1 + rng.IntN(6)) {
-		g := &generation{number: number + 1, opening: rng.Uint64()}
-		g.name = generationName(g.number, g.opening)
-		s := startHeader{Object: objectFor + "start" + format, Store: "x", Opening: g.opening}
+		g := &generation{Number: number + 1, Opening: rng.Uint64()}
+		g.Name = generationName(g.Number, g.Opening)
+		s := startHeader{Object: objectFor + "start" + format, Store: "x", Opening: g.Opening}
 		if before != nil && rng.IntN(3) > 0 {
-			s.Follows = &link{Generation: before.name, Change: last, First: 1}
+			s.Follows = &link{Generation: before.Name, Change: last, First: 1}
 		}
-		put(g.object(startName), &s, nil)
+		put(g.Object(startName), &s, nil)
 		last = 0
 		for range rng.IntN(12) {
 			if now = now.Add(time.Hour); rng.IntN(20) == 0 {
@@ -47,7 +47,7 @@ func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 				p.add(&engine.Change{Number: n, Time: now, Pos: n, Bytes: []byte("x")})
 			}
 			require.NoError(t, p.encode())
-			require.NoError(t, c.put(ctx, g.object(p.name()), p.object))
+			require.NoError(t, c.Put(ctx, g.Object(p.Name()), p.object))
 			if last += 2; rng.IntN(3) == 0 {
 				h := copyHeader{Object: objectFor + "copy" + format, Change: last, Pos: last, Time: now, Bytes: 2 * minChunk, Chunk: minChunk}
 				var chunks [][sha256.Size]byte
@@ -55,10 +55,10 @@ func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 					b := make([]byte, minChunk)
 					b[0] = byte(rng.IntN(50))
 					chunks = append(chunks, sha256.Sum256(b))
-					require.NoError(t, c.put(ctx, chunkName(chunks[len(chunks)-1]), b))
+					require.NoError(t, c.Put(ctx, chunkName(chunks[len(chunks)-1]), b))
 				}
-				at := full{h.Change, h.Pos, h.Time}
-				put(g.object(at.name()), &h, appendHashes(nil, chunks))
+				at := full{Change: h.Change, Pos: h.Pos, Time: h.Time}
+				put(g.Object(at.Name()), &h, appendHashes(nil, chunks))
 			}
 		}
 		before = g
@@ -72,25 +72,25 @@ func reachable(t *testing.T, c *client) map[string][]string {
 	f, err := newFinder(ctx, c)
 	require.NoError(t, err)
 	found := map[string][]string{}
-	for _, g := range f.all {
-		for change := uint64(1); change <= g.last(); change++ {
+	for _, g := range f.All {
+		for change := uint64(1); change <= g.Last(); change++ {
 			for _, r := range f.routes(target{g: g, change: change}) {
 				whole := true
 				for _, part := range r.log {
 					for n := part.first; n <= part.last; n++ {
-						_, err := part.g.readFrom(ctx, c, n)
+						_, err := part.g.ReadFrom(ctx, c, n)
 						whole = whole && err == nil
 					}
 				}
-				h, chunks, err := r.g.readCopy(ctx, c, &r.copy)
+				h, chunks, err := r.g.ReadCopy(ctx, c, &r.copy)
 				require.NoError(t, err)
 				for i := range chunks {
-					_, err := readChunk(ctx, c, chunks[i], h.length(i))
+					_, err := readChunk(ctx, c, chunks[i], h.Length(i))
 					require.NoError(t, err)
 				}
 				if whole {
-					moment := fmt.Sprint(g.name, " ", change)
-					found[moment] = append(found[moment], r.g.object(r.copy.name()))
+					moment := fmt.Sprint(g.Name, " ", change)
+					found[moment] = append(found[moment], r.g.Object(r.copy.Name()))
 				}
 			}
 		}
@@ -107,14 +107,14 @@ func TestPrune_Random(t *testing.T) {
 		c := newClient(&Memory{})
 		putRandomBackup(t, c, rng)
 		before := reachable(t, c)
-		all, err := readCatalog(t.Context(), c)
+		all, err := listGenerations(t.Context(), c)
 		require.NoError(t, err)
 		var copies []string
 		times := map[string]time.Time{}
 		for _, g := range all {
-			for _, at := range g.copies {
-				copies = append(copies, g.object(at.name()))
-				times[g.object(at.name())] = at.time
+			for _, at := range g.Copies {
+				copies = append(copies, g.Object(at.Name()))
+				times[g.Object(at.Name())] = at.Time
 			}
 		}
 		keep, most, keepFor := 1+rng.IntN(4), rng.IntN(3), time.Duration(rng.IntN(100))*time.Hour
@@ -124,7 +124,7 @@ func TestPrune_Random(t *testing.T) {
 		if most > 0 {
 			assert.LessOrEqual(t, p.Copies, most)
 		}
-		names, err := c.list(t.Context(), generationsIn)
+		names, err := c.List(t.Context(), generationsIn)
 		require.NoError(t, err)
 		stays := map[string]bool{}
 		for _, name := range names {
@@ -145,7 +145,7 @@ func TestPrune_Random(t *testing.T) {
 			}
 		}
 		for most == 0 {
-			left, err := readCatalog(t.Context(), c)
+			left, err := listGenerations(t.Context(), c)
 			require.NoError(t, err)
 			again, err := prune(t.Context(), c, keep, keepFor, 0)
 			require.NoError(t, err)
@@ -166,20 +166,20 @@ func TestPrune_Thinning(t *testing.T) {
 		{[]int{0, 22, 23, 47, 48, 72, 100}, []int{0, 23, 47, 72, 100}},
 	} {
 		at := func(hour int) time.Time { return firstTime.Add(time.Duration(hour) * time.Hour) }
-		g := generation{name: generationName(1, 1)}
-		log := segment{first: 1, last: 101, pos: 101, from: at(0), to: at(100)}
-		target := &Memory{Objects: map[string][]byte{g.object(log.name()): nil}}
+		g := generation{Name: generationName(1, 1)}
+		log := segment{First: 1, Last: 101, Pos: 101, From: at(0), To: at(100)}
+		target := &Memory{Objects: map[string][]byte{g.Object(log.Name()): nil}}
 		for _, hour := range test.hours {
-			c := full{uint64(hour + 1), uint64(hour + 1), at(hour)}
-			target.Objects[g.object(c.name())] = nil
+			c := full{Change: uint64(hour + 1), Pos: uint64(hour + 1), Time: at(hour)}
+			target.Objects[g.Object(c.Name())] = nil
 		}
 		f, err := newFinder(t.Context(), newClient(target))
 		require.NoError(t, err)
 		p := pruner{finder: f, keep: 1, keepFor: 1000 * time.Hour}
 		require.NoError(t, p.copies(t.Context()))
 		var left []int
-		for _, c := range f.all[0].copies {
-			left = append(left, int(c.change-1))
+		for _, c := range f.All[0].Copies {
+			left = append(left, int(c.Change-1))
 		}
 		assert.Equal(t, test.want, left)
 	}
@@ -192,16 +192,16 @@ func TestPrune_Busy(t *testing.T) {
 	chunk := make([]byte, minChunk)
 	name := chunkName(sha256.Sum256(chunk))
 	for age, stays := range map[time.Duration]bool{time.Hour: true, 25 * time.Hour: false} {
-		require.NoError(t, c.put(t.Context(), name, chunk))
-		require.NoError(t, c.put(t.Context(), busyName(1), []byte(time.Now().Add(-age).Format(time.RFC3339))))
-		p, err := Prune(t.Context(), c.to, 1, 0)
+		require.NoError(t, c.Put(t.Context(), name, chunk))
+		require.NoError(t, c.Put(t.Context(), busyName(1), []byte(time.Now().Add(-age).Format(time.RFC3339))))
+		p, err := Prune(t.Context(), c.Target, 1, 0)
 		require.NoError(t, err)
 		assert.Equal(t, stays, p.Busy)
 		there, err := readChunks(t.Context(), c)
 		require.NoError(t, err)
 		assert.Equal(t, stays, there[name])
 	}
-	_, err := Prune(t.Context(), c.to, 0, 0)
+	_, err := Prune(t.Context(), c.Target, 0, 0)
 	assert.ErrorContains(t, err, "at least one")
 }
 
@@ -210,19 +210,19 @@ func TestPrune_Busy(t *testing.T) {
 func TestPrune_Covered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := &Bucket{Latency: time.Second}
-		c, g := newClient(target), generation{name: generationName(1, 1)}
+		c, g := newClient(target), generation{Name: generationName(1, 1)}
 		put := func(first, last uint64) string {
 			var p packed
 			for n := first; n <= last; n++ {
 				p.add(&engine.Change{Number: n, Time: firstTime, Pos: n, Bytes: []byte("x")})
 			}
 			require.NoError(t, p.encode())
-			require.NoError(t, c.put(t.Context(), g.object(p.name()), p.object))
-			return g.object(p.name())
+			require.NoError(t, c.Put(t.Context(), g.Object(p.Name()), p.object))
+			return g.Object(p.Name())
 		}
 		stay := []string{"archive/games/00/a", "lease", "probe", put(1, 64), put(64, 65), put(66, 67), put(66, 66), put(67, 67), put(68, 68)}
 		for _, name := range append(stay[:3:3], stay[5]) {
-			require.NoError(t, c.put(t.Context(), name, []byte("something else")))
+			require.NoError(t, c.Put(t.Context(), name, []byte("something else")))
 		}
 		for n := range uint64(64) {
 			put(n+1, n+1)
@@ -248,11 +248,11 @@ func TestPrune_Covered(t *testing.T) {
 
 // TestGapsAfter ignores the holes that an interrupted prune leaves before the first full copy.
 func TestGapsAfter(t *testing.T) {
-	log := []segment{{first: 1, last: 1}, {first: 3, last: 4}, {first: 7, last: 7}}
-	uncopied, copied := &generation{log: log}, &generation{log: log, copies: []full{{change: 4}}}
-	assert.Empty(t, uncopied.gapsAfter(math.MaxUint64))
-	assert.Equal(t, copied.gaps()[1:], copied.gapsAfter(4))
-	assert.Len(t, uncopied.gapsAfter(0), 2)
+	log := []segment{{First: 1, Last: 1}, {First: 3, Last: 4}, {First: 7, Last: 7}}
+	uncopied, copied := &generation{Log: log}, &generation{Log: log, Copies: []full{{Change: 4}}}
+	assert.Empty(t, gapsAfter(uncopied, math.MaxUint64))
+	assert.Equal(t, gapsOf(copied)[1:], gapsAfter(copied, 4))
+	assert.Len(t, gapsAfter(uncopied, 0), 2)
 }
 
 // TestCheck_InterruptedPrune removes each segment in turn, as a prune that is killed may do. Check
@@ -287,28 +287,28 @@ func TestCheck_InterruptedPrune(t *testing.T) {
 	var before string
 	for i, spec := range generations {
 		number := uint64(i + 1)
-		g := generation{name: generationName(number, number)}
+		g := generation{Name: generationName(number, number)}
 		s := startHeader{Object: objectFor + "start" + format, Store: "x", Opening: number}
 		if spec.follows {
 			s.Follows = &link{Generation: before, Change: 5, First: 1}
 		}
-		put(g.object(startName), &s, nil)
+		put(g.Object(startName), &s, nil)
 		for n := uint64(1); n <= 5; n++ {
 			c := engine.Change{Number: n, Time: firstTime, Pos: 5*number + n, Bytes: []byte("x")}
 			var p packed
 			p.add(&c)
 			require.NoError(t, p.encode())
-			require.NoError(t, target.Put(ctx, g.object(p.name()), p.object))
+			require.NoError(t, target.Put(ctx, g.Object(p.Name()), p.object))
 			if n > 1 && n < 5 { // A missing first or last segment leaves no gap.
-				needed[g.object(p.name())] = n > spec.useless
+				needed[g.Object(p.Name())] = n > spec.useless
 			}
 			if n == spec.copy {
 				h := copyHeader{Object: objectFor + "copy" + format, Change: n, Pos: c.Pos, Time: c.Time, Bytes: minChunk, Chunk: minChunk}
-				at := full{h.Change, h.Pos, h.Time}
-				put(g.object(at.name()), &h, appendHashes(nil, [][sha256.Size]byte{id}))
+				at := full{Change: h.Change, Pos: h.Pos, Time: h.Time}
+				put(g.Object(at.Name()), &h, appendHashes(nil, [][sha256.Size]byte{id}))
 			}
 		}
-		before = g.name
+		before = g.Name
 	}
 	pruned := target.Copied()
 	_, err := Prune(ctx, pruned, len(generations), 0)
@@ -337,25 +337,25 @@ func TestCheck_InterruptedPrune(t *testing.T) {
 
 // TestNames checks that names that do not have the form of an object's name are ignored.
 func TestNames(t *testing.T) {
-	g := generation{name: generationName(12, 5)}
+	g := generation{Name: generationName(12, 5)}
 	now := time.Date(2026, 12, 21, 5, 11, 47, 123456000, time.UTC)
-	s := segment{1, 64, 120, now, now.Add(time.Second)}
-	f := full{64, 120, now}
-	g.add(s.name())
-	g.add(f.name())
-	assert.Equal(t, []segment{s}, g.log)
-	assert.Equal(t, []full{f}, g.copies)
-	for _, name := range []string{s.name(), f.name()} {
+	s := segment{First: 1, Last: 64, Pos: 120, From: now, To: now.Add(time.Second)}
+	f := full{Change: 64, Pos: 120, Time: now}
+	g.Add(s.Name())
+	g.Add(f.Name())
+	assert.Equal(t, []segment{s}, g.Log)
+	assert.Equal(t, []full{f}, g.Copies)
+	for _, name := range []string{s.Name(), f.Name()} {
 		for i := range name {
-			g.add(name[:i])
-			g.add(name[:i] + "x" + name[i:])
+			g.Add(name[:i])
+			g.Add(name[:i] + "x" + name[i:])
 			if name[i] != '0' {
-				g.add(strings.Replace(name, name[i:], "", 1))
+				g.Add(strings.Replace(name, name[i:], "", 1))
 			}
 		}
 	}
-	assert.Len(t, g.log, 1)
-	assert.Len(t, g.copies, 1)
+	assert.Len(t, g.Log, 1)
+	assert.Len(t, g.Copies, 1)
 	assert.Nil(t, parseGeneration("12-5"))
-	assert.Equal(t, uint64(12), parseGeneration(g.name).number)
+	assert.Equal(t, uint64(12), parseGeneration(g.Name).Number)
 }

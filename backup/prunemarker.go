@@ -42,7 +42,7 @@ func pruningName(at time.Time, id uint64) string {
 
 // listPrunes returns the names of the markers of prunes.
 func listPrunes(ctx context.Context, c *client) (current, expired []string, err error) {
-	names, err := c.list(ctx, pruningIn)
+	names, err := c.List(ctx, pruningIn)
 	if errors.Is(err, fs.ErrPermission) { // The bucket's policy may name only the older directories.
 		return nil, nil, nil
 	}
@@ -75,15 +75,15 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	defer cancel()
 	// A prune must also work on a target that is full, or with credentials that can only delete.
 	// It then relies on the server's periodic check, which replaces a copy that lacks a chunk.
-	_ = p.client.put(announce, name, marker)
+	_ = p.Client.Put(announce, name, marker)
 
 	var open, removed atomic.Int64 // deletes that may yet take effect, and chunks that are gone
 	if err = p.dropUsed(round, unused, read); err == nil && !p.removed.Busy {
 		names := slices.Collect(maps.Keys(unused))
 		err = inParallel(round, len(names), func(ctx context.Context, i int) error {
-			_, err := call(ctx, p.client, &request{method: "delete", name: names[i]}, func(context.Context) (struct{}, error) {
+			_, err := call(ctx, p.Client, &request{Method: "delete", Name: names[i]}, func(context.Context) (struct{}, error) {
 				open.Add(1)
-				err := p.client.to.Delete(round, names[i]) // A slow try goes on, so that its outcome is known.
+				err := p.Client.Target.Delete(round, names[i]) // A slow try goes on, so that its outcome is known.
 				if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
 					open.Add(-1)
 				}
@@ -99,8 +99,8 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	for end := time.Now().Add(time.Second); open.Load() > 0 && time.Now().Before(end) && round.Err() == nil; {
 		_ = pace.Rest(round, 10*time.Millisecond)
 	}
-	if round.Err() == nil && open.Load() == 0 && errors.Is(p.client.delete(round, name), fs.ErrPermission) {
-		_ = p.client.put(round, name, nil) // After any failure, the marker expires.
+	if round.Err() == nil && open.Load() == 0 && errors.Is(p.Client.Delete(round, name), fs.ErrPermission) {
+		_ = p.Client.Put(round, name, nil) // After any failure, the marker expires.
 	}
 	if err != nil && round.Err() != nil && ctx.Err() == nil && removed.Load() > 0 {
 		return true, nil
@@ -136,7 +136,7 @@ func doomedChunks(ctx context.Context, c *client) (map[string]bool, error) {
 	}
 	doomed := map[string]bool{}
 	for _, name := range markers {
-		err := c.read(ctx, name, maxManifest, func(b []byte) error {
+		err := c.Read(ctx, name, maxManifest, func(b []byte) error {
 			b, err := decodeObject(b, "pruning", &pruningHeader{})
 			for chunk := range strings.FieldsSeq(string(b)) {
 				doomed[chunk] = true

@@ -69,7 +69,7 @@ func TestPrune_ConcurrentCopy(t *testing.T) {
 				}()
 				synctest.Wait()
 				b, began := New(filepath.Join(dir, "game.db"), Options{Target: target}, nil), time.Now()
-				b.writer.g = generation{name: generationName(1, 1), number: 1, opening: 1}
+				b.writer.g = generation{Name: generationName(1, 1), Number: 1, Opening: 1}
 				copies := newCopier(b, copiesUpTo(5), dir, 0)
 				require.NoError(t, copies.make(t.Context()))
 				assert.Equal(t, c.waits, time.Since(began) >= c.delay)

@@ -53,8 +53,8 @@ func (c *copier) lastEdited(h *copyHeader, first bool) time.Time {
 // Like purged data, they stay in the backup until the full copy before them expires.
 func (f *finder) rolledBack(g, earlier *generation) bool {
 	for g != earlier {
-		link := f.starts[g].Follows
-		if g = f.named(link.Generation); link.Change < g.last() {
+		link := f.Starts[g].Follows
+		if g = f.Named(link.Generation); link.Change < g.Last() {
 			return true
 		}
 	}
@@ -69,24 +69,14 @@ func keepsEdited(f *finder, ways []route, keep int, edited time.Time) bool {
 	if edited.IsZero() {
 		return false
 	}
-	if len(ways) < keep && len(ways) < len(copiesOf(f.all)) {
+	if len(ways) < keep && len(ways) < len(copiesOf(f.All)) {
 		return true // Copies of other generations are among the latest.
 	}
 	oldest := &ways[min(keep, len(ways))-1]
 	straddles := func(s segment) bool {
-		return s.last > oldest.copy.change && s.from.Before(edited) && s.first <= oldest.copy.change
+		return s.Last > oldest.copy.Change && s.From.Before(edited) && s.First <= oldest.copy.Change
 	}
-	return oldest.copy.time.Before(edited) || slices.ContainsFunc(oldest.g.log, straddles)
-}
-
-// uneditedHeader is the header of an "unedited" object. It states that none of a generation's changes
-// from First to Last is an edit. In the log, an edit looks the same as the snapshots that Close
-// stores. Without this object, the next generation would have to assume an edit, and make full
-// copies after every restart.
-type uneditedHeader struct {
-	Object string `json:"object"`
-	First  uint64 `json:"first"`
-	Last   uint64 `json:"last"`
+	return oldest.copy.Time.Before(edited) || slices.ContainsFunc(oldest.g.Log, straddles)
 }
 
 // storeUnedited stores this generation's "unedited" object (see uneditedHeader), provided that no
@@ -94,25 +84,12 @@ type uneditedHeader struct {
 func (c *copier) storeUnedited(ctx context.Context) {
 	b := c.backup
 	b.mu.Lock()
-	h := uneditedHeader{objectFor + "unedited" + format, max(c.latest.unedited, c.checks.unwatched) + 1, b.tails.last}
+	h := uneditedHeader{Object: objectFor + "unedited" + format, First: max(c.latest.unedited, c.checks.unwatched) + 1, Last: b.tails.last}
 	b.mu.Unlock()
 	if s := b.Stats(); s.Incomplete || s.Waiting > 0 || h.First > h.Last || b.edited(h.First, h.Last) {
 		return
 	}
 	if object, err := encodeObject(&h, nil); err == nil {
-		_ = c.client.onFailure(nil).put(ctx, uneditedIn+b.writer.g.name, object) // A failure only causes extra full copies.
+		_ = c.client.OnFailure(nil).Put(ctx, uneditedIn+b.writer.g.Name, object) // A failure only causes extra full copies.
 	}
-}
-
-// readUnedited returns the range of g's changes that is known to contain no edit. The range is
-// empty if g has no readable "unedited" object.
-func (g *generation) readUnedited(ctx context.Context, c *client) (h uneditedHeader) {
-	b, err := c.get(ctx, uneditedIn+g.name, maxStart)
-	if err == nil {
-		_, err = decodeObject(b, "unedited", &h)
-	}
-	if err != nil {
-		return uneditedHeader{}
-	}
-	return h
 }

@@ -28,27 +28,27 @@ var (
 
 // placedSegment is a segment and its generation.
 type placedSegment struct {
-	g *generation
+	Generation *generation
 	segment
 }
 
 // fetched is the result of reading a segment.
 type fetched struct {
 	placedSegment
-	changes []engine.Change
-	err     error
+	Changes []engine.Change
+	Err     error
 }
 
 func (f *fetched) bytes() (n int) {
-	for i := range f.changes {
-		n += len(f.changes[i].Bytes) + changeMemory
+	for i := range f.Changes {
+		n += len(f.Changes[i].Bytes) + changeMemory
 	}
 	return n
 }
 
 // readAhead reads segments concurrently and delivers them in order.
 type readAhead struct {
-	results chan *fetched // closed after the last one, or when the context is done
+	Results chan *fetched // closed after the last one, or when the context is done
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
@@ -56,19 +56,19 @@ type readAhead struct {
 // startReadAhead starts reading the segments in plan in the background. The caller must call stop
 // on the result.
 func startReadAhead(ctx context.Context, c *client, plan []placedSegment) *readAhead {
-	a := &readAhead{results: make(chan *fetched)}
+	a := &readAhead{Results: make(chan *fetched)}
 	ctx, a.cancel = context.WithCancel(ctx)
 	a.running.Go(func() { a.run(ctx, c, plan) })
 	return a
 }
 
-func (a *readAhead) stop() {
+func (a *readAhead) Stop() {
 	a.cancel()
 	a.running.Wait()
 }
 
 func (a *readAhead) run(ctx context.Context, c *client, plan []placedSegment) {
-	defer close(a.results)
+	defer close(a.Results)
 	var window []*fetched       // requested and not yet taken
 	sizes := map[*fetched]int{} // the sizes of the segments in window that have arrived
 	arrived := make(chan *fetched, segmentRequests)
@@ -84,14 +84,14 @@ func (a *readAhead) run(ctx context.Context, c *client, plan []placedSegment) {
 			f := &fetched{placedSegment: plan[0]}
 			window = append(window, f)
 			a.running.Go(func() {
-				_, f.changes, f.err = f.g.readSegment(ctx, c, &f.segment)
+				_, f.Changes, f.Err = f.Generation.ReadSegment(ctx, c, &f.segment)
 				arrived <- f
 			})
 		}
 		first := window[0]
 		var results chan<- *fetched
 		if _, ok := sizes[first]; ok {
-			results = a.results
+			results = a.Results
 		}
 		select {
 		case f := <-arrived:

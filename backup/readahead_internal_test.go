@@ -23,11 +23,11 @@ func TestReadAhead_Limits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				bucket, g := &Bucket{}, &generation{name: generationName(1, 1)}
+				bucket, g := &Bucket{}, &generation{Name: generationName(1, 1)}
 				s := putSegment(t, bucket, g, engine.Change{Number: 1, Time: firstTime, Bytes: make([]byte, test.bytes)})
 				plan := make([]placedSegment, 2*aheadSegments)
 				for i := range plan {
-					plan[i] = placedSegment{g, s}
+					plan[i] = placedSegment{Generation: g, segment: s}
 				}
 				bucket.Latency = time.Millisecond
 				var a *readAhead
@@ -35,11 +35,11 @@ func TestReadAhead_Limits(t *testing.T) {
 					a = startReadAhead(t.Context(), newClient(bucket), plan)
 					time.Sleep(time.Second)
 				})
-				defer a.stop()
+				defer a.Stop()
 				assert.GreaterOrEqual(t, used.Get, test.least)
 				assert.LessOrEqual(t, used.Get, test.most)
 				used = bucket.During(func() {
-					require.NoError(t, (<-a.results).err)
+					require.NoError(t, (<-a.Results).Err)
 					time.Sleep(time.Second)
 				})
 				assert.Equal(t, 1, used.Get, "taking a segment makes room for the next")
@@ -73,17 +73,17 @@ func TestDownload_RepeatedChunks(t *testing.T) {
 // TestFindEdits_Parallel looks for edits in the long log of a rolled-back file.
 func TestFindEdits_Parallel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		bucket, g := &Bucket{}, &generation{name: generationName(1, 1)}
+		bucket, g := &Bucket{}, &generation{Name: generationName(1, 1)}
 		for n := range uint64(640) {
 			change := engine.Change{Number: n + 1, Pos: 7, Time: firstTime, Bytes: []byte{'v'}}
 			if n == 639 {
 				change.Bytes[0] = groupChange
 			}
-			g.log = append(g.log, putSegment(t, bucket, g, change))
+			g.Log = append(g.Log, putSegment(t, bucket, g, change))
 		}
 		bucket.Latency = time.Millisecond
 		began := time.Now()
-		edited, err := g.hasEdits(t.Context(), newClient(bucket), 7, uneditedHeader{})
+		edited, err := g.HasEdits(t.Context(), newClient(bucket), 7, uneditedHeader{})
 		require.NoError(t, err)
 		assert.True(t, edited)
 		assert.LessOrEqual(t, time.Since(began), 22*time.Millisecond)
@@ -93,24 +93,24 @@ func TestFindEdits_Parallel(t *testing.T) {
 // quietLog returns a finder for generations that continue each other and have the given number of
 // one-change segments each.
 func quietLog(generations, segments int) *finder {
-	f := &finder{starts: map[*generation]*startHeader{}, eras: map[*generation][]engine.Era{}, edited: map[*generation]bool{}}
+	f := &finder{newCatalog(nil, nil)}
 	var eras []engine.Era
 	var pos uint64
 	for n := range uint64(generations) {
-		g := &generation{name: generationName(n+1, n+1), number: n + 1, opening: n + 1, started: true}
-		eras = append(eras, engine.Era{ID: g.opening, After: pos})
-		f.starts[g] = &startHeader{Pos: pos, eras: eras}
+		g := &generation{Name: generationName(n+1, n+1), Number: n + 1, Opening: n + 1, Started: true}
+		eras = append(eras, engine.Era{ID: g.Opening, After: pos})
+		f.Starts[g] = &startHeader{Pos: pos, Eras: eras}
 		if n == 0 {
-			g.copies = []full{{change: 1, pos: 1, time: firstTime}}
+			g.Copies = []full{{Change: 1, Pos: 1, Time: firstTime}}
 		} else {
-			f.starts[g].Follows = &link{Generation: f.all[n-1].name, Change: uint64(segments), First: 1}
+			f.Starts[g].Follows = &link{Generation: f.All[n-1].Name, Change: uint64(segments), First: 1}
 		}
 		for change := range uint64(segments) {
 			pos++
 			at := firstTime.Add(time.Duration(pos) * time.Second)
-			g.log = append(g.log, segment{first: change + 1, last: change + 1, pos: pos, from: at, to: at})
+			g.Log = append(g.Log, segment{First: change + 1, Last: change + 1, Pos: pos, From: at, To: at})
 		}
-		f.all = append(f.all, g)
+		f.All = append(f.All, g)
 	}
 	return f
 }

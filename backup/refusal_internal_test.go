@@ -19,10 +19,10 @@ import (
 // error is permanent.
 func TestClient_TriesAgain(t *testing.T) {
 	calls := map[string]func(ctx context.Context, c *client) error{
-		"put":    func(ctx context.Context, c *client) error { return c.put(ctx, "a", []byte("b")) },
-		"get":    func(ctx context.Context, c *client) error { _, err := c.get(ctx, "a", 1); return err },
-		"list":   func(ctx context.Context, c *client) error { _, err := c.list(ctx, ""); return err },
-		"delete": func(ctx context.Context, c *client) error { return c.delete(ctx, "a") },
+		"put":    func(ctx context.Context, c *client) error { return c.Put(ctx, "a", []byte("b")) },
+		"get":    func(ctx context.Context, c *client) error { _, err := c.Get(ctx, "a", 1); return err },
+		"list":   func(ctx context.Context, c *client) error { _, err := c.List(ctx, ""); return err },
+		"delete": func(ctx context.Context, c *client) error { return c.Delete(ctx, "a") },
 	}
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestClient_TriesAgain(t *testing.T) {
 					})
 				}
 				var told error
-				c := newClient(target).onFailure(func(err error) { told = err })
+				c := newClient(target).OnFailure(func(err error) { told = err })
 				refuse(reportAfter, ErrTransient)
 				require.NoError(t, call(t.Context(), c))
 				assert.EqualValues(t, reportAfter+1, tries.Load())
@@ -56,7 +56,7 @@ func TestClient_TriesAgain(t *testing.T) {
 				assert.ErrorIs(t, err, context.DeadlineExceeded)
 
 				never := newClient(target)
-				never.doubt = 5 * time.Millisecond
+				never.Doubt = 5 * time.Millisecond
 				assert.ErrorIs(t, call(t.Context(), never), ErrTransient, "it has never worked: the settings may be wrong")
 			})
 		})
@@ -93,7 +93,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 	for _, from := range []int{20, 20, 1} {
 		refuseFrom(from)
 		require.ErrorIs(t, store(c), fs.ErrPermission)
-		require.Eventually(t, func() bool { return c.client.running.Load() == 0 }, time.Minute, time.Millisecond, "abandoned calls may still store chunks")
+		require.Eventually(t, func() bool { return c.client.Running.Load() == 0 }, time.Minute, time.Millisecond, "abandoned calls may still store chunks")
 	}
 	reads := 0
 	target.SetFault(func(_ int, what, _ string, b []byte) ([]byte, error) {
@@ -112,7 +112,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 		again += target.Puts[name] - 1
 		half = name
 	}
-	assert.LessOrEqual(t, again, 3*copyWorkers, "only chunks that were in flight when another one was rejected may be stored again")
+	assert.LessOrEqual(t, again, 3*concurrency, "only chunks that were in flight when another one was rejected may be stored again")
 	puts := maps.Clone(target.Puts)
 	target.Objects[half] = target.Objects[half][:10]
 	require.NoError(t, store(copierTo(target)))

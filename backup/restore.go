@@ -158,9 +158,9 @@ func (r *restorer) restorePastLeftovers(ctx context.Context, f *finder) error {
 // copyNames returns the object names of all full copies.
 func (f *finder) copyNames() map[string]bool {
 	names := map[string]bool{}
-	for _, g := range f.all {
-		for _, c := range g.copies {
-			names[g.object(c.name())] = true
+	for _, g := range f.All {
+		for _, c := range g.Copies {
+			names[g.Object(c.Name())] = true
 		}
 	}
 	return names
@@ -175,7 +175,7 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 		return err
 	}
 	if r.origin.Opening != 0 {
-		r.when.Generation = f.ofOpening(&r.origin).name
+		r.when.Generation = f.OfOpening(&r.origin).Name
 	}
 	to, err := f.find(ctx, r.when)
 	if err != nil {
@@ -218,19 +218,19 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 // date in the future would let it replace later changes too, so the present is the limit.
 func (r *restorer) mark(f *finder, to target, path string) error {
 	change := r.applied.change
-	if to.until > 0 || to.change < to.g.last() || len(r.report.Skipped) > 0 || !slices.Contains(f.histories(), to.g) {
+	if to.until > 0 || to.change < to.g.Last() || len(r.report.Skipped) > 0 || !slices.Contains(f.Histories(), to.g) {
 		change = 0
 	}
 	var seen time.Time
-	for _, g := range f.all {
-		if m := g.latestMoment(math.MaxUint64); m != nil && m.Time.After(seen) {
+	for _, g := range f.All {
+		if m := latestMoment(g, math.MaxUint64); m != nil && m.Time.After(seen) {
 			seen = m.Time
 		}
 	}
 	if now := time.Now(); seen.After(now) {
 		seen = now
 	}
-	return boltbridge.MarkRestored(path, r.applied.g.opening, change, seen.Add(time.Microsecond))
+	return boltbridge.MarkRestored(path, r.applied.g.Opening, change, seen.Add(time.Microsecond))
 }
 
 // tryRoutes tries the routes in order until one succeeds. It writes the restored database to the
@@ -246,7 +246,7 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 			inCopy = cmp.Or(inCopy, err)
 		case errors.As(err, new(*copyError)):
 			inCopy, r.report.Skipped = err, append(r.report.Skipped, err.Error())
-			r.corrupt = append(r.corrupt, routes[i].g.object(routes[i].copy.name()))
+			r.corrupt = append(r.corrupt, routes[i].g.Object(routes[i].copy.Name()))
 		case errors.As(err, new(*MomentError)):
 			inLog = err
 		default:
@@ -260,11 +260,11 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 // latest earlier point that has a route.
 func (r *restorer) noRouteError(ctx context.Context, f *finder, to target, why error) error {
 	e := &MomentError{Wanted: r.when, Why: why}
-	for _, g := range f.ancestors(to.g) {
-		if g == to.g || g.pos() > min(to.pos, f.own(g, to.g)) || !r.hasCopy(ctx, f.routes(target{g: g, change: g.last()})) {
+	for _, g := range f.Ancestors(to.g) {
+		if g == to.g || g.Pos() > min(to.pos, f.own(g, to.g)) || !r.hasCopy(ctx, f.routes(target{g: g, change: g.Last()})) {
 			continue
 		}
-		if e.Nearest = g.latestIntactMoment(ctx, r.client); e.Nearest != nil {
+		if e.Nearest = latestIntactMoment(ctx, r.client, g); e.Nearest != nil {
 			break
 		}
 	}
@@ -278,15 +278,15 @@ func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 	if !ok || e.Nearest != nil || errors.As(err, new(*HistoriesError)) {
 		return err
 	}
-	end := f.named(r.when.Generation)
-	for _, g := range f.all {
-		for _, at := range g.copies {
-			later := at.pos >= r.when.Pos
+	end := f.Named(r.when.Generation)
+	for _, g := range f.All {
+		for _, at := range g.Copies {
+			later := at.Pos >= r.when.Pos
 			if r.when.Pos == 0 {
-				later = !r.when.Time.IsZero() && at.time.After(r.when.Time)
+				later = !r.when.Time.IsZero() && at.Time.After(r.when.Time)
 			}
-			if later && (end == nil || slices.Contains(f.history(end), g) && at.pos <= f.own(g, end)) && r.hasCopy(ctx, []route{{g: g, copy: at}}) {
-				e.First = &Moment{Generation: g.name, Pos: at.pos, Time: at.time}
+			if later && (end == nil || slices.Contains(f.History(end), g) && at.Pos <= f.own(g, end)) && r.hasCopy(ctx, []route{{g: g, copy: at}}) {
+				e.First = &Moment{Generation: g.Name, Pos: at.Pos, Time: at.Time}
 				return err
 			}
 		}
@@ -297,8 +297,8 @@ func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 // hasCopy reports whether one of the routes begins with a full copy that was stored completely.
 func (r *restorer) hasCopy(ctx context.Context, routes []route) bool {
 	return slices.ContainsFunc(routes, func(way route) bool {
-		_, _, err := way.g.readCopy(ctx, r.client, &way.copy)
-		return err == nil && !slices.Contains(r.corrupt, way.g.object(way.copy.name()))
+		_, _, err := way.g.ReadCopy(ctx, r.client, &way.copy)
+		return err == nil && !slices.Contains(r.corrupt, way.g.Object(way.copy.Name()))
 	})
 }
 
@@ -322,7 +322,7 @@ func copyFailure(ctx context.Context, err error) error {
 // follow restores one route into the file to: it downloads the route's full copy and replays the
 // route's log on it. It starts reading the log while the copy's chunks are still being downloaded.
 func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
-	h, hashes, err := way.g.readCopy(ctx, r.client, &way.copy)
+	h, hashes, err := way.g.ReadCopy(ctx, r.client, &way.copy)
 	if err != nil {
 		return copyFailure(ctx, err)
 	}
@@ -330,7 +330,7 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 		return &copyError{fmt.Errorf("%w (%s)", errEdited, h.Time.Format(time.RFC3339Nano))}
 	}
 	file := newDownload(&h, hashes)
-	log, err := readRoute(ctx, r.client, way, func(segments int) error { return r.client.expect(ctx, len(file.chunks)+segments) })
+	log, err := readRoute(ctx, r.client, way, func(segments int) error { return r.client.Expect(ctx, len(file.chunks)+segments) })
 	if err != nil {
 		return err
 	}
@@ -339,7 +339,7 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 		return copyFailure(ctx, err)
 	}
 	r.logErr, r.applied = nil, target{g: way.g, change: h.Change}
-	r.last = &Moment{Generation: way.g.name, Pos: h.Pos, Time: h.Time}
+	r.last = &Moment{Generation: way.g.Name, Pos: h.Pos, Time: h.Time}
 	r.before = r.last
 	r.report.Copy, r.report.Machines, r.report.Bytes, r.report.Changes = h.Time, h.Machines, h.Bytes, 0
 	if len(way.log) > 0 {
@@ -371,7 +371,7 @@ func (r *restorer) changes(ctx context.Context, log *routeReader) iter.Seq2[engi
 		for i, part := range way.log {
 			for next := part.first; next <= part.last && !way.reached(r.last.Pos); {
 				changes, err := log.read(ctx, i, next)
-				if errors.Is(err, errIncomplete) && r.when == (Moment{}) && i == len(way.log)-1 && part.g.endsWith(next) {
+				if errors.Is(err, errIncomplete) && r.when == (Moment{}) && i == len(way.log)-1 && part.g.EndsWith(next) {
 					r.report.Missing = err.Error()
 					return
 				}
@@ -393,7 +393,7 @@ func (r *restorer) changes(ctx context.Context, log *routeReader) iter.Seq2[engi
 						return
 					}
 					next, r.applied = c.Number+1, target{g: part.g, change: c.Number}
-					r.before, r.last = r.last, &Moment{Generation: part.g.name, Pos: c.Pos, Time: c.Time}
+					r.before, r.last = r.last, &Moment{Generation: part.g.Name, Pos: c.Pos, Time: c.Time}
 					r.report.Changes++
 				}
 			}

@@ -53,14 +53,14 @@ func final(err error) bool {
 
 // A request describes a call of the target.
 type request struct {
-	method, name string
+	Method, Name string
 	size         int           // bytes to send
 	limit        time.Duration // the time limit of the first try; 0 means tryTime
 	class        any           // requests of one method and class take about equally long
 	overlapped   bool          // set by call if two tries ran at the same time
 }
 
-func (r *request) writes() bool { return r.method == "put" || r.method == "delete" }
+func (r *request) writes() bool { return r.Method == "put" || r.Method == "delete" }
 
 // A try is a single call of the target's method.
 type try[T any] struct {
@@ -93,7 +93,7 @@ type tries[T any] struct {
 // client.retryLimit returns. fn runs the application's Target, so call tolerates an fn that blocks,
 // panics or exits its goroutine.
 func call[T any](ctx context.Context, c *client, r *request, fn func(context.Context) (T, error)) (value T, err error) {
-	if c.to == nil {
+	if c.Target == nil {
 		return value, errNoTarget
 	}
 	t := tries[T]{client: c, r: r, fn: fn}
@@ -104,13 +104,13 @@ func call[T any](ctx context.Context, c *client, r *request, fn func(context.Con
 	if err != nil {
 		err = r.describe(err)
 	}
-	if errors.Is(err, engine.ErrLost) && c.lost != nil {
-		c.lost(err)
+	if errors.Is(err, engine.ErrLost) && c.OnLost != nil {
+		c.OnLost(err)
 	}
 	return value, err
 }
 
-func (r *request) describe(err error) error { return fmt.Errorf("%s %s: %w", r.method, r.name, err) }
+func (r *request) describe(err error) error { return fmt.Errorf("%s %s: %w", r.Method, r.Name, err) }
 
 func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 	pauses := pace.Backoff{First: firstPause, Max: longestPause}
@@ -140,7 +140,7 @@ func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 			t.drop(t.first)
 			limit *= 2
 		}
-		if final(err) || (t.first == nil || expired) && time.Since(began)+pause > t.client.retryLimit(t.r.method) {
+		if final(err) || (t.first == nil || expired) && time.Since(began)+pause > t.client.retryLimit(t.r.Method) {
 			return none, err
 		}
 		if t.count >= reportAfter && t.client.failing != nil {
@@ -165,9 +165,9 @@ func withCause(ctx context.Context, last error) error {
 func (t *tries[T]) start(ctx context.Context) {
 	next := &try[T]{began: time.Now()}
 	ctx, next.cancel = context.WithCancel(ctx)
-	t.client.running.Add(1)
+	t.client.Running.Add(1)
 	next.done = async.Call("the target", func() (err error) {
-		defer t.client.running.Add(-1)
+		defer t.client.Running.Add(-1)
 		next.value, err = t.fn(ctx)
 		return err
 	})
@@ -243,7 +243,7 @@ type requestClass struct {
 // overdue returns how long a request may take before a second try starts.
 func (c *client) overdue(r *request) time.Duration {
 	least := overdueAfter + time.Duration(r.size)*timePerByte
-	if learned, ok := c.slow.Load(requestClass{r.method, r.class}); ok {
+	if learned, ok := c.slow.Load(requestClass{r.Method, r.class}); ok {
 		return max(least, learned.(time.Duration))
 	}
 	return least
@@ -254,8 +254,8 @@ func (c *client) overdue(r *request) time.Duration {
 // overdue allowed this request. The next request gets at most twice as long, because this one may
 // have been slow only because of an outage.
 func (c *client) succeeded(r *request, allowed, took time.Duration) {
-	c.worked.Store(r.method, true)
-	if key := (requestClass{r.method, r.class}); 2*took > overdueAfter {
+	c.worked.Store(r.Method, true)
+	if key := (requestClass{r.Method, r.class}); 2*took > overdueAfter {
 		c.slow.Store(key, 2*min(took, allowed))
 	} else {
 		c.slow.Delete(key)
@@ -266,7 +266,7 @@ func (c *client) succeeded(r *request, allowed, took time.Duration) {
 // running tries. If a target ignores cancellation, each try that hangs leaks a goroutine, and the
 // delay limits those to a few hundred a day.
 func (c *client) backoff() time.Duration {
-	n := time.Duration(c.running.Load())
+	n := time.Duration(c.Running.Load())
 	return n * n * time.Millisecond
 }
 
@@ -275,5 +275,5 @@ func (c *client) retryLimit(method string) time.Duration {
 	if _, ok := c.worked.Load(method); ok {
 		return retryLimit
 	}
-	return c.doubt
+	return c.Doubt
 }

@@ -20,18 +20,18 @@ import (
 // eachRequest runs a test for each kind of request, on a fake clock. All have worked once.
 func eachRequest(t *testing.T, test func(t *testing.T, b *Bucket, c *client, do func() error)) {
 	for name, do := range map[string]func(context.Context, *client) error{
-		"put":    func(ctx context.Context, c *client) error { return c.put(ctx, "a", []byte("b")) },
-		"get":    func(ctx context.Context, c *client) error { _, err := c.get(ctx, "a", 1); return err },
-		"page":   func(ctx context.Context, c *client) error { _, err := c.list(ctx, ""); return err },
-		"list":   func(ctx context.Context, c *client) error { _, err := c.list(ctx, ""); return err },
-		"delete": func(ctx context.Context, c *client) error { return c.delete(ctx, "b") },
+		"put":    func(ctx context.Context, c *client) error { return c.Put(ctx, "a", []byte("b")) },
+		"get":    func(ctx context.Context, c *client) error { _, err := c.Get(ctx, "a", 1); return err },
+		"page":   func(ctx context.Context, c *client) error { _, err := c.List(ctx, ""); return err },
+		"list":   func(ctx context.Context, c *client) error { _, err := c.List(ctx, ""); return err },
+		"delete": func(ctx context.Context, c *client) error { return c.Delete(ctx, "b") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := &Bucket{}
 				c := newClient(b)
 				if name == "list" {
-					c.to = struct{ Target }{b}
+					c.Target = struct{ Target }{b}
 				}
 				require.NoError(t, b.Put(t.Context(), "a", []byte("b")))
 				require.NoError(t, do(t.Context(), c))
@@ -61,7 +61,7 @@ func TestCall_Hangs(t *testing.T) {
 			require.NoError(t, do())
 			assert.Less(t, time.Since(end), 7*time.Second, "after an outage of %v", outage)
 			synctest.Wait() // The canceled tries end in their own goroutines.
-			assert.Zero(t, c.running.Load())
+			assert.Zero(t, c.Running.Load())
 		}
 	})
 }
@@ -76,7 +76,7 @@ func TestCall_IgnoresContext(t *testing.T) {
 		for end := time.Now().Add(24 * time.Hour); time.Now().Before(end); {
 			require.ErrorIs(t, do(), context.DeadlineExceeded)
 		}
-		assert.Less(t, c.running.Load(), int64(1000))
+		assert.Less(t, c.Running.Load(), int64(1000))
 		b.SetHook(nil)
 		began := time.Now()
 		require.NoError(t, do())
@@ -110,7 +110,7 @@ func TestCall_FinalErrors(t *testing.T) {
 func TestPut_LimitGrowsWithSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &Bucket{Rate: 1 << 20}
-		used := b.During(func() { require.NoError(t, newClient(b).put(t.Context(), "a", make([]byte, 8<<20))) })
+		used := b.During(func() { require.NoError(t, newClient(b).Put(t.Context(), "a", make([]byte, 8<<20))) })
 		assert.Equal(t, 1, used.requests())
 	})
 }
@@ -129,7 +129,7 @@ func (t tearing) Put(ctx context.Context, name string, data []byte) error {
 func TestPut_CanceledTryTearsObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, data := &Bucket{Latency: 5 * time.Second}, bytes.Repeat([]byte("x"), 100)
-		require.NoError(t, newClient(tearing{b}).put(t.Context(), "a", data))
+		require.NoError(t, newClient(tearing{b}).Put(t.Context(), "a", data))
 		time.Sleep(time.Minute)
 		assert.Equal(t, data, b.Objects["a"])
 	})
@@ -158,7 +158,7 @@ func TestList_Pages(t *testing.T) {
 			}
 			return nil
 		})
-		names, err := newClient(b).list(t.Context(), "")
+		names, err := newClient(b).List(t.Context(), "")
 		require.NoError(t, err)
 		assert.Equal(t, b.Names(""), names)
 		assert.EqualValues(t, 6+2, requests.Load())
@@ -170,7 +170,7 @@ func TestList_Long(t *testing.T) {
 		b := bucketWith(10 * pageSize)
 		for latency, target := range map[time.Duration]Target{100 * time.Second: b, time.Minute: struct{ Target }{b}} {
 			b.Latency = latency
-			names, err := newClient(target).list(t.Context(), "")
+			names, err := newClient(target).List(t.Context(), "")
 			require.NoError(t, err)
 			assert.Len(t, names, 10*pageSize)
 		}
@@ -188,9 +188,9 @@ func (b badPages) ListPage(context.Context, string, string) ([]string, string, e
 }
 
 func TestList_BadPages(t *testing.T) {
-	_, err := newClient(badPages{bucketWith(1), nil}).list(t.Context(), "")
+	_, err := newClient(badPages{bucketWith(1), nil}).List(t.Context(), "")
 	assert.ErrorContains(t, err, "same token")
-	names, err := newClient(badPages{bucketWith(1), errors.ErrUnsupported}).list(t.Context(), "")
+	names, err := newClient(badPages{bucketWith(1), errors.ErrUnsupported}).List(t.Context(), "")
 	require.NoError(t, err)
 	assert.Len(t, names, 1)
 }

@@ -32,7 +32,7 @@ func readRoute(ctx context.Context, c *client, way *route, planned func(segments
 	return l, nil
 }
 
-func (r *routeReader) stop() { r.ahead.stop() }
+func (r *routeReader) stop() { r.ahead.Stop() }
 
 // plan returns the segments to read, in order, starting at change number next in stretch i of the
 // route. The list stops at the end of the route or at the first missing change. If several segments
@@ -42,15 +42,15 @@ func (r *routeReader) plan(i int, next uint64) (plan []placedSegment) {
 		if n > 0 {
 			next = part.first
 		}
-		for _, s := range part.g.log {
-			if next > part.last || s.first > next {
+		for _, s := range part.g.Log {
+			if next > part.last || s.First > next {
 				break
 			}
-			if s.last < next || len(r.unusable) > 0 && r.unusable[part.g.object(s.name())] {
+			if s.Last < next || len(r.unusable) > 0 && r.unusable[part.g.Object(s.Name())] {
 				continue
 			}
-			plan, next = append(plan, placedSegment{part.g, s}), s.last+1
-			if r.way.reached(s.pos) {
+			plan, next = append(plan, placedSegment{Generation: part.g, segment: s}), s.Last+1
+			if r.way.reached(s.Pos) {
 				return plan
 			}
 		}
@@ -68,18 +68,18 @@ func (r *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.
 	g := r.way.log[i].g
 	var missing error
 	for {
-		f := <-r.ahead.results
+		f := <-r.ahead.Results
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
 		if f != nil {
-			if !isMissing(f.err) {
-				return f.changes, f.err
+			if !isMissing(f.Err) {
+				return f.Changes, f.Err
 			}
-			missing, r.unusable[g.object(f.name())] = f.err, true
+			missing, r.unusable[g.Object(f.Name())] = f.Err, true
 		}
 		plan := r.plan(i, change)
-		if len(plan) == 0 && g.refresh(ctx, r.client) {
+		if len(plan) == 0 && g.Refresh(ctx, r.client) {
 			plan = r.plan(i, change)
 		}
 		if len(plan) > 0 {
@@ -88,7 +88,7 @@ func (r *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.
 			continue
 		}
 		if missing == nil {
-			missing = fmt.Errorf("%w: no log segment of generation %s contains change %d", engine.ErrCorrupt, g.name, change)
+			missing = fmt.Errorf("%w: no log segment of generation %s contains change %d", engine.ErrCorrupt, g.Name, change)
 		}
 		return nil, missing
 	}

@@ -8,7 +8,11 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
+
+// segmentSize is the number of bytes of changes at which a new segment begins.
+var segmentSize = threshold.New("backup.segmentSize", 8<<20, 256)
 
 // logHeader describes a segment of the log: the changes First to Last. Format 1 stores it as JSON.
 type logHeader struct {
@@ -20,15 +24,15 @@ type logHeader struct {
 	To    time.Time `json:"to"`   // of the last change
 }
 
-// readSegment reads and checks a segment, and returns its changes.
-func (g *generation) readSegment(ctx context.Context, c *client, s *segment) (h logHeader, changes []engine.Change, err error) {
-	err = c.read(ctx, g.object(s.name()), maxLog, func(b []byte) error {
+// ReadSegment reads and checks a segment, and returns its changes.
+func (g *generation) ReadSegment(ctx context.Context, c *client, s *segment) (h logHeader, changes []engine.Change, err error) {
+	err = c.Read(ctx, g.Object(s.Name()), maxLog, func(b []byte) error {
 		changes = nil
 		var err error
 		if h, b, err = decodeSegment(b); err != nil {
 			return err
 		}
-		if h.First != s.first || h.Last != s.last || h.Pos != s.pos || !h.From.Equal(s.from) || !h.To.Equal(s.to) {
+		if h.First != s.First || h.Last != s.Last || h.Pos != s.Pos || !h.From.Equal(s.From) || !h.To.Equal(s.To) {
 			return fmt.Errorf("%w: the segment does not match its name: it contains changes %d to %d", engine.ErrCorrupt, h.First, h.Last)
 		}
 		for n := h.First; n <= h.Last; n++ {

@@ -16,7 +16,7 @@ func putSegment(t testing.TB, to Target, g *generation, changes ...engine.Change
 		p.add(&changes[i])
 	}
 	require.NoError(t, p.encode())
-	require.NoError(t, to.Put(t.Context(), g.object(p.name()), p.object))
+	require.NoError(t, to.Put(t.Context(), g.Object(p.Name()), p.object))
 	return p.segment
 }
 
@@ -25,17 +25,17 @@ func putSegment(t testing.TB, to Target, g *generation, changes ...engine.Change
 func Resegment(t testing.TB, b *Bucket, size int) {
 	m := b.Copied()
 	c := newClient(m)
-	all, err := readCatalog(t.Context(), c)
+	all, err := listGenerations(t.Context(), c)
 	require.NoError(t, err)
 	for _, g := range all {
 		var log []engine.Change
-		for _, s := range g.log {
-			_, changes, err := g.readSegment(t.Context(), c, &s)
+		for _, s := range g.Log {
+			_, changes, err := g.ReadSegment(t.Context(), c, &s)
 			require.NoError(t, err)
 			log = append(log, slices.DeleteFunc(changes, func(one engine.Change) bool {
 				return len(log) > 0 && one.Number <= log[len(log)-1].Number
 			})...)
-			delete(m.Objects, g.object(s.name()))
+			delete(m.Objects, g.Object(s.Name()))
 		}
 		for changes := range slices.Chunk(log, size) {
 			putSegment(t, m, g, changes...)

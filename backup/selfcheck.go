@@ -63,7 +63,7 @@ func (c *copier) check(ctx context.Context) (due bool, err error) {
 		err = c.checkCopy(ctx, &ways[0], there)
 	}
 	if err == nil {
-		c.latest.hidden = c.latest.hidden || f.rolledBack(f.named(b.writer.g.name), ways[0].g)
+		c.latest.hidden = c.latest.hidden || f.rolledBack(f.Named(b.writer.g.Name), ways[0].g)
 		due, err = c.checkLog(ctx, &ways[0])
 	}
 	if isMissing(err) {
@@ -100,10 +100,10 @@ func (c *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways
 		if f, err = newFinder(ctx, c.client); err != nil {
 			return nil, nil, err
 		}
-		g := f.named(c.backup.writer.g.name)
-		c.checks.lostStart = f.starts[g] == nil && c.checks.start != nil
+		g := f.Named(c.backup.writer.g.Name)
+		c.checks.lostStart = f.Starts[g] == nil && c.checks.start != nil
 		ways = f.routes(target{g: g, change: change})
-		i := slices.IndexFunc(ways, func(r route) bool { return r.copy.time.Equal(copied) })
+		i := slices.IndexFunc(ways, func(r route) bool { return r.copy.Time.Equal(copied) })
 		if i >= 0 && ways[i].complete() && !c.checks.lostStart {
 			return f, ways[i:], nil
 		}
@@ -116,7 +116,7 @@ func (c *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways
 func (c *copier) rememberStart(ctx context.Context) {
 	// An error is ignored: the generation's own full copies can be restored without the start
 	// object.
-	_ = c.client.onFailure(nil).read(ctx, c.backup.writer.g.object(startName), maxStart, func(b []byte) error {
+	_ = c.client.OnFailure(nil).Read(ctx, c.backup.writer.g.Object(startName), maxStart, func(b []byte) error {
 		_, err := decodeObject(b, "start", new(startHeader))
 		if err == nil {
 			c.checks.start = b
@@ -131,7 +131,7 @@ func (c *copier) restoreStart(ctx context.Context) error {
 	if !c.checks.lostStart {
 		return nil
 	}
-	err := c.client.put(ctx, c.backup.writer.g.object(startName), c.checks.start)
+	err := c.client.Put(ctx, c.backup.writer.g.Object(startName), c.checks.start)
 	c.checks.lostStart = err != nil
 	return err
 }
@@ -141,20 +141,20 @@ func (c *copier) restoreStart(ctx context.Context) error {
 func (c *copier) checkCopy(ctx context.Context, way *route, there map[string]bool) error {
 	b := &c.latest
 	if b.name == "" || c.checks.turn%maxPeriods == 0 {
-		h, chunks, err := way.g.readCopy(ctx, c.client, &way.copy)
+		h, chunks, err := way.g.ReadCopy(ctx, c.client, &way.copy)
 		if err != nil {
 			return err
 		}
 		if h.Object != copyObject { // Format 1 does not record edits.
 			h.Edited = h.Time
 		}
-		b.name, b.header, b.chunks = way.g.object(way.copy.name()), h, chunks
+		b.name, b.header, b.chunks = way.g.Object(way.copy.Name()), h, chunks
 	}
-	if name := b.header.missingChunk(b.chunks, there); name != "" {
+	if name := b.header.MissingChunk(b.chunks, there); name != "" {
 		return fmt.Errorf("%s: %w", name, fs.ErrNotExist)
 	}
 	var all []int
-	for i := range b.header.stored(b.chunks) {
+	for i := range b.header.Stored(b.chunks) {
 		all = append(all, i)
 	}
 	var sample []int
@@ -188,7 +188,7 @@ func (c *copier) checkChunks(ctx context.Context, indexes []int) error {
 	var corrupt error
 	err := inParallel(ctx, len(indexes), func(ctx context.Context, n int) error {
 		id := c.latest.chunks[indexes[n]]
-		_, err := readChunk(ctx, c.client, id, c.latest.header.length(indexes[n]))
+		_, err := readChunk(ctx, c.client, id, c.latest.header.Length(indexes[n]))
 		if !isMissing(err) {
 			return err
 		}
@@ -213,14 +213,14 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 	}
 	b.watched = true
 	for _, part := range way.log {
-		own := part.g.name == c.backup.writer.g.name
+		own := part.g.Name == c.backup.writer.g.Name
 		seen := func(n uint64) bool { return n > c.checks.unwatched }
 		if !own {
-			unedited := sync.OnceValue(func() uneditedHeader { return part.g.readUnedited(ctx, c.client) })
+			unedited := sync.OnceValue(func() uneditedHeader { return part.g.ReadUnedited(ctx, c.client) })
 			seen = func(n uint64) bool { return unedited().First <= n && n <= unedited().Last }
 		}
-		for next := max(part.first, b.read[part.g.name]+1); next <= part.last; {
-			changes, err := part.g.readCurrent(ctx, c.client, next)
+		for next := max(part.first, b.read[part.g.Name]+1); next <= part.last; {
+			changes, err := part.g.ReadCurrent(ctx, c.client, next)
 			if err != nil {
 				b.hidden = true
 				return false, err
@@ -232,12 +232,12 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 				group := len(change.Bytes) > 0 && change.Bytes[0] == groupChange
 				rekeyed := !group && len(change.Bytes) <= 1 // A change without updates means that the file was re-encrypted.
 				b.hidden = b.hidden || rekeyed || group && !seen(next)
-				b.changed = b.changed || b.hidden || change.Pos > way.copy.pos || group && own && c.backup.edited(next, next)
+				b.changed = b.changed || b.hidden || change.Pos > way.copy.Pos || group && own && c.backup.edited(next, next)
 				if own && !b.changed {
 					b.unedited = next
 				}
 				b.bytes += int64(len(change.Bytes)) + perChange
-				b.read[part.g.name] = next
+				b.read[part.g.Name] = next
 				next++
 			}
 			if b.segments++; b.segments >= maxSegments || b.changed && b.bytes >= limit || b.bytes >= max(limit, maxIdleLog) {

@@ -14,7 +14,7 @@ import (
 
 // start begins a generation. It continues the previous one if no change is missing in between.
 func (w *logWriter) start(ctx context.Context) error {
-	if w.g.name != "" {
+	if w.g.Name != "" {
 		return nil
 	}
 	w.backup.mu.Lock()
@@ -31,15 +31,15 @@ func (w *logWriter) start(ctx context.Context) error {
 	if err != nil {
 		return w.backup.explain(err)
 	}
-	next, header := stored.next(&origin)
+	next, header := stored.Next(&origin)
 	header.Term, header.Time = term, storedTime(since) // The target may have been unreachable since then.
-	if !stored.belongsTo(header.Store) {
+	if !stored.BelongsTo(header.Store) {
 		return w.backup.rejectOther()
 	}
 	if header.Follows, header.Copied, err = stored.predecessor(ctx, &origin); err != nil {
 		return err
 	}
-	if err := endCopies(ctx, w.backup.client, origin.Before, header.eras); err != nil {
+	if err := endCopies(ctx, w.backup.client, origin.Before, header.Eras); err != nil {
 		return err
 	}
 	if err := putStart(ctx, w.backup.client, next, header); err != nil {
@@ -63,11 +63,11 @@ func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follow
 	}
 	// Start with the latest generation: an interrupted start may have left an earlier, empty one
 	// for the same Open.
-	for _, g := range slices.Backward(f.all) {
-		if g.opening != origin.Before {
+	for _, g := range slices.Backward(f.All) {
+		if g.Opening != origin.Before {
 			continue
 		}
-		if follows = followed(ctx, f.client, g, origin); follows != nil {
+		if follows = followed(ctx, f.Client, g, origin); follows != nil {
 			copied, err = f.copied(ctx, g, follows.Change)
 			return follows, copied, err
 		}
@@ -77,11 +77,11 @@ func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follow
 
 // putStart stores the object that begins generation g.
 func putStart(ctx context.Context, c *client, g *generation, header *startHeader) error {
-	object, err := encodeObject(header, appendEras(nil, header.eras))
+	object, err := encodeObject(header, appendEras(nil, header.Eras))
 	if err != nil {
 		return err
 	}
-	return c.put(ctx, g.object(startName), object)
+	return c.Put(ctx, g.Object(startName), object)
 }
 
 // adopt makes w write to generation g, which begins with header. It requests a full copy if there is

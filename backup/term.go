@@ -14,8 +14,8 @@ func leaseTerm(t Target) (uint64, error) {
 // that an earlier lease holder uploaded after losing the lease can then be restored only by naming
 // their generation.
 func (f *finder) current() []*generation {
-	ends := f.histories()
-	if len(ends) > 1 && f.starts[ends[0]] != nil && f.starts[ends[0]].Term > 0 {
+	ends := f.Histories()
+	if len(ends) > 1 && f.Starts[ends[0]] != nil && f.Starts[ends[0]].Term > 0 {
 		return ends[:1]
 	}
 	return ends

@@ -1,0 +1,285 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// A catalog holds a listing of a backup's generations, and works out how they form histories.
+type catalog struct {
+	Client *client
+	All    []*generation
+	Starts map[*generation]*startHeader // nil if the start object is unreadable
+	eras   map[*generation][]engine.Era
+	edited map[*generation]bool // see findEdits
+}
+
+// newCatalog returns a catalog of the given generations, without their start objects.
+func newCatalog(client *client, all []*generation) *catalog {
+	return &catalog{Client: client, All: all, Starts: map[*generation]*startHeader{}, eras: map[*generation][]engine.Era{}, edited: map[*generation]bool{}}
+}
+
+// readCatalog lists the generations in a target, and reads their start objects.
+func readCatalog(ctx context.Context, client *client) (*catalog, error) {
+	all, err := listGenerations(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	c := newCatalog(client, all)
+	starts := make([]*startHeader, len(all))
+	err = inParallel(ctx, len(all), func(ctx context.Context, i int) error {
+		s, err := all[i].ReadStart(ctx, client)
+		if err == nil {
+			starts[i] = &s
+		}
+		if isMissing(err) || errors.Is(err, engine.ErrNewer) {
+			return nil
+		}
+		return err
+	})
+	for i, g := range all {
+		c.Starts[g] = starts[i]
+	}
+	if err != nil {
+		return c, err
+	}
+	return c, c.findEdits(ctx)
+}
+
+func (c *catalog) Named(name string) *generation {
+	if i := slices.IndexFunc(c.All, func(g *generation) bool { return g.Name == name }); i >= 0 {
+		return c.All[i]
+	}
+	return nil
+}
+
+// OfOpening returns the generation that belongs to the Open of the database that o describes. If
+// the target does not contain that generation yet, an empty one is added to the catalog.
+func (c *catalog) OfOpening(o *engine.Origin) *generation {
+	for _, g := range slices.Backward(c.All) {
+		if g.Opening == o.Opening && (c.Starts[g] != nil || g.Last() > 0) {
+			return g
+		}
+	}
+	g, s := c.Next(o)
+	c.All, c.Starts[g] = append(c.All, g), s
+	return g
+}
+
+// Next creates, in memory, the generation that begins with the Open that o describes. It also
+// returns the generation's start object, with Follows unset.
+func (c *catalog) Next(o *engine.Origin) (*generation, *startHeader) {
+	number := uint64(1)
+	for _, g := range c.All {
+		number = max(number, g.Number+1)
+	}
+	s := &startHeader{Object: objectFor + "start" + format, Store: fmt.Sprintf("%x", o.Store), Opening: o.Opening, Time: storedTime(time.Now()), Pos: o.Pos, Made: o.Made}
+	if o.History != nil {
+		s.Eras = o.History.Eras
+	}
+	return &generation{Name: generationName(number, o.Opening), Number: number, Opening: o.Opening}, s
+}
+
+// maxEras is the maximum number of eras that a database keeps.
+const maxEras = 1000
+
+// ErasOf returns the eras of the database that wrote g. They include at least g's own era.
+func (c *catalog) ErasOf(g *generation) []engine.Era {
+	eras := c.eras[g]
+	if eras != nil {
+		return eras
+	}
+	if s := c.Starts[g]; s == nil {
+		eras = []engine.Era{{ID: g.Opening}}
+	} else if eras = s.Eras; len(eras) == 0 {
+		eras = c.linkedEras(g, s)
+	} else {
+		eras = append(c.lostEras(g, eras), eras...)
+	}
+	c.eras[g] = eras
+	return eras
+}
+
+// linkedEras returns the eras of a generation written by release 0.1, which did not store them. It
+// derives them, as far as possible, from the chain of generations that g continues.
+func (c *catalog) linkedEras(g *generation, s *startHeader) (eras []engine.Era) {
+	own := engine.Era{ID: g.Opening, After: s.Pos}
+	if s.Follows != nil {
+		if before := c.Named(s.Follows.Generation); before != nil && before.Number < g.Number {
+			eras = c.ErasOf(before)
+			eras = slices.Clone(eras[max(0, len(eras)+1-maxEras):])
+			own.After = before.posAfter(s.Follows.Change)
+		}
+	}
+	return append(eras, own)
+}
+
+// lostEras reconstructs the earlier eras of generation g if a salvage has lost the file's list of
+// eras. eras is the list that g has now. The earlier eras are taken from the last generation before
+// the salvage, on the assumption that the file that was salvaged wrote that generation.
+func (c *catalog) lostEras(g *generation, eras []engine.Era) []engine.Era {
+	if eras[0].After == 0 || len(eras) >= maxEras {
+		return nil
+	}
+	for _, older := range slices.Backward(c.All) {
+		if older.Number >= g.Number || older.Last() == 0 || !c.SalvagedSince(older, g) {
+			continue
+		}
+		return slices.DeleteFunc(slices.Clone(c.ErasOf(older)), func(e engine.Era) bool { return e.After >= eras[0].After })
+	}
+	return nil
+}
+
+// SalvagedSince reports whether the database file was salvaged between the generations older and g.
+func (c *catalog) SalvagedSince(older, g *generation) bool {
+	s, t := c.Starts[older], c.Starts[g]
+	switch {
+	case s == nil || t == nil || s.Store != t.Store:
+		return false
+	case s.Made.IsZero():
+		return t.Made.After(s.Time)
+	}
+	return t.Made.After(s.Made)
+}
+
+// Common returns the last position up to which two generations have the same records.
+func (c *catalog) Common(a, b *generation) uint64 {
+	if !c.SameStore(a, b) {
+		return 0
+	}
+	x, y := c.ErasOf(a), c.ErasOf(b)
+	end := func(g *generation, eras []engine.Era, i int) uint64 {
+		if i+1 < len(eras) {
+			return eras[i+1].After
+		}
+		return max(g.Pos(), eras[i].After)
+	}
+	at := make(map[uint64]int, len(y))
+	for i := range y {
+		at[y[i].ID] = i
+	}
+	for i := len(x) - 1; i >= 0; i-- {
+		if j, ok := at[x[i].ID]; ok {
+			return min(end(a, x, i), end(b, y, j))
+		}
+	}
+	if a.Number > b.Number {
+		a, b, x, y = b, a, y, x
+	}
+	return c.unrelated(a, b, x, y)
+}
+
+// unrelated is like common, for a generation a and a later one b that share no era. x and y are
+// their eras.
+func (c *catalog) unrelated(a, b *generation, x, y []engine.Era) uint64 {
+	switch s, t := c.Starts[a], c.Starts[b]; {
+	case t == nil: // The start is corrupt. Assume a single history, as in most backups.
+		return a.Pos()
+	case len(t.Eras) == 0: // Release 0.1 wrote b. It continues a if its positions do.
+		return min(a.Pos(), y[len(y)-1].After)
+	case s == nil || len(s.Eras) == 0:
+		return max(min(a.Pos(), y[0].After), min(x[len(x)-1].After, y[len(y)-1].After))
+	}
+	return min(a.Pos(), y[0].After) // nonzero only if more than maxEras eras lie in between
+}
+
+// Histories returns the last generation of each history, the latest first.
+func (c *catalog) Histories() []*generation { return c.EndsOf(c.All) }
+
+// EndsOf returns the last generation of each history that the generations in all form. A generation
+// is not the end of a history if another generation contains all its records. The exception is a
+// generation in which an outdated file was later edited, for example by a purge; see findEdits.
+func (c *catalog) EndsOf(all []*generation) (ends []*generation) {
+	edited := map[*generation]bool{}
+	for _, g := range slices.Backward(all) {
+		if g.Last() == 0 {
+			continue
+		}
+		part := false
+		ends = slices.DeleteFunc(ends, func(end *generation) bool {
+			if part {
+				return false
+			}
+			common := c.Common(g, end)
+			if part = g.Pos() <= common; part && g.Pos() == end.Pos() && c.edited[g] {
+				edited[end] = true
+			}
+			return !part && end.Pos() <= common && !edited[end]
+		})
+		if !part {
+			ends, edited[g] = append(ends, g), c.edited[g]
+		}
+	}
+	return ends
+}
+
+// History returns the generations that hold states of one history, latest first. end is the last
+// generation of that history.
+//
+// A generation is included even if the history shares only its starting state, and none of its
+// records. It may be the only generation that holds that state.
+func (c *catalog) History(end *generation) (all []*generation) {
+	for _, g := range slices.Backward(c.All) {
+		if g.Number > end.Number || g.Last() == 0 {
+			continue
+		}
+		eras := c.ErasOf(g)
+		began := min(g.Pos(), eras[len(eras)-1].After)
+		if s := c.Starts[g]; s != nil {
+			began = min(began, s.Pos) // It is lower if Open repeated changes.
+		}
+		if g == end || began <= c.Common(g, end) && c.SameStore(g, end) {
+			all = append(all, g)
+		}
+	}
+	return all
+}
+
+// Ancestors is like history, but stricter. If one generation is known to continue another, it omits
+// the generations that lie between those two, which were written by other copies of the database.
+func (c *catalog) Ancestors(end *generation) []*generation {
+	all := c.History(end)
+	for g := end; c.Starts[g] != nil && c.Starts[g].Follows != nil; {
+		before := c.Named(c.Starts[g].Follows.Generation)
+		if before == nil || before.Number >= g.Number {
+			break
+		}
+		all = slices.DeleteFunc(all, func(h *generation) bool { return h.Number > before.Number && h.Number < g.Number })
+		g = before
+	}
+	return all
+}
+
+// SameStore reports whether two generations may have been written by the same database.
+func (c *catalog) SameStore(a, b *generation) bool {
+	s, t := c.Starts[a], c.Starts[b]
+	return s == nil || t == nil || s.Store == t.Store
+}
+
+// BelongsTo reports whether the target is empty, or contains generations of the database with the
+// ID store.
+func (c *catalog) BelongsTo(store string) bool {
+	empty := true
+	for g, s := range c.Starts {
+		if s != nil && s.Store == store {
+			return true
+		}
+		empty = empty && (s == nil || c.Unused(g))
+	}
+	return empty
+}
+
+// Unused reports whether a generation belongs to a new database that stopped before it had stored a
+// record or a full copy.
+func (c *catalog) Unused(g *generation) bool {
+	s := c.Starts[g]
+	if s == nil || s.Pos > 0 || !s.Copied.IsZero() || len(g.Copies) > 0 || g.Pos() > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(s.Eras, func(e engine.Era) bool { return e.After > 0 }) // s.Pos excludes the journal.
+}
