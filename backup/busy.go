@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // While a full copy is in progress, no manifest lists its new chunks yet. A marker object, which
@@ -25,11 +26,11 @@ const busyFor = 24 * time.Hour
 // abandoned. The target may yet store that manifest, which needs its chunks and the log after it.
 const lateManifest = 10 * time.Minute
 
-func busyName(opening uint64) string { return fmt.Sprintf("%s%016x", busyIn, opening) }
+func busyName(opening uint64) string { return fmt.Sprintf("%s%016x", continuous.BusyIn, opening) }
 
 // isBusyName reports whether name is a result of busyName.
 func isBusyName(name string) bool {
-	opening, err := strconv.ParseUint(strings.TrimPrefix(name, busyIn), 16, 64)
+	opening, err := strconv.ParseUint(strings.TrimPrefix(name, continuous.BusyIn), 16, 64)
 	return err == nil && name == busyName(opening)
 }
 
@@ -41,17 +42,17 @@ func (c *copier) begin(ctx context.Context) error {
 }
 
 // putMarker stores a marker that expires busyFor after since.
-func putMarker(ctx context.Context, c *client, name string, since time.Time) error {
-	return c.Put(ctx, name, []byte(storedTime(since).Format(time.RFC3339)))
+func putMarker(ctx context.Context, c *continuous.Client, name string, since time.Time) error {
+	return c.Put(ctx, name, []byte(continuous.StoredTime(since).Format(time.RFC3339)))
 }
 
 // shortenMarker backdates a marker so that it expires lateManifest after its copy was abandoned.
-func shortenMarker(ctx context.Context, c *client, name string, abandoned time.Time) error {
+func shortenMarker(ctx context.Context, c *continuous.Client, name string, abandoned time.Time) error {
 	return putMarker(ctx, c, name, abandoned.Add(lateManifest-busyFor+time.Second)) // A marker stores whole seconds.
 }
 
 // markerLife returns the time until a marker expires. A marker that cannot be read counts as new.
-func markerLife(ctx context.Context, c *client, name string) time.Duration {
+func markerLife(ctx context.Context, c *continuous.Client, name string) time.Duration {
 	b, err := c.Get(ctx, name, 100)
 	since, err2 := time.Parse(time.RFC3339, string(b))
 	if cmp.Or(err, err2) != nil {
@@ -72,7 +73,7 @@ func (c *copier) release(ctx context.Context) {
 	if time.Since(c.abandoned) < lateManifest {
 		err = shortenMarker(ctx, quiet, c.busy, c.abandoned)
 	} else if err = quiet.Delete(ctx, c.busy); c.deleteRefused(err) {
-		err = putMarker(ctx, quiet, c.busy, firstTime)
+		err = putMarker(ctx, quiet, c.busy, continuous.FirstTime)
 	} else if err == nil {
 		c.pruning.refused = time.Time{}
 	}
@@ -85,8 +86,8 @@ func (c *copier) release(ctx context.Context) {
 
 // endCopies shortens the markers of full copies in progress that earlier processes of this database
 // have left behind. If the target denies the write, the markers expire after busyFor.
-func endCopies(ctx context.Context, c *client, before uint64, eras []engine.Era) error {
-	busy, err := c.List(ctx, busyIn)
+func endCopies(ctx context.Context, c *continuous.Client, before uint64, eras []engine.Era) error {
+	busy, err := c.List(ctx, continuous.BusyIn)
 	if err != nil {
 		return err
 	}
@@ -108,8 +109,8 @@ func endCopies(ctx context.Context, c *client, before uint64, eras []engine.Era)
 
 // copiesInProgress returns the names of the marker objects of the full copies that may still be in
 // progress. It removes the markers that are older than busyFor.
-func copiesInProgress(ctx context.Context, c *client) (busy []string, err error) {
-	names, err := c.List(ctx, busyIn)
+func copiesInProgress(ctx context.Context, c *continuous.Client) (busy []string, err error) {
+	names, err := c.List(ctx, continuous.BusyIn)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // Contains reports whether any object contains the text, also in compressed form.
@@ -21,13 +22,13 @@ func (m *Memory) Contains(t *testing.T, text string) bool {
 	m = m.Copied()
 	var all [][]byte
 	for name, b := range m.Objects {
-		if plain, err := decompressSegment(b); err == nil && strings.HasPrefix(name, chunksIn) {
+		if plain, err := continuous.DecompressSegment(b); err == nil && strings.HasPrefix(name, continuous.ChunksIn) {
 			b = plain
 		}
 		all = append(all, b)
 	}
-	c := newClient(m)
-	generations, err := listGenerations(t.Context(), c)
+	c := continuous.NewClient(m)
+	generations, err := continuous.ListGenerations(t.Context(), c)
 	require.NoError(t, err)
 	for _, g := range generations {
 		for i := range g.Log {
@@ -42,25 +43,25 @@ func (m *Memory) Contains(t *testing.T, text string) bool {
 }
 
 func randomChunk() []byte {
-	b := make([]byte, minChunk)
+	b := make([]byte, continuous.MinChunk)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
 	return b
 }
 
 func TestChunk_Stored(t *testing.T) {
-	text, random := bytes.Repeat([]byte("move"), minChunk/4), randomChunk()
+	text, random := bytes.Repeat([]byte("move"), continuous.MinChunk/4), randomChunk()
 	target := &Memory{}
 	c := copierTo(target)
-	s, stored, err := storeFile(t, c, slices.Concat(text, make([]byte, minChunk), random))
+	s, stored, err := storeFile(t, c, slices.Concat(text, make([]byte, continuous.MinChunk), random))
 	require.NoError(t, err)
 	require.Len(t, target.Objects, 2, "zeros are not stored")
-	assert.Less(t, stored, int64(minChunk+minChunk/10))
-	assert.Equal(t, random, target.Objects[chunkName(s.chunks[2])])
+	assert.Less(t, stored, int64(continuous.MinChunk+continuous.MinChunk/10))
+	assert.Equal(t, random, target.Objects[continuous.ChunkName(s.chunks[2])])
 	for i, want := range map[int][]byte{0: text, 2: random} {
-		got, err := readChunk(t.Context(), c.client, s.chunks[i], minChunk)
+		got, err := continuous.ReadChunk(t.Context(), c.client, s.chunks[i], continuous.MinChunk)
 		require.NoError(t, err)
 		assert.Equal(t, want, got)
-		assert.NotContains(t, target.Objects, chunkName(sha256.Sum256(want)), "format 1 must not find it")
+		assert.NotContains(t, target.Objects, continuous.ChunkName(sha256.Sum256(want)), "format 1 must not find it")
 	}
 }
 
@@ -70,20 +71,20 @@ func TestChunk_Deflated(t *testing.T) {
 	require.NoError(t, err)
 	object, err := hex.DecodeString("64edc3b10900000803b06b1d8b5beff70f4920d94e545555d5d70f")
 	require.NoError(t, err)
-	chunk, ok := unpackChunk(object, [sha256.Size]byte(id), 4096)
+	chunk, ok := continuous.UnpackChunk(object, [sha256.Size]byte(id), 4096)
 	assert.True(t, ok)
 	assert.Equal(t, strings.Repeat("move", 1024), string(chunk))
 }
 
 func TestChunk_Corrupt(t *testing.T) {
-	text := bytes.Repeat([]byte("move"), minChunk/4)
+	text := bytes.Repeat([]byte("move"), continuous.MinChunk/4)
 	hash := sha256.Sum256(text)
-	id := packedID(hash)
+	id := continuous.PackedID(hash)
 	read := func(b []byte) ([]byte, error) {
-		return readChunk(t.Context(), newClient(&Memory{Objects: map[string][]byte{chunkName(id): b}}), id, minChunk)
+		return continuous.ReadChunk(t.Context(), continuous.NewClient(&Memory{Objects: map[string][]byte{continuous.ChunkName(id): b}}), id, continuous.MinChunk)
 	}
-	for _, codec := range []byte{codecDeflate, codecSnappy} {
-		packed := packChunk(text, codec)
+	for _, codec := range []byte{continuous.CodecDeflate, continuous.CodecSnappy} {
+		packed := continuous.PackChunk(text, codec)
 		require.Equal(t, codec, packed[0])
 		got, err := read(packed)
 		require.NoError(t, err)
@@ -92,17 +93,17 @@ func TestChunk_Corrupt(t *testing.T) {
 			"empty":         {},
 			"truncated":     packed[:len(packed)/2],
 			"unknown codec": append([]byte{'x'}, packed[1:]...),
-			"other content": packChunk(bytes.Repeat([]byte("pass"), minChunk/4), codec),
-			"other length":  packChunk(text[4:], codec),
-			"uncompressed":  packChunk(randomChunk(), codec),
+			"other content": continuous.PackChunk(bytes.Repeat([]byte("pass"), continuous.MinChunk/4), codec),
+			"other length":  continuous.PackChunk(text[4:], codec),
+			"uncompressed":  continuous.PackChunk(randomChunk(), codec),
 		} {
 			_, err := read(b)
 			assert.ErrorIs(t, err, engine.ErrCorrupt, "%c: %s", codec, name)
 		}
-		_, ok := unpackChunk(packed, hash, minChunk)
+		_, ok := continuous.UnpackChunk(packed, hash, continuous.MinChunk)
 		assert.False(t, ok, "a chunk of format 1 is never compressed")
-		chunk, _ := unpackChunk(packChunk(make([]byte, 8*minChunk), codec), id, minChunk)
-		assert.LessOrEqual(t, len(chunk), minChunk)
+		chunk, _ := continuous.UnpackChunk(continuous.PackChunk(make([]byte, 8*continuous.MinChunk), codec), id, continuous.MinChunk)
+		assert.LessOrEqual(t, len(chunk), continuous.MinChunk)
 	}
 }
 
@@ -114,36 +115,36 @@ func TestChunk_Format1(t *testing.T) {
 	var file []byte
 	var ids [][sha256.Size]byte
 	for _, b := range []byte("ab") {
-		chunk := bytes.Repeat([]byte{b}, minChunk)
+		chunk := bytes.Repeat([]byte{b}, continuous.MinChunk)
 		file, ids = append(file, chunk...), append(ids, sha256.Sum256(chunk))
 	}
-	manifest, err := encodeObject(&copyHeader{Object: objectFor + "copy" + format, Time: firstTime, Bytes: 2 * minChunk, Chunk: minChunk}, appendHashes(nil, ids))
+	manifest, err := continuous.EncodeObject(&continuous.CopyHeader{Object: continuous.ObjectPrefix + "copy" + continuous.Format1, Time: continuous.FirstTime, Bytes: 2 * continuous.MinChunk, Chunk: continuous.MinChunk}, continuous.AppendHashes(nil, ids))
 	require.NoError(t, err)
-	g, at := generation{Name: generationName(1, 1)}, full{Time: firstTime}
+	g, at := continuous.Generation{Name: continuous.GenerationName(1, 1)}, continuous.FullCopy{Time: continuous.FirstTime}
 	require.NoError(t, c.client.Put(t.Context(), g.Object(at.Name()), manifest))
-	require.NoError(t, c.client.Put(t.Context(), chunkName(ids[0]), file[:minChunk]))
+	require.NoError(t, c.client.Put(t.Context(), continuous.ChunkName(ids[0]), file[:continuous.MinChunk]))
 
 	s, stored, err := storeFile(t, c, file)
 	require.NoError(t, err)
 	assert.Equal(t, ids, s.chunks)
-	assert.EqualValues(t, minChunk, stored)
-	assert.Equal(t, file[minChunk:], target.Objects[chunkName(ids[1])])
+	assert.EqualValues(t, continuous.MinChunk, stored)
+	assert.Equal(t, file[continuous.MinChunk:], target.Objects[continuous.ChunkName(ids[1])])
 }
 
 func TestManifest_Newer(t *testing.T) {
-	b, err := encodeObject(&copyHeader{Object: objectFor + "copy 3"}, nil)
+	b, err := continuous.EncodeObject(&continuous.CopyHeader{Object: continuous.ObjectPrefix + "copy 3"}, nil)
 	require.NoError(t, err)
-	_, err = decodeObject(b, "copy", new(copyHeader))
+	_, err = continuous.DecodeObject(b, "copy", new(continuous.CopyHeader))
 	assert.ErrorIs(t, err, engine.ErrNewer)
 }
 
 func TestReadChunks_Paged(t *testing.T) {
 	target := &Bucket{Memory: Memory{Objects: map[string][]byte{}}}
 	for i := range 2500 {
-		target.Objects[fmt.Sprintf("%s00/%064x", chunksIn, i)] = nil
+		target.Objects[fmt.Sprintf("%s00/%064x", continuous.ChunksIn, i)] = nil
 	}
 	used := target.During(func() {
-		there, err := readChunks(t.Context(), newClient(target))
+		there, err := continuous.ReadChunks(t.Context(), continuous.NewClient(target))
 		require.NoError(t, err)
 		assert.Len(t, there, 2500)
 	})

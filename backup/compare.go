@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/remote/lineage"
 )
 
@@ -12,9 +13,9 @@ func init() { lineage.Compare, lineage.PointOf = compare, pointOf }
 
 // pointOf implements [lineage.PointOf].
 func pointOf(name string) lineage.Point {
-	rest, ok := strings.CutPrefix(name, generationsIn)
+	rest, ok := strings.CutPrefix(name, continuous.GenerationsIn)
 	dir, object, _ := strings.Cut(rest, "/")
-	if g := parseGeneration(dir); ok && g != nil {
+	if g := continuous.ParseGeneration(dir); ok && g != nil {
 		if g.Add(object); g.Last() > 0 {
 			return lineage.Point{Generation: g.Number, Change: g.Last(), Pos: g.Pos()}
 		}
@@ -24,7 +25,7 @@ func pointOf(name string) lineage.Point {
 
 // compare implements [lineage.Compare].
 func compare(ctx context.Context, target lineage.Target, id string, file engine.History, otherWriter bool) (*lineage.Tip, error) {
-	f, err := newFinder(ctx, newClient(target))
+	f, err := newFinder(ctx, continuous.NewClient(target))
 	if err != nil {
 		return nil, err
 	}

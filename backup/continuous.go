@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/report"
@@ -38,7 +39,7 @@ type Continuous struct {
 	path   string
 	opt    Options
 	log    *slog.Logger
-	client *client
+	client *continuous.Client
 
 	mu      sync.Mutex
 	origin  engine.Origin
@@ -75,7 +76,7 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 		log = slog.New(slog.DiscardHandler)
 	}
 	c := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
-	c.client, c.flush, c.stop = newClient(c.opt.Target).OnFailure(c.failed), make(chan struct{}, 1), func() {}
+	c.client, c.flush, c.stop = continuous.NewClient(c.opt.Target).OnFailure(c.failed), make(chan struct{}, 1), func() {}
 	c.client.OnLost, c.checkNow = c.failed, make(chan struct{}, 1)
 	c.writer.backup, c.writer.joins = c, newJoiner(&c.writer)
 	return c
@@ -109,7 +110,7 @@ func (c *Continuous) opened() bool {
 //
 // Restore may be called from any goroutine, even while Run is running.
 func (c *Continuous) Restore(ctx context.Context, path string, at time.Time, keys ...encryption.Keys) (Restored, error) {
-	r := restorer{client: newClient(c.opt.Target), when: Moment{Time: at}}
+	r := restorer{client: continuous.NewClient(c.opt.Target), when: Moment{Time: at}}
 	c.mu.Lock()
 	r.origin = c.origin
 	c.mu.Unlock()
@@ -174,7 +175,7 @@ func signal(c chan struct{}) {
 // one is full, or if change does not follow it directly. The caller holds mu.
 func (c *Continuous) last(change *engine.Change) *packed {
 	if n := len(c.queue); n > 0 {
-		if p := c.queue[n-1]; p.header.Last+1 == change.Number && len(p.body)+len(change.Bytes) < segmentSize {
+		if p := c.queue[n-1]; p.header.Last+1 == change.Number && len(p.body)+len(change.Bytes) < continuous.SegmentSize {
 			return p
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
@@ -48,7 +49,7 @@ func (d dir) Put(_ context.Context, name string, data []byte) error {
 }
 
 func (d dir) put(name, file string, data []byte) error {
-	if _, err := os.Stat(string(d)); errors.Is(err, fs.ErrNotExist) && !strings.HasSuffix(name, "/"+startName) {
+	if _, err := os.Stat(string(d)); errors.Is(err, fs.ErrNotExist) && !strings.HasSuffix(name, "/"+continuous.StartName) {
 		return fmt.Errorf("%s no longer exists (is its disk mounted?): %w", string(d), err)
 	}
 	parent := filepath.Dir(file)

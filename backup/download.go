@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"os"
 
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
@@ -14,7 +15,7 @@ const chunkRequests = 32
 
 // A download lists the chunks that must be fetched to write a full copy to a file.
 type download struct {
-	header *copyHeader
+	header *continuous.CopyHeader
 	chunks []wantedChunk
 }
 
@@ -25,7 +26,7 @@ type wantedChunk struct {
 }
 
 // newDownload lists each chunk of a full copy once. It omits zeros, which are not stored.
-func newDownload(h *copyHeader, chunks [][sha256.Size]byte) *download {
+func newDownload(h *continuous.CopyHeader, chunks [][sha256.Size]byte) *download {
 	d := &download{header: h}
 	zeros, index := h.Zeros(), map[[sha256.Size]byte]int{}
 	for i, hash := range chunks {
@@ -43,7 +44,7 @@ func newDownload(h *copyHeader, chunks [][sha256.Size]byte) *download {
 }
 
 // writeTo replaces the contents of a file with the full copy, and syncs it.
-func (d *download) writeTo(ctx context.Context, c *client, to *os.File) error {
+func (d *download) writeTo(ctx context.Context, c *continuous.Client, to *os.File) error {
 	if err := to.Truncate(0); err != nil {
 		return err
 	}
@@ -52,10 +53,10 @@ func (d *download) writeTo(ctx context.Context, c *client, to *os.File) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	workers := int(min(chunkRequests, maxChunk/d.header.Chunk))
+	workers := int(min(chunkRequests, continuous.MaxChunk/d.header.Chunk))
 	err := parallel.Do(ctx, workers, len(d.chunks), func(n int) (struct{}, error) {
 		chunk := &d.chunks[n]
-		b, err := readChunk(ctx, c, chunk.hash, d.header.Length(chunk.at[0]))
+		b, err := continuous.ReadChunk(ctx, c, chunk.hash, d.header.Length(chunk.at[0]))
 		for i := 0; err == nil && i < len(chunk.at); i++ {
 			_, err = to.WriteAt(b, int64(chunk.at[i])*d.header.Chunk)
 		}

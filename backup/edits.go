@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // tails tracks whether the latest write added a record or was an edit; see [tail].
@@ -20,7 +21,7 @@ type tails struct {
 // A tailSwitch is a change that is an edit after a record, or a record after an edit.
 type tailSwitch struct {
 	change uint64
-	tail   tail
+	tail   continuous.Tail
 }
 
 // add processes the next change. A generation begins with the changes that Open delivers a second
@@ -33,9 +34,9 @@ func (t *tails) add(c *engine.Change, repeated uint64) {
 	if c.Number <= repeated+1 || !advanced && !c.Edit {
 		return
 	}
-	now := tailRecord
+	now := continuous.TailRecord
 	if c.Edit {
-		now = tailEdit
+		now = continuous.TailEdit
 	}
 	if !t.enabled {
 		t.switches = t.switches[:0]
@@ -46,14 +47,14 @@ func (t *tails) add(c *engine.Change, repeated uint64) {
 }
 
 // after returns whether the last write up to the given change was a record or an edit, or
-// tailUnknown if t does not remember that.
-func (t *tails) after(change uint64) tail {
+// continuous.TailUnknown if t does not remember that.
+func (t *tails) after(change uint64) continuous.Tail {
 	for _, s := range slices.Backward(t.switches) {
 		if s.change <= change && change <= t.last {
 			return s.tail
 		}
 	}
-	return tailUnknown
+	return continuous.TailUnknown
 }
 
 // trackTails makes c.tails remember every switch between records and edits from now on, instead of
@@ -66,7 +67,7 @@ func (c *Continuous) trackTails() {
 
 // describeEnd sets h.Tail, which says whether a full copy ends with a record or an edit. If the
 // copy ends with the latest change, it also sets h.LSN.
-func (c *Continuous) describeEnd(h *copyHeader) {
+func (c *Continuous) describeEnd(h *continuous.CopyHeader) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h.Tail = c.tails.after(h.Change)

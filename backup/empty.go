@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
@@ -28,26 +29,26 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 				return nil
 			}
 			// A kill can leave an incomplete start, but not a corrupt one.
-			if _, err := g.ReadStart(ctx, f.Client); !errors.Is(err, errIncomplete) {
+			if _, err := g.ReadStart(ctx, f.Client); !errors.Is(err, continuous.ErrIncomplete) {
 				return nil
 			}
 		}
-		known[g.Object(startName)] = true
+		known[g.Object(continuous.StartName)] = true
 		for i := range g.Log {
 			known[g.Object(g.Log[i].Name())] = true
 		}
 	}
 	names := map[string][]string{}
-	for _, prefix := range []string{generationsIn, chunksIn, archiveIn, busyIn} {
+	for _, prefix := range []string{continuous.GenerationsIn, continuous.ChunksIn, archiveIn, continuous.BusyIn} {
 		listed, err := f.Client.List(ctx, prefix)
 		if err != nil {
 			return err
 		}
 		names[prefix] = slices.DeleteFunc(listed, func(name string) bool { return known[name] || !strings.HasPrefix(name, prefix) })
 	}
-	remains := slices.Concat(names[generationsIn], names[archiveIn])
-	if !f.firstCopyInterrupted(names[busyIn]) {
-		remains = append(remains, slices.DeleteFunc(names[chunksIn], func(name string) bool { return !isChunkName(name) })...)
+	remains := slices.Concat(names[continuous.GenerationsIn], names[archiveIn])
+	if !f.firstCopyInterrupted(names[continuous.BusyIn]) {
+		remains = append(remains, slices.DeleteFunc(names[continuous.ChunksIn], func(name string) bool { return !continuous.IsChunkName(name) })...)
 	}
 	if len(remains) > 0 {
 		return &MomentError{Wanted: when, Why: fmt.Errorf("%w: the target contains objects of a backup (%s, such as %s), but no full copy that this release can read: "+
@@ -68,7 +69,7 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 // is that its log still begins with change 1, which the prune after a complete copy would have
 // removed.
 func (f *finder) firstCopyInterrupted(busy []string) bool {
-	return slices.ContainsFunc(f.All, func(g *generation) bool {
+	return slices.ContainsFunc(f.All, func(g *continuous.Generation) bool {
 		return f.Unused(g) && (g.Reach(0) > 0 || slices.Contains(busy, busyName(g.Opening)))
 	})
 }

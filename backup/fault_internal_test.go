@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
@@ -84,8 +85,8 @@ func storeFile(t *testing.T, c *copier, file []byte) (s *spool, stored int64, er
 	f, err := os.Create(filepath.Join(t.TempDir(), "chunks"))
 	require.NoError(t, err)
 	defer f.Close()
-	s = newSpool(f, minChunk, known)
-	for part := range slices.Chunk(file, 5*minChunk/2) {
+	s = newSpool(f, continuous.MinChunk, known)
+	for part := range slices.Chunk(file, 5*continuous.MinChunk/2) {
 		_, err := s.Write(part)
 		require.NoError(t, err)
 	}
@@ -102,7 +103,7 @@ func TestKnownChunks(t *testing.T) {
 	known, _, err := copies.knownChunks(t.Context())
 	require.NoError(t, err)
 	require.NotEmpty(t, known)
-	half := chunkName(sha256.Sum256([]byte("whole")))
+	half := continuous.ChunkName(sha256.Sum256([]byte("whole")))
 	require.NoError(t, c.Put(t.Context(), half, []byte("who")))
 	again, _, err := copies.knownChunks(t.Context())
 	require.NoError(t, err)
@@ -112,7 +113,7 @@ func TestKnownChunks(t *testing.T) {
 
 // TestFollowed checks that a log is continued only if no change can be missing in between.
 func TestFollowed(t *testing.T) {
-	c := newClient(Dir(t.TempDir()))
+	c := continuous.NewClient(Dir(t.TempDir()))
 	for _, test := range []struct {
 		lsn, from, repeated uint64
 		first               uint64 // 0: it is not continued
@@ -126,18 +127,18 @@ func TestFollowed(t *testing.T) {
 	} {
 		var p packed
 		for n := range uint64(3) {
-			p.add(&engine.Change{Number: n + 1, Pos: n + 1, Time: firstTime, Bytes: []byte("x")})
+			p.add(&engine.Change{Number: n + 1, Pos: n + 1, Time: continuous.FirstTime, Bytes: []byte("x")})
 		}
 		p.header.LSN = test.lsn
 		require.NoError(t, p.encode())
-		g := generation{Name: generationName(1, test.lsn), Log: []segment{p.segment}}
+		g := continuous.Generation{Name: continuous.GenerationName(1, test.lsn), Log: []continuous.Segment{p.Segment}}
 		require.NoError(t, c.Put(t.Context(), g.Object(p.Name()), p.object))
 		got := followed(t.Context(), c, &g, &engine.Origin{LSN: test.from, Repeated: test.repeated})
 		if test.first == 0 {
 			assert.Nil(t, got, "%+v", test)
 			continue
 		}
-		assert.Equal(t, &link{Generation: g.Name, Change: 3, First: test.first}, got, "%+v", test)
+		assert.Equal(t, &continuous.Link{Generation: g.Name, Change: 3, First: test.first}, got, "%+v", test)
 	}
 }
 
@@ -145,16 +146,16 @@ func TestFollowed(t *testing.T) {
 // the nearest earlier one in the error. The latest state is also rejected if two databases have
 // stored their changes concurrently.
 func TestFinder_Refuses(t *testing.T) {
-	c := newClient(Dir(t.TempDir()))
+	c := continuous.NewClient(Dir(t.TempDir()))
 	hour := func(n int) time.Time { return time.Date(2026, 12, 21, n, 0, 0, 0, time.UTC) }
-	begin := func(number uint64, at time.Time) *generation {
-		g := &generation{Number: number, Opening: number, Name: generationName(number, number)}
-		object, err := encodeObject(&startHeader{Object: objectFor + "start" + format, Store: "x", Opening: number, Time: at}, nil)
+	begin := func(number uint64, at time.Time) *continuous.Generation {
+		g := &continuous.Generation{Number: number, Opening: number, Name: continuous.GenerationName(number, number)}
+		object, err := continuous.EncodeObject(&continuous.StartHeader{Object: continuous.ObjectPrefix + "start" + continuous.Format1, Store: "x", Opening: number, Time: at}, nil)
 		require.NoError(t, err)
-		require.NoError(t, c.Put(t.Context(), g.Object(startName), object))
+		require.NoError(t, c.Put(t.Context(), g.Object(continuous.StartName), object))
 		return g
 	}
-	commit := func(g *generation, change uint64, at time.Time) {
+	commit := func(g *continuous.Generation, change uint64, at time.Time) {
 		var p packed
 		p.add(&engine.Change{Number: change, Time: at, Pos: change, Bytes: []byte("x")})
 		require.NoError(t, p.encode())

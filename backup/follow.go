@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // followed determines whether a database that has just been opened, as described by o, continues
 // the generation g. If so, it returns the link to the change of g at which it continues. It returns
 // nil if changes may be missing in between.
-func followed(ctx context.Context, c *client, g *generation, o *engine.Origin) *link {
-	var l *link
+func followed(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) *continuous.Link {
+	var l *continuous.Link
 	if o.Restored > 0 {
 		l = followedRestore(g, o.Restored)
 	} else {
@@ -29,15 +30,15 @@ func followed(ctx context.Context, c *client, g *generation, o *engine.Origin) *
 // followedRestart implements followed for the file that wrote g and has now been reopened. The
 // file's journal must still contain every group after the last one that g has stored; otherwise the
 // result is nil.
-func followedRestart(ctx context.Context, c *client, g *generation, o *engine.Origin) *link {
-	at := func(change, lsn uint64) *link {
+func followedRestart(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) *continuous.Link {
+	at := func(change, lsn uint64) *continuous.Link {
 		if lsn < o.LSN || lsn-o.LSN > o.Repeated {
 			return nil
 		}
-		return &link{Generation: g.Name, Change: change, First: lsn - o.LSN + 1}
+		return &continuous.Link{Generation: g.Name, Change: change, First: lsn - o.LSN + 1}
 	}
 	log := slices.Clone(g.Log)
-	slices.SortFunc(log, func(a, b segment) int { return cmp.Compare(b.Last, a.Last) })
+	slices.SortFunc(log, func(a, b continuous.Segment) int { return cmp.Compare(b.Last, a.Last) })
 	// If nothing followed the last full copy, the log up to it may have been pruned or dropped.
 	if n := len(g.Copies); n > 0 && (len(log) == 0 || log[0].Last < g.Copies[n-1].Change) {
 		if h, _, err := g.ReadCopy(ctx, c, &g.Copies[n-1]); err == nil && h.LSN > 0 {
@@ -47,7 +48,7 @@ func followedRestart(ctx context.Context, c *client, g *generation, o *engine.Or
 	var last uint64
 	for i := range log {
 		h, _, err := g.ReadSegment(ctx, c, &log[i])
-		if errors.Is(err, errIncomplete) { // The process was killed while storing it.
+		if errors.Is(err, continuous.ErrIncomplete) { // The process was killed while storing it.
 			continue
 		}
 		if err != nil {
@@ -71,11 +72,11 @@ func followedRestart(ctx context.Context, c *client, g *generation, o *engine.Or
 // does not matter if g has later segments, because a restore switches to the new generation at the
 // link. But if g has a later full copy, the result is nil. The server that writes g is then
 // probably still running, and may prune the older copy that the link depends on.
-func followedRestore(g *generation, change uint64) *link {
+func followedRestore(g *continuous.Generation, change uint64) *continuous.Link {
 	if n := len(g.Copies); change > g.Last() || n > 0 && g.Copies[n-1].Change > change {
 		return nil
 	}
-	return &link{Generation: g.Name, Change: change, First: 1}
+	return &continuous.Link{Generation: g.Name, Change: change, First: 1}
 }
 
 // followedCopy returns a set with the name of the full copy that the last generation is restored
@@ -99,7 +100,7 @@ func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool 
 //
 // leftAt returns 0 if no generation of the history continues g. It also returns 0 if the one that
 // continues g began by repeating later records of g, which Open delivered again from the journal.
-func (f *finder) leftAt(g, end *generation) uint64 {
+func (f *finder) leftAt(g, end *continuous.Generation) uint64 {
 	for next := end; next != nil && next.Number > g.Number; {
 		s := f.Starts[next]
 		if s == nil || s.Follows == nil {
@@ -124,7 +125,7 @@ func (f *finder) leftAt(g, end *generation) uint64 {
 // may have branched off from to.g, which then received more segments. If to.change lies after the
 // branch, withoutLate returns the point of the branch (see leftAt). Otherwise it returns the target
 // unchanged.
-func (f *finder) withoutLate(to target, end *generation) target {
+func (f *finder) withoutLate(to target, end *continuous.Generation) target {
 	if left := f.leftAt(to.g, end); left > 0 && to.change > left {
 		return target{g: to.g, change: left, pos: min(to.pos, f.own(to.g, end)), parted: to.parted}
 	}

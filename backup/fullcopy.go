@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -21,7 +22,7 @@ import (
 // copier makes full copies.
 type copier struct {
 	backup     *Continuous
-	client     *client
+	client     *continuous.Client
 	store      engine.Backuper
 	tempParent string // the directory for temporary files
 	rate       int64
@@ -129,7 +130,7 @@ func (c *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 		return report, 0, err
 	}
 	defer file.Close()
-	s, path := newSpool(file, chunkSize, known), filepath.Join(hidden.Path, "copy.db")
+	s, path := newSpool(file, continuous.ChunkSize, known), filepath.Join(hidden.Path, "copy.db")
 	if report, err = c.store.Backup(ctx, path, engine.BackupOptions{Rate: c.rate, Temporary: true, Stream: s}); err != nil {
 		return report, 0, err
 	}
@@ -142,19 +143,19 @@ func (c *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 	if err != nil {
 		return report, 0, err
 	}
-	h := copyHeader{Object: copyObject, Change: report.Change, Pos: report.Pos, Time: storedTime(report.Time),
-		Machines: report.Machines, Bytes: s.bytes, Chunk: int64(chunkSize)}
+	h := continuous.CopyHeader{Object: continuous.CopyObject, Change: report.Change, Pos: report.Pos, Time: continuous.StoredTime(report.Time),
+		Machines: report.Machines, Bytes: s.bytes, Chunk: int64(continuous.ChunkSize)}
 	h.Edited = c.lastEdited(&h, first)
 	return report, stored, c.storeManifest(ctx, &h, s.chunks)
 }
 
 // storeManifest completes a full copy by storing its manifest. It first checks that the target has
 // all the copy's chunks, and waits until the log is stored up to the copy's last change.
-func (c *copier) storeManifest(ctx context.Context, h *copyHeader, chunks [][sha256.Size]byte) error {
+func (c *copier) storeManifest(ctx context.Context, h *continuous.CopyHeader, chunks [][sha256.Size]byte) error {
 	if err := c.awaitPrunes(ctx, chunks); err != nil {
 		return err
 	}
-	there, err := readChunks(ctx, c.client)
+	there, err := continuous.ReadChunks(ctx, c.client)
 	if err != nil {
 		return err
 	}
@@ -162,7 +163,7 @@ func (c *copier) storeManifest(ctx context.Context, h *copyHeader, chunks [][sha
 		return fmt.Errorf("%w: the chunk %s was stored earlier, but is missing from the target now", engine.ErrCorrupt, name)
 	}
 	c.backup.describeEnd(h)
-	manifest, err := encodeObject(h, appendHashes(nil, chunks))
+	manifest, err := continuous.EncodeObject(h, continuous.AppendHashes(nil, chunks))
 	if err != nil {
 		return err
 	}
@@ -172,13 +173,13 @@ func (c *copier) storeManifest(ctx context.Context, h *copyHeader, chunks [][sha
 	if err := c.restoreStart(ctx); err != nil {
 		return err
 	}
-	at := full{Change: h.Change, Pos: h.Pos, Time: h.Time}
+	at := continuous.FullCopy{Change: h.Change, Pos: h.Pos, Time: h.Time}
 	name := c.backup.writer.g.Object(at.Name())
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	if err := c.client.Put(ctx, name, manifest); err != nil {
-		if !final(err) {
+		if !continuous.Permanent(err) {
 			c.abandoned = time.Now()
 		}
 		return err
@@ -194,7 +195,7 @@ func (c *copier) storeManifest(ctx context.Context, h *copyHeader, chunks [][sha
 // may have been left incomplete by a killed process. first reports that the target has no full copy
 // yet.
 func (c *copier) knownChunks(ctx context.Context) (known map[string]bool, first bool, err error) {
-	there, err := readChunks(ctx, c.client)
+	there, err := continuous.ReadChunks(ctx, c.client)
 	if err != nil {
 		return nil, false, err
 	}
@@ -209,7 +210,7 @@ func (c *copier) knownChunks(ctx context.Context) (known map[string]bool, first 
 		known[name] = false
 	}
 	for _, id := range latest {
-		name := chunkName(id)
+		name := continuous.ChunkName(id)
 		known[name] = there[name]
 	}
 	for name, intact := range c.sure {
@@ -220,14 +221,14 @@ func (c *copier) knownChunks(ctx context.Context) (known map[string]bool, first 
 
 // readLatestChunks returns the chunks of the latest full copy whose manifest can be read, and
 // whether the target has no copy at all.
-func readLatestChunks(ctx context.Context, c *client) (chunks [][sha256.Size]byte, none bool, err error) {
-	all, err := listGenerations(ctx, c)
+func readLatestChunks(ctx context.Context, c *continuous.Client) (chunks [][sha256.Size]byte, none bool, err error) {
+	all, err := continuous.ListGenerations(ctx, c)
 	if err != nil {
 		return nil, false, err
 	}
 	copies := copiesOf(all)
 	for _, at := range slices.Backward(copies) {
-		if _, chunks, err := at.g.ReadCopy(ctx, c, &at.full); err == nil || ctx.Err() != nil {
+		if _, chunks, err := at.g.ReadCopy(ctx, c, &at.FullCopy); err == nil || ctx.Err() != nil {
 			return chunks, false, context.Cause(ctx)
 		}
 	}
@@ -244,15 +245,15 @@ func (c *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err e
 	if err := s.flush(); err != nil {
 		return 0, err
 	}
-	codec := byte(codecDeflate)
+	codec := byte(continuous.CodecDeflate)
 	if len(s.kept) > maxDeflated || c.backup.Stats().Incomplete { // Speed matters more than size.
-		codec = codecSnappy
+		codec = continuous.CodecSnappy
 	}
-	err = inParallel(ctx, len(s.kept), func(ctx context.Context, i int) error {
-		chunk, name := s.kept[i], chunkName(s.kept[i].id)
+	err = continuous.InParallel(ctx, len(s.kept), func(ctx context.Context, i int) error {
+		chunk, name := s.kept[i], continuous.ChunkName(s.kept[i].id)
 		_, intact := s.known[name]
 		if intact {
-			_, err := readChunk(ctx, c.client, chunk.id, int64(chunk.length))
+			_, err := continuous.ReadChunk(ctx, c.client, chunk.id, int64(chunk.length))
 			intact = err == nil
 		}
 		var object []byte

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // copiesUpTo is a store whose full copies end at this change.
@@ -27,7 +28,7 @@ func TestFullCopy_Requests(t *testing.T) {
 		dir := t.TempDir()
 		require.NoError(t, os.Mkdir(filepath.Join(dir, "backup"), 0o700))
 		c := New(filepath.Join(dir, "game.db"), Options{Target: Dir(filepath.Join(dir, "backup"))}, nil)
-		c.writer.g = generation{Name: "000001-0000000000000001", Number: 1, Opening: 1}
+		c.writer.g = continuous.Generation{Name: "000001-0000000000000001", Number: 1, Opening: 1}
 		c.needCopy(change)
 		require.NoError(t, newCopier(c, copiesUpTo(5), dir, 0).make(t.Context()))
 		assert.Len(t, c.copyNow, left, "change %d", change)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // A History is one timeline of the database. A backup normally contains a single history. A second
@@ -52,10 +53,10 @@ func (e *HistoriesError) Error() string {
 }
 
 // A finder locates points in time in a catalog, and the objects that a restore of them needs.
-type finder struct{ *catalog }
+type finder struct{ *continuous.Catalog }
 
-func newFinder(ctx context.Context, c *client) (*finder, error) {
-	catalog, err := readCatalog(ctx, c)
+func newFinder(ctx context.Context, c *continuous.Client) (*finder, error) {
+	catalog, err := continuous.ReadCatalog(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +64,7 @@ func newFinder(ctx context.Context, c *client) (*finder, error) {
 }
 
 // describe returns the error for a point in time that is in several histories.
-func (f *finder) describe(when Moment, ends []*generation) *MomentError {
+func (f *finder) describe(when Moment, ends []*continuous.Generation) *MomentError {
 	why := &HistoriesError{}
 	for _, end := range ends {
 		h := History{Newest: *latestMoment(end, math.MaxUint64)}
@@ -105,7 +106,7 @@ func (f *finder) latestOfHistory(to target) Moment {
 // copied returns the time of the latest full copy from which the given change of g can be restored,
 // or the zero time if there is none. The copy's manifest must be intact, and the log from the copy
 // to that change must have no gap.
-func (f *finder) copied(ctx context.Context, g *generation, change uint64) (time.Time, error) {
+func (f *finder) copied(ctx context.Context, g *continuous.Generation, change uint64) (time.Time, error) {
 	for _, way := range f.routes(target{g: g, change: change}) {
 		if !way.complete() {
 			continue
@@ -117,7 +118,7 @@ func (f *finder) copied(ctx context.Context, g *generation, change uint64) (time
 		if err == nil {
 			return way.copy.Time, nil
 		}
-		if !isMissing(err) && !errors.Is(err, fs.ErrPermission) {
+		if !continuous.IsMissing(err) && !errors.Is(err, fs.ErrPermission) {
 			return time.Time{}, err
 		}
 	}
@@ -126,7 +127,7 @@ func (f *finder) copied(ctx context.Context, g *generation, change uint64) (time
 
 // otherHistory returns the latest Moment of a history that the new generation g does not continue,
 // or nil if there is none.
-func (f *finder) otherHistory(g *generation, s *startHeader) *Moment {
+func (f *finder) otherHistory(g *continuous.Generation, s *continuous.StartHeader) *Moment {
 	f.Starts[g] = s
 	for _, end := range f.Histories() {
 		if end.Pos() > f.Common(end, g) {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -25,7 +26,7 @@ type worldFile struct {
 // world writes the generations that result from opening several files with one target.
 type world struct {
 	t      *testing.T
-	client *client
+	client *continuous.Client
 	rng    *rand.Rand
 	now    time.Time
 	last   uint64           // generation
@@ -55,20 +56,20 @@ func (w *world) open(f *worldFile, records int, stored bool) {
 		return
 	}
 	w.last++
-	g := generation{Name: generationName(w.last, opening), Number: w.last, Opening: opening}
-	s := startHeader{Object: objectFor + "start" + format, Store: "x", Opening: opening, Time: w.now, Pos: pos}
+	g := continuous.Generation{Name: continuous.GenerationName(w.last, opening), Number: w.last, Opening: opening}
+	s := continuous.StartHeader{Object: continuous.ObjectPrefix + "start" + continuous.Format1, Store: "x", Opening: opening, Time: w.now, Pos: pos}
 	eras := f.eras
 	if w.old {
 		eras = nil
 		for name := range w.has {
 			if len(before) > 0 && strings.HasSuffix(name, fmt.Sprintf("-%016x", before[len(before)-1].ID)) {
-				s.Follows = &link{Generation: name, Change: pos + 1, First: 1}
+				s.Follows = &continuous.Link{Generation: name, Change: pos + 1, First: 1}
 			}
 		}
 	}
-	object, err := encodeObject(&s, appendEras(nil, eras))
+	object, err := continuous.EncodeObject(&s, continuous.AppendEras(nil, eras))
 	require.NoError(w.t, err)
-	require.NoError(w.t, w.client.Put(w.t.Context(), g.Object(startName), object))
+	require.NoError(w.t, w.client.Put(w.t.Context(), g.Object(continuous.StartName), object))
 	var p packed
 	end := uint64(len(f.records))
 	p.add(&engine.Change{Number: end + 1, Pos: end, Time: w.now, Bytes: []byte("x")})
@@ -79,7 +80,7 @@ func (w *world) open(f *worldFile, records int, stored bool) {
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	return &world{t: t, client: newClient(&Memory{}), rng: rand.New(rand.NewPCG(seed, 0)), now: firstTime, has: map[string][]int{}, from: map[string]int{}, when: map[string]time.Time{}, saved: map[int]bool{}}
+	return &world{t: t, client: continuous.NewClient(&Memory{}), rng: rand.New(rand.NewPCG(seed, 0)), now: continuous.FirstTime, has: map[string][]int{}, from: map[string]int{}, when: map[string]time.Time{}, saved: map[int]bool{}}
 }
 
 // restored returns a file as it was after a number of records.
@@ -197,7 +198,7 @@ func TestHistories_BetweenOpenings(t *testing.T) {
 		}
 		f, err := newFinder(t.Context(), w.client)
 		require.NoError(t, err)
-		f.All[copied].Copies = []full{{Change: 6, Pos: 5}}
+		f.All[copied].Copies = []continuous.FullCopy{{Change: 6, Pos: 5}}
 		to, err := f.find(t.Context(), Moment{Pos: 5})
 		require.NoError(t, err)
 		assert.NotEmpty(t, f.routes(to), "generation %d has the copy", copied)
@@ -265,12 +266,12 @@ func TestPrune_Histories(t *testing.T) {
 
 // putCopy adds an empty full copy to the end of the latest generation of a file.
 func (w *world) putCopy(f *worldFile, number uint64) string {
-	g := generation{Name: generationName(number, f.eras[len(f.eras)-1].ID)}
+	g := continuous.Generation{Name: continuous.GenerationName(number, f.eras[len(f.eras)-1].ID)}
 	pos := uint64(len(f.records))
-	h := copyHeader{Object: objectFor + "copy" + format, Change: pos + 1, Pos: pos, Time: w.now, Bytes: minChunk, Chunk: minChunk}
-	object, err := encodeObject(&h, appendHashes(nil, [][32]byte{h.Zeros()}))
+	h := continuous.CopyHeader{Object: continuous.ObjectPrefix + "copy" + continuous.Format1, Change: pos + 1, Pos: pos, Time: w.now, Bytes: continuous.MinChunk, Chunk: continuous.MinChunk}
+	object, err := continuous.EncodeObject(&h, continuous.AppendHashes(nil, [][32]byte{h.Zeros()}))
 	require.NoError(w.t, err)
-	name := g.Object((&full{Change: h.Change, Pos: h.Pos, Time: h.Time}).Name())
+	name := g.Object((&continuous.FullCopy{Change: h.Change, Pos: h.Pos, Time: h.Time}).Name())
 	require.NoError(w.t, w.client.Put(w.t.Context(), name, object))
 	return name
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -33,7 +34,7 @@ var (
 
 // A batch is a run of consecutive small segments that will be replaced by one joined segment.
 type batch struct {
-	parts  []segment
+	parts  []continuous.Segment
 	joint  *packed // their changes; nil if they have to be read from the target
 	stored bool    // the target contains the joined segment
 }
@@ -67,7 +68,7 @@ func (j *joiner) add(p *packed) {
 	if b.joint == nil {
 		b.joint = new(packed)
 	}
-	b.parts = append(b.parts, p.segment)
+	b.parts = append(b.parts, p.Segment)
 	b.joint.join(p)
 	if len(b.parts) >= joinAfter || len(b.joint.body) >= joinBytes {
 		j.submit()
@@ -114,7 +115,7 @@ func (j *joiner) run(ctx context.Context) {
 }
 
 // joinAll joins the waiting batches in order, and stops at the first error.
-func (j *joiner) joinAll(ctx context.Context, c *client) error {
+func (j *joiner) joinAll(ctx context.Context, c *continuous.Client) error {
 	for {
 		j.mu.Lock()
 		waiting := j.waiting
@@ -132,7 +133,7 @@ func (j *joiner) joinAll(ctx context.Context, c *client) error {
 }
 
 // join stores the joined segment of a batch, and deletes its parts.
-func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
+func (j *joiner) join(ctx context.Context, c *continuous.Client, b *batch) error {
 	g := &j.w.g
 	if !j.mayDelete { // Deleting a missing object tests for permission, without which joining is pointless.
 		if err := c.Delete(ctx, g.Object("log/probe")); err != nil {
@@ -141,12 +142,12 @@ func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
 		j.mayDelete = true
 	}
 	if !b.stored {
-		if err := b.load(ctx, c, g); isMissing(err) { // A part was pruned, or is corrupt.
+		if err := b.load(ctx, c, g); continuous.IsMissing(err) { // A part was pruned, or is corrupt.
 			return nil
 		} else if err != nil {
 			return err
 		}
-		if err := b.joint.encodeWith(codecDeflate); err != nil {
+		if err := b.joint.encodeWith(continuous.CodecDeflate); err != nil {
 			return err
 		}
 		if err := c.Put(ctx, g.Object(b.joint.Name()), b.joint.object); err != nil {
@@ -159,13 +160,13 @@ func (j *joiner) join(ctx context.Context, c *client, b *batch) error {
 			return context.Cause(ctx)
 		}
 	}
-	return inParallel(ctx, len(b.parts), func(ctx context.Context, i int) error {
+	return continuous.InParallel(ctx, len(b.parts), func(ctx context.Context, i int) error {
 		return c.Delete(ctx, g.Object(b.parts[i].Name()))
 	})
 }
 
 // load reads the changes of a batch from the target, unless they are in memory and recent.
-func (b *batch) load(ctx context.Context, c *client, g *generation) error {
+func (b *batch) load(ctx context.Context, c *continuous.Client, g *continuous.Generation) error {
 	if b.joint != nil && time.Since(b.parts[0].From) <= joinSpan {
 		return nil
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // dropLeftovers makes the finder ignore incomplete objects that a killed process has left, if they
@@ -35,24 +37,24 @@ func (f *finder) dropLeftovers(ctx context.Context) (bool, error) {
 
 // completeLog returns the generation's log. It omits the last segment if that segment was only
 // partly stored and nothing follows it.
-func completeLog(ctx context.Context, c *client, g *generation) ([]segment, error) {
+func completeLog(ctx context.Context, c *continuous.Client, g *continuous.Generation) ([]continuous.Segment, error) {
 	n := len(g.Log) - 1
 	if n < 0 || g.Log[n].Last < g.Last() || !g.EndsWith(g.Log[n].First) {
 		return g.Log, nil
 	}
 	_, _, err := g.ReadSegment(ctx, c, &g.Log[n])
-	if errors.Is(err, errIncomplete) {
+	if errors.Is(err, continuous.ErrIncomplete) {
 		return g.Log[:n], nil
 	}
-	return g.Log, unlessMissing(err)
+	return g.Log, continuous.UnlessMissing(err)
 }
 
 // abortive reports whether a generation can be ignored because it was cut short. That is the case
 // if it ended before there was a complete full copy to restore it from, and it has no record or
 // edit that the earlier generations lack.
-func (f *finder) abortive(ctx context.Context, g *generation) (bool, error) {
+func (f *finder) abortive(ctx context.Context, g *continuous.Generation) (bool, error) {
 	s, pos := f.Starts[g], g.Pos()
-	if s == nil || !slices.ContainsFunc(f.All, func(h *generation) bool {
+	if s == nil || !slices.ContainsFunc(f.All, func(h *continuous.Generation) bool {
 		return h.Number < g.Number && h.Last() > 0 && f.SameStore(h, g) && min(h.Pos(), f.Common(h, g)) >= pos
 	}) {
 		return false, nil
@@ -65,14 +67,14 @@ func (f *finder) abortive(ctx context.Context, g *generation) (bool, error) {
 		return false, nil
 	}
 	for _, way := range f.routes(target{g: g, change: g.Last()}) {
-		if _, _, err := way.g.ReadCopy(ctx, f.Client, &way.copy); !errors.Is(err, errIncomplete) {
-			return false, unlessMissing(err)
+		if _, _, err := way.g.ReadCopy(ctx, f.Client, &way.copy); !errors.Is(err, continuous.ErrIncomplete) {
+			return false, continuous.UnlessMissing(err)
 		}
 	}
 	log, err := completeLog(ctx, f.Client, g)
 	if err != nil {
 		return false, err
 	}
-	edited, err := (&generation{Name: g.Name, Log: log}).LogHasEdits(ctx, f.Client, skipped, s.Pos, uneditedHeader{})
-	return err == nil && !edited, unlessMissing(err)
+	edited, err := (&continuous.Generation{Name: g.Name, Log: log}).LogHasEdits(ctx, f.Client, skipped, s.Pos, continuous.UneditedHeader{})
+	return err == nil && !edited, continuous.UnlessMissing(err)
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
@@ -46,7 +47,7 @@ type Gap struct {
 // the result is based on the names of the objects, and on the small object that records the start
 // of each generation. Use [Check] to verify the data.
 func List(ctx context.Context, t Target) ([]Generation, error) {
-	f, err := newFinder(ctx, newClient(t))
+	f, err := newFinder(ctx, continuous.NewClient(t))
 	if err != nil {
 		return nil, fmt.Errorf("backup: list: %w", err)
 	}
@@ -92,7 +93,7 @@ func (p Problem) String() string { return p.Why.Error() }
 // To repair a corrupt chunk, remove it from the target. The next full copy uploads the chunk again,
 // provided that the database file still contains the same bytes.
 func Check(ctx context.Context, t Target) (Checked, error) {
-	c := checker{client: newClient(t), chunks: map[[sha256.Size]byte]int64{}}
+	c := checker{client: continuous.NewClient(t), chunks: map[[sha256.Size]byte]int64{}}
 	err := c.run(ctx)
 	if err != nil {
 		err = fmt.Errorf("backup: check: %w", err)
@@ -102,7 +103,7 @@ func Check(ctx context.Context, t Target) (Checked, error) {
 }
 
 type checker struct {
-	client *client
+	client *continuous.Client
 	chunks map[[sha256.Size]byte]int64 // the chunks of all full copies, with their lengths
 
 	mu    sync.Mutex
@@ -111,7 +112,7 @@ type checker struct {
 
 // add records the result of reading an object. It returns an error if the check cannot continue.
 func (c *checker) add(ctx context.Context, object string, err error, count *int, bytes int64) error {
-	if errors.Is(err, fs.ErrNotExist) && !strings.HasPrefix(object, chunksIn) { // It may have been joined or pruned.
+	if errors.Is(err, fs.ErrNotExist) && !strings.HasPrefix(object, continuous.ChunksIn) { // It may have been joined or pruned.
 		if names, err := c.client.List(ctx, object); err == nil && len(names) == 0 {
 			return nil
 		}
@@ -124,7 +125,7 @@ func (c *checker) add(ctx context.Context, object string, err error, count *int,
 	case err == nil:
 		*count++
 		c.found.Bytes += bytes
-	case isMissing(err) || errors.Is(err, engine.ErrNewer):
+	case continuous.IsMissing(err) || errors.Is(err, engine.ErrNewer):
 		c.found.Problems = append(c.found.Problems, Problem{object, err})
 	default:
 		return err
@@ -133,17 +134,17 @@ func (c *checker) add(ctx context.Context, object string, err error, count *int,
 }
 
 func (c *checker) run(ctx context.Context) error {
-	all, err := listGenerations(ctx, c.client)
+	all, err := continuous.ListGenerations(ctx, c.client)
 	if err != nil {
 		return err
 	}
 	copies := copiesOf(all)
-	err = inParallel(ctx, len(copies), func(ctx context.Context, i int) error { return c.manifest(ctx, &copies[i]) })
+	err = continuous.InParallel(ctx, len(copies), func(ctx context.Context, i int) error { return c.manifest(ctx, &copies[i]) })
 	if err != nil {
 		return err
 	}
 	var reads []func(context.Context) error
-	f := finder{newCatalog(c.client, all)}
+	f := finder{continuous.NewCatalog(c.client, all)}
 	for _, g := range all {
 		reads = append(reads, func(ctx context.Context) error { return c.start(ctx, &f, g) })
 		for i := range g.Log {
@@ -152,14 +153,14 @@ func (c *checker) run(ctx context.Context) error {
 	}
 	for id, length := range c.chunks {
 		reads = append(reads, func(ctx context.Context) error {
-			_, err := readChunk(ctx, c.client, id, length)
-			return c.add(ctx, chunkName(id), err, &c.found.Chunks, length)
+			_, err := continuous.ReadChunk(ctx, c.client, id, length)
+			return c.add(ctx, continuous.ChunkName(id), err, &c.found.Chunks, length)
 		})
 	}
 	if err := c.client.Expect(ctx, len(reads)); err != nil {
 		return err
 	}
-	if err := inParallel(ctx, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) }); err != nil {
+	if err := continuous.InParallel(ctx, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) }); err != nil {
 		return err
 	}
 	gaps := f.neededGaps()
@@ -176,7 +177,7 @@ func (c *checker) run(ctx context.Context) error {
 }
 
 // start reads the start object of a generation and adds it to f.
-func (c *checker) start(ctx context.Context, f *finder, g *generation) error {
+func (c *checker) start(ctx context.Context, f *finder, g *continuous.Generation) error {
 	s, err := g.ReadStart(ctx, c.client)
 	c.mu.Lock()
 	if err == nil {
@@ -185,22 +186,22 @@ func (c *checker) start(ctx context.Context, f *finder, g *generation) error {
 		g.Started = false
 	}
 	c.mu.Unlock()
-	copiedBefore := func(h *generation) bool { return h.Number < g.Number && len(h.Copies) > 0 }
+	copiedBefore := func(h *continuous.Generation) bool { return h.Number < g.Number && len(h.Copies) > 0 }
 	if errors.Is(err, fs.ErrNotExist) && len(g.Copies) == 0 && slices.ContainsFunc(f.All, copiedBefore) {
 		// Only the start links this log to a full copy, and a prune removes it after the log.
 		left, err := c.client.List(ctx, g.Object("log/"))
 		if err != nil || len(left) == 0 {
 			return err
 		}
-		err = fmt.Errorf("%w: %s is missing, so the log of its generation cannot be restored", engine.ErrCorrupt, g.Object(startName))
-		return c.add(ctx, g.Object(startName), err, &c.found.Generations, 0)
+		err = fmt.Errorf("%w: %s is missing, so the log of its generation cannot be restored", engine.ErrCorrupt, g.Object(continuous.StartName))
+		return c.add(ctx, g.Object(continuous.StartName), err, &c.found.Generations, 0)
 	}
-	return c.add(ctx, g.Object(startName), err, &c.found.Generations, 0)
+	return c.add(ctx, g.Object(continuous.StartName), err, &c.found.Generations, 0)
 }
 
 // manifest reads the manifest of a full copy and collects its chunks.
 func (c *checker) manifest(ctx context.Context, at *placed) error {
-	h, chunks, err := at.g.ReadCopy(ctx, c.client, &at.full)
+	h, chunks, err := at.g.ReadCopy(ctx, c.client, &at.FullCopy)
 	if err == nil {
 		c.mu.Lock()
 		for i, id := range h.Stored(chunks) {
@@ -209,13 +210,13 @@ func (c *checker) manifest(ctx context.Context, at *placed) error {
 		c.mu.Unlock()
 	} else if errors.Is(err, fs.ErrNotExist) { // It may have been pruned, along with its log.
 		c.mu.Lock()
-		at.g.Copies = slices.DeleteFunc(at.g.Copies, func(f full) bool { return f == at.full })
+		at.g.Copies = slices.DeleteFunc(at.g.Copies, func(f continuous.FullCopy) bool { return f == at.FullCopy })
 		c.mu.Unlock()
 	}
 	return c.add(ctx, at.g.Object(at.Name()), err, &c.found.Copies, 0)
 }
 
-func (c *checker) segment(ctx context.Context, g *generation, s *segment) error {
+func (c *checker) segment(ctx context.Context, g *continuous.Generation, s *continuous.Segment) error {
 	_, changes, err := g.ReadSegment(ctx, c.client, s)
 	var bytes int64
 	for _, change := range changes {
@@ -226,9 +227,9 @@ func (c *checker) segment(ctx context.Context, g *generation, s *segment) error 
 
 // neededGaps returns the gaps in each generation's log that a restore could have to cross. If one
 // generation continues another, these include the changes missing on either side of the link.
-func (f *finder) neededGaps() map[*generation][]Gap {
-	linked := map[*generation]bool{} // a restore can enter its log from an earlier generation
-	left := map[*generation]uint64{} // the last change after which a restore can leave its log
+func (f *finder) neededGaps() map[*continuous.Generation][]Gap {
+	linked := map[*continuous.Generation]bool{} // a restore can enter its log from an earlier generation
+	left := map[*continuous.Generation]uint64{} // the last change after which a restore can leave its log
 	for _, g := range f.All {
 		s := f.Starts[g]
 		if s == nil || s.Follows == nil {
@@ -242,17 +243,17 @@ func (f *finder) neededGaps() map[*generation][]Gap {
 			linked[g], left[before] = true, max(left[before], s.Follows.Change)
 		}
 	}
-	useless, gaps := f.uselessLogs(nil), map[*generation][]Gap{}
+	useless, gaps := f.uselessLogs(nil), map[*continuous.Generation][]Gap{}
 	for _, g := range f.All {
 		// An empty segment marks each link, so that changes missing next to it form a gap.
 		marked := *g
 		marked.Log = slices.Clone(g.Log)
 		if linked[g] {
 			first := f.Starts[g].Follows.First
-			marked.Log = append(marked.Log, segment{First: first, Last: first - 1})
+			marked.Log = append(marked.Log, continuous.Segment{First: first, Last: first - 1})
 		}
 		if last := left[g]; last > g.Last() {
-			marked.Log = append(marked.Log, segment{First: last + 1, Last: last})
+			marked.Log = append(marked.Log, continuous.Segment{First: last + 1, Last: last})
 		}
 		if last, ok := useless[g]; ok {
 			gaps[g] = gapsAfter(&marked, last)
@@ -265,14 +266,14 @@ func (f *finder) neededGaps() map[*generation][]Gap {
 
 // gapsOf returns the ranges of changes that are missing from the generation's log, up to its last
 // segment or full copy.
-func gapsOf(g *generation) (gaps []Gap) {
+func gapsOf(g *continuous.Generation) (gaps []Gap) {
 	all := slices.Clone(g.Log)
 	// Unless changes were dropped, the log contains every change up to a full copy.
 	for _, c := range g.Copies {
-		all = append(all, segment{First: c.Change + 1, Last: c.Change, Pos: c.Pos, To: c.Time})
+		all = append(all, continuous.Segment{First: c.Change + 1, Last: c.Change, Pos: c.Pos, To: c.Time})
 	}
-	slices.SortStableFunc(all, func(a, b segment) int { return cmp.Compare(a.First, b.First) })
-	var before *segment // the segment that reaches furthest so far
+	slices.SortStableFunc(all, func(a, b continuous.Segment) int { return cmp.Compare(a.First, b.First) })
+	var before *continuous.Segment // the segment that reaches furthest so far
 	for i := range all {
 		s := &all[i]
 		if before != nil && s.First > before.Last+1 {
@@ -292,8 +293,8 @@ func gapsOf(g *generation) (gaps []Gap) {
 // gapsAfter is like gapsOf, but ignores the segments that end at or before the given change, which
 // comes from [finder.uselessLogs]. No restore needs those segments, and gaps between them are
 // normal, because a prune removes them in any order and can be interrupted.
-func gapsAfter(g *generation, change uint64) []Gap {
+func gapsAfter(g *continuous.Generation, change uint64) []Gap {
 	needed := *g
-	needed.Log = slices.DeleteFunc(slices.Clone(g.Log), func(s segment) bool { return s.Last <= change })
+	needed.Log = slices.DeleteFunc(slices.Clone(g.Log), func(s continuous.Segment) bool { return s.Last <= change })
 	return gapsOf(&needed)
 }

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // logWriter writes the log of a generation.
 type logWriter struct {
 	backup *Continuous
-	g      generation
+	g      continuous.Generation
 	linked bool   // the log continues another generation's; guarded by Continuous.mu
 	skip   uint64 // changes up to this one are in that log
 
@@ -30,8 +31,8 @@ func (w *logWriter) run(ctx context.Context) {
 	for {
 		due := time.After(interval)
 		if err := w.ship(ctx); err != nil {
-			pauses.Max = longestPause
-			if w.g.Name == "" && (final(err) || errors.Is(err, ErrOther)) { // Each try lists the target.
+			pauses.Max = continuous.LongestPause
+			if w.g.Name == "" && (continuous.Permanent(err) || errors.Is(err, ErrOther)) { // Each try lists the target.
 				pauses.Max = longestWait
 			}
 			if pauses.Rest(ctx) != nil {

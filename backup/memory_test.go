@@ -11,10 +11,12 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // Hurry shortens the delays of a continuous backup.
-func Hurry() { shipEvery, firstPause = 3*time.Millisecond, time.Millisecond }
+func Hurry() { shipEvery, continuous.FirstPause = 3*time.Millisecond, time.Millisecond }
 
 // Memory is an in-memory Target that behaves like S3. Lists are sorted bytewise, in pages of 1,000
 // names with one request each. A stored object is visible to the next request. Deleting a missing

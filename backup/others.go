@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // ErrOther means that the target already contains the backup of a different database. The open
@@ -112,7 +114,7 @@ func (c *Continuous) watchLease(ctx context.Context) {
 // A watcher looks for other servers that write to the same target.
 type watcher struct {
 	backup *Continuous
-	client *client
+	client *continuous.Client
 	signed bool // it has stored its name since it last read another
 	quiet  int  // looks since it last read another name
 }
@@ -123,7 +125,7 @@ func (w *watcher) look(ctx context.Context) error {
 	own := w.backup.writer.g.Name
 	if w.signed {
 		b, err := w.client.Get(ctx, writerName, maxWriter)
-		if err != nil && !isMissing(err) {
+		if err != nil && !continuous.IsMissing(err) {
 			return err
 		}
 		if err != nil {
@@ -132,7 +134,7 @@ func (w *watcher) look(ctx context.Context) error {
 		name := string(b)
 		w.signed = name == own
 		w.quiet++
-		if !w.signed && parseGeneration(name) != nil {
+		if !w.signed && continuous.ParseGeneration(name) != nil {
 			w.quiet = 0
 		}
 		w.report(w.quiet < quietLooks, name)

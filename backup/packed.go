@@ -4,13 +4,14 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // packed is a segment of the log that is not stored yet.
 type packed struct {
-	segment
-	header logHeader
-	body   []byte    // headerRoom bytes, and the encoded changes
+	continuous.Segment
+	header continuous.LogHeader
+	body   []byte    // continuous.HeaderRoom bytes, and the encoded changes
 	object []byte    // the encoded object to store
 	began  time.Time // when the first change was committed
 	size   int64     // the size that counts against Options.Memory
@@ -18,28 +19,28 @@ type packed struct {
 
 // add appends c, which must follow the changes in p.
 func (p *packed) add(c *engine.Change) {
-	h, at := &p.header, storedTime(c.Time)
+	h, at := &p.header, continuous.StoredTime(c.Time)
 	if len(p.body) == 0 {
-		p.body = append(p.body, make([]byte, headerRoom)...)
+		p.body = append(p.body, make([]byte, continuous.HeaderRoom)...)
 		h.First, h.From, p.began = c.Number, at, c.Time
 	}
 	if at.Before(h.From) {
 		h.From = at
 	}
 	h.Last, h.LSN, h.Pos, h.To = c.Number, c.LSN, c.Pos, at
-	p.body = appendChange(p.body, c, at)
+	p.body = continuous.AppendChange(p.body, c, at)
 }
 
 // skip removes the changes up to and including the given one.
 func (p *packed) skip(change uint64) error {
-	b := p.body[headerRoom:]
+	b := p.body[continuous.HeaderRoom:]
 	for ; p.header.First <= min(change, p.header.Last); p.header.First++ {
 		var err error
-		if _, b, err = cutChange(b); err != nil {
+		if _, b, err = continuous.CutChange(b); err != nil {
 			return err
 		}
 	}
-	p.body = p.body[len(p.body)-len(b)-headerRoom:]
+	p.body = p.body[len(p.body)-len(b)-continuous.HeaderRoom:]
 	return nil
 }
 
@@ -54,7 +55,7 @@ func (p *packed) join(next *packed) {
 	if next.header.From.Before(h.From) {
 		h.From = next.header.From
 	}
-	p.body = append(p.body, next.body[headerRoom:]...)
+	p.body = append(p.body, next.body[continuous.HeaderRoom:]...)
 }
 
 // encode encodes and compresses the segment into p.object. It is called after the last change has
@@ -62,14 +63,14 @@ func (p *packed) join(next *packed) {
 // which leaves more processor time for the writes than DEFLATE does.
 func (p *packed) encode() error {
 	if len(p.body) >= largeSegment {
-		return p.encodeWith(codecSnappy)
+		return p.encodeWith(continuous.CodecSnappy)
 	}
-	return p.encodeWith(codecDeflate)
+	return p.encodeWith(continuous.CodecDeflate)
 }
 
 func (p *packed) encodeWith(codec byte) (err error) {
 	h := &p.header
-	p.segment = segment{First: h.First, Last: h.Last, Pos: h.Pos, From: h.From, To: h.To}
-	p.object, err = encodeSegment(h, p.body, codec)
+	p.Segment = continuous.Segment{First: h.First, Last: h.Last, Pos: h.Pos, From: h.From, To: h.To}
+	p.object, err = continuous.EncodeSegment(h, p.body, codec)
 	return err
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 func packedOf(numbers ...uint64) *packed {
 	p := new(packed)
 	for _, n := range numbers {
-		p.add(&engine.Change{Number: n, LSN: 10 + n, Pos: 100 + n, Time: firstTime.Add(time.Duration(n) * time.Second), Bytes: []byte{byte(n)}})
+		p.add(&engine.Change{Number: n, LSN: 10 + n, Pos: 100 + n, Time: continuous.FirstTime.Add(time.Duration(n) * time.Second), Bytes: []byte{byte(n)}})
 	}
 	return p
 }
@@ -32,12 +33,12 @@ func TestPacked(t *testing.T) {
 		first, last uint64
 	}{{p, 3, 4}, {q, 3, 6}} {
 		require.NoError(t, test.p.encode())
-		h, body, err := decodeSegment(test.p.object)
+		h, body, err := continuous.DecodeSegment(test.p.object)
 		require.NoError(t, err)
 		assert.Equal(t, []uint64{test.first, test.last, 10 + test.last, 100 + test.last}, []uint64{h.First, h.Last, h.LSN, h.Pos})
 		for n := test.first; n <= test.last; n++ {
 			var c engine.Change
-			c, body, err = cutChange(body)
+			c, body, err = continuous.CutChange(body)
 			require.NoError(t, err)
 			assert.Equal(t, []byte{byte(n)}, c.Bytes)
 		}
@@ -48,7 +49,7 @@ func TestPacked(t *testing.T) {
 // TestReuse checks that the object, which a target may keep, survives the reuse of its segment's
 // memory and of the compressor's.
 func TestReuse(t *testing.T) {
-	for _, codec := range []byte{codecDeflate, codecSnappy} {
+	for _, codec := range []byte{continuous.CodecDeflate, continuous.CodecSnappy} {
 		c, p := New("x.db", Options{}, nil), packedOf(1)
 		require.NoError(t, p.encodeWith(codec))
 		want := slices.Clone(p.object)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // A Moment is a point in time in a backup: it identifies one state of the database. As an argument
@@ -98,14 +99,14 @@ var (
 
 // A stretch is a range of consecutive changes, numbered first to last, in the log of generation g.
 type stretch struct {
-	g           *generation
+	g           *continuous.Generation
 	first, last uint64
 }
 
 // A route is a way to restore a point in time: a full copy and the changes after it.
 type route struct {
-	g     *generation
-	copy  full
+	g     *continuous.Generation
+	copy  continuous.FullCopy
 	log   []stretch
 	until uint64 // the position at which to stop; 0 means after the last change
 }
@@ -121,12 +122,12 @@ func (r *route) reached(pos uint64) bool { return r.until > 0 && pos >= r.until 
 
 // direct reports whether the route's full copy was made at exactly the requested position, so that
 // no log has to be replayed. Such a copy has the requested state only if no edit, such as a purge,
-// followed its last record (see tailRecord).
+// followed its last record (see continuous.TailRecord).
 func (r *route) direct() bool { return r.until > 0 && r.copy.Pos == r.until }
 
 // target identifies the last change to restore.
 type target struct {
-	g      *generation
+	g      *continuous.Generation
 	change uint64
 	pos    uint64 // the position of the restored state
 	until  uint64 // if not 0, stop after the write that took this position
@@ -144,11 +145,11 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 	if when.Generation != "" {
 		ends = nil
 		if g := f.Named(when.Generation); g != nil {
-			ends = []*generation{g}
+			ends = []*continuous.Generation{g}
 		}
 	}
 	var found []target
-	var having, lacking []*generation
+	var having, lacking []*continuous.Generation
 	var refused error
 	for _, end := range ends {
 		one, err := f.findIn(ctx, end, when)
@@ -178,7 +179,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 		}
 	}
 	if len(having) > 1 {
-		return to, f.describe(when, slices.DeleteFunc(ends, func(end *generation) bool { return !slices.Contains(having, end) }))
+		return to, f.describe(when, slices.DeleteFunc(ends, func(end *continuous.Generation) bool { return !slices.Contains(having, end) }))
 	}
 	return found[0], nil
 }
@@ -189,7 +190,7 @@ func (f *finder) same(a, b target) bool {
 }
 
 // findIn is like find, but searches only the history that ends with the generation end.
-func (f *finder) findIn(ctx context.Context, end *generation, when Moment) (to target, err error) {
+func (f *finder) findIn(ctx context.Context, end *continuous.Generation, when Moment) (to target, err error) {
 	switch {
 	case when.Pos > 0 && !when.Time.IsZero():
 		return f.findBoth(ctx, end, when)
@@ -198,14 +199,14 @@ func (f *finder) findIn(ctx context.Context, end *generation, when Moment) (to t
 	case !when.Time.IsZero():
 		return f.findTime(ctx, end, when, when.Time)
 	case end.Last() == 0: // The generation has no changes of its own yet.
-		return f.findTime(ctx, end, when, lastTime)
+		return f.findTime(ctx, end, when, continuous.LastTime)
 	}
 	return target{g: end, change: end.Last(), pos: end.Pos()}, nil
 }
 
 // own returns the last position up to which the records of g are part of the history that ends with
 // the generation end. If g is end, there is no limit, and own returns math.MaxUint64.
-func (f *finder) own(g, end *generation) uint64 {
+func (f *finder) own(g, end *continuous.Generation) uint64 {
 	if g == end {
 		return math.MaxUint64
 	}
@@ -215,7 +216,7 @@ func (f *finder) own(g, end *generation) uint64 {
 // findPos implements findIn for a Moment that has only a position. If the database was reopened at
 // that position, several generations contain it. findPos then prefers a generation that reaches the
 // position by replaying the log over one that only has a full copy at the position.
-func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
+func (f *finder) findPos(end *continuous.Generation, when Moment) (to target, _ error) {
 	refused, best := &MomentError{Wanted: when, Why: errNoMoment}, -1
 	for _, g := range f.History(end) {
 		s := f.Starts[g]
@@ -251,7 +252,7 @@ func (f *finder) findPos(end *generation, when Moment) (to target, _ error) {
 // findBoth implements findIn for a Moment that has both a position and a time. Several states can
 // share a position, because edits add no record. findBoth selects the last of them that is not
 // later than the time. If all of them are later, it selects the first.
-func (f *finder) findBoth(ctx context.Context, end *generation, when Moment) (target, error) {
+func (f *finder) findBoth(ctx context.Context, end *continuous.Generation, when Moment) (target, error) {
 	for _, g := range f.Ancestors(end) {
 		if s := f.Starts[g]; s != nil && s.Pos > when.Pos || min(g.Pos(), f.own(g, end)) < when.Pos {
 			continue
@@ -269,7 +270,7 @@ func (f *finder) findBoth(ctx context.Context, end *generation, when Moment) (ta
 
 // changeNamed looks for a full copy or segment whose object name contains exactly the position and time
 // in when. It returns the number of that object's last change, or 0 if there is no such object.
-func changeNamed(g *generation, when Moment) (change uint64) {
+func changeNamed(g *continuous.Generation, when Moment) (change uint64) {
 	for _, c := range g.Copies {
 		if c.Pos == when.Pos && c.Time.Equal(when.Time) {
 			change = max(change, c.Change)
@@ -286,7 +287,7 @@ func changeNamed(g *generation, when Moment) (change uint64) {
 // findTime implements findIn for the time t. Among the generations that had begun by t, it selects
 // the one with the most records, and the latest one if there is a tie. A later generation with
 // fewer records comes from an outdated copy of the file that was opened but only read.
-func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t time.Time) (to target, _ error) {
+func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when Moment, t time.Time) (to target, _ error) {
 	better := func(pos uint64) bool {
 		return to.g == nil || pos > to.pos || pos == to.pos && to.parted && len(f.routes(to)) == 0
 	}
@@ -323,7 +324,7 @@ func (f *finder) findTime(ctx context.Context, end *generation, when Moment, t t
 // lastShared returns the last state of g at position own, which is the last position that g shares
 // with the requested history. The caller has established that g went beyond that position at or
 // before time t.
-func lastShared(ctx context.Context, c *client, g *generation, when Moment, t time.Time, own uint64) (target, error) {
+func lastShared(ctx context.Context, c *continuous.Client, g *continuous.Generation, when Moment, t time.Time, own uint64) (target, error) {
 	to, err := targetAt(ctx, c, g, when, t, own)
 	if err == nil && to.pos != own { // The histories diverge in the middle of a change.
 		to = target{g: g, change: cmp.Or(g.AtPos(own), g.Last()), pos: own, until: own}
@@ -335,7 +336,7 @@ func lastShared(ctx context.Context, c *client, g *generation, when Moment, t ti
 // unsure returns an error if the state at the requested time is uncertain, because g's log may lack
 // changes just before that time. change is the last change of g that was found before that time, or
 // 0 if none was found.
-func (f *finder) unsure(g *generation, change uint64, when Moment) error {
+func (f *finder) unsure(g *continuous.Generation, change uint64, when Moment) error {
 	if change > 0 {
 		if change < g.Last() && g.Reach(change) == change {
 			return &MomentError{Wanted: when, Why: errGap, Nearest: momentAfter(g, change)}
@@ -355,7 +356,7 @@ func (f *finder) unsure(g *generation, change uint64, when Moment) error {
 // Positions that a salvage skipped (see positionJump) look like missing records. They are ignored
 // if the jump starts exactly at the target, and the era before the jump was backed up as far as the
 // target. The salvaged file and the backup then ended with the same record.
-func (f *finder) unsaved(to target, end *generation) bool {
+func (f *finder) unsaved(to target, end *continuous.Generation) bool {
 	eras, pos := f.ErasOf(end), to.pos
 	for i, e := range eras[:len(eras)-1] {
 		next := eras[i+1].After
@@ -363,7 +364,7 @@ func (f *finder) unsaved(to target, end *generation) bool {
 			continue
 		}
 		reached := func(pos uint64) bool {
-			return slices.ContainsFunc(f.All, func(g *generation) bool { return g.Opening == e.ID && g.Pos() >= pos })
+			return slices.ContainsFunc(f.All, func(g *continuous.Generation) bool { return g.Opening == e.ID && g.Pos() >= pos })
 		}
 		if reached(pos + 1) {
 			return false
@@ -378,7 +379,7 @@ func (f *finder) unsaved(to target, end *generation) bool {
 
 // pruned reports whether a generation between g and end has been removed from the backup, and may
 // have begun at or before time t.
-func (f *finder) pruned(g, end *generation, t time.Time) bool {
+func (f *finder) pruned(g, end *continuous.Generation, t time.Time) bool {
 	number := g.Number
 	for _, next := range f.All {
 		if next.Number <= g.Number || next.Number > end.Number {
@@ -398,22 +399,22 @@ func (f *finder) pruned(g, end *generation, t time.Time) bool {
 // momentAfter returns the Moment right after the given change. Object names give the position and time of
 // only some changes. If the given change is not one of them, momentAfter uses the latest earlier change
 // that is.
-func momentAfter(g *generation, change uint64) *Moment {
+func momentAfter(g *continuous.Generation, change uint64) *Moment {
 	part := *g
-	part.Log = slices.DeleteFunc(slices.Clone(g.Log), func(s segment) bool { return s.Last > change })
-	part.Copies = slices.DeleteFunc(slices.Clone(g.Copies), func(c full) bool { return c.Change > change })
+	part.Log = slices.DeleteFunc(slices.Clone(g.Log), func(s continuous.Segment) bool { return s.Last > change })
+	part.Copies = slices.DeleteFunc(slices.Clone(g.Copies), func(c continuous.FullCopy) bool { return c.Change > change })
 	return latestMoment(&part, math.MaxUint64)
 }
 
 // latestMoment returns the latest Moment of g whose position is at most upTo, or nil if there is
 // none.
-func latestMoment(g *generation, upTo uint64) *Moment { return (*Moment)(g.Latest(upTo)) }
+func latestMoment(g *continuous.Generation, upTo uint64) *Moment { return (*Moment)(g.Latest(upTo)) }
 
 // latestIntactMoment is like latestMoment, but ignores corrupt segments at the end of the log.
-func latestIntactMoment(ctx context.Context, c *client, g *generation) *Moment {
+func latestIntactMoment(ctx context.Context, c *continuous.Client, g *continuous.Generation) *Moment {
 	intact := *g
 	intact.Log = slices.Clone(g.Log)
-	slices.SortStableFunc(intact.Log, func(a, b segment) int { return cmp.Compare(a.Last, b.Last) })
+	slices.SortStableFunc(intact.Log, func(a, b continuous.Segment) int { return cmp.Compare(a.Last, b.Last) })
 	for n := len(intact.Log); n > 0; n-- {
 		if _, _, err := g.ReadSegment(ctx, c, &intact.Log[n-1]); err == nil {
 			break
@@ -425,7 +426,7 @@ func latestIntactMoment(ctx context.Context, c *client, g *generation) *Moment {
 
 // targetAt returns a target for the last change of g that was committed at or before t and whose
 // position is at most upTo. If there is no such change, the target's change field is 0.
-func targetAt(ctx context.Context, c *client, g *generation, when Moment, t time.Time, upTo uint64) (target, error) {
+func targetAt(ctx context.Context, c *continuous.Client, g *continuous.Generation, when Moment, t time.Time, upTo uint64) (target, error) {
 	to := target{g: g}
 	for _, f := range g.Copies {
 		if !f.Time.After(t) && f.Pos <= upTo {

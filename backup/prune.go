@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // Pruned reports what Prune removed.
@@ -49,7 +50,7 @@ func Prune(ctx context.Context, t Target, keep int, keepFor time.Duration) (Prun
 	if keep < 1 {
 		return Pruned{}, fmt.Errorf("backup: prune: keep is %d: at least one full copy must be kept", keep)
 	}
-	p, err := prune(ctx, newClient(t), keep, keepFor, 0)
+	p, err := prune(ctx, continuous.NewClient(t), keep, keepFor, 0)
 	if err != nil {
 		err = fmt.Errorf("backup: prune: %w", err)
 	}
@@ -58,8 +59,8 @@ func Prune(ctx context.Context, t Target, keep int, keepFor time.Duration) (Prun
 
 // placed is a full copy and its generation.
 type placed struct {
-	g *generation
-	full
+	g *continuous.Generation
+	continuous.FullCopy
 }
 
 // thinAfter is the age at which full copies are thinned out: of the older copies, Prune keeps about
@@ -81,7 +82,7 @@ func (p *placed) redundant(before, next *placed) bool {
 }
 
 // copiesOf returns the full copies of all generations, oldest first.
-func copiesOf(all []*generation) (copies []placed) {
+func copiesOf(all []*continuous.Generation) (copies []placed) {
 	for _, g := range all {
 		for _, at := range g.Copies {
 			copies = append(copies, placed{g, at})
@@ -105,7 +106,7 @@ type pruner struct {
 
 // prune implements Prune. The parameter most limits the number of full copies that it removes; 0
 // means no limit.
-func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most int) (Pruned, error) {
+func prune(ctx context.Context, c *continuous.Client, keep int, keepFor time.Duration, most int) (Pruned, error) {
 	f, err := newFinder(ctx, c)
 	if err != nil {
 		return Pruned{}, err
@@ -122,7 +123,7 @@ func prune(ctx context.Context, c *client, keep int, keepFor time.Duration, most
 // remove deletes objects in parallel, and adds their number to count.
 func (p *pruner) remove(ctx context.Context, names []string, count *int) error {
 	var n atomic.Int64
-	err := inParallel(ctx, len(names), func(ctx context.Context, i int) error {
+	err := continuous.InParallel(ctx, len(names), func(ctx context.Context, i int) error {
 		err := p.Client.Delete(ctx, names[i])
 		if err == nil {
 			n.Add(1)
@@ -160,7 +161,7 @@ func (p *pruner) copies(ctx context.Context) error {
 		if err := p.Client.Delete(ctx, old.g.Object(old.Name())); err != nil {
 			return err
 		}
-		old.g.Copies = slices.DeleteFunc(old.g.Copies, func(at full) bool { return at == old.full })
+		old.g.Copies = slices.DeleteFunc(old.g.Copies, func(at continuous.FullCopy) bool { return at == old.FullCopy })
 		p.removed.Copies++
 		p.expired = p.expired || !needed
 	}
@@ -219,8 +220,8 @@ func (f *finder) protected(now time.Time, keep int, age time.Duration) map[strin
 // uselessLogs returns the generations whose log starts with changes that no restore can use,
 // because there is no earlier full copy to replay them on. The value is the last such change, or
 // math.MaxUint64 for the entire log. busy lists the markers of the full copies in progress.
-func (f *finder) uselessLogs(busy []string) map[*generation]uint64 {
-	useless := map[*generation]uint64{}
+func (f *finder) uselessLogs(busy []string) map[*continuous.Generation]uint64 {
+	useless := map[*continuous.Generation]uint64{}
 	reached := map[string]bool{} // generations whose log has a full copy before its end
 	for i, g := range f.All {
 		s := f.Starts[g]
@@ -254,9 +255,9 @@ func (p *pruner) logs(ctx context.Context) error {
 		if !ok {
 			continue
 		}
-		err := p.removeSegments(ctx, g, func(s segment) bool { return s.Last <= last })
+		err := p.removeSegments(ctx, g, func(s continuous.Segment) bool { return s.Last <= last })
 		if err == nil && len(g.Copies) == 0 {
-			err = p.Client.Delete(ctx, g.Object(startName))
+			err = p.Client.Delete(ctx, g.Object(continuous.StartName))
 		}
 		if err != nil {
 			return err
@@ -265,21 +266,21 @@ func (p *pruner) logs(ctx context.Context) error {
 	return p.unedited(ctx)
 }
 
-// unedited removes the uneditedHeader objects of the generations that no longer have a log.
+// unedited removes the continuous.UneditedHeader objects of the generations that no longer have a log.
 func (p *pruner) unedited(ctx context.Context) error {
-	names, err := p.Client.List(ctx, uneditedIn)
+	names, err := p.Client.List(ctx, continuous.UneditedIn)
 	if err != nil {
 		return err
 	}
 	return p.remove(ctx, slices.DeleteFunc(names, func(name string) bool {
-		dir, ok := strings.CutPrefix(name, uneditedIn)
+		dir, ok := strings.CutPrefix(name, continuous.UneditedIn)
 		g := p.Named(dir)
-		return !ok || parseGeneration(dir) == nil || g != nil && len(g.Log) > 0
+		return !ok || continuous.ParseGeneration(dir) == nil || g != nil && len(g.Log) > 0
 	}), new(int))
 }
 
 // removeSegments removes the segments of a generation for which unused returns true.
-func (p *pruner) removeSegments(ctx context.Context, g *generation, unused func(segment) bool) error {
+func (p *pruner) removeSegments(ctx context.Context, g *continuous.Generation, unused func(continuous.Segment) bool) error {
 	var names []string
 	for _, s := range g.Log {
 		if unused(s) {
@@ -295,7 +296,7 @@ func (p *pruner) removeSegments(ctx context.Context, g *generation, unused func(
 // if the process exits in between, or if the delete fails.
 func (p *pruner) covered(ctx context.Context) error {
 	for _, g := range p.All {
-		var joins [][]segment // each is a segment, followed by the ones that it covers
+		var joins [][]continuous.Segment // each is a segment, followed by the ones that it covers
 		for rest := g.Log; len(rest) > 0; {
 			n := 1
 			for n < len(rest) && rest[n].Last <= rest[0].Last {
@@ -307,10 +308,10 @@ func (p *pruner) covered(ctx context.Context) error {
 			rest = rest[n:]
 		}
 		var mu sync.Mutex
-		unused := map[segment]bool{}
-		err := inParallel(ctx, len(joins), func(ctx context.Context, i int) error {
+		unused := map[continuous.Segment]bool{}
+		err := continuous.InParallel(ctx, len(joins), func(ctx context.Context, i int) error {
 			_, _, err := g.ReadSegment(ctx, p.Client, &joins[i][0])
-			if isMissing(err) || errors.Is(err, engine.ErrNewer) {
+			if continuous.IsMissing(err) || errors.Is(err, engine.ErrNewer) {
 				return nil
 			}
 			mu.Lock()
@@ -321,7 +322,7 @@ func (p *pruner) covered(ctx context.Context) error {
 			return err
 		})
 		if err == nil {
-			err = p.removeSegments(ctx, g, func(s segment) bool { return unused[s] })
+			err = p.removeSegments(ctx, g, func(s continuous.Segment) bool { return unused[s] })
 		}
 		if err != nil {
 			return err
@@ -342,7 +343,7 @@ func (p *pruner) chunks(ctx context.Context) error {
 	read := map[string]bool{}
 	for more := err == nil; more; clear(read) {
 		var unused map[string]bool
-		if unused, err = readChunks(ctx, p.Client); err != nil {
+		if unused, err = continuous.ReadChunks(ctx, p.Client); err != nil {
 			return err
 		}
 		if err = p.dropUsed(ctx, unused, read); err != nil || p.removed.Busy || len(unused) == 0 {
@@ -360,19 +361,19 @@ func (p *pruner) dropUsed(ctx context.Context, unused, read map[string]bool) err
 	if p.removed.Busy = len(busy) > 0; err != nil || p.removed.Busy {
 		return err
 	}
-	all, err := listGenerations(ctx, p.Client)
+	all, err := continuous.ListGenerations(ctx, p.Client)
 	if err != nil {
 		return err
 	}
 	var mu sync.Mutex
 	copies := slices.DeleteFunc(copiesOf(all), func(at placed) bool { return read[at.g.Object(at.Name())] })
-	err = inParallel(ctx, len(copies), func(ctx context.Context, i int) error {
-		_, chunks, err := copies[i].g.ReadCopy(ctx, p.Client, &copies[i].full)
+	err = continuous.InParallel(ctx, len(copies), func(ctx context.Context, i int) error {
+		_, chunks, err := copies[i].g.ReadCopy(ctx, p.Client, &copies[i].FullCopy)
 		mu.Lock()
 		defer mu.Unlock()
 		read[copies[i].g.Object(copies[i].Name())] = true
 		for _, id := range chunks {
-			delete(unused, chunkName(id))
+			delete(unused, continuous.ChunkName(id))
 		}
 		return err
 	})

@@ -14,29 +14,30 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // putRandomBackup stores a random backup in a target. Its generations may or may not continue each
 // other, and have full copies and clock jumps.
-func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
+func putRandomBackup(t *testing.T, c *continuous.Client, rng *rand.Rand) {
 	ctx := t.Context()
 	put := func(name string, header any, body []byte) {
-		object, err := encodeObject(header, body)
+		object, err := continuous.EncodeObject(header, body)
 		require.NoError(t, err)
 		require.NoError(t, c.Put(ctx, name, object))
 	}
 	now := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
-	var before *generation
+	var before *continuous.Generation
 	last := uint64(0)
 	for number := range uint64(1 + rng.IntN(6)) {
-		g := &generation{Number: number + 1, Opening: rng.Uint64()}
-		g.Name = generationName(g.Number, g.Opening)
-		s := startHeader{Object: objectFor + "start" + format, Store: "x", Opening: g.Opening}
+		g := &continuous.Generation{Number: number + 1, Opening: rng.Uint64()}
+		g.Name = continuous.GenerationName(g.Number, g.Opening)
+		s := continuous.StartHeader{Object: continuous.ObjectPrefix + "start" + continuous.Format1, Store: "x", Opening: g.Opening}
 		if before != nil && rng.IntN(3) > 0 {
-			s.Follows = &link{Generation: before.Name, Change: last, First: 1}
+			s.Follows = &continuous.Link{Generation: before.Name, Change: last, First: 1}
 		}
-		put(g.Object(startName), &s, nil)
+		put(g.Object(continuous.StartName), &s, nil)
 		last = 0
 		for range rng.IntN(12) {
 			if now = now.Add(time.Hour); rng.IntN(20) == 0 {
@@ -49,16 +50,16 @@ func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 			require.NoError(t, p.encode())
 			require.NoError(t, c.Put(ctx, g.Object(p.Name()), p.object))
 			if last += 2; rng.IntN(3) == 0 {
-				h := copyHeader{Object: objectFor + "copy" + format, Change: last, Pos: last, Time: now, Bytes: 2 * minChunk, Chunk: minChunk}
+				h := continuous.CopyHeader{Object: continuous.ObjectPrefix + "copy" + continuous.Format1, Change: last, Pos: last, Time: now, Bytes: 2 * continuous.MinChunk, Chunk: continuous.MinChunk}
 				var chunks [][sha256.Size]byte
 				for range 2 {
-					b := make([]byte, minChunk)
+					b := make([]byte, continuous.MinChunk)
 					b[0] = byte(rng.IntN(50))
 					chunks = append(chunks, sha256.Sum256(b))
-					require.NoError(t, c.Put(ctx, chunkName(chunks[len(chunks)-1]), b))
+					require.NoError(t, c.Put(ctx, continuous.ChunkName(chunks[len(chunks)-1]), b))
 				}
-				at := full{Change: h.Change, Pos: h.Pos, Time: h.Time}
-				put(g.Object(at.Name()), &h, appendHashes(nil, chunks))
+				at := continuous.FullCopy{Change: h.Change, Pos: h.Pos, Time: h.Time}
+				put(g.Object(at.Name()), &h, continuous.AppendHashes(nil, chunks))
 			}
 		}
 		before = g
@@ -67,7 +68,7 @@ func putRandomBackup(t *testing.T, c *client, rng *rand.Rand) {
 
 // reachable returns the points in time that can be restored, each with the full copies that it can
 // be restored from.
-func reachable(t *testing.T, c *client) map[string][]string {
+func reachable(t *testing.T, c *continuous.Client) map[string][]string {
 	ctx := t.Context()
 	f, err := newFinder(ctx, c)
 	require.NoError(t, err)
@@ -85,7 +86,7 @@ func reachable(t *testing.T, c *client) map[string][]string {
 				h, chunks, err := r.g.ReadCopy(ctx, c, &r.copy)
 				require.NoError(t, err)
 				for i := range chunks {
-					_, err := readChunk(ctx, c, chunks[i], h.Length(i))
+					_, err := continuous.ReadChunk(ctx, c, chunks[i], h.Length(i))
 					require.NoError(t, err)
 				}
 				if whole {
@@ -104,10 +105,10 @@ func TestPrune_Random(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, long.Pick(4, 20), 1000)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		c := newClient(&Memory{})
+		c := continuous.NewClient(&Memory{})
 		putRandomBackup(t, c, rng)
 		before := reachable(t, c)
-		all, err := listGenerations(t.Context(), c)
+		all, err := continuous.ListGenerations(t.Context(), c)
 		require.NoError(t, err)
 		var copies []string
 		times := map[string]time.Time{}
@@ -124,7 +125,7 @@ func TestPrune_Random(t *testing.T) {
 		if most > 0 {
 			assert.LessOrEqual(t, p.Copies, most)
 		}
-		names, err := c.List(t.Context(), generationsIn)
+		names, err := c.List(t.Context(), continuous.GenerationsIn)
 		require.NoError(t, err)
 		stays := map[string]bool{}
 		for _, name := range names {
@@ -145,7 +146,7 @@ func TestPrune_Random(t *testing.T) {
 			}
 		}
 		for most == 0 {
-			left, err := listGenerations(t.Context(), c)
+			left, err := continuous.ListGenerations(t.Context(), c)
 			require.NoError(t, err)
 			again, err := prune(t.Context(), c, keep, keepFor, 0)
 			require.NoError(t, err)
@@ -165,15 +166,15 @@ func TestPrune_Thinning(t *testing.T) {
 		{[]int{0, 12, 24, 36, 48, 100}, []int{0, 24, 48, 100}},
 		{[]int{0, 22, 23, 47, 48, 72, 100}, []int{0, 23, 47, 72, 100}},
 	} {
-		at := func(hour int) time.Time { return firstTime.Add(time.Duration(hour) * time.Hour) }
-		g := generation{Name: generationName(1, 1)}
-		log := segment{First: 1, Last: 101, Pos: 101, From: at(0), To: at(100)}
+		at := func(hour int) time.Time { return continuous.FirstTime.Add(time.Duration(hour) * time.Hour) }
+		g := continuous.Generation{Name: continuous.GenerationName(1, 1)}
+		log := continuous.Segment{First: 1, Last: 101, Pos: 101, From: at(0), To: at(100)}
 		target := &Memory{Objects: map[string][]byte{g.Object(log.Name()): nil}}
 		for _, hour := range test.hours {
-			c := full{Change: uint64(hour + 1), Pos: uint64(hour + 1), Time: at(hour)}
+			c := continuous.FullCopy{Change: uint64(hour + 1), Pos: uint64(hour + 1), Time: at(hour)}
 			target.Objects[g.Object(c.Name())] = nil
 		}
-		f, err := newFinder(t.Context(), newClient(target))
+		f, err := newFinder(t.Context(), continuous.NewClient(target))
 		require.NoError(t, err)
 		p := pruner{finder: f, keep: 1, keepFor: 1000 * time.Hour}
 		require.NoError(t, p.copies(t.Context()))
@@ -188,16 +189,16 @@ func TestPrune_Thinning(t *testing.T) {
 // TestPrune_Busy checks that unreferenced chunks are kept while a full copy is in progress. Chunks
 // left by a killed process are removed a day later.
 func TestPrune_Busy(t *testing.T) {
-	c := newClient(Dir(t.TempDir()))
-	chunk := make([]byte, minChunk)
-	name := chunkName(sha256.Sum256(chunk))
+	c := continuous.NewClient(Dir(t.TempDir()))
+	chunk := make([]byte, continuous.MinChunk)
+	name := continuous.ChunkName(sha256.Sum256(chunk))
 	for age, stays := range map[time.Duration]bool{time.Hour: true, 25 * time.Hour: false} {
 		require.NoError(t, c.Put(t.Context(), name, chunk))
 		require.NoError(t, c.Put(t.Context(), busyName(1), []byte(time.Now().Add(-age).Format(time.RFC3339))))
 		p, err := Prune(t.Context(), c.Target, 1, 0)
 		require.NoError(t, err)
 		assert.Equal(t, stays, p.Busy)
-		there, err := readChunks(t.Context(), c)
+		there, err := continuous.ReadChunks(t.Context(), c)
 		require.NoError(t, err)
 		assert.Equal(t, stays, there[name])
 	}
@@ -210,11 +211,11 @@ func TestPrune_Busy(t *testing.T) {
 func TestPrune_Covered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := &Bucket{Latency: time.Second}
-		c, g := newClient(target), generation{Name: generationName(1, 1)}
+		c, g := continuous.NewClient(target), continuous.Generation{Name: continuous.GenerationName(1, 1)}
 		put := func(first, last uint64) string {
 			var p packed
 			for n := first; n <= last; n++ {
-				p.add(&engine.Change{Number: n, Time: firstTime, Pos: n, Bytes: []byte("x")})
+				p.add(&engine.Change{Number: n, Time: continuous.FirstTime, Pos: n, Bytes: []byte("x")})
 			}
 			require.NoError(t, p.encode())
 			require.NoError(t, c.Put(t.Context(), g.Object(p.Name()), p.object))
@@ -248,8 +249,8 @@ func TestPrune_Covered(t *testing.T) {
 
 // TestGapsAfter ignores the holes that an interrupted prune leaves before the first full copy.
 func TestGapsAfter(t *testing.T) {
-	log := []segment{{First: 1, Last: 1}, {First: 3, Last: 4}, {First: 7, Last: 7}}
-	uncopied, copied := &generation{Log: log}, &generation{Log: log, Copies: []full{{Change: 4}}}
+	log := []continuous.Segment{{First: 1, Last: 1}, {First: 3, Last: 4}, {First: 7, Last: 7}}
+	uncopied, copied := &continuous.Generation{Log: log}, &continuous.Generation{Log: log, Copies: []continuous.FullCopy{{Change: 4}}}
 	assert.Empty(t, gapsAfter(uncopied, math.MaxUint64))
 	assert.Equal(t, gapsOf(copied)[1:], gapsAfter(copied, 4))
 	assert.Len(t, gapsAfter(uncopied, 0), 2)
@@ -276,25 +277,25 @@ func TestCheck_InterruptedPrune(t *testing.T) {
 	}
 	ctx, target := t.Context(), &Memory{}
 	put := func(name string, header any, body []byte) {
-		object, err := encodeObject(header, body)
+		object, err := continuous.EncodeObject(header, body)
 		require.NoError(t, err)
 		require.NoError(t, target.Put(ctx, name, object))
 	}
-	chunk := make([]byte, minChunk)
+	chunk := make([]byte, continuous.MinChunk)
 	id := sha256.Sum256(chunk)
-	require.NoError(t, target.Put(ctx, chunkName(id), chunk))
+	require.NoError(t, target.Put(ctx, continuous.ChunkName(id), chunk))
 	needed := map[string]bool{} // by the name of a segment
 	var before string
 	for i, spec := range generations {
 		number := uint64(i + 1)
-		g := generation{Name: generationName(number, number)}
-		s := startHeader{Object: objectFor + "start" + format, Store: "x", Opening: number}
+		g := continuous.Generation{Name: continuous.GenerationName(number, number)}
+		s := continuous.StartHeader{Object: continuous.ObjectPrefix + "start" + continuous.Format1, Store: "x", Opening: number}
 		if spec.follows {
-			s.Follows = &link{Generation: before, Change: 5, First: 1}
+			s.Follows = &continuous.Link{Generation: before, Change: 5, First: 1}
 		}
-		put(g.Object(startName), &s, nil)
+		put(g.Object(continuous.StartName), &s, nil)
 		for n := uint64(1); n <= 5; n++ {
-			c := engine.Change{Number: n, Time: firstTime, Pos: 5*number + n, Bytes: []byte("x")}
+			c := engine.Change{Number: n, Time: continuous.FirstTime, Pos: 5*number + n, Bytes: []byte("x")}
 			var p packed
 			p.add(&c)
 			require.NoError(t, p.encode())
@@ -303,9 +304,9 @@ func TestCheck_InterruptedPrune(t *testing.T) {
 				needed[g.Object(p.Name())] = n > spec.useless
 			}
 			if n == spec.copy {
-				h := copyHeader{Object: objectFor + "copy" + format, Change: n, Pos: c.Pos, Time: c.Time, Bytes: minChunk, Chunk: minChunk}
-				at := full{Change: h.Change, Pos: h.Pos, Time: h.Time}
-				put(g.Object(at.Name()), &h, appendHashes(nil, [][sha256.Size]byte{id}))
+				h := continuous.CopyHeader{Object: continuous.ObjectPrefix + "copy" + continuous.Format1, Change: n, Pos: c.Pos, Time: c.Time, Bytes: continuous.MinChunk, Chunk: continuous.MinChunk}
+				at := continuous.FullCopy{Change: h.Change, Pos: h.Pos, Time: h.Time}
+				put(g.Object(at.Name()), &h, continuous.AppendHashes(nil, [][sha256.Size]byte{id}))
 			}
 		}
 		before = g.Name
@@ -337,14 +338,14 @@ func TestCheck_InterruptedPrune(t *testing.T) {
 
 // TestNames checks that names that do not have the form of an object's name are ignored.
 func TestNames(t *testing.T) {
-	g := generation{Name: generationName(12, 5)}
+	g := continuous.Generation{Name: continuous.GenerationName(12, 5)}
 	now := time.Date(2026, 12, 21, 5, 11, 47, 123456000, time.UTC)
-	s := segment{First: 1, Last: 64, Pos: 120, From: now, To: now.Add(time.Second)}
-	f := full{Change: 64, Pos: 120, Time: now}
+	s := continuous.Segment{First: 1, Last: 64, Pos: 120, From: now, To: now.Add(time.Second)}
+	f := continuous.FullCopy{Change: 64, Pos: 120, Time: now}
 	g.Add(s.Name())
 	g.Add(f.Name())
-	assert.Equal(t, []segment{s}, g.Log)
-	assert.Equal(t, []full{f}, g.Copies)
+	assert.Equal(t, []continuous.Segment{s}, g.Log)
+	assert.Equal(t, []continuous.FullCopy{f}, g.Copies)
 	for _, name := range []string{s.Name(), f.Name()} {
 		for i := range name {
 			g.Add(name[:i])
@@ -356,6 +357,6 @@ func TestNames(t *testing.T) {
 	}
 	assert.Len(t, g.Log, 1)
 	assert.Len(t, g.Copies, 1)
-	assert.Nil(t, parseGeneration("12-5"))
-	assert.Equal(t, uint64(12), parseGeneration(g.Name).Number)
+	assert.Nil(t, continuous.ParseGeneration("12-5"))
+	assert.Equal(t, uint64(12), continuous.ParseGeneration(g.Name).Number)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // A full copy may need a chunk that a prune has already chosen to delete. So a prune stores a
@@ -37,18 +38,18 @@ type pruningHeader struct {
 }
 
 func pruningName(at time.Time, id uint64) string {
-	return fmt.Sprintf("%s%s-%016x", pruningIn, at.UTC().Format(timeForm), id)
+	return fmt.Sprintf("%s%s-%016x", continuous.PruningIn, at.UTC().Format(continuous.TimeForm), id)
 }
 
 // listPrunes returns the names of the markers of prunes.
-func listPrunes(ctx context.Context, c *client) (current, expired []string, err error) {
-	names, err := c.List(ctx, pruningIn)
+func listPrunes(ctx context.Context, c *continuous.Client) (current, expired []string, err error) {
+	names, err := c.List(ctx, continuous.PruningIn)
 	if errors.Is(err, fs.ErrPermission) { // The bucket's policy may name only the older directories.
 		return nil, nil, nil
 	}
 	for _, name := range names {
-		when, digits, _ := strings.Cut(strings.TrimPrefix(name, pruningIn), "-")
-		at, _ := time.Parse(timeForm, when) // After an error, the rebuilt name differs.
+		when, digits, _ := strings.Cut(strings.TrimPrefix(name, continuous.PruningIn), "-")
+		at, _ := time.Parse(continuous.TimeForm, when) // After an error, the rebuilt name differs.
 		id, _ := strconv.ParseUint(digits, 16, 64)
 		switch {
 		case name != pruningName(at, id):
@@ -64,7 +65,7 @@ func listPrunes(ctx context.Context, c *client) (current, expired []string, err 
 // sweep announces that it will delete the unused chunks, checks that they are still unused, and
 // deletes them for at most deleteFor. It reports whether it should be called again for the rest.
 func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more bool, err error) {
-	marker, err := encodeObject(pruningHeader{objectFor + "pruning" + format}, []byte(strings.Join(slices.Sorted(maps.Keys(unused)), "\n")))
+	marker, err := continuous.EncodeObject(pruningHeader{continuous.ObjectPrefix + "pruning" + continuous.Format1}, []byte(strings.Join(slices.Sorted(maps.Keys(unused)), "\n")))
 	if err != nil {
 		return false, err
 	}
@@ -80,8 +81,8 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	var open, removed atomic.Int64 // deletes that may yet take effect, and chunks that are gone
 	if err = p.dropUsed(round, unused, read); err == nil && !p.removed.Busy {
 		names := slices.Collect(maps.Keys(unused))
-		err = inParallel(round, len(names), func(ctx context.Context, i int) error {
-			_, err := call(ctx, p.Client, &request{Method: "delete", Name: names[i]}, func(context.Context) (struct{}, error) {
+		err = continuous.InParallel(round, len(names), func(ctx context.Context, i int) error {
+			_, err := continuous.Call(ctx, p.Client, &continuous.Request{Method: "delete", Name: names[i]}, func(context.Context) (struct{}, error) {
 				open.Add(1)
 				err := p.Client.Target.Delete(round, names[i]) // A slow try goes on, so that its outcome is known.
 				if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
@@ -116,7 +117,7 @@ func (c *copier) awaitPrunes(ctx context.Context, chunks [][sha256.Size]byte) (w
 		if err != nil {
 			return err
 		}
-		if len(doomed) == 0 || !slices.ContainsFunc(chunks, func(id [sha256.Size]byte) bool { return doomed[chunkName(id)] }) {
+		if len(doomed) == 0 || !slices.ContainsFunc(chunks, func(id [sha256.Size]byte) bool { return doomed[continuous.ChunkName(id)] }) {
 			return waited
 		}
 		if waited == nil {
@@ -129,22 +130,22 @@ func (c *copier) awaitPrunes(ctx context.Context, chunks [][sha256.Size]byte) (w
 }
 
 // doomedChunks returns the names of the chunks that prunes may still delete.
-func doomedChunks(ctx context.Context, c *client) (map[string]bool, error) {
+func doomedChunks(ctx context.Context, c *continuous.Client) (map[string]bool, error) {
 	markers, _, err := listPrunes(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	doomed := map[string]bool{}
 	for _, name := range markers {
-		err := c.Read(ctx, name, maxManifest, func(b []byte) error {
-			b, err := decodeObject(b, "pruning", &pruningHeader{})
+		err := c.Read(ctx, name, continuous.MaxManifest, func(b []byte) error {
+			b, err := continuous.DecodeObject(b, "pruning", &pruningHeader{})
 			for chunk := range strings.FieldsSeq(string(b)) {
 				doomed[chunk] = true
 			}
 			return err
 		})
 		// The prune of an incomplete marker has ended, or has yet to look for copies in progress.
-		if unlessMissing(err) != nil {
+		if continuous.UnlessMissing(err) != nil {
 			return nil, err
 		}
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // A tappedTarget calls before ahead of each listing and write. A write proceeds even if canceled.
@@ -55,7 +57,7 @@ func TestPrune_ConcurrentCopy(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				dir, target := t.TempDir(), &Memory{}
-				require.NoError(t, target.Put(t.Context(), chunkName(sha256.Sum256([]byte(c.unused))), []byte(c.unused)))
+				require.NoError(t, target.Put(t.Context(), continuous.ChunkName(sha256.Sum256([]byte(c.unused))), []byte(c.unused)))
 				ctx, cancel := context.WithTimeout(t.Context(), c.limit)
 				defer cancel()
 				go func() {
@@ -69,7 +71,7 @@ func TestPrune_ConcurrentCopy(t *testing.T) {
 				}()
 				synctest.Wait()
 				b, began := New(filepath.Join(dir, "game.db"), Options{Target: target}, nil), time.Now()
-				b.writer.g = generation{Name: generationName(1, 1), Number: 1, Opening: 1}
+				b.writer.g = continuous.Generation{Name: continuous.GenerationName(1, 1), Number: 1, Opening: 1}
 				copies := newCopier(b, copiesUpTo(5), dir, 0)
 				require.NoError(t, copies.make(t.Context()))
 				assert.Equal(t, c.waits, time.Since(began) >= c.delay)
@@ -77,8 +79,8 @@ func TestPrune_ConcurrentCopy(t *testing.T) {
 				time.Sleep(pruningFor)
 				_, err := Prune(t.Context(), target, 1, 0)
 				require.NoError(t, err)
-				assert.Equal(t, 1, target.Count(chunkName(copies.latest.chunks[0])))
-				assert.Zero(t, target.Count(pruningIn))
+				assert.Equal(t, 1, target.Count(continuous.ChunkName(copies.latest.chunks[0])))
+				assert.Zero(t, target.Count(continuous.PruningIn))
 			})
 		})
 	}
@@ -102,7 +104,7 @@ func (s stuckTarget) Delete(ctx context.Context, name string) error {
 func TestPrune_RepeatedDeletesLeaveNoMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := &Memory{}
-		require.NoError(t, target.Put(t.Context(), chunkName([sha256.Size]byte{}), []byte("x")))
+		require.NoError(t, target.Put(t.Context(), continuous.ChunkName([sha256.Size]byte{}), []byte("x")))
 		_, err := Prune(t.Context(), stuckTarget{target, time.Now().Add(30 * time.Second)}, 1, 0)
 		require.NoError(t, err)
 		assert.Zero(t, target.Count(""))
@@ -113,17 +115,17 @@ func TestPrune_SlowTargetThatDeniesMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := &Memory{}
 		for i := range 3000 { // more than fit into deleteFor
-			require.NoError(t, target.Put(t.Context(), chunkName([sha256.Size]byte{byte(i), byte(i >> 8)}), []byte("x")))
+			require.NoError(t, target.Put(t.Context(), continuous.ChunkName([sha256.Size]byte{byte(i), byte(i >> 8)}), []byte("x")))
 		}
 		_, err := Prune(t.Context(), tappedTarget{target, func(call string) error {
-			if strings.Contains(call, pruningIn) {
+			if strings.Contains(call, continuous.PruningIn) {
 				return fs.ErrPermission
 			}
 			time.Sleep(time.Second)
 			return nil
 		}}, 1, 0)
 		require.NoError(t, err)
-		assert.Zero(t, target.Count(chunksIn))
+		assert.Zero(t, target.Count(continuous.ChunksIn))
 	})
 }
 
@@ -131,7 +133,7 @@ func TestPrune_SlowTargetThatDeniesMarkers(t *testing.T) {
 func TestPrune_OthersObjectsAmongMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target, expired := &Memory{}, pruningName(time.Now().Add(-time.Hour), 1)
-		for _, name := range []string{expired, pruningIn + "roses.txt", chunkName([sha256.Size]byte{})} {
+		for _, name := range []string{expired, continuous.PruningIn + "roses.txt", continuous.ChunkName([sha256.Size]byte{})} {
 			require.NoError(t, target.Put(t.Context(), name, []byte("x")))
 		}
 		_, err := Prune(t.Context(), tappedTarget{target, func(call string) error {
@@ -141,7 +143,7 @@ func TestPrune_OthersObjectsAmongMarkers(t *testing.T) {
 			return nil
 		}}, 1, 0)
 		require.NoError(t, err)
-		assert.Zero(t, target.Count(chunksIn))
-		assert.Equal(t, 2, target.Count(pruningIn))
+		assert.Zero(t, target.Count(continuous.ChunksIn))
+		assert.Equal(t, 2, target.Count(continuous.PruningIn))
 	})
 }

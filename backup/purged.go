@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // An edit, such as a purge, removes data from the database, but earlier full copies still contain
@@ -33,14 +35,14 @@ func (c *Continuous) forgetEdits(change uint64) {
 func (c *Continuous) edited(first, last uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	within := func(s tailSwitch) bool { return s.tail == tailEdit && first <= s.change && s.change <= last }
-	return first <= last && c.tails.after(first) == tailEdit || slices.ContainsFunc(c.tails.switches, within)
+	within := func(s tailSwitch) bool { return s.tail == continuous.TailEdit && first <= s.change && s.change <= last }
+	return first <= last && c.tails.after(first) == continuous.TailEdit || slices.ContainsFunc(c.tails.switches, within)
 }
 
 // lastEdited returns the value of h.Edited for the new full copy h. That is the copy's own time if
 // an edit may have happened since the previous copy, and otherwise the previous copy's value. first
 // reports whether h is the first full copy in the backup.
-func (c *copier) lastEdited(h *copyHeader, first bool) time.Time {
+func (c *copier) lastEdited(h *continuous.CopyHeader, first bool) time.Time {
 	b := &c.latest
 	if !first && (b.hidden || !b.watched) || c.backup.edited(b.unedited+1, h.Change) || b.header.Edited.After(h.Time) {
 		return h.Time
@@ -51,7 +53,7 @@ func (c *copier) lastEdited(h *copyHeader, first bool) time.Time {
 // rolledBack reports whether any generation after earlier, up to g, continues its predecessor from
 // a change other than the predecessor's last one. The changes after that point were rolled back.
 // Like purged data, they stay in the backup until the full copy before them expires.
-func (f *finder) rolledBack(g, earlier *generation) bool {
+func (f *finder) rolledBack(g, earlier *continuous.Generation) bool {
 	for g != earlier {
 		link := f.Starts[g].Follows
 		if g = f.Named(link.Generation); link.Change < g.Last() {
@@ -64,7 +66,7 @@ func (f *finder) rolledBack(g, earlier *generation) bool {
 // keepsEdited reports whether another full copy is needed so that data removed by an edit can
 // expire. keep is the number of latest copies that never expire. A new copy is needed if one of
 // those copies, or their log, may contain data from before the edit. edited is the latest copy's
-// copyHeader.Edited, and ways are the routes to the latest change.
+// continuous.CopyHeader.Edited, and ways are the routes to the latest change.
 func keepsEdited(f *finder, ways []route, keep int, edited time.Time) bool {
 	if edited.IsZero() {
 		return false
@@ -73,23 +75,23 @@ func keepsEdited(f *finder, ways []route, keep int, edited time.Time) bool {
 		return true // Copies of other generations are among the latest.
 	}
 	oldest := &ways[min(keep, len(ways))-1]
-	straddles := func(s segment) bool {
+	straddles := func(s continuous.Segment) bool {
 		return s.Last > oldest.copy.Change && s.From.Before(edited) && s.First <= oldest.copy.Change
 	}
 	return oldest.copy.Time.Before(edited) || slices.ContainsFunc(oldest.g.Log, straddles)
 }
 
-// storeUnedited stores this generation's "unedited" object (see uneditedHeader), provided that no
+// storeUnedited stores this generation's "unedited" object (see continuous.UneditedHeader), provided that no
 // edit has followed the latest full copy.
 func (c *copier) storeUnedited(ctx context.Context) {
 	b := c.backup
 	b.mu.Lock()
-	h := uneditedHeader{Object: objectFor + "unedited" + format, First: max(c.latest.unedited, c.checks.unwatched) + 1, Last: b.tails.last}
+	h := continuous.UneditedHeader{Object: continuous.ObjectPrefix + "unedited" + continuous.Format1, First: max(c.latest.unedited, c.checks.unwatched) + 1, Last: b.tails.last}
 	b.mu.Unlock()
 	if s := b.Stats(); s.Incomplete || s.Waiting > 0 || h.First > h.Last || b.edited(h.First, h.Last) {
 		return
 	}
-	if object, err := encodeObject(&h, nil); err == nil {
-		_ = c.client.OnFailure(nil).Put(ctx, uneditedIn+b.writer.g.Name, object) // A failure only causes extra full copies.
+	if object, err := continuous.EncodeObject(&h, nil); err == nil {
+		_ = c.client.OnFailure(nil).Put(ctx, continuous.UneditedIn+b.writer.g.Name, object) // A failure only causes extra full copies.
 	}
 }

@@ -13,26 +13,27 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // TestReadAhead_Limits counts the requests while nothing is taken.
 func TestReadAhead_Limits(t *testing.T) {
 	for name, test := range map[string]struct{ bytes, least, most int }{
-		"count": {1, aheadSegments, aheadSegments},
-		"bytes": {4 << 20, 8, aheadBytes / (4 << 20)},
+		"count": {1, continuous.AheadSegments, continuous.AheadSegments},
+		"bytes": {4 << 20, 8, continuous.AheadBytes / (4 << 20)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				bucket, g := &Bucket{}, &generation{Name: generationName(1, 1)}
-				s := putSegment(t, bucket, g, engine.Change{Number: 1, Time: firstTime, Bytes: make([]byte, test.bytes)})
-				plan := make([]placedSegment, 2*aheadSegments)
+				bucket, g := &Bucket{}, &continuous.Generation{Name: continuous.GenerationName(1, 1)}
+				s := putSegment(t, bucket, g, engine.Change{Number: 1, Time: continuous.FirstTime, Bytes: make([]byte, test.bytes)})
+				plan := make([]continuous.PlacedSegment, 2*continuous.AheadSegments)
 				for i := range plan {
-					plan[i] = placedSegment{Generation: g, segment: s}
+					plan[i] = continuous.PlacedSegment{Generation: g, Segment: s}
 				}
 				bucket.Latency = time.Millisecond
-				var a *readAhead
+				var a *continuous.ReadAhead
 				used := bucket.During(func() {
-					a = startReadAhead(t.Context(), newClient(bucket), plan)
+					a = continuous.StartReadAhead(t.Context(), continuous.NewClient(bucket), plan)
 					time.Sleep(time.Second)
 				})
 				defer a.Stop()
@@ -53,13 +54,13 @@ func TestDownload_RepeatedChunks(t *testing.T) {
 	c := copierTo(target)
 	var want []byte
 	for _, b := range []byte{1, 2, 1, 0, 1, 2} {
-		want = append(want, bytes.Repeat([]byte{b}, minChunk)...)
+		want = append(want, bytes.Repeat([]byte{b}, continuous.MinChunk)...)
 	}
 	want = append(want, 1)
 	s, _, err := storeFile(t, c, want)
 	require.NoError(t, err)
 
-	d := newDownload(&copyHeader{Bytes: int64(len(want)), Chunk: minChunk}, s.chunks)
+	d := newDownload(&continuous.CopyHeader{Bytes: int64(len(want)), Chunk: continuous.MinChunk}, s.chunks)
 	to, err := os.Create(filepath.Join(t.TempDir(), "file"))
 	require.NoError(t, err)
 	defer to.Close()
@@ -73,17 +74,17 @@ func TestDownload_RepeatedChunks(t *testing.T) {
 // TestFindEdits_Parallel looks for edits in the long log of a rolled-back file.
 func TestFindEdits_Parallel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		bucket, g := &Bucket{}, &generation{Name: generationName(1, 1)}
+		bucket, g := &Bucket{}, &continuous.Generation{Name: continuous.GenerationName(1, 1)}
 		for n := range uint64(640) {
-			change := engine.Change{Number: n + 1, Pos: 7, Time: firstTime, Bytes: []byte{'v'}}
+			change := engine.Change{Number: n + 1, Pos: 7, Time: continuous.FirstTime, Bytes: []byte{'v'}}
 			if n == 639 {
-				change.Bytes[0] = groupChange
+				change.Bytes[0] = continuous.GroupChange
 			}
 			g.Log = append(g.Log, putSegment(t, bucket, g, change))
 		}
 		bucket.Latency = time.Millisecond
 		began := time.Now()
-		edited, err := g.HasEdits(t.Context(), newClient(bucket), 7, uneditedHeader{})
+		edited, err := g.HasEdits(t.Context(), continuous.NewClient(bucket), 7, continuous.UneditedHeader{})
 		require.NoError(t, err)
 		assert.True(t, edited)
 		assert.LessOrEqual(t, time.Since(began), 22*time.Millisecond)
@@ -93,22 +94,22 @@ func TestFindEdits_Parallel(t *testing.T) {
 // quietLog returns a finder for generations that continue each other and have the given number of
 // one-change segments each.
 func quietLog(generations, segments int) *finder {
-	f := &finder{newCatalog(nil, nil)}
+	f := &finder{continuous.NewCatalog(nil, nil)}
 	var eras []engine.Era
 	var pos uint64
 	for n := range uint64(generations) {
-		g := &generation{Name: generationName(n+1, n+1), Number: n + 1, Opening: n + 1, Started: true}
+		g := &continuous.Generation{Name: continuous.GenerationName(n+1, n+1), Number: n + 1, Opening: n + 1, Started: true}
 		eras = append(eras, engine.Era{ID: g.Opening, After: pos})
-		f.Starts[g] = &startHeader{Pos: pos, Eras: eras}
+		f.Starts[g] = &continuous.StartHeader{Pos: pos, Eras: eras}
 		if n == 0 {
-			g.Copies = []full{{Change: 1, Pos: 1, Time: firstTime}}
+			g.Copies = []continuous.FullCopy{{Change: 1, Pos: 1, Time: continuous.FirstTime}}
 		} else {
-			f.Starts[g].Follows = &link{Generation: f.All[n-1].Name, Change: uint64(segments), First: 1}
+			f.Starts[g].Follows = &continuous.Link{Generation: f.All[n-1].Name, Change: uint64(segments), First: 1}
 		}
 		for change := range uint64(segments) {
 			pos++
-			at := firstTime.Add(time.Duration(pos) * time.Second)
-			g.Log = append(g.Log, segment{First: change + 1, Last: change + 1, Pos: pos, From: at, To: at})
+			at := continuous.FirstTime.Add(time.Duration(pos) * time.Second)
+			g.Log = append(g.Log, continuous.Segment{First: change + 1, Last: change + 1, Pos: pos, From: at, To: at})
 		}
 		f.All = append(f.All, g)
 	}
@@ -118,7 +119,7 @@ func quietLog(generations, segments int) *finder {
 // BenchmarkFind finds a point in time and plans its route in a backup of 200,000 segments.
 func BenchmarkFind(b *testing.B) {
 	for name, f := range map[string]*finder{"1generation": quietLog(1, 200_000), "500generations": quietLog(500, 400)} {
-		for by, when := range map[string]Moment{"latest": {}, "position": {Pos: 150_001}, "time": {Time: firstTime.Add(150_001 * time.Second)}} {
+		for by, when := range map[string]Moment{"latest": {}, "position": {Pos: 150_001}, "time": {Time: continuous.FirstTime.Add(150_001 * time.Second)}} {
 			b.Run(name+"/"+by, func(b *testing.B) {
 				for b.Loop() {
 					to, err := f.find(context.Background(), when)

@@ -13,16 +13,18 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // TestClient_TriesAgain checks that each call is retried until it succeeds, its ctx is done, or its
 // error is permanent.
 func TestClient_TriesAgain(t *testing.T) {
-	calls := map[string]func(ctx context.Context, c *client) error{
-		"put":    func(ctx context.Context, c *client) error { return c.Put(ctx, "a", []byte("b")) },
-		"get":    func(ctx context.Context, c *client) error { _, err := c.Get(ctx, "a", 1); return err },
-		"list":   func(ctx context.Context, c *client) error { _, err := c.List(ctx, ""); return err },
-		"delete": func(ctx context.Context, c *client) error { return c.Delete(ctx, "a") },
+	calls := map[string]func(ctx context.Context, c *continuous.Client) error{
+		"put":    func(ctx context.Context, c *continuous.Client) error { return c.Put(ctx, "a", []byte("b")) },
+		"get":    func(ctx context.Context, c *continuous.Client) error { _, err := c.Get(ctx, "a", 1); return err },
+		"list":   func(ctx context.Context, c *continuous.Client) error { _, err := c.List(ctx, ""); return err },
+		"delete": func(ctx context.Context, c *continuous.Client) error { return c.Delete(ctx, "a") },
 	}
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
@@ -39,10 +41,10 @@ func TestClient_TriesAgain(t *testing.T) {
 					})
 				}
 				var told error
-				c := newClient(target).OnFailure(func(err error) { told = err })
-				refuse(reportAfter, ErrTransient)
+				c := continuous.NewClient(target).OnFailure(func(err error) { told = err })
+				refuse(continuous.ReportAfter, ErrTransient)
 				require.NoError(t, call(t.Context(), c))
-				assert.EqualValues(t, reportAfter+1, tries.Load())
+				assert.EqualValues(t, continuous.ReportAfter+1, tries.Load())
 				assert.ErrorIs(t, told, ErrTransient, "a call that keeps failing is reported while it is retried")
 
 				refuse(1, fmt.Errorf("403: %w", fs.ErrPermission))
@@ -55,7 +57,7 @@ func TestClient_TriesAgain(t *testing.T) {
 				err := call(ctx, c)
 				assert.ErrorIs(t, err, context.DeadlineExceeded)
 
-				never := newClient(target)
+				never := continuous.NewClient(target)
 				never.Doubt = 5 * time.Millisecond
 				assert.ErrorIs(t, call(t.Context(), never), ErrTransient, "it has never worked: the settings may be wrong")
 			})
@@ -67,9 +69,9 @@ func TestClient_TriesAgain(t *testing.T) {
 // next process reads the existing chunks, and stores only the incomplete ones again.
 func TestStoreChunks_Interrupted(t *testing.T) {
 	target := &Memory{}
-	file := make([]byte, 60*minChunk)
+	file := make([]byte, 60*continuous.MinChunk)
 	for i := range file {
-		file[i] = byte(1 + i/minChunk)
+		file[i] = byte(1 + i/continuous.MinChunk)
 	}
 	store := func(c *copier) error {
 		_, _, err := storeFile(t, c, file)
@@ -112,7 +114,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 		again += target.Puts[name] - 1
 		half = name
 	}
-	assert.LessOrEqual(t, again, 3*concurrency, "only chunks that were in flight when another one was rejected may be stored again")
+	assert.LessOrEqual(t, again, 3*continuous.Concurrency, "only chunks that were in flight when another one was rejected may be stored again")
 	puts := maps.Clone(target.Puts)
 	target.Objects[half] = target.Objects[half][:10]
 	require.NoError(t, store(copierTo(target)))
@@ -129,11 +131,11 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 // TestReadChunks checks that a large number of chunks is listed in parts, and a small number with a
 // single list.
 func TestReadChunks(t *testing.T) {
-	for _, each := range []int{0, 1, fewChunks + 1} {
+	for _, each := range []int{0, 1, continuous.FewChunks + 1} {
 		target := &Memory{Objects: map[string][]byte{"generations/x": nil}, Puts: map[string]int{}}
 		for i := range each {
-			target.Objects[fmt.Sprintf("%s00/%064x", chunksIn, i)] = nil
-			target.Objects[chunkName([32]byte{byte(chunkDirs - 1 - i)})] = nil
+			target.Objects[fmt.Sprintf("%s00/%064x", continuous.ChunksIn, i)] = nil
+			target.Objects[continuous.ChunkName([32]byte{byte(continuous.ChunkDirs - 1 - i)})] = nil
 		}
 		pages := map[string]int{}
 		target.SetFault(func(n int, _, prefix string, b []byte) ([]byte, error) {
@@ -145,14 +147,14 @@ func TestReadChunks(t *testing.T) {
 			}
 			return b, nil
 		})
-		there, err := readChunks(t.Context(), newClient(target))
+		there, err := continuous.ReadChunks(t.Context(), continuous.NewClient(target))
 		require.NoError(t, err)
 		assert.Len(t, there, 2*each)
 		for name := range there {
-			assert.True(t, strings.HasPrefix(name, chunksIn))
+			assert.True(t, strings.HasPrefix(name, continuous.ChunksIn))
 		}
-		if each > fewChunks {
-			assert.Len(t, pages, chunkDirs)
+		if each > continuous.FewChunks {
+			assert.Len(t, pages, continuous.ChunkDirs)
 		} else {
 			assert.Len(t, pages, 2)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
@@ -71,12 +72,12 @@ type Restored struct {
 // savepoint.Options.Encryption as the last argument. Without the keys, the error matches
 // encryption.ErrKey.
 func Restore(ctx context.Context, t Target, path string, when Moment, keys ...encryption.Keys) (Restored, error) {
-	r := restorer{client: newClient(t), when: when}
+	r := restorer{client: continuous.NewClient(t), when: when}
 	return r.restore(ctx, path, keys)
 }
 
 type restorer struct {
-	client  *client
+	client  *continuous.Client
 	when    Moment
 	origin  engine.Origin // identifies the open database whose history to restore; zero if when selects it
 	opt     bolt.Options
@@ -125,7 +126,7 @@ func (r *restorer) run(ctx context.Context) error {
 	for {
 		listed := f.copyNames()
 		err := r.restorePastLeftovers(ctx, f)
-		if !isMissing(err) {
+		if !continuous.IsMissing(err) {
 			return err
 		}
 		var failed error
@@ -313,7 +314,7 @@ func copyFailure(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if isMissing(err) {
+	if continuous.IsMissing(err) {
 		return &copyError{err}
 	}
 	return err
@@ -326,7 +327,7 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 	if err != nil {
 		return copyFailure(ctx, err)
 	}
-	if way.direct() && h.Tail != tailRecord {
+	if way.direct() && h.Tail != continuous.TailRecord {
 		return &copyError{fmt.Errorf("%w (%s)", errEdited, h.Time.Format(time.RFC3339Nano))}
 	}
 	file := newDownload(&h, hashes)
@@ -371,12 +372,12 @@ func (r *restorer) changes(ctx context.Context, log *routeReader) iter.Seq2[engi
 		for i, part := range way.log {
 			for next := part.first; next <= part.last && !way.reached(r.last.Pos); {
 				changes, err := log.read(ctx, i, next)
-				if errors.Is(err, errIncomplete) && r.when == (Moment{}) && i == len(way.log)-1 && part.g.EndsWith(next) {
+				if errors.Is(err, continuous.ErrIncomplete) && r.when == (Moment{}) && i == len(way.log)-1 && part.g.EndsWith(next) {
 					r.report.Missing = err.Error()
 					return
 				}
 				if err != nil {
-					if isMissing(err) {
+					if continuous.IsMissing(err) {
 						r.logErr = err
 					}
 					yield(engine.Change{Number: next}, err)

@@ -15,21 +15,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // eachRequest runs a test for each kind of request, on a fake clock. All have worked once.
-func eachRequest(t *testing.T, test func(t *testing.T, b *Bucket, c *client, do func() error)) {
-	for name, do := range map[string]func(context.Context, *client) error{
-		"put":    func(ctx context.Context, c *client) error { return c.Put(ctx, "a", []byte("b")) },
-		"get":    func(ctx context.Context, c *client) error { _, err := c.Get(ctx, "a", 1); return err },
-		"page":   func(ctx context.Context, c *client) error { _, err := c.List(ctx, ""); return err },
-		"list":   func(ctx context.Context, c *client) error { _, err := c.List(ctx, ""); return err },
-		"delete": func(ctx context.Context, c *client) error { return c.Delete(ctx, "b") },
+func eachRequest(t *testing.T, test func(t *testing.T, b *Bucket, c *continuous.Client, do func() error)) {
+	for name, do := range map[string]func(context.Context, *continuous.Client) error{
+		"put":    func(ctx context.Context, c *continuous.Client) error { return c.Put(ctx, "a", []byte("b")) },
+		"get":    func(ctx context.Context, c *continuous.Client) error { _, err := c.Get(ctx, "a", 1); return err },
+		"page":   func(ctx context.Context, c *continuous.Client) error { _, err := c.List(ctx, ""); return err },
+		"list":   func(ctx context.Context, c *continuous.Client) error { _, err := c.List(ctx, ""); return err },
+		"delete": func(ctx context.Context, c *continuous.Client) error { return c.Delete(ctx, "b") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := &Bucket{}
-				c := newClient(b)
+				c := continuous.NewClient(b)
 				if name == "list" {
 					c.Target = struct{ Target }{b}
 				}
@@ -54,7 +55,7 @@ func hangUntil(end time.Time) Hook {
 func (u Usage) requests() int { return u.Put + u.Get + u.List + u.Delete }
 
 func TestCall_Hangs(t *testing.T) {
-	eachRequest(t, func(t *testing.T, b *Bucket, c *client, do func() error) {
+	eachRequest(t, func(t *testing.T, b *Bucket, c *continuous.Client, do func() error) {
 		for _, outage := range []time.Duration{time.Millisecond, time.Minute, 9 * time.Minute, time.Millisecond} {
 			end := time.Now().Add(outage)
 			b.SetHook(hangUntil(end))
@@ -69,7 +70,7 @@ func TestCall_Hangs(t *testing.T) {
 // TestCall_IgnoresContext checks that tries which never return neither block later ones nor pile up
 // at a constant rate.
 func TestCall_IgnoresContext(t *testing.T) {
-	eachRequest(t, func(t *testing.T, b *Bucket, c *client, do func() error) {
+	eachRequest(t, func(t *testing.T, b *Bucket, c *continuous.Client, do func() error) {
 		never := make(chan struct{})
 		defer close(never)
 		b.SetHook(func(context.Context, string, string) error { <-never; return ErrTransient })
@@ -85,7 +86,7 @@ func TestCall_IgnoresContext(t *testing.T) {
 }
 
 func TestCall_Slow(t *testing.T) {
-	eachRequest(t, func(t *testing.T, b *Bucket, _ *client, do func() error) {
+	eachRequest(t, func(t *testing.T, b *Bucket, _ *continuous.Client, do func() error) {
 		b.Latency = 100 * time.Second
 		for range 8 {
 			require.NoError(t, do())
@@ -97,7 +98,7 @@ func TestCall_Slow(t *testing.T) {
 }
 
 func TestCall_FinalErrors(t *testing.T) {
-	eachRequest(t, func(t *testing.T, b *Bucket, _ *client, do func() error) {
+	eachRequest(t, func(t *testing.T, b *Bucket, _ *continuous.Client, do func() error) {
 		for _, err := range []error{fs.ErrPermission, fs.ErrInvalid, engine.ErrLost} {
 			b.SetHook(Refuse("", fmt.Errorf("wrapped: %w", err)))
 			assert.Equal(t, 1, b.During(func() { assert.ErrorIs(t, do(), err) }).requests())
@@ -110,7 +111,7 @@ func TestCall_FinalErrors(t *testing.T) {
 func TestPut_LimitGrowsWithSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &Bucket{Rate: 1 << 20}
-		used := b.During(func() { require.NoError(t, newClient(b).Put(t.Context(), "a", make([]byte, 8<<20))) })
+		used := b.During(func() { require.NoError(t, continuous.NewClient(b).Put(t.Context(), "a", make([]byte, 8<<20))) })
 		assert.Equal(t, 1, used.requests())
 	})
 }
@@ -129,7 +130,7 @@ func (t tearing) Put(ctx context.Context, name string, data []byte) error {
 func TestPut_CanceledTryTearsObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, data := &Bucket{Latency: 5 * time.Second}, bytes.Repeat([]byte("x"), 100)
-		require.NoError(t, newClient(tearing{b}).Put(t.Context(), "a", data))
+		require.NoError(t, continuous.NewClient(tearing{b}).Put(t.Context(), "a", data))
 		time.Sleep(time.Minute)
 		assert.Equal(t, data, b.Objects["a"])
 	})
@@ -158,7 +159,7 @@ func TestList_Pages(t *testing.T) {
 			}
 			return nil
 		})
-		names, err := newClient(b).List(t.Context(), "")
+		names, err := continuous.NewClient(b).List(t.Context(), "")
 		require.NoError(t, err)
 		assert.Equal(t, b.Names(""), names)
 		assert.EqualValues(t, 6+2, requests.Load())
@@ -170,7 +171,7 @@ func TestList_Long(t *testing.T) {
 		b := bucketWith(10 * pageSize)
 		for latency, target := range map[time.Duration]Target{100 * time.Second: b, time.Minute: struct{ Target }{b}} {
 			b.Latency = latency
-			names, err := newClient(target).List(t.Context(), "")
+			names, err := continuous.NewClient(target).List(t.Context(), "")
 			require.NoError(t, err)
 			assert.Len(t, names, 10*pageSize)
 		}
@@ -188,9 +189,9 @@ func (b badPages) ListPage(context.Context, string, string) ([]string, string, e
 }
 
 func TestList_BadPages(t *testing.T) {
-	_, err := newClient(badPages{bucketWith(1), nil}).List(t.Context(), "")
+	_, err := continuous.NewClient(badPages{bucketWith(1), nil}).List(t.Context(), "")
 	assert.ErrorContains(t, err, "same token")
-	names, err := newClient(badPages{bucketWith(1), errors.ErrUnsupported}).List(t.Context(), "")
+	names, err := continuous.NewClient(badPages{bucketWith(1), errors.ErrUnsupported}).List(t.Context(), "")
 	require.NoError(t, err)
 	assert.Len(t, names, 1)
 }

@@ -5,30 +5,31 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // A routeReader prefetches the segments of a route and returns their changes in order. A segment
 // may be corrupt, or may be gone because a running server has merged it into a longer one. The
 // reader then looks for another segment with the same changes.
 type routeReader struct {
-	client   *client
+	client   *continuous.Client
 	way      *route
-	ahead    *readAhead
+	ahead    *continuous.ReadAhead
 	unusable map[string]bool // objects that are missing or corrupt
 }
 
 // readRoute starts to read the log of a route. Before the first request, it calls planned with the
 // number of segments. After a nil error the caller must call stop.
-func readRoute(ctx context.Context, c *client, way *route, planned func(segments int) error) (*routeReader, error) {
+func readRoute(ctx context.Context, c *continuous.Client, way *route, planned func(segments int) error) (*routeReader, error) {
 	l := &routeReader{client: c, way: way, unusable: map[string]bool{}}
-	var plan []placedSegment
+	var plan []continuous.PlacedSegment
 	if len(way.log) > 0 {
 		plan = l.plan(0, way.log[0].first)
 	}
 	if err := planned(len(plan)); err != nil {
 		return nil, err
 	}
-	l.ahead = startReadAhead(ctx, c, plan)
+	l.ahead = continuous.StartReadAhead(ctx, c, plan)
 	return l, nil
 }
 
@@ -37,7 +38,7 @@ func (r *routeReader) stop() { r.ahead.Stop() }
 // plan returns the segments to read, in order, starting at change number next in stretch i of the
 // route. The list stops at the end of the route or at the first missing change. If several segments
 // contain a change, plan chooses the one that begins first, or the longest of those.
-func (r *routeReader) plan(i int, next uint64) (plan []placedSegment) {
+func (r *routeReader) plan(i int, next uint64) (plan []continuous.PlacedSegment) {
 	for n, part := range r.way.log[i:] {
 		if n > 0 {
 			next = part.first
@@ -49,7 +50,7 @@ func (r *routeReader) plan(i int, next uint64) (plan []placedSegment) {
 			if s.Last < next || len(r.unusable) > 0 && r.unusable[part.g.Object(s.Name())] {
 				continue
 			}
-			plan, next = append(plan, placedSegment{Generation: part.g, segment: s}), s.Last+1
+			plan, next = append(plan, continuous.PlacedSegment{Generation: part.g, Segment: s}), s.Last+1
 			if r.way.reached(s.Pos) {
 				return plan
 			}
@@ -73,7 +74,7 @@ func (r *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.
 			return nil, context.Cause(ctx)
 		}
 		if f != nil {
-			if !isMissing(f.Err) {
+			if !continuous.IsMissing(f.Err) {
 				return f.Changes, f.Err
 			}
 			missing, r.unusable[g.Object(f.Name())] = f.Err, true
@@ -84,7 +85,7 @@ func (r *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.
 		}
 		if len(plan) > 0 {
 			r.stop()
-			r.ahead = startReadAhead(ctx, r.client, plan)
+			r.ahead = continuous.StartReadAhead(ctx, r.client, plan)
 			continue
 		}
 		if missing == nil {

@@ -1,5 +1,7 @@
 package backup
 
+import "github.com/liap-tui/savepoint/internal/remote/continuous"
+
 // This file handles backups of a database that has been salvaged. A salvaged file keeps the
 // database's ID and positions, but may have lost any of its records. Comparing positions therefore
 // does not reveal which records exist only in the generations from before the salvage.
@@ -11,7 +13,7 @@ const positionJump = 1 << 40
 
 // recordsAfter returns the number of records after position pos in the history that ends with the
 // generation end. Skipped positions (see positionJump) do not count.
-func (f *finder) recordsAfter(end *generation, pos uint64) (n uint64) {
+func (f *finder) recordsAfter(end *continuous.Generation, pos uint64) (n uint64) {
 	last := end.Pos()
 	advance := func(to uint64) {
 		if to <= pos {
@@ -32,8 +34,8 @@ func (f *finder) recordsAfter(end *generation, pos uint64) (n uint64) {
 
 // salvagedEnds returns the generations that were the last of their history at the time of a
 // salvage. It covers every salvage that the backup shows.
-func (f *finder) salvagedEnds() (ends []*generation) {
-	var before *generation
+func (f *finder) salvagedEnds() (ends []*continuous.Generation) {
+	var before *continuous.Generation
 	for i, g := range f.All {
 		if before != nil && f.SalvagedSince(before, g) {
 			ends = append(ends, f.EndsOf(f.All[:i])...)

@@ -9,12 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // ExpandSegment returns the uncompressed changes of a segment. Other objects are returned
 // unchanged.
 func ExpandSegment(object []byte) []byte {
-	if _, changes, err := decodeSegment(object); err == nil {
+	if _, changes, err := continuous.DecodeSegment(object); err == nil {
 		return changes
 	}
 	return object
@@ -22,32 +23,32 @@ func ExpandSegment(object []byte) []byte {
 
 func TestSegment_Formats(t *testing.T) {
 	p := packedOf(1, 2, 3)
-	p.add(&engine.Change{Number: 4, LSN: 14, Pos: 104, Time: lastTime, Bytes: bytes.Repeat([]byte("move"), 1000)})
-	changes := p.body[headerRoom:]
-	first, err := encodeObject(struct {
+	p.add(&engine.Change{Number: 4, LSN: 14, Pos: 104, Time: continuous.LastTime, Bytes: bytes.Repeat([]byte("move"), 1000)})
+	changes := p.body[continuous.HeaderRoom:]
+	first, err := continuous.EncodeObject(struct {
 		Object string `json:"object"`
-		logHeader
-	}{objectFor + "log 1", p.header}, changes)
+		continuous.LogHeader
+	}{continuous.ObjectPrefix + "log 1", p.header}, changes)
 	require.NoError(t, err)
 	objects := [][]byte{first}
-	for _, codec := range []byte{codecDeflate, codecSnappy} {
+	for _, codec := range []byte{continuous.CodecDeflate, continuous.CodecSnappy} {
 		require.NoError(t, p.encodeWith(codec))
 		assert.Less(t, len(p.object), len(changes)/4)
-		_, err := decodeObject(p.object, "log", new(logHeader))
+		_, err := continuous.DecodeObject(p.object, "log", new(continuous.LogHeader))
 		assert.ErrorIs(t, err, engine.ErrNewer, "for a reader of format 1")
 		objects = append(objects, p.object)
 	}
 	for _, object := range objects {
-		h, got, err := decodeSegment(object)
+		h, got, err := continuous.DecodeSegment(object)
 		require.NoError(t, err)
 		assert.Equal(t, p.header, h)
 		assert.Equal(t, changes, got)
 		for i := range len(object) - 1 { // The final newline is not checked.
-			_, _, err := decodeSegment(object[:i])
-			require.ErrorIs(t, err, errIncomplete)
+			_, _, err := continuous.DecodeSegment(object[:i])
+			require.ErrorIs(t, err, continuous.ErrIncomplete)
 			flipped := bytes.Clone(object)
 			flipped[i] ^= 1
-			_, _, err = decodeSegment(flipped)
+			_, _, err = continuous.DecodeSegment(flipped)
 			require.ErrorIs(t, err, engine.ErrCorrupt)
 		}
 	}
@@ -63,13 +64,13 @@ func TestSegment_Invalid(t *testing.T) {
 		"no head":       []byte("s\x00"),
 		"too long":      binary.AppendUvarint([]byte("s"), 1<<31),
 	} {
-		object, err := encodeObject(map[string]string{"object": compressedLog}, body)
+		object, err := continuous.EncodeObject(map[string]string{"object": continuous.CompressedLog}, body)
 		require.NoError(t, err)
-		_, _, err = decodeSegment(object)
+		_, _, err = continuous.DecodeSegment(object)
 		assert.ErrorIs(t, err, engine.ErrCorrupt, name)
 	}
-	object, err := encodeObject(map[string]string{"object": objectFor + "log 3"}, nil)
+	object, err := continuous.EncodeObject(map[string]string{"object": continuous.ObjectPrefix + "log 3"}, nil)
 	require.NoError(t, err)
-	_, _, err = decodeSegment(object)
+	_, _, err = continuous.DecodeSegment(object)
 	assert.ErrorIs(t, err, engine.ErrNewer)
 }

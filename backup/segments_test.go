@@ -7,25 +7,26 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // putSegment stores consecutive changes as a segment of g, and returns it.
-func putSegment(t testing.TB, to Target, g *generation, changes ...engine.Change) segment {
+func putSegment(t testing.TB, to Target, g *continuous.Generation, changes ...engine.Change) continuous.Segment {
 	var p packed
 	for i := range changes {
 		p.add(&changes[i])
 	}
 	require.NoError(t, p.encode())
 	require.NoError(t, to.Put(t.Context(), g.Object(p.Name()), p.object))
-	return p.segment
+	return p.Segment
 }
 
 // Resegment rewrites the logs in a bucket with the given number of changes in each segment. It
 // makes no metered requests.
 func Resegment(t testing.TB, b *Bucket, size int) {
 	m := b.Copied()
-	c := newClient(m)
-	all, err := listGenerations(t.Context(), c)
+	c := continuous.NewClient(m)
+	all, err := continuous.ListGenerations(t.Context(), c)
 	require.NoError(t, err)
 	for _, g := range all {
 		var log []engine.Change
@@ -48,6 +49,6 @@ func Resegment(t testing.TB, b *Bucket, size int) {
 
 // Newer returns a start object in a format that no release has written.
 func Newer([]byte) []byte {
-	b, _ := encodeObject(&startHeader{Object: objectFor + "start 999"}, nil) // The header is short and valid.
+	b, _ := continuous.EncodeObject(&continuous.StartHeader{Object: continuous.ObjectPrefix + "start 999"}, nil) // The header is short and valid.
 	return b
 }

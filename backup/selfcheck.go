@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // Once per Options.Every, a continuous backup checks that its latest change can be restored. It
@@ -23,7 +24,7 @@ import (
 // the log since that copy.
 type baseline struct {
 	name   string // of the manifest; "" until it has been read or written
-	header copyHeader
+	header continuous.CopyHeader
 	chunks [][sha256.Size]byte
 
 	read     map[string]uint64 // the last change that was read back, by generation
@@ -53,7 +54,7 @@ func (c *copier) check(ctx context.Context) (due bool, err error) {
 	if err := c.awaitLog(ctx, last); err != nil || b.Stats().Incomplete {
 		return err == nil, err
 	}
-	there, err := readChunks(ctx, c.client)
+	there, err := continuous.ReadChunks(ctx, c.client)
 	if err != nil {
 		return false, err
 	}
@@ -66,7 +67,7 @@ func (c *copier) check(ctx context.Context) (due bool, err error) {
 		c.latest.hidden = c.latest.hidden || f.rolledBack(f.Named(b.writer.g.Name), ways[0].g)
 		due, err = c.checkLog(ctx, &ways[0])
 	}
-	if isMissing(err) {
+	if continuous.IsMissing(err) {
 		c.requireRepair(err)
 	}
 	if err != nil || due || c.copyDue(f, ways) { // After an error, the full copy either repairs the backup or fails and reports it.
@@ -95,7 +96,7 @@ func (c *copier) requireRepair(why error) {
 // findRoutes returns the routes to a change of this generation, starting with the one from the
 // latest full copy. The error matches engine.ErrCorrupt if a part of that route is missing.
 func (c *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways []route, err error) {
-	copied := storedTime(c.backup.Stats().Copy)
+	copied := continuous.StoredTime(c.backup.Stats().Copy)
 	for range 2 { // A list can miss segments that are joined while it runs.
 		if f, err = newFinder(ctx, c.client); err != nil {
 			return nil, nil, err
@@ -116,8 +117,8 @@ func (c *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways
 func (c *copier) rememberStart(ctx context.Context) {
 	// An error is ignored: the generation's own full copies can be restored without the start
 	// object.
-	_ = c.client.OnFailure(nil).Read(ctx, c.backup.writer.g.Object(startName), maxStart, func(b []byte) error {
-		_, err := decodeObject(b, "start", new(startHeader))
+	_ = c.client.OnFailure(nil).Read(ctx, c.backup.writer.g.Object(continuous.StartName), continuous.MaxStart, func(b []byte) error {
+		_, err := continuous.DecodeObject(b, "start", new(continuous.StartHeader))
 		if err == nil {
 			c.checks.start = b
 		}
@@ -131,7 +132,7 @@ func (c *copier) restoreStart(ctx context.Context) error {
 	if !c.checks.lostStart {
 		return nil
 	}
-	err := c.client.Put(ctx, c.backup.writer.g.Object(startName), c.checks.start)
+	err := c.client.Put(ctx, c.backup.writer.g.Object(continuous.StartName), c.checks.start)
 	c.checks.lostStart = err != nil
 	return err
 }
@@ -145,7 +146,7 @@ func (c *copier) checkCopy(ctx context.Context, way *route, there map[string]boo
 		if err != nil {
 			return err
 		}
-		if h.Object != copyObject { // Format 1 does not record edits.
+		if h.Object != continuous.CopyObject { // Format 1 does not record edits.
 			h.Edited = h.Time
 		}
 		b.name, b.header, b.chunks = way.g.Object(way.copy.Name()), h, chunks
@@ -164,7 +165,7 @@ func (c *copier) checkCopy(ctx context.Context, way *route, there map[string]boo
 		}
 	}
 	err := c.checkChunks(ctx, sample)
-	if isMissing(err) { // Where one chunk is corrupt, others are likely to be.
+	if continuous.IsMissing(err) { // Where one chunk is corrupt, others are likely to be.
 		c.requireRepair(err)
 		return errors.Join(err, c.checkChunks(ctx, all))
 	}
@@ -186,15 +187,15 @@ func (c *copier) sampleStep(chunks int) int {
 // are missing or corrupt, so that the next copy uploads them again.
 func (c *copier) checkChunks(ctx context.Context, indexes []int) error {
 	var corrupt error
-	err := inParallel(ctx, len(indexes), func(ctx context.Context, n int) error {
+	err := continuous.InParallel(ctx, len(indexes), func(ctx context.Context, n int) error {
 		id := c.latest.chunks[indexes[n]]
-		_, err := readChunk(ctx, c.client, id, c.latest.header.Length(indexes[n]))
-		if !isMissing(err) {
+		_, err := continuous.ReadChunk(ctx, c.client, id, c.latest.header.Length(indexes[n]))
+		if !continuous.IsMissing(err) {
 			return err
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.sure[chunkName(id)], corrupt = false, err
+		c.sure[continuous.ChunkName(id)], corrupt = false, err
 		return nil
 	})
 	return errors.Join(corrupt, err)
@@ -216,7 +217,7 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 		own := part.g.Name == c.backup.writer.g.Name
 		seen := func(n uint64) bool { return n > c.checks.unwatched }
 		if !own {
-			unedited := sync.OnceValue(func() uneditedHeader { return part.g.ReadUnedited(ctx, c.client) })
+			unedited := sync.OnceValue(func() continuous.UneditedHeader { return part.g.ReadUnedited(ctx, c.client) })
 			seen = func(n uint64) bool { return unedited().First <= n && n <= unedited().Last }
 		}
 		for next := max(part.first, b.read[part.g.Name]+1); next <= part.last; {
@@ -229,7 +230,7 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 				if change.Number != next || next > part.last {
 					continue
 				}
-				group := len(change.Bytes) > 0 && change.Bytes[0] == groupChange
+				group := len(change.Bytes) > 0 && change.Bytes[0] == continuous.GroupChange
 				rekeyed := !group && len(change.Bytes) <= 1 // A change without updates means that the file was re-encrypted.
 				b.hidden = b.hidden || rekeyed || group && !seen(next)
 				b.changed = b.changed || b.hidden || change.Pos > way.copy.Pos || group && own && c.backup.edited(next, next)

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // A spool is an io.Writer that splits a full copy into chunks and hashes each of them. It saves the
@@ -72,12 +73,12 @@ func (s *spool) flush() error {
 func (s *spool) add(chunk []byte) error {
 	hash := sha256.Sum256(chunk)
 	id := hash
-	if _, plain := s.known[chunkName(hash)]; !plain && hash != s.zeros {
-		id = packedID(hash)
+	if _, plain := s.known[continuous.ChunkName(hash)]; !plain && hash != s.zeros {
+		id = continuous.PackedID(hash)
 	}
 	s.chunks = append(s.chunks, id)
 	s.bytes += int64(len(chunk))
-	name := chunkName(id)
+	name := continuous.ChunkName(id)
 	if id == s.zeros || s.known[name] || s.isKept[name] {
 		return nil
 	}
@@ -99,5 +100,5 @@ func (s *spool) object(i int, codec byte) ([]byte, error) {
 	if s.kept[i].id == s.kept[i].hash {
 		return b, nil
 	}
-	return packChunk(b, codec), nil
+	return continuous.PackChunk(b, codec), nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // start begins a generation. It continues the previous one if no change is missing in between.
@@ -32,7 +33,7 @@ func (w *logWriter) start(ctx context.Context) error {
 		return w.backup.explain(err)
 	}
 	next, header := stored.Next(&origin)
-	header.Term, header.Time = term, storedTime(since) // The target may have been unreachable since then.
+	header.Term, header.Time = term, continuous.StoredTime(since) // The target may have been unreachable since then.
 	if !stored.BelongsTo(header.Store) {
 		return w.backup.rejectOther()
 	}
@@ -57,7 +58,7 @@ func (w *logWriter) start(ctx context.Context) error {
 // predecessor returns the link to the generation that a database with the given origin continues
 // without a gap, or nil if there is none. copied is the time of the full copy from which the linked
 // change can be restored, or zero if there is no such copy.
-func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follows *link, copied time.Time, err error) {
+func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follows *continuous.Link, copied time.Time, err error) {
 	if origin.Before == 0 {
 		return nil, time.Time{}, nil
 	}
@@ -76,17 +77,17 @@ func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follow
 }
 
 // putStart stores the object that begins generation g.
-func putStart(ctx context.Context, c *client, g *generation, header *startHeader) error {
-	object, err := encodeObject(header, appendEras(nil, header.Eras))
+func putStart(ctx context.Context, c *continuous.Client, g *continuous.Generation, header *continuous.StartHeader) error {
+	object, err := continuous.EncodeObject(header, continuous.AppendEras(nil, header.Eras))
 	if err != nil {
 		return err
 	}
-	return c.Put(ctx, g.Object(startName), object)
+	return c.Put(ctx, g.Object(continuous.StartName), object)
 }
 
 // adopt makes w write to generation g, which begins with header. It requests a full copy if there is
 // none to build on.
-func (w *logWriter) adopt(g *generation, header *startHeader) {
+func (w *logWriter) adopt(g *continuous.Generation, header *continuous.StartHeader) {
 	w.backup.mu.Lock()
 	defer w.backup.mu.Unlock()
 	w.g = *g

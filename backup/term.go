@@ -1,5 +1,7 @@
 package backup
 
+import "github.com/liap-tui/savepoint/internal/remote/continuous"
+
 // leaseTerm returns the term, or sequence number, of the lease that this server holds on t. It
 // returns 0 if t does not use a lease, and an error if the lease has not been acquired yet.
 func leaseTerm(t Target) (uint64, error) {
@@ -13,7 +15,7 @@ func leaseTerm(t Target) (uint64, error) {
 // from. If the history that began last was written under a lease, it is the only choice. Changes
 // that an earlier lease holder uploaded after losing the lease can then be restored only by naming
 // their generation.
-func (f *finder) current() []*generation {
+func (f *finder) current() []*continuous.Generation {
 	ends := f.Histories()
 	if len(ends) > 1 && f.Starts[ends[0]] != nil && f.Starts[ends[0]].Term > 0 {
 		return ends[:1]

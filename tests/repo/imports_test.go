@@ -33,7 +33,7 @@ var (
 	dependencies = map[string][]string{
 		bbolt:   {"engine/bolt", "cli/internal/diskrate"},
 		msgpack: {"internal/codec"},
-		snappy:  {"internal/storage/format", "backup"},
+		snappy:  {"internal/storage/format", "internal/remote/continuous"},
 		system:  {"engine/bolt", "internal/sys/fileid", "handover"},
 		cgroups: {"internal/run/budget"},
 		testify: nil,

@@ -1,4 +1,4 @@
-package backup
+package continuous
 
 import (
 	"bytes"
@@ -20,31 +20,31 @@ import (
 
 // The minimum and maximum chunk size, and the size used for writing.
 const (
-	minChunk = 4 << 10
-	maxChunk = 64 << 20
+	MinChunk = 4 << 10
+	MaxChunk = 64 << 20
 )
 
-var chunkSize = threshold.New("backup.chunkSize", 128<<10, minChunk)
+var ChunkSize = threshold.New("backup.chunkSize", 128<<10, MinChunk)
 
-func chunkName(id [sha256.Size]byte) string {
+func ChunkName(id [sha256.Size]byte) string {
 	text := hex.EncodeToString(id[:])
-	return chunksIn + text[:2] + "/" + text
+	return ChunksIn + text[:2] + "/" + text
 }
 
-// isChunkName reports whether name is a result of chunkName. Other objects under chunksIn belong to
+// IsChunkName reports whether name is a result of ChunkName. Other objects under ChunksIn belong to
 // the owner of the bucket.
-func isChunkName(name string) bool {
+func IsChunkName(name string) bool {
 	id, err := hex.DecodeString(name[strings.LastIndexByte(name, '/')+1:])
-	return err == nil && len(id) == sha256.Size && name == chunkName([sha256.Size]byte(id))
+	return err == nil && len(id) == sha256.Size && name == ChunkName([sha256.Size]byte(id))
 }
 
-// packedID returns the ID of a chunk that may be stored compressed, given the hash of its content.
+// PackedID returns the ID of a chunk that may be stored compressed, given the hash of its content.
 // Format 1 uses that hash itself as the ID. The IDs differ so that an older release, which cannot
 // decompress, neither reuses nor overwrites a compressed chunk.
-func packedID(hash [sha256.Size]byte) [sha256.Size]byte { return sha256.Sum256(hash[:]) }
+func PackedID(hash [sha256.Size]byte) [sha256.Size]byte { return sha256.Sum256(hash[:]) }
 
-// packChunk returns a chunk compressed with a codec, or unchanged if it does not shrink.
-func packChunk(chunk []byte, codec byte) []byte {
+// PackChunk returns a chunk compressed with a codec, or unchanged if it does not shrink.
+func PackChunk(chunk []byte, codec byte) []byte {
 	z := compressors.Get().(*compressor)
 	defer compressors.Put(z)
 	if b, err := z.compress(chunk, codec); err == nil && 1+len(b) < len(chunk) {
@@ -53,18 +53,18 @@ func packChunk(chunk []byte, codec byte) []byte {
 	return chunk
 }
 
-// unpackChunk decompresses the stored object b if necessary, and returns its content. ok reports
+// UnpackChunk decompresses the stored object b if necessary, and returns its content. ok reports
 // whether the content has the given ID and length. It never decompresses more than length bytes.
-func unpackChunk(b []byte, id [sha256.Size]byte, length int64) (chunk []byte, ok bool) {
+func UnpackChunk(b []byte, id [sha256.Size]byte, length int64) (chunk []byte, ok bool) {
 	var err error
 	switch {
 	case int64(len(b)) == length:
 		hash := sha256.Sum256(b)
-		return b, hash == id || packedID(hash) == id
-	case bytes.HasPrefix(b, []byte{codecDeflate}):
+		return b, hash == id || PackedID(hash) == id
+	case bytes.HasPrefix(b, []byte{CodecDeflate}):
 		chunk = make([]byte, length)
 		_, err = io.ReadFull(flate.NewReader(bytes.NewReader(b[1:])), chunk)
-	case bytes.HasPrefix(b, []byte{codecSnappy}):
+	case bytes.HasPrefix(b, []byte{CodecSnappy}):
 		if n, _ := snappy.DecodedLen(b[1:]); int64(n) != length {
 			return nil, false
 		}
@@ -72,14 +72,14 @@ func unpackChunk(b []byte, id [sha256.Size]byte, length int64) (chunk []byte, ok
 	default:
 		return nil, false
 	}
-	return chunk, err == nil && packedID(sha256.Sum256(chunk)) == id
+	return chunk, err == nil && PackedID(sha256.Sum256(chunk)) == id
 }
 
-// readChunk reads, decompresses and verifies a chunk whose content has the given length.
-func readChunk(ctx context.Context, c *client, id [sha256.Size]byte, length int64) (chunk []byte, err error) {
-	err = c.Read(ctx, chunkName(id), length, func(b []byte) error {
+// ReadChunk reads, decompresses and verifies a chunk whose content has the given length.
+func ReadChunk(ctx context.Context, c *Client, id [sha256.Size]byte, length int64) (chunk []byte, err error) {
+	err = c.Read(ctx, ChunkName(id), length, func(b []byte) error {
 		var ok bool
-		if chunk, ok = unpackChunk(b, id, length); !ok {
+		if chunk, ok = UnpackChunk(b, id, length); !ok {
 			return fmt.Errorf("%w: the chunk's content (%d bytes) does not match its checksum", engine.ErrCorrupt, len(b))
 		}
 		return nil
@@ -89,7 +89,7 @@ func readChunk(ctx context.Context, c *client, id [sha256.Size]byte, length int6
 
 // Stored yields the index and the ID of each chunk of a full copy that is stored in the target. It
 // skips chunks of zeros, which are not stored.
-func (h *copyHeader) Stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.Size]byte] {
+func (h *CopyHeader) Stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.Size]byte] {
 	return func(yield func(int, [sha256.Size]byte) bool) {
 		zeros := h.Zeros()
 		for i, id := range chunks {
@@ -102,25 +102,25 @@ func (h *copyHeader) Stored(chunks [][sha256.Size]byte) iter.Seq2[int, [sha256.S
 
 // MissingChunk returns the name of a chunk that the full copy needs but the target lacks, or "" if
 // none is missing. there is the set of the chunk names in the target.
-func (h *copyHeader) MissingChunk(chunks [][sha256.Size]byte, there map[string]bool) string {
+func (h *CopyHeader) MissingChunk(chunks [][sha256.Size]byte, there map[string]bool) string {
 	for _, id := range h.Stored(chunks) {
-		if name := chunkName(id); !there[name] {
+		if name := ChunkName(id); !there[name] {
 			return name
 		}
 	}
 	return ""
 }
 
-const chunkDirs = 256 // the number of directories that contain chunks
+const ChunkDirs = 256 // the number of directories that contain chunks
 
-// fewChunks is the largest number of chunks per directory for which a single call of List
+// FewChunks is the largest number of chunks per directory for which a single call of List
 // fetches the names of all chunks. With more chunks, that call could time out. At this limit,
 // an object store needs 64 requests to answer the call.
-var fewChunks = threshold.New("backup.fewChunks", 250, 0)
+var FewChunks = threshold.New("backup.fewChunks", 250, 0)
 
-// readChunks returns the names of the chunks in a target. If the target cannot list in pages and
+// ReadChunks returns the names of the chunks in a target. If the target cannot list in pages and
 // its first directory contains many chunks, each directory is listed separately.
-func readChunks(ctx context.Context, c *client) (map[string]bool, error) {
+func ReadChunks(ctx context.Context, c *Client) (map[string]bool, error) {
 	var mu sync.Mutex
 	there := map[string]bool{}
 	list := func(ctx context.Context, prefix string) error {
@@ -128,20 +128,20 @@ func readChunks(ctx context.Context, c *client) (map[string]bool, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, name := range names {
-			if strings.HasPrefix(name, prefix) && isChunkName(name) {
+			if strings.HasPrefix(name, prefix) && IsChunkName(name) {
 				there[name] = true
 			}
 		}
 		return err
 	}
-	listDir := func(ctx context.Context, i int) error { return list(ctx, fmt.Sprintf("%s%02x/", chunksIn, i)) }
+	listDir := func(ctx context.Context, i int) error { return list(ctx, fmt.Sprintf("%s%02x/", ChunksIn, i)) }
 	if _, paged := c.Target.(pageLister); !paged {
 		if err := listDir(ctx, 0); err != nil {
 			return nil, err
 		}
 	}
-	if len(there) <= fewChunks {
-		return there, list(ctx, chunksIn)
+	if len(there) <= FewChunks {
+		return there, list(ctx, ChunksIn)
 	}
-	return there, inParallel(ctx, chunkDirs-1, func(ctx context.Context, i int) error { return listDir(ctx, i+1) })
+	return there, InParallel(ctx, ChunkDirs-1, func(ctx context.Context, i int) error { return listDir(ctx, i+1) })
 }

@@ -1,4 +1,4 @@
-package backup
+package continuous
 
 import (
 	"bytes"
@@ -17,11 +17,19 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/async"
 )
 
+// A Target stores objects by name. It has the methods of backup.Target, which documents them.
+type Target interface {
+	Put(ctx context.Context, name string, data []byte) error
+	Get(ctx context.Context, name string) (io.ReadCloser, error)
+	List(ctx context.Context, prefix string) ([]string, error)
+	Delete(ctx context.Context, name string) error
+}
+
 // maxReads is how many times an object is read before it is considered corrupt.
 const maxReads = 3
 
-// A client makes the requests to a Target, and retries them; see call.
-type client struct {
+// A Client makes the requests to a Target, and retries them; see call.
+type Client struct {
 	Target  Target
 	Doubt   time.Duration
 	worked  *sync.Map     // the methods that have succeeded
@@ -31,13 +39,13 @@ type client struct {
 	OnLost  func(error)   // if set, it receives the errors that match engine.ErrLost
 }
 
-func newClient(t Target) *client {
-	return &client{Target: t, Doubt: doubt, worked: new(sync.Map), slow: new(sync.Map), Running: new(atomic.Int64)}
+func NewClient(t Target) *Client {
+	return &Client{Target: t, Doubt: doubt, worked: new(sync.Map), slow: new(sync.Map), Running: new(atomic.Int64)}
 }
 
 // OnFailure returns a copy of the client that reports the errors of a repeatedly failing request to
 // failing, which may be nil.
-func (c *client) OnFailure(failing func(error)) *client {
+func (c *Client) OnFailure(failing func(error)) *Client {
 	d := *c
 	d.failing = failing
 	return &d
@@ -50,27 +58,27 @@ func sizeClass(size int64) int { return bits.Len64(uint64(size)) / 4 }
 // Put stores an object. If several attempts were running at the same time, it reads the object back
 // to verify it, because a canceled attempt may have overwritten the complete object with an
 // incomplete one.
-func (c *client) Put(ctx context.Context, name string, data []byte) error {
+func (c *Client) Put(ctx context.Context, name string, data []byte) error {
 	size := int64(len(data))
 	for try := 1; ; try++ {
-		r := request{Method: "put", Name: name, size: len(data), class: sizeClass(size)}
-		_, err := call(ctx, c, &r, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.Target.Put(ctx, name, data) })
+		r := Request{Method: "put", Name: name, size: len(data), class: sizeClass(size)}
+		_, err := Call(ctx, c, &r, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.Target.Put(ctx, name, data) })
 		if err != nil || !r.overlapped {
 			return err
 		}
 		b, err := c.Get(ctx, name, size)
 		if err == nil && !bytes.Equal(b, data) {
-			err = r.describe(errIncomplete)
+			err = r.describe(ErrIncomplete)
 		}
-		if !isMissing(err) || try == maxReads {
+		if !IsMissing(err) || try == maxReads {
 			return err
 		}
 	}
 }
 
 // Get reads an object of at most limit bytes.
-func (c *client) Get(ctx context.Context, name string, limit int64) ([]byte, error) {
-	return call(ctx, c, &request{Method: "get", Name: name, class: sizeClass(limit)}, func(ctx context.Context) ([]byte, error) {
+func (c *Client) Get(ctx context.Context, name string, limit int64) ([]byte, error) {
+	return Call(ctx, c, &Request{Method: "get", Name: name, class: sizeClass(limit)}, func(ctx context.Context) ([]byte, error) {
 		r, err := c.Target.Get(ctx, name)
 		if err != nil {
 			return nil, err
@@ -88,7 +96,7 @@ func (c *client) Get(ctx context.Context, name string, limit int64) ([]byte, err
 
 // Read reads an object of at most limit bytes and passes it to check. If the object appears to be
 // corrupt, read tries again, up to maxReads times in all.
-func (c *client) Read(ctx context.Context, name string, limit int64, check func(b []byte) error) error {
+func (c *Client) Read(ctx context.Context, name string, limit int64, check func(b []byte) error) error {
 	for try := 1; ; try++ {
 		b, err := c.Get(ctx, name, limit)
 		if err == nil {
@@ -99,7 +107,7 @@ func (c *client) Read(ctx context.Context, name string, limit int64, check func(
 		if err == nil || try == maxReads || !errors.Is(err, engine.ErrCorrupt) || ctx.Err() != nil {
 			return err
 		}
-		_ = pace.Rest(ctx, time.Duration(try)*firstPause)
+		_ = pace.Rest(ctx, time.Duration(try)*FirstPause)
 	}
 }
 
@@ -109,18 +117,18 @@ type pageLister interface {
 }
 
 // List returns the names that begin with prefix.
-func (c *client) List(ctx context.Context, prefix string) ([]string, error) {
+func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 	if to, ok := c.Target.(pageLister); ok {
 		if names, err := c.listPages(ctx, to, prefix); !errors.Is(err, errors.ErrUnsupported) {
 			return names, err
 		}
 	}
-	r := request{Method: "list", Name: prefix, class: prefix, limit: entireListTime}
-	return call(ctx, c, &r, func(ctx context.Context) ([]string, error) { return c.Target.List(ctx, prefix) })
+	r := Request{Method: "list", Name: prefix, class: prefix, limit: entireListTime}
+	return Call(ctx, c, &r, func(ctx context.Context) ([]string, error) { return c.Target.List(ctx, prefix) })
 }
 
 // listPages is like list, with a separate time limit and retries for each page.
-func (c *client) listPages(ctx context.Context, to pageLister, prefix string) (names []string, _ error) {
+func (c *Client) listPages(ctx context.Context, to pageLister, prefix string) (names []string, _ error) {
 	type page struct {
 		names []string
 		next  string
@@ -128,7 +136,7 @@ func (c *client) listPages(ctx context.Context, to pageLister, prefix string) (n
 	for token, seen := "", map[string]bool{}; !seen[token]; {
 		seen[token] = true
 		from := token // An abandoned try may still read it.
-		p, err := call(ctx, c, &request{Method: "list", Name: prefix}, func(ctx context.Context) (p page, err error) {
+		p, err := Call(ctx, c, &Request{Method: "list", Name: prefix}, func(ctx context.Context) (p page, err error) {
 			p.names, p.next, err = to.ListPage(ctx, prefix, from)
 			return p, err
 		})
@@ -142,13 +150,13 @@ func (c *client) listPages(ctx context.Context, to pageLister, prefix string) (n
 	return nil, fmt.Errorf("list %s: the target's ListPage returned the same token twice, so the list would never end", prefix)
 }
 
-func (c *client) Delete(ctx context.Context, name string) error {
-	_, err := call(ctx, c, &request{Method: "delete", Name: name}, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.Target.Delete(ctx, name) })
+func (c *Client) Delete(ctx context.Context, name string) error {
+	_, err := Call(ctx, c, &Request{Method: "delete", Name: name}, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.Target.Delete(ctx, name) })
 	return err
 }
 
 // Expect tells a target that has an Expect method how many objects will be read; see [Target].
-func (c *client) Expect(ctx context.Context, objects int) error {
+func (c *Client) Expect(ctx context.Context, objects int) error {
 	to, ok := c.Target.(interface{ Expect(objects int) })
 	if !ok {
 		return nil
@@ -163,29 +171,29 @@ func (c *client) Expect(ctx context.Context, objects int) error {
 	}
 }
 
-// isMissing reports whether err means that part of a backup is missing or corrupt.
-func isMissing(err error) bool {
+// IsMissing reports whether err means that part of a backup is missing or corrupt.
+func IsMissing(err error) bool {
 	return errors.Is(err, engine.ErrCorrupt) || errors.Is(err, fs.ErrNotExist)
 }
 
-// unlessMissing returns err, or nil if it means that an object is missing or corrupt.
-func unlessMissing(err error) error {
-	if isMissing(err) {
+// UnlessMissing returns err, or nil if it means that an object is missing or corrupt.
+func UnlessMissing(err error) error {
+	if IsMissing(err) {
 		return nil
 	}
 	return err
 }
 
-// concurrency is the number of calls that inParallel makes at the same time.
-const concurrency = 8
+// Concurrency is the number of calls that InParallel makes at the same time.
+const Concurrency = 8
 
-// inParallel calls fn for each number below n, concurrently, and stops at the first error.
-func inParallel(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
+// InParallel calls fn for each number below n, concurrently, and stops at the first error.
+func InParallel(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var next atomic.Int64
 	var workers sync.WaitGroup
-	for range min(concurrency, n) {
+	for range min(Concurrency, n) {
 		workers.Go(func() {
 			for ctx.Err() == nil {
 				i := int(next.Add(1)) - 1

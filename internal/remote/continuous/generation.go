@@ -1,4 +1,4 @@
-package backup
+package continuous
 
 import (
 	"cmp"
@@ -31,48 +31,48 @@ import (
 // Names include the position and the time so that fewer objects have to be read. Both are checked
 // against the object's contents when it is read.
 const (
-	generationsIn = "generations/"
-	chunksIn      = "chunks/"
-	busyIn        = "busy/"
-	pruningIn     = "pruning/"
-	uneditedIn    = "unedited/"
-	startName     = "start"
-	timeForm      = "20060102T150405.000000Z"
+	GenerationsIn = "generations/"
+	ChunksIn      = "chunks/"
+	BusyIn        = "busy/"
+	PruningIn     = "pruning/"
+	UneditedIn    = "unedited/"
+	StartName     = "start"
+	TimeForm      = "20060102T150405.000000Z"
 )
 
-// segment describes a log object, as parsed from its name.
-type segment struct {
+// Segment describes a log object, as parsed from its name.
+type Segment struct {
 	First, Last uint64
 	Pos         uint64    // after the last change
 	From, To    time.Time // times of the earliest and the last change
 }
 
-func (s *segment) Name() string {
-	return fmt.Sprintf("log/%012d-%012d-p%012d-%s-%s", s.First, s.Last, s.Pos, s.From.UTC().Format(timeForm), s.To.UTC().Format(timeForm))
+func (s *Segment) Name() string {
+	return fmt.Sprintf("log/%012d-%012d-p%012d-%s-%s", s.First, s.Last, s.Pos, s.From.UTC().Format(TimeForm), s.To.UTC().Format(TimeForm))
 }
 
-// full describes a full copy, as parsed from its name.
-type full struct {
+// FullCopy describes a full copy, as parsed from its name.
+type FullCopy struct {
 	Change, Pos uint64
 	Time        time.Time
 }
 
-func (f *full) Name() string {
-	return fmt.Sprintf("copies/%012d-p%012d-%s", f.Change, f.Pos, f.Time.UTC().Format(timeForm))
+func (f *FullCopy) Name() string {
+	return fmt.Sprintf("copies/%012d-p%012d-%s", f.Change, f.Pos, f.Time.UTC().Format(TimeForm))
 }
 
-// generation describes a generation, as derived from the object names in a target.
-type generation struct {
+// Generation describes a generation, as derived from the object names in a target.
+type Generation struct {
 	Name    string
 	Number  uint64
 	Opening uint64
-	Copies  []full    // ascending
-	Log     []segment // sorted by first change; a longer segment precedes those that it covers
-	Started bool      // its start object exists
+	Copies  []FullCopy // ascending
+	Log     []Segment  // sorted by first change; a longer segment precedes those that it covers
+	Started bool       // its start object exists
 }
 
 // Last returns the number of the generation's last change, or 0 if there is none.
-func (g *generation) Last() (n uint64) {
+func (g *Generation) Last() (n uint64) {
 	for i := range g.Log {
 		n = max(n, g.Log[i].Last)
 	}
@@ -84,7 +84,7 @@ func (g *generation) Last() (n uint64) {
 
 // Reach returns the last change that a replay of the generation's log can reach without crossing a
 // gap. The replay starts after the change numbered from.
-func (g *generation) Reach(from uint64) uint64 {
+func (g *Generation) Reach(from uint64) uint64 {
 	for _, s := range g.Log { // sorted by first change
 		if s.First <= from+1 {
 			from = max(from, s.Last)
@@ -93,62 +93,62 @@ func (g *generation) Reach(from uint64) uint64 {
 	return from
 }
 
-func (g *generation) Object(name string) string { return generationsIn + g.Name + "/" + name }
+func (g *Generation) Object(name string) string { return GenerationsIn + g.Name + "/" + name }
 
-func generationName(number, opening uint64) string { return fmt.Sprintf("%06d-%016x", number, opening) }
+func GenerationName(number, opening uint64) string { return fmt.Sprintf("%06d-%016x", number, opening) }
 
-// listGenerations lists the generations in a target, oldest first. It ignores names that do not belong
+// ListGenerations lists the generations in a target, oldest first. It ignores names that do not belong
 // to a backup.
-func listGenerations(ctx context.Context, c *client) ([]*generation, error) {
-	names, err := c.List(ctx, generationsIn)
+func ListGenerations(ctx context.Context, c *Client) ([]*Generation, error) {
+	names, err := c.List(ctx, GenerationsIn)
 	if err != nil {
 		return nil, err
 	}
-	found := map[string]*generation{}
+	found := map[string]*Generation{}
 	for _, name := range names {
-		rest, ok := strings.CutPrefix(name, generationsIn)
+		rest, ok := strings.CutPrefix(name, GenerationsIn)
 		dir, object, ok2 := strings.Cut(rest, "/")
 		if !ok || !ok2 {
 			continue
 		}
 		g := found[dir]
 		if g == nil {
-			if g = parseGeneration(dir); g == nil {
+			if g = ParseGeneration(dir); g == nil {
 				continue
 			}
 			found[dir] = g
 		}
 		g.Add(object)
 	}
-	var all []*generation
+	var all []*Generation
 	for _, g := range found {
-		slices.SortFunc(g.Copies, func(a, b full) int { return cmp.Compare(a.Change, b.Change) })
-		slices.SortFunc(g.Log, func(a, b segment) int {
+		slices.SortFunc(g.Copies, func(a, b FullCopy) int { return cmp.Compare(a.Change, b.Change) })
+		slices.SortFunc(g.Log, func(a, b Segment) int {
 			return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last))
 		})
 		all = append(all, g)
 	}
-	slices.SortFunc(all, func(a, b *generation) int {
+	slices.SortFunc(all, func(a, b *Generation) int {
 		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Name, b.Name))
 	})
 	return all, nil
 }
 
-func parseGeneration(dir string) *generation {
+func ParseGeneration(dir string) *Generation {
 	number, opening, ok := strings.Cut(dir, "-")
-	g := &generation{Name: dir}
+	g := &Generation{Name: dir}
 	var err, err2 error
 	g.Number, err = strconv.ParseUint(number, 10, 64)
 	g.Opening, err2 = strconv.ParseUint(opening, 16, 64)
-	if !ok || err != nil || err2 != nil || dir != generationName(g.Number, g.Opening) {
+	if !ok || err != nil || err2 != nil || dir != GenerationName(g.Number, g.Opening) {
 		return nil
 	}
 	return g
 }
 
 // Add adds an object, given its name relative to the generation.
-func (g *generation) Add(object string) {
-	if object == startName {
+func (g *Generation) Add(object string) {
+	if object == StartName {
 		g.Started = true
 		return
 	}
@@ -160,26 +160,26 @@ func (g *generation) Add(object string) {
 		return n
 	}
 	at := func(i int) time.Time {
-		t, _ := time.Parse(timeForm, parts[i])
+		t, _ := time.Parse(TimeForm, parts[i])
 		return t
 	}
 	switch {
 	case kind == "log/" && len(parts) == 5:
-		if s := (segment{number(0), number(1), number(2), at(3), at(4)}); s.Name() == object && s.First > 0 && s.First <= s.Last {
+		if s := (Segment{number(0), number(1), number(2), at(3), at(4)}); s.Name() == object && s.First > 0 && s.First <= s.Last {
 			g.Log = append(g.Log, s)
 		}
 	case kind == "copies/" && len(parts) == 3:
-		if f := (full{number(0), number(1), at(2)}); f.Name() == object {
+		if f := (FullCopy{number(0), number(1), at(2)}); f.Name() == object {
 			g.Copies = append(g.Copies, f)
 		}
 	}
 }
 
 // ReadStart reads the generation's start object.
-func (g *generation) ReadStart(ctx context.Context, c *client) (s startHeader, err error) {
-	err = c.Read(ctx, g.Object(startName), maxStart, func(b []byte) error {
-		s = startHeader{}
-		b, err := decodeObject(b, "start", &s)
+func (g *Generation) ReadStart(ctx context.Context, c *Client) (s StartHeader, err error) {
+	err = c.Read(ctx, g.Object(StartName), MaxStart, func(b []byte) error {
+		s = StartHeader{}
+		b, err := DecodeObject(b, "start", &s)
 		if err != nil {
 			return err
 		}
@@ -195,9 +195,9 @@ func (g *generation) ReadStart(ctx context.Context, c *client) (s startHeader, e
 }
 
 // Refresh lists the target again to update g.log, and reports whether it succeeded.
-func (g *generation) Refresh(ctx context.Context, c *client) bool {
-	all, err := listGenerations(ctx, c)
-	i := slices.IndexFunc(all, func(now *generation) bool { return now.Name == g.Name })
+func (g *Generation) Refresh(ctx context.Context, c *Client) bool {
+	all, err := ListGenerations(ctx, c)
+	i := slices.IndexFunc(all, func(now *Generation) bool { return now.Name == g.Name })
 	if err != nil || i < 0 {
 		return false
 	}
@@ -207,7 +207,7 @@ func (g *generation) Refresh(ctx context.Context, c *client) bool {
 
 // ReadFrom returns all changes of the longest segment that contains the given change. If that
 // segment is corrupt, it tries the other segments that contain the change.
-func (g *generation) ReadFrom(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
+func (g *Generation) ReadFrom(ctx context.Context, c *Client, change uint64) ([]engine.Change, error) {
 	err := fmt.Errorf("%w: no log segment of generation %s contains change %d", engine.ErrCorrupt, g.Name, change)
 	for i := range g.Log {
 		s := &g.Log[i]
@@ -218,7 +218,7 @@ func (g *generation) ReadFrom(ctx context.Context, c *client, change uint64) ([]
 		if _, changes, err = g.ReadSegment(ctx, c, s); err == nil {
 			return changes, nil
 		}
-		if !isMissing(err) {
+		if !IsMissing(err) {
 			return nil, err
 		}
 	}
@@ -227,7 +227,7 @@ func (g *generation) ReadFrom(ctx context.Context, c *client, change uint64) ([]
 
 // ReadCurrent is like ReadFrom, but lists the generation again if the segment no longer exists. It
 // may have been merged into a larger one since the last listing.
-func (g *generation) ReadCurrent(ctx context.Context, c *client, change uint64) ([]engine.Change, error) {
+func (g *Generation) ReadCurrent(ctx context.Context, c *Client, change uint64) ([]engine.Change, error) {
 	changes, err := g.ReadFrom(ctx, c, change)
 	if errors.Is(err, fs.ErrNotExist) && g.Refresh(ctx, c) {
 		return g.ReadFrom(ctx, c, change)
@@ -236,10 +236,10 @@ func (g *generation) ReadCurrent(ctx context.Context, c *client, change uint64) 
 }
 
 // ReadCopy reads the manifest of a full copy.
-func (g *generation) ReadCopy(ctx context.Context, c *client, f *full) (h copyHeader, chunks [][sha256.Size]byte, err error) {
-	err = c.Read(ctx, g.Object(f.Name()), maxManifest, func(b []byte) error {
-		h = copyHeader{}
-		b, err := decodeObject(b, "copy", &h)
+func (g *Generation) ReadCopy(ctx context.Context, c *Client, f *FullCopy) (h CopyHeader, chunks [][sha256.Size]byte, err error) {
+	err = c.Read(ctx, g.Object(f.Name()), MaxManifest, func(b []byte) error {
+		h = CopyHeader{}
+		b, err := DecodeObject(b, "copy", &h)
 		if err != nil {
 			return err
 		}
@@ -253,7 +253,7 @@ func (g *generation) ReadCopy(ctx context.Context, c *client, f *full) (h copyHe
 }
 
 // Pos returns the generation's last position, or 0 if there is none.
-func (g *generation) Pos() uint64 {
+func (g *Generation) Pos() uint64 {
 	if m := g.Latest(math.MaxUint64); m != nil {
 		return m.Pos
 	}
@@ -262,7 +262,7 @@ func (g *generation) Pos() uint64 {
 
 // posAfter returns the position after the given change, which should be the last change of a
 // segment. Otherwise it returns the generation's last position.
-func (g *generation) posAfter(change uint64) uint64 {
+func (g *Generation) posAfter(change uint64) uint64 {
 	for i := range g.Log {
 		if g.Log[i].Last == change {
 			return g.Log[i].Pos
@@ -271,8 +271,8 @@ func (g *generation) posAfter(change uint64) uint64 {
 	return g.Pos()
 }
 
-// A moment0 is a point in time of a generation. It converts to backup.Moment.
-type moment0 struct {
+// A Moment is a point in time of a generation. It converts to backup.Moment.
+type Moment struct {
 	Generation string
 	Pos        uint64
 	Time       time.Time
@@ -280,9 +280,9 @@ type moment0 struct {
 
 // Latest returns the latest point in time of g whose position is at most upTo, or nil if there is
 // none. It considers only the positions and times in the names of g's objects.
-func (g *generation) Latest(upTo uint64) *moment0 {
+func (g *Generation) Latest(upTo uint64) *Moment {
 	var last uint64
-	var latest *segment
+	var latest *Segment
 	for i := range g.Log {
 		if s := &g.Log[i]; s.Last >= last && s.Pos <= upTo {
 			last, latest = s.Last, s
@@ -290,19 +290,19 @@ func (g *generation) Latest(upTo uint64) *moment0 {
 	}
 	for _, c := range slices.Backward(g.Copies) {
 		if c.Change >= last && c.Pos <= upTo {
-			return &moment0{g.Name, c.Pos, c.Time}
+			return &Moment{g.Name, c.Pos, c.Time}
 		}
 	}
 	if latest == nil {
 		return nil
 	}
-	return &moment0{g.Name, latest.Pos, latest.To}
+	return &Moment{g.Name, latest.Pos, latest.To}
 }
 
 // AtPos returns the number of the first change after which the position is at least pos, or 0 if
 // there is none. It does not read the segments, so it may return a later change in the same
 // segment.
-func (g *generation) AtPos(pos uint64) (change uint64) {
+func (g *Generation) AtPos(pos uint64) (change uint64) {
 	for _, s := range g.Log {
 		if s.Pos >= pos && (change == 0 || s.Last < change) {
 			change = s.Last
@@ -318,7 +318,7 @@ func (g *generation) AtPos(pos uint64) (change uint64) {
 
 // EndsWith reports whether the segment that begins with change number first is at the end of g: no
 // later segment or full copy was stored.
-func (g *generation) EndsWith(first uint64) bool {
-	return !slices.ContainsFunc(g.Log, func(s segment) bool { return s.First > first }) &&
-		!slices.ContainsFunc(g.Copies, func(c full) bool { return c.Change >= first })
+func (g *Generation) EndsWith(first uint64) bool {
+	return !slices.ContainsFunc(g.Log, func(s Segment) bool { return s.First > first }) &&
+		!slices.ContainsFunc(g.Copies, func(c FullCopy) bool { return c.Change >= first })
 }

@@ -1,4 +1,4 @@
-package backup
+package continuous
 
 import (
 	"bytes"
@@ -17,28 +17,28 @@ import (
 // SHA-256 of everything before it.
 
 const (
-	endMark   = "\nsha256 "
-	endLen    = len(endMark) + 2*sha256.Size + 1
-	objectFor = "savepoint backup " // prefix of the "object" field; the type and the format follow
-	format    = " 1"
+	endMark      = "\nsha256 "
+	endLen       = len(endMark) + 2*sha256.Size + 1
+	ObjectPrefix = "savepoint backup " // prefix of the "object" field; the type and the format follow
+	Format1      = " 1"
 
-	// copyObject is the "object" field of the manifests that this release writes. In this format,
+	// CopyObject is the "object" field of the manifests that this release writes. In this format,
 	// chunks may be compressed.
-	copyObject = objectFor + "copy 2"
+	CopyObject = ObjectPrefix + "copy 2"
 
 	maxLog      = 80 << 20 // maximum size of a segment; a single change is at most 64 MiB
-	maxManifest = 256 << 20
-	maxStart    = 1 << 20
+	MaxManifest = 256 << 20
+	MaxStart    = 1 << 20
 )
 
-// startHeader is the header of a generation's start object.
-type startHeader struct {
+// StartHeader is the header of a generation's start object.
+type StartHeader struct {
 	Object  string    `json:"object"`
 	Store   string    `json:"store"`   // the ID of the database file
 	Opening uint64    `json:"opening"` // the ID of the Open that writes the generation
 	Time    time.Time `json:"time"`
 	Pos     uint64    `json:"pos"`
-	Follows *link     `json:"follows,omitempty"`
+	Follows *Link     `json:"follows,omitempty"`
 	Term    uint64    `json:"term,omitempty"` // of the lease that the writer held; 0 without a lease
 	Made    time.Time `json:"made,omitzero"`  // engine.Origin.Made; zero if release 0.2 or earlier wrote it
 	// Copied is the time of the full copy on which this generation builds, and whose manifest was
@@ -48,10 +48,10 @@ type startHeader struct {
 	Eras []engine.Era `json:"-"` // the file's eras, one per line after the header; release 0.1 wrote none
 }
 
-// link identifies the generation that a new one continues. In the old generation, the last change
+// Link identifies the generation that a new one continues. In the old generation, the last change
 // before the link has the number Change. In the new generation, the first change after the link has
 // the number First.
-type link struct {
+type Link struct {
 	Generation string `json:"generation"`
 	Change     uint64 `json:"change"`
 	First      uint64 `json:"first"`
@@ -60,8 +60,8 @@ type link struct {
 	Next uint64 `json:"next,omitempty"`
 }
 
-// copyHeader is the header of a full copy's manifest. The IDs of the chunks follow it, one per line.
-type copyHeader struct {
+// CopyHeader is the header of a full copy's manifest. The IDs of the chunks follow it, one per line.
+type CopyHeader struct {
 	Object   string    `json:"object"`
 	Change   uint64    `json:"change"` // the last change that it includes
 	Pos      uint64    `json:"pos"`
@@ -69,31 +69,31 @@ type copyHeader struct {
 	Machines int64     `json:"machines"`
 	Bytes    int64     `json:"bytes"`
 	Chunk    int64     `json:"chunk"` // bytes of each chunk but the last
-	Tail     tail      `json:"tail,omitempty"`
+	Tail     Tail      `json:"tail,omitempty"`
 	LSN      uint64    `json:"lsn,omitempty"` // of the last change; 0 if a later one was committed during the copy
 	// Edited is the time of the first copy after the latest edit. Earlier copies may contain data
 	// that has been purged. It is zero if there has been no edit.
 	Edited time.Time `json:"edited,omitzero"`
 }
 
-// encodeObject encodes an object from its header and body, and appends the checksum line. header is a struct
-// such as startHeader or copyHeader, and is encoded as JSON.
-func encodeObject(header any, body []byte) ([]byte, error) {
-	return encodeInPlace(header, append(make([]byte, headerRoom, headerRoom+len(body)+endLen), body...))
+// EncodeObject encodes an object from its header and body, and appends the checksum line. header is a struct
+// such as StartHeader or CopyHeader, and is encoded as JSON.
+func EncodeObject(header any, body []byte) ([]byte, error) {
+	return encodeInPlace(header, append(make([]byte, HeaderRoom, HeaderRoom+len(body)+endLen), body...))
 }
 
-// headerRoom is the space that is reserved for an object's header in front of its body. It exceeds
+// HeaderRoom is the space that is reserved for an object's header in front of its body. It exceeds
 // the length of the longest header.
-const headerRoom = 1 << 10
+const HeaderRoom = 1 << 10
 
-// encodeInPlace is like encodeObject, but reuses b, which must contain headerRoom spare bytes followed by the
+// encodeInPlace is like EncodeObject, but reuses b, which must contain HeaderRoom spare bytes followed by the
 // body.
 func encodeInPlace(header any, b []byte) ([]byte, error) {
 	line, err := json.Marshal(header)
 	if err != nil {
 		return nil, err
 	}
-	at := headerRoom - len(line) - 1
+	at := HeaderRoom - len(line) - 1
 	if at < 0 {
 		return nil, fmt.Errorf("the object's header is too long (%d bytes)", len(line))
 	}
@@ -103,14 +103,14 @@ func encodeInPlace(header any, b []byte) ([]byte, error) {
 	return append(hex.AppendEncode(append(b, endMark...), sum[:]), '\n'), nil
 }
 
-// errIncomplete means that the process or its host died while the object was being stored.
-var errIncomplete = fmt.Errorf("%w: the object is incomplete", engine.ErrCorrupt)
+// ErrIncomplete means that the process or its host died while the object was being stored.
+var ErrIncomplete = fmt.Errorf("%w: the object is incomplete", engine.ErrCorrupt)
 
-// decodeObject reverses encodeObject. It verifies the checksum of the object b, and checks that its type is what,
+// DecodeObject reverses EncodeObject. It verifies the checksum of the object b, and checks that its type is what,
 // such as "start" or "copy". It decodes the header into header, and returns the body.
-func decodeObject(b []byte, what string, header any) ([]byte, error) {
+func DecodeObject(b []byte, what string, header any) ([]byte, error) {
 	if len(b) < endLen || !bytes.HasPrefix(b[len(b)-endLen:], []byte(endMark)) {
-		return nil, errIncomplete
+		return nil, ErrIncomplete
 	}
 	b, end := b[:len(b)-endLen], b[len(b)-endLen+len(endMark):]
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != string(end[:2*sha256.Size]) {
@@ -121,10 +121,10 @@ func decodeObject(b []byte, what string, header any) ([]byte, error) {
 	if err := json.Unmarshal(line, &is); err != nil {
 		return nil, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
 	}
-	if !strings.HasPrefix(is.Object, objectFor+what+" ") {
+	if !strings.HasPrefix(is.Object, ObjectPrefix+what+" ") {
 		return nil, fmt.Errorf("%w: the object has type %q, expected %s", engine.ErrCorrupt, is.Object, what)
 	}
-	if is.Object != objectFor+what+format && is.Object != copyObject {
+	if is.Object != ObjectPrefix+what+Format1 && is.Object != CopyObject {
 		return nil, fmt.Errorf("%w: the object has format %q, which this release cannot read", engine.ErrNewer, is.Object)
 	}
 	if err := json.Unmarshal(line, header); err != nil {
@@ -133,17 +133,17 @@ func decodeObject(b []byte, what string, header any) ([]byte, error) {
 	return body, nil
 }
 
-// appendHashes appends the lines of a manifest.
-func appendHashes(b []byte, chunks [][sha256.Size]byte) []byte {
+// AppendHashes appends the lines of a manifest.
+func AppendHashes(b []byte, chunks [][sha256.Size]byte) []byte {
 	for i := range chunks {
 		b = append(hex.AppendEncode(b, chunks[i][:]), '\n')
 	}
 	return b
 }
 
-// appendEras appends the lines of a start object: the ID of each era, and the last position before
+// AppendEras appends the lines of a start object: the ID of each era, and the last position before
 // it.
-func appendEras(b []byte, eras []engine.Era) []byte {
+func AppendEras(b []byte, eras []engine.Era) []byte {
 	for _, e := range eras {
 		b = fmt.Appendf(b, "%016x %d\n", e.ID, e.After)
 	}
@@ -162,9 +162,9 @@ func parseEras(b []byte) (eras []engine.Era, err error) {
 }
 
 // parseHashes parses the lines of a manifest. There must be one for each chunk of the copy.
-func (h *copyHeader) parseHashes(b []byte) ([][sha256.Size]byte, error) {
+func (h *CopyHeader) parseHashes(b []byte) ([][sha256.Size]byte, error) {
 	const line = 2*sha256.Size + 1
-	if h.Chunk < minChunk || h.Chunk > maxChunk || h.Bytes < 1 || h.Bytes > math.MaxInt64-h.Chunk || (h.Bytes+h.Chunk-1)/h.Chunk != int64(len(b)/line) || len(b)%line != 0 {
+	if h.Chunk < MinChunk || h.Chunk > MaxChunk || h.Bytes < 1 || h.Bytes > math.MaxInt64-h.Chunk || (h.Bytes+h.Chunk-1)/h.Chunk != int64(len(b)/line) || len(b)%line != 0 {
 		return nil, fmt.Errorf("%w: the manifest's chunk list does not match a file of %d bytes in chunks of %d bytes", engine.ErrCorrupt, h.Bytes, h.Chunk)
 	}
 	chunks := make([][sha256.Size]byte, len(b)/line)
@@ -177,43 +177,43 @@ func (h *copyHeader) parseHashes(b []byte) ([][sha256.Size]byte, error) {
 }
 
 // Zeros returns the ID of a chunk of zeros, which is not stored.
-func (h *copyHeader) Zeros() [sha256.Size]byte { return sha256.Sum256(make([]byte, h.Chunk)) }
+func (h *CopyHeader) Zeros() [sha256.Size]byte { return sha256.Sum256(make([]byte, h.Chunk)) }
 
 // Length returns the number of bytes of chunk i.
-func (h *copyHeader) Length(i int) int64 { return min(h.Chunk, h.Bytes-int64(i)*h.Chunk) }
+func (h *CopyHeader) Length(i int) int64 { return min(h.Chunk, h.Bytes-int64(i)*h.Chunk) }
 
-// A tail says whether the last write before a full copy added a record or was an edit, such as a
+// A Tail says whether the last write before a full copy added a record or was an edit, such as a
 // purge. After an edit, the copy differs from the state that the database had when it reached the
 // copy's position. Notes and new snapshots, which every Close stores, do not count as writes here.
 // The values are stored in manifests, so they must not change.
-type tail string
+type Tail string
 
 const (
-	tailUnknown tail = ""       // The last write was before Open, or an earlier release made the copy.
-	tailRecord  tail = "record" // The last write added the record at the copy's position.
-	tailEdit    tail = "edit"   // The last write was an edit.
+	TailUnknown Tail = ""       // The last write was before Open, or an earlier release made the copy.
+	TailRecord  Tail = "record" // The last write added the record at the copy's position.
+	TailEdit    Tail = "edit"   // The last write was an edit.
 )
 
-// uneditedHeader is the header of an "unedited" object. It states that none of a generation's changes
+// UneditedHeader is the header of an "unedited" object. It states that none of a generation's changes
 // from First to Last is an edit. In the log, an edit looks the same as the snapshots that Close
 // stores. Without this object, the next generation would have to assume an edit, and make full
 // copies after every restart.
-type uneditedHeader struct {
+type UneditedHeader struct {
 	Object string `json:"object"`
 	First  uint64 `json:"first"`
 	Last   uint64 `json:"last"`
 }
 
 // The range of times that object names and headers can represent.
-var firstTime, lastTime = time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
+var FirstTime, LastTime = time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
 
-// storedTime returns t as the backup stores it: in UTC, truncated to microseconds, and limited to
-// the range from firstTime to lastTime.
-func storedTime(t time.Time) time.Time {
-	if t = t.UTC().Truncate(time.Microsecond); t.Before(firstTime) {
-		return firstTime
-	} else if t.After(lastTime) {
-		return lastTime
+// StoredTime returns t as the backup stores it: in UTC, truncated to microseconds, and limited to
+// the range from FirstTime to LastTime.
+func StoredTime(t time.Time) time.Time {
+	if t = t.UTC().Truncate(time.Microsecond); t.Before(FirstTime) {
+		return FirstTime
+	} else if t.After(LastTime) {
+		return LastTime
 	}
 	return t
 }

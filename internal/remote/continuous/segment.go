@@ -1,4 +1,4 @@
-package backup
+package continuous
 
 import (
 	"context"
@@ -11,11 +11,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// segmentSize is the number of bytes of changes at which a new segment begins.
-var segmentSize = threshold.New("backup.segmentSize", 8<<20, 256)
+// SegmentSize is the number of bytes of changes at which a new segment begins.
+var SegmentSize = threshold.New("backup.segmentSize", 8<<20, 256)
 
-// logHeader describes a segment of the log: the changes First to Last. Format 1 stores it as JSON.
-type logHeader struct {
+// LogHeader describes a segment of the log: the changes First to Last. Format 1 stores it as JSON.
+type LogHeader struct {
 	First uint64    `json:"first"`
 	Last  uint64    `json:"last"`
 	LSN   uint64    `json:"lsn"`  // of the last change
@@ -25,11 +25,11 @@ type logHeader struct {
 }
 
 // ReadSegment reads and checks a segment, and returns its changes.
-func (g *generation) ReadSegment(ctx context.Context, c *client, s *segment) (h logHeader, changes []engine.Change, err error) {
+func (g *Generation) ReadSegment(ctx context.Context, c *Client, s *Segment) (h LogHeader, changes []engine.Change, err error) {
 	err = c.Read(ctx, g.Object(s.Name()), maxLog, func(b []byte) error {
 		changes = nil
 		var err error
-		if h, b, err = decodeSegment(b); err != nil {
+		if h, b, err = DecodeSegment(b); err != nil {
 			return err
 		}
 		if h.First != s.First || h.Last != s.Last || h.Pos != s.Pos || !h.From.Equal(s.From) || !h.To.Equal(s.To) {
@@ -37,7 +37,7 @@ func (g *generation) ReadSegment(ctx context.Context, c *client, s *segment) (h 
 		}
 		for n := h.First; n <= h.Last; n++ {
 			var change engine.Change
-			if change, b, err = cutChange(b); err != nil {
+			if change, b, err = CutChange(b); err != nil {
 				return fmt.Errorf("%w: change %d: %w", engine.ErrCorrupt, n, err)
 			}
 			change.Number = n
@@ -51,10 +51,10 @@ func (g *generation) ReadSegment(ctx context.Context, c *client, s *segment) (h 
 	return h, changes, err
 }
 
-// appendChange appends a change that was committed at time at to the body of a segment. The
+// AppendChange appends a change that was committed at time at to the body of a segment. The
 // encoding is a varint time in microseconds; the LSN, the position and the length of the bytes as
 // uvarints; and the bytes.
-func appendChange(b []byte, c *engine.Change, at time.Time) []byte {
+func AppendChange(b []byte, c *engine.Change, at time.Time) []byte {
 	b = binary.AppendVarint(b, at.UnixMicro())
 	b = binary.AppendUvarint(binary.AppendUvarint(b, c.LSN), c.Pos)
 	return append(binary.AppendUvarint(b, uint64(len(c.Bytes))), c.Bytes...)
@@ -62,9 +62,9 @@ func appendChange(b []byte, c *engine.Change, at time.Time) []byte {
 
 var errChange = errors.New("a change in the backup's log is truncated")
 
-// cutChange decodes the first change in b, leaving its Number unset, and returns the remaining
+// CutChange decodes the first change in b, leaving its Number unset, and returns the remaining
 // bytes.
-func cutChange(b []byte) (c engine.Change, rest []byte, err error) {
+func CutChange(b []byte) (c engine.Change, rest []byte, err error) {
 	at, n := binary.Varint(b)
 	if n <= 0 {
 		return c, nil, errChange

@@ -1,4 +1,4 @@
-package backup
+package continuous
 
 import (
 	"context"
@@ -13,28 +13,28 @@ import (
 // a compaction, for example. An edit does not advance the position, so a position alone does not
 // identify a state of the database.
 
-// groupChange is the first byte of a change that writes to machines rather than to notes.
-const groupChange = 'g'
+// GroupChange is the first byte of a change that writes to machines rather than to notes.
+const GroupChange = 'g'
 
 // findEdits fills in c.edited. It looks for generations that were written by an outdated file, and
 // that contain an edit, such as a purge, but no new records. Judged by positions alone, such a
 // generation looks like an old copy of the file that was only read.
-func (c *catalog) findEdits(ctx context.Context) error {
-	var suspects []*generation
+func (c *Catalog) findEdits(ctx context.Context) error {
+	var suspects []*Generation
 	var furthest uint64
-	positions := map[*generation]uint64{}
+	positions := map[*Generation]uint64{}
 	for i, g := range c.All {
 		pos := g.Pos()
-		overtaken := func(older *generation) bool { return positions[older] > pos && c.Common(older, g) >= pos }
+		overtaken := func(older *Generation) bool { return positions[older] > pos && c.Common(older, g) >= pos }
 		if pos < furthest && c.Starts[g] != nil && slices.ContainsFunc(c.All[:i], overtaken) {
 			suspects = append(suspects, g)
 		}
 		positions[g], furthest = pos, max(furthest, pos)
 	}
 	edited := make([]bool, len(suspects))
-	err := inParallel(ctx, len(suspects), func(ctx context.Context, i int) (err error) {
-		edited[i], err = suspects[i].HasEdits(ctx, c.Client, c.Starts[suspects[i]].Pos, uneditedHeader{})
-		if isMissing(err) || errors.Is(err, engine.ErrNewer) {
+	err := InParallel(ctx, len(suspects), func(ctx context.Context, i int) (err error) {
+		edited[i], err = suspects[i].HasEdits(ctx, c.Client, c.Starts[suspects[i]].Pos, UneditedHeader{})
+		if IsMissing(err) || errors.Is(err, engine.ErrNewer) {
 			return nil
 		}
 		return err
@@ -55,7 +55,7 @@ func (c *catalog) findEdits(ctx context.Context) error {
 // A file's history omits the sessions (from Open to Close) that added no records. An edit that the
 // backup has from an unlisted session may therefore have been made by this same file. Such an edit
 // counts as one that the file lacks only if otherWriter is true.
-func (c *catalog) Compare(ctx context.Context, id string, file engine.History, otherWriter bool) (*moment0, error) {
+func (c *Catalog) Compare(ctx context.Context, id string, file engine.History, otherWriter bool) (*Moment, error) {
 	g, start := c.Next(&engine.Origin{History: &file, Pos: file.Last})
 	start.Store, c.Starts[g] = id, start
 	for _, end := range c.Histories() { // most recently started first
@@ -79,13 +79,13 @@ func (c *catalog) Compare(ctx context.Context, id string, file engine.History, o
 // purge, that the file itself lacks. eras are the file's eras. end is the last generation of the
 // history to examine, and the file must contain all records of that history. The search goes back
 // from end, and stops at the first generation that the file itself wrote.
-func (c *catalog) editedElsewhere(ctx context.Context, end *generation, eras []engine.Era) (bool, error) {
+func (c *Catalog) editedElsewhere(ctx context.Context, end *Generation, eras []engine.Era) (bool, error) {
 	for _, g := range c.Ancestors(end) {
 		if c.Starts[g] == nil || slices.ContainsFunc(eras, func(e engine.Era) bool { return e.ID == g.Opening }) {
 			break
 		}
 		edited, err := g.HasEdits(ctx, c.Client, c.Starts[g].Pos, g.ReadUnedited(ctx, c.Client))
-		if err = unlessMissing(err); edited || err != nil {
+		if err = UnlessMissing(err); edited || err != nil {
 			return edited, err
 		}
 	}
@@ -95,11 +95,11 @@ func (c *catalog) editedElsewhere(ctx context.Context, end *generation, eras []e
 // HasEdits reports whether a generation contains an edit, such as a purge. The generation must have
 // begun at position pos and added no records. The log does not distinguish an edit from a write
 // that only stores snapshots, so such a write also counts, unless it is in the range except.
-func (g *generation) HasEdits(ctx context.Context, c *client, pos uint64, except uneditedHeader) (bool, error) {
+func (g *Generation) HasEdits(ctx context.Context, c *Client, pos uint64, except UneditedHeader) (bool, error) {
 	var copied uint64
 	if n := len(g.Copies); n > 0 {
 		h, _, err := g.ReadCopy(ctx, c, &g.Copies[n-1])
-		if err != nil || h.Tail == tailEdit {
+		if err != nil || h.Tail == TailEdit {
 			return err == nil, err
 		}
 		copied, pos = h.Change, h.Pos
@@ -109,15 +109,15 @@ func (g *generation) HasEdits(ctx context.Context, c *client, pos uint64, except
 
 // LogHasEdits is like HasEdits, but examines only the log after the given change. pos is the
 // position after that change.
-func (g *generation) LogHasEdits(ctx context.Context, c *client, change, pos uint64, except uneditedHeader) (bool, error) {
-	var plan []placedSegment
+func (g *Generation) LogHasEdits(ctx context.Context, c *Client, change, pos uint64, except UneditedHeader) (bool, error) {
+	var plan []PlacedSegment
 	covered := change
 	for _, s := range g.Log {
 		if s.Last > covered {
-			plan, covered = append(plan, placedSegment{g, s}), s.Last
+			plan, covered = append(plan, PlacedSegment{g, s}), s.Last
 		}
 	}
-	ahead := startReadAhead(ctx, c, plan)
+	ahead := StartReadAhead(ctx, c, plan)
 	defer ahead.Stop()
 	for f := range ahead.Results {
 		if f.Err != nil {
@@ -128,7 +128,7 @@ func (g *generation) LogHasEdits(ctx context.Context, c *client, change, pos uin
 				continue
 			}
 			suspect := one.Number < except.First || one.Number > except.Last
-			if suspect && one.Pos == pos && len(one.Bytes) > 0 && one.Bytes[0] == groupChange {
+			if suspect && one.Pos == pos && len(one.Bytes) > 0 && one.Bytes[0] == GroupChange {
 				return true, nil
 			}
 			change, pos = one.Number, one.Pos
@@ -139,13 +139,13 @@ func (g *generation) LogHasEdits(ctx context.Context, c *client, change, pos uin
 
 // ReadUnedited returns the range of g's changes that is known to contain no edit. The range is
 // empty if g has no readable "unedited" object.
-func (g *generation) ReadUnedited(ctx context.Context, c *client) (h uneditedHeader) {
-	b, err := c.Get(ctx, uneditedIn+g.Name, maxStart)
+func (g *Generation) ReadUnedited(ctx context.Context, c *Client) (h UneditedHeader) {
+	b, err := c.Get(ctx, UneditedIn+g.Name, MaxStart)
 	if err == nil {
-		_, err = decodeObject(b, "unedited", &h)
+		_, err = DecodeObject(b, "unedited", &h)
 	}
 	if err != nil {
-		return uneditedHeader{}
+		return UneditedHeader{}
 	}
 	return h
 }

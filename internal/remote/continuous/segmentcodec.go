@@ -1,4 +1,4 @@
-package backup
+package continuous
 
 import (
 	"bytes"
@@ -18,17 +18,17 @@ import (
 
 // The object type and the header line of a segment in format 2, which is compressed. Such a segment
 // still has a JSON header line and a checksum line like other objects, so that a release that knows
-// only format 1 reports ErrNewer. The fields of logHeader are stored in binary to save space, because
+// only format 1 reports ErrNewer. The fields of LogHeader are stored in binary to save space, because
 // a segment often holds just one change.
 const (
-	compressedLog  = objectFor + "log 2"
-	compressedLine = `{"object":"` + compressedLog + `"}` + "\n"
+	CompressedLog  = ObjectPrefix + "log 2"
+	compressedLine = `{"object":"` + CompressedLog + `"}` + "\n"
 )
 
 // The first byte of the body of a compressed segment.
 const (
-	codecDeflate = 'd' // smaller
-	codecSnappy  = 's' // about ten times faster
+	CodecDeflate = 'd' // smaller
+	CodecSnappy  = 's' // about ten times faster
 )
 
 // A compressor holds the memory for compressing a segment.
@@ -39,16 +39,16 @@ type compressor struct {
 
 var compressors = sync.Pool{New: func() any { return new(compressor) }}
 
-// encodeSegment returns the object that stores a segment. body must consist of headerRoom spare bytes
-// followed by the encoded changes. encodeSegment overwrites the spare bytes. The result does not
+// EncodeSegment returns the object that stores a segment. body must consist of HeaderRoom spare bytes
+// followed by the encoded changes. EncodeSegment overwrites the spare bytes. The result does not
 // share memory with body.
-func encodeSegment(h *logHeader, body []byte, codec byte) ([]byte, error) {
+func EncodeSegment(h *LogHeader, body []byte, codec byte) ([]byte, error) {
 	var header []byte
 	for _, n := range []uint64{h.First, h.Last, h.LSN, h.Pos} {
 		header = binary.AppendUvarint(header, n)
 	}
 	header = binary.AppendVarint(binary.AppendVarint(header, h.From.UnixMicro()), h.To.UnixMicro())
-	plain := body[headerRoom-len(header):]
+	plain := body[HeaderRoom-len(header):]
 	copy(plain, header)
 
 	z := compressors.Get().(*compressor)
@@ -57,13 +57,13 @@ func encodeSegment(h *logHeader, body []byte, codec byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	object := make([]byte, headerRoom, headerRoom+1+len(compressed)+endLen)
-	return encodeInPlace(map[string]string{"object": compressedLog}, append(append(object, codec), compressed...))
+	object := make([]byte, HeaderRoom, HeaderRoom+1+len(compressed)+endLen)
+	return encodeInPlace(map[string]string{"object": CompressedLog}, append(append(object, codec), compressed...))
 }
 
 // compress returns the compressed form of plain, which is valid until the next call.
 func (c *compressor) compress(plain []byte, codec byte) (_ []byte, err error) {
-	if codec == codecSnappy {
+	if codec == CodecSnappy {
 		c.buffer = slices.Grow(c.buffer[:0], snappy.MaxEncodedLen(len(plain)))
 		return snappy.Encode(c.buffer[:cap(c.buffer)], plain), nil
 	}
@@ -80,14 +80,14 @@ func (c *compressor) compress(plain []byte, codec byte) (_ []byte, err error) {
 	return c.buffer, err
 }
 
-// decodeSegment checks the object of a segment in either format, and returns its header and its
+// DecodeSegment checks the object of a segment in either format, and returns its header and its
 // encoded changes.
-func decodeSegment(object []byte) (h logHeader, changes []byte, err error) {
-	changes, err = decodeObject(object, "log", &h) // It verifies the checksum before the format.
+func DecodeSegment(object []byte) (h LogHeader, changes []byte, err error) {
+	changes, err = DecodeObject(object, "log", &h) // It verifies the checksum before the format.
 	if !errors.Is(err, engine.ErrNewer) || !bytes.HasPrefix(object[:len(object)-endLen], []byte(compressedLine)) {
 		return h, changes, err
 	}
-	plain, err := decompressSegment(object[len(compressedLine) : len(object)-endLen])
+	plain, err := DecompressSegment(object[len(compressedLine) : len(object)-endLen])
 	if err != nil {
 		return h, nil, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
 	}
@@ -112,14 +112,14 @@ func decodeSegment(object []byte) (h logHeader, changes []byte, err error) {
 
 var errLongSegment = fmt.Errorf("the segment decompresses to more than %d bytes", maxLog)
 
-func decompressSegment(body []byte) ([]byte, error) {
-	if data, ok := bytes.CutPrefix(body, []byte{codecSnappy}); ok {
+func DecompressSegment(body []byte) ([]byte, error) {
+	if data, ok := bytes.CutPrefix(body, []byte{CodecSnappy}); ok {
 		if n, err := snappy.DecodedLen(data); err == nil && n > maxLog {
 			return nil, errLongSegment
 		}
 		return snappy.Decode(nil, data)
 	}
-	data, ok := bytes.CutPrefix(body, []byte{codecDeflate})
+	data, ok := bytes.CutPrefix(body, []byte{CodecDeflate})
 	if !ok {
 		return nil, errors.New("the segment uses an unknown compression format")
 	}

@@ -1,4 +1,4 @@
-package backup
+package continuous
 
 import (
 	"context"
@@ -29,8 +29,8 @@ const (
 	// names in pages.
 	entireListTime = 15 * time.Minute
 
-	longestPause = 4 * time.Second // the longest pause after a failed try
-	reportAfter  = 5               // a call is reported as failing after this many tries
+	LongestPause = 4 * time.Second // the longest pause after a failed try
+	ReportAfter  = 5               // a call is reported as failing after this many tries
 
 	// retryLimit is how long a call is retried if the target's method has succeeded before. doubt
 	// is the shorter limit for a method that has never succeeded, because the cause may then be a
@@ -39,20 +39,20 @@ const (
 	doubt      = 15 * time.Second
 )
 
-// firstPause is the pause after the first failed try of a call. Tests shorten it.
-var firstPause = 100 * time.Millisecond
+// FirstPause is the pause after the first failed try of a call. Tests shorten it.
+var FirstPause = 100 * time.Millisecond
 
 var errNoTarget = errors.New("backup: no target is set")
 
-// final reports whether a retry would fail with the same error.
-func final(err error) bool {
+// Permanent reports whether a retry would fail with the same error.
+func Permanent(err error) bool {
 	return slices.ContainsFunc([]error{
 		fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported, engine.ErrCorrupt, engine.ErrLost,
 	}, func(known error) bool { return errors.Is(err, known) })
 }
 
-// A request describes a call of the target.
-type request struct {
+// A Request describes a call of the target.
+type Request struct {
 	Method, Name string
 	size         int           // bytes to send
 	limit        time.Duration // the time limit of the first try; 0 means tryTime
@@ -60,7 +60,7 @@ type request struct {
 	overlapped   bool          // set by call if two tries ran at the same time
 }
 
-func (r *request) writes() bool { return r.Method == "put" || r.Method == "delete" }
+func (r *Request) writes() bool { return r.Method == "put" || r.Method == "delete" }
 
 // A try is a single call of the target's method.
 type try[T any] struct {
@@ -81,24 +81,24 @@ func (t *try[T]) result() <-chan error {
 
 // tries holds the running tries of one call. There are at most two.
 type tries[T any] struct {
-	client        *client
-	r             *request
+	client        *Client
+	r             *Request
 	fn            func(context.Context) (T, error)
 	first, second *try[T]
 	count         int
 }
 
-// call calls fn, which makes one request to the target, and retries it until it succeeds. It gives
+// Call calls fn, which makes one request to the target, and retries it until it succeeds. It gives
 // up if the error is permanent (see final), if ctx is done, or after the time that
 // client.retryLimit returns. fn runs the application's Target, so call tolerates an fn that blocks,
 // panics or exits its goroutine.
-func call[T any](ctx context.Context, c *client, r *request, fn func(context.Context) (T, error)) (value T, err error) {
+func Call[T any](ctx context.Context, c *Client, r *Request, fn func(context.Context) (T, error)) (value T, err error) {
 	if c.Target == nil {
 		return value, errNoTarget
 	}
 	t := tries[T]{client: c, r: r, fn: fn}
 	value, err = t.run(ctx)
-	if t.stop(ctx) && r.writes() && !final(err) {
+	if t.stop(ctx) && r.writes() && !Permanent(err) {
 		return value, nil
 	}
 	if err != nil {
@@ -110,10 +110,10 @@ func call[T any](ctx context.Context, c *client, r *request, fn func(context.Con
 	return value, err
 }
 
-func (r *request) describe(err error) error { return fmt.Errorf("%s %s: %w", r.Method, r.Name, err) }
+func (r *Request) describe(err error) error { return fmt.Errorf("%s %s: %w", r.Method, r.Name, err) }
 
 func (t *tries[T]) run(ctx context.Context) (none T, err error) {
-	pauses := pace.Backoff{First: firstPause, Max: longestPause}
+	pauses := pace.Backoff{First: FirstPause, Max: LongestPause}
 	began, pause := time.Now(), pauses.Next()
 	usual := t.client.overdue(t.r)
 	limit := max(t.r.limit, tryTime, 2*usual) + time.Duration(t.r.size)*timePerByte
@@ -140,10 +140,10 @@ func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 			t.drop(t.first)
 			limit *= 2
 		}
-		if final(err) || (t.first == nil || expired) && time.Since(began)+pause > t.client.retryLimit(t.r.Method) {
+		if Permanent(err) || (t.first == nil || expired) && time.Since(began)+pause > t.client.retryLimit(t.r.Method) {
 			return none, err
 		}
-		if t.count >= reportAfter && t.client.failing != nil {
+		if t.count >= ReportAfter && t.client.failing != nil {
 			t.client.failing(t.r.describe(err))
 		}
 		if ended != nil && t.first == nil {
@@ -198,7 +198,7 @@ func (t *tries[T]) await(ctx context.Context, wait time.Duration) (ended *try[T]
 			return nil, context.Cause(ctx)
 		}
 		t.drop(ended)
-		if err == nil || t.first == nil || final(err) {
+		if err == nil || t.first == nil || Permanent(err) {
 			return ended, err
 		}
 	}
@@ -241,7 +241,7 @@ type requestClass struct {
 }
 
 // overdue returns how long a request may take before a second try starts.
-func (c *client) overdue(r *request) time.Duration {
+func (c *Client) overdue(r *Request) time.Duration {
 	least := overdueAfter + time.Duration(r.size)*timePerByte
 	if learned, ok := c.slow.Load(requestClass{r.Method, r.class}); ok {
 		return max(least, learned.(time.Duration))
@@ -253,7 +253,7 @@ func (c *client) overdue(r *request) time.Duration {
 // more time. Otherwise a slow target would receive every request twice. allowed is the time that
 // overdue allowed this request. The next request gets at most twice as long, because this one may
 // have been slow only because of an outage.
-func (c *client) succeeded(r *request, allowed, took time.Duration) {
+func (c *Client) succeeded(r *Request, allowed, took time.Duration) {
 	c.worked.Store(r.Method, true)
 	if key := (requestClass{r.Method, r.class}); 2*took > overdueAfter {
 		c.slow.Store(key, 2*min(took, allowed))
@@ -265,13 +265,13 @@ func (c *client) succeeded(r *request, allowed, took time.Duration) {
 // backoff returns an extra delay before a second try starts. The delay grows with the number of
 // running tries. If a target ignores cancellation, each try that hangs leaks a goroutine, and the
 // delay limits those to a few hundred a day.
-func (c *client) backoff() time.Duration {
+func (c *Client) backoff() time.Duration {
 	n := time.Duration(c.Running.Load())
 	return n * n * time.Millisecond
 }
 
 // retryLimit returns how long a call of a method is retried.
-func (c *client) retryLimit(method string) time.Duration {
+func (c *Client) retryLimit(method string) time.Duration {
 	if _, ok := c.worked.Load(method); ok {
 		return retryLimit
 	}

@@ -1,4 +1,4 @@
-package backup
+package continuous
 
 import (
 	"context"
@@ -10,34 +10,34 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A catalog holds a listing of a backup's generations, and works out how they form histories.
-type catalog struct {
-	Client *client
-	All    []*generation
-	Starts map[*generation]*startHeader // nil if the start object is unreadable
-	eras   map[*generation][]engine.Era
-	edited map[*generation]bool // see findEdits
+// A Catalog holds a listing of a backup's generations, and works out how they form histories.
+type Catalog struct {
+	Client *Client
+	All    []*Generation
+	Starts map[*Generation]*StartHeader // nil if the start object is unreadable
+	eras   map[*Generation][]engine.Era
+	edited map[*Generation]bool // see findEdits
 }
 
-// newCatalog returns a catalog of the given generations, without their start objects.
-func newCatalog(client *client, all []*generation) *catalog {
-	return &catalog{Client: client, All: all, Starts: map[*generation]*startHeader{}, eras: map[*generation][]engine.Era{}, edited: map[*generation]bool{}}
+// NewCatalog returns a catalog of the given generations, without their start objects.
+func NewCatalog(client *Client, all []*Generation) *Catalog {
+	return &Catalog{Client: client, All: all, Starts: map[*Generation]*StartHeader{}, eras: map[*Generation][]engine.Era{}, edited: map[*Generation]bool{}}
 }
 
-// readCatalog lists the generations in a target, and reads their start objects.
-func readCatalog(ctx context.Context, client *client) (*catalog, error) {
-	all, err := listGenerations(ctx, client)
+// ReadCatalog lists the generations in a target, and reads their start objects.
+func ReadCatalog(ctx context.Context, client *Client) (*Catalog, error) {
+	all, err := ListGenerations(ctx, client)
 	if err != nil {
 		return nil, err
 	}
-	c := newCatalog(client, all)
-	starts := make([]*startHeader, len(all))
-	err = inParallel(ctx, len(all), func(ctx context.Context, i int) error {
+	c := NewCatalog(client, all)
+	starts := make([]*StartHeader, len(all))
+	err = InParallel(ctx, len(all), func(ctx context.Context, i int) error {
 		s, err := all[i].ReadStart(ctx, client)
 		if err == nil {
 			starts[i] = &s
 		}
-		if isMissing(err) || errors.Is(err, engine.ErrNewer) {
+		if IsMissing(err) || errors.Is(err, engine.ErrNewer) {
 			return nil
 		}
 		return err
@@ -51,8 +51,8 @@ func readCatalog(ctx context.Context, client *client) (*catalog, error) {
 	return c, c.findEdits(ctx)
 }
 
-func (c *catalog) Named(name string) *generation {
-	if i := slices.IndexFunc(c.All, func(g *generation) bool { return g.Name == name }); i >= 0 {
+func (c *Catalog) Named(name string) *Generation {
+	if i := slices.IndexFunc(c.All, func(g *Generation) bool { return g.Name == name }); i >= 0 {
 		return c.All[i]
 	}
 	return nil
@@ -60,7 +60,7 @@ func (c *catalog) Named(name string) *generation {
 
 // OfOpening returns the generation that belongs to the Open of the database that o describes. If
 // the target does not contain that generation yet, an empty one is added to the catalog.
-func (c *catalog) OfOpening(o *engine.Origin) *generation {
+func (c *Catalog) OfOpening(o *engine.Origin) *Generation {
 	for _, g := range slices.Backward(c.All) {
 		if g.Opening == o.Opening && (c.Starts[g] != nil || g.Last() > 0) {
 			return g
@@ -73,23 +73,23 @@ func (c *catalog) OfOpening(o *engine.Origin) *generation {
 
 // Next creates, in memory, the generation that begins with the Open that o describes. It also
 // returns the generation's start object, with Follows unset.
-func (c *catalog) Next(o *engine.Origin) (*generation, *startHeader) {
+func (c *Catalog) Next(o *engine.Origin) (*Generation, *StartHeader) {
 	number := uint64(1)
 	for _, g := range c.All {
 		number = max(number, g.Number+1)
 	}
-	s := &startHeader{Object: objectFor + "start" + format, Store: fmt.Sprintf("%x", o.Store), Opening: o.Opening, Time: storedTime(time.Now()), Pos: o.Pos, Made: o.Made}
+	s := &StartHeader{Object: ObjectPrefix + "start" + Format1, Store: fmt.Sprintf("%x", o.Store), Opening: o.Opening, Time: StoredTime(time.Now()), Pos: o.Pos, Made: o.Made}
 	if o.History != nil {
 		s.Eras = o.History.Eras
 	}
-	return &generation{Name: generationName(number, o.Opening), Number: number, Opening: o.Opening}, s
+	return &Generation{Name: GenerationName(number, o.Opening), Number: number, Opening: o.Opening}, s
 }
 
 // maxEras is the maximum number of eras that a database keeps.
 const maxEras = 1000
 
 // ErasOf returns the eras of the database that wrote g. They include at least g's own era.
-func (c *catalog) ErasOf(g *generation) []engine.Era {
+func (c *Catalog) ErasOf(g *Generation) []engine.Era {
 	eras := c.eras[g]
 	if eras != nil {
 		return eras
@@ -107,7 +107,7 @@ func (c *catalog) ErasOf(g *generation) []engine.Era {
 
 // linkedEras returns the eras of a generation written by release 0.1, which did not store them. It
 // derives them, as far as possible, from the chain of generations that g continues.
-func (c *catalog) linkedEras(g *generation, s *startHeader) (eras []engine.Era) {
+func (c *Catalog) linkedEras(g *Generation, s *StartHeader) (eras []engine.Era) {
 	own := engine.Era{ID: g.Opening, After: s.Pos}
 	if s.Follows != nil {
 		if before := c.Named(s.Follows.Generation); before != nil && before.Number < g.Number {
@@ -122,7 +122,7 @@ func (c *catalog) linkedEras(g *generation, s *startHeader) (eras []engine.Era) 
 // lostEras reconstructs the earlier eras of generation g if a salvage has lost the file's list of
 // eras. eras is the list that g has now. The earlier eras are taken from the last generation before
 // the salvage, on the assumption that the file that was salvaged wrote that generation.
-func (c *catalog) lostEras(g *generation, eras []engine.Era) []engine.Era {
+func (c *Catalog) lostEras(g *Generation, eras []engine.Era) []engine.Era {
 	if eras[0].After == 0 || len(eras) >= maxEras {
 		return nil
 	}
@@ -136,7 +136,7 @@ func (c *catalog) lostEras(g *generation, eras []engine.Era) []engine.Era {
 }
 
 // SalvagedSince reports whether the database file was salvaged between the generations older and g.
-func (c *catalog) SalvagedSince(older, g *generation) bool {
+func (c *Catalog) SalvagedSince(older, g *Generation) bool {
 	s, t := c.Starts[older], c.Starts[g]
 	switch {
 	case s == nil || t == nil || s.Store != t.Store:
@@ -148,12 +148,12 @@ func (c *catalog) SalvagedSince(older, g *generation) bool {
 }
 
 // Common returns the last position up to which two generations have the same records.
-func (c *catalog) Common(a, b *generation) uint64 {
+func (c *Catalog) Common(a, b *Generation) uint64 {
 	if !c.SameStore(a, b) {
 		return 0
 	}
 	x, y := c.ErasOf(a), c.ErasOf(b)
-	end := func(g *generation, eras []engine.Era, i int) uint64 {
+	end := func(g *Generation, eras []engine.Era, i int) uint64 {
 		if i+1 < len(eras) {
 			return eras[i+1].After
 		}
@@ -176,7 +176,7 @@ func (c *catalog) Common(a, b *generation) uint64 {
 
 // unrelated is like common, for a generation a and a later one b that share no era. x and y are
 // their eras.
-func (c *catalog) unrelated(a, b *generation, x, y []engine.Era) uint64 {
+func (c *Catalog) unrelated(a, b *Generation, x, y []engine.Era) uint64 {
 	switch s, t := c.Starts[a], c.Starts[b]; {
 	case t == nil: // The start is corrupt. Assume a single history, as in most backups.
 		return a.Pos()
@@ -189,19 +189,19 @@ func (c *catalog) unrelated(a, b *generation, x, y []engine.Era) uint64 {
 }
 
 // Histories returns the last generation of each history, the latest first.
-func (c *catalog) Histories() []*generation { return c.EndsOf(c.All) }
+func (c *Catalog) Histories() []*Generation { return c.EndsOf(c.All) }
 
 // EndsOf returns the last generation of each history that the generations in all form. A generation
 // is not the end of a history if another generation contains all its records. The exception is a
 // generation in which an outdated file was later edited, for example by a purge; see findEdits.
-func (c *catalog) EndsOf(all []*generation) (ends []*generation) {
-	edited := map[*generation]bool{}
+func (c *Catalog) EndsOf(all []*Generation) (ends []*Generation) {
+	edited := map[*Generation]bool{}
 	for _, g := range slices.Backward(all) {
 		if g.Last() == 0 {
 			continue
 		}
 		part := false
-		ends = slices.DeleteFunc(ends, func(end *generation) bool {
+		ends = slices.DeleteFunc(ends, func(end *Generation) bool {
 			if part {
 				return false
 			}
@@ -223,7 +223,7 @@ func (c *catalog) EndsOf(all []*generation) (ends []*generation) {
 //
 // A generation is included even if the history shares only its starting state, and none of its
 // records. It may be the only generation that holds that state.
-func (c *catalog) History(end *generation) (all []*generation) {
+func (c *Catalog) History(end *Generation) (all []*Generation) {
 	for _, g := range slices.Backward(c.All) {
 		if g.Number > end.Number || g.Last() == 0 {
 			continue
@@ -242,28 +242,28 @@ func (c *catalog) History(end *generation) (all []*generation) {
 
 // Ancestors is like history, but stricter. If one generation is known to continue another, it omits
 // the generations that lie between those two, which were written by other copies of the database.
-func (c *catalog) Ancestors(end *generation) []*generation {
+func (c *Catalog) Ancestors(end *Generation) []*Generation {
 	all := c.History(end)
 	for g := end; c.Starts[g] != nil && c.Starts[g].Follows != nil; {
 		before := c.Named(c.Starts[g].Follows.Generation)
 		if before == nil || before.Number >= g.Number {
 			break
 		}
-		all = slices.DeleteFunc(all, func(h *generation) bool { return h.Number > before.Number && h.Number < g.Number })
+		all = slices.DeleteFunc(all, func(h *Generation) bool { return h.Number > before.Number && h.Number < g.Number })
 		g = before
 	}
 	return all
 }
 
 // SameStore reports whether two generations may have been written by the same database.
-func (c *catalog) SameStore(a, b *generation) bool {
+func (c *Catalog) SameStore(a, b *Generation) bool {
 	s, t := c.Starts[a], c.Starts[b]
 	return s == nil || t == nil || s.Store == t.Store
 }
 
 // BelongsTo reports whether the target is empty, or contains generations of the database with the
 // ID store.
-func (c *catalog) BelongsTo(store string) bool {
+func (c *Catalog) BelongsTo(store string) bool {
 	empty := true
 	for g, s := range c.Starts {
 		if s != nil && s.Store == store {
@@ -276,7 +276,7 @@ func (c *catalog) BelongsTo(store string) bool {
 
 // Unused reports whether a generation belongs to a new database that stopped before it had stored a
 // record or a full copy.
-func (c *catalog) Unused(g *generation) bool {
+func (c *Catalog) Unused(g *Generation) bool {
 	s := c.Starts[g]
 	if s == nil || s.Pos > 0 || !s.Copied.IsZero() || len(g.Copies) > 0 || g.Pos() > 0 {
 		return false
