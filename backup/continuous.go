@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/succession"
@@ -66,7 +67,12 @@ type Continuous struct {
 	writer   logWriter
 	flush    chan struct{} // signaled when the writer should not wait for the end of its interval
 	started  chan struct{} // closed once the generation exists in the target
+
+	requestSlot
 }
+
+// requestSlot gives package offsite access to requestCopy.
+type requestSlot = unexported.Slot[continuous.RequestCopy]
 
 // New returns a Continuous for the database file at path. The caller must then open the file with
 // package engine/bolt, and pass the Continuous as the Subscriber option so that it receives every
@@ -79,6 +85,7 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 	c.client, c.flush, c.stop = continuous.NewClient(c.opt.Target).OnFailure(c.failed), make(chan struct{}, 1), func() {}
 	c.client.OnLost, c.checkNow = c.failed, make(chan struct{}, 1)
 	c.writer.backup, c.writer.joins = c, newJoiner(&c.writer)
+	unexported.Set[continuous.RequestCopy](c, c.requestCopy)
 	return c
 }
 
@@ -171,8 +178,8 @@ func signal(c chan struct{}) {
 	}
 }
 
-// last returns the queued segment to which change should be added. It starts a new segment if the last
-// one is full, or if change does not follow it directly. The caller holds mu.
+// last returns the queued segment to which change should be added. It starts a new segment if the
+// last one is full, or if change does not follow it directly. The caller holds mu.
 func (c *Continuous) last(change *engine.Change) *packed {
 	if n := len(c.queue); n > 0 {
 		if p := c.queue[n-1]; p.header.Last+1 == change.Number && len(p.body)+len(change.Bytes) < continuous.SegmentSize {
@@ -191,6 +198,17 @@ func (c *Continuous) last(change *engine.Change) *packed {
 func (c *Continuous) needCopy(change uint64) {
 	c.broken = change
 	signal(c.copyNow)
+}
+
+// requestCopy implements [continuous.RequestCopy]. Unlike needCopy, it does not mark the backup as
+// incomplete, because the log has no gap.
+func (c *Continuous) requestCopy() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	stored := make(chan struct{})
+	c.requests = append(c.requests, stored)
+	signal(c.copyNow)
+	return stored
 }
 
 // beginRound is called when the log writer starts a round of uploads. It returns the number of the

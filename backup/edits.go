@@ -7,7 +7,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
-// tails tracks whether the latest write added a record or was an edit; see [tail].
+// tails tracks whether the latest write added a record or was an edit; see [continuous.Tail].
 //
 // A full copy needs that answer for its own last change. By the time that change is known, later
 // changes may have been committed. So, once trackTails has been called, tails remembers every

@@ -268,8 +268,9 @@ func (f *finder) findBoth(ctx context.Context, end *continuous.Generation, when 
 	return f.findPos(end, when)
 }
 
-// changeNamed looks for a full copy or segment whose object name contains exactly the position and time
-// in when. It returns the number of that object's last change, or 0 if there is no such object.
+// changeNamed looks for a full copy or segment whose object name contains exactly the position and
+// time in when. It returns the number of that object's last change, or 0 if there is no such
+// object.
 func changeNamed(g *continuous.Generation, when Moment) (change uint64) {
 	for _, c := range g.Copies {
 		if c.Pos == when.Pos && c.Time.Equal(when.Time) {
@@ -396,9 +397,9 @@ func (f *finder) pruned(g, end *continuous.Generation, t time.Time) bool {
 	return false
 }
 
-// momentAfter returns the Moment right after the given change. Object names give the position and time of
-// only some changes. If the given change is not one of them, momentAfter uses the latest earlier change
-// that is.
+// momentAfter returns the Moment right after the given change. Object names give the position and
+// time of only some changes. If the given change is not one of them, momentAfter uses the latest
+// earlier change that is.
 func momentAfter(g *continuous.Generation, change uint64) *Moment {
 	part := *g
 	part.Log = slices.DeleteFunc(slices.Clone(g.Log), func(s continuous.Segment) bool { return s.Last > change })

@@ -266,7 +266,8 @@ func (p *pruner) logs(ctx context.Context) error {
 	return p.unedited(ctx)
 }
 
-// unedited removes the continuous.UneditedHeader objects of the generations that no longer have a log.
+// unedited removes the continuous.UneditedHeader objects of the generations that no longer have a
+// log.
 func (p *pruner) unedited(ctx context.Context) error {
 	names, err := p.Client.List(ctx, continuous.UneditedIn)
 	if err != nil {

@@ -81,8 +81,8 @@ func keepsEdited(f *finder, ways []route, keep int, edited time.Time) bool {
 	return oldest.copy.Time.Before(edited) || slices.ContainsFunc(oldest.g.Log, straddles)
 }
 
-// storeUnedited stores this generation's "unedited" object (see continuous.UneditedHeader), provided that no
-// edit has followed the latest full copy.
+// storeUnedited stores this generation's "unedited" object (see continuous.UneditedHeader),
+// provided that no edit has followed the latest full copy.
 func (c *copier) storeUnedited(ctx context.Context) {
 	b := c.backup
 	b.mu.Lock()

@@ -32,8 +32,8 @@ func (f *failingSince) age() time.Duration {
 	return time.Since(f.Time)
 }
 
-// duration returns the value of stats.Stalled. A failing full copy counts only if the latest changes
-// cannot be restored without it.
+// duration returns the value of stats.Stalled. A failing full copy counts only if the latest
+// changes cannot be restored without it.
 func (s *stall) duration(stats *report.ContinuousStats) (d time.Duration) {
 	d = min(stats.Behind, time.Since(s.segment))
 	if stats.Error != "" {

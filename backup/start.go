@@ -85,8 +85,8 @@ func putStart(ctx context.Context, c *continuous.Client, g *continuous.Generatio
 	return c.Put(ctx, g.Object(continuous.StartName), object)
 }
 
-// adopt makes w write to generation g, which begins with header. It requests a full copy if there is
-// none to build on.
+// adopt makes w write to generation g, which begins with header. It requests a full copy if there
+// is none to build on.
 func (w *logWriter) adopt(g *continuous.Generation, header *continuous.StartHeader) {
 	w.backup.mu.Lock()
 	defer w.backup.mu.Unlock()

@@ -135,9 +135,9 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 // Versioned reports whether the bucket keeps deleted objects. A bucket whose versioning is
 // suspended still keeps the versions from before.
 //
-// Google also keeps deleted objects under a soft delete policy, which is on by default and which its
-// S3 API does not report. So for a bucket there without versioning, the answer is unknown, and the
-// error matches [errors.ErrUnsupported].
+// Google also keeps deleted objects under a soft delete policy, which is on by default and which
+// its S3 API does not report. So for a bucket there without versioning, the answer is unknown, and
+// the error matches [errors.ErrUnsupported].
 func (b *bucket) Versioned(ctx context.Context) (bool, error) {
 	input := &awss3.GetBucketVersioningInput{Bucket: &b.name}
 	ex := b.begin(opVersioning)

@@ -51,6 +51,7 @@ func ReadCatalog(ctx context.Context, client *Client) (*Catalog, error) {
 	return c, c.findEdits(ctx)
 }
 
+// Named returns the generation with the given name, or nil.
 func (c *Catalog) Named(name string) *Generation {
 	if i := slices.IndexFunc(c.All, func(g *Generation) bool { return g.Name == name }); i >= 0 {
 		return c.All[i]
@@ -174,7 +175,7 @@ func (c *Catalog) Common(a, b *Generation) uint64 {
 	return c.unrelated(a, b, x, y)
 }
 
-// unrelated is like common, for a generation a and a later one b that share no era. x and y are
+// unrelated is like Common, for a generation a and a later one b that share no era. x and y are
 // their eras.
 func (c *Catalog) unrelated(a, b *Generation, x, y []engine.Era) uint64 {
 	switch s, t := c.Starts[a], c.Starts[b]; {
@@ -240,7 +241,7 @@ func (c *Catalog) History(end *Generation) (all []*Generation) {
 	return all
 }
 
-// Ancestors is like history, but stricter. If one generation is known to continue another, it omits
+// Ancestors is like History, but stricter. If one generation is known to continue another, it omits
 // the generations that lie between those two, which were written by other copies of the database.
 func (c *Catalog) Ancestors(end *Generation) []*Generation {
 	all := c.History(end)

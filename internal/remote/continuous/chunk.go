@@ -26,6 +26,7 @@ const (
 
 var ChunkSize = threshold.New("backup.chunkSize", 128<<10, MinChunk)
 
+// ChunkName returns the name of the object that stores a chunk.
 func ChunkName(id [sha256.Size]byte) string {
 	text := hex.EncodeToString(id[:])
 	return ChunksIn + text[:2] + "/" + text

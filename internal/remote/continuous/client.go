@@ -28,10 +28,10 @@ type Target interface {
 // maxReads is how many times an object is read before it is considered corrupt.
 const maxReads = 3
 
-// A Client makes the requests to a Target, and retries them; see call.
+// A Client makes the requests to a Target, and retries them; see Call.
 type Client struct {
 	Target  Target
-	Doubt   time.Duration
+	Doubt   time.Duration // how long a method that has never succeeded is retried
 	worked  *sync.Map     // the methods that have succeeded
 	slow    *sync.Map     // when a request is overdue, by requestClass; only for slow classes
 	Running *atomic.Int64 // tries that have not returned, including canceled ones
@@ -39,6 +39,7 @@ type Client struct {
 	OnLost  func(error)   // if set, it receives the errors that match engine.ErrLost
 }
 
+// NewClient returns a client for t.
 func NewClient(t Target) *Client {
 	return &Client{Target: t, Doubt: doubt, worked: new(sync.Map), slow: new(sync.Map), Running: new(atomic.Int64)}
 }
@@ -95,7 +96,7 @@ func (c *Client) Get(ctx context.Context, name string, limit int64) ([]byte, err
 }
 
 // Read reads an object of at most limit bytes and passes it to check. If the object appears to be
-// corrupt, read tries again, up to maxReads times in all.
+// corrupt, Read tries again, up to maxReads times in all.
 func (c *Client) Read(ctx context.Context, name string, limit int64, check func(b []byte) error) error {
 	for try := 1; ; try++ {
 		b, err := c.Get(ctx, name, limit)
@@ -127,7 +128,7 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 	return Call(ctx, c, &r, func(ctx context.Context) ([]string, error) { return c.Target.List(ctx, prefix) })
 }
 
-// listPages is like list, with a separate time limit and retries for each page.
+// listPages is like List, with a separate time limit and retries for each page.
 func (c *Client) listPages(ctx context.Context, to pageLister, prefix string) (names []string, _ error) {
 	type page struct {
 		names []string
@@ -150,12 +151,14 @@ func (c *Client) listPages(ctx context.Context, to pageLister, prefix string) (n
 	return nil, fmt.Errorf("list %s: the target's ListPage returned the same token twice, so the list would never end", prefix)
 }
 
+// Delete removes an object.
 func (c *Client) Delete(ctx context.Context, name string) error {
 	_, err := Call(ctx, c, &Request{Method: "delete", Name: name}, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.Target.Delete(ctx, name) })
 	return err
 }
 
-// Expect tells a target that has an Expect method how many objects will be read; see [Target].
+// Expect tells a target that has an Expect method how many objects will be read; see
+// backup.Target.
 func (c *Client) Expect(ctx context.Context, objects int) error {
 	to, ok := c.Target.(interface{ Expect(objects int) })
 	if !ok {

@@ -47,6 +47,7 @@ type Segment struct {
 	From, To    time.Time // times of the earliest and the last change
 }
 
+// Name returns the name of the segment's object, relative to its generation.
 func (s *Segment) Name() string {
 	return fmt.Sprintf("log/%012d-%012d-p%012d-%s-%s", s.First, s.Last, s.Pos, s.From.UTC().Format(TimeForm), s.To.UTC().Format(TimeForm))
 }
@@ -57,6 +58,7 @@ type FullCopy struct {
 	Time        time.Time
 }
 
+// Name returns the name of the copy's manifest, relative to its generation.
 func (f *FullCopy) Name() string {
 	return fmt.Sprintf("copies/%012d-p%012d-%s", f.Change, f.Pos, f.Time.UTC().Format(TimeForm))
 }
@@ -93,12 +95,14 @@ func (g *Generation) Reach(from uint64) uint64 {
 	return from
 }
 
+// Object returns the full name of an object, given its name relative to the generation.
 func (g *Generation) Object(name string) string { return GenerationsIn + g.Name + "/" + name }
 
+// GenerationName returns the name of a generation, given its number and the ID of its Open.
 func GenerationName(number, opening uint64) string { return fmt.Sprintf("%06d-%016x", number, opening) }
 
-// ListGenerations lists the generations in a target, oldest first. It ignores names that do not belong
-// to a backup.
+// ListGenerations lists the generations in a target, oldest first. It ignores names that do not
+// belong to a backup.
 func ListGenerations(ctx context.Context, c *Client) ([]*Generation, error) {
 	names, err := c.List(ctx, GenerationsIn)
 	if err != nil {
@@ -134,6 +138,8 @@ func ListGenerations(ctx context.Context, c *Client) ([]*Generation, error) {
 	return all, nil
 }
 
+// ParseGeneration returns the generation with the name dir, without objects. It returns nil if dir
+// is not the name of a generation.
 func ParseGeneration(dir string) *Generation {
 	number, opening, ok := strings.Cut(dir, "-")
 	g := &Generation{Name: dir}
@@ -194,7 +200,7 @@ func (g *Generation) ReadStart(ctx context.Context, c *Client) (s StartHeader, e
 	return s, err
 }
 
-// Refresh lists the target again to update g.log, and reports whether it succeeded.
+// Refresh lists the target again to update g.Log, and reports whether it succeeded.
 func (g *Generation) Refresh(ctx context.Context, c *Client) bool {
 	all, err := ListGenerations(ctx, c)
 	i := slices.IndexFunc(all, func(now *Generation) bool { return now.Name == g.Name })

@@ -60,7 +60,8 @@ type Link struct {
 	Next uint64 `json:"next,omitempty"`
 }
 
-// CopyHeader is the header of a full copy's manifest. The IDs of the chunks follow it, one per line.
+// CopyHeader is the header of a full copy's manifest. The IDs of the chunks follow it, one per
+// line.
 type CopyHeader struct {
 	Object   string    `json:"object"`
 	Change   uint64    `json:"change"` // the last change that it includes
@@ -76,8 +77,8 @@ type CopyHeader struct {
 	Edited time.Time `json:"edited,omitzero"`
 }
 
-// EncodeObject encodes an object from its header and body, and appends the checksum line. header is a struct
-// such as StartHeader or CopyHeader, and is encoded as JSON.
+// EncodeObject encodes an object from its header and body, and appends the checksum line. header is
+// a struct such as StartHeader or CopyHeader, and is encoded as JSON.
 func EncodeObject(header any, body []byte) ([]byte, error) {
 	return encodeInPlace(header, append(make([]byte, HeaderRoom, HeaderRoom+len(body)+endLen), body...))
 }
@@ -86,8 +87,8 @@ func EncodeObject(header any, body []byte) ([]byte, error) {
 // the length of the longest header.
 const HeaderRoom = 1 << 10
 
-// encodeInPlace is like EncodeObject, but reuses b, which must contain HeaderRoom spare bytes followed by the
-// body.
+// encodeInPlace is like EncodeObject, but reuses b, which must contain HeaderRoom spare bytes
+// followed by the body.
 func encodeInPlace(header any, b []byte) ([]byte, error) {
 	line, err := json.Marshal(header)
 	if err != nil {
@@ -106,8 +107,8 @@ func encodeInPlace(header any, b []byte) ([]byte, error) {
 // ErrIncomplete means that the process or its host died while the object was being stored.
 var ErrIncomplete = fmt.Errorf("%w: the object is incomplete", engine.ErrCorrupt)
 
-// DecodeObject reverses EncodeObject. It verifies the checksum of the object b, and checks that its type is what,
-// such as "start" or "copy". It decodes the header into header, and returns the body.
+// DecodeObject reverses EncodeObject. It verifies the checksum of the object b, and checks that its
+// type is what, such as "start" or "copy". It decodes the header into header, and returns the body.
 func DecodeObject(b []byte, what string, header any) ([]byte, error) {
 	if len(b) < endLen || !bytes.HasPrefix(b[len(b)-endLen:], []byte(endMark)) {
 		return nil, ErrIncomplete
@@ -194,10 +195,10 @@ const (
 	TailEdit    Tail = "edit"   // The last write was an edit.
 )
 
-// UneditedHeader is the header of an "unedited" object. It states that none of a generation's changes
-// from First to Last is an edit. In the log, an edit looks the same as the snapshots that Close
-// stores. Without this object, the next generation would have to assume an edit, and make full
-// copies after every restart.
+// UneditedHeader is the header of an "unedited" object. It states that none of a generation's
+// changes from First to Last is an edit. In the log, an edit looks the same as the snapshots that
+// Close stores. Without this object, the next generation would have to assume an edit, and make
+// full copies after every restart.
 type UneditedHeader struct {
 	Object string `json:"object"`
 	First  uint64 `json:"first"`

@@ -53,7 +53,7 @@ type ReadAhead struct {
 	running sync.WaitGroup
 }
 
-// StartReadAhead starts reading the segments in plan in the background. The caller must call stop
+// StartReadAhead starts reading the segments in plan in the background. The caller must call Stop
 // on the result.
 func StartReadAhead(ctx context.Context, c *Client, plan []PlacedSegment) *ReadAhead {
 	a := &ReadAhead{Results: make(chan *Fetched)}
@@ -62,6 +62,7 @@ func StartReadAhead(ctx context.Context, c *Client, plan []PlacedSegment) *ReadA
 	return a
 }
 
+// Stop cancels the remaining requests, and waits for them.
 func (a *ReadAhead) Stop() {
 	a.cancel()
 	a.running.Wait()

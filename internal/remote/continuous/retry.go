@@ -57,7 +57,7 @@ type Request struct {
 	size         int           // bytes to send
 	limit        time.Duration // the time limit of the first try; 0 means tryTime
 	class        any           // requests of one method and class take about equally long
-	overlapped   bool          // set by call if two tries ran at the same time
+	overlapped   bool          // set by Call if two tries ran at the same time
 }
 
 func (r *Request) writes() bool { return r.Method == "put" || r.Method == "delete" }
@@ -89,8 +89,8 @@ type tries[T any] struct {
 }
 
 // Call calls fn, which makes one request to the target, and retries it until it succeeds. It gives
-// up if the error is permanent (see final), if ctx is done, or after the time that
-// client.retryLimit returns. fn runs the application's Target, so call tolerates an fn that blocks,
+// up if the error is permanent (see Permanent), if ctx is done, or after the time that
+// Client.retryLimit returns. fn runs the application's Target, so Call tolerates an fn that blocks,
 // panics or exits its goroutine.
 func Call[T any](ctx context.Context, c *Client, r *Request, fn func(context.Context) (T, error)) (value T, err error) {
 	if c.Target == nil {
@@ -183,8 +183,9 @@ func (t *tries[T]) start(ctx context.Context) {
 }
 
 // await waits for the running tries. It returns the first try that succeeds or fails with a
-// permanent error (see final). If all tries fail with other errors, it returns the one that failed
-// last. If the duration wait passes or ctx is done before that, it returns a nil try and an error.
+// permanent error (see Permanent). If all tries fail with other errors, it returns the one that
+// failed last. If the duration wait passes or ctx is done before that, it returns a nil try and an
+// error.
 func (t *tries[T]) await(ctx context.Context, wait time.Duration) (ended *try[T], err error) {
 	for overdue := time.After(wait); ; {
 		select {
@@ -233,7 +234,7 @@ func (t *tries[T]) stop(ctx context.Context) (succeeded bool) {
 	return succeeded
 }
 
-// A requestClass identifies requests that take about equally long. It is the key of client.slow,
+// A requestClass identifies requests that take about equally long. It is the key of Client.slow,
 // which records how long slow requests are expected to take.
 type requestClass struct {
 	method string

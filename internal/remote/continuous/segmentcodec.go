@@ -18,8 +18,8 @@ import (
 
 // The object type and the header line of a segment in format 2, which is compressed. Such a segment
 // still has a JSON header line and a checksum line like other objects, so that a release that knows
-// only format 1 reports ErrNewer. The fields of LogHeader are stored in binary to save space, because
-// a segment often holds just one change.
+// only format 1 reports ErrNewer. The fields of LogHeader are stored in binary to save space,
+// because a segment often holds just one change.
 const (
 	CompressedLog  = ObjectPrefix + "log 2"
 	compressedLine = `{"object":"` + CompressedLog + `"}` + "\n"
@@ -39,9 +39,9 @@ type compressor struct {
 
 var compressors = sync.Pool{New: func() any { return new(compressor) }}
 
-// EncodeSegment returns the object that stores a segment. body must consist of HeaderRoom spare bytes
-// followed by the encoded changes. EncodeSegment overwrites the spare bytes. The result does not
-// share memory with body.
+// EncodeSegment returns the object that stores a segment. body must consist of HeaderRoom spare
+// bytes followed by the encoded changes. EncodeSegment overwrites the spare bytes. The result does
+// not share memory with body.
 func EncodeSegment(h *LogHeader, body []byte, codec byte) ([]byte, error) {
 	var header []byte
 	for _, n := range []uint64{h.First, h.Last, h.LSN, h.Pos} {
@@ -112,6 +112,7 @@ func DecodeSegment(object []byte) (h LogHeader, changes []byte, err error) {
 
 var errLongSegment = fmt.Errorf("the segment decompresses to more than %d bytes", maxLog)
 
+// DecompressSegment decompresses the body of a segment in format 2.
 func DecompressSegment(body []byte) ([]byte, error) {
 	if data, ok := bytes.CutPrefix(body, []byte{CodecSnappy}); ok {
 		if n, err := snappy.DecodedLen(data); err == nil && n > maxLog {

@@ -78,8 +78,8 @@ type item struct {
 	tries  int
 }
 
-// newQueue returns a Queue for a store. failed is called on the Queue's goroutine when the store starts
-// failing.
+// newQueue returns a Queue for a store. failed is called on the Queue's goroutine when the store
+// starts failing.
 func newQueue(s Store, failed func(err error)) *Queue {
 	o := &Queue{store: s, failed: failed, most: mostWaiting, gets: make(chan struct{}, maxGets), byName: map[string]*list.Element{}, changed: make(chan struct{})}
 	o.ctx, o.end = context.WithCancel(context.Background())

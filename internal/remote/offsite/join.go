@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/pace"
-	"github.com/liap-tui/savepoint/internal/remote/lineage"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // File describes the open database file before this process has written to it.
@@ -19,12 +19,27 @@ type File struct {
 	ID      string
 	History engine.History
 	// Chosen is the time up to which an operator has given up the backup's changes, by making this
-	// file with a restore, a copy, a salvage or a repair. Join accepts a file that lacks changes only
-	// if the backup has none from that time on.
+	// file with a restore, a copy, a salvage or a repair. Join accepts a file that lacks changes
+	// only if the backup has none from that time on.
 	Chosen time.Time
 	// Misdirected means that a conflict with the backup is due to the URL and not to the file,
 	// because the file has just been served or has a backup elsewhere.
 	Misdirected bool
+}
+
+// compare returns the latest point in time of the backup if the backup has changes that f lacks,
+// and otherwise nil; see [continuous.Catalog.Compare]. The error matches backup.ErrOther if the
+// backup belongs to another database.
+func (f *File) compare(ctx context.Context, target backup.Target, otherWriter bool) (*backup.Moment, error) {
+	catalog, err := continuous.ReadCatalog(ctx, continuous.NewClient(target))
+	if err != nil {
+		return nil, err
+	}
+	if !catalog.BelongsTo(f.ID) {
+		return nil, backup.ErrOther
+	}
+	latest, err := catalog.Compare(ctx, f.ID, f.History, otherWriter)
+	return (*backup.Moment)(latest), err
 }
 
 // startTimeout is how long startup waits for the store's first answer when it can also proceed
@@ -190,7 +205,7 @@ func (j *joining) serving() bool {
 
 // check returns an error if the file may not continue the backup.
 func (j *joining) check(ctx context.Context, l *listing) error {
-	left, err := lineage.Compare(ctx, l, j.file.ID, j.file.History, j.otherWriter())
+	left, err := j.file.compare(ctx, l, j.otherWriter())
 	if errors.Is(err, backup.ErrOther) {
 		return otherError{j.file.Misdirected}
 	}
@@ -202,7 +217,7 @@ func (j *joining) check(ctx context.Context, l *listing) error {
 			return errOtherCopy
 		}
 		return fmt.Errorf("%w (the backup's latest restore point is %v): to get the missing changes, move the file aside and restart the server, which then restores the backup; "+
-			"to continue without them, run `savepoint backup %s COPY` now and replace the file with the copy; the server treats such a copy as a deliberate rollback", backup.ErrStale, left.Text, filepath.Base(j.path))
+			"to continue without them, run `savepoint backup %s COPY` now and replace the file with the copy; the server treats such a copy as a deliberate rollback", backup.ErrStale, left.String(), filepath.Base(j.path))
 	}
 	// The file from which the end of the log was stored has those changes, listed or not.
 	if own := j.seated && j.file.History.Last >= l.end.Pos; !own {
@@ -212,7 +227,7 @@ func (j *joining) check(ctx context.Context, l *listing) error {
 		return err
 	}
 	j.log.Warn("this file replaces the history in the backup: the backup has changes that this file lacks, and future restores will omit those changes; to get them back before they are pruned, run `savepoint restore -generation` with the generation in this log entry's `replaced` attribute",
-		"file", j.path, "replaced", left.Text)
+		"file", j.path, "replaced", left.String())
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/pace"
-	"github.com/liap-tui/savepoint/internal/remote/lineage"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/remote/startup"
 )
 
@@ -29,17 +29,17 @@ const (
 // equal. This matters for a store that derives an object's version from its content, because such a
 // store would otherwise repeat a version.
 type leaseRecord struct {
-	Object     string        `json:"object"`
-	Term       uint64        `json:"term"`   // increases with each holder
-	Beat       uint64        `json:"beat"`   // increases with each write by the holder
-	Holder     string        `json:"holder"` // random for each process
-	Seat       string        `json:"seat"`   // the ID of the holder's seat, which survives restarts
-	Host       string        `json:"host"`
-	Lasts      time.Duration `json:"lasts"`
-	Free       bool          `json:"free,omitempty"`
-	Challenged bool          `json:"challenged,omitempty"`
-	Time       time.Time     `json:"time"`         // for people only: clocks of different hosts are never compared
-	End        lineage.Point `json:"end,omitzero"` // the log reaches at least this far; see listing
+	Object     string           `json:"object"`
+	Term       uint64           `json:"term"`   // increases with each holder
+	Beat       uint64           `json:"beat"`   // increases with each write by the holder
+	Holder     string           `json:"holder"` // random for each process
+	Seat       string           `json:"seat"`   // the ID of the holder's seat, which survives restarts
+	Host       string           `json:"host"`
+	Lasts      time.Duration    `json:"lasts"`
+	Free       bool             `json:"free,omitempty"`
+	Challenged bool             `json:"challenged,omitempty"`
+	Time       time.Time        `json:"time"`         // for people only: clocks of different hosts are never compared
+	End        continuous.Point `json:"end,omitzero"` // the log reaches at least this far; see listing
 
 	version string // empty if the object does not exist
 }
@@ -172,8 +172,8 @@ func (l *lease) confirm(ctx context.Context) error {
 
 // release lets the next server take the lease without waiting. end is the furthest point of the log
 // that this process has stored.
-func (l *lease) release(ctx context.Context, end lineage.Point) error {
-	if l.mine.Free = true; end != (lineage.Point{}) {
+func (l *lease) release(ctx context.Context, end continuous.Point) error {
+	if l.mine.Free = true; end != (continuous.Point{}) {
 		l.mine.End = end
 	}
 	return l.confirm(ctx)

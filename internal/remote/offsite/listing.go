@@ -8,7 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/remote/lineage"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // Some stores list a new object only after a while. So a server that releases the lease records in
@@ -17,18 +17,18 @@ import (
 // A furthest is the furthest point of the log among some objects.
 type furthest struct {
 	mu sync.Mutex
-	at lineage.Point
+	at continuous.Point
 }
 
 func (f *furthest) add(names ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, name := range names {
-		f.at = f.at.Max(lineage.PointOf(name))
+		f.at = f.at.Max(continuous.PointOf(name))
 	}
 }
 
-func (f *furthest) point() lineage.Point {
+func (f *furthest) point() continuous.Point {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.at
@@ -37,7 +37,7 @@ func (f *furthest) point() lineage.Point {
 // A listing is a target that notes how far its listings have reached.
 type listing struct {
 	backup.Target
-	end    lineage.Point // from the lease
+	end    continuous.Point // from the lease
 	listed furthest
 }
 

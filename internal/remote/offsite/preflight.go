@@ -8,7 +8,6 @@ import (
 
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/remote/lineage"
 )
 
 // This file predicts the result of Join for a file that another process still has open.
@@ -85,7 +84,7 @@ func compareOpen(ctx context.Context, target backup.Target, f File, history bool
 	if !history || !own {
 		return nil
 	}
-	left, err := lineage.Compare(ctx, target, f.ID, f.History, false)
+	left, err := f.compare(ctx, target, false)
 	if left != nil {
 		return errOtherCopy
 	}

@@ -9,14 +9,16 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
-	"github.com/liap-tui/savepoint/internal/remote/lineage"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // Rekey rewrites the file, but not the backup's full copy, so a restore of the latest state needs
-// the old encryption keys until there is a new copy. A note lists those keys from before the rewrite
-// until that copy is stored. Whenever the process stops in between, the next one makes the copy.
+// the old encryption keys until there is a new copy. A note lists those keys from before the
+// rewrite until that copy is stored. Whenever the process stops in between, the next one makes the
+// copy.
 
 var retiredNote = notes.Declare[[]retiredKey](notes.Spec{Name: record.NoteRetiredKeys, What: "the list of replaced encryption keys", IfCorrupt: notes.Warn,
 	Effect: "KeyUse may omit a key that the continuous backup needs: keep all keys until the backup has a new full copy"})
@@ -24,7 +26,8 @@ var retiredNote = notes.Declare[[]retiredKey](notes.Spec{Name: record.NoteRetire
 type retiredKey struct {
 	Key uint32
 	// BackedUp means that the backup was running during Rekey, or that the file has been used with
-	// a backup's URL. Otherwise there may still be one: the command opens a file without its backup.
+	// a backup's URL. Otherwise there may still be one: the command opens a file without its
+	// backup.
 	BackedUp bool
 }
 
@@ -81,7 +84,8 @@ func (b *Backup) ReleaseKeys(ctx context.Context, s notes.Store, file boltbridge
 	if err != nil || len(retired) == 0 {
 		return nil, err
 	}
-	stored, ended := lineage.RequestCopy(b.continuous), make(chan struct{})
+	requestCopy := unexported.Get[continuous.RequestCopy](b.continuous)
+	stored, ended := requestCopy(), make(chan struct{})
 	if !b.env.Tasks.Go("release replaced encryption keys", func(ctx context.Context) {
 		defer close(ended)
 		select {

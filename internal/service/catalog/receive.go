@@ -138,7 +138,8 @@ func (k *Kind) adopt() {
 }
 
 // writtenTo returns the kind that a write belongs to. If the kind is not registered, it returns nil
-// and drops the inherited index, atomically, so that Register cannot adopt one that lacks the write.
+// and drops the inherited index, atomically, so that Register cannot adopt one that lacks the
+// write.
 func (c *Catalog) writtenTo(stored string) *Kind {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,0 +1,31 @@
+package continuous
+
+import "strings"
+
+// A Point is a place in the log of a backup: a change of a generation, each by its number.
+type Point struct {
+	Generation uint64 `json:"generation"`
+	Change     uint64 `json:"change"`
+	Pos        uint64 `json:"position"` // after that change
+}
+
+// Max returns the later of two points.
+func (p Point) Max(q Point) Point {
+	if q.Generation > p.Generation || q.Generation == p.Generation && q.Change > p.Change {
+		return q
+	}
+	return p
+}
+
+// PointOf returns the last change in the log segment or full copy with the given name. For any
+// other name it returns the zero Point.
+func PointOf(name string) Point {
+	rest, ok := strings.CutPrefix(name, GenerationsIn)
+	dir, object, _ := strings.Cut(rest, "/")
+	if g := ParseGeneration(dir); ok && g != nil {
+		if g.Add(object); g.Last() > 0 {
+			return Point{Generation: g.Number, Change: g.Last(), Pos: g.Pos()}
+		}
+	}
+	return Point{}
+}
