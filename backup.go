@@ -34,6 +34,11 @@ import (
 //   - The database was rolled back, and lacks records that the older backup contains.
 //   - The database was rescued with package salvage after the older backup was made.
 //
+// That name is path with the suffix ".kept". If it is taken, a backup from before a salvage becomes
+// ".kept.2" and so on. In the first case, BackupFile fails rather than overwrite a kept backup that
+// also has lost records. It also fails if a server opens path while the copy is being written. A
+// copy that has been opened for writing is a separate database, and is not replaced.
+//
 // The error is ErrUnsupported if the database is not in a file.
 func (db *DB) BackupFile(ctx context.Context, path string) (engine.BackupReport, error) {
 	b, err := db.backuper()
@@ -160,6 +165,13 @@ func (db *DB) Pause(ctx context.Context, fn func() error) error {
 // AdoptCopy checks the entire contents for corruption. A copy that fails the check is left
 // unchanged, and the error matches ErrCorrupt. On success, the file is an ordinary closed database.
 // Options.AdoptCopy does the same as part of [Open].
+//
+// On Linux, the original preserves the pages that the tool needs until the tool closes the file,
+// for up to 10 minutes and 1 GiB, and grows by that much. A copy may be inconsistent if it exceeds
+// those limits, if the disk is full, if it is taken over NFS or by a hypervisor, or if the original
+// is opened or closed during the copy. Stats.Copies counts the times that pages were released
+// early. In an adopted copy, the saved positions of readers of [DB.Feed], and the metadata about
+// kinds, may be from a different point in time than the records.
 //
 // If the database is encrypted, pass the keys from its Options.Encryption. Without them, the error
 // matches [ErrKey] and the copy is left unchanged.

@@ -111,7 +111,7 @@ func (db *DB) claimKeys() {
 // commit is safe, because commits wait for neither.
 func (db *DB) claimNewFile() {
 	if err := db.claim.ClaimNewFile(context.Background(), db.notes); err != nil {
-		db.log.Warn("cannot record that the new file written by Vacuum is the original database: do not move the file before it is next opened, or it will be treated as a copy, and Purge will not delete its existing data from the key store, archive and mirrors", "path", db.path, "error", err)
+		db.log.Warn("cannot record that the file written by Vacuum is the original database: do not move it before it is next opened, or Purge will treat it as a copy and leave its data in the key store, archive and mirrors", "path", db.path, "error", err)
 	}
 }
 

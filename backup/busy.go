@@ -80,7 +80,7 @@ func (c *copier) release(ctx context.Context) {
 	if err == nil {
 		c.busy = ""
 	} else if !errors.Is(ctx.Err(), context.Canceled) { // Otherwise Close tries again.
-		c.backup.log.Warn("the continuous backup could not delete its marker object for a full copy in progress; nothing is lost, but the marker blocks cleanup, so unused data stays in the backup until a retry succeeds", "error", err)
+		c.backup.log.Warn("the continuous backup could not delete the marker of a full copy; nothing is lost, but unused data stays in the backup until a retry succeeds", "error", err)
 	}
 }
 

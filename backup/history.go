@@ -18,6 +18,11 @@ import (
 // one begins if an outdated file, such as an old copy or a restore of an earlier state, receives
 // new writes. For example, if the backup ends at position 100 and you write to a file that was
 // restored to position 80, the backup contains two histories that differ from position 81 on.
+//
+// If the history that began last was written under a lease (see Options.Lease), a restore of the
+// latest state uses it. Otherwise the restore fails with a [HistoriesError]. The end of an
+// abandoned history stays restorable for 30 days, even if Options.KeepFor is shorter. So do the
+// records that an older file lacks while it runs without writes.
 type History struct {
 	// Newest is the latest point in time of this history. To restore from this history, pass
 	// [Restore] a Moment whose Generation field equals Newest.Generation.

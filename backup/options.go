@@ -19,17 +19,32 @@ type Options struct {
 	//   - By default, the database's archive (see package archive) is stored at the URL too.
 	//   - If the database file is missing, savepoint.Open restores it from the backup.
 	//   - The server holds a lease, which keeps a second server from using the backup.
+	//
+	// With Directory and Target, a new file opens even if the backup belongs to another database;
+	// see [ErrOther]. To change from the Directory /mnt/backup to a URL and continue the same
+	// backup, use file:///mnt/backup/games.db, where games.db is the name of the database file. An
+	// existing archive next to the file is uploaded at the first start.
 	URL string
-	// Lease is how long the holder of the lease has to answer a server that asks for it. After a crash, a
-	// replacement server with a different disk waits this long before it takes over. Lease applies
-	// only if URL is set. The default is 30 seconds. A negative value turns the lease off, which is
-	// necessary for a store that does not support conditional writes. Such a server still respects
-	// a lease that another one holds.
+	// Lease is how long the holder of the lease has to answer a server that asks for it. After a
+	// crash, a replacement server with a different disk waits this long before it takes over. Lease
+	// applies only if URL is set. The default is 30 seconds. A negative value turns the lease off,
+	// which is necessary for a store that does not support conditional writes. Such a server still
+	// respects a lease that another one holds. Without a lease, never run two servers: a restore
+	// would omit the writes of one. Any existing file then starts while the store is down, and
+	// Purge on a new host needs savepoint.Options.OnlyUser.
+	//
+	// A running holder answers within a third of Lease, and the other server's Open fails with
+	// engine.ErrLocked. With a long savepoint.Options.LockTimeout, that server waits as a standby
+	// instead. There is no wait after a Close, a handover, or a restart on the same disk and host.
 	Lease time.Duration
 	// Strict stops writes whenever the server cannot confirm that it holds the lease, for example
 	// while the backup's store is down. Open and all writes then fail with engine.ErrUnavailable.
 	// By default, games continue during such an outage, and writes stop only when the server learns
-	// that another server has taken the lease.
+	// that another server has taken the lease. The writes that it acknowledges until then exist
+	// only in its file.
+	//
+	// With the default Lease, Strict rejects writes from 12 to 23 seconds into an outage. Writes
+	// are still acknowledged before they are uploaded.
 	Strict bool
 	// Delay is the interval at which changes are uploaded, at most 30 seconds. If the host is lost,
 	// the changes of up to one interval are lost with it. A longer interval is cheaper, because
@@ -69,6 +84,10 @@ type Options struct {
 	// KeepFor is how far back in time a restore can go. The full copies and changes that are needed
 	// to restore any point in that period are kept, in addition to the latest Keep copies. The
 	// default is 7 days.
+	//
+	// While the server runs, purged and redacted data leaves the backup about a day after KeepFor:
+	// with the defaults, within eight days and two hours. It stays longer in the latest Keep
+	// copies, in an abandoned history (see [Prune]), and if the backup may not delete objects.
 	KeepFor time.Duration
 	// Memory limits the size, in bytes, of the changes that wait in memory while the target is slow
 	// or failing. If the limit is exceeded, the waiting changes are not uploaded, which leaves a

@@ -89,7 +89,7 @@ func (c *copier) requireRepair(why error) {
 	b.mu.Unlock()
 	c.latest.hidden = true // Treat it as an edit, so that Options.Keep new copies are made.
 	if !known {
-		b.log.Warn("a part of the continuous backup is missing or corrupt; storing a full copy to repair it; check that no lifecycle rule of the bucket and no other program removes objects from the backup", "error", why)
+		b.log.Warn("a part of the continuous backup is missing or corrupt, so a full copy is being stored; check that nothing, such as a lifecycle rule of the bucket, removes its objects", "error", why)
 	}
 }
 

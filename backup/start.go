@@ -47,7 +47,7 @@ func (w *logWriter) start(ctx context.Context) error {
 		return w.backup.explain(err)
 	}
 	if other := stored.otherHistory(next, header); other != nil && term == 0 {
-		w.backup.log.Warn("the continuous backup contains newer records than this file, so writing to this file creates a second version of the database in the backup, and a restore will have to choose between the two; if this file is a test copy, give it a different backup location",
+		w.backup.log.Warn("the continuous backup contains newer records than this file, so writing to the file starts a second history, and a restore will need -generation; if this file is a test copy, give it a different backup location",
 			"file", w.backup.path, "position", origin.Pos, "newest", other.String())
 	}
 	w.adopt(next, header)

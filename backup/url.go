@@ -88,6 +88,10 @@ var ErrEmpty = errors.New("there is no backup yet")
 // ErrStale means that the database file is older than the backup at Options.URL: another server has
 // added changes to the backup since the file was last written. savepoint.Open rejects such a file
 // with an error that matches ErrStale.
+//
+// Open accepts an older file as a deliberate rollback if it was restored, salvaged or copied by
+// DB.BackupFile after the backup's last change, or if savepoint.Options.AdoptCopy is set. The file
+// then starts a new [History], and the earlier one stays restorable for 30 days.
 var ErrStale = errors.New("the backup contains changes that the file lacks")
 
 // A Swapper is a [Target] that supports conditional writes (compare-and-swap). The lease that

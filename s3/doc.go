@@ -35,5 +35,6 @@
 //     keeps deleted objects.
 //
 // Any other error counts as a temporary outage. This package does not retry after one; package
-// backup does.
+// backup does. A proxy in front of the store must report an outage as 502 or 503, because 404 looks
+// like a wrong endpoint.
 package s3

@@ -66,7 +66,7 @@ func loadConfig(l location) (aws.Config, error) {
 	cfg, err := config.LoadDefaultConfig(context.Background(), options...)
 	if err != nil {
 		return cfg, failf(fs.ErrInvalid, "the AWS configuration cannot be loaded (%s): "+
-			"correct AWS_PROFILE, AWS_CA_BUNDLE or the AWS setting that is named in parentheses",
+			"correct that setting, such as AWS_PROFILE or AWS_CA_BUNDLE",
 			redact(err.Error(), os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY")))
 	}
 	if !regionName.MatchString(cfg.Region) {

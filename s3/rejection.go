@@ -174,7 +174,7 @@ func (ex *exchange) denied(r rejection) error {
 	}
 	if r.Code != "AccessDenied" {
 		return failf(fs.ErrPermission, "%s rejected a request to %s %s, and responded %s: correct the endpoint or the "+
-			"credentials, or change their access policy to allow %s", ex.host(), ex.op.verb, b, ex.quote(r), allow)
+			"credentials, which need %s", ex.host(), ex.op.verb, b, ex.quote(r), allow)
 	}
 	return failf(fs.ErrPermission, "the credentials may not %s %s: in their access policy, allow %s", ex.op.verb, b, allow)
 }

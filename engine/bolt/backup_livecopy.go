@@ -325,7 +325,7 @@ func (h *copyHold) abandon(n int, why string) {
 		return
 	}
 	h.counts.GivenUp += int64(n)
-	h.e().opt.logger.Warn("another program has the file open and may be copying it; the database can no longer avoid overwriting the pages that the program has yet to read, so the copy may be unusable; use Backup or Pause to copy the file",
+	h.e().opt.logger.Warn("another program may be copying the file, and the pages that it needs can no longer be preserved, so its copy may be unusable: use DB.BackupFile or DB.Pause instead",
 		"file", h.e().path, "reason", why, "bytes", h.counts.Bytes)
 	h.release(n)
 }
@@ -455,5 +455,5 @@ func (o copyOpening) explain(err error) error {
 	if !o.e.opt.adoptCopy && (!o.found.copied || ofJournal) || !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
-	return fmt.Errorf("%w (the file is a copy, and is inconsistent because the original was partly overwritten by new commits, or was reopened, while it was being copied; copy the original again, using Backup if the original is in use)", err)
+	return fmt.Errorf("%w (the file is a copy, and is inconsistent because the original changed while it was being copied; copy the original again, with `savepoint backup` if it is in use)", err)
 }

@@ -78,7 +78,7 @@ func (s *Site) uploadArchive(ctx context.Context) error {
 		if err := os.Rename(local, renamed); err != nil {
 			return fmt.Errorf("%w: the archive has been uploaded to the backup location, but its local directory cannot be renamed to mark it as uploaded; move the directory away yourself: %w", fs.ErrInvalid, err)
 		}
-		s.log.Warn("the archive has been uploaded to the backup location; its local directory is no longer used, and Purge will not erase data from it; check the upload with `savepoint backups validate`, then remove the directory",
+		s.log.Warn("the archive has been uploaded to the backup location, and Purge no longer erases data from its local directory: run `savepoint backups validate`, then remove the directory",
 			"directory", renamed, "segments", len(names))
 		return nil
 	})

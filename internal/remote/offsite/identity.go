@@ -21,7 +21,7 @@ var (
 // because Open replaces the mark.
 func NoteChosen(ctx context.Context, s notes.Store, taken time.Time) {
 	if err := chosenNote.Write(ctx, s, []byte(taken.UTC().Format(time.RFC3339Nano))); err != nil {
-		s.Log.Warn("cannot record when the database file was restored, so a later Open may mistake the file for an outdated one and fail with backup.ErrStale; if that happens and you want to keep this file's data, copy the file with `savepoint backup` and open the copy, which counts as newly restored", "error", err)
+		s.Log.Warn("cannot record when the database file was restored, so a later Open may reject it as outdated (backup.ErrStale)", "error", err)
 	}
 }
 

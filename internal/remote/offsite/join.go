@@ -216,8 +216,8 @@ func (j *joining) check(ctx context.Context, l *listing) error {
 		if j.file.Misdirected {
 			return errOtherCopy
 		}
-		return fmt.Errorf("%w (the backup's latest restore point is %v): to get the missing changes, move the file aside and restart the server, which then restores the backup; "+
-			"to continue without them, run `savepoint backup %s COPY` now and replace the file with the copy; the server treats such a copy as a deliberate rollback", backup.ErrStale, left.String(), filepath.Base(j.path))
+		return fmt.Errorf("%w (up to %v): move the file aside and restart the server, which restores the backup; "+
+			"to discard those changes instead, run `savepoint backup %s COPY` and replace the file with the copy", backup.ErrStale, left.String(), filepath.Base(j.path))
 	}
 	// The file from which the end of the log was stored has those changes, listed or not.
 	if own := j.seated && j.file.History.Last >= l.end.Pos; !own {
@@ -226,7 +226,7 @@ func (j *joining) check(ctx context.Context, l *listing) error {
 	if left == nil || err != nil {
 		return err
 	}
-	j.log.Warn("this file replaces the history in the backup: the backup has changes that this file lacks, and future restores will omit those changes; to get them back before they are pruned, run `savepoint restore -generation` with the generation in this log entry's `replaced` attribute",
+	j.log.Warn("this file replaces the history in the backup, so restores will omit the later changes; to get them back, run `savepoint restore -generation` with the generation that is logged as `replaced`",
 		"file", j.path, "replaced", left.String())
 	return nil
 }

@@ -52,8 +52,7 @@ func adviseNoLease(err error) error {
 	if !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
-	return fmt.Errorf("%w; the lease needs conditional writes: set BACKUP_LEASE_SECONDS=off (a negative Options.Backup.Lease) to back up without it; "+
-		"nothing then keeps a second server from accepting moves that a restore would omit, so never run two servers with this backup", err)
+	return fmt.Errorf("%w; the lease needs conditional writes: set BACKUP_LEASE_SECONDS=off (a negative Options.Backup.Lease), and never run a second server, whose moves a restore would omit", err)
 }
 
 // probeData returns content that the probe object has never had.

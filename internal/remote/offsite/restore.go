@@ -92,7 +92,7 @@ func (s *Site) fetch(ctx context.Context, l *listing, path string, keys encrypti
 	case empty:
 		return nil, s.checkNotNested(ctx)
 	case incomplete:
-		return nil, fmt.Errorf("%w; choose a point in time with `savepoint backups ls`, restore it with `savepoint restore`, and restart the server", err)
+		return nil, fmt.Errorf("%w; run `savepoint restore %s -nearest`, and restart the server", err, s.path)
 	}
 	return &r, err
 }

@@ -132,7 +132,7 @@ func (s *Site) keepLease() {
 		case err != nil:
 			wait = min(every/10, time.Second)
 			if _, age := s.lease.state(); !warned && age > s.certainFor() {
-				s.log.Warn("the backup's lease cannot be confirmed, so another server may have taken over; until the lease is confirmed, changes are not backed up, and if backup.strict is set, writes are rejected too", "backup", s.Location(), "error", err)
+				s.log.Warn("the backup's lease cannot be confirmed, so another server may have taken over; until it is confirmed, changes are not backed up, and BACKUP_STRICT rejects writes", "backup", s.Location(), "error", err)
 				warned = true
 			}
 		case warned:

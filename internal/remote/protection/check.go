@@ -96,7 +96,7 @@ func (s *Setup) checkStore(ctx context.Context, st Store, old *Inventory, log *s
 	case denied:
 		return fmt.Errorf("the new process cannot use %v: %w", st, err)
 	case kept && !was.Failing && !old.inferred:
-		return fmt.Errorf("%w: the new process cannot reach %v, which works in the running process: %w: correct its credentials or network settings, or deploy again if an outage has just begun", engine.ErrUnavailable, st, err)
+		return fmt.Errorf("%w: the new process cannot reach %v, which works in the running process: %w: correct its settings, or deploy again if an outage has just begun", engine.ErrUnavailable, st, err)
 	case required && s.Backup.Strict:
 		return fmt.Errorf("%w: the new process cannot reach %v, and cannot serve without it in strict mode: %w: deploy when the store is back, or without BACKUP_STRICT", engine.ErrUnavailable, st, err)
 	}

@@ -71,7 +71,7 @@ func (k *Kind) Phase(id string, h *record.Head) (phase string, known bool) {
 // stored for the machine id have proved wrong.
 func (k *Kind) Distrust(id string) {
 	if !k.survey.distrust.Swap(true) {
-		k.catalog.Log.Warn("the phase or labels that List has stored for a migrated machine are out of date, probably because Phase, Labels or a migration changed without a new Kind.Version: recomputing them in the background for all machines that an older version wrote",
+		k.catalog.Log.Warn("the phase or labels that List has stored for a migrated machine are out of date, probably because Phase, Labels or a migration changed without a new Kind.Version; recomputing them in the background",
 			"kind", k.Name, "id", id)
 		k.StartSurvey()
 	}
