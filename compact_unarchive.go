@@ -249,7 +249,7 @@ func (db *DB) warnOfArchive(k *kind) {
 	case o.Engine != nil && !o.archives() && o.Retention.ArchiveAfter > 0:
 		db.log.Warn("Retention.ArchiveAfter is set, but a database without a file has no default archive, so retention and Compact delete the records that they remove: set Options.Archive, or remove ArchiveAfter", "kind", k.name)
 	case db.backup.HoldsArchive() && r.MaxAge > 0 && r.ArchiveAfter <= 0 && r.PurgeAfter <= 0:
-		db.log.Warn("Retention.MaxAge does not delete old records, but moves them to the archive at Backup.URL: to delete them, and finished games too, set Retention.PurgeAfter (PURGE_AFTER_DAYS); to confirm that you want them archived, set Retention.ArchiveAfter or Options.Archive", "kind", k.name)
+		db.log.Warn("Retention.MaxAge does not delete old records, but moves them to the archive at Backup.URL: set Retention.PurgeAfter (PURGE_AFTER_DAYS) to delete them and finished games, or Retention.ArchiveAfter to keep them", "kind", k.name)
 	}
 }
 

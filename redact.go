@@ -25,8 +25,12 @@ import (
 // Meta.Reason becomes "redacted". Later states are recomputed from the changed events.
 //
 // fn sees the records of earlier versions in the current form, and they are stored again in their
-// own. What a migration drops of an event cannot be shown, so the strings in it are emptied. If a
-// record is archived, Redact first calls [Store.Unarchive].
+// own. What a migration drops of an event cannot be shown, so the strings in it are emptied.
+//
+// If a record is archived, Redact first calls [Store.Unarchive]. It then deletes the old segments,
+// so earlier backups can no longer unarchive those records. If the archive is not an
+// archive.Lister, Redact cannot delete segments, and returns ErrUnsupported while it finds one. In
+// such an archive it can find only segments that end at a snapshot, so redact soon after Unarchive.
 //
 // The redaction is one atomic write. It also reaches the copies that the library has made:
 //
@@ -44,15 +48,24 @@ import (
 //     that fails, Redact returns an error and can be called again.
 //
 // List every record in which the application has stored the data, including those of Save. A write
-// of several events stores its options, such as [Because], in each of them. docs/PRIVACY.md lists
-// the other places that may hold a player's data, such as forks, backups and free space.
+// of several events stores its options, such as [Because], in each of them. Redact does not reach:
+//
+//   - the reasons and tags of earlier snapshots, which [Store.DeleteSnapshot] removes;
+//   - a state that contains the data from records that were deleted. Save a state without the data,
+//     call [Store.Compact] without an archive, and delete the earlier snapshots;
+//   - the machine's ID, phases and revision names, and data that is only in a saved state, in a
+//     field that a migration removes. Only [Store.Purge] removes these;
+//   - forks, and the other machines of the same [DB.Update]. Redact each of them;
+//   - anything outside the machine, such as backups and free space; see docs/PRIVACY.md.
 //
 // Nothing is redacted if fn returns an error or panics, if a changed event is rejected or would
 // lead to a different phase, or if a copy cannot be redacted. In the last case, the error matches
-// ErrUnsupported, and lists the copies and the remedy. ErrUnsupported is also returned under
-// SnapshotOnly, and for a machine with records that a newer version wrote or a recovery discarded.
-// For a record that is neither in the log nor in the archive, the error matches ErrCompacted. If it
-// matches ErrConflict, call Redact again.
+// ErrUnsupported and lists the copies. It usually helps if fn replaces entire strings and changes
+// nothing else. Otherwise save a state without the data and compact as above, or purge the machine.
+//
+// ErrUnsupported is also returned under SnapshotOnly, and for a machine with records that a newer
+// version wrote or a recovery discarded. For a record that is neither in the log nor in the
+// archive, the error matches ErrCompacted. If it matches ErrConflict, call Redact again.
 func (s *Store[S]) Redact(ctx context.Context, id string, seqs []uint64, fn func(*Record[S]) error) error {
 	return s.db.redact(ctx, s.kind, id, redaction{seqs: seqs, fn: func(rec *AnyRecord) error {
 		typed := recordOf[S](*rec)
@@ -214,7 +227,7 @@ func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, er
 		err = r.checkLeftovers(ctx)
 	}
 	if len(r.left) > 0 {
-		err = fmt.Errorf("%w: nothing was changed, because the data would remain in %s: replace entire strings and change nothing else; or save a state without the data, Compact without an archive and delete the earlier snapshots; or Purge the machine",
+		err = fmt.Errorf("%w: nothing was changed, because the data would remain in %s: replace entire strings and change nothing else, or see Store.Redact for other ways",
 			ErrUnsupported, strings.Join(r.left, ", "))
 	}
 	if err != nil {
@@ -287,7 +300,7 @@ func (r *redactor) readRecords(ctx context.Context, log storedLog, top uint64) (
 		env := e.KeepRecord()
 		switch v := env.Version; {
 		case v > k.packed:
-			return fmt.Errorf("%w: record %d was written by the newer version %s: redact with that release, Compact without an archive, or Purge the machine", ErrUnsupported, e.Seq, unpackVersion(v))
+			return fmt.Errorf("%w: record %d was written by the newer version %s: redact with that release, or Purge the machine", ErrUnsupported, e.Seq, unpackVersion(v))
 		case k.patched != nil && r.game == nil && k.upcasts(v):
 			return fmt.Errorf("%w: record %d was saved by version %s, and converting it needs the entire game: call Store.Redact of package keep", ErrUnsupported, e.Seq, unpackVersion(v))
 		}

@@ -15,7 +15,12 @@ import (
 // Vacuum copies the contents to a new file next to the old one, so it needs enough free disk space
 // for that copy. It renames the new file once it is complete and verified. Options.BackupRate
 // limits the copy rate. Reads and writes continue during the copy, including reads that take
-// minutes. Writes block for a few milliseconds at the end; the report includes that time.
+// minutes. Writes block for a few milliseconds at the end; the report includes that time. Under
+// full load they also slow down for up to a second before that, and Vacuum fails if it cannot keep
+// up with them. The old file occupies its space for as long as any process has it open.
+//
+// The file must not have other hard links. In a container, mount the file's directory and not the
+// file, because a mount point cannot be replaced.
 //
 // After an error, the old file remains in use. The exception is an error that matches ErrStopped:
 // the new file is complete and in use, but the disk has not confirmed the rename, and nothing more

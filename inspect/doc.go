@@ -38,6 +38,16 @@
 // list" turns the grid off. Long lists and maps show their start and the parts that changed, and
 // buttons expand the rest.
 //
+// # Timers
+//
+// Deadlines are not stored. The inspector computes one by calling Kind.Timer on the state before
+// the timer's event, so after a change to the length of a turn it shows the deadline under the new
+// rule. Only a server that calls RunTimers records outages. The inspector shows the latest 255, and
+// an export contains none.
+//
+// To find a timeout by its player, set Kind.TimerActor. With package keep, save the timeout with
+// savepoint.OriginTimeout and savepoint.By.
+//
 // # Pictures
 //
 // A game can draw itself. Pass a function from its state to SVG, and the inspector shows the

@@ -8,7 +8,15 @@
 // from every copy of the key store.
 //
 // The database fetches a machine's key once, when it loads the machine into memory. The request
-// times out after 10 seconds. A list, query or feed reads up to 64 keys concurrently.
+// times out after 10 seconds. A list, query or feed reads up to 64 keys concurrently. A key is
+// stored before its machine's first write, so no such machine can be created or loaded while the
+// key store is down.
+//
+// The records and snapshots of an erasable kind cannot be compressed, and each record takes about
+// 60 bytes more. A query reads all records of such a kind in its time range.
+//
+// To move from a [Dir] to a bucket, stop the server and copy the directory's files to the prefix
+// that savepoint.Options.KeyStoreURL names.
 //
 // # Several databases
 //
@@ -22,7 +30,9 @@
 //     restored backup does, so Purge deletes the shared data.
 //   - A copy on any host also replaces the original if it has taken over the original's continuous
 //     backup, that is, if it holds the lease on the backup at Options.Backup.URL. Purge then
-//     deletes the shared data too. A bucket of the same name at another endpoint is another backup.
+//     deletes the shared data too. A backup is identified by its bucket, prefix and endpoint, so
+//     give all servers the same host name for the store. Credentials, style and region do not
+//     matter, except that AWS in China and GovCloud are separate stores.
 //   - In any other copy, Purge keeps the shared data, and returns an error that lists what it kept.
 //     If no other database needs that data, declare this with Options.OnlyUser
 //     (OUTSIDE_ONLY_USER=true in the environment), and purge again.

@@ -5,7 +5,8 @@
 // tree of pages. It can therefore read a file that is truncated, contains garbage, or has lost its
 // first pages. Each stored value has its own checksum, and identifies its machine and its place in
 // the log. Recently written data is often found more than once: in the journal, and in freed pages
-// that have not been reused yet.
+// that have not been reused yet. A salvage therefore recovers more from the server's own file than
+// from a backup of it.
 //
 // The new file contains the same machines, records, positions and snapshots, and you open it like
 // any other. The report lists every machine that has lost data.
@@ -22,6 +23,21 @@
 //     stays for at least 30 days, counted from the last change before the salvage.
 //   - If DB.BackupFile would overwrite a backup from before the salvage, it keeps that backup under
 //     another name.
+//
+// # Positions
+//
+// The continuous backup and the readers of DB.Feed rely on positions, the numbers that order the
+// records of all machines. Three kinds of loss affect them:
+//
+//   - If the latest records were lost and their positions are reused, the backup has two histories,
+//     and projections and other readers of the feed get a savepoint.HistoryError.
+//   - If the latest transaction was not found (see Report.Tree), positions jump by 2^40, so that
+//     none is used twice. The jump does not stand for any records. A time between the last
+//     backed-up write and the next start can then be restored only if the last run had the backup
+//     on, and the backup and the new file end with the same record; writes that both lack cannot be
+//     detected. Otherwise use "savepoint restore -nearest".
+//   - If the database's ID was destroyed, [File] logs a warning. The new file is then a different
+//     database, and needs a new backup location.
 package salvage
 
 import (

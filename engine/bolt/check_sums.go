@@ -320,6 +320,6 @@ func judgeContent(e *Engine, r *engine.CheckReport) (remakeIndex bool, err error
 
 // lostPages returns the error for a file that has lost writes.
 func lostPages(e *Engine, what string) error {
-	return fmt.Errorf("%w: the content of %s differs from what was written to it: %s: keep the file and restore a backup, or read it with ReadOnly, "+
+	return fmt.Errorf("%w: the content of %s differs from what was written to it: %s: keep the file and restore a backup, "+
 		"or set AcceptLostPages to continue with the data that remains", engine.ErrCorrupt, e.path, what)
 }

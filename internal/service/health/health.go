@@ -284,7 +284,7 @@ func (v *verdict) data() {
 		if d.Kind != "" {
 			whose = fmt.Sprintf("%s %d of %s %q", d.Part, d.Seq, d.Kind, d.ID)
 		}
-		v.add(report.Degraded, "damage", "%s in the file, most recently %s: keep a backup from before the corruption; Store.Recover repairs a machine, and DB.Damages returns the corrupt bytes", plural.Count(d.Damaged, "corrupt value"), whose)
+		v.add(report.Degraded, "damage", "%s in the file, most recently %s: keep a backup from before the corruption, and repair the machine with Store.Recover", plural.Count(d.Damaged, "corrupt value"), whose)
 	}
 	if n := v.now.Scrub.Lost; n > 0 {
 		v.add(report.Failing, "lost_pages", "%s of the file %s not contain what was written to %s, because the disk has lost writes: restore a backup, or salvage the file", plural.Count(n, "part"), plural.Pick(n, "does", "do"), plural.Pick(n, "it", "them"))

@@ -54,7 +54,7 @@ func (f *Findings) Diverged(kind, id string, d report.Divergence) {
 		s.Kind, s.ID, s.Seq = kind, id, d.Seq
 	})
 	if first {
-		f.log.Error("a replay of a machine differs from what is stored: an Apply or Phase was changed, or is not deterministic; give a changed event a new name or the kind a new version, and see Store.Verify and Store.Rebuild",
+		f.log.Error("a replay of a machine differs from what is stored: an Apply or Phase was changed, or is not deterministic; see Store.Verify",
 			"kind", kind, "id", id, "record", d.Seq, "difference", d.What)
 	}
 }
