@@ -60,7 +60,7 @@ import (
 //
 // Nothing is redacted if fn returns an error or panics, if a changed event is rejected or would
 // lead to a different phase, or if a copy cannot be redacted. In the last case, the error matches
-// ErrUnsupported and lists the copies. It usually helps if fn replaces entire strings and changes
+// ErrUnsupported and lists the copies. It may help if fn replaces entire strings and changes
 // nothing else. Otherwise save a state without the data and compact as above, or purge the machine.
 //
 // ErrUnsupported is also returned under SnapshotOnly, and for a machine with records that a newer
@@ -227,7 +227,7 @@ func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, er
 		err = r.checkLeftovers(ctx)
 	}
 	if len(r.left) > 0 {
-		err = fmt.Errorf("%w: nothing was changed, because the data would remain in %s: replace entire strings and change nothing else, or see Store.Redact for other ways",
+		err = fmt.Errorf("%w: nothing was changed, because the data would remain in %s: replace entire strings and change nothing else, or Purge the machine; see Store.Redact",
 			ErrUnsupported, strings.Join(r.left, ", "))
 	}
 	if err != nil {

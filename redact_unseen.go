@@ -70,7 +70,7 @@ func (r *redactor) checkLeftovers(ctx context.Context) error {
 	}
 	affected, err := r.affects(ctx, nil, left)
 	if affected {
-		r.left = append(r.left, fmt.Sprintf("records %d to %d (from before the switch to SnapshotOnly)", left[0].Seq, left[len(left)-1].Seq))
+		r.left = append(r.left, fmt.Sprintf("records %d to %d (from before the switch to SnapshotOnly; Compact without an archive removes them)", left[0].Seq, left[len(left)-1].Seq))
 	}
 	return err
 }
