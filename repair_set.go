@@ -91,7 +91,7 @@ func (k *kind) assign(before []byte, q *repair.Request, r *repair.Result) (after
 		if sum, err := t.Checksum(game, before, q.Assignments); err != nil {
 			return nil, err
 		} else if sum != q.If {
-			return nil, errors.New("nothing was changed, because a named field has changed since the repair, or may now belong to another player or game: check the current values with show, and run set without -if")
+			return nil, errors.New("nothing was changed, because a named field has changed since the repair, or may now belong to another player or game: replace -if and its value with -dry-run to see the current values")
 		}
 	}
 	if after, r.Changes, err = t.Apply(before, q.Assignments, q.Force); err != nil {
