@@ -417,10 +417,10 @@ func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails err
 	l.again.Kind, l.again.Event, l.again.Field = k.name, a.typ.name, field
 	l.mu.Unlock()
 	if fails != nil {
-		db.log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time to test that it is deterministic, so from now on the full state is stored with each event of this type: make Apply depend only on the state, the event and its Meta", k.name, a.typ.name),
+		db.log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so the full state is stored with each such event: make Apply depend only on the state, the event and its Meta", k.name, a.typ.name),
 			"kind", k.name, "id", a.id, "record", a.seq, "error", fails)
 		return
 	}
-	db.log.Error(fmt.Sprintf("Apply of %s/%s produces a different %s when run a second time, so from now on the full state is stored with each such event: use Meta.Time and Meta.Rand in place of a clock and a random source, sort the keys of a map, or store the value in the event",
+	db.log.Error(fmt.Sprintf("Apply of %s/%s produces a different %s when run a second time, so the full state is stored with each such event: use Meta.Time and Meta.Rand instead of clocks and random sources, and iterate over maps in sorted order",
 		k.name, a.typ.name, cmp.Or(field, "state")), "kind", k.name, "id", a.id, "record", a.seq)
 }

@@ -335,7 +335,7 @@ func describeLoss(k *kind, t *eventType, f codec.Finding) string {
 	path := pathIn(root, f.Path)
 	switch f.Fault {
 	case codec.Lossy:
-		return fmt.Sprintf("the value of %s%s in %s changes in a round trip through %s and %s of %v: make these methods preserve the entire value, or store a type that does; if the difference is harmless, add an Equal method to that type, or tag the field `msgpack:\"-\"`",
+		return fmt.Sprintf("the value of %s%s in %s changes in a round trip through %s and %s of %v: make these methods preserve the entire value, or give the type an Equal method if the difference is harmless",
 			path, f.Inside, where, f.Encode, f.Decode, f.Type)
 	case codec.Omitted:
 		return fmt.Sprintf("%s in %s is not stored although it differs from the zero value, because it has the option omitempty and IsZero of %v returns true: remove omitempty from the field, or set the field to its zero value",

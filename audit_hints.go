@@ -49,7 +49,7 @@ func (d *draft) noteWalk(t *eventType, apply, walk time.Duration) {
 		return
 	}
 	if tally(&k.hints.slowWalks, walk > max(apply, slowWalk), hintAfter) {
-		d.db.log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes), which means making it equal to what storing and loading it would give: see Kind.Normalized for how to skip that",
+		d.db.log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes): see Kind.Normalized for how to skip that",
 			k.name, walk.Round(time.Microsecond), d.stateSize()), "kind", k.name, "id", d.m.id)
 	}
 }

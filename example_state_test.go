@@ -95,8 +95,8 @@ func Example_typesThatAreRefused() {
 	}
 	// Output:
 	// state Lobby.Err (error): an error cannot be stored unless its concrete type is registered; store its message in a string, or call savepoint.RegisterType for your error types before Register
-	// state Lobby.Waiting (chan string), Lobby.Joined (func(string)): channels and functions cannot be stored; hold them outside the state, for example in a map by machine ID, or tag the field `msgpack:"-"`, which clears it after every event, or store the state with package github.com/liap-tui/savepoint/keep, which skips them
-	// state Lobby.members: unexported fields are not stored; store the state with package github.com/liap-tui/savepoint/keep, which stores them, or export the field with the tag `json:"-"` so that JSON sent to clients does not reveal it, or, if it is only a cache, tag the field `msgpack:"-"`, which clears it after every event
+	// state Lobby.Waiting (chan string), Lobby.Joined (func(string)): channels and functions cannot be stored; hold them outside the state, for example in a map by machine ID, or tag the field `msgpack:"-"`, which clears it after every event
+	// state Lobby.members: unexported fields are not stored; store the state with package github.com/liap-tui/savepoint/keep, which stores them, or export the field with the tag `json:"-"` so that JSON sent to clients does not reveal it
 }
 
 // Rummy has fields whose values can change when they are stored and loaded.

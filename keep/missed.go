@@ -24,8 +24,8 @@ func (g *gameType[T]) warnIfMissed(log *slog.Logger, id string, d *Document, gam
 		return
 	}
 	if len(copies) > 0 && g.missed.First("External") {
-		log.Warn("stored games seem to have their own copies of values that were added to Kind.External later: "+
-			"replace each copy with the shared value in Kind.Attach and save the games, or list the name in Kind.Without if the copies are intended",
+		log.Warn("stored games seem to have their own copies of values in Kind.External: "+
+			"replace each copy with the shared value in Kind.Attach and save the games, or list the name in Kind.Without to keep the copies",
 			"kind", g.Name, "first", id, "names", copies)
 	}
 	// The deadline of another version is computed again; see metaOf.

@@ -34,7 +34,7 @@ var refusals = [...]error{
 	removed:  fmt.Errorf("%w: stop using this struct, or call Save to create the game again", savepoint.ErrDeleted),
 	deleted:  fmt.Errorf("%w: the game is no longer saved: use a new struct for a new game", savepoint.ErrDeleted),
 	purged:   fmt.Errorf("%w: the game was purged: stop using this struct", savepoint.ErrDeleted),
-	replaced: classified{errors.New("another game has taken the ID: stop using this struct, give each game its own ID, and always pass the same pointer for a game"), savepoint.ErrConflict},
+	replaced: classified{errors.New("another game has taken the ID: stop using this struct or, if both are the same game, always save it through the same pointer"), savepoint.ErrConflict},
 	outdated: classified{errors.New("the game is from before the database was closed, and has been loaded again since: stop using it"), savepoint.ErrClosed},
 }
 

@@ -61,7 +61,7 @@ func (d decoder) message(doc any, m protoreflect.Message) error {
 // The field cannot become an unknown field of the message. Those are in wire format, and the stored
 // value does not tell its encoding there: 1 may be an int32, a sint32 or a fixed32.
 func (d decoder) undeclared(md protoreflect.MessageDescriptor, key string) error {
-	err := fmt.Errorf("%s has no such field: declare it again in the .proto file (it can be deprecated), or delete it in a migration", md.FullName())
+	err := fmt.Errorf("%s has no such field: declare it again in the .proto file (it can be deprecated)", md.FullName())
 	number, ok := numberIn(key)
 	if !ok {
 		return err

@@ -12,14 +12,15 @@ import (
 //
 // The advice must be possible to follow, and must do no harm. It never asks for a change in
 // generated code or in another module. If it suggests exporting a field or tagging it "-", it also
-// states the side effects.
+// states the side effects. It gives the likeliest remedy first and at most one alternative;
+// docs/STATES.md has the others.
 type cause struct{ what, fix string }
 
 const (
 	useKeep = "store the state with package github.com/liap-tui/savepoint/keep"
 	useTag  = "tag the field `msgpack:\"-\"`, which clears it after every event"
 
-	moveOut = "hold them outside the state, for example in a map by machine ID, or " + useTag + ", or " + useKeep + ", which skips them"
+	moveOut = "hold them outside the state, for example in a map by machine ID, or " + useTag
 
 	// unshare is the fix for a pointer or map that is reached twice, which includes cycles.
 	unshare = "store an index or an ID in one of the two places, or " + useKeep + ", which preserves shared pointers and cycles"
@@ -33,13 +34,13 @@ var errTooDeep = fmt.Errorf("nested deeper than %d, or contains itself: %s", max
 
 var (
 	unexportedField = cause{"unexported fields are not stored",
-		useKeep + ", which stores them, or export the field with the tag `json:\"-\"` so that JSON sent to clients does not reveal it, or, if it is only a cache, " + useTag}
+		useKeep + ", which stores them, or export the field with the tag `json:\"-\"` so that JSON sent to clients does not reveal it"}
 	foreignType = cause{"a type from another module has parts that cannot be stored",
-		"copy the data that you need into a type of your own, or wrap it in a type with MarshalBinary and UnmarshalBinary methods, or, if it holds no game data, " + useTag}
+		"copy the data that you need into a type of your own, or, if it holds no game data, " + useTag}
 	protobufMessage = cause{"protobuf messages need an adapter",
 		`add import _ "github.com/liap-tui/savepoint/protobuf" to your application`}
 	lock = cause{"locks cannot be stored",
-		"remove the field (calls on one machine are serialized), or " + useKeep + ", which skips locks, or " + useTag + " (a pointer is then nil)"}
+		"remove the field (calls on one machine are serialized), or " + useKeep + ", which skips locks"}
 	concurrentValue = cause{"atomic values and sync.Map cannot be stored",
 		"use a plain value or map (calls on one machine are serialized)"}
 	channelOrFunc = cause{"channels and functions cannot be stored", moveOut}

@@ -54,7 +54,7 @@ func TestCauses_NameAWayOut(t *testing.T) {
 		fix string
 	}{
 		{problemsOf[hidden](), keepPackage},
-		{problemsOf[mutexed](), tag},
+		{problemsOf[mutexed](), "remove the field"},
 		{problemsOf[struct{ mu *sync.RWMutex }](), "skips locks"},
 		{problemsOf[struct{ *sync.Mutex }](), "skips locks"},
 		{problemsOf[holder[atomic.Int64]](), "plain value"},

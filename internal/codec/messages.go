@@ -67,7 +67,7 @@ type LostMessageField struct {
 
 // Problem describes what is wrong and how to fix it.
 func (f LostMessageField) Problem() string {
-	return fmt.Sprintf("stored messages may have the field %s, %s, which the .proto file does not declare: declare it (it can be deprecated), list a migration, or list %q in Kind.Without if it may be lost",
+	return fmt.Sprintf("stored messages may have the field %s, %s, which the .proto file does not declare: declare it (it can be deprecated), or list %q in Kind.Without if it may be lost",
 		f.Name, f.Path, f.Path)
 }
 

@@ -146,7 +146,7 @@ type repair struct {
 // look returns an error if r and an earlier region share memory and cannot be separated.
 func (w *repair) look(r region) error {
 	if w.count++; w.count > maxElements {
-		return w.fail("has more than %d elements, or contains itself: %s, or %s", maxElements, shrink, flatten)
+		return w.fail("has more than %d elements, or contains itself: split the data over several machines, or replace the pointer that forms a cycle with an index", maxElements)
 	}
 	if w.fatal == nil || r != w.fatal[0] && r != w.fatal[1] {
 		return nil
@@ -161,7 +161,7 @@ func (w *repair) look(r region) error {
 	inner, outer := w.where(), w.at
 	switch {
 	case r.kind == reflect.Map:
-		return fmt.Errorf("%s is the same map as %s: copy it with maps.Clone, or %s", inner, outer, unshare)
+		return fmt.Errorf("%s is the same map as %s: copy it with maps.Clone, or %s, which preserves shared maps", inner, outer, useKeep)
 	case r == w.first:
 		return fmt.Errorf("%s is the same pointer as %s: %s", inner, outer, unshare)
 	case r.end-r.start > w.first.end-w.first.start || r.kind == reflect.Slice:

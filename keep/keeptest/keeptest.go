@@ -157,5 +157,5 @@ func (r *run[T]) skipped() string {
 	if len(fields) == 0 {
 		return ""
 	}
-	return "\nThese fields are not stored. If one of them matters, set it in Kind.Attach, or store it (see docs/ADOPTING.md):\n\t" + strings.Join(fields, "\n\t")
+	return "\nThese fields are not stored. If one of them matters, set it in Kind.Attach, or store it (see keep.Store.Skipped):\n\t" + strings.Join(fields, "\n\t")
 }

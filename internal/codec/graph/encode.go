@@ -168,7 +168,7 @@ func (e *encoder) enter(b []byte, a address, n, depth int) {
 
 func (e *encoder) failLimit(b []byte, a address, depth int) {
 	if len(b) > e.limit {
-		e.fail(a, fmt.Errorf("%w: the game has more than %d bytes; raise Options.MaxState, split the game, or list the field in Kind.Skip", ErrTooLarge, e.maxBytes))
+		e.fail(a, fmt.Errorf("%w: the game has more than %d bytes: raise Options.MaxState, or list the field in Kind.Skip", ErrTooLarge, e.maxBytes))
 	}
 	if depth >= maxDepth {
 		e.failTooDeep(a)
@@ -181,7 +181,7 @@ func (e *encoder) failTooDeep(a address) {
 }
 
 func (e *encoder) failLeaf(a address, p *plan, err error) {
-	e.fail(a, fmt.Errorf("is a %v that could not be loaded again if it were saved: %w; %s, list %q in Kind.Packages to store it field by field, or omit it with Kind.Skip", p.typ, err, convertAdvice(p.typ), p.typ.PkgPath()))
+	e.fail(a, fmt.Errorf("is a %v that could not be loaded again if it were saved: %w; %s, or list the field in Kind.Skip", p.typ, err, convertAdvice(p.typ)))
 }
 
 // value appends the encoding of the value at a. depth is the number of enclosing maps and arrays.
@@ -487,9 +487,9 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case (ct == nil || ct.plan.external) && isReference(v) && e.externalName(v.Type(), addressOf(v)) != "":
 		return e.appendExternal(b, e.externalName(v.Type(), addressOf(v)))
 	case ct == nil && v.Type() == reflect.PointerTo(e.Codec.root.typ):
-		e.fail(a, errors.New("holds a game, so the path probably leads through a server from the game being saved to other games, which must be saved separately: name the pointer to the server in Kind.External, or list the field that holds that pointer in Kind.Skip"))
+		e.fail(a, errors.New("holds a game, so the path probably leads through a server to its other games: name the server in Kind.External, or list the field that points to it in Kind.Skip"))
 	case ct == nil:
-		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, convert it or the interface type with keep.Convert in Kind.Conversions, or list the field in Kind.Skip", v.Type()))
+		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, or list the field in Kind.Skip", v.Type()))
 	case ct.builtin && ct.name == "bool":
 		return codec.AppendBool(b, v.Bool())
 	case ct.builtin && ct.name == "int":

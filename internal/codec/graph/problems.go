@@ -130,9 +130,9 @@ func (c *Codec) problemOf(s site, p *plan) (problem string, descend bool) {
 		return fmt.Sprintf("%s; to omit the field, list %q in Kind.Skip", p.problem, s.own), false
 	case p.op == opInterface && len(c.implementations(p)) == 0 && !c.hasExternal(p.typ):
 		if s.entry != nil { // The implementations are probably unexported.
-			return fmt.Sprintf("has the interface type %v, and no type that implements it is registered: %s, call savepoint.RegisterType for each type that it can hold if those are exported, or list %q in Kind.Skip", p.typ, convertAdvice(s.entry), s.own), false
+			return fmt.Sprintf("has the interface type %v, and no type that implements it is registered: %s, or list %q in Kind.Skip", p.typ, convertAdvice(s.entry), s.own), false
 		}
-		return fmt.Sprintf("has the interface type %v, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, name its values in Kind.External, %s, or list %q in Kind.Skip", p.typ, convertAdvice(p.typ), s.own), false
+		return fmt.Sprintf("has the interface type %v, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, or list %q in Kind.Skip", p.typ, s.own), false
 	case p.op == opPointer && p.elem.games != "":
 		return fmt.Sprintf("leads to %s, which holds other games that would be stored with this one: name the value in Kind.External, or list %q in Kind.Skip and set it in Kind.Attach", p.elem.games, s.own), false
 	}

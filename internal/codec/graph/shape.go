@@ -148,7 +148,7 @@ func (c *Codec) Losses(shapes []string) ([]Loss, error) {
 		case f.plan.once && !cmp.had[f]:
 			cmp.losses = append(cmp.losses, Loss{name, fmt.Sprintf("stored games do not say whether %s has run, but from now on it is stored: if it starts a goroutine or sets up skipped fields, and so must run again after a load, list %q in Kind.Skip", name, name), Notable})
 		case f.private && f.plan.op != opOptional:
-			loss := Loss{name, fmt.Sprintf("stored games lack %s, an unexported field of another module, probably because that module was upgraded, and its code may fail if the field is zero: go back to the earlier version and migrate the games to a conversion (keep.Convert), or list %q in Kind.Without if zero is right", name, name), Fatal}
+			loss := Loss{name, fmt.Sprintf("stored games lack %s, an unexported field of a module that was probably upgraded, so they may not work: go back to the earlier version and migrate the games to keep.Convert, or list %q in Kind.Without if zero is right", name, name), Fatal}
 			if cmp.had[f] {
 				loss.Severity = Tolerated
 			}
@@ -210,7 +210,7 @@ type comparedPair struct {
 
 func (c *comparison) gone(name, problem string) {
 	if !c.listed[name] {
-		c.losses = append(c.losses, Loss{name, fmt.Sprintf("%s, list a migration, or list %q in Kind.Without if it may be lost", problem, name), Fatal})
+		c.losses = append(c.losses, Loss{name, fmt.Sprintf("%s, or list %q in Kind.Without if it may be lost", problem, name), Fatal})
 	}
 }
 
@@ -227,9 +227,9 @@ func (c *comparison) compareFields(old shapeType, p *plan) {
 				c.gone(name, fmt.Sprintf("stored games may hold the type %q in %s, which is taken for a connection without it: register it again with savepoint.RegisterType", held[0], name))
 			}
 		case c.rules.other(p.pkg):
-			c.gone(name, fmt.Sprintf("stored games have the field %s, and the type does not, probably because the module of package %s was upgraded or downgraded: go back to the other version and migrate the games to a conversion (keep.Convert)", name, p.pkg))
+			c.gone(name, fmt.Sprintf("stored games have the field %s, which this version of package %s lacks: go back to the other version and migrate the games to keep.Convert", name, p.pkg))
 		default:
-			c.gone(name, fmt.Sprintf("stored games have the field %s, and the type does not: if it was renamed, tag it `keep:%q`; otherwise restore it", name, stored))
+			c.gone(name, fmt.Sprintf("stored games have the field %s, and the type does not: if it was renamed, tag it `keep:%q`", name, stored))
 		}
 	}
 	for i := range p.fields {
