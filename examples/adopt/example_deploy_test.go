@@ -13,8 +13,25 @@ import (
 	"github.com/liap-tui/savepoint/keep"
 )
 
-var roomKind = keep.Kind[Room]{Name: "room", Repaired: hub.forwardRepair, External: map[string]any{"hub": hub, "classic": classicRules}}
+var roomKind = keep.Kind[Room]{
+	Name:     "room",
+	Repaired: hub.forwardRepair,
+	External: map[string]any{"hub": hub, "classic": classicRules},
+	Phase:    func(r *Room) string { return r.phase },
+	Final:    []string{"finished"},
+	// Without this, Active would wait for all finished games after a migration, and the deploy
+	// could time out.
+	FinalAsStored: true,
+}
 
+// serve replaces keep.Open and http.ListenAndServe.
+//
+// Requests wait while start loads the games in play, and handover.Options.Timeout limits that time.
+// If there are thousands of them, load each room at its first request instead.
+//
+// After a failed deploy, the old process calls start again, so the rooms of the earlier call must
+// stop when its context is done. If yours cannot, give each room the store in a field that is
+// listed in Kind.Skip. The old rooms then keep the closed store, and send nothing more.
 func serve(ctx context.Context, path, addr string, routes func() http.Handler) error {
 	settings, err := savepoint.FromEnv(&savepoint.Options{Admin: true})
 	if err != nil {

@@ -11,6 +11,14 @@ import (
 	"github.com/liap-tui/savepoint/keep"
 )
 
+// loop owns the room, so the room needs no lock. No other goroutine may change a stored field, so
+// joins and disconnects arrive through the inbox too. The callbacks of Send run on this goroutine,
+// and so must not send to the inbox.
+//
+// If your rules wait in the middle of a move, as in "bid := <-p.bids", call Save before each such
+// wait. A goroutine's position and local variables are not stored: move them to fields, and begin
+// the goroutine with a switch that continues from there. If a framework calls your handlers on its
+// own goroutine, call Save at the end of each handler and timer.
 func (r *Room) loop(ctx context.Context) {
 	var retry <-chan time.Time
 	for {
