@@ -27,7 +27,7 @@
 //
 // All fields are stored, exported or not. Cycles are preserved, and so are pointers, maps and
 // slices that share memory. An interface may hold the types that [savepoint.RegisterType] has
-// registered.
+// registered. The tags json and msgpack have no effect.
 //
 // Channels, functions, timers, contexts, loggers and connections are skipped, and locks come back
 // unlocked. [Store.Skipped] lists those fields, and Kind.Attach sets them after a load. Any other
@@ -37,6 +37,33 @@
 //
 // The tag `keep:"-"` skips a field. `keep:"name"` stores it under that name, even if its type would
 // be skipped.
+//
+// # Shared memory
+//
+// Memory that a game shares with anything outside it, such as a package-level variable, is loaded
+// as a copy unless Kind.External names it. Pointers to values of size zero have no identity. A save
+// fails for the few overlaps that cannot be restored, such as a pointer into a skipped field or
+// into a type with encoding methods.
+//
+// # Locks
+//
+// After a load, locks are unlocked and a WaitGroup is at zero. Slices and maps of locks keep their
+// entries. A pointer to a lock in the game or in a value of Kind.External points to that lock
+// again. Any other pointer to a lock, even a nil one, points to a new lock; set it in Kind.Attach
+// if it must be shared. A Cond or Locker shares its mutex as before. If that mutex is neither a
+// field in the game nor external, Attach finds the Cond or Locker nil, and can set it.
+//
+// A sync.Once is done after a load if Do had called its function. If that function starts a
+// goroutine or creates a channel, and so must run again, list the Once in Kind.Skip. A sync.Pool,
+// the types of golang.org/x/sync and a map of locks whose keys cannot be stored are skipped.
+//
+// # Encoding methods
+//
+// The encoding methods of your own types are ignored. A type from another module is stored through
+// its methods, with text preferred to binary unless it loses data. Each save decodes such a value
+// again and compares it, by its Equal or Cmp method if the fields differ, so a decimal 1.50 may be
+// loaded as 1.5. A save fails if data would be lost, such as the precision or rounding mode of a
+// big.Float; convert that type with its GobEncode and GobDecode methods.
 //
 // # Changes by others
 //
@@ -69,4 +96,8 @@
 // A Store is safe for concurrent use, but it does not lock your games. Hold a game's lock during
 // [Store.Save], [Store.Go], [Store.Reload] and [Store.Revert]. The functions of a [Kind] run during
 // these calls, so they must not take that lock.
+//
+// If a game has neither a lock nor a single goroutine that owns it, add a mutex around everything
+// that changes it: moves, joins, disconnects, timers and bots. A save reads the game's maps, and a
+// concurrent write to one crashes the program.
 package keep

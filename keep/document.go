@@ -16,6 +16,9 @@ import (
 // A Document is a game as it is stored. It is immutable, and is the state type of the
 // savepoint.Store that [Store.Machines] returns. To see its fields without the game's type, use
 // [savepoint.DB.States].
+//
+// A few keys in a document are not fields of the game. "$keep" holds the phase, labels and
+// deadline. A shared value appears once with an "$id", and elsewhere as a "$ref" to that ID.
 type Document struct{ b []byte }
 
 // MarshalMsgpack returns the stored form, which docs/internals/FORMAT.md specifies. The caller must not

@@ -82,6 +82,10 @@ func (s *Store[T]) bindContents(state savepoint.State[Document]) *binding {
 // it when your server starts. If a game cannot be loaded, Active yields an error together with a
 // State that holds the game's ID, and continues with the next game. An error that comes without an
 // ID ends the sequence.
+//
+// After a release with a migration, Active waits until all finished games have been examined,
+// unless Kind.FinalAsStored is set. In the start function of package handover, that wait can make
+// the deploy time out.
 func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], error] {
 	return func(yield func(savepoint.State[*T], error) bool) {
 		inPlay := bridge.Of(s.machines.DB()).InPlay(ctx, s.typ.Name).(iter.Seq2[savepoint.Head, error])
@@ -130,6 +134,10 @@ func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.Sta
 // connection, that struct is updated in place and also keeps its skipped fields. Everything else is
 // replaced by new values, so any other pointer that you hold into the game is stale and must be
 // looked up again. Then Kind.Attach is called.
+//
+// A pointer to a lock keeps its target, and a map of locks loses no entry. But a slice of structs
+// is replaced, and so is a slice of locks that has to grow, so do not hold or point to a lock in
+// one.
 //
 // A struct that the game holds by value, such as an element of a [2]Seat, has no identity. If the
 // game has several of its type, it keeps a connection or channel only if it was saved with that

@@ -10,14 +10,14 @@ import (
 
 // Open is the shortest way to start a server that has one kind of game. It opens or creates the
 // database at path, registers the kind, and returns the games in play (see [Store.Active]) in a map
-// keyed by ID.
+// keyed by ID. The map is not nil unless Open fails.
 //
 // Open sets Options.Admin, so that the savepoint command can read the database while the server
 // runs. It takes the other settings from the environment; see [savepoint.FromEnv]. For other
 // options or several kinds, pass the result of FromEnv to [savepoint.Open], and call [Register].
 //
-// Every save is durable, so the database need not be closed. To get the database, call
-// Machines().DB() on the Store.
+// Every save is durable, so the database need not be closed; the next start then logs that it was
+// not. To close it, stop your handlers and timers, and call Machines().DB().Close() on the Store.
 //
 // A game whose stored data is corrupt, or whose encryption key is missing, is logged and omitted.
 // If a game cannot be loaded because of your code, such as a failing migration, Open fails instead.

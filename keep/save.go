@@ -17,6 +17,9 @@ import (
 // The changes are durable when Save returns. If nothing has changed, nothing is stored. Save only
 // reads the game; hold its lock during the call. A read lock is enough.
 //
+// Always pass the same pointer for a game, because a copy counts as a new game that takes over the
+// ID. Do not pass a request's context, or a player who disconnects cancels the save.
+//
 // The options are the same as for [savepoint.Store.Append]. With [savepoint.IfSeq], the save fails
 // if the game has been written since the given seq. If an earlier save used the same
 // [savepoint.Key], nothing is stored and Head.Repeated is set. In that case call [Store.Reload],
@@ -25,7 +28,9 @@ import (
 // If a value cannot be stored, the error names the field. The error matches savepoint.ErrTooLarge
 // if the value exceeds a limit, and savepoint.ErrBadEvent otherwise. The other errors are the same
 // as for Append. After an error the game in memory is ahead of the stored one. Either call Reload,
-// or carry on: the next save that succeeds includes the changes.
+// or carry on: the next save that succeeds includes the changes. Until then, a handler that reads
+// the game without saving it can show a move that is not on disk. After savepoint.ErrInDoubt or
+// savepoint.ErrStopped nothing more is saved, so restart the server.
 //
 // Save never overwrites a change that the struct has not seen; the package's comment lists the
 // cases. After [ErrStale], waiting messages keep waiting until Reload discards them. If the game
@@ -75,6 +80,11 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 // [savepoint.Because], to name the move in the history. It can ignore the Ack, because Send retries
 // and reports a save that has failed. Like Send, Go needs no database: on a nil Store it does
 // nothing, and returns nil.
+//
+// In a tick loop, send frames directly and call Go once or twice a second. Use Send only for what
+// must never be lost, such as a result or a purchase. A crash then loses the ticks since the last
+// save. After a load, reset the time of the last tick, or the first tick simulates the entire
+// outage. Each save adds a record, so limit the history with Kind.Retention.
 func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) *savepoint.Ack {
 	if s == nil {
 		return nil

@@ -22,7 +22,9 @@ import (
 // is free, and runs the callback once the save is durable. Because the save waits for the lock, it
 // never stores half a move, even if your rules call Send in the middle of the move. One save may
 // cover several moves. The callbacks of one game run in order. Encode the message before you call
-// Send, because the game may have changed by the time the callback runs.
+// Send, and choose the connection, because both may have changed by the time the callback runs.
+// Close a connection in a callback too, or the close overtakes the waiting messages. A panic in a
+// callback is only logged.
 //
 // The lock argument is the lock that guards the game. You may call Send with or without holding it.
 // The Store takes the lock to read the game and to run the callback, so the callback must not take
@@ -36,7 +38,8 @@ import (
 //
 // If a save fails, the error is logged, the callbacks keep waiting, and the save is retried.
 // Waiting callbacks are discarded by Reload and Revert, and when the database is closed or has
-// stopped accepting writes. At most 65,536 can wait for one game; any more are discarded.
+// stopped accepting writes. At most 65,536 can wait for one game; any more are discarded. To
+// deliver them before the process exits, call Save.
 //
 // If the game was deleted, replaced or changed by someone else, Send saves nothing, but the
 // callback still runs; see the package's comment. So a late message from a finished game neither

@@ -32,6 +32,12 @@ type Store[T any] struct {
 // hold, for example because a field was removed or its type was changed. The other errors are the
 // same as for [savepoint.Register].
 //
+// Each problem comes with its likeliest remedies, but there are others. Any type can be converted
+// with [Convert]. If an interface holds one of a few global values, you can name those in
+// Kind.External instead of registering their types. If another module's type has only plain data in
+// its unexported fields, you can list its package in Kind.Packages. Stored data that T cannot hold
+// can be converted by a [Migration].
+//
 // Some values can be stored, but probably not intact, such as a library's tree whose comparison is
 // an unexported function. They too are an error, unless the kind has an Attach function or games
 // are already stored. Then Register logs a warning, and [savepoint.DB.Health] is degraded.
@@ -74,6 +80,17 @@ func (s *Store[T]) Machines() *savepoint.Store[Document] { return s.machines }
 
 // Skipped returns the fields that are not stored, each with the reason, as in "Player.conn
 // (connection)".
+//
+// Channels, functions, timers, contexts, loggers and connections are skipped, and so is any
+// pointer, slice, array, set or map of them. A connection is an interface or another module's type
+// with a Close() error method, another module's type named Conn, an interface of package io, or an
+// http.ResponseWriter.
+//
+// If such a field is part of the game after all, such as rules behind an interface with a Close
+// method, register its concrete type, name its value in Kind.External, give its type a conversion,
+// or tag it `keep:"name"`. If a slice or map mixes such values with ones that cannot be stored, the
+// latter are loaded as nil in a slice and are omitted from a map; with the tag, they are an error.
+// Reload and Revert leave them in place.
 func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
 
 func (s *Store[T]) failedAck(err error) *savepoint.Ack {
@@ -117,7 +134,8 @@ func (c classified) Unwrap() []error { return []error{c.error, c.class} }
 // The deadline is saved with the game, so it fires again after a restart unless a save has changed
 // it. A deadline that passed while the server was down fires immediately. To give the player that
 // time back, and the time during which the disk was full, the expire function can postpone the
-// deadline by [savepoint.DB.Downtime], as the Downtime example does.
+// deadline by [savepoint.DB.Downtime], as the Downtime example does. If players can undo,
+// Kind.Resume must then move both the deadline and the time at which the clock started.
 //
 // The errors are the same as for [savepoint.Store.RunTimers].
 func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {

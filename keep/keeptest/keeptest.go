@@ -31,11 +31,14 @@ const maxMoves = 20_000
 // needs it. After each load, only Kind.Attach repairs the game. If your server does more for a
 // loaded game, do that at the start of move.
 //
-// Both functions must do the same each time, so use fixed seeds and IDs. The games are played one
-// after the other, so newGame may seed a global generator. Times that come from the clock count as
-// equal. move must not rely on pointers into the game from an earlier call, and
-// goroutines that it starts must have finished changing the game when it returns. Restarts does
-// not lock the game.
+// Both functions must do the same each time: use fixed seeds and IDs, sort a deck that you build
+// from a map, and overwrite values that you cannot seed, such as tokens. Times that come from the
+// clock count as equal. The games are played one after the other, so newGame may seed a global
+// generator; rand.Seed only has an effect with the directive "//go:debug randseednop=0".
+//
+// move must not rely on pointers into the game from an earlier call, and goroutines that it starts
+// must have finished changing the game when it returns. Restarts does not lock the game. If your
+// rules call [keep.Store.Send], leave their Store nil, so that it delivers immediately.
 func Restarts[T any](t testing.TB, kind keep.Kind[T], newGame func() *T, move func(game *T, n int) (more bool)) {
 	t.Helper()
 	if err := restarts(t.Context(), kind, newGame, move); err != nil {
