@@ -180,6 +180,17 @@ func (e *encoder) failTooDeep(a address) {
 	e.fail(a, fmt.Errorf("%w: too many levels of values are nested directly, rather than through pointers, slices or maps; if an interface holds one of these values, make it hold a pointer to the value instead", ErrTooLarge))
 }
 
+// failUnregistered fails for an interface that holds a value of type t. Registering another
+// module's type is rarely enough to store it, so a conversion is the first remedy there.
+func (e *encoder) failUnregistered(a address, t reflect.Type) {
+	const register = "call savepoint.RegisterType for it before keep.Register"
+	remedy := register + ", or list the field in Kind.Skip"
+	if e.Codec.rules.other(t.PkgPath()) || t.Kind() == reflect.Pointer && e.Codec.rules.other(t.Elem().PkgPath()) {
+		remedy = "convert it to a plain type with keep.Convert in Kind.Conversions, or " + register
+	}
+	e.fail(a, fmt.Errorf("holds a %v, which is not registered: %s", t, remedy))
+}
+
 func (e *encoder) failLeaf(a address, p *plan, err error) {
 	e.fail(a, fmt.Errorf("is a %v that could not be loaded again if it were saved: %w; %s, or list the field in Kind.Skip", p.typ, err, convertAdvice(p.typ)))
 }
@@ -489,7 +500,7 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case ct == nil && v.Type() == reflect.PointerTo(e.Codec.root.typ):
 		e.fail(a, errors.New("holds a game, so the path probably leads through a server to its other games: name the server in Kind.External, or list the field that points to it in Kind.Skip"))
 	case ct == nil:
-		e.fail(a, fmt.Errorf("holds a %v, which is not registered: call savepoint.RegisterType for it before keep.Register, or list the field in Kind.Skip", v.Type()))
+		e.failUnregistered(a, v.Type())
 	case ct.builtin && ct.name == "bool":
 		return codec.AppendBool(b, v.Bool())
 	case ct.builtin && ct.name == "int":
