@@ -48,6 +48,8 @@ type Kind[T any] struct {
 	// Attach can run many times for one game, so it should not start goroutines. It also runs on
 	// copies of past states, and after Store.Reload and Store.Revert. Those two methods update a
 	// game that is already in memory, so Attach may find skipped fields that are already set.
+	// During a rollback, they may replace structs such as your players with those that the
+	// migrations create, so Attach must set their connections.
 	Attach func(id string, game *T)
 	// Repaired brings a change by someone else to a game in memory: a repair, a redaction, a purge,
 	// or the save of another copy. Find the game with that ID, if you have it. Pass it to reload,
@@ -113,7 +115,7 @@ type Kind[T any] struct {
 	// data may be lost. Register fails if T would lose stored data that is not listed here.
 	//
 	// An entry may also be an unexported field that an upgrade has added to a type of Packages. It
-	// is then zero in the stored games.
+	// is then zero in the stored games. Check that zero is right, which it often is not.
 	Without []string
 
 	// These fields have the same meaning as in savepoint.Kind.

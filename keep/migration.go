@@ -26,6 +26,17 @@ import (
 //
 // The functions may modify their argument. They run each time an old state is read, so they must
 // depend only on their argument, and not on a clock or map iteration order, for example.
+//
+// A kind that has only used savepoint.Store.Save moves to this package with a migration that
+// returns its argument. Embedded structs, msgpack tags and maps in an any are stored differently,
+// so convert those on documents.
+//
+// When a migration moves a library's type to a conversion (see "When a library changes" in
+// docs/CHANGING.md), list its skipped fields under the old type's name, as in "oldGame.field". A
+// registered type that is or contains the library's type needs an old type too. While the migration
+// exists, register that one under the stored name, as in RegisterType("chess", &oldGame{}), and
+// declare the interface as any in the old struct. If you still register the current type, give it a
+// new name.
 type Migration struct {
 	From, To savepoint.Version
 	// Up converts a game of version From to version To.
