@@ -26,14 +26,18 @@ func TestJobs(t *testing.T) {
 	require.Equal(t, []job{{"a", 0}, {"b -count 2", 0}, {"a", 1}}, jobs)
 }
 
-// TestPage checks that each table in the page matches its definition, with a number for each
+// TestPage checks that each table in the pages matches its definition, with a number for each
 // placeholder.
 func TestPage(t *testing.T) {
-	page, err := os.ReadFile("../../" + pagePath)
-	require.NoError(t, err)
-	for _, table := range parseTables(definitions) {
-		want, err := replace(page, table.name, placeholder.ReplaceAllString(table.text, "FIGURE"))
+	var page []byte
+	for _, path := range pages {
+		text, err := os.ReadFile("../../" + path)
 		require.NoError(t, err)
+		page = append(page, text...)
+	}
+	for _, table := range parseTables(definitions) {
+		want, found := replace(page, table.name, placeholder.ReplaceAllString(table.text, "FIGURE"))
+		require.True(t, found, table.name)
 		require.True(t, regexp.MustCompile(strings.ReplaceAll(regexp.QuoteMeta(string(want)), "FIGURE", `[\d.]+k?`)).Match(page), table.name)
 	}
 }
