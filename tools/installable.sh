@@ -127,6 +127,9 @@ upgrade_root() {
 		quietly "$go" get "$module@$commit" "$root@$head"
 		"$go" build -mod=mod -o /dev/null "$module/..." ||
 			fail "$module of release $1 does not build with the latest commit: restore the names that it uses, even in internal packages"
+		# Tidying also looks up the packages that the module's tests import.
+		printf 'package user\n\nimport _ "%s"\n' "$module" >user.go
+		quietly "$go" mod tidy
 	done
 	echo "  ok  the modules of release $1, with the latest commit"
 }
