@@ -76,7 +76,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of the rebuilds and recoveries of {{ $labels.database }} failed in the last hour"
-          description: The log names the machines and the reasons. After a deploy, the new release may be unable to read the stored data. docs/DEPLOYING.md explains how to roll back or fix forward.
+          description: The log names the machines and the reasons. After a deploy, the new release may be unable to read the stored data. docs/CHANGING.md explains how to roll back, and docs/DEPLOYING.md how to fix forward.
 
       - alert: SavepointQuarantine
         expr: savepoint_quarantined_machines > 0
