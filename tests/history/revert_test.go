@@ -159,6 +159,13 @@ func TestRecover_IfSeq(t *testing.T) {
 	var c *savepoint.ConflictError
 	require.ErrorAs(t, err, &c)
 	assert.Equal(t, [2]uint64{h.Seq - 1, h.Seq}, [2]uint64{c.Want, c.Have})
+	_, err = s.Recover(ctx, "g", savepoint.RecoverOptions{To: savepoint.AtSeq(h.Seq + 1)})
+	require.ErrorIs(t, err, savepoint.ErrNoPoint)
+	_, err = s.Recover(ctx, "missing", savepoint.RecoverOptions{})
+	require.ErrorIs(t, err, savepoint.ErrNotFound)
+	counts := s.DB().Stats().Errors["recover"]
+	assert.Zero(t, counts.Failed, "a declined request must not make the database unhealthy")
+	assert.GreaterOrEqual(t, counts.Refused, int64(3))
 	st, err := s.Load(ctx, "g")
 	require.NoError(t, err)
 	want := append(stay, "last")
