@@ -106,10 +106,6 @@ func (s numberStyle) integer(text string) (any, error) {
 	return n, err
 }
 
-// isExactInteger reports whether f is an integer that is small enough for a float64 to distinguish
-// it from the neighboring integers.
-func isExactInteger(f float64) bool { return f == math.Trunc(f) && math.Abs(f) < 1<<53 }
-
 var errRounded = errors.New("has lost digits, as long numbers do in a spreadsheet: export the column as text")
 
 // isRounded reports whether text is a large number in scientific notation that omits some of its
@@ -157,25 +153,6 @@ func (s numberStyle) infer(c cell) (any, error) {
 		return n, nil
 	}
 	return string(c), nil // too long for a number
-}
-
-// textOf formats a value from the input as text. It writes large numbers without an exponent.
-func textOf(v any) string {
-	switch v := v.(type) {
-	case string:
-		return v
-	case cell:
-		return string(v)
-	case exponential:
-		return textOf(v.value)
-	case float64:
-		if size := math.Abs(v); size >= 1 && size < 1e21 {
-			return strconv.FormatFloat(v, 'f', -1, 64)
-		}
-	case map[string]any, []any:
-		return fmt.Sprint(withPlainNumbers(v))
-	}
-	return fmt.Sprint(v)
 }
 
 // identifierOf formats a value from the input for use in an ID, an actor or a seq. It rejects

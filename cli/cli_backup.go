@@ -249,3 +249,24 @@ func (t pagedTarget) ListPage(ctx context.Context, prefix, token string) ([]stri
 	names, next, err := t.pages.ListPage(ctx, prefix, token)
 	return names, next, markOutage(err)
 }
+
+// openAndList calls open and then list. If the application supplies its own Target, an empty backup
+// is not an error, because scripts rely on that.
+func (b *continuous) openAndList(ctx context.Context, c *call) ([]backup.Generation, error) {
+	if err := b.open(c); err != nil {
+		return nil, err
+	}
+	if b.from == "" {
+		return backup.List(ctx, b.target)
+	}
+	return b.list(ctx)
+}
+
+const backupCatchesUp = "it will catch up when the server next starts"
+
+// isForeignBackup reports whether the backup was written only by databases other than the one with
+// this ID.
+func isForeignBackup(generations []backup.Generation, id string) bool {
+	return slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database != "" }) &&
+		!slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database == id })
+}

@@ -8,8 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint"
@@ -57,47 +55,6 @@ func (c *call) settings() (*savepoint.Options, error) {
 	o.Logger = slog.New(&warnings{c: c})
 	return o, nil
 }
-
-// warnings is a slog.Handler that prints the library's warnings in the same format as the command's
-// other messages.
-type warnings struct {
-	c     *call
-	muted atomic.Bool
-}
-
-// Enabled implements slog.Handler.
-func (w *warnings) Enabled(_ context.Context, l slog.Level) bool {
-	return l >= slog.LevelWarn && !w.muted.Load()
-}
-
-// Handle implements slog.Handler.
-func (w *warnings) Handle(_ context.Context, r slog.Record) error {
-	var more []string
-	r.Attrs(func(a slog.Attr) bool {
-		more = append(more, a.Key+" "+a.Value.String())
-		return true
-	})
-	text := r.Message
-	if more != nil {
-		text += " (" + strings.Join(more, ", ") + ")"
-	}
-	w.c.warn(text)
-	return nil
-}
-
-// warn prints a warning. It prints each one only once, because a command may open the file
-// repeatedly.
-func (c *call) warn(text string) {
-	if _, said := c.warned.LoadOrStore(text, true); !said {
-		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(withoutSecrets(text))))
-	}
-}
-
-// WithAttrs implements slog.Handler.
-func (w *warnings) WithAttrs([]slog.Attr) slog.Handler { return w }
-
-// WithGroup implements slog.Handler.
-func (w *warnings) WithGroup(string) slog.Handler { return w }
 
 // A database is a database that is open read-only. Its file is never changed.
 type database struct {

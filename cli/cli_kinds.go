@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -173,4 +174,26 @@ func (p *program) machines(ctx context.Context, db *savepoint.DB, kind string) (
 		return m, err
 	}
 	return nil, fmt.Errorf("%w: no kind %q", savepoint.ErrNotFound, kind)
+}
+
+func (k typedKind[S]) typeOf(event string) reflect.Type {
+	if event == "" {
+		return reflect.TypeFor[S]()
+	}
+	return reflect.TypeOf(k.Events[event])
+}
+
+// reader returns a display.Reader that uses the application's types even if a command does not
+// register them.
+func (p *program) reader(db *savepoint.DB) *display.Reader {
+	r := display.NewReader(db)
+	r.Types = func(kind, event string, version savepoint.Version) reflect.Type {
+		for _, k := range p.kinds {
+			if slices.Contains(k.names(), kind) && k.version() == version {
+				return k.typeOf(event)
+			}
+		}
+		return nil
+	}
+	return r
 }

@@ -118,3 +118,14 @@ func (s *shown) last() uint64 {
 	}
 	return s.Seq
 }
+
+// withText replaces r.Event with a readable document, in which values such as UUIDs and decimals
+// appear as text. It returns r.
+func (d *database) withText(ctx context.Context, r *savepoint.AnyRecord) *savepoint.AnyRecord {
+	if doc, ok := r.Event.(savepoint.Doc); ok {
+		r.Event = d.texts.Event(ctx, r, doc)
+	} else if doc, err := codec.Normalize(r.Event); err == nil {
+		r.Event = d.texts.Event(ctx, r, doc)
+	}
+	return r
+}

@@ -436,20 +436,6 @@ func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, field
 	return doc, fields, err
 }
 
-// tailField is the name of a field that is true if the line's data is a [record.StateTail] rather
-// than an ordinary state or event.
-const tailField = "tail"
-
-// These values identify the lines of an export that are not records.
-const (
-	baseReason   = record.SnapshotBase // the reason of a _replaced line that holds the base of a log
-	snapshotName = "_snapshot"         // the event name of a record's snapshot
-)
-
 func timeText(micros int64) string { return timeOf(micros).Format("2006-01-02T15:04:05.000000Z") }
 
 func versionText(packed uint64) string { return savepoint.V(record.SplitVersion(packed)).String() }
-
-func packVersion(v savepoint.Version) uint64 {
-	return uint64(v.Major)<<32 | uint64(v.Minor)<<16 | uint64(v.Patch)
-}

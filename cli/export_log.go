@@ -12,11 +12,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// afterGapField is the name of a field that is true on the lines whose state an import cannot
-// compute by replay. These are the lines that follow a range of missing records, up to the next
-// snapshot, and the lines of a nondeterministic event and its snapshot. See bridge.Record.AfterGap.
-const afterGapField = "after_gap"
-
 // logPrinter prints the records of one machine, each followed by its snapshot if an import needs
 // it.
 type logPrinter struct {

@@ -110,18 +110,3 @@ func (c *call) flagTexts(v *command) string {
 	})
 	return b.String()
 }
-
-// wrap breaks text into lines that fit in width.
-func wrap(text string, width int) (lines []string) {
-	line := ""
-	for word := range strings.FieldsSeq(text) {
-		if line != "" && len(line)+1+len(word) > width {
-			lines, line = append(lines, line), ""
-		}
-		if line != "" {
-			line += " "
-		}
-		line += word
-	}
-	return append(lines, line)
-}

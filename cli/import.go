@@ -314,14 +314,6 @@ func (i *importer) unreadable() error {
 	return fmt.Errorf("line %d: this binary cannot compute the latest state of %s/%s: %w", first.last, first.named(), first.id, first.unknown)
 }
 
-// failed adds the line number to an error, unless the error is about the entire input.
-func (l *importedLine) failed(err error) error {
-	if l.number == 0 {
-		return err
-	}
-	return fmt.Errorf("line %d: %w", l.number, err)
-}
-
 // settle waits for the oldest pending records to become durable, until the number of pending
 // records is no greater than the argument most.
 func (i *importer) settle(most int) error {
@@ -372,12 +364,6 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 		return i.compare(ctx, m, l)
 	}
 	return i.putUnlessMisplaced(ctx, m, l)
-}
-
-// auxiliary reports whether a line is an untagged snapshot from an export. Export prints such a
-// snapshot only because the importing application could not compute its state.
-func (l *importedLine) auxiliary() bool {
-	return l.History && l.Name == snapshotName && len(l.Tags) == 0
 }
 
 // machine returns the machine of a line.
@@ -458,16 +444,6 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 	}
 	i.waiting = append(i.waiting, waitingLine{ack.(*savepoint.Ack), &importedLine{number: l.number}, !l.auxiliary()})
 	return nil
-}
-
-// marked returns the seq of the record that the line marks as an error (see Store.Mark). If the
-// line is stored at a seq that differs from its seq in the input, the result is shifted by the same
-// amount.
-func (l *importedLine) marked(seq uint64) uint64 {
-	if moved := l.Seq - seq; l.Mark > moved {
-		return l.Mark - moved
-	}
-	return l.Mark
 }
 
 // explained rewrites an error that matches ErrBadEvent if the usual advice for that error would

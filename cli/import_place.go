@@ -174,11 +174,3 @@ func (i *importer) again(ctx context.Context, m *importedMachine, l *importedLin
 	i.passed++
 	return nil
 }
-
-func errTwice(l *importedLine) error {
-	advice := "remove one of the lines"
-	if l.mapped {
-		advice = "add a field that tells them apart to the id in the mapping file, or remove one if they are duplicates"
-	}
-	return fmt.Errorf("%w: this line and an earlier line are both record %d of %s/%s, so two histories may have the same id: %s", savepoint.ErrConflict, l.Seq, l.kind, l.id, advice)
-}

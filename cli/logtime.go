@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -30,13 +29,4 @@ func timeIn(v any, format string) (time.Time, error) {
 		return time.Time{}, fmt.Errorf("the time %.40s %w", text, errRounded)
 	}
 	return timeparse.Logged(shorten(text, 200), format, time.Now())
-}
-
-// withFormatHelp adds the advice to set "time_format" in the mapping file if err reports an
-// ambiguous time. It returns other errors unchanged.
-func withFormatHelp(err error) error {
-	if e, ok := errors.AsType[*timeparse.AmbiguousError](err); ok {
-		return fmt.Errorf(`%w: in a mapping file, set "time_format" to %s`, err, e.Formats)
-	}
-	return err
 }

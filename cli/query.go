@@ -10,8 +10,6 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-var origins = []savepoint.Origin{savepoint.OriginUser, savepoint.OriginSystem, savepoint.OriginTimeout, savepoint.OriginRecovery, savepoint.OriginAdmin}
-
 func queryCommand() *command {
 	var q savepoint.Query
 	since, until := timeFlag{}, timeFlag{ahead: true}

@@ -6,109 +6,11 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
 )
-
-func backupsLsCommand() *command {
-	var b continuous
-	return &command{name: "backups ls", args: "<file.db>", group: groupBackup, summary: "list full copies and restorable time ranges", opens: true, flags: b.flag,
-		text: `
-List the full copies in a database's continuous backup, and the latest point in
-time that can be restored from them. The database file does not have to exist.` + backupStatuses,
-		run: withBackupStatus(func(ctx context.Context, c *call) error {
-			generations, err := b.openAndList(ctx, c)
-			if err != nil {
-				return err
-			}
-			if c.json {
-				c.printJSON(append([]backup.Generation{}, generations...))
-				return nil
-			}
-			t := columns{c: c, right: "llr"}
-			t.head("GENERATION", "MOMENT (UTC)", "POSITION", "")
-			for _, g := range generations {
-				for _, m := range g.Copies {
-					t.row(g.Name, stamp(m.Time), thousands(m.Pos), "full copy")
-				}
-				for _, gap := range g.Gaps {
-					if gap.After.Time.IsZero() {
-						t.row(g.Name, "", "", fmt.Sprintf("%s missing at its start", count(gap.Changes, "change")))
-						continue
-					}
-					t.row(g.Name, stamp(gap.After.Time), thousands(gap.After.Pos), fmt.Sprintf("%s missing after it", count(gap.Changes, "change")))
-				}
-				if g.Newest != nil {
-					t.row(g.Name, stamp(g.Newest.Time), thousands(g.Newest.Pos), "latest")
-				}
-			}
-			t.flush()
-			return nil
-		})}
-}
-
-// openAndList calls open and then list. If the application supplies its own Target, an empty backup
-// is not an error, because scripts rely on that.
-func (b *continuous) openAndList(ctx context.Context, c *call) ([]backup.Generation, error) {
-	if err := b.open(c); err != nil {
-		return nil, err
-	}
-	if b.from == "" {
-		return backup.List(ctx, b.target)
-	}
-	return b.list(ctx)
-}
-
-const backupCatchesUp = "it will catch up when the server next starts"
-
-// isForeignBackup reports whether the backup was written only by databases other than the one with
-// this ID.
-func isForeignBackup(generations []backup.Generation, id string) bool {
-	return slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database != "" }) &&
-		!slices.ContainsFunc(generations, func(g backup.Generation) bool { return g.Database == id })
-}
-
-func backupsPruneCommand() *command {
-	var b continuous
-	keep, days := 3, 7
-	return &command{name: "backups prune", args: "<file.db>", group: groupBackup, summary: "delete old full copies", opens: true, asks: true,
-		text: `
-Delete old full copies, and the changes that only they need. A server with a
-continuous backup does this automatically.` + backupStatuses,
-		flags: func(f *flag.FlagSet) {
-			b.flag(f)
-			f.IntVar(&keep, "keep", keep, "keep the latest `n` full copies regardless of age")
-			f.IntVar(&days, "days", days, "keep the last `n` days restorable")
-		},
-		run: withBackupStatus(func(ctx context.Context, c *call) error {
-			if keep < 1 || days < 0 {
-				return usageErrorf("backups prune: -keep must be at least 1, and -days at least 0")
-			}
-			if _, err := b.openAndList(ctx, c); err != nil {
-				return err
-			}
-			what := fmt.Sprintf("Full copies older than %s will be deleted, except for the latest %d.\nIt will no longer be possible to restore to a time before the oldest remaining one.", count(days, "day"), keep)
-			if err := c.confirm(ctx, what); err != nil {
-				return err
-			}
-			removed, err := backup.Prune(ctx, b.target, keep, time.Duration(days)*24*time.Hour)
-			if err != nil {
-				return err
-			}
-			if c.json {
-				c.printJSON(removed)
-				return nil
-			}
-			fmt.Fprintf(c.out, "%s, %s and %s removed\n", count(removed.Copies, "full copy"), count(removed.Chunks, "chunk"), count(removed.Segments, "segment"))
-			if removed.Busy {
-				fmt.Fprintln(c.out, "a full copy is in progress or corrupt, so chunks are kept until the next prune")
-			}
-			return nil
-		})}
-}
 
 // askHistory returns the error for a point in time that exists in several histories of the backup.
 // It lists one history per line.

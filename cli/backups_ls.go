@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/backup"
+)
+
+func backupsLsCommand() *command {
+	var b continuous
+	return &command{name: "backups ls", args: "<file.db>", group: groupBackup, summary: "list full copies and restorable time ranges", opens: true, flags: b.flag,
+		text: `
+List the full copies in a database's continuous backup, and the latest point in
+time that can be restored from them. The database file does not have to exist.` + backupStatuses,
+		run: withBackupStatus(func(ctx context.Context, c *call) error {
+			generations, err := b.openAndList(ctx, c)
+			if err != nil {
+				return err
+			}
+			if c.json {
+				c.printJSON(append([]backup.Generation{}, generations...))
+				return nil
+			}
+			t := columns{c: c, right: "llr"}
+			t.head("GENERATION", "MOMENT (UTC)", "POSITION", "")
+			for _, g := range generations {
+				for _, m := range g.Copies {
+					t.row(g.Name, stamp(m.Time), thousands(m.Pos), "full copy")
+				}
+				for _, gap := range g.Gaps {
+					if gap.After.Time.IsZero() {
+						t.row(g.Name, "", "", fmt.Sprintf("%s missing at its start", count(gap.Changes, "change")))
+						continue
+					}
+					t.row(g.Name, stamp(gap.After.Time), thousands(gap.After.Pos), fmt.Sprintf("%s missing after it", count(gap.Changes, "change")))
+				}
+				if g.Newest != nil {
+					t.row(g.Name, stamp(g.Newest.Time), thousands(g.Newest.Pos), "latest")
+				}
+			}
+			t.flush()
+			return nil
+		})}
+}

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+)
+
+// warnings is a slog.Handler that prints the library's warnings in the same format as the command's
+// other messages.
+type warnings struct {
+	c     *call
+	muted atomic.Bool
+}
+
+// Enabled implements slog.Handler.
+func (w *warnings) Enabled(_ context.Context, l slog.Level) bool {
+	return l >= slog.LevelWarn && !w.muted.Load()
+}
+
+// Handle implements slog.Handler.
+func (w *warnings) Handle(_ context.Context, r slog.Record) error {
+	var more []string
+	r.Attrs(func(a slog.Attr) bool {
+		more = append(more, a.Key+" "+a.Value.String())
+		return true
+	})
+	text := r.Message
+	if more != nil {
+		text += " (" + strings.Join(more, ", ") + ")"
+	}
+	w.c.warn(text)
+	return nil
+}
+
+// WithAttrs implements slog.Handler.
+func (w *warnings) WithAttrs([]slog.Attr) slog.Handler { return w }
+
+// WithGroup implements slog.Handler.
+func (w *warnings) WithGroup(string) slog.Handler { return w }
+
+// warn prints a warning. It prints each one only once, because a command may open the file
+// repeatedly.
+func (c *call) warn(text string) {
+	if _, said := c.warned.LoadOrStore(text, true); !said {
+		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(withoutSecrets(text))))
+	}
+}
