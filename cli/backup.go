@@ -28,7 +28,7 @@ kept.`,
 				if err != nil {
 					return err
 				}
-				defer newFile(c.args[1], size.FileBytes-size.FileFree).show(c)()
+				defer newFile(c.args[1], size.FileBytes-size.FileFree).Show(c.stderr)()
 				rep, err = d.BackupFile(ctx, c.args[1])
 				return err
 			})
@@ -80,10 +80,10 @@ func printBackup(c *call, rep *engine.BackupReport) error {
 	if c.json {
 		c.printJSON(rep)
 	} else {
-		fmt.Fprintf(c.out, "%s contains %s, up to position %s: %s in %v\n", printable(c.args[1]), count(rep.Machines, "machine"), thousands(rep.Pos), size(rep.Bytes), round(rep.Took))
+		fmt.Fprintf(c.out, "%s contains %s, up to position %s: %s in %v\n", Printable(c.args[1]), Count(rep.Machines, "machine"), Thousands(rep.Pos), Size(rep.Bytes), Round(rep.Took))
 	}
 	if rep.Damaged > 0 {
-		return problemsf("the database and its copy contain %s that cannot be read; run \"%s scrub\" to list the affected machines", count(rep.Damaged, "value"), c.name)
+		return problemsf("the database and its copy contain %s that cannot be read; run \"%s scrub\" to list the affected machines", Count(rep.Damaged, "value"), c.name)
 	}
 	return nil
 }

@@ -22,24 +22,24 @@ time that can be restored from them. The database file does not have to exist.` 
 				c.printJSON(append([]backup.Generation{}, generations...))
 				return nil
 			}
-			t := columns{c: c, right: "llr"}
-			t.head("GENERATION", "MOMENT (UTC)", "POSITION", "")
+			t := c.table("llr")
+			t.Header("GENERATION", "MOMENT (UTC)", "POSITION", "")
 			for _, g := range generations {
 				for _, m := range g.Copies {
-					t.row(g.Name, stamp(m.Time), thousands(m.Pos), "full copy")
+					t.Row(g.Name, stamp(m.Time), Thousands(m.Pos), "full copy")
 				}
 				for _, gap := range g.Gaps {
 					if gap.After.Time.IsZero() {
-						t.row(g.Name, "", "", fmt.Sprintf("%s missing at its start", count(gap.Changes, "change")))
+						t.Row(g.Name, "", "", fmt.Sprintf("%s missing at its start", Count(gap.Changes, "change")))
 						continue
 					}
-					t.row(g.Name, stamp(gap.After.Time), thousands(gap.After.Pos), fmt.Sprintf("%s missing after it", count(gap.Changes, "change")))
+					t.Row(g.Name, stamp(gap.After.Time), Thousands(gap.After.Pos), fmt.Sprintf("%s missing after it", Count(gap.Changes, "change")))
 				}
 				if g.Newest != nil {
-					t.row(g.Name, stamp(g.Newest.Time), thousands(g.Newest.Pos), "latest")
+					t.Row(g.Name, stamp(g.Newest.Time), Thousands(g.Newest.Pos), "latest")
 				}
 			}
-			t.flush()
+			t.Flush()
 			return nil
 		})}
 }

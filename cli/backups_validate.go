@@ -55,7 +55,7 @@ func (v *validation) run(ctx context.Context) error {
 	if err != nil && !isBroken(err) { // checkLatest reports that.
 		return err
 	}
-	stop := v.b.read.progress().show(v.c)
+	stop := v.b.read.progress().Show(v.c.stderr)
 	v.Checked, err = backup.Check(ctx, v.b.target)
 	stop()
 	if err == nil {
@@ -126,7 +126,7 @@ func (v *validation) compareWithFile(ctx context.Context, generations []backup.G
 			return err
 		}
 	}
-	lacks := fmt.Sprintf("the file has records up to position %s, but the backup does not", thousands(last))
+	lacks := fmt.Sprintf("the file has records up to position %s, but the backup does not", Thousands(last))
 	switch {
 	case latestPosition(generations) >= last:
 	case running, unused:
@@ -204,7 +204,7 @@ func (v *validation) checkLatest(ctx context.Context) error {
 	var found []lack
 	var pos uint64
 	inLatest := func(fn func(engine.Engine) error) error {
-		stop := v.b.read.progress().show(v.c)
+		stop := v.b.read.progress().Show(v.c.stderr)
 		defer stop()
 		return v.b.withLatest(ctx, func(generation string) {
 			v.c.warn("the backup has several histories, because several copies of the database were written to; a restore must choose a history with -generation; this command checks encryption keys and archived records only for the history that began last, selected by -generation " + generation)
@@ -256,14 +256,14 @@ func (v *validation) report() error {
 		c.printJSON(v)
 	} else {
 		for _, p := range v.Problems {
-			fmt.Fprintln(c.out, printable(p.String()))
+			fmt.Fprintln(c.out, Printable(p.String()))
 		}
 		problems := len(v.Problems) + len(v.External.Missing)
 		if v.Behind != "" {
 			problems++
 		}
-		fmt.Fprintf(c.out, "%s, %s and %s of changes read, %s: %s\n", count(v.Copies, "full copy"), count(v.Chunks, "chunk"),
-			count(v.Segments, "segment"), size(v.Bytes), count(problems, "problem"))
+		fmt.Fprintf(c.out, "%s, %s and %s of changes read, %s: %s\n", Count(v.Copies, "full copy"), Count(v.Chunks, "chunk"),
+			Count(v.Segments, "segment"), Size(v.Bytes), Count(problems, "problem"))
 	}
 	v.External.print(c)
 	switch {

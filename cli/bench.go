@@ -60,7 +60,7 @@ func runBench(ctx context.Context, c *call, dir string, took time.Duration) erro
 		}
 	}
 	if !c.json {
-		fmt.Fprintf(c.out, "%s syncs per second\n\nappends per second:\n", thousands(int64(syncs)))
+		fmt.Fprintf(c.out, "%s syncs per second\n\nappends per second:\n", Thousands(int64(syncs)))
 	}
 	row("WRITERS", "SAVEPOINT", "BBOLT")
 	all := []rates{}
@@ -72,7 +72,7 @@ func runBench(ctx context.Context, c *call, dir string, took time.Duration) erro
 		if r.Bbolt, err = diskrate.Bbolt(ctx, filepath.Join(dir, fmt.Sprint("bbolt", writers)), writers, took); err != nil {
 			return err
 		}
-		row(fmt.Sprint(writers), thousands(int64(r.Savepoint)), thousands(int64(r.Bbolt)))
+		row(fmt.Sprint(writers), Thousands(int64(r.Savepoint)), Thousands(int64(r.Bbolt)))
 		all = append(all, r)
 	}
 	if c.json {

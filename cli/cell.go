@@ -76,7 +76,7 @@ func (s numberStyle) number(text string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, err := numberOf(text)
+	n, err := ParseNumber(text)
 	if err != nil {
 		return nil, errors.New("is too large")
 	}
@@ -98,7 +98,7 @@ func (s numberStyle) integer(text string) (any, error) {
 	}
 	n, err := numberStyle{decimal: "."}.number(text)
 	if f, ok := n.(float64); ok {
-		if !isExactInteger(f) {
+		if !IsExactInteger(f) {
 			return nil, errors.New("is not an integer")
 		}
 		return int64(f), nil
@@ -149,10 +149,18 @@ func (s numberStyle) infer(c cell) (any, error) {
 	case plain != text && s.decimal == "":
 		return nil, errors.New("may be a number or text: " + decimalHelp + `, or list the field as "text" in "types"`)
 	}
-	if n, err := numberOf(plain); err == nil {
+	if n, err := ParseNumber(plain); err == nil {
 		return n, nil
 	}
 	return string(c), nil // too long for a number
+}
+
+// textOf formats a value from the input as text.
+func textOf(v any) string {
+	if c, ok := v.(cell); ok {
+		return string(c)
+	}
+	return FormatValue(v)
 }
 
 // identifierOf formats a value from the input for use in an ID, an actor or a seq. It rejects
@@ -160,11 +168,11 @@ func (s numberStyle) infer(c cell) (any, error) {
 func identifierOf(v any) (string, error) {
 	text := textOf(v)
 	switch v := v.(type) {
-	case exponential:
-		if isRounded(v.text) {
+	case Exponential:
+		if isRounded(v.Text) {
 			return "", errRounded
 		}
-		return identifierOf(v.value)
+		return identifierOf(v.Value)
 	case float64:
 		if math.Abs(v) >= 1<<53 {
 			return "", errors.New("is too large for a floating-point number to be exact: export it as text or as an integer")

@@ -94,12 +94,12 @@ func runCheck(ctx context.Context, c *call, d *database) (engine.CheckReport, er
 	if !ok {
 		return engine.CheckReport{}, fmt.Errorf("%w: the engine does not keep checksums", savepoint.ErrUnsupported)
 	}
-	var read progress
+	var read Progress
 	if size, err := d.store.Size(ctx); err == nil {
-		read.total.Store(size.FileBytes - size.FileFree)
+		read.Total.Store(size.FileBytes - size.FileFree)
 	}
-	defer read.show(c)()
-	return checker.Check(engine.WithRead(ctx, func(n int64) { read.done.Add(n) }))
+	defer read.Show(c.stderr)()
+	return checker.Check(engine.WithRead(ctx, func(n int64) { read.Done.Add(n) }))
 }
 
 // checkCopy examines a file that was rejected as a database. It may be a valid copy that was made
@@ -123,9 +123,9 @@ func checkCopy(c *call, rejected error) error {
 	if c.json {
 		c.printJSON(map[string]any{"right": copied.Complete, "copy": copied, "problem": rejected.Error()})
 	} else {
-		fmt.Fprintf(c.out, "The file cannot be opened as a database: %s\n", printable(rejected.Error()))
+		fmt.Fprintf(c.out, "The file cannot be opened as a database: %s\n", Printable(rejected.Error()))
 		fmt.Fprintf(c.out, "It is valid as a copy that was made while the original was being written, as of\nposition %s, %s, with %s.\n",
-			thousands(copied.Pos), exactly(copied.Time), count(copied.Machines, "machine"))
+			Thousands(copied.Pos), exactly(copied.Time), Count(copied.Machines, "machine"))
 		fmt.Fprintf(c.out, "Run \"%s adopt\" to turn it into a database. If it is not a copy, its disk\nhas lost writes: restore a backup.\n", c.name)
 	}
 	if !copied.Complete {

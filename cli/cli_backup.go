@@ -192,8 +192,8 @@ type meteredTarget struct {
 func (t *meteredTarget) Expect(objects int) { t.expected.Store(t.objects.Load() + int64(objects)) }
 
 // progress returns how much has been read.
-func (t *meteredTarget) progress() *progress {
-	return &progress{look: func() (done, total int64) {
+func (t *meteredTarget) progress() *Progress {
+	return &Progress{Poll: func() (done, total int64) {
 		done, read, expected := t.bytes.Load(), t.objects.Load(), t.expected.Load()
 		if read > 0 && expected > 0 {
 			total = int64(float64(done) / float64(read) * float64(max(read, expected)))

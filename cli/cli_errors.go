@@ -55,7 +55,7 @@ func (c *call) end(ctx context.Context, err error) int {
 		fmt.Fprintf(c.stderr, "%s: interrupted\n", c.name)
 		return exitFailed
 	}
-	lines, prefix := strings.Split(strings.TrimRight(withoutSecrets(err.Error()), "\n"), "\n"), painterFor(c.stderr).paint(red, c.name+":")
+	lines, prefix := strings.Split(strings.TrimRight(withoutSecrets(err.Error()), "\n"), "\n"), PainterFor(c.stderr).Paint(Red, c.name+":")
 	for i, line := range lines {
 		if i == maxErrorLines {
 			fmt.Fprintf(c.stderr, "%s and %d more\n", prefix, len(lines)-maxErrorLines)
@@ -63,7 +63,7 @@ func (c *call) end(ctx context.Context, err error) int {
 		}
 		line = strings.ReplaceAll(line, "savepoint: ", "") // the prefix of the library's errors
 		line = strings.ReplaceAll(line, errs.ErrSalvage.Error(), errs.Salvage(`"`+c.name+` salvage"`))
-		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(printable(line)))
+		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(Printable(line)))
 	}
 	code := exitFailed
 	if e, ok := errors.AsType[*exitError](err); ok {

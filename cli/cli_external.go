@@ -57,17 +57,17 @@ type externalCheck struct {
 	keys    keystore.Store  // nil if none was given
 	archive archive.Archive // nil if there is none
 	sealed  *sealing.Keys
-	done    progress
+	done    Progress
 }
 
 func newExternalCheck(o *savepoint.Options, a archive.Archive) (*externalCheck, error) {
 	sealed, err := sealing.New(o.Encryption)
-	return &externalCheck{keys: o.KeyStore, archive: a, sealed: sealed, done: progress{noun: "machine"}}, err
+	return &externalCheck{keys: o.KeyStore, archive: a, sealed: sealed, done: Progress{Noun: "machine"}}, err
 }
 
 // all checks every machine of a store. After an error it returns what it has found so far.
 func (k *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (found []lack, err error) {
-	defer k.done.show(c)()
+	defer k.done.Show(c.stderr)()
 	for after, n := "", headsPage; n == headsPage && err == nil; {
 		var machines []string
 		n = 0
@@ -87,7 +87,7 @@ func (k *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (
 					return err
 				})
 		}
-		k.done.done.Add(int64(n))
+		k.done.Done.Add(int64(n))
 	}
 	return found, err
 }
@@ -235,7 +235,7 @@ func (x *external) add(found []lack) {
 			all = append(all[:maxListed], "...")
 		}
 		if n > 0 {
-			x.Unchecked = append(x.Unchecked, fmt.Sprintf("%s %s: %s", count(n, "machine"), why, strings.Join(all, " ")))
+			x.Unchecked = append(x.Unchecked, fmt.Sprintf("%s %s: %s", Count(n, "machine"), why, strings.Join(all, " ")))
 		}
 	}
 }
@@ -264,5 +264,5 @@ func (x *external) verdict() error {
 	if len(x.Missing) == 0 {
 		return nil
 	}
-	return problemsf("keys or archived records of %s are missing: unless they were purged since, restore the key store or the archive", count(len(x.Missing), "machine"))
+	return problemsf("keys or archived records of %s are missing: unless they were purged since, restore the key store or the archive", Count(len(x.Missing), "machine"))
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/keep"
@@ -69,7 +68,7 @@ func keptVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (
 	}
 	latest = savepoint.V(record.SplitVersion(cmp.Or(live, all, note.Version)))
 	// An import without the types records only the first version that it meets.
-	for _, version := range []uint64{packVersion(latest), note.Version} {
+	for _, version := range []uint64{PackVersion(latest), note.Version} {
 		if i := slices.IndexFunc(note.Shapes, func(s kindnote.Shape) bool {
 			return s.Event == "" && slices.Contains(s.Versions, version)
 		}); i >= 0 {
@@ -77,15 +76,4 @@ func keptVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (
 		}
 	}
 	return latest, false
-}
-
-// holdsKeptGame reports whether a line of an export has the state of a game of package keep.
-func (l *importedLine) holdsKeptGame() bool {
-	return l.History && (l.Name == record.Replaced || l.Name == snapshotName) && isKeptGame(l.event)
-}
-
-// isKeptGame reports whether a state is a game of package keep.
-func isKeptGame(state any) bool {
-	fields, _ := state.(map[string]any)
-	return fields[graph.MetaKey] != nil
 }

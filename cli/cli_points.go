@@ -158,7 +158,7 @@ func ago(d time.Duration) string {
 		name string
 	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}, {time.Second, "second"}} {
 		if n := int(d / u.unit); n > 0 {
-			return " (" + count(n, u.name) + " ago)"
+			return " (" + Count(n, u.name) + " ago)"
 		}
 	}
 	return ""

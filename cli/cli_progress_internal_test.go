@@ -19,10 +19,10 @@ import (
 func TestProgress_NewFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new.db")
 	p := newFile(path, 4000)
-	assert.Equal(t, "1s", p.line(time.Second, false))
+	assert.Equal(t, "1s", p.Line(time.Second, false))
 	require.NoError(t, os.WriteFile(path+".savepoint-1", make([]byte, 1000), 0o600))
-	assert.Contains(t, p.line(time.Second, false), "25 %: ")
-	assert.Contains(t, p.line(time.Second, false), ", 3s left")
+	assert.Contains(t, p.Line(time.Second, false), "25 %: ")
+	assert.Contains(t, p.Line(time.Second, false), ", 3s left")
 }
 
 // TestProgress_CountedTarget checks that the total size of a continuous backup is estimated as soon
@@ -39,11 +39,11 @@ func TestProgress_CountedTarget(t *testing.T) {
 		_, err = io.Copy(io.Discard, r)
 		require.NoError(t, errors.Join(err, r.Close()))
 	}
-	assert.Equal(t, "1s", p.line(time.Second, false))
+	assert.Equal(t, "1s", p.Line(time.Second, false))
 	read()
-	assert.Equal(t, "1,000 bytes, 1s", p.line(time.Second, false), "it searches for the point in time")
+	assert.Equal(t, "1,000 bytes, 1s", p.Line(time.Second, false), "it searches for the point in time")
 	target.Expect(3)
-	assert.Equal(t, "25 %: 1,000 bytes, 1,000 bytes per second, 3s left", p.line(time.Second, false))
+	assert.Equal(t, "25 %: 1,000 bytes, 1,000 bytes per second, 3s left", p.Line(time.Second, false))
 	read()
-	assert.Contains(t, p.line(2*time.Second, false), "50 %: 2.0 KiB, 1,000 bytes per second, 2s left")
+	assert.Contains(t, p.Line(2*time.Second, false), "50 %: 2.0 KiB, 1,000 bytes per second, 2s left")
 }

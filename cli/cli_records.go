@@ -46,7 +46,7 @@ type recordPrinter struct {
 	wide  bool // untruncated lines, with the phases
 	lines bool // JSON lines
 
-	table columns
+	table Table
 	list  jsonList
 	buf   []byte
 	day   string // the day in the last heading
@@ -57,13 +57,14 @@ type recordPrinter struct {
 }
 
 func newRecordPrinter(c *call, named, wide bool) *recordPrinter {
-	p := &recordPrinter{c: c, named: named, wide: wide, table: columns{c: c, right: "r", cut: lineWidth, events: true}, list: jsonList{c: c}}
+	p := &recordPrinter{c: c, named: named, wide: wide, table: c.table("r"), list: jsonList{c: c}}
+	p.table.Cut, p.table.Events = Width, true
 	p.registered = map[string]bool{}
 	if named {
-		p.table.right = "lr"
+		p.table.Align = "lr"
 	}
 	if wide {
-		p.table.cut = 0
+		p.table.Cut = 0
 	}
 	return p
 }
@@ -81,7 +82,7 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 	}
 	if day := r.Time.UTC().Format(time.DateOnly); day != p.day {
 		p.day = day
-		p.table.head(day + " (UTC)")
+		p.table.Header(day + " (UTC)")
 	}
 	var cells []string
 	if p.named {
@@ -93,7 +94,7 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 	}
 	data := strings.Join(changes, "; ")
 	var below []string
-	if n := utf8.RuneCountInString(r.Because + data); !p.wide && (n > maxInline || p.named && n > minEvent) {
+	if n := utf8.RuneCountInString(r.Because + data); !p.wide && (n > maxInline || p.named && n > MinEvent) {
 		data, below = "", changes
 	}
 	if r.Event != nil && changes == nil {
@@ -109,13 +110,13 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 	if p.wide {
 		cells = append(cells, phases(&r.Meta))
 	}
-	p.table.row(append(cells, r.Actor, data)...)
+	p.table.Row(append(cells, r.Actor, data)...)
 	for i, line := range below {
 		if i == maxBelow {
-			p.table.row(fmt.Sprintf("      and %s more (use -wide)", thousands(len(below)-i)))
+			p.table.Row(fmt.Sprintf("      and %s more (use -wide)", Thousands(len(below)-i)))
 			break
 		}
-		p.table.row(shortenOld("      " + line))
+		p.table.Row(shortenOld("      " + line))
 	}
 }
 
@@ -127,8 +128,8 @@ func shortenOld(change string) string {
 	if !ok || strings.Contains(now, arrow) {
 		return change
 	}
-	room := lineWidth - utf8.RuneCountInString(path+": "+arrow)
-	return path + ": " + shorten(old, max(least, room/2, room-utf8.RuneCountInString(now))) + arrow + now
+	room := Width - utf8.RuneCountInString(path+": "+arrow)
+	return path + ": " + Shorten(old, max(least, room/2, room-utf8.RuneCountInString(now))) + arrow + now
 }
 
 // Without -wide, changes that take more than maxInline characters are printed below their record,
@@ -140,7 +141,7 @@ const maxInline, maxBelow = 36, 20
 // keep retains its empty fields, because they show that a field was cleared.
 func (p *recordPrinter) shown(r *savepoint.AnyRecord) any {
 	fields, ok := r.Event.(map[string]any)
-	if !ok || p.wide || p.table.fold {
+	if !ok || p.wide || p.table.Fold {
 		return r.Event
 	}
 	said := make(map[string]any, len(fields))
@@ -179,13 +180,13 @@ func (p *recordPrinter) problem(r *savepoint.AnyRecord, err error) {
 		p.json()
 		return
 	}
-	p.table.styled(red, "! "+text)
+	p.table.StyledRow(Red, "! "+text)
 }
 
 // end prints the buffered rows. It returns an error with the number of unreadable records, if there
 // were any.
 func (p *recordPrinter) end() error {
-	p.table.flush()
+	p.table.Flush()
 	if p.c.json && !p.lines {
 		p.list.end()
 	}
@@ -193,10 +194,10 @@ func (p *recordPrinter) end() error {
 		p.c.note("no matching records")
 	}
 	if p.unknown != nil {
-		p.c.note("some saves are shown as stored, not as changes: %s", printable(strings.TrimPrefix(p.unknown.Error(), "savepoint: ")))
+		p.c.note("some saves are shown as stored, not as changes: %s", Printable(strings.TrimPrefix(p.unknown.Error(), "savepoint: ")))
 	}
 	if p.lost > 0 {
-		return problemsf("%s cannot be read", count(p.lost, "record"))
+		return problemsf("%s cannot be read", Count(p.lost, "record"))
 	}
 	return nil
 }

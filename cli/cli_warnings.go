@@ -45,6 +45,6 @@ func (w *warnings) WithGroup(string) slog.Handler { return w }
 // repeatedly.
 func (c *call) warn(text string) {
 	if _, said := c.warned.LoadOrStore(text, true); !said {
-		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(printable(withoutSecrets(text))))
+		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(Printable(withoutSecrets(text))))
 	}
 }

@@ -6,25 +6,27 @@ import (
 	"runtime"
 )
 
-// A style is the parameter of the terminal control sequence that selects a text attribute.
-type style string
+// A Style is the parameter of the terminal control sequence that selects a text attribute.
+type Style string
 
+// The styles that the commands use.
 const (
-	bold style = "1"
-	red  style = "31"
-	cyan style = "36"
+	Bold Style = "1"
+	Red  Style = "31"
+	cyan Style = "36"
 )
 
-// A painter applies styles to strings. The zero painter leaves them unchanged.
-type painter struct{ colors bool }
+// A Painter applies styles to strings. The zero painter leaves them unchanged.
+type Painter struct{ colors bool }
 
-// painterFor returns the painter for a stream. It uses colors only on a terminal that supports
+// PainterFor returns the painter for a stream. It uses colors only on a terminal that supports
 // them, and only if NO_COLOR is not set (see no-color.org).
-func painterFor(stream any) painter {
-	return painter{isTerminal(stream) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" && runtime.GOOS != "windows"}
+func PainterFor(stream any) Painter {
+	return Painter{IsTerminal(stream) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" && runtime.GOOS != "windows"}
 }
 
-func (p painter) paint(s style, text string) string {
+// Paint returns text in the style s.
+func (p Painter) Paint(s Style, text string) string {
 	if !p.colors || s == "" || text == "" {
 		return text
 	}
@@ -33,10 +35,10 @@ func (p painter) paint(s style, text string) string {
 
 var fieldName = regexp.MustCompile(`(?m)^ *"(?:[^"\\]|\\.)*":`)
 
-// fields colors the field names in the output of pretty.
-func (p painter) fields(doc []byte) []byte {
+// PaintKeys colors the field names in the output of Pretty.
+func (p Painter) PaintKeys(doc []byte) []byte {
 	if !p.colors {
 		return doc
 	}
-	return fieldName.ReplaceAllFunc(doc, func(b []byte) []byte { return []byte(p.paint(cyan, string(b))) })
+	return fieldName.ReplaceAllFunc(doc, func(b []byte) []byte { return []byte(p.Paint(cyan, string(b))) })
 }

@@ -2,20 +2,23 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"unicode/utf8"
 )
 
-// columns prints rows with aligned columns. It buffers the first rows to determine the widths. A
+// A Table prints rows with aligned columns. It buffers the first rows to determine the widths. A
 // row with a single cell is not aligned and does not affect the widths.
-type columns struct {
-	c     *call
-	right string // the alignment of each column, l or r; the default is l
-	cut   int    // the maximum line length; 0 means no limit
-	fold  bool   // wrap long lines instead of truncating them
-	// events means that the last cell of each row is an event. Part of the event is then shown even
-	// if long IDs or actors fill the line; see minEvent.
-	events bool
+type Table struct {
+	Out     io.Writer
+	Painter Painter
+
+	Align string // the alignment of each column, l or r; the default is l
+	Cut   int    // the maximum line length; 0 means no limit
+	Fold  bool   // wrap long lines instead of truncating them
+	// Events means that the last cell of each row is an event. Part of the event is then shown even
+	// if long IDs or actors fill the line; see MinEvent.
+	Events bool
 
 	held   []tableRow
 	bytes  int // the size of held
@@ -23,40 +26,40 @@ type columns struct {
 }
 
 type tableRow struct {
-	style style
+	style Style
 	cells []string
 }
 
 // Rows are buffered until one of these limits is reached.
 const (
-	maxHeldRows  = 100
+	MaxHeldRows  = 100
 	maxHeldBytes = 1 << 20
 )
 
-// These limits apply if columns.events is set. A cell with more than maxAligned characters does not
-// widen its column. A line that is truncated keeps room for minEvent characters of its last cell.
-const maxAligned, minEvent = 24, 24
+// These limits apply if Table.Events is set. A cell with more than maxAligned characters does not
+// widen its column. A line that is truncated keeps room for MinEvent characters of its last cell.
+const maxAligned, MinEvent = 24, 24
 
-// row adds a row.
-func (t *columns) row(cells ...string) { t.styled("", cells...) }
+// Row adds a row.
+func (t *Table) Row(cells ...string) { t.StyledRow("", cells...) }
 
-// head adds a header row.
-func (t *columns) head(cells ...string) { t.styled(bold, cells...) }
+// Header adds a header row.
+func (t *Table) Header(cells ...string) { t.StyledRow(Bold, cells...) }
 
-// styled adds a row with a style. It replaces characters that could move the terminal's cursor.
-func (t *columns) styled(s style, cells ...string) {
+// StyledRow adds a row with a style. It replaces characters that could move the terminal's cursor.
+func (t *Table) StyledRow(s Style, cells ...string) {
 	for i := range cells {
-		cells[i] = printable(cells[i])
+		cells[i] = Printable(cells[i])
 		t.bytes += len(cells[i])
 	}
 	t.held = append(t.held, tableRow{s, cells})
-	if len(t.held) >= maxHeldRows || t.bytes >= maxHeldBytes || t.widths != nil {
-		t.flush()
+	if len(t.held) >= MaxHeldRows || t.bytes >= maxHeldBytes || t.widths != nil {
+		t.Flush()
 	}
 }
 
-// flush prints the buffered rows.
-func (t *columns) flush() {
+// Flush prints the buffered rows.
+func (t *Table) Flush() {
 	for _, r := range t.held {
 		for i, cell := range r.cells {
 			if len(r.cells) == 1 {
@@ -65,20 +68,20 @@ func (t *columns) flush() {
 			if i == len(t.widths) {
 				t.widths = append(t.widths, 0)
 			}
-			if n := utf8.RuneCountInString(cell); !t.events || n <= maxAligned {
+			if n := utf8.RuneCountInString(cell); !t.Events || n <= maxAligned {
 				t.widths[i] = max(t.widths[i], n)
 			}
 		}
 	}
 	for _, r := range t.held {
 		var line strings.Builder
-		cut := t.cut
+		cut := t.Cut
 		for i, cell := range r.cells {
 			pad := ""
 			if len(r.cells) > 1 {
 				pad = strings.Repeat(" ", max(0, t.widths[i]-utf8.RuneCountInString(cell)))
 			}
-			if i < len(t.right) && t.right[i] == 'r' {
+			if i < len(t.Align) && t.Align[i] == 'r' {
 				cell = pad + cell
 			} else {
 				cell += pad
@@ -86,21 +89,21 @@ func (t *columns) flush() {
 			if i > 0 {
 				line.WriteString("  ")
 			}
-			if t.events && cut > 0 && i > 0 && i == len(r.cells)-1 {
-				cut = max(cut, utf8.RuneCountInString(line.String())+minEvent)
+			if t.Events && cut > 0 && i > 0 && i == len(r.cells)-1 {
+				cut = max(cut, utf8.RuneCountInString(line.String())+MinEvent)
 			}
 			line.WriteString(cell)
 		}
 		text := strings.TrimRight(line.String(), " ")
-		for t.fold && utf8.RuneCountInString(text) > t.cut {
-			part := string([]rune(text)[:t.cut])
-			if at := strings.LastIndexByte(part, ','); at > t.cut/2 {
+		for t.Fold && utf8.RuneCountInString(text) > t.Cut {
+			part := string([]rune(text)[:t.Cut])
+			if at := strings.LastIndexByte(part, ','); at > t.Cut/2 {
 				part = part[:at+1]
 			}
-			fmt.Fprintln(t.c.out, t.c.paint(r.style, part))
+			fmt.Fprintln(t.Out, t.Painter.Paint(r.style, part))
 			text = "    " + text[len(part):]
 		}
-		fmt.Fprintln(t.c.out, t.c.paint(r.style, shorten(text, cut)))
+		fmt.Fprintln(t.Out, t.Painter.Paint(r.style, Shorten(text, cut)))
 	}
 	clear(t.held)
 	t.held, t.bytes = t.held[:0], 0

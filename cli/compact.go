@@ -42,8 +42,8 @@ Requires your kind's Go types; those of package document are built in.`,
 				if c.json {
 					c.printJSON(rep)
 				} else {
-					fmt.Fprintf(c.out, "%s moved, %s; the log of %s/%s begins after record %d\n", count(rep.Records, "record"), size(rep.Bytes),
-						printable(rep.Kind), printable(rep.ID), rep.Base)
+					fmt.Fprintf(c.out, "%s moved, %s; the log of %s/%s begins after record %d\n", Count(rep.Records, "record"), Size(rep.Bytes),
+						Printable(rep.Kind), Printable(rep.ID), rep.Base)
 				}
 				return nil
 			})

@@ -119,13 +119,13 @@ type copied struct {
 }
 
 func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Target) error {
-	c, done := o.c, progress{noun: "machine"}
+	c, done := o.c, Progress{Noun: "machine"}
 	run := transfer.Copy
 	if o.overwrite {
 		run = transfer.Overwrite
 	}
-	stop := done.show(c)
-	rep, err := run(ctx, from, to, func(r transfer.Report) { done.set(r.Copied+r.Same+r.Changed, r.Machines) })
+	stop := done.Show(c.stderr)
+	rep, err := run(ctx, from, to, func(r transfer.Report) { done.Set(r.Copied+r.Same+r.Changed, r.Machines) })
 	stop()
 	if err != nil {
 		if !errors.Is(err, transfer.ErrNotCopy) {
@@ -136,7 +136,7 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 	var found error
 	var digest string
 	if rep.Changed > 0 {
-		found = problemsf("%s changed during the copy: run the same command again when no server is using the source", count(rep.Changed, "machine"))
+		found = problemsf("%s changed during the copy: run the same command again when no server is using the source", Count(rep.Changed, "machine"))
 	} else {
 		want, have, err := o.digests(ctx, from, to, rep.Machines)
 		switch {
@@ -152,7 +152,7 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 		c.printJSON(copied{rep, digest})
 		return found
 	}
-	fmt.Fprintf(c.out, "copied %s of %s with %s and %s, removed %s\n", thousands(rep.Copied), count(rep.Machines, "machine"), count(rep.Records, "record"), count(rep.Snapshots, "snapshot"), thousands(rep.Removed))
+	fmt.Fprintf(c.out, "copied %s of %s with %s and %s, removed %s\n", Thousands(rep.Copied), Count(rep.Machines, "machine"), Count(rep.Records, "record"), Count(rep.Snapshots, "snapshot"), Thousands(rep.Removed))
 	if digest != "" {
 		fmt.Fprintf(c.out, "both sides have the digest %s\n", digest)
 	}
@@ -162,9 +162,9 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 // digests computes a hash of the entire contents of each database: want for the source, and have
 // for the target.
 func (o *copier) digests(ctx context.Context, from, to transfer.Source, machines int64) (want, have string, err error) {
-	done := progress{noun: "machine"}
-	done.total.Store(2 * machines)
-	defer done.show(o.c)()
+	done := Progress{Noun: "machine"}
+	done.Total.Store(2 * machines)
+	defer done.Show(o.c.stderr)()
 	for _, side := range []struct {
 		name   string
 		source transfer.Source
@@ -182,12 +182,12 @@ func (o *copier) digests(ctx context.Context, from, to transfer.Source, machines
 // countedSource counts the machines that are loaded.
 type countedSource struct {
 	transfer.Source
-	read *progress
+	read *Progress
 }
 
 // Load implements engine.Engine.
 func (s countedSource) Load(ctx context.Context, machine string, r engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	defer s.read.done.Add(1)
+	defer s.read.Done.Add(1)
 	return s.Source.Load(ctx, machine, r, fn)
 }
 
@@ -230,7 +230,7 @@ func (o *copier) backupLive(ctx context.Context, file, to string) error {
 	if err != nil {
 		return fmt.Errorf("a server has %s open without savepoint.Options.Admin, so this command cannot ask the server for a copy: stop the server, or copy a backup: %w", file, err)
 	}
-	defer newFile(to, 0).show(o.c)()
+	defer newFile(to, 0).Show(o.c.stderr)()
 	_, err = live.Backup(ctx, to, engine.BackupOptions{Temporary: true})
 	return errors.Join(err, live.Close())
 }

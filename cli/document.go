@@ -11,13 +11,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/display"
 )
 
-// pretty appends the document v to dst as indented JSON, keeping each value on one line if it fits.
+// Pretty appends the document v to dst as indented JSON, keeping each value on one line if it fits.
 // indent is the indentation of the current line, and used is the number of columns that the line
 // already has.
-func pretty(dst []byte, v any, indent, used int) []byte {
+func Pretty(dst []byte, v any, indent, used int) []byte {
 	f := display.JSON{Wide: true}
 	one := f.Append(nil, v)
-	if used+len(one) < lineWidth {
+	if used+len(one) < Width {
 		return append(dst, one...)
 	}
 	inner := append([]byte("\n"), strings.Repeat(" ", indent+2)...)
@@ -32,7 +32,7 @@ func pretty(dst []byte, v any, indent, used int) []byte {
 		}
 		dst = append(dst, '[')
 		for i, e := range v {
-			dst = pretty(append(display.JSON{}.Comma(dst, i), inner...), e, indent+2, indent+2)
+			dst = Pretty(append(display.JSON{}.Comma(dst, i), inner...), e, indent+2, indent+2)
 		}
 		return append(append(dst, end...), ']')
 	case map[string]any:
@@ -61,7 +61,7 @@ func fillLines(dst []byte, list []any, indent, used int) []byte {
 		one := display.JSON{}.Append(nil, v)
 		switch {
 		case i == 0:
-		case used+2+len(one) < lineWidth:
+		case used+2+len(one) < Width:
 			dst, used = append(dst, ", "...), used+2
 		default:
 			dst = append(append(dst, ",\n"...), strings.Repeat(" ", indent+2)...)
@@ -80,7 +80,7 @@ func prettyFields[K string | int64](dst []byte, m map[K]any, indent int, text fu
 		dst = append(display.JSON{}.Comma(dst, i), inner...)
 		from := len(dst)
 		dst = f.Key(dst, text(k))
-		dst = pretty(dst, m[k], indent+2, indent+2+len(dst)-from)
+		dst = Pretty(dst, m[k], indent+2, indent+2+len(dst)-from)
 	}
 	return append(append(dst, inner[:len(inner)-2]...), '}')
 }

@@ -12,21 +12,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/display"
 )
 
-// TestPretty checks that pretty wraps a document to the line width without changing its value.
+// TestPretty checks that Pretty wraps a document to the line width without changing its value.
 func TestPretty(t *testing.T) {
 	numbers := []any{}
 	for i := range 100 {
 		numbers = append(numbers, int64(i*1000))
 	}
 	doc := map[string]any{"numbers": numbers, "short": map[string]any{"a": int64(1)}, "by number": map[int64]any{1: strings.Repeat("x", 70), 2: []any{map[string]any{"a": numbers}}}}
-	text := string(pretty(nil, doc, 0, 0))
+	text := string(Pretty(nil, doc, 0, 0))
 	for line := range strings.Lines(text) {
-		assert.LessOrEqual(t, utf8.RuneCountInString(line), lineWidth+10, line)
+		assert.LessOrEqual(t, utf8.RuneCountInString(line), Width+10, line)
 	}
 	assert.Contains(t, text, `  "short": {"a": 1}`)
-	back, err := parseDocument([]byte(text))
+	back, err := ParseDocument([]byte(text))
 	require.NoError(t, err)
-	want, err := parseDocument(display.JSON{}.Append(nil, doc))
+	want, err := ParseDocument(display.JSON{}.Append(nil, doc))
 	require.NoError(t, err)
 	assert.True(t, codec.Equal(want, back), text)
 }

@@ -33,12 +33,16 @@ func appendEscaped(dst, text []byte) []byte {
 	return append(dst, text[start:]...)
 }
 
-// An escaper applies appendEscaped to the output of every command.
+// An escaper applies appendEscaped to a stream.
 type escaper struct {
 	w       io.Writer
 	partial []byte // the start of a character that the next write completes
 	buf     []byte
 }
+
+// NewEscaper returns a writer that passes its input to w, but writes C1 and bidirectional control
+// characters as \uXXXX. Inside a JSON string, this does not change the value.
+func NewEscaper(w io.Writer) io.Writer { return &escaper{w: w} }
 
 func (e *escaper) Write(p []byte) (int, error) {
 	text := p
@@ -58,8 +62,8 @@ func (e *escaper) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// printable makes s safe to print on one line.
-func printable(s string) string {
+// Printable makes s safe to print on one line.
+func Printable(s string) string {
 	if strings.ContainsFunc(s, misleads) {
 		s = string(appendEscaped(nil, []byte(s)))
 	}
@@ -74,11 +78,11 @@ func printable(s string) string {
 	}, s)
 }
 
-// printableLines is like printable, but keeps line breaks.
-func printableLines(s string) string {
+// PrintableLines is like Printable, but keeps line breaks.
+func PrintableLines(s string) string {
 	lines := strings.Split(s, "\n")
 	for i := range lines {
-		lines[i] = printable(lines[i])
+		lines[i] = Printable(lines[i])
 	}
 	return strings.Join(lines, "\n")
 }

@@ -74,19 +74,19 @@ func (c *call) printExpiry(all []report.Expiring) {
 	}
 	purged, segments, snapshots, later := 0, 0, 0, false
 	for _, m := range all {
-		what := count(m.Snapshots, "snapshot")
+		what := Count(m.Snapshots, "snapshot")
 		if m.Purged {
 			what = "the machine"
 			purged++
 		}
-		what += " and " + count(m.Segments, "archived segment")
+		what += " and " + Count(m.Segments, "archived segment")
 		if m.Later {
 			what += " (later)"
 		}
 		segments, snapshots, later = segments+m.Segments, snapshots+m.Snapshots, later || m.Later
-		fmt.Fprintf(c.out, "%s/%s: %s\n", printable(m.Kind), printable(m.ID), what)
+		fmt.Fprintf(c.out, "%s/%s: %s\n", Printable(m.Kind), Printable(m.ID), what)
 	}
-	fmt.Fprintf(c.out, "%s, %s and %s would be deleted\n", count(purged, "machine"), count(segments, "archived segment"), count(snapshots, "snapshot"))
+	fmt.Fprintf(c.out, "%s, %s and %s would be deleted\n", Count(purged, "machine"), Count(segments, "archived segment"), Count(snapshots, "snapshot"))
 	if later {
 		fmt.Fprintln(c.out, "later: once retention has measured that age, which it does only while a server\nruns with one of its limits")
 	}

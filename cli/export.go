@@ -25,7 +25,7 @@ import (
 )
 
 func exportCommand() *command {
-	e := exporter{records: progress{noun: "record"}}
+	e := exporter{records: Progress{Noun: "record"}}
 	return &command{name: "export", args: "<file.db> [machine...]", group: groupBackup, summary: "export records as JSON lines", opens: true, plain: true,
 		text: `
 Print the records of all machines, or of the given ones, as JSON lines, one
@@ -51,7 +51,7 @@ that "import" can detect a truncated export.`,
 				}
 				stop := func() {}
 				if !c.terminal { // if stdout is a terminal, progress would mix with the records
-					stop = e.records.show(c)
+					stop = e.records.Show(c.stderr)
 				}
 				err := e.run(ctx)
 				stop()
@@ -60,13 +60,13 @@ that "import" can detect a truncated export.`,
 					c.note("%s", gap)
 				}
 				if n := e.begun.Load(); err == nil && n > 0 {
-					c.note("the first records of %s are no longer in the database, and were not exported: %s", count(n, "machine"), archivedHelp)
+					c.note("the first records of %s are no longer in the database, and were not exported: %s", Count(n, "machine"), archivedHelp)
 				}
 				if err == nil {
 					e.noteReaders(ctx)
 				}
 				if lost := e.lost.Load(); err == nil && lost > 0 {
-					err = problemsf("omitted %s that could not be read", count(lost, "record"))
+					err = problemsf("omitted %s that could not be read", Count(lost, "record"))
 				}
 				return err
 			})
@@ -78,7 +78,7 @@ type exporter struct {
 	c       *call
 	d       *database
 	kind    string
-	records progress
+	records Progress
 	lost    atomic.Int64
 	begun   atomic.Int64 // machines whose log does not begin with the first record
 
@@ -96,7 +96,7 @@ type exporter struct {
 func (e *exporter) begin(ctx context.Context) (err error) {
 	e.last, err = lastPosition(ctx, e.d)
 	if err == nil && len(e.c.args) == 1 && e.kind == "" {
-		e.records.total.Store(int64(e.last))
+		e.records.Total.Store(int64(e.last))
 	}
 	if e.d.live == nil {
 		e.last = engine.All
@@ -110,7 +110,7 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 	e.versions, e.renamed = map[string]uint64{}, map[string]string{}
 	for _, k := range kinds {
 		for v := range k.Versions {
-			e.versions[k.Name] = max(e.versions[k.Name], packVersion(v))
+			e.versions[k.Name] = max(e.versions[k.Name], PackVersion(v))
 		}
 	}
 	for _, k := range e.c.kinds {
@@ -120,7 +120,7 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 			e.renamed[note.StoredAs], names = names[0], append(names, note.StoredAs)
 		}
 		for _, name := range names {
-			e.versions[name] = packVersion(k.version())
+			e.versions[name] = PackVersion(k.version())
 		}
 	}
 	return nil
@@ -130,7 +130,7 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 func (e *exporter) noteGap(h *savepoint.Head, format string, args ...any) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.gaps = append(e.gaps, printable(h.Kind+"/"+h.ID)+": "+fmt.Sprintf(format, args...))
+	e.gaps = append(e.gaps, Printable(h.Kind+"/"+h.ID)+": "+fmt.Sprintf(format, args...))
 }
 
 // archivedHelp is the advice about records that precede the start of a log.
@@ -178,11 +178,11 @@ func (e *exporter) run(ctx context.Context) error {
 		close(queue)
 	}()
 	var failed error
-	out := markingWriter{out: e.c.out}
+	out := Writer{Out: e.c.out}
 	for batch := range queue {
 		for piece := range batch.pieces {
 			if failed == nil {
-				failed = out.write(piece)
+				failed = out.WriteLines(piece)
 			}
 			if failed != nil {
 				cancel(failed)
@@ -196,7 +196,7 @@ func (e *exporter) run(ctx context.Context) error {
 	if err := <-listed; failed == nil {
 		failed = err
 	}
-	return cmp.Or(failed, out.end(failed == nil, e.lost.Load()))
+	return cmp.Or(failed, out.End(failed == nil, e.lost.Load()))
 }
 
 // list splits the machines into batches, reads each batch in its own goroutine, and queues their
@@ -399,7 +399,7 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[strin
 		more["keys"] = keys
 	}
 	return p.line(&savepoint.AnyRecord{Meta: savepoint.Meta{Kind: h.Kind, ID: h.ID, Seq: s.Seq, Time: timeOf(s.Updated), Name: record.Replaced, To: s.Phase,
-		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: baseReason, Tags: s.Tags}, Event: doc}, append(fields, lineField{"snapshot", more})...)
+		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: BaseReason, Tags: s.Tags}, Event: doc}, append(fields, lineField{"snapshot", more})...)
 }
 
 // snapshot prints a line for the snapshot that follows a record, if an import needs one. The
@@ -410,7 +410,7 @@ func (p *printer) snapshot(h *savepoint.Head, s *record.Snapshot, other bool) er
 	if !other && len(s.Tags) == 0 {
 		return nil
 	}
-	r := &savepoint.AnyRecord{Meta: savepoint.Meta{Kind: h.Kind, ID: h.ID, Seq: s.Seq, Time: timeOf(s.Time), Name: snapshotName, Reason: s.Reason, Tags: s.Tags}}
+	r := &savepoint.AnyRecord{Meta: savepoint.Meta{Kind: h.Kind, ID: h.ID, Seq: s.Seq, Time: timeOf(s.Time), Name: SnapshotName, Reason: s.Reason, Tags: s.Tags}}
 	if !other {
 		return p.line(r)
 	}
@@ -430,7 +430,7 @@ func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, field
 		return nil, nil, err
 	}
 	if record.IsStateTail(one.State) {
-		fields = []lineField{{tailField, true}}
+		fields = []lineField{{TailField, true}}
 	}
 	doc, _ = statedoc.Document(one.State) // nil if it is corrupt
 	return doc, fields, err

@@ -16,64 +16,65 @@ import (
 
 // These values identify the lines of an export that are not records.
 const (
-	baseReason   = record.SnapshotBase // the reason of a _replaced line that holds the base of a log
-	snapshotName = "_snapshot"         // the event name of a record's snapshot
+	BaseReason   = record.SnapshotBase // the reason of a _replaced line that holds the base of a log
+	SnapshotName = "_snapshot"         // the event name of a record's snapshot
 )
 
-// tailField is the name of a field that is true if the line's data is a [record.StateTail] rather
+// TailField is the name of a field that is true if the line's data is a [record.StateTail] rather
 // than an ordinary state or event.
-const tailField = "tail"
+const TailField = "tail"
 
-// afterGapField is the name of a field that is true on the lines whose state an import cannot
+// AfterGapField is the name of a field that is true on the lines whose state an import cannot
 // compute by replay. These are the lines that follow a range of missing records, up to the next
 // snapshot, and the lines of a nondeterministic event and its snapshot. See bridge.Record.AfterGap.
-const afterGapField = "after_gap"
+const AfterGapField = "after_gap"
 
-var origins = []savepoint.Origin{savepoint.OriginUser, savepoint.OriginSystem, savepoint.OriginTimeout, savepoint.OriginRecovery, savepoint.OriginAdmin}
+// Origins lists the values of the field "origin".
+var Origins = []savepoint.Origin{savepoint.OriginUser, savepoint.OriginSystem, savepoint.OriginTimeout, savepoint.OriginRecovery, savepoint.OriginAdmin}
 
 // lineFields maps each field of a line to the function that sets it.
-var lineFields = map[string]func(*importedLine, any) error{
-	"kind":          textField(func(l *importedLine) *string { return &l.kind }),
-	"id":            textField(func(l *importedLine) *string { return &l.id }),
-	"event":         textField(func(l *importedLine) *string { return &l.Name }),
-	"from":          textField(func(l *importedLine) *string { return &l.From }),
-	"to":            textField(func(l *importedLine) *string { return &l.To }),
-	"actor":         textField(func(l *importedLine) *string { return &l.Actor }),
-	"reason":        textField(func(l *importedLine) *string { return &l.Reason }),
-	"because":       textField(func(l *importedLine) *string { return &l.Because }),
-	"key":           textField(func(l *importedLine) *string { return &l.Key }),
-	"cause":         textField(func(l *importedLine) *string { return &l.Cause }),
-	"correlation":   textField(func(l *importedLine) *string { return &l.Correlation }),
-	"revision_name": textField(func(l *importedLine) *string { return &l.RevisionName }),
-	"error":         textField(func(l *importedLine) *string { return &l.Error }),
-	"report":        textField(func(l *importedLine) *string { return &l.Report }),
-	"seq":           numberField(func(l *importedLine) *uint64 { return &l.Seq }),
-	"pos":           func(l *importedLine, _ any) error { l.placed = true; return nil }, // the record gets a new position
-	"revision":      numberField(func(l *importedLine) *uint64 { return &l.Revision }),
-	"marked":        numberField(func(l *importedLine) *uint64 { return &l.Mark }),
-	"data":          func(l *importedLine, v any) error { l.event = v; return nil },
-	"initial":       func(l *importedLine, v any) error { l.first = v; return nil },
+var lineFields = map[string]func(*Line, any) error{
+	"kind":          textField(func(l *Line) *string { return &l.Kind }),
+	"id":            textField(func(l *Line) *string { return &l.ID }),
+	"event":         textField(func(l *Line) *string { return &l.Name }),
+	"from":          textField(func(l *Line) *string { return &l.From }),
+	"to":            textField(func(l *Line) *string { return &l.To }),
+	"actor":         textField(func(l *Line) *string { return &l.Actor }),
+	"reason":        textField(func(l *Line) *string { return &l.Reason }),
+	"because":       textField(func(l *Line) *string { return &l.Because }),
+	"key":           textField(func(l *Line) *string { return &l.Key }),
+	"cause":         textField(func(l *Line) *string { return &l.Cause }),
+	"correlation":   textField(func(l *Line) *string { return &l.Correlation }),
+	"revision_name": textField(func(l *Line) *string { return &l.RevisionName }),
+	"error":         textField(func(l *Line) *string { return &l.Error }),
+	"report":        textField(func(l *Line) *string { return &l.Report }),
+	"seq":           numberField(func(l *Line) *uint64 { return &l.Seq }),
+	"pos":           func(l *Line, _ any) error { l.placed = true; return nil }, // the record gets a new position
+	"revision":      numberField(func(l *Line) *uint64 { return &l.Revision }),
+	"marked":        numberField(func(l *Line) *uint64 { return &l.Mark }),
+	"data":          func(l *Line, v any) error { l.EventDoc = v; return nil },
+	"initial":       func(l *Line, v any) error { l.FirstDoc = v; return nil },
 	"snapshot":      snapshotField,
-	tailField:       flagField(func(l *importedLine) *bool { return &l.tail }),
-	afterGapField:   flagField(func(l *importedLine) *bool { return &l.AfterGap }),
-	firstField:      flagField(func(l *importedLine) *bool { return &l.marks.first }),
-	continuesField:  flagField(func(l *importedLine) *bool { return &l.marks.continues }),
-	linesField:      numberField(func(l *importedLine) *uint64 { return &l.marks.lines }),
-	lostField:       numberField(func(l *importedLine) *uint64 { return &l.marks.lost }),
-	"joint":         flagField(func(l *importedLine) *bool { return &l.Joint }),
-	"unwalked":      flagField(func(l *importedLine) *bool { return &l.Unwalked }),
-	"postponed": func(l *importedLine, v any) (err error) {
+	TailField:       flagField(func(l *Line) *bool { return &l.tail }),
+	AfterGapField:   flagField(func(l *Line) *bool { return &l.AfterGap }),
+	firstField:      flagField(func(l *Line) *bool { return &l.marks.first }),
+	ContinuesField:  flagField(func(l *Line) *bool { return &l.marks.continues }),
+	linesField:      numberField(func(l *Line) *uint64 { return &l.marks.lines }),
+	lostField:       numberField(func(l *Line) *uint64 { return &l.marks.lost }),
+	"joint":         flagField(func(l *Line) *bool { return &l.Joint }),
+	"unwalked":      flagField(func(l *Line) *bool { return &l.Unwalked }),
+	"postponed": func(l *Line, v any) (err error) {
 		l.Postponed, err = durationIn(v)
 		return err
 	},
-	"time": func(l *importedLine, v any) (err error) {
+	"time": func(l *Line, v any) (err error) {
 		l.Time, err = microsIn(v)
-		l.timed = err == nil
+		l.Timed = err == nil
 		return err
 	},
-	"origin": func(l *importedLine, v any) error {
+	"origin": func(l *Line, v any) error {
 		var names []string
-		for _, o := range origins {
+		for _, o := range Origins {
 			names = append(names, o.String())
 			if o.String() == v {
 				l.Origin = uint8(o)
@@ -82,41 +83,41 @@ var lineFields = map[string]func(*importedLine, any) error{
 		}
 		return fmt.Errorf("is %v: use %s", v, strings.Join(names, ", "))
 	},
-	"version": func(l *importedLine, v any) (err error) {
+	"version": func(l *Line, v any) (err error) {
 		l.Version, err = versionIn(v)
 		return err
 	},
-	"tags": func(l *importedLine, v any) (err error) {
+	"tags": func(l *Line, v any) (err error) {
 		l.Tags, err = textsIn(v)
 		return err
 	},
-	"key_sum": func(l *importedLine, v any) (err error) {
+	"key_sum": func(l *Line, v any) (err error) {
 		l.KeySum, err = keySumIn(v)
-		l.summed = err == nil
+		l.Summed = err == nil
 		return err
 	},
-	"key_actor": func(l *importedLine, v any) (err error) {
+	"key_actor": func(l *Line, v any) (err error) {
 		l.KeyActor, err = keySumIn(v)
 		return err
 	},
-	"seed": func(l *importedLine, v any) (err error) {
+	"seed": func(l *Line, v any) (err error) {
 		l.Seed, err = base64.StdEncoding.DecodeString(fmt.Sprint(v))
 		return err
 	},
 }
 
-func textField(field func(*importedLine) *string) func(*importedLine, any) error {
-	return func(l *importedLine, v any) (err error) {
+func textField(field func(*Line) *string) func(*Line, any) error {
+	return func(l *Line, v any) (err error) {
 		*field(l), err = textIn(v)
 		return err
 	}
 }
 
-func flagField(field func(*importedLine) *bool) func(*importedLine, any) error {
-	return func(l *importedLine, v any) error {
+func flagField(field func(*Line) *bool) func(*Line, any) error {
+	return func(l *Line, v any) error {
 		var ok bool
 		if *field(l), ok = v.(bool); !ok {
-			return fmt.Errorf("is %v: use true or false", shortly(v))
+			return fmt.Errorf("is %v: use true or false", ShortValue(v))
 		}
 		return nil
 	}
@@ -127,7 +128,7 @@ func textIn(v any) (string, error) {
 	case string:
 		return v, nil
 	case bool, int64, uint64, float64:
-		return "", fmt.Errorf("is %v: put it in quotes", textOf(v))
+		return "", fmt.Errorf("is %v: put it in quotes", FormatValue(v))
 	}
 	return "", errors.New("must be a string")
 }
@@ -147,28 +148,28 @@ func textsIn(v any) (texts []string, err error) {
 	return texts, nil
 }
 
-func numberField(field func(*importedLine) *uint64) func(*importedLine, any) error {
-	return func(l *importedLine, v any) (err error) {
+func numberField(field func(*Line) *uint64) func(*Line, any) error {
+	return func(l *Line, v any) (err error) {
 		*field(l), err = numberIn(v)
 		return err
 	}
 }
 
 func numberIn(v any) (uint64, error) {
-	if f, ok := v.(float64); ok && isExactInteger(f) {
+	if f, ok := v.(float64); ok && IsExactInteger(f) {
 		v = int64(f)
 	}
 	if n, ok := v.(int64); ok && n >= 0 {
 		return uint64(n), nil
 	}
-	return 0, fmt.Errorf("is %v: use a non-negative integer, without quotes", shortly(v))
+	return 0, fmt.Errorf("is %v: use a non-negative integer, without quotes", ShortValue(v))
 }
 
 // keySumIn parses the value of a key_sum field, which export writes as a string of decimal digits.
 func keySumIn(v any) (uint64, error) {
 	sum, err := strconv.ParseUint(fmt.Sprint(v), 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("is %v: use the decimal number that export wrote", shortly(v))
+		return 0, fmt.Errorf("is %v: use the decimal number that export wrote", ShortValue(v))
 	}
 	return sum, nil
 }
@@ -178,15 +179,15 @@ func durationIn(v any) (int64, error) {
 	if n, ok := v.(int64); ok {
 		return n, nil
 	}
-	return 0, fmt.Errorf("is %v: use an integer number of microseconds, without quotes", shortly(v))
+	return 0, fmt.Errorf("is %v: use an integer number of microseconds, without quotes", ShortValue(v))
 }
 
 func microsIn(v any) (int64, error) {
-	text := textOf(v)
+	text := FormatValue(v)
 	t, err := parseStamp(text)
 	if err != nil {
 		t, err = timeparse.Logged(text, "", time.Now())
-		err = withFormatHelp(err)
+		err = WithFormatHelp(err)
 	}
 	if err == nil && !time.UnixMicro(t.UnixMicro()).Equal(t.Truncate(time.Microsecond)) {
 		err = fmt.Errorf("%v cannot be stored: use a time within 290,000 years of 1970", v)
@@ -200,14 +201,14 @@ func microsIn(v any) (int64, error) {
 func versionIn(v any) (uint64, error) {
 	var major, minor, patch uint16
 	if n, err := fmt.Sscanf(fmt.Sprint(v), "%d.%d.%d", &major, &minor, &patch); n != 3 || err != nil {
-		return 0, fmt.Errorf(`is %v: use a version such as "1.0.0"`, shortly(v))
+		return 0, fmt.Errorf(`is %v: use a version such as "1.0.0"`, ShortValue(v))
 	}
-	return packVersion(savepoint.V(major, minor, patch)), nil
+	return PackVersion(savepoint.V(major, minor, patch)), nil
 }
 
 // snapshotField parses the field "snapshot" of a line. The field holds the metadata of a snapshot
-// from the start of the log or earlier; see printer.state.
-func snapshotField(l *importedLine, v any) error {
+// from the start of the log or earlier.
+func snapshotField(l *Line, v any) error {
 	s := &record.Snapshot{}
 	fields, _ := v.(map[string]any)
 	var err error
@@ -269,6 +270,7 @@ func snapshotField(l *importedLine, v any) error {
 	return err
 }
 
-func packVersion(v savepoint.Version) uint64 {
+// PackVersion returns v in its stored form, as in Line.Version.
+func PackVersion(v savepoint.Version) uint64 {
 	return uint64(v.Major)<<32 | uint64(v.Minor)<<16 | uint64(v.Patch)
 }

@@ -46,9 +46,9 @@ state at an earlier point in time. The original is not changed.` + repairHelp,
 				} else {
 					phase := ""
 					if made.Phase != "" {
-						phase = ", " + printable(made.Phase)
+						phase = ", " + Printable(made.Phase)
 					}
-					fmt.Fprintf(c.out, "%s/%s is at record %d%s\n", printable(made.Kind), printable(made.ID), made.Seq, phase)
+					fmt.Fprintf(c.out, "%s/%s is at record %d%s\n", Printable(made.Kind), Printable(made.ID), made.Seq, phase)
 				}
 				return nil
 			})

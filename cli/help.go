@@ -81,10 +81,8 @@ func (c *call) usage(v *command) string {
 	return strings.TrimSpace(u + " " + v.args)
 }
 
-const (
-	flagWidth = 18 // the width of the column of flag names
-	lineWidth = 80
-)
+// flagWidth is the width of the column of flag names.
+const flagWidth = 18
 
 // flagTexts returns the help for a command's flags, with one or more lines for each.
 func (c *call) flagTexts(v *command) string {
@@ -98,7 +96,7 @@ func (c *call) flagTexts(v *command) string {
 		if f.DefValue != "" && f.DefValue != "false" && f.DefValue != "0" && f.DefValue != "0s" {
 			text += " (default " + f.DefValue + ")"
 		}
-		lines := wrap(text, lineWidth-flagWidth-3)
+		lines := Wrap(text, Width-flagWidth-3)
 		if len(name) > flagWidth {
 			fmt.Fprintf(&b, "  %s\n", name)
 			name = ""

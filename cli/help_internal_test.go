@@ -100,7 +100,7 @@ func TestManual(t *testing.T) {
 		c.printHelp(&text)
 		c.printCommand(&text, v)
 		for line := range strings.Lines(text.String()) {
-			assert.LessOrEqual(t, utf8.RuneCountInString(strings.TrimRight(line, "\n")), lineWidth, "%s: %s", v.name, line)
+			assert.LessOrEqual(t, utf8.RuneCountInString(strings.TrimRight(line, "\n")), Width, "%s: %s", v.name, line)
 		}
 		assert.Contains(t, examples[v.name], " "+v.name, "each command has a line in examples")
 		assert.Contains(t, groups, v.group, v.name)

@@ -68,23 +68,23 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 		return usageErrorf("-partial (for exports) and -map (for the logs of other programs) cannot be combined")
 	}
 	i := importer{c: c, names: map[machineName]bool{}}
-	exports := exportChecker{partial: partial}
-	read := func(in io.Reader, limits lineLimits) iter.Seq2[*importedLine, error] {
-		return exports.checked(exportedLines(in, limits))
+	exports := Checker{Partial: partial}
+	read := func(in io.Reader, limits Limits) iter.Seq2[*Line, error] {
+		return exports.Check(Lines(in, limits))
 	}
 	if mapPath != "" {
-		m, err := readMapping(mapPath)
+		m, err := ReadFile(mapPath)
 		if err != nil {
 			return err
 		}
-		var pass *mapper // the mapper of the latest pass
-		read = func(in io.Reader, limits lineLimits) iter.Seq2[*importedLine, error] {
-			pass = newMapper(m, c.kinds, limits)
-			return pass.lines(in)
+		var pass *Mapper // the mapper of the latest pass
+		read = func(in io.Reader, limits Limits) iter.Seq2[*Line, error] {
+			pass = NewMapper(m, c.mappedTypes(m.Kind), limits)
+			return pass.Lines(in)
 		}
 		defer func() {
 			if failed == nil && i.records > 0 {
-				pass.warn(c)
+				pass.Warn(c.note)
 			}
 		}()
 	}
@@ -96,7 +96,7 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 		}
 		defer f.Close()
 		if info, err := f.Stat(); err == nil {
-			i.read.total.Store(info.Size())
+			i.read.Total.Store(info.Size())
 		}
 		in = f
 	}
@@ -107,12 +107,12 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	for n, k := range c.kinds {
 		c.kinds[n] = k.importing()
 	}
-	source := func() iter.Seq2[*importedLine, error] {
-		buffered := bufio.NewReader(countedReader{io.NopCloser(in), &i.read.done})
+	source := func() iter.Seq2[*Line, error] {
+		buffered := bufio.NewReader(countedReader{io.NopCloser(in), &i.read.Done})
 		if err := rejectBinary(c, buffered, mapPath); err != nil {
-			return func(yield func(*importedLine, error) bool) { yield(&importedLine{}, err) }
+			return func(yield func(*Line, error) bool) { yield(&Line{}, err) }
 		}
-		return read(buffered, limitsOf(o))
+		return read(buffered, LimitsOf(o))
 	}
 	if mapPath != "" {
 		if err := i.rehearse(ctx, in, source); err != nil {
@@ -131,7 +131,7 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 		return nil
 	}
 	if i.lineErr != nil {
-		return i.line.failed(i.lineErr)
+		return i.line.WrapError(i.lineErr)
 	}
 	// A machine must stay in memory while its records have a version that the application cannot
 	// load.
@@ -142,7 +142,7 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	log := &warnings{c: c}
 	o.Logger = slog.New(log)
 	return c.writeWith(o, func(db *savepoint.DB) error {
-		stop := i.read.show(c)
+		stop := i.read.Show(c.stderr)
 		inFile := o.Engine == nil && db.Path() != savepoint.Memory
 		err := i.run(ctx, db, inFile)
 		if err == nil && i.line != nil {
@@ -156,11 +156,27 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 			i.print()
 		}
 		i.warnUnchecked()
-		if err == nil && exports.unmarked && !partial {
+		if err == nil && exports.Unmarked && !partial {
 			c.note("the export's first and last lines are not marked, so missing lines cannot be detected: either it was filtered or cut at both ends, or it comes from release 0.2.0 or earlier")
 		}
 		return err
 	})
+}
+
+// mappedTypes returns the types of the named kind. If the application lacks that kind, it returns
+// the types of package document.
+func (p *program) mappedTypes(kind string) Types {
+	types := Types{Of: typedKind[savepoint.Doc]{document.Kind(kind)}.typeOf}
+	var names []string
+	for _, k := range p.kinds {
+		if names = append(names, k.names()...); slices.Contains(k.names(), kind) {
+			types.Of = k.typeOf
+		}
+	}
+	if !slices.Contains(names, kind) {
+		types.NearKind = settings.Nearest(kind, names)
+	}
+	return types
 }
 
 // An importer appends records. It does not wait for each one, so that many are committed together.
@@ -168,14 +184,14 @@ type importer struct {
 	c     *call
 	db    *savepoint.DB
 	kinds map[string]machines
-	read  progress
+	read  Progress
 
 	snapshotOnly map[string]bool    // SnapshotOnly kinds that were registered with a strategy that keeps records
 	strategy     savepoint.Strategy // Options.Strategy during the import of an export
 
-	next    func() (*importedLine, error, bool)
-	line    *importedLine // the next one to import; nil at the end of the input
-	lineErr error         // why it cannot be imported
+	next    func() (*Line, error, bool)
+	line    *Line // the next one to import; nil at the end of the input
+	lineErr error // why it cannot be imported
 
 	names   map[machineName]bool             // all machines of the input
 	seen    map[machineName]*importedMachine // the machines of the current run
@@ -228,7 +244,7 @@ type existingRecord struct {
 // A waitingLine is a line whose record is not yet known to be durable.
 type waitingLine struct {
 	ack    *savepoint.Ack
-	line   *importedLine
+	line   *Line
 	counts bool // the line counts as a record
 }
 
@@ -245,7 +261,7 @@ func (i *importer) advance() { i.line, i.lineErr, _ = i.next() }
 // identified, because a database does not store which records were written together. The only safe
 // place to stop is therefore the end of the export.
 func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savepoint.Options) error {
-	from, records, drawn, unchecked := i.line.number, i.records, i.drawn, i.unchecked
+	from, records, drawn, unchecked := i.line.Number, i.records, i.drawn, i.unchecked
 	// An export of a kind under SnapshotOnly has records if the kind had another strategy before.
 	// They stay records until the machine's next write, as in the original.
 	i.snapshotOnly, i.strategy = map[string]bool{}, o.Strategy
@@ -281,7 +297,7 @@ func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) 
 		} else if earlier := i.settle(0); earlier != nil {
 			err = earlier
 		} else {
-			err = l.failed(err)
+			err = l.WrapError(err)
 		}
 		if err != nil {
 			return err
@@ -319,7 +335,7 @@ func (i *importer) unreadable() error {
 func (i *importer) settle(most int) error {
 	for len(i.waiting) > most {
 		if err := i.waiting[0].ack.Err(); err != nil {
-			err = i.waiting[0].line.failed(err)
+			err = i.waiting[0].line.WrapError(err)
 			i.waiting = nil
 			return err
 		}
@@ -331,7 +347,7 @@ func (i *importer) settle(most int) error {
 	return nil
 }
 
-func (i *importer) add(ctx context.Context, l *importedLine) error {
+func (i *importer) add(ctx context.Context, l *Line) error {
 	if l.Name == "" {
 		i.left++
 		return nil
@@ -341,19 +357,19 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 		return err
 	}
 	if l.History && !m.typed && l.Name[0] != '_' && !slices.Contains(m.events(), l.Name) {
-		return fmt.Errorf("%w %q (if the kind was renamed, list this name in Kind.FormerNames)", errNoTypes, l.kind)
+		return fmt.Errorf("%w %q (if the kind was renamed, list this name in Kind.FormerNames)", errNoTypes, l.Kind)
 	}
-	if l.auxiliary() && (l.Seq != m.line || m.at <= m.had) { // its record already existed
+	if l.IsAuxiliary() && (l.Seq != m.line || m.at <= m.had) { // its record already existed
 		return nil
 	}
-	if l.Seq > 0 && l.Seq <= m.line && (l.Name != snapshotName || l.Seq < m.line) {
+	if l.Seq > 0 && l.Seq <= m.line && (l.Name != SnapshotName || l.Seq < m.line) {
 		return i.again(ctx, m, l)
 	}
 	if err := i.place(ctx, m, l); err != nil {
 		return err
 	}
-	there := m.at <= m.latest && !l.auxiliary()
-	if there && l.Name == snapshotName && m.at == m.latest { // the latest record may or may not have its tags yet
+	there := m.at <= m.latest && !l.IsAuxiliary()
+	if there && l.Name == SnapshotName && m.at == m.latest { // the latest record may or may not have its tags yet
 		var err error
 		if _, there, err = i.snapshotDiffers(ctx, l, m.at); err != nil {
 			return err
@@ -367,8 +383,8 @@ func (i *importer) add(ctx context.Context, l *importedLine) error {
 }
 
 // machine returns the machine of a line.
-func (i *importer) machine(ctx context.Context, l *importedLine) (*importedMachine, error) {
-	name := machineName{l.kind, l.id}
+func (i *importer) machine(ctx context.Context, l *Line) (*importedMachine, error) {
+	name := machineName{l.Kind, l.ID}
 	if m := i.seen[name]; m != nil {
 		return m, nil
 	}
@@ -376,9 +392,9 @@ func (i *importer) machine(ctx context.Context, l *importedLine) (*importedMachi
 	if err != nil {
 		return nil, err
 	}
-	m := &importedMachine{machines: kind, id: l.id}
-	m.typed = slices.ContainsFunc(i.c.kinds, func(k registrar) bool { return slices.Contains(k.names(), l.kind) })
-	head, base, err := headOf(ctx, i.db, kind.named(), l.id)
+	m := &importedMachine{machines: kind, id: l.ID}
+	m.typed = slices.ContainsFunc(i.c.kinds, func(k registrar) bool { return slices.Contains(k.names(), l.Kind) })
+	head, base, err := headOf(ctx, i.db, kind.named(), l.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -389,8 +405,8 @@ func (i *importer) machine(ctx context.Context, l *importedLine) (*importedMachi
 }
 
 // kind returns the store for a line's kind, and registers the kind on first use.
-func (i *importer) kind(ctx context.Context, l *importedLine) (m machines, err error) {
-	name := l.kind
+func (i *importer) kind(ctx context.Context, l *Line) (m machines, err error) {
+	name := l.Kind
 	if m = i.kinds[name]; m != nil {
 		return m, nil
 	}
@@ -400,7 +416,7 @@ func (i *importer) kind(ctx context.Context, l *importedLine) (m machines, err e
 		if l.History && l.Version != 0 {
 			doc.Version = savepoint.V(record.SplitVersion(l.Version))
 		}
-		if l.holdsKeptGame() {
+		if holdsKeptGame(l) {
 			k, snapshotOnly := untypedKeep(name, doc.Version).keepingRecords(i.strategy)
 			if snapshotOnly {
 				i.snapshotOnly[name] = true
@@ -419,18 +435,18 @@ func (i *importer) kind(ctx context.Context, l *importedLine) (m machines, err e
 }
 
 // put appends the record of a line.
-func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine) error {
-	if err := l.encode(); err != nil {
+func (i *importer) put(ctx context.Context, m *importedMachine, l *Line) error {
+	if err := l.Encode(); err != nil {
 		return err
 	}
-	if !l.timed && !l.roughTime {
+	if !l.Timed && !l.RoughTime {
 		l.Time = time.Now().UnixMicro()
 	}
-	l.Mark = l.marked(m.at)
+	l.Mark = l.MarkAt(m.at)
 	l.After, l.Seq, l.Unknown = m.latest, m.at, m.unknown
 	l.Prunable = i.snapshotOnly[m.named()]
 	drew := l.Seed != nil || l.Version == 0 // a line without a version is not from an export
-	ack, err := bridge.Of(i.db).Put(ctx, m.named(), l.id, &l.Record)
+	ack, err := bridge.Of(i.db).Put(ctx, m.named(), l.ID, &l.Record)
 	if err != nil {
 		return i.explained(m, l, err)
 	}
@@ -439,17 +455,17 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *importedLine)
 	}
 	m.latest, m.unknown, i.changed = m.at, l.Unknown, true
 	m.exported = m.exported || l.History
-	if l.Name != snapshotName {
+	if l.Name != SnapshotName {
 		m.deleted = l.Name == record.Deleted || l.Snapshot != nil && l.Snapshot.Deleted
 	}
-	i.waiting = append(i.waiting, waitingLine{ack.(*savepoint.Ack), &importedLine{number: l.number}, !l.auxiliary()})
+	i.waiting = append(i.waiting, waitingLine{ack.(*savepoint.Ack), &Line{Number: l.Number}, !l.IsAuxiliary()})
 	return nil
 }
 
 // explained rewrites an error that matches ErrBadEvent if the usual advice for that error would
 // mislead. The usual advice is to run a binary that has the kind's types. That does not help if
 // this binary already has them, or if the event's name is mistyped.
-func (i *importer) explained(m *importedMachine, l *importedLine, err error) error {
+func (i *importer) explained(m *importedMachine, l *Line, err error) error {
 	if !errors.Is(err, savepoint.ErrBadEvent) {
 		return err
 	}
@@ -464,7 +480,7 @@ func (i *importer) explained(m *importedMachine, l *importedLine, err error) err
 	if near != "" {
 		near = " (did you mean " + near + "?)"
 	}
-	return fmt.Errorf("kind %q has no event %q%s; its events are %s", l.kind, l.Name, near, strings.Join(events, ", "))
+	return fmt.Errorf("kind %q has no event %q%s; its events are %s", l.Kind, l.Name, near, strings.Join(events, ", "))
 }
 
 func (i *importer) print() {
@@ -473,25 +489,25 @@ func (i *importer) print() {
 		c.printJSON(map[string]int{"machines": len(i.names), "records": i.records, "passed_over": i.passed, "left_out": i.left})
 		return
 	}
-	fmt.Fprintf(c.out, "%s of %s imported, %s already present\n", count(i.records, "record"), count(len(i.names), "machine"), thousands(i.passed))
+	fmt.Fprintf(c.out, "%s of %s imported, %s already present\n", Count(i.records, "record"), Count(len(i.names), "machine"), Thousands(i.passed))
 	if i.left > 0 {
-		fmt.Fprintf(c.out, "%s skipped by the mapping\n", count(i.left, "line"))
+		fmt.Fprintf(c.out, "%s skipped by the mapping\n", Count(i.left, "line"))
 	}
 	if i.drawn > 0 {
-		c.note("the input lacks the random seeds of %s, because an older release exported it; new seeds were generated", count(i.drawn, "record"))
+		c.note("the input lacks the random seeds of %s, because an older release exported it; new seeds were generated", Count(i.drawn, "record"))
 	}
 	if i.inexact > 0 {
-		c.note(`a null or a partial date of the input is missing from %s already present, probably because an older release imported them: to store it, remove those machines with "purge" and import them again`, count(i.inexact, "record"))
+		c.note(`a null or a partial date of the input is missing from %s already present, probably because an older release imported them: to store it, remove those machines with "purge" and import them again`, Count(i.inexact, "record"))
 	}
 	if i.unread > 0 {
-		c.note("%s could not be compared with the input, because that part of the log is no longer in the database: %s", count(i.unread, "record"), archivedHelp)
+		c.note("%s could not be compared with the input, because that part of the log is no longer in the database: %s", Count(i.unread, "record"), archivedHelp)
 	}
 }
 
 // rehearse is a dry run: it converts all lines of the input file without storing any, and then
 // rewinds the file. A faulty mapping therefore fails before any machine is created. rehearse does
 // nothing for a pipe, which can be read only once.
-func (i *importer) rehearse(ctx context.Context, in io.Reader, lines func() iter.Seq2[*importedLine, error]) error {
+func (i *importer) rehearse(ctx context.Context, in io.Reader, lines func() iter.Seq2[*Line, error]) error {
 	file, ok := in.(io.Seeker)
 	if !ok {
 		return nil
@@ -500,14 +516,14 @@ func (i *importer) rehearse(ctx context.Context, in io.Reader, lines func() iter
 	if err != nil { // a pipe
 		return nil
 	}
-	i.read.total.Store(2 * i.read.total.Load())
-	defer i.read.show(i.c)()
+	i.read.Total.Store(2 * i.read.Total.Load())
+	defer i.read.Show(i.c.stderr)()
 	for l, err := range lines() {
 		if err == nil {
 			err = ctx.Err()
 		}
 		if err != nil {
-			return l.failed(err)
+			return l.WrapError(err)
 		}
 	}
 	_, err = file.Seek(begin, io.SeekStart)

@@ -43,5 +43,5 @@ func shellWord(arg string) string {
 	if safeInShell.MatchString(arg) {
 		return arg
 	}
-	return "'" + strings.ReplaceAll(printable(arg), "'", `'\''`) + "'"
+	return "'" + strings.ReplaceAll(Printable(arg), "'", `'\''`) + "'"
 }

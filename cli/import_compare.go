@@ -18,10 +18,10 @@ import (
 )
 
 // compare returns an error if the record in the database differs from the line.
-func (i *importer) compare(ctx context.Context, m *importedMachine, l *importedLine) error {
+func (i *importer) compare(ctx context.Context, m *importedMachine, l *Line) error {
 	differs, known, err := i.differs(ctx, m, m.at, l)
 	if err == nil && !known {
-		if m.doubt == doubtOverlaps && l.timed && l.Time > max(m.created, m.updated) { // It may be new.
+		if m.doubt == doubtOverlaps && l.Timed && l.Time > max(m.created, m.updated) { // It may be new.
 			return m.errUnchecked()
 		}
 		i.unread++
@@ -41,22 +41,22 @@ func (i *importer) compare(ctx context.Context, m *importedMachine, l *importedL
 	if m.alike {
 		advice = "if the lines continue its log, add their times, or seq numbers that continue from it"
 	}
-	return fmt.Errorf("%w: %s/%s already exists with a different history: its record %d %s; %s", savepoint.ErrConflict, l.kind, l.id, m.at, differs, advice)
+	return fmt.Errorf("%w: %s/%s already exists with a different history: its record %d %s; %s", savepoint.ErrConflict, l.Kind, l.ID, m.at, differs, advice)
 }
 
 // differs describes how an existing record differs from the line, or returns "" if it does not.
 // known is false if the record is no longer in the database.
-func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, l *importedLine) (what string, known bool, err error) {
+func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, l *Line) (what string, known bool, err error) {
 	switch {
-	case l.Name == snapshotName:
+	case l.Name == SnapshotName:
 		return i.snapshotDiffers(ctx, l, seq)
 	case l.Snapshot != nil:
 		if what, known, err = i.snapshotDiffers(ctx, l, seq); err == nil && what == "" {
-			what = i.stateDiffers(ctx, m, seq, l.event)
+			what = i.stateDiffers(ctx, m, seq, l.EventDoc)
 		}
 		return what, known, err
-	case l.first != nil:
-		if what = i.stateDiffers(ctx, m, 0, l.first); what != "" {
+	case l.FirstDoc != nil:
+		if what = i.stateDiffers(ctx, m, 0, l.FirstDoc); what != "" {
 			return "starts from a different state, which " + what, true, nil
 		}
 	}
@@ -69,15 +69,15 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 			return i.c.reader(i.db).Stored(ctx, m.named(), r.Name, savepoint.V(record.SplitVersion(r.Version)), doc)
 		}
 		what = m.difference(l, r, text)
-		if what == "" && (l.roughTime && l.Time != r.Time || l.withoutNulls != nil && m.dataDifference(l.event, r, text) != "") {
+		if what == "" && (l.RoughTime && l.Time != r.Time || l.WithoutNulls != nil && m.dataDifference(l.EventDoc, r, text) != "") {
 			i.inexact++
 		}
 		return what, true, nil
 	}
-	if seq != m.had || !l.timed || !l.IsActivity() { // The head has only the time of the last activity.
+	if seq != m.had || !l.Timed || !l.IsActivity() { // The head has only the time of the last activity.
 		return "", false, nil
 	}
-	head, _, err := headOf(ctx, i.db, m.named(), l.id) // the kind keeps no records
+	head, _, err := headOf(ctx, i.db, m.named(), l.ID) // the kind keeps no records
 	if err == nil && head.Updated.UnixMicro() != l.Time {
 		what = "has the time " + exactly(head.Updated)
 	}
@@ -86,9 +86,9 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 
 // snapshotDiffers is like differs, but for a line that describes a snapshot rather than a record:
 // the base of the log, or a tagged snapshot. It compares only the snapshot's metadata.
-func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uint64) (what string, known bool, err error) {
-	tagged := l.Name == snapshotName
-	for s, err := range i.db.Snapshots(ctx, l.kind, l.id, savepoint.SnapshotRange{}) {
+func (i *importer) snapshotDiffers(ctx context.Context, l *Line, seq uint64) (what string, known bool, err error) {
+	tagged := l.Name == SnapshotName
+	for s, err := range i.db.Snapshots(ctx, l.Kind, l.ID, savepoint.SnapshotRange{}) {
 		if err != nil {
 			return "", false, err
 		}
@@ -104,7 +104,7 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *importedLine, seq uin
 			present          bool
 		}{
 			{"tags", fmt.Sprintf("%q", s.Tags), fmt.Sprintf("%q", l.Tags), true}, {"reason", reason, l.Reason, true}, {"to", s.Phase, l.To, l.To != ""},
-			{"version", s.Version.String(), versionText(l.Version), l.Version != 0}, {"time", timeText(at.UnixMicro()), timeText(l.Time), l.timed},
+			{"version", s.Version.String(), versionText(l.Version), l.Version != 0}, {"time", timeText(at.UnixMicro()), timeText(l.Time), l.Timed},
 		} {
 			if f.present && f.have != f.want {
 				return fmt.Sprintf("has a state with %s %s, not %s", f.name, f.have, f.want), true, nil
@@ -188,14 +188,14 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 }
 
 // matches reports whether the line l describes the existing record r, with no difference.
-func (m *importedMachine) matches(l *importedLine, r *existingRecord) bool {
+func (m *importedMachine) matches(l *Line, r *existingRecord) bool {
 	return m.difference(l, r, func(doc any) any { return doc }) == ""
 }
 
 // difference describes how a record differs from a line, or returns "" if it does not. text returns
 // the readable form of an event.
-func (m *importedMachine) difference(l *importedLine, r *existingRecord, text func(any) any) string {
-	if l.timed && r.Time != l.Time {
+func (m *importedMachine) difference(l *Line, r *existingRecord, text func(any) any) string {
+	if l.Timed && r.Time != l.Time {
 		return "has the time " + exactly(timeOf(r.Time))
 	}
 	if r.Name != l.Name {
@@ -209,17 +209,17 @@ func (m *importedMachine) difference(l *importedLine, r *existingRecord, text fu
 		{"actor", r.Actor, l.Actor, true}, {"origin", savepoint.Origin(r.Origin).String(), savepoint.Origin(l.Origin).String(), true},
 		{"reason", r.Reason, l.Reason, l.Reason != "" || l.Name != record.Replaced}, {"because", r.Because, l.Because, true},
 		{"cause", r.Cause, l.Cause, true}, {"correlation", r.Correlation, l.Correlation, true}, {"tags", fmt.Sprintf("%q", r.Tags), fmt.Sprintf("%q", l.Tags), true},
-		{"key", r.Key, l.Key, true}, {"key_sum", strconv.FormatUint(r.KeySum, 10), strconv.FormatUint(l.KeySum, 10), l.summed},
+		{"key", r.Key, l.Key, true}, {"key_sum", strconv.FormatUint(r.KeySum, 10), strconv.FormatUint(l.KeySum, 10), l.Summed},
 		{"revision", strconv.FormatUint(r.Revision, 10), strconv.FormatUint(l.Revision, 10), l.Revision != 0}, {"revision_name", r.RevisionName, l.RevisionName, l.RevisionName != ""},
-		{"marked", strconv.FormatUint(r.Mark, 10), strconv.FormatUint(l.marked(r.seq), 10), true},
+		{"marked", strconv.FormatUint(r.Mark, 10), strconv.FormatUint(l.MarkAt(r.seq), 10), true},
 		{"error", r.Error, l.Error, true}, {"report", r.Report, l.Report, true}, {"seed", string(r.Seed), string(l.Seed), l.Seed != nil},
 	} {
 		if f.present && f.have != f.want {
-			return fmt.Sprintf("has %s %q, not %q", f.name, shorten(f.have, 200), shorten(f.want, 200))
+			return fmt.Sprintf("has %s %q, not %q", f.name, Shorten(f.have, 200), Shorten(f.want, 200))
 		}
 	}
-	what := m.dataDifference(l.event, r, text)
-	if what != "" && l.withoutNulls != nil && m.dataDifference(l.withoutNulls(), r, text) == "" {
+	what := m.dataDifference(l.EventDoc, r, text)
+	if what != "" && l.WithoutNulls != nil && m.dataDifference(l.WithoutNulls(), r, text) == "" {
 		return ""
 	}
 	return what
@@ -250,5 +250,5 @@ func difference(have, want any, text func(any) any) string {
 	if len(lines) == 0 { // The line has text where bytes are stored.
 		lines = codec.Diff(have, want, 1)
 	}
-	return "has different data: " + shorten(lines[0], 200)
+	return "has different data: " + Shorten(lines[0], 200)
 }

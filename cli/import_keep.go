@@ -9,7 +9,9 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // checkGames checks the latest states of the games of package keep that an export has changed. The
@@ -38,7 +40,7 @@ func (i *importer) checkGames(ctx context.Context) error {
 		}
 	}
 	if doubtful > 0 {
-		i.c.note("%s may not load, except in the release that wrote the export: %s", count(doubtful, "game"), printable(first))
+		i.c.note("%s may not load, except in the release that wrote the export: %s", Count(doubtful, "game"), Printable(first))
 	}
 	return ctx.Err()
 }
@@ -56,4 +58,15 @@ func hasTypedState(ctx context.Context, db *savepoint.DB, kind string) bool {
 		return "", reflect.TypeFor[savepoint.Doc]()
 	}, nil)
 	return len(lost) > 0
+}
+
+// holdsKeptGame reports whether a line of an export has the state of a game of package keep.
+func holdsKeptGame(l *Line) bool {
+	return l.History && (l.Name == record.Replaced || l.Name == SnapshotName) && isKeptGame(l.EventDoc)
+}
+
+// isKeptGame reports whether a state is a game of package keep.
+func isKeptGame(state any) bool {
+	fields, _ := state.(map[string]any)
+	return fields[graph.MetaKey] != nil
 }

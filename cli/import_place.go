@@ -11,7 +11,7 @@ import (
 
 // place determines the seq that a line's record has, or will have, in the database, and stores it
 // in m.at.
-func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLine) (err error) {
+func (i *importer) place(ctx context.Context, m *importedMachine, l *Line) (err error) {
 	counted := l.Seq == 0
 	if counted {
 		l.Seq = m.line + 1
@@ -22,21 +22,21 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLin
 		at, err = i.counted(ctx, m, l)
 	case m.line == 0:
 		at, err = i.first(ctx, m, l)
-	case l.Name == snapshotName && l.Seq == m.line:
+	case l.Name == SnapshotName && l.Seq == m.line:
 		return nil
-	case l.Seq == m.line+1 || l.mapped:
+	case l.Seq == m.line+1 || l.Mapped:
 		at = m.at + 1
 	case l.Name != record.Replaced && !l.AfterGap && l.History:
 		err = fmt.Errorf("record %d of %s/%s follows record %d: lines of the export are missing or out of order; import it unchanged, or export it again",
-			l.Seq, l.kind, l.id, m.line)
+			l.Seq, l.Kind, l.ID, m.line)
 	case l.Name != record.Replaced && !l.AfterGap:
 		err = fmt.Errorf("record %d of %s/%s follows record %d: the records between them are missing; if they come later in the input, sort the lines by seq; if they are lost, remove seq from all of the machine's lines to import them in input order",
-			l.Seq, l.kind, l.id, m.line)
+			l.Seq, l.Kind, l.ID, m.line)
 	default: // after records that were lost or discarded
 		at = m.at + l.Seq - m.line
 	}
 	if err == nil {
-		m.line, m.at, m.last = l.Seq, at, l.number
+		m.line, m.at, m.last = l.Seq, at, l.Number
 	}
 	return err
 }
@@ -44,7 +44,7 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *importedLin
 // first returns the seq in the database for a machine's first line, if that line has a seq. The
 // result can differ from the line's own seq, because another program's log may be numbered from any
 // value.
-func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLine) (uint64, error) {
+func (i *importer) first(ctx context.Context, m *importedMachine, l *Line) (uint64, error) {
 	if l.Seq == 1 || l.Snapshot != nil || l.AfterGap {
 		return l.Seq, nil
 	}
@@ -57,37 +57,37 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *importedLin
 			return 1, nil
 		}
 	}
-	if l.mapped && l.Seq <= m.had+1 { // An earlier import may have stored this line as record 1.
+	if l.Mapped && l.Seq <= m.had+1 { // An earlier import may have stored this line as record 1.
 		r, err := i.recordAt(ctx, m, 1)
 		if err != nil {
 			return 0, err
 		}
-		if !r.original() && (!l.timed || l.Time == m.created) {
+		if !r.original() && (!l.Timed || l.Time == m.created) {
 			m.doubt = doubtContinues
 		}
 	}
 	switch {
 	case l.Seq <= m.had+1:
 		return l.Seq, nil
-	case l.mapped && m.had == 0:
+	case l.Mapped && m.had == 0:
 		return 1, nil
 	case l.History:
 		return 0, fmt.Errorf("this is record %d of %s/%s, but the database has %d of its records: the start of the export, or of this machine's lines, is missing; import the entire export, or its earlier part first",
-			l.Seq, l.kind, l.id, m.had)
+			l.Seq, l.Kind, l.ID, m.had)
 	}
 	return 0, fmt.Errorf("this is record %d of %s/%s, but the database has only %s of that machine: import the records in between first, or remove seq from the lines to renumber them",
-		l.Seq, l.kind, l.id, plural.Count(m.had, "record"))
+		l.Seq, l.Kind, l.ID, plural.Count(m.had, "record"))
 }
 
 // counted returns the seq in the database for a machine's first line, if the lines have no seqs.
 // The line may be new, because a log may be imported in parts. It may also repeat an existing
 // record, because the same part may be imported twice. counted assumes that a line with the same
 // time and content as an existing record repeats that record. Otherwise it decides by the time.
-func (i *importer) counted(ctx context.Context, m *importedMachine, l *importedLine) (uint64, error) {
-	if m.had == 0 || l.first != nil || l.Snapshot != nil {
+func (i *importer) counted(ctx context.Context, m *importedMachine, l *Line) (uint64, error) {
+	if m.had == 0 || l.FirstDoc != nil || l.Snapshot != nil {
 		return 1, nil
 	}
-	if !l.timed {
+	if !l.Timed {
 		m.alike = true
 		return 1, nil
 	}
@@ -149,14 +149,14 @@ func (i *importer) unsure() error {
 			m.last, short.kind, short.id, plural.Count(m.had, "record"), plural.Pick(m.had, "it", "some of them"), advice)
 	}
 	if alike > 0 {
-		i.c.note("the lines of %s were treated as duplicates of identical existing records, because no seq or time tells them apart: %s", count(alike, "machine"), advice)
+		i.c.note("the lines of %s were treated as duplicates of identical existing records, because no seq or time tells them apart: %s", Count(alike, "machine"), advice)
 	}
 	return nil
 }
 
 // again handles a line with the same seq as an earlier line of the machine. It is either a
 // duplicate, or a record from a different history.
-func (i *importer) again(ctx context.Context, m *importedMachine, l *importedLine) error {
+func (i *importer) again(ctx context.Context, m *importedMachine, l *Line) error {
 	if n := len(i.waiting); n > 0 {
 		if err := i.waiting[n-1].ack.Err(); err != nil {
 			return err
@@ -167,9 +167,9 @@ func (i *importer) again(ctx context.Context, m *importedMachine, l *importedLin
 	case err != nil:
 		return err
 	case !known:
-		return errTwice(l)
+		return l.SeqConflict()
 	case differs != "":
-		return fmt.Errorf("%w: record %d of %s/%s appears twice with different content: the earlier line %s: the input uses the same id for two different machines", savepoint.ErrConflict, l.Seq, l.kind, l.id, differs)
+		return fmt.Errorf("%w: record %d of %s/%s appears twice with different content: the earlier line %s: the input uses the same id for two different machines", savepoint.ErrConflict, l.Seq, l.Kind, l.ID, differs)
 	}
 	i.passed++
 	return nil

@@ -26,7 +26,7 @@ const (
 func (r *existingRecord) original() bool { return r != nil && r.Reason != record.Redacted }
 
 // putUnlessMisplaced appends the record of a line, unless its place in the log is unknown.
-func (i *importer) putUnlessMisplaced(ctx context.Context, m *importedMachine, l *importedLine) error {
+func (i *importer) putUnlessMisplaced(ctx context.Context, m *importedMachine, l *Line) error {
 	if m.doubt == doubtOverlaps {
 		return m.errUnchecked()
 	}
@@ -45,7 +45,7 @@ func (i *importer) warnUnchecked() {
 	}
 	m := i.unchecked[0]
 	i.c.note("the lines of %s were appended as new, starting with %s/%s after its record %d, but the earlier records could not be compared with them: if they were imported before, they are now stored twice, and the log must be imported into a new database",
-		count(len(i.unchecked), "machine"), m.named(), m.id, m.had)
+		Count(len(i.unchecked), "machine"), m.named(), m.id, m.had)
 }
 
 func (m *importedMachine) errUnchecked() error {

@@ -156,10 +156,10 @@ func inspectBackup(ctx context.Context, c *call, path, id string) (*backupInfo, 
 
 func (i *fileInfo) print(c *call) {
 	line := func(name, format string, args ...any) {
-		fmt.Fprintf(c.out, "%-9s %s\n", name, printable(fmt.Sprintf(format, args...)))
+		fmt.Fprintf(c.out, "%-9s %s\n", name, Printable(fmt.Sprintf(format, args...)))
 	}
 	u := &i.Usage
-	line("file", "%s: %s, %s free", i.Path, size(i.Bytes), size(u.FreePages*u.PageBytes))
+	line("file", "%s: %s, %s free", i.Path, Size(i.Bytes), Size(u.FreePages*u.PageBytes))
 	id := &i.Identity
 	by := "" // unknown for a file that salvage created
 	if id.Library != "" {
@@ -179,25 +179,25 @@ func (i *fileInfo) print(c *call) {
 	default:
 		line("killed", "opened %s and never closed", exactly(id.Left))
 	}
-	line("history", "%s, %s, latest record at position %s", i.History.ID, count(i.History.Openings, "opening"), thousands(i.History.Position))
-	line("journal", "%s only in the journal", count(u.Journal.Records, "record"))
+	line("history", "%s, %s, latest record at position %s", i.History.ID, Count(i.History.Openings, "opening"), Thousands(i.History.Position))
+	line("journal", "%s only in the journal", Count(u.Journal.Records, "record"))
 	if b := i.Backup; b != nil && b.Copies == 0 {
 		line("backups", "none in %s that can be restored: there is no full copy yet", cmp.Or(b.URL, b.Directory))
 	} else if b != nil {
-		line("backups", "%s in %s, restorable from %s to %s", count(b.Copies, "full copy"), cmp.Or(b.URL, b.Directory), stamp(b.Oldest), stamp(b.Newest))
+		line("backups", "%s in %s, restorable from %s to %s", Count(b.Copies, "full copy"), cmp.Or(b.URL, b.Directory), stamp(b.Oldest), stamp(b.Newest))
 	}
 
-	t := columns{c: c, right: "lrrl"}
+	t := c.table("lrrl")
 	fmt.Fprintln(c.out)
-	t.head("KIND", "MACHINES", "DELETED", "VERSIONS", "TYPES")
+	t.Header("KIND", "MACHINES", "DELETED", "VERSIONS", "TYPES")
 	for _, k := range i.Kinds {
 		types := "stored only"
 		if k.Types {
 			types = "known"
 		}
-		t.row(k.Name, thousands(k.Machines), thousands(k.Deleted), strings.Join(slices.Sorted(maps.Keys(k.Versions)), " "), types)
+		t.Row(k.Name, Thousands(k.Machines), Thousands(k.Deleted), strings.Join(slices.Sorted(maps.Keys(k.Versions)), " "), types)
 	}
-	t.flush()
+	t.Flush()
 	for _, k := range i.Kinds {
 		var phases []string
 		for _, phase := range slices.Sorted(maps.Keys(k.Phases)) {
@@ -206,46 +206,46 @@ func (i *fileInfo) print(c *call) {
 				name = "others"
 			}
 			if phase != "" {
-				phases = append(phases, fmt.Sprintf("%s %s", name, thousands(k.Phases[phase])))
+				phases = append(phases, fmt.Sprintf("%s %s", name, Thousands(k.Phases[phase])))
 			}
 		}
-		for _, text := range wrap(strings.Join(phases, ", "), lineWidth-len(k.Name)-3) {
+		for _, text := range Wrap(strings.Join(phases, ", "), Width-len(k.Name)-3) {
 			if text != "" {
-				fmt.Fprintf(c.out, "%s: %s\n", printable(k.Name), printable(text))
+				fmt.Fprintf(c.out, "%s: %s\n", Printable(k.Name), Printable(text))
 			}
 		}
 	}
 
 	if i.Server != nil {
-		t = columns{c: c, right: "lrrrr"}
+		t = c.table("lrrrr")
 		fmt.Fprintln(c.out)
-		t.head("CALL", "COUNT", "P50", "P99", "MAX")
+		t.Header("CALL", "COUNT", "P50", "P99", "MAX")
 		for _, name := range slices.Sorted(maps.Keys(i.Server.Stats.Operations)) {
 			l := i.Server.Stats.Operations[name]
-			t.row(name, thousands(l.Count), round(l.P50).String(), round(l.P99).String(), round(l.Max).String())
+			t.Row(name, Thousands(l.Count), Round(l.P50).String(), Round(l.P99).String(), Round(l.Max).String())
 		}
-		t.flush()
+		t.Flush()
 	}
 	printBuckets(c, u)
 }
 
 func printBuckets(c *call, u *engine.Usage) {
-	t := columns{c: c, right: "lrrr"}
+	t := c.table("lrrr")
 	fmt.Fprintln(c.out)
-	t.head("BUCKET", "ENTRIES", "VALUES", "PAGES")
+	t.Header("BUCKET", "ENTRIES", "VALUES", "PAGES")
 	for _, b := range u.Buckets {
-		t.row(b.Name, thousands(b.Entries), size(b.KeyBytes+b.ValueBytes), size(b.Pages*u.PageBytes))
+		t.Row(b.Name, Thousands(b.Entries), Size(b.KeyBytes+b.ValueBytes), Size(b.Pages*u.PageBytes))
 	}
 	if u.PageBytes > 0 { // with these rows, the table adds up to the file size
-		t.row("(free pages)", "", "", size(u.FreePages*u.PageBytes))
-		t.row("(header and lists)", "", "", size(u.SystemPages*u.PageBytes))
+		t.Row("(free pages)", "", "", Size(u.FreePages*u.PageBytes))
+		t.Row("(header and lists)", "", "", Size(u.SystemPages*u.PageBytes))
 		if reserved := u.Reserved(); reserved > 0 {
-			t.row("(preallocated)", "", "", size(reserved))
+			t.Row("(preallocated)", "", "", Size(reserved))
 		}
 		if moved := u.Moved(); moved != 0 {
-			t.row("(changed during scan)", "", "", size(moved))
+			t.Row("(changed during scan)", "", "", Size(moved))
 		}
-		t.row("(total)", "", "", size(u.FileBytes))
+		t.Row("(total)", "", "", Size(u.FileBytes))
 	}
-	t.flush()
+	t.Flush()
 }

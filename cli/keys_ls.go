@@ -32,10 +32,10 @@ func printKeys(c *call, use []engine.KeyUse) {
 		c.printJSON(append([]engine.KeyUse{}, use...))
 		return
 	}
-	t := columns{c: c, right: "rrr"}
-	t.head("KEY", "VALUES", "SIZE")
+	t := c.table("rrr")
+	t.Header("KEY", "VALUES", "SIZE")
 	for _, u := range use {
-		t.row(strconv.FormatUint(uint64(u.Key), 10), thousands(u.Values), size(u.Bytes))
+		t.Row(strconv.FormatUint(uint64(u.Key), 10), Thousands(u.Values), Size(u.Bytes))
 	}
-	t.flush()
+	t.Flush()
 }

@@ -55,10 +55,10 @@ free space still contains plaintext.`,
 				return fmt.Errorf("the key file may not be on disk, so the database was not changed: %w", err)
 			}
 			return c.write(func(db *savepoint.DB) error {
-				var read progress
-				read.total.Store(2 * used(db)) // the file is read again at the end, to find which keys are in use
-				stop := read.show(c)
-				use, err := db.Rekey(engine.WithRead(ctx, func(n int64) { read.done.Add(n) }))
+				var read Progress
+				read.Total.Store(2 * used(db)) // the file is read again at the end, to find which keys are in use
+				stop := read.Show(c.stderr)
+				use, err := db.Rekey(engine.WithRead(ctx, func(n int64) { read.Done.Add(n) }))
 				stop()
 				if err != nil {
 					return err

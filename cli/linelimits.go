@@ -11,14 +11,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// lineLimits holds the maximum stored sizes of an event and a state. At the defaults, a line may
+// Limits holds the maximum stored sizes of an event and a state. At the defaults, a line may
 // contain 2 million values and keys. A line with a full state may contain 4 million per state,
 // which is the most that can be stored, and 8 million in all. The worst line, which has millions of
 // tiny objects, then takes under 2 GB of memory.
-type lineLimits struct{ event, state int }
+type Limits struct{ event, state int }
 
-func limitsOf(o *savepoint.Options) lineLimits {
-	l := lineLimits{event: 1 << 20, state: 64 << 20}
+// LimitsOf returns the limits that o sets, or their defaults.
+func LimitsOf(o *savepoint.Options) Limits {
+	l := Limits{event: 1 << 20, state: 64 << 20}
 	if o.MaxEvent > 0 {
 		l.event = o.MaxEvent
 	}
@@ -38,24 +39,30 @@ const (
 
 // fullState matches a line that contains a full state. It cannot match inside a string, where the
 // quotes would be escaped.
-var fullState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + snapshotName + `)"`)
+var fullState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + SnapshotName + `)"`)
 
-// longest returns the size limit of a line that starts with begin.
-func (l lineLimits) longest(begin []byte) int {
+// Longest returns the size limit of a line that starts with begin.
+func (l Limits) Longest(begin []byte) int {
 	if fullState.Match(begin) {
-		return l.longestState()
+		return l.LongestState()
 	}
 	return eventInJSON * l.event
 }
 
-// longestState returns the size limit of a line with a full state.
-func (l lineLimits) longestState() int { return max(eventInJSON*l.event, stateInJSON*l.state) }
+// LongestState returns the size limit of a line with a full state.
+func (l Limits) LongestState() int { return max(eventInJSON*l.event, stateInJSON*l.state) }
 
-// eventValues returns how many values and keys a line without a full state may have.
-func (l lineLimits) eventValues() int { return 2 * l.event }
+// EventValues returns how many values and keys a line without a full state may have.
+func (l Limits) EventValues() int { return 2 * l.event }
+
+// ForeignObject parses a line of another program, which must be a JSON object. It represents values
+// as [ParseForeign] does.
+func (l Limits) ForeignObject(line []byte) (map[string]any, error) {
+	return l.object(line, foreignJSON)
+}
 
 // object parses a line, which must be a JSON object.
-func (l lineLimits) object(line []byte, d dialect) (map[string]any, error) {
+func (l Limits) object(line []byte, d dialect) (map[string]any, error) {
 	text := bytes.TrimSpace(line)
 	if text[0] != '{' {
 		what := fmt.Sprintf("it begins with %.20q", text)
@@ -67,11 +74,11 @@ func (l lineLimits) object(line []byte, d dialect) (map[string]any, error) {
 		}
 		return nil, fmt.Errorf("not a JSON object: %s", what)
 	}
-	r := jsonReader{dialect: d, left: l.eventValues(), perField: l.eventValues()}
+	r := jsonReader{dialect: d, left: l.EventValues(), perField: l.EventValues()}
 	if len(text) > l.event && fullState.Match(text[:min(len(text), 64<<10)]) {
 		// The line may contain two states: its own, and the machine's initial state. Type tags that
 		// are not resolved yet also count as values.
-		r.perField = codec.MaxElements + 4*maxDepth
+		r.perField = codec.MaxElements + 4*MaxDepth
 		r.left = max(2*r.perField+l.event/4, l.state/8, r.left)
 	}
 	v, err := r.parse(text)
@@ -82,7 +89,7 @@ func (l lineLimits) object(line []byte, d dialect) (map[string]any, error) {
 		return nil, err
 	}
 	if err != nil {
-		if len(text) < 3 || errors.Is(err, errIncomplete) {
+		if len(text) < 3 || errors.Is(err, ErrIncomplete) {
 			return nil, fmt.Errorf(`%w: the input may be truncated; if an object spans several lines, use "jq -c ." to put it on one`, err)
 		}
 		return nil, fmt.Errorf("not a JSON object: %w", err)

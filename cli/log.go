@@ -55,7 +55,7 @@ Records that the library wrote itself are shown in brackets.`,
 				}
 				_, base, err := headOf(ctx, d.DB, head.Kind, head.ID)
 				if base > r.After {
-					c.note("the records up to %s are no longer in the database: %s", thousands(base), archivedHelp)
+					c.note("the records up to %s are no longer in the database: %s", Thousands(base), archivedHelp)
 				}
 				return err
 			})

@@ -28,5 +28,5 @@ func timeIn(v any, format string) (time.Time, error) {
 	if isText(v) && isRounded(text) {
 		return time.Time{}, fmt.Errorf("the time %.40s %w", text, errRounded)
 	}
-	return timeparse.Logged(shorten(text, 200), format, time.Now())
+	return timeparse.Logged(Shorten(text, 200), format, time.Now())
 }

@@ -45,9 +45,9 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 	if err := checkKind(ctx, d, c.arg(1)); err != nil {
 		return err
 	}
-	p := headPrinter{c: c, table: columns{c: c, right: "llr"}, list: jsonList{c: c}}
+	p := headPrinter{c: c, table: c.table("llr"), list: jsonList{c: c}}
 	if !c.json {
-		p.table.head("KIND", "MACHINE", "RECORD", "PHASE", "WRITTEN (UTC)")
+		p.table.Header("KIND", "MACHINE", "RECORD", "PHASE", "WRITTEN (UTC)")
 	}
 	latest := recentHeads{most: o.recent}
 	corrupt := 0
@@ -68,7 +68,7 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 	}
 	p.end()
 	if err == nil && corrupt > 0 {
-		err = problemsf("%s cannot be read", count(corrupt, "machine"))
+		err = problemsf("%s cannot be read", Count(corrupt, "machine"))
 	}
 	return err
 }
@@ -76,7 +76,7 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 // headPrinter prints heads as a table or as a JSON array.
 type headPrinter struct {
 	c       *call
-	table   columns
+	table   Table
 	list    jsonList
 	buf     []byte
 	printed int
@@ -87,22 +87,22 @@ func (p *headPrinter) print(h *savepoint.Head, err error) {
 		p.buf = display.AppendHead(p.buf[:0], h, err)
 		p.list.add(p.buf)
 	} else {
-		phase, look := h.Phase, style("")
+		phase, look := h.Phase, Style("")
 		if h.Deleted {
 			phase = "(deleted)"
 		}
 		if err != nil {
-			phase, look = "(corrupt) "+err.Error(), red
+			phase, look = "(corrupt) "+err.Error(), Red
 		}
-		p.table.styled(look, h.Kind, h.ID, strconv.FormatUint(h.Seq, 10), phase, stamp(h.Updated))
+		p.table.StyledRow(look, h.Kind, h.ID, strconv.FormatUint(h.Seq, 10), phase, stamp(h.Updated))
 	}
-	if p.printed++; p.printed == maxHeldRows {
+	if p.printed++; p.printed == MaxHeldRows {
 		p.c.out.Flush() // show the first rows early, since the list may be long; a write error is sticky
 	}
 }
 
 func (p *headPrinter) end() {
-	p.table.flush()
+	p.table.Flush()
 	if p.c.json {
 		p.list.end()
 	}

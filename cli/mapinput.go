@@ -25,7 +25,7 @@ type object struct {
 
 // objects parses the input in the format that the mapping specifies. If the mapping specifies none,
 // the first character determines whether the input is JSON lines or CSV.
-func (p *mapper) objects(in io.Reader) iter.Seq2[object, error] {
+func (p *Mapper) objects(in io.Reader) iter.Seq2[object, error] {
 	if p.Form == "pgn" {
 		return pgnObjects(in)
 	}
@@ -55,12 +55,12 @@ func firstCharacter(in *bufio.Reader) (byte, error) {
 	}
 }
 
-func jsonObjects(in io.Reader, limits lineLimits) iter.Seq2[object, error] {
+func jsonObjects(in io.Reader, limits Limits) iter.Seq2[object, error] {
 	return func(yield func(object, error) bool) {
-		for text, err := range textfile.Lines(in, limits.longest) {
+		for text, err := range textfile.Lines(in, limits.Longest) {
 			o := object{number: text.Number}
 			if err == nil {
-				o.fields, err = limits.object(text.Text, foreignJSON)
+				o.fields, err = limits.ForeignObject(text.Text)
 			}
 			if !yield(o, err) {
 				return
@@ -69,9 +69,9 @@ func jsonObjects(in io.Reader, limits lineLimits) iter.Seq2[object, error] {
 	}
 }
 
-func (p *mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
+func (p *Mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
 	return func(yield func(object, error) bool) {
-		table := csvfile.NewReader(in, p.limits.longest(nil))
+		table := csvfile.NewReader(in, p.limits.Longest(nil))
 		if err := p.readHeader(table); err != nil {
 			yield(object{number: table.Line}, err)
 			return
@@ -97,14 +97,14 @@ func (p *mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
 
 // readHeader finds the header row of a CSV file, and checks that it has the columns that the
 // mapping needs.
-func (p *mapper) readHeader(table *csvfile.Reader) error {
+func (p *Mapper) readHeader(table *csvfile.Reader) error {
 	var columns []string
 	for _, name := range p.names {
 		columns = slices.AppendSeq(columns, prefixes(name))
 	}
 	err := table.ReadHeader(columns)
 	if errors.Is(err, csvfile.ErrNoHeader) {
-		err = fmt.Errorf("the first lines contain no CSV header with the mapping's fields: add a row of column names for %s", shorten(braced(p.names), 200))
+		err = fmt.Errorf("the first lines contain no CSV header with the mapping's fields: add a row of column names for %s", Shorten(braced(p.names), 200))
 		if p.Form == "" {
 			err = fmt.Errorf("not a JSON object, and %w", err)
 		}
@@ -115,7 +115,7 @@ func (p *mapper) readHeader(table *csvfile.Reader) error {
 	for _, name := range p.names {
 		if !p.isOptional(name) && !slices.ContainsFunc(slices.Collect(prefixes(name)), table.Has) {
 			return fmt.Errorf(`the header has no column for {%s}, only %s: correct the field's name in the mapping file, or list the field in "optional" there`,
-				name, shorten(fmt.Sprintf("%q", table.Header()), 200))
+				name, Shorten(fmt.Sprintf("%q", table.Header()), 200))
 		}
 	}
 	p.isTable, p.titles = true, table.Titles

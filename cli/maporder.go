@@ -28,39 +28,39 @@ const jitter = time.Second
 const toleranceHelp = `if the lines are in the right order, set "time_tolerance" in the mapping file, for example to "5s"`
 
 // check returns an error if l belongs before an earlier line of its machine.
-func (c *orderChecker) check(l *importedLine) error {
-	g := c.games[l.id]
+func (c *orderChecker) check(l *Line) error {
+	g := c.games[l.ID]
 	if g == nil {
 		g = &gameOrder{}
-		c.games[l.id] = g
+		c.games[l.ID] = g
 	}
 	switch {
 	case l.Seq == 0:
 	case l.Seq == g.seq, l.Seq == g.firstSeq:
-		return errTwice(l)
+		return l.SeqConflict()
 	case l.Seq < g.seq:
 		return fmt.Errorf("seq %d of %s/%s follows seq %d on line %d: sort the lines by seq, lowest first, or, if the lines belong to different machines, add a field that tells them apart to the mapping's id",
-			l.Seq, l.kind, l.id, g.seq, g.seqLine)
+			l.Seq, l.Kind, l.ID, g.seq, g.seqLine)
 	}
 	g.firstSeq = cmp.Or(g.firstSeq, l.Seq)
-	g.seq, g.seqLine = l.Seq, l.number
-	if !l.timed {
+	g.seq, g.seqLine = l.Seq, l.Number
+	if !l.Timed {
 		return nil
 	}
 	if g.latestLine == 0 {
 		g.first, g.latest = l.Time, l.Time
 	}
-	back := timeOf(g.latest).Sub(timeOf(l.Time))
+	back := time.UnixMicro(g.latest).Sub(time.UnixMicro(l.Time))
 	switch {
 	case back <= 0:
-		g.latest, g.latestLine = l.Time, l.number
+		g.latest, g.latestLine = l.Time, l.Number
 	case c.tolerance != nil && back <= *c.tolerance:
 	case l.Seq > 0, c.tolerance == nil && back <= jitter && l.Time >= g.first:
 		// The comparison with g.first detects a log in reverse order, even if its times differ by
 		// less than jitter.
-		c.late.add(l.number)
+		c.late.add(l.Number)
 	default:
-		return fmt.Errorf("its time is %v earlier than the time on line %d of %s/%s, so the lines of that machine are not in time order: sort the log, oldest line first; %s", back, g.latestLine, l.kind, l.id, toleranceHelp)
+		return fmt.Errorf("its time is %v earlier than the time on line %d of %s/%s, so the lines of that machine are not in time order: sort the log, oldest line first; %s", back, g.latestLine, l.Kind, l.ID, toleranceHelp)
 	}
 	return nil
 }

@@ -13,28 +13,24 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/pgn"
-	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/storage/record"
-	"github.com/liap-tui/savepoint/internal/text/settings"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
-// A mapper turns the lines of another program into records, in one pass over the input.
-type mapper struct {
-	*mapping
-	limits   lineLimits
-	kind     registrar
-	nearKind string // if the mapping's kind is unknown, a similar kind that the application has
-	isTable  bool   // the input is CSV
-	numbers  numberStyle
-	order    orderChecker
+// A Mapper turns the lines of another program into records, in one pass over the input.
+type Mapper struct {
+	*Mapping
+	limits  Limits
+	goTypes Types
+	isTable bool // the input is CSV
+	numbers numberStyle
+	order   orderChecker
 
 	inferred map[inferredField]inferredType
 
-	// These fields collect the findings that the method warn prints.
+	// These fields collect the findings that Warn reports.
 	unseen   []string                  // fields that no line has had so far
 	lacking  map[string]*tally         // lines without a field that their record would have included
 	unmapped map[*mappedEvent][]string // for each entry that was used, the fields that it leaves zero
@@ -50,32 +46,33 @@ type tally struct{ lines, first int }
 func (t *tally) add(line int) { t.lines, t.first = t.lines+1, cmp.Or(t.first, line) }
 
 func (t *tally) String() string {
-	return fmt.Sprintf("%s (first on line %d)", count(t.lines, "line"), t.first)
+	return fmt.Sprintf("%s (first on line %d)", Count(t.lines, "line"), t.first)
 }
 
-func newMapper(m *mapping, kinds []registrar, limits lineLimits) *mapper {
-	p := &mapper{mapping: m, limits: limits, kind: typedKind[savepoint.Doc]{document.Kind(m.Kind)}, numbers: numberStyle{decimal: m.Decimal},
+// Types describes the Go types of a mapping's kind.
+type Types struct {
+	// Of returns the type of the named event, or of the state if event is empty. It returns nil if
+	// the type is unknown.
+	Of func(event string) reflect.Type
+	// NearKind is the name of a similar kind, if the application lacks the mapping's kind. An event
+	// without a type is then reported as a misspelled kind.
+	NearKind string
+}
+
+// NewMapper returns a Mapper for one pass over an input. It converts values to the given types.
+func NewMapper(m *Mapping, types Types, limits Limits) *Mapper {
+	return &Mapper{Mapping: m, limits: limits, goTypes: types, numbers: numberStyle{decimal: m.Decimal},
 		order:    orderChecker{tolerance: m.tolerance, games: map[string]*gameOrder{}},
 		inferred: map[inferredField]inferredType{}, lacking: map[string]*tally{}, unmapped: map[*mappedEvent][]string{},
 		unseen: slices.DeleteFunc(slices.Clone(m.names), m.isOptional)}
-	var names []string
-	for _, k := range kinds {
-		if names = append(names, k.names()...); slices.Contains(k.names(), m.Kind) {
-			p.kind = k
-		}
-	}
-	if !slices.Contains(names, m.Kind) {
-		p.nearKind = settings.Nearest(m.Kind, names)
-	}
-	return p
 }
 
-// lines applies the mapping to the input, and yields one importedLine for each line. If the mapping
-// skips a line, its Name is empty.
-func (p *mapper) lines(in io.Reader) iter.Seq2[*importedLine, error] {
-	return func(yield func(*importedLine, error) bool) {
+// Lines applies the mapping to the input, and yields one Line for each of its lines. If the
+// mapping skips a line, its Name is empty.
+func (p *Mapper) Lines(in io.Reader) iter.Seq2[*Line, error] {
+	return func(yield func(*Line, error) bool) {
 		for o, err := range p.objects(in) {
-			l := &importedLine{kind: p.Kind, number: o.number, mapped: true}
+			l := &Line{Kind: p.Kind, Number: o.number, Mapped: true}
 			if err == nil {
 				err = p.newRow(o).fill(l)
 			}
@@ -90,7 +87,7 @@ func (p *mapper) lines(in io.Reader) iter.Seq2[*importedLine, error] {
 }
 
 // fill sets l from the first entry of the mapping that matches the row.
-func (r *row) fill(l *importedLine) error {
+func (r *row) fill(l *Line) error {
 	r.unseen = slices.DeleteFunc(r.unseen, func(name string) bool {
 		v, present, _ := r.lookup(name)
 		return v != nil || present
@@ -103,27 +100,27 @@ func (r *row) fill(l *importedLine) error {
 		if r.entry.Event == "" || r.err != nil {
 			return r.err
 		}
-		l.Name, l.id = r.entry.Event, r.identifier(r.ID)
+		l.Name, l.ID = r.entry.Event, r.identifier(r.ID)
 		l.Actor = r.identifier(cmp.Or(r.entry.Actor, r.Actor))
 		r.requireID(l)
 		r.setSeq(l)
 		r.setTime(l)
 		t := r.eventType()
-		if t == nil && r.nearKind != "" {
-			return fmt.Errorf("this binary has no kind %q; did you mean %s?", r.Kind, r.nearKind)
+		if t == nil && r.goTypes.NearKind != "" {
+			return fmt.Errorf("this binary has no kind %q; did you mean %s?", r.Kind, r.goTypes.NearKind)
 		}
 		if _, used := r.unmapped[r.entry]; !used {
 			r.unmapped[r.entry] = unmappedFields(r.entry.Data.any, t)
 		}
-		l.event = r.filled(r.entry.Data.any, t, false)
+		l.EventDoc = r.filled(r.entry.Data.any, t, false)
 		if r.hasNulls {
-			l.withoutNulls = sync.OnceValue(func() any {
+			l.WithoutNulls = sync.OnceValue(func() any {
 				again := r.newRow(r.object)
 				again.entry, again.omitNulls = r.entry, true
 				return again.filled(r.entry.Data.any, t, false)
 			})
 		}
-		if l.roughTime || r.partialData {
+		if l.RoughTime || r.partialData {
 			r.partial.add(r.number)
 		}
 		r.reportGaps(!codec.DocumentsOnly[t])
@@ -135,9 +132,9 @@ func (r *row) fill(l *importedLine) error {
 // eventType returns the Go type of the row's event, or nil if it is unknown.
 func (r *row) eventType() reflect.Type {
 	if r.entry.Event == record.Replaced {
-		return r.kind.typeOf("")
+		return r.goTypes.Of("")
 	}
-	return pointedTo(r.kind.typeOf(r.entry.Event))
+	return pointedTo(r.goTypes.Of(r.entry.Event))
 }
 
 // matches reports whether the row meets the conditions of r.entry.
@@ -167,15 +164,15 @@ func (r *row) equal(have, want any) bool {
 	return textOf(have) == textOf(want)
 }
 
-func (r *row) requireID(l *importedLine) {
-	if l.id == "" && r.Form == "pgn" {
+func (r *row) requireID(l *Line) {
+	if l.ID == "" && r.Form == "pgn" {
 		r.fail(fmt.Errorf(`the game that begins here has no value for the id %s: add a header with a tag such as [White "Ann"] (a mapping file refers to that tag as {tags.White}); if this is not a game but stray text after the previous game, remove the text`, r.ID))
-	} else if l.id == "" {
+	} else if l.ID == "" {
 		r.fail(fmt.Errorf("no value for the id %s", r.ID))
 	}
 }
 
-func (r *row) setSeq(l *importedLine) {
+func (r *row) setSeq(l *Line) {
 	if r.Seq == "" {
 		return
 	}
@@ -183,11 +180,11 @@ func (r *row) setSeq(l *importedLine) {
 	seq, err := strconv.ParseUint(text, 10, 62)
 	l.Seq = seq
 	if err != nil || seq == 0 {
-		r.fail(fmt.Errorf("seq %s is %s, but must be a positive integer", r.Seq, shortly(text)))
+		r.fail(fmt.Errorf("seq %s is %s, but must be a positive integer", r.Seq, ShortValue(text)))
 	}
 }
 
-func (r *row) setTime(l *importedLine) {
+func (r *row) setTime(l *Line) {
 	v, name := any(nil), soleField(r.Time)
 	if name != "" {
 		v, _ = r.field(name)
@@ -204,15 +201,15 @@ func (r *row) setTime(l *importedLine) {
 	}
 	t, err := timeIn(v, r.TimeFormat)
 	partial := isPartialTime(v)
-	l.Time, l.timed, l.roughTime = t.UnixMicro(), !t.IsZero() && !partial, !t.IsZero() && partial
+	l.Time, l.Timed, l.RoughTime = t.UnixMicro(), !t.IsZero() && !partial, !t.IsZero() && partial
 	_, ambiguous := errors.AsType[*timeparse.AmbiguousError](err)
 	switch {
 	case err != nil && (!partial || ambiguous):
-		r.fail(withFormatHelp(err))
+		r.fail(WithFormatHelp(err))
 	case err != nil && r.timeIsOptional():
 		r.unusable.add(r.number)
 	case err != nil:
-		r.fail(fmt.Errorf(`%s is not a time with a known year: write it like 1949.??.??, or, to store the time of the import, list the field of %s in "optional" in the mapping file`, shortly(textOf(v)), r.Time))
+		r.fail(fmt.Errorf(`%s is not a time with a known year: write it like 1949.??.??, or, to store the time of the import, list the field of %s in "optional" in the mapping file`, ShortValue(textOf(v)), r.Time))
 	case t.IsZero() && (partial || r.Form == "pgn" && name == "time") && !r.timeIsOptional():
 		r.undated.add(r.number)
 	}
@@ -220,43 +217,43 @@ func (r *row) setTime(l *importedLine) {
 
 // timeIsOptional reports whether the mapping lists a field of the time as optional. Unlike
 // isOptional, it makes no exception for PGN.
-func (p *mapper) timeIsOptional() bool {
+func (p *Mapper) timeIsOptional() bool {
 	return slices.ContainsFunc(p.Optional, func(name string) bool { return strings.Contains(p.Time, "{"+name+"}") })
 }
 
-// warn prints warnings after a successful import, about signs that the mapping may be wrong.
-func (p *mapper) warn(c *call) {
+// Warn calls note for each sign that the mapping may be wrong. Call it after a successful import.
+func (p *Mapper) Warn(note func(format string, args ...any)) {
 	if p.titles > 0 {
-		c.note("skipped %s above the CSV header", count(p.titles, "line"))
+		note("skipped %s above the CSV header", Count(p.titles, "line"))
 	}
 	if len(p.unseen) > 0 {
 		help := ""
 		if p.Form == "pgn" {
 			help = "; a game has " + strings.Join(pgn.Fields, ", ") + ", and a tag is {tags.White}"
 		}
-		c.note("the mapping file names fields that no line had: %s%s", braced(p.unseen), help)
+		note("the mapping file names fields that no line had: %s%s", braced(p.unseen), help)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.lacking)) {
 		if !slices.Contains(p.unseen, name) {
-			c.note(`{%s} was missing on %s: if that is expected, list it in "optional" in the mapping file`, name, p.lacking[name])
+			note(`{%s} was missing on %s: if that is expected, list it in "optional" in the mapping file`, name, p.lacking[name])
 		}
 	}
 	for n := range p.Events {
 		if e := &p.Events[n]; len(p.unmapped[e]) > 0 {
-			c.note(`the mapping file sets no value for %s of the event %q, so zero was stored: if that is right, write the zero in "data"`, quoted(p.unmapped[e]), e.Event)
+			note(`the mapping file sets no value for %s of the event %q, so zero was stored: if that is right, write the zero in "data"`, Quoted(p.unmapped[e]), e.Event)
 		}
 	}
 	if p.partial.lines > 0 {
-		c.note("a time was only partly known on %s, so the earliest that it can mean was stored, such as January 1 for a year", &p.partial)
+		note("a time was only partly known on %s, so the earliest that it can mean was stored, such as January 1 for a year", &p.partial)
 	}
 	if p.unusable.lines > 0 {
-		c.note("the optional time had no known year on %s, so the time of the import was stored", &p.unusable)
+		note("the optional time had no known year on %s, so the time of the import was stored", &p.unusable)
 	}
 	if p.undated.lines > 0 {
-		c.note(`the date was unknown on %s, so the time of the import was stored: if that is expected, list the field in "optional" in the mapping file`, &p.undated)
+		note(`the date was unknown on %s, so the time of the import was stored: if that is expected, list the field in "optional" in the mapping file`, &p.undated)
 	}
 	if late := &p.order.late; late.lines > 0 {
-		c.note("the time went backwards on %s, and the order of the lines was kept: %s", late, toleranceHelp)
+		note("the time went backwards on %s, and the order of the lines was kept: %s", late, toleranceHelp)
 	}
 }
 

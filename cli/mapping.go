@@ -18,11 +18,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
-// A mapping is the content of a mapping file, which specifies how the lines of another program
+// A Mapping is the content of a mapping file, which specifies how the lines of another program
 // become records. docs/IMPORTING.md describes its fields.
 //
 // Its strings are templates with field names in braces, such as {payload.phase}.
-type mapping struct {
+type Mapping struct {
 	Form   string // the input format; "" to detect JSON lines or CSV
 	Kind   string
 	ID     string
@@ -62,16 +62,17 @@ type documentValue struct{ any }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (v *documentValue) UnmarshalJSON(text []byte) (err error) {
-	v.any, err = parseDocument(text)
+	v.any, err = ParseDocument(text)
 	return err
 }
 
-func readMapping(path string) (*mapping, error) {
+// ReadFile reads and validates a mapping file.
+func ReadFile(path string) (*Mapping, error) {
 	file, err := textfile.ReadFile(path, maxMapping)
 	if err != nil {
 		return nil, fmt.Errorf("mapping file: %w", err)
 	}
-	m := mapping{Null: []string{"", "NULL", `\N`}}
+	m := Mapping{Null: []string{"", "NULL", `\N`}}
 	text, err := textfile.UTF8(file)
 	if err == nil {
 		err = textfile.Valid(text)
@@ -109,7 +110,7 @@ func mappingError(text []byte, err error) error {
 		}
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return errIncomplete
+		return ErrIncomplete
 	}
 	return err
 }
@@ -119,7 +120,7 @@ func lineOf(text []byte, at int) int {
 }
 
 // prepare validates the mapping and sets its unexported fields.
-func (m *mapping) prepare() error {
+func (m *Mapping) prepare() error {
 	err := cmp.Or(
 		oneOf("form", m.Form, "json", "csv", "pgn"),
 		oneOf("decimal", m.Decimal, ".", ","),
@@ -147,8 +148,8 @@ func (m *mapping) prepare() error {
 	}
 	m.names, m.containers = m.fieldNames(), map[string]bool{}
 	for _, name := range m.names {
-		if strings.Count(name, ".") > maxDepth {
-			return fmt.Errorf("the field {%s} is nested deeper than %d levels", shorten(name, 40), maxDepth)
+		if strings.Count(name, ".") > MaxDepth {
+			return fmt.Errorf("the field {%s} is nested deeper than %d levels", Shorten(name, 40), MaxDepth)
 		}
 		for path := range prefixes(name) {
 			m.containers[path] = m.containers[path] || path != name
@@ -159,7 +160,7 @@ func (m *mapping) prepare() error {
 
 // checkFieldLists checks that "optional" and "types" list only fields that the mapping uses,
 // because a mistyped name would otherwise be ignored silently. It also validates the type names.
-func (m *mapping) checkFieldLists() error {
+func (m *Mapping) checkFieldLists() error {
 	for _, name := range slices.Concat(m.Optional, slices.Sorted(maps.Keys(m.Types))) {
 		_, used := m.containers[name]
 		// An optional field may also be a member of an object that the mapping uses as a whole.
@@ -185,7 +186,7 @@ func oneOf(setting, value string, allowed ...string) error {
 }
 
 // isOptional reports whether a line may lack the named field without causing an error or a warning.
-func (m *mapping) isOptional(name string) bool {
+func (m *Mapping) isOptional(name string) bool {
 	for path := range prefixes(name) {
 		if slices.Contains(m.Optional, path) {
 			return true
@@ -195,7 +196,7 @@ func (m *mapping) isOptional(name string) bool {
 }
 
 // fieldNames returns the sorted names of the fields that the mapping uses.
-func (m *mapping) fieldNames() (names []string) {
+func (m *Mapping) fieldNames() (names []string) {
 	values := []any{m.ID, m.Seq, m.Time, m.Actor}
 	for _, e := range m.Events {
 		names, values = slices.AppendSeq(names, maps.Keys(e.If)), append(values, e.Actor, e.Data.any)

@@ -16,7 +16,7 @@ import (
 
 // A row is a line of the input while it is being mapped. Its methods record the first error in err.
 type row struct {
-	*mapper
+	*Mapper
 	object
 	entry *mappedEvent
 	err   error
@@ -24,7 +24,7 @@ type row struct {
 
 	partialData bool // a time in the record's data is only partly known
 	hasNulls    bool // setNull was called
-	omitNulls   bool // see importedLine.withoutNulls
+	omitNulls   bool // see jsonl.Line.WithoutNulls
 
 	inside []string // the path within the field that is being converted
 
@@ -34,8 +34,8 @@ type row struct {
 	values, bytes int // the record's size so far; a mapping may repeat a field many times
 }
 
-func (p *mapper) newRow(o object) *row {
-	return &row{mapper: p, object: o, valuesLeft: p.limits.eventValues()}
+func (p *Mapper) newRow(o object) *row {
+	return &row{Mapper: p, object: o, valuesLeft: p.limits.EventValues()}
 }
 
 func (r *row) fail(err error) { r.err = cmp.Or(r.err, err) }
@@ -45,11 +45,11 @@ func (r *row) failValue(name string, v any, err error) {
 	if err == nil || r.err != nil {
 		return
 	}
-	if e, ok := v.(exponential); ok {
-		v = e.text
+	if e, ok := v.(Exponential); ok {
+		v = e.Text
 	}
-	name = shorten(strings.Join(append([]string{name}, r.inside...), "."), 200)
-	r.fail(fmt.Errorf("{%s} is %s, which %w", name, shortly(textOf(v)), err))
+	name = Shorten(strings.Join(append([]string{name}, r.inside...), "."), 200)
+	r.fail(fmt.Errorf("{%s} is %s, which %w", name, ShortValue(textOf(v)), err))
 }
 
 // grow adds one value or key of the given size to the size of the record that is being built, and
@@ -57,7 +57,7 @@ func (r *row) failValue(name string, v any, err error) {
 // errors.
 func (r *row) grow(bytes int) bool {
 	r.values, r.bytes = r.values+1, r.bytes+bytes
-	if r.err == nil && (r.values > codec.MaxElements || r.bytes > r.limits.longestState()) {
+	if r.err == nil && (r.values > codec.MaxElements || r.bytes > r.limits.LongestState()) {
 		r.err = fmt.Errorf("%w: the mapping turns the line into more data than a record can hold", savepoint.ErrTooLarge)
 	}
 	return r.err == nil
@@ -162,12 +162,11 @@ func (r *row) decode(name string, v any) (doc any, err error) {
 
 // parse parses JSON that is held in the named field.
 func (r *row) parse(name, text string) (any, error) {
-	parser := jsonReader{dialect: foreignJSON, left: r.valuesLeft, perField: r.valuesLeft}
-	doc, err := parser.parse([]byte(text))
+	doc, left, err := ParseForeign([]byte(text), r.valuesLeft)
 	if err != nil {
 		return nil, fmt.Errorf(`{%s} is text that cannot be read as JSON: %w; if it is plain text, list it as "text" in "types"`, name, err)
 	}
-	r.valuesLeft = parser.left
+	r.valuesLeft = left
 	return doc, nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 // pointedTo strips all pointers from a type: for **T, it returns T.
 func pointedTo(t reflect.Type) reflect.Type {
-	for hops := 0; t != nil && t.Kind() == reflect.Pointer && hops < maxDepth; hops++ { // the limit is for a type such as "type p *p"
+	for hops := 0; t != nil && t.Kind() == reflect.Pointer && hops < MaxDepth; hops++ { // the limit is for a type such as "type p *p"
 		t = t.Elem()
 	}
 	return t

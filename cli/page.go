@@ -53,7 +53,7 @@ while the inspector is running; the inspector then reads through that server.`,
 			}
 			defer p.close()
 			p.end()
-			fmt.Fprintf(c.out, "%s is serving %s; press Ctrl-C to stop\n", url, printable(c.args[0]))
+			fmt.Fprintf(c.out, "%s is serving %s; press Ctrl-C to stop\n", url, Printable(c.args[0]))
 			if err := c.out.Flush(); err != nil {
 				return err
 			}

@@ -15,9 +15,9 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// parseDocument parses JSON into a document. It resolves the type tags, such as {"$time": ...},
+// ParseDocument parses JSON into a document. It resolves the type tags, such as {"$time": ...},
 // that display.JSON writes when Exact is set.
-func parseDocument(text []byte) (any, error) {
+func ParseDocument(text []byte) (any, error) {
 	r := jsonReader{dialect: exportJSON, left: math.MaxInt, perField: math.MaxInt}
 	v, err := r.parse(text)
 	if err != nil {
@@ -26,39 +26,48 @@ func parseDocument(text []byte) (any, error) {
 	return r.resolved(v)
 }
 
-// maxDepth is the maximum nesting depth of JSON. It exceeds the depth that the library can store.
-const maxDepth = 200
+// ParseForeign parses JSON that another program wrote. It has no type tags, and a number with an
+// exponent becomes an [Exponential]. The text may contain at most limit values and keys; left is
+// how many more it could have contained.
+func ParseForeign(text []byte, limit int) (doc any, left int, err error) {
+	r := jsonReader{dialect: foreignJSON, left: limit, perField: limit}
+	doc, err = r.parse(text)
+	return doc, r.left, err
+}
+
+// MaxDepth is the maximum nesting depth of JSON. It exceeds the depth that the library can store.
+const MaxDepth = 200
 
 // A dialect determines how a jsonReader represents values.
 type dialect int
 
 const (
 	exportJSON  dialect = iota // objects such as {"$time": ...} are type tags
-	foreignJSON                // numbers with an exponent become exponentials
+	foreignJSON                // numbers with an exponent become Exponentials
 )
 
-// An exponential is a JSON number with an exponent. Its original text is kept so that isRounded can
+// An Exponential is a JSON number with an exponent. Its original text is kept so that a mapping can
 // detect a rounded number such as 1.23457E+11.
-type exponential struct {
-	text  string
-	value float64
+type Exponential struct {
+	Text  string
+	Value float64
 }
 
-// withPlainNumbers returns a copy of v with a float64 in place of each exponential.
-func withPlainNumbers(v any) any {
+// WithPlainNumbers returns a copy of v with a float64 in place of each Exponential.
+func WithPlainNumbers(v any) any {
 	switch v := v.(type) {
-	case exponential:
-		return v.value
+	case Exponential:
+		return v.Value
 	case []any:
 		list := make([]any, len(v))
 		for i, e := range v {
-			list[i] = withPlainNumbers(e)
+			list[i] = WithPlainNumbers(e)
 		}
 		return list
 	case map[string]any:
 		fields := make(map[string]any, len(v))
 		for name, e := range v {
-			fields[name] = withPlainNumbers(e)
+			fields[name] = WithPlainNumbers(e)
 		}
 		return fields
 	}
@@ -92,7 +101,7 @@ func (r *jsonReader) parse(text []byte) (any, error) {
 	r.dec.UseNumber()
 	v, err := r.value(0)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil, errIncomplete
+		return nil, ErrIncomplete
 	}
 	if err != nil {
 		return nil, err
@@ -103,7 +112,8 @@ func (r *jsonReader) parse(text []byte) (any, error) {
 	return v, checkSurrogates(text)
 }
 
-var errIncomplete = errors.New("unexpected end of JSON")
+// ErrIncomplete means that the input ends in the middle of a JSON value.
+var ErrIncomplete = errors.New("unexpected end of JSON")
 
 func (r *jsonReader) value(depth int) (any, error) {
 	t, err := r.dec.Token()
@@ -113,14 +123,14 @@ func (r *jsonReader) value(depth int) (any, error) {
 	if r.left--; r.left < r.floor {
 		return nil, fmt.Errorf("%w: more values than a record can store", savepoint.ErrTooLarge)
 	}
-	if depth > maxDepth {
-		return nil, fmt.Errorf("%w: JSON nested deeper than %d levels", savepoint.ErrTooLarge, maxDepth)
+	if depth > MaxDepth {
+		return nil, fmt.Errorf("%w: JSON nested deeper than %d levels", savepoint.ErrTooLarge, MaxDepth)
 	}
 	switch t := t.(type) {
 	case json.Number:
-		v, err := numberOf(t.String())
+		v, err := ParseNumber(t.String())
 		if err == nil && r.dialect == foreignJSON && strings.ContainsAny(t.String(), "eE") {
-			v = exponential{t.String(), v.(float64)}
+			v = Exponential{t.String(), v.(float64)}
 		}
 		return v, err
 	case json.Delim:
@@ -235,7 +245,8 @@ func checkSurrogates(text []byte) error {
 	}
 }
 
-func numberOf(text string) (v any, err error) {
+// ParseNumber parses a JSON number as an int64, a uint64 or a float64.
+func ParseNumber(text string) (v any, err error) {
 	if strings.ContainsAny(text, ".eE") {
 		v, err = strconv.ParseFloat(text, 64)
 	} else if v, err = strconv.ParseInt(text, 10, 64); err != nil {

@@ -50,7 +50,7 @@ func TestJSONReader_LimitPerField(t *testing.T) {
 func TestLineLimits_StateWithTooManyValues(t *testing.T) {
 	long.Sweep(t)
 	line := `{"event":"_replaced","data":[` + strings.Repeat("[],", codec.MaxElements+1000) + `[]]}`
-	_, err := limitsOf(&savepoint.Options{}).object([]byte(line), exportJSON)
+	_, err := LimitsOf(&savepoint.Options{}).object([]byte(line), exportJSON)
 	assert.ErrorIs(t, err, savepoint.ErrTooLarge)
 }
 
@@ -63,20 +63,20 @@ func TestJSON_Exact(t *testing.T) {
 		map[string]any{"\xFF": "a key that is no text", "$é": map[string]any{"\xFE": nil}}, time.Date(290000, 2, 29, 1, 2, 3, 4000, time.UTC), time.Date(-4, 2, 29, 1, 2, 3, 0, time.UTC), math.Copysign(0, -1),
 	} {
 		text := display.JSON{Exact: true}.Append(nil, doc)
-		back, err := parseDocument(text)
+		back, err := ParseDocument(text)
 		require.NoError(t, err, "%s", text)
 		assert.True(t, codec.Equal(doc, back), "%s: %v is not %v", text, back, doc)
 	}
-	nan, err := parseDocument(display.JSON{Exact: true}.Append(nil, math.NaN()))
+	nan, err := ParseDocument(display.JSON{Exact: true}.Append(nil, math.NaN()))
 	require.NoError(t, err)
 	assert.True(t, codec.Equal(math.NaN(), nan))
 	for _, bad := range []string{`{"$none": 1}`, `{"$time": "now"}`, `{"$numbered": {"x": 1}}`, `[1`, `[1,]`, `{"a":1,}`, `1 2`, `{"a":1,"a":2}`, `"\udc00"`, `"\\\ud800\u0041"`,
 		`123456789012345678901`, `{"$time":"99999-02-30T00:00:00Z"}`, strings.Repeat("[", 300) + strings.Repeat("]", 300)} {
-		_, err := parseDocument([]byte(bad))
+		_, err := ParseDocument([]byte(bad))
 		assert.Error(t, err, bad)
 	}
 	for _, good := range []string{`"\\ud800"`, `"\ud83c\udfb2"`, ` {"a" : [ ] } `} { // in the first string, only the backslash is escaped
-		_, err := parseDocument([]byte(good))
+		_, err := ParseDocument([]byte(good))
 		assert.NoError(t, err, good)
 	}
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,13 +17,13 @@ const (
 	rateOver  = 10 * time.Second // the window for the rate, because the stages of a command differ in speed
 )
 
-// progress tracks how far a command has come. The zero value counts bytes, with an unknown total.
-type progress struct {
-	noun  string // the unit; "" means bytes
-	done  atomic.Int64
-	total atomic.Int64          // 0 if unknown
-	look  func() (int64, int64) // if not nil, polled for done and total instead
-	marks []mark                // earlier samples for the rate; used only by line
+// A Progress tracks how far a command has come. The zero value counts bytes, with an unknown total.
+type Progress struct {
+	Noun  string // the unit; "" means bytes
+	Done  atomic.Int64
+	Total atomic.Int64          // 0 if unknown
+	Poll  func() (int64, int64) // if not nil, polled for Done and Total instead
+	marks []mark                // earlier samples for the rate; used only by Line
 }
 
 // A mark is a sample of the work done after some elapsed time.
@@ -31,29 +32,30 @@ type mark struct {
 	done int64
 }
 
-func (p *progress) set(done, total int64) {
-	p.done.Store(done)
-	p.total.Store(total)
+// Set records the work that is done, and its total.
+func (p *Progress) Set(done, total int64) {
+	p.Done.Store(done)
+	p.Total.Store(total)
 }
 
-// machines is like set, but takes ints, so that it can serve as the Progress callback of Migrate
+// SetInts is like Set, but takes ints, so that it can serve as the Progress callback of Migrate
 // and RecoverAll.
-func (p *progress) machines(done, total int) { p.set(int64(done), int64(total)) }
+func (p *Progress) SetInts(done, total int) { p.Set(int64(done), int64(total)) }
 
 // text formats an amount of work with its unit, as in "12 machines" or "1.5 MiB".
-func (p *progress) text(n int64) string {
-	if p.noun == "" {
-		return size(n)
+func (p *Progress) text(n int64) string {
+	if p.Noun == "" {
+		return Size(n)
 	}
-	return count(n, p.noun)
+	return Count(n, p.Noun)
 }
 
-// show prints the progress to stderr until stop is called.
-func (p *progress) show(c *call) (stop func()) {
-	bar := isTerminal(c.stderr)
+// Show prints the progress to w until stop is called.
+func (p *Progress) Show(w io.Writer) (stop func()) {
+	bar := IsTerminal(w)
 	every, form, end := lineEvery, "%s\n", ""
 	if bar {
-		every, form, end = drawEvery, fmt.Sprintf("\r%%-%ds", lineWidth-1), fmt.Sprintf("\r%*s\r", lineWidth-1, "")
+		every, form, end = drawEvery, fmt.Sprintf("\r%%-%ds", Width-1), fmt.Sprintf("\r%*s\r", Width-1, "")
 	}
 	ended, began := make(chan struct{}), time.Now()
 	var printing sync.WaitGroup
@@ -64,12 +66,12 @@ func (p *progress) show(c *call) (stop func()) {
 			select {
 			case <-ended:
 				if drawn {
-					fmt.Fprint(c.stderr, end)
+					fmt.Fprint(w, end)
 				}
 				return
 			case <-tick.C:
 			}
-			fmt.Fprintf(c.stderr, form, p.line(time.Since(began), bar))
+			fmt.Fprintf(w, form, p.Line(time.Since(began), bar))
 		}
 	})
 	return sync.OnceFunc(func() {
@@ -78,17 +80,17 @@ func (p *progress) show(c *call) (stop func()) {
 	})
 }
 
-// line formats the progress after the given elapsed time. A bar is truncated to fit on a terminal
+// Line formats the progress after the given elapsed time. A bar is truncated to fit on a terminal
 // line, with room for the cursor.
-func (p *progress) line(took time.Duration, bar bool) string {
-	done, total := p.done.Load(), p.total.Load()
-	if p.look != nil {
-		done, total = p.look()
+func (p *Progress) Line(took time.Duration, bar bool) string {
+	done, total := p.Done.Load(), p.Total.Load()
+	if p.Poll != nil {
+		done, total = p.Poll()
 	}
 	if done == 0 {
 		return fmt.Sprintf("%v", took.Round(time.Second))
 	}
-	if p.look != nil && total <= 0 { // the command read before it wrote, so a rate would be meaningless
+	if p.Poll != nil && total <= 0 { // the command read before it wrote, so a rate would be meaningless
 		return fmt.Sprintf("%s, %v", p.text(done), took.Round(time.Second))
 	}
 	rate := p.rate(mark{took, done})
@@ -105,11 +107,11 @@ func (p *progress) line(took time.Duration, bar bool) string {
 		return fmt.Sprintf("%.0f %%: %s", part*100, text)
 	}
 	full := int(part * barWidth)
-	return shorten("["+strings.Repeat("=", full)+strings.Repeat(" ", barWidth-full)+"] "+text, lineWidth-1)
+	return Shorten("["+strings.Repeat("=", full)+strings.Repeat(" ", barWidth-full)+"] "+text, Width-1)
 }
 
 // rate returns the recent amount of work per second.
-func (p *progress) rate(now mark) float64 {
+func (p *Progress) rate(now mark) float64 {
 	if len(p.marks) == 0 {
 		p.marks = append(p.marks, mark{})
 	}

@@ -24,24 +24,24 @@ func TestProgress_Line(t *testing.T) {
 		{"record", 25_000, 0, 10 * time.Second, true, "25,000 records, 2,500 records per second"},
 		{"", 3 << 30, 4 << 30, time.Minute, true, "[===============     ] 3.00 GiB, 51.2 MiB per second, 20s left"},
 	} {
-		p := progress{noun: test.noun}
-		p.set(test.done, test.total)
-		assert.Equal(t, test.want, p.line(test.took, test.bar))
-		assert.Less(t, len(p.line(test.took, true)), lineWidth)
+		p := Progress{Noun: test.noun}
+		p.Set(test.done, test.total)
+		assert.Equal(t, test.want, p.Line(test.took, test.bar))
+		assert.Less(t, len(p.Line(test.took, true)), Width)
 	}
 }
 
 // TestProgress_Rate checks that the remaining time is estimated from the last few seconds, because
 // the stages of a command differ in speed.
 func TestProgress_Rate(t *testing.T) {
-	var p progress
+	var p Progress
 	for second := range int64(41) {
-		p.set(second*1000, 100_000)
+		p.Set(second*1000, 100_000)
 		if second > 20 {
-			p.set(20_000+(second-20)*10, 100_000)
+			p.Set(20_000+(second-20)*10, 100_000)
 		}
-		p.line(time.Duration(second)*time.Second, true)
+		p.Line(time.Duration(second)*time.Second, true)
 	}
-	assert.Contains(t, p.line(40*time.Second, false), ", 10 bytes per second, 2h13m0s left")
-	assert.Contains(t, p.line(time.Minute, false), "0 bytes per second", "and no time left")
+	assert.Contains(t, p.Line(40*time.Second, false), ", 10 bytes per second, 2h13m0s left")
+	assert.Contains(t, p.Line(time.Minute, false), "0 bytes per second", "and no time left")
 }

@@ -95,7 +95,7 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 			what += "\nThat state violates the rule that " + rule + "."
 		}
 		if o.dryRun {
-			fmt.Fprintf(c.out, "%s\nNothing was changed.\n", printableLines(what))
+			fmt.Fprintf(c.out, "%s\nNothing was changed.\n", PrintableLines(what))
 			return "", nil
 		}
 		return what, nil
@@ -130,7 +130,7 @@ func printRecover(c *call, rep *report.Recover) error {
 	if c.json {
 		c.printJSON(rep)
 	} else {
-		fmt.Fprintln(c.out, printable(rep.String()))
+		fmt.Fprintln(c.out, Printable(rep.String()))
 	}
 	return nil
 }
@@ -154,11 +154,11 @@ func (o *recoverFlags) all(ctx context.Context, c *call) error {
 			}
 		}
 		if len(without) == len(kinds) && len(kinds) > 0 {
-			return fmt.Errorf("%w %s", errNoTypes, quoted(without))
+			return fmt.Errorf("%w %s", errNoTypes, Quoted(without))
 		}
-		rebuilt := progress{noun: "machine"}
-		stop := rebuilt.show(c)
-		rep, err := db.RecoverAll(ctx, savepoint.RecoverAllOptions{Partial: o.partial, DryRun: o.dryRun || !o.partial, Progress: rebuilt.machines})
+		rebuilt := Progress{Noun: "machine"}
+		stop := rebuilt.Show(c.stderr)
+		rep, err := db.RecoverAll(ctx, savepoint.RecoverAllOptions{Partial: o.partial, DryRun: o.dryRun || !o.partial, Progress: rebuilt.SetInts})
 		stop()
 		if err != nil {
 			return err
@@ -166,7 +166,7 @@ func (o *recoverFlags) all(ctx context.Context, c *call) error {
 		if err := printRecoverAll(c, rep); err != nil || len(without) == 0 {
 			return err
 		}
-		return fmt.Errorf("%w %s", errNoTypes, quoted(without))
+		return fmt.Errorf("%w %s", errNoTypes, Quoted(without))
 	}
 	q := repair.Request{Op: repair.RecoverAll, Partial: o.partial, DryRun: o.dryRun || !o.partial}
 	var server repair.Repairer
@@ -213,7 +213,7 @@ func recoverAllIn(ctx context.Context, c *call, server repair.Repairer, q repair
 	if err := printRecoverAll(c, &r.RecoverAll); err != nil || len(r.Skipped) == 0 {
 		return err
 	}
-	return fmt.Errorf("%w %s, and neither does the server", errNoTypes, quoted(r.Skipped))
+	return fmt.Errorf("%w %s, and neither does the server", errNoTypes, Quoted(r.Skipped))
 }
 
 func printRecoverAll(c *call, rep *report.RecoverAll) error {
@@ -228,13 +228,13 @@ func printRecoverAll(c *call, rep *report.RecoverAll) error {
 					best = a
 				}
 			}
-			fmt.Fprintf(c.out, "%s/%s: intact up to record %d: %s\n", printable(r.Kind), printable(r.ID), best.Good, printable(strings.ReplaceAll(best.Err, "savepoint: ", "")))
+			fmt.Fprintf(c.out, "%s/%s: intact up to record %d: %s\n", Printable(r.Kind), Printable(r.ID), best.Good, Printable(strings.ReplaceAll(best.Err, "savepoint: ", "")))
 		}
-		fmt.Fprintf(c.out, "%s rebuilt in %v: %s healthy, %s recovered, %s failed\n", count(rep.Machines, "machine"), round(rep.Took),
-			thousands(rep.Healthy), thousands(rep.Recovered), thousands(len(rep.Failed)))
+		fmt.Fprintf(c.out, "%s rebuilt in %v: %s healthy, %s recovered, %s failed\n", Count(rep.Machines, "machine"), Round(rep.Took),
+			Thousands(rep.Healthy), Thousands(rep.Recovered), Thousands(len(rep.Failed)))
 	}
 	if len(rep.Failed) > 0 {
-		return problemsf("%s cannot be rebuilt: use -partial to roll back to the last intact record", count(len(rep.Failed), "machine"))
+		return problemsf("%s cannot be rebuilt: use -partial to roll back to the last intact record", Count(len(rep.Failed), "machine"))
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ and in the file's free space until you run "vacuum".` + repairHelp,
 				if c.json {
 					c.printJSON(map[string]any{"kind": q.Kind, "id": q.ID, "redacted": seqs})
 				} else {
-					fmt.Fprintf(c.out, "%s of %s/%s redacted\n", count(len(seqs), "record"), printable(q.Kind), printable(q.ID))
+					fmt.Fprintf(c.out, "%s of %s/%s redacted\n", Count(len(seqs), "record"), Printable(q.Kind), Printable(q.ID))
 				}
 				return nil
 			})

@@ -61,7 +61,7 @@ func (b *continuous) rehearse(ctx context.Context, c *call) error {
 	if err := b.open(c); err != nil {
 		return err
 	}
-	stop := b.read.progress().show(c)
+	stop := b.read.progress().Show(c.stderr)
 	defer stop()
 	several := func(generation string) { c.note("the backup has several histories; using %s", generation) }
 	err := b.withLatest(ctx, several, func(path string, r backup.Restored) error {
@@ -135,10 +135,10 @@ func (c *call) rehearse(ctx context.Context, d *database, source string) error {
 	rep.Problems = append(rejected, slices.DeleteFunc(rep.Problems, func(p rehearsal.Problem) bool { return slices.Contains(names, p.Kind) })...)
 	c.printRehearsal(&rep, source)
 	if n := len(rep.Problems); n > 0 {
-		return problemsf("the rehearsal found %s", count(n, "problem"))
+		return problemsf("the rehearsal found %s", Count(n, "problem"))
 	}
 	if rep.Uncompared > 0 {
-		c.note("some moves of %s have no stored state to compare with, so a changed Apply may go unnoticed; this is usual in a backup, and after a migration", count(rep.Uncompared, "machine"))
+		c.note("some moves of %s have no stored state to compare with, so a changed Apply may go unnoticed; this is usual in a backup, and after a migration", Count(rep.Uncompared, "machine"))
 	}
 	if rep.Machines == 0 {
 		c.note("nothing was replayed, because no readable machine is in play")
@@ -167,7 +167,7 @@ func (f finding) String() string {
 	if f.ID != "" {
 		name += "/" + f.ID
 	}
-	return printable(name + ": " + f.Problem)
+	return Printable(name + ": " + f.Problem)
 }
 
 func (c *call) printRehearsal(rep *rehearsal.Report, source string) {
@@ -186,5 +186,5 @@ func (c *call) printRehearsal(rep *rehearsal.Report, source string) {
 	for _, f := range problems {
 		fmt.Fprintln(c.out, f)
 	}
-	fmt.Fprintf(c.out, "rehearsed %s in play: %s, %s skipped\n", count(rep.Machines, "machine"), count(len(problems), "problem"), thousands(len(skipped)))
+	fmt.Fprintf(c.out, "rehearsed %s in play: %s, %s skipped\n", Count(rep.Machines, "machine"), Count(len(problems), "problem"), Thousands(len(skipped)))
 }

@@ -18,7 +18,7 @@ func askHistory(several *backup.HistoriesError) error {
 	text := "the backup has several histories of the database, because copies of it were written to; choose one with -generation"
 	for _, h := range several.Histories {
 		text += fmt.Sprintf("\n-generation %s: up to position %s, %s; since position %s, it has %s that the others do not have", h.Newest.Generation,
-			thousands(h.Newest.Pos), exactly(h.Newest.Time), thousands(h.Common.Pos), count(h.Records, "record"))
+			Thousands(h.Newest.Pos), exactly(h.Newest.Time), Thousands(h.Common.Pos), Count(h.Records, "record"))
 		if h.Records > 0 && !h.Common.Time.IsZero() {
 			text += ", stored after " + exactly(h.Common.Time)
 		}
@@ -69,7 +69,7 @@ A warning lists the machines whose key or archived records are missing.` + backu
 			if err := b.open(c); err != nil {
 				return err
 			}
-			stop := b.read.progress().show(c)
+			stop := b.read.progress().Show(c.stderr)
 			defer stop()
 			restored, err := b.restore(ctx, c.args[0], backup.Moment{Generation: generation, Pos: to.number, Time: to.at})
 			if errors.Is(err, backup.ErrEmpty) {
@@ -99,10 +99,10 @@ A warning lists the machines whose key or archived records are missing.` + backu
 				}{restored, x})
 				return nil
 			}
-			fmt.Fprintf(c.out, "%s contains %s, as of position %s, %s: %s in %v\n", printable(restored.Path), count(restored.Machines, "machine"),
-				thousands(restored.Moment.Pos), exactly(restored.Moment.Time), size(restored.Bytes), round(restored.Took))
+			fmt.Fprintf(c.out, "%s contains %s, as of position %s, %s: %s in %v\n", Printable(restored.Path), Count(restored.Machines, "machine"),
+				Thousands(restored.Moment.Pos), exactly(restored.Moment.Time), Size(restored.Bytes), Round(restored.Took))
 			for _, s := range restored.Skipped {
-				fmt.Fprintf(c.out, "skipped a later full copy that is corrupt: %s\n", printable(s))
+				fmt.Fprintf(c.out, "skipped a later full copy that is corrupt: %s\n", Printable(s))
 			}
 			return nil
 		})}
@@ -126,7 +126,7 @@ func (b *continuous) checkRestored(ctx context.Context, c *call, path string) (x
 		})
 	}
 	if k != nil && ctx.Err() != nil && err != nil {
-		err = fmt.Errorf("the check of the restored file stopped after %s", count(k.done.done.Load(), "machine"))
+		err = fmt.Errorf("the check of the restored file stopped after %s", Count(k.done.Done.Load(), "machine"))
 	}
 	if err != nil {
 		x.skip(fmt.Errorf("%w: run \"%s check\"", err, c.name))

@@ -35,13 +35,13 @@ func runScrub(ctx context.Context, c *call, d *database) error {
 	if err != nil {
 		return err
 	}
-	var read progress
-	read.total.Store(size.FileBytes - size.FileFree)
-	stop := read.show(c)
+	var read Progress
+	read.Total.Store(size.FileBytes - size.FileFree)
+	stop := read.Show(c.stderr)
 	defer stop()
 	list := jsonList{c: c}
 	rep, err := s.Scrub(ctx, engine.Pass{
-		Rest: func(_ string, n int64) error { read.done.Add(n); return nil },
+		Rest: func(_ string, n int64) error { read.Done.Add(n); return nil },
 		Found: func(damage *engine.Damage, _ []byte) {
 			kind, id, _ := record.SplitMachineKey(damage.Machine)
 			if c.json {
@@ -56,7 +56,7 @@ func runScrub(ctx context.Context, c *call, d *database) error {
 			if kind != "" {
 				where = fmt.Sprintf("%s/%s: %s %d", kind, id, damage.Part, damage.Seq)
 			}
-			fmt.Fprintf(c.out, "%s: %v\n", printable(where), damage.Why)
+			fmt.Fprintf(c.out, "%s: %v\n", Printable(where), damage.Why)
 		},
 	})
 	stop()
@@ -81,7 +81,7 @@ func metaError(d *database) error {
 
 // printCheck prints what a check has found.
 func printCheck(c *call, r *engine.CheckReport, how string) {
-	fmt.Fprintf(c.out, "%s, %s %s in %v: %s corrupt\n", count(r.Entries, "value"), size(r.Bytes), how, round(r.Time), thousands(r.Damaged))
+	fmt.Fprintf(c.out, "%s, %s %s in %v: %s corrupt\n", Count(r.Entries, "value"), Size(r.Bytes), how, Round(r.Time), Thousands(r.Damaged))
 	for _, d := range r.Differs {
 		fmt.Fprintf(c.out, "%s\n", d)
 	}
@@ -93,7 +93,7 @@ func checkError(r *engine.CheckReport) error {
 	case len(r.Differs) > 0:
 		return problemsf("the file's contents differ from what was written: restore a backup, or run \"salvage\"")
 	case r.Damaged > 0:
-		return problemsf("found %s: run \"scrub\" to list the affected machines, and \"recover\" to repair them", count(r.Damaged, "corrupt value"))
+		return problemsf("found %s: run \"scrub\" to list the affected machines, and \"recover\" to repair them", Count(r.Damaged, "corrupt value"))
 	}
 	return nil
 }

@@ -64,19 +64,19 @@ func printState(c *call, s *shown) error {
 		printStateJSON(c, s)
 		return s.notExact()
 	}
-	c.out.WriteString(c.paint(bold, printable(s.title())) + "\n")
+	c.out.WriteString(c.Paint(Bold, Printable(s.title())) + "\n")
 	switch {
 	case s.Deleted:
 		c.out.WriteString("deleted\n")
 	default:
-		c.out.Write(append(c.fields(pretty(nil, s.state.Text, 0, 0)), '\n'))
+		c.out.Write(append(c.PaintKeys(Pretty(nil, s.state.Text, 0, 0)), '\n'))
 	}
 	if len(s.after) == 0 {
 		return s.notExact()
 	}
-	fmt.Fprintf(c.out, "\n%s after this state:\n", count(len(s.after), "event"))
+	fmt.Fprintf(c.out, "\n%s after this state:\n", Count(len(s.after), "event"))
 	p := newRecordPrinter(c, false, false)
-	p.table.fold = true
+	p.table.Fold = true
 	for i := range s.after {
 		p.print(&s.after[i], nil)
 	}
@@ -133,12 +133,12 @@ func printDifferences(ctx context.Context, c *call, d *database, a, b *shown) er
 		return nil
 	}
 	lines := d.texts.Changes(ctx, b.Kind, a.state, b.state)
-	fmt.Fprintf(c.out, "%s/%s from record %d to record %d: %s\n", printable(a.Kind), printable(a.ID), a.Seq, b.Seq, count(len(lines), "difference"))
+	fmt.Fprintf(c.out, "%s/%s from record %d to record %d: %s\n", Printable(a.Kind), Printable(a.ID), a.Seq, b.Seq, Count(len(lines), "difference"))
 	for _, line := range lines[:min(len(lines), maxDifferences)] {
-		fmt.Fprintf(c.out, "  %s\n", printable(line))
+		fmt.Fprintf(c.out, "  %s\n", Printable(line))
 	}
 	if len(lines) > maxDifferences {
-		fmt.Fprintf(c.out, "  and %s more\n", thousands(len(lines)-maxDifferences))
+		fmt.Fprintf(c.out, "  and %s more\n", Thousands(len(lines)-maxDifferences))
 	}
 	if a.Seq != b.Seq {
 		printReasons(ctx, c, d, &b.Head, savepoint.EventRange{After: min(a.Seq, b.Seq), To: max(a.Seq, b.Seq)})
@@ -167,6 +167,6 @@ func printReasons(ctx context.Context, c *call, d *database, h *savepoint.Head, 
 		if r.Because != "" {
 			line += ": " + strconv.Quote(r.Because)
 		}
-		fmt.Fprintln(c.out, printable(line))
+		fmt.Fprintln(c.out, Printable(line))
 	}
 }

@@ -31,11 +31,11 @@ of all machines, and show the time between consecutive records.`,
 		run: func(ctx context.Context, c *call) error {
 			o.Since, o.Until = since.Time, until.Time
 			return c.read(ctx, func(d *database) error {
-				read := progress{noun: "record"}
+				read := Progress{Noun: "record"}
 				if last, err := lastPosition(ctx, d); err == nil && c.arg(1) == "" {
-					read.total.Store(int64(last))
+					read.Total.Store(int64(last))
 				}
-				stop := read.show(c)
+				stop := read.Show(c.stderr)
 				reports, err := analyze(ctx, d, c.arg(1), o, &read)
 				stop()
 				if err != nil {
@@ -57,13 +57,13 @@ of all machines, and show the time between consecutive records.`,
 }
 
 // analyze returns the statistics of one machine, or of each kind if machine is empty.
-func analyze(ctx context.Context, d *database, machine string, o analysis.Options, read *progress) (reports []*analysis.Report, err error) {
+func analyze(ctx context.Context, d *database, machine string, o analysis.Options, read *Progress) (reports []*analysis.Report, err error) {
 	if machine != "" {
 		head, err := d.find(ctx, machine)
 		if err != nil {
 			return nil, err
 		}
-		read.total.Store(int64(head.Seq))
+		read.Total.Store(int64(head.Seq))
 		r, err := analysis.Records(head.Kind, recordsOf(ctx, d, head, read), o)
 		if err != nil {
 			return nil, err
@@ -105,14 +105,14 @@ func analyze(ctx context.Context, d *database, machine string, o analysis.Option
 }
 
 // recordsOf returns the records of a machine.
-func recordsOf(ctx context.Context, d *database, h savepoint.Head, read *progress) iter.Seq2[savepoint.AnyRecord, error] {
+func recordsOf(ctx context.Context, d *database, h savepoint.Head, read *Progress) iter.Seq2[savepoint.AnyRecord, error] {
 	return func(yield func(savepoint.AnyRecord, error) bool) {
 		for r, err := range d.records(ctx, h, savepoint.EventRange{}) {
 			if doc, ok := r.Event.(map[string]any); ok && r.Name == "transition" {
 				action, _ := doc["Action"].(string) // a transition of package document is counted by its action
 				r.Event = document.Transition{Action: action}
 			}
-			read.done.Add(1)
+			read.Done.Add(1)
 			if !yield(r, err) {
 				return
 			}
@@ -125,9 +125,9 @@ func printAnalysis(c *call, r *analysis.Report) {
 	if r.ID != "" {
 		name += "/" + r.ID
 	}
-	fmt.Fprintf(c.out, "%s: %s of %s", printable(name), count(r.Records, "record"), count(r.Machines, "machine"))
+	fmt.Fprintf(c.out, "%s: %s of %s", Printable(name), Count(r.Records, "record"), Count(r.Machines, "machine"))
 	if r.Lost > 0 {
-		fmt.Fprintf(c.out, ", %s lost", thousands(r.Lost))
+		fmt.Fprintf(c.out, ", %s lost", Thousands(r.Lost))
 	}
 	fmt.Fprintln(c.out)
 	if r.Records == 0 {
@@ -135,29 +135,29 @@ func printAnalysis(c *call, r *analysis.Report) {
 	}
 	fmt.Fprintf(c.out, "from %s to %s UTC", stamp(r.First), stamp(r.Last))
 	if r.Last.Sub(r.First) > 24*time.Hour { // a daily rate needs more than a day of records
-		fmt.Fprintf(c.out, ", %s per day", thousands(int64(math.Round(r.PerDay))))
+		fmt.Fprintf(c.out, ", %s per day", Thousands(int64(math.Round(r.PerDay))))
 	}
 	fmt.Fprintln(c.out)
 	timed := func(n int, l *report.Latency) []string {
 		if l.Count == 0 {
-			return []string{thousands(n), "-", "-"}
+			return []string{Thousands(n), "-", "-"}
 		}
-		return []string{thousands(n), round(l.P50).String(), round(l.P99).String()}
+		return []string{Thousands(n), Round(l.P50).String(), Round(l.P99).String()}
 	}
-	t := columns{c: c, right: "lrrr"}
-	t.head("EVENT", "COUNT", "P50", "P99")
+	t := c.table("lrrr")
+	t.Header("EVENT", "COUNT", "P50", "P99")
 	for _, e := range r.Events {
-		t.row(append([]string{e.Name}, timed(e.Count, &e.Took)...)...)
+		t.Row(append([]string{e.Name}, timed(e.Count, &e.Took)...)...)
 	}
 	if len(r.Paths) > 0 {
-		t.head("PHASES", "COUNT", "P50", "P99")
+		t.Header("PHASES", "COUNT", "P50", "P99")
 	}
 	for _, p := range r.Paths {
-		t.row(append([]string{p.From + " > " + p.To}, timed(p.Count, &p.Took)...)...)
+		t.Row(append([]string{p.From + " > " + p.To}, timed(p.Count, &p.Took)...)...)
 	}
-	t.head("ACTOR", "COUNT")
+	t.Header("ACTOR", "COUNT")
 	for _, a := range r.Actors {
-		t.row(a.Name, thousands(a.Count))
+		t.Row(a.Name, Thousands(a.Count))
 	}
-	t.flush()
+	t.Flush()
 }

@@ -90,7 +90,7 @@ func lastPosition(ctx context.Context, d *database) (uint64, error) {
 // followFrom prints each record after a position as soon as it is durable, until ctx is done.
 func (o *tailOptions) followFrom(ctx context.Context, d *database, p *recordPrinter, from uint64) error {
 	flush := func() error {
-		p.table.flush()
+		p.table.Flush()
 		return p.c.out.Flush()
 	}
 	if err := flush(); err != nil {

@@ -5,8 +5,11 @@ import (
 	"strings"
 )
 
-// isTerminal reports whether a stream is a character device other than /dev/null.
-func isTerminal(stream any) bool {
+// Width is the number of columns that output should fit in.
+const Width = 80
+
+// IsTerminal reports whether a stream is a character device other than /dev/null.
+func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	if !ok {
 		return false
@@ -19,8 +22,8 @@ func isTerminal(stream any) bool {
 	return err != nil || !os.SameFile(info, null)
 }
 
-// wrap breaks text into lines that fit in width.
-func wrap(text string, width int) (lines []string) {
+// Wrap breaks text into lines that fit in width.
+func Wrap(text string, width int) (lines []string) {
 	line := ""
 	for word := range strings.FieldsSeq(text) {
 		if line != "" && len(line)+1+len(word) > width {

@@ -32,7 +32,7 @@ its free space may contain intact copies of them that "salvage" can find.`,
 				return err
 			}
 			if corrupt > 0 {
-				what := fmt.Sprintf("The file has %s that cannot be read. \"%s salvage\" may find intact copies in its free space, which a vacuum discards.", count(corrupt, "value"), c.name)
+				what := fmt.Sprintf("The file has %s that cannot be read. \"%s salvage\" may find intact copies in its free space, which a vacuum discards.", Count(corrupt, "value"), c.name)
 				if err := c.confirm(ctx, what); err != nil {
 					return err
 				}
@@ -43,7 +43,7 @@ its free space may contain intact copies of them that "salvage" can find.`,
 			}
 			var rep engine.VacuumReport
 			if err := c.write(func(db *savepoint.DB) (err error) {
-				defer newFile(db.Path(), used(db)).show(c)()
+				defer newFile(db.Path(), used(db)).Show(c.stderr)()
 				rep, err = db.Vacuum(ctx)
 				return err
 			}); err != nil {
@@ -55,7 +55,7 @@ its free space may contain intact copies of them that "salvage" can find.`,
 			if c.json {
 				c.printJSON(rep)
 			} else {
-				fmt.Fprintf(c.out, "%s is now %s (was %s)\n", printable(c.args[0]), size(rep.After), size(rep.Before))
+				fmt.Fprintf(c.out, "%s is now %s (was %s)\n", Printable(c.args[0]), Size(rep.After), Size(rep.Before))
 			}
 			return nil
 		}}

@@ -27,7 +27,7 @@ deterministic.
 Requires your kind's Go types; those of package document are built in.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
-				v := verification{c: c, d: d, list: jsonList{c: c}, looked: progress{noun: "machine"}}
+				v := verification{c: c, d: d, list: jsonList{c: c}, looked: Progress{Noun: "machine"}}
 				if c.arg(1) == "" {
 					return v.all(ctx)
 				}
@@ -73,7 +73,7 @@ func verifierOf(ctx context.Context, d *database, kind string) (verifier, error)
 type verification struct {
 	c      *call
 	d      *database
-	looked progress
+	looked Progress
 
 	mu       sync.Mutex
 	list     jsonList
@@ -91,9 +91,9 @@ func (v *verification) all(ctx context.Context) error {
 		return err
 	}
 	for _, k := range kinds {
-		v.looked.total.Add(k.Machines + k.Deleted)
+		v.looked.Total.Add(k.Machines + k.Deleted)
 	}
-	defer v.looked.show(v.c)()
+	defer v.looked.Show(v.c.stderr)()
 	for _, k := range kinds {
 		m, err := verifierOf(ctx, v.d, k.Name)
 		if errors.Is(err, errNoTypes) {
@@ -114,7 +114,7 @@ func (v *verification) all(ctx context.Context) error {
 func (v *verification) kind(ctx context.Context, m verifier, kind string) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	heads := make(chan savepoint.Head, maxHeldRows)
+	heads := make(chan savepoint.Head, MaxHeldRows)
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
@@ -144,7 +144,7 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 	if errors.Is(err, savepoint.ErrUnavailable) || errors.Is(err, savepoint.ErrClosed) {
 		return err
 	}
-	defer v.looked.done.Add(1)
+	defer v.looked.Done.Add(1)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var problems []string
@@ -167,7 +167,7 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 	v.wrong++
 	for _, p := range problems {
 		if !v.c.json {
-			fmt.Fprintf(v.c.out, "%s/%s: %s\n", printable(h.Kind), printable(h.ID), printable(p))
+			fmt.Fprintf(v.c.out, "%s/%s: %s\n", Printable(h.Kind), Printable(h.ID), Printable(p))
 			continue
 		}
 		f := display.JSON{}
@@ -189,17 +189,17 @@ func (v *verification) end() error {
 	if v.c.json {
 		v.list.end()
 	} else {
-		fmt.Fprintf(v.c.out, "verified %s, %s, %s compared: %s\n", count(v.looked.done.Load(), "machine"), count(v.events, "event"), count(v.states, "state"),
-			count(v.wrong, "machine")+" with differences")
+		fmt.Fprintf(v.c.out, "verified %s, %s, %s compared: %s\n", Count(v.looked.Done.Load(), "machine"), Count(v.events, "event"), Count(v.states, "state"),
+			Count(v.wrong, "machine")+" with differences")
 		if v.unproven > 0 {
-			fmt.Fprintf(v.c.out, "%s no stored state to compare with\n", count(v.unproven, "machine")+" had")
+			fmt.Fprintf(v.c.out, "%s no stored state to compare with\n", Count(v.unproven, "machine")+" had")
 		}
 	}
 	switch {
 	case v.wrong > 0:
-		return problemsf("found differences in %s", count(v.wrong, "machine"))
+		return problemsf("found differences in %s", Count(v.wrong, "machine"))
 	case len(v.skipped) > 0:
-		return fmt.Errorf("%w %s", errNoTypes, quoted(v.skipped))
+		return fmt.Errorf("%w %s", errNoTypes, Quoted(v.skipped))
 	}
 	return nil
 }
