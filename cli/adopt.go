@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 func adoptCommand() *command {
@@ -35,7 +36,7 @@ that a copy has missed, and would go unnoticed.`,
 					if !rep.Time.IsZero() {
 						at = ", " + exactly(rep.Time)
 					}
-					fmt.Fprintf(c.out, "%s contains %s, up to position %s%s\n", Printable(db.Path()), Count(rep.Machines, "machine"), Thousands(rep.Pos), at)
+					fmt.Fprintf(c.out, "%s contains %s, up to position %s%s\n", term.Printable(db.Path()), term.Count(rep.Machines, "machine"), term.Thousands(rep.Pos), at)
 				}
 				if !rep.Complete {
 					return problemsf("the copy may lack writes from the last seconds before it was made")

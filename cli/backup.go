@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 )
 
@@ -80,10 +81,10 @@ func printBackup(c *call, rep *engine.BackupReport) error {
 	if c.json {
 		c.printJSON(rep)
 	} else {
-		fmt.Fprintf(c.out, "%s contains %s, up to position %s: %s in %v\n", Printable(c.args[1]), Count(rep.Machines, "machine"), Thousands(rep.Pos), Size(rep.Bytes), Round(rep.Took))
+		fmt.Fprintf(c.out, "%s contains %s, up to position %s: %s in %v\n", term.Printable(c.args[1]), term.Count(rep.Machines, "machine"), term.Thousands(rep.Pos), term.Size(rep.Bytes), term.Round(rep.Took))
 	}
 	if rep.Damaged > 0 {
-		return problemsf("the database and its copy contain %s that cannot be read; run \"%s scrub\" to list the affected machines", Count(rep.Damaged, "value"), c.name)
+		return problemsf("the database and its copy contain %s that cannot be read; run \"%s scrub\" to list the affected machines", term.Count(rep.Damaged, "value"), c.name)
 	}
 	return nil
 }

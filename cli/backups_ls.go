@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 func backupsLsCommand() *command {
@@ -26,17 +27,17 @@ time that can be restored from them. The database file does not have to exist.` 
 			t.Header("GENERATION", "MOMENT (UTC)", "POSITION", "")
 			for _, g := range generations {
 				for _, m := range g.Copies {
-					t.Row(g.Name, stamp(m.Time), Thousands(m.Pos), "full copy")
+					t.Row(g.Name, stamp(m.Time), term.Thousands(m.Pos), "full copy")
 				}
 				for _, gap := range g.Gaps {
 					if gap.After.Time.IsZero() {
-						t.Row(g.Name, "", "", fmt.Sprintf("%s missing at its start", Count(gap.Changes, "change")))
+						t.Row(g.Name, "", "", fmt.Sprintf("%s missing at its start", term.Count(gap.Changes, "change")))
 						continue
 					}
-					t.Row(g.Name, stamp(gap.After.Time), Thousands(gap.After.Pos), fmt.Sprintf("%s missing after it", Count(gap.Changes, "change")))
+					t.Row(g.Name, stamp(gap.After.Time), term.Thousands(gap.After.Pos), fmt.Sprintf("%s missing after it", term.Count(gap.Changes, "change")))
 				}
 				if g.Newest != nil {
-					t.Row(g.Name, stamp(g.Newest.Time), Thousands(g.Newest.Pos), "latest")
+					t.Row(g.Name, stamp(g.Newest.Time), term.Thousands(g.Newest.Pos), "latest")
 				}
 			}
 			t.Flush()

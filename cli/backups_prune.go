@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 func backupsPruneCommand() *command {
@@ -28,7 +29,7 @@ continuous backup does this automatically.` + backupStatuses,
 			if _, err := b.openAndList(ctx, c); err != nil {
 				return err
 			}
-			what := fmt.Sprintf("Full copies older than %s will be deleted, except for the latest %d.\nIt will no longer be possible to restore to a time before the oldest remaining one.", Count(days, "day"), keep)
+			what := fmt.Sprintf("Full copies older than %s will be deleted, except for the latest %d.\nIt will no longer be possible to restore to a time before the oldest remaining one.", term.Count(days, "day"), keep)
 			if err := c.confirm(ctx, what); err != nil {
 				return err
 			}
@@ -40,7 +41,7 @@ continuous backup does this automatically.` + backupStatuses,
 				c.printJSON(removed)
 				return nil
 			}
-			fmt.Fprintf(c.out, "%s, %s and %s removed\n", Count(removed.Copies, "full copy"), Count(removed.Chunks, "chunk"), Count(removed.Segments, "segment"))
+			fmt.Fprintf(c.out, "%s, %s and %s removed\n", term.Count(removed.Copies, "full copy"), term.Count(removed.Chunks, "chunk"), term.Count(removed.Segments, "segment"))
 			if removed.Busy {
 				fmt.Fprintln(c.out, "a full copy is in progress or corrupt, so chunks are kept until the next prune")
 			}

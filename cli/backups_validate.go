@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
@@ -126,7 +127,7 @@ func (v *validation) compareWithFile(ctx context.Context, generations []backup.G
 			return err
 		}
 	}
-	lacks := fmt.Sprintf("the file has records up to position %s, but the backup does not", Thousands(last))
+	lacks := fmt.Sprintf("the file has records up to position %s, but the backup does not", term.Thousands(last))
 	switch {
 	case latestPosition(generations) >= last:
 	case running, unused:
@@ -256,14 +257,14 @@ func (v *validation) report() error {
 		c.printJSON(v)
 	} else {
 		for _, p := range v.Problems {
-			fmt.Fprintln(c.out, Printable(p.String()))
+			fmt.Fprintln(c.out, term.Printable(p.String()))
 		}
 		problems := len(v.Problems) + len(v.External.Missing)
 		if v.Behind != "" {
 			problems++
 		}
-		fmt.Fprintf(c.out, "%s, %s and %s of changes read, %s: %s\n", Count(v.Copies, "full copy"), Count(v.Chunks, "chunk"),
-			Count(v.Segments, "segment"), Size(v.Bytes), Count(problems, "problem"))
+		fmt.Fprintf(c.out, "%s, %s and %s of changes read, %s: %s\n", term.Count(v.Copies, "full copy"), term.Count(v.Chunks, "chunk"),
+			term.Count(v.Segments, "segment"), term.Size(v.Bytes), term.Count(problems, "problem"))
 	}
 	v.External.print(c)
 	switch {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/diskrate"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
@@ -60,7 +61,7 @@ func runBench(ctx context.Context, c *call, dir string, took time.Duration) erro
 		}
 	}
 	if !c.json {
-		fmt.Fprintf(c.out, "%s syncs per second\n\nappends per second:\n", Thousands(int64(syncs)))
+		fmt.Fprintf(c.out, "%s syncs per second\n\nappends per second:\n", term.Thousands(int64(syncs)))
 	}
 	row("WRITERS", "SAVEPOINT", "BBOLT")
 	all := []rates{}
@@ -72,7 +73,7 @@ func runBench(ctx context.Context, c *call, dir string, took time.Duration) erro
 		if r.Bbolt, err = diskrate.Bbolt(ctx, filepath.Join(dir, fmt.Sprint("bbolt", writers)), writers, took); err != nil {
 			return err
 		}
-		row(fmt.Sprint(writers), Thousands(int64(r.Savepoint)), Thousands(int64(r.Bbolt)))
+		row(fmt.Sprint(writers), term.Thousands(int64(r.Savepoint)), term.Thousands(int64(r.Bbolt)))
 		all = append(all, r)
 	}
 	if c.json {

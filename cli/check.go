@@ -8,6 +8,7 @@ import (
 	"log/slog"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
@@ -94,7 +95,7 @@ func runCheck(ctx context.Context, c *call, d *database) (engine.CheckReport, er
 	if !ok {
 		return engine.CheckReport{}, fmt.Errorf("%w: the engine does not keep checksums", savepoint.ErrUnsupported)
 	}
-	var read Progress
+	var read term.Progress
 	if size, err := d.store.Size(ctx); err == nil {
 		read.Total.Store(size.FileBytes - size.FileFree)
 	}
@@ -123,9 +124,9 @@ func checkCopy(c *call, rejected error) error {
 	if c.json {
 		c.printJSON(map[string]any{"right": copied.Complete, "copy": copied, "problem": rejected.Error()})
 	} else {
-		fmt.Fprintf(c.out, "The file cannot be opened as a database: %s\n", Printable(rejected.Error()))
+		fmt.Fprintf(c.out, "The file cannot be opened as a database: %s\n", term.Printable(rejected.Error()))
 		fmt.Fprintf(c.out, "It is valid as a copy that was made while the original was being written, as of\nposition %s, %s, with %s.\n",
-			Thousands(copied.Pos), exactly(copied.Time), Count(copied.Machines, "machine"))
+			term.Thousands(copied.Pos), exactly(copied.Time), term.Count(copied.Machines, "machine"))
 		fmt.Fprintf(c.out, "Run \"%s adopt\" to turn it into a database. If it is not a copy, its disk\nhas lost writes: restore a backup.\n", c.name)
 	}
 	if !copied.Complete {

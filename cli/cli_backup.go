@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
 )
 
@@ -192,8 +193,8 @@ type meteredTarget struct {
 func (t *meteredTarget) Expect(objects int) { t.expected.Store(t.objects.Load() + int64(objects)) }
 
 // progress returns how much has been read.
-func (t *meteredTarget) progress() *Progress {
-	return &Progress{Poll: func() (done, total int64) {
+func (t *meteredTarget) progress() *term.Progress {
+	return &term.Progress{Poll: func() (done, total int64) {
 		done, read, expected := t.bytes.Load(), t.objects.Load(), t.expected.Load()
 		if read > 0 && expected > 0 {
 			total = int64(float64(done) / float64(read) * float64(max(read, expected)))

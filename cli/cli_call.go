@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 // A call is one invocation of a command.
@@ -19,13 +20,13 @@ type call struct {
 	command *command
 	args    []string // the arguments, without flags
 
-	stdin    io.Reader
-	out      *bufio.Writer // to stdout
-	stderr   io.Writer
-	Painter                    // for stdout
-	terminal bool              // stdout is a terminal
-	warned   sync.Map          // the set of warnings already printed
-	hooks    []savepoint.Hooks // set by the command; they replace the application's hooks
+	stdin        io.Reader
+	out          *bufio.Writer // to stdout
+	stderr       io.Writer
+	term.Painter                   // for stdout
+	terminal     bool              // stdout is a terminal
+	warned       sync.Map          // the set of warnings already printed
+	hooks        []savepoint.Hooks // set by the command; they replace the application's hooks
 
 	// Flags that several commands share.
 	json     bool
@@ -38,22 +39,22 @@ type call struct {
 }
 
 func newCall(p *program, stdin io.Reader, stdout, stderr io.Writer) *call {
-	return &call{program: p, stdin: stdin, out: bufio.NewWriterSize(NewEscaper(stdout), 64<<10), stderr: stderr, Painter: PainterFor(stdout), terminal: IsTerminal(stdout)}
+	return &call{program: p, stdin: stdin, out: bufio.NewWriterSize(term.NewEscaper(stdout), 64<<10), stderr: stderr, Painter: term.PainterFor(stdout), terminal: term.IsTerminal(stdout)}
 }
 
 // note prints a message to stderr. It flushes stdout first, so that the two stay in order.
 func (c *call) note(format string, args ...any) {
 	c.out.Flush() // a write error is sticky and reported later
-	fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(Printable(withoutSecrets(fmt.Sprintf(format, args...)))))
+	fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(term.Printable(withoutSecrets(fmt.Sprintf(format, args...)))))
 }
 
 // folded wraps a message so that it fits on a terminal after the binary's name. If stderr is not a
 // terminal, the message stays on one line.
 func (c *call) folded(text string) string {
-	if !IsTerminal(c.stderr) {
+	if !term.IsTerminal(c.stderr) {
 		return text
 	}
-	return strings.Join(Wrap(text, Width-len(c.name)-3), "\n  ")
+	return strings.Join(term.Wrap(text, term.Width-len(c.name)-3), "\n  ")
 }
 
 // run runs the command that the arguments name.
@@ -103,8 +104,8 @@ func (c *call) arg(i int) string {
 }
 
 // table returns a table that prints to stdout. align has an l or an r for each column.
-func (c *call) table(align string) Table {
-	return Table{Out: c.out, Painter: c.Painter, Align: align}
+func (c *call) table(align string) term.Table {
+	return term.Table{Out: c.out, Painter: c.Painter, Align: align}
 }
 
 // printJSON prints a value as one JSON object.
@@ -120,13 +121,13 @@ func (c *call) printJSON(v any) {
 // confirm prints what a command is about to do and asks for confirmation, unless -yes was given.
 // Without -yes, it fails if stdin is not a terminal.
 func (c *call) confirm(ctx context.Context, what string) error {
-	for line := range strings.Lines(PrintableLines(strings.TrimSpace(what))) {
+	for line := range strings.Lines(term.PrintableLines(strings.TrimSpace(what))) {
 		fmt.Fprintln(c.stderr, c.folded(strings.TrimRight(line, "\n")))
 	}
 	if c.yes || !c.command.asks {
 		return nil
 	}
-	if !IsTerminal(c.stdin) {
+	if !term.IsTerminal(c.stdin) {
 		return usageErrorf("nothing was changed: pass -yes to confirm")
 	}
 	fmt.Fprint(c.stderr, "Continue? [y/N] ")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/errs"
 )
 
@@ -55,7 +56,7 @@ func (c *call) end(ctx context.Context, err error) int {
 		fmt.Fprintf(c.stderr, "%s: interrupted\n", c.name)
 		return exitFailed
 	}
-	lines, prefix := strings.Split(strings.TrimRight(withoutSecrets(err.Error()), "\n"), "\n"), PainterFor(c.stderr).Paint(Red, c.name+":")
+	lines, prefix := strings.Split(strings.TrimRight(withoutSecrets(err.Error()), "\n"), "\n"), term.PainterFor(c.stderr).Paint(term.Red, c.name+":")
 	for i, line := range lines {
 		if i == maxErrorLines {
 			fmt.Fprintf(c.stderr, "%s and %d more\n", prefix, len(lines)-maxErrorLines)
@@ -63,7 +64,7 @@ func (c *call) end(ctx context.Context, err error) int {
 		}
 		line = strings.ReplaceAll(line, "savepoint: ", "") // the prefix of the library's errors
 		line = strings.ReplaceAll(line, errs.ErrSalvage.Error(), errs.Salvage(`"`+c.name+` salvage"`))
-		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(Printable(line)))
+		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(term.Printable(line)))
 	}
 	code := exitFailed
 	if e, ok := errors.AsType[*exitError](err); ok {

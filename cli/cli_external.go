@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/sealing"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
@@ -57,12 +58,12 @@ type externalCheck struct {
 	keys    keystore.Store  // nil if none was given
 	archive archive.Archive // nil if there is none
 	sealed  *sealing.Keys
-	done    Progress
+	done    term.Progress
 }
 
 func newExternalCheck(o *savepoint.Options, a archive.Archive) (*externalCheck, error) {
 	sealed, err := sealing.New(o.Encryption)
-	return &externalCheck{keys: o.KeyStore, archive: a, sealed: sealed, done: Progress{Noun: "machine"}}, err
+	return &externalCheck{keys: o.KeyStore, archive: a, sealed: sealed, done: term.Progress{Noun: "machine"}}, err
 }
 
 // all checks every machine of a store. After an error it returns what it has found so far.
@@ -235,7 +236,7 @@ func (x *external) add(found []lack) {
 			all = append(all[:maxListed], "...")
 		}
 		if n > 0 {
-			x.Unchecked = append(x.Unchecked, fmt.Sprintf("%s %s: %s", Count(n, "machine"), why, strings.Join(all, " ")))
+			x.Unchecked = append(x.Unchecked, fmt.Sprintf("%s %s: %s", term.Count(n, "machine"), why, strings.Join(all, " ")))
 		}
 	}
 }
@@ -264,5 +265,5 @@ func (x *external) verdict() error {
 	if len(x.Missing) == 0 {
 		return nil
 	}
-	return problemsf("keys or archived records of %s are missing: unless they were purged since, restore the key store or the archive", Count(len(x.Missing), "machine"))
+	return problemsf("keys or archived records of %s are missing: unless they were purged since, restore the key store or the archive", term.Count(len(x.Missing), "machine"))
 }

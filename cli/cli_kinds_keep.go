@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -68,7 +69,7 @@ func keptVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (
 	}
 	latest = savepoint.V(record.SplitVersion(cmp.Or(live, all, note.Version)))
 	// An import without the types records only the first version that it meets.
-	for _, version := range []uint64{PackVersion(latest), note.Version} {
+	for _, version := range []uint64{jsonl.PackVersion(latest), note.Version} {
 		if i := slices.IndexFunc(note.Shapes, func(s kindnote.Shape) bool {
 			return s.Event == "" && slices.Contains(s.Versions, version)
 		}); i >= 0 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
@@ -158,7 +159,7 @@ func ago(d time.Duration) string {
 		name string
 	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}, {time.Second, "second"}} {
 		if n := int(d / u.unit); n > 0 {
-			return " (" + Count(n, u.name) + " ago)"
+			return " (" + term.Count(n, u.name) + " ago)"
 		}
 	}
 	return ""

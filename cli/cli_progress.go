@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 // used returns the number of bytes in use in a database's file.
@@ -19,9 +20,9 @@ func used(db *savepoint.DB) int64 {
 // newFile returns a progress for an operation that writes a new file at path. Every such operation
 // first writes a temporary file in the same directory, with ".savepoint-" in its name, so the
 // progress is the size of those files.
-func newFile(path string, total int64) *Progress {
+func newFile(path string, total int64) *term.Progress {
 	dir := filepath.Dir(path)
-	return &Progress{Poll: func() (done, of int64) {
+	return &term.Progress{Poll: func() (done, of int64) {
 		entries, _ := os.ReadDir(dir) // the command reports the error
 		for _, e := range entries {
 			if info, err := e.Info(); err == nil && strings.Contains(e.Name(), ".savepoint-") {

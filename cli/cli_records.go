@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -46,7 +47,7 @@ type recordPrinter struct {
 	wide  bool // untruncated lines, with the phases
 	lines bool // JSON lines
 
-	table Table
+	table term.Table
 	list  jsonList
 	buf   []byte
 	day   string // the day in the last heading
@@ -58,7 +59,7 @@ type recordPrinter struct {
 
 func newRecordPrinter(c *call, named, wide bool) *recordPrinter {
 	p := &recordPrinter{c: c, named: named, wide: wide, table: c.table("r"), list: jsonList{c: c}}
-	p.table.Cut, p.table.Events = Width, true
+	p.table.Cut, p.table.Events = term.Width, true
 	p.registered = map[string]bool{}
 	if named {
 		p.table.Align = "lr"
@@ -94,7 +95,7 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 	}
 	data := strings.Join(changes, "; ")
 	var below []string
-	if n := utf8.RuneCountInString(r.Because + data); !p.wide && (n > maxInline || p.named && n > MinEvent) {
+	if n := utf8.RuneCountInString(r.Because + data); !p.wide && (n > maxInline || p.named && n > term.MinEvent) {
 		data, below = "", changes
 	}
 	if r.Event != nil && changes == nil {
@@ -113,7 +114,7 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 	p.table.Row(append(cells, r.Actor, data)...)
 	for i, line := range below {
 		if i == maxBelow {
-			p.table.Row(fmt.Sprintf("      and %s more (use -wide)", Thousands(len(below)-i)))
+			p.table.Row(fmt.Sprintf("      and %s more (use -wide)", term.Thousands(len(below)-i)))
 			break
 		}
 		p.table.Row(shortenOld("      " + line))
@@ -128,8 +129,8 @@ func shortenOld(change string) string {
 	if !ok || strings.Contains(now, arrow) {
 		return change
 	}
-	room := Width - utf8.RuneCountInString(path+": "+arrow)
-	return path + ": " + Shorten(old, max(least, room/2, room-utf8.RuneCountInString(now))) + arrow + now
+	room := term.Width - utf8.RuneCountInString(path+": "+arrow)
+	return path + ": " + term.Shorten(old, max(least, room/2, room-utf8.RuneCountInString(now))) + arrow + now
 }
 
 // Without -wide, changes that take more than maxInline characters are printed below their record,
@@ -180,7 +181,7 @@ func (p *recordPrinter) problem(r *savepoint.AnyRecord, err error) {
 		p.json()
 		return
 	}
-	p.table.StyledRow(Red, "! "+text)
+	p.table.StyledRow(term.Red, "! "+text)
 }
 
 // end prints the buffered rows. It returns an error with the number of unreadable records, if there
@@ -194,10 +195,10 @@ func (p *recordPrinter) end() error {
 		p.c.note("no matching records")
 	}
 	if p.unknown != nil {
-		p.c.note("some saves are shown as stored, not as changes: %s", Printable(strings.TrimPrefix(p.unknown.Error(), "savepoint: ")))
+		p.c.note("some saves are shown as stored, not as changes: %s", term.Printable(strings.TrimPrefix(p.unknown.Error(), "savepoint: ")))
 	}
 	if p.lost > 0 {
-		return problemsf("%s cannot be read", Count(p.lost, "record"))
+		return problemsf("%s cannot be read", term.Count(p.lost, "record"))
 	}
 	return nil
 }

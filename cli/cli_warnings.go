@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"strings"
 	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 // warnings is a slog.Handler that prints the library's warnings in the same format as the command's
@@ -45,6 +47,6 @@ func (w *warnings) WithGroup(string) slog.Handler { return w }
 // repeatedly.
 func (c *call) warn(text string) {
 	if _, said := c.warned.LoadOrStore(text, true); !said {
-		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(Printable(withoutSecrets(text))))
+		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, c.folded(term.Printable(withoutSecrets(text))))
 	}
 }

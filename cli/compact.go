@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -42,8 +43,8 @@ Requires your kind's Go types; those of package document are built in.`,
 				if c.json {
 					c.printJSON(rep)
 				} else {
-					fmt.Fprintf(c.out, "%s moved, %s; the log of %s/%s begins after record %d\n", Count(rep.Records, "record"), Size(rep.Bytes),
-						Printable(rep.Kind), Printable(rep.ID), rep.Base)
+					fmt.Fprintf(c.out, "%s moved, %s; the log of %s/%s begins after record %d\n", term.Count(rep.Records, "record"), term.Size(rep.Bytes),
+						term.Printable(rep.Kind), term.Printable(rep.ID), rep.Base)
 				}
 				return nil
 			})

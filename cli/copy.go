@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/liap-tui/savepoint/admin"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
@@ -119,7 +120,7 @@ type copied struct {
 }
 
 func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Target) error {
-	c, done := o.c, Progress{Noun: "machine"}
+	c, done := o.c, term.Progress{Noun: "machine"}
 	run := transfer.Copy
 	if o.overwrite {
 		run = transfer.Overwrite
@@ -136,7 +137,7 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 	var found error
 	var digest string
 	if rep.Changed > 0 {
-		found = problemsf("%s changed during the copy: run the same command again when no server is using the source", Count(rep.Changed, "machine"))
+		found = problemsf("%s changed during the copy: run the same command again when no server is using the source", term.Count(rep.Changed, "machine"))
 	} else {
 		want, have, err := o.digests(ctx, from, to, rep.Machines)
 		switch {
@@ -152,7 +153,7 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 		c.printJSON(copied{rep, digest})
 		return found
 	}
-	fmt.Fprintf(c.out, "copied %s of %s with %s and %s, removed %s\n", Thousands(rep.Copied), Count(rep.Machines, "machine"), Count(rep.Records, "record"), Count(rep.Snapshots, "snapshot"), Thousands(rep.Removed))
+	fmt.Fprintf(c.out, "copied %s of %s with %s and %s, removed %s\n", term.Thousands(rep.Copied), term.Count(rep.Machines, "machine"), term.Count(rep.Records, "record"), term.Count(rep.Snapshots, "snapshot"), term.Thousands(rep.Removed))
 	if digest != "" {
 		fmt.Fprintf(c.out, "both sides have the digest %s\n", digest)
 	}
@@ -162,7 +163,7 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 // digests computes a hash of the entire contents of each database: want for the source, and have
 // for the target.
 func (o *copier) digests(ctx context.Context, from, to transfer.Source, machines int64) (want, have string, err error) {
-	done := Progress{Noun: "machine"}
+	done := term.Progress{Noun: "machine"}
 	done.Total.Store(2 * machines)
 	defer done.Show(o.c.stderr)()
 	for _, side := range []struct {
@@ -182,7 +183,7 @@ func (o *copier) digests(ctx context.Context, from, to transfer.Source, machines
 // countedSource counts the machines that are loaded.
 type countedSource struct {
 	transfer.Source
-	read *Progress
+	read *term.Progress
 }
 
 // Load implements engine.Engine.

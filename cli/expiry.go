@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -74,19 +75,19 @@ func (c *call) printExpiry(all []report.Expiring) {
 	}
 	purged, segments, snapshots, later := 0, 0, 0, false
 	for _, m := range all {
-		what := Count(m.Snapshots, "snapshot")
+		what := term.Count(m.Snapshots, "snapshot")
 		if m.Purged {
 			what = "the machine"
 			purged++
 		}
-		what += " and " + Count(m.Segments, "archived segment")
+		what += " and " + term.Count(m.Segments, "archived segment")
 		if m.Later {
 			what += " (later)"
 		}
 		segments, snapshots, later = segments+m.Segments, snapshots+m.Snapshots, later || m.Later
-		fmt.Fprintf(c.out, "%s/%s: %s\n", Printable(m.Kind), Printable(m.ID), what)
+		fmt.Fprintf(c.out, "%s/%s: %s\n", term.Printable(m.Kind), term.Printable(m.ID), what)
 	}
-	fmt.Fprintf(c.out, "%s, %s and %s would be deleted\n", Count(purged, "machine"), Count(segments, "archived segment"), Count(snapshots, "snapshot"))
+	fmt.Fprintf(c.out, "%s, %s and %s would be deleted\n", term.Count(purged, "machine"), term.Count(segments, "archived segment"), term.Count(snapshots, "snapshot"))
 	if later {
 		fmt.Fprintln(c.out, "later: once retention has measured that age, which it does only while a server\nruns with one of its limits")
 	}

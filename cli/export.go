@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
@@ -25,7 +27,7 @@ import (
 )
 
 func exportCommand() *command {
-	e := exporter{records: Progress{Noun: "record"}}
+	e := exporter{records: term.Progress{Noun: "record"}}
 	return &command{name: "export", args: "<file.db> [machine...]", group: groupBackup, summary: "export records as JSON lines", opens: true, plain: true,
 		text: `
 Print the records of all machines, or of the given ones, as JSON lines, one
@@ -60,13 +62,13 @@ that "import" can detect a truncated export.`,
 					c.note("%s", gap)
 				}
 				if n := e.begun.Load(); err == nil && n > 0 {
-					c.note("the first records of %s are no longer in the database, and were not exported: %s", Count(n, "machine"), archivedHelp)
+					c.note("the first records of %s are no longer in the database, and were not exported: %s", term.Count(n, "machine"), archivedHelp)
 				}
 				if err == nil {
 					e.noteReaders(ctx)
 				}
 				if lost := e.lost.Load(); err == nil && lost > 0 {
-					err = problemsf("omitted %s that could not be read", Count(lost, "record"))
+					err = problemsf("omitted %s that could not be read", term.Count(lost, "record"))
 				}
 				return err
 			})
@@ -78,7 +80,7 @@ type exporter struct {
 	c       *call
 	d       *database
 	kind    string
-	records Progress
+	records term.Progress
 	lost    atomic.Int64
 	begun   atomic.Int64 // machines whose log does not begin with the first record
 
@@ -110,7 +112,7 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 	e.versions, e.renamed = map[string]uint64{}, map[string]string{}
 	for _, k := range kinds {
 		for v := range k.Versions {
-			e.versions[k.Name] = max(e.versions[k.Name], PackVersion(v))
+			e.versions[k.Name] = max(e.versions[k.Name], jsonl.PackVersion(v))
 		}
 	}
 	for _, k := range e.c.kinds {
@@ -120,7 +122,7 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 			e.renamed[note.StoredAs], names = names[0], append(names, note.StoredAs)
 		}
 		for _, name := range names {
-			e.versions[name] = PackVersion(k.version())
+			e.versions[name] = jsonl.PackVersion(k.version())
 		}
 	}
 	return nil
@@ -130,7 +132,7 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 func (e *exporter) noteGap(h *savepoint.Head, format string, args ...any) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.gaps = append(e.gaps, Printable(h.Kind+"/"+h.ID)+": "+fmt.Sprintf(format, args...))
+	e.gaps = append(e.gaps, term.Printable(h.Kind+"/"+h.ID)+": "+fmt.Sprintf(format, args...))
 }
 
 // archivedHelp is the advice about records that precede the start of a log.
@@ -178,7 +180,7 @@ func (e *exporter) run(ctx context.Context) error {
 		close(queue)
 	}()
 	var failed error
-	out := Writer{Out: e.c.out}
+	out := jsonl.Writer{Out: e.c.out}
 	for batch := range queue {
 		for piece := range batch.pieces {
 			if failed == nil {
@@ -399,7 +401,7 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[strin
 		more["keys"] = keys
 	}
 	return p.line(&savepoint.AnyRecord{Meta: savepoint.Meta{Kind: h.Kind, ID: h.ID, Seq: s.Seq, Time: timeOf(s.Updated), Name: record.Replaced, To: s.Phase,
-		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: BaseReason, Tags: s.Tags}, Event: doc}, append(fields, lineField{"snapshot", more})...)
+		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: jsonl.BaseReason, Tags: s.Tags}, Event: doc}, append(fields, lineField{"snapshot", more})...)
 }
 
 // snapshot prints a line for the snapshot that follows a record, if an import needs one. The
@@ -410,7 +412,7 @@ func (p *printer) snapshot(h *savepoint.Head, s *record.Snapshot, other bool) er
 	if !other && len(s.Tags) == 0 {
 		return nil
 	}
-	r := &savepoint.AnyRecord{Meta: savepoint.Meta{Kind: h.Kind, ID: h.ID, Seq: s.Seq, Time: timeOf(s.Time), Name: SnapshotName, Reason: s.Reason, Tags: s.Tags}}
+	r := &savepoint.AnyRecord{Meta: savepoint.Meta{Kind: h.Kind, ID: h.ID, Seq: s.Seq, Time: timeOf(s.Time), Name: jsonl.SnapshotName, Reason: s.Reason, Tags: s.Tags}}
 	if !other {
 		return p.line(r)
 	}
@@ -430,7 +432,7 @@ func (p *printer) stateOf(h *savepoint.Head, s *record.Snapshot) (doc any, field
 		return nil, nil, err
 	}
 	if record.IsStateTail(one.State) {
-		fields = []lineField{{TailField, true}}
+		fields = []lineField{{jsonl.TailField, true}}
 	}
 	doc, _ = statedoc.Document(one.State) // nil if it is corrupt
 	return doc, fields, err

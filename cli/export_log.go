@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -77,7 +78,7 @@ func (p *logPrinter) print() error {
 			p.fields = append(p.fields, lineField{"postponed", us})
 		}
 		if record.IsStateTail(stored.Record.Payload) {
-			p.fields = append(p.fields, lineField{TailField, true})
+			p.fields = append(p.fields, lineField{jsonl.TailField, true})
 		}
 	}
 	if err := p.crossGaps(nil); err != nil {
@@ -109,7 +110,7 @@ func (p *logPrinter) hold(r *savepoint.AnyRecord) error {
 		p.detached = p.detached || r.Name != record.Replaced // Import cannot compute this state either.
 	}
 	if p.detached && (r.Name != record.Replaced || begins) {
-		p.fields = append(p.fields, lineField{AfterGapField, true})
+		p.fields = append(p.fields, lineField{jsonl.AfterGapField, true})
 	}
 	if r.Name == record.Replaced {
 		p.detached, p.skipped = false, 0
@@ -124,7 +125,7 @@ func (p *logPrinter) flush(next *savepoint.AnyRecord) error {
 		return nil
 	}
 	if next != nil && next.Time.Equal(p.held.Time) { // the records of one write share their time
-		p.fields = append(p.fields, lineField{ContinuesField, true})
+		p.fields = append(p.fields, lineField{jsonl.ContinuesField, true})
 	}
 	if err := p.line(asStored(&p.held), p.fields...); err != nil {
 		return err
@@ -138,7 +139,7 @@ func (p *logPrinter) flush(next *savepoint.AnyRecord) error {
 		return p.bridge(s)
 	}
 	other := s.Version != p.head.Version || s.Version != p.versions[p.h.Kind] ||
-		next != nil && s.Version != PackVersion(next.Version)
+		next != nil && s.Version != jsonl.PackVersion(next.Version)
 	return p.snapshot(p.h, s, other)
 }
 
@@ -161,9 +162,9 @@ func (p *logPrinter) bridge(s *record.Snapshot) error {
 		return err
 	}
 	p.detached, p.skipped = false, 0
-	meta := savepoint.Meta{Kind: p.h.Kind, ID: p.h.ID, Seq: s.Seq, Time: timeOf(s.Time), Name: SnapshotName,
+	meta := savepoint.Meta{Kind: p.h.Kind, ID: p.h.ID, Seq: s.Seq, Time: timeOf(s.Time), Name: jsonl.SnapshotName,
 		Version: savepoint.V(record.SplitVersion(s.Version)), Reason: s.Reason, Tags: s.Tags}
-	return p.line(&savepoint.AnyRecord{Meta: meta, Event: doc}, append(fields, lineField{AfterGapField, true})...)
+	return p.line(&savepoint.AnyRecord{Meta: meta, Event: doc}, append(fields, lineField{jsonl.AfterGapField, true})...)
 }
 
 // crossGaps handles the gaps between p.held and next, which is nil at the end of the log. It

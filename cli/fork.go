@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 )
@@ -46,9 +47,9 @@ state at an earlier point in time. The original is not changed.` + repairHelp,
 				} else {
 					phase := ""
 					if made.Phase != "" {
-						phase = ", " + Printable(made.Phase)
+						phase = ", " + term.Printable(made.Phase)
 					}
-					fmt.Fprintf(c.out, "%s/%s is at record %d%s\n", Printable(made.Kind), Printable(made.ID), made.Seq, phase)
+					fmt.Fprintf(c.out, "%s/%s is at record %d%s\n", term.Printable(made.Kind), term.Printable(made.ID), made.Seq, phase)
 				}
 				return nil
 			})

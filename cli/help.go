@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 func helpCommand() *command {
@@ -96,7 +98,7 @@ func (c *call) flagTexts(v *command) string {
 		if f.DefValue != "" && f.DefValue != "false" && f.DefValue != "0" && f.DefValue != "0s" {
 			text += " (default " + f.DefValue + ")"
 		}
-		lines := Wrap(text, Width-flagWidth-3)
+		lines := term.Wrap(text, term.Width-flagWidth-3)
 		if len(name) > flagWidth {
 			fmt.Fprintf(&b, "  %s\n", name)
 			name = ""

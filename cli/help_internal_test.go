@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 // examples contains a command line for each command. TestPages in examples/liaptui runs them in one
@@ -100,7 +102,7 @@ func TestManual(t *testing.T) {
 		c.printHelp(&text)
 		c.printCommand(&text, v)
 		for line := range strings.Lines(text.String()) {
-			assert.LessOrEqual(t, utf8.RuneCountInString(strings.TrimRight(line, "\n")), Width, "%s: %s", v.name, line)
+			assert.LessOrEqual(t, utf8.RuneCountInString(strings.TrimRight(line, "\n")), term.Width, "%s: %s", v.name, line)
 		}
 		assert.Contains(t, examples[v.name], " "+v.name, "each command has a line in examples")
 		assert.Contains(t, groups, v.group, v.name)

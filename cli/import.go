@@ -16,6 +16,9 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/mapping"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -68,18 +71,18 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 		return usageErrorf("-partial (for exports) and -map (for the logs of other programs) cannot be combined")
 	}
 	i := importer{c: c, names: map[machineName]bool{}}
-	exports := Checker{Partial: partial}
-	read := func(in io.Reader, limits Limits) iter.Seq2[*Line, error] {
-		return exports.Check(Lines(in, limits))
+	exports := jsonl.Checker{Partial: partial}
+	read := func(in io.Reader, limits jsonl.Limits) iter.Seq2[*jsonl.Line, error] {
+		return exports.Check(jsonl.Lines(in, limits))
 	}
 	if mapPath != "" {
-		m, err := ReadFile(mapPath)
+		m, err := mapping.ReadFile(mapPath)
 		if err != nil {
 			return err
 		}
-		var pass *Mapper // the mapper of the latest pass
-		read = func(in io.Reader, limits Limits) iter.Seq2[*Line, error] {
-			pass = NewMapper(m, c.mappedTypes(m.Kind), limits)
+		var pass *mapping.Mapper // the mapper of the latest pass
+		read = func(in io.Reader, limits jsonl.Limits) iter.Seq2[*jsonl.Line, error] {
+			pass = mapping.NewMapper(m, c.mappedTypes(m.Kind), limits)
 			return pass.Lines(in)
 		}
 		defer func() {
@@ -107,12 +110,12 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	for n, k := range c.kinds {
 		c.kinds[n] = k.importing()
 	}
-	source := func() iter.Seq2[*Line, error] {
+	source := func() iter.Seq2[*jsonl.Line, error] {
 		buffered := bufio.NewReader(countedReader{io.NopCloser(in), &i.read.Done})
 		if err := rejectBinary(c, buffered, mapPath); err != nil {
-			return func(yield func(*Line, error) bool) { yield(&Line{}, err) }
+			return func(yield func(*jsonl.Line, error) bool) { yield(&jsonl.Line{}, err) }
 		}
-		return read(buffered, LimitsOf(o))
+		return read(buffered, jsonl.LimitsOf(o))
 	}
 	if mapPath != "" {
 		if err := i.rehearse(ctx, in, source); err != nil {
@@ -165,8 +168,8 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 
 // mappedTypes returns the types of the named kind. If the application lacks that kind, it returns
 // the types of package document.
-func (p *program) mappedTypes(kind string) Types {
-	types := Types{Of: typedKind[savepoint.Doc]{document.Kind(kind)}.typeOf}
+func (p *program) mappedTypes(kind string) mapping.Types {
+	types := mapping.Types{Of: typedKind[savepoint.Doc]{document.Kind(kind)}.typeOf}
 	var names []string
 	for _, k := range p.kinds {
 		if names = append(names, k.names()...); slices.Contains(k.names(), kind) {
@@ -184,14 +187,14 @@ type importer struct {
 	c     *call
 	db    *savepoint.DB
 	kinds map[string]machines
-	read  Progress
+	read  term.Progress
 
 	snapshotOnly map[string]bool    // SnapshotOnly kinds that were registered with a strategy that keeps records
 	strategy     savepoint.Strategy // Options.Strategy during the import of an export
 
-	next    func() (*Line, error, bool)
-	line    *Line // the next one to import; nil at the end of the input
-	lineErr error // why it cannot be imported
+	next    func() (*jsonl.Line, error, bool)
+	line    *jsonl.Line // the next one to import; nil at the end of the input
+	lineErr error       // why it cannot be imported
 
 	names   map[machineName]bool             // all machines of the input
 	seen    map[machineName]*importedMachine // the machines of the current run
@@ -244,7 +247,7 @@ type existingRecord struct {
 // A waitingLine is a line whose record is not yet known to be durable.
 type waitingLine struct {
 	ack    *savepoint.Ack
-	line   *Line
+	line   *jsonl.Line
 	counts bool // the line counts as a record
 }
 
@@ -347,7 +350,7 @@ func (i *importer) settle(most int) error {
 	return nil
 }
 
-func (i *importer) add(ctx context.Context, l *Line) error {
+func (i *importer) add(ctx context.Context, l *jsonl.Line) error {
 	if l.Name == "" {
 		i.left++
 		return nil
@@ -362,14 +365,14 @@ func (i *importer) add(ctx context.Context, l *Line) error {
 	if l.IsAuxiliary() && (l.Seq != m.line || m.at <= m.had) { // its record already existed
 		return nil
 	}
-	if l.Seq > 0 && l.Seq <= m.line && (l.Name != SnapshotName || l.Seq < m.line) {
+	if l.Seq > 0 && l.Seq <= m.line && (l.Name != jsonl.SnapshotName || l.Seq < m.line) {
 		return i.again(ctx, m, l)
 	}
 	if err := i.place(ctx, m, l); err != nil {
 		return err
 	}
 	there := m.at <= m.latest && !l.IsAuxiliary()
-	if there && l.Name == SnapshotName && m.at == m.latest { // the latest record may or may not have its tags yet
+	if there && l.Name == jsonl.SnapshotName && m.at == m.latest { // the latest record may or may not have its tags yet
 		var err error
 		if _, there, err = i.snapshotDiffers(ctx, l, m.at); err != nil {
 			return err
@@ -383,7 +386,7 @@ func (i *importer) add(ctx context.Context, l *Line) error {
 }
 
 // machine returns the machine of a line.
-func (i *importer) machine(ctx context.Context, l *Line) (*importedMachine, error) {
+func (i *importer) machine(ctx context.Context, l *jsonl.Line) (*importedMachine, error) {
 	name := machineName{l.Kind, l.ID}
 	if m := i.seen[name]; m != nil {
 		return m, nil
@@ -405,7 +408,7 @@ func (i *importer) machine(ctx context.Context, l *Line) (*importedMachine, erro
 }
 
 // kind returns the store for a line's kind, and registers the kind on first use.
-func (i *importer) kind(ctx context.Context, l *Line) (m machines, err error) {
+func (i *importer) kind(ctx context.Context, l *jsonl.Line) (m machines, err error) {
 	name := l.Kind
 	if m = i.kinds[name]; m != nil {
 		return m, nil
@@ -435,7 +438,7 @@ func (i *importer) kind(ctx context.Context, l *Line) (m machines, err error) {
 }
 
 // put appends the record of a line.
-func (i *importer) put(ctx context.Context, m *importedMachine, l *Line) error {
+func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) error {
 	if err := l.Encode(); err != nil {
 		return err
 	}
@@ -455,17 +458,17 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *Line) error {
 	}
 	m.latest, m.unknown, i.changed = m.at, l.Unknown, true
 	m.exported = m.exported || l.History
-	if l.Name != SnapshotName {
+	if l.Name != jsonl.SnapshotName {
 		m.deleted = l.Name == record.Deleted || l.Snapshot != nil && l.Snapshot.Deleted
 	}
-	i.waiting = append(i.waiting, waitingLine{ack.(*savepoint.Ack), &Line{Number: l.Number}, !l.IsAuxiliary()})
+	i.waiting = append(i.waiting, waitingLine{ack.(*savepoint.Ack), &jsonl.Line{Number: l.Number}, !l.IsAuxiliary()})
 	return nil
 }
 
 // explained rewrites an error that matches ErrBadEvent if the usual advice for that error would
 // mislead. The usual advice is to run a binary that has the kind's types. That does not help if
 // this binary already has them, or if the event's name is mistyped.
-func (i *importer) explained(m *importedMachine, l *Line, err error) error {
+func (i *importer) explained(m *importedMachine, l *jsonl.Line, err error) error {
 	if !errors.Is(err, savepoint.ErrBadEvent) {
 		return err
 	}
@@ -489,25 +492,25 @@ func (i *importer) print() {
 		c.printJSON(map[string]int{"machines": len(i.names), "records": i.records, "passed_over": i.passed, "left_out": i.left})
 		return
 	}
-	fmt.Fprintf(c.out, "%s of %s imported, %s already present\n", Count(i.records, "record"), Count(len(i.names), "machine"), Thousands(i.passed))
+	fmt.Fprintf(c.out, "%s of %s imported, %s already present\n", term.Count(i.records, "record"), term.Count(len(i.names), "machine"), term.Thousands(i.passed))
 	if i.left > 0 {
-		fmt.Fprintf(c.out, "%s skipped by the mapping\n", Count(i.left, "line"))
+		fmt.Fprintf(c.out, "%s skipped by the mapping\n", term.Count(i.left, "line"))
 	}
 	if i.drawn > 0 {
-		c.note("the input lacks the random seeds of %s, because an older release exported it; new seeds were generated", Count(i.drawn, "record"))
+		c.note("the input lacks the random seeds of %s, because an older release exported it; new seeds were generated", term.Count(i.drawn, "record"))
 	}
 	if i.inexact > 0 {
-		c.note(`a null or a partial date of the input is missing from %s already present, probably because an older release imported them: to store it, remove those machines with "purge" and import them again`, Count(i.inexact, "record"))
+		c.note(`a null or a partial date of the input is missing from %s already present, probably because an older release imported them: to store it, remove those machines with "purge" and import them again`, term.Count(i.inexact, "record"))
 	}
 	if i.unread > 0 {
-		c.note("%s could not be compared with the input, because that part of the log is no longer in the database: %s", Count(i.unread, "record"), archivedHelp)
+		c.note("%s could not be compared with the input, because that part of the log is no longer in the database: %s", term.Count(i.unread, "record"), archivedHelp)
 	}
 }
 
 // rehearse is a dry run: it converts all lines of the input file without storing any, and then
 // rewinds the file. A faulty mapping therefore fails before any machine is created. rehearse does
 // nothing for a pipe, which can be read only once.
-func (i *importer) rehearse(ctx context.Context, in io.Reader, lines func() iter.Seq2[*Line, error]) error {
+func (i *importer) rehearse(ctx context.Context, in io.Reader, lines func() iter.Seq2[*jsonl.Line, error]) error {
 	file, ok := in.(io.Seeker)
 	if !ok {
 		return nil

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 // rejectBinary returns an error that explains how to convert the input, if it is an SQLite
@@ -43,5 +45,5 @@ func shellWord(arg string) string {
 	if safeInShell.MatchString(arg) {
 		return arg
 	}
-	return "'" + strings.ReplaceAll(Printable(arg), "'", `'\''`) + "'"
+	return "'" + strings.ReplaceAll(term.Printable(arg), "'", `'\''`) + "'"
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/display"
@@ -18,7 +20,7 @@ import (
 )
 
 // compare returns an error if the record in the database differs from the line.
-func (i *importer) compare(ctx context.Context, m *importedMachine, l *Line) error {
+func (i *importer) compare(ctx context.Context, m *importedMachine, l *jsonl.Line) error {
 	differs, known, err := i.differs(ctx, m, m.at, l)
 	if err == nil && !known {
 		if m.doubt == doubtOverlaps && l.Timed && l.Time > max(m.created, m.updated) { // It may be new.
@@ -46,9 +48,9 @@ func (i *importer) compare(ctx context.Context, m *importedMachine, l *Line) err
 
 // differs describes how an existing record differs from the line, or returns "" if it does not.
 // known is false if the record is no longer in the database.
-func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, l *Line) (what string, known bool, err error) {
+func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, l *jsonl.Line) (what string, known bool, err error) {
 	switch {
-	case l.Name == SnapshotName:
+	case l.Name == jsonl.SnapshotName:
 		return i.snapshotDiffers(ctx, l, seq)
 	case l.Snapshot != nil:
 		if what, known, err = i.snapshotDiffers(ctx, l, seq); err == nil && what == "" {
@@ -86,8 +88,8 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 
 // snapshotDiffers is like differs, but for a line that describes a snapshot rather than a record:
 // the base of the log, or a tagged snapshot. It compares only the snapshot's metadata.
-func (i *importer) snapshotDiffers(ctx context.Context, l *Line, seq uint64) (what string, known bool, err error) {
-	tagged := l.Name == SnapshotName
+func (i *importer) snapshotDiffers(ctx context.Context, l *jsonl.Line, seq uint64) (what string, known bool, err error) {
+	tagged := l.Name == jsonl.SnapshotName
 	for s, err := range i.db.Snapshots(ctx, l.Kind, l.ID, savepoint.SnapshotRange{}) {
 		if err != nil {
 			return "", false, err
@@ -188,13 +190,13 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 }
 
 // matches reports whether the line l describes the existing record r, with no difference.
-func (m *importedMachine) matches(l *Line, r *existingRecord) bool {
+func (m *importedMachine) matches(l *jsonl.Line, r *existingRecord) bool {
 	return m.difference(l, r, func(doc any) any { return doc }) == ""
 }
 
 // difference describes how a record differs from a line, or returns "" if it does not. text returns
 // the readable form of an event.
-func (m *importedMachine) difference(l *Line, r *existingRecord, text func(any) any) string {
+func (m *importedMachine) difference(l *jsonl.Line, r *existingRecord, text func(any) any) string {
 	if l.Timed && r.Time != l.Time {
 		return "has the time " + exactly(timeOf(r.Time))
 	}
@@ -215,7 +217,7 @@ func (m *importedMachine) difference(l *Line, r *existingRecord, text func(any) 
 		{"error", r.Error, l.Error, true}, {"report", r.Report, l.Report, true}, {"seed", string(r.Seed), string(l.Seed), l.Seed != nil},
 	} {
 		if f.present && f.have != f.want {
-			return fmt.Sprintf("has %s %q, not %q", f.name, Shorten(f.have, 200), Shorten(f.want, 200))
+			return fmt.Sprintf("has %s %q, not %q", f.name, term.Shorten(f.have, 200), term.Shorten(f.want, 200))
 		}
 	}
 	what := m.dataDifference(l.EventDoc, r, text)
@@ -250,5 +252,5 @@ func difference(have, want any, text func(any) any) string {
 	if len(lines) == 0 { // The line has text where bytes are stored.
 		lines = codec.Diff(have, want, 1)
 	}
-	return "has different data: " + Shorten(lines[0], 200)
+	return "has different data: " + term.Shorten(lines[0], 200)
 }

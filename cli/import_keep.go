@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
@@ -40,7 +42,7 @@ func (i *importer) checkGames(ctx context.Context) error {
 		}
 	}
 	if doubtful > 0 {
-		i.c.note("%s may not load, except in the release that wrote the export: %s", Count(doubtful, "game"), Printable(first))
+		i.c.note("%s may not load, except in the release that wrote the export: %s", term.Count(doubtful, "game"), term.Printable(first))
 	}
 	return ctx.Err()
 }
@@ -61,8 +63,8 @@ func hasTypedState(ctx context.Context, db *savepoint.DB, kind string) bool {
 }
 
 // holdsKeptGame reports whether a line of an export has the state of a game of package keep.
-func holdsKeptGame(l *Line) bool {
-	return l.History && (l.Name == record.Replaced || l.Name == SnapshotName) && isKeptGame(l.EventDoc)
+func holdsKeptGame(l *jsonl.Line) bool {
+	return l.History && (l.Name == record.Replaced || l.Name == jsonl.SnapshotName) && isKeptGame(l.EventDoc)
 }
 
 // isKeptGame reports whether a state is a game of package keep.

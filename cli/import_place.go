@@ -5,13 +5,15 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
 // place determines the seq that a line's record has, or will have, in the database, and stores it
 // in m.at.
-func (i *importer) place(ctx context.Context, m *importedMachine, l *Line) (err error) {
+func (i *importer) place(ctx context.Context, m *importedMachine, l *jsonl.Line) (err error) {
 	counted := l.Seq == 0
 	if counted {
 		l.Seq = m.line + 1
@@ -22,7 +24,7 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *Line) (err 
 		at, err = i.counted(ctx, m, l)
 	case m.line == 0:
 		at, err = i.first(ctx, m, l)
-	case l.Name == SnapshotName && l.Seq == m.line:
+	case l.Name == jsonl.SnapshotName && l.Seq == m.line:
 		return nil
 	case l.Seq == m.line+1 || l.Mapped:
 		at = m.at + 1
@@ -44,7 +46,7 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *Line) (err 
 // first returns the seq in the database for a machine's first line, if that line has a seq. The
 // result can differ from the line's own seq, because another program's log may be numbered from any
 // value.
-func (i *importer) first(ctx context.Context, m *importedMachine, l *Line) (uint64, error) {
+func (i *importer) first(ctx context.Context, m *importedMachine, l *jsonl.Line) (uint64, error) {
 	if l.Seq == 1 || l.Snapshot != nil || l.AfterGap {
 		return l.Seq, nil
 	}
@@ -83,7 +85,7 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *Line) (uint
 // The line may be new, because a log may be imported in parts. It may also repeat an existing
 // record, because the same part may be imported twice. counted assumes that a line with the same
 // time and content as an existing record repeats that record. Otherwise it decides by the time.
-func (i *importer) counted(ctx context.Context, m *importedMachine, l *Line) (uint64, error) {
+func (i *importer) counted(ctx context.Context, m *importedMachine, l *jsonl.Line) (uint64, error) {
 	if m.had == 0 || l.FirstDoc != nil || l.Snapshot != nil {
 		return 1, nil
 	}
@@ -149,14 +151,14 @@ func (i *importer) unsure() error {
 			m.last, short.kind, short.id, plural.Count(m.had, "record"), plural.Pick(m.had, "it", "some of them"), advice)
 	}
 	if alike > 0 {
-		i.c.note("the lines of %s were treated as duplicates of identical existing records, because no seq or time tells them apart: %s", Count(alike, "machine"), advice)
+		i.c.note("the lines of %s were treated as duplicates of identical existing records, because no seq or time tells them apart: %s", term.Count(alike, "machine"), advice)
 	}
 	return nil
 }
 
 // again handles a line with the same seq as an earlier line of the machine. It is either a
 // duplicate, or a record from a different history.
-func (i *importer) again(ctx context.Context, m *importedMachine, l *Line) error {
+func (i *importer) again(ctx context.Context, m *importedMachine, l *jsonl.Line) error {
 	if n := len(i.waiting); n > 0 {
 		if err := i.waiting[n-1].ack.Err(); err != nil {
 			return err

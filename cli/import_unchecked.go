@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -26,7 +28,7 @@ const (
 func (r *existingRecord) original() bool { return r != nil && r.Reason != record.Redacted }
 
 // putUnlessMisplaced appends the record of a line, unless its place in the log is unknown.
-func (i *importer) putUnlessMisplaced(ctx context.Context, m *importedMachine, l *Line) error {
+func (i *importer) putUnlessMisplaced(ctx context.Context, m *importedMachine, l *jsonl.Line) error {
 	if m.doubt == doubtOverlaps {
 		return m.errUnchecked()
 	}
@@ -45,7 +47,7 @@ func (i *importer) warnUnchecked() {
 	}
 	m := i.unchecked[0]
 	i.c.note("the lines of %s were appended as new, starting with %s/%s after its record %d, but the earlier records could not be compared with them: if they were imported before, they are now stored twice, and the log must be imported into a new database",
-		Count(len(i.unchecked), "machine"), m.named(), m.id, m.had)
+		term.Count(len(i.unchecked), "machine"), m.named(), m.id, m.had)
 }
 
 func (m *importedMachine) errUnchecked() error {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
@@ -156,10 +157,10 @@ func inspectBackup(ctx context.Context, c *call, path, id string) (*backupInfo, 
 
 func (i *fileInfo) print(c *call) {
 	line := func(name, format string, args ...any) {
-		fmt.Fprintf(c.out, "%-9s %s\n", name, Printable(fmt.Sprintf(format, args...)))
+		fmt.Fprintf(c.out, "%-9s %s\n", name, term.Printable(fmt.Sprintf(format, args...)))
 	}
 	u := &i.Usage
-	line("file", "%s: %s, %s free", i.Path, Size(i.Bytes), Size(u.FreePages*u.PageBytes))
+	line("file", "%s: %s, %s free", i.Path, term.Size(i.Bytes), term.Size(u.FreePages*u.PageBytes))
 	id := &i.Identity
 	by := "" // unknown for a file that salvage created
 	if id.Library != "" {
@@ -179,12 +180,12 @@ func (i *fileInfo) print(c *call) {
 	default:
 		line("killed", "opened %s and never closed", exactly(id.Left))
 	}
-	line("history", "%s, %s, latest record at position %s", i.History.ID, Count(i.History.Openings, "opening"), Thousands(i.History.Position))
-	line("journal", "%s only in the journal", Count(u.Journal.Records, "record"))
+	line("history", "%s, %s, latest record at position %s", i.History.ID, term.Count(i.History.Openings, "opening"), term.Thousands(i.History.Position))
+	line("journal", "%s only in the journal", term.Count(u.Journal.Records, "record"))
 	if b := i.Backup; b != nil && b.Copies == 0 {
 		line("backups", "none in %s that can be restored: there is no full copy yet", cmp.Or(b.URL, b.Directory))
 	} else if b != nil {
-		line("backups", "%s in %s, restorable from %s to %s", Count(b.Copies, "full copy"), cmp.Or(b.URL, b.Directory), stamp(b.Oldest), stamp(b.Newest))
+		line("backups", "%s in %s, restorable from %s to %s", term.Count(b.Copies, "full copy"), cmp.Or(b.URL, b.Directory), stamp(b.Oldest), stamp(b.Newest))
 	}
 
 	t := c.table("lrrl")
@@ -195,7 +196,7 @@ func (i *fileInfo) print(c *call) {
 		if k.Types {
 			types = "known"
 		}
-		t.Row(k.Name, Thousands(k.Machines), Thousands(k.Deleted), strings.Join(slices.Sorted(maps.Keys(k.Versions)), " "), types)
+		t.Row(k.Name, term.Thousands(k.Machines), term.Thousands(k.Deleted), strings.Join(slices.Sorted(maps.Keys(k.Versions)), " "), types)
 	}
 	t.Flush()
 	for _, k := range i.Kinds {
@@ -206,12 +207,12 @@ func (i *fileInfo) print(c *call) {
 				name = "others"
 			}
 			if phase != "" {
-				phases = append(phases, fmt.Sprintf("%s %s", name, Thousands(k.Phases[phase])))
+				phases = append(phases, fmt.Sprintf("%s %s", name, term.Thousands(k.Phases[phase])))
 			}
 		}
-		for _, text := range Wrap(strings.Join(phases, ", "), Width-len(k.Name)-3) {
+		for _, text := range term.Wrap(strings.Join(phases, ", "), term.Width-len(k.Name)-3) {
 			if text != "" {
-				fmt.Fprintf(c.out, "%s: %s\n", Printable(k.Name), Printable(text))
+				fmt.Fprintf(c.out, "%s: %s\n", term.Printable(k.Name), term.Printable(text))
 			}
 		}
 	}
@@ -222,7 +223,7 @@ func (i *fileInfo) print(c *call) {
 		t.Header("CALL", "COUNT", "P50", "P99", "MAX")
 		for _, name := range slices.Sorted(maps.Keys(i.Server.Stats.Operations)) {
 			l := i.Server.Stats.Operations[name]
-			t.Row(name, Thousands(l.Count), Round(l.P50).String(), Round(l.P99).String(), Round(l.Max).String())
+			t.Row(name, term.Thousands(l.Count), term.Round(l.P50).String(), term.Round(l.P99).String(), term.Round(l.Max).String())
 		}
 		t.Flush()
 	}
@@ -234,18 +235,18 @@ func printBuckets(c *call, u *engine.Usage) {
 	fmt.Fprintln(c.out)
 	t.Header("BUCKET", "ENTRIES", "VALUES", "PAGES")
 	for _, b := range u.Buckets {
-		t.Row(b.Name, Thousands(b.Entries), Size(b.KeyBytes+b.ValueBytes), Size(b.Pages*u.PageBytes))
+		t.Row(b.Name, term.Thousands(b.Entries), term.Size(b.KeyBytes+b.ValueBytes), term.Size(b.Pages*u.PageBytes))
 	}
 	if u.PageBytes > 0 { // with these rows, the table adds up to the file size
-		t.Row("(free pages)", "", "", Size(u.FreePages*u.PageBytes))
-		t.Row("(header and lists)", "", "", Size(u.SystemPages*u.PageBytes))
+		t.Row("(free pages)", "", "", term.Size(u.FreePages*u.PageBytes))
+		t.Row("(header and lists)", "", "", term.Size(u.SystemPages*u.PageBytes))
 		if reserved := u.Reserved(); reserved > 0 {
-			t.Row("(preallocated)", "", "", Size(reserved))
+			t.Row("(preallocated)", "", "", term.Size(reserved))
 		}
 		if moved := u.Moved(); moved != 0 {
-			t.Row("(changed during scan)", "", "", Size(moved))
+			t.Row("(changed during scan)", "", "", term.Size(moved))
 		}
-		t.Row("(total)", "", "", Size(u.FileBytes))
+		t.Row("(total)", "", "", term.Size(u.FileBytes))
 	}
 	t.Flush()
 }

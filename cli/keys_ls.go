@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 )
 
@@ -35,7 +36,7 @@ func printKeys(c *call, use []engine.KeyUse) {
 	t := c.table("rrr")
 	t.Header("KEY", "VALUES", "SIZE")
 	for _, u := range use {
-		t.Row(strconv.FormatUint(uint64(u.Key), 10), Thousands(u.Values), Size(u.Bytes))
+		t.Row(strconv.FormatUint(uint64(u.Key), 10), term.Thousands(u.Values), term.Size(u.Bytes))
 	}
 	t.Flush()
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 )
@@ -55,7 +56,7 @@ free space still contains plaintext.`,
 				return fmt.Errorf("the key file may not be on disk, so the database was not changed: %w", err)
 			}
 			return c.write(func(db *savepoint.DB) error {
-				var read Progress
+				var read term.Progress
 				read.Total.Store(2 * used(db)) // the file is read again at the end, to find which keys are in use
 				stop := read.Show(c.stderr)
 				use, err := db.Rekey(engine.WithRead(ctx, func(n int64) { read.Done.Add(n) }))

@@ -11,6 +11,7 @@ import (
 	"os"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/invariant"
 )
@@ -74,7 +75,7 @@ func withStates(ctx context.Context, d *database, kind string) (string, error) {
 		if len(names) == 0 {
 			return "", fmt.Errorf("%w: the file contains no machines", invariant.ErrTooFew)
 		} else if len(names) > 1 {
-			return "", usageErrorf("the file has several kinds: specify one of %s", Quoted(names))
+			return "", usageErrorf("the file has several kinds: specify one of %s", term.Quoted(names))
 		}
 	}
 	m, err := d.program.machines(ctx, d.DB, kind)
@@ -107,7 +108,7 @@ func writeRules(c *call, path string, rules *invariant.Rules) error {
 	} else {
 		report := *rules
 		report.Warning = "" // The warning is printed on standard error instead, where a long list cannot hide it.
-		fmt.Fprintf(c.out, "%s\n\nwritten to %s\n", PrintableLines(report.String()), Printable(path))
+		fmt.Fprintf(c.out, "%s\n\nwritten to %s\n", term.PrintableLines(report.String()), term.Printable(path))
 	}
 	if rules.Warning != "" {
 		c.note("warning: %s", rules.Warning)
@@ -187,7 +188,7 @@ func printViolations(ctx context.Context, c *call, d *database, rules *invariant
 			text, _ := json.Marshal(v) // cannot fail: only strings and a number
 			list.add(text)
 		case byRule[v.Rule] <= shown:
-			fmt.Fprintln(c.out, Printable(fmt.Sprintf("%s/%s at %d: %s, but %s", v.Kind, v.ID, v.Seq, v.Rule, v.Found)))
+			fmt.Fprintln(c.out, term.Printable(fmt.Sprintf("%s/%s at %d: %s, but %s", v.Kind, v.ID, v.Seq, v.Rule, v.Found)))
 		default:
 			hidden++
 		}
@@ -196,15 +197,15 @@ func printViolations(ctx context.Context, c *call, d *database, rules *invariant
 	case c.json:
 		list.end()
 	case hidden > 0:
-		fmt.Fprintf(c.out, "and %s more violations of the same rules; use -json to list all\n", Thousands(hidden))
+		fmt.Fprintf(c.out, "and %s more violations of the same rules; use -json to list all\n", term.Thousands(hidden))
 	case wrong == 0 && failed == nil:
-		fmt.Fprintf(c.out, "all states of %s satisfy %s\n", Printable(rules.Kind), Count(len(rules.Rules), "rule"))
+		fmt.Fprintf(c.out, "all states of %s satisfy %s\n", term.Printable(rules.Kind), term.Count(len(rules.Rules), "rule"))
 	}
 	if wrong > 0 && rules.Warning != "" {
 		c.note("these may be false alarms: %s", rules.Warning)
 	}
 	if wrong > 0 {
-		return errors.Join(problemsf("rules are violated in %s", Count(wrong, "machine")), failed)
+		return errors.Join(problemsf("rules are violated in %s", term.Count(wrong, "machine")), failed)
 	}
 	return failed
 }

@@ -6,6 +6,7 @@ import (
 	"flag"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 func logCommand() *command {
@@ -55,7 +56,7 @@ Records that the library wrote itself are shown in brackets.`,
 				}
 				_, base, err := headOf(ctx, d.DB, head.Kind, head.ID)
 				if base > r.After {
-					c.note("the records up to %s are no longer in the database: %s", Thousands(base), archivedHelp)
+					c.note("the records up to %s are no longer in the database: %s", term.Thousands(base), archivedHelp)
 				}
 				return err
 			})

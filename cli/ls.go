@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/display"
 )
 
@@ -68,7 +69,7 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 	}
 	p.end()
 	if err == nil && corrupt > 0 {
-		err = problemsf("%s cannot be read", Count(corrupt, "machine"))
+		err = problemsf("%s cannot be read", term.Count(corrupt, "machine"))
 	}
 	return err
 }
@@ -76,7 +77,7 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 // headPrinter prints heads as a table or as a JSON array.
 type headPrinter struct {
 	c       *call
-	table   Table
+	table   term.Table
 	list    jsonList
 	buf     []byte
 	printed int
@@ -87,16 +88,16 @@ func (p *headPrinter) print(h *savepoint.Head, err error) {
 		p.buf = display.AppendHead(p.buf[:0], h, err)
 		p.list.add(p.buf)
 	} else {
-		phase, look := h.Phase, Style("")
+		phase, look := h.Phase, term.Style("")
 		if h.Deleted {
 			phase = "(deleted)"
 		}
 		if err != nil {
-			phase, look = "(corrupt) "+err.Error(), Red
+			phase, look = "(corrupt) "+err.Error(), term.Red
 		}
 		p.table.StyledRow(look, h.Kind, h.ID, strconv.FormatUint(h.Seq, 10), phase, stamp(h.Updated))
 	}
-	if p.printed++; p.printed == MaxHeldRows {
+	if p.printed++; p.printed == term.MaxHeldRows {
 		p.c.out.Flush() // show the first rows early, since the list may be long; a write error is sticky
 	}
 }

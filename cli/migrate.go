@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/admin"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -84,7 +85,7 @@ func (m *migration) run(ctx context.Context, c *call) error {
 	if err := cmp.Or(err, printMigrations(c, m.reports)); err != nil || len(m.without) == 0 {
 		return err
 	}
-	return fmt.Errorf("%w %s", errNoTypes, Quoted(m.without))
+	return fmt.Errorf("%w %s", errNoTypes, term.Quoted(m.without))
 }
 
 // chooseKind determines the kind that -to applies to, if -kind is missing. Each kind has its own
@@ -150,7 +151,7 @@ func (m *migration) here(ctx context.Context, c *call, db *savepoint.DB) error {
 		if err != nil {
 			return nil, err
 		}
-		o, migrated := m.options, Progress{Noun: "machine"}
+		o, migrated := m.options, term.Progress{Noun: "machine"}
 		o.Progress = migrated.SetInts
 		defer migrated.Show(c.stderr)()
 		return store.Migrate(ctx, o)
@@ -215,31 +216,31 @@ func printMigrations(c *call, reports []*savepoint.MigrateReport) error {
 		if r.DryRun {
 			outcome = "can be migrated"
 		}
-		fmt.Fprintf(c.out, "%s: %s not at version %s, %s %s\n", Printable(r.Kind), Count(r.Machines, "machine"), r.To, Thousands(r.Migrated), outcome)
+		fmt.Fprintf(c.out, "%s: %s not at version %s, %s %s\n", term.Printable(r.Kind), term.Count(r.Machines, "machine"), r.To, term.Thousands(r.Migrated), outcome)
 		if len(r.Lost) > 0 {
-			fmt.Fprintf(c.out, "  fields that only -accept-loss drops: %s\n", Printable(strings.Join(r.Lost, ", ")))
+			fmt.Fprintf(c.out, "  fields that only -accept-loss drops: %s\n", term.Printable(strings.Join(r.Lost, ", ")))
 		}
 		if r.Reinstated > 0 {
-			fmt.Fprintf(c.out, "  %s got back what the rollback had dropped\n", Count(r.Reinstated, "machine"))
+			fmt.Fprintf(c.out, "  %s got back what the rollback had dropped\n", term.Count(r.Reinstated, "machine"))
 		}
 		for _, id := range r.Played {
-			fmt.Fprintf(c.out, "  %s was played during the rollback, and continues from there\n", Printable(id))
+			fmt.Fprintf(c.out, "  %s was played during the rollback, and continues from there\n", term.Printable(id))
 		}
 		for _, change := range r.Changes {
-			fmt.Fprintf(c.out, "  %s from %s, after record %d\n", Printable(change.ID), change.From, change.Seq)
+			fmt.Fprintf(c.out, "  %s from %s, after record %d\n", term.Printable(change.ID), change.From, change.Seq)
 			for _, d := range change.Differences {
-				fmt.Fprintf(c.out, "    %s\n", Printable(d))
+				fmt.Fprintf(c.out, "    %s\n", term.Printable(d))
 			}
 		}
 		for _, err := range r.Failed {
-			fmt.Fprintf(c.out, "  %s\n", Printable(err.Error()))
+			fmt.Fprintf(c.out, "  %s\n", term.Printable(err.Error()))
 		}
 	}
 	if c.json {
 		c.printJSON(migrationsJSON(reports))
 	}
 	if failed > 0 {
-		return problemsf("%s cannot be migrated", Count(failed, "machine"))
+		return problemsf("%s cannot be migrated", term.Count(failed, "machine"))
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/inspect"
 	"github.com/liap-tui/savepoint/internal/pace"
 )
@@ -53,7 +54,7 @@ while the inspector is running; the inspector then reads through that server.`,
 			}
 			defer p.close()
 			p.end()
-			fmt.Fprintf(c.out, "%s is serving %s; press Ctrl-C to stop\n", url, Printable(c.args[0]))
+			fmt.Fprintf(c.out, "%s is serving %s; press Ctrl-C to stop\n", url, term.Printable(c.args[0]))
 			if err := c.out.Flush(); err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
@@ -18,7 +19,7 @@ first. The deleted bytes remain in the file's free space until you run "vacuum".
 		run: func(ctx context.Context, c *call) error {
 			q := repair.Request{Op: repair.Purge}
 			return c.repair(ctx, &q, func(_ *database, head savepoint.Head) (string, error) {
-				return fmt.Sprintf("%s/%s and its %s will be permanently deleted.", q.Kind, q.ID, Count(head.Seq, "record")), nil
+				return fmt.Sprintf("%s/%s and its %s will be permanently deleted.", q.Kind, q.ID, term.Count(head.Seq, "record")), nil
 			}, func(_ repair.Result, err error) error {
 				if err != nil {
 					return err
@@ -26,7 +27,7 @@ first. The deleted bytes remain in the file's free space until you run "vacuum".
 				if c.json {
 					c.printJSON(map[string]any{"kind": q.Kind, "id": q.ID, "purged": true})
 				} else {
-					fmt.Fprintf(c.out, "%s/%s was purged\n", Printable(q.Kind), Printable(q.ID))
+					fmt.Fprintf(c.out, "%s/%s was purged\n", term.Printable(q.Kind), term.Printable(q.ID))
 				}
 				return nil
 			})

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 func queryCommand() *command {
@@ -29,11 +31,11 @@ array of records.`,
 			f.StringVar(&q.Correlation, "correlation", "", "match this correlation `id` (scans the entire file)")
 			f.StringVar(&q.Tag, "tag", "", "match this `tag` (scans the entire file)")
 			f.Func("origin", "match this `origin`: user, system, timeout, recovery or admin", func(text string) error {
-				i := slices.IndexFunc(Origins, func(o savepoint.Origin) bool { return o.String() == text })
+				i := slices.IndexFunc(jsonl.Origins, func(o savepoint.Origin) bool { return o.String() == text })
 				if i < 0 {
 					return errors.New("must be user, system, timeout, recovery or admin")
 				}
-				q.Origin = Origins[i]
+				q.Origin = jsonl.Origins[i]
 				return nil
 			})
 			f.Var(&since, "since", "match records since this `time` or age (such as 10m)")
@@ -121,5 +123,5 @@ func checkKind(ctx context.Context, d *database, name string) error {
 		}
 		names = append(names, k.Name)
 	}
-	return fmt.Errorf("%w: no kind %q; the file contains %s", savepoint.ErrNotFound, name, Quoted(names))
+	return fmt.Errorf("%w: no kind %q; the file contains %s", savepoint.ErrNotFound, name, term.Quoted(names))
 }

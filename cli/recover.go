@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -95,7 +96,7 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 			what += "\nThat state violates the rule that " + rule + "."
 		}
 		if o.dryRun {
-			fmt.Fprintf(c.out, "%s\nNothing was changed.\n", PrintableLines(what))
+			fmt.Fprintf(c.out, "%s\nNothing was changed.\n", term.PrintableLines(what))
 			return "", nil
 		}
 		return what, nil
@@ -130,7 +131,7 @@ func printRecover(c *call, rep *report.Recover) error {
 	if c.json {
 		c.printJSON(rep)
 	} else {
-		fmt.Fprintln(c.out, Printable(rep.String()))
+		fmt.Fprintln(c.out, term.Printable(rep.String()))
 	}
 	return nil
 }
@@ -154,9 +155,9 @@ func (o *recoverFlags) all(ctx context.Context, c *call) error {
 			}
 		}
 		if len(without) == len(kinds) && len(kinds) > 0 {
-			return fmt.Errorf("%w %s", errNoTypes, Quoted(without))
+			return fmt.Errorf("%w %s", errNoTypes, term.Quoted(without))
 		}
-		rebuilt := Progress{Noun: "machine"}
+		rebuilt := term.Progress{Noun: "machine"}
 		stop := rebuilt.Show(c.stderr)
 		rep, err := db.RecoverAll(ctx, savepoint.RecoverAllOptions{Partial: o.partial, DryRun: o.dryRun || !o.partial, Progress: rebuilt.SetInts})
 		stop()
@@ -166,7 +167,7 @@ func (o *recoverFlags) all(ctx context.Context, c *call) error {
 		if err := printRecoverAll(c, rep); err != nil || len(without) == 0 {
 			return err
 		}
-		return fmt.Errorf("%w %s", errNoTypes, Quoted(without))
+		return fmt.Errorf("%w %s", errNoTypes, term.Quoted(without))
 	}
 	q := repair.Request{Op: repair.RecoverAll, Partial: o.partial, DryRun: o.dryRun || !o.partial}
 	var server repair.Repairer
@@ -213,7 +214,7 @@ func recoverAllIn(ctx context.Context, c *call, server repair.Repairer, q repair
 	if err := printRecoverAll(c, &r.RecoverAll); err != nil || len(r.Skipped) == 0 {
 		return err
 	}
-	return fmt.Errorf("%w %s, and neither does the server", errNoTypes, Quoted(r.Skipped))
+	return fmt.Errorf("%w %s, and neither does the server", errNoTypes, term.Quoted(r.Skipped))
 }
 
 func printRecoverAll(c *call, rep *report.RecoverAll) error {
@@ -228,13 +229,13 @@ func printRecoverAll(c *call, rep *report.RecoverAll) error {
 					best = a
 				}
 			}
-			fmt.Fprintf(c.out, "%s/%s: intact up to record %d: %s\n", Printable(r.Kind), Printable(r.ID), best.Good, Printable(strings.ReplaceAll(best.Err, "savepoint: ", "")))
+			fmt.Fprintf(c.out, "%s/%s: intact up to record %d: %s\n", term.Printable(r.Kind), term.Printable(r.ID), best.Good, term.Printable(strings.ReplaceAll(best.Err, "savepoint: ", "")))
 		}
-		fmt.Fprintf(c.out, "%s rebuilt in %v: %s healthy, %s recovered, %s failed\n", Count(rep.Machines, "machine"), Round(rep.Took),
-			Thousands(rep.Healthy), Thousands(rep.Recovered), Thousands(len(rep.Failed)))
+		fmt.Fprintf(c.out, "%s rebuilt in %v: %s healthy, %s recovered, %s failed\n", term.Count(rep.Machines, "machine"), term.Round(rep.Took),
+			term.Thousands(rep.Healthy), term.Thousands(rep.Recovered), term.Thousands(len(rep.Failed)))
 	}
 	if len(rep.Failed) > 0 {
-		return problemsf("%s cannot be rebuilt: use -partial to roll back to the last intact record", Count(len(rep.Failed), "machine"))
+		return problemsf("%s cannot be rebuilt: use -partial to roll back to the last intact record", term.Count(len(rep.Failed), "machine"))
 	}
 	return nil
 }

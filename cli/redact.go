@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -54,7 +55,7 @@ and in the file's free space until you run "vacuum".` + repairHelp,
 				if c.json {
 					c.printJSON(map[string]any{"kind": q.Kind, "id": q.ID, "redacted": seqs})
 				} else {
-					fmt.Fprintf(c.out, "%s of %s/%s redacted\n", Count(len(seqs), "record"), Printable(q.Kind), Printable(q.ID))
+					fmt.Fprintf(c.out, "%s of %s/%s redacted\n", term.Count(len(seqs), "record"), term.Printable(q.Kind), term.Printable(q.ID))
 				}
 				return nil
 			})

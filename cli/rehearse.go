@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/service/rehearsal"
@@ -135,10 +136,10 @@ func (c *call) rehearse(ctx context.Context, d *database, source string) error {
 	rep.Problems = append(rejected, slices.DeleteFunc(rep.Problems, func(p rehearsal.Problem) bool { return slices.Contains(names, p.Kind) })...)
 	c.printRehearsal(&rep, source)
 	if n := len(rep.Problems); n > 0 {
-		return problemsf("the rehearsal found %s", Count(n, "problem"))
+		return problemsf("the rehearsal found %s", term.Count(n, "problem"))
 	}
 	if rep.Uncompared > 0 {
-		c.note("some moves of %s have no stored state to compare with, so a changed Apply may go unnoticed; this is usual in a backup, and after a migration", Count(rep.Uncompared, "machine"))
+		c.note("some moves of %s have no stored state to compare with, so a changed Apply may go unnoticed; this is usual in a backup, and after a migration", term.Count(rep.Uncompared, "machine"))
 	}
 	if rep.Machines == 0 {
 		c.note("nothing was replayed, because no readable machine is in play")
@@ -167,7 +168,7 @@ func (f finding) String() string {
 	if f.ID != "" {
 		name += "/" + f.ID
 	}
-	return Printable(name + ": " + f.Problem)
+	return term.Printable(name + ": " + f.Problem)
 }
 
 func (c *call) printRehearsal(rep *rehearsal.Report, source string) {
@@ -186,5 +187,5 @@ func (c *call) printRehearsal(rep *rehearsal.Report, source string) {
 	for _, f := range problems {
 		fmt.Fprintln(c.out, f)
 	}
-	fmt.Fprintf(c.out, "rehearsed %s in play: %s, %s skipped\n", Count(rep.Machines, "machine"), Count(len(problems), "problem"), Thousands(len(skipped)))
+	fmt.Fprintf(c.out, "rehearsed %s in play: %s, %s skipped\n", term.Count(rep.Machines, "machine"), term.Count(len(problems), "problem"), term.Thousands(len(skipped)))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 )
 
@@ -18,7 +19,7 @@ func askHistory(several *backup.HistoriesError) error {
 	text := "the backup has several histories of the database, because copies of it were written to; choose one with -generation"
 	for _, h := range several.Histories {
 		text += fmt.Sprintf("\n-generation %s: up to position %s, %s; since position %s, it has %s that the others do not have", h.Newest.Generation,
-			Thousands(h.Newest.Pos), exactly(h.Newest.Time), Thousands(h.Common.Pos), Count(h.Records, "record"))
+			term.Thousands(h.Newest.Pos), exactly(h.Newest.Time), term.Thousands(h.Common.Pos), term.Count(h.Records, "record"))
 		if h.Records > 0 && !h.Common.Time.IsZero() {
 			text += ", stored after " + exactly(h.Common.Time)
 		}
@@ -99,10 +100,10 @@ A warning lists the machines whose key or archived records are missing.` + backu
 				}{restored, x})
 				return nil
 			}
-			fmt.Fprintf(c.out, "%s contains %s, as of position %s, %s: %s in %v\n", Printable(restored.Path), Count(restored.Machines, "machine"),
-				Thousands(restored.Moment.Pos), exactly(restored.Moment.Time), Size(restored.Bytes), Round(restored.Took))
+			fmt.Fprintf(c.out, "%s contains %s, as of position %s, %s: %s in %v\n", term.Printable(restored.Path), term.Count(restored.Machines, "machine"),
+				term.Thousands(restored.Moment.Pos), exactly(restored.Moment.Time), term.Size(restored.Bytes), term.Round(restored.Took))
 			for _, s := range restored.Skipped {
-				fmt.Fprintf(c.out, "skipped a later full copy that is corrupt: %s\n", Printable(s))
+				fmt.Fprintf(c.out, "skipped a later full copy that is corrupt: %s\n", term.Printable(s))
 			}
 			return nil
 		})}
@@ -126,7 +127,7 @@ func (b *continuous) checkRestored(ctx context.Context, c *call, path string) (x
 		})
 	}
 	if k != nil && ctx.Err() != nil && err != nil {
-		err = fmt.Errorf("the check of the restored file stopped after %s", Count(k.done.Done.Load(), "machine"))
+		err = fmt.Errorf("the check of the restored file stopped after %s", term.Count(k.done.Done.Load(), "machine"))
 	}
 	if err != nil {
 		x.skip(fmt.Errorf("%w: run \"%s check\"", err, c.name))

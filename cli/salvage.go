@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/salvage"
 )
@@ -25,7 +26,7 @@ then continue, and the earlier ones stay restorable.`,
 			if err != nil {
 				return err
 			}
-			var done Progress
+			var done term.Progress
 			stop := done.Show(c.stderr)
 			r, err := salvage.File(ctx, c.args[0], c.args[1], &salvage.Options{Logger: o.Logger, Encryption: o.Encryption, KeyStore: o.KeyStore, Progress: done.Set})
 			stop()
@@ -51,28 +52,28 @@ func lossUnknown(r *engine.SalvageReport) bool {
 }
 
 func printSalvage(c *call, r *engine.SalvageReport) {
-	fmt.Fprintf(c.out, "%s contains %s, %s and %s, from %s in %v\n", Printable(c.args[1]), Count(r.Machines, "machine"), Count(r.Records, "record"), Count(r.Snapshots, "snapshot"),
-		Size(r.Bytes), r.Took.Round(time.Millisecond))
+	fmt.Fprintf(c.out, "%s contains %s, %s and %s, from %s in %v\n", term.Printable(c.args[1]), term.Count(r.Machines, "machine"), term.Count(r.Records, "record"), term.Count(r.Snapshots, "snapshot"),
+		term.Size(r.Bytes), r.Took.Round(time.Millisecond))
 	if !r.Tree {
 		fmt.Fprintln(c.out, "the latest transaction was not found: the latest writes may be lost without a\ntrace, and a recently purged machine may have reappeared")
 	} else if !r.Closed {
 		fmt.Fprintln(c.out, "the file was not closed cleanly: if its journal is corrupt, the latest writes\nare lost without a trace")
 	}
 	if r.Unreadable > 0 {
-		fmt.Fprintf(c.out, "%s could not be read from the disk\n", Count(r.Unreadable, "byte"))
+		fmt.Fprintf(c.out, "%s could not be read from the disk\n", term.Count(r.Unreadable, "byte"))
 	}
-	fmt.Fprintf(c.out, "%s known to be lost, and %s known to be incomplete\n", Count(r.Lost, "record"), Count(r.DamagedMachines, "machine"))
+	fmt.Fprintf(c.out, "%s known to be lost, and %s known to be incomplete\n", term.Count(r.Lost, "record"), term.Count(r.DamagedMachines, "machine"))
 	if lossUnknown(r) {
 		fmt.Fprintln(c.out, "the full loss is unknown, and may be larger than these counts")
 	}
 	if r.Nameless > 0 {
-		fmt.Fprintf(c.out, "at least %s omitted, because the name or the head is lost\n", Count(r.Nameless, "machine"))
+		fmt.Fprintf(c.out, "at least %s omitted, because the name or the head is lost\n", term.Count(r.Nameless, "machine"))
 	}
 	if r.Encrypted > 0 {
-		fmt.Fprintf(c.out, "%s copied without being decrypted: if you have the keys, salvage again\nwith -keys and -key-store, which may recover more\n", Count(r.Encrypted, "machine"))
+		fmt.Fprintf(c.out, "%s copied without being decrypted: if you have the keys, salvage again\nwith -keys and -key-store, which may recover more\n", term.Count(r.Encrypted, "machine"))
 	}
 	for _, m := range r.Damaged {
-		fmt.Fprintf(c.out, "%s/%s, at record %d:", Printable(m.Kind), Printable(m.ID), m.Seq)
+		fmt.Fprintf(c.out, "%s/%s, at record %d:", term.Printable(m.Kind), term.Printable(m.ID), m.Seq)
 		for _, l := range m.Lost {
 			if l.From == l.To {
 				fmt.Fprintf(c.out, " record %d is lost", l.From)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
@@ -35,7 +36,7 @@ func runScrub(ctx context.Context, c *call, d *database) error {
 	if err != nil {
 		return err
 	}
-	var read Progress
+	var read term.Progress
 	read.Total.Store(size.FileBytes - size.FileFree)
 	stop := read.Show(c.stderr)
 	defer stop()
@@ -56,7 +57,7 @@ func runScrub(ctx context.Context, c *call, d *database) error {
 			if kind != "" {
 				where = fmt.Sprintf("%s/%s: %s %d", kind, id, damage.Part, damage.Seq)
 			}
-			fmt.Fprintf(c.out, "%s: %v\n", Printable(where), damage.Why)
+			fmt.Fprintf(c.out, "%s: %v\n", term.Printable(where), damage.Why)
 		},
 	})
 	stop()
@@ -81,7 +82,7 @@ func metaError(d *database) error {
 
 // printCheck prints what a check has found.
 func printCheck(c *call, r *engine.CheckReport, how string) {
-	fmt.Fprintf(c.out, "%s, %s %s in %v: %s corrupt\n", Count(r.Entries, "value"), Size(r.Bytes), how, Round(r.Time), Thousands(r.Damaged))
+	fmt.Fprintf(c.out, "%s, %s %s in %v: %s corrupt\n", term.Count(r.Entries, "value"), term.Size(r.Bytes), how, term.Round(r.Time), term.Thousands(r.Damaged))
 	for _, d := range r.Differs {
 		fmt.Fprintf(c.out, "%s\n", d)
 	}
@@ -93,7 +94,7 @@ func checkError(r *engine.CheckReport) error {
 	case len(r.Differs) > 0:
 		return problemsf("the file's contents differ from what was written: restore a backup, or run \"salvage\"")
 	case r.Damaged > 0:
-		return problemsf("found %s: run \"scrub\" to list the affected machines, and \"recover\" to repair them", Count(r.Damaged, "corrupt value"))
+		return problemsf("found %s: run \"scrub\" to list the affected machines, and \"recover\" to repair them", term.Count(r.Damaged, "corrupt value"))
 	}
 	return nil
 }

@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/edit"
@@ -103,7 +105,7 @@ func parseAssignment(text string) (a edit.Assignment, err error) {
 	}
 	var value any = text
 	if json.Valid([]byte(text)) || strings.ContainsAny(text[:1], `"[{`) {
-		if value, err = ParseDocument([]byte(text)); err != nil {
+		if value, err = jsonl.ParseDocument([]byte(text)); err != nil {
 			return a, err
 		}
 	}
@@ -136,7 +138,7 @@ func (s *setter) look(ctx context.Context, c *call, d *database) (string, error)
 		return what, nil
 	}
 	if !c.json {
-		c.out.WriteString(PrintableLines(what))
+		c.out.WriteString(term.PrintableLines(what))
 	}
 	s.print(c, &r)
 	return "", nil
@@ -186,7 +188,7 @@ func (s *setter) print(c *call, r *repair.Result) {
 		if r.OneWay {
 			how = "To undo it before the next move:"
 		}
-		fmt.Fprintf(c.out, "%s/%s was changed in record %d. %s\n  %s", Printable(s.Kind), Printable(s.ID), r.Seq, how, c.name)
+		fmt.Fprintf(c.out, "%s/%s was changed in record %d. %s\n  %s", term.Printable(s.Kind), term.Printable(s.ID), r.Seq, how, c.name)
 		for _, arg := range s.undo(c, r) {
 			fmt.Fprint(c.out, " ", shellWord(arg))
 		}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/display"
 )
 
@@ -64,17 +65,17 @@ func printState(c *call, s *shown) error {
 		printStateJSON(c, s)
 		return s.notExact()
 	}
-	c.out.WriteString(c.Paint(Bold, Printable(s.title())) + "\n")
+	c.out.WriteString(c.Paint(term.Bold, term.Printable(s.title())) + "\n")
 	switch {
 	case s.Deleted:
 		c.out.WriteString("deleted\n")
 	default:
-		c.out.Write(append(c.PaintKeys(Pretty(nil, s.state.Text, 0, 0)), '\n'))
+		c.out.Write(append(c.PaintKeys(term.Pretty(nil, s.state.Text, 0, 0)), '\n'))
 	}
 	if len(s.after) == 0 {
 		return s.notExact()
 	}
-	fmt.Fprintf(c.out, "\n%s after this state:\n", Count(len(s.after), "event"))
+	fmt.Fprintf(c.out, "\n%s after this state:\n", term.Count(len(s.after), "event"))
 	p := newRecordPrinter(c, false, false)
 	p.table.Fold = true
 	for i := range s.after {
@@ -133,12 +134,12 @@ func printDifferences(ctx context.Context, c *call, d *database, a, b *shown) er
 		return nil
 	}
 	lines := d.texts.Changes(ctx, b.Kind, a.state, b.state)
-	fmt.Fprintf(c.out, "%s/%s from record %d to record %d: %s\n", Printable(a.Kind), Printable(a.ID), a.Seq, b.Seq, Count(len(lines), "difference"))
+	fmt.Fprintf(c.out, "%s/%s from record %d to record %d: %s\n", term.Printable(a.Kind), term.Printable(a.ID), a.Seq, b.Seq, term.Count(len(lines), "difference"))
 	for _, line := range lines[:min(len(lines), maxDifferences)] {
-		fmt.Fprintf(c.out, "  %s\n", Printable(line))
+		fmt.Fprintf(c.out, "  %s\n", term.Printable(line))
 	}
 	if len(lines) > maxDifferences {
-		fmt.Fprintf(c.out, "  and %s more\n", Thousands(len(lines)-maxDifferences))
+		fmt.Fprintf(c.out, "  and %s more\n", term.Thousands(len(lines)-maxDifferences))
 	}
 	if a.Seq != b.Seq {
 		printReasons(ctx, c, d, &b.Head, savepoint.EventRange{After: min(a.Seq, b.Seq), To: max(a.Seq, b.Seq)})
@@ -167,6 +168,6 @@ func printReasons(ctx context.Context, c *call, d *database, h *savepoint.Head, 
 		if r.Because != "" {
 			line += ": " + strconv.Quote(r.Because)
 		}
-		fmt.Fprintln(c.out, Printable(line))
+		fmt.Fprintln(c.out, term.Printable(line))
 	}
 }

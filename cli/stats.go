@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/analysis"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/report"
@@ -31,7 +32,7 @@ of all machines, and show the time between consecutive records.`,
 		run: func(ctx context.Context, c *call) error {
 			o.Since, o.Until = since.Time, until.Time
 			return c.read(ctx, func(d *database) error {
-				read := Progress{Noun: "record"}
+				read := term.Progress{Noun: "record"}
 				if last, err := lastPosition(ctx, d); err == nil && c.arg(1) == "" {
 					read.Total.Store(int64(last))
 				}
@@ -57,7 +58,7 @@ of all machines, and show the time between consecutive records.`,
 }
 
 // analyze returns the statistics of one machine, or of each kind if machine is empty.
-func analyze(ctx context.Context, d *database, machine string, o analysis.Options, read *Progress) (reports []*analysis.Report, err error) {
+func analyze(ctx context.Context, d *database, machine string, o analysis.Options, read *term.Progress) (reports []*analysis.Report, err error) {
 	if machine != "" {
 		head, err := d.find(ctx, machine)
 		if err != nil {
@@ -105,7 +106,7 @@ func analyze(ctx context.Context, d *database, machine string, o analysis.Option
 }
 
 // recordsOf returns the records of a machine.
-func recordsOf(ctx context.Context, d *database, h savepoint.Head, read *Progress) iter.Seq2[savepoint.AnyRecord, error] {
+func recordsOf(ctx context.Context, d *database, h savepoint.Head, read *term.Progress) iter.Seq2[savepoint.AnyRecord, error] {
 	return func(yield func(savepoint.AnyRecord, error) bool) {
 		for r, err := range d.records(ctx, h, savepoint.EventRange{}) {
 			if doc, ok := r.Event.(map[string]any); ok && r.Name == "transition" {
@@ -125,9 +126,9 @@ func printAnalysis(c *call, r *analysis.Report) {
 	if r.ID != "" {
 		name += "/" + r.ID
 	}
-	fmt.Fprintf(c.out, "%s: %s of %s", Printable(name), Count(r.Records, "record"), Count(r.Machines, "machine"))
+	fmt.Fprintf(c.out, "%s: %s of %s", term.Printable(name), term.Count(r.Records, "record"), term.Count(r.Machines, "machine"))
 	if r.Lost > 0 {
-		fmt.Fprintf(c.out, ", %s lost", Thousands(r.Lost))
+		fmt.Fprintf(c.out, ", %s lost", term.Thousands(r.Lost))
 	}
 	fmt.Fprintln(c.out)
 	if r.Records == 0 {
@@ -135,14 +136,14 @@ func printAnalysis(c *call, r *analysis.Report) {
 	}
 	fmt.Fprintf(c.out, "from %s to %s UTC", stamp(r.First), stamp(r.Last))
 	if r.Last.Sub(r.First) > 24*time.Hour { // a daily rate needs more than a day of records
-		fmt.Fprintf(c.out, ", %s per day", Thousands(int64(math.Round(r.PerDay))))
+		fmt.Fprintf(c.out, ", %s per day", term.Thousands(int64(math.Round(r.PerDay))))
 	}
 	fmt.Fprintln(c.out)
 	timed := func(n int, l *report.Latency) []string {
 		if l.Count == 0 {
-			return []string{Thousands(n), "-", "-"}
+			return []string{term.Thousands(n), "-", "-"}
 		}
-		return []string{Thousands(n), Round(l.P50).String(), Round(l.P99).String()}
+		return []string{term.Thousands(n), term.Round(l.P50).String(), term.Round(l.P99).String()}
 	}
 	t := c.table("lrrr")
 	t.Header("EVENT", "COUNT", "P50", "P99")
@@ -157,7 +158,7 @@ func printAnalysis(c *call, r *analysis.Report) {
 	}
 	t.Header("ACTOR", "COUNT")
 	for _, a := range r.Actors {
-		t.Row(a.Name, Thousands(a.Count))
+		t.Row(a.Name, term.Thousands(a.Count))
 	}
 	t.Flush()
 }

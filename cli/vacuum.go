@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 )
 
@@ -32,7 +33,7 @@ its free space may contain intact copies of them that "salvage" can find.`,
 				return err
 			}
 			if corrupt > 0 {
-				what := fmt.Sprintf("The file has %s that cannot be read. \"%s salvage\" may find intact copies in its free space, which a vacuum discards.", Count(corrupt, "value"), c.name)
+				what := fmt.Sprintf("The file has %s that cannot be read. \"%s salvage\" may find intact copies in its free space, which a vacuum discards.", term.Count(corrupt, "value"), c.name)
 				if err := c.confirm(ctx, what); err != nil {
 					return err
 				}
@@ -55,7 +56,7 @@ its free space may contain intact copies of them that "salvage" can find.`,
 			if c.json {
 				c.printJSON(rep)
 			} else {
-				fmt.Fprintf(c.out, "%s is now %s (was %s)\n", Printable(c.args[0]), Size(rep.After), Size(rep.Before))
+				fmt.Fprintf(c.out, "%s is now %s (was %s)\n", term.Printable(c.args[0]), term.Size(rep.After), term.Size(rep.Before))
 			}
 			return nil
 		}}

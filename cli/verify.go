@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/admin"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/report"
@@ -27,7 +28,7 @@ deterministic.
 Requires your kind's Go types; those of package document are built in.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
-				v := verification{c: c, d: d, list: jsonList{c: c}, looked: Progress{Noun: "machine"}}
+				v := verification{c: c, d: d, list: jsonList{c: c}, looked: term.Progress{Noun: "machine"}}
 				if c.arg(1) == "" {
 					return v.all(ctx)
 				}
@@ -73,7 +74,7 @@ func verifierOf(ctx context.Context, d *database, kind string) (verifier, error)
 type verification struct {
 	c      *call
 	d      *database
-	looked Progress
+	looked term.Progress
 
 	mu       sync.Mutex
 	list     jsonList
@@ -114,7 +115,7 @@ func (v *verification) all(ctx context.Context) error {
 func (v *verification) kind(ctx context.Context, m verifier, kind string) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	heads := make(chan savepoint.Head, MaxHeldRows)
+	heads := make(chan savepoint.Head, term.MaxHeldRows)
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
@@ -167,7 +168,7 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 	v.wrong++
 	for _, p := range problems {
 		if !v.c.json {
-			fmt.Fprintf(v.c.out, "%s/%s: %s\n", Printable(h.Kind), Printable(h.ID), Printable(p))
+			fmt.Fprintf(v.c.out, "%s/%s: %s\n", term.Printable(h.Kind), term.Printable(h.ID), term.Printable(p))
 			continue
 		}
 		f := display.JSON{}
@@ -189,17 +190,17 @@ func (v *verification) end() error {
 	if v.c.json {
 		v.list.end()
 	} else {
-		fmt.Fprintf(v.c.out, "verified %s, %s, %s compared: %s\n", Count(v.looked.Done.Load(), "machine"), Count(v.events, "event"), Count(v.states, "state"),
-			Count(v.wrong, "machine")+" with differences")
+		fmt.Fprintf(v.c.out, "verified %s, %s, %s compared: %s\n", term.Count(v.looked.Done.Load(), "machine"), term.Count(v.events, "event"), term.Count(v.states, "state"),
+			term.Count(v.wrong, "machine")+" with differences")
 		if v.unproven > 0 {
-			fmt.Fprintf(v.c.out, "%s no stored state to compare with\n", Count(v.unproven, "machine")+" had")
+			fmt.Fprintf(v.c.out, "%s no stored state to compare with\n", term.Count(v.unproven, "machine")+" had")
 		}
 	}
 	switch {
 	case v.wrong > 0:
-		return problemsf("found differences in %s", Count(v.wrong, "machine"))
+		return problemsf("found differences in %s", term.Count(v.wrong, "machine"))
 	case len(v.skipped) > 0:
-		return fmt.Errorf("%w %s", errNoTypes, Quoted(v.skipped))
+		return fmt.Errorf("%w %s", errNoTypes, term.Quoted(v.skipped))
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package cli
+package mapping
 
 import (
 	"cmp"
@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
@@ -45,11 +47,11 @@ func (r *row) failValue(name string, v any, err error) {
 	if err == nil || r.err != nil {
 		return
 	}
-	if e, ok := v.(Exponential); ok {
+	if e, ok := v.(jsonl.Exponential); ok {
 		v = e.Text
 	}
-	name = Shorten(strings.Join(append([]string{name}, r.inside...), "."), 200)
-	r.fail(fmt.Errorf("{%s} is %s, which %w", name, ShortValue(textOf(v)), err))
+	name = term.Shorten(strings.Join(append([]string{name}, r.inside...), "."), 200)
+	r.fail(fmt.Errorf("{%s} is %s, which %w", name, jsonl.ShortValue(textOf(v)), err))
 }
 
 // grow adds one value or key of the given size to the size of the record that is being built, and
@@ -162,7 +164,7 @@ func (r *row) decode(name string, v any) (doc any, err error) {
 
 // parse parses JSON that is held in the named field.
 func (r *row) parse(name, text string) (any, error) {
-	doc, left, err := ParseForeign([]byte(text), r.valuesLeft)
+	doc, left, err := jsonl.ParseForeign([]byte(text), r.valuesLeft)
 	if err != nil {
 		return nil, fmt.Errorf(`{%s} is text that cannot be read as JSON: %w; if it is plain text, list it as "text" in "types"`, name, err)
 	}

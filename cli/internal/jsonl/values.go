@@ -1,4 +1,4 @@
-package cli
+package jsonl
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
@@ -33,9 +34,9 @@ func IsExactInteger(f float64) bool { return f == math.Trunc(f) && math.Abs(f) <
 // ShortValue formats a value for an error message, truncating it if necessary.
 func ShortValue(v any) string {
 	if s, ok := v.(string); ok {
-		return strconv.Quote(Shorten(s, 40))
+		return strconv.Quote(term.Shorten(s, 40))
 	}
-	return Shorten(fmt.Sprint(v), 40)
+	return term.Shorten(fmt.Sprint(v), 40)
 }
 
 // WithFormatHelp adds the advice to set "time_format" in the mapping file if err reports an

@@ -1,9 +1,11 @@
-package cli
+package mapping
 
 import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 )
 
 // An orderChecker rejects logs whose lines are not in the order in which they happened.
@@ -28,7 +30,7 @@ const jitter = time.Second
 const toleranceHelp = `if the lines are in the right order, set "time_tolerance" in the mapping file, for example to "5s"`
 
 // check returns an error if l belongs before an earlier line of its machine.
-func (c *orderChecker) check(l *Line) error {
+func (c *orderChecker) check(l *jsonl.Line) error {
 	g := c.games[l.ID]
 	if g == nil {
 		g = &gameOrder{}

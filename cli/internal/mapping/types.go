@@ -1,9 +1,10 @@
-package cli
+package mapping
 
 import (
 	"reflect"
 	"slices"
 
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
@@ -12,7 +13,7 @@ import (
 
 // pointedTo strips all pointers from a type: for **T, it returns T.
 func pointedTo(t reflect.Type) reflect.Type {
-	for hops := 0; t != nil && t.Kind() == reflect.Pointer && hops < MaxDepth; hops++ { // the limit is for a type such as "type p *p"
+	for hops := 0; t != nil && t.Kind() == reflect.Pointer && hops < jsonl.MaxDepth; hops++ { // the limit is for a type such as "type p *p"
 		t = t.Elem()
 	}
 	return t

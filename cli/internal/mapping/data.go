@@ -1,4 +1,4 @@
-package cli
+package mapping
 
 import (
 	"cmp"
@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
@@ -44,7 +46,7 @@ func (r *row) filled(template any, t reflect.Type, required bool) any {
 				doc[name] = v
 				if isField && member == nil {
 					r.fail(fmt.Errorf("the mapping file sets %q in the event %q, but %v has only the fields %s",
-						name, r.entry.Event, shapeOf(t), Quoted(slices.Sorted(maps.Keys(codec.FieldTypes(shapeOf(t)))))))
+						name, r.entry.Event, shapeOf(t), term.Quoted(slices.Sorted(maps.Keys(codec.FieldTypes(shapeOf(t)))))))
 				}
 			}
 		}
@@ -200,7 +202,7 @@ func (r *row) scalar(name string, v any, t reflect.Type) (any, error) {
 	switch {
 	case t == reflect.TypeFor[time.Time]():
 		at, err := timeIn(v, r.TimeFormat)
-		r.fail(WithFormatHelp(err))
+		r.fail(jsonl.WithFormatHelp(err))
 		if at.IsZero() && !strings.HasPrefix(textOf(v), "0001-") {
 			return nil, errors.New("is not a time")
 		}
@@ -233,14 +235,14 @@ func (r *row) scalar(name string, v any, t reflect.Type) (any, error) {
 	case isCell:
 		return r.infer(name, c)
 	}
-	return WithPlainNumbers(v), nil
+	return jsonl.WithPlainNumbers(v), nil
 }
 
 func (r *row) asNumber(v any) (any, error) {
 	if isText(v) {
 		return r.numbers.number(textOf(v))
 	}
-	return WithPlainNumbers(v), nil
+	return jsonl.WithPlainNumbers(v), nil
 }
 
 // An inferredField identifies a CSV column whose type is inferred from its values. Types are

@@ -1,4 +1,4 @@
-package cli
+package mapping
 
 import (
 	"bufio"
@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/cli/internal/csvfile"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
 
@@ -55,7 +57,7 @@ func firstCharacter(in *bufio.Reader) (byte, error) {
 	}
 }
 
-func jsonObjects(in io.Reader, limits Limits) iter.Seq2[object, error] {
+func jsonObjects(in io.Reader, limits jsonl.Limits) iter.Seq2[object, error] {
 	return func(yield func(object, error) bool) {
 		for text, err := range textfile.Lines(in, limits.Longest) {
 			o := object{number: text.Number}
@@ -104,7 +106,7 @@ func (p *Mapper) readHeader(table *csvfile.Reader) error {
 	}
 	err := table.ReadHeader(columns)
 	if errors.Is(err, csvfile.ErrNoHeader) {
-		err = fmt.Errorf("the first lines contain no CSV header with the mapping's fields: add a row of column names for %s", Shorten(braced(p.names), 200))
+		err = fmt.Errorf("the first lines contain no CSV header with the mapping's fields: add a row of column names for %s", term.Shorten(braced(p.names), 200))
 		if p.Form == "" {
 			err = fmt.Errorf("not a JSON object, and %w", err)
 		}
@@ -115,7 +117,7 @@ func (p *Mapper) readHeader(table *csvfile.Reader) error {
 	for _, name := range p.names {
 		if !p.isOptional(name) && !slices.ContainsFunc(slices.Collect(prefixes(name)), table.Has) {
 			return fmt.Errorf(`the header has no column for {%s}, only %s: correct the field's name in the mapping file, or list the field in "optional" there`,
-				name, Shorten(fmt.Sprintf("%q", table.Header()), 200))
+				name, term.Shorten(fmt.Sprintf("%q", table.Header()), 200))
 		}
 	}
 	p.isTable, p.titles = true, table.Titles

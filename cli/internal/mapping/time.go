@@ -1,10 +1,11 @@
-package cli
+package mapping
 
 import (
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
 
@@ -28,5 +29,5 @@ func timeIn(v any, format string) (time.Time, error) {
 	if isText(v) && isRounded(text) {
 		return time.Time{}, fmt.Errorf("the time %.40s %w", text, errRounded)
 	}
-	return timeparse.Logged(Shorten(text, 200), format, time.Now())
+	return timeparse.Logged(term.Shorten(text, 200), format, time.Now())
 }

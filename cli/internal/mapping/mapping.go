@@ -1,4 +1,4 @@
-package cli
+package mapping
 
 import (
 	"bytes"
@@ -13,7 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/cli/internal/pgn"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/text/textfile"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
@@ -62,7 +64,7 @@ type documentValue struct{ any }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (v *documentValue) UnmarshalJSON(text []byte) (err error) {
-	v.any, err = ParseDocument(text)
+	v.any, err = jsonl.ParseDocument(text)
 	return err
 }
 
@@ -110,7 +112,7 @@ func mappingError(text []byte, err error) error {
 		}
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return ErrIncomplete
+		return jsonl.ErrIncomplete
 	}
 	return err
 }
@@ -148,8 +150,8 @@ func (m *Mapping) prepare() error {
 	}
 	m.names, m.containers = m.fieldNames(), map[string]bool{}
 	for _, name := range m.names {
-		if strings.Count(name, ".") > MaxDepth {
-			return fmt.Errorf("the field {%s} is nested deeper than %d levels", Shorten(name, 40), MaxDepth)
+		if strings.Count(name, ".") > jsonl.MaxDepth {
+			return fmt.Errorf("the field {%s} is nested deeper than %d levels", term.Shorten(name, 40), jsonl.MaxDepth)
 		}
 		for path := range prefixes(name) {
 			m.containers[path] = m.containers[path] || path != name

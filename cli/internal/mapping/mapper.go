@@ -1,4 +1,4 @@
-package cli
+package mapping
 
 import (
 	"cmp"
@@ -13,7 +13,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/cli/internal/pgn"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
@@ -22,7 +24,7 @@ import (
 // A Mapper turns the lines of another program into records, in one pass over the input.
 type Mapper struct {
 	*Mapping
-	limits  Limits
+	limits  jsonl.Limits
 	goTypes Types
 	isTable bool // the input is CSV
 	numbers numberStyle
@@ -46,7 +48,7 @@ type tally struct{ lines, first int }
 func (t *tally) add(line int) { t.lines, t.first = t.lines+1, cmp.Or(t.first, line) }
 
 func (t *tally) String() string {
-	return fmt.Sprintf("%s (first on line %d)", Count(t.lines, "line"), t.first)
+	return fmt.Sprintf("%s (first on line %d)", term.Count(t.lines, "line"), t.first)
 }
 
 // Types describes the Go types of a mapping's kind.
@@ -60,7 +62,7 @@ type Types struct {
 }
 
 // NewMapper returns a Mapper for one pass over an input. It converts values to the given types.
-func NewMapper(m *Mapping, types Types, limits Limits) *Mapper {
+func NewMapper(m *Mapping, types Types, limits jsonl.Limits) *Mapper {
 	return &Mapper{Mapping: m, limits: limits, goTypes: types, numbers: numberStyle{decimal: m.Decimal},
 		order:    orderChecker{tolerance: m.tolerance, games: map[string]*gameOrder{}},
 		inferred: map[inferredField]inferredType{}, lacking: map[string]*tally{}, unmapped: map[*mappedEvent][]string{},
@@ -69,10 +71,10 @@ func NewMapper(m *Mapping, types Types, limits Limits) *Mapper {
 
 // Lines applies the mapping to the input, and yields one Line for each of its lines. If the
 // mapping skips a line, its Name is empty.
-func (p *Mapper) Lines(in io.Reader) iter.Seq2[*Line, error] {
-	return func(yield func(*Line, error) bool) {
+func (p *Mapper) Lines(in io.Reader) iter.Seq2[*jsonl.Line, error] {
+	return func(yield func(*jsonl.Line, error) bool) {
 		for o, err := range p.objects(in) {
-			l := &Line{Kind: p.Kind, Number: o.number, Mapped: true}
+			l := &jsonl.Line{Kind: p.Kind, Number: o.number, Mapped: true}
 			if err == nil {
 				err = p.newRow(o).fill(l)
 			}
@@ -87,7 +89,7 @@ func (p *Mapper) Lines(in io.Reader) iter.Seq2[*Line, error] {
 }
 
 // fill sets l from the first entry of the mapping that matches the row.
-func (r *row) fill(l *Line) error {
+func (r *row) fill(l *jsonl.Line) error {
 	r.unseen = slices.DeleteFunc(r.unseen, func(name string) bool {
 		v, present, _ := r.lookup(name)
 		return v != nil || present
@@ -164,7 +166,7 @@ func (r *row) equal(have, want any) bool {
 	return textOf(have) == textOf(want)
 }
 
-func (r *row) requireID(l *Line) {
+func (r *row) requireID(l *jsonl.Line) {
 	if l.ID == "" && r.Form == "pgn" {
 		r.fail(fmt.Errorf(`the game that begins here has no value for the id %s: add a header with a tag such as [White "Ann"] (a mapping file refers to that tag as {tags.White}); if this is not a game but stray text after the previous game, remove the text`, r.ID))
 	} else if l.ID == "" {
@@ -172,7 +174,7 @@ func (r *row) requireID(l *Line) {
 	}
 }
 
-func (r *row) setSeq(l *Line) {
+func (r *row) setSeq(l *jsonl.Line) {
 	if r.Seq == "" {
 		return
 	}
@@ -180,11 +182,11 @@ func (r *row) setSeq(l *Line) {
 	seq, err := strconv.ParseUint(text, 10, 62)
 	l.Seq = seq
 	if err != nil || seq == 0 {
-		r.fail(fmt.Errorf("seq %s is %s, but must be a positive integer", r.Seq, ShortValue(text)))
+		r.fail(fmt.Errorf("seq %s is %s, but must be a positive integer", r.Seq, jsonl.ShortValue(text)))
 	}
 }
 
-func (r *row) setTime(l *Line) {
+func (r *row) setTime(l *jsonl.Line) {
 	v, name := any(nil), soleField(r.Time)
 	if name != "" {
 		v, _ = r.field(name)
@@ -205,11 +207,11 @@ func (r *row) setTime(l *Line) {
 	_, ambiguous := errors.AsType[*timeparse.AmbiguousError](err)
 	switch {
 	case err != nil && (!partial || ambiguous):
-		r.fail(WithFormatHelp(err))
+		r.fail(jsonl.WithFormatHelp(err))
 	case err != nil && r.timeIsOptional():
 		r.unusable.add(r.number)
 	case err != nil:
-		r.fail(fmt.Errorf(`%s is not a time with a known year: write it like 1949.??.??, or, to store the time of the import, list the field of %s in "optional" in the mapping file`, ShortValue(textOf(v)), r.Time))
+		r.fail(fmt.Errorf(`%s is not a time with a known year: write it like 1949.??.??, or, to store the time of the import, list the field of %s in "optional" in the mapping file`, jsonl.ShortValue(textOf(v)), r.Time))
 	case t.IsZero() && (partial || r.Form == "pgn" && name == "time") && !r.timeIsOptional():
 		r.undated.add(r.number)
 	}
@@ -224,7 +226,7 @@ func (p *Mapper) timeIsOptional() bool {
 // Warn calls note for each sign that the mapping may be wrong. Call it after a successful import.
 func (p *Mapper) Warn(note func(format string, args ...any)) {
 	if p.titles > 0 {
-		note("skipped %s above the CSV header", Count(p.titles, "line"))
+		note("skipped %s above the CSV header", term.Count(p.titles, "line"))
 	}
 	if len(p.unseen) > 0 {
 		help := ""
@@ -240,7 +242,7 @@ func (p *Mapper) Warn(note func(format string, args ...any)) {
 	}
 	for n := range p.Events {
 		if e := &p.Events[n]; len(p.unmapped[e]) > 0 {
-			note(`the mapping file sets no value for %s of the event %q, so zero was stored: if that is right, write the zero in "data"`, Quoted(p.unmapped[e]), e.Event)
+			note(`the mapping file sets no value for %s of the event %q, so zero was stored: if that is right, write the zero in "data"`, term.Quoted(p.unmapped[e]), e.Event)
 		}
 	}
 	if p.partial.lines > 0 {

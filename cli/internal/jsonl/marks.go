@@ -1,4 +1,4 @@
-package cli
+package jsonl
 
 import (
 	"bytes"
@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"iter"
+
+	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
 // Export adds fields, called marks, to its first and last lines, so that import can detect a
@@ -143,9 +145,9 @@ func (c *Checker) endOfExport(l *Line) error {
 	case began == 0:
 		return errors.New("an export ends here, but its first line is missing: import all of it, " + partialHelp)
 	case l.marks.lines != c.lines:
-		return fmt.Errorf("the export that ends here had %s, but the input has %s for that export: import the export unchanged, %s", Count(l.marks.lines, "line"), Count(c.lines, "line"), partialHelp)
+		return fmt.Errorf("the export that ends here had %s, but the input has %s for that export: import the export unchanged, %s", term.Count(l.marks.lines, "line"), term.Count(c.lines, "line"), partialHelp)
 	case l.marks.lost > 0:
-		return fmt.Errorf("the export that ends here lacks %s that could not be read: recover the affected machines in the source database and export again, or pass -partial to import without the unreadable records", Count(l.marks.lost, "record"))
+		return fmt.Errorf("the export that ends here lacks %s that could not be read: recover the affected machines in the source database and export again, or pass -partial to import without the unreadable records", term.Count(l.marks.lost, "record"))
 	}
 	return nil
 }

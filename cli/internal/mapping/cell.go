@@ -1,4 +1,4 @@
-package cli
+package mapping
 
 import (
 	"errors"
@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 )
 
 // This file reads the numbers, booleans and identifiers that tables store as text.
@@ -76,7 +78,7 @@ func (s numberStyle) number(text string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, err := ParseNumber(text)
+	n, err := jsonl.ParseNumber(text)
 	if err != nil {
 		return nil, errors.New("is too large")
 	}
@@ -98,7 +100,7 @@ func (s numberStyle) integer(text string) (any, error) {
 	}
 	n, err := numberStyle{decimal: "."}.number(text)
 	if f, ok := n.(float64); ok {
-		if !IsExactInteger(f) {
+		if !jsonl.IsExactInteger(f) {
 			return nil, errors.New("is not an integer")
 		}
 		return int64(f), nil
@@ -149,7 +151,7 @@ func (s numberStyle) infer(c cell) (any, error) {
 	case plain != text && s.decimal == "":
 		return nil, errors.New("may be a number or text: " + decimalHelp + `, or list the field as "text" in "types"`)
 	}
-	if n, err := ParseNumber(plain); err == nil {
+	if n, err := jsonl.ParseNumber(plain); err == nil {
 		return n, nil
 	}
 	return string(c), nil // too long for a number
@@ -160,7 +162,7 @@ func textOf(v any) string {
 	if c, ok := v.(cell); ok {
 		return string(c)
 	}
-	return FormatValue(v)
+	return jsonl.FormatValue(v)
 }
 
 // identifierOf formats a value from the input for use in an ID, an actor or a seq. It rejects
@@ -168,7 +170,7 @@ func textOf(v any) string {
 func identifierOf(v any) (string, error) {
 	text := textOf(v)
 	switch v := v.(type) {
-	case Exponential:
+	case jsonl.Exponential:
 		if isRounded(v.Text) {
 			return "", errRounded
 		}
