@@ -9,34 +9,8 @@
 //		cli.Main(cli.Kind(tableKind()))
 //	}
 //
-// docs/cli.md describes all commands. Most commands are implemented in a file named after the
-// command, and the shared code is in these files:
-//
-//	cli.go command.go help.go     the options, the definition of a command, and the help text
-//	call.go                       one run of a command: flags, exit statuses, confirmation
-//	database.go names.go          opening a file, and finding a machine by name
-//	repair.go                     changing a machine, in the file or through a running server
-//	typed.go stored.go            machines with and without the application's types
-//	document.go record.go         printing states and records
-//	columns.go color.go           tables and colors
-//	inspector.go                  the page command, which serves the web inspector
-//	progress.go                   progress bars
-//	point.go                      parsing and printing points in time
-//	line.go parse.go              the input of import
-//	mapping.go pgn.go             mapping files and chess games for import
-//	exportmarks.go                how import detects an incomplete export
-//	url.go target.go              URLs, and the backup that -from names
-//	backupstatus.go               the exit statuses of the backup commands
-//	external.go                   keys and archived records that a file needs
-//	copy.go                       the command that copies to a database server
-//
-// The source uses these terms:
-//
-//   - line: one unit of the output of export or the input of import. It usually describes a record.
-//   - mapping: a file that tells import how to convert another program's log into records.
-//   - template: a string in a mapping with field names in braces, such as "{payload.phase}".
-//   - row: a line of another program's log while the mapping is applied to it.
-//   - type tag: a JSON object such as {"$time": "..."}, which stands for a value that JSON lacks.
+// docs/cli.md lists all commands. In the source, each command has a file with its name, and the
+// code that commands share is in the files that start with cli_.
 package cli
 
 import (
@@ -74,6 +48,11 @@ func Kind[S any](k savepoint.Kind[S]) Option {
 // KeepKind adds a kind of package keep. Without this option, the commands can still show, export
 // and import the games of such a kind. The option is needed to migrate the games, to set their
 // fields, and to change a game of an earlier version, unless a running server does that work.
+//
+// With the option, import and verify also check the games against your types. Without it, they
+// check only the schema in the file, which learns a new field when the server first saves a game,
+// and does not describe values that encode themselves or that an interface holds. An import without
+// the option does not record the types, so Register cannot report fields that the games would lose.
 func KeepKind[T any](k keep.Kind[T]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, keepRegistrar(k.Name, k)) }
 }

@@ -1,3 +1,11 @@
+// Package jsonl implements the JSON lines that export prints and import reads.
+// docs/internals/FORMAT.md specifies their fields.
+//
+// [Lines] parses an input into values of type [Line], within [Limits]. A [Writer] marks the first
+// and last lines of an export, and a [Checker] uses these marks to detect missing lines.
+// [ParseDocument] and [ParseForeign] parse a single JSON value.
+//
+// A type tag is a JSON object such as {"$time": "..."}, which stands for a value that JSON lacks.
 package jsonl
 
 import (
@@ -19,7 +27,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
 
-// An Line is one line of an import, either printed by export or produced by a mapping.
+// A Line is one line of an import, either printed by export or produced by a mapping.
 type Line struct {
 	bridge.Record
 	Number   int // the line number in the input

@@ -72,7 +72,7 @@ type exportMarks struct {
 	lines, lost      uint64
 }
 
-// An Checker finds the lines of exports in the input of an import, and checks that they are
+// A Checker finds the lines of exports in the input of an import, and checks that they are
 // complete. The input may be several exports in a row, and other lines between them.
 type Checker struct {
 	Partial  bool // the user allows lines to be missing

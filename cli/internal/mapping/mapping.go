@@ -1,3 +1,8 @@
+// Package mapping converts the logs of other programs into lines for import. A log consists of JSON
+// lines, CSV or PGN. [ReadFile] reads a mapping file, and a [Mapper] applies it to a log.
+//
+// A template is a string in a mapping with field names in braces, such as "{payload.phase}". A row
+// is a line of the log while the mapping is applied to it.
 package mapping
 
 import (
@@ -22,8 +27,6 @@ import (
 
 // A Mapping is the content of a mapping file, which specifies how the lines of another program
 // become records. docs/IMPORTING.md describes its fields.
-//
-// Its strings are templates with field names in braces, such as {payload.phase}.
 type Mapping struct {
 	Form   string // the input format; "" to detect JSON lines or CSV
 	Kind   string

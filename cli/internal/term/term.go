@@ -1,3 +1,6 @@
+// Package term formats output for people at a terminal: tables, colors, progress bars, numbers and
+// documents. It also escapes the control characters with which stored data could falsify that
+// output.
 package term
 
 import (
