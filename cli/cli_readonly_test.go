@@ -92,7 +92,8 @@ func runProgram(t *testing.T, line string, options ...cli.Option) (code int, std
 }
 
 // TestRead_ChangesNothing runs every reading command on a closed file and on one whose process was
-// killed, and checks that no byte changes. The backup must contain every write.
+// killed, and checks that no byte changes. The backup must contain every write. No command may warn
+// that the file was not closed.
 func TestRead_ChangesNothing(t *testing.T) {
 	for _, variant := range []string{"closed", "killed", "killed and encrypted", "killed and encrypted with hidden IDs"} {
 		t.Run(variant, func(t *testing.T) {
@@ -134,6 +135,7 @@ func TestRead_ChangesNothing(t *testing.T) {
 					} else {
 						code, _, errs := runProgram(t, line, program...)
 						assert.Equal(t, r.code, code, "%s: %s", line, errs)
+						assert.NotContains(t, errs, "closed", line)
 					}
 					after, err := os.ReadFile(path)
 					require.NoError(t, err)
@@ -157,6 +159,11 @@ func TestRead_ChangesNothing(t *testing.T) {
 			assert.Equal(t, killed, !db.OpenReport().Clean, "the next server learns of the crash")
 			assert.Equal(t, killed, db.OpenReport().Replay.Records > 0, "the writes were only in the journal")
 			require.NoError(t, db.Close())
+
+			require.NoError(t, os.WriteFile("trial.db", before, 0o600))
+			code, _, errs := runProgram(t, "fork trial.db p1 again", program...)
+			assert.Zero(t, code, errs)
+			assert.Equal(t, 1, strings.Count(errs, "\n"), "a command that writes only describes its change: %s", errs)
 		})
 	}
 }

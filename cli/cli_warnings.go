@@ -22,8 +22,16 @@ func (w *warnings) Enabled(_ context.Context, l slog.Level) bool {
 	return l >= slog.LevelWarn && !w.muted.Load()
 }
 
+// notClosed identifies the warnings that the last process did not close the file. They belong in a
+// server's log, but a command omits them: an application may exit without Close, and the library
+// reports separately if anything is corrupt.
+const notClosed = "was not closed cleanly"
+
 // Handle implements slog.Handler.
 func (w *warnings) Handle(_ context.Context, r slog.Record) error {
+	if strings.Contains(r.Message, notClosed) {
+		return nil
+	}
 	var more []string
 	r.Attrs(func(a slog.Attr) bool {
 		more = append(more, a.Key+" "+a.Value.String())

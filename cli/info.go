@@ -178,7 +178,7 @@ func (i *fileInfo) print(c *call) {
 	case i.Clean:
 		line("closed", "%s", exactly(id.Left))
 	default:
-		line("killed", "opened %s and never closed", exactly(id.Left))
+		line("opened", "%s; not closed since", exactly(id.Left))
 	}
 	line("history", "%s, %s, latest record at position %s", i.History.ID, term.Count(i.History.Openings, "opening"), term.Thousands(i.History.Position))
 	line("journal", "%s only in the journal", term.Count(u.Journal.Records, "record"))

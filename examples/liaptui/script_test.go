@@ -236,9 +236,6 @@ var masks = []struct {
 	{regexp.MustCompile(`(checksum |says )[0-9a-f]{8}\b`), "${1}SUM"},
 	{regexp.MustCompile(`\d+ (chunk|segment)s?\b`), "N ${1}s"}, // The previous process may have exited while storing one.
 	{regexp.MustCompile(`"(Bytes|Took|Paused)": \d+`), `"$1": N`},
-	// The second-to-last transaction marks the file as open, unless the journal had grown. In that
-	// case the journal is shrunk after the file is marked as closed.
-	{regexp.MustCompile(`(?m)^(! savepoint: one of the two meta pages is corrupt\b.*\n)! savepoint: file was not closed\b.*\n`), "$1"},
 	{regexp.MustCompile(` {2,}`), "  "},
 	// How events are grouped depends on the timing of checkpoints, and a full copy may come after
 	// the last move.
