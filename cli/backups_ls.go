@@ -13,7 +13,10 @@ func backupsLsCommand() *command {
 	return &command{name: "backups ls", args: "<file.db>", group: groupBackup, summary: "list full copies and restorable time ranges", opens: true, flags: b.flag,
 		text: `
 List the full copies in a database's continuous backup, and the latest point in
-time that can be restored from them. The database file does not have to exist.` + backupStatuses,
+time that can be restored from them. The database file does not have to exist.
+
+The mount point of a disk that is not mounted looks like an empty backup. Keep a
+backup in a directory below the mount point, so that it is missing instead.` + backupStatuses,
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			generations, err := b.openAndList(ctx, c)
 			if err != nil {

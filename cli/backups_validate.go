@@ -27,7 +27,15 @@ func backupsValidateCommand() *command {
 Read the entire continuous backup of a database, and verify that it matches what
 was written. Then restore its latest state to a temporary file in TMPDIR, and
 check that the key store and the archive contain everything that state refers
-to. Run it once a week, with -keys and -key-store if the server uses them.` + backupStatuses,
+to. Run it once a week, with -keys and -key-store if the server uses them.
+Without them, it warns about what it skipped, and the exit status is still 0.
+Wrong keys are an error.
+
+The command also fails if the backup belongs to another database, or has stopped
+following the file. If a server runs without ADMIN_SOCKET=true and its file is
+newer than the backup, the file is copied to TMPDIR to compare them. Set the
+server's BACKUP_DELAY_SECONDS too, so that the command waits long enough for a
+recent purge to reach the backup.` + backupStatuses,
 		run: withBackupStatus(func(ctx context.Context, c *call) error {
 			if err := b.open(c); err != nil {
 				return err
@@ -208,7 +216,7 @@ func (v *validation) checkLatest(ctx context.Context) error {
 		stop := v.b.read.progress().Show(v.c.stderr)
 		defer stop()
 		return v.b.withLatest(ctx, func(generation string) {
-			v.c.warn("the backup has several histories, because several copies of the database were written to; a restore must choose a history with -generation; this command checks encryption keys and archived records only for the history that began last, selected by -generation " + generation)
+			v.c.warn("the backup has several histories; keys and archived records are checked only for the one that began last, which you can restore with -generation " + generation)
 		}, func(path string, r backup.Restored) error {
 			stop()
 			pos = r.Moment.Pos

@@ -20,7 +20,9 @@ func checkCommand() *command {
 		text: `
 Compare the contents of a file with the checksums that every write updates. This
 detects pages that are lost, stale or misplaced. Then check that the keys of its
-erasable machines and its archived records exist. The file is not changed.
+erasable machines and its archived records exist. The file is not changed. If
+the command lacks the key store, the archive or the keys, it warns about what it
+skipped, and the exit status is still 0.
 
 For a copy that cp, rsync or tar made while the original was being written, the
 command reports whether it is consistent, and as of which point in time. Use

@@ -61,6 +61,9 @@ func KeepKind[T any](k keep.Kind[T]) Option {
 // Options.Archive. Settings from the -config file, from environment variables and from flags
 // override these options. The fields Hooks and Logger are ignored. Leave Engine unset: commands
 // that write would use it, while the others read the file.
+//
+// If Options.Backup.Target is set but contains no backup, "backups ls" and "backups prune" exit
+// with status 0 rather than 4.
 func Options(o *savepoint.Options) Option {
 	return func(p *program) {
 		if o != nil {

@@ -116,7 +116,7 @@ func (c *call) advice(err error, code int) string {
 		{savepoint.ErrBadEvent, "run this command from a binary that includes the kind's types"},
 		{errNoTypes, "run this command from your own binary: cli.Main(cli.Kind(yourKind))"},
 		{errLive, stop},
-		{savepoint.ErrLocked, "stop the process that has the file open, restart it with ADMIN_SOCKET=true or\n  Options.Admin, or run the command on a backup"},
+		{savepoint.ErrLocked, "stop the server that has the file open, or restart it with ADMIN_SOCKET=true"},
 		{savepoint.ErrCorrupt, "restore a backup, or see: " + c.name + " help recover"},
 		{savepoint.ErrForeign, "specify a savepoint database file"},
 		{savepoint.ErrNewer, "use the version of this tool that matches the newer application"},

@@ -18,7 +18,8 @@ func compactCommand() *command {
 Move a machine's records, or only those up to a point in time, from the file to
 the archive. The archive is the directory <file.db>.archive, a location under
 BACKUP_URL, or the one that the application configures. The machine and its
-latest state do not change. Use -undo to move the records back.
+latest state do not change. Use -undo to move the records back. The server must
+be stopped.
 
 Requires your kind's Go types; those of package document are built in.`,
 		flags: func(f *flag.FlagSet) {

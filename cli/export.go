@@ -35,12 +35,18 @@ machine after another. "import" loads them into another file, where the machines
 are identical except for their positions. Archived records are not included.
 Values that JSON cannot represent are tagged, as in {"$time": "..."}.
 
+The output is never encrypted. An export of a running server omits the records
+written after it started, so it has all or none of a transaction. Machines under
+SnapshotOnly have no records, and are exported with the state that they have
+when they are read.
+
 If a log does not begin with record 1, the states kept from before its start are
 printed as _replaced events with the reason "base". Tagged snapshots, and
 snapshots from other versions of the kind, are printed as _snapshot events.
 Corrupt records are omitted and reported. So are records lost in a salvage; the
 snapshot that follows them is printed, so that the imported machine has the same
-latest state.
+latest state. If no snapshot follows, the exit status is 1: run "recover
+-partial" first.
 
 The first line also has the field export_first and the last one export_lines, so
 that "import" can detect a truncated export.`,

@@ -38,12 +38,15 @@ An export is imported completely or not at all, so no transaction is ever stored
 in part. The import works on a copy of the file, which needs that much disk
 space. An export that lacks lines is rejected; pass -partial for one that you
 have filtered or split. Check is not called, because the records were accepted
-before.
+before. Several exports may be concatenated. With -partial, it is up to you to
+keep the machines of a transaction together.
 
 All other lines are new events, and must pass Check. Their import stops at the
 first line that cannot be stored, and reports it. The lines before it are
 stored: fix the line and run the same import again. Such a log can be imported
-in several parts, in order, if its lines have a seq or a time.
+in several parts, in order, if its lines have a seq or a time. Without a seq
+from 1, lines that repeat archived or redacted records may be stored again, with
+a warning.
 
 A line requires the fields id and event, and may have any field that "export"
 prints; other fields are rejected. A kind that is unknown to both this binary
@@ -58,7 +61,8 @@ MiB, specifies which records they become. Values are converted to the types of
 the event's fields, and {payload.phase} also reads JSON in a text column. Each
 game's lines must be in order, oldest first. For an SQLite file, import prints
 the sqlite3 command that converts it. See docs/IMPORTING.md in the savepoint
-repository for examples and the fields of a mapping file.`,
+repository for examples and the fields of a mapping file. A file is mapped
+completely before anything is stored, but a pipe is not.`,
 		flags: func(f *flag.FlagSet) {
 			f.StringVar(&mapPath, "map", "", "convert the input with this mapping `file`")
 			f.BoolVar(&partial, "partial", false, "accept an export that lacks some of its lines")
@@ -160,7 +164,7 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 		}
 		i.warnUnchecked()
 		if err == nil && exports.Unmarked && !partial {
-			c.note("the export's first and last lines are not marked, so missing lines cannot be detected: either it was filtered or cut at both ends, or it comes from release 0.2.0 or earlier")
+			c.note("the export's first and last lines are not marked, so missing lines cannot be detected: was it filtered, or written by release 0.2.0 or earlier?")
 		}
 		return err
 	})

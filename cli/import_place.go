@@ -32,7 +32,7 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *jsonl.Line)
 		err = fmt.Errorf("record %d of %s/%s follows record %d: lines of the export are missing or out of order; import it unchanged, or export it again",
 			l.Seq, l.Kind, l.ID, m.line)
 	case l.Name != record.Replaced && !l.AfterGap:
-		err = fmt.Errorf("record %d of %s/%s follows record %d: the records between them are missing; if they come later in the input, sort the lines by seq; if they are lost, remove seq from all of the machine's lines to import them in input order",
+		err = fmt.Errorf("record %d of %s/%s follows record %d: the records between them are missing: sort the lines by seq, or, if the records are lost, remove seq from the machine's lines",
 			l.Seq, l.Kind, l.ID, m.line)
 	default: // after records that were lost or discarded
 		at = m.at + l.Seq - m.line
@@ -74,7 +74,7 @@ func (i *importer) first(ctx context.Context, m *importedMachine, l *jsonl.Line)
 	case l.Mapped && m.had == 0:
 		return 1, nil
 	case l.History:
-		return 0, fmt.Errorf("this is record %d of %s/%s, but the database has %d of its records: the start of the export, or of this machine's lines, is missing; import the entire export, or its earlier part first",
+		return 0, fmt.Errorf("this is record %d of %s/%s, but the database has %d of its records: the start of the export is missing, so import that first",
 			l.Seq, l.Kind, l.ID, m.had)
 	}
 	return 0, fmt.Errorf("this is record %d of %s/%s, but the database has only %s of that machine: import the records in between first, or remove seq from the lines to renumber them",
@@ -147,7 +147,7 @@ func (i *importer) unsure() error {
 	const advice = "if they continue a log, add their times, or seq numbers that continue from it"
 	if short.id != "" {
 		m := i.seen[short]
-		return fmt.Errorf("line %d: %s/%s has %s, and the lines up to here look like duplicates of %s; no seq or time shows that the lines are new, so the lines were not stored: %s",
+		return fmt.Errorf("line %d: %s/%s has %s, and the lines up to here look like duplicates of %s, so they were not stored: %s",
 			m.last, short.kind, short.id, plural.Count(m.had, "record"), plural.Pick(m.had, "it", "some of them"), advice)
 	}
 	if alike > 0 {

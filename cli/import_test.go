@@ -438,7 +438,7 @@ func TestImport_Says(t *testing.T) {
 	}{
 		{append(append([]string(nil), lines[:3]...), lines[2:]...), 0, "6 records of 1 machine imported, 1 already present"},
 		{append(append([]string(nil), lines[:3]...), strings.Replace(lines[2], "ann", "bob", 1)), 3, `line 4: conflict: record 3 of purse/a appears twice with different content: the earlier line has actor "ann", not "bob"`},
-		{[]string{lines[0], lines[2], lines[1]}, 3, "line 2: record 3 of purse/a follows record 1: the records between them are missing; if they come later in the input, sort the lines by seq"},
+		{[]string{lines[0], lines[2], lines[1]}, 3, "line 2: record 3 of purse/a follows record 1: the records between them are missing: sort the lines by seq"},
 		{with(3, `"paid"`, `"payed"`), 3, `line 4: kind "purse" has no event "payed" (did you mean paid?); its events are paid, rolled`},
 		{with(2, `"event"`, `"to":"over","event"`), 3, `record 3 should end in phase "over", but applying it results in ""`},
 		{with(2, `"event"`, `"from":"over","event"`), 3, `record 3 starts in phase "over", but the machine is in ""`},

@@ -46,7 +46,7 @@ func (i *importer) warnUnchecked() {
 		return
 	}
 	m := i.unchecked[0]
-	i.c.note("the lines of %s were appended as new, starting with %s/%s after its record %d, but the earlier records could not be compared with them: if they were imported before, they are now stored twice, and the log must be imported into a new database",
+	i.c.note("the lines of %s, starting with %s/%s after its record %d, could not be compared with earlier records: if they were imported before, they are stored twice, so import the log into a new database",
 		term.Count(len(i.unchecked), "machine"), m.named(), m.id, m.had)
 }
 

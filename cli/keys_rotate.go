@@ -18,7 +18,8 @@ func keysRotateCommand() *command {
 		text: `
 Add a new key to the key file, and re-encrypt the database with it. If some data
 is still unencrypted or uses an older key, the latest key is used and no key is
-added. An interrupted rotation is therefore completed by the next one.
+added. An interrupted rotation is therefore completed by the next one. The
+server must be stopped.
 
 -keys specifies the key file, which is created if it does not exist. Keep a copy
 of it, separate from your backups: without its keys, the database is lost. Old

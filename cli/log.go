@@ -16,7 +16,12 @@ func logCommand() *command {
 	return &command{name: "log", args: "<file.db> <machine>", group: groupInspect, summary: "show the records of a machine", opens: true,
 		text: `
 Print the records of a machine: seq, time, event name, actor and event data.
-Records that the library wrote itself are shown in brackets.`,
+Records that the library wrote itself are shown in brackets.
+
+A save is shown as its changes, such as Players[1].Score: 0 → 14, with paths
+that "set" accepts. &Players[1] is a pointer to that element, and (absent) is a
+missing entry or element. A removed element has its old index. (saved) marks a
+record that holds the full state. -json prints the stored record instead.`,
 		flags: func(f *flag.FlagSet) {
 			f.Uint64Var(&r.After, "after", 0, "show only records after this `seq`")
 			f.Uint64Var(&r.To, "to", 0, "show only records up to this `seq`")

@@ -33,7 +33,13 @@ does not exist and a backup is configured, the latest state of the continuous
 backup is restored to a temporary file.
 
 The exit status is 1 if there are problems. With the continuous backup, it is 4
-if there is no backup yet, and 5 if the store is unreachable.`,
+if there is no backup yet, and 5 if the store is unreachable. If there is no
+machine to replay, the command warns, and the status is 0.
+
+-json prints source (file, server or backup), the number of machines, and how
+many of them are uncompared because they had no stored state to compare with.
+The entries of the arrays problems, skipped and warnings have a kind, a problem
+and, unless they concern the entire kind, an id.`,
 		flags: b.flag,
 		run: func(ctx context.Context, c *call) error {
 			if len(c.kinds) == 0 {

@@ -47,7 +47,9 @@ before that time.
 A position selects the state right after that record, without any later purge,
 redaction or compaction. A position inside a transaction is an error.
 
-A warning lists the machines whose key or archived records are missing.` + backupStatuses,
+A warning lists the machines whose key or archived records are missing. That
+includes machines that were purged after the restored point in time. This check
+stops after 30 seconds, and the file is kept whatever it finds.` + backupStatuses,
 		flags: func(f *flag.FlagSet) {
 			b.flag(f)
 			f.Var(&to, "to", "restore to this `point` in time (a number is a position): "+pointHelp)

@@ -41,6 +41,11 @@ or 'Scores["ann"]=3'. A value is JSON, in which plain text and times need no
 quotes. The value (absent) removes a map entry or the last element of a list.
 The operator is your login name, unless you pass -by.
 
+The assignments are made in order, and all or none of them are stored. The
+command recognizes a player or other element by its ID or Name field. Without
+one, it uses the strings and IDs in the element and the length of its list, so
+it cannot tell apart elements that agree in these and in the old value.
+
 A running server makes the change itself, through its admin socket. Otherwise
 the command requires your Go types; those of package document are built in.`,
 		flags: func(f *flag.FlagSet) {

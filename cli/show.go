@@ -21,7 +21,15 @@ given time. Specify the machine by its ID, or as kind/id.
 Rebuilding a state requires your kind's Go types, except for games of package
 keep. Without them, the command shows the latest stored state up to the
 requested point, followed by the events after it. If there are such events, the
-exit status is 3, because the state is older than requested.`,
+exit status is 3, because the state is older than requested.
+
+In a game of package keep, $keep holds the phase, labels and deadline. A shared
+value appears once with an $id, and elsewhere as a $ref to it.
+
+Values that encode themselves are stored as bytes. Common ones, such as UUIDs,
+decimals, big numbers and addresses, are shown as text, even with -json. Others
+may need your types, and are otherwise shown in base64. For data that a program
+must decode, use "export".`,
 		flags: func(f *flag.FlagSet) {
 			f.Var(&at, "at", "show the state at this `point` in time: "+pointHelp)
 			f.Var(&from, "diff", "show what has changed since this `point` in time")

@@ -147,7 +147,7 @@ func (c *Checker) endOfExport(l *Line) error {
 	case l.marks.lines != c.lines:
 		return fmt.Errorf("the export that ends here had %s, but the input has %s for that export: import the export unchanged, %s", term.Count(l.marks.lines, "line"), term.Count(c.lines, "line"), partialHelp)
 	case l.marks.lost > 0:
-		return fmt.Errorf("the export that ends here lacks %s that could not be read: recover the affected machines in the source database and export again, or pass -partial to import without the unreadable records", term.Count(l.marks.lost, "record"))
+		return fmt.Errorf("the export that ends here lacks %s that could not be read: recover those machines and export again, or pass -partial to import the rest", term.Count(l.marks.lost, "record"))
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func (c *Checker) endOfInput() error {
 		}
 	}
 	if cut.id != "" {
-		return fmt.Errorf("the records of %s/%s end on line %d, in the middle of a write of several records: add the remaining records of that write, or remove the incomplete write (the machine's last lines, which have the field %q)", cut.kind, cut.id, c.open[cut], ContinuesField)
+		return fmt.Errorf("the records of %s/%s end on line %d, in the middle of a write: add its remaining records, or remove the machine's last lines that have the field %q", cut.kind, cut.id, c.open[cut], ContinuesField)
 	}
 	return nil
 }

@@ -168,7 +168,7 @@ func (r *row) equal(have, want any) bool {
 
 func (r *row) requireID(l *jsonl.Line) {
 	if l.ID == "" && r.Form == "pgn" {
-		r.fail(fmt.Errorf(`the game that begins here has no value for the id %s: add a header with a tag such as [White "Ann"] (a mapping file refers to that tag as {tags.White}); if this is not a game but stray text after the previous game, remove the text`, r.ID))
+		r.fail(fmt.Errorf(`the game that begins here has no value for the id %s: add a header with a tag such as [White "Ann"], or remove the text if it is not a game`, r.ID))
 	} else if l.ID == "" {
 		r.fail(fmt.Errorf("no value for the id %s", r.ID))
 	}

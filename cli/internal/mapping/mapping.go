@@ -173,7 +173,7 @@ func (m *Mapping) checkFieldLists() error {
 			used = used || slices.Contains(m.names, name[:dot])
 		}
 		if !used {
-			return fmt.Errorf(`"optional" or "types" lists %q, which the mapping does not use: list only fields that the mapping uses, and write their names without braces`, name)
+			return fmt.Errorf(`"optional" or "types" lists %q, which the mapping does not use: check the name, and write it without braces`, name)
 		}
 		if err := oneOf("the type of "+name, m.Types[name], "text", "number", "boolean", "json", "any"); err != nil {
 			return err

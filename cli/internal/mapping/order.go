@@ -41,7 +41,7 @@ func (c *orderChecker) check(l *jsonl.Line) error {
 	case l.Seq == g.seq, l.Seq == g.firstSeq:
 		return l.SeqConflict()
 	case l.Seq < g.seq:
-		return fmt.Errorf("seq %d of %s/%s follows seq %d on line %d: sort the lines by seq, lowest first, or, if the lines belong to different machines, add a field that tells them apart to the mapping's id",
+		return fmt.Errorf("seq %d of %s/%s follows seq %d on line %d: sort the lines by seq, lowest first, or add a field to the mapping's id if they belong to different machines",
 			l.Seq, l.Kind, l.ID, g.seq, g.seqLine)
 	}
 	g.firstSeq = cmp.Or(g.firstSeq, l.Seq)

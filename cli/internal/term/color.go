@@ -16,7 +16,7 @@ const (
 	cyan Style = "36"
 )
 
-// A Painter applies styles to strings. The zero painter leaves them unchanged.
+// A Painter applies styles to strings. The zero Painter leaves them unchanged.
 type Painter struct{ colors bool }
 
 // PainterFor returns the painter for a stream. It uses colors only on a terminal that supports

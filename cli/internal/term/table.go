@@ -36,9 +36,11 @@ const (
 	maxHeldBytes = 1 << 20
 )
 
-// These limits apply if Table.Events is set. A cell with more than maxAligned characters does not
-// widen its column. A line that is truncated keeps room for MinEvent characters of its last cell.
-const maxAligned, MinEvent = 24, 24
+// These limits apply if Table.Events is set.
+const (
+	MinEvent   = 24 // a truncated line keeps room for this many characters of its last cell
+	maxAligned = 24 // a cell with more characters does not widen its column
+)
 
 // Row adds a row.
 func (t *Table) Row(cells ...string) { t.StyledRow("", cells...) }
