@@ -95,7 +95,8 @@ func runUpgraded(t *testing.T, line string) (code int, stdout, stderr string) {
 
 var durations = regexp.MustCompile(` in [0-9][^:]*:| \(\d+ \w+ ago\)`)
 
-// TestLive_Busy runs all commands concurrently against a server that refuses half of the connections.
+// TestLive_Busy runs all commands concurrently against a server that refuses half of the
+// connections.
 func TestLive_Busy(t *testing.T) {
 	r := relayed(t)
 	want := map[string]string{}

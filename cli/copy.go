@@ -97,8 +97,8 @@ func (o *copier) run(ctx context.Context) (err error) {
 }
 
 // check rejects a target before it is opened for writing, which would already modify a file, or
-// take a shard away from the servers that share it. Other errors, such as that of a target that does
-// not exist yet, are left to the copy, which checks again.
+// take a shard away from the servers that share it. Other errors, such as that of a target that
+// does not exist yet, are left to the copy, which checks again.
 func (o *copier) check(ctx context.Context, from transfer.Source, place string) error {
 	if o.overwrite {
 		return nil

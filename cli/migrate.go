@@ -186,8 +186,8 @@ func (m *migration) inServer(ctx context.Context, c *call, d *database) error {
 	})
 }
 
-// tryForServer makes the dry run of a rollback for a server that does not make its own. It warns and
-// returns nil if this binary cannot.
+// tryForServer makes the dry run of a rollback for a server that does not make its own. It warns
+// and returns nil if this binary cannot.
 func (m *migration) tryForServer(ctx context.Context, c *call, db *savepoint.DB, kind string) (rep *savepoint.MigrateReport) {
 	o := m.options
 	o.DryRun = true

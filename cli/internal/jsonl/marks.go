@@ -30,8 +30,8 @@ type Writer struct {
 
 const lineEnd = "}\n"
 
-// WriteLines writes one or more complete lines. It holds back the closing brace and newline of the last
-// line, so that End can still add fields to that line.
+// WriteLines writes one or more complete lines. It holds back the closing brace and newline of the
+// last line, so that End can still add fields to that line.
 func (w *Writer) WriteLines(lines []byte) error {
 	if len(lines) == 0 {
 		return nil
