@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/cli/internal/pgn"
 )
 
 // board maps squares to pieces for each side, for example "e1" to "K".
@@ -114,6 +113,12 @@ func reaches(own, other map[string]string, from, to string, ahead int, takes boo
 	return ok
 }
 
+// These read games in PGN that have no variations.
+var (
+	pgnRemarks = regexp.MustCompile(`(?m)^\[.*$|\{[^}]*\}`)             // tags and comments
+	pgnTokens  = regexp.MustCompile(`([A-Za-z]\S+)|1-0|0-1|1/2-1/2|\*`) // a move, or the result
+)
+
 // TestChess learns from every other game in the file that SAVEPOINT_PGN names, and evaluates on the
 // rest. The figures in the manual come from Magnus Carlsen's games in Carlsen.pgn of
 // github.com/marcel/pawn.
@@ -122,16 +127,14 @@ func TestChess(t *testing.T) {
 	if path == "" {
 		t.Skip("no games of chess: name a file with 2,000 of them in SAVEPOINT_PGN")
 	}
-	file := must(os.Open(path))
-	defer file.Close()
+	text := pgnRemarks.ReplaceAllString(string(must(os.ReadFile(path))), "")
 	kind := savepoint.Kind[board]{Name: "chess", New: newBoard, Events: savepoint.Events[board]{"moved": moved{}}}
 	seen, seenGames := open(t, kind)
 	fresh, freshGames := open(t, kind)
 	var moves []savepoint.Event[board]
 	n := 0
-	for o, err := range pgn.Objects(file) {
-		require.NoError(t, err)
-		if move, ok := o.Fields["move"].(string); ok {
+	for _, token := range pgnTokens.FindAllStringSubmatch(text, -1) {
+		if move := token[1]; move != "" {
 			moves = append(moves, moved{move})
 		} else if len(moves) > 0 && n < 2000 {
 			play(t, []*savepoint.Store[board]{seenGames, freshGames}[n%2], fmt.Sprint("game-", n), moves...)
