@@ -145,10 +145,12 @@ type (
 var register = sync.OnceFunc(func() {
 	for _, v := range []any{
 		engine.Head{}, engine.Limits{}, engine.Size{}, engine.History{}, engine.Usage{}, engine.CheckReport{}, engine.OpenReport{}, engine.BackupReport{},
-		[]engine.Count{}, []engine.KeyUse{}, note{}, uint64(0), State{}, report.Verify{}, Status{}, Migrated{}, repair.Result{},
+		[]engine.Count{}, []engine.KeyUse{}, note{}, uint64(0), State{}, report.Verify{}, Status{}, Migrated{},
 	} {
 		gob.Register(v)
 	}
+	// gob sends a type's import path, and other releases know this type by its former one.
+	gob.RegisterName("github.com/liap-tui/savepoint/internal/repair.Result", repair.Result{})
 })
 
 // note is the wire form of a note's value. The field There distinguishes an empty note from a
