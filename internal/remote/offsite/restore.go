@@ -84,15 +84,17 @@ func (s *Site) fetch(ctx context.Context, l *listing, path string, keys encrypti
 		return nil, err
 	}
 	r, err := s.download(ctx, l, path, keys)
-	_, incomplete := errors.AsType[*backup.MomentError](err)
+	refused, incomplete := errors.AsType[*backup.MomentError](err)
 	empty := errors.Is(err, backup.ErrEmpty)
 	switch unlisted := l.complete(); {
 	case unlisted != nil && (err == nil || incomplete || empty):
 		return nil, unlisted
 	case empty:
 		return nil, s.checkNotNested(ctx)
+	case incomplete && refused.Nearest != nil:
+		return nil, fmt.Errorf("%w; to continue without the later changes, run `savepoint restore %s -nearest`, and restart the server", err, s.path)
 	case incomplete:
-		return nil, fmt.Errorf("%w; run `savepoint restore %s -nearest`, and restart the server", err, s.path)
+		return nil, fmt.Errorf("%w; choose a point in time with `savepoint backups ls`, restore it with `savepoint restore`, and restart the server", err)
 	}
 	return &r, err
 }

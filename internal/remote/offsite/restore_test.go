@@ -98,8 +98,10 @@ func TestRestore_BrokenBackup(t *testing.T) {
 			})
 			b := s.server()
 			var refused *backup.MomentError
-			require.ErrorAs(t, b.open(), &refused)
+			err := b.open()
+			require.ErrorAs(t, err, &refused)
 			assert.Nil(t, refused.Nearest)
+			assert.NotContains(t, err.Error(), "-nearest", "the flag would fail in the same way")
 			assert.Empty(t, b.files())
 		})
 	}
