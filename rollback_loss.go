@@ -117,7 +117,7 @@ func (m *migrator) checkLoss(id string, lost []string) error {
 // refusal returns the error of a rollback whose trial has failed for some machines.
 func (m *migrator) refusal() error {
 	if len(m.rep.Lost) > 0 && !m.opt.AcceptLoss {
-		return fmt.Errorf("nothing was changed: the rollback would lose the values of %s, which version %s lacks: to allow that, pass -accept-loss (MigrateOptions.AcceptLoss)", strings.Join(m.rep.Lost, ", "), m.opt.To)
+		return fmt.Errorf("nothing was changed: the rollback would lose the values of %s, which version %s lacks: add a migration of the state with a Down, or accept the loss with -accept-loss (MigrateOptions.AcceptLoss)", strings.Join(m.rep.Lost, ", "), m.opt.To)
 	}
 	return fmt.Errorf("nothing was changed: %w", m.remainingError(int64(m.rep.Machines)))
 }

@@ -24,6 +24,7 @@ func TestCommand_AcceptLossAndCancel(t *testing.T) {
 			assert.Contains(t, out.String(), want)
 		}
 		run(false, "would lose the values of Extra", "-to", "1.0.0")
+		run(false, "add a migration of the state with a Down, or accept the loss", "-to", "1.0.0")
 		run(true, "2 migrated", "-to", "1.0.0", "-accept-loss")
 		run(true, "0 migrated", "-to", "1.0.0") // Opening the file has not canceled the rollback.
 		run(true, "2 machines got back")
