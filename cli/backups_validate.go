@@ -29,7 +29,8 @@ was written. Then restore its latest state to a temporary file in TMPDIR, and
 check that the key store and the archive contain everything that state refers
 to. Run it once a week, with -keys and -key-store if the server uses them.
 Without them, it warns about what it skipped, and the exit status is still 0.
-Wrong keys are an error.
+Wrong keys are an error. With -json, the findings about keys and archived
+records are in the field External.
 
 The command also fails if the backup belongs to another database, or has stopped
 following the file. If a server runs without ADMIN_SOCKET=true and its file is

@@ -22,7 +22,9 @@ Compare the contents of a file with the checksums that every write updates. This
 detects pages that are lost, stale or misplaced. Then check that the keys of its
 erasable machines and its archived records exist. The file is not changed. If
 the command lacks the key store, the archive or the keys, it warns about what it
-skipped, and the exit status is still 0.
+skipped, and the exit status is still 0. Records that were compacted without an
+archive do not count as missing. With -json, these findings are in the field
+external.
 
 For a copy that cp, rsync or tar made while the original was being written, the
 command reports whether it is consistent, and as of which point in time. Use

@@ -11,6 +11,91 @@
 //
 // docs/cli.md lists all commands. In the source, each command has a file with its name, and the
 // code that commands share is in the files that start with cli_.
+//
+// # Imported values
+//
+// docs/IMPORTING.md describes "import -map" and its mapping file. This section and the next three
+// give the details. A string in the mapping that names only one field keeps the type of that
+// field's value. The value is then converted to the Go type of the event's field:
+//
+//   - An integer accepts 12, "12" and 12.0.
+//   - A floating-point number also accepts 12.5, 12,5, 1.234,5 and 1.5e-3. Unless "decimal" is set,
+//     1,234 is ambiguous, and so is 1.234 in a file with semicolons or tabs.
+//   - A bool accepts true and false, t and f, yes and no, and 1 and 0, in upper or lower case. It
+//     also accepts the words that spreadsheets use in German, French, Spanish, Italian, Portuguese
+//     and Dutch, such as WAHR and FALSCH.
+//   - A string accepts any value, as it is written.
+//   - A time.Time accepts the same forms as the record's time. A time of day may have twelve hours,
+//     as in 7:22pm or 7 p.m. Question marks select the earliest time that they can mean, with a
+//     warning, so 1949.??.?? is January 1, 1949.
+//   - A struct, slice or map accepts an object or array, also as JSON in text.
+//   - A type with its own encoding and UnmarshalText, such as a UUID, accepts its text in CSV.
+//
+// Without a Go type, all cells of a CSV column must yield the same type, unless "types" lists the
+// column as "any". The cells t, f and 4E07 are text, and a decimal comma needs "decimal". In an ID
+// or an actor, 007 stays 007, but 12345678.0 becomes 12345678, unless "types" lists the field as
+// "text".
+//
+// # Missing values
+//
+// A line without an ID, or without a seq that the mapping names, is always an error. A line without
+// an actor gets none. Other missing values have these results, without the error or warning if
+// "optional" lists the field:
+//
+//   - For a number, bool, time, struct or array in an event with Go types, it is an error, because
+//     the event would get a zero.
+//   - For a string in such an event, it is an error if the field is absent. A null or an empty cell
+//     becomes "".
+//   - A pointer, slice or map, an entry of a map, or data of a kind of package document is omitted,
+//     with a warning. A JSON null is stored wherever the type can hold it, even if the field is
+//     optional.
+//   - A member of an object that is passed on whole, as in "data": "{payload}", is zero, with a
+//     warning.
+//   - For the record's time, it is an error in CSV. Otherwise the record gets the time of the
+//     import, with a warning.
+//
+// # CSV files
+//
+// The encoding is UTF-8 or UTF-16, and lines may end in LF, CRLF or CR. The separator is a comma, a
+// semicolon, a tab or a pipe, or the character that a first line such as "sep=;" declares. The
+// header is the line with the most of the mapping's fields, and must be within the first 50 lines
+// and 64 KiB. Titles above it, blank rows, trailing empty columns, repeated headers, and the rule
+// and row count of psql are skipped.
+//
+// A row may have 12 MiB and 16,384 cells. Line breaks inside quotes are kept, and CRLF becomes LF.
+// Spaces around a value are kept in an event's text unless the header is padded too, and are
+// ignored elsewhere.
+//
+// # PGN files
+//
+// A game in PGN becomes one line for its start, one for each move, and one for its result. A
+// mapping file can name the following fields of these lines. They describe the moves, not the
+// board.
+//
+//   - tags: the header of the game, such as tags.White.
+//   - name: the day, the players and the round. If the round is unknown, as in games from lichess
+//     and chess.com, the time of day replaces it. If there are no players, tags.Event replaces
+//     them.
+//   - time: when the game began, with question marks for an unknown month or day. A date such as
+//     01.05.2024 or 2024.02.31 is rejected.
+//   - game, record: the number of the game in the file, and the number of the line in the game.
+//   - ply, number, colour, player, move: the details of a move. number continues from the game's
+//     starting position (FEN).
+//   - result: set in the last line.
+//   - comment, variations, nags: the line's annotations. nags are numeric annotation glyphs; a
+//     move with "!" also gets $1.
+//
+// examples/import/pgn.json uses name as the ID. Two games with the same name are rejected before
+// either is stored. In that case, add another field to the ID, as in "{name}, {tags.Event}".
+//
+// The file may be in UTF-8, UTF-16 or Latin-1. Lines that start with % are meant for other
+// programs, and are skipped. The following errors stop the import, which reports the line:
+//
+//   - a word that is not a move;
+//   - a move number that does not match the count, as in "1. e4 2. Nf3". Numbers may be omitted,
+//     and a game that starts from a position may be numbered from 1;
+//   - a comment that contains a game's header, or that contains both moves and another "{". Either
+//     means that the comment's "}" is missing.
 package cli
 
 import (
@@ -46,8 +131,11 @@ func Kind[S any](k savepoint.Kind[S]) Option {
 }
 
 // KeepKind adds a kind of package keep. Without this option, the commands can still show, export
-// and import the games of such a kind. The option is needed to migrate the games, to set their
-// fields, and to change a game of an earlier version, unless a running server does that work.
+// and import the games of such a kind. The commands rehearse and expiry need the option. It is also
+// needed to migrate the games, to set their fields, and to change a game of an earlier version,
+// unless a running server does that work. Pass it too after a rollback that has left only deleted
+// games: a command would otherwise write the newer version, and the server would not start until
+// you roll back again.
 //
 // With the option, import and verify also check the games against your types. Without it, they
 // check only the schema in the file, which learns a new field when the server first saves a game,

@@ -21,7 +21,8 @@ BACKUP_URL, or the one that the application configures. The machine and its
 latest state do not change. Use -undo to move the records back. The server must
 be stopped.
 
-Requires your kind's Go types; those of package document are built in.`,
+A kind with its own events requires your Go types; games of the packages keep
+and document do not.`,
 		flags: func(f *flag.FlagSet) {
 			f.Var(&to, "to", "archive only records up to this `point` in time: "+pointHelp)
 			f.BoolVar(&undo, "undo", false, "move the records back from the archive")

@@ -45,8 +45,8 @@ printed as _replaced events with the reason "base". Tagged snapshots, and
 snapshots from other versions of the kind, are printed as _snapshot events.
 Corrupt records are omitted and reported. So are records lost in a salvage; the
 snapshot that follows them is printed, so that the imported machine has the same
-latest state. If no snapshot follows, the exit status is 1: run "recover
--partial" first.
+latest state, but not the idempotency keys of the lost records. If no snapshot
+follows, the exit status is 1: run "recover -partial" first.
 
 The first line also has the field export_first and the last one export_lines, so
 that "import" can detect a truncated export.`,

@@ -51,9 +51,10 @@ a warning.
 A line requires the fields id and event, and may have any field that "export"
 prints; other fields are rejected. A kind that is unknown to both this binary
 and the file is imported as a kind of package document. The input is UTF-8 or
-UTF-16. A line is limited to 12 MiB, or 128 MiB if it contains a full state.
-Once stored, an event is limited to 1 MiB and a state to 64 MiB, unless the
-application sets other limits.
+UTF-16. A line is limited to 12 MiB and 2 million values and keys, or to 128 MiB
+and 8 million if it contains a full state. Such a line can take up to 2 GB of
+memory. Once stored, an event is limited to 1 MiB and a state to 64 MiB. All
+these limits follow the application's Options.MaxEvent and Options.MaxState.
 
 With -map, the input comes from another program: JSON lines of any structure,
 CSV with a header row, or chess games in PGN. The mapping file, of at most 1

@@ -29,8 +29,8 @@ repeat, numbers that match, and fields that only one event changes.
 Use several hundred machines. With too few, some rules hold only by chance, and
 a warning tells you how many to use.
 
-Requires your kind's Go types or your running server; the types of package
-document are built in.`,
+A kind with its own events requires your Go types or your running server; games
+of the packages keep and document do not.`,
 		flags: func(f *flag.FlagSet) {
 			f.StringVar(&path, "rules", "rules.json", "write the rules to `file`")
 			f.StringVar(&from.Prefix, "prefix", "", "use only machines whose ID starts with `prefix`")

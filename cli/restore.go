@@ -36,7 +36,9 @@ func restoreCommand() *command {
 		text: `
 Restore a database from its continuous backup, as of the latest or an earlier
 point in time. The file must not exist; move a corrupt one aside first. To
-restore a copy made by "backup", copy it to the path of the database.
+restore a copy made by "backup", copy it to the path of the database. Without
+BACKUP_URL, a start script should run this command if the file is missing, and
+start the server only after exit status 0 or 4.
 
 A time selects what the server had stored by then. In contrast, "query", "log"
 and "show" use a record's own timestamp, which is slightly earlier, and can be

@@ -37,9 +37,10 @@ player. It ends by printing a command that undoes the change, unless one of
 these fields has changed again.
 
 A path uses the names that "show" and "log" print, as in 'Players[1].Score=14'
-or 'Scores["ann"]=3'. A value is JSON, in which plain text and times need no
-quotes. The value (absent) removes a map entry or the last element of a list.
-The operator is your login name, unless you pass -by.
+or 'Scores["ann"]=3'. It follows pointers and interfaces. A value is JSON, in
+which plain text and times need no quotes. The value (absent) removes a map
+entry or the last element of a list. The operator is your login name, unless you
+pass -by.
 
 The assignments are made in order, and all or none of them are stored. The
 command recognizes a player or other element by its ID or Name field. Without

@@ -28,8 +28,9 @@ value appears once with an $id, and elsewhere as a $ref to it.
 
 Values that encode themselves are stored as bytes. Common ones, such as UUIDs,
 decimals, big numbers and addresses, are shown as text, even with -json. Others
-may need your types, and are otherwise shown in base64. For data that a program
-must decode, use "export".`,
+may need your types, and are otherwise shown in base64. Bytes that hold a JSON
+object, array or string are shown as text too, and control characters as \uXXXX.
+For data that a program must decode, use "export".`,
 		flags: func(f *flag.FlagSet) {
 			f.Var(&at, "at", "show the state at this `point` in time: "+pointHelp)
 			f.Var(&from, "diff", "show what has changed since this `point` in time")

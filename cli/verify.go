@@ -25,7 +25,8 @@ Replay one machine or all machines, and compare the results with the stored
 states. A difference means that an Apply method has changed, or is not
 deterministic.
 
-Requires your kind's Go types; those of package document are built in.`,
+A kind with its own events requires your Go types; games of the packages keep
+and document do not.`,
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
 				v := verification{c: c, d: d, list: jsonList{c: c}, looked: term.Progress{Noun: "machine"}}
