@@ -18,10 +18,11 @@
 // At startup, [Store.Active] loads the games that are in play. [Open] opens the database, registers
 // the kind and loads those games in one call. docs/ADOPTING.md is a guide.
 //
-// Each save stores a patch with the fields that changed, and nothing if none did. Loading applies
-// patches and runs none of your rules. Your rules may therefore use clocks and random numbers, and
-// may change from one release to the next. The savepoint command and the inspector show the games
-// field by field, at any move, without your types.
+// Each save stores a patch with the fields that changed, and nothing if none did. A value that
+// moves, such as a card from the deck to a hand, is stored again. Loading applies patches and runs
+// none of your rules. Your rules may therefore use clocks and random numbers, and may change from
+// one release to the next. The savepoint command and the inspector show the games field by field,
+// at any move, without your types.
 //
 // # What is stored
 //

@@ -133,7 +133,8 @@ func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.Sta
 // locked. If the game points to a struct that has skipped fields, such as a player with a
 // connection, that struct is updated in place and also keeps its skipped fields. Everything else is
 // replaced by new values, so any other pointer that you hold into the game is stale and must be
-// looked up again. Then Kind.Attach is called.
+// looked up again. Then Kind.Attach is called. Keep each connection in its player's struct: one in
+// a field of the game itself stays where it is, even if the players change places.
 //
 // A pointer to a lock keeps its target, and a map of locks loses no entry. But a slice of structs
 // is replaced, and so is a slice of locks that has to grow, so do not hold or point to a lock in

@@ -84,7 +84,8 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 // In a tick loop, send frames directly and call Go once or twice a second. Use Send only for what
 // must never be lost, such as a result or a purchase. A crash then loses the ticks since the last
 // save. After a load, reset the time of the last tick, or the first tick simulates the entire
-// outage. Each save adds a record, so limit the history with Kind.Retention.
+// outage. Freeze players until they have rejoined. Each save adds a record, so limit the history
+// with Kind.Retention.
 func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) *savepoint.Ack {
 	if s == nil {
 		return nil

@@ -46,7 +46,7 @@ import (
 // recreates that game nor overwrites its successor.
 //
 // On a nil Store, Send runs the callback immediately, so that the tests of your rules need no
-// database.
+// database. For a test that reaches other methods, pass savepoint.Memory as the path to [Open].
 func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 	if s == nil {
 		if send != nil {

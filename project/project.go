@@ -29,7 +29,9 @@
 // A retention policy postpones the removal of records that a projection has not read, even if the
 // projection is stopped or runs in another process. It waits for at most
 // savepoint.Options.RetainUnread, and does not wait for a name that has never run. Store.Compact
-// and Store.Purge never wait. [Options.Aside] describes how Run reports the loss.
+// and Store.Purge never wait. [Options.Aside] describes how Run reports the loss. Retention does
+// not keep records that a projection has already read, so one that goes back to an earlier
+// position, or starts under a new name, may find them gone.
 //
 // If unread records were archived from a file, Run stops before the first of them, so you can call
 // Store.Unarchive and then Run again. On PostgreSQL and etcd, Run may already have passed some.
@@ -75,9 +77,9 @@ type Options struct {
 	// Aside is called in these cases:
 	//
 	//   - The handler failed on a record Tries times. The error is the handler's last error.
-	//   - A record is corrupt, cannot be decoded or migrated, or belongs to a kind that is still
-	//     not registered after 30 seconds. If the stored event is readable, the record's Event
-	//     field holds it as generic values, such as maps and slices.
+	//   - A record is corrupt, lacks its encryption key, cannot be decoded or migrated, or belongs
+	//     to a kind that is still not registered after 30 seconds. If the stored event is readable,
+	//     the record's Event field holds it as generic values, such as maps and slices.
 	//   - A machine's records were compacted or archived before the projection read them. Aside
 	//     receives one of those records, without its content. The error matches
 	//     [savepoint.ErrCompacted].
