@@ -168,10 +168,11 @@ func (db *DB) Pause(ctx context.Context, fn func() error) error {
 //
 // On Linux, the original preserves the pages that the tool needs until the tool closes the file,
 // for up to 10 minutes and 1 GiB, and grows by that much. A copy may be inconsistent if it exceeds
-// those limits, if the disk is full, if it is taken over NFS or by a hypervisor, or if the original
-// is opened or closed during the copy. Stats.Copies counts the times that pages were released
-// early. In an adopted copy, the saved positions of readers of [DB.Feed], and the metadata about
-// kinds, may be from a different point in time than the records.
+// those limits, if the disk is full, if it is taken over NFS or by a hypervisor, if the tool does
+// not read the file sequentially from the start, or if the original is opened or closed during the
+// copy. Stats.Copies counts the times that pages were released early. In an adopted copy, the saved
+// positions of readers of [DB.Feed], and the metadata about kinds, may be from a different point in
+// time than the records.
 //
 // If the database is encrypted, pass the keys from its Options.Encryption. Without them, the error
 // matches [ErrKey] and the copy is left unchanged.

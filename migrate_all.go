@@ -27,7 +27,9 @@ type MigrateOptions struct {
 	// the kind again. Records of newer versions stay in the log; reading them in the older release
 	// gives an error that matches ErrNewer.
 	//
-	// A rollback first tries all machines, and changes none if one fails.
+	// A rollback first tries all machines, and changes none if one fails. If several servers of the
+	// newer release still run with Options.Shared, call Migrate in each, and again where it has
+	// failed. Stop them all before you start an older one.
 	//
 	// Play can continue until the older release takes over. Each write through this DB then ends
 	// with a "migrated" record that converts its result with Down, and fails if Down fails. The
@@ -38,9 +40,13 @@ type MigrateOptions struct {
 	//
 	// Until an older release has taken over, the rollback is canceled by Migrate without To, by an
 	// error while machines are converted, and by the next Register of the newer version unless
-	// Options.Shared is set. Machines that were not played since get back the state that they had.
-	// If that process closes the DB within an hour and has not written to the kind, as a tool does,
-	// Close repeats the rollback. The savepoint command does not cancel it by opening the file.
+	// Options.Shared is set. If that process closes the DB within an hour and has not written to
+	// the kind, as a tool does, Close repeats the rollback. The savepoint command does not cancel
+	// it by opening the file.
+	//
+	// When a rollback is canceled, machines that were not played since get back the state that they
+	// had, even if TakeBack has changed or deleted them. A write that arrives before its machine's
+	// turn fails with ErrUnavailable.
 	//
 	// An older release has not taken over if its handover fails. Without Restore, the same holds if
 	// it writes nothing to the kind and the newer release is back within an hour of closing.
@@ -63,7 +69,8 @@ type MigrateOptions struct {
 	// TakeBack allows Restore to roll back a machine even if that undoes records written since the
 	// machine was upgraded, or deletes the machine (see MachineChange.Deleted). The undone records
 	// remain in the machine's history, where undo and redo skip them. The newer version can bring a
-	// deleted machine back by calling [Store.Recover] with the record before the deletion.
+	// deleted machine back by calling [Store.Recover] with the record before the deletion. A
+	// machine that was deleted under the newer version stays deleted.
 	TakeBack bool
 	// Workers is the number of machines that are migrated concurrently. The default is 16.
 	Workers int

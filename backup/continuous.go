@@ -355,9 +355,9 @@ var ErrBehind = errors.New("the continuous backup is missing changes (the databa
 const maxCopyAtClose = 512 << 20
 
 // Close uploads the remaining changes. It also makes a full copy if the latest state could not be
-// restored otherwise, for example because the backup has no full copy yet. Call Close after Run has
-// returned and the database has stopped accepting writes, but before the engine is closed. Any
-// error matches [ErrBehind].
+// restored otherwise, for example because the backup has no full copy yet, unless the file is
+// larger than 512 MiB. Call Close after Run has returned and the database has stopped accepting
+// writes, but before the engine is closed. Any error matches [ErrBehind].
 func (c *Continuous) Close(ctx context.Context) error {
 	if !c.opened() {
 		return nil

@@ -20,6 +20,8 @@ type Options struct {
 	//   - If the database file is missing, savepoint.Open restores it from the backup.
 	//   - The server holds a lease, which keeps a second server from using the backup.
 	//
+	// For a new or restored file, Open returns only once later writes can be restored.
+	//
 	// With Directory and Target, a new file opens even if the backup belongs to another database;
 	// see [ErrOther]. To change from the Directory /mnt/backup to a URL and continue the same
 	// backup, use file:///mnt/backup/games.db, where games.db is the name of the database file. An
@@ -77,7 +79,8 @@ type Options struct {
 	// the file's journal, or the previous process died before it reached the backup. A database
 	// without a journal needs a copy after each start.
 	//
-	// Otherwise a database without changes gets no new copies, unless Every is below a second.
+	// Otherwise a database without changes gets no new copies, unless Every is below a second. If
+	// the file is corrupt, the copy fails and the earlier ones stay.
 	Every time.Duration
 	// Keep is the number of latest full copies that are kept regardless of their age. Default 3.
 	Keep int

@@ -3,9 +3,10 @@
 // machine deletes the key, so that no one can read what remains of the machine in the file, in
 // backups, in mirrors or in archives.
 //
-// Losing the key store means losing all of its machines, so back it up as carefully as the database
-// file. Deletions must reach that backup too: a purged machine is erased only when its key is gone
-// from every copy of the key store.
+// Losing the key store means losing all of its machines, so use one that outlives the host, such as
+// a bucket. A copy of a key store is no substitute: it lacks the keys of later machines, and still
+// has those of machines that were purged since. A purged machine is erased only when its key is
+// gone from every copy.
 //
 // The database fetches a machine's key once, when it loads the machine into memory. The request
 // times out after 10 seconds. A list, query or feed reads up to 64 keys concurrently. A key is

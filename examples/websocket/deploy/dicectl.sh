@@ -9,7 +9,8 @@
 #   /run/dice/selected    the one that the unit is starting
 #
 # The unit moves the links, by calling "select" and "accept". So a release that has not served never
-# becomes current, even if this script is interrupted.
+# becomes current, even if this script is interrupted. A rollback is a deploy too, so a second
+# rollback undoes the first.
 set -euo pipefail
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 umask 022
