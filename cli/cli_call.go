@@ -35,7 +35,8 @@ type call struct {
 	keys     string
 	keyStore string
 
-	noKeys bool // ignore the encryption keys in all settings, because their file does not exist yet
+	serverRepairs bool // a running server makes the repair, with its own version of the kind
+	noKeys        bool // ignore the encryption keys in all settings, because their file does not exist yet
 }
 
 func newCall(p *program, stdin io.Reader, stdout, stderr io.Writer) *call {

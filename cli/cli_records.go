@@ -194,7 +194,9 @@ func (p *recordPrinter) end() error {
 	if p.day == "" && p.lost == 0 && !p.c.json && !p.lines {
 		p.c.note("no matching records")
 	}
-	if p.unknown != nil {
+	if errors.Is(p.unknown, savepoint.ErrNewer) {
+		p.c.note("some saves are shown as stored, not as changes, because a newer release wrote them")
+	} else if p.unknown != nil {
 		p.c.note("some saves are shown as stored, not as changes: %s", term.Printable(strings.TrimPrefix(p.unknown.Error(), "savepoint: ")))
 	}
 	if p.lost > 0 {

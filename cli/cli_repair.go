@@ -3,8 +3,12 @@ package cli
 import (
 	"context"
 	"flag"
+	"fmt"
+	"slices"
+	"strconv"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/service/repair"
@@ -39,8 +43,11 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 		q.Kind, q.ID = head.Kind, head.ID
 		if d.live != nil {
 			server = d.repairer() // Each call connects again, so it reaches a successor too.
+			c.serverRepairs = true
 		} else if _, err := c.machines(ctx, d.DB, head.Kind); err != nil {
 			return err
+		} else if q.Op != repair.Purge && q.Op != repair.Redact {
+			c.warnOfUpgrade(head)
 		}
 		if what, err = look(d, head); err == nil && what != "" {
 			var r repair.Result
@@ -65,6 +72,44 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 		}
 		return done(bridge.Of(db).Repair(ctx, *q))
 	})
+}
+
+// warnOfUpgrade warns if this binary would store a machine's state in a newer version than it has.
+func (c *call) warnOfUpgrade(head savepoint.Head) {
+	for _, k := range c.kinds {
+		if slices.Contains(k.names(), head.Kind) && k.version().Compare(head.Version) > 0 {
+			c.warn(fmt.Sprintf("%s/%s has version %s, and this binary stores the result as version %s: if an older release is to serve it, use that release's binary", head.Kind, head.ID, head.Version, k.version()))
+		}
+	}
+}
+
+// undoCommand returns the arguments of a command that undoes the repair in record seq.
+func (c *call) undoCommand(command, kind string, seq uint64, args ...string) []string {
+	args = append([]string{command, notFlag("./", c.args[0]), notFlag(kind+"//", c.args[1])}, args...)
+	for _, f := range [][2]string{{"-config", c.config}, {"-keys", c.keys}, {"-key-store", withoutSecrets(c.keyStore)}} {
+		if f[1] != "" {
+			args = append(args, f[:]...)
+		}
+	}
+	return append(args, "-because", fmt.Sprintf("undo record %d", seq))
+}
+
+// undoByRecovery is like undoCommand, for a recovery that works only before the next move.
+func (c *call) undoByRecovery(kind string, seq uint64) []string {
+	return c.undoCommand("recover", kind, seq, "-to", strconv.FormatUint(seq-1, 10), "-if-seq", strconv.FormatUint(seq, 10))
+}
+
+// printUndo reports the repair in record seq, with the result of undoCommand.
+func (c *call) printUndo(kind, id string, seq uint64, args []string) {
+	how := "To undo it:"
+	if args[0] == "recover" {
+		how = "To undo it before the next move:"
+	}
+	fmt.Fprintf(c.out, "%s/%s was changed in record %d. %s\n  %s", term.Printable(kind), term.Printable(id), seq, how, c.name)
+	for _, arg := range args {
+		fmt.Fprint(c.out, " ", shellWord(arg))
+	}
+	fmt.Fprintln(c.out)
 }
 
 // preview returns the result of a dry run of q.

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -245,7 +246,8 @@ func TestRepair_RunningServer(t *testing.T) {
 	repaired(t, "redact", path, "g", "1", "-clear", "State.Players.0.Name", "-yes")
 	assert.Empty(t, load().Value.Players[0].Name)
 
-	assert.Contains(t, repaired(t, "recover", path, "g", "-to", "1", "-dry-run"), "after record 1")
+	assert.Contains(t, repaired(t, "recover", path, "g", "-to", "1", "-dry-run"), "after record 1.\nThat takes back record 2.")
+	assert.Contains(t, repaired(t, "recover", path, "g", "-take-back", "-dry-run"), "no effect without -partial")
 	assert.Contains(t, repaired(t, "recover", path), "1 healthy")
 	assert.Contains(t, repaired(t, "recover", path, "-partial", "-yes"), "1 healthy")
 	assert.EqualValues(t, 2, load().Seq)
@@ -254,6 +256,33 @@ func TestRepair_RunningServer(t *testing.T) {
 	repaired(t, "purge", path, "h", "-yes")
 	_, err = s.Load(t.Context(), "h")
 	assert.ErrorIs(t, err, savepoint.ErrNotFound)
+
+	assert.Contains(t, repaired(t, "recover", path, "g", "-to", "1", "-yes"), " g -to 2 -if-seq 3 -because 'undo record 3'\n")
+	assert.Zero(t, load().Value.Ticks)
+	repaired(t, "recover", path, "g", "-to", "2", "-if-seq", "3", "-yes")
+	assert.Equal(t, 1, load().Value.Ticks)
+
+	t.Run("another release", func(t *testing.T) {
+		same := func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
+		older, newer := savepoint.V(1, 0, 0), derbies
+		newer.Version = savepoint.V(2, 0, 0)
+		newer.Migrations = []savepoint.Migration{{From: older, To: newer.Version, Up: same, Down: same}}
+		require.NoError(t, s.DB().Close())
+		code, text := runWith(t, []cli.Option{cli.Kind(newer)}, "recover", path, "g", "-to", "1", "-yes")
+		require.Zero(t, code, text)
+		assert.Contains(t, text, "stores the result as version 2.0.0")
+
+		db := openLogged(t, path, false)
+		upgraded, err := savepoint.Register(db, newer)
+		require.NoError(t, err)
+		written := must(upgraded.Append(t.Context(), "g", derbyTick{}))
+		must(upgraded.Migrate(t.Context(), savepoint.MigrateOptions{To: older}))
+		require.NoError(t, db.Close())
+		must(savepoint.Register(openLogged(t, path, true), derbies))
+		notRepaired(t, "the running server cannot read", "recover", path, "g", "-to", strconv.FormatUint(written.Seq, 10), "-dry-run")
+		_, text = runWith(t, []cli.Option{cli.Kind(derbies)}, "log", path, "g")
+		assert.Contains(t, text, "because a newer release wrote them")
+	})
 }
 
 func TestPurge_NewGameTakesID(t *testing.T) {

@@ -30,7 +30,7 @@ With -yes, a running server also rolls back the moves up to that instant.` + rep
 			f.Var(&o.to, "to", "roll back to this `point` in time: "+pointHelp)
 			f.BoolVar(&o.beforeError, "before-error", false, "roll back to just before the latest error mark, or before the first record that fails")
 			f.BoolVar(&o.partial, "partial", false, "as a last resort, discard corrupt records and those after them")
-			f.BoolVar(&o.takeBack, "take-back", false, "allow -partial to roll back intact records too")
+			f.BoolVar(&o.takeBack, "take-back", false, "with -partial, allow intact records to be rolled back too; to take back moves, use -to")
 			f.Uint64Var(&o.ifSeq, "if-seq", 0, "fail unless the machine's latest record has this `number`")
 			f.BoolVar(&o.dryRun, "dry-run", false, "show what would change, without writing anything")
 			signatureFlags(f, &o.request)
@@ -59,6 +59,9 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 	kind, err := nameViolations(c, o.rules)
 	if err != nil {
 		return err
+	}
+	if o.takeBack && !o.partial {
+		c.warn("-take-back has no effect without -partial: to take back moves, pass the last good record to -to")
 	}
 	q := &o.request
 	q.Op, q.Point, q.Partial, q.TakeBack = repair.Recover, o.to.forRepair(), o.partial, o.takeBack
@@ -91,6 +94,10 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 		what := fmt.Sprintf("%s/%s, now at record %d, will be recovered to its state after record %d.", head.Kind, head.ID, rep.Head, rep.Seq)
 		if rep.LostFrom > 0 {
 			what += fmt.Sprintf("\nRecords %d to %d will be discarded.", rep.LostFrom, rep.LostTo)
+		} else if rep.Seq+1 == rep.Head {
+			what += fmt.Sprintf("\nThat takes back record %d.", rep.Head)
+		} else if rep.Seq < rep.Head {
+			what += fmt.Sprintf("\nThat takes back records %d to %d, including any repairs among them.", rep.Seq+1, rep.Head)
 		}
 		for _, rule := range rep.Violations {
 			what += "\nThat state violates the rule that " + rule + "."
@@ -102,16 +109,22 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 		return what, nil
 	}, func(r repair.Result, err error) error {
 		if r.Conflict && o.ifSeq != 0 {
-			return fmt.Errorf("%w; omit -if-seq to roll back later moves too", err)
+			return errors.New("play has continued, so nothing was changed: omit -if-seq to roll back later moves too")
 		}
 		if r.Conflict {
-			return fmt.Errorf("%w; play has continued, so run the command again, or pass -yes to roll back new moves too", err)
+			return errors.New("play has continued, so nothing was changed: run the command again, or pass -yes to roll back new moves too")
 		}
 		if err != nil {
 			return err
 		}
-		r.Recover.Violations = append(r.Recover.Violations, violations...)
-		return printRecover(c, r.Recover)
+		rep := r.Recover
+		rep.Violations = append(rep.Violations, violations...)
+		err = printRecover(c, rep)
+		// After corruption or a failing record, the earlier state cannot be rebuilt.
+		if !c.json && o.to.text != "" && rep.Restored > 0 && rep.LostFrom == 0 && rep.TakenBack == 0 && len(rep.Tried) == 0 {
+			c.printUndo(rep.Kind, rep.ID, rep.Restored, c.undoByRecovery(rep.Kind, rep.Restored))
+		}
+		return err
 	})
 }
 

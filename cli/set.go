@@ -190,40 +190,26 @@ func (s *setter) print(c *call, r *repair.Result) {
 	case r.Seq == 0:
 		fmt.Fprintln(c.out, "Nothing was changed.")
 	default:
-		how := "To undo it:"
-		if r.OneWay {
-			how = "To undo it before the next move:"
-		}
-		fmt.Fprintf(c.out, "%s/%s was changed in record %d. %s\n  %s", term.Printable(s.Kind), term.Printable(s.ID), r.Seq, how, c.name)
-		for _, arg := range s.undo(c, r) {
-			fmt.Fprint(c.out, " ", shellWord(arg))
-		}
-		fmt.Fprintln(c.out)
+		c.printUndo(s.Kind, s.ID, r.Seq, s.undo(c, r))
 	}
 }
 
 // undo returns the arguments of the command that reverses r.
 func (s *setter) undo(c *call, r *repair.Result) []string {
-	file, machine := notFlag("./", c.args[0]), notFlag(s.Kind+"//", c.args[1])
-	args := []string{"recover", file, machine, "-to", strconv.FormatUint(r.Seq-1, 10), "-if-seq", strconv.FormatUint(r.Seq, 10)}
-	if !r.OneWay {
-		args = []string{"set", file, machine}
-		force := s.Force
-		for _, change := range slices.Backward(r.Changes) {
-			args = append(args, notFlag(".", change.Undo.Path)+"="+exactValue(change.Undo.Value))
-			force = force || change.New == nil || bytes.Contains(change.New, []byte("$id"))
-		}
-		args = append(args, "-if", r.UndoIf)
-		if force {
-			args = append(args, "-force")
-		}
+	if r.OneWay {
+		return c.undoByRecovery(s.Kind, r.Seq)
 	}
-	for _, f := range [][2]string{{"-config", c.config}, {"-keys", c.keys}, {"-key-store", withoutSecrets(c.keyStore)}} {
-		if f[1] != "" {
-			args = append(args, f[:]...)
-		}
+	var args []string
+	force := s.Force
+	for _, change := range slices.Backward(r.Changes) {
+		args = append(args, notFlag(".", change.Undo.Path)+"="+exactValue(change.Undo.Value))
+		force = force || change.New == nil || bytes.Contains(change.New, []byte("$id"))
 	}
-	return append(args, "-because", fmt.Sprintf("undo record %d", r.Seq))
+	args = append(args, "-if", r.UndoIf)
+	if force {
+		args = append(args, "-force")
+	}
+	return c.undoCommand("set", s.Kind, r.Seq, args...)
 }
 
 // notFlag adds prefix to an argument that would be taken for a flag.

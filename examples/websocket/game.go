@@ -75,6 +75,9 @@ func kind(db *savepoint.DB) savepoint.Kind[Game] {
 
 // validate keeps a mistyped repair, such as "savepoint set", from breaking a table.
 func validate(g *Game) error {
+	if !slices.Contains([]string{"open", "playing", "over"}, g.Phase) {
+		return errors.New("the phase must be open, playing or over")
+	}
 	if min(g.Next, g.Bidder) < 0 || max(g.Next, g.Bidder) >= max(1, len(g.Seats)) {
 		return errors.New("the fields Next and Bidder must be the numbers of seats")
 	}
