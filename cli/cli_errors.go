@@ -109,6 +109,9 @@ func (c *call) advice(err error, code int) string {
 	if c.command != nil && c.command.name == "set" && errors.Is(err, errNoTypes) {
 		return "start the server with ADMIN_SOCKET=true, or run this command from your own\n  binary: cli.Main(cli.Kind(yourKind))"
 	}
+	if c.command != nil && c.command.name == "expiry" && errors.Is(err, errNoTypes) { // It also needs the types of keep's games.
+		return "run this command from your own binary: pass cli.Kind or cli.KeepKind to cli.Main"
+	}
 	if c.serverRepairs && errors.Is(err, savepoint.ErrNewer) {
 		return "the running server cannot read what a newer release wrote: choose a point that its own release wrote"
 	}

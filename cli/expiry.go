@@ -38,7 +38,7 @@ Requires your kind's Go types; those of package document are built in.`,
 				if err != nil {
 					return err
 				}
-				c.printExpiry(rep.Machines)
+				c.printExpiry(rep.Machines, rep.Skipped)
 				for _, kind := range rep.Skipped {
 					rep.Failed = append(rep.Failed, fmt.Errorf("%w %q", errNoTypes, kind))
 				}
@@ -68,7 +68,7 @@ func (c *call) prepareExpiry(ctx context.Context, d *database) error {
 	return err
 }
 
-func (c *call) printExpiry(all []report.Expiring) {
+func (c *call) printExpiry(all []report.Expiring, skipped []string) {
 	if c.json {
 		c.printJSON(append([]report.Expiring{}, all...))
 		return
@@ -88,6 +88,9 @@ func (c *call) printExpiry(all []report.Expiring) {
 		fmt.Fprintf(c.out, "%s/%s: %s\n", term.Printable(m.Kind), term.Printable(m.ID), what)
 	}
 	fmt.Fprintf(c.out, "%s, %s and %s would be deleted\n", term.Count(purged, "machine"), term.Count(segments, "archived segment"), term.Count(snapshots, "snapshot"))
+	if len(skipped) > 0 {
+		fmt.Fprintf(c.out, "that does not count the machines of %s\n", term.Quoted(skipped))
+	}
 	if later {
 		fmt.Fprintln(c.out, "later: once retention has measured that age, which it does only while a server\nruns with one of its limits")
 	}

@@ -139,7 +139,10 @@ func TestPurgeAfter_DryRunThenPurge(t *testing.T) {
 
 		k.Retention = afterAnHour
 		assert.Contains(t, command(t, 0, []string{"expiry", path}, cli.Kind(k), cli.Options(&o)), "tally/g: the machine and 1 archived segment\n")
-		assert.Contains(t, command(t, 3, []string{"expiry", path, "-days", "1"}, cli.Options(&o)), `Go types of kind "tally"`)
+		untyped := command(t, 3, []string{"expiry", path, "-days", "1"}, cli.Options(&o))
+		for _, want := range []string{`Go types of kind "tally"`, `does not count the machines of "tally"`, "cli.KeepKind"} {
+			assert.Contains(t, untyped, want)
+		}
 
 		laptop := dbtest.NewPath(t)
 		content, err := os.ReadFile(path)
