@@ -31,12 +31,12 @@ import (
 // fails the entire Update, even if the callback returns nil.
 func (m *Machine[S]) RevertTo(p Point) error { return m.revertTo(p) }
 
-func (m *borrowed) revertTo(p Point) error {
-	if err := m.usable(); err != nil {
+func (b *borrowed) revertTo(p Point) error {
+	if err := b.usable(); err != nil {
 		return err
 	}
-	if err := m.draft.revert(m.ctx, p); err != nil {
-		return m.fail(m.draft.revertError(p, err))
+	if err := b.draft.revert(b.ctx, p); err != nil {
+		return b.fail(b.draft.revertError(p, err))
 	}
 	return nil
 }

@@ -43,9 +43,9 @@ func (bridged) KeptWrite(machine any) bridge.KeptWrite {
 // keptWrite implements [bridge.KeptWrite].
 type keptWrite struct{ *borrowed }
 
-func (m *borrowed) kept() keptWrite {
-	m.draft.kept = true
-	return keptWrite{m}
+func (b *borrowed) kept() keptWrite {
+	b.draft.kept = true
+	return keptWrite{b}
 }
 
 func (w keptWrite) Stamp() bridge.Stamp { return stampOf(w.draft.seq, &w.draft.h) }

@@ -202,16 +202,16 @@ func (db *DB) pagesOf(k *kind, id string, want EventRange) *logPages {
 }
 
 // each calls fn for each entry, and returns the first error. fn may call the database.
-func (r *logPages) each(ctx context.Context, fn func(*logEntry) error) error {
+func (p *logPages) each(ctx context.Context, fn func(*logEntry) error) error {
 	for {
 		var page []logEntry
 		var more bool
 		err := retryRewritten(ctx, func() (err error) {
-			page, more, err = r.page(ctx)
+			page, more, err = p.page(ctx)
 			return err
 		})
-		if r.check != nil {
-			if err := r.check(err); err != nil {
+		if p.check != nil {
+			if err := p.check(err); err != nil {
 				return err
 			}
 		}
@@ -221,7 +221,7 @@ func (r *logPages) each(ctx context.Context, fn func(*logEntry) error) error {
 			}
 		}
 		if err != nil || !more {
-			return wrapEngineError(r.kind, r.id, err)
+			return wrapEngineError(p.kind, p.id, err)
 		}
 	}
 }
@@ -235,137 +235,137 @@ func stopUnless(more bool) error {
 }
 
 // page returns the next entries. more reports whether there may be further ones.
-func (r *logPages) page(ctx context.Context) (out []logEntry, more bool, err error) {
-	if r.db.closed.Load() {
+func (p *logPages) page(ctx context.Context) (out []logEntry, more bool, err error) {
+	if p.db.closed.Load() {
 		return nil, false, ErrClosed
 	}
-	if !r.begun {
-		if err := r.begin(ctx); err != nil {
+	if !p.begun {
+		if err := p.begin(ctx); err != nil {
 			return nil, false, err
 		}
 	}
-	if r.full() || r.top <= r.want.After {
+	if p.full() || p.top <= p.want.After {
 		return nil, false, nil
 	}
-	want := machinelog.Records(r.next-1, r.top)
-	if r.want.Newest {
-		want = machinelog.Records(r.want.After, r.next).Backward(true)
+	want := machinelog.Records(p.next-1, p.top)
+	if p.want.Newest {
+		want = machinelog.Records(p.want.After, p.next).Backward(true)
 	}
-	if !r.want.GivenUp {
-		want = want.Gaps(r.head.Gaps)
+	if !p.want.GivenUp {
+		want = want.Gaps(p.head.Gaps)
 	}
-	n, size, first := 0, 0, r.previous == nil
-	next, previous, returned := r.next, r.previous, r.returned
-	head, err := r.Walk(ctx, want.Limit(eventsPage+1).Complete().DespiteHead(), func(e *machinelog.Entry) error {
-		if n >= eventsPage || size >= eventsBytes || r.full() {
-			more = !r.full()
+	n, size, first := 0, 0, p.previous == nil
+	next, previous, returned := p.next, p.previous, p.returned
+	head, err := p.Walk(ctx, want.Limit(eventsPage+1).Complete().DespiteHead(), func(e *machinelog.Entry) error {
+		if n >= eventsPage || size >= eventsBytes || p.full() {
+			more = !p.full()
 			return engine.Stop
 		}
 		size += len(e.Bytes)
 		if !e.Missing() {
 			n++
 		}
-		out = r.add(out, e)
+		out = p.add(out, e)
 		return nil
 	})
 	var h record.Head
 	switch {
 	case errors.Is(err, engine.ErrChanged): // Without a head, nothing tells which log the entries are from.
-		r.next, r.previous, r.returned = next, previous, returned
+		p.next, p.previous, p.returned = next, previous, returned
 		return nil, false, errRewritten
-	case err != nil || head.Err != nil || r.damage != nil:
-	case head.Number != r.version.number:
+	case err != nil || head.Err != nil || p.damage != nil:
+	case head.Number != p.version.number:
 		return nil, false, errPurged
-	case h.Parse(head.Bytes, r.Key) == nil:
-		r.version = versionOf(&head, &h)
-		out = r.dropCompacted(h.Base, out)
+	case h.Parse(head.Bytes, p.Key) == nil:
+		p.version = versionOf(&head, &h)
+		out = p.dropCompacted(h.Base, out)
 	}
-	if err == nil && !more && !r.full() {
-		err = r.damage
+	if err == nil && !more && !p.full() {
+		err = p.damage
 	}
-	if err == nil && len(out) > 0 && (first || r.want.Newest) {
-		r.timeFirst(ctx, out)
+	if err == nil && len(out) > 0 && (first || p.want.Newest) {
+		p.timeFirst(ctx, out)
 	}
 	return out, more, err
 }
 
 // begin reads the head and sets the bounds.
-func (r *logPages) begin(ctx context.Context) error {
-	head, err := r.Head(ctx)
+func (p *logPages) begin(ctx context.Context) error {
+	head, err := p.Head(ctx)
 	if err != nil && !errors.Is(err, engine.ErrDamaged) {
 		return err
 	}
 	if err == nil {
 		if head.Number == 0 {
-			return notFoundError(newMachine(r.kind, r.id))
+			return notFoundError(newMachine(p.kind, p.id))
 		}
-		err = r.head.Parse(head.Bytes, r.Key)
+		err = p.head.Parse(head.Bytes, p.Key)
 	}
-	if err == nil && !r.kind.strategy.keepsEvents() && r.head.Base == head.Seq { // Otherwise there are records from an earlier strategy.
-		return fmt.Errorf("%w: a kind with strategy %s keeps no records", ErrUnsupported, r.kind.strategy)
+	if err == nil && !p.kind.strategy.keepsEvents() && p.head.Base == head.Seq { // Otherwise there are records from an earlier strategy.
+		return fmt.Errorf("%w: a kind with strategy %s keeps no records", ErrUnsupported, p.kind.strategy)
 	}
-	r.begun, r.version = true, versionOf(&head, &r.head)
-	r.top = r.want.To
-	if r.top == 0 {
-		r.top = engine.All
+	p.begun, p.version = true, versionOf(&head, &p.head)
+	p.top = p.want.To
+	if p.top == 0 {
+		p.top = engine.All
 	}
 	if err == nil {
-		r.top = min(r.top, head.Seq)
+		p.top = min(p.top, head.Seq)
 	} else {
-		r.damage = &CorruptError{Kind: r.kind.name, ID: r.id, Part: "head", Seq: head.Seq, Why: err}
-		r.head.Base = engine.All // No record is known to be missing.
+		p.damage = &CorruptError{Kind: p.kind.name, ID: p.id, Part: "head", Seq: head.Seq, Why: err}
+		p.head.Base = engine.All // No record is known to be missing.
 	}
-	if r.damage == nil { // A write under SnapshotOnly moves the base and leaves earlier records stored.
-		r.want.After = max(r.want.After, r.head.Base)
+	if p.damage == nil { // A write under SnapshotOnly moves the base and leaves earlier records stored.
+		p.want.After = max(p.want.After, p.head.Base)
 	}
-	r.low = max(r.want.After, r.head.Base)
-	r.next = r.want.After + 1
-	if r.want.Newest {
-		r.next = r.top
+	p.low = max(p.want.After, p.head.Base)
+	p.next = p.want.After + 1
+	if p.want.Newest {
+		p.next = p.top
 	}
 	return nil
 }
 
-// full reports whether r has returned as many records as EventRange.Limit allows.
-func (r *logPages) full() bool { return r.want.Limit > 0 && r.returned >= r.want.Limit }
+// full reports whether p has returned as many records as EventRange.Limit allows.
+func (p *logPages) full() bool { return p.want.Limit > 0 && p.returned >= p.want.Limit }
 
-// add converts an entry of the log to a record or a gap, appends it to out, and advances r past it.
-func (r *logPages) add(out []logEntry, it *machinelog.Entry) []logEntry {
-	from, last := it.Seq, min(it.Last, r.top)
-	r.next = last + 1
-	if r.want.Newest {
-		r.next = from - 1
+// add converts an entry of the log to a record or a gap, appends it to out, and advances p past it.
+func (p *logPages) add(out []logEntry, it *machinelog.Entry) []logEntry {
+	from, last := it.Seq, min(it.Last, p.top)
+	p.next = last + 1
+	if p.want.Newest {
+		p.next = from - 1
 	}
 	if it.Missing() {
-		if from = max(from, r.low+1); from > last { // They are before the base.
+		if from = max(from, p.low+1); from > last { // They are before the base.
 			return out
 		}
 	}
 	if it.GivenUp {
-		gap, _ := r.head.Gaps.At(from)
-		return r.addGap(out, gap.From, gap.To, nil)
+		gap, _ := p.head.Gaps.At(from)
+		return p.addGap(out, gap.From, gap.To, nil)
 	}
 	if it.Err != nil {
-		return r.addGap(out, from, last, it.Err)
+		return p.addGap(out, from, last, it.Err)
 	}
 	e := logEntry{seq: it.Seq, pos: it.Pos, env: it.KeepRecord()}
-	if r.want.Newest {
+	if p.want.Newest {
 		if len(out) > 0 && out[len(out)-1].gap == nil && out[len(out)-1].seq == it.Seq+1 {
 			out[len(out)-1].sincePrevious = microsBetween(e.env.Time, out[len(out)-1].env.Time)
 		}
-	} else if r.previous != nil && r.previous.seq+1 == it.Seq {
-		e.sincePrevious = microsBetween(r.previous.env.Time, e.env.Time)
+	} else if p.previous != nil && p.previous.seq+1 == it.Seq {
+		e.sincePrevious = microsBetween(p.previous.env.Time, e.env.Time)
 	}
-	r.previous = &logEntry{seq: e.seq, env: record.Envelope{Time: e.env.Time}}
-	r.returned++
+	p.previous = &logEntry{seq: e.seq, env: record.Envelope{Time: e.env.Time}}
+	p.returned++
 	return append(out, e)
 }
 
 // addGap appends a gap, unless it is already present. Adjacent ranges of corrupt records are merged
 // into one gap. A nil why means that a recovery left the gap.
-func (r *logPages) addGap(out []logEntry, from, to uint64, why error) []logEntry {
-	r.previous = nil
-	from, to = max(from, r.want.After+1), min(to, r.top)
+func (p *logPages) addGap(out []logEntry, from, to uint64, why error) []logEntry {
+	p.previous = nil
+	from, to = max(from, p.want.After+1), min(to, p.top)
 	if n := len(out); n > 0 && out[n-1].gap != nil {
 		g := out[n-1].gap
 		if why == nil && g.Why == nil && g.From == from && g.To == to {
@@ -385,12 +385,12 @@ func isMissing(e logEntry) bool { return e.gap != nil && e.gap.Why == machinelog
 // dropCompacted corrects a page that was read during a compaction. Records that were compacted
 // since the reading began look as if they were missing, so it removes them from the page's gaps.
 // base is the base of the log at the time the page was read.
-func (r *logPages) dropCompacted(base uint64, out []logEntry) []logEntry {
-	if base <= r.head.Base {
+func (p *logPages) dropCompacted(base uint64, out []logEntry) []logEntry {
+	if base <= p.head.Base {
 		return out
 	}
-	r.head.Base = base
-	r.low = max(r.low, base)
+	p.head.Base = base
+	p.low = max(p.low, base)
 	return slices.DeleteFunc(out, func(e logEntry) bool {
 		if !isMissing(e) || e.gap.From > base {
 			return false
@@ -402,13 +402,13 @@ func (r *logPages) dropCompacted(base uint64, out []logEntry) []logEntry {
 
 // timeFirst sets sincePrevious for the oldest record of a page, whose predecessor is on another
 // page or outside the range.
-func (r *logPages) timeFirst(ctx context.Context, page []logEntry) {
+func (p *logPages) timeFirst(ctx context.Context, page []logEntry) {
 	e := &page[0]
-	if r.want.Newest {
+	if p.want.Newest {
 		e = &page[len(page)-1]
 	}
 	if e.gap == nil {
-		e.sincePrevious = r.db.sincePrevious(ctx, r.Key, e.seq, e.env.Time)
+		e.sincePrevious = p.db.sincePrevious(ctx, p.Key, e.seq, e.env.Time)
 	}
 }
 

@@ -93,47 +93,47 @@ func (r *redactor) followsTail(e *redactedRecord) bool {
 }
 
 // states returns the encoded states of both replays.
-func (c *redactedReplay) states() (before, after []byte) {
-	after = encodeOrNil(c.kind, c.now.st)
-	if c.broken {
+func (r *redactedReplay) states() (before, after []byte) {
+	after = encodeOrNil(r.kind, r.now.st)
+	if r.broken {
 		return after, after
 	}
-	return encodeOrNil(c.kind, c.was.st), after
+	return encodeOrNil(r.kind, r.was.st), after
 }
 
 // passed does what needs the states after record seq.
-func (c *redactedReplay) passed(seq uint64) {
-	if _, needed := c.sources[seq]; needed {
-		before, after := c.states()
-		c.sources[seq] = [2][]byte{before, after}
+func (r *redactedReplay) passed(seq uint64) {
+	if _, needed := r.sources[seq]; needed {
+		before, after := r.states()
+		r.sources[seq] = [2][]byte{before, after}
 	}
-	if h := c.head; h.StateSeq == seq {
-		if h.State = c.sum(h.Version, h.State); h.State == (record.StateSum{}) {
+	if h := r.head; h.StateSeq == seq {
+		if h.State = r.sum(h.Version, h.State); h.State == (record.StateSum{}) {
 			h.StateSeq = 0
 		}
 	}
 }
 
 // next replays a record, and gives it and its snapshot their final form.
-func (c *redactedReplay) next(e *redactedRecord) error {
-	k, h, s, affected := c.kind, c.head, c.snaps[e.Seq], e.Seq >= c.first
-	if err := c.followSource(e); err != nil {
+func (r *redactedReplay) next(e *redactedRecord) error {
+	k, h, s, affected := r.kind, r.head, r.snaps[e.Seq], e.Seq >= r.first
+	if err := r.followSource(e); err != nil {
 		return err
 	}
 	if s == nil || !isOutcome(s.Tags) || e.was.Name == replacedName {
-		if !c.broken || e.was.Name == replacedName {
-			c.broken = c.was.apply(e.Seq, &e.was) != nil
+		if !r.broken || e.was.Name == replacedName {
+			r.broken = r.was.apply(e.Seq, &e.was) != nil
 		}
-		if err := c.now.apply(e.Seq, &e.now); err != nil {
+		if err := r.now.apply(e.Seq, &e.now); err != nil {
 			return err
 		}
 	}
-	needed := s != nil && c.followSnapshot(s)
+	needed := s != nil && r.followSnapshot(s)
 	if affected {
-		if err := c.checkState(&e.now); err != nil {
+		if err := r.checkState(&e.now); err != nil {
 			return err
 		}
-		if e.now.State = c.sum(e.now.Version, e.now.State); e.changed() {
+		if e.now.State = r.sum(e.now.Version, e.now.State); e.changed() {
 			if k.erasable {
 				e.now.Salt = newSalt()
 			}
@@ -142,27 +142,27 @@ func (c *redactedReplay) next(e *redactedRecord) error {
 	}
 	h.Digest, h.Bytes = h.Digest.Next(e.Bytes), h.Bytes+uint64(len(e.Bytes))
 	if s != nil && affected {
-		c.keepOrDrop(s, needed)
+		r.keepOrDrop(s, needed)
 	}
 	return nil
 }
 
 // keepOrDrop removes the snapshot of the current state, unless followSnapshot has found it needed,
 // or it is the last one of its version, from which a rollback is made or canceled.
-func (c *redactedReplay) keepOrDrop(s *record.Snapshot, needed bool) {
-	k, h := c.kind, c.head
-	delete(c.snaps, s.Seq)
+func (r *redactedReplay) keepOrDrop(s *record.Snapshot, needed bool) {
+	k, h := r.kind, r.head
+	delete(r.snaps, s.Seq)
 	label := setAsideLabel(s.Reason)
-	if next := c.at(s.Seq + 1); !needed && (label != "" || next != nil && next.was.Version > s.Version && s.Version == c.at(s.Seq).was.Version) {
-		state, err := c.storedAt(s.Seq)
+	if next := r.at(s.Seq + 1); !needed && (label != "" || next != nil && next.was.Version > s.Version && s.Version == r.at(s.Seq).was.Version) {
+		state, err := r.storedAt(s.Seq)
 		if s.Version == k.packed && k.patched == nil && !record.IsStateTail(s.State) {
-			state, err = k.encode(k.value(c.now.st))
+			state, err = k.encode(k.value(r.now.st))
 			s.Shape = k.shape
 		}
-		s.State, needed = state, err == nil && (label != "" || len(state) <= c.db.opt.MaxState)
+		s.State, needed = state, err == nil && (label != "" || len(state) <= r.db.opt.MaxState)
 	}
 	if !needed {
-		c.drop = append(c.drop, s.Seq)
+		r.drop = append(r.drop, s.Seq)
 		return
 	}
 	own := []string{reasonMigrated, record.SnapshotBeforeMigration, record.SnapshotBeforeRollback, record.TagNondeterministic}
@@ -173,7 +173,7 @@ func (c *redactedReplay) keepOrDrop(s *record.Snapshot, needed bool) {
 		return tag != record.TagNondeterministic && (tag != record.TagRollback || label == "")
 	})
 	s.Digest, s.Bytes, s.Outcome.Before = h.Digest, h.Bytes, record.StateSum{}
-	c.snaps[s.Seq], c.amended[s.Seq] = s, true
+	r.snaps[s.Seq], r.amended[s.Seq] = s, true
 }
 
 // setAsideLabel returns the end of a snapshot's reason that names a rollback, or "".
@@ -186,13 +186,13 @@ func setAsideLabel(reason string) string {
 }
 
 // followSource redacts the state in e, if the library has made it from an earlier one.
-func (c *redactedReplay) followSource(e *redactedRecord) (err error) {
-	k := c.kind
-	seq, paused, ok := c.sourceOf(e)
+func (r *redactedReplay) followSource(e *redactedRecord) (err error) {
+	k := r.kind
+	seq, paused, ok := r.sourceOf(e)
 	if !ok {
 		return nil
 	}
-	source := c.sources[seq]
+	source := r.sources[seq]
 	for i := 0; i < len(source) && k.resume != nil && paused > 0; i++ {
 		st, err := k.decode(source[i])
 		if err == nil {
@@ -203,27 +203,27 @@ func (c *redactedReplay) followSource(e *redactedRecord) (err error) {
 		}
 		source[i] = encodeOrNil(k, st)
 	}
-	e.now.Payload = c.carryInto("record", e.Seq, e.now, source[0], source[1])
+	e.now.Payload = r.carryInto("record", e.Seq, e.now, source[0], source[1])
 	return nil
 }
 
 // followSnapshot reports whether s holds a state that a replay does not reproduce. If so, it
 // redacts that state, and both replays continue from it.
-func (c *redactedReplay) followSnapshot(s *record.Snapshot) bool {
-	stored := replay{kind: c.kind, id: c.id}
-	if c.kind.patched != nil || stored.start(s) != nil {
+func (r *redactedReplay) followSnapshot(s *record.Snapshot) bool {
+	stored := replay{kind: r.kind, id: r.id}
+	if r.kind.patched != nil || stored.start(s) != nil {
 		return false
 	}
-	if same, _ := c.kind.compareStates(c.was.st, stored.st); same && !c.broken && !isOutcome(s.Tags) {
+	if same, _ := r.kind.compareStates(r.was.st, stored.st); same && !r.broken && !isOutcome(s.Tags) {
 		return false
 	}
-	if s.Seq >= c.first {
-		before, after := c.states()
-		s.State = c.carryInto("snapshot", s.Seq, wholeState(s.Version, s.State), before, after)
+	if s.Seq >= r.first {
+		before, after := r.states()
+		s.State = r.carryInto("snapshot", s.Seq, wholeState(s.Version, s.State), before, after)
 	}
-	c.was, c.broken = stored, false
-	if err := c.now.start(s); err != nil {
-		c.cannotReach("snapshot", s.Seq, err)
+	r.was, r.broken = stored, false
+	if err := r.now.start(s); err != nil {
+		r.cannotReach("snapshot", s.Seq, err)
 	}
 	return true
 }
@@ -234,26 +234,26 @@ func wholeState(version uint64, state []byte) record.Envelope {
 }
 
 // carryInto returns the state in env, changed in the way that before was changed into after.
-func (c *redactedReplay) carryInto(part string, seq uint64, env record.Envelope, before, after []byte) []byte {
+func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope, before, after []byte) []byte {
 	var t record.StateTail
 	if t.Parse(env.Payload) == nil {
-		return c.carryIntoTail(part, seq, &t)
+		return r.carryIntoTail(part, seq, &t)
 	}
-	k := c.kind
+	k := r.kind
 	var stored []byte
-	_, st, err := c.live(seq, env.Version, env.Payload)
+	_, st, err := r.live(seq, env.Version, env.Payload)
 	if err == nil {
 		stored, err = k.encode(k.value(st))
 	}
 	if err == nil && len(k.stateDifferences(stored, before)) > 0 && len(k.stateDifferences(stored, after)) > 0 {
 		if k.upcasts(env.Version) { // A rollback has not copied the values that it drops.
-			was, err1 := c.rollBack(seq, unpackVersion(env.Version), before)
-			now, err2 := c.rollBack(seq, unpackVersion(env.Version), after)
+			was, err1 := r.rollBack(seq, unpackVersion(env.Version), before)
+			now, err2 := r.rollBack(seq, unpackVersion(env.Version), after)
 			if err1 == nil && err2 == nil && k.hasValues(was.st, stored) {
 				before, after = stored, encodeOrNil(k, now.st)
 			}
 		}
-		if after, err = c.changes.Into(stored, before, after); err == nil {
+		if after, err = r.changes.Into(stored, before, after); err == nil {
 			st, err = k.decode(after)
 		}
 		if err == nil {
@@ -262,28 +262,28 @@ func (c *redactedReplay) carryInto(part string, seq uint64, env record.Envelope,
 	}
 	switch {
 	case err != nil:
-		c.cannotReach(part, seq, err)
+		r.cannotReach(part, seq, err)
 		return env.Payload
 	case env.Version != k.packed:
-		return c.inOwnVersion(part, seq, env, stored, after)
+		return r.inOwnVersion(part, seq, env, stored, after)
 	}
 	return after
 }
 
 // expectTail makes the replay keep the states that carryIntoTail needs for a stored state.
-func (c *redactedReplay) expectTail(state []byte) {
+func (r *redactedReplay) expectTail(state []byte) {
 	for t := new(record.StateTail); t.Parse(state) == nil; state = t.State {
-		c.sources[t.Seq] = [2][]byte{}
+		r.sources[t.Seq] = [2][]byte{}
 	}
 }
 
 // carryIntoTail redacts a state that is stored as an earlier state and the records since.
-func (c *redactedReplay) carryIntoTail(part string, seq uint64, t *record.StateTail) []byte {
-	if source := c.sources[t.Seq]; source[0] != nil && (t.Seq >= c.first || c.amended[t.Seq]) {
-		t.State = c.carryInto(part, seq, wholeState(t.Version, t.State), source[0], source[1])
+func (r *redactedReplay) carryIntoTail(part string, seq uint64, t *record.StateTail) []byte {
+	if source := r.sources[t.Seq]; source[0] != nil && (t.Seq >= r.first || r.amended[t.Seq]) {
+		t.State = r.carryInto(part, seq, wholeState(t.Version, t.State), source[0], source[1])
 	}
 	for i := range t.Records {
-		if e := c.at(t.Seq + 1 + uint64(i)); e != nil {
+		if e := r.at(t.Seq + 1 + uint64(i)); e != nil {
 			env := e.now
 			env.State = record.StateSum{} // It may not be recomputed yet.
 			t.Records[i] = env.Append(nil)
@@ -315,39 +315,39 @@ func (r *redactor) storedAt(seq uint64) (_ []byte, err error) {
 
 // checkState returns an error if the redaction has changed the phase after a record, or has made
 // the state invalid.
-func (c *redactedReplay) checkState(env *record.Envelope) error {
-	k := c.kind
-	was, now := k.value(c.was.st), k.value(c.now.st)
+func (r *redactedReplay) checkState(env *record.Envelope) error {
+	k := r.kind
+	was, now := k.value(r.was.st), k.value(r.now.st)
 	if phase, err := k.phaseOf(now); err != nil || phase != env.To {
-		if before, _ := k.phaseOf(was); err != nil || c.broken || phase != before {
+		if before, _ := k.phaseOf(was); err != nil || r.broken || phase != before {
 			return errors.Join(err, fmt.Errorf("the machine would be in phase %q after this record, instead of %q", phase, env.To))
 		}
 	}
 	if env.Name == deletedName || env.Name == markedName {
 		return nil
 	}
-	if err := k.valid(now); err != nil && (c.broken || k.valid(was) == nil) {
+	if err := k.valid(now); err != nil && (r.broken || k.valid(was) == nil) {
 		return fmt.Errorf("the state after this record would not be valid: %w", err)
 	}
-	return c.checkFit()
+	return r.checkFit()
 }
 
 // sum returns what replaces a stored digest of the current state. One that the original log does
 // not reproduce stays, so that Verify still reports it.
-func (c *redactedReplay) sum(version uint64, stored record.StateSum) record.StateSum {
+func (r *redactedReplay) sum(version uint64, stored record.StateSum) record.StateSum {
 	if stored == (record.StateSum{}) {
 		return stored
 	}
-	k := c.kind
-	before, after := c.states()
+	k := r.kind
+	before, after := r.states()
 	was, _ := sumState(k, before) // A digest is optional.
 	now, _ := sumState(k, after)
 	switch {
-	case was == now && !c.broken:
+	case was == now && !r.broken:
 		return stored
 	case version != k.packed:
 		return record.StateSum{}
-	case was == stored || c.broken || stored.Shape != k.shape || k.patched != nil || k.sumVaries(c.was.st, was):
+	case was == stored || r.broken || stored.Shape != k.shape || k.patched != nil || k.sumVaries(r.was.st, was):
 		return now
 	}
 	return stored

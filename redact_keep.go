@@ -142,12 +142,12 @@ func (r *redactor) editState(part string, version uint64, stored []byte, meta *M
 }
 
 // checkFit fails if an edit of its patches has left a game with something that cannot be loaded.
-func (c *redactedReplay) checkFit() error {
-	k := c.kind
-	if k.patched == nil || c.game != nil {
+func (r *redactedReplay) checkFit() error {
+	k := r.kind
+	if k.patched == nil || r.game != nil {
 		return nil
 	}
-	before, after := c.states()
+	before, after := r.states()
 	for _, m := range k.misfits(after) {
 		if !slices.Contains(k.misfits(before), m) {
 			return fmt.Errorf("the result does not fit the game's type: %s: clear only the fields that hold the data%s", m.Problem, k.ifTypesDiffer(m))

@@ -27,11 +27,11 @@ func (m *Machine[S]) ID() string { return m.id }
 // returns the zero Head.
 func (m *Machine[S]) Head() Head { return m.head() }
 
-func (m *borrowed) head() Head {
-	if m.over() {
+func (b *borrowed) head() Head {
+	if b.over() {
 		return Head{}
 	}
-	return m.draft.head()
+	return b.draft.head()
 }
 
 // State returns the machine's live state for reading; only events may change it. A change made
@@ -66,9 +66,9 @@ func (m *Machine[S]) Append(events ...Event[S]) error {
 
 // lendAgain resumes the check for direct modifications of the state after an event has changed it.
 // The callback may still hold the pointer that Machine.State returned.
-func (m *borrowed) lendAgain() {
-	if m.draft.state.watched {
-		m.draft.lendToCallback()
+func (b *borrowed) lendAgain() {
+	if b.draft.state.watched {
+		b.draft.lendToCallback()
 	}
 }
 
@@ -77,17 +77,17 @@ func (m *borrowed) lendAgain() {
 // apply to the entire write, so With rejects them with ErrUnsupported.
 func (m *Machine[S]) With(opts ...WriteOption) error { return m.with(opts) }
 
-func (m *borrowed) with(opts []WriteOption) error {
-	if err := m.usable(); err != nil {
+func (b *borrowed) with(opts []WriteOption) error {
+	if err := b.usable(); err != nil {
 		return err
 	}
-	o := *m.draft.opt
+	o := *b.draft.opt
 	o.tags = nil
 	o.add(opts)
-	if o.conditions != m.draft.opt.conditions {
-		return m.fail(fmt.Errorf("%w: IfSeq, MustExist, Key and NoWait apply to the entire write: pass them to the call that starts the write, such as Store.Update, instead of to With", ErrUnsupported))
+	if o.conditions != b.draft.opt.conditions {
+		return b.fail(fmt.Errorf("%w: IfSeq, MustExist, Key and NoWait apply to the entire write: pass them to the call that starts the write, such as Store.Update, instead of to With", ErrUnsupported))
 	}
-	m.draft.opt = &o
+	b.draft.opt = &o
 	return nil
 }
 
@@ -96,17 +96,17 @@ func (m *borrowed) with(opts []WriteOption) error {
 // the state. See [Store.Save] for the cost of a large state.
 func (m *Machine[S]) Save(state S) error { return m.save(&state) }
 
-func (m *borrowed) save(state any) error {
-	if err := m.usable(); err != nil {
+func (b *borrowed) save(state any) error {
+	if err := b.usable(); err != nil {
 		return err
 	}
-	enc, err := m.draft.encodeSaved(state)
+	enc, err := b.draft.encodeSaved(state)
 	if err == nil {
-		m.draft.noteSave(enc)
-		err = m.draft.replace(reasonSaved, enc)
+		b.draft.noteSave(enc)
+		err = b.draft.replace(reasonSaved, enc)
 	}
 	if err != nil {
-		return m.fail(err)
+		return b.fail(err)
 	}
 	return nil
 }
@@ -120,40 +120,40 @@ func (m *borrowed) save(state any) error {
 // deleted. An error fails the entire Update, even if the callback returns nil.
 func (m *Machine[S]) Delete() error { return m.delete() }
 
-func (m *borrowed) delete() error {
-	if err := m.usable(); err != nil {
+func (b *borrowed) delete() error {
+	if err := b.usable(); err != nil {
 		return err
 	}
-	m.draft.reclaimFromCallback()
-	if err := m.draft.delete(); err != nil {
-		return m.fail(err)
+	b.draft.reclaimFromCallback()
+	if err := b.draft.delete(); err != nil {
+		return b.fail(err)
 	}
 	return nil
 }
 
 // usable returns the reason why nothing more can be appended, or nil.
-func (m *borrowed) usable() error {
+func (b *borrowed) usable() error {
 	switch {
-	case m.over():
+	case b.over():
 		return errMachineEnded
-	case m.tx != nil:
-		return m.tx.failed
+	case b.tx != nil:
+		return b.tx.failed
 	}
-	return m.failed
+	return b.failed
 }
 
 var errMachineEnded = errors.New("the Machine was used after its callback returned")
 
-func (m *borrowed) over() bool { return m.draft == nil || m.tx != nil && m.tx.ended }
+func (b *borrowed) over() bool { return b.draft == nil || b.tx != nil && b.tx.ended }
 
 // fail makes the entire Update fail, whatever its callback returns.
-func (m *borrowed) fail(err error) error {
-	if m.tx != nil {
-		m.tx.failed = m.draft.errorf("write to", err)
-		return m.tx.failed
+func (b *borrowed) fail(err error) error {
+	if b.tx != nil {
+		b.tx.failed = b.draft.errorf("write to", err)
+		return b.tx.failed
 	}
-	m.failed = err
+	b.failed = err
 	return err
 }
 
-func (m *borrowed) end() { m.draft = nil }
+func (b *borrowed) end() { b.draft = nil }

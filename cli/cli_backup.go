@@ -33,26 +33,26 @@ type continuous struct {
 	read     *meteredTarget
 }
 
-func (b *continuous) flag(f *flag.FlagSet) {
-	f.StringVar(&b.from, "from", "", "`directory` or URL of the continuous backup; default: BACKUP_URL or BACKUP_DIRECTORY, or the setting in -config")
+func (cont *continuous) flag(f *flag.FlagSet) {
+	f.StringVar(&cont.from, "from", "", "`directory` or URL of the continuous backup; default: BACKUP_URL or BACKUP_DIRECTORY, or the setting in -config")
 }
 
 // open finds the continuous backup of the file that the first argument names. It does not acquire
 // the backup's lease.
-func (b *continuous) open(c *call) (err error) {
-	if b.settings, err = c.settings(); err != nil {
+func (cont *continuous) open(c *call) (err error) {
+	if cont.settings, err = c.settings(); err != nil {
 		return err
 	}
-	o := b.settings
+	o := cont.settings
 	t := o.Backup.Target
-	switch b.from = cmp.Or(b.from, o.Backup.URL, o.Backup.Directory); {
-	case isURL(b.from):
-		o.Backup.URL = b.from
+	switch cont.from = cmp.Or(cont.from, o.Backup.URL, o.Backup.Directory); {
+	case isURL(cont.from):
+		o.Backup.URL = cont.from
 		if t, err = targetOf(o, c.args[0]); err != nil {
 			return markOutage(err)
 		}
-	case b.from != "":
-		dir, err := b.directory(c, filepath.Base(c.args[0]))
+	case cont.from != "":
+		dir, err := cont.directory(c, filepath.Base(c.args[0]))
 		if err != nil {
 			return err
 		}
@@ -63,10 +63,10 @@ func (b *continuous) open(c *call) (err error) {
 	case t == nil:
 		return usageErrorf("%s: specify the backup's directory or URL with -from", c.command.name)
 	}
-	b.read = &meteredTarget{Target: t}
-	b.target = b.read
+	cont.read = &meteredTarget{Target: t}
+	cont.target = cont.read
 	if p, ok := t.(pager); ok {
-		b.target = pagedTarget{b.read, p}
+		cont.target = pagedTarget{cont.read, p}
 	}
 	return nil
 }
@@ -78,48 +78,48 @@ func isDir(path ...string) bool {
 
 // directory returns the directory that holds the backup of the database file with the given name.
 // The directory in -from either is a backup itself, or has one subdirectory for each database.
-func (b *continuous) directory(c *call, name string) (string, error) {
-	if isDir(b.from, "generations") {
-		return b.from, nil
+func (cont *continuous) directory(c *call, name string) (string, error) {
+	if isDir(cont.from, "generations") {
+		return cont.from, nil
 	}
-	if isDir(b.from, name) {
-		return filepath.Join(b.from, name), nil
+	if isDir(cont.from, name) {
+		return filepath.Join(cont.from, name), nil
 	}
-	entries, err := os.ReadDir(b.from)
+	entries, err := os.ReadDir(cont.from)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", outageError{fmt.Errorf("the directory %s does not exist: check its name, or mount its disk", b.from)}
+		return "", outageError{fmt.Errorf("the directory %s does not exist: check its name, or mount its disk", cont.from)}
 	}
 	if err != nil {
 		return "", err
 	}
 	var names []string
 	for _, e := range entries {
-		if isDir(b.from, e.Name(), "generations") {
-			names = append(names, filepath.Join(b.from, e.Name()))
+		if isDir(cont.from, e.Name(), "generations") {
+			names = append(names, filepath.Join(cont.from, e.Name()))
 		}
 	}
 	if len(names) == 0 { // Package backup tells an empty directory from the remains of a backup.
-		return b.from, nil
+		return cont.from, nil
 	}
-	if b.only && len(names) == 1 {
+	if cont.only && len(names) == 1 {
 		c.note("using the backup in %s", names[0])
 		return names[0], nil
 	}
-	return "", usageErrorf("%s contains no backup of %s; pass one of these directories to -from: %s", b.from, name, strings.Join(names, " "))
+	return "", usageErrorf("%s contains no backup of %s; pass one of these directories to -from: %s", cont.from, name, strings.Join(names, " "))
 }
 
 // list returns the generations of the backup. If there is no backup yet, the error matches
 // backup.ErrEmpty.
-func (b *continuous) list(ctx context.Context) ([]backup.Generation, error) {
-	all, err := backup.List(ctx, b.target)
+func (cont *continuous) list(ctx context.Context) ([]backup.Generation, error) {
+	all, err := backup.List(ctx, cont.target)
 	if err != nil || slices.ContainsFunc(all, func(g backup.Generation) bool { return len(g.Copies) > 0 }) {
 		return all, err
 	}
 	// Only a restore can tell a backup that never had a full copy from one that has lost them all.
-	err = b.withLatest(ctx, nil, func(string, backup.Restored) error { return nil })
+	err = cont.withLatest(ctx, nil, func(string, backup.Restored) error { return nil })
 	switch {
 	case errors.Is(err, backup.ErrEmpty):
-		return nil, b.errEmpty()
+		return nil, cont.errEmpty()
 	case isBroken(err) && len(all) > 0:
 		return all, nil
 	}
@@ -128,11 +128,11 @@ func (b *continuous) list(ctx context.Context) ([]backup.Generation, error) {
 
 // errEmpty returns backup.ErrEmpty with the location that was searched. A Target that the
 // application supplies has no location to report.
-func (b *continuous) errEmpty() error {
-	if b.from == "" {
+func (cont *continuous) errEmpty() error {
+	if cont.from == "" {
 		return backup.ErrEmpty
 	}
-	where := b.from
+	where := cont.from
 	if isURL(where) {
 		where = offsite.Location(where)
 	}
@@ -140,8 +140,8 @@ func (b *continuous) errEmpty() error {
 }
 
 // restore calls backup.Restore with the configured encryption keys.
-func (b *continuous) restore(ctx context.Context, path string, when backup.Moment) (backup.Restored, error) {
-	return backup.Restore(ctx, b.target, path, when, b.settings.Encryption)
+func (cont *continuous) restore(ctx context.Context, path string, when backup.Moment) (backup.Restored, error) {
+	return backup.Restore(ctx, cont.target, path, when, cont.settings.Encryption)
 }
 
 // withLatest restores the latest state to a temporary file, and calls fn with the file's path.
@@ -149,18 +149,18 @@ func (b *continuous) restore(ctx context.Context, path string, when backup.Momen
 // If the backup has more than one history, withLatest chooses the history that began last. It calls
 // the function several with the generation of that history, and then restores it. If several is
 // nil, such a backup is an error.
-func (b *continuous) withLatest(ctx context.Context, several func(generation string), fn func(path string, r backup.Restored) error) error {
+func (cont *continuous) withLatest(ctx context.Context, several func(generation string), fn func(path string, r backup.Restored) error) error {
 	dir, err := os.MkdirTemp("", "savepoint-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "latest.db")
-	restored, err := b.restore(ctx, path, backup.Moment{})
+	restored, err := cont.restore(ctx, path, backup.Moment{})
 	if e, ok := errors.AsType[*backup.HistoriesError](err); ok && several != nil {
 		last := e.Histories[0].Newest.Generation
 		several(last)
-		restored, err = b.restore(ctx, path, backup.Moment{Generation: last})
+		restored, err = cont.restore(ctx, path, backup.Moment{Generation: last})
 	}
 	if err != nil {
 		return err
@@ -170,15 +170,15 @@ func (b *continuous) withLatest(ctx context.Context, several func(generation str
 
 // externalCheck returns an externalCheck that uses the backup's own archive. If the backup has
 // none, the check uses the archive next to the file at path.
-func (b *continuous) externalCheck(path string) (*externalCheck, error) {
-	a, err := namedArchive(b.settings)
+func (cont *continuous) externalCheck(path string) (*externalCheck, error) {
+	a, err := namedArchive(cont.settings)
 	if err != nil {
 		return nil, err
 	}
 	if local, exists := localArchive(path); a == nil && exists {
 		a = local
 	}
-	return newExternalCheck(b.settings, a)
+	return newExternalCheck(cont.settings, a)
 }
 
 // A meteredTarget wraps a backup.Target. It counts the bytes and objects read, for the progress
@@ -253,14 +253,14 @@ func (t pagedTarget) ListPage(ctx context.Context, prefix, token string) ([]stri
 
 // openAndList calls open and then list. If the application supplies its own Target, an empty backup
 // is not an error, because scripts rely on that.
-func (b *continuous) openAndList(ctx context.Context, c *call) ([]backup.Generation, error) {
-	if err := b.open(c); err != nil {
+func (cont *continuous) openAndList(ctx context.Context, c *call) ([]backup.Generation, error) {
+	if err := cont.open(c); err != nil {
 		return nil, err
 	}
-	if b.from == "" {
-		return backup.List(ctx, b.target)
+	if cont.from == "" {
+		return backup.List(ctx, cont.target)
 	}
-	return b.list(ctx)
+	return cont.list(ctx)
 }
 
 const backupCatchesUp = "it will catch up when the server next starts"

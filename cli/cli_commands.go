@@ -51,8 +51,8 @@ func commands() []*command {
 }
 
 // arity returns the minimum and maximum number of arguments. most is -1 if there is no limit.
-func (v *command) arity() (least, most int) {
-	for arg := range strings.FieldsSeq(v.args) {
+func (cmd *command) arity() (least, most int) {
+	for arg := range strings.FieldsSeq(cmd.args) {
 		most++
 		if !strings.HasPrefix(arg, "[") {
 			least++

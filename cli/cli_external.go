@@ -67,8 +67,8 @@ func newExternalCheck(o *savepoint.Options, a archive.Archive) (*externalCheck, 
 }
 
 // all checks every machine of a store. After an error it returns what it has found so far.
-func (k *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (found []lack, err error) {
-	defer k.done.Show(c.stderr)()
+func (e *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (found []lack, err error) {
+	defer e.done.Show(c.stderr)()
 	for after, n := "", headsPage; n == headsPage && err == nil; {
 		var machines []string
 		n = 0
@@ -80,7 +80,7 @@ func (k *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (
 			return nil
 		})
 		if err == nil {
-			err = parallel.Do(ctx, lookups, len(machines), func(i int) (*lack, error) { return k.machine(ctx, store, machines[i]) },
+			err = parallel.Do(ctx, lookups, len(machines), func(i int) (*lack, error) { return e.machine(ctx, store, machines[i]) },
 				func(_ int, l *lack, err error) error {
 					if l != nil {
 						found = append(found, *l)
@@ -88,7 +88,7 @@ func (k *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (
 					return err
 				})
 		}
-		k.done.Done.Add(int64(n))
+		e.done.Done.Add(int64(n))
 	}
 	return found, err
 }
@@ -96,7 +96,7 @@ func (k *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (
 // confirm checks the findings again against later, a more recent state of the database, and returns
 // those that still apply. This avoids false alarms: a purge or a redaction deletes keys and archive
 // segments, which an earlier state of the database still refers to.
-func (k *externalCheck) confirm(ctx context.Context, later engine.Engine, found []lack) (confirmed []lack, err error) {
+func (e *externalCheck) confirm(ctx context.Context, later engine.Engine, found []lack) (confirmed []lack, err error) {
 	err = parallel.Do(ctx, lookups, len(found), func(i int) (bool, error) {
 		l := found[i]
 		if l.unchecked {
@@ -109,7 +109,7 @@ func (k *externalCheck) confirm(ctx context.Context, later engine.Engine, found 
 		if l.Part == partKey { // A running server may still have the key in memory.
 			return true, nil
 		}
-		again, err := k.machine(ctx, later, machine)
+		again, err := e.machine(ctx, later, machine)
 		return again != nil, err
 	}, func(i int, still bool, err error) error {
 		if still {
@@ -122,7 +122,7 @@ func (k *externalCheck) confirm(ctx context.Context, later engine.Engine, found 
 
 // machine returns what a machine lacks, or nil. It ignores corruption in the file, which other
 // checks report. An error means that the key store or the archive could not be read.
-func (k *externalCheck) machine(ctx context.Context, store engine.Engine, machine string) (*lack, error) {
+func (e *externalCheck) machine(ctx context.Context, store engine.Engine, machine string) (*lack, error) {
 	log := machinelog.Log{Source: store, Key: machine}
 	head, err := log.Head(ctx)
 	l := &lack{Part: partKey, number: head.Number}
@@ -134,15 +134,15 @@ func (k *externalCheck) machine(ctx context.Context, store engine.Engine, machin
 	if err != nil || head.Number == 0 {
 		return nil, unlessCorrupt(err)
 	}
-	keys := erasure.New(store, k.keys, true)
+	keys := erasure.New(store, e.keys, true)
 	if id, erasable := record.SecretOfHead(head.Bytes); erasable {
-		if k.keys == nil {
+		if e.keys == nil {
 			l.Why, l.unchecked = noKeyStore, true
 			return l, nil
 		}
 		log.Source = keys
 		if head, err = log.Head(ctx); errors.Is(err, keystore.ErrNoKey) {
-			if secret, err := erasure.Finder(k.keys)(ctx, machine, id); err != nil {
+			if secret, err := erasure.Finder(e.keys)(ctx, machine, id); err != nil {
 				return nil, markOutage(err)
 			} else if secret == nil {
 				l.Why = "its key is missing from the key store, or corrupt, so it cannot be read"
@@ -160,7 +160,7 @@ func (k *externalCheck) machine(ctx context.Context, store engine.Engine, machin
 		return nil, unlessCorrupt(err)
 	}
 	l.Part = partArchive
-	return k.segments(ctx, keys, l, base)
+	return e.segments(ctx, keys, l, base)
 }
 
 func unlessCorrupt(err error) error {
@@ -173,20 +173,20 @@ func unlessCorrupt(err error) error {
 // segments reads a machine's archived segments, starting at the base of its log and going backward.
 // If a segment is missing, unreadable or cannot be checked, it sets l.Why and returns l. Otherwise
 // it returns nil.
-func (k *externalCheck) segments(ctx context.Context, keys *erasure.Engine, l *lack, base *record.Snapshot) (*lack, error) {
+func (e *externalCheck) segments(ctx context.Context, keys *erasure.Engine, l *lack, base *record.Snapshot) (*lack, error) {
 	machine := record.MachineKey(l.Kind, l.ID)
 	for base.Removed == record.Archived || base.Removed == record.Unmarked && base.Reason == record.SnapshotCompacted {
 		to := base.Seq
 		var s *archive.Segment
 		err := archive.ErrNotFound
-		if k.archive != nil {
-			s, err = k.archive.Get(ctx, l.Kind, l.ID, to, fmt.Sprintf("%x", base.Digest))
+		if e.archive != nil {
+			s, err = e.archive.Get(ctx, l.Kind, l.ID, to, fmt.Sprintf("%x", base.Digest))
 		}
 		switch {
 		case errors.Is(err, archive.ErrNotFound) && base.Removed == record.Unmarked:
 			l.Why, l.unchecked = notMarked, true
 			return l, nil
-		case k.archive == nil:
+		case e.archive == nil:
 			l.Why, l.unchecked = noArchive, true
 			return l, nil
 		case errors.Is(err, archive.ErrNotFound):
@@ -195,9 +195,9 @@ func (k *externalCheck) segments(ctx context.Context, keys *erasure.Engine, l *l
 		case err != nil && !errors.Is(err, engine.ErrCorrupt):
 			return nil, fmt.Errorf("cannot read the archive: %w", markOutage(err))
 		case err == nil:
-			err = k.sealed.OpenSegment(s)
+			err = e.sealed.OpenSegment(s)
 		}
-		if err == nil && record.Encrypted(s.Base) && k.keys == nil {
+		if err == nil && record.Encrypted(s.Base) && e.keys == nil {
 			l.Why, l.unchecked = noKeyStore, true
 			return l, nil
 		}

@@ -31,8 +31,8 @@ var groupedDigits = regexp.MustCompile(`^\d{1,3}(,\d{3})+$`)
 var errEmpty = errors.New("empty value: specify a point in time, or omit the flag")
 
 // Set implements flag.Value.
-func (m *pointFlag) Set(text string) error {
-	*m = pointFlag{text: text}
+func (p *pointFlag) Set(text string) error {
+	*p = pointFlag{text: text}
 	switch text {
 	case "": // probably an unset variable in a script
 		return errEmpty
@@ -44,29 +44,29 @@ func (m *pointFlag) Set(text string) error {
 		digits = strings.ReplaceAll(text, ",", "")
 	}
 	if n, err := strconv.ParseUint(digits, 10, 63); err == nil {
-		m.number = n
+		p.number = n
 		return nil
 	}
 	var err error
-	m.at, err = timeparse.UpTo(text, time.Now())
+	p.at, err = timeparse.UpTo(text, time.Now())
 	return err
 }
 
 // String implements flag.Value.
-func (m *pointFlag) String() string { return m.text }
+func (p *pointFlag) String() string { return p.text }
 
-// isLatest reports whether m means the latest point.
-func (m *pointFlag) isLatest() bool { return m.text == "" || m.text == "latest" }
+// isLatest reports whether p means the latest point.
+func (p *pointFlag) isLatest() bool { return p.text == "" || p.text == "latest" }
 
-// point returns m as a point in a machine's history, where a number is a seq.
-func (m *pointFlag) point() savepoint.Point {
+// point returns p as a point in a machine's history, where a number is a seq.
+func (p *pointFlag) point() savepoint.Point {
 	switch {
-	case m.isLatest():
+	case p.isLatest():
 		return savepoint.Latest()
-	case m.at.IsZero():
-		return savepoint.AtSeq(m.number)
+	case p.at.IsZero():
+		return savepoint.AtSeq(p.number)
 	}
-	return savepoint.AtTime(m.at)
+	return savepoint.AtTime(p.at)
 }
 
 // A timeFlag is a flag.Value for a time.

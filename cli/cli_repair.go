@@ -137,6 +137,6 @@ func operator(name string) string {
 }
 
 // forRepair is like point, for a repair.Request.
-func (m *pointFlag) forRepair() repair.Point {
-	return repair.Point{Time: m.at, BySeq: !m.isLatest(), Seq: m.number}
+func (p *pointFlag) forRepair() repair.Point {
+	return repair.Point{Time: p.at, BySeq: !p.isLatest(), Seq: p.number}
 }

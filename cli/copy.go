@@ -76,34 +76,34 @@ written to. Any other target is left unchanged, unless you add -overwrite.`,
 		}}
 }
 
-func (o *copier) run(ctx context.Context) (err error) {
-	if isURL(o.c.args[0]) == isURL(o.c.args[1]) {
+func (cp *copier) run(ctx context.Context) (err error) {
+	if isURL(cp.c.args[0]) == isURL(cp.c.args[1]) {
 		return usageErrorf("one of <from> and <to> must be a file, and the other a URL")
 	}
-	from, done, err := o.source(ctx, o.c.args[0])
+	from, done, err := cp.source(ctx, cp.c.args[0])
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, done()) }()
-	if err := o.check(ctx, from, o.c.args[1]); err != nil {
+	if err := cp.check(ctx, from, cp.c.args[1]); err != nil {
 		return err
 	}
-	to, err := o.target(ctx, o.c.args[1], true)
+	to, err := cp.target(ctx, cp.c.args[1], true)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
-	return o.copy(ctx, from, to)
+	return cp.copy(ctx, from, to)
 }
 
 // check rejects a target before it is opened for writing, which would already modify a file, or
 // take a shard away from the servers that share it. Other errors, such as that of a target that
 // does not exist yet, are left to the copy, which checks again.
-func (o *copier) check(ctx context.Context, from transfer.Source, place string) error {
-	if o.overwrite {
+func (cp *copier) check(ctx context.Context, from transfer.Source, place string) error {
+	if cp.overwrite {
 		return nil
 	}
-	to, err := o.target(ctx, place, false)
+	to, err := cp.target(ctx, place, false)
 	if err != nil {
 		return nil
 	}
@@ -119,10 +119,10 @@ type copied struct {
 	Digest string // the digest of both sides; "" if they are not known to be equal
 }
 
-func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Target) error {
-	c, done := o.c, term.Progress{Noun: "machine"}
+func (cp *copier) copy(ctx context.Context, from transfer.Source, to transfer.Target) error {
+	c, done := cp.c, term.Progress{Noun: "machine"}
 	run := transfer.Copy
-	if o.overwrite {
+	if cp.overwrite {
 		run = transfer.Overwrite
 	}
 	stop := done.Show(c.stderr)
@@ -139,7 +139,7 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 	if rep.Changed > 0 {
 		found = problemsf("%s changed during the copy: run the same command again when no server is using the source", term.Count(rep.Changed, "machine"))
 	} else {
-		want, have, err := o.digests(ctx, from, to, rep.Machines)
+		want, have, err := cp.digests(ctx, from, to, rep.Machines)
 		switch {
 		case err != nil:
 			return err
@@ -162,10 +162,10 @@ func (o *copier) copy(ctx context.Context, from transfer.Source, to transfer.Tar
 
 // digests computes a hash of the entire contents of each database: want for the source, and have
 // for the target.
-func (o *copier) digests(ctx context.Context, from, to transfer.Source, machines int64) (want, have string, err error) {
+func (cp *copier) digests(ctx context.Context, from, to transfer.Source, machines int64) (want, have string, err error) {
 	done := term.Progress{Noun: "machine"}
 	done.Total.Store(2 * machines)
-	defer done.Show(o.c.stderr)()
+	defer done.Show(cp.c.stderr)()
 	for _, side := range []struct {
 		name   string
 		source transfer.Source
@@ -193,9 +193,9 @@ func (s countedSource) Load(ctx context.Context, machine string, r engine.LoadRa
 }
 
 // source opens a database for reading. done releases it.
-func (o *copier) source(ctx context.Context, place string) (e transfer.Source, done func() error, err error) {
+func (cp *copier) source(ctx context.Context, place string) (e transfer.Source, done func() error, err error) {
 	if isURL(place) {
-		s, err := o.open(ctx, place, o.shard, false)
+		s, err := cp.open(ctx, place, cp.shard, false)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -205,7 +205,7 @@ func (o *copier) source(ctx context.Context, place string) (e transfer.Source, d
 		return nil, nil, err
 	}
 	tmp := place + ".copying"
-	b, err := o.file(place, true)
+	b, err := cp.file(place, true)
 	if !errors.Is(err, engine.ErrLocked) {
 		if err != nil {
 			return nil, nil, err
@@ -215,36 +215,36 @@ func (o *copier) source(ctx context.Context, place string) (e transfer.Source, d
 		}
 		return b, b.Close, nil
 	}
-	if err := o.backupLive(ctx, place, tmp); err != nil {
+	if err := cp.backupLive(ctx, place, tmp); err != nil {
 		return nil, nil, err
 	}
-	o.c.note("a server has the file open: copying its current state")
-	if b, err = o.file(tmp, true); err != nil {
+	cp.c.note("a server has the file open: copying its current state")
+	if b, err = cp.file(tmp, true); err != nil {
 		return nil, nil, errors.Join(err, os.Remove(tmp))
 	}
 	return b, func() error { return errors.Join(b.Close(), os.Remove(tmp)) }, nil
 }
 
 // backupLive asks the server that has a file open to write a copy of it.
-func (o *copier) backupLive(ctx context.Context, file, to string) error {
+func (cp *copier) backupLive(ctx context.Context, file, to string) error {
 	live, err := admin.Dial(ctx, file)
 	if err != nil {
 		return fmt.Errorf("a server has %s open without savepoint.Options.Admin, so this command cannot ask the server for a copy: stop the server, or copy a backup: %w", file, err)
 	}
-	defer newFile(to, 0).Show(o.c.stderr)()
+	defer newFile(to, 0).Show(cp.c.stderr)()
 	_, err = live.Backup(ctx, to, engine.BackupOptions{Temporary: true})
 	return errors.Join(err, live.Close())
 }
 
-func (o *copier) target(ctx context.Context, place string, write bool) (transfer.Target, error) {
+func (cp *copier) target(ctx context.Context, place string, write bool) (transfer.Target, error) {
 	if isURL(place) {
-		return o.open(ctx, place, o.shard, write)
+		return cp.open(ctx, place, cp.shard, write)
 	}
-	e, err := o.file(place, !write)
+	e, err := cp.file(place, !write)
 	if err != nil {
 		return nil, err
 	}
-	return &fileTarget{e, o, place}, nil
+	return &fileTarget{e, cp, place}, nil
 }
 
 // A fileTarget is a file whose contents package transfer can replace.
@@ -292,10 +292,10 @@ func (f *fileTarget) Rewind(ctx context.Context) error {
 	return err
 }
 
-func (o *copier) file(path string, readOnly bool) (*bolt.Engine, error) {
+func (cp *copier) file(path string, readOnly bool) (*bolt.Engine, error) {
 	b := bolt.Options{ReadOnly: readOnly}
-	if o.keys != "" {
-		b.Keys = encryption.File(o.keys)
+	if cp.keys != "" {
+		b.Keys = encryption.File(cp.keys)
 	}
 	e, err := bolt.Open(path, &b)
 	if err != nil {

@@ -119,28 +119,28 @@ type recentHeads struct {
 // follow the order of writes, because clocks may jump.
 func byActivity(a, b savepoint.Head) int { return cmp.Compare(a.Pos, b.Pos) }
 
-func (n *recentHeads) Len() int           { return len(n.heads) }
-func (n *recentHeads) Less(i, j int) bool { return byActivity(n.heads[i], n.heads[j]) < 0 }
-func (n *recentHeads) Swap(i, j int)      { n.heads[i], n.heads[j] = n.heads[j], n.heads[i] }
-func (n *recentHeads) Push(h any)         { n.heads = append(n.heads, h.(savepoint.Head)) }
-func (n *recentHeads) Pop() any {
-	last := len(n.heads) - 1
-	h := n.heads[last]
-	n.heads = n.heads[:last]
+func (r *recentHeads) Len() int           { return len(r.heads) }
+func (r *recentHeads) Less(i, j int) bool { return byActivity(r.heads[i], r.heads[j]) < 0 }
+func (r *recentHeads) Swap(i, j int)      { r.heads[i], r.heads[j] = r.heads[j], r.heads[i] }
+func (r *recentHeads) Push(h any)         { r.heads = append(r.heads, h.(savepoint.Head)) }
+func (r *recentHeads) Pop() any {
+	last := len(r.heads) - 1
+	h := r.heads[last]
+	r.heads = r.heads[:last]
 	return h
 }
 
-func (n *recentHeads) add(h savepoint.Head) {
-	if len(n.heads) < n.most {
-		heap.Push(n, h)
-	} else if byActivity(h, n.heads[0]) > 0 {
-		n.heads[0] = h
-		heap.Fix(n, 0)
+func (r *recentHeads) add(h savepoint.Head) {
+	if len(r.heads) < r.most {
+		heap.Push(r, h)
+	} else if byActivity(h, r.heads[0]) > 0 {
+		r.heads[0] = h
+		heap.Fix(r, 0)
 	}
 }
 
 // sorted returns the heads, most recently written first.
-func (n *recentHeads) sorted() []savepoint.Head {
-	slices.SortFunc(n.heads, func(a, b savepoint.Head) int { return byActivity(b, a) })
-	return n.heads
+func (r *recentHeads) sorted() []savepoint.Head {
+	slices.SortFunc(r.heads, func(a, b savepoint.Head) int { return byActivity(b, a) })
+	return r.heads
 }

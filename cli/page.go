@@ -118,116 +118,116 @@ const (
 )
 
 // ServeHTTP implements http.Handler.
-func (p *inspector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (in *inspector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := path.Base(r.URL.Path)
 	stream := name == "live" || name == "follow"
 	turn := time.Now()
 	if stream {
-		turn = p.nextTurn()
+		turn = in.nextTurn()
 		if pace.Rest(r.Context(), time.Until(turn)) != nil {
 			return
 		}
 	}
-	db, err := p.begin()
+	db, err := in.begin()
 	if err != nil {
-		p.c.warn(err.Error())
+		in.c.warn(err.Error())
 		http.Error(w, "cannot open the database; see the command's terminal for the error", http.StatusServiceUnavailable)
 		return
 	}
-	defer p.end()
+	defer in.end()
 	if stream && db.live == nil {
 		ctx, cancel := context.WithTimeout(r.Context(), max(time.Until(turn.Add(streamTime)), streamTime/2))
 		defer cancel()
 		r = r.WithContext(ctx)
 	}
-	p.handler.ServeHTTP(w, r)
+	in.handler.ServeHTTP(w, r)
 }
 
 // nextTurn returns the start of the turn in which a new stream runs; see turnsApart. That is the
 // current turn if less than half of streamTime has passed, and otherwise the next turn.
-func (p *inspector) nextTurn() time.Time {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if since := time.Since(p.turn); p.served || since > turnsApart {
-		p.turn = time.Now()
+func (in *inspector) nextTurn() time.Time {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if since := time.Since(in.turn); in.served || since > turnsApart {
+		in.turn = time.Now()
 	} else if since > streamTime/2 {
-		p.turn = p.turn.Add(turnsApart)
+		in.turn = in.turn.Add(turnsApart)
 	}
-	return p.turn
+	return in.turn
 }
 
 // begin opens the database if it is not already open. The caller must call end.
-func (p *inspector) begin() (*database, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.db != nil && p.requests == 0 && p.outdated() {
-		p.closeIdle()
+func (in *inspector) begin() (*database, error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.db != nil && in.requests == 0 && in.outdated() {
+		in.closeIdle()
 	}
-	if p.db == nil {
-		db, err := p.c.open(p.ctx, p.c.args[0])
+	if in.db == nil {
+		db, err := in.c.open(in.ctx, in.c.args[0])
 		if err != nil {
 			return nil, err
 		}
 		if db.live == nil { // a server rebuilds the states itself
-			p.register(db)
+			in.register(db)
 		}
-		p.db, p.handler, p.served = db, inspect.Handler(db.DB, inspect.Options{Views: p.c.program.views}), db.live != nil
+		in.db, in.handler, in.served = db, inspect.Handler(db.DB, inspect.Options{Views: in.c.program.views}), db.live != nil
 	}
-	if p.idle != nil {
-		p.idle.Stop()
+	if in.idle != nil {
+		in.idle.Stop()
 	}
-	p.requests++
-	return p.db, nil
+	in.requests++
+	return in.db, nil
 }
 
 // outdated reports whether a server has started or stopped since the database was opened.
-func (p *inspector) outdated() bool {
-	if p.db.live == nil {
-		return hasSocket(p.c.args[0])
+func (in *inspector) outdated() bool {
+	if in.db.live == nil {
+		return hasSocket(in.c.args[0])
 	}
-	_, err := p.db.live.Status(p.ctx)
+	_, err := in.db.live.Status(in.ctx)
 	return err != nil
 }
 
 // register registers the application's kinds. If the types do not match a stored kind, the
 // inspector shows its stored states.
-func (p *inspector) register(db *database) {
-	kinds, err := db.Kinds(p.ctx)
+func (in *inspector) register(db *database) {
+	kinds, err := db.Kinds(in.ctx)
 	for i := range kinds {
-		if _, err := db.program.machines(p.ctx, db.DB, kinds[i].Name); err != nil && !errors.Is(err, errNoTypes) {
-			p.c.warn(err.Error())
+		if _, err := db.program.machines(in.ctx, db.DB, kinds[i].Name); err != nil && !errors.Is(err, errNoTypes) {
+			in.c.warn(err.Error())
 		}
 	}
 	if err != nil {
-		p.c.warn(err.Error())
+		in.c.warn(err.Error())
 	}
 }
 
-func (p *inspector) end() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.requests--; p.requests == 0 {
+func (in *inspector) end() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.requests--; in.requests == 0 {
 		idle := idleTime
-		if p.served {
+		if in.served {
 			idle = servedIdleTime
 		}
-		p.idle = time.AfterFunc(idle, p.close)
+		in.idle = time.AfterFunc(idle, in.close)
 	}
 }
 
-func (p *inspector) close() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closeIdle()
+func (in *inspector) close() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.closeIdle()
 }
 
 // closeIdle closes the database if no request is in progress. The caller must hold mu.
-func (p *inspector) closeIdle() {
-	if p.db == nil || p.requests > 0 {
+func (in *inspector) closeIdle() {
+	if in.db == nil || in.requests > 0 {
 		return
 	}
-	if err := p.db.Close(); err != nil {
-		p.c.warn(err.Error())
+	if err := in.db.Close(); err != nil {
+		in.c.warn(err.Error())
 	}
-	p.db = nil
+	in.db = nil
 }

@@ -55,26 +55,26 @@ type recoverFlags struct {
 	rules       string
 }
 
-func (o *recoverFlags) one(ctx context.Context, c *call) error {
-	kind, err := nameViolations(c, o.rules)
+func (f *recoverFlags) one(ctx context.Context, c *call) error {
+	kind, err := nameViolations(c, f.rules)
 	if err != nil {
 		return err
 	}
-	if o.takeBack && !o.partial {
+	if f.takeBack && !f.partial {
 		c.warn("-take-back has no effect without -partial: to take back moves, pass the last good record to -to")
 	}
-	q := &o.request
-	q.Op, q.Point, q.Partial, q.TakeBack = repair.Recover, o.to.forRepair(), o.partial, o.takeBack
-	q.Point.BeforeError = o.beforeError
+	q := &f.request
+	q.Op, q.Point, q.Partial, q.TakeBack = repair.Recover, f.to.forRepair(), f.partial, f.takeBack
+	q.Point.BeforeError = f.beforeError
 	var violations []string // of -rules, which a server does not know
 	return c.repair(ctx, q, func(d *database, head savepoint.Head) (string, error) {
-		if o.ifSeq != 0 && o.ifSeq != head.Seq {
-			return "", fmt.Errorf("%s/%s is at record %d, not %d, so nothing was changed: omit -if-seq to roll back later moves too", head.Kind, head.ID, head.Seq, o.ifSeq)
+		if f.ifSeq != 0 && f.ifSeq != head.Seq {
+			return "", fmt.Errorf("%s/%s is at record %d, not %d, so nothing was changed: omit -if-seq to roll back later moves too", head.Kind, head.ID, head.Seq, f.ifSeq)
 		}
 		r, err := d.preview(ctx, *q)
 		rep := r.Recover
 		if rep != nil && kind != "" && kind != rep.Kind {
-			return "", usageErrorf("%s contains rules for kind %q, not %q", o.rules, kind, rep.Kind)
+			return "", usageErrorf("%s contains rules for kind %q, not %q", f.rules, kind, rep.Kind)
 		}
 		if err == nil && d.live != nil && kind != "" {
 			violations, err = violationsAt(ctx, c, d, head, rep)
@@ -83,12 +83,12 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 			return "", err
 		}
 		rep.Violations = append(rep.Violations, violations...)
-		if d.live == nil || o.ifSeq != 0 {
+		if d.live == nil || f.ifSeq != 0 {
 			q.IfSeq = head.Seq
 		} else if !c.yes {
 			q.IfSeq = rep.Head // the head that the user is shown
 		}
-		if rep.Status == report.Healthy || o.dryRun && c.json {
+		if rep.Status == report.Healthy || f.dryRun && c.json {
 			return "", printRecover(c, rep)
 		}
 		what := fmt.Sprintf("%s/%s, now at record %d, will be recovered to its state after record %d.", head.Kind, head.ID, rep.Head, rep.Seq)
@@ -102,13 +102,13 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 		for _, rule := range rep.Violations {
 			what += "\nThat state violates the rule that " + rule + "."
 		}
-		if o.dryRun {
+		if f.dryRun {
 			fmt.Fprintf(c.out, "%s\nNothing was changed.\n", term.PrintableLines(what))
 			return "", nil
 		}
 		return what, nil
 	}, func(r repair.Result, err error) error {
-		if r.Conflict && o.ifSeq != 0 {
+		if r.Conflict && f.ifSeq != 0 {
 			return errors.New("play has continued, so nothing was changed: omit -if-seq to roll back later moves too")
 		}
 		if r.Conflict {
@@ -121,7 +121,7 @@ func (o *recoverFlags) one(ctx context.Context, c *call) error {
 		rep.Violations = append(rep.Violations, violations...)
 		err = printRecover(c, rep)
 		// After corruption or a failing record, the earlier state cannot be rebuilt.
-		if !c.json && o.to.text != "" && rep.Restored > 0 && rep.LostFrom == 0 && rep.TakenBack == 0 && len(rep.Tried) == 0 {
+		if !c.json && f.to.text != "" && rep.Restored > 0 && rep.LostFrom == 0 && rep.TakenBack == 0 && len(rep.Tried) == 0 {
 			c.printUndo(rep.Kind, rep.ID, rep.Restored, c.undoByRecovery(rep.Kind, rep.Restored))
 		}
 		return err
@@ -150,8 +150,8 @@ func printRecover(c *call, rep *report.Recover) error {
 }
 
 // all rebuilds all machines. With -partial, it repairs the corrupt ones.
-func (o *recoverFlags) all(ctx context.Context, c *call) error {
-	if o.to.text != "" || o.beforeError || o.takeBack || o.ifSeq != 0 || o.rules != "" {
+func (f *recoverFlags) all(ctx context.Context, c *call) error {
+	if f.to.text != "" || f.beforeError || f.takeBack || f.ifSeq != 0 || f.rules != "" {
 		return usageErrorf("recover: -if-seq, -rules, -to, -before-error and -take-back require a machine")
 	}
 	run := func(db *savepoint.DB) error {
@@ -172,7 +172,7 @@ func (o *recoverFlags) all(ctx context.Context, c *call) error {
 		}
 		rebuilt := term.Progress{Noun: "machine"}
 		stop := rebuilt.Show(c.stderr)
-		rep, err := db.RecoverAll(ctx, savepoint.RecoverAllOptions{Partial: o.partial, DryRun: o.dryRun || !o.partial, Progress: rebuilt.SetInts})
+		rep, err := db.RecoverAll(ctx, savepoint.RecoverAllOptions{Partial: f.partial, DryRun: f.dryRun || !f.partial, Progress: rebuilt.SetInts})
 		stop()
 		if err != nil {
 			return err
@@ -182,7 +182,7 @@ func (o *recoverFlags) all(ctx context.Context, c *call) error {
 		}
 		return fmt.Errorf("%w %s", errNoTypes, term.Quoted(without))
 	}
-	q := repair.Request{Op: repair.RecoverAll, Partial: o.partial, DryRun: o.dryRun || !o.partial}
+	q := repair.Request{Op: repair.RecoverAll, Partial: f.partial, DryRun: f.dryRun || !f.partial}
 	var server repair.Repairer
 	if err := c.read(ctx, func(d *database) error {
 		if d.live != nil {

@@ -64,20 +64,20 @@ and, unless they concern the entire kind, an id.`,
 }
 
 // rehearse runs the rehearsal on the latest state in the backup.
-func (b *continuous) rehearse(ctx context.Context, c *call) error {
-	if err := b.open(c); err != nil {
+func (cont *continuous) rehearse(ctx context.Context, c *call) error {
+	if err := cont.open(c); err != nil {
 		return err
 	}
-	stop := b.read.progress().Show(c.stderr)
+	stop := cont.read.progress().Show(c.stderr)
 	defer stop()
 	several := func(generation string) { c.note("the backup has several histories; using %s", generation) }
-	err := b.withLatest(ctx, several, func(path string, r backup.Restored) error {
+	err := cont.withLatest(ctx, several, func(path string, r backup.Restored) error {
 		stop()
 		c.note("using the continuous backup as of %s", exactly(r.Moment.Time))
 		return c.rehearseCopy(ctx, path, "backup")
 	})
 	if errors.Is(err, backup.ErrEmpty) {
-		return b.errEmpty()
+		return cont.errEmpty()
 	}
 	return err
 }

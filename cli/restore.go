@@ -119,12 +119,12 @@ const restoredCheckTime = 30 * time.Second
 
 // checkRestored checks that the keys and archived records that a restored file refers to exist. The
 // restore has succeeded even if some are missing.
-func (b *continuous) checkRestored(ctx context.Context, c *call, path string) (x external) {
+func (cont *continuous) checkRestored(ctx context.Context, c *call, path string) (x external) {
 	ctx, cancel := context.WithTimeout(ctx, restoredCheckTime)
 	defer cancel()
-	k, err := b.externalCheck(path)
+	k, err := cont.externalCheck(path)
 	if err == nil {
-		err = readStore(path, b.settings, func(store engine.Engine) error {
+		err = readStore(path, cont.settings, func(store engine.Engine) error {
 			found, err := k.all(ctx, c, store)
 			x.add(found)
 			return err

@@ -25,12 +25,12 @@ type bridgeSlot = unexported.Slot[boltbridge.File]
 // bridged implements [boltbridge.File], which documents the methods.
 type bridged struct{ e *Engine }
 
-func (f bridged) Protection() boltbridge.Protection {
-	return boltbridge.Protection{Encrypted: f.e.opt.keys != nil, BackedUp: f.e.opt.subscriber != nil}
+func (b bridged) Protection() boltbridge.Protection {
+	return boltbridge.Protection{Encrypted: b.e.opt.keys != nil, BackedUp: b.e.opt.subscriber != nil}
 }
 
-func (f bridged) Keys() (ids []uint32, err error) {
-	err = f.e.view(func(tx *txn) error {
+func (b bridged) Keys() (ids []uint32, err error) {
+	err = b.e.view(func(tx *txn) error {
 		file, err := parseFile(tx.meta.get(metaFile), func() bool { return true })
 		for _, k := range file.keys {
 			ids = append(ids, k.id)
@@ -40,9 +40,9 @@ func (f bridged) Keys() (ids []uint32, err error) {
 	return ids, err
 }
 
-func (f bridged) KeyChecks() (map[uint32][8]byte, error) {
+func (b bridged) KeyChecks() (map[uint32][8]byte, error) {
 	checks := map[uint32][8]byte{}
-	return checks, f.e.view(func(tx *txn) error {
+	return checks, b.e.view(func(tx *txn) error {
 		file, err := parseFile(tx.meta.get(metaFile), func() bool { return true })
 		for _, k := range file.keys {
 			checks[k.id] = k.sum
@@ -51,25 +51,25 @@ func (f bridged) KeyChecks() (map[uint32][8]byte, error) {
 	})
 }
 
-func (f bridged) KeepSpace() { f.e.keepSpace.Store(true) }
+func (b bridged) KeepSpace() { b.e.keepSpace.Store(true) }
 
-func (f bridged) HeadsSum() string {
-	if sum := f.e.closedHeads.Load(); sum != nil {
+func (b bridged) HeadsSum() string {
+	if sum := b.e.closedHeads.Load(); sum != nil {
 		return *sum
 	}
-	return f.e.headsSum()
+	return b.e.headsSum()
 }
 
-func (f bridged) TrustHeads() {
-	if c := f.e.checks.heads; c != nil {
+func (b bridged) TrustHeads() {
+	if c := b.e.checks.heads; c != nil {
 		c.vouched.Store(true)
 	}
 }
 
-func (f bridged) RunningCheckpoint() (await func()) {
-	f.e.writing.Lock() // A vacuum replaces the journal.
-	j := f.e.journal
-	f.e.writing.Unlock()
+func (b bridged) RunningCheckpoint() (await func()) {
+	b.e.writing.Lock() // A vacuum replaces the journal.
+	j := b.e.journal
+	b.e.writing.Unlock()
 	if j == nil {
 		return nil
 	}
@@ -80,8 +80,8 @@ func (f bridged) RunningCheckpoint() (await func()) {
 	return nil
 }
 
-func (f bridged) Prepare(ctx context.Context, leaving bool) error {
-	e := f.e
+func (b bridged) Prepare(ctx context.Context, leaving bool) error {
+	e := b.e
 	if err := lockWithin(ctx, &e.vacuums.still); err != nil { // A vacuum replaces the journal.
 		return err
 	}
@@ -89,7 +89,7 @@ func (f bridged) Prepare(ctx context.Context, leaving bool) error {
 	if e.writableErr() != nil {
 		return nil
 	}
-	if err := f.checkpoint(leaving); err != nil || !leaving {
+	if err := b.checkpoint(leaving); err != nil || !leaving {
 		return err
 	}
 	// Close unmaps the file before it unlocks it, which takes time for each page that was used.
@@ -101,12 +101,12 @@ func (f bridged) Prepare(ctx context.Context, leaving bool) error {
 
 // checkpoint stores the journal's content in the buckets. Unless all is set, it does nothing if
 // that content is small enough for Close to store in a single transaction.
-func (f bridged) checkpoint(all bool) error {
-	j := f.e.journal
+func (b bridged) checkpoint(all bool) error {
+	j := b.e.journal
 	if j == nil {
 		return nil
 	}
-	if _, unstored := f.e.memtable.sizes(); !all && unstored.bytes <= int64(maxKept) {
+	if _, unstored := b.e.memtable.sizes(); !all && unstored.bytes <= int64(maxKept) {
 		return nil
 	}
 	j.checkpointing.Lock()

@@ -117,14 +117,14 @@ func measureJournal(entries []journalEntry, checkpointed uint64, u *engine.Usage
 	return nil
 }
 
-// all returns copies of all journal entries in the memtable. t may be nil.
-func (t *memtable) all() (entries []journalEntry) {
-	if t == nil {
+// all returns copies of all journal entries in the memtable. mt may be nil.
+func (mt *memtable) all() (entries []journalEntry) {
+	if mt == nil {
 		return nil
 	}
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	for _, gen := range t.generations {
+	mt.mu.RLock()
+	defer mt.mu.RUnlock()
+	for _, gen := range mt.generations {
 		for _, e := range gen.entries {
 			entries = append(entries, journalEntry{e.lsn, bytes.Clone(e.payload)})
 		}

@@ -26,12 +26,12 @@ type contentChecks struct {
 }
 
 // run implements [Engine.Check].
-func (s *contentChecks) run(ctx context.Context, e *Engine) (r engine.CheckReport, err error) {
-	s.running.Lock()
-	defer s.running.Unlock()
+func (cc *contentChecks) run(ctx context.Context, e *Engine) (r engine.CheckReport, err error) {
+	cc.running.Lock()
+	defer cc.running.Unlock()
 	began := time.Now()
 	for i := range newTxn(nil).summed() {
-		if err = s.bucket(ctx, e, i, &r); err != nil {
+		if err = cc.bucket(ctx, e, i, &r); err != nil {
 			break
 		}
 	}
@@ -40,19 +40,19 @@ func (s *contentChecks) run(ctx context.Context, e *Engine) (r engine.CheckRepor
 }
 
 // machines checks only the machines bucket.
-func (s *contentChecks) machines(ctx context.Context, e *Engine) (r engine.CheckReport, err error) {
-	s.running.Lock()
-	defer s.running.Unlock()
+func (cc *contentChecks) machines(ctx context.Context, e *Engine) (r engine.CheckReport, err error) {
+	cc.running.Lock()
+	defer cc.running.Unlock()
 	began := time.Now()
 	i := slices.IndexFunc(newTxn(nil).summed(), func(t *tree) bool { return t.number == sumMachines })
-	err = s.bucket(ctx, e, i, &r)
+	err = cc.bucket(ctx, e, i, &r)
 	r.Time = time.Since(began)
 	return r, err
 }
 
 // bucket compares the bucket with index i in txn.summed with its checksum, and adds the result to
 // r.
-func (s *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine.CheckReport) (err error) {
+func (cc *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine.CheckReport) (err error) {
 	var c bucketCheck
 	var name string
 	var want bucketSum
@@ -69,9 +69,9 @@ func (s *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine.
 				t := tx.summed()[i]
 				c.number, name, want = t.number, string(t.name), tx.sums.of[t.number]
 				err := c.part(e, tx, t)
-				s.current = &c
+				cc.current = &c
 				if c.all {
-					s.current = nil
+					cc.current = nil
 				}
 				return err
 			})
@@ -79,7 +79,7 @@ func (s *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine.
 		engine.HaveRead(ctx, c.bytes-before)
 	}
 	if err != nil {
-		_ = withoutWrites(e, func() error { s.current = nil; return nil })
+		_ = withoutWrites(e, func() error { cc.current = nil; return nil })
 	}
 	c.addTo(r, name, want)
 	return err

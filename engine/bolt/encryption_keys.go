@@ -62,28 +62,28 @@ func parseKeys(b []byte) (keys []keyCheck, err error) {
 // useCurrentKey makes the keyring encrypt new values with the current key of Options.Keys. It does
 // nothing if another engine that shares the keyring has already selected a key. It is called before
 // the file is touched.
-func (o *config) useCurrentKey() error {
-	if o.keys.Used() > 0 || o.keys == nil {
+func (c *config) useCurrentKey() error {
+	if c.keys.Used() > 0 || c.keys == nil {
 		return nil
 	}
-	key, err := o.keys.Current()
+	key, err := c.keys.Current()
 	if err == nil {
-		o.keys.Use(key)
+		c.keys.Use(key)
 	}
 	return err
 }
 
 // checkKeys returns an error if a key that the file needs is missing, or if its ID now refers to a
 // different key.
-func (o *config) checkKeys(keys []keyCheck) error {
-	if o.withoutKeys || len(keys) == 0 {
+func (c *config) checkKeys(keys []keyCheck) error {
+	if c.withoutKeys || len(keys) == 0 {
 		return nil
 	}
-	if o.keys == nil {
+	if c.keys == nil {
 		return fmt.Errorf("%w: the file is encrypted, and no keys were set: nothing was changed", encryption.ErrKey)
 	}
 	for _, k := range keys {
-		key, err := o.keys.Key(k.id)
+		key, err := c.keys.Key(k.id)
 		if err != nil {
 			return fmt.Errorf("the file needs key %d: %w: nothing was changed", k.id, err)
 		}

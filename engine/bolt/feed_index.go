@@ -251,7 +251,7 @@ func (w *indexWriter) end() { w.joiner = format.Joiner{} }
 type indexPageKey struct{ first, last uint64 }
 
 // size returns how many positions the page covers.
-func (s indexPageKey) size() uint64 { return s.last - s.first + 1 }
+func (k indexPageKey) size() uint64 { return k.last - k.first + 1 }
 
 // parseIndexPageKey parses the key of a page, or of one of its pieces.
 func parseIndexPageKey(k []byte) (s indexPageKey, ok bool) {

@@ -248,14 +248,14 @@ func (l *liveCounts) all() []engine.Count {
 	return out
 }
 
-// countChanges returns how the writes in the memtable t change the stored headCounts. t must be a
+// countChanges returns how the writes in the memtable mt change the stored headCounts. mt must be a
 // new memtable with a single generation. If follows is not nil, it is called with the oldest write
 // of each machine.
-func (t *memtable) countChanges(e *Engine, follows followCheck) (headCounts, error) {
+func (mt *memtable) countChanges(e *Engine, follows followCheck) (headCounts, error) {
 	change, names := headCounts{}, phaseNames{}
 	var w format.StepWrite
 	err := e.view(func(tx *txn) error {
-		gen := t.active()
+		gen := mt.active()
 		for _, latest := range gen.latest {
 			if err := w.Parse(gen.ref(latest.last).write); err != nil {
 				return err

@@ -60,8 +60,8 @@ func journalSizes(option int64) (first, most int64) {
 }
 
 // segmentSize returns the size and the number of segments for a journal of the given size.
-func (o *config) segmentSize(size int64) (segment, segments int64) {
-	segment = o.journalSegment
+func (c *config) segmentSize(size int64) (segment, segments int64) {
+	segment = c.journalSegment
 	if segment == 0 {
 		segment = min(max(size/journalSegments, minSegment), maxSegment)
 	}
@@ -73,10 +73,10 @@ func (o *config) segmentSize(size int64) (segment, segments int64) {
 // the number of segments in each piece. Segments may be shortened to fit into a piece, but not
 // below the argument least, which is at least the current journal's segment size. A group that fits
 // into the current journal therefore also fits into the new one.
-func (o *config) pieceSizes(size, least int64) (segment, segments, n int64) {
-	segment, _ = o.segmentSize(size)
-	piece := max(o.journalPiece, size/mostPieces)
-	if o.journalSegment == 0 {
+func (c *config) pieceSizes(size, least int64) (segment, segments, n int64) {
+	segment, _ = c.segmentSize(size)
+	piece := max(c.journalPiece, size/mostPieces)
+	if c.journalSegment == 0 {
 		segment = max(least, min(segment, piece))
 	}
 	total := max(2, size/segment)
@@ -89,14 +89,14 @@ func (o *config) pieceSizes(size, least int64) (segment, segments, n int64) {
 
 // keepsJournal reports whether the file's existing journal can be reused. It must be page-aligned
 // and have the configured size or, if it may grow, a size within the limits.
-func (o *config) keepsJournal(s *journalState) bool {
+func (c *config) keepsJournal(s *journalState) bool {
 	if !s.aligned() {
 		return false
 	}
-	if size := s.size(); o.journalMaxBytes > 0 && size >= o.journalBytes && size <= o.journalMaxBytes {
+	if size := s.size(); c.journalMaxBytes > 0 && size >= c.journalBytes && size <= c.journalMaxBytes {
 		return true
 	}
-	segment, segments := o.segmentSize(o.journalBytes)
+	segment, segments := c.segmentSize(c.journalBytes)
 	return s.head.Segment == segment && s.head.Segments == segments
 }
 

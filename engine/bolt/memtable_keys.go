@@ -12,15 +12,15 @@ import (
 type keyRuns [][]string
 
 // keys returns the keys in the memtable that have the prefix and are not less than from. Its cost
-// depends on the keys added since the last call, not on the size of the memtable. t may be nil.
-func (t *memtable) keys(prefix, from string) (runs keyRuns) {
-	if t == nil {
+// depends on the keys added since the last call, not on the size of the memtable. mt may be nil.
+func (mt *memtable) keys(prefix, from string) (runs keyRuns) {
+	if mt == nil {
 		return nil
 	}
-	t.mu.RLock()
-	generations := slices.Clone(t.generations)
-	active := t.active().keys // The other generations are frozen.
-	t.mu.RUnlock()
+	mt.mu.RLock()
+	generations := slices.Clone(mt.generations)
+	active := mt.active().keys // The other generations are frozen.
+	mt.mu.RUnlock()
 	for i, gen := range generations {
 		keys := active
 		if i < len(generations)-1 {

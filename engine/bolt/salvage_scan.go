@@ -27,45 +27,45 @@ type salvageScan struct {
 
 // bucket records that the given page of bbolt's root bucket lists the bucket name, whose own root
 // page is root.
-func (c *salvageScan) bucket(page uint64, name []byte, root uint64) {
-	c.s.rootAt(page).buckets[string(name)] = root
+func (scan *salvageScan) bucket(page uint64, name []byte, root uint64) {
+	scan.s.rootAt(page).buckets[string(name)] = root
 }
 
 // entry records an entry of a leaf page, and reports whether its value is intact. at is the value's
 // offset in the file.
-func (c *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
+func (scan *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
 	if !bytes.HasPrefix(value, format.Magic()) && (len(value) < format.HeaderLen || len(key) != valueKeyLen && len(key) != pieceKeyLen) {
 		return false
 	}
 	if len(value) < format.HeaderLen || format.Checksum(value) != binary.BigEndian.Uint32(value[format.HeaderLen-4:]) {
-		c.neighbour.page = 0
+		scan.neighbour.page = 0
 		number, seq, piece, ok := splitValueKey(key)
 		if h := (format.Header{}); ok && len(value) >= format.HeaderLen {
 			if h = format.PeekHeader(value); h.Type == format.TypeBlock || h.Number != number {
-				c.add(&foundValue{number: number, part: foundBlock, seq: seq, piece: piece, page: page, at: at, flags: isCorrupt})
+				scan.add(&foundValue{number: number, part: foundBlock, seq: seq, piece: piece, page: page, at: at, flags: isCorrupt})
 			}
 		}
 		return false
 	}
-	c.take(page, at, key, value)
+	scan.take(page, at, key, value)
 	return true
 }
 
 // loose searches the file range [from, to), which is not a valid bbolt page, for values and journal
 // records. It returns the offset at which the last one found ends, or from if it finds none.
-func (c *salvageScan) loose(from, to int64) int64 {
-	size := c.s.report.Bytes
-	c.page = append(c.page[:0], c.s.survey.Bytes(from, min(to-from+32, size-from))...)
-	before := c.before
-	if c.end != from {
+func (scan *salvageScan) loose(from, to int64) int64 {
+	size := scan.s.report.Bytes
+	scan.page = append(scan.page[:0], scan.s.survey.Bytes(from, min(to-from+32, size-from))...)
+	before := scan.before
+	if scan.end != from {
 		before = nil
 	}
-	values := !journal.IsBlock(c.page, before) // the application may have stored bytes that look like a value
+	values := !journal.IsBlock(scan.page, before) // the application may have stored bytes that look like a value
 	used := from
 	for at := from; at < to; {
-		value, record := -1, bytes.Index(c.page[at-from:], journal.RecordMagic())
+		value, record := -1, bytes.Index(scan.page[at-from:], journal.RecordMagic())
 		if values {
-			value = bytes.Index(c.page[at-from:], format.Magic())
+			value = bytes.Index(scan.page[at-from:], format.Magic())
 		}
 		if value < 0 && record < 0 {
 			break
@@ -74,7 +74,7 @@ func (c *salvageScan) loose(from, to int64) int64 {
 			if at += int64(value); at >= to {
 				break
 			}
-			if n := c.looseValue(at); n > 0 {
+			if n := scan.looseValue(at); n > 0 {
 				at += n
 				used = at
 			} else {
@@ -88,16 +88,16 @@ func (c *salvageScan) loose(from, to int64) int64 {
 			if start < from || start >= to {
 				continue
 			}
-			bytes := func(n int64) []byte { return c.s.survey.Bytes(start, n) }
+			bytes := func(n int64) []byte { return scan.s.survey.Bytes(start, n) }
 			if rec, span, ok := journal.Lone(bytes, before); ok {
-				c.group(&rec)
+				scan.group(&rec)
 				at = start + span
 				used = at
 				break
 			}
 		}
 	}
-	c.before, c.end = append(c.before[:0], c.page[:min(16, len(c.page))]...), to
+	scan.before, scan.end = append(scan.before[:0], scan.page[:min(16, len(scan.page))]...), to
 	return used
 }
 
@@ -106,8 +106,8 @@ func (c *salvageScan) loose(from, to int64) int64 {
 const longestLoose = 64 << 10
 
 // looseValue records the value at an offset and returns its length, or 0 if there is none.
-func (c *salvageScan) looseValue(at int64) int64 {
-	survey := c.s.survey
+func (scan *salvageScan) looseValue(at int64) int64 {
+	survey := scan.s.survey
 	head := survey.Bytes(at, format.HeaderLen)
 	if head == nil {
 		return 0
@@ -123,7 +123,7 @@ func (c *salvageScan) looseValue(at int64) int64 {
 	value := bytes.Clone(b)
 	before := min(at, maxKey+16)
 	key := keyBefore(value, bytes.Clone(survey.Bytes(at-before, before)))
-	c.take(uint64(at/survey.Page()), at, key, value)
+	scan.take(uint64(at/survey.Page()), at, key, value)
 	return n
 }
 
@@ -151,8 +151,8 @@ func keyBefore(value, before []byte) []byte {
 }
 
 // take records an intact value.
-func (c *salvageScan) take(page uint64, at int64, key, value []byte) {
-	s := c.s
+func (scan *salvageScan) take(page uint64, at int64, key, value []byte) {
+	s := scan.s
 	h, payload, err := format.ParseSealed(value, maxStep+valueSlack)
 	f := foundValue{number: h.Number, seq: h.Seq, last: h.Seq, sum: binary.BigEndian.Uint32(value[format.HeaderLen-4:]), count: 1, page: page, at: at, size: uint32(len(value))}
 	if id, ok := format.KeyID(value); err == nil && ok && id > 0 {
@@ -170,22 +170,22 @@ func (c *salvageScan) take(page uint64, at int64, key, value []byte) {
 	}
 	switch h.Type {
 	case format.TypeHead:
-		c.head(&f, key, payload, h.Flags&format.FlagEncrypted != 0)
+		scan.head(&f, key, payload, h.Flags&format.FlagEncrypted != 0)
 	case format.TypeNumber:
 		f.part = foundNumber
-		c.key(payload, &f)
-		if c.neighbour.page == page && c.neighbour.number+1 < h.Number && key != nil {
-			c.add(&foundValue{number: c.neighbour.number + 1, part: foundGap, last: h.Number - 1})
+		scan.key(payload, &f)
+		if scan.neighbour.page == page && scan.neighbour.number+1 < h.Number && key != nil {
+			scan.add(&foundValue{number: scan.neighbour.number + 1, part: foundGap, last: h.Number - 1})
 		}
-		c.neighbour.page, c.neighbour.number = page, h.Number
-		c.add(&f)
+		scan.neighbour.page, scan.neighbour.number = page, h.Number
+		scan.add(&f)
 	case format.TypeSnapshot:
 		f.part = foundSnapshot
-		c.add(&f)
+		scan.add(&f)
 	case format.TypeBlock:
 		f.part = foundBlock
 		if f.count == 1 && err == nil {
-			if payload, c.scratch, err = s.opt.keys.Open(c.scratch, &h, payload); err != nil {
+			if payload, scan.scratch, err = s.opt.keys.Open(scan.scratch, &h, payload); err != nil {
 				return
 			}
 			start, err := format.Start(h.Codec, payload, h.Raw, binary.MaxVarintLen64)
@@ -194,22 +194,22 @@ func (c *salvageScan) take(page uint64, at int64, key, value []byte) {
 			}
 			f.last = format.BlockEnd(start, h.Seq)
 		}
-		c.add(&f)
+		scan.add(&f)
 	case format.TypeIndexPage, format.TypePageSummary:
 		f.part = partPage
 		if h.Type == format.TypePageSummary {
 			f.part = partSummary
 		}
 		f.seq = ^f.seq
-		c.note(s.pages.Add(f.append(nil)))
+		scan.note(s.pages.Add(f.append(nil)))
 	default:
-		c.other(&f, &h, key, payload, value)
+		scan.other(&f, &h, key, payload, value)
 	}
 }
 
 // head records a found head. It does so even if the head's key is lost, because the numbers bucket
 // may still supply the key.
-func (c *salvageScan) head(f *foundValue, key, payload []byte, encrypted bool) {
+func (scan *salvageScan) head(f *foundValue, key, payload []byte, encrypted bool) {
 	f.part = foundHead
 	if len(payload) < headPartLen {
 		return
@@ -221,28 +221,28 @@ func (c *salvageScan) head(f *foundValue, key, payload []byte, encrypted bool) {
 	f.last = uint64(binary.BigEndian.Uint32(edits))<<32 | uint64(binary.BigEndian.Uint32(edits[4:]))
 	if key = keyWithSum(key, binary.BigEndian.Uint32(payload)); len(key) > 0 && keySum(key) == binary.BigEndian.Uint32(payload) {
 		f.key = key
-		c.key(key, f)
+		scan.key(key, f)
 	}
-	c.add(f)
+	scan.add(f)
 }
 
 // other records a value that belongs to no machine.
-func (c *salvageScan) other(f *foundValue, h *format.Header, key, payload, value []byte) {
-	s := c.s
+func (scan *salvageScan) other(f *foundValue, h *format.Header, key, payload, value []byte) {
+	s := scan.s
 	switch h.Type {
 	case format.TypeNote:
 		name, ok := bytes.CutPrefix(key, []byte(metaNote))
 		if ok && (h.Flags&format.FlagEncrypted != 0 || len(payload) >= 4 && keySum(name) == binary.BigEndian.Uint32(payload)) {
-			c.named(key, f)
+			scan.named(key, f)
 		}
 	case format.TypeFile:
-		c.named(metaFile, f)
+		scan.named(metaFile, f)
 	case format.TypeMark:
-		c.named(metaMark, f)
+		scan.named(metaMark, f)
 	case format.TypeDictionary:
-		c.named(append([]byte(nameDictionary), dictionaryKey(h.Kind, uint32(h.Seq))...), f)
+		scan.named(append([]byte(nameDictionary), dictionaryKey(h.Kind, uint32(h.Seq))...), f)
 	case format.TypeEra:
-		c.named(binary.BigEndian.AppendUint64([]byte(nameEra), h.Number), f)
+		scan.named(binary.BigEndian.AppendUint64([]byte(nameEra), h.Number), f)
 	case format.TypeCounters:
 		if n, err := parseCounters(value); err == nil {
 			s.rootAt(f.page).counters = n
@@ -262,8 +262,8 @@ func (c *salvageScan) other(f *foundValue, h *format.Header, key, payload, value
 }
 
 // named adds a value that belongs to no machine to the sorter salvage.named, under the given name.
-func (c *salvageScan) named(name []byte, f *foundValue) {
-	c.note(c.s.named.Add(f.append(appendSorted(nil, name))))
+func (scan *salvageScan) named(name []byte, f *foundValue) {
+	scan.note(scan.s.named.Add(f.append(appendSorted(nil, name))))
 }
 
 // Prefixes in salvage.named for values whose buckets have numeric keys.
@@ -275,8 +275,8 @@ const (
 // group converts a journal record to the values that a checkpoint would store, and writes them to
 // the temporary file salvage.aside. It converts checkpointed records too, because the pages that
 // their data was stored in may be corrupt.
-func (c *salvageScan) group(rec *journal.Record) {
-	payload, err := c.s.opt.keys.UnpackGroup(rec.Payload, journal.MaxSegment)
+func (scan *salvageScan) group(rec *journal.Record) {
+	payload, err := scan.s.opt.keys.UnpackGroup(rec.Payload, journal.MaxSegment)
 	if err != nil {
 		return // the record has a newer format, or its encryption key is missing
 	}
@@ -296,27 +296,27 @@ func (c *salvageScan) group(rec *journal.Record) {
 			if err != nil {
 				return
 			}
-			c.write(rec.LSN, &w)
+			scan.write(rec.LSN, &w)
 		}
 	}
 }
 
 // write converts one write from the journal record lsn to values: the machine's number, its head,
 // its snapshots and its blocks of events.
-func (c *salvageScan) write(lsn uint64, w *format.StepWrite) {
+func (scan *salvageScan) write(lsn uint64, w *format.StepWrite) {
 	f := foundValue{number: w.Number, lsn: lsn, count: 1}
-	c.aside(f, foundNumber, &format.Header{Type: format.TypeNumber}, w.Machine)
-	c.key(w.Machine, &f)
+	scan.aside(f, foundNumber, &format.Header{Type: format.TypeNumber}, w.Machine)
+	scan.key(w.Machine, &f)
 	h := headOfWrite(w)
-	value := h.append(nil, w.Machine, new([headPartLen]byte), c.s.opt.keys.Sealer())
+	value := h.append(nil, w.Machine, new([headPartLen]byte), scan.s.opt.keys.Sealer())
 	head := f
 	head.part, head.seq, head.key = foundHead, w.Seq, w.Machine
-	c.store(&head, value)
+	scan.store(&head, value)
 	for _, seq := range w.Drop {
-		c.add(&foundValue{number: w.Number, part: foundDrop, seq: seq, lsn: lsn, at: c.s.asideEnd})
+		scan.add(&foundValue{number: w.Number, part: foundDrop, seq: seq, lsn: lsn, at: scan.s.asideEnd})
 	}
 	for _, s := range w.Snaps {
-		c.aside(f, foundSnapshot, &format.Header{Type: format.TypeSnapshot, Seq: s.Seq, Kind: w.Kind, Schema: w.Schema}, s.Bytes)
+		scan.aside(f, foundSnapshot, &format.Header{Type: format.TypeSnapshot, Seq: s.Seq, Kind: w.Kind, Schema: w.Schema}, s.Bytes)
 	}
 	var entries []format.Entry
 	size, first := 0, w.Seq-uint64(len(w.Events))+1
@@ -324,29 +324,29 @@ func (c *salvageScan) write(lsn uint64, w *format.StepWrite) {
 		seq := first + uint64(i)
 		e := format.Entry{Seq: seq, Pos: w.Pos - (w.Seq - seq), Time: w.Events[i].Time, Bytes: w.Events[i].Bytes}
 		if more := format.BlockSize(e.Bytes); len(entries) > 0 && size+more > blockFill {
-			c.block(f, w, entries)
+			scan.block(f, w, entries)
 			entries, size = entries[:0], 0
 		}
 		entries, size = append(entries, e), size+format.BlockSize(e.Bytes)
 	}
 	if len(entries) > 0 {
-		c.block(f, w, entries)
+		scan.block(f, w, entries)
 	}
 }
 
-func (c *salvageScan) block(f foundValue, w *format.StepWrite, entries []format.Entry) {
+func (scan *salvageScan) block(f foundValue, w *format.StepWrite, entries []format.Entry) {
 	f.last = entries[len(entries)-1].Seq
-	c.aside(f, foundBlock, &format.Header{Type: format.TypeBlock, Seq: entries[0].Seq, Kind: w.Kind, Schema: w.Schema}, format.AppendBlock(nil, entries))
+	scan.aside(f, foundBlock, &format.Header{Type: format.TypeBlock, Seq: entries[0].Seq, Kind: w.Kind, Schema: w.Schema}, format.AppendBlock(nil, entries))
 }
 
 // aside encodes a payload from the journal as a stored value, in several pieces if it is long, and
 // writes it to salvage.aside.
-func (c *salvageScan) aside(f foundValue, part foundPart, h *format.Header, payload []byte) {
+func (scan *salvageScan) aside(f foundValue, part foundPart, h *format.Header, payload []byte) {
 	f.part, f.seq = part, h.Seq
 	h.Number, h.Raw = f.number, uint32(len(payload))
 	if part != foundNumber {
 		payload, h.Codec, _ = format.Encode(nil, payload)
-		if sealer := c.s.opt.keys.Sealer(); sealer != nil {
+		if sealer := scan.s.opt.keys.Sealer(); sealer != nil {
 			payload = sealer.Seal(h, payload, nil)
 		}
 	}
@@ -358,43 +358,43 @@ func (c *salvageScan) aside(f foundValue, part foundPart, h *format.Header, payl
 			return
 		}
 		f.piece = piece
-		c.store(&f, value)
+		scan.store(&f, value)
 	}
 }
 
 // store appends a value to the temporary file salvage.aside, and records its location.
-func (c *salvageScan) store(f *foundValue, value []byte) {
+func (scan *salvageScan) store(f *foundValue, value []byte) {
 	f.sum = binary.BigEndian.Uint32(value[format.HeaderLen-4:])
 	if _, _, sum, ok := format.PieceOf(value[format.HeaderLen:]); ok && f.count > 1 {
 		f.sum = sum
 	}
-	f.at, f.size = c.s.asideEnd, uint32(len(value))
-	n, err := c.s.asideWriter.Write(value)
-	c.s.asideEnd += int64(n)
-	c.note(err)
-	c.add(f)
+	f.at, f.size = scan.s.asideEnd, uint32(len(value))
+	n, err := scan.s.asideWriter.Write(value)
+	scan.s.asideEnd += int64(n)
+	scan.note(err)
+	scan.add(f)
 }
 
 // key records that the machine key was found with the machine number of f, and where it was found.
 // salvage.findOlder uses these records.
-func (c *salvageScan) key(key []byte, f *foundValue) {
-	c.rec = appendSorted(c.rec[:0], key)
-	c.rec = binary.BigEndian.AppendUint64(c.rec, f.number)
-	c.rec = binary.BigEndian.AppendUint64(c.rec, f.lsn)
-	c.rec = binary.BigEndian.AppendUint64(c.rec, f.page)
-	c.note(c.s.keys.Add(c.rec))
+func (scan *salvageScan) key(key []byte, f *foundValue) {
+	scan.rec = appendSorted(scan.rec[:0], key)
+	scan.rec = binary.BigEndian.AppendUint64(scan.rec, f.number)
+	scan.rec = binary.BigEndian.AppendUint64(scan.rec, f.lsn)
+	scan.rec = binary.BigEndian.AppendUint64(scan.rec, f.page)
+	scan.note(scan.s.keys.Add(scan.rec))
 }
 
-func (c *salvageScan) add(f *foundValue) {
-	c.s.lastNumber = max(c.s.lastNumber, f.number)
-	c.rec = f.append(c.rec[:0])
-	c.note(c.s.values.Add(c.rec))
+func (scan *salvageScan) add(f *foundValue) {
+	scan.s.lastNumber = max(scan.s.lastNumber, f.number)
+	scan.rec = f.append(scan.rec[:0])
+	scan.note(scan.s.values.Add(scan.rec))
 }
 
-// note saves err in c.err, unless an earlier error is already saved.
-func (c *salvageScan) note(err error) {
-	if c.err == nil {
-		c.err = err
+// note saves err in scan.err, unless an earlier error is already saved.
+func (scan *salvageScan) note(err error) {
+	if scan.err == nil {
+		scan.err = err
 	}
 }
 

@@ -596,40 +596,40 @@ type vacuums struct {
 	running sync.WaitGroup
 }
 
-func (s *vacuums) init() {
-	s.turn = make(chan struct{}, 1)
-	s.ending, s.end = context.WithCancel(context.Background())
+func (v *vacuums) init() {
+	v.turn = make(chan struct{}, 1)
+	v.ending, v.end = context.WithCancel(context.Background())
 }
 
 // wait waits until no vacuum or backup is running, and blocks new ones until free is called.
-func (s *vacuums) wait(ctx context.Context) (free func(), err error) {
+func (v *vacuums) wait(ctx context.Context) (free func(), err error) {
 	select {
-	case s.turn <- struct{}{}:
-		return func() { <-s.turn }, nil
+	case v.turn <- struct{}{}:
+		return func() { <-v.turn }, nil
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
 }
 
 // begin starts a vacuum. The returned context is also canceled by Close. The caller must call end.
-func (s *vacuums) begin(ctx context.Context) (_ context.Context, end func(), err error) {
-	s.mu.Lock()
-	if s.ending.Err() != nil {
-		s.mu.Unlock()
+func (v *vacuums) begin(ctx context.Context) (_ context.Context, end func(), err error) {
+	v.mu.Lock()
+	if v.ending.Err() != nil {
+		v.mu.Unlock()
 		return nil, nil, engine.ErrClosed
 	}
-	s.running.Add(1)
-	s.mu.Unlock()
+	v.running.Add(1)
+	v.mu.Unlock()
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(s.ending, func() { cancel(engine.ErrClosed) })
-	free, err := s.wait(ctx)
+	stop := context.AfterFunc(v.ending, func() { cancel(engine.ErrClosed) })
+	free, err := v.wait(ctx)
 	end = func() {
 		if free != nil {
 			free()
 		}
 		stop()
 		cancel(nil)
-		s.running.Done()
+		v.running.Done()
 	}
 	if err != nil {
 		end()
@@ -639,11 +639,11 @@ func (s *vacuums) begin(ctx context.Context) (_ context.Context, end func(), err
 }
 
 // stop cancels the running vacuum, waits until it has cleaned up, and prevents new ones.
-func (s *vacuums) stop() {
-	s.mu.Lock()
-	s.end()
-	s.mu.Unlock()
-	s.running.Wait()
+func (v *vacuums) stop() {
+	v.mu.Lock()
+	v.end()
+	v.mu.Unlock()
+	v.running.Wait()
 }
 
 // changedKeys is the set of keys that transactions have changed since a vacuum copied them. Each

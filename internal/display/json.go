@@ -45,7 +45,7 @@ type JSON struct {
 // Integers are written with all their digits. A reader that parses numbers as floats, as JavaScript
 // does, must therefore read integers above 2^53 as strings. The inspector does so in a reviver for
 // JSON.parse, which receives the source text of each number.
-func (f JSON) Append(dst []byte, v any) []byte {
+func (j JSON) Append(dst []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
 		return append(dst, "null"...)
@@ -56,101 +56,101 @@ func (f JSON) Append(dst []byte, v any) []byte {
 	case uint64:
 		return strconv.AppendUint(dst, v, 10)
 	case float64:
-		return f.appendFloat(dst, v)
+		return j.appendFloat(dst, v)
 	case string:
-		return f.Text(dst, v)
+		return j.Text(dst, v)
 	case []byte:
-		if f.ByteLists && len(v) <= 64<<10 {
+		if j.ByteLists && len(v) <= 64<<10 {
 			dst = append(dst, '[')
 			for i, e := range v {
-				dst = strconv.AppendUint(f.Comma(dst, i), uint64(e), 10)
+				dst = strconv.AppendUint(j.Comma(dst, i), uint64(e), 10)
 			}
 			return append(dst, ']')
 		}
-		return f.marked(dst, "$bytes", func(dst []byte) []byte {
+		return j.marked(dst, "$bytes", func(dst []byte) []byte {
 			return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v), '"')
 		})
 	case time.Time:
-		return f.marked(dst, "$time", func(dst []byte) []byte {
+		return j.marked(dst, "$time", func(dst []byte) []byte {
 			return append(v.AppendFormat(append(dst, '"'), time.RFC3339Nano), '"')
 		})
 	case []any:
 		dst = append(dst, '[')
 		for i, e := range v {
-			dst = f.Append(f.Comma(dst, i), e)
+			dst = j.Append(j.Comma(dst, i), e)
 		}
 		return append(dst, ']')
 	case savepoint.Doc:
-		return f.appendMap(dst, v)
+		return j.appendMap(dst, v)
 	case map[string]any:
-		return f.appendMap(dst, v)
+		return j.appendMap(dst, v)
 	case codec.Fields:
 		dst = append(dst, '{')
 		for i := range v {
-			dst = f.Append(f.Key(f.Comma(dst, i), v[i].Name), v[i].Value)
+			dst = j.Append(j.Key(j.Comma(dst, i), v[i].Name), v[i].Value)
 		}
 		return append(dst, '}')
 	case map[int64]any:
-		return f.marked(dst, "$numbered", func(dst []byte) []byte {
-			return appendNumbered(f, dst, v, func(k int64) string { return strconv.FormatInt(k, 10) })
+		return j.marked(dst, "$numbered", func(dst []byte) []byte {
+			return appendNumbered(j, dst, v, func(k int64) string { return strconv.FormatInt(k, 10) })
 		})
 	case map[uint64]any:
-		return f.marked(dst, "$numbered", func(dst []byte) []byte {
-			return appendNumbered(f, dst, v, func(k uint64) string { return strconv.FormatUint(k, 10) })
+		return j.marked(dst, "$numbered", func(dst []byte) []byte {
+			return appendNumbered(j, dst, v, func(k uint64) string { return strconv.FormatUint(k, 10) })
 		})
 	}
 	doc, err := codec.Normalize(v)
 	if err != nil {
-		return f.Text(dst, err.Error())
+		return j.Text(dst, err.Error())
 	}
-	return f.Append(dst, doc)
+	return j.Append(dst, doc)
 }
 
 // Comma appends the separator that precedes element i. The first element has none.
-func (f JSON) Comma(dst []byte, i int) []byte {
+func (j JSON) Comma(dst []byte, i int) []byte {
 	if i > 0 {
 		dst = append(dst, ',')
-		if f.Wide {
+		if j.Wide {
 			dst = append(dst, ' ')
 		}
 	}
 	return dst
 }
 
-// marked calls value to append a JSON value. If f.Exact is set, it wraps that value in an object
+// marked calls value to append a JSON value. If j.Exact is set, it wraps that value in an object
 // whose only key is mark, as in {"$time": "..."}.
-func (f JSON) marked(dst []byte, mark string, value func([]byte) []byte) []byte {
-	if !f.Exact {
+func (j JSON) marked(dst []byte, mark string, value func([]byte) []byte) []byte {
+	if !j.Exact {
 		return value(dst)
 	}
 	return append(value(append(append(append(dst, `{"`...), mark...), `":`...)), '}')
 }
 
 // Key appends the name of a field and the colon after it.
-func (f JSON) Key(dst []byte, name string) []byte {
+func (j JSON) Key(dst []byte, name string) []byte {
 	dst = append(AppendString(dst, name), ':')
-	if f.Wide {
+	if j.Wide {
 		dst = append(dst, ' ')
 	}
 	return dst
 }
 
-func (f JSON) appendMap(dst []byte, m map[string]any) []byte {
-	if f.Exact {
+func (j JSON) appendMap(dst []byte, m map[string]any) []byte {
+	if j.Exact {
 		mark := ""
 		for k := range m {
 			if !utf8.ValidString(k) {
-				return f.marked(dst, "$texts", func(dst []byte) []byte { return f.appendFields(dst, encodedKeys(m)) })
+				return j.marked(dst, "$texts", func(dst []byte) []byte { return j.appendFields(dst, encodedKeys(m)) })
 			}
 			if strings.HasPrefix(k, "$") {
 				mark = "$map"
 			}
 		}
 		if mark != "" {
-			return f.marked(dst, mark, func(dst []byte) []byte { return f.appendFields(dst, m) })
+			return j.marked(dst, mark, func(dst []byte) []byte { return j.appendFields(dst, m) })
 		}
 	}
-	return f.appendFields(dst, m)
+	return j.appendFields(dst, m)
 }
 
 // encodedKeys returns a copy of m with base64-encoded keys.
@@ -162,7 +162,7 @@ func encodedKeys(m map[string]any) map[string]any {
 	return encoded
 }
 
-func (f JSON) appendFields(dst []byte, m map[string]any) []byte {
+func (j JSON) appendFields(dst []byte, m map[string]any) []byte {
 	dst = append(dst, '{')
 	var few [16]string
 	names := few[:0]
@@ -171,7 +171,7 @@ func (f JSON) appendFields(dst []byte, m map[string]any) []byte {
 	}
 	slices.Sort(names)
 	for i, k := range names {
-		dst = f.Append(f.Key(f.Comma(dst, i), k), m[k])
+		dst = j.Append(j.Key(j.Comma(dst, i), k), m[k])
 	}
 	return append(dst, '}')
 }
@@ -184,15 +184,15 @@ func appendNumbered[K int64 | uint64](f JSON, dst []byte, m map[K]any, text func
 	return append(dst, '}')
 }
 
-func (f JSON) appendFloat(dst []byte, v float64) []byte {
+func (j JSON) appendFloat(dst []byte, v float64) []byte {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
-		return f.marked(dst, "$float", func(dst []byte) []byte {
+		return j.marked(dst, "$float", func(dst []byte) []byte {
 			return append(strconv.AppendFloat(append(dst, '"'), v, 'g', -1, 64), '"')
 		})
 	}
 	from := len(dst)
 	dst = strconv.AppendFloat(dst, v, 'g', -1, 64)
-	if f.Exact && !strings.ContainsAny(string(dst[from:]), ".e") {
+	if j.Exact && !strings.ContainsAny(string(dst[from:]), ".e") {
 		dst = append(dst, ".0"...)
 	}
 	return dst
@@ -200,9 +200,9 @@ func (f JSON) appendFloat(dst []byte, v float64) []byte {
 
 // Text appends a string. JSON cannot represent invalid UTF-8, so with Exact such a string is
 // written as {"$text": "..."}, in base64.
-func (f JSON) Text(dst []byte, s string) []byte {
-	if f.Exact && !utf8.ValidString(s) {
-		return f.marked(dst, "$text", func(dst []byte) []byte {
+func (j JSON) Text(dst []byte, s string) []byte {
+	if j.Exact && !utf8.ValidString(s) {
+		return j.marked(dst, "$text", func(dst []byte) []byte {
 			return append(base64.StdEncoding.AppendEncode(append(dst, '"'), []byte(s)), '"')
 		})
 	}
@@ -234,10 +234,10 @@ func appendEscaped(dst, text []byte) []byte {
 }
 
 // Record appends a record as a JSON object.
-func (f JSON) Record(dst []byte, r *savepoint.AnyRecord) []byte {
+func (j JSON) Record(dst []byte, r *savepoint.AnyRecord) []byte {
 	text := func(name, value string) {
 		if value != "" {
-			dst = f.Append(append(append(append(dst, `,"`...), name...), `":`...), value)
+			dst = j.Append(append(append(append(dst, `,"`...), name...), `":`...), value)
 		}
 	}
 	number := func(name string, value uint64) {
@@ -245,7 +245,7 @@ func (f JSON) Record(dst []byte, r *savepoint.AnyRecord) []byte {
 			dst = strconv.AppendUint(append(append(append(dst, `,"`...), name...), `":`...), value, 10)
 		}
 	}
-	dst = f.Text(append(dst, `{"kind":`...), r.Kind)
+	dst = j.Text(append(dst, `{"kind":`...), r.Kind)
 	text("id", r.ID)
 	number("seq", r.Seq)
 	number("pos", r.Pos)
@@ -269,7 +269,7 @@ func (f JSON) Record(dst []byte, r *savepoint.AnyRecord) []byte {
 	if len(r.Tags) > 0 {
 		dst = append(dst, `,"tags":[`...)
 		for i, tag := range r.Tags {
-			dst = f.Text(f.Comma(dst, i), tag)
+			dst = j.Text(j.Comma(dst, i), tag)
 		}
 		dst = append(dst, ']')
 	}
@@ -279,7 +279,7 @@ func (f JSON) Record(dst []byte, r *savepoint.AnyRecord) []byte {
 	text("error", r.Error)
 	text("report", r.Report)
 	if r.Event != nil {
-		dst = f.Append(append(dst, `,"data":`...), r.Event)
+		dst = j.Append(append(dst, `,"data":`...), r.Event)
 	}
 	return append(dst, '}')
 }

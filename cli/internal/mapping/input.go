@@ -27,8 +27,8 @@ type object struct {
 
 // objects parses the input in the format that the mapping specifies. If the mapping specifies none,
 // the first character determines whether the input is JSON lines or CSV.
-func (p *Mapper) objects(in io.Reader) iter.Seq2[object, error] {
-	if p.Form == "pgn" {
+func (m *Mapper) objects(in io.Reader) iter.Seq2[object, error] {
+	if m.Form == "pgn" {
 		return pgnObjects(in)
 	}
 	text := bufio.NewReader(textfile.NewReader(in))
@@ -38,10 +38,10 @@ func (p *Mapper) objects(in io.Reader) iter.Seq2[object, error] {
 		return func(func(object, error) bool) {}
 	case err != nil && !errors.Is(err, bufio.ErrBufferFull):
 		return func(yield func(object, error) bool) { yield(object{number: 1}, err) }
-	case p.Form == "csv", p.Form == "" && err == nil && first != '{' && first != '[':
-		return p.csvObjects(text)
+	case m.Form == "csv", m.Form == "" && err == nil && first != '{' && first != '[':
+		return m.csvObjects(text)
 	}
-	return jsonObjects(text, p.limits)
+	return jsonObjects(text, m.limits)
 }
 
 // firstCharacter returns the first byte that is not white space, without consuming anything.
@@ -71,10 +71,10 @@ func jsonObjects(in io.Reader, limits jsonl.Limits) iter.Seq2[object, error] {
 	}
 }
 
-func (p *Mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
+func (m *Mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
 	return func(yield func(object, error) bool) {
-		table := csvfile.NewReader(in, p.limits.Longest(nil))
-		if err := p.readHeader(table); err != nil {
+		table := csvfile.NewReader(in, m.limits.Longest(nil))
+		if err := m.readHeader(table); err != nil {
 			yield(object{number: table.Line}, err)
 			return
 		}
@@ -86,7 +86,7 @@ func (p *Mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
 			o := object{table.Line, make(map[string]any, len(row))}
 			for name, text := range row {
 				o.fields[name] = cell(text)
-				if slices.Contains(p.Null, strings.TrimSpace(text)) {
+				if slices.Contains(m.Null, strings.TrimSpace(text)) {
 					o.fields[name] = nullCell{}
 				}
 			}
@@ -99,28 +99,28 @@ func (p *Mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
 
 // readHeader finds the header row of a CSV file, and checks that it has the columns that the
 // mapping needs.
-func (p *Mapper) readHeader(table *csvfile.Reader) error {
+func (m *Mapper) readHeader(table *csvfile.Reader) error {
 	var columns []string
-	for _, name := range p.names {
+	for _, name := range m.names {
 		columns = slices.AppendSeq(columns, prefixes(name))
 	}
 	err := table.ReadHeader(columns)
 	if errors.Is(err, csvfile.ErrNoHeader) {
-		err = fmt.Errorf("the first lines contain no CSV header with the mapping's fields: add a row of column names for %s", term.Shorten(braced(p.names), 200))
-		if p.Form == "" {
+		err = fmt.Errorf("the first lines contain no CSV header with the mapping's fields: add a row of column names for %s", term.Shorten(braced(m.names), 200))
+		if m.Form == "" {
 			err = fmt.Errorf("not a JSON object, and %w", err)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	for _, name := range p.names {
-		if !p.isOptional(name) && !slices.ContainsFunc(slices.Collect(prefixes(name)), table.Has) {
+	for _, name := range m.names {
+		if !m.isOptional(name) && !slices.ContainsFunc(slices.Collect(prefixes(name)), table.Has) {
 			return fmt.Errorf(`the header has no column for {%s}, only %s: correct the field's name in the mapping file, or list the field in "optional" there`,
 				name, term.Shorten(fmt.Sprintf("%q", table.Header()), 200))
 		}
 	}
-	p.isTable, p.titles = true, table.Titles
-	p.numbers.regional = table.Separator == ';' || table.Separator == '\t'
+	m.isTable, m.titles = true, table.Titles
+	m.numbers.regional = table.Separator == ';' || table.Separator == '\t'
 	return nil
 }

@@ -71,15 +71,15 @@ func NewMapper(m *Mapping, types Types, limits jsonl.Limits) *Mapper {
 
 // Lines applies the mapping to the input, and yields one Line for each of its lines. If the
 // mapping skips a line, its Name is empty.
-func (p *Mapper) Lines(in io.Reader) iter.Seq2[*jsonl.Line, error] {
+func (m *Mapper) Lines(in io.Reader) iter.Seq2[*jsonl.Line, error] {
 	return func(yield func(*jsonl.Line, error) bool) {
-		for o, err := range p.objects(in) {
-			l := &jsonl.Line{Kind: p.Kind, Number: o.number, Mapped: true}
+		for o, err := range m.objects(in) {
+			l := &jsonl.Line{Kind: m.Kind, Number: o.number, Mapped: true}
 			if err == nil {
-				err = p.newRow(o).fill(l)
+				err = m.newRow(o).fill(l)
 			}
 			if err == nil && l.Name != "" {
-				err = p.order.check(l)
+				err = m.order.check(l)
 			}
 			if !yield(l, err) {
 				return
@@ -219,42 +219,42 @@ func (r *row) setTime(l *jsonl.Line) {
 
 // timeIsOptional reports whether the mapping lists a field of the time as optional. Unlike
 // isOptional, it makes no exception for PGN.
-func (p *Mapper) timeIsOptional() bool {
-	return slices.ContainsFunc(p.Optional, func(name string) bool { return strings.Contains(p.Time, "{"+name+"}") })
+func (m *Mapper) timeIsOptional() bool {
+	return slices.ContainsFunc(m.Optional, func(name string) bool { return strings.Contains(m.Time, "{"+name+"}") })
 }
 
 // Warn calls note for each sign that the mapping may be wrong. Call it after a successful import.
-func (p *Mapper) Warn(note func(format string, args ...any)) {
-	if p.titles > 0 {
-		note("skipped %s above the CSV header", term.Count(p.titles, "line"))
+func (m *Mapper) Warn(note func(format string, args ...any)) {
+	if m.titles > 0 {
+		note("skipped %s above the CSV header", term.Count(m.titles, "line"))
 	}
-	if len(p.unseen) > 0 {
+	if len(m.unseen) > 0 {
 		help := ""
-		if p.Form == "pgn" {
+		if m.Form == "pgn" {
 			help = "; a game has " + strings.Join(pgn.Fields, ", ") + ", and a tag is {tags.White}"
 		}
-		note("the mapping file names fields that no line had: %s%s", braced(p.unseen), help)
+		note("the mapping file names fields that no line had: %s%s", braced(m.unseen), help)
 	}
-	for _, name := range slices.Sorted(maps.Keys(p.lacking)) {
-		if !slices.Contains(p.unseen, name) {
-			note(`{%s} was missing on %s: if that is expected, list it in "optional" in the mapping file`, name, p.lacking[name])
+	for _, name := range slices.Sorted(maps.Keys(m.lacking)) {
+		if !slices.Contains(m.unseen, name) {
+			note(`{%s} was missing on %s: if that is expected, list it in "optional" in the mapping file`, name, m.lacking[name])
 		}
 	}
-	for n := range p.Events {
-		if e := &p.Events[n]; len(p.unmapped[e]) > 0 {
-			note(`the mapping file sets no value for %s of the event %q, so zero was stored: if that is right, write the zero in "data"`, term.Quoted(p.unmapped[e]), e.Event)
+	for n := range m.Events {
+		if e := &m.Events[n]; len(m.unmapped[e]) > 0 {
+			note(`the mapping file sets no value for %s of the event %q, so zero was stored: if that is right, write the zero in "data"`, term.Quoted(m.unmapped[e]), e.Event)
 		}
 	}
-	if p.partial.lines > 0 {
-		note("a time was only partly known on %s, so the earliest that it can mean was stored, such as January 1 for a year", &p.partial)
+	if m.partial.lines > 0 {
+		note("a time was only partly known on %s, so the earliest that it can mean was stored, such as January 1 for a year", &m.partial)
 	}
-	if p.unusable.lines > 0 {
-		note("the optional time had no known year on %s, so the time of the import was stored", &p.unusable)
+	if m.unusable.lines > 0 {
+		note("the optional time had no known year on %s, so the time of the import was stored", &m.unusable)
 	}
-	if p.undated.lines > 0 {
-		note(`the date was unknown on %s, so the time of the import was stored: if that is expected, list the field in "optional" in the mapping file`, &p.undated)
+	if m.undated.lines > 0 {
+		note(`the date was unknown on %s, so the time of the import was stored: if that is expected, list the field in "optional" in the mapping file`, &m.undated)
 	}
-	if late := &p.order.late; late.lines > 0 {
+	if late := &m.order.late; late.lines > 0 {
 		note("the time went backwards on %s, and the order of the lines was kept: %s", late, toleranceHelp)
 	}
 }

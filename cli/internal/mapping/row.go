@@ -36,8 +36,8 @@ type row struct {
 	values, bytes int // the record's size so far; a mapping may repeat a field many times
 }
 
-func (p *Mapper) newRow(o object) *row {
-	return &row{Mapper: p, object: o, valuesLeft: p.limits.EventValues()}
+func (m *Mapper) newRow(o object) *row {
+	return &row{Mapper: m, object: o, valuesLeft: m.limits.EventValues()}
 }
 
 func (r *row) fail(err error) { r.err = cmp.Or(r.err, err) }

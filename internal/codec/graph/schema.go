@@ -78,15 +78,15 @@ type fitting struct {
 	misfits   []Misfit
 }
 
-func (c *fitting) add(certain bool, format string, args ...any) {
-	c.misfits = append(c.misfits, Misfit{c.d.where() + " " + fmt.Sprintf(format, args...), certain})
+func (f *fitting) add(certain bool, format string, args ...any) {
+	f.misfits = append(f.misfits, Misfit{f.d.where() + " " + fmt.Sprintf(format, args...), certain})
 }
 
-func (c *fitting) part(s pathStep, types []*schemaType, i int) (next int) {
-	c.d.path = append(c.d.path, s)
-	c.value(types, i)
-	c.d.path = c.d.path[:len(c.d.path)-1]
-	return codec.Skip(c.d.b, i, 1)
+func (f *fitting) part(s pathStep, types []*schemaType, i int) (next int) {
+	f.d.path = append(f.d.path, s)
+	f.value(types, i)
+	f.d.path = f.d.path[:len(f.d.path)-1]
+	return codec.Skip(f.d.b, i, 1)
 }
 
 // ofKind returns the types that have one of the given kinds.
@@ -127,28 +127,28 @@ func members(types []*schemaType, name string) (found []*schemaType) {
 	return found
 }
 
-func (c *fitting) value(declared []*schemaType, i int) {
-	b, types := c.d.b, targets(declared)
+func (f *fitting) value(declared []*schemaType, i int) {
+	b, types := f.d.b, targets(declared)
 	if b[i] == codec.Nil || ofKind(types, "opaque", "invalid") != nil ||
-		ofKind(declared, "pointer", "slice", "map", "interface") != nil && c.reference(declared, i) {
+		ofKind(declared, "pointer", "slice", "map", "interface") != nil && f.reference(declared, i) {
 		return
 	}
 	class := codec.ClassOf(b[i])
 	if t := ofKind(types, "struct"); t != nil && class == codec.Map {
-		c.fields(t, i)
+		f.fields(t, i)
 	} else if t := ofKind(types, "slice", "array"); t != nil && class == codec.Array {
-		c.elements(t, i)
+		f.elements(t, i)
 	} else if t := ofKind(types, "map"); t != nil && (class == codec.Map || class == codec.Array) {
-		c.entries(t, i)
+		f.entries(t, i)
 	} else if t := ofKind(types, "interface"); t != nil && class == codec.Map {
-		c.dynamic(t, i)
+		f.dynamic(t, i)
 	} else if !slices.ContainsFunc(types, func(t *schemaType) bool { return t.holds(b, i) }) {
 		t := types[len(types)-1]
 		wider := (class == codec.Integer || isFloat(b[i])) && widens(t.Kind, "float64") || class == codec.Binary && t.Kind == "array"
-		if key, _, _ := c.d.firstKey(i); slices.Contains([]string{idKey, refKey, atKey, externalKey}, string(key)) {
+		if key, _, _ := f.d.firstKey(i); slices.Contains([]string{idKey, refKey, atKey, externalKey}, string(key)) {
 			wider = true // A value may have become a pointer, and an array a slice.
 		}
-		c.add(!wider, "is %s, which does not fit %s", c.d.describe(i), t.describe())
+		f.add(!wider, "is %s, which does not fit %s", f.d.describe(i), t.describe())
 	}
 }
 
@@ -192,133 +192,133 @@ func (t *schemaType) holds(b []byte, i int) bool {
 
 // reference checks the value if it is a reference or wraps another value, and reports whether it
 // did.
-func (c *fitting) reference(types []*schemaType, i int) bool {
-	d := &c.d
+func (f *fitting) reference(types []*schemaType, i int) bool {
+	d := &f.d
 	key, value, size := d.firstKey(i)
 	switch string(key) {
 	case idKey:
 		_, body, _ := d.identified(i)
 		if body != i {
-			c.value(types, body)
+			f.value(types, body)
 		}
 		return body != i
 	case valueKey:
-		c.value(types, value)
+		f.value(types, value)
 	case externalKey:
 		name, _, _ := codec.ReadString(d.b, value)
 		// A lock in an external value has a name such as "hub.mu".
-		if !slices.ContainsFunc(c.external, func(e string) bool { return strings.HasPrefix(string(name)+".", e+".") }) {
-			c.add(false, "refers to the unknown external value %.60q", name)
+		if !slices.ContainsFunc(f.external, func(e string) bool { return strings.HasPrefix(string(name)+".", e+".") }) {
+			f.add(false, "refers to the unknown external value %.60q", name)
 		}
 	case atKey:
 		if ref, ok := codec.Lookup(d.b, i, refKey); ok {
-			c.object(ref)
+			f.object(ref)
 			return true
 		}
 		return false
 	case refKey:
-		id := c.object(value)
-		if body, ok := c.unchecked[id]; ok {
-			delete(c.unchecked, id)
-			c.queue = append(c.queue, func() {
+		id := f.object(value)
+		if body, ok := f.unchecked[id]; ok {
+			delete(f.unchecked, id)
+			f.queue = append(f.queue, func() {
 				d.path = []pathStep{{field: &field{goName: objectsKey}}}
-				c.part(pathStep{index: int(id)}, types, body)
+				f.part(pathStep{index: int(id)}, types, body)
 			})
 		}
 	default:
 		return false
 	}
 	if size > 1 {
-		c.add(false, "only refers to a value, so the fields next to %q would be ignored", key)
+		f.add(false, "only refers to a value, so the fields next to %q would be ignored", key)
 	}
 	return true
 }
 
 // object returns the ID at index i, and checks that the document contains that object.
-func (c *fitting) object(i int) uint32 {
-	id := c.d.id(i)
-	if _, ok := c.d.stored[id]; !ok && id != 0 {
-		c.add(true, "refers to object %d, which the game does not contain", id)
+func (f *fitting) object(i int) uint32 {
+	id := f.d.id(i)
+	if _, ok := f.d.stored[id]; !ok && id != 0 {
+		f.add(true, "refers to object %d, which the game does not contain", id)
 	}
 	return id
 }
 
-func (c *fitting) fields(types []*schemaType, start int) {
-	n, i, _ := codec.ReadMap(c.d.b, start)
+func (f *fitting) fields(types []*schemaType, start int) {
+	n, i, _ := codec.ReadMap(f.d.b, start)
 	for range n {
-		key, value, ok := codec.ReadString(c.d.b, i)
+		key, value, ok := codec.ReadString(f.d.b, i)
 		name := string(key)
 		switch found := members(types, name); {
 		case !ok:
-			c.add(true, "is a struct, but has the key %s", c.d.describe(i))
+			f.add(true, "is a struct, but has the key %s", f.d.describe(i))
 		case found != nil:
-			i = c.part(pathStep{field: &field{goName: name}}, found, value)
+			i = f.part(pathStep{field: &field{goName: name}}, found, value)
 			continue
 		case name == idKey, start == 0 && (name == MetaKey || name == objectsKey):
 		default:
-			c.unknownField(types[len(types)-1], name, start)
+			f.unknownField(types[len(types)-1], name, start)
 		}
-		i = codec.Skip(c.d.b, i, 2)
+		i = codec.Skip(f.d.b, i, 2)
 	}
 }
 
 // unknownField reports a field of the struct at start. A mistyped patch leaves both spellings of a
 // name, whereas a release that spells it differently stores only its own.
-func (c *fitting) unknownField(t *schemaType, name string, start int) {
+func (f *fitting) unknownField(t *schemaType, name string, start int) {
 	names := slices.Sorted(maps.Keys(t.Fields))
 	for _, known := range names {
 		if strings.EqualFold(known, strings.ReplaceAll(name, "_", "")) {
-			_, both := codec.Lookup(c.d.b, start, known)
-			c.add(both, "has no field %.60q (did you mean %s?)", name, known)
+			_, both := codec.Lookup(f.d.b, start, known)
+			f.add(both, "has no field %.60q (did you mean %s?)", name, known)
 			return
 		}
 	}
-	c.add(false, "has no field %.60q (its fields are %.300s)", name, strings.Join(names, ", "))
+	f.add(false, "has no field %.60q (its fields are %.300s)", name, strings.Join(names, ", "))
 }
 
-func (c *fitting) elements(types []*schemaType, i int) {
-	n, i, _ := codec.ReadArray(c.d.b, i)
+func (f *fitting) elements(types []*schemaType, i int) {
+	n, i, _ := codec.ReadArray(f.d.b, i)
 	if !slices.ContainsFunc(types, func(t *schemaType) bool { return t.Kind == "slice" || n <= t.Len }) {
-		c.add(false, "is too long for %s", types[len(types)-1].describe())
+		f.add(false, "is too long for %s", types[len(types)-1].describe())
 	}
 	_, elems := keysAndElems(types)
 	for j := range n {
-		i = c.part(pathStep{index: j}, elems, i)
+		i = f.part(pathStep{index: j}, elems, i)
 	}
 }
 
-func (c *fitting) entries(types []*schemaType, start int) {
-	n, i, isMap := codec.ReadMap(c.d.b, start)
+func (f *fitting) entries(types []*schemaType, start int) {
+	n, i, isMap := codec.ReadMap(f.d.b, start)
 	if !isMap {
-		n, i, _ = codec.ReadArray(c.d.b, start)
+		n, i, _ = codec.ReadArray(f.d.b, start)
 	}
 	keys, elems := keysAndElems(types)
 	for range n {
 		if !isMap {
-			size, first, ok := codec.ReadArray(c.d.b, i)
+			size, first, ok := codec.ReadArray(f.d.b, i)
 			if !ok || size != 2 {
-				c.add(true, "is a list, which does not fit map")
+				f.add(true, "is a list, which does not fit map")
 				return
 			}
 			i = first
 		}
 		s := pathStep{index: i, key: true}
-		i = c.part(s, elems, c.part(s, keys, i))
+		i = f.part(s, elems, f.part(s, keys, i))
 	}
 }
 
-func (c *fitting) dynamic(types []*schemaType, i int) {
-	typ, hasType := codec.Lookup(c.d.b, i, codec.TypeKey)
-	value, hasValue := codec.Lookup(c.d.b, i, valueKey)
+func (f *fitting) dynamic(types []*schemaType, i int) {
+	typ, hasType := codec.Lookup(f.d.b, i, codec.TypeKey)
+	value, hasValue := codec.Lookup(f.d.b, i, valueKey)
 	if !hasType || !hasValue {
-		c.add(true, "is an interface, so a map needs the keys %q and %q", codec.TypeKey, valueKey)
+		f.add(true, "is an interface, so a map needs the keys %q and %q", codec.TypeKey, valueKey)
 		return
 	}
-	name, _, _ := codec.ReadString(c.d.b, typ)
+	name, _, _ := codec.ReadString(f.d.b, typ)
 	if found := members(types, string(name)); found != nil {
-		c.value(found, value)
+		f.value(found, value)
 	} else if !isBuiltin(string(name)) {
-		c.add(false, "holds the unknown type %.60q", name)
+		f.add(false, "holds the unknown type %.60q", name)
 	}
 }
 

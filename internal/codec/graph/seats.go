@@ -131,8 +131,8 @@ func (c *Codec) holdsState(f personal, v reflect.Value) bool {
 // generations, so that the oldest contents can be forgotten.
 type companions struct{ recent, earlier map[uint64]bool }
 
-func (s *companions) has(contents uint64) bool {
-	return s != nil && (s.recent[contents] || s.earlier[contents])
+func (c *companions) has(contents uint64) bool {
+	return c != nil && (c.recent[contents] || c.earlier[contents])
 }
 
 // rememberSeats adds the sightings of an encoding to ids, and forgets connections that are gone.

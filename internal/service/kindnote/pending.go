@@ -30,27 +30,27 @@ type namedNote struct {
 
 // Add adds the changed note of a kind to the pending notes. kind is the name under which the file
 // stores the kind.
-func (u *Pending) Add(kind string, n *Note) error {
+func (p *Pending) Add(kind string, n *Note) error {
 	b, err := codec.Marshal(n)
 	if err != nil {
 		return err
 	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.notes == nil {
-		u.notes = map[uint32]namedNote{}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.notes == nil {
+		p.notes = map[uint32]namedNote{}
 	}
-	u.notes[n.Number] = namedNote{Name(kind), n.encoded, b}
+	p.notes[n.Number] = namedNote{Name(kind), n.encoded, b}
 	return nil
 }
 
 // Store stores the pending notes of the kinds that the steps write to. It is called before the
 // steps are committed, so any error matches engine.ErrNothingStored. If it is unknown whether a
 // note was stored, the note stays pending, and the next write reads it back to find out.
-func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.Step) error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if len(u.notes) == 0 {
+func (p *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.Step) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.notes) == 0 {
 		return nil
 	}
 	for i := range steps {
@@ -59,7 +59,7 @@ func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.S
 				continue
 			}
 			number := steps[i].Writes[j].Kind
-			n, pending := u.notes[number]
+			n, pending := p.notes[number]
 			if !pending {
 				continue
 			}
@@ -69,7 +69,7 @@ func (u *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.S
 			case err != nil:
 				return fmt.Errorf("store kind metadata: %w", errors.Join(engine.ErrNothingStored, err))
 			}
-			delete(u.notes, number)
+			delete(p.notes, number)
 		}
 	}
 	return nil
@@ -86,11 +86,11 @@ func onlyDerives(w *engine.Write) bool {
 // StoreKind stores the pending note of the kind with the given number, if there is one. The error
 // matches ErrChanged if another process changed the note first, in which case the note must be read
 // again.
-func (u *Pending) StoreKind(ctx context.Context, eng notes.Engine, number uint32) error {
-	u.mu.Lock()
-	n, pending := u.notes[number]
-	delete(u.notes, number)
-	u.mu.Unlock() // eng waits for the running commit, which calls Store.
+func (p *Pending) StoreKind(ctx context.Context, eng notes.Engine, number uint32) error {
+	p.mu.Lock()
+	n, pending := p.notes[number]
+	delete(p.notes, number)
+	p.mu.Unlock() // eng waits for the running commit, which calls Store.
 	if !pending {
 		return nil
 	}

@@ -87,8 +87,8 @@ func (x *expiryState) remember(m *Candidate, n memo) {
 }
 
 // earliest returns s, or an earlier sighting of the same snapshot.
-func (n *memo) earliest(s sighting) sighting {
-	for _, known := range n.sightings {
+func (m *memo) earliest(s sighting) sighting {
+	for _, known := range m.sightings {
 		if known.Seq == s.Seq && known.Taken == s.Taken {
 			s.Pos = min(s.Pos, known.Pos)
 		}

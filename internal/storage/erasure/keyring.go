@@ -75,95 +75,95 @@ func newKeyring(s keystore.Store) *Keyring {
 
 // known looks up a machine's secret in the cache. If ok is true and s is nil, the machine is known
 // to be unencrypted.
-func (r *Keyring) known(machine string) (s *record.Secret, ok bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.cached(machine)
+func (k *Keyring) known(machine string) (s *record.Secret, ok bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.cached(machine)
 }
 
 // matching returns a machine's cached secret if it has the given ID, and nil otherwise.
-func (r *Keyring) matching(machine string, id record.SecretID) *record.Secret {
-	if s, _ := r.known(machine); s != nil && s.ID() == id {
+func (k *Keyring) matching(machine string, id record.SecretID) *record.Secret {
+	if s, _ := k.known(machine); s != nil && s.ID() == id {
 		return s
 	}
 	return nil
 }
 
-// cached is like known. r.mu must be held.
-func (r *Keyring) cached(machine string) (s *record.Secret, ok bool) {
-	if s, ok = r.unstored[machine]; ok {
+// cached is like known. k.mu must be held.
+func (k *Keyring) cached(machine string) (s *record.Secret, ok bool) {
+	if s, ok = k.unstored[machine]; ok {
 		return s, ok
 	}
-	if s, ok = r.young[machine]; ok {
+	if s, ok = k.young[machine]; ok {
 		return s, ok
 	}
-	if s, ok = r.old[machine]; ok {
-		r.keep(machine, s)
+	if s, ok = k.old[machine]; ok {
+		k.keep(machine, s)
 	}
 	return s, ok
 }
 
-// keep adds a secret to the cache. r.mu must be held.
-func (r *Keyring) keep(machine string, s *record.Secret) {
-	if len(r.young) >= mostKeys {
-		r.young, r.old = map[string]*record.Secret{}, r.young
+// keep adds a secret to the cache. k.mu must be held.
+func (k *Keyring) keep(machine string, s *record.Secret) {
+	if len(k.young) >= mostKeys {
+		k.young, k.old = map[string]*record.Secret{}, k.young
 	}
-	r.young[machine] = s
+	k.young[machine] = s
 }
 
 // beginRead announces a read of the secret with which a machine is stored. end must be called with
 // the result, or nil. It caches the secret, unless that has been deleted or replaced in the
 // meantime: a machine that was purged and recreated would be written with a key that is gone.
-func (r *Keyring) beginRead(machine string) (end func(*record.Secret)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	all := r.reading[machine]
+func (k *Keyring) beginRead(machine string) (end func(*record.Secret)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	all := k.reading[machine]
 	if all == nil {
 		all = new(reads)
-		r.reading[machine] = all
+		k.reading[machine] = all
 	}
 	all.running++
 	before := all.changes
 	return func(s *record.Secret) {
-		r.mu.Lock()
-		defer r.mu.Unlock()
+		k.mu.Lock()
+		defer k.mu.Unlock()
 		if all.running--; all.running == 0 {
-			delete(r.reading, machine)
+			delete(k.reading, machine)
 		}
 		if s != nil && all.changes == before {
-			delete(r.unstored, machine)
-			r.keep(machine, s)
+			delete(k.unstored, machine)
+			k.keep(machine, s)
 		}
 	}
 }
 
-// outdateReads keeps the running reads of a machine's secret out of the cache. r.mu must be held.
-func (r *Keyring) outdateReads(machine string) {
-	if all := r.reading[machine]; all != nil {
+// outdateReads keeps the running reads of a machine's secret out of the cache. k.mu must be held.
+func (k *Keyring) outdateReads(machine string) {
+	if all := k.reading[machine]; all != nil {
 		all.changes++
 	}
 }
 
 // stored makes a machine's new secret evictable, if the stored head is encrypted with it.
-func (r *Keyring) stored(machine string, head []byte) {
+func (k *Keyring) stored(machine string, head []byte) {
 	id, encrypted := record.SecretOfHead(head)
 	if !encrypted {
 		return
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if s := r.unstored[machine]; s != nil && s.ID() == id {
-		delete(r.unstored, machine)
-		r.keep(machine, s)
-		r.encrypted++
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if s := k.unstored[machine]; s != nil && s.ID() == id {
+		delete(k.unstored, machine)
+		k.keep(machine, s)
+		k.encrypted++
 	}
 }
 
 // encryptions returns the number of new secrets that have been stored, for setPlain.
-func (r *Keyring) encryptions() uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.encrypted
+func (k *Keyring) encryptions() uint64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.encrypted
 }
 
 // setPlain records in the cache that a machine is not encrypted, and returns nil. But if a
@@ -172,56 +172,56 @@ func (r *Keyring) encryptions() uint64 {
 //
 // before is the result of encryptions from before the machine's head was read. If it has changed,
 // such a secret may have been evicted already, so nothing is recorded.
-func (r *Keyring) setPlain(machine string, before uint64) *record.Secret {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s, ok := r.cached(machine)
-	if !ok && r.encrypted == before {
-		r.keep(machine, nil)
+func (k *Keyring) setPlain(machine string, before uint64) *record.Secret {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s, ok := k.cached(machine)
+	if !ok && k.encrypted == before {
+		k.keep(machine, nil)
 	}
 	return s
 }
 
 // forgetPlain undoes setPlain, for a machine that another process has encrypted.
-func (r *Keyring) forgetPlain(machine string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if s, ok := r.cached(machine); ok && s == nil {
-		delete(r.young, machine)
-		delete(r.old, machine)
+func (k *Keyring) forgetPlain(machine string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if s, ok := k.cached(machine); ok && s == nil {
+		delete(k.young, machine)
+		delete(k.old, machine)
 	}
 }
 
-func (r *Keyring) forget(machine string) {
-	r.mu.Lock()
-	delete(r.unstored, machine)
-	delete(r.young, machine)
-	delete(r.old, machine)
-	r.outdateReads(machine)
-	r.mu.Unlock()
+func (k *Keyring) forget(machine string) {
+	k.mu.Lock()
+	delete(k.unstored, machine)
+	delete(k.young, machine)
+	delete(k.old, machine)
+	k.outdateReads(machine)
+	k.mu.Unlock()
 }
 
 // beginPurge sets aside the cached secret of a machine that is about to be purged. Readers can use
 // the secret until endPurge, even after it has been deleted from the key store.
-func (r *Keyring) beginPurge(machine string) {
-	if s, _ := r.known(machine); s != nil {
-		r.mu.Lock()
-		r.purging[machine] = s
-		r.mu.Unlock()
+func (k *Keyring) beginPurge(machine string) {
+	if s, _ := k.known(machine); s != nil {
+		k.mu.Lock()
+		k.purging[machine] = s
+		k.mu.Unlock()
 	}
 }
 
-func (r *Keyring) endPurge(machine string) {
-	r.mu.Lock()
-	delete(r.purging, machine)
-	r.mu.Unlock()
+func (k *Keyring) endPurge(machine string) {
+	k.mu.Lock()
+	delete(k.purging, machine)
+	k.mu.Unlock()
 }
 
 // ofPurging returns the secret that beginPurge has set aside for a machine, or nil.
-func (r *Keyring) ofPurging(machine string) *record.Secret {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.purging[machine]
+func (k *Keyring) ofPurging(machine string) *record.Secret {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.purging[machine]
 }
 
 // NameOf returns the name of a secret in the key store. The name includes the secret's ID, so that
@@ -248,9 +248,9 @@ func noKey(machine string, why error) error {
 
 // get reads a machine's secret from the key store and caches it. Any error matches
 // keystore.ErrNoKey.
-func (r *Keyring) get(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
-	end := r.beginRead(machine)
-	s, _, err := r.find(ctx, machine, id)
+func (k *Keyring) get(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
+	end := k.beginRead(machine)
+	s, _, err := k.find(ctx, machine, id)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("the machine's key is not in the key store: the machine has since been purged, or this is the wrong key store: %w", err)
 	}
@@ -264,9 +264,9 @@ func (r *Keyring) get(ctx context.Context, machine string, id record.SecretID) (
 
 // find reads a machine's secret from the key store, and also returns the name under which it is
 // stored. It tries NameOf first, and then firstNameOf.
-func (r *Keyring) find(ctx context.Context, machine string, id record.SecretID) (s *record.Secret, name string, err error) {
+func (k *Keyring) find(ctx context.Context, machine string, id record.SecretID) (s *record.Secret, name string, err error) {
 	for _, name = range []string{NameOf(machine, id), firstNameOf(machine)} {
-		if s, err = r.read(ctx, name); err == nil && s.ID() != id {
+		if s, err = k.read(ctx, name); err == nil && s.ID() != id {
 			err = errOtherKey
 		}
 		if !errors.Is(err, fs.ErrNotExist) {
@@ -299,10 +299,10 @@ func aboutKey(err error) bool {
 }
 
 // readBytes returns the stored form of the secret with the given name.
-func (r *Keyring) readBytes(ctx context.Context, name string) ([]byte, error) {
+func (k *Keyring) readBytes(ctx context.Context, name string) ([]byte, error) {
 	var b []byte
-	err := r.call(ctx, "Get", func(ctx context.Context) error {
-		found, err := r.store.Get(ctx, name)
+	err := k.call(ctx, "Get", func(ctx context.Context) error {
+		found, err := k.store.Get(ctx, name)
 		if err == nil {
 			b = found
 		}
@@ -315,8 +315,8 @@ func (r *Keyring) readBytes(ctx context.Context, name string) ([]byte, error) {
 }
 
 // read returns the secret with the given name.
-func (r *Keyring) read(ctx context.Context, name string) (*record.Secret, error) {
-	b, err := r.readBytes(ctx, name)
+func (k *Keyring) read(ctx context.Context, name string) (*record.Secret, error) {
+	b, err := k.readBytes(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -331,15 +331,15 @@ func (r *Keyring) read(ctx context.Context, name string) (*record.Secret, error)
 var errUnreadable = errors.New("the key is corrupt")
 
 // has reports whether the key store still has a secret.
-func (r *Keyring) has(ctx context.Context, machine string, id record.SecretID) bool {
-	_, _, err := r.find(ctx, machine, id)
+func (k *Keyring) has(ctx context.Context, machine string, id record.SecretID) bool {
+	_, _, err := k.find(ctx, machine, id)
 	return err == nil
 }
 
 // call runs fn, which calls the given method of the key store, and waits at most storeTime for it.
 // fn runs in its own goroutine, because the key store is application code and may block, panic or
 // call runtime.Goexit.
-func (r *Keyring) call(ctx context.Context, method string, fn func(ctx context.Context) error) error {
+func (k *Keyring) call(ctx context.Context, method string, fn func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, storeTime, fmt.Errorf("the key store's %s did not return within %v", method, storeTime))
 	defer cancel()
 	select {
@@ -353,19 +353,19 @@ func (r *Keyring) call(ctx context.Context, method string, fn func(ctx context.C
 // change is like call, for a Put or Delete of the key with the given name. It fails if an earlier
 // Put or Delete of that name has timed out but is still running, because the earlier call could
 // take effect after this one.
-func (r *Keyring) change(ctx context.Context, method, name string, fn func(ctx context.Context) error) error {
-	r.mu.Lock()
-	running := r.changing[name]
-	r.changing[name] = true
-	r.mu.Unlock()
+func (k *Keyring) change(ctx context.Context, method, name string, fn func(ctx context.Context) error) error {
+	k.mu.Lock()
+	running := k.changing[name]
+	k.changing[name] = true
+	k.mu.Unlock()
 	if running {
 		return errors.New("an earlier key store call for this machine has not returned yet")
 	}
-	return r.call(ctx, method, func(ctx context.Context) error {
+	return k.call(ctx, method, func(ctx context.Context) error {
 		defer func() {
-			r.mu.Lock()
-			delete(r.changing, name)
-			r.mu.Unlock()
+			k.mu.Lock()
+			delete(k.changing, name)
+			k.mu.Unlock()
 		}()
 		return fn(ctx)
 	})
@@ -373,43 +373,43 @@ func (r *Keyring) change(ctx context.Context, method, name string, fn func(ctx c
 
 // make creates a new secret for a machine, stores it in the key store and caches it. The machine
 // either has no secret yet, or is being recreated.
-func (r *Keyring) make(ctx context.Context, machine string) error {
-	b := record.NewSecret(r.owner.Tag)
+func (k *Keyring) make(ctx context.Context, machine string) error {
+	b := record.NewSecret(k.owner.Tag)
 	s, err := record.ParseSecret(b)
 	if err == nil {
 		name := NameOf(machine, s.ID())
-		err = r.change(ctx, "Put", name, func(ctx context.Context) error { return r.store.Put(ctx, name, b) })
+		err = k.change(ctx, "Put", name, func(ctx context.Context) error { return k.store.Put(ctx, name, b) })
 	}
 	if err != nil {
 		return noKey(machine, fmt.Errorf("the key cannot be stored in the key store: %w", err))
 	}
-	r.mu.Lock()
-	r.unstored[machine] = s
-	r.outdateReads(machine)
-	r.mu.Unlock()
+	k.mu.Lock()
+	k.unstored[machine] = s
+	k.outdateReads(machine)
+	k.mu.Unlock()
 	return nil
 }
 
 // delete deletes a secret of a machine. It is not an error if the secret does not exist.
-func (r *Keyring) delete(ctx context.Context, machine string, id record.SecretID) error {
+func (k *Keyring) delete(ctx context.Context, machine string, id record.SecretID) error {
 	name := NameOf(machine, id)
-	if id.Tag() != r.owner.Tag {
+	if id.Tag() != k.owner.Tag {
 		var err error
-		_, name, err = r.find(ctx, machine, id)
+		_, name, err = k.find(ctx, machine, id)
 		switch {
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, errOtherKey): // already deleted
-			r.forget(machine)
+			k.forget(machine)
 			return nil
 		case err == nil, errors.Is(err, errUnreadable): // an unreadable key can still be deleted
-			err = r.owner.Refuses()
+			err = k.owner.Refuses()
 		}
 		if err != nil {
 			return noKey(machine, err)
 		}
 	}
-	if err := r.change(ctx, "Delete", name, func(ctx context.Context) error { return r.store.Delete(ctx, name) }); err != nil {
+	if err := k.change(ctx, "Delete", name, func(ctx context.Context) error { return k.store.Delete(ctx, name) }); err != nil {
 		return noKey(machine, fmt.Errorf("the key cannot be deleted from the key store: %w", err))
 	}
-	r.forget(machine)
+	k.forget(machine)
 	return nil
 }

@@ -196,20 +196,20 @@ type PageSummary struct {
 // SummaryLimit is an upper bound on the size of a page summary, in bytes.
 const SummaryLimit = MaxPageEntries*(termsLen+3) + 64
 
-// Parse decodes a page summary. It reuses c's slices and does not retain b.
-func (c *PageSummary) Parse(b []byte) error {
+// Parse decodes a page summary. It reuses s's slices and does not retain b.
+func (s *PageSummary) Parse(b []byte) error {
 	r := wire.Reader{B: b}
 	shape := r.Byte()
 	if shape != pageShape && shape != pageShapeOld && !r.Bad {
 		return fmt.Errorf("%w: page summary with unknown layout %d", ErrNewer, shape)
 	}
-	*c = PageSummary{MinTime: r.Varint(), MaxTime: r.Varint(), Terms: c.Terms[:0], Actors: c.Actors[:0]}
+	*s = PageSummary{MinTime: r.Varint(), MaxTime: r.Varint(), Terms: s.Terms[:0], Actors: s.Actors[:0]}
 	terms := r.Uvarint()
 	if terms > MaxPageEntries {
 		r.Fail()
 	}
 	for all := r.Take(terms * termsLen); len(all) > 0; all = all[termsLen:] {
-		c.Terms = append(c.Terms, parseTerms(all))
+		s.Terms = append(s.Terms, parseTerms(all))
 	}
 	actors := r.Uvarint()
 	if actors > MaxPageEntries {
@@ -221,7 +221,7 @@ func (c *PageSummary) Parse(b []byte) error {
 		if actor += step; i > 0 && step == 0 || actor > math.MaxUint16 {
 			r.Fail()
 		}
-		c.Actors = append(c.Actors, uint16(actor))
+		s.Actors = append(s.Actors, uint16(actor))
 	}
 	if err := endPage(&r, shape); err != nil {
 		return fmt.Errorf("page summary: %w", err)

@@ -24,20 +24,20 @@ type Stored struct {
 	Err     error       // ErrMissing, or why the head cannot be read or parsed
 }
 
-// Set makes m describe the machine with the given key and head.
-func (m *Stored) Set(key string, raw engine.Head) {
-	m.Key, m.Raw, m.Err = key, raw, raw.Err
-	_, m.ID, _ = record.SplitMachineKey(key)
-	if m.Err == nil {
-		m.Err = m.Head.Parse(raw.Bytes, key)
+// Set makes s describe the machine with the given key and head.
+func (s *Stored) Set(key string, raw engine.Head) {
+	s.Key, s.Raw, s.Err = key, raw, raw.Err
+	_, s.ID, _ = record.SplitMachineKey(key)
+	if s.Err == nil {
+		s.Err = s.Head.Parse(raw.Bytes, key)
 	}
-	if m.Err != nil {
-		m.Head = record.Head{}
+	if s.Err != nil {
+		s.Head = record.Head{}
 	}
 }
 
 // Missing reports whether the machine does not exist.
-func (m *Stored) Missing() bool { return m.Err == ErrMissing }
+func (s *Stored) Missing() bool { return s.Err == ErrMissing }
 
 // Scan returns the heads that [engine.Engine.Scan] finds with the same arguments. An unreadable
 // head has Err set, and does not end the sequence. An error that does end it comes with a nil
