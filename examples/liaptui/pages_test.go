@@ -32,6 +32,8 @@ var notRun = []struct{ command, why string }{
 	{`^savepoint (page \S+|tail \S+ -f)$`, "serves or follows until it is stopped: TestPage and TestLive_Tail of package cli"},
 	{`^(docker run |go build -o cluster |\./cluster )`, "needs PostgreSQL: TestCluster_Kill of examples/cluster"},
 	{`^go run \. ls dice\.db$`, "belongs to the module examples/websocket, whose TestDeploy runs that binary's commands"},
+	{`^(ln -f|mv) server\b|\./server(\.\w+)? `, "needs two releases of the reader's server: TestDeploy of examples/websocket deploys and rolls back its own"},
+	{`^(deploy/install\.sh$|dicectl )`, "needs systemd: make drill runs it"},
 	{`^go tool savepoint-copy `, "needs PostgreSQL: TestCommand of engine/postgres"},
 }
 

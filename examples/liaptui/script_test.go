@@ -222,6 +222,7 @@ var masks = []struct {
 	what *regexp.Regexp
 	by   string
 }{
+	{regexp.MustCompile(`liaptui\.test\b`), "liaptui"}, // the name of the test binary, when a shell runs it
 	{regexp.MustCompile(`-if [0-9a-f]{12}`), "-if CHECKSUM"},
 	{regexp.MustCompile(` \([0-9]+ \w+ ago\)`), ""},
 	{regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(\.\d+)?Z?`), "TIME"},
