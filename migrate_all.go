@@ -105,7 +105,8 @@ type MigrateReport struct {
 	Lost []string
 	// Reinstated is the number of machines that got their state back because a rollback failed or
 	// was canceled. Played lists the IDs of those that were played during the rollback, and so
-	// continue without what it dropped.
+	// continue without what it dropped. A machine that continues without it because its snapshot
+	// from before the rollback is gone has an error in Failed.
 	Reinstated int
 	Played     []string
 }

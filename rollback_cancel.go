@@ -19,9 +19,10 @@ import (
 
 // Until an older version serves, a rollback can be canceled. A machine that loses anything has its
 // state set aside in the same write, as a snapshot whose reason ends with the rollback's label. That
-// is the last snapshot of its version, so pruning and compaction keep it. Canceling reinstates that
-// state and removes the label, unless the machine has been played since. It needs nothing from
-// memory, so it is the same after a failure, on request, and after a restart or a crash.
+// is the last snapshot of its version, so pruning and compaction keep it, and a base that replaces it
+// inherits the label. Canceling reinstates that state and removes the label, unless the machine has
+// been played since. It needs nothing from memory, so it is the same after a failure, on request,
+// and after a restart or a crash.
 
 // setAsideStored sets the machine's stored state aside. The draft has no records yet, and no write
 // is queued.
@@ -106,14 +107,55 @@ func (d *draft) findAside(ctx context.Context, label string) (aside []*record.Sn
 	return aside, false, nil
 }
 
+// missingAside returns the seq of a state from which rollback r has dropped values, and whose
+// snapshot is not in aside. It returns 0 if the records that can still be replayed show none.
+func (d *draft) missingAside(ctx context.Context, r *kindnote.Rollback, aside []*record.Snapshot) (uint64, error) {
+	k, id := d.m.kind, d.m.id
+	if d.h.Deleted || d.h.Version >= r.From || !k.strategy.keepsEvents() {
+		return 0, nil
+	}
+	var before []uint64
+	_, err := d.db.logOf(k, id).Walk(ctx, machinelog.Records(d.h.Base, d.seq).Backward(true), func(e *machinelog.Entry) error {
+		switch env := e.Record; {
+		case e.Err != nil || e.Pos <= r.Pos || reinstates(env):
+			return engine.Stop
+		case env.Reason == reasonMigrated && env.Version < r.From && !endsWrite(env) && e.Seq > 1 && (len(aside) == 0 || e.Seq <= aside[0].Seq):
+			before = append(before, e.Seq-1)
+		}
+		return nil
+	})
+	for _, seq := range before {
+		was, _, _, err1 := d.db.rebuild(ctx, k, id, seq, 0)
+		got, _, _, err2 := d.db.rebuild(ctx, k, id, seq+1, 0)
+		if err1 != nil || err2 != nil {
+			continue
+		}
+		if enc, err := k.encode(k.value(was.st)); err == nil && !k.hasValues(got.st, enc) {
+			return seq, nil
+		}
+	}
+	return 0, err
+}
+
 // reinstate gives the machine back what rollback r has taken, and reports whether play prevents
-// that.
-func (m *migrator) reinstate(ctx context.Context, d *draft, r *kindnote.Rollback) (played bool, err error) {
+// that. If a missing snapshot prevents it, missing is the seq of that snapshot.
+func (m *migrator) reinstate(ctx context.Context, d *draft, r *kindnote.Rollback) (played bool, missing uint64, err error) {
 	d.back = nil
 	aside, played, err := d.findAside(ctx, r.Label())
-	if err != nil || len(aside) == 0 {
-		return !d.h.Deleted && (played || d.h.Version < r.From && d.h.Active() > r.Time), err
+	if len(aside) == 0 {
+		played = !d.h.Deleted && (played || d.h.Version < r.From && d.h.Active() > r.Time)
 	}
+	if err == nil && !played {
+		missing, err = d.missingAside(ctx, r, aside)
+	}
+	if err == nil && len(aside) > 0 {
+		err = m.takeFromAside(d, r, aside)
+	}
+	return played, missing, err
+}
+
+// takeFromAside makes the first snapshot of aside the machine's state, and removes the labels.
+func (m *migrator) takeFromAside(d *draft, r *kindnote.Rollback, aside []*record.Snapshot) error {
 	for _, s := range aside {
 		s.Tags = slices.DeleteFunc(s.Tags, func(tag string) bool { return d.h.Deleted && tag == record.TagRollback })
 		d.relabel(s, strings.TrimSuffix(s.Reason, r.Label()))
@@ -121,11 +163,11 @@ func (m *migrator) reinstate(ctx context.Context, d *draft, r *kindnote.Rollback
 	k, s := m.kind, aside[0]
 	_, st, err := (&upcaster{kind: k, id: d.m.id}).live(s.Seq, s.Version, s.State)
 	if err != nil {
-		return false, err
+		return err
 	}
 	enc, err := k.encode(k.value(st))
 	if err != nil {
-		return false, err
+		return err
 	}
 	if k.upcasts(d.h.Version) {
 		d.keepOlder()
@@ -138,10 +180,10 @@ func (m *migrator) reinstate(ctx context.Context, d *draft, r *kindnote.Rollback
 		resumed.postponed = d.restartClock(&rebuiltState{seq: s.Seq, head: then, st: st})
 	}
 	if err := d.addResumed(&env, resumed); err != nil || k.strategy == EventSourced {
-		return played, err
+		return err
 	}
 	d.snaps.because = ""
-	return played, d.snapshot(record.SnapshotAfterRollback, nil)
+	return d.snapshot(record.SnapshotAfterRollback, nil)
 }
 
 // reinstates reports whether a canceled rollback wrote the record.
@@ -201,11 +243,14 @@ func (m *migrator) reinstateAll(ctx context.Context, r *kindnote.Rollback) error
 			ids = append(ids, h.ID)
 		}
 	}
-	type result struct{ played, reinstated bool }
+	type result struct {
+		played, reinstated bool
+		missing            uint64
+	}
 	err := parallel.Do(ctx, m.workers(), len(ids), func(i int) (res result, err error) {
 		_, err = waitForWrite(ctx, func() *Ack {
 			return m.db.write(ctx, request{m.kind.at(ids[i]), opMigrate, defaultWriteOptions}, func(d *draft) (err error) {
-				res.played, err = m.reinstate(ctx, d, r)
+				res.played, res.missing, err = m.reinstate(ctx, d, r)
 				res.reinstated = d.seq > d.m.seq
 				return err
 			})
@@ -218,6 +263,9 @@ func (m *migrator) reinstateAll(ctx context.Context, r *kindnote.Rollback) error
 			return err
 		case err != nil:
 			m.rep.Failed = append(m.rep.Failed, outward(err))
+		case res.missing > 0:
+			m.rep.Failed = append(m.rep.Failed, fmt.Errorf("savepoint: %s %.60q has not got back the values that the rollback dropped, because their snapshot is gone: to restore them, recover the machine to record %d", m.kind.name, ids[i], res.missing))
+			m.db.log.Warn("a machine has not got back the values that a rollback dropped, because their snapshot is gone", "kind", m.kind.name, "id", ids[i], "seq", res.missing)
 		case res.played:
 			m.rep.Played = append(m.rep.Played, ids[i])
 		case res.reinstated:

@@ -1,14 +1,18 @@
 package rollback_test
 
 import (
+	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -76,6 +80,112 @@ func TestSetAside_SurvivesPruning(t *testing.T) {
 		assert.Equal(t, rich, must(games.Load(ctx, "g")).Value, strategy)
 		_, err := games.Load(ctx, "h")
 		assert.ErrorIs(t, err, sp.ErrNotFound)
+	}
+	t.Run("retention", setAsideSurvivesRetention)
+	t.Run("compaction", setAsideSurvivesCompaction)
+	t.Run("idle game", setAsideOfAnIdleGame)
+	t.Run("deleted snapshot", setAsideIsGone)
+}
+
+type widestPurse struct{ Gold, Extra, Gems int }
+
+var (
+	v3      = sp.V(3, 0, 0)
+	richest = widestPurse{10, 500, 7}
+)
+
+// thirdKind returns the release after lossyKind. Its Down drops Gems.
+func thirdKind(strategy sp.Strategy) sp.Kind[widestPurse] {
+	k := purseKind[widestPurse](v3, lossyKind(strategy).Migrations[1], sp.Migration{From: v2, To: v3,
+		Up:   func(d sp.Doc) (sp.Doc, error) { return d, nil },
+		Down: sp.StructMigration(func(p widestPurse) (widerPurse, error) { return widerPurse{p.Gold, p.Extra}, nil })})
+	k.Strategy = strategy
+	return k
+}
+
+func setAsideSurvivesRetention(t *testing.T) {
+	policies := []sp.RetentionPolicy{{MaxRecords: 1}, {MaxRecords: 2}, {MaxBytes: 1}, {MaxBytes: 100}, {MaxAge: time.Hour}, {ArchiveAfter: time.Hour}}
+	for _, strategy := range []sp.Strategy{sp.Hybrid, sp.EventSourced} {
+		for _, policy := range policies {
+			for _, steps := range [][]sp.MigrateOptions{{back}, {{To: v2}, back}, {takeBack}} {
+				synctest.Test(t, func(t *testing.T) {
+					ctx, k := t.Context(), thirdKind(strategy)
+					k.Phase, k.Final = func(*widestPurse) string { return "over" }, []string{"over"}
+					db := must(sp.Open(filepath.Join(t.TempDir(), "games.db"), &sp.Options{Retention: policy}))
+					defer db.Close()
+					games := must(sp.Register(db, k))
+					must(games.Save(ctx, "g", richest))
+					must(games.Append(ctx, "g", idleMove[widestPurse]{}))
+					time.Sleep(time.Minute)
+					for _, o := range steps {
+						must(games.Migrate(ctx, o))
+					}
+					time.Sleep(4 * time.Hour)
+					assert.Positive(t, db.Stats().Retention.Records, "%+v", policy)
+					rep := must(games.Migrate(ctx, sp.MigrateOptions{}))
+					assert.Empty(t, rep.Failed)
+					got, err := games.Load(ctx, "g")
+					assert.Equal(t, richest, got.Value, "%v, %+v, %d steps: %v", strategy, policy, len(steps), err)
+				})
+			}
+		}
+	}
+}
+
+// The snapshot that is set aside becomes the base of the log.
+func setAsideSurvivesCompaction(t *testing.T) {
+	ctx := t.Context()
+	games, _ := upgraded(t, lossyKind(sp.Hybrid))
+	seq := must(games.Load(ctx, "g")).Seq
+	must(games.Migrate(ctx, back))
+	must(games.Compact(ctx, "g", sp.AtSeq(seq)))
+	assert.Equal(t, 2, must(games.Migrate(ctx, sp.MigrateOptions{})).Reinstated)
+	assert.Equal(t, rich, must(games.Load(ctx, "g")).Value)
+	assert.Empty(t, must(games.Verify(ctx, "g")).Divergences)
+}
+
+// The game has not been migrated yet, so what is set aside contains its last records, which expire.
+func setAsideOfAnIdleGame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, path, second := t.Context(), filepath.Join(t.TempDir(), "games.db"), lossyKind(sp.Hybrid)
+		second.Snapshot = sp.SnapshotPolicy{}
+		old := must(sp.Register(must(sp.Open(path, nil)), second))
+		must(old.Save(ctx, "g", rich))
+		must(old.Append(ctx, "g", idleMove[widerPurse]{}))
+		killed := dbfile.Copied(t, path) // Close stores a snapshot.
+		require.NoError(t, old.DB().Close())
+
+		db := must(sp.Open(killed, &sp.Options{Retention: sp.RetentionPolicy{MaxAge: 48 * time.Hour}}))
+		defer db.Close()
+		games := must(sp.Register(db, thirdKind(sp.Hybrid)))
+		time.Sleep(30 * time.Hour)
+		must(games.Migrate(ctx, back))
+		time.Sleep(60 * time.Hour)
+		assert.EqualValues(t, 3, db.Stats().Retention.Records)
+		assert.Equal(t, 1, must(games.Migrate(ctx, sp.MigrateOptions{})).Reinstated)
+		assert.Equal(t, widestPurse{10, 500, 0}, must(games.Load(ctx, "g")).Value)
+	})
+}
+
+func setAsideIsGone(t *testing.T) {
+	for _, steps := range [][]sp.MigrateOptions{{back}, {{To: v2}, back}} {
+		var log strings.Builder
+		ctx, db := t.Context(), must(sp.Open(sp.Memory, &sp.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}))
+		games := must(sp.Register(db, thirdKind(sp.Hybrid)))
+		seq := must(games.Save(ctx, "g", richest)).Seq
+		must(games.Save(ctx, "loses nothing", widestPurse{Gold: 1}))
+		for _, o := range steps {
+			must(games.Migrate(ctx, o))
+		}
+		require.True(t, must(games.DeleteSnapshot(ctx, "g", seq)))
+		rep, _ := games.Migrate(ctx, sp.MigrateOptions{})
+		must(games.Recover(ctx, "g", sp.RecoverOptions{To: sp.AtSeq(seq), TakeBack: true})) // The error advises this.
+		assert.Equal(t, richest, must(games.Load(ctx, "g")).Value)
+		require.NoError(t, db.Close())
+		assert.Zero(t, rep.Reinstated)
+		require.Len(t, rep.Failed, 1)
+		assert.ErrorContains(t, rep.Failed[0], `"g" has not got back`)
+		assert.Contains(t, log.String(), "has not got back")
 	}
 }
 
