@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/keep"
 )
@@ -46,7 +47,8 @@ func untypedKeep(name string, version savepoint.Version) registrar {
 
 // keptVersion reports whether a stored kind belongs to package keep, and returns the highest
 // version among its games. It ignores deleted games unless there are no others. After a release has
-// been rolled back, deleted games may have a version that the server no longer accepts.
+// been rolled back, deleted games may have a version that the server no longer accepts, so they
+// count as games of the older release.
 func keptVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (latest savepoint.Version, ok bool) {
 	note, _, err := kindnote.Read(ctx, bridge.Of(db).Engine(), k.Name)
 	shape := kindnote.ShapeOf(reflect.TypeFor[keep.Document]())
@@ -57,17 +59,30 @@ func keptVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (
 	if err != nil {
 		return latest, false
 	}
+	releases, err := kindnote.ReadReleases(ctx, notes.Store{Engine: bridge.Of(db).Engine(), Log: bridge.Of(db).Logger()}, k.Name)
+	if err != nil {
+		return latest, false
+	}
+	accepted := func(version uint64) uint64 {
+		if r := releases.Rollback; r != nil {
+			return min(version, r.To)
+		}
+		if r, n := releases.Handed, len(releases.Upgrades); r != nil && n > 0 && version <= r.From {
+			return min(version, releases.Upgrades[n-1].Version) // the one that started last
+		}
+		return version
+	}
 	var live, all uint64
 	for _, c := range counts {
 		if c.Kind != note.Number || c.Machines == 0 {
 			continue
 		}
-		all = max(all, c.Schema)
+		all = max(all, accepted(c.Schema))
 		if !c.Deleted {
 			live = max(live, c.Schema)
 		}
 	}
-	latest = savepoint.V(record.SplitVersion(cmp.Or(live, all, note.Version)))
+	latest = savepoint.V(record.SplitVersion(cmp.Or(live, all, accepted(note.Version))))
 	// An import without the types records only the first version that it meets.
 	for _, version := range []uint64{jsonl.PackVersion(latest), note.Version} {
 		if i := slices.IndexFunc(note.Shapes, func(s kindnote.Shape) bool {

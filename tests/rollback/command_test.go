@@ -1,13 +1,16 @@
 package rollback_test
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/keep"
 )
 
 func TestCommand_AcceptLossAndCancel(t *testing.T) {
@@ -28,5 +31,46 @@ func TestCommand_AcceptLossAndCancel(t *testing.T) {
 		run(true, "2 migrated", "-to", "1.0.0", "-accept-loss")
 		run(true, "0 migrated", "-to", "1.0.0") // Opening the file has not canceled the rollback.
 		run(true, "2 machines got back")
+	}
+	t.Run("only deleted games", commandAfterOnlyDeletedGames)
+}
+
+// The rollback deletes the only game, which keeps the newer version.
+func commandAfterOnlyDeletedGames(t *testing.T) {
+	for _, olderStarted := range []bool{false, true} {
+		ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+		startOlder := func() {
+			db := must(sp.Open(path, nil))
+			defer db.Close()
+			_, err := keep.Register(db, keep.Kind[table]{Name: "table"})
+			require.NoError(t, err)
+		}
+		revive := func(id string) (int, string) {
+			var out strings.Builder
+			code := cli.Run(ctx, []string{"recover", path, id, "-to", "1", "-take-back", "-yes"}, nil, &out, &out)
+			return code, out.String()
+		}
+		db := must(sp.Open(path, nil))
+		tables := must(keep.Register(db, keep.Kind[table]{Name: "table"}))
+		must(tables.Save(ctx, "old", &table{&player{score: 1}}))
+		must(tables.Machines().Delete(ctx, "old"))
+		require.NoError(t, db.Close())
+
+		db = must(sp.Open(path, nil))
+		tables = registerTables(db)
+		must(tables.Save(ctx, "new", &table{&player{score: 2}}))
+		must(tables.Machines().Migrate(ctx, takeBack))
+		require.NoError(t, db.Close())
+		if olderStarted {
+			startOlder()
+		}
+
+		code, out := revive("new")
+		assert.NotZero(t, code, out)
+		assert.Contains(t, out, "not saved by version 1.0.0")
+		startOlder()
+		code, out = revive("old")
+		assert.Zero(t, code, out)
+		startOlder()
 	}
 }
