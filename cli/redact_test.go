@@ -32,6 +32,14 @@ func TestRedact_Advice(t *testing.T) {
 	}
 	code, _, errs := withPurses(t, "", "redact", path, "a", "2", "-clear", "State.Rolls.0", "-yes")
 	assert.Zero(t, code, errs)
+
+	unlogged := purses
+	unlogged.Strategy = savepoint.SnapshotOnly
+	within(t, path, unlogged, func(s *savepoint.Store[purse]) { must(s.Append(ctx, "b", paid{Coins: 1})) })
+	code, _, errs = withPurses(t, "", "redact", path, "b", "1", "-actor", "-yes")
+	assert.NotZero(t, code)
+	assert.Contains(t, errs, "SnapshotOnly")
+	assert.NotContains(t, errs, "compact -undo")
 }
 
 func TestRedact_ActorClearsAllMetadata(t *testing.T) {
