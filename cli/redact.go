@@ -93,7 +93,7 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 			if _, base, err := headOf(ctx, d.DB, head.Kind, head.ID); err != nil {
 				return "", err
 			} else if seq <= base && neverLogged(ctx, d, head, base) {
-				return "", fmt.Errorf("%w: %s/%s has no records up to %d, because the SnapshotOnly strategy keeps none: instead, save a state without the data to be erased, and delete the snapshots before it", savepoint.ErrUnsupported, head.Kind, head.ID, base)
+				return "", fmt.Errorf("%w: %s/%s has no records up to %d, because it was forked or imported there, or the SnapshotOnly strategy kept none: instead, save a state without the data to be erased, and delete the snapshots before it", savepoint.ErrUnsupported, head.Kind, head.ID, base)
 			} else if seq <= base {
 				return "", fmt.Errorf("%w: the records of %s/%s up to %d are no longer in the database: %s", savepoint.ErrCompacted, head.Kind, head.ID, base, archivedHelp)
 			}
@@ -103,11 +103,11 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 	return what, nil
 }
 
-// neverLogged reports whether a machine's log starts at base because of the SnapshotOnly strategy,
-// and not because of a compaction.
+// neverLogged reports whether a machine's log starts at base because of a fork, an import or the
+// SnapshotOnly strategy, and not because of a compaction.
 func neverLogged(ctx context.Context, d *database, head savepoint.Head, base uint64) bool {
 	eng := bridge.Of(d.DB).Engine()
 	note, _, _ := kindnote.Read(ctx, eng, head.Kind) // Only the advice depends on these reads.
 	s, _ := machinelog.Log{Source: eng, Key: record.MachineKey(cmp.Or(note.StoredAs, head.Kind), head.ID)}.Snapshot(ctx, base)
-	return s != nil && s.Removed == record.Unmarked && s.Reason != record.SnapshotCompacted
+	return s != nil && s.Removed == record.Unmarked && !strings.HasPrefix(s.Reason, record.SnapshotCompacted) // A rollback adds its label.
 }

@@ -40,6 +40,10 @@ func TestRedact_Advice(t *testing.T) {
 	assert.NotZero(t, code)
 	assert.Contains(t, errs, "SnapshotOnly")
 	assert.NotContains(t, errs, "compact -undo")
+
+	within(t, path, purses, func(s *savepoint.Store[purse]) { must(s.Fork(ctx, "a", savepoint.Latest(), "copy")) })
+	_, _, errs = withPurses(t, "", "redact", path, "copy", "1", "-actor", "-yes")
+	assert.Contains(t, errs, "forked")
 }
 
 func TestRedact_ActorClearsAllMetadata(t *testing.T) {
