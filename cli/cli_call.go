@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
+	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
 // A call is one invocation of a command.
@@ -34,6 +35,8 @@ type call struct {
 	config   string
 	keys     string
 	keyStore string
+
+	repairer repair.Repairer // makes the repair, once it is confirmed
 
 	serverRepairs bool // a running server makes the repair, with its own version of the kind
 	noKeys        bool // ignore the encryption keys in all settings, because their file does not exist yet

@@ -46,7 +46,7 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 			c.serverRepairs = true
 		} else if _, err := c.machines(ctx, d.DB, head.Kind); err != nil {
 			return err
-		} else if q.Op != repair.Purge && q.Op != repair.Redact {
+		} else if q.Op == repair.Set || q.Op == repair.Fork { // A recovery may store nothing, so it warns by itself.
 			c.warnOfUpgrade(head)
 		}
 		if what, err = look(d, head); err == nil && what != "" {
@@ -64,13 +64,15 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 		return err
 	}
 	if server != nil {
+		c.repairer = server
 		return done(server.Repair(ctx, *q))
 	}
 	return c.write(func(db *savepoint.DB) error {
 		if _, err := c.machines(ctx, db, q.Kind); err != nil {
 			return err
 		}
-		return done(bridge.Of(db).Repair(ctx, *q))
+		c.repairer = bridge.Of(db)
+		return done(c.repairer.Repair(ctx, *q))
 	})
 }
 
@@ -94,18 +96,28 @@ func (c *call) undoCommand(command, kind string, seq uint64, args ...string) []s
 	return append(args, "-because", fmt.Sprintf("undo record %d", seq))
 }
 
-// undoByRecovery is like undoCommand, for a recovery that works only before the next move.
-func (c *call) undoByRecovery(kind string, seq uint64) []string {
+// undoByRecovery is like undoCommand, for a recovery that works only before the next move. It
+// returns nil if the earlier state is out of reach, such as a deletion or a pruned snapshot.
+func (c *call) undoByRecovery(ctx context.Context, kind, id string, seq uint64) []string {
+	q := repair.Request{Op: repair.Recover, Kind: kind, ID: id, DryRun: true, Point: repair.Point{BySeq: true, Seq: seq - 1}}
+	if _, err := c.repairer.Repair(ctx, q); err != nil {
+		return nil
+	}
 	return c.undoCommand("recover", kind, seq, "-to", strconv.FormatUint(seq-1, 10), "-if-seq", strconv.FormatUint(seq, 10))
 }
 
-// printUndo reports the repair in record seq, with the result of undoCommand.
+// printUndo reports the repair in record seq, with the result of undoCommand, or nil.
 func (c *call) printUndo(kind, id string, seq uint64, args []string) {
+	fmt.Fprintf(c.out, "%s/%s was changed in record %d.", term.Printable(kind), term.Printable(id), seq)
+	if args == nil {
+		fmt.Fprintln(c.out)
+		return
+	}
 	how := "To undo it:"
 	if args[0] == "recover" {
 		how = "To undo it before the next move:"
 	}
-	fmt.Fprintf(c.out, "%s/%s was changed in record %d. %s\n  %s", term.Printable(kind), term.Printable(id), seq, how, c.name)
+	fmt.Fprintf(c.out, " %s\n  %s", how, c.name)
 	for _, arg := range args {
 		fmt.Fprint(c.out, " ", shellWord(arg))
 	}

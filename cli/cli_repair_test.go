@@ -262,12 +262,31 @@ func TestRepair_RunningServer(t *testing.T) {
 	repaired(t, "recover", path, "g", "-to", "2", "-if-seq", "3", "-yes")
 	assert.Equal(t, 1, load().Value.Ticks)
 
+	t.Run("no way back", func(t *testing.T) {
+		ctx, pruned := t.Context(), derbies
+		pruned.Name, pruned.Strategy, pruned.Snapshot.Keep = "pruned", savepoint.SnapshotOnly, 1
+		unlogged := must(savepoint.Register(s.DB(), pruned))
+		must(unlogged.Append(ctx, "p", derbyTick{}))
+		must(unlogged.Snapshot(ctx, "p", savepoint.Tag("start")))
+		must(unlogged.Append(ctx, "p", derbyTick{}))
+		must(s.Append(ctx, "deleted", derbyTick{}))
+		must(s.Delete(ctx, "deleted"))
+		for _, args := range [][]string{{"recover", path, "deleted", "-to", "1"}, {"recover", path, "p", "-to", "1"}, {"set", path, "p", "Stage=over"}} {
+			text := repaired(t, append(args, "-yes")...)
+			assert.Contains(t, text, "was changed in record")
+			assert.NotContains(t, text, "To undo it")
+		}
+	})
+
 	t.Run("another release", func(t *testing.T) {
 		same := func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
 		older, newer := savepoint.V(1, 0, 0), derbies
 		newer.Version = savepoint.V(2, 0, 0)
 		newer.Migrations = []savepoint.Migration{{From: older, To: newer.Version, Up: same, Down: same}}
 		require.NoError(t, s.DB().Close())
+		_, text := runWith(t, []cli.Option{cli.Kind(newer)}, "recover", path, "g", "-yes")
+		assert.Contains(t, text, "healthy")
+		assert.NotContains(t, text, "stores the result")
 		code, text := runWith(t, []cli.Option{cli.Kind(newer)}, "recover", path, "g", "-to", "1", "-yes")
 		require.Zero(t, code, text)
 		assert.Contains(t, text, "stores the result as version 2.0.0")

@@ -88,6 +88,9 @@ func (f *recoverFlags) one(ctx context.Context, c *call) error {
 		} else if !c.yes {
 			q.IfSeq = rep.Head // the head that the user is shown
 		}
+		if d.live == nil && rep.Status != report.Healthy {
+			c.warnOfUpgrade(head)
+		}
 		if rep.Status == report.Healthy || f.dryRun && c.json {
 			return "", printRecover(c, rep)
 		}
@@ -122,7 +125,7 @@ func (f *recoverFlags) one(ctx context.Context, c *call) error {
 		err = printRecover(c, rep)
 		// After corruption or a failing record, the earlier state cannot be rebuilt.
 		if !c.json && f.to.text != "" && rep.Restored > 0 && rep.LostFrom == 0 && rep.TakenBack == 0 && len(rep.Tried) == 0 {
-			c.printUndo(rep.Kind, rep.ID, rep.Restored, c.undoByRecovery(rep.Kind, rep.Restored))
+			c.printUndo(rep.Kind, rep.ID, rep.Restored, c.undoByRecovery(ctx, rep.Kind, rep.ID, rep.Restored))
 		}
 		return err
 	})

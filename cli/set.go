@@ -86,7 +86,7 @@ func (s *setter) run(ctx context.Context, c *call) error {
 			return fmt.Errorf("%w; nothing was changed, so run the command again to see the current value", err)
 		}
 		if err == nil {
-			s.print(c, &r)
+			s.print(ctx, c, &r)
 		}
 		return err
 	})
@@ -146,7 +146,7 @@ func (s *setter) look(ctx context.Context, c *call, d *database) (string, error)
 	if !c.json {
 		c.out.WriteString(term.PrintableLines(what))
 	}
-	s.print(c, &r)
+	s.print(ctx, c, &r)
 	return "", nil
 }
 
@@ -169,7 +169,7 @@ func (s *setter) checkBuiltIn(ctx context.Context, c *call, d *database) error {
 	return nil
 }
 
-func (s *setter) print(c *call, r *repair.Result) {
+func (s *setter) print(ctx context.Context, c *call, r *repair.Result) {
 	switch {
 	case c.json:
 		var changes []map[string]any
@@ -184,20 +184,23 @@ func (s *setter) print(c *call, r *repair.Result) {
 		}
 		out := map[string]any{"kind": s.Kind, "id": s.ID, "changes": changes}
 		if r.Seq > 0 {
-			out["seq"], out["undo"] = r.Seq, s.undo(c, r)
+			out["seq"] = r.Seq
+			if undo := s.undo(ctx, c, r); undo != nil {
+				out["undo"] = undo
+			}
 		}
 		c.printJSON(out)
 	case r.Seq == 0:
 		fmt.Fprintln(c.out, "Nothing was changed.")
 	default:
-		c.printUndo(s.Kind, s.ID, r.Seq, s.undo(c, r))
+		c.printUndo(s.Kind, s.ID, r.Seq, s.undo(ctx, c, r))
 	}
 }
 
-// undo returns the arguments of the command that reverses r.
-func (s *setter) undo(c *call, r *repair.Result) []string {
+// undo returns the arguments of the command that reverses r, or nil if there is none.
+func (s *setter) undo(ctx context.Context, c *call, r *repair.Result) []string {
 	if r.OneWay {
-		return c.undoByRecovery(s.Kind, r.Seq)
+		return c.undoByRecovery(ctx, s.Kind, s.ID, r.Seq)
 	}
 	var args []string
 	force := s.Force
