@@ -85,7 +85,7 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 	c.client, c.flush, c.stop = continuous.NewClient(c.opt.Target).OnFailure(c.failed), make(chan struct{}, 1), func() {}
 	c.client.OnLost, c.checkNow = c.failed, make(chan struct{}, 1)
 	c.writer.backup, c.writer.joins = c, newJoiner(&c.writer)
-	unexported.Set[continuous.RequestCopy](c, c.requestCopy)
+	unexported.Set[continuous.RequestCopy](&c.requestSlot, c.requestCopy)
 	return c
 }
 
