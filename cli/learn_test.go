@@ -61,5 +61,5 @@ func TestLearn(t *testing.T) {
 
 	require.NoError(t, os.WriteFile(rules, fmt.Appendf(nil, `{"kind": %q, "rules": [{"rule": %q}]}`, scores.Name, "`Points` is at least 0"), 0o600))
 	wantText(0, "That state violates the rule that `Points` is at least 0", "recover", path, "p0", "-to", "3", "-rules", rules, "-dry-run")
-	wantText(0, "record 2.\nNothing", "recover", path, "p0", "-to", "2", "-rules", rules, "-dry-run")
+	wantText(0, "takes back record 3.\nNothing", "recover", path, "p0", "-to", "2", "-rules", rules, "-dry-run")
 }
