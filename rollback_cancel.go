@@ -37,18 +37,10 @@ func (d *draft) setAsideStored(ctx context.Context, label string) error {
 		return d.setAsideLive(label)
 	}
 	t, err := d.db.storedState(ctx, d.m.kind, d.m.id, d.seq)
-	if err != nil {
-		return err
+	if err == nil {
+		d.stateSnapshot(d.h.Version, encodedStateTail(t), record.SnapshotBeforeRollback+label, nil)
 	}
-	if enc := encodedStateTail(t); !record.IsStateTail(enc) {
-		d.stateSnapshot(d.h.Version, enc, record.SnapshotBeforeRollback+label, nil)
-		return nil
-	}
-	// That snapshot would contain records, and keep them after they have expired.
-	if err := d.migrate(); err != nil {
-		return err
-	}
-	return d.setAsideLive(label)
+	return err
 }
 
 // setAsideLive sets aside the state after the draft's latest record.

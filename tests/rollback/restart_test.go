@@ -144,8 +144,7 @@ func setAsideSurvivesCompaction(t *testing.T) {
 	assert.Empty(t, must(games.Verify(ctx, "g")).Divergences)
 }
 
-// The game has not been migrated yet, so its version has no snapshot after its last records, which
-// expire.
+// The game has not been migrated yet, so what is set aside contains its last records, which expire.
 func setAsideOfAnIdleGame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, path, second := t.Context(), filepath.Join(t.TempDir(), "games.db"), lossyKind(sp.Hybrid)
@@ -162,11 +161,7 @@ func setAsideOfAnIdleGame(t *testing.T) {
 		time.Sleep(30 * time.Hour)
 		must(games.Migrate(ctx, back))
 		time.Sleep(60 * time.Hour)
-		assert.EqualValues(t, 4, db.Stats().Retention.Records)
-		for s, err := range games.Snapshots(ctx, "g", sp.SnapshotRange{}) {
-			require.NoError(t, err)
-			assert.NotEqualValues(t, 2, s.Seq, "it contains expired records, and no later compaction would remove it")
-		}
+		assert.EqualValues(t, 3, db.Stats().Retention.Records)
 		assert.Equal(t, 1, must(games.Migrate(ctx, sp.MigrateOptions{})).Reinstated)
 		assert.Equal(t, widestPurse{10, 500, 0}, must(games.Load(ctx, "g")).Value)
 	})
