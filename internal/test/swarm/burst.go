@@ -152,6 +152,9 @@ func (b *burst) check(calls []*call) {
 		if b.purges[n] {
 			low = m.Base
 		}
+		if b.redacts && w.archives() && b.mayCompact(n) > m.Base { // A Redact brings back what was compacted before it.
+			low = 0
+		}
 		if !w.snapshotOnly(n) {
 			w.readBase(n, low, high)
 		}
