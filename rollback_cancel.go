@@ -291,8 +291,14 @@ type suspendedRollback struct {
 // noteRelease records that the kind's version starts. If that version was rolled back and no older
 // one has served since, it cancels the rollback, unless other servers or an operator may need it.
 func (db *DB) noteRelease(k *kind) {
-	if k.isNew || k.untyped() || len(k.migrations.starts) == 0 && !k.rolledBack || db.writable() != nil {
+	if k.untyped() || db.writable() != nil {
 		return
+	}
+	if k.isNew || len(k.migrations.starts) == 0 && !k.rolledBack {
+		// No other version has written a machine, but one may have been rolled back before it did.
+		if releases, err := kindnote.ReadReleases(db.background, db.notes, k.stored); err == nil && releases.Rollback == nil {
+			return
+		}
 	}
 	r, err := kindnote.NoteStart(db.background, db.eng, db.notes, k.stored, k.keyOf(""), k.number, kindnote.Upgrade{Version: k.packed, Time: micros(db.opt.Now())}, db.kinds.resumed)
 	if err != nil {

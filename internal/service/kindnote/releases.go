@@ -136,7 +136,8 @@ func CloseRollback(ctx context.Context, s notes.Store, kind string, c Closed) er
 	})
 }
 
-// BeginRollback sets r.Pos and stores r. If a rollback has already begun, it returns that one.
+// BeginRollback sets r.Pos and stores r. If a rollback has already begun, it returns that one,
+// unless it is from a newer version: the caller, which could not cancel it, has then taken over.
 func BeginRollback(ctx context.Context, eng engine.Engine, s notes.Store, kind, prefix string, r Rollback) (begun *Rollback, err error) {
 	for h, err := range heads.Scan(ctx, eng, prefix, "", 0) {
 		if err != nil {
@@ -145,7 +146,7 @@ func BeginRollback(ctx context.Context, eng engine.Engine, s notes.Store, kind, 
 		r.Pos, r.Time = max(r.Pos, h.Raw.Pos), max(r.Time, h.Head.Active()) // The clock may have gone back.
 	}
 	err = releasesNote.Of(kind).Update(ctx, s, func(all *Releases) error {
-		if all.Rollback == nil {
+		if all.Rollback == nil || all.Rollback.From > r.From {
 			all.Rollback = &r
 		}
 		begun = all.Rollback

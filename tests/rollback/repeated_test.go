@@ -1,0 +1,69 @@
+package rollback_test
+
+import (
+	"log/slog"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+)
+
+// losslessThird returns the release after lossyKind. Its own migration loses nothing.
+func losslessThird(strategy sp.Strategy) sp.Kind[widerPurse] {
+	k, same := lossyKind(strategy), func(d sp.Doc) (sp.Doc, error) { return d, nil }
+	k.Version = sp.V(3, 0, 0)
+	k.Migrations = append(k.Migrations, sp.Migration{From: v2, To: k.Version, Up: same, Down: same})
+	return k
+}
+
+// requireCancelable checks that a game gets back what a rollback to version 1 has dropped.
+func requireCancelable(t *testing.T, games *sp.Store[widerPurse]) {
+	t.Helper()
+	ctx := t.Context()
+	must(games.Save(ctx, "g", rich))
+	must(games.Save(ctx, "poor", widerPurse{Gold: 1}))
+	must(games.Migrate(ctx, back))
+	require.Zero(t, must(games.Load(ctx, "g")).Value.Extra)
+	rep := must(games.Migrate(ctx, sp.MigrateOptions{}))
+	assert.Equal(t, rich, must(games.Load(ctx, "g")).Value)
+	assert.Equal(t, 1, rep.Reinstated)
+	assert.Empty(t, rep.Played)
+}
+
+// Until its first game is stored, a kind is new to every release that registers it.
+func TestRepeated_AfterRollbackWithoutGames(t *testing.T) {
+	for name, next := range map[string]func(sp.Strategy) sp.Kind[widerPurse]{"older": lossyKind, "same": losslessThird} {
+		t.Run(name, func(t *testing.T) {
+			for _, strategy := range dbtest.Strategies {
+				path := filepath.Join(t.TempDir(), "games.db")
+				third := open(t, path, losslessThird(strategy))
+				must(third.Migrate(t.Context(), sp.MigrateOptions{To: v2}))
+				require.NoError(t, third.DB().Close())
+				requireCancelable(t, open(t, path, next(strategy)))
+			}
+		})
+	}
+}
+
+// The older release does not start after the first rollback, because it has never stopped.
+func TestRepeated_OlderServerKeptRunning(t *testing.T) {
+	for _, strategy := range dbtest.Strategies {
+		store := memory.New()
+		serve := func(k sp.Kind[widerPurse]) *sp.Store[widerPurse] {
+			db := must(sp.Open("shared", &sp.Options{Engine: store.Share(), Shared: true, Logger: slog.New(slog.DiscardHandler)}))
+			t.Cleanup(func() { assert.NoError(t, db.Close()) })
+			return must(sp.Register(db, k))
+		}
+		second := serve(lossyKind(strategy))
+		must(second.Save(t.Context(), "g", widerPurse{Gold: 1}))
+		third := serve(losslessThird(strategy))
+		must(third.Migrate(t.Context(), sp.MigrateOptions{To: v2}))
+		require.NoError(t, third.DB().Close())
+		requireCancelable(t, second)
+	}
+}
