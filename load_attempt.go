@@ -178,7 +178,8 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 	a.snap = *e.Snapshot
 	a.out.enc, a.snap.State = append([]byte(nil), a.snap.State...), nil
 	a.out.seq, a.out.head = e.Seq, headOf(&a.snap)
-	a.out.migrated = a.snap.Reason == reasonMigrated || a.snap.Reason == record.SnapshotBeforeMigration
+	reason := a.snap.OwnReason()
+	a.out.migrated = reason == reasonMigrated || reason == record.SnapshotBeforeMigration
 	a.replay.chainFrom(e.Seq, a.snap.Digest)
 	for _, key := range a.snap.Keys {
 		a.out.keys = appendKey(a.out.keys, knownKey{Key: key})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -152,7 +151,7 @@ func (r *redactedReplay) next(e *redactedRecord) error {
 func (r *redactedReplay) keepOrDrop(s *record.Snapshot, needed bool) {
 	k, h := r.kind, r.head
 	delete(r.snaps, s.Seq)
-	label := setAsideLabel(s.Reason)
+	label := s.RollbackLabel()
 	if next := r.at(s.Seq + 1); !needed && (label != "" || next != nil && next.was.Version > s.Version && s.Version == r.at(s.Seq).was.Version) {
 		state, err := r.storedAt(s.Seq)
 		if s.Version == k.packed && k.patched == nil && !record.IsStateTail(s.State) {
@@ -166,7 +165,7 @@ func (r *redactedReplay) keepOrDrop(s *record.Snapshot, needed bool) {
 		return
 	}
 	own := []string{reasonMigrated, record.SnapshotBeforeMigration, record.SnapshotBeforeRollback, record.TagNondeterministic}
-	if !slices.Contains(own, strings.TrimSuffix(s.Reason, label)) {
+	if !slices.Contains(own, s.OwnReason()) {
 		s.Reason = reasonRedacted + label
 	}
 	s.Tags = slices.DeleteFunc(s.Tags, func(tag string) bool {
@@ -174,15 +173,6 @@ func (r *redactedReplay) keepOrDrop(s *record.Snapshot, needed bool) {
 	})
 	s.Digest, s.Bytes, s.Outcome.Before = h.Digest, h.Bytes, record.StateSum{}
 	r.snaps[s.Seq], r.amended[s.Seq] = s, true
-}
-
-// setAsideLabel returns the end of a snapshot's reason that names a rollback, or "".
-func setAsideLabel(reason string) string {
-	start, _, _ := strings.Cut(record.SnapshotSetAside, "%")
-	if i := strings.LastIndex(reason, start); i >= 0 {
-		return reason[i:]
-	}
-	return ""
 }
 
 // followSource redacts the state in e, if the library has made it from an earlier one.

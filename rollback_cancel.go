@@ -19,10 +19,10 @@ import (
 
 // Until an older version serves, a rollback can be canceled. A machine that loses anything has its
 // state set aside in the same write, as a snapshot whose reason ends with the rollback's label. That
-// is the last snapshot of its version, so pruning and compaction keep it, and a base that replaces it
-// inherits the label. Canceling reinstates that state and removes the label, unless the machine has
-// been played since. It needs nothing from memory, so it is the same after a failure, on request,
-// and after a restart or a crash.
+// is the last snapshot of its version, so pruning and compaction keep it. A base that replaces it
+// inherits the label, and Rebuild recomputes it. Canceling reinstates that state and removes the
+// label, unless the machine has been played since. It needs nothing from memory, so it is the same
+// after a failure, on request, and after a restart or a crash.
 
 // setAsideStored sets the machine's stored state aside. The draft has no records yet, and no write
 // is queued.
@@ -68,6 +68,25 @@ func (d *draft) relabel(s *record.Snapshot, reason string) {
 	s.Reason, d.snaps.outcome = reason, &s.Outcome
 	d.addSnapshot(s)
 	d.snaps.outcome = nil
+}
+
+// cancelableLabel returns the label of the kind's rollback that can still be canceled, or "".
+func (db *DB) cancelableLabel(ctx context.Context, k *kind) (string, error) {
+	releases, err := kindnote.ReadReleases(ctx, db.notes, k.stored)
+	if err != nil || releases.Rollback == nil {
+		return "", err
+	}
+	return releases.Rollback.Label(), nil
+}
+
+// isSetAside reports whether canceling the kind's rollback needs the machine's snapshot at seq.
+func (db *DB) isSetAside(ctx context.Context, k *kind, id string, seq uint64) bool {
+	s, err := db.logOf(k, id).Snapshot(ctx, seq)
+	if err != nil || s == nil || s.RollbackLabel() == "" {
+		return false
+	}
+	label, err := db.cancelableLabel(ctx, k)
+	return err != nil || label == s.RollbackLabel()
 }
 
 // findAside returns the labeled snapshots that can be reinstated, oldest first. There are several if
@@ -202,7 +221,7 @@ func (d *draft) reinstatedSince(ctx context.Context, seq uint64) (bool, error) {
 	}
 	found := false
 	_, err := d.db.logOf(d.m.kind, d.m.id).Walk(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
-		found = found || e.Err == nil && e.Seq > seq && e.Snapshot.Reason == record.SnapshotAfterRollback
+		found = found || e.Err == nil && e.Seq > seq && e.Snapshot.OwnReason() == record.SnapshotAfterRollback
 		return nil
 	})
 	return found, err

@@ -109,5 +109,5 @@ func neverLogged(ctx context.Context, d *database, head savepoint.Head, base uin
 	eng := bridge.Of(d.DB).Engine()
 	note, _, _ := kindnote.Read(ctx, eng, head.Kind) // Only the advice depends on these reads.
 	s, _ := machinelog.Log{Source: eng, Key: record.MachineKey(cmp.Or(note.StoredAs, head.Kind), head.ID)}.Snapshot(ctx, base)
-	return s != nil && s.Removed == record.Unmarked && !strings.HasPrefix(s.Reason, record.SnapshotCompacted) // A rollback adds its label.
+	return s != nil && s.Removed == record.Unmarked && s.OwnReason() != record.SnapshotCompacted
 }

@@ -83,6 +83,7 @@ func TestSetAside_SurvivesPruning(t *testing.T) {
 	}
 	t.Run("retention", setAsideSurvivesRetention)
 	t.Run("compaction", setAsideSurvivesCompaction)
+	t.Run("rebuild", setAsideSurvivesRebuild)
 	t.Run("idle game", setAsideOfAnIdleGame)
 	t.Run("deleted snapshot", setAsideIsGone)
 }
@@ -144,6 +145,20 @@ func setAsideSurvivesCompaction(t *testing.T) {
 	assert.Empty(t, must(games.Verify(ctx, "g")).Divergences)
 }
 
+// The compaction removes the records from which canceling could tell that something is missing.
+func setAsideSurvivesRebuild(t *testing.T) {
+	for _, strategy := range []sp.Strategy{sp.Hybrid, sp.EventSourced} {
+		ctx := t.Context()
+		games, _ := upgraded(t, lossyKind(strategy))
+		must(games.Migrate(ctx, back))
+		assert.Zero(t, must(games.Rebuild(ctx, "h", sp.RebuildOptions{})).Rebuilt)
+		must(games.Compact(ctx, "h", sp.Latest()))
+		assert.Equal(t, 2, must(games.Migrate(ctx, sp.MigrateOptions{})).Reinstated)
+		assert.Equal(t, rich, must(games.Load(ctx, "h")).Value)
+		assert.Empty(t, must(games.Verify(ctx, "h")).Divergences)
+	}
+}
+
 // The game has not been migrated yet, so what is set aside contains its last records, which expire.
 func setAsideOfAnIdleGame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -186,6 +201,7 @@ func setAsideIsGone(t *testing.T) {
 		require.Len(t, rep.Failed, 1)
 		assert.ErrorContains(t, rep.Failed[0], `"g" has not got back`)
 		assert.Contains(t, log.String(), "has not got back")
+		assert.Contains(t, log.String(), "canceling the rollback cannot restore")
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/liap-tui/savepoint/internal/storage/wire"
 )
@@ -38,6 +39,18 @@ type Snapshot struct {
 	Outcome Outcome
 	State   []byte
 }
+
+// RollbackLabel returns the end of s.Reason that names the rollback that has set s aside, or "".
+func (s *Snapshot) RollbackLabel() string {
+	start, _, _ := strings.Cut(SnapshotSetAside, "%")
+	if i := strings.LastIndex(s.Reason, start); i >= 0 {
+		return s.Reason[i:]
+	}
+	return ""
+}
+
+// OwnReason returns s.Reason without the label that a rollback may have added.
+func (s *Snapshot) OwnReason() string { return strings.TrimSuffix(s.Reason, s.RollbackLabel()) }
 
 // Append appends the encoding of s to dst; owner is the machine's key.
 func (s *Snapshot) Append(dst []byte, owner string) []byte {
