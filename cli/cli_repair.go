@@ -5,10 +5,8 @@ import (
 	"flag"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/service/repair"
@@ -83,45 +81,6 @@ func (c *call) warnOfUpgrade(head savepoint.Head) {
 			c.warn(fmt.Sprintf("%s/%s has version %s, and this binary stores the result as version %s: if an older release is to serve it, use that release's binary", head.Kind, head.ID, head.Version, k.version()))
 		}
 	}
-}
-
-// undoCommand returns the arguments of a command that undoes the repair in record seq.
-func (c *call) undoCommand(command, kind string, seq uint64, args ...string) []string {
-	args = append([]string{command, notFlag("./", c.args[0]), notFlag(kind+"//", c.args[1])}, args...)
-	for _, f := range [][2]string{{"-config", c.config}, {"-keys", c.keys}, {"-key-store", withoutSecrets(c.keyStore)}} {
-		if f[1] != "" {
-			args = append(args, f[:]...)
-		}
-	}
-	return append(args, "-because", fmt.Sprintf("undo record %d", seq))
-}
-
-// undoByRecovery is like undoCommand, for a recovery that works only before the next move. It
-// returns nil if the earlier state is out of reach, such as a deletion or a pruned snapshot.
-func (c *call) undoByRecovery(ctx context.Context, kind, id string, seq uint64) []string {
-	q := repair.Request{Op: repair.Recover, Kind: kind, ID: id, DryRun: true, Point: repair.Point{BySeq: true, Seq: seq - 1}}
-	if _, err := c.repairer.Repair(ctx, q); err != nil {
-		return nil
-	}
-	return c.undoCommand("recover", kind, seq, "-to", strconv.FormatUint(seq-1, 10), "-if-seq", strconv.FormatUint(seq, 10))
-}
-
-// printUndo reports the repair in record seq, with the result of undoCommand, or nil.
-func (c *call) printUndo(kind, id string, seq uint64, args []string) {
-	fmt.Fprintf(c.out, "%s/%s was changed in record %d.", term.Printable(kind), term.Printable(id), seq)
-	if args == nil {
-		fmt.Fprintln(c.out)
-		return
-	}
-	how := "To undo it:"
-	if args[0] == "recover" {
-		how = "To undo it before the next move:"
-	}
-	fmt.Fprintf(c.out, " %s\n  %s", how, c.name)
-	for _, arg := range args {
-		fmt.Fprint(c.out, " ", shellWord(arg))
-	}
-	fmt.Fprintln(c.out)
 }
 
 // preview returns the result of a dry run of q.

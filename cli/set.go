@@ -215,14 +215,6 @@ func (s *setter) undo(ctx context.Context, c *call, r *repair.Result) []string {
 	return c.undoCommand("set", s.Kind, r.Seq, args...)
 }
 
-// notFlag adds prefix to an argument that would be taken for a flag.
-func notFlag(prefix, arg string) string {
-	if strings.HasPrefix(arg, "-") {
-		return prefix + arg
-	}
-	return arg
-}
-
 // exactValue formats an encoded value so that parseAssignment reads it back.
 func exactValue(b []byte) string {
 	if b == nil {
