@@ -97,8 +97,8 @@ func parseFile(b []byte, hasMagic func() bool) (id fileIdentity, err error) {
 // public converts the identity and the file's stored mark to an engine.Identity.
 func (f *fileIdentity) public(mark []byte) engine.Identity {
 	id := engine.Identity{ID: hex.EncodeToString(f.id[:]), Format: int(f.format), Made: time.UnixMicro(int64(f.made)).UTC(), Library: f.version, Backup: parseMark(mark) == markBackup}
-	if at, ok := markTime(mark); ok {
-		id.Left = time.UnixMicro(int64(at)).UTC()
+	if _, payload, err := format.ParseValue(mark, longestMeta); err == nil && len(payload) >= 9 {
+		id.Left = time.UnixMicro(int64(binary.BigEndian.Uint64(payload[1:]))).UTC()
 	}
 	return id
 }
@@ -122,15 +122,6 @@ func putMark(tx *txn, mark fileMark, version string, f *os.File) error {
 	b = append(b, version...)
 	id := fileid.Of(f)
 	return tx.meta.put(metaMark, format.AppendValue(nil, &format.Header{Type: format.TypeMark, Number: id.Number, Seq: id.Born, Raw: uint32(len(b))}, b, nil))
-}
-
-// markTime returns the time of a stored mark, in microseconds since 1970.
-func markTime(mark []byte) (at uint64, ok bool) {
-	_, payload, err := format.ParseValue(mark, longestMeta)
-	if err != nil || len(payload) < 9 {
-		return 0, false
-	}
-	return binary.BigEndian.Uint64(payload[1:]), true
 }
 
 // retimeMark changes the time of the stored mark, which must be intact.

@@ -119,7 +119,6 @@ type salvage struct {
 	dictionaries dictionaries
 	learnt       bool          // all dictionaries that were found are loaded
 	identity     *fileIdentity // of the corrupt file; nil if it is lost
-	marked       uint64        // the latest time in any of the corrupt file's marks
 	encrypted    bool          // the corrupt file lists encryption keys
 	ids          *HiddenIDs    // only to convert IDs; nil if they are not hidden
 	secret       func(machine string, id record.SecretID) (*record.Secret, error)

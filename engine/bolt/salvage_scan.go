@@ -239,9 +239,6 @@ func (scan *salvageScan) other(f *foundValue, h *format.Header, key, payload, va
 		scan.named(metaFile, f)
 	case format.TypeMark:
 		scan.named(metaMark, f)
-		if at, ok := markTime(value); ok {
-			s.marked = max(s.marked, at)
-		}
 	case format.TypeDictionary:
 		scan.named(append([]byte(nameDictionary), dictionaryKey(h.Kind, uint32(h.Seq))...), f)
 	case format.TypeEra:

@@ -218,7 +218,7 @@ func (s *salvage) putCounters() error {
 }
 
 // nextIdentity returns the identity of the new file. It keeps the corrupt file's ID, so that the
-// existing backups still count as backups of this database. It has a later creation time, which
+// existing backups still count as backups of this database. It has a new creation time, which
 // shows that those backups predate the salvage.
 func (s *salvage) nextIdentity() fileIdentity {
 	id := newIdentity(s.opt.version)
@@ -226,7 +226,6 @@ func (s *salvage) nextIdentity() fileIdentity {
 		id.id, id.keys, id.made = old.id, old.keys, max(id.made, old.made+1)
 		return id
 	}
-	id.made = max(id.made, s.marked+1) // This host's clock may be behind, and the marks are not older than the file.
 	const window = 256 << 10
 	for at := int64(0); at < s.report.Bytes; at += window {
 		if found, ok := journal.FindID(s.survey.Bytes(at, min(window+journal.HeadSize, s.report.Bytes-at))); ok {

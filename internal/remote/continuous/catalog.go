@@ -137,15 +137,17 @@ func (c *Catalog) lostEras(g *Generation, eras []engine.Era) []engine.Era {
 }
 
 // SalvagedSince reports whether the database file was salvaged between the generations older and g.
+// Any other creation time counts, because a salvage that has lost the old time takes the clock's,
+// which may be behind.
 func (c *Catalog) SalvagedSince(older, g *Generation) bool {
 	s, t := c.Starts[older], c.Starts[g]
 	switch {
-	case s == nil || t == nil || s.Store != t.Store:
+	case s == nil || t == nil || s.Store != t.Store || t.Made.IsZero():
 		return false
 	case s.Made.IsZero():
 		return t.Made.After(s.Time)
 	}
-	return t.Made.After(s.Made)
+	return !t.Made.Equal(s.Made)
 }
 
 // Common returns the last position up to which two generations have the same records.
