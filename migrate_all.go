@@ -29,7 +29,7 @@ type MigrateOptions struct {
 	//
 	// A rollback first tries all machines, and changes none if one fails. If several servers of the
 	// newer release still run with Options.Shared, call Migrate in each, and again where it has
-	// failed. Stop them all before you start an older one.
+	// failed. Stop them all before you start an older one. To cancel, call Migrate in each too.
 	//
 	// Play can continue until the older release takes over. Each write through this DB then ends
 	// with a "migrated" record that converts its result with Down, and fails if Down fails. The
@@ -49,7 +49,8 @@ type MigrateOptions struct {
 	// turn fails with ErrUnavailable.
 	//
 	// An older release has not taken over if its handover fails. Without Restore, the same holds if
-	// it writes nothing to the kind and the newer release is back within an hour of closing.
+	// it writes nothing to the kind and the newer release is back within an hour of closing; after a
+	// crash or with Options.Shared, the hour begins when the older release starts.
 	To Version
 	// AcceptLoss allows a rollback to drop the values of fields that version To lacks, where no
 	// Down removes them. Otherwise Migrate refuses to start, and a write during the rollback that
@@ -283,7 +284,7 @@ func (m *migrator) run(ctx context.Context) (err error) {
 	case m.opt.To != m.kind.version:
 		return m.rollBack(ctx)
 	default: // Machines reject writes until this is complete, so ctx must not end it.
-		if err := m.cancelRollback(context.WithoutCancel(ctx), m.releases.Rollback); err != nil {
+		if err := m.cancelRollbacks(context.WithoutCancel(ctx)); err != nil {
 			return err
 		}
 		m.rep.Machines, m.rep.Migrated = m.rep.Reinstated, m.rep.Reinstated

@@ -18,11 +18,11 @@ import (
 )
 
 // Until an older version serves, a rollback can be canceled. A machine that loses anything has its
-// state set aside in the same write, as a snapshot whose reason ends with the rollback's label. That
-// is the last snapshot of its version, so pruning and compaction keep it. A base that replaces it
-// inherits the label, and Rebuild recomputes it. Canceling reinstates that state and removes the
-// label, unless the machine has been played since. It needs nothing from memory, so it is the same
-// after a failure, on request, and after a restart or a crash.
+// state set aside in the same write, as a snapshot whose reason ends with the rollback's label.
+// Pruning and compaction keep it, a base that replaces it inherits the label, and Rebuild recomputes
+// it. Canceling reinstates that state and removes the label, unless the machine has been played
+// since. It needs nothing from memory, so it is the same after a failure, on request, and after a
+// restart or a crash.
 
 // setAsideStored sets the machine's stored state aside. The draft has no records yet, and no write
 // is queued.
@@ -90,14 +90,15 @@ func (db *DB) isSetAside(ctx context.Context, k *kind, id string, seq uint64) bo
 }
 
 // findAside returns the labeled snapshots that can be reinstated, oldest first. There are several if
-// the rollback was repeated for a still older version. played reports that there are others.
+// the rollback was repeated for a still older version. played reports that there are others. What a
+// newer version has set aside under the same label does not count.
 func (d *draft) findAside(ctx context.Context, label string) (aside []*record.Snapshot, played bool, err error) {
 	m, log := d.m, d.db.logOf(d.m.kind, d.m.id)
 	if err := m.awaitQueued(ctx); err != nil {
 		return nil, false, err
 	}
 	_, _, err = log.read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
-		if e.Err == nil && strings.HasSuffix(e.Snapshot.Reason, label) {
+		if e.Err == nil && e.Snapshot.RollbackLabel() == label && e.Snapshot.Version <= m.kind.packed {
 			aside = append(aside, e.KeepSnapshot())
 		}
 		return nil
@@ -112,9 +113,10 @@ func (d *draft) findAside(ctx context.Context, label string) (aside []*record.Sn
 		case seq == s.Seq+1: // the rollback's record
 		case m.kind.strategy.keepsEvents() && s.Seq+1 >= m.h.Base:
 			_, err = log.Walk(ctx, machinelog.Records(s.Seq+1, seq), func(e *machinelog.Entry) error {
-				moved = moved || e.Err != nil || e.Record.Reason != reasonMigrated && e.Record.Name != markedName
+				moved = moved || e.Err != nil || prevents(e.Record)
 				return nil
 			})
+		case h.Deleted && h.Life == s.Life+1 && slices.Contains(s.Tags, record.TagRollback): // deleted by the rollback
 		case h.Active() != then.Active() || h.Updated == h.Active(): // Only the time tells, if the clock has moved.
 			moved = true
 		}
@@ -124,6 +126,12 @@ func (d *draft) findAside(ctx context.Context, label string) (aside []*record.Sn
 		seq, h = s.Seq, then
 	}
 	return aside, false, nil
+}
+
+// prevents reports whether a record keeps its machine from getting an earlier state back. A further
+// rollback repeats the deletion of a machine, which is then not activity.
+func prevents(e *record.Envelope) bool {
+	return e.Reason != reasonMigrated && e.Name != markedName && (e.Name != deletedName || e.IsActivity())
 }
 
 // missingAside returns the seq of a state from which rollback r has dropped values, and whose
@@ -227,16 +235,28 @@ func (d *draft) reinstatedSince(ctx context.Context, seq uint64) (bool, error) {
 	return found, err
 }
 
+// cancelRollbacks cancels the stored rollback, and the one in which this process converts writes.
+// They differ if another server has canceled the latter, and this one has since set states aside.
+func (m *migrator) cancelRollbacks(ctx context.Context) error {
+	stored, own := m.releases.Rollback, m.kind.rollback.Load()
+	if own != nil && own.begun != nil && !own.begun.Is(stored) && !own.begun.Is(m.releases.Handed) {
+		if err := m.cancelRollback(ctx, own.begun); err != nil || stored == nil {
+			return err
+		}
+	}
+	return m.cancelRollback(ctx, stored)
+}
+
 // cancelRollback ends the kind's rollback, and reinstates the machines that r has changed. r may be
 // nil. After an error, the remaining machines reject writes until the next attempt.
 func (m *migrator) cancelRollback(ctx context.Context, r *kindnote.Rollback) error {
 	db, k, rep := m.db, m.kind, m.rep
 	if r != nil && r.From <= k.packed { // The older release has nothing to cancel.
-		db.setRollback(k, &rollback{to: k.version, label: r.Label(), canceling: true})
+		db.setRollback(k, &rollback{to: k.version, begun: r, canceling: true})
 		_ = db.flush(ctx) // See rollBack.
 		err := m.reinstateAll(ctx, r)
 		if err == nil {
-			err = kindnote.EndRollback(ctx, db.notes, k.stored)
+			err = kindnote.EndRollback(ctx, db.notes, k.stored, r)
 		}
 		if err != nil {
 			return fmt.Errorf("cancel the rollback: %w; call Migrate without To to finish canceling it", err)
@@ -292,7 +312,7 @@ func (m *migrator) reinstateAll(ctx context.Context, r *kindnote.Rollback) error
 		}
 		return nil
 	})
-	slices.Sort(m.rep.Played)
+	m.rep.Played = slices.Compact(slices.Sorted(slices.Values(m.rep.Played)))
 	return err
 }
 

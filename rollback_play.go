@@ -23,8 +23,8 @@ import (
 // It ends with the process. What is stored serves only to cancel it; see rollback_cancel.go.
 type rollback struct {
 	to         Version
-	label      string // see kindnote.Rollback.Label
-	noDown     bool   // Down is missing or is not used, so no write can be converted
+	begun      *kindnote.Rollback // nil if no write can set a state aside
+	noDown     bool               // Down is missing or is not used, so no write can be converted
 	acceptLoss bool
 	restore    bool
 	canceling  bool // to is the kind's version, and machines are being reinstated
@@ -72,12 +72,12 @@ func (m *migrator) rollBack(ctx context.Context) (err error) {
 	if err := m.tryAll(ctx); err != nil {
 		return err
 	}
-	begun, err := kindnote.BeginRollback(ctx, db.eng, db.notes, k.stored, k.keyOf(""), kindnote.Rollback{From: k.packed, To: m.opt.To.pack(), Time: micros(db.opt.Now())})
+	begun, err := kindnote.BeginRollback(ctx, db.eng, db.notes, k.stored, k.keyOf(""), kindnote.Rollback{From: k.packed, To: m.opt.To.pack(), Time: micros(db.opt.Now()), Restore: m.opt.Restore})
 	if err != nil {
 		return err
 	}
 	path, _ := k.path(m.opt.To) // checkTarget has reported an error.
-	r := &rollback{to: m.opt.To, label: begun.Label(), acceptLoss: m.opt.AcceptLoss, restore: m.opt.Restore,
+	r := &rollback{to: m.opt.To, begun: begun, acceptLoss: m.opt.AcceptLoss, restore: m.opt.Restore,
 		noDown: m.opt.Restore || !hasDown(path) || m.unplayable.Load()}
 	m.back = r
 	before := db.setRollback(k, r)
@@ -124,7 +124,7 @@ func (d *draft) checkReinstated(ctx context.Context) error {
 	if !d.back.canceling || d.seq == d.m.seq || d.m.seq == 0 {
 		return nil
 	}
-	aside, _, err := d.findAside(ctx, d.back.label)
+	aside, _, err := d.findAside(ctx, d.back.begun.Label())
 	if err == nil && len(aside) > 0 {
 		err = fmt.Errorf("%w: a rollback is being canceled: retry the write, and if this lasts, call Migrate without To", ErrUnavailable)
 	}
@@ -160,7 +160,7 @@ func (d *draft) goBack(ctx context.Context) error {
 		return fmt.Errorf("%w: the kind was rolled back to version %s without Down, and the write would lose %s: retry it in the older release", ErrUnavailable, r.to, cmp.Or(strings.Join(c.lost, ", "), "a renamed field"))
 	}
 	if d.m.seq > 0 && d.m.h.Version > r.to.pack() && !k.hasValues(c.st, d.snaps.encoded) { // Migrate has not reached it yet.
-		if err := d.setAsideLive(r.label); err != nil {
+		if err := d.setAsideLive(r.begun.Label()); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package rollback_test
 
 import (
-	"log/slog"
 	"path/filepath"
 	"testing"
 
@@ -9,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	sp "github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -50,20 +48,17 @@ func TestRepeated_AfterRollbackWithoutGames(t *testing.T) {
 	}
 }
 
-// The older release does not start after the first rollback, because it has never stopped.
-func TestRepeated_OlderServerKeptRunning(t *testing.T) {
+// Version 2 finds nothing to convert, so it has not taken over.
+func TestRepeated_ByAnOlderBinary(t *testing.T) {
 	for _, strategy := range dbtest.Strategies {
-		store := memory.New()
-		serve := func(k sp.Kind[widerPurse]) *sp.Store[widerPurse] {
-			db := must(sp.Open("shared", &sp.Options{Engine: store.Share(), Shared: true, Logger: slog.New(slog.DiscardHandler)}))
-			t.Cleanup(func() { assert.NoError(t, db.Close()) })
-			return must(sp.Register(db, k))
-		}
-		second := serve(lossyKind(strategy))
-		must(second.Save(t.Context(), "g", widerPurse{Gold: 1}))
-		third := serve(losslessThird(strategy))
-		must(third.Migrate(t.Context(), sp.MigrateOptions{To: v2}))
+		ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+		third := open(t, path, thirdKind(strategy))
+		must(third.Save(ctx, "g", richest))
+		must(third.Migrate(ctx, back))
 		require.NoError(t, third.DB().Close())
-		requireCancelable(t, second)
+		second := open(t, path, lossyKind(strategy))
+		require.Zero(t, must(second.Migrate(ctx, back)).Migrated)
+		require.NoError(t, second.DB().Close())
+		assertReinstated(t, open(t, path, thirdKind(strategy)), richest)
 	}
 }

@@ -32,7 +32,16 @@ type Rollback struct {
 	From, To uint64
 	Pos      uint64 // the kind's last position before it
 	Time     int64
+	Restore  bool
 	Closed   *Closed // nil unless it was complete when its process closed the database
+	// Started stands in for a missing Closed, as with several servers or after a crash. It describes
+	// the first start of an older version.
+	Started *Closed
+}
+
+// Is reports whether other, which may be nil, is the same rollback.
+func (r *Rollback) Is(other *Rollback) bool {
+	return other != nil && r.From == other.From && r.Pos == other.Pos
 }
 
 // Closed describes a complete rollback at the end of its process.
@@ -84,6 +93,15 @@ func NoteStart(ctx context.Context, eng engine.Engine, s notes.Store, kind, pref
 		case last == nil:
 		case start.Version < last.From:
 			latest, r.Rollback, r.Handed = min(latest, last.To), nil, last
+			if last.Closed == nil && last.Started == nil {
+				now, err := survey(ctx, eng, prefix, last)
+				if err != nil {
+					return err
+				}
+				if now.pos > 0 { // Without positions, nothing would show that it has served.
+					last.Started = &Closed{Pos: now.pos, Time: start.Time, Restore: last.Restore}
+				}
+			}
 		case !resumed:
 			done, err := last.takenOver(ctx, eng, prefix, handed, start.Time)
 			if err != nil {
@@ -109,7 +127,7 @@ func NoteStart(ctx context.Context, eng engine.Engine, s notes.Store, kind, pref
 // is known to have started. It may not know this note, but only it can have added the digest of the
 // state to a rolled-back head.
 func (r *Rollback) takenOver(ctx context.Context, eng engine.Engine, prefix string, started bool, now int64) (bool, error) {
-	c := r.Closed
+	c := cmp.Or(r.Closed, r.Started)
 	for h, err := range heads.Scan(ctx, eng, prefix, "", 0) {
 		switch {
 		case err != nil:
@@ -136,30 +154,55 @@ func CloseRollback(ctx context.Context, s notes.Store, kind string, c Closed) er
 	})
 }
 
-// BeginRollback sets r.Pos and stores r. If a rollback has already begun, it returns that one,
-// unless it is from a newer version: the caller, which could not cancel it, has then taken over.
-func BeginRollback(ctx context.Context, eng engine.Engine, s notes.Store, kind, prefix string, r Rollback) (begun *Rollback, err error) {
+// surveyed summarizes the heads of a kind's machines.
+type surveyed struct {
+	pos      uint64 // the last position
+	active   int64  // the latest activity
+	converts bool   // the rollback has a machine to convert
+}
+
+func survey(ctx context.Context, eng engine.Engine, prefix string, r *Rollback) (all surveyed, err error) {
 	for h, err := range heads.Scan(ctx, eng, prefix, "", 0) {
 		if err != nil {
-			return nil, err
+			return all, err
 		}
-		r.Pos, r.Time = max(r.Pos, h.Raw.Pos), max(r.Time, h.Head.Active()) // The clock may have gone back.
+		all.pos, all.active = max(all.pos, h.Raw.Pos), max(all.active, h.Head.Active())
+		all.converts = all.converts || r.To < h.Head.Version && h.Head.Version <= r.From
 	}
+	return all, nil
+}
+
+// BeginRollback sets r.Pos and stores r. If a rollback has already begun, it returns that one.
+//
+// The caller could not cancel the rollback of a newer version, so r replaces such a one. If r has
+// nothing to convert, however, the caller does not take over, and r is not stored.
+func BeginRollback(ctx context.Context, eng engine.Engine, s notes.Store, kind, prefix string, r Rollback) (begun *Rollback, err error) {
+	now, err := survey(ctx, eng, prefix, &r)
+	if err != nil {
+		return nil, err
+	}
+	r.Pos, r.Time = now.pos, max(r.Time, now.active) // The clock may have gone back.
 	err = releasesNote.Of(kind).Update(ctx, s, func(all *Releases) error {
-		if all.Rollback == nil || all.Rollback.From > r.From {
-			all.Rollback = &r
+		begun = &r
+		switch last := cmp.Or(all.Rollback, all.Handed); {
+		case last != nil && last.From > r.From && !now.converts:
+			return nil
+		case all.Rollback != nil && all.Rollback.From <= r.From:
+			begun = all.Rollback
+			begun.To, begun.Restore, begun.Closed, begun.Started = min(begun.To, r.To), begun.Restore || r.Restore, nil, nil
 		}
-		begun = all.Rollback
-		begun.To, begun.Closed, all.Handed = min(begun.To, r.To), nil, nil
+		all.Rollback, all.Handed = begun, nil
 		return nil
 	})
 	return begun, err
 }
 
-// EndRollback records that the kind's rollback has been canceled.
-func EndRollback(ctx context.Context, s notes.Store, kind string) error {
+// EndRollback records that rollback r has been canceled.
+func EndRollback(ctx context.Context, s notes.Store, kind string, r *Rollback) error {
 	return releasesNote.Of(kind).Update(ctx, s, func(all *Releases) error {
-		all.Rollback = nil
+		if r.Is(all.Rollback) {
+			all.Rollback = nil
+		}
 		return nil
 	})
 }

@@ -26,14 +26,19 @@ type Entry struct {
 	Saved   bool // see record.Snapshot
 	Removed record.Removal
 	Costly  bool // it was stored because the records before it are slow to replay
+	Aside   bool // it holds what a rollback has dropped
 	Tags    []string
 }
 
 // EntryOf returns the entry of a stored snapshot.
 func EntryOf(s *record.Snapshot) Entry {
 	return Entry{Seq: s.Seq, Version: s.Version, Taken: s.Time, Pinned: s.Pinned, Saved: s.Saved, Removed: s.Removed,
-		Costly: s.Reason == record.SnapshotReplayTime, Tags: s.Tags}
+		Costly: s.Reason == record.SnapshotReplayTime, Aside: s.RollbackLabel() != "", Tags: s.Tags}
 }
+
+// ForRollback reports whether a rollback, or the canceling of one, may need e. next is the snapshot
+// after it.
+func (e *Entry) ForRollback(next *Entry) bool { return e.Aside || e.Version != next.Version }
 
 // Find returns the index in All of the entry with this seq, and reports whether it exists.
 func (x *Index) Find(seq uint64) (int, bool) {
@@ -64,12 +69,12 @@ type Policy struct {
 }
 
 // Prune returns the seqs of the snapshots that the policy does not keep. It always keeps the
-// snapshot at base, pinned and tagged snapshots, the last snapshot of each earlier version, and the
-// latest of the remaining ones.
+// snapshot at base, pinned and tagged snapshots, those that are [Entry.ForRollback], and the latest
+// of the remaining ones.
 func (x *Index) Prune(p Policy, base uint64, now int64) (drop []uint64) {
 	counted := 0
 	for i, e := range slices.Backward(x.All) {
-		if e.Pinned || len(e.Tags) > 0 || e.Seq == base || i+1 < len(x.All) && x.All[i+1].Version != e.Version {
+		if e.Pinned || len(e.Tags) > 0 || e.Seq == base || i+1 < len(x.All) && e.ForRollback(&x.All[i+1]) {
 			continue
 		}
 		counted++
