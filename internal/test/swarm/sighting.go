@@ -14,9 +14,9 @@ import (
 type sighting struct {
 	seq     uint64 // 0 if the game does not exist
 	state   *game  // nil if it is deleted
-	updated int64  // Head.Updated, unless it is deleted
 	entries []entry
 	tagged  []uint64
+	times   map[uint64]int64 // of the records that are in the log or have a snapshot, by seq
 }
 
 func (s sighting) String() string {
@@ -56,13 +56,13 @@ func (w *world) listedSeq(n name) (seq uint64) {
 }
 
 func (w *world) sightAt(n name, seq uint64) sighting {
-	store, s := w.stores[n.Kind], sighting{seq: seq}
+	store, s := w.stores[n.Kind], sighting{seq: seq, times: map[uint64]int64{}}
 	if seq == 0 {
 		return s
 	}
 	if st, err := store.load(n.ID); !errors.Is(err, sp.ErrDeleted) {
 		w.must("Load", err)
-		s.state, s.updated = &st.Value, st.Updated.UnixMicro()
+		s.state = &st.Value
 	}
 	for e, err := range store.events(n.ID, sp.EventRange{}) {
 		if !isAny(err, sp.ErrNewer, sp.ErrUnsupported, sp.ErrCompacted) {
@@ -72,10 +72,14 @@ func (w *world) sightAt(n name, seq uint64) sighting {
 					e.state = &st.Value
 				}
 			}
-			s.entries = append(s.entries, e)
+			s.entries, s.times[e.Seq] = append(s.entries, e), e.Time.UnixMicro()
 		}
 	}
-	s.tagged = taggedSeqs(w.snapshots(n))
+	snapshots := w.snapshots(n)
+	for _, info := range snapshots {
+		s.times[info.Seq] = info.Updated.UnixMicro()
+	}
+	s.tagged = taggedSeqs(snapshots)
 	return s
 }
 
@@ -88,10 +92,14 @@ func (s sighting) shows(m *machine) bool {
 		return true
 	case s.state != nil && !s.state.equal(m.last().State):
 		return false
-	case s.state != nil && m.last().Reinstated && s.updated != m.last().Active:
-		return false // Only the time tells whether a rollback was canceled before or after a kill.
 	case !slices.Equal(s.tagged, m.sortedTags()):
 		return false
+	}
+	// Only the time of its record tells whether a rollback was canceled before or after a kill.
+	for seq := m.First + 1; seq <= m.seq(); seq++ {
+		if t, seen := s.times[seq]; seen && m.record(seq).Reinstated && t != m.record(seq).Time {
+			return false
+		}
 	}
 	return !slices.ContainsFunc(s.entries, func(e entry) bool {
 		if e.Seq <= m.First {
@@ -99,7 +107,6 @@ func (s sighting) shows(m *machine) bool {
 		}
 		r := m.record(e.Seq)
 		return e.Actor != r.Actor || e.Key != r.Key || e.Joint != r.Joint ||
-			r.Reinstated && e.Time.UnixMicro() != r.Time ||
 			e.move != nil && *e.move != r.Move || e.state != nil && !e.state.equal(r.State)
 	})
 }
