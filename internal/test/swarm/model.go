@@ -129,6 +129,12 @@ func (m *machine) missing() error {
 	return nil
 }
 
+// upgrades reports whether record seq migrates the game to a newer version.
+func (m *machine) upgrades(seq uint64) bool {
+	r := m.record(seq)
+	return r.Reason == "migrated" && r.Version > m.record(seq-1).Version
+}
+
 // setBase moves the start of the log.
 func (m *machine) setBase(seq uint64) { m.Base, m.MaxBase = seq, max(m.MaxBase, seq) }
 

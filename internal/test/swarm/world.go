@@ -136,7 +136,7 @@ func (w *world) intend(n name, m *machine) {
 	}
 	for ; m != nil; m = w.afterTimer(n, m) {
 		// The record that upgrades a game is committed before the write that causes it.
-		if old := w.Model[n].seq(); old > 0 && old+1 < m.seq() && m.record(old+1).Reason == "migrated" {
+		if old := w.Model[n].seq(); old > 0 && old+1 < m.seq() && m.upgrades(old+1) {
 			part := m.clone()
 			part.Records = part.Records[:old+2-m.First]
 			part.Base = min(part.Base, old+1)
