@@ -156,17 +156,18 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 		return savepoint.Head{}, err
 	}
 	t := s.track(game)
-	from := s.unconverted(context.WithoutCancel(ctx), t, state)
-	doc := from.Value.current()
-	if save := t.skipped.Load(); save != nil && save.seq >= from.Seq && s.typ.sameGame(save.doc, state.Value.current()) {
-		doc = save.doc
-	} else {
-		t.skipped.Store(nil)
+	ctx = context.WithoutCancel(ctx)
+	seen, decoded := s.ownVersion(ctx, id, t, b.seen.durable), t.decoded.Load()
+	if seen.doc == nil {
+		from := s.unconverted(ctx, t, state)
+		seen = b.seen.durable
+		seen.doc, decoded = from.Value.current(), from.Seq
 	}
-	if err := s.typ.codec.Restore(doc, game, &t.ids); err != nil {
+	if err := s.typ.codec.Restore(seen.doc, game, &t.ids); err != nil {
 		return savepoint.Head{}, s.misfit(id, err)
 	}
-	t.decoded.Store(from.Seq)
+	t.decoded.Store(decoded)
+	b.seen.durable = seen
 	s.typ.rooms.locked(func() {
 		t.bindings.set(b)
 		b.room = b.serial
@@ -220,7 +221,7 @@ func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.P
 		if v.situation == unsaved {
 			r.locked(func() { r.played(v.binding) })
 		} else { // If Revert fails although this is stored, it is not someone else's change.
-			v.remember(m, before)
+			v.remember(before, m.State().current())
 		}
 		return nil
 	}, opts...)

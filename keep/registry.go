@@ -49,7 +49,7 @@ type binding struct {
 // A version is a stored state of a game. Its stamp is zero for a struct that has seen none.
 type version struct {
 	stamp  bridge.Stamp
-	doc    []byte // immutable, and usually shared with the cache; nil if unknown
+	doc    []byte // with the struct's IDs; immutable, and usually shared with the cache; nil if unknown
 	game   generation
 	purges uint64
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -19,11 +20,40 @@ import (
 // in memory was not decoded from that result.
 func (t *tracked) converted(h savepoint.Head) bool { return h.Upcast && t.decoded.Load() != h.Seq }
 
-// A skippedSave has stored nothing, because the migrations had already produced an equal game. It
-// may still differ from the save before it, in what Down drops.
-type skippedSave struct {
-	seq uint64 // of the machine at the time
-	doc []byte
+// ownVersion returns what t's game last saved or was decoded from, if the stored version is still
+// that game. Otherwise the result has no document. Unlike unconverted, it needs no earlier records.
+func (s *Store[T]) ownVersion(ctx context.Context, id string, t *tracked, stored version) version {
+	var own version
+	var sameOpening bool // Another opening may have had another version of the kind.
+	s.typ.rooms.locked(func() {
+		if i := t.bindings.find(id); i >= 0 {
+			b := (*t.bindings)[i]
+			own, sameOpening = b.seen.latest(), b.opening == s.opening
+		}
+	})
+	switch {
+	case own.doc == nil || len(s.typ.migrations) == 0:
+		return version{}
+	case bytes.Equal(own.doc, stored.doc) || s.typ.sameGame(own.doc, stored.doc):
+		stored.doc = own.doc
+		return stored
+	case !sameOpening || own.stamp == stored.stamp || own.stamp.Active != stored.stamp.Active:
+		return version{}
+	}
+	// Down may have dropped values, or someone may have removed them. Decide as a save would.
+	var v visit
+	var now bridge.Stamp
+	_, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) (err error) {
+		v, err = s.visit(m, t)
+		now = v.Stamp()
+		return err
+	})
+	if err != nil || now != stored.stamp {
+		return version{}
+	}
+	// The earlier stamp stays, because a redaction of dropped values need not change the later one.
+	stored.stamp, stored.doc = v.maintained.stamp, v.maintained.doc
+	return stored
 }
 
 // unconverted returns the state that t's game last saved or was decoded from, if only migrations and

@@ -181,23 +181,24 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) (err error) {
 		v.warnOfTakeover(m)
 		err = v.takeOver(m, doc)
 	case before.Exists() && t.converted(m.Head()) && s.typ.sameGame(m.State().current(), doc):
-		t.skipped.Store(&skippedSave{before.Seq, bytes.Clone(doc)})
+		v.remember(before, bytes.Clone(doc)) // The stored game is equal, but its objects have other IDs.
+		return nil
 	default:
 		err = s.write(m, doc)
 	}
 	if err == nil {
-		v.remember(m, before)
+		v.remember(before, m.State().current())
 	}
 	return err
 }
 
-// remember makes the state of m the one that the struct has seen, unless the write then fails.
-func (v *saving[T]) remember(m *savepoint.Machine[Document], before bridge.Stamp) {
-	now := version{stamp: v.Stamp(), game: v.seen.game}
-	if now.stamp == v.seen.stamp {
+// remember records that the struct has seen the machine's state as doc, unless the write then fails.
+func (v *saving[T]) remember(before bridge.Stamp, doc []byte) {
+	now := version{stamp: v.Stamp(), doc: doc, game: v.seen.game}
+	if now.stamp == v.seen.stamp && bytes.Equal(doc, v.seen.doc) {
 		return
 	}
-	now.doc, v.outcome = m.State().current(), new(outcome)
+	v.outcome = new(outcome)
 	r, b := v.store.typ.rooms, v.binding
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -211,7 +212,9 @@ func (v *saving[T]) remember(m *savepoint.Machine[Document], before bridge.Stamp
 	}
 	now.purges = b.purges
 	b.seen.add(now, v.outcome)
-	if n := len(b.seen.pending); n > 1 { // A burst of Go must not hold a document for each save.
+	// A burst of Go must not hold a document for each save. During a rollback, the queued writes hold
+	// one anyway, and Reload needs it if the next save fails.
+	if n := len(b.seen.pending); n > 1 && !v.upcast {
 		b.seen.pending[n-2].value.doc = nil
 	}
 	b.skips, b.lastMove = skips{}, nil

@@ -17,8 +17,6 @@ type tracked struct {
 	attempt  atomic.Pointer[attempt] // nil without Kind.Legal
 	reads    atomic.Uint64           // counts the saves that have begun to read the game
 	decoded  atomic.Uint64           // the seq of the state that was last decoded into the game
-
-	skipped atomic.Pointer[skippedSave] // the latest one, or nil
 }
 
 // track returns the Store's data for a game in memory, creating it on first use.

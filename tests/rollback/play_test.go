@@ -1,10 +1,15 @@
 package rollback_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -206,6 +211,137 @@ func TestKeep_ReloadAfterASaveThatEqualsDown(t *testing.T) {
 	must(tables.Save(ctx, "t", game))
 	must(tables.Reload(ctx, "t", game))
 	assert.True(t, game.host.ready, "after a later save")
+}
+
+// Reload must preserve the players even if the log no longer has the save before the conversions.
+func TestKeep_ReloadWithoutTheSavedRecord(t *testing.T) {
+	cancel := sp.MigrateOptions{}
+	for name, steps := range map[string][]any{
+		"rollback":            {back},
+		"canceled":            {back, cancel},
+		"canceled twice":      {back, cancel, back, cancel},
+		"canceled TakeBack":   {back, cancel, takeBack, cancel},
+		"played":              {back, "move", "move"},
+		"played and canceled": {back, "move", cancel},
+		"unchanged save":      {back, "save", cancel},
+		"dropped value":       {back, "toggle", "toggle", "toggle"},
+	} {
+		for _, log := range []string{"complete", "compacted", "none"} {
+			for _, ready := range []bool{false, true} { // Down drops it.
+				t.Run(fmt.Sprint(name, "/", log, "/", ready), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						ctx, o := t.Context(), &sp.Options{Logger: slog.New(slog.DiscardHandler)}
+						if log == "none" {
+							o.Strategy = sp.SnapshotOnly
+						}
+						db := must(sp.Open(sp.Memory, o))
+						defer db.Close()
+						host := &player{score: 1, ready: ready, conn: make(chan string)}
+						tables, game := registerTables(db), &table{host}
+						must(tables.Save(ctx, "t", game))
+						for _, step := range steps {
+							time.Sleep(time.Second)
+							if o, ok := step.(sp.MigrateOptions); ok {
+								require.Empty(t, must(tables.Machines().Migrate(ctx, o)).Failed)
+								continue
+							}
+							switch step {
+							case "move":
+								host.score++
+							case "toggle":
+								host.ready = !host.ready
+							}
+							must(tables.Save(ctx, "t", game))
+						}
+						if log == "compacted" {
+							must(tables.Machines().Compact(ctx, "t", sp.Latest()))
+						}
+						want := *host
+						for range 2 {
+							host.score, host.ready = -1, !want.ready
+							must(tables.Reload(ctx, "t", game))
+							require.Same(t, host, game.host)
+							require.Equal(t, want, *host)
+						}
+						host.score = 9
+						must(tables.Save(ctx, "t", game))
+						assert.Equal(t, 9, must(tables.Load(ctx, "t")).Value.host.score)
+					})
+				})
+			}
+		}
+	}
+}
+
+// The second of two queued saves is rejected, so Reload returns to the first.
+func TestKeep_ReloadAfterQueuedSaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, disk, host := t.Context(), faulty.New(), &player{conn: make(chan string)}
+		db := must(sp.Open("faulty", &sp.Options{Engine: disk}))
+		defer db.Close()
+		tables, game := registerTables(db), &table{host}
+		must(tables.Save(ctx, "t", game))
+		must(tables.Machines().Migrate(ctx, back))
+		heal := disk.Inject(faulty.SlowCommits(time.Second))
+		host.score = 1
+		first := tables.Go(ctx, "t", game)
+		synctest.Wait()
+		heal()
+		heal = disk.Inject(faulty.RejectAllSteps(faulty.ErrDisk))
+		host.score = 2
+		require.Error(t, tables.Go(ctx, "t", game).Err())
+		require.NoError(t, first.Err())
+		heal()
+		must(tables.Machines().Compact(ctx, "t", sp.Latest()))
+		must(tables.Reload(ctx, "t", game))
+		require.Same(t, host, game.host)
+		assert.Equal(t, 1, host.score)
+	})
+}
+
+// Someone else removes a value that Down drops too, so the stored game looks like the room's last
+// save after a rollback.
+func TestKeep_ReloadDoesNotUndoAChange(t *testing.T) {
+	for name, change := range map[string]func(context.Context, *keep.Store[table]){
+		"Save": func(ctx context.Context, tables *keep.Store[table]) {
+			other := must(tables.Load(ctx, "t")).Value
+			other.host.ready = false
+			must(tables.Save(ctx, "t", other))
+		},
+		"Redact": func(ctx context.Context, tables *keep.Store[table]) {
+			require.NoError(t, tables.Redact(ctx, "t", func(t *table, _ *sp.Meta) error {
+				t.host.ready = false
+				return nil
+			}))
+		},
+	} {
+		for _, order := range []string{
+			"change back", "compact change", "compact change back", "change back compact", "back compact change",
+			"back reload change", "back reload compact change", "back reload compact change cancel",
+		} {
+			if name == "Save" && strings.HasPrefix(order, "back") {
+				continue // The other copy would not have the value.
+			}
+			t.Run(name+"/"+order, func(t *testing.T) {
+				ctx, tables, game := t.Context(), openTables(t), &table{&player{ready: true}}
+				must(tables.Save(ctx, "t", game))
+				steps := map[string]func(){
+					"change":  func() { change(ctx, tables) },
+					"back":    func() { must(tables.Machines().Migrate(ctx, back)) },
+					"cancel":  func() { must(tables.Machines().Migrate(ctx, sp.MigrateOptions{})) },
+					"compact": func() { must(tables.Machines().Compact(ctx, "t", sp.Latest())) },
+					"reload":  func() { must(tables.Reload(ctx, "t", game)) },
+				}
+				for step := range strings.FieldsSeq(order) {
+					steps[step]()
+				}
+				_, err := tables.Save(ctx, "t", game)
+				require.ErrorIs(t, err, keep.ErrStale)
+				steps["reload"]()
+				assert.False(t, game.host.ready)
+			})
+		}
+	}
 }
 
 // notedGame is oldGame with an added field.

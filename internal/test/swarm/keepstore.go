@@ -140,9 +140,6 @@ func (s keepStore[M]) change(id string, r *room[M], st step, save func() (reject
 	if t.conn != conn {
 		s.w.notice("Reload replaces the connection of a table", "%s", id)
 	}
-	if s.w.rolledBackTo != 0 && s.w.snapshotOnly(name{Kind: s.w.KeepKind, ID: id}) { // Only the seats that the migrations created are stored.
-		return nil
-	}
 	for p, was := range stayed {
 		if !slices.Contains(t.seats, p) || p.name != was.name || p.table != t || p.conn != was.conn {
 			s.w.notice("Reload replaces a seat", "%s of %s", was.name, id)
