@@ -16,9 +16,11 @@ import (
 // During a rollback, a game is stored through Down and read through Up. The objects that these
 // create have other IDs than those of the game in memory; see graph.Identities.
 
-// converted reports whether the stored game with head h is the result of migrations, and the game
-// in memory was not decoded from that result.
-func (t *tracked) converted(h savepoint.Head) bool { return h.Upcast && t.decoded.Load() != h.Seq }
+// onlyConverted reports whether the stored document differs from the one that a struct has seen, and
+// holds the same game as doc. The IDs that migrations have changed are not worth a record.
+func (g *gameType[T]) onlyConverted(seen, stored, doc []byte) bool {
+	return len(g.migrations) > 0 && !bytes.Equal(seen, stored) && g.sameGame(stored, doc)
+}
 
 // ownVersion returns what t's game last saved or was decoded from, if the stored version is still
 // that game. Otherwise the result has no document. Unlike unconverted, it needs no earlier records.

@@ -180,8 +180,8 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) (err error) {
 	case takesOver:
 		v.warnOfTakeover(m)
 		err = v.takeOver(m, doc)
-	case before.Exists() && t.converted(m.Head()) && s.typ.sameGame(m.State().current(), doc):
-		v.remember(before, bytes.Clone(doc)) // The stored game is equal, but its objects have other IDs.
+	case before.Exists() && s.typ.onlyConverted(v.seen.doc, m.State().current(), doc):
+		v.remember(before, bytes.Clone(doc))
 		return nil
 	default:
 		err = s.write(m, doc)

@@ -175,6 +175,10 @@ func TestKeep_UnchangedSave(t *testing.T) {
 	assert.Equal(t, head.Seq, must(tables.Save(ctx, "t", game)).Seq)
 	must(tables.Revert(ctx, "t", game, sp.BeforeLast()))
 	assert.Equal(t, 1, game.host.score)
+
+	must(tables.Machines().Migrate(ctx, sp.MigrateOptions{}))
+	head = must(tables.Load(ctx, "t")).Head
+	assert.Equal(t, head.Seq, must(tables.Save(ctx, "t", game)).Seq, "after the rollback was canceled")
 }
 
 func TestKeep_ReloadAfterMarkOrCancel(t *testing.T) {
