@@ -257,3 +257,22 @@ func TestTakeBack_DeletesOnlyNewGames(t *testing.T) {
 		assert.True(t, must(games.Migrate(ctx, takeBack)).Changes[0].Deleted)
 	})
 }
+
+// Once it is compacted, the record of a cancellation looks like that of an upgrade.
+func TestCancel_CompactedGameIsNotTakenBackSilently(t *testing.T) {
+	for _, strategy := range []sp.Strategy{sp.Hybrid, sp.EventSourced} {
+		ctx := t.Context()
+		games, _ := upgraded(t, lossyKind(strategy))
+		require.NoError(t, games.Purge(ctx, "h"))
+		for range 2 {
+			must(games.Migrate(ctx, takeBack))
+			require.Equal(t, 1, must(games.Migrate(ctx, sp.MigrateOptions{})).Reinstated, strategy)
+			must(games.Compact(ctx, "g", sp.Latest()))
+
+			rep, err := games.Migrate(ctx, sp.MigrateOptions{To: v1, Restore: true})
+			require.Error(t, err, strategy)
+			assert.ErrorAs(t, errors.Join(rep.Failed...), new(*sp.LossError))
+			assert.Equal(t, rich, must(games.Load(ctx, "g")).Value)
+		}
+	}
+}

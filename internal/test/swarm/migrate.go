@@ -69,11 +69,14 @@ func (d *draft) takeBack(version int) bool {
 
 // discards reports whether a rollback to record seq of a version discards any moves. The library
 // cannot tell what a record was if it is compacted or under SnapshotOnly, so then a dry run
-// decides.
+// decides, unless the states differ.
 func (d *draft) discards(seq uint64, version int) bool {
 	moved := slices.ContainsFunc(d.Records[seq+1-d.First:], func(r record) bool { return !r.maintenance() || r.Reinstated })
 	if d.Base <= seq && (moved || !d.w.snapshotOnly(d.name)) {
 		return moved
+	}
+	if !d.last().State.equal(d.record(seq).State) {
+		return true
 	}
 	o := sp.MigrateOptions{To: schemaVersion(version), Restore: true, TakeBack: true, DryRun: true}
 	rep, err := d.w.stores[d.name.Kind].Migrate(ctx, o)
