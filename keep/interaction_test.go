@@ -44,10 +44,10 @@ func newClub(names ...string) *club {
 	return c
 }
 
-// clubKind returns version 1 or 2 of the kind. They have different names for the only phase, and
+// clubKind returns version 1, 2 or 3 of the kind. They have different names for the only phase, and
 // the migrations create new objects, as they do between different types.
 func clubKind(version uint16) keep.Kind[club] {
-	phase := map[uint16]string{1: "open", 2: "lobby"}[version]
+	phase := map[uint16]string{1: "open", 2: "lobby", 3: "hall"}[version]
 	k := keep.Kind[club]{
 		Name: "club", Version: savepoint.V(version, 0, 0),
 		Phase: func(*club) string { return phase }, Legal: map[string][]string{phase: {phase}},
@@ -59,8 +59,8 @@ func clubKind(version uint16) keep.Kind[club] {
 		}
 		return c, nil
 	}
-	if version == 2 {
-		k.Migrations = []keep.Migration{{From: savepoint.V(1, 0, 0), To: k.Version, Up: rebuild, Down: rebuild}}
+	for v := uint16(1); v < version; v++ {
+		k.Migrations = append(k.Migrations, keep.Migration{From: savepoint.V(v, 0, 0), To: savepoint.V(v+1, 0, 0), Up: rebuild, Down: rebuild})
 	}
 	return k
 }
@@ -314,6 +314,20 @@ func importRolledBack(t *testing.T, exported string) {
 		phases = append(phases, head.Phase)
 	}
 	assert.Equal(t, []string{"open"}, slices.Compact(phases))
+}
+
+// An imported snapshot gets the phase of its record, which the newer version has named.
+func TestImport_SnapshotOfARolledBackGame(t *testing.T) {
+	s, typed := newClubServer(t).start(clubKind(3)), []cli.Option{cli.KeepKind(clubKind(1))}
+	s.save("g", newClub("ann"))
+	must(s.Machines().Migrate(t.Context(), savepoint.MigrateOptions{To: v2}))
+	seq := must(s.start(clubKind(2)).Machines().Snapshot(t.Context(), "g", savepoint.Tag("kept"))).Seq
+	s.rollBack(savepoint.MigrateOptions{})
+	s.start(clubKind(1))
+	exported := s.mustRun("", typed, "export")
+	s = newClubServer(t)
+	s.mustRun(exported, typed, "import")
+	assert.Equal(t, "lobby", must(s.start(clubKind(2)).At(t.Context(), "g", savepoint.AtSeq(seq))).Phase)
 }
 
 func TestStockImport_SeveralVersions(t *testing.T) {
