@@ -39,6 +39,8 @@ type redaction struct {
 	result *machine // the game as it was planned, after the change
 	base   uint64   // for a kept game, the base of the log that Redact found
 	last   uint64   // for a kept game, the latest seq that Redact found
+
+	snapshots []uint64 // for a kept game that was rolled back, the seqs of its snapshots
 }
 
 // planRedaction returns nil if the log does not mention the player.
@@ -51,7 +53,13 @@ func (w *world) planRedaction(n name, who string) *redaction {
 		return nil // Records before the base may prevent it, and the model does not know which remain.
 	}
 	if w.keeps(n) {
-		return &redaction{who: who, seqs: []uint64{old.Base + 1}} // and all later ones
+		red := &redaction{who: who, seqs: []uint64{old.Base + 1}} // and all later ones
+		if old.hasNewer(w.Version, old.First) {
+			for _, info := range w.snapshots(n) {
+				red.snapshots = append(red.snapshots, info.Seq)
+			}
+		}
+		return red
 	}
 	m := old.clone()
 	red := &redaction{who: who, result: m}

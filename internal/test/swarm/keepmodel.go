@@ -86,6 +86,22 @@ func (d *draft) takeOver(g game) {
 	r.State, r.Undo, r.Redo = g, nil, nil
 }
 
+// outOfReach reports whether the redaction of a kept game removes a name that would remain in a
+// snapshot of a newer version before the base.
+func (red *redaction) outOfReach(m *machine, base uint64, version int) bool {
+	var removes, remains bool
+	for seq := m.First; seq <= m.seq(); seq++ {
+		r := m.record(seq)
+		if seq < base && !slices.Contains(red.snapshots, seq) {
+			continue
+		}
+		if slices.Contains(r.State.Core.Players, red.who) {
+			removes, remains = removes || r.Version <= version, remains || r.Version > version
+		}
+	}
+	return removes && remains
+}
+
 // afterKeptRedaction returns a kept game after keep.Store.Redact, which rewrites every record in
 // its log and every earlier snapshot.
 func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
@@ -103,6 +119,9 @@ func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
 	case old.record(base).Version > w.Version:
 		return nil, sp.ErrNewer
 	case old.hasNewer(w.Version, base+1):
+		return nil, sp.ErrUnsupported
+	}
+	if red.outOfReach(old, base, w.Version) {
 		return nil, sp.ErrUnsupported
 	}
 	m := old.clone()
