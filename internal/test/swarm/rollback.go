@@ -104,6 +104,7 @@ func (w *world) cancelRollback(kind int, possible map[name][]*machine) {
 		m := w.Model[n]
 		if possible[n] != nil {
 			m = possible[n][1]
+			w.rebuildRolledBack(n)
 		}
 		d := w.draftOn(n, m)
 		if d.migrateUp(); d.seq() > d.stored {
@@ -115,6 +116,19 @@ func (w *world) cancelRollback(kind int, possible map[name][]*machine) {
 		}
 	}
 	w.must("cancel a rollback", migrateStore(w.stores[kind], sp.MigrateOptions{}))
+}
+
+// rebuildRolledBack rebuilds a game whose state may be set aside, which must not change it.
+func (w *world) rebuildRolledBack(n name) {
+	if !w.on("rebuild") || w.snapshotOnly(n) {
+		return
+	}
+	w.log("Rebuild %v", n)
+	rep, err := w.stores[n.Kind].Rebuild(ctx, n.ID, sp.RebuildOptions{})
+	if !isAny(err, sp.ErrDeleted, sp.ErrNewer) {
+		w.must("Rebuild", err)
+		w.same("Rebuild: record", n, uint64(0), rep.Rebuilt)
+	}
 }
 
 // reinstated returns a game as it is once its rollback has been canceled.
