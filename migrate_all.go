@@ -49,8 +49,8 @@ type MigrateOptions struct {
 	// turn fails with ErrUnavailable.
 	//
 	// An older release has not taken over if its handover fails. Without Restore, the same holds if
-	// it writes nothing to the kind and the newer release is back within an hour of closing; after a
-	// crash or with Options.Shared, the hour begins when the older release starts.
+	// it leaves no new record in the kind and the newer release is back within an hour of closing;
+	// after a crash or with Options.Shared, the hour begins when the older release starts.
 	To Version
 	// AcceptLoss allows a rollback to drop the values of fields that version To lacks, where no
 	// Down removes them. Otherwise Migrate refuses to start, and a write during the rollback that
@@ -560,12 +560,12 @@ func (m *migrator) validate(u *upcaster, seq, version uint64, up []byte) error {
 // [Store.Migrate] reports that.
 func (d *draft) keepOlder() {
 	if d.seq == d.m.seq {
-		d.keepStored()
+		d.keepStored(record.SnapshotBeforeMigration)
 	}
 }
 
 // keepStored is like keepOlder, but the draft may already have records.
-func (d *draft) keepStored() {
+func (d *draft) keepStored(reason string) {
 	m, k := d.m, d.m.kind
 	if m.seq == 0 || m.h.Snapshot == m.seq {
 		return
@@ -590,7 +590,7 @@ func (d *draft) keepStored() {
 		return
 	}
 	s := newSnapshot(m, m.seq, m.h.Version, &m.h, enc)
-	s.Time, s.Reason = d.now, record.SnapshotBeforeMigration
+	s.Time, s.Reason = d.now, reason
 	for i := range m.keys {
 		s.Keys = append(s.Keys, m.keys[i].Key)
 	}

@@ -197,7 +197,7 @@ func (m *migrator) takeFromAside(d *draft, r *kindnote.Rollback, aside []*record
 		return err
 	}
 	if k.upcasts(d.h.Version) {
-		d.keepOlder()
+		d.keepStored(reasonMigrated) // See olderPoint.uncertain.
 	}
 	cause := fmt.Sprintf(record.CauseMigrated, unpackVersion(d.h.Version), k.version) + record.CauseCanceled + record.CauseRestored + strconv.FormatUint(s.Seq, 10)
 	d.opt = newWriteOptions([]WriteOption{OriginSystem, Cause(cause), By(m.opt.Actor), Because(m.opt.Reason)})
@@ -240,11 +240,27 @@ func (d *draft) reinstatedSince(ctx context.Context, seq uint64) (bool, error) {
 func (m *migrator) cancelRollbacks(ctx context.Context) error {
 	stored, own := m.releases.Rollback, m.kind.rollback.Load()
 	if own != nil && own.begun != nil && !own.begun.Is(stored) && !own.begun.Is(m.releases.Handed) {
-		if err := m.cancelRollback(ctx, own.begun); err != nil || stored == nil {
+		if err := m.cancelUnlessTakenOver(ctx, own.begun); err != nil || stored == nil {
 			return err
 		}
 	}
+	if stored != nil && stored.Started != nil {
+		return m.cancelUnlessTakenOver(ctx, stored)
+	}
 	return m.cancelRollback(ctx, stored)
+}
+
+// cancelUnlessTakenOver is like cancelRollback, where an older Shared server may have served since
+// Register checked that.
+func (m *migrator) cancelUnlessTakenOver(ctx context.Context, r *kindnote.Rollback) error {
+	done, err := r.TakenOver(ctx, m.db.eng, m.kind.keyOf(""), false, micros(m.db.opt.Now()))
+	if err == nil && done {
+		r, err = nil, kindnote.EndRollback(ctx, m.db.notes, m.kind.stored, r)
+	}
+	if err != nil {
+		return fmt.Errorf("cancel the rollback: %w", err)
+	}
+	return m.cancelRollback(ctx, r)
 }
 
 // cancelRollback ends the kind's rollback, and reinstates the machines that r has changed. r may be
@@ -354,7 +370,7 @@ func (db *DB) noteRelease(k *kind) {
 	if m.rep.Reinstated > 0 {
 		db.log.Warn("the newer version has started again, which cancels its rollback: repeat the rollback before you start the older release", "kind", k.name, "reinstated", m.rep.Reinstated)
 	}
-	if c := r.Closed; c != nil && m.rep.Reinstated > 0 && r.From == k.packed && !db.kinds.resumed {
+	if c := r.End(); c != nil && m.rep.Reinstated > 0 && r.From == k.packed && !db.kinds.resumed {
 		if pos, err := db.catalog.LastPosition(db.background); err == nil {
 			o := MigrateOptions{To: unpackVersion(c.To), Restore: c.Restore, TakeBack: c.Restore, AcceptLoss: c.AcceptLoss}
 			k.suspended.Store(&suspendedRollback{o, pos, db.opt.Now()})

@@ -72,7 +72,7 @@ func (m *migrator) rollBack(ctx context.Context) (err error) {
 	if err := m.tryAll(ctx); err != nil {
 		return err
 	}
-	begun, err := kindnote.BeginRollback(ctx, db.eng, db.notes, k.stored, k.keyOf(""), kindnote.Rollback{From: k.packed, To: m.opt.To.pack(), Time: micros(db.opt.Now()), Restore: m.opt.Restore})
+	begun, err := kindnote.BeginRollback(ctx, db.eng, db.notes, k.stored, k.keyOf(""), kindnote.Rollback{From: k.packed, To: m.opt.To.pack(), Time: micros(db.opt.Now()), Restore: m.opt.Restore, AcceptLoss: m.opt.AcceptLoss})
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (d *draft) goBack(ctx context.Context) error {
 	r.writes.Add(1)
 	if d.h.Deleted {
 		if d.m.h.Version == r.to.pack() && d.h.Snapshot < d.m.seq {
-			d.keepStored() // No later state of that version follows.
+			d.keepStored(record.SnapshotBeforeMigration) // No later state of that version follows.
 		}
 		return nil
 	}

@@ -121,3 +121,59 @@ func TestSalvage_ClockWasAhead(t *testing.T) {
 		})
 	}
 }
+
+// TestSalvage_RestoredToBefore restores to the time before a salvage, which brings the earlier
+// creation time back. Both histories must be kept, and must still expire.
+func TestSalvage_RestoredToBefore(t *testing.T) {
+	t.Parallel()
+	for name, lost := range map[string][]format.Type{"eras": {format.TypeEra}, "identity": {format.TypeFile}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				k, path := ledger.Kind(10), filepath.Join(t.TempDir(), "game.db")
+				o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(t.TempDir())}}
+				run := func(from, to int) time.Time {
+					db, s := backedUp(t, path, k, o)
+					ledger.Write(t, s, "a", from, to)
+					time.Sleep(time.Minute)
+					require.NoError(t, db.Close())
+					return time.Now()
+				}
+				prune := func() []string {
+					_, err := backup.Prune(t.Context(), o.Backup.Target, 1, time.Hour)
+					require.NoError(t, err)
+					all, err := backup.List(t.Context(), o.Backup.Target)
+					require.NoError(t, err)
+					var names []string
+					for _, g := range all {
+						names = append(names, g.Name)
+					}
+					return names
+				}
+				before := run(1, 10)
+				for _, typ := range lost {
+					destroy(t, path, typ)
+				}
+				salvageInPlace(t, path, nil)
+				salvaged := run(11, 15)
+				require.NoError(t, os.Remove(path))
+				_, err := backup.Restore(t.Context(), o.Backup.Target, path, backup.Moment{Time: before})
+				require.NoError(t, err)
+				run(11, 20)
+				early := prune()
+				require.Len(t, early, 3)
+				restoresTo(t, o, backup.Moment{Time: before}, 10)
+				restoresTo(t, o, backup.Moment{Generation: early[1], Time: salvaged}, 15)
+
+				o.Backup.Every = 20 * time.Second
+				for n := 21; n <= 22; n++ {
+					time.Sleep(40 * 24 * time.Hour) // An abandoned history stays for 30 days.
+					run(n, n)
+				}
+				for _, name := range prune() {
+					assert.NotContains(t, early, name)
+				}
+				restoresTo(t, o, backup.Moment{}, 22)
+			})
+		})
+	}
+}

@@ -96,6 +96,8 @@ func TestShared_OlderReleaseFailsAfterRegister(t *testing.T) {
 		must(second.Migrate(ctx, back))
 		require.NoError(t, second.DB().Close())
 		require.NoError(t, must(sp.Register(server(), firstKind(strategy))).DB().Close())
+		must(sp.Register(server(), lossyKind(strategy)))
+		time.Sleep(3 * time.Hour) // It is enough that one server was back in time.
 		assertReinstated(t, must(sp.Register(server(), lossyKind(strategy))), rich)
 	})
 }
@@ -159,5 +161,65 @@ func TestShared_OlderReleaseServesBriefly(t *testing.T) {
 		require.NoError(t, first.DB().Close())
 		second = must(sp.Register(server(), lossyKind(strategy)))
 		assert.Zero(t, must(second.Migrate(ctx, sp.MigrateOptions{})).Reinstated)
+	})
+}
+
+// A newer server registers before the older one gets its first move.
+func TestShared_OlderServesAfterNewerRegisters(t *testing.T) {
+	onFleet(t, func(t *testing.T, strategy sp.Strategy, server func() *sp.DB) {
+		ctx := t.Context()
+		games := must(sp.Register(server(), lossyKind(strategy)))
+		must(games.Save(ctx, "g", rich))
+		must(games.Migrate(ctx, back))
+		require.NoError(t, games.DB().Close())
+		old := must(sp.Register(server(), firstKind(strategy)))
+		games = must(sp.Register(server(), lossyKind(strategy)))
+		time.Sleep(3 * time.Hour)
+		must(old.Save(ctx, "h", goldPurse{3}))
+		require.NoError(t, old.DB().Close())
+		assert.Zero(t, must(games.Migrate(ctx, sp.MigrateOptions{})).Reinstated)
+	})
+}
+
+// One newer server has outlived the rollback, and the older release has served.
+func TestShared_OwnRollbackAfterTakeover(t *testing.T) {
+	onFleet(t, func(t *testing.T, strategy sp.Strategy, server func() *sp.DB) {
+		ctx := t.Context()
+		games := must(sp.Register(server(), lossyKind(strategy)))
+		must(games.Save(ctx, "g", rich))
+		must(games.Migrate(ctx, takeBack))
+		old := must(sp.Register(server(), firstKind(strategy)))
+		must(old.Save(ctx, "h", goldPurse{3}))
+		time.Sleep(3 * time.Hour)
+		require.NoError(t, old.DB().Close())
+		must(sp.Register(server(), lossyKind(strategy)))
+		assert.Zero(t, must(games.Migrate(ctx, sp.MigrateOptions{})).Reinstated)
+		_, err := games.Load(ctx, "g")
+		assert.ErrorIs(t, err, sp.ErrDeleted)
+	})
+}
+
+// Version 3 was rolled back long ago. Now version 2 is, before it has written anything.
+func TestShared_LongAfterANewerRollback(t *testing.T) {
+	onFleet(t, func(t *testing.T, strategy sp.Strategy, server func() *sp.DB) {
+		ctx := t.Context()
+		third := must(sp.Register(server(), thirdKind(strategy)))
+		must(third.Save(ctx, "g", richest))
+		must(third.Migrate(ctx, back))
+		require.NoError(t, third.DB().Close())
+		first := must(sp.Register(server(), firstKind(strategy)))
+		must(first.Save(ctx, "g", goldPurse{1}))
+		require.NoError(t, first.DB().Close())
+		time.Sleep(720 * time.Hour)
+
+		a, b := must(sp.Register(server(), lossyKind(strategy))), must(sp.Register(server(), lossyKind(strategy)))
+		must(a.Migrate(ctx, back))
+		must(b.Save(ctx, "g", rich))
+		time.Sleep(time.Second)
+		must(a.Append(ctx, "g", idleMove[widerPurse]{}))
+		must(b.Migrate(ctx, back))
+		require.NoError(t, a.DB().Close())
+		require.NoError(t, b.DB().Close())
+		assertReinstated(t, must(sp.Register(server(), lossyKind(strategy))), rich)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/long"
+	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -210,4 +211,97 @@ func TestUpkeep_KeepRebuild(t *testing.T) {
 	got := new(table)
 	must(tables.Reload(ctx, "t", got))
 	assert.True(t, got.host.ready)
+}
+
+func eachStrategy(t *testing.T, test func(t *testing.T, strategy sp.Strategy)) {
+	for _, strategy := range dbtest.Strategies {
+		t.Run(fmt.Sprint(strategy), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, strategy) }) })
+	}
+}
+
+// openLater opens a database a second after the previous step.
+func openLater(t *testing.T, path string) *sp.DB {
+	time.Sleep(time.Second)
+	db := must(sp.Open(path, &sp.Options{Logger: slog.New(slog.DiscardHandler)}))
+	t.Cleanup(func() { assert.NoError(t, db.Close()) })
+	return db
+}
+
+// The rollback's process is killed, and the older release runs for ten quiet minutes.
+func TestUpkeep_ToolAfterCrash(t *testing.T) {
+	eachStrategy(t, func(t *testing.T, strategy sp.Strategy) {
+		ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+		games := must(sp.Register(openLater(t, path), lossyKind(strategy)))
+		must(games.Save(ctx, "g", rich))
+		must(games.Migrate(ctx, back))
+		path = dbfile.Copied(t, path)
+		old := must(sp.Register(openLater(t, path), firstKind(strategy)))
+		must(old.Load(ctx, "g"))
+		time.Sleep(10 * time.Minute)
+		require.NoError(t, old.DB().Close())
+		require.NoError(t, must(sp.Register(openLater(t, path), lossyKind(strategy))).DB().Close())
+		_, err := sp.Register(openLater(t, path), firstKind(strategy))
+		assert.NoError(t, err)
+	})
+}
+
+func TestUpkeep_DeletedDuringRollbackStaysDeleted(t *testing.T) {
+	for name, o := range map[string][]sp.WriteOption{"plain": nil, "system": {sp.OriginSystem}} {
+		for _, further := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, further), func(t *testing.T) {
+				eachStrategy(t, func(t *testing.T, strategy sp.Strategy) {
+					ctx := t.Context()
+					games := must(sp.Register(openLater(t, sp.Memory), thirdKind(strategy)))
+					must(games.Save(ctx, "g", richest))
+					time.Sleep(time.Second)
+					must(games.Migrate(ctx, sp.MigrateOptions{To: v2}))
+					time.Sleep(time.Second)
+					must(games.Delete(ctx, "g", o...))
+					time.Sleep(time.Second)
+					if further {
+						must(games.Migrate(ctx, back))
+					}
+					must(games.Migrate(ctx, sp.MigrateOptions{}))
+					_, err := games.Load(ctx, "g")
+					assert.ErrorIs(t, err, sp.ErrDeleted)
+				})
+			})
+		}
+	}
+}
+
+// Nobody has played since the upgrade, so Restore takes nothing back.
+func TestUpkeep_RestoreOfAnUnplayedGame(t *testing.T) {
+	for _, up := range []string{"same", "fixed", "clock"} {
+		t.Run(up, func(t *testing.T) {
+			eachStrategy(t, func(t *testing.T, strategy sp.Strategy) {
+				ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+				release := func(bonus int) *sp.Store[widerPurse] {
+					k := purseKind[widerPurse](v2, sp.Migration{From: v1, To: v2, Up: sp.StructMigration(func(p goldPurse) (widerPurse, error) {
+						switch up {
+						case "fixed":
+							return widerPurse{p.Gold, bonus}, nil
+						case "clock":
+							return widerPurse{p.Gold, int(time.Now().Unix())}, nil
+						}
+						return widerPurse{p.Gold, 5}, nil
+					})})
+					k.Strategy = strategy
+					return must(sp.Register(openLater(t, path), k))
+				}
+				old := must(sp.Register(openLater(t, path), firstKind(strategy)))
+				must(old.Save(ctx, "g", goldPurse{1}))
+				must(old.Append(ctx, "g", idleMove[goldPurse]{}))
+				path = dbfile.Copied(t, path) // Close would store a snapshot.
+				games := release(1000)
+				require.Equal(t, 1, must(games.Migrate(ctx, sp.MigrateOptions{})).Migrated)
+				if strategy != sp.SnapshotOnly {
+					must(games.Compact(ctx, "g", sp.Latest()))
+				}
+				require.NoError(t, games.DB().Close())
+				_, err := release(10).Migrate(ctx, sp.MigrateOptions{To: v1, Restore: true})
+				assert.NoError(t, err)
+			})
+		})
+	}
 }

@@ -32,8 +32,10 @@ type Rollback struct {
 	From, To uint64
 	Pos      uint64 // the kind's last position before it
 	Time     int64
-	Restore  bool
-	Closed   *Closed // nil unless it was complete when its process closed the database
+
+	Restore, AcceptLoss bool
+
+	Closed *Closed // nil unless it was complete when its process closed the database
 	// Started stands in for a missing Closed, as with several servers or after a crash. It describes
 	// the first start of an older version.
 	Started *Closed
@@ -99,11 +101,11 @@ func NoteStart(ctx context.Context, eng engine.Engine, s notes.Store, kind, pref
 					return err
 				}
 				if now.pos > 0 { // Without positions, nothing would show that it has served.
-					last.Started = &Closed{Pos: now.pos, Time: start.Time, Restore: last.Restore}
+					last.Started = &Closed{Pos: now.pos, Time: start.Time, To: last.To, Restore: last.Restore, AcceptLoss: last.AcceptLoss}
 				}
 			}
 		case !resumed:
-			done, err := last.takenOver(ctx, eng, prefix, handed, start.Time)
+			done, err := last.TakenOver(ctx, eng, prefix, handed, start.Time)
 			if err != nil {
 				return err
 			}
@@ -123,11 +125,11 @@ func NoteStart(ctx context.Context, eng engine.Engine, s notes.Store, kind, pref
 	return open, err
 }
 
-// takenOver reports whether an older version has served since the rollback. started means that one
-// is known to have started. It may not know this note, but only it can have added the digest of the
-// state to a rolled-back head.
-func (r *Rollback) takenOver(ctx context.Context, eng engine.Engine, prefix string, started bool, now int64) (bool, error) {
-	c := cmp.Or(r.Closed, r.Started)
+// TakenOver reports whether an older version has served since the rollback. handed means that one
+// has started since a newer one last did. It may not know this note, but only it can have added the
+// digest of the state to a rolled-back head.
+func (r *Rollback) TakenOver(ctx context.Context, eng engine.Engine, prefix string, handed bool, now int64) (bool, error) {
+	c, started := r.End(), handed
 	for h, err := range heads.Scan(ctx, eng, prefix, "", 0) {
 		switch {
 		case err != nil:
@@ -139,10 +141,16 @@ func (r *Rollback) takenOver(ctx context.Context, eng engine.Engine, prefix stri
 			started = true
 		}
 	}
+	if r.Started != nil && !handed { // A newer version was back in time after that start.
+		return false, nil
+	}
 	// Restore may be meant to discard the moves of a faulty release, so a guess must not undo it.
 	failed := c != nil && !c.Restore && now-c.Time < Brief.Microseconds()
 	return started && !failed, nil
 }
+
+// End returns the point after which only an older version has written, or nil if it is unknown.
+func (r *Rollback) End() *Closed { return cmp.Or(r.Closed, r.Started) }
 
 // CloseRollback records that the process of a complete rollback ends.
 func CloseRollback(ctx context.Context, s notes.Store, kind string, c Closed) error {
@@ -174,8 +182,8 @@ func survey(ctx context.Context, eng engine.Engine, prefix string, r *Rollback) 
 
 // BeginRollback sets r.Pos and stores r. If a rollback has already begun, it returns that one.
 //
-// The caller could not cancel the rollback of a newer version, so r replaces such a one. If r has
-// nothing to convert, however, the caller does not take over, and r is not stored.
+// The caller could not cancel the rollback of a newer version, so r replaces such a one. If no
+// older version has taken over yet and r has nothing to convert, however, r is not stored.
 func BeginRollback(ctx context.Context, eng engine.Engine, s notes.Store, kind, prefix string, r Rollback) (begun *Rollback, err error) {
 	now, err := survey(ctx, eng, prefix, &r)
 	if err != nil {
@@ -186,10 +194,13 @@ func BeginRollback(ctx context.Context, eng engine.Engine, s notes.Store, kind, 
 		begun = &r
 		switch last := cmp.Or(all.Rollback, all.Handed); {
 		case last != nil && last.From > r.From && !now.converts:
-			return nil
+			if done, err := last.TakenOver(ctx, eng, prefix, all.Handed != nil, r.Time); err != nil || !done {
+				return err
+			}
 		case all.Rollback != nil && all.Rollback.From <= r.From:
 			begun = all.Rollback
-			begun.To, begun.Restore, begun.Closed, begun.Started = min(begun.To, r.To), begun.Restore || r.Restore, nil, nil
+			begun.To, begun.Restore, begun.AcceptLoss = min(begun.To, r.To), r.Restore, r.AcceptLoss
+			begun.Closed, begun.Started = nil, nil
 		}
 		all.Rollback, all.Handed = begun, nil
 		return nil
