@@ -16,10 +16,16 @@ import (
 // During a rollback, a game is stored through Down and read through Up. The objects that these
 // create have other IDs than those of the game in memory; see graph.Identities.
 
-// onlyConverted reports whether the stored document differs from the one that a struct has seen, and
-// holds the same game as doc. The IDs that migrations have changed are not worth a record.
-func (g *gameType[T]) onlyConverted(seen, stored, doc []byte) bool {
-	return len(g.migrations) > 0 && !bytes.Equal(seen, stored) && g.sameGame(stored, doc)
+// onlyConverted reports whether the stored document differs from the one that the struct has seen,
+// and holds the same game as doc. The IDs that migrations have changed are not worth a record. But
+// a change of the struct is, even if it only swaps equal players, unless migrations would follow.
+func (v *saving[T]) onlyConverted(m *savepoint.Machine[Document], doc []byte) bool {
+	g := v.store.typ
+	if len(g.migrations) == 0 || !v.upcast && !bytes.Equal(v.seen.doc, doc) {
+		return false
+	}
+	stored := m.State().current()
+	return !bytes.Equal(v.seen.doc, stored) && g.sameGame(stored, doc)
 }
 
 // ownVersion returns what t's game last saved or was decoded from, if the stored version is still
@@ -36,26 +42,51 @@ func (s *Store[T]) ownVersion(ctx context.Context, id string, t *tracked, stored
 	switch {
 	case own.doc == nil || len(s.typ.migrations) == 0:
 		return version{}
-	case bytes.Equal(own.doc, stored.doc) || s.typ.sameGame(own.doc, stored.doc):
+	case bytes.Equal(own.doc, stored.doc):
+		return stored
+	case s.playedBetween(ctx, id, own.stamp, stored.stamp): // Even an equal game may have other players.
+		return version{}
+	case s.typ.sameGame(own.doc, stored.doc):
 		stored.doc = own.doc
 		return stored
-	case !sameOpening || own.stamp == stored.stamp || own.stamp.Active != stored.stamp.Active:
+	case !sameOpening || own.stamp.Seq >= stored.stamp.Seq || own.stamp.Active != stored.stamp.Active:
 		return version{}
 	}
-	// Down may have dropped values, or someone may have removed them. Decide as a save would.
+	// Down may have dropped values, or someone may have removed them. Decide as a save would, but
+	// do not wait for room in the queue of writes.
 	var v visit
-	var now bridge.Stamp
+	var converted bool
 	_, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) (err error) {
 		v, err = s.visit(m, t)
-		now = v.Stamp()
+		converted = err == nil && v.Stamp() == stored.stamp && s.typ.rollsBackTo(v.maintained.doc, stored.doc)
 		return err
-	})
-	if err != nil || now != stored.stamp {
+	}, savepoint.NoWait())
+	if err != nil || !converted {
 		return version{}
 	}
 	// The earlier stamp stays, because a redaction of dropped values need not change the later one.
 	stored.stamp, stored.doc = v.maintained.stamp, v.maintained.doc
 	return stored
+}
+
+// playedBetween reports whether anything but migrations and marks was stored between two stamps.
+// Without those records it compares the times of the last activity.
+func (s *Store[T]) playedBetween(ctx context.Context, id string, then, now bridge.Stamp) bool {
+	if seq := now.Seq; seq > then.Seq {
+		for r, err := range s.machines.Events(ctx, id, savepoint.EventRange{To: seq, Newest: true}) {
+			if err != nil || r.Seq != seq {
+				break
+			}
+			// A rollback may delete a game. Any other deletion is followed by a record that counts.
+			if r.Reason != record.Migrated && r.Name != record.Marked && r.Name != record.Deleted {
+				return true
+			}
+			if seq--; seq == then.Seq {
+				return false
+			}
+		}
+	}
+	return then.Active != now.Active
 }
 
 // unconverted returns the state that t's game last saved or was decoded from, if only migrations and

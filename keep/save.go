@@ -180,7 +180,7 @@ func (v *saving[T]) write(m *savepoint.Machine[Document]) (err error) {
 	case takesOver:
 		v.warnOfTakeover(m)
 		err = v.takeOver(m, doc)
-	case before.Exists() && s.typ.onlyConverted(v.seen.doc, m.State().current(), doc):
+	case before.Exists() && v.onlyConverted(m, doc):
 		v.remember(before, bytes.Clone(doc))
 		return nil
 	default:
