@@ -62,6 +62,9 @@ func (w *world) opAbandon(of name) {
 			w.recognize(n, possible[n])
 			w.commit(n, w.Model[n])
 			w.use("abandon")
+			if rooms, ok := w.stores[n.Kind].(interface{ replacing(string) func() }); ok && restore && w.on("repaired") {
+				rooms.replacing(n.ID)() // Kind.Repaired may have loaded the older state, and not yet the final one.
+			}
 			if restore && w.Model[n].last().Reinstated {
 				w.use("takeback")
 			}
