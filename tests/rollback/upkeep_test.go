@@ -31,7 +31,8 @@ func TestUpkeep_Random(t *testing.T) {
 func randomUpkeep(t *testing.T, seed uint64) {
 	ctx, rng, store := t.Context(), rand.New(rand.NewPCG(seed, 1)), memory.New()
 	strategy := dbtest.Strategies[rng.IntN(len(dbtest.Strategies))]
-	o := sp.Options{Shared: rng.IntN(2) == 0, Logger: slog.New(slog.DiscardHandler)}
+	var log strings.Builder
+	o := sp.Options{Shared: rng.IntN(2) == 0, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	if rng.IntN(2) == 0 {
 		o.Archive = archive.Dir(t.TempDir())
 	}
@@ -116,7 +117,8 @@ func randomUpkeep(t *testing.T, seed uint64) {
 		rep := must(games.Migrate(ctx, sp.MigrateOptions{}))
 		got, err := games.Load(ctx, "g")
 		if got.Value != want {
-			if len(rep.Played)+len(rep.Failed) == 0 {
+			synctest.Wait() // If Register has canceled the rollback, only the log names the game.
+			if len(rep.Played)+len(rep.Failed) == 0 && !strings.Contains(log.String(), "were played during a rollback") {
 				t.Fatalf("%v: got %v, want %v, played %v, failed %v: %v", steps, got.Value, want, rep.Played, rep.Failed, err)
 			}
 			return // Without its records, a machine can seem to have been played.
@@ -304,4 +306,24 @@ func TestUpkeep_RestoreOfAnUnplayedGame(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A recovery upgrades a game without a migration record, so its own record is the only new one.
+func TestUpkeep_RestoreOfARecoveredGame(t *testing.T) {
+	eachStrategy(t, func(t *testing.T, strategy sp.Strategy) {
+		ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
+		old := must(sp.Register(openLater(t, path), firstKind(strategy)))
+		must(old.Save(ctx, "g", goldPurse{1}))
+		must(old.Save(ctx, "g", goldPurse{2}))
+		require.NoError(t, old.DB().Close())
+		k := lossyKind(strategy)
+		k.Snapshot = sp.SnapshotPolicy{}
+		games := must(sp.Register(openLater(t, path), k))
+		must(games.Recover(ctx, "g", sp.RecoverOptions{To: sp.AtSeq(1), TakeBack: true}))
+		if strategy != sp.SnapshotOnly {
+			must(games.Compact(ctx, "g", sp.Latest()))
+		}
+		rep, _ := games.Migrate(ctx, sp.MigrateOptions{To: v1, Restore: true})
+		assert.Len(t, rep.Failed, 1, "undoing the recovery needs TakeBack")
+	})
 }
