@@ -152,11 +152,13 @@ func (b *burst) check(calls []*call) {
 		if b.purges[n] {
 			low = m.Base
 		}
+		compacted := low
 		if b.redacts && w.archives() && b.mayCompact(n) > m.Base { // A Redact brings back what was compacted before it.
 			low = 0
 		}
 		if !w.snapshotOnly(n) {
 			w.readBase(n, low, high)
+			w.retention.spared[n] = w.retention.spared[n] || w.Model[n].Base < compacted
 		}
 	}
 	w.settle()
