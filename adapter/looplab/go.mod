@@ -5,7 +5,7 @@ go 1.26
 replace github.com/liap-tui/savepoint => ../..
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20261231092857-9a09a9c77cc4
+	github.com/liap-tui/savepoint v0.0.0-20261231122620-843ea07bad95
 	github.com/looplab/fsm v1.0.3
 	github.com/stretchr/testify v1.12.1
 )

@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20261231092857-9a09a9c77cc4
+	github.com/liap-tui/savepoint v0.0.0-20261231122620-843ea07bad95
 	github.com/stretchr/testify v1.12.1
 )
 
