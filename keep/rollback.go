@@ -17,8 +17,9 @@ import (
 // create have other IDs than those of the game in memory; see graph.Identities.
 
 // onlyConverted reports whether the stored document differs from the one that the struct has seen,
-// and holds the same game as doc. The IDs that migrations have changed are not worth a record. But
-// a change of the struct is, even if it only swaps equal players, unless migrations would follow.
+// and holds the same game as doc. A save then stores nothing, because migrations have only changed
+// the IDs. If the stored game has the current version, the struct must also be unchanged: a swap of
+// two equal players changes only IDs too, and must be stored.
 func (v *saving[T]) onlyConverted(m *savepoint.Machine[Document], doc []byte) bool {
 	g := v.store.typ
 	if len(g.migrations) == 0 || !v.upcast && !bytes.Equal(v.seen.doc, doc) {
@@ -29,7 +30,7 @@ func (v *saving[T]) onlyConverted(m *savepoint.Machine[Document], doc []byte) bo
 }
 
 // ownVersion returns what t's game last saved or was decoded from, if the stored version is still
-// that game. Otherwise the result has no document. Unlike unconverted, it needs no earlier records.
+// that game. Otherwise the result has no document. Unlike unconverted, it also works without a log.
 func (s *Store[T]) ownVersion(ctx context.Context, id string, t *tracked, stored version) version {
 	var own version
 	var sameOpening bool // Another opening may have had another version of the kind.

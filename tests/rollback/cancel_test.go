@@ -258,7 +258,7 @@ func TestTakeBack_DeletesOnlyNewGames(t *testing.T) {
 	})
 }
 
-// Once it is compacted, the record of a cancellation looks like that of an upgrade.
+// Once it is compacted, the record of a cancellation looks like the record of an upgrade.
 func TestCancel_CompactedGameIsNotTakenBackSilently(t *testing.T) {
 	for _, strategy := range []sp.Strategy{sp.Hybrid, sp.EventSourced} {
 		ctx := t.Context()

@@ -95,7 +95,7 @@ func NoteStart(ctx context.Context, eng engine.Engine, s notes.Store, kind, pref
 		case last == nil:
 		case start.Version < last.From:
 			latest, r.Rollback, r.Handed = min(latest, last.To), nil, last
-			if last.Closed == nil && last.Started == nil {
+			if last.End() == nil {
 				now, err := survey(ctx, eng, prefix, last)
 				if err != nil {
 					return err
@@ -182,8 +182,9 @@ func survey(ctx context.Context, eng engine.Engine, prefix string, r *Rollback) 
 
 // BeginRollback sets r.Pos and stores r. If a rollback has already begun, it returns that one.
 //
-// The caller could not cancel the rollback of a newer version, so r replaces such a one. If no
-// older version has taken over yet and r has nothing to convert, however, r is not stored.
+// A newer version's rollback is replaced by r instead, because the caller cannot cancel it. The
+// exception is a rollback that no older version has taken over: if r has nothing to convert, that
+// rollback stays, and r is not stored.
 func BeginRollback(ctx context.Context, eng engine.Engine, s notes.Store, kind, prefix string, r Rollback) (begun *Rollback, err error) {
 	now, err := survey(ctx, eng, prefix, &r)
 	if err != nil {
