@@ -26,9 +26,16 @@ func (k *kind) firstPhase() (phase string, err error) {
 	return phase, err
 }
 
-// allowed reports whether Legal allows a phase transition.
+// allowed reports whether Legal allows a phase transition. After the command rollback, a machine may
+// also go from a phase that only the newer release has to any that Legal lists.
 func (k *kind) allowed(from, to string) bool {
-	return from == to || k.legal == nil || k.legal[from][to]
+	return from == to || k.legal == nil || k.legal[from][to] || k.fields.Waiver != nil && !k.knowsPhase(from) && k.knowsPhase(to)
+}
+
+// knowsPhase reports whether Legal mentions a phase.
+func (k *kind) knowsPhase(phase string) bool {
+	_, known := k.inPhases.Load(phase)
+	return known
 }
 
 // setUpcastPhase updates the phase in the head of an upcast state, because migrations may rename
@@ -49,7 +56,7 @@ func (k *kind) checkUpcastPhase(value any) error {
 	if err != nil {
 		return err
 	}
-	if _, known := k.inPhases.Load(phase); known {
+	if k.knowsPhase(phase) {
 		return nil
 	}
 	if k.fields.AnyPhase {

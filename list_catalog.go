@@ -210,9 +210,10 @@ func (k *kind) redescribed(st any) (*any, error) {
 func (k *kind) listedByState() bool { return k.phases || k.labels != nil }
 
 // canBeStale reports whether h could be a stale head: List uses the phase or labels in h as they
-// are stored, although Kind.Phase or Kind.Labels might now return something else.
+// are stored, although Kind.Phase or Kind.Labels might now return something else. That is expected
+// of a machine that was handed back to the previous release.
 func canBeStale(k *kind, h *record.Head) bool {
-	return (k.listedByState() || h.Phase != "") && !h.Deleted && !k.upcasts(h.Version) && !k.untyped()
+	return (k.listedByState() || h.Phase != "") && !h.Deleted && !h.HandedBack && !k.upcasts(h.Version) && !k.untyped()
 }
 
 // checkRebuilt checks whether the phase and labels in a machine's head agree with r, its freshly

@@ -46,16 +46,18 @@ const ifRollback = "; if this is a rollback, " + kindnote.RollbackAdvice
 // accepted that. If so, it lets the kind drop the field, and logs the consequences with attrs.
 func (r *kindRegister) acceptLoss(u *kind, field string, attrs ...any) bool {
 	u.fields.Lost = appendNew(u.fields.Lost, field)
-	if !r.accepted.Covers(u.name, field) {
+	waived, why := u.fields.Waiver.Field(field), "AcceptLossOf is set"
+	switch {
+	case waived:
+		why = "the command rollback has accepted that"
+	case !r.accepted.Covers(u.name, field):
 		return false
+	case r.accepted.Blanket(u.name):
+		why = "AcceptLostFields is set"
 	}
 	u.fields.Without[field], u.fields.Lossy = true, true
-	option := "AcceptLossOf"
-	if r.accepted.Blanket(u.name) {
-		option = "AcceptLostFields"
-	}
-	text := "this release lacks a stored field; " + option + " is set, so machines lose the field at their next write"
-	if u.patched == nil && u.strategy.keepsEvents() {
+	text := "this release lacks a stored field; " + why + ", so machines lose the field at their next write"
+	if u.patched == nil && u.strategy.keepsEvents() && !waived {
 		text += ", and replays are wrong if the newer Apply used it"
 	}
 	r.log.Warn(text, append([]any{"kind", u.name, "field", field}, attrs...)...)
@@ -80,8 +82,8 @@ func (r *kindRegister) newerMinor(ctx context.Context, u *kind, n *kindnote.Note
 	// The version is the reason to report. Any others follow once it is accepted.
 	_, _ = r.checkFields(ctx, u, n)
 	_, _ = r.checkGraphs(ctx, u, n)
-	return fmt.Errorf("%w: the data has version %s, but the application has %s: to roll back, accept the loss of any added fields%s",
-		ErrNewer, stored, u.version, r.accepted.Advice(u.name, u.fields.Lost))
+	return fmt.Errorf("%w: the data has version %s, but the application has %s: to roll back, %s of any added fields%s",
+		ErrNewer, stored, u.version, kindnote.RollbackAdvice, r.accepted.Advice(u.name, u.fields.Lost))
 }
 
 // checkSuccession compares a kind with the previous release. It rejects fields that take the names

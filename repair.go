@@ -20,8 +20,14 @@ import (
 // has asked a server through the admin socket.
 func (b bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result, err error) {
 	defer guard("a repair", &err) // An operator's slip must not end the server.
-	if q.Op == repair.RecoverAll {
+	switch q.Op {
+	case repair.RecoverAll:
 		return b.db.repairAll(ctx, &q)
+	case repair.RollBack:
+		r.Prepared, err = b.db.handBack(ctx, &q)
+		return r, err
+	case repair.NextNotes:
+		return repair.Result{Notes: b.db.kinds.nextNotes()}, nil
 	}
 	k := b.db.kinds.find(b.db.kinds.any(q.Kind).name)
 	if k == nil {

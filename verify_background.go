@@ -7,6 +7,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/service/maintain"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -78,20 +79,42 @@ func (m maintained) CheckHead(ctx context.Context, id string) {
 	})
 }
 
-// RolledBack recognizes a machine by its head, which lacks the digest of the state because the
-// newer build could not compute it. Correct adds the digest.
+// RolledBack recognizes a machine by its head, which says that it was handed back, or lacks the
+// digest of the state because the newer build could not compute it. Correct adds the digest.
 func (m maintained) RolledBack(h *heads.Stored) bool {
-	return h.Err == nil && !h.Head.Deleted && headNeedsSum(m.kind, h.Raw.Seq, &h.Head)
+	k := m.kind
+	if h.Err != nil || h.Head.Deleted {
+		return false
+	}
+	return h.Head.HandedBack && k.phases && h.Head.Version == k.packed || k.rolledBack && headNeedsSum(k, h.Raw.Seq, &h.Head)
 }
 
 func (m maintained) Correct(ctx context.Context, id string) error {
+	var phase string
+	var handedBack uint64                     // the machine's seq, if so
 	_, err := waitForWrite(ctx, func() *Ack { // Loading the machine computes its phase.
 		return m.db.write(ctx, request{m.kind.at(id), opFlush, defaultWriteOptions}, func(d *draft) error {
+			if d.h.HandedBack {
+				phase, handedBack = d.h.Phase, d.seq
+				return nil
+			}
 			if !d.m.exists() || !d.m.sumAtClose() {
 				return nil
 			}
 			return d.encodeState()
 		})
 	})
-	return err
+	if err != nil || handedBack == 0 {
+		return err
+	}
+	held, ack, err := m.db.amendHead(ctx, m.kind.at(id), func(h *record.Head, seq uint64) bool {
+		stale := seq == handedBack && h.Phase != phase
+		h.Phase = phase
+		return stale
+	})
+	if ack == nil {
+		return err
+	}
+	_, err = ack.Wait(ctx)
+	return errors.Join(err, m.db.dropUnused(ctx, held))
 }

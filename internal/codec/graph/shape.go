@@ -355,6 +355,15 @@ func widens(from, to string) bool {
 	return err == nil && len(changes) == 0
 }
 
+// NilIfLost reports whether a result of [Codec.Shape] has a registered type or an external value of
+// the given name. A Codec that drops the name decodes such a value as nil.
+func NilIfLost(stored, name string) bool {
+	s, err := parseShape(stored)
+	return err == nil && (slices.Contains(s.External, name) || slices.ContainsFunc(s.Types, func(t shapeType) bool {
+		return t.Kind == "interface" && hasKey(t.Fields, name)
+	}))
+}
+
 // WithMessagesOf returns the shape own, with its protobuf messages as the shape other describes
 // them. Both are results of [Codec.Shape].
 func WithMessagesOf(own, other string) (string, error) {

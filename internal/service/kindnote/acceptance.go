@@ -16,9 +16,12 @@ const (
 	AcceptNamedVariable = "SAVEPOINT_ACCEPT_LOSS_OF"
 )
 
-// RollbackAdvice says how to proceed if a release lacks a field that a newer one has stored.
+// CommandAdvice says how to proceed if a release lacks what a newer one has stored.
+const CommandAdvice = `run "rollback <file.db>" with this binary while the newer release is running`
+
+// RollbackAdvice is CommandAdvice for a field, whose loss a setting can accept too.
 // [Acceptance.Advice] continues the sentence.
-const RollbackAdvice = "accept the loss"
+const RollbackAdvice = CommandAdvice + ", or accept the loss"
 
 // AcceptsLoss reports whether AcceptVariable is set to true.
 func AcceptsLoss() (bool, error) {

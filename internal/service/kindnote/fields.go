@@ -47,6 +47,32 @@ func (n *Note) LostFields(reads Reads, without map[string]bool) (lost []LostFiel
 	return lost, nil
 }
 
+// RenamedFields returns the fields of the application's types that a newer release has stored under
+// another name, with the former name as an alias. The application would read them as zero.
+func (n *Note) RenamedFields(reads Reads) (names []string) {
+	for _, s := range n.Shapes {
+		for _, version := range s.Versions {
+			event, t := reads(s.Event, version)
+			if t == nil {
+				continue
+			}
+			down, _ := codec.CompareShapes(s.Text, ShapeOf(t)) // LostFields reports an error.
+			up, _ := codec.CompareShapes(ShapeOf(t), s.Text)
+			for _, c := range down {
+				// The stored shape reads the field, and has a name that the type does not read.
+				read := !slices.ContainsFunc(up, func(u codec.Change) bool { return u.Path == c.Path })
+				unread := slices.ContainsFunc(down, func(d codec.Change) bool {
+					return d.What == codec.Gone && !slices.ContainsFunc(up, func(u codec.Change) bool { return u.Path == d.Path })
+				})
+				if c.What == codec.Added && read && unread {
+					need(&names, fieldName(event, c.Path))
+				}
+			}
+		}
+	}
+	return names
+}
+
 // LostField is a field that may occur in stored data, but that the application cannot load. Either
 // its type no longer has the field, or the field's new type cannot hold the stored values.
 type LostField struct {
@@ -134,6 +160,7 @@ type Fields struct {
 	Drop    func(path string) bool // for fields of the state; nil if none may be dropped
 	Log     *slog.Logger
 
+	Waiver   *Waiver  // nil unless the command rollback has run
 	AnyPhase bool     // a phase that Kind.Legal lacks is only logged
 	Lost     []string // the stored fields that need an Acceptance
 	Hidden   []string // those that this release is the first to lose, under a blanket Acceptance

@@ -89,7 +89,17 @@ func WriteRenamed(ctx context.Context, s notes.Store, kind, storedAs string) err
 // Read returns the note of a kind and reports whether it exists.
 func Read(ctx context.Context, eng engine.Engine, kind string) (n Note, there bool, err error) {
 	b, err := encodedNote.Of(kind).Read(ctx, notes.Store{Engine: eng})
-	if err == nil && b != nil {
+	if err != nil {
+		n, _ = Parse(nil)
+		return n, b != nil, err
+	}
+	n, err = Parse(b)
+	return n, b != nil, err
+}
+
+// Parse decodes the note of a kind. If b is nil, the note is empty.
+func Parse(b []byte) (n Note, err error) {
+	if b != nil {
 		err = decodeNote(b, &n)
 	}
 	n.encoded = b
@@ -98,7 +108,7 @@ func Read(ctx context.Context, eng engine.Engine, kind string) (n Note, there bo
 	}
 	n.fillLast()
 	n.fillShapes()
-	return n, b != nil, err
+	return n, err
 }
 
 // Name returns the name under which the engine stores the note of a kind.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -95,6 +96,44 @@ func (p *Pending) StoreKind(ctx context.Context, eng notes.Engine, number uint32
 		return nil
 	}
 	return n.store(ctx, eng)
+}
+
+// Encoded returns the pending note of the kind with the given number, or nil.
+func (p *Pending) Encoded(number uint32) []byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.notes[number].value
+}
+
+// StoreConsent replaces the consent in the note of a kind by c, which may be nil. It first stores
+// the kind's pending note. No kind may be registered concurrently. eng is for reading, and store
+// for writing.
+func (p *Pending) StoreConsent(ctx context.Context, eng engine.Engine, store notes.Engine, kind string, c *Consent) error {
+	name := Name(kind)
+	p.mu.Lock()
+	pending := maps.Clone(p.notes)
+	p.mu.Unlock() // See StoreKind.
+	for number, n := range pending {
+		if n.name != name {
+			continue
+		}
+		if err := n.store(ctx, store); err != nil { // It stays pending, also for concurrent writes.
+			return err
+		}
+		p.mu.Lock()
+		delete(p.notes, number)
+		p.mu.Unlock()
+	}
+	n, there, err := Read(ctx, eng, kind)
+	if err != nil || !there {
+		return err
+	}
+	n.SetConsent(c)
+	b, err := codec.Marshal(&n)
+	if err != nil {
+		return err
+	}
+	return namedNote{name, n.encoded, b}.store(ctx, store)
 }
 
 // store replaces the note's previous value. It also succeeds if the note has the new value already.

@@ -32,7 +32,9 @@ const (
 	Fork       Op = "fork"
 	Redact     Op = "redact"
 	Purge      Op = "purge"
-	Check      Op = "check" // changes nothing, and fails if the machine cannot be repaired now
+	RollBack   Op = "roll back"
+	NextNotes  Op = "next notes" // changes nothing
+	Check      Op = "check"      // changes nothing, and fails if the machine cannot be repaired now
 )
 
 // A Request describes one repair.
@@ -42,7 +44,7 @@ type Request struct {
 	Op            Op
 	Kind, ID      string
 	Actor, Reason string
-	DryRun        bool // for Set, Recover and RecoverAll
+	DryRun        bool // for Set, Recover, RecoverAll and RollBack
 
 	Point             Point // for Recover and Fork
 	Partial, TakeBack bool
@@ -56,11 +58,13 @@ type Request struct {
 	Force       bool
 	Game        Game   // if not zero, the Result.Game of a dry run or Check, which must still have the ID
 	If          string // if set, the edit.Type.Checksum that Assignments must have
+
+	Previous []PreviousKind // for RollBack
 }
 
 // Writes reports whether q may change the database.
 func (q *Request) Writes() bool {
-	return q.Op != Check && !(q.DryRun && (q.Op == Set || q.Op == Recover || q.Op == RecoverAll))
+	return q.Op != Check && q.Op != NextNotes && !(q.DryRun && (q.Op == Set || q.Op == Recover || q.Op == RecoverAll || q.Op == RollBack))
 }
 
 // Target returns the ID of the machine that q changes.
@@ -100,4 +104,9 @@ type Result struct {
 	Seq      uint64 // of the record that Set has appended; 0 if none
 	UndoIf   string // the Request.If for undoing Changes, in reverse order
 	OneWay   bool   // Kind.Legal does not allow the way back to From
+
+	Prepared []Prepared
+	// Notes holds, by the kind's stored name, the notes that the server will store before it next
+	// writes to their kinds.
+	Notes map[string][]byte
 }

@@ -32,13 +32,17 @@ type Head struct {
 	Labels       []string // labels for lookup; nil if the application that wrote the head defined none
 	Timing       Timing
 	Derived      *Derived // nil unless another version has cached its phase and labels
+
+	// HandedBack means that [Envelope.HandsBack] holds for the latest record. Phase and Labels may
+	// then come from either release.
+	HandedBack bool
 }
 
 // Follow updates h to account for e, the machine's next record, whose encoding is size bytes long.
 // It does not change the digest, the snapshot fields or the gaps.
 func (h *Head) Follow(e *Envelope, size int) {
 	h.FollowTime(e)
-	h.Phase, h.Version, h.Derived = e.To, e.Version, nil
+	h.Phase, h.Version, h.Derived, h.HandedBack = e.To, e.Version, nil, e.HandsBack()
 	h.Bytes += uint64(size)
 	h.FollowLife(e)
 	if e.Revision != 0 {
@@ -97,7 +101,10 @@ func (h *Head) Append(dst []byte, owner string) []byte {
 	if h.Labels != nil {
 		list = list.add(fieldLabels, appendStrings(nil, h.Labels))
 	}
-	return seal(h.Derived.appendField(h.Timing.appendField(list)).b, from, owner)
+	if list = h.Derived.appendField(h.Timing.appendField(list)); h.HandedBack {
+		list = list.add(fieldHandedBack, nil)
+	}
+	return seal(list.b, from, owner)
 }
 
 // Parse decodes a head; owner is the machine's key. It does not retain b.
@@ -142,6 +149,8 @@ func (h *Head) Parse(b []byte, owner string) error {
 				h.Timing = parseTiming(value)
 			case fieldDerived:
 				h.Derived = parseDerived(value)
+			case fieldHandedBack:
+				h.HandedBack = true
 			}
 			return false // All are odd.
 		}); err != nil {

@@ -1,0 +1,90 @@
+package kindnote
+
+import "slices"
+
+// A Consent lists what a release may lack of a kind, because the operator has run the command
+// rollback. It is part of the kind's note. Each release that writes to the kind stores only the part
+// that it needs, so the consent ends with the first release that lacks nothing.
+//
+// The type also crosses the admin socket in gob encoding.
+type Consent struct {
+	// Version is the oldest version that may read the data of newer minor versions.
+	Version uint64 `json:"version,omitempty"`
+
+	Fields []string `json:"fields,omitempty"` // and registered types, named as in Kind.Without
+	Events []string `json:"events,omitempty"`
+	Phases []string `json:"phases,omitempty"`
+	// AnyPhase stands in for Phases until the previous release has written, because the newer one
+	// can lead games into further phases until then.
+	AnyPhase bool `json:"any_phase,omitempty"`
+
+	Kind bool `json:"kind,omitempty"` // the release lacks the entire kind
+}
+
+// Consent returns the consent in n, or nil.
+func (n *Note) Consent() *Consent { return n.writer().Consent }
+
+// SetConsent replaces the consent in n by c, which may be nil.
+func (n *Note) SetConsent(c *Consent) {
+	w := n.writer()
+	w.Consent, w.Uses = c, len(n.uses())
+	n.storeWriter(w, c != nil || w.Shapes != nil)
+}
+
+// A Waiver applies a Consent to a release that is being registered, and collects the part that this
+// release needs. A nil Waiver permits nothing.
+type Waiver struct {
+	Given  *Consent // nil permits everything, to find out which consent the release needs
+	Needed Consent
+}
+
+// WaiverFor returns the Waiver that the consent in n gives to a version, or nil.
+func (n *Note) WaiverFor(version uint64) *Waiver {
+	if c := n.Consent(); c != nil && !c.Kind && c.Version <= version {
+		return &Waiver{Given: c, Needed: Consent{Version: version}}
+	}
+	return nil
+}
+
+// Probes reports whether w permits everything.
+func (w *Waiver) Probes() bool { return w != nil && w.Given == nil }
+
+// Field reports whether the release may lack a field or a registered type.
+func (w *Waiver) Field(name string) bool {
+	return w != nil && (w.Probes() || slices.Contains(w.Given.Fields, name)) && need(&w.Needed.Fields, name)
+}
+
+// Event reports whether the release may lack an event.
+func (w *Waiver) Event(name string) bool {
+	return w != nil && (w.Probes() || slices.Contains(w.Given.Events, name)) && need(&w.Needed.Events, name)
+}
+
+// Phase reports whether the release may lack a phase.
+func (w *Waiver) Phase(name string) bool {
+	return w != nil && (w.Probes() || w.Given.AnyPhase || slices.Contains(w.Given.Phases, name)) && need(&w.Needed.Phases, name)
+}
+
+// need adds a name to a sorted list, and returns true.
+func need(names *[]string, name string) bool {
+	if i, found := slices.BinarySearch(*names, name); !found {
+		*names = slices.Insert(*names, i, name)
+	}
+	return true
+}
+
+// LacksEvent reports whether Event has permitted the release to lack an event.
+func (w *Waiver) LacksEvent(name string) bool {
+	return w != nil && slices.Contains(w.Needed.Events, name)
+}
+
+// LacksFields reports whether Field has permitted the release to lack anything.
+func (w *Waiver) LacksFields() bool { return w != nil && len(w.Needed.Fields) > 0 }
+
+// Remaining returns the consent that stays in the note when the release writes, or nil. older means
+// that the kind has had a newer version.
+func (w *Waiver) Remaining(older bool) *Consent {
+	if w == nil || !older && len(w.Needed.Fields)+len(w.Needed.Events)+len(w.Needed.Phases) == 0 {
+		return nil
+	}
+	return &w.Needed
+}
