@@ -88,7 +88,7 @@ func (e *Engine) DeleteKey(ctx context.Context, machine string) error {
 }
 
 func (e *Engine) deleteSecret(ctx context.Context, machine string, id record.SecretID) (err error) {
-	e.keys.beginPurge(machine)
+	e.keys.beginPurge(ctx, machine, id)
 	if err = e.keys.delete(ctx, machine, id); err != nil {
 		e.keys.endPurge(machine)
 	}

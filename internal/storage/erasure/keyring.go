@@ -201,10 +201,14 @@ func (k *Keyring) forget(machine string) {
 	k.mu.Unlock()
 }
 
-// beginPurge sets aside the cached secret of a machine that is about to be purged. Readers can use
-// the secret until endPurge, even after it has been deleted from the key store.
-func (k *Keyring) beginPurge(machine string) {
-	if s, _ := k.known(machine); s != nil {
+// beginPurge sets aside the secret of a machine that is about to be purged. Readers can use the
+// secret until endPurge, even after it has been deleted from the key store.
+func (k *Keyring) beginPurge(ctx context.Context, machine string, id record.SecretID) {
+	s := k.matching(machine, id)
+	if s == nil { // It may have been evicted, however recently it was used.
+		s, _, _ = k.find(ctx, machine, id) // A machine whose key is unavailable can still be purged.
+	}
+	if s != nil {
 		k.mu.Lock()
 		k.purging[machine] = s
 		k.mu.Unlock()
