@@ -20,6 +20,11 @@ func (w *world) opPurge(n name) {
 	}
 }
 
+// mayPurge reports whether any feature that purges games is on.
+func (w *world) mayPurge() bool {
+	return slices.ContainsFunc([]string{"purge", "live", "expiry", "corrupt"}, w.on)
+}
+
 func (w *world) opVacuum(name) {
 	w.log("Vacuum")
 	w.must("Vacuum", vacuum(w.db))

@@ -64,8 +64,8 @@ func (w *world) excused(err error) bool {
 		return w.on("rollback")
 	case errors.Is(err, sp.ErrUnsupported):
 		return w.on("snapshot_only") || w.on("restrategy")
-	case errors.Is(err, keystore.ErrNoKey): // Purge deletes the key before the game
-		return w.on("erasable") && (w.on("purge") || w.on("corrupt"))
+	case errors.Is(err, keystore.ErrNoKey): // Purge deletes the key first, and no restore brings it back
+		return w.on("erasable") && w.mayPurge()
 	}
 	return err == nil || isAny(err, sp.ErrNotFound, sp.ErrNoPoint, sp.ErrCompacted, context.Canceled)
 }

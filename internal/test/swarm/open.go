@@ -153,6 +153,7 @@ func (w *world) open(warnings ...string) {
 
 // start brings the model in line with a database that was just opened, and starts the observers.
 func (w *world) start() {
+	w.keyless = nil
 	w.retention = retentionState{spared: map[name]bool{}, settled: map[name]*machine{}, overdue: map[name]uint64{}}
 	w.findBases()
 	for _, n := range w.Model.names() {

@@ -32,6 +32,7 @@ type world struct {
 	positions   map[place]uint64 // every position that was seen; they must never change
 	moments     []moment         // what can be restored
 	redacted    []name           // every Redact so far
+	keyless     []name           // the games that had no key when the application started
 	retention   retentionState
 	observers   observers
 	projections projectionState
