@@ -1,6 +1,7 @@
 package privacy_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,6 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/keep"
@@ -130,7 +133,7 @@ func playSalon[S any](r *markerRun, s *savepoint.Store[S], migrates bool, move f
 		id, who := r.ids[r.rng.IntN(len(r.ids))], []string{marker, "bob"}[step%2]
 		o := []savepoint.WriteOption{savepoint.By(who), savepoint.Key(fmt.Sprint(who, "/", r.rng.Int())),
 			savepoint.Because(who), savepoint.Cause(who), savepoint.Correlation(who), savepoint.Tag(who)}
-		what := []string{"move", "move", "move", "undo", "recover", "snapshot", "mark", "compact", "fork", "rebuild", "rollback", "restore"}[r.rng.IntN(12)]
+		what := []string{"move", "move", "move", "undo", "recover", "snapshot", "mark", "compact", "fork", "rebuild", "rollback", "restore", "command"}[r.rng.IntN(13)]
 		var err error
 		switch {
 		case step == 0 && !migrates, what == "move":
@@ -153,6 +156,9 @@ func playSalon[S any](r *markerRun, s *savepoint.Store[S], migrates bool, move f
 			_, err = s.Rebuild(ctx, id, savepoint.RebuildOptions{Actor: who, Reason: who})
 		case !migrates:
 			continue
+		case what == "command":
+			to := uint64(1+r.rng.IntN(2)) << 32
+			_, err = bridge.Of(r.db).Repair(ctx, repair.Request{Op: repair.RollBack, Previous: []repair.PreviousKind{{Name: "salon", Lacks: kindnote.Consent{Version: to}}}})
 		default:
 			_, err = s.Migrate(ctx, savepoint.MigrateOptions{To: v1, Restore: what == "restore", TakeBack: what == "restore" && len(r.ids) == 1})
 			if what == "restore" || r.rng.IntN(2) == 0 {
@@ -242,7 +248,13 @@ func (r *markerRun) decoded(id string) string {
 	var all []byte
 	log := machinelog.Log{Source: bridge.Of(r.db).Engine(), Key: record.MachineKey("salon", id)}
 	for _, part := range []machinelog.Range{machinelog.Snapshots(engine.All), machinelog.Records(0, engine.All)} {
-		head, err := log.Walk(r.Context(), part, func(e *machinelog.Entry) error { all = append(all, e.Bytes...); return e.Err })
+		head, err := log.Walk(r.Context(), part, func(e *machinelog.Entry) error {
+			if e.Record != nil && e.Record.Newer != nil && strings.Contains(string(e.Record.Newer.State), marker) {
+				r.used["a newer state in a rollback's record"]++
+			}
+			all = append(all, e.Bytes...)
+			return e.Err
+		})
 		require.NoError(r, err)
 		all = append(all, head.Bytes...)
 	}
@@ -257,10 +269,10 @@ func (r *markerRun) decoded(id string) string {
 }
 
 // TestRedact_Marker puts a marker wherever a player's text can go, uses the features at random, and
-// erases it. It must be gone from the file, the archive and the mirror, and nothing else may change.
+// redacts it, or purges the game. It must be gone from the file, the archive and the mirror, and nothing else may change.
 func TestRedact_Marker(t *testing.T) {
 	used := map[string]int{}
-	for seed := range uint64(24) {
+	for seed := range uint64(32) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			points = func() int { return 1 }
 			r := &markerRun{T: t, rng: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), ids: []string{"g"}, used: used}
@@ -277,6 +289,13 @@ func TestRedact_Marker(t *testing.T) {
 			require.Contains(t, r.decoded("g"), marker)
 			for _, id := range r.ids {
 				before := show(id)
+				if r.decoded(id); seed%8 == 7 {
+					purged := bridge.Of(r.db).Store("salon").(interface {
+						Purge(context.Context, string) error
+					})
+					require.NoError(t, purged.Purge(t.Context(), id))
+					continue
+				}
 				require.NoError(t, redact(id))
 				require.Equal(t, erase(before), show(id))
 				require.NotContains(t, r.decoded(id), marker)
@@ -286,7 +305,7 @@ func TestRedact_Marker(t *testing.T) {
 			require.Empty(t, grep(t, r.dir, marker))
 		})
 	}
-	require.Len(t, used, 10, "every feature was used")
+	require.Len(t, used, 12, "every feature was used")
 }
 
 func forgetSpeaker(r *savepoint.Record[salon1]) error {
