@@ -86,7 +86,12 @@ func TestDir_Files(t *testing.T) {
 
 // TestDir_Get_Released reads segments that were written by earlier releases.
 func TestDir_Get_Released(t *testing.T) {
-	for release, second := range map[string]string{"format-1": "bcc906b9a4139fa3d10b3d6c36d30203", "0.3.0": "4fd791a7211f9a06c9ecc053f13e1ec4", "0.4.0": "4fd791a7211f9a06c9ecc053f13e1ec4"} {
+	for release, second := range map[string]string{
+		"format-1": "bcc906b9a4139fa3d10b3d6c36d30203",
+		"0.3.0":    "4fd791a7211f9a06c9ecc053f13e1ec4",
+		"0.4.0":    "4fd791a7211f9a06c9ecc053f13e1ec4",
+		"0.5.0":    "4fd791a7211f9a06c9ecc053f13e1ec4",
+	} {
 		dir := t.TempDir()
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, "docs", "87"), 0o777))
 		for i, digest := range []string{"17e76efee2c1f5edebf462a6e127f781", second} {
