@@ -52,6 +52,9 @@ func main() {
 			log.Fatalf("%s: %v", name, err)
 		}
 	}
+	if err := writeRollback(ctx, filepath.Join(os.Args[1], "rollback", "open.zip")); err != nil {
+		log.Fatalf("rollback/open: %v", err)
+	}
 }
 
 // write creates a zip file with the database that condition leaves, and with the contents that this
@@ -75,6 +78,27 @@ func write(ctx context.Context, path string, condition func(context.Context, str
 	if err := answer(ctx, found, left); err != nil {
 		return err
 	}
+	return pack(path, left)
+}
+
+// writeRollback creates a zip file with the database of compat.PlayRollback. It has no description,
+// because its contents depend on which version opens it.
+func writeRollback(ctx context.Context, path string) error {
+	dir, err := os.MkdirTemp("", "compat")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	o := options(dir)
+	o.NoCompression = true // The tests search the file for a redacted text.
+	if err := compat.PlayRollback(ctx, dir, o); err != nil {
+		return err
+	}
+	return pack(path, dir)
+}
+
+// pack creates a zip file with the contents of dir.
+func pack(path, dir string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
@@ -83,7 +107,7 @@ func write(ctx context.Context, path string, condition func(context.Context, str
 		return err
 	}
 	z := zip.NewWriter(f)
-	return errors.Join(z.AddFS(os.DirFS(left)), z.Close(), f.Close())
+	return errors.Join(z.AddFS(os.DirFS(dir)), z.Close(), f.Close())
 }
 
 // answer reads the database in dir, and writes the results that later releases must reproduce to
