@@ -200,16 +200,16 @@ func (k *kind) newerEvent(name string) error {
 	return fmt.Errorf("%w: only a release that was rolled back has the event %q", ErrNewer, name)
 }
 
-// losesFields reports whether the draft is this release's first write to a machine whose state may
-// have fields that the release lacks. Such a write begins with the full state. The loss is then
-// stored, so a release that has the fields again does not get them back from a replay.
-func (d *draft) losesFields() bool {
-	k, h := d.m.kind, &d.h
-	switch {
-	case !k.fields.Lossy && !k.fields.Waiver.LacksFields():
-		return false
-	case d.seq != d.m.seq || d.seq == 0 || k.patched != nil || !k.strategy.keepsEvents(): // Nothing is replayed by its rules.
-		return false
-	}
-	return h.HandedBack || k.fields.Lossy && (h.Version > k.packed || h.StateSeq > 0 && h.State.Shape != k.shape)
+// lacksFields reports whether the kind drops stored fields because of a rollback, in states that it
+// decodes and replays.
+func (k *kind) lacksFields() bool {
+	return (k.fields.Lossy || k.fields.Waiver.LacksFields()) && k.patched == nil
+}
+
+// lacksFieldsOf reports whether the latest stored state of a machine with the head h may have
+// fields that the kind drops. The first write then begins with the full state. That stores the
+// loss, so a release that has the fields again does not get them back from a replay.
+func (k *kind) lacksFieldsOf(h *record.Head) bool {
+	return k.lacksFields() && k.strategy.keepsEvents() &&
+		(h.HandedBack || k.fields.Lossy && (h.Version > k.packed || h.StateSeq > 0 && h.State.Shape != k.shape))
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 )
 
+//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
+
 // eventSourced returns both versions of the kind without snapshots, so that a migration has to keep
 // the old state as a tail, and a file in which version 1 has collected 3 coins in two records.
 func eventSourced(t *testing.T) (old savepoint.Kind[tin], next savepoint.Kind[chest], path string) {

@@ -20,6 +20,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
+//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
+
 // runAs runs a command in a binary that has the kind k. The cache is off, so that it cannot hide a
 // machine that fails to load.
 func runAs[S any](t *testing.T, k savepoint.Kind[S], stdin string, args ...string) (code int, stdout, stderr string) {

@@ -17,6 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
+//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
+
 // raceV1 and race are the old and new versions of a state. The new one cannot be converted back,
 // because it keeps only the sum of the laps.
 type raceV1 struct {

@@ -26,6 +26,8 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
+//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
+
 // The marker and its replacement sort alike, so that printed maps can be compared.
 const marker, erased = "zq-marker", "zz-gone"
 
@@ -206,9 +208,16 @@ func (r *markerRun) withEvents() (show func(string) string, redact func(string) 
 			}
 			return nil
 		})
-		dbtest.Verified(r.T, s, id)
+		requireNoDivergence(r, s, id)
 		return err
 	}
+}
+
+// requireNoDivergence verifies a game. If it is rolled back, there may be no state to compare.
+func requireNoDivergence[S any](r *markerRun, s *savepoint.Store[S], id string) {
+	rep, err := s.Verify(r.Context(), id)
+	require.NoError(r, err)
+	require.Empty(r, rep.Divergences)
 }
 
 func keptMove[T any](r *markerRun, s *keep.Store[T], event func(who string) savepoint.Event[T]) func(string, string, []savepoint.WriteOption) error {
@@ -238,7 +247,7 @@ func (r *markerRun) withKeep() (show func(string) string, redact func(string) er
 		return fmt.Sprint(dbtest.Succeeds[savepoint.State[*salon2]](r.T)(s.Load(r.Context(), id)).Value)
 	}
 	return show, func(id string) error {
-		defer dbtest.Verified(r.T, s.Machines(), id)
+		defer requireNoDivergence(r, s.Machines(), id)
 		return s.Redact(r.Context(), id, func(g *salon2, m *savepoint.Meta) error { g.forget(); forgetMeta(m); return nil })
 	}
 }

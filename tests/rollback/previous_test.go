@@ -333,7 +333,7 @@ func TestPrevious_ClosedFile(t *testing.T) {
 	must(old.Append(t.Context(), "h", bet{N: 1}))
 	assert.Equal(t, 4, must(old.Load(t.Context(), "g")).Value.Chips)
 	afterMove := dbfile.Copied(t, path)
-	assert.Equal(t, jackpot{"", 4, 0}, must(served(t, afterMove, jackpotKind(sp.Hybrid, v1)).Load(t.Context(), "h")).Value)
+	assert.Equal(t, 1, must(served(t, afterMove, jackpotKind(sp.Hybrid, v1)).Load(t.Context(), "h")).Value.Jackpot, "only that of the last bet")
 
 	out := rollBack(t, killed, cli.Kind(potKind(sp.Hybrid)))
 	assert.Contains(t, out, `1 machine will not load, because this release lacks a recent move: "g"`)

@@ -72,10 +72,11 @@ var storedStrings = map[string]string{
 	"TagNewGame":          "new game",
 	"ActorAdmin":          "admin",
 
-	"CauseAfterWrite": ", after a write",
-	"CauseMigrated":   "from version %s to %s",
-	"CauseCanceled":   ", to cancel a rollback",
-	"CauseRestored":   ": restored from record ",
+	"CauseAfterWrite":  ", after a write",
+	"CauseMigrated":    "from version %s to %s",
+	"CauseCanceled":    ", to cancel a rollback",
+	"CauseForPrevious": ", for the previous release",
+	"CauseRestored":    ": restored from record ",
 
 	"NoteKinds":        "kinds",
 	"NoteKind":         "kind/",

@@ -282,7 +282,12 @@ func TestReleases_RollbackRepeated(t *testing.T) {
 			eachStart(t, func(f *rollbackFile) {
 				f.rollBack()
 				between(f)
-				f.expect(rolledBack, "after the second rollback")
+				older := &rollbackFile{T: f.T, dir: f.TempDir()}
+				_, err := f.db.BackupFile(f.Context(), older.path())
+				require.NoError(f, err)
+				defer older.close()
+				older.startOlder()
+				older.expect(rolledBack, "after the second rollback")
 				f.cancel()
 				f.expectLasting(canceled, "after Migrate")
 			})
