@@ -155,7 +155,9 @@ func (db *DB) statesAfter(ctx context.Context, k *kind, head *Head, from *rebuil
 		case e.env.Name == deletedName:
 			return fmt.Errorf("%w: record %d deleted the machine", ErrDeleted, e.seq)
 		}
-		if err := stored.apply(ctx, &r, e.seq, &e.env); err != nil {
+		if err := stored.apply(ctx, &r, e.seq, &e.env); errors.As(err, new(programFault)) {
+			return corrupt(k, head.ID, "event", e.seq, err)
+		} else if err != nil {
 			return err
 		}
 		head.after(k, e)

@@ -83,7 +83,9 @@ func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 		if err != nil {
 			return err
 		}
-		if _, doc = patch.SplitOrigin(enc); doc == nil {
+		if _, doc = patch.SplitOrigin(enc); doc == nil && r.kind.untyped() { // It may be a minor version without a migration.
+			doc = enc
+		} else if doc == nil {
 			return fmt.Errorf("the record holds changes saved by version %s, but the state that they apply to has a different version", unpackVersion(e.Version))
 		}
 	}

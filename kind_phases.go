@@ -26,10 +26,15 @@ func (k *kind) firstPhase() (phase string, err error) {
 	return phase, err
 }
 
-// allowed reports whether Legal allows a phase transition. After the command rollback, a machine may
-// also go from a phase that only the newer release has to any that Legal lists.
+// allowed reports whether Legal allows a phase transition.
 func (k *kind) allowed(from, to string) bool {
-	return from == to || k.legal == nil || k.legal[from][to] || k.fields.Waiver != nil && !k.knowsPhase(from) && k.knowsPhase(to)
+	return from == to || k.legal == nil || k.legal[from][to] || k.leavesNewerPhase(from, to)
+}
+
+// leavesNewerPhase reports whether a transition leads from a phase of a release that was rolled back
+// to one that Legal lists.
+func (k *kind) leavesNewerPhase(from, to string) bool {
+	return k.fields.Waiver != nil && !k.knowsPhase(from) && k.knowsPhase(to)
 }
 
 // knowsPhase reports whether Legal mentions a phase.

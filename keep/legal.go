@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/errs"
 )
 
@@ -53,13 +54,13 @@ func (a *attempt) failed() bool {
 // checkMove returns an error unless Kind.Legal allows a direct change to the phase in doc, either
 // from the current phase of m or from that of the game's previous save, if that has failed. first
 // means that m was not saved from this game.
-func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], doc []byte, previous *attempt, first bool) error {
+func (g *gameType[T]) checkMove(m *savepoint.Machine[Document], w bridge.KeptWrite, doc []byte, previous *attempt, first bool) error {
 	if g.Legal == nil || m.State().empty() {
 		return nil
 	}
 	from, to := m.Head().Phase, (&Document{doc}).storedMeta().Phase
 	allows := func(from string) bool { return from == to || slices.Contains(g.Legal[from], to) }
-	if allows(from) || previous != nil && previous.id == m.ID() && previous.failed() && allows(previous.phase) {
+	if allows(from) || w.LeavesNewerPhase(from, to) || previous != nil && previous.id == m.ID() && previous.failed() && allows(previous.phase) {
 		return nil
 	}
 	var remedy string

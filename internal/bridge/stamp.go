@@ -20,6 +20,9 @@ type KeptWrite interface {
 	// earlier stamp to the start of this write. If the log no longer has those records, the error
 	// is savepoint.ErrCompacted.
 	OnlyMaintainedSince(Stamp) (bool, error)
+	// LeavesNewerPhase reports whether from is a phase of a release that was rolled back, and to is
+	// one that Legal lists. Such a change is always legal.
+	LeavesNewerPhase(from, to string) bool
 	// TagNewGame adds record.TagNewGame to the records that follow.
 	TagNewGame()
 }

@@ -94,3 +94,28 @@ func TestPrevious_RegisteredTypeWithEvents(t *testing.T) {
 		assert.Equal(t, oldDeck{[]oldCard{ace{1}, nil}}, must(served(t, path, previous).Load(t.Context(), "g")).Value)
 	}
 }
+
+func TestPrevious_KeepLeavesANewPhase(t *testing.T) {
+	ctx, path := t.Context(), shortPath(t)
+	previous := keep.Kind[pot]{Name: "pot", Phase: func(p *pot) string { return p.Stage }, Legal: map[string][]string{"open": {"over"}}}
+	newer := previous
+	newer.Version, newer.Legal = sp.V(1, 1, 0), map[string][]string{"open": {"overtime"}, "overtime": {"over"}}
+	pots := must(keep.Register(openServed(t, path), previous))
+	must(pots.Save(ctx, "g", &pot{Stage: "open"}))
+	require.NoError(t, pots.Machines().DB().Close())
+	pots = must(keep.Register(openServed(t, path), newer))
+	game := must(pots.Load(ctx, "g")).Value
+	game.Stage = "overtime"
+	must(pots.Save(ctx, "g", game))
+	rollBack(t, path, cli.KeepKind(previous))
+	require.NoError(t, pots.Machines().DB().Close())
+	assert.Contains(t, command(t, 0, []string{"show", path, "g", "-at", "2"}), "overtime", "without the types")
+
+	pots = must(keep.Register(openServed(t, path), previous))
+	game = must(pots.Load(ctx, "g")).Value
+	game.Stage = "mistyped"
+	_, err := pots.Save(ctx, "g", game)
+	require.ErrorIs(t, err, sp.ErrIllegal)
+	game.Stage = "over"
+	must(pots.Save(ctx, "g", game))
+}

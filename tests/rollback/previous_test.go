@@ -448,3 +448,25 @@ func TestPrevious_Rebuild(t *testing.T) {
 		assert.Equal(t, 5, must(old.Load(t.Context(), "g")).Value.Chips)
 	}
 }
+
+// The previous release must not store what its own rules make of the newer release's moves.
+func TestPrevious_Compact(t *testing.T) {
+	for _, n := range []int{1, 500} { // It rejects the higher bet.
+		ctx, path, previous := t.Context(), shortPath(t), potKind(sp.Hybrid)
+		newer := previous
+		newer.Events = sp.Events[pot]{"bet": doubleBet{}}
+		games := served(t, path, newer)
+		must(games.Append(ctx, "g", doubleBet{n, ""}))
+		must(games.Append(ctx, "g", doubleBet{n, ""}))
+		rollBack(t, path, cli.Kind(previous))
+		require.NoError(t, games.DB().Close())
+		old := served(t, path, previous)
+		must(old.Compact(ctx, "g", sp.AtSeq(1)))
+		require.NoError(t, old.DB().Close())
+		assert.Equal(t, 2*n, must(served(t, path, newer).At(ctx, "g", sp.AtSeq(1))).Value.Chips)
+	}
+}
+
+type doubleBet bet
+
+func (e doubleBet) Apply(p *pot, _ sp.Meta) error { p.Chips += 2 * e.N; return nil }
