@@ -165,7 +165,7 @@ func TestRegister_OlderProgram(t *testing.T) {
 				require.NoError(t, err)
 			})
 			_, err := tryWith(t, at, savepoint.Options{}, old)
-			dbtest.AssertError(t, err, nil, "to roll back, accept the loss", "SAVEPOINT_ACCEPT_LOSS_OF='purse:Copper,purse:given.To.Copper,purse:given.Was.Copper'")
+			dbtest.AssertError(t, err, nil, `to roll back, run "rollback <file.db>"`, "or accept the loss", "SAVEPOINT_ACCEPT_LOSS_OF='purse:Copper,purse:given.To.Copper,purse:given.Was.Copper'")
 			var log bytes.Buffer
 			st, err := tryWith(t, at, savepoint.Options{AcceptLostFields: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, old)
 			require.NoError(t, err)

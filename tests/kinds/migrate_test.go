@@ -332,7 +332,7 @@ func TestMigration_RecoverBeforeAnyWrite(t *testing.T) {
 		dbtest.Use(t, place, duelKind(0), func(s *savepoint.Store[duel]) {
 			rep, err := s.Recover(ctx, "d", savepoint.RecoverOptions{To: savepoint.AtSeq(2)})
 			require.NoError(t, err)
-			assert.EqualValues(t, 5, rep.Restored)
+			assert.EqualValues(t, 6, rep.Restored, "after the record of the migration")
 			_, err = s.Append(ctx, "d", laid{0, "8", "H"})
 			require.NoError(t, err)
 		})
@@ -340,7 +340,7 @@ func TestMigration_RecoverBeforeAnyWrite(t *testing.T) {
 			st, err := s.Load(ctx, "d")
 			require.NoError(t, err)
 			assert.False(t, st.Upcast)
-			assert.EqualValues(t, 6, st.Seq, "the restored record has the full state, so no record of a migration is needed")
+			assert.EqualValues(t, 7, st.Seq)
 			assert.Equal(t, 5, st.Value.Left)
 			rep, err := s.Verify(ctx, "d")
 			require.NoError(t, err)

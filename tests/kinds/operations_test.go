@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
-	"os"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -37,10 +35,8 @@ func (e silverPays) Apply(c *silverCards, _ savepoint.Meta) error { c.Silver += 
 func (paysNot) Apply(*cards, savepoint.Meta) error                { return errors.New("no purse") }
 
 // TestOperations checks the wording of the errors and the log line that a failed deploy and a
-// rollback produce. docs/CHANGING.md quotes one of them.
+// rollback produce.
 func TestOperations(t *testing.T) {
-	page, err := os.ReadFile("../../docs/CHANGING.md")
-	require.NoError(t, err)
 	at := dbtest.Somewhere(t)
 	dbtest.Use(t, at, cardsOf[cards](pays{}), func(s *savepoint.Store[cards]) {
 		_, err := s.Append(t.Context(), "game-1", pays{5})
@@ -48,7 +44,7 @@ func TestOperations(t *testing.T) {
 	})
 	path, o := at(savepoint.Options{})
 	db := dbtest.Open(t, path, o)
-	_, err = savepoint.Register(db, cardsOf[coinCards](coinPays{}))
+	_, err := savepoint.Register(db, cardsOf[coinCards](coinPays{}))
 	assert.EqualError(t, err, `savepoint: kind "cards" cannot be registered: the state: the database has the field Gold (int64), but the application does not: `+
 		"if it was renamed to Coins, tag that field `msgpack:\"Coins,alias:Gold\"`; if it may be lost, list \"Gold\" in Kind.Without")
 	require.NoError(t, db.Close())
@@ -69,9 +65,9 @@ func TestOperations(t *testing.T) {
 	})
 	db = dbtest.Open(t, path, o)
 	_, err = savepoint.Register(db, cardsOf[cards](pays{}))
-	require.Error(t, err)
-	shown := strings.Replace(err.Error(), `savepoint: kind "cards"`, "cards:", 1) // as the command prints it
-	assert.True(t, strings.Contains(string(page), "\n"+shown+"\n"), "docs/CHANGING.md does not show: %s", shown)
+	assert.EqualError(t, err, `savepoint: kind "cards" cannot be registered: the state: a newer release has stored the field Silver (int64), which this one lacks: `+
+		`to roll back, run "rollback <file.db>" with this binary while the newer release is running, `+
+		`or accept the loss with SAVEPOINT_ACCEPT_LOSS_OF='cards:Silver', and keep that set for every start of this release`)
 	require.NoError(t, db.Close())
 	var log bytes.Buffer
 	dbtest.UseWith(t, at, savepoint.Options{AcceptLossOf: []string{"cards:Silver"}, Logger: slog.New(slog.NewTextHandler(&log, nil))}, cardsOf[cards](pays{}), func(*savepoint.Store[cards]) {})

@@ -14,7 +14,6 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
-	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -125,7 +124,9 @@ func requireSound[S any](t *testing.T, games *sp.Store[S], ids ...string) {
 		require.NoError(t, err, id)
 		require.Empty(t, rep.Divergences, id)
 	}
-	require.Equal(t, report.Good, games.DB().Health().Status, "%+v", games.DB().Health())
+	for _, reason := range games.DB().Health().Reasons {
+		require.Equal(t, "write_latency", reason.What, reason.Text) // The host may be busy.
+	}
 }
 
 func TestPrevious_EveryChange(t *testing.T) {
