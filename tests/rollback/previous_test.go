@@ -441,12 +441,23 @@ func TestPrevious_Rebuild(t *testing.T) {
 		path := shortPath(t)
 		games := served(t, path, jackpotKind(sp.Hybrid, version))
 		must(games.Append(t.Context(), "g", richBet{N: 5}))
+		must(games.Save(t.Context(), "h", jackpot{Jackpot: 9}))
+		must(games.Append(t.Context(), "h", richBet{N: 2}))
 		rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
 		require.NoError(t, games.DB().Close())
 		old := served(t, path, potKind(sp.Hybrid))
 		require.Equal(t, 10, must(old.Load(t.Context(), "g")).Value.Chips)
 		must(old.Rebuild(t.Context(), "g", sp.RebuildOptions{}))
 		assert.Equal(t, 5, must(old.Load(t.Context(), "g")).Value.Chips)
+
+		// In the corrected release it does too, and what was lost stays lost.
+		must(old.Append(t.Context(), "h", bet{}))
+		require.NoError(t, old.DB().Close())
+		corrected := jackpotKind(sp.Hybrid, version)
+		corrected.Events["bet"] = correctedBet{}
+		games = served(t, path, corrected)
+		must(games.Rebuild(t.Context(), "h", sp.RebuildOptions{}))
+		assert.Equal(t, jackpot{"", 2, 0}, must(games.Load(t.Context(), "h")).Value)
 	}
 }
 
@@ -471,3 +482,19 @@ func TestPrevious_Compact(t *testing.T) {
 type doubleBet bet
 
 func (e doubleBet) Apply(p *pot, _ sp.Meta) error { p.Chips += 2 * e.N; return nil }
+
+// The previous release lacks nothing, so no consent stays, but its Apply rejects a stored move.
+func TestPrevious_DeletedGameWithANewRule(t *testing.T) {
+	ctx, path, newer := t.Context(), shortPath(t), potKind(sp.EventSourced)
+	newer.Events = sp.Events[pot]{"bet": doubleBet{}}
+	games := served(t, path, newer)
+	must(games.Append(ctx, "g", doubleBet{N: 500}))
+	must(games.Delete(ctx, "g"))
+	require.NoError(t, games.DB().Close())
+	old := served(t, path, potKind(sp.EventSourced))
+	_, err := old.Load(ctx, "g")
+	require.ErrorIs(t, err, sp.ErrDeleted)
+	must(old.Append(ctx, "g", bet{N: 1}))
+	require.NoError(t, old.DB().Close())
+	assert.Equal(t, 1, must(served(t, path, potKind(sp.EventSourced)).Load(ctx, "g")).Value.Chips)
+}

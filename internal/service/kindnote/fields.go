@@ -180,6 +180,15 @@ func (f *Fields) Shapes(event string, version uint64) (texts []string) {
 	return texts
 }
 
+// OtherState returns the shape of the state that has the given number, unless that is the number
+// own or unknown.
+func (f *Fields) OtherState(number, own uint32) *Shape {
+	if number == own || number == 0 || int(number) > len(f.Stored) || f.Stored[number-1].Event != "" {
+		return nil
+	}
+	return &f.Stored[number-1]
+}
+
 // Dropper returns the codec.Decoder.Drop function for an event, or for the state if event is empty.
 // It returns nil if no field may be dropped.
 func (f *Fields) Dropper(kind, event string) func(path string) bool {
