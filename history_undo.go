@@ -27,8 +27,9 @@ import (
 // those records, so [Latest] means the state at the start of the Update.
 //
 // RevertTo returns the same errors as [Store.At]. If there is nothing to undo (with BeforeLast) or
-// to redo (with BeforeUndo), the error matches ErrNoPoint and is also a [*RefusedError]. An error
-// fails the entire Update, even if the callback returns nil.
+// to redo (with BeforeUndo), the error matches ErrNoPoint and is also a [*RefusedError]. It matches
+// ErrNewer if the point lies among moves that a release with other rules made before it was rolled
+// back. An error fails the entire Update, even if the callback returns nil.
 func (m *Machine[S]) RevertTo(p Point) error { return m.revertTo(p) }
 
 func (b *borrowed) revertTo(p Point) error {
@@ -98,6 +99,9 @@ func (d *draft) revertTarget(ctx context.Context, p Point) (s *rebuiltState, seq
 	}
 	if s.head.Deleted {
 		return nil, 0, ErrDeleted
+	}
+	if err := d.db.checkOwnRules(ctx, k, m.id, s); err != nil {
+		return nil, 0, err
 	}
 	if err := d.db.correct(ctx, k, m.id, s); err != nil {
 		return nil, 0, err

@@ -125,12 +125,25 @@ func (r *kindRegister) checkWaived(_ context.Context, u *kind, n *kindnote.Note)
 			u.patched.AcceptLoss(name)
 		}
 	}
+	if !w.Probes() && u.patched == nil && len(w.Given.Fields) > 0 && !u.returnsToMajor(n) {
+		if _, t := u.readsUnchanged("", w.Given.Version); t == nil {
+			r.log.Warn("machines of an older version may still have the fields of a release that was rolled back: make sure that Up accepts them, with migrate -dry-run",
+				"kind", u.name, "version", unpackVersion(w.Given.Version), "fields", w.Given.Fields)
+		}
+	}
 	if w.Probes() {
 		for _, name := range n.RenamedFields(u.readsUnchanged) {
 			problems = append(problems, fmt.Sprintf("the newer release has renamed the field %s, so this one would read it as zero: build this release with the new name as the field's alias, and roll back to that", name))
 		}
 	}
 	return problems, err
+}
+
+// returnsToMajor reports whether the kind has the major version that was rolled back. Its Up has
+// then already read what Down passes on.
+func (k *kind) returnsToMajor(n *kindnote.Note) bool {
+	major := k.version.Major
+	return major > unpackVersion(k.fields.Waiver.Given.Version).Major && unpackVersion(n.Version).Major == major
 }
 
 // lacksOfNewerMajor returns the fields and registered types in the states of newer major versions

@@ -64,7 +64,7 @@ func (d *draft) sumRecord(env *record.Envelope) (err error) {
 // headNeedsSum reports whether h, a machine's head at seq, lacks a digest of the latest state, and
 // this process can add one. It cannot if another version wrote the head, or if the kind's Go types
 // are not available. Without the types the phase in the head cannot be checked, and
-// [DB.correctPhases] assumes that a head with a digest has the correct phase.
+// [maintained.RolledBack] assumes that a head with a digest has the correct phase.
 func headNeedsSum(k *kind, seq uint64, h *record.Head) bool {
 	return h.StateSeq < seq && h.Version == k.packed && !k.untyped()
 }

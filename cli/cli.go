@@ -131,11 +131,11 @@ func Kind[S any](k savepoint.Kind[S]) Option {
 }
 
 // KeepKind adds a kind of package keep. Without this option, the commands can still show, export
-// and import the games of such a kind. The commands rehearse and expiry need the option. It is also
-// needed to migrate the games, to set their fields, and to change a game of an earlier version,
-// unless a running server does that work. Pass it too after a rollback that has left only deleted
-// games: a command would otherwise write the newer version, and the server would not start until
-// you roll back again.
+// and import the games of such a kind. The commands rehearse, rollback and expiry need the option.
+// It is also needed to migrate the games, to set their fields, and to change a game of an earlier
+// version, unless a running server does that work. Pass it too after a rollback that has left only
+// deleted games: a command would otherwise write the newer version, and the server would not start
+// until you roll back again.
 //
 // With the option, import and verify also check the games against your types. Without it, they
 // check only the schema in the file, which learns a new field when the server first saves a game,

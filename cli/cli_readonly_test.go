@@ -54,6 +54,7 @@ var readings = map[string][]reading{
 	"fork":             {},
 	"compact":          {},
 	"migrate":          {{"db/games.db -dry-run", 0}, {"db/games.db", 2}},
+	"rollback":         {{"db/games.db -dry-run", 0}, {"db/games.db", 2}},
 	"redact":           {{"db/games.db p1 1 -actor", 2}},
 	"purge":            {{"db/games.db p1", 2}},
 	"expiry":           {{"db/games.db -days 1", 0}},

@@ -43,6 +43,7 @@ var examples = map[string]string{
 	"fork":             "liaptui fork games.db t0001-g0001 again",
 	"compact":          "liaptui compact games.db t0001-g0001 -to 20",
 	"migrate":          "liaptui migrate games.db -dry-run",
+	"rollback":         "liaptui rollback games.db -dry-run",
 	"redact":           "liaptui redact games.db t0001-g0001 39 -actor -yes",
 	"purge":            "liaptui purge games.db again -yes",
 	"expiry":           "liaptui expiry games.db -days 90",

@@ -481,7 +481,10 @@ func TestPrevious_Compact(t *testing.T) {
 
 type doubleBet bet
 
-func (e doubleBet) Apply(p *pot, _ sp.Meta) error { p.Chips += 2 * e.N; return nil }
+func (e doubleBet) Apply(p *pot, _ sp.Meta) error {
+	p.Stage, p.Chips = e.Stage, p.Chips+2*e.N
+	return nil
+}
 
 // The previous release lacks nothing, so no consent stays, but its Apply rejects a stored move.
 func TestPrevious_DeletedGameWithANewRule(t *testing.T) {
@@ -497,4 +500,104 @@ func TestPrevious_DeletedGameWithANewRule(t *testing.T) {
 	must(old.Append(ctx, "g", bet{N: 1}))
 	require.NoError(t, old.DB().Close())
 	assert.Equal(t, 1, must(served(t, path, potKind(sp.EventSourced)).Load(ctx, "g")).Value.Chips)
+}
+
+// The faulty release's form of a game that it has never written to must not replace the stored one.
+func TestPrevious_UntouchedGame(t *testing.T) {
+	type chipless struct{ Stage string }
+	for _, strategy := range dbtest.Strategies {
+		ctx, previous := t.Context(), potKind(strategy)
+		faultyRule := potKind(strategy)
+		faultyRule.Events = sp.Events[pot]{"bet": doubleBet{}}
+		for name, start := range map[string]func(path string) *sp.DB{
+			"a changed rule": func(path string) *sp.DB { return served(t, path, faultyRule).DB() },
+			"a removed field": func(path string) *sp.DB {
+				return served(t, path, sp.Kind[chipless]{Name: "pot", Strategy: strategy, Without: []string{"Chips", "bet.N", "bet.Stage"},
+					Events: sp.Events[chipless]{"bet": idleMove[chipless]{}}}).DB()
+			},
+		} {
+			path := shortPath(t)
+			old := served(t, path, previous)
+			must(old.Append(ctx, "g", bet{N: 5}))
+			require.NoError(t, old.DB().Close())
+			db := start(path)
+			rollBack(t, path, cli.Kind(previous))
+			require.NoError(t, db.Close())
+			assert.Equal(t, 5, must(served(t, path, previous).Load(ctx, "g")).Value.Chips, "%s, %v", name, strategy)
+		}
+	}
+}
+
+func TestPrevious_ChangedRule(t *testing.T) {
+	for _, strategy := range []sp.Strategy{sp.Hybrid, sp.EventSourced} {
+		ctx, path, previous := t.Context(), shortPath(t), potKind(strategy)
+		newer := previous
+		newer.Events = sp.Events[pot]{"bet": doubleBet{}}
+		games := served(t, path, newer)
+		for range 2 {
+			must(games.Append(ctx, "in play", doubleBet{N: 5}))
+			must(games.Append(ctx, "unaffected", doubleBet{}))
+		}
+		must(games.Append(ctx, "finished", doubleBet{500, "over"}))
+		rollBack(t, path, cli.Kind(previous))
+		require.NoError(t, games.DB().Close())
+
+		old := served(t, path, previous)
+		assert.Equal(t, pot{"over", 1000}, must(old.Load(ctx, "finished")).Value)
+		requireSound(t, old, "in play", "finished")
+		undo := func(id string) error {
+			_, err := old.Update(ctx, id, func(m *sp.Machine[pot]) error { return m.RevertTo(sp.BeforeLast()) })
+			return err
+		}
+		assert.NoError(t, undo("unaffected"))
+		assert.ErrorIs(t, undo("in play"), sp.ErrNewer, "it would halve the first bet too")
+		must(old.Rebuild(ctx, "in play", sp.RebuildOptions{}))
+		assert.NoError(t, undo("in play"))
+		assert.Equal(t, 5, must(old.Load(ctx, "in play")).Value.Chips)
+	}
+}
+
+// The release that serves must still start, whatever happens after the command.
+func TestPrevious_StartsAgain(t *testing.T) {
+	ctx := t.Context()
+	games, path := played(t, v1)
+	must(games.Append(ctx, "h", richBet{0, "overtime"}))
+	must(games.Append(ctx, "h", richBet{0, "over"}))
+	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	require.NoError(t, games.DB().Close())
+	old := served(t, path, potKind(sp.Hybrid))
+	head := must(old.Update(ctx, "h", func(m *sp.Machine[pot]) error { return m.RevertTo(sp.BeforeLast()) }))
+	require.Equal(t, "overtime", head.Phase)
+	require.NoError(t, old.DB().Close())
+	old = served(t, path, potKind(sp.Hybrid))
+	rollBack(t, path, cli.Kind(jackpotKind(sp.Hybrid, v1))) // That deploy does not happen.
+	require.NoError(t, old.DB().Close())
+	served(t, path, potKind(sp.Hybrid))
+}
+
+func TestPrevious_DownIsMissingOrFails(t *testing.T) {
+	for version, down := range map[sp.Version]func(sp.Doc) (sp.Doc, error){
+		v2:            nil,
+		sp.V(1, 1, 0): func(sp.Doc) (sp.Doc, error) { return nil, errors.New("Down fails") },
+	} {
+		path, newer := shortPath(t), jackpotKind(sp.Hybrid, version)
+		newer.Migrations = []sp.Migration{{From: v1, To: version, Up: func(d sp.Doc) (sp.Doc, error) { return d, nil }, Down: down}}
+		games := served(t, path, newer)
+		if down != nil {
+			must(games.Append(t.Context(), "g", richBet{}))
+		}
+		assert.Contains(t, command(t, 3, []string{"rollback", path, "-yes"}, cli.Kind(potKind(sp.Hybrid))), "Down")
+		must(games.Append(t.Context(), "g", richBet{}))
+	}
+}
+
+func TestPrevious_RebuildInTheCorrectedMajorVersion(t *testing.T) {
+	games, path := played(t, v2)
+	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	require.NoError(t, games.DB().Close())
+	corrected := jackpotKind(sp.Hybrid, v2)
+	corrected.Events["bet"] = correctedBet{}
+	games = served(t, path, corrected)
+	must(games.Rebuild(t.Context(), "g", sp.RebuildOptions{}))
+	assert.Equal(t, 2, must(games.Load(t.Context(), "g")).Value.Chips)
 }

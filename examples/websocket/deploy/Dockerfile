@@ -1,7 +1,7 @@
 # Build in your copy of the example, whose go.mod has no replace directives:
 #
 #   docker buildx build -f deploy/Dockerfile -t dice .
-#   docker run -d --restart always --stop-timeout 45 --memory 1g --env-file ~/dice.env \
+#   docker run -d --name dice --restart always --stop-timeout 45 --memory 1g --env-file ~/dice.env \
 #       -v dice:/data -p 127.0.0.1:8080:8080 -p 127.0.0.1:8081:8081 dice
 #
 # Docker restarts only a server that exits, so restart the container when /livez fails.

@@ -1,6 +1,9 @@
 package kindnote
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // A Consent lists what a release may lack of a kind, because the operator has run the command
 // rollback. It is part of the kind's note. Each release that writes to the kind stores only the part
@@ -8,17 +11,28 @@ import "slices"
 //
 // The type also crosses the admin socket in gob encoding.
 type Consent struct {
-	// Version is the oldest version that may read the data of newer minor versions.
+	// Version is the oldest version that may read the data of newer minor versions. It is 0 if
+	// only Kind applies.
 	Version uint64 `json:"version,omitempty"`
 
 	Fields []string `json:"fields,omitempty"` // and registered types, named as in Kind.Without
 	Events []string `json:"events,omitempty"`
 	Phases []string `json:"phases,omitempty"`
-	// AnyPhase stands in for Phases until the previous release has written, because the newer one
-	// can lead games into further phases until then.
+	// AnyPhase extends Phases until the previous release has written, because a newer one without
+	// Kind.Legal can lead games into further phases until then.
 	AnyPhase bool `json:"any_phase,omitempty"`
 
 	Kind bool `json:"kind,omitempty"` // the release lacks the entire kind
+}
+
+// With returns a consent that permits all that c and other do. other may be nil.
+func (c Consent) With(other *Consent) *Consent {
+	if other == nil {
+		other = &Consent{}
+	}
+	both := func(a, b []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b)))) }
+	return &Consent{Version: min(cmp.Or(c.Version, other.Version), cmp.Or(other.Version, c.Version)), Fields: both(c.Fields, other.Fields),
+		Events: both(c.Events, other.Events), Phases: both(c.Phases, other.Phases), AnyPhase: c.AnyPhase || other.AnyPhase, Kind: c.Kind || other.Kind}
 }
 
 // Consent returns the consent in n, or nil.
@@ -40,7 +54,7 @@ type Waiver struct {
 
 // WaiverFor returns the Waiver that the consent in n gives to a version, or nil.
 func (n *Note) WaiverFor(version uint64) *Waiver {
-	if c := n.Consent(); c != nil && !c.Kind && c.Version <= version {
+	if c := n.Consent(); c != nil && c.Version != 0 && c.Version <= version {
 		return &Waiver{Given: c, Needed: Consent{Version: version}}
 	}
 	return nil

@@ -12,6 +12,10 @@ import (
 // Head is the data about a machine that the root package stores in the machine's head. The engine
 // stores it as opaque bytes, alongside its own data such as the seq.
 type Head struct {
+	// HandedBack means that [Envelope.HandsBack] holds for the latest record. Phase and Labels may
+	// then come from either release.
+	HandedBack bool
+
 	Deleted      bool
 	Version      uint64 // schema version of the latest record
 	Phase        string
@@ -32,10 +36,6 @@ type Head struct {
 	Labels       []string // labels for lookup; nil if the application that wrote the head defined none
 	Timing       Timing
 	Derived      *Derived // nil unless another version has cached its phase and labels
-
-	// HandedBack means that [Envelope.HandsBack] holds for the latest record. Phase and Labels may
-	// then come from either release.
-	HandedBack bool
 }
 
 // Follow updates h to account for e, the machine's next record, whose encoding is size bytes long.
