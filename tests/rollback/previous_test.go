@@ -539,7 +539,7 @@ func TestPrevious_ChangedRule(t *testing.T) {
 			must(games.Append(ctx, "unaffected", doubleBet{}))
 		}
 		must(games.Append(ctx, "finished", doubleBet{500, "over"}))
-		rollBack(t, path, cli.Kind(previous))
+		assert.Contains(t, rollBack(t, path, cli.Kind(previous)), "Make sure that this is the previous binary")
 		require.NoError(t, games.DB().Close())
 
 		old := served(t, path, previous)
