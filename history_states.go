@@ -132,7 +132,7 @@ func (db *DB) statesFrom(ctx context.Context, k *kind, head Head, from *rebuiltS
 // statesAfter replays the records that follow the state from. After each record, it updates *head
 // and calls give with the new state.
 func (db *DB) statesAfter(ctx context.Context, k *kind, head *Head, from *rebuiltState, give func(*Head, any) error) error {
-	r := replay{kind: k, id: head.ID, st: from.st, unwalked: from.unwalked}
+	r := replay{kind: k, id: head.ID, st: from.st, unwalked: from.unwalked, olderBranch: from.branch}
 	stored := outcomes{log: db.logOf(k, head.ID)}
 	log := db.pagesOf(k, head.ID, EventRange{After: head.Seq})
 	log.check = func(err error) error {

@@ -28,8 +28,9 @@ import (
 //
 // RevertTo returns the same errors as [Store.At]. If there is nothing to undo (with BeforeLast) or
 // to redo (with BeforeUndo), the error matches ErrNoPoint and is also a [*RefusedError]. It matches
-// ErrNewer if the point lies among moves that a release with other rules made before it was rolled
-// back. An error fails the entire Update, even if the callback returns nil.
+// ErrNewer if the point has no snapshot, and lies among or before moves that a release with other
+// rules made before it was rolled back. An error fails the entire Update, even if the callback
+// returns nil.
 func (m *Machine[S]) RevertTo(p Point) error { return m.revertTo(p) }
 
 func (b *borrowed) revertTo(p Point) error {

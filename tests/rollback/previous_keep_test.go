@@ -73,6 +73,9 @@ func TestPrevious_Keep(t *testing.T) {
 			hands = must(keep.Register(openServed(t, path), newer))
 			assert.Equal(t, &newHand{[]newCard{ace{1}, nil}, 5, 0}, must(hands.Load(ctx, "played")).Value)
 			assert.Equal(t, &newHand{[]newCard{joker{5}}, 6, 7}, must(hands.Load(ctx, "idle")).Value)
+			for _, err := range hands.Machines().DB().States(ctx, "hand", "played", sp.AtSeq(seq)) {
+				require.NoError(t, err, "the states from the rollback's record on")
+			}
 		})
 	}
 }
@@ -118,4 +121,25 @@ func TestPrevious_KeepLeavesANewPhase(t *testing.T) {
 	require.ErrorIs(t, err, sp.ErrIllegal)
 	game.Stage = "over"
 	must(pots.Save(ctx, "g", game))
+}
+
+// Without the types, the changes of two minor versions apply to the same state.
+func TestShow_KeepAcrossMinorVersions(t *testing.T) {
+	ctx, path := t.Context(), shortPath(t)
+	game, chips := new(pot), 100
+	for i, version := range []sp.Version{v1, sp.V(1, 1, 0)} {
+		pots := must(keep.Register(openServed(t, path), keep.Kind[pot]{Name: "pot", Version: version, Snapshot: sp.SnapshotPolicy{OnClose: sp.Off}}))
+		if i > 0 {
+			game = must(pots.Load(ctx, "g")).Value
+		}
+		for range 2 {
+			chips++
+			game.Chips = chips
+			must(pots.Save(ctx, "g", game))
+		}
+		require.NoError(t, pots.Machines().DB().Close())
+	}
+	for seq := 1; seq <= 4; seq++ {
+		assert.Contains(t, command(t, 0, []string{"show", path, "g", "-at", fmt.Sprint(seq)}), fmt.Sprint(100+seq))
+	}
 }
