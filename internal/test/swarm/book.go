@@ -44,7 +44,7 @@ func (s *setup) rowOf(r *sp.AnyRecord, f fate) row {
 	out := row{Kind: n.Kind, ID: n.ID, Seq: r.Seq, Pos: r.Pos, Time: r.Time.UnixMicro(), Fate: f}
 	if mv, ok := moveOf(r.Event); ok && mv.Name == "add" {
 		out.Gold = mv.N
-	} else if g, ok := programs[s.Version].replaced(r.Event); ok {
+	} else if g, ok := s.build().events.replaced(r.Event); ok {
 		out.Gold, out.Full = g.Gold, true
 	}
 	return out

@@ -264,7 +264,7 @@ func (b *burst) transaction(t *transaction) *call {
 		}
 		drafts, want := w.predictTransaction(t)
 		for _, d := range drafts {
-			if t.callbacks[slices.Index(t.games, d.name)].seq != d.seq() {
+			if t.callbacks[slices.Index(t.games, d.name)].seq != d.lastOwn() {
 				return false
 			}
 			w.Model[d.name] = d.machine

@@ -45,7 +45,7 @@ func (b *burst) verify(n name) *call {
 		if w.Model[n] == nil {
 			return sameError(sp.ErrNotFound, c.err)
 		}
-		return c.err == nil || b.erasing(n, c.err)
+		return c.err == nil || b.erasing(n, c.err) || w.Model[n].mixesRules()
 	})
 	return c
 }
@@ -59,13 +59,13 @@ func (b *burst) compact(n name) *call {
 		return err
 	}
 	c.finish = func() error {
-		if seq <= old.seq() && old != nil {
+		if seq <= old.seq() && old != nil && w.rolledBackTo == 0 { // A write may hand the game back.
 			b.floor[n] = max(b.floor[n], w.compactedTo(old, seq))
 		}
 		return nil
 	}
 	c.effects = append(c.effects, func() bool {
-		newer := errors.Is(c.err, sp.ErrNewer) && old != nil && old.hasNewer(w.Version, old.Base)
+		newer := old != nil && w.stopsReplay(old, c.err)
 		return newer || b.erasing(n, c.err) || sameError(w.compactError(n, seq), c.err)
 	})
 	return c
@@ -111,6 +111,9 @@ func (b *burst) redactCall(n name, red *redaction) *call {
 
 func (b *burst) rebuild(n name) *call {
 	w := b.w
+	if w.Model[n].hasForeign() {
+		return nil
+	}
 	c := &call{what: fmt.Sprint("Rebuild ", n), feature: "rebuild"}
 	var rep *report.Rebuild
 	c.run = func() (err error) {
@@ -125,7 +128,7 @@ func (b *burst) rebuild(n name) *call {
 
 func (b *burst) migrate(n name) *call {
 	w := b.w
-	if b.migrates {
+	if b.migrates || w.rolledBackTo > 0 { // The model does not say when the rollback would end.
 		return nil
 	}
 	b.migrates = true
@@ -181,12 +184,12 @@ func (b *burst) snapshot(n name) *call {
 		return err
 	}
 	c.effects = append(c.effects, func() bool {
-		m, want := w.afterSnapshot(n, tag)
+		m, seq, want := w.afterSnapshot(n, tag)
 		if want != nil || c.err != nil {
 			return sameError(want, c.err)
 		}
 		w.Model[n] = m
-		return info.Seq == m.seq()
+		return info.Seq == seq
 	})
 	return c
 }

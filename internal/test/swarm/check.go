@@ -36,13 +36,19 @@ func (w *world) checkStored() {
 	w.checkLists()
 	w.checkQueries()
 
+	w.checkArenas()
+
 	machines := len(w.Model)
 	if w.on("tally") {
 		machines++
 	}
+	healthy := machines // RecoverAll skips a kind that is not registered.
+	if machines += w.Arenas; w.Updated {
+		healthy = machines
+	}
 	rep, err := w.db.RecoverAll(ctx, sp.RecoverAllOptions{DryRun: true})
 	w.must("RecoverAll", err)
-	w.same("RecoverAll: healthy games", rep, machines, rep.Healthy)
+	w.same("RecoverAll: healthy games", rep, healthy, rep.Healthy)
 	kinds, err := w.db.Kinds(ctx)
 	w.must("Kinds", err)
 	games := 0
@@ -83,11 +89,13 @@ func (w *world) checkGame(n name) {
 		w.checkPoint("AtSeq", n, sp.AtSeq(seq), seq)
 	}
 	rep, err := w.stores[n.Kind].Verify(ctx, n.ID)
-	w.must("Verify", err)
-	if len(rep.Divergences) > 0 {
-		w.fail("Verify finds differences", "%v: %v", n, rep.Divergences)
+	if !m.mixesRules() {
+		w.must("Verify", err)
+		if len(rep.Divergences) > 0 {
+			w.fail("Verify finds differences", "%v: %v", n, rep.Divergences)
+		}
+		w.same("Verify: head", n, m.seq(), rep.Head)
 	}
-	w.same("Verify: head", n, m.seq(), rep.Head)
 	w.same("Snapshots: tags", n, m.sortedTags(), taggedSeqs(w.snapshots(n)))
 
 	for range 3 {
@@ -175,7 +183,7 @@ func (w *world) unreadable(n name, seq uint64, err error) bool {
 	m := w.Model[n]
 	return errors.Is(err, sp.ErrDeleted) && m.record(seq).Deleted ||
 		errors.Is(err, sp.ErrNoPoint) && m.record(seq).State.blank() ||
-		errors.Is(err, sp.ErrNewer) && m.hasNewer(w.Version, m.First)
+		errors.Is(err, sp.ErrNewer) && m.hasNewer(w.Version, m.First) || w.failsReplay(m, seq, err)
 }
 
 // checkTime checks AtTime. The times of the records need not ascend.
@@ -240,7 +248,7 @@ func (w *world) checkEvents(n name, r sp.EventRange) {
 			break
 		}
 		rec, where := m.record(e.Seq), m.place(n, e.Seq)
-		if rec.Version > w.Version && (rec.Name == "move" || rec.Name == "_replaced") {
+		if w.lacks(rec) && (rec.Name == "move" || rec.Name == "_replaced") {
 			w.expect("Events", sp.ErrNewer, err) // deletions and marks have nothing to decode
 			continue
 		}
@@ -251,7 +259,7 @@ func (w *world) checkEvents(n name, r sp.EventRange) {
 		case rec.Name == "_replaced" && e.state == nil:
 			w.fail("Events: a record has no state", "%v", where)
 		case rec.Name == "_replaced":
-			w.sameGame("Events: state", where, rec.State, *e.state)
+			w.sameGame("Events: state", where, rec.payload(), *e.state)
 		case rec.Name == "move" && (rec.Move.Name != "idle" || w.Version == 1):
 			w.same("Events: event", where, &rec.Move, e.move)
 		}
@@ -265,7 +273,7 @@ func (w *world) checkStates(n name) {
 	seq := m.Base + w.rng.Uint64N(m.seq()-m.Base+1)
 	for st, err := range w.db.States(ctx, w.kindName(n.Kind), n.ID, sp.AtSeq(seq)) {
 		newer := seq <= m.seq() && m.record(seq).Version > w.Version
-		if newer && isAny(err, sp.ErrNewer, sp.ErrDeleted) {
+		if newer && isAny(err, sp.ErrNewer, sp.ErrDeleted) || seq <= m.seq() && w.failsReplay(m, seq, err) {
 			return
 		}
 		want := w.reach(n, seq)

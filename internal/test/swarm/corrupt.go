@@ -55,7 +55,7 @@ func (w *world) opCorrupt(n name) {
 	})
 	// A continuous backup does not expect its file to be edited between two runs of the
 	// application.
-	if fresh && repair && !w.on("continuous") && !(w.on("tally") && hit(tallyID)) {
+	if fresh && repair && !w.on("continuous") && !(w.on("tally") && hit(tallyID)) && !(w.Arenas > 0 && hit("1")) {
 		w.repairAndPurge(victims)
 	} else {
 		w.copyFile(w.file("intact.db"), w.path())
@@ -107,6 +107,7 @@ func (w *world) repairAndPurge(victims []name) {
 		w.must("Recover of a corrupt game", err)
 		if rep.Restored != 0 {
 			d := w.draft(n)
+			d.upgradeForRecovery()
 			d.restore(d.stored)
 			w.commit(n, d.finish(""))
 		}

@@ -30,6 +30,21 @@
 // that records are removed before they are read. Watchers and streams of View.Serve must reach the
 // model's current state (watch.go).
 //
+// # Releases and rollbacks
+//
+// The application has three major versions (program.go). With "rollback", Store.Migrate returns to
+// an older one, which "abandon" interrupts or cancels (rollback.go). With "lossy", Down drops a
+// value that the newer version must still read.
+//
+// With "command", a run deploys an update, takes it back with the command rollback, and deploys it
+// again (update.go, handback.go). Each kind of change in the update is a feature (release.go). The
+// rollback lasts until the process ends, so other operations meet it. "withdraw" abandons it,
+// "interrupted" kills the server during the command, "takeover" starts the previous release after
+// a kill, and "closed" runs the command without a server.
+//
+// What a record shows then depends on the release that reads it (reading.go). Where the contract
+// leaves a value open, as in a past state that the previous rules replay, the model accepts any.
+//
 // # Size
 //
 // The library treats large states, kinds and files differently from small ones. The feature

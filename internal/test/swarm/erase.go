@@ -51,7 +51,7 @@ type redaction struct {
 // planRedaction returns nil if the log does not mention the player.
 func (w *world) planRedaction(n name, who string) *redaction {
 	old := w.Model[n]
-	if old == nil {
+	if old == nil || !w.keeps(n) && old.hasForeign() {
 		return nil
 	}
 	if old.Leftover > 0 && old.Base > old.First && !w.snapshotOnly(n) {
@@ -80,9 +80,9 @@ func (w *world) planRedaction(n name, who string) *redaction {
 			}
 		}
 		switch {
-		case r.Reason == "migrated" && r.Name == "_replaced" && !r.Lossy:
-			if from := r.source(seq); from >= m.Base && was.State.equal(old.record(from).State) {
-				r.State = m.record(from).State
+		case r.Reason == "migrated" && r.Name == "_replaced":
+			if from := r.source(seq); from >= m.Base && was.State.sameCore(old.record(from).State) {
+				r.State.Core, r.State.Gold = m.record(from).State.Core, m.record(from).State.Gold
 			}
 		case r.Reason == "saved" && slices.Contains(r.State.Core.Players, who):
 			r.State.Core.Players = []string{anonymous}
@@ -129,6 +129,7 @@ func (m *machine) dropKeys(old *machine, base uint64) {
 // replay computes the state after record seq again, unless the record holds a state of its own.
 func (m *machine) replay(seq uint64) {
 	r, before := m.record(seq), m.record(seq-1)
+	extra := r.State.Extra // No redaction changes it.
 	switch {
 	case r.Name == "move":
 		r.State, _ = before.State.after(r.Move, seq, r.Time) // it succeeded the first time
@@ -137,9 +138,7 @@ func (m *machine) replay(seq uint64) {
 	case r.Name != "_replaced", r.Reason == "migrated" && !r.WentBack:
 		r.State = before.State
 	}
-	if r.Lossy {
-		r.State.Core.Trail = 0
-	}
+	r.State.Extra = extra
 }
 
 // afterRedaction returns the game after a redaction. The game may have grown since the redaction
@@ -157,8 +156,10 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 		return nil, sp.ErrNoPoint
 	case old.record(old.Base).Version > w.Version:
 		return nil, sp.ErrNewer
-	case old.hasNewer(w.Version, old.Base+1):
+	case old.hasNewer(w.Version, old.Base+1), w.hasNewerMinor(old, old.Base+1):
 		return nil, sp.ErrUnsupported
+	case w.cannotReplay(old, old.Base+1):
+		return nil, sp.ErrNewer
 	}
 	m := old.clone()
 	if m.Records[0].Time == red.result.Records[0].Time {
@@ -167,6 +168,7 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 			m.replay(seq)
 		}
 	}
+	m.allRewritten()
 	m.dropKeys(old, m.Base)
 	m.untag(func(seq uint64) bool { return seq >= red.seqs[0] })
 	return m, nil
@@ -182,9 +184,9 @@ func (red *redaction) change(e *entry) {
 	if e.move != nil {
 		*e.move = r.Move
 	} else if e.state != nil {
-		die := e.state.Core.Die
+		die, extra := e.state.Core.Die, e.state.Extra
 		*e.state = r.State
-		e.state.Core.Die = die
+		e.state.Core.Die, e.state.Extra = die, extra
 	}
 }
 

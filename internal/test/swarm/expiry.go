@@ -40,7 +40,7 @@ func (w *world) opExpire(name) {
 
 	for _, n := range names {
 		m, purged := w.Model[n], !slices.Contains(after, n)
-		finished := m.last().Deleted || m.last().State.Core.Stage == stageOver
+		finished := m.last().Deleted || w.finished(m.last().State)
 		if slices.Contains(before, n) {
 			w.same("PreviewExpiry: purged", n, finished, slices.ContainsFunc(preview.Machines, func(e report.Expiring) bool {
 				return e.Purged && e.Kind == w.kindName(n.Kind) && e.ID == n.ID
@@ -68,7 +68,7 @@ func (w *world) opExpire(name) {
 // or was written by a version that the application cannot load.
 func (w *world) expiryIsUnmodeled(n name) bool {
 	m := w.Model[n]
-	return w.on("rollback") && m.hasOther(1, m.First)
+	return (w.on("rollback") || w.Previous > 0) && m.hasOther(1, m.First) || m.mixesRules()
 }
 
 // storedGames returns the games of the model that the database has.

@@ -15,6 +15,10 @@ import (
 
 // opExport continues with a new database, into which an export of the old one is imported.
 func (w *world) opExport(name) {
+	// An export omits the consent to lack these; see docs/LIMITS.md.
+	if w.wentBack() && slices.ContainsFunc([]string{"newfield", "newtype", "newmove", "newkind", "newphase", "newfinal"}, w.on) {
+		return
+	}
 	renamed := w.storedName(w.KeepKind) != w.kindName(w.KeepKind)
 	w.close()
 	typedExport, typedImport := !w.sometimes("stock", 2), !w.sometimes("stock", 2)
@@ -43,8 +47,10 @@ func (w *world) opExport(name) {
 		for seq := m.First; seq <= m.Base || m.BaseUnknown && seq <= m.seq(); seq++ {
 			m.record(seq).Unlogged = true
 		}
+		m.exported()
 		w.Model[n] = m
 	}
+	w.reread()
 	if w.Naming != firstName {
 		w.Naming = importedName
 	}
@@ -98,16 +104,20 @@ func (w *world) commandOptions() *sp.Options {
 	return o
 }
 
-func (w *world) runCommand(o *sp.Options, stdin []byte, typed bool, args ...string) ([]byte, error) {
+// runCommand runs the command-line tool with the kinds of a setup.
+func (s setup) runCommand(o *sp.Options, stdin []byte, typed bool, args ...string) ([]byte, error) {
 	options := []cli.Option{cli.Options(o)}
-	if w.on("tally") {
+	if s.on("tally") {
 		options = append(options, cli.Kind(tallyKind))
 	}
-	for k := range w.Strategies {
-		if !w.keeps(name{Kind: k}) {
-			options = append(options, programs[w.Version].cliKind(w.setup, k))
+	if s.has("newkind") {
+		options = append(options, cli.Kind(arenaKind))
+	}
+	for k := range s.Strategies {
+		if !s.keeps(name{Kind: k}) {
+			options = append(options, s.build().events.cliKind(s, k))
 		} else if typed {
-			options = append(options, keepPrograms[w.Version].cliKind(w.setup, k))
+			options = append(options, s.build().kept.cliKind(s, k))
 		}
 	}
 	var stdout, stderr bytes.Buffer
@@ -117,8 +127,9 @@ func (w *world) runCommand(o *sp.Options, stdin []byte, typed bool, args ...stri
 	return stdout.Bytes(), nil
 }
 
-// orderFields depend on the order in which the games were stored or exported.
-var orderFields = regexp.MustCompile(`,"(pos|export_first|export_lines)":\w+`)
+// unstableFields depend on the order in which the games were stored or exported. An import also
+// adds a new field to the states that predate it.
+var unstableFields = regexp.MustCompile(`,"(pos|export_first|export_lines)":\w+|"Badge":0,`)
 
 // sameExport compares the lines of two exports that describe games. An import assigns new
 // positions, and hidden IDs are exported in no particular order.
@@ -128,7 +139,7 @@ func (w *world) sameExport(first, second []byte) {
 		lines := slices.Collect(strings.Lines(string(export)))
 		for j, line := range lines {
 			if !prunable(lines[j:]) {
-				count[orderFields.ReplaceAllString(line, "")] += 1 - 2*i
+				count[unstableFields.ReplaceAllString(line, "")] += 1 - 2*i
 			}
 		}
 	}

@@ -122,13 +122,31 @@ var features = []feature{
 	{"playon", 70, []string{"rollback"}, anywhere},
 	{"takeback", 50, []string{"rollback"}, anywhere},
 	{"abandon", 70, []string{"rollback"}, anywhere},
+	{"lossy", 60, []string{"migrate"}, anywhere},
 	{"asstored", 60, nil, anywhere},
 	{"handover", 45, nil, fileOnly},
 	{"rehearse", 45, nil, anywhere},
 	{"downtime", 60, []string{"timers"}, anywhere},
 
+	// The command rollback, and the changes that it takes back; see release.
+	{"command", 40, nil, replacing},
+	{"newrule", 40, []string{"command"}, replacing},
+	{"laxrule", 30, []string{"command"}, replacing},
+	{"newfield", 40, []string{"command"}, replacing},
+	{"newtype", 30, []string{"command"}, replacing},
+	{"newmove", 40, []string{"command"}, replacing},
+	{"newphase", 30, []string{"command"}, replacing},
+	{"newfinal", 30, []string{"command"}, replacing},
+	{"newkind", 30, []string{"command"}, replacing},
+	{"minor", 40, []string{"command"}, replacing},
+	{"major", 70, []string{"command", "migrate"}, replacing},
+	{"closed", 50, []string{"command"}, replacing},
+	{"withdraw", 60, []string{"command"}, replacing},
+
 	// Failures and recovery.
 	{"kill", 35, nil, durable},
+	{"interrupted", 100, []string{"kill", "command"}, replacing}, // in the middle of the command
+	{"takeover", 100, []string{"kill", "command"}, replacing},    // by the previous release, after a kill
 	{"corrupt", 60, []string{"mirrors"}, fileOnly},
 	{"continuous", 25, nil, fileOnly},
 	{"recopy", 50, []string{"continuous"}, fileOnly},

@@ -10,13 +10,14 @@ import (
 
 // game is the state of the game under test, as the model has it.
 type game struct {
-	Core core
-	Gold int64
+	Core  core
+	Gold  int64
+	Extra extras
 }
 
 // core is the part of the state that all versions of the application share.
 type core struct {
-	Stage    int64 // 0, 1 or stageOver; see setup.phase
+	Stage    int64 // 0, 1 or one of the constants; see setup.phase
 	Players  []string
 	Counts   map[string]int64 // moves by name; Apply changes it in place, which exposes aliasing
 	Trail    int64            // a hash of the seqs and times of all moves that led here
@@ -40,14 +41,18 @@ func (s *seal) UnmarshalText(text []byte) error {
 	return nil
 }
 
-const stageOver = 2
+const (
+	stageOver     = 2
+	stageOvertime = 3 // only the update leads there
+	stageForfeit  = 4 // likewise, and only the update counts it as final
+)
 
 // newGame returns the state before the first move.
 func newGame() game { return game{Gold: 1} }
 
 // A move is an event of any version.
 type move struct {
-	Name string // join, stage, roll, arm, sit, timeout, pad, stamp, fail, spoil, add or idle
+	Name string // join, stage, roll, arm, sit, timeout, pad, stamp, fail, spoil, add, idle; see newMoves
 	N    int64
 	Who  string
 }
@@ -67,7 +72,7 @@ func (mv move) check(c *core) error {
 	return nil
 }
 
-// play applies the move to everything but the gold and the die. A move that fails has already
+// play applies the move to the core, except for the die. A move that fails has already
 // changed the state, and the library has to undo that.
 func (mv move) play(c *core, seq uint64, at int64) error {
 	c.Trail = (c.Trail*31 + int64(seq)*7 + at) % 1_000_000_007
@@ -107,6 +112,7 @@ func (g game) after(mv move, seq uint64, at int64) (game, error) {
 		g.Gold += mv.N
 	}
 	g.Core.Counts = maps.Clone(g.Core.Counts)
+	g.Extra, _ = g.Extra.after(mv, true) // Only the update makes the moves whose rules differ.
 	err := mv.play(&g.Core, seq, at)
 	return g, err
 }
@@ -114,7 +120,7 @@ func (g game) after(mv move, seq uint64, at int64) (game, error) {
 // timer returns when the timer of a state is due, given its last activity, or 0 if it has none.
 func (g game) timer(active int64) int64 {
 	switch {
-	case g.Core.Stage == stageOver:
+	case g.Core.Stage == stageOver || g.Core.Stage == stageForfeit:
 		return 0
 	case g.Core.Patience != 0:
 		return active + g.Core.Patience
@@ -131,7 +137,10 @@ func (g game) resumed(paused int64) game {
 }
 
 // equal compares two states, except for the die, which the model cannot predict.
-func (g game) equal(other game) bool {
+func (g game) equal(other game) bool { return g.sameCore(other) && g.Extra.equal(other.Extra) }
+
+// sameCore is like equal, but ignores the extras.
+func (g game) sameCore(other game) bool {
 	a, b := g.Core, other.Core
 	return g.Gold == other.Gold && a.Stage == b.Stage && a.Trail == b.Trail && a.Roll == b.Roll &&
 		a.Deadline == b.Deadline && a.Patience == b.Patience && a.Padding == b.Padding &&

@@ -129,14 +129,14 @@ func (w *world) warmUp(n name) (warm any, stop func()) {
 func (w *world) opRehearse(name) {
 	w.log("Rehearse")
 	w.flush()
-	w.must("Rehearse", w.db.Rehearse(ctx))
+	w.rehearse()
 	w.use("rehearse")
 	if !w.on("handover") {
 		return
 	}
 	path := w.file(fmt.Sprintf("extract-%d.db", w.Tick))
 	w.must("Extract", bridge.Of(w.db).Extract(ctx, path))
-	w.inCopy(path, w.options(warnErased), func() { w.must("Rehearse on an extract", w.db.Rehearse(ctx)) })
+	w.inCopy(path, w.options(warnErased), w.rehearse)
 	w.must("remove the extract", os.Remove(path))
 }
 

@@ -40,6 +40,13 @@ func (w *world) reach(n name, seq uint64) error {
 			return sp.ErrNewer // the nearest snapshot that is kept belongs to a newer version
 		}
 	}
+	if seq < m.seq() && m.replays(seq, w.rejects) { // Only a snapshot leads past such a move.
+		if _, err := w.stores[n.Kind].at(n.ID, sp.AtSeq(seq)); errors.Is(err, sp.ErrNewer) {
+			return sp.ErrNewer
+		} else if errors.Is(err, sp.ErrProgram) {
+			return sp.ErrProgram
+		}
+	}
 	switch r := m.record(seq); {
 	case r.Deleted && seq == m.seq():
 		return sp.ErrDeleted
@@ -122,16 +129,19 @@ func (w *world) opRecover(n name) {
 		want = w.reach(n, seq)
 	}
 	var m *machine
+	var restored uint64
 	if want == nil {
 		d := w.draft(n)
+		d.upgradeForRecovery()
 		d.restore(seq)
+		restored = d.seq()
 		m = d.finish("")
 	}
 	w.change(fmt.Sprintf("Recover to %v, partial %t,", o.To, o.Partial), n, m, want, func() error {
 		rep, err := s.Recover(ctx, n.ID, o)
 		if err == nil && want == nil {
 			w.same("Recover: report", n,
-				[]any{report.Restored, seq, old.seq() + 1}, []any{rep.Status, rep.Seq, rep.Restored})
+				[]any{report.Restored, seq, restored}, []any{rep.Status, rep.Seq, rep.Restored})
 			w.use("recover")
 		}
 		return err
@@ -145,7 +155,7 @@ func (w *world) rebuildResult(n name, m *machine, rep *report.Rebuild, err error
 	switch {
 	case w.snapshotOnly(n):
 		want = sp.ErrUnsupported
-	case m != nil && m.hasNewer(w.Version, m.Base) && errors.Is(err, sp.ErrNewer):
+	case m != nil && w.stopsReplay(m, err):
 		return nil // whether it can replay the log depends on what the newer version wrote
 	}
 	if !sameError(want, err) {
@@ -158,6 +168,9 @@ func (w *world) rebuildResult(n name, m *machine, rep *report.Rebuild, err error
 }
 
 func (w *world) opRebuild(n name) {
+	if w.Model[n].hasForeign() {
+		return
+	}
 	w.log("Rebuild %v", n)
 	rep, err := w.stores[n.Kind].Rebuild(ctx, n.ID, sp.RebuildOptions{})
 	if wrong := w.rebuildResult(n, w.Model[n], rep, err); wrong != nil {

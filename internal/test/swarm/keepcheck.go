@@ -66,7 +66,7 @@ func (w *world) sameDocument(what string, n name, seq uint64, version int, doc m
 	}
 	want, got := w.Model[n].record(seq).State, blankGame()
 	if len(doc) > 0 {
-		got = game{core{Stage: number(doc, "stage"), Trail: number(doc, "trail")}, goldIn(doc, version)}
+		got = game{Core: core{Stage: number(doc, "stage"), Trail: number(doc, "trail")}, Gold: goldIn(doc, version)}
 		seats, _ := doc["seats"].([]any)
 		for _, s := range seats {
 			fields, _ := s.(map[string]any)
@@ -74,6 +74,7 @@ func (w *world) sameDocument(what string, n name, seq uint64, version int, doc m
 		}
 	}
 	want.Core = core{Stage: want.Core.Stage, Trail: want.Core.Trail, Players: want.Core.Players}
+	want.Extra = extras{}
 	w.same(what, w.Model[n].place(n, seq), want, got)
 }
 
@@ -138,7 +139,7 @@ func (w *world) checkStockWrite(game string, n name, seq uint64) {
 	o := w.commandOptions()
 	o.Mirrors = nil // They belong to the original.
 	_, err := w.runCommand(o, nil, false, args...)
-	oneVersion := !w.on("rollback") // A fork of a game that was rolled back shows no other version.
+	oneVersion := !w.on("rollback") && w.Previous == 0 // A fork of a game that was rolled back shows no other version.
 	for other, g := range w.Model {
 		oneVersion = oneVersion && (!w.keeps(other) || !g.hasOther(m.last().Version, g.First))
 	}

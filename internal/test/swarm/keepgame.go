@@ -100,31 +100,54 @@ func (t *table[M]) attach() {
 	}
 }
 
-// The money of the three versions.
+// The money of the three versions. X is the holder of the extras.
 type (
-	gold   struct{ gold int64 }
-	coins  struct{ coins int64 }
-	wallet struct{ purse struct{ cents int64 } }
+	gold[X any] struct {
+		gold  int64
+		extra X
+	}
+	coins[X any] struct {
+		coins int64
+		extra X
+	}
+	wallet[X any] struct {
+		purse struct{ cents int64 }
+		extra X
+	}
 )
 
-// keepMigrations migrate to versions 2 and 3. The first works on structs, the second on documents.
-var keepMigrations = []keep.Migration{
-	{
-		From: schemaVersion(1), To: schemaVersion(2),
-		Up:   convertTable(func(m gold) coins { return coins{m.gold * 10} }),
-		Down: convertTable(func(m coins) gold { return gold{m.coins / 10} }),
-	},
-	{
-		From: schemaVersion(2), To: schemaVersion(3),
-		Up: func(d sp.Doc) (sp.Doc, error) {
-			d["money"] = map[string]any{"purse": map[string]any{"cents": number(d, "money", "coins") * 100}}
-			return d, nil
+// keepMigrationsOf migrate to versions 2 and 3. The first works on structs, the second on documents.
+func keepMigrationsOf[X holder[X]](lossy bool) []keep.Migration {
+	return []keep.Migration{
+		{
+			From: schemaVersion(1), To: schemaVersion(2),
+			Up:   convertTable(func(m gold[X]) coins[X] { return coins[X]{m.gold * 10, m.extra} }),
+			Down: convertTable(func(m coins[X]) gold[X] { return gold[X]{m.coins / 10, down(m.extra, lossy)} }),
 		},
-		Down: func(d sp.Doc) (sp.Doc, error) {
-			d["money"] = map[string]any{"coins": number(d, "money", "purse", "cents") / 100}
-			return d, nil
+		{
+			From: schemaVersion(2), To: schemaVersion(3),
+			Up: func(d sp.Doc) (sp.Doc, error) {
+				d["money"] = withExtra(d, "purse", map[string]any{"cents": number(d, "money", "coins") * 100}, false)
+				return d, nil
+			},
+			Down: func(d sp.Doc) (sp.Doc, error) {
+				d["money"] = withExtra(d, "coins", number(d, "money", "purse", "cents")/100, lossy)
+				return d, nil
+			},
 		},
-	},
+	}
+}
+
+// withExtra returns the document of money that has one field, and the extras of the table d.
+func withExtra(d sp.Doc, field string, value any, lossy bool) map[string]any {
+	old, _ := d["money"].(map[string]any)
+	money := map[string]any{field: value}
+	if extra, ok := old["extra"].(map[string]any); ok {
+		if money["extra"] = extra; lossy && extra["Score"] != nil {
+			extra["Score"] = int64(0)
+		}
+	}
+	return money
 }
 
 func convertTable[Old, New any](money func(Old) New) func(*table[Old]) (*table[New], error) {
@@ -212,29 +235,38 @@ func (t *table[M]) setCore(c core) {
 	}
 }
 
-// A keepProgram is one version of the table, with the functions that translate its money.
+// A keepProgram is one release of the table, with the functions that translate its money.
 type keepProgram[M any] struct {
-	version int
-	gold    func(M) int64
-	money   func(gold int64) M
+	migrations func(lossy bool) []keep.Migration
+	open       func(M) (gold int64, x extras)
+	money      func(game) M
 }
 
-// keepPrograms holds the programs by their version.
-var keepPrograms = map[int]interface {
-	register(w *world, k int) (store, error)
-	cliKind(s setup, k int) cli.Option
-}{
-	1: keepProgram[gold]{1, func(m gold) int64 { return m.gold }, func(n int64) gold { return gold{n} }},
-	2: keepProgram[coins]{
-		2, func(m coins) int64 { return m.coins / 10 }, func(n int64) coins { return coins{n * 10} },
-	},
-	3: keepProgram[wallet]{
-		3, func(m wallet) int64 { return m.purse.cents / 1000 },
-		func(n int64) (m wallet) {
-			m.purse.cents = n * 1000
+func keepProgram1[X holder[X]]() keepProgram[gold[X]] {
+	return keepProgram[gold[X]]{
+		keepMigrationsOf[X],
+		func(m gold[X]) (int64, extras) { return m.gold, m.extra.get() },
+		func(g game) gold[X] { return gold[X]{g.Gold, hold[X](g.Extra)} },
+	}
+}
+
+func keepProgram2[X holder[X]]() keepProgram[coins[X]] {
+	return keepProgram[coins[X]]{
+		keepMigrationsOf[X],
+		func(m coins[X]) (int64, extras) { return m.coins / 10, m.extra.get() },
+		func(g game) coins[X] { return coins[X]{g.Gold * 10, hold[X](g.Extra)} },
+	}
+}
+
+func keepProgram3[X holder[X]]() keepProgram[wallet[X]] {
+	return keepProgram[wallet[X]]{
+		keepMigrationsOf[X],
+		func(m wallet[X]) (int64, extras) { return m.purse.cents / 1000, m.extra.get() },
+		func(g game) (m wallet[X]) {
+			m.purse.cents, m.extra = g.Gold*1000, hold[X](g.Extra)
 			return m
 		},
-	},
+	}
 }
 
 // goldIn returns the gold in the document of a table of a version.
@@ -250,28 +282,34 @@ func goldIn(doc map[string]any, version int) int64 {
 	panic(fmt.Sprint("there is no version ", version))
 }
 
-func (p keepProgram[M]) game(t *table[M]) game { return game{t.core(), p.gold(t.money)} }
+func (p keepProgram[M]) game(t *table[M]) game {
+	gold, x := p.open(t.money)
+	return game{t.core(), gold, x}
+}
 
 func (p keepProgram[M]) set(t *table[M], g game) {
 	t.setCore(g.Core)
-	t.money = p.money(g.Gold)
+	t.money = p.money(g)
 	t.attach()
 }
 
 // kind returns kind number k of a setup. Its strategy is Options.Strategy.
 func (p keepProgram[M]) kind(s setup, k int) keep.Kind[table[M]] {
-	phase := func(stage int64) string { return s.phase(p.version, stage) }
+	phase := func(stage int64) string { return s.phase(s.Version, stage) }
 	kind := keep.Kind[table[M]]{
-		Version:     schemaVersion(p.version),
-		Migrations:  keepMigrations[:p.version-1],
+		Version:     s.kindVersion(),
+		Migrations:  p.migrations(s.on("lossy"))[:s.Version-1],
 		Conversions: []keep.Conversion{odometerConversion},
 		Snapshot:    s.Snapshots,
 		Retention:   s.retentionPolicy(k),
 		Erasable:    s.Erasable,
 		Attach:      func(_ string, t *table[M]) { t.attach() },
 		Phase:       func(t *table[M]) string { return phase(t.stage) },
-		Legal:       s.legal(p.version),
-		Final:       []string{phase(stageOver)},
+		Legal:       s.legal(),
+		Final:       s.final(),
+	}
+	for i := range kind.Migrations {
+		kind.Migrations[i].From.Minor = kind.Version.Minor // See program.kind.
 	}
 	kind.FinalAsStored = s.AsStored
 	kind.Name, kind.FormerNames = s.kindNames(k)
@@ -279,7 +317,12 @@ func (p keepProgram[M]) kind(s setup, k int) keep.Kind[table[M]] {
 		kind.Labels = func(t *table[M]) []string { return t.core().Players }
 	}
 	if s.on("timers") {
-		kind.Deadline = func(t *table[M]) time.Time { return t.deadline }
+		kind.Deadline = func(t *table[M]) time.Time {
+			if t.stage == stageForfeit { // See game.timer.
+				return time.Time{}
+			}
+			return t.deadline
+		}
 	}
 	if s.on("resume") {
 		kind.Resume = func(t *table[M], paused time.Duration) {

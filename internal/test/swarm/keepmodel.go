@@ -49,6 +49,16 @@ func keptStep(steps []step) step {
 	return step{what: "move", move: move{Name: "idle"}}
 }
 
+// changing replaces a step that leaves a kept game as it is, if the releases differ in their types.
+// Such a save then stores a record, unless the document already has the form of the release.
+func (w *world) changing(n name, s step) step {
+	unchanged := s.what == "move" && s.move.Name == "idle" || s.what == "save" && s.state.equal(w.draft(n).current())
+	if unchanged && w.Previous > 0 && (w.on("newfield") || w.on("newtype")) {
+		return step{what: "move", move: move{Name: "add"}}
+	}
+	return s
+}
+
 // unsavable reports whether a write fails before it reaches the database. The server lets a move
 // that breaks the rules put a value into the table that cannot be stored.
 func (w *world) unsavable(wr *write) bool {
@@ -67,7 +77,7 @@ func (d *draft) keep(g game) error {
 		return nil
 	}
 	d.upgrade()
-	if err := allowed(before, g); err != nil && !creates {
+	if err := d.w.allowed(before, g); err != nil && !creates {
 		return err
 	}
 	if creates {
@@ -81,6 +91,12 @@ func (d *draft) keep(g game) error {
 
 // takeOver is the first save of a new struct under the ID of a live game. An undo stops there.
 func (d *draft) takeOver(g game) {
+	from := d.last().State.Core.Stage
+	if _, known := d.w.nextStages()[from]; !known && from != g.Core.Stage { // No legal change leads there.
+		d.w.must("the model", d.delete())
+		d.addSaved(g)
+		return
+	}
 	d.upgrade()
 	r := d.add("move", "")
 	r.State, r.Undo, r.Redo = g, nil, nil
@@ -118,7 +134,7 @@ func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
 		return nil, sp.ErrNoPoint
 	case old.record(base).Version > w.Version:
 		return nil, sp.ErrNewer
-	case old.hasNewer(w.Version, base+1):
+	case old.hasNewer(w.Version, base+1), w.hasNewerMinor(old, base+1):
 		return nil, sp.ErrUnsupported
 	}
 	if red.outOfReach(old, base, w.Version) {
@@ -136,6 +152,7 @@ func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
 		}
 		r.State.Core.Players = names
 	}
+	m.allRewritten()
 	m.dropKeys(old, base)
 	m.untag(func(seq uint64) bool { return seq > base })
 	return m, nil

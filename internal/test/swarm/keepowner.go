@@ -61,7 +61,7 @@ func isUnsaved(r report.HealthReason) bool { return r.What == "unsaved_game" }
 // opSucceed lets a new table take the ID of a game, with a move that Save or Send stores.
 func (w *world) opSucceed(n name) {
 	n.Kind = w.KeepKind
-	st := step{what: "move", move: w.randomMove()}
+	st := w.changing(n, step{what: "move", move: w.randomMove()})
 	wr := w.newUpdate(n, []step{st}, true)
 	if w.Model[n].missing() != nil || w.predict(wr).draft == nil {
 		return
@@ -240,7 +240,7 @@ func (s keepStore[M]) sendLate(id string) {
 	defer r.mu.Unlock()
 	for _, t := range r.former {
 		t.mu.Lock()
-		loses := t.stage != stageOver
+		loses := !s.w.finished(s.program.game(t))
 		s.program.set(t, game{Core: core{Stage: stageOver, Players: []string{"(late)"}}})
 		t.mu.Unlock()
 		s.sendAndWait(id, t)

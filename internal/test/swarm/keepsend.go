@@ -17,7 +17,7 @@ type sender interface {
 // has arrived, so a kill must not lose it from then on.
 func (w *world) opSend(n name) {
 	n.Kind = w.KeepKind
-	st := step{what: "move", move: w.randomMove()}
+	st := w.changing(n, step{what: "move", move: w.randomMove()})
 	wr := w.newUpdate(n, []step{st}, true)
 	// Send reports no errors, and does not revive a game that was deleted.
 	m := w.Model[n]

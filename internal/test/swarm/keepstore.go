@@ -273,7 +273,7 @@ func (s keepStore[M]) load(id string) (sp.State[game], error) { return s.state(s
 // view reads a game through Active if it is in play.
 func (s keepStore[M]) view(id string) (sp.State[game], error) {
 	loaded, err := s.load(id) // It waits for the writes of Go, which a list would not show.
-	inPlay := err == nil && loaded.Value.Core.Stage != stageOver
+	inPlay := err == nil && !s.w.finished(loaded.Value)
 	for st, err := range s.tables.Active(ctx) {
 		if st.ID == id && inPlay {
 			return s.state(st, err)

@@ -36,21 +36,22 @@ type assignment struct {
 
 // A note is one line that a child process writes for its parent.
 type note struct {
-	Trace    string          `json:",omitempty"`
-	Used     string          `json:",omitempty"`
-	Clock    int64           `json:",omitempty"`
-	Keys     int             `json:",omitempty"`
-	Maybe    *name           `json:",omitempty"` // the game may be Machine from now on
-	Durable  *name           `json:",omitempty"` // the game is Machine on disk
-	Machine  *machine        `json:",omitempty"`
-	Atomic   map[name]uint64 `json:",omitempty"` // all of the games reach these seqs, or none does
-	Redacted *name           `json:",omitempty"`
-	Roll     string          `json:",omitempty"` // an entry of handover.Dice, with Die
-	Die      int64           `json:",omitempty"`
-	Book     string          `json:",omitempty"` // the name of the book that Posting changes
-	Posting  *posting        `json:",omitempty"`
-	Failure  *failure        `json:",omitempty"`
-	Killed   bool            `json:",omitempty"`
+	Trace      string          `json:",omitempty"`
+	Used       string          `json:",omitempty"`
+	Clock      int64           `json:",omitempty"`
+	Keys       int             `json:",omitempty"`
+	Maybe      *name           `json:",omitempty"` // the game may be Machine from now on
+	Durable    *name           `json:",omitempty"` // the game is Machine on disk
+	Machine    *machine        `json:",omitempty"`
+	Atomic     map[name]uint64 `json:",omitempty"` // all of the games reach these seqs, or none does
+	Redacted   *name           `json:",omitempty"`
+	Roll       string          `json:",omitempty"` // an entry of handover.Dice, with Die
+	Die        int64           `json:",omitempty"`
+	Book       string          `json:",omitempty"` // the name of the book that Posting changes
+	Posting    *posting        `json:",omitempty"`
+	Failure    *failure        `json:",omitempty"`
+	HandedBack *bool           `json:",omitempty"` // the command rollback has succeeded, or is being abandoned
+	Killed     bool            `json:",omitempty"`
 }
 
 // tell writes a note if this is a child process.
@@ -119,9 +120,13 @@ func (w *world) kill(seed uint64, ops []op) int {
 	if i := slices.IndexFunc(ops, func(o op) bool { return !o.operation().inChild }); i >= 0 {
 		ops = ops[:i]
 	}
+	consumed := len(ops)
+	if at, seed := w.rng.IntN(len(ops)+1), w.rng.Uint64(); w.Updated {
+		ops = slices.Insert(slices.Clone(ops), at, op{"handback", name{ID: ids[0]}, seed})
+	}
 	w.close()
 	loseDisk := w.sometimes("losedisk", 3)
-	possible, atomic := w.readNotes(w.spawn(assignment{
+	possible, atomic, handedBack := w.readNotes(w.spawn(assignment{
 		World: w.handover, Patience: w.env.waitLimit, Ops: ops, LoseDisk: loseDisk,
 		Fatal: len(ops) - 1 - w.rng.IntN(4), Delay: time.Duration(w.rng.IntN(1500)) * time.Microsecond,
 	}))
@@ -144,9 +149,14 @@ func (w *world) kill(seed uint64, ops []op) int {
 		w.salvage()
 	}
 	w.moveClock(1)
-	for n, states := range possible { // Register cancels a rollback.
+	if handedBack = w.sometimes("takeover", 1) && handedBack && !w.chance(4); handedBack {
+		w.log("the previous release starts")
+		w.use("takeover")
+		w.setup = w.previous()
+	}
+	for n, states := range possible {
 		for i, m := range states {
-			states[i] = w.reinstated(n, m)
+			states[i] = w.asRead(w.reinstated(n, m)) // Register cancels a Restore.
 		}
 	}
 	w.connect(ctx, w.path(), w.options(warnings...))
@@ -168,9 +178,12 @@ func (w *world) kill(seed uint64, ops []op) int {
 	if reached > 0 && reached < len(atomic) {
 		w.fail("a kill tears a DB.Update", "%v", atomic)
 	}
+	if handedBack {
+		w.rehearse()
+	}
 	w.start()
 	w.maybeCheckAll()
-	return len(ops)
+	return consumed
 }
 
 // spawn runs a child process and returns its notes.
@@ -188,9 +201,9 @@ func (w *world) spawn(a assignment) []byte {
 	return notes
 }
 
-// readNotes returns the states in which each game may be, oldest first, and the seqs of a
-// DB.Update that was in progress.
-func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic map[name]uint64) {
+// readNotes returns the states in which each game may be, oldest first, the seqs of a DB.Update
+// that was in progress, and whether the previous release may start.
+func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic map[name]uint64, handedBack bool) {
 	possible = map[name][]*machine{}
 	for n, m := range w.Model {
 		possible[n] = []*machine{m}
@@ -212,6 +225,8 @@ func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic ma
 			w.Clock, w.Times[n.Clock], atomic = n.Clock, true, nil
 			w.Tick++
 			w.ops.Add(1)
+		case n.HandedBack != nil:
+			handedBack = *n.HandedBack
 		case n.Keys != 0:
 			w.Keys = n.Keys
 		case n.Roll != "":
@@ -234,7 +249,7 @@ func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic ma
 			}
 		}
 	}
-	return possible, atomic
+	return possible, atomic, handedBack
 }
 
 // recognize finds out in which of the possible states a kill has left a game.

@@ -52,7 +52,9 @@ type machine struct {
 	Floor    uint64 // the Base that Unarchive restores
 	Leftover uint64 // records up to here predate SnapshotOnly, and may be stored even before Base
 
-	SetAside     bool // canceling the rollback that wrote the last record restores the one before it
+	Restated uint64 // see world.findRestated
+
+	TakenBack    bool // canceling the Restore that wrote the last record restores the one before it
 	BaseUnknown  bool // Base may have moved; it is read from the database at the next start
 	FloorUnknown bool // the archive may have lost or gained segments
 }
@@ -72,7 +74,11 @@ type record struct {
 	KeyLife int    // the life in which Key counts
 
 	EndsWrite  bool   // see draft.goBack
-	Lossy      bool   // Down has dropped the trail; see withLoss
+	Upgrades   bool   // see draft.upgrade
+	Lossy      bool   // Down has dropped the score, which only version NamedBy and later ones read
+	ByUpdate   bool   // the update wrote it
+	HandsBack  bool   // it has the state for the previous release
+	Foreign    bool   // the previous release has met it, and has other rules for its move
 	Reinstated bool   // a canceled rollback wrote it
 	Timer      bool   // a timer appended it
 	Joint      bool   // its DB.Update also wrote to another game
@@ -84,6 +90,7 @@ type record struct {
 
 	timing
 	State      game
+	Written    extras // see reading.go
 	Deleted    bool
 	Life       int // the number of deletions, less those that were reverted
 	Revision   uint64
@@ -127,12 +134,6 @@ func (m *machine) missing() error {
 		return sp.ErrDeleted
 	}
 	return nil
-}
-
-// upgrades reports whether record seq migrates the game to a newer version.
-func (m *machine) upgrades(seq uint64) bool {
-	r := m.record(seq)
-	return r.Reason == "migrated" && r.Version > m.record(seq-1).Version
 }
 
 // setBase moves the start of the log.

@@ -61,7 +61,9 @@ func (w *world) excused(err error) bool {
 	case errors.Is(err, sp.ErrCorrupt):
 		return false
 	case errors.Is(err, sp.ErrNewer):
-		return w.on("rollback")
+		return w.on("rollback") || w.on("command")
+	case errors.Is(err, sp.ErrProgram) && errors.Is(err, errRule):
+		return w.on("laxrule")
 	case errors.Is(err, sp.ErrUnsupported):
 		return w.on("snapshot_only") || w.on("restrategy")
 	case errors.Is(err, keystore.ErrNoKey): // Purge deletes the key first, and no restore brings it back
@@ -110,7 +112,9 @@ func (w *world) read(running context.Context, rng *rand.Rand, db *sp.DB, stores 
 				sp.AtTime(time.UnixMicro(w.now.Load() - rng.Int64N(40))),
 			})))
 		case 2, 3:
-			check("Verify", verify(s, n.ID))
+			if err := verify(s, n.ID); !w.on("newrule") && !w.on("laxrule") { // See machine.mixesRules.
+				check("Verify", err)
+			}
 		case 4:
 			for _, err := range s.events(n.ID, sp.EventRange{Newest: rng.IntN(2) == 0}) {
 				check("Events", err)

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	sp "github.com/liap-tui/savepoint"
@@ -23,7 +22,6 @@ const (
 	warnUnclean    = "not closed"                     // after a kill
 	warnRolledBack = "backup contains newer records"  // after a restore
 	warnArchived   = "an actor was redacted, but"     // in a game with archived records
-	warnPlayed     = "played during a rollback"       // the older version has written nothing to the kind
 	warnCanceled   = "which cancels its rollback"     // after a kill
 
 	warnIgnored = "has no effect with this engine" // options are drawn regardless of the engine
@@ -53,7 +51,12 @@ func (w *world) prepareDir() {
 // fails the run on any warning that is not listed.
 func (w *world) options(warnings ...string) *sp.Options {
 	o := w.setup.options()
-	o.Now = func() time.Time { return time.UnixMicro(w.now.Load()) }
+	o.Now = func() time.Time {
+		if w.fuse.Load() > 0 && w.fuse.Add(-1) == 0 {
+			w.die()
+		}
+		return time.UnixMicro(w.now.Load())
+	}
 	warnings = append(warnings, warnSameDisk, warnSlowWalk, warnIgnored, warnShared)
 	if w.on("misdeclared") {
 		warnings = append(warnings, warnNotNormalized)
@@ -72,6 +75,12 @@ func (w *world) options(warnings ...string) *sp.Options {
 	}
 	if w.on("redact") || w.on("live") {
 		warnings = append(warnings, warnArchived)
+	}
+	if w.Previous > 0 {
+		warnings = append(warnings, warnLacks, warnLeftFields)
+	}
+	if w.Previous > 0 && (w.on("newrule") || w.on("laxrule")) {
+		warnings = append(warnings, warnNotRetained)
 	}
 	if w.Restored {
 		warnings = append(warnings, warnRolledBack)
@@ -98,6 +107,9 @@ func (w *world) connect(ctx context.Context, path string, o *sp.Options) {
 		}
 		o.Engine = keptEngine{w.memory}
 	}
+	if !o.ReadOnly {
+		w.rolledBackTo, w.openedAt = 0, w.Tick
+	}
 	w.now.Store(w.Clock)
 	w.db, err = sp.OpenContext(ctx, path, o)
 	w.must("Open", err)
@@ -111,21 +123,25 @@ func (w *world) connect(ctx context.Context, path string, o *sp.Options) {
 		w.tally, err = sp.Register(w.db, tallyKind)
 		w.must("Register", err)
 	}
-	if w.lossy == nil {
-		w.lossy = new(atomic.Bool)
-	}
+	w.registerArenas()
 	w.stores = nil
 	for k := range w.Strategies {
-		var s store
-		if w.keeps(name{Kind: k}) {
-			s, err = keepPrograms[w.Version].register(w, k)
-		} else {
-			w.tryRetiredField(k)
-			s, err = programs[w.Version].register(w.db, w.setup, k)
+		if !o.ReadOnly {
+			w.noteLacks(k)
 		}
+		s, err := w.register(k)
 		w.must("Register", err)
 		w.stores = append(w.stores, s)
 	}
+}
+
+// register registers kind number k.
+func (w *world) register(k int) (store, error) {
+	if w.keeps(name{Kind: k}) {
+		return w.build().kept.register(w, k)
+	}
+	w.tryRetiredField(k)
+	return w.build().events.register(w.db, w.setup, k)
 }
 
 // disconnect closes what connect has opened.
@@ -163,6 +179,7 @@ func (w *world) start() {
 			w.commit(n, m)
 		}
 	}
+	w.findRestated()
 	if w.on("tally") {
 		w.createTally()
 	}
@@ -204,12 +221,12 @@ func (w *world) findBases() {
 
 // inCopy calls fn while the world uses another file, which is opened read-only.
 func (w *world) inCopy(path string, o *sp.Options, fn func()) {
-	db, stores, tally := w.db, w.stores, w.tally
+	db, stores, tally, arenas := w.db, w.stores, w.tally, w.arenas
 	defer func() {
 		if w.db != nil {
 			_ = w.db.Close() // the run has failed already
 		}
-		w.db, w.stores, w.tally = db, stores, tally
+		w.db, w.stores, w.tally, w.arenas = db, stores, tally, arenas
 	}()
 	w.db, o.ReadOnly = nil, true
 	w.connect(ctx, path, o)

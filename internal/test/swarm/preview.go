@@ -65,7 +65,7 @@ func (d *draft) movesSince(seq, other uint64) (moves []uint64, err error) {
 		case s <= d.Base:
 			err = errors.Join(err, sp.ErrCompacted)
 		case r.maintenance() || r.WentBack:
-		case r.Version > d.w.Version && r.Name != "_deleted":
+		case d.w.lacks(r) && r.Name != "_deleted":
 			err = errors.Join(err, sp.ErrNewer)
 		default:
 			moves = append(moves, s)

@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -17,66 +18,105 @@ import (
 //   - Version 3 moves the money into a Purse and counts it in Cents. It renames "earn" to "gain".
 //
 // Versions 2 and 3 may each rename a phase as well; see setup.phase.
+//
+// X is the holder of the extras, which depends on the release.
 type (
-	game1 struct {
+	game1[X any] struct {
 		Core  core
 		Index index
+		Extra X
 		Gold  int64
 	}
-	game2 struct {
+	game2[X any] struct {
 		Core  core
 		Index index
+		Extra X
 		Coins int64
 	}
-	game3 struct {
+	game3[X any] struct {
 		Core  core
 		Index index
+		Extra X
 		Purse purse
 	}
 	purse struct{ Cents int64 }
 
-	move1 struct{ Move move }
-	add1  struct{ Gold int64 }
-	idle1 struct{}
-	move2 struct{ Move move }
-	earn2 struct{ Coins int64 }
-	move3 struct{ Move move }
-	gain3 struct{ Cents int64 }
+	move1[X holder[X]] struct{ Move move }
+	add1[X holder[X]]  struct{ Gold int64 }
+	idle1[X any]       struct{}
+	move2[X holder[X]] struct{ Move move }
+	earn2[X holder[X]] struct{ Coins int64 }
+	move3[X holder[X]] struct{ Move move }
+	gain3[X holder[X]] struct{ Cents int64 }
 )
 
-func (e move1) Check(g *game1, _ sp.Meta) error  { return e.Move.check(&g.Core) }
-func (e *move2) Check(g *game2, _ sp.Meta) error { return e.Move.check(&g.Core) }
-func (e move3) Check(g *game3, _ sp.Meta) error  { return e.Move.check(&g.Core) }
+func (g *game1[X]) parts() (*core, *index, *X) { return &g.Core, &g.Index, &g.Extra }
+func (g *game2[X]) parts() (*core, *index, *X) { return &g.Core, &g.Index, &g.Extra }
+func (g *game3[X]) parts() (*core, *index, *X) { return &g.Core, &g.Index, &g.Extra }
+
+// anyGame is a pointer to the state of any version.
+type anyGame[X any] interface{ parts() (*core, *index, *X) }
+
+func (e move1[X]) Check(g *game1[X], _ sp.Meta) error  { return e.Move.check(&g.Core) }
+func (e *move2[X]) Check(g *game2[X], _ sp.Meta) error { return e.Move.check(&g.Core) }
+func (e move3[X]) Check(g *game3[X], _ sp.Meta) error  { return e.Move.check(&g.Core) }
 
 // Label is what Query.Action finds.
-func (e move1) Label() string  { return e.Move.Name }
-func (e *move2) Label() string { return e.Move.Name }
-func (e move3) Label() string  { return e.Move.Name }
+func (e move1[X]) Label() string  { return e.Move.Name }
+func (e *move2[X]) Label() string { return e.Move.Name }
+func (e move3[X]) Label() string  { return e.Move.Name }
 
-func (e move1) Apply(g *game1, m sp.Meta) error  { return apply(e.Move, &g.Core, &g.Index, m) }
-func (e *move2) Apply(g *game2, m sp.Meta) error { return apply(e.Move, &g.Core, &g.Index, m) }
-func (e move3) Apply(g *game3, m sp.Meta) error  { return apply(e.Move, &g.Core, &g.Index, m) }
-func (idle1) Apply(*game1, sp.Meta) error        { return nil }
+func (e move1[X]) Apply(g *game1[X], m sp.Meta) error  { return apply[X](e.Move, g, m, false) }
+func (e *move2[X]) Apply(g *game2[X], m sp.Meta) error { return apply[X](e.Move, g, m, false) }
+func (e move3[X]) Apply(g *game3[X], m sp.Meta) error  { return apply[X](e.Move, g, m, false) }
+func (idle1[X]) Apply(*game1[X], sp.Meta) error        { return nil }
 
-func (e add1) Apply(g *game1, m sp.Meta) error {
+func (e add1[X]) Apply(g *game1[X], m sp.Meta) error {
 	g.Gold += e.Gold
-	return apply(move{Name: "add"}, &g.Core, &g.Index, m)
+	return apply[X](e.move(), g, m, false)
 }
 
-func (e earn2) Apply(g *game2, m sp.Meta) error {
+func (e earn2[X]) Apply(g *game2[X], m sp.Meta) error {
 	g.Coins += e.Coins
-	return apply(move{Name: "add"}, &g.Core, &g.Index, m)
+	return apply[X](e.move(), g, m, false)
 }
 
-func (e gain3) Apply(g *game3, m sp.Meta) error {
+func (e gain3[X]) Apply(g *game3[X], m sp.Meta) error {
 	g.Purse.Cents += e.Cents
-	return apply(move{Name: "add"}, &g.Core, &g.Index, m)
+	return apply[X](e.move(), g, m, false)
 }
 
-func apply(mv move, c *core, x *index, m sp.Meta) error {
+// These are the events of the update, for the state S of any version. revised replaces the event
+// "move".
+type (
+	revised[S any, X holder[X]] struct{ Move move }
+	gift[S any, X holder[X]]    struct{}
+)
+
+func (e revised[S, X]) Check(g *S, _ sp.Meta) error {
+	c, _, _ := any(g).(anyGame[X]).parts()
+	return e.Move.check(c)
+}
+
+func (e revised[S, X]) Label() string { return e.Move.Name }
+
+func (e revised[S, X]) Apply(g *S, m sp.Meta) error {
+	return apply(e.Move, any(g).(anyGame[X]), m, true)
+}
+func (e gift[S, X]) Apply(g *S, m sp.Meta) error {
+	return apply(e.move(), any(g).(anyGame[X]), m, true)
+}
+
+func apply[X holder[X]](mv move, g anyGame[X], m sp.Meta, revised bool) error {
 	if err := checkOptions(m); err != nil {
 		return err
 	}
+	c, x, held := g.parts()
+	extra, err := (*held).get().after(mv, revised)
+	if err != nil {
+		return err
+	}
+	*held = (*held).with(extra)
 	defer x.shareSeats(m)
 	defer x.update(c)
 	x.Zoned.apply(mv, m.Time)
@@ -86,118 +126,149 @@ func apply(mv move, c *core, x *index, m sp.Meta) error {
 	return mv.play(c, m.Seq, m.Time.UnixMicro())
 }
 
-// moveOf returns the move that an event of any version stands for.
+func (e move1[X]) move() move      { return e.Move }
+func (e *move2[X]) move() move     { return e.Move }
+func (e move3[X]) move() move      { return e.Move }
+func (e revised[S, X]) move() move { return e.Move }
+func (e add1[X]) move() move       { return move{Name: "add", N: e.Gold} }
+func (e earn2[X]) move() move      { return move{Name: "add", N: e.Coins / 10} }
+func (e gain3[X]) move() move      { return move{Name: "add", N: e.Cents / 1000} }
+func (idle1[X]) move() move        { return move{Name: "idle"} }
+func (gift[S, X]) move() move      { return move{Name: "gift"} }
+
+// moveOf returns the move that an event of any release stands for.
 func moveOf(event any) (move, bool) {
-	switch e := event.(type) {
-	case move1:
-		return e.Move, true
-	case *move2:
-		return e.Move, true
-	case move3:
-		return e.Move, true
-	case add1:
-		return move{Name: "add", N: e.Gold}, true
-	case earn2:
-		return move{Name: "add", N: e.Coins / 10}, true
-	case gain3:
-		return move{Name: "add", N: e.Cents / 1000}, true
-	case idle1:
-		return move{Name: "idle"}, true
+	if e, ok := event.(interface{ move() move }); ok {
+		return e.move(), true
 	}
 	return move{}, false
 }
 
 func schemaVersion(major int) sp.Version { return sp.V(uint16(major), 0, 0) }
 
-// migrations lists the changes in order. Each version of the application has the migrations up to
+// migrationsOf lists the changes in order. Each version of the application has the migrations up to
 // that version.
-var migrations = []sp.Migration{
-	{
-		From: schemaVersion(1), To: schemaVersion(2),
-		Up:   convert(func(g game1) game2 { return game2{g.Core, g.Index, g.Gold * 10} }),
-		Down: convert(func(g game2) game1 { return game1{g.Core, g.Index, g.Coins / 10} }),
-	},
-	{
-		From: schemaVersion(1), To: schemaVersion(2), Event: "add", Rename: "earn",
-		Up: convert(func(e add1) earn2 { return earn2{e.Gold * 10} }),
-	},
-	{From: schemaVersion(1), To: schemaVersion(2), Event: "idle", Drop: true},
-	{
-		From: schemaVersion(2), To: schemaVersion(3),
-		Up:   convert(func(g game2) game3 { return game3{g.Core, g.Index, purse{g.Coins * 100}} }),
-		Down: convert(func(g game3) game2 { return game2{g.Core, g.Index, g.Purse.Cents / 100} }),
-	},
-	{
-		From: schemaVersion(2), To: schemaVersion(3), Event: "earn", Rename: "gain",
-		Up: convert(func(e earn2) gain3 { return gain3{e.Coins * 100} }),
-	},
+func migrationsOf[X holder[X]](lossy bool) []sp.Migration {
+	return []sp.Migration{
+		{
+			From: schemaVersion(1), To: schemaVersion(2),
+			Up:   convert(func(g game1[X]) game2[X] { return game2[X]{g.Core, g.Index, g.Extra, g.Gold * 10} }),
+			Down: convert(func(g game2[X]) game1[X] { return game1[X]{g.Core, g.Index, down(g.Extra, lossy), g.Coins / 10} }),
+		},
+		{
+			From: schemaVersion(1), To: schemaVersion(2), Event: "add", Rename: "earn",
+			Up: convert(func(e add1[X]) earn2[X] { return earn2[X]{e.Gold * 10} }),
+		},
+		{From: schemaVersion(1), To: schemaVersion(2), Event: "idle", Drop: true},
+		{
+			From: schemaVersion(2), To: schemaVersion(3),
+			Up:   convert(func(g game2[X]) game3[X] { return game3[X]{g.Core, g.Index, g.Extra, purse{g.Coins * 100}} }),
+			Down: convert(func(g game3[X]) game2[X] { return game2[X]{g.Core, g.Index, down(g.Extra, lossy), g.Purse.Cents / 100} }),
+		},
+		{
+			From: schemaVersion(2), To: schemaVersion(3), Event: "earn", Rename: "gain",
+			Up: convert(func(e earn2[X]) gain3[X] { return gain3[X]{e.Coins * 100} }),
+		},
+	}
 }
 
 func convert[Old, New any](fn func(Old) New) func(sp.Doc) (sp.Doc, error) {
 	return sp.StructMigration(func(old Old) (New, error) { return fn(old), nil })
 }
 
-// A program is one version of the game, with the functions that translate to and from the model.
+// A program is one release of the game, with the functions that translate to and from the model.
 type program[S any] struct {
-	version int
-	events  sp.Events[S]
-	game    func(*S) game
-	state   func(game) S
-	event   func(move) sp.Event[S]
+	events sp.Events[S] // without the changes of the update
+	game   func(*S) game
+	state  func(game) S
+	event  func(move) sp.Event[S]
+
+	migrations func(lossy bool) []sp.Migration
+	revised    func(move) sp.Event[S]
+	gift       sp.Event[S]
 }
 
-// programs holds the programs by their version.
-var programs = map[int]interface {
-	register(db *sp.DB, s setup, k int) (store, error)
-	cliKind(s setup, k int) cli.Option
-	replaced(event any) (game, bool)
-}{
-	1: program[game1]{
-		version: 1,
-		events:  sp.Events[game1]{"move": move1{}, "add": add1{}, "idle": idle1{}},
-		game:    func(g *game1) game { return game{g.Index.checked(g.Core), g.Gold} },
-		state:   func(g game) game1 { return game1{g.Core, newIndex(&g.Core), g.Gold} },
-		event: func(mv move) sp.Event[game1] {
+func program1[X holder[X]]() program[game1[X]] {
+	return complete[X](program[game1[X]]{
+		events: sp.Events[game1[X]]{"move": move1[X]{}, "add": add1[X]{}, "idle": idle1[X]{}},
+		game:   func(g *game1[X]) game { return game{g.Index.checked(g.Core), g.Gold, g.Extra.get()} },
+		state:  func(g game) game1[X] { return game1[X]{g.Core, newIndex(&g.Core), hold[X](g.Extra), g.Gold} },
+		event: func(mv move) sp.Event[game1[X]] {
 			switch mv.Name {
 			case "add":
-				return add1{mv.N}
+				return add1[X]{mv.N}
 			case "idle":
-				return idle1{}
+				return idle1[X]{}
 			}
-			return move1{mv}
+			return move1[X]{mv}
 		},
-	},
-	2: program[game2]{
-		version: 2,
-		events:  sp.Events[game2]{"move": &move2{}, "earn": earn2{}},
-		game:    func(g *game2) game { return game{g.Index.checked(g.Core), g.Coins / 10} },
-		state:   func(g game) game2 { return game2{g.Core, newIndex(&g.Core), g.Gold * 10} },
-		event: func(mv move) sp.Event[game2] {
+	})
+}
+
+func program2[X holder[X]]() program[game2[X]] {
+	return complete[X](program[game2[X]]{
+		events: sp.Events[game2[X]]{"move": &move2[X]{}, "earn": earn2[X]{}},
+		game:   func(g *game2[X]) game { return game{g.Index.checked(g.Core), g.Coins / 10, g.Extra.get()} },
+		state:  func(g game) game2[X] { return game2[X]{g.Core, newIndex(&g.Core), hold[X](g.Extra), g.Gold * 10} },
+		event: func(mv move) sp.Event[game2[X]] {
 			if mv.Name == "add" {
-				return earn2{mv.N * 10}
+				return earn2[X]{mv.N * 10}
 			}
-			return &move2{mv}
+			return &move2[X]{mv}
 		},
-	},
-	3: program[game3]{
-		version: 3,
-		events:  sp.Events[game3]{"move": move3{}, "gain": gain3{}},
-		game:    func(g *game3) game { return game{g.Index.checked(g.Core), g.Purse.Cents / 1000} },
-		state:   func(g game) game3 { return game3{g.Core, newIndex(&g.Core), purse{g.Gold * 1000}} },
-		event: func(mv move) sp.Event[game3] {
+	})
+}
+
+func program3[X holder[X]]() program[game3[X]] {
+	return complete[X](program[game3[X]]{
+		events: sp.Events[game3[X]]{"move": move3[X]{}, "gain": gain3[X]{}},
+		game:   func(g *game3[X]) game { return game{g.Index.checked(g.Core), g.Purse.Cents / 1000, g.Extra.get()} },
+		state: func(g game) game3[X] {
+			return game3[X]{g.Core, newIndex(&g.Core), hold[X](g.Extra), purse{g.Gold * 1000}}
+		},
+		event: func(mv move) sp.Event[game3[X]] {
 			if mv.Name == "add" {
-				return gain3{mv.N * 1000}
+				return gain3[X]{mv.N * 1000}
 			}
-			return move3{mv}
+			return move3[X]{mv}
 		},
-	},
+	})
+}
+
+// complete adds what all versions have in common.
+func complete[X holder[X], S any](p program[S]) program[S] {
+	p.migrations, p.gift = migrationsOf[X], gift[S, X]{}
+	p.revised = func(mv move) sp.Event[S] { return revised[S, X]{mv} }
+	return p
+}
+
+// in returns the program with the events of a setup's release.
+func (p program[S]) in(s setup) program[S] {
+	if !s.Updated {
+		return p
+	}
+	p.events = maps.Clone(p.events)
+	if p.events["move"] = p.revised(move{}); s.on("newmove") {
+		p.events["gift"] = p.gift
+	}
+	event := p.event
+	p.event = func(mv move) sp.Event[S] {
+		switch mv.Name {
+		case "add", "idle":
+			return event(mv)
+		case "gift":
+			return p.gift
+		}
+		return p.revised(mv)
+	}
+	return p
 }
 
 // kind returns kind number k of a setup.
 func (p program[S]) kind(s setup, k int) sp.Kind[S] {
-	phase := func(stage int64) string { return s.phase(p.version, stage) }
+	phase := func(stage int64) string { return s.phase(s.Version, stage) }
 	kind := sp.Kind[S]{
-		Version:    schemaVersion(p.version),
+		Version:    s.kindVersion(),
 		Events:     p.events,
 		Strategy:   s.Strategies[k],
 		Snapshot:   s.Snapshots,
@@ -206,8 +277,8 @@ func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 		Normalized: s.Normalized,
 		New:        func() S { return p.state(newGame()) },
 		Phase:      func(st *S) string { return phase(p.game(st).Core.Stage) },
-		Legal:      s.legal(p.version),
-		Final:      []string{phase(stageOver)},
+		Legal:      s.legal(),
+		Final:      s.final(),
 		Validate: func(st *S) error {
 			if p.game(st).Gold < 0 {
 				return errRule
@@ -217,9 +288,10 @@ func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 	}
 	kind.FinalAsStored = s.AsStored
 	kind.Name, kind.FormerNames = s.kindNames(k)
-	for _, m := range migrations {
+	for _, m := range p.migrations(s.on("lossy")) {
 		if m.To.Compare(kind.Version) <= 0 {
-			kind.Migrations = append(kind.Migrations, s.withLoss(m))
+			m.From.Minor = kind.Version.Minor // It follows the update of the earlier version too.
+			kind.Migrations = append(kind.Migrations, m)
 		}
 	}
 	if s.on("labels") {
@@ -246,6 +318,7 @@ func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 }
 
 func (p program[S]) register(db *sp.DB, s setup, k int) (store, error) {
+	p = p.in(s)
 	st, err := sp.Register(db, p.kind(s, k))
 	if err != nil {
 		return nil, err
@@ -266,4 +339,4 @@ func (p program[S]) replaced(event any) (game, bool) {
 	return game{}, false
 }
 
-func (p program[S]) cliKind(s setup, k int) cli.Option { return cli.Kind(p.kind(s, k)) }
+func (p program[S]) cliKind(s setup, k int) cli.Option { return cli.Kind(p.in(s).kind(s, k)) }

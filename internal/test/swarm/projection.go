@@ -218,7 +218,7 @@ func (w *world) changeTimeline() {
 // retention has to wait for them, and Compact and Purge remove records that they have not read.
 func (w *world) opLag(name) {
 	if w.HeldAt > 0 {
-		w.release()
+		w.endLag()
 		return
 	}
 	w.flush()
@@ -228,7 +228,7 @@ func (w *world) opLag(name) {
 	w.projections.held.Store(true)
 }
 
-func (w *world) release() {
+func (w *world) endLag() {
 	if w.HeldAt == 0 {
 		return
 	}

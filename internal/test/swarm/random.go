@@ -36,7 +36,11 @@ func (w *world) randomGame() name {
 // randomMove returns a move, which the rules may reject.
 func (w *world) randomMove() move {
 	n, who, unique := w.rng.Int64N(1000), pick(w.rng, players), w.rng.Int64()
-	switch r := w.rng.IntN(20); {
+	r := w.rng.IntN(20)
+	if added := newMoves[unique%int64(len(newMoves))]; n%3 > 0 && w.has(added.feature) {
+		return added.move
+	}
+	switch {
 	case r < 4:
 		return move{Name: "join", Who: who}
 	case r < 7:

@@ -15,12 +15,13 @@ import (
 type reusingGame struct {
 	Core        core
 	Index       index
+	Extra       plain[prize]
 	Coins, Gold int64
 }
 
 type (
-	reusingMove move2
-	reusingEarn earn2
+	reusingMove move2[plain[prize]]
+	reusingEarn earn2[plain[prize]]
 )
 
 func (reusingMove) Apply(*reusingGame, sp.Meta) error { return nil }
@@ -29,7 +30,7 @@ func (reusingEarn) Apply(*reusingGame, sp.Meta) error { return nil }
 // tryRetiredField checks that Register rejects reusingGame for kind k once both versions 1 and 2
 // have written to it. The rest of the run shows that the attempt has changed nothing.
 func (w *world) tryRetiredField(k int) {
-	if !w.on("retiredfield") || w.Version != 2 {
+	if !w.on("retiredfield") || w.Version != 2 || w.Previous > 0 {
 		return
 	}
 	name := w.kindName(k)
@@ -48,7 +49,7 @@ func (w *world) tryRetiredField(k int) {
 	_, err = sp.Register(w.db, sp.Kind[reusingGame]{
 		Name: name, Version: sp.V(2, 1, 0),
 		Events: sp.Events[reusingGame]{"move": reusingMove{}, "earn": reusingEarn{}},
-		Migrations: slices.DeleteFunc(slices.Clone(migrations), func(m sp.Migration) bool {
+		Migrations: slices.DeleteFunc(migrationsOf[plain[prize]](false), func(m sp.Migration) bool {
 			return m.Event == "" || m.To != schemaVersion(2)
 		}),
 	})

@@ -41,7 +41,7 @@ func (w *world) checkLists() {
 // Load reports.
 func (w *world) checkPhases(k int) {
 	listed := map[name][]string{}
-	for _, phase := range []string{"open", "lobby", "play", "match", "over"} {
+	for _, phase := range []string{"open", "lobby", "play", "match", "over", "overtime", "forfeit"} {
 		for h, err := range w.stores[k].List(ctx, sp.ListOptions{Phase: phase}) {
 			w.must("List", err)
 			listed[name{k, h.ID}] = append(listed[name{k, h.ID}], phase)
@@ -143,7 +143,7 @@ func (w *world) checkRecords(what string, records []sp.AnyRecord, match func(*re
 	}
 	pos, tick, seqs := uint64(0), 0, map[name]uint64{}
 	for _, r := range records {
-		if r.Kind == tallyKind.Name {
+		if r.Kind == tallyKind.Name || r.Kind == arenaKind.Name {
 			continue
 		}
 		n := w.nameOf(&r.Meta)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	sp "github.com/liap-tui/savepoint"
@@ -19,14 +18,13 @@ import (
 // A setup describes the application that opens the database next. Operations change it between a
 // Close and the following Open.
 type setup struct {
-	lossy *atomic.Bool // see withLoss
+	release
 
 	Seed       uint64
 	On         featureSet
-	Dir        string   // holds the file and everything that belongs to it
-	Disk       int      // counts the disks that were lost
-	Location   Location // used with an external engine
-	Version    int
+	Dir        string        // holds the file and everything that belongs to it
+	Disk       int           // counts the disks that were lost
+	Location   Location      // used with an external engine
 	Strategies []sp.Strategy // one for each kind
 	KeepKind   int           // the kind that belongs to package keep, with the feature "keep"
 	Snapshots  sp.SnapshotPolicy
@@ -67,7 +65,7 @@ var smallCaches = []sp.CacheOptions{
 
 func newSetup(seed uint64, on featureSet, dir string) setup {
 	rng := rand.New(rand.NewPCG(seed, 3))
-	s := setup{Seed: seed, On: on, Dir: dir, Version: 1, Snapshots: pick(rng, snapshotPolicies)}
+	s := setup{Seed: seed, On: on, Dir: dir, release: release{Version: 1}, Snapshots: pick(rng, snapshotPolicies)}
 	for _, strategy := range strategies {
 		if s.on(strategy.String()) {
 			s.Strategies = append(s.Strategies, strategy)
@@ -103,28 +101,6 @@ func (s *setup) path() string {
 		name = largeFile
 	}
 	return filepath.Join(s.Dir, fmt.Sprint("disk", s.Disk), name)
-}
-
-// phase returns the name that a version of the application uses for a stage.
-func (s *setup) phase(version int, stage int64) string {
-	if s.On["newphases"] {
-		switch {
-		case stage == 0 && version >= 2:
-			return "lobby"
-		case stage == 1 && version >= 3:
-			return "match"
-		}
-	}
-	return [...]string{"open", "play", "over"}[stage]
-}
-
-// legal returns Kind.Legal for a version of the application.
-func (s *setup) legal(version int) map[string][]string {
-	legal := map[string][]string{}
-	for stage := range int64(3) {
-		legal[s.phase(version, stage)] = []string{s.phase(version, (stage+1)%3)}
-	}
-	return legal
 }
 
 // archives reports whether the records that a compaction removes go to an archive.
@@ -185,7 +161,7 @@ func (s *setup) keyStore() keystore.Store {
 // options returns the options that follow from the setup.
 func (s *setup) options() *sp.Options {
 	o := &sp.Options{
-		Admin:         s.on("live"),
+		Admin:         s.on("live") || s.on("command"),
 		Cache:         s.Cache,
 		Encryption:    s.keys(),
 		HideIDs:       s.on("hideids"),

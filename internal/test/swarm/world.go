@@ -18,15 +18,20 @@ type world struct {
 	rng *rand.Rand // of the current operation
 
 	db     *sp.DB
-	stores []store         // by the number of the kind
-	tally  *sp.Store[book] // with the feature "tally"
-	memory *memory.Engine  // holds the data if the feature "memory" is on
-	now    atomic.Int64    // Clock, for the goroutines of the database
+	stores []store          // by the number of the kind
+	tally  *sp.Store[book]  // with the feature "tally"
+	arenas *sp.Store[arena] // with the feature "newkind"
+	memory *memory.Engine   // holds the data if the feature "memory" is on
+	now    atomic.Int64     // Clock, for the goroutines of the database
 	ops    atomic.Int64
+	fuse   atomic.Int64 // if positive, a child process dies when it has read the clock this often
 
 	die          func() // kills a child process whose disk survives; nil elsewhere
-	rolledBackTo int    // the version that writes are converted to, or 0; see playOn
+	rolledBackTo int    // the version that writes are converted to, or 0
+	openedAt     int    // the Tick at which the application last started
 	playsUnsaved bool   // Health reports a former table until it is garbage collected; see sendLate
+
+	lacksNewer [maxKinds]bool // see noteLacks
 
 	acks        []pendingAck
 	positions   map[place]uint64 // every position that was seen; they must never change
@@ -56,6 +61,7 @@ type handover struct {
 	Replaced int            // the Tick of the latest restore or import
 	Imported int            // records up to this Tick are in the order of an import
 	Purged   []name         // every Purge so far
+	Arenas   int            // the number of machines of arenaKind
 
 	Books  map[string]book // of the projections that keep their results outside the database
 	HeldAt int             // the Tick since which the projections are held; 0 if they are not
@@ -94,7 +100,7 @@ func (w *world) run(ops []op) {
 			w.do(o)
 		}
 	}
-	w.release()
+	w.endLag()
 	w.checkAll()
 	w.close()
 	w.open()
@@ -137,7 +143,7 @@ func (w *world) intend(n name, m *machine) {
 	}
 	for ; m != nil; m = w.afterTimer(n, m) {
 		// The record that upgrades a game is committed before the write that causes it.
-		if old := w.Model[n].seq(); old > 0 && old+1 < m.seq() && m.upgrades(old+1) {
+		if old := w.Model[n].seq(); old > 0 && old+1 < m.seq() && m.record(old+1).Upgrades && w.rolledBackTo == 0 {
 			part := m.clone()
 			part.Records = part.Records[:old+2-m.First]
 			part.Base = min(part.Base, old+1)

@@ -1,0 +1,156 @@
+package swarm
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+
+	sp "github.com/liap-tui/savepoint"
+	stored "github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// The command rollback runs with the kinds of the previous release, while the update serves. The
+// rollback then lasts until it is abandoned or the process ends, so any operation may meet it.
+
+func (w *world) opHandBack(name) {
+	if w.Updated {
+		w.handBack()
+	}
+}
+
+// handBack runs the command against the running server. A child process may die in the middle.
+func (w *world) handBack() {
+	w.endLag() // The command waits for the projections.
+	w.snapshotTails(false)
+	w.flush()
+	w.log("the command rolls version %v back to %d", w.kindVersion(), w.Previous)
+	possible := map[name][]*machine{}
+	for _, n := range w.Model.names() {
+		m, d := w.Model[n], w.draft(n)
+		if m.last().Version < w.Previous {
+			continue
+		}
+		d.actor = operator
+		d.convert(w.Previous)
+		for added, i := d.added(), 0; i < len(added); i++ {
+			added[i].HandsBack = true
+		}
+		back := d.finishAsIs("")
+		w.intend(n, back)
+		if possible[n] = []*machine{m, back}; w.mustHandBack(m) {
+			possible[n] = possible[n][1:]
+		}
+	}
+	if fuse := 1 + w.rng.Int64N(int64(len(possible))+2); w.chance(3) && w.die != nil {
+		w.use("interrupted")
+		w.fuse.Store(fuse)
+	}
+	_, err := w.previous().runCommand(w.commandOptions(), nil, true, "rollback", w.path(), "-yes", "-by", "kim")
+	w.must("the command rollback", err)
+	w.fuse.Store(0)
+	w.rolledBackTo = w.Previous
+	w.tell(note{HandedBack: new(true)})
+	for _, n := range w.Model.names() {
+		if possible[n] != nil {
+			w.recognize(n, possible[n])
+			w.commit(n, w.Model[n])
+		}
+	}
+	w.findBases()
+	w.settle()
+}
+
+// mustHandBack reports whether the command has to store the state of a game. It may store others
+// too, and checkHandedBack shows whether it has missed a finished game that needs it.
+func (w *world) mustHandBack(m *machine) bool {
+	r, previous := m.last(), w.previous()
+	return r.Version > w.Previous ||
+		r.ByUpdate && r.Version == w.Version && !r.HandsBack && !r.Deleted && (!previous.finished(r.State) || w.on("minor"))
+}
+
+// snapshotTails stores a snapshot of the games whose last moves the previous release would replay
+// wrongly, as docs/LIMITS.md states. Those are the games with moves of a changed rule that ended
+// before the update last started, and, if the file is closed, all games with new moves.
+func (w *world) snapshotTails(closed bool) {
+	for _, n := range w.Model.names() {
+		m := w.Model[n]
+		if m.missing() != nil || m.last().Version > w.Previous {
+			continue
+		}
+		missed := m.last().State.Core.Stage == stageOver && m.last().Tick <= w.openedAt && !w.on("minor")
+		if m.replays(m.seq(), func(mv move) bool { return mv.followsNewRule() && (closed || missed) || mv.Name == "gift" && closed }) {
+			w.snapshot(n, false)
+		}
+	}
+}
+
+// handBackClosed runs the command on the closed file, and deploys the previous release.
+func (w *world) handBackClosed() {
+	w.snapshotTails(true)
+	w.close()
+	w.log("the command rolls the closed file back")
+	_, err := w.previous().runCommand(w.commandOptions(), nil, true, "rollback", w.path(), "-yes")
+	w.must("the command rollback on a closed file", err)
+	w.use("closed")
+	w.moveClock(1)
+	w.deployPrevious(false)
+}
+
+// endRollback must be called before a call that abandons the rollback of the command.
+func (w *world) endRollback() {
+	w.rolledBackTo = 0
+	w.tell(note{HandedBack: new(false)})
+}
+
+// opWithdraw abandons a rollback of the command in one of the three ways. The previous release
+// must then be refused again.
+func (w *world) opWithdraw(n name) {
+	if !w.Updated {
+		return
+	}
+	if w.rolledBackTo == 0 {
+		w.handBack()
+		w.playSome(w.rng.IntN(4))
+	}
+	switch w.rng.IntN(3) {
+	case 0:
+		w.opMigrate(n)
+	case 1:
+		w.migrateByCommand()
+	default:
+		w.restart()
+	}
+	if w.write(w.newAppend(n, move{Name: "add", N: 1}, true)).Seq > 0 {
+		w.checkRefused(n)
+	}
+	w.use("withdraw")
+}
+
+// migrateByCommand is like opMigrate, with the command migrate.
+func (w *world) migrateByCommand() {
+	w.endRollback()
+	w.predictMigration((*draft).migrateUp, stored.ActorAdmin, func() {
+		w.log("the command migrate runs")
+		w.command(nil, true, "migrate", w.path(), "-yes")
+	})
+}
+
+// checkRefused checks that the previous release cannot register the kind of a game that the update
+// has just written to, if it has an older version or lacks a field.
+func (w *world) checkRefused(n name) {
+	if w.Version == w.Previous && !w.on("minor") && !w.on("newfield") {
+		return
+	}
+	path, o := w.file("refused.db"), w.options()
+	_, err := w.db.BackupFile(ctx, path)
+	w.must("BackupFile", err)
+	o.ReadOnly, o.Logger = true, slog.New(slog.DiscardHandler)
+	previous := &world{handover: handover{setup: w.previous()}}
+	previous.db, err = sp.Open(path, o)
+	w.must("open the copy", err)
+	_, err = previous.register(n.Kind)
+	w.must("close the copy", errors.Join(previous.db.Close(), os.Remove(path)))
+	if !errors.As(err, new(*sp.KindError)) && !errors.Is(err, sp.ErrNewer) {
+		w.fail("the previous release starts after an abandoned rollback", "%v: %v", n, err)
+	}
+}

@@ -1,0 +1,183 @@
+package swarm
+
+import (
+	"errors"
+	"slices"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// After a rollback, what a record shows depends on the release that reads it. record.State is what
+// the running release reads, and record.Written has the extras that its writer saw.
+
+// reread brings the model in line with a release that is about to start.
+func (w *world) reread() {
+	for n, m := range w.Model {
+		w.Model[n] = w.asRead(m)
+	}
+}
+
+// asRead returns a game as the current release reads it.
+func (w *world) asRead(m *machine) *machine {
+	if m == nil {
+		return nil
+	}
+	m = m.clone()
+	doubled := false // A replay by the previous rules may lead here.
+	for i := range m.Records {
+		r := &m.Records[i]
+		if w.wentBack() && r.Version <= w.Version && r.Move.followsNewRule() {
+			r.Foreign = true
+		}
+		if doubled = r.Name != "_replaced" && (doubled || r.Foreign && r.Move.Name == "double"); doubled {
+			r.Written.Score = unknown
+		}
+		r.State.Extra = r.Written
+		if r.Lossy && r.NamedBy > w.Version {
+			r.State.Extra.Score = 0
+		}
+		if !w.Updated {
+			r.State.Extra.Badge, r.State.Extra.Medal = 0, 0
+		}
+	}
+	return m
+}
+
+// payload returns the state in a record, as Store.Events shows it: after any Down.
+func (r *record) payload() game {
+	g := r.State
+	if r.Lossy {
+		g.Extra.Score = 0
+	}
+	return g
+}
+
+func (mv move) followsNewRule() bool { return mv.Name == "double" || mv.Name == "dare" }
+
+// forgetHidden makes the values unknown that the running release does not see in a record.
+func (r *record) forgetHidden() {
+	for i, written := range r.Written.values() {
+		if *written != *r.State.Extra.values()[i] {
+			*written = unknown
+		}
+	}
+}
+
+// rewritten must be called when the running release may have stored the state after record seq
+// again. It may have dropped what it does not see, up to the next full state.
+func (m *machine) rewritten(seq uint64) {
+	m.record(seq).forgetHidden()
+	for seq++; seq <= m.seq() && m.record(seq).Name != "_replaced"; seq++ {
+		m.record(seq).forgetHidden()
+	}
+}
+
+// allRewritten is like rewritten, for all records.
+func (m *machine) allRewritten() {
+	for i := range m.Records {
+		m.Records[i].forgetHidden()
+	}
+}
+
+// exported is like allRewritten, for an export. That also omits the values that Down has dropped.
+func (m *machine) exported() {
+	m.allRewritten()
+	for i := range m.Records {
+		if r := &m.Records[i]; r.Lossy {
+			r.Written.Score = 0
+		}
+	}
+}
+
+// noteWritten sets record.Written in a new record. A mark or a deletion need not store the state,
+// and package keep may copy an earlier document with all that it contains.
+func (d *draft) noteWritten(seq uint64) {
+	r := d.record(seq)
+	r.Written = r.State.Extra
+	switch {
+	case r.Name == "_marked" || r.Name == "_deleted":
+		r.Written = d.record(seq - 1).Written
+		r.forgetHidden()
+	case d.w.keeps(d.name) && d.w.wentBack() && (r.Reason == "restored" || r.Reason == "forked"):
+		r.Written.Badge, r.Written.Medal = unknown, unknown
+	}
+	if r.Reason == "forked" {
+		d.Records[0].Written = r.Written
+	}
+}
+
+// replays reports whether reading the state after record seq may replay a move that matches.
+func (m *machine) replays(seq uint64, match func(move) bool) bool {
+	for ; seq > m.First && m.record(seq).Name != "_replaced"; seq-- {
+		if match(m.record(seq).Move) {
+			return true
+		}
+	}
+	return false
+}
+
+// lacks reports whether the release cannot decode the event or the state in a record.
+func (s *setup) lacks(r *record) bool {
+	return r.Version > s.Version || r.Move.Name == "gift" && !s.Updated
+}
+
+// rejects reports whether the release fails to replay a move.
+func (s *setup) rejects(mv move) bool { return !s.Updated && (mv.Name == "gift" || mv.Name == "dare") }
+
+// failsReplay reports whether a move up to record seq explains the error of reading that state. The
+// error is that of the first obstacle after the nearest snapshot, which may be an earlier one.
+func (s *setup) failsReplay(m *machine, seq uint64, err error) bool {
+	return isAny(err, sp.ErrNewer, sp.ErrProgram) && m.replays(seq, s.rejects)
+}
+
+// cannotReplay reports whether the release fails to replay record from or a later one.
+func (s *setup) cannotReplay(m *machine, from uint64) bool {
+	return slices.ContainsFunc(m.Records[from-m.First:], func(r record) bool {
+		return r.Version > s.Version || s.rejects(r.Move)
+	})
+}
+
+// stopsReplay reports whether a record in the log explains the error of a call that replays it.
+func (s *setup) stopsReplay(m *machine, err error) bool {
+	return errors.Is(err, sp.ErrNewer) && s.cannotReplay(m, m.Base) || err != nil && m.mixesRules()
+}
+
+// refusesRevert reports whether RevertTo refuses the state after record seq, because the release
+// replays the records up to a rollback differently. That depends on the snapshots, so it is tried.
+func (w *world) refusesRevert(n name, seq uint64) bool {
+	m := w.Model[n]
+	if w.keeps(n) || !m.handedBackAfter(seq) || !m.hasForeign() && !w.cannotReplay(m, seq) {
+		return false
+	}
+	_, err := w.stores[n.Kind].update(n.ID, &callback{steps: []step{{what: "revert", seq: seq}, {what: "refuse"}}})
+	return errors.Is(err, sp.ErrNewer)
+}
+
+// hasForeign reports whether the releases have replayed a game by different rules. Rebuild and
+// Redact then compute its states again, which the model does not describe.
+func (m *machine) hasForeign() bool {
+	return m != nil && slices.ContainsFunc(m.Records, func(r record) bool { return r.Foreign })
+}
+
+// hasNewerMinor reports whether record from or a later one has a newer minor version.
+func (s *setup) hasNewerMinor(m *machine, from uint64) bool {
+	return s.on("minor") && !s.Updated && slices.ContainsFunc(m.Records[from-m.First:], func(r record) bool {
+		return r.ByUpdate && !r.HandsBack && r.Version == s.Version
+	})
+}
+
+// handedBackAfter reports whether a record after seq has the state for the previous release.
+func (m *machine) handedBackAfter(seq uint64) bool {
+	return slices.ContainsFunc(m.Records[seq+1-m.First:], func(r record) bool { return r.HandsBack })
+}
+
+// mixesRules reports whether the previous release has met moves of the update's rules, without a
+// record that hands the game back after them. Verify then rightly finds differences.
+func (m *machine) mixesRules() bool {
+	for seq := m.seq(); m != nil && seq > m.First && !m.record(seq).HandsBack; seq-- {
+		if m.record(seq).Foreign {
+			return true
+		}
+	}
+	return false
+}
