@@ -601,3 +601,19 @@ func TestPrevious_RebuildInTheCorrectedMajorVersion(t *testing.T) {
 	must(games.Rebuild(t.Context(), "g", sp.RebuildOptions{}))
 	assert.Equal(t, 2, must(games.Load(t.Context(), "g")).Value.Chips)
 }
+
+// The previous release cannot read the start of this game, and must not make a base of a stand-in.
+func TestPrevious_CompactsADeletedGame(t *testing.T) {
+	ctx, path, previous := t.Context(), shortPath(t), potKind(sp.EventSourced)
+	games := served(t, path, jackpotKind(sp.EventSourced, v2))
+	must(games.Append(ctx, "g", richBet{N: 1}))
+	must(games.Delete(ctx, "g"))
+	rollBack(t, path, cli.Kind(previous))
+	require.NoError(t, games.DB().Close())
+
+	old := served(t, path, previous)
+	must(old.Save(ctx, "g", pot{Chips: 7}))
+	must(old.Delete(ctx, "g"))
+	_, err := old.Compact(ctx, "g", sp.Latest())
+	require.NoError(t, err)
+}
