@@ -128,7 +128,7 @@ func (b *burst) rebuild(n name) *call {
 
 func (b *burst) migrate(n name) *call {
 	w := b.w
-	if b.migrates || w.rolledBackTo > 0 { // The model does not say when the rollback would end.
+	if b.migrates || w.rolledBackTo > 0 || w.mayRelist() { // The model cannot order those effects.
 		return nil
 	}
 	b.migrates = true

@@ -116,7 +116,7 @@ type (
 	}
 )
 
-// keepMigrationsOf migrate to versions 2 and 3. The first works on structs, the second on documents.
+// keepMigrationsOf lead to versions 2 and 3. The first works on structs, the second on documents.
 func keepMigrationsOf[X holder[X]](lossy bool) []keep.Migration {
 	return []keep.Migration{
 		{
