@@ -23,6 +23,16 @@ func Narrow(b []byte, now, old string) ([]byte, error) {
 // list may be empty. lost lists the omitted fields that had a non-zero value, as sorted paths such
 // as "Players.Gems". A path contains no indexes or map keys.
 func NarrowToAny(b []byte, now, old []string) (_ []byte, lost []string, err error) {
+	return narrowing{}.convert(b, now, old)
+}
+
+// NarrowTypes is like Narrow, but also replaces the values of registered types that old lacks by nil.
+func NarrowTypes(b []byte, now, old string) ([]byte, error) {
+	b, _, err := narrowing{types: true}.convert(b, []string{now}, []string{old})
+	return b, err
+}
+
+func (n narrowing) convert(b []byte, now, old []string) (_ []byte, lost []string, err error) {
 	from, err := parseUnion(now)
 	if err != nil {
 		return nil, nil, err
@@ -35,7 +45,7 @@ func NarrowToAny(b []byte, now, old []string) (_ []byte, lost []string, err erro
 	if err != nil {
 		return nil, nil, err
 	}
-	n := narrowing{lost: map[string]bool{}}
+	n.lost = map[string]bool{}
 	b, err = Marshal(n.narrow(doc, from, to))
 	return b, slices.Sorted(maps.Keys(n.lost)), err
 }
@@ -125,10 +135,15 @@ func (s *shape) extendField(f shapeField, seen map[[2]*shape]bool) {
 type narrowing struct {
 	path []string
 	lost map[string]bool // the paths of the omitted values, in the entire document
+
+	types bool // see NarrowTypes
 }
 
 // in returns the place of a field. It is valid until the next call.
-func (n narrowing) in(field string) narrowing { return narrowing{append(n.path, field), n.lost} }
+func (n narrowing) in(field string) narrowing {
+	n.path = append(n.path, field)
+	return n
+}
 
 // omit records that the value of field f is omitted. f is nil if the field is unknown.
 func (n narrowing) omit(v any, f *shapeField) {
@@ -188,6 +203,8 @@ func (n narrowing) narrow(doc any, now, old *shape) any {
 			return n.narrowStruct(v, now, old)
 		case now.variant(name) != nil && old.variant(name) != nil:
 			v[ValueKey] = n.narrow(v[ValueKey], now.variant(name), old.variant(name))
+		case n.types && now.variant(name) != nil && old.isInterface():
+			return nil
 		case containers:
 			narrowMap(n, v, now.elem, old.elem)
 		}

@@ -617,3 +617,24 @@ func TestPrevious_CompactsADeletedGame(t *testing.T) {
 	_, err := old.Compact(ctx, "g", sp.Latest())
 	require.NoError(t, err)
 }
+
+// A Rebuild that finds nothing to correct is not a write, and a later one keeps a loss.
+func TestPrevious_RebuildKeepsValuesAndLosses(t *testing.T) {
+	ctx, path, newer := t.Context(), shortPath(t), jackpotKind(sp.Hybrid, v1)
+	games := served(t, path, newer)
+	for _, id := range []string{"idle", "undone"} {
+		must(games.Save(ctx, id, jackpot{Chips: 1, Jackpot: 5}))
+		must(games.Append(ctx, id, richBet{}))
+	}
+	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	require.NoError(t, games.DB().Close())
+
+	old := served(t, path, potKind(sp.Hybrid))
+	must(old.Rebuild(ctx, "idle", sp.RebuildOptions{}))
+	must(old.Update(ctx, "undone", func(m *sp.Machine[pot]) error { return m.RevertTo(sp.AtSeq(1)) }))
+	require.NoError(t, old.DB().Close())
+
+	games = served(t, path, newer)
+	assert.Equal(t, 6, must(games.Load(ctx, "idle")).Value.Jackpot)
+	assert.Zero(t, must(games.Rebuild(ctx, "undone", sp.RebuildOptions{})).Rebuilt)
+}

@@ -16,7 +16,7 @@ import (
 // opExport continues with a new database, into which an export of the old one is imported.
 func (w *world) opExport(name) {
 	// An export omits the consent to lack these; see docs/LIMITS.md.
-	if w.wentBack() && slices.ContainsFunc([]string{"newfield", "newtype", "newmove", "newkind", "newphase", "newfinal"}, w.on) {
+	if w.wentBack() && slices.ContainsFunc([]string{"newfield", "newmove", "newkind", "newphase", "newfinal", "minor"}, w.on) {
 		return
 	}
 	renamed := w.storedName(w.KeepKind) != w.kindName(w.KeepKind)

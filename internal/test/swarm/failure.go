@@ -52,6 +52,9 @@ func (w *world) must(what string, err error) { w.expect(what, nil, err) }
 
 // expect compares an error with the one that the model predicts.
 func (w *world) expect(what string, want, got error) {
+	if want == sp.ErrNewer && w.wentBack() && w.on("laxrule") && errors.Is(got, sp.ErrProgram) {
+		return // The replay has met a move that this release rejects first.
+	}
 	if !sameError(want, got) {
 		w.fail(fmt.Sprintf("%s: want %s, got %s", what, class(want), class(got)), "%v", got)
 	}

@@ -133,7 +133,6 @@ var features = []feature{
 	{"newrule", 40, []string{"command"}, replacing},
 	{"laxrule", 30, []string{"command"}, replacing},
 	{"newfield", 40, []string{"command"}, replacing},
-	{"newtype", 30, []string{"command"}, replacing},
 	{"newmove", 40, []string{"command"}, replacing},
 	{"newphase", 30, []string{"command"}, replacing},
 	{"newfinal", 30, []string{"command"}, replacing},

@@ -13,8 +13,8 @@ import (
 //
 //   - "newrule": the move "double" scores twice.
 //   - "laxrule": the move "dare" is allowed, which the previous Apply rejects.
-//   - "newfield": the move "badge" sets a new field.
-//   - "newtype": the move "medal" stores a new registered type.
+//   - "newfield": the move "badge" sets a new field, and "medal" stores a new registered type. They
+//     share a feature because each combination of types is slow to compile.
 //   - "newmove": the move "gift" is a new event.
 //   - "newphase" and "newfinal": the stages stageOvertime and stageForfeit.
 //   - "newkind": see newkind.go.
@@ -34,7 +34,7 @@ var newMoves = []struct {
 	{"newrule", move{Name: "double"}},
 	{"laxrule", move{Name: "dare"}},
 	{"newfield", move{Name: "badge", N: 7}},
-	{"newtype", move{Name: "medal", N: 9}},
+	{"newfield", move{Name: "medal", N: 9}},
 	{"newmove", move{Name: "gift"}},
 	{"newphase", move{Name: "stage", N: stageOvertime}},
 	{"newfinal", move{Name: "stage", N: stageForfeit}},
@@ -75,13 +75,8 @@ type build struct {
 }
 
 func (s *setup) build() build {
-	switch field, typ := s.has("newfield"), s.has("newtype"); {
-	case field && typ:
+	if s.has("newfield") {
 		return buildOf[badged[newPrize]](s.Version)
-	case field:
-		return buildOf[badged[prize]](s.Version)
-	case typ:
-		return buildOf[plain[newPrize]](s.Version)
 	}
 	return buildOf[plain[prize]](s.Version)
 }
