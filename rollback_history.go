@@ -45,9 +45,10 @@ func (db *DB) checkOwnRules(ctx context.Context, k *kind, id string, s *rebuiltS
 			return err
 		}
 		same, _ = k.compareStates(before, r.st)
+		same = same || k.upcasts(e.Record.Version) && e.Record.Newer == nil // An export omits what Down has dropped.
 		return engine.Stop
 	})
-	if same {
+	if same || damaged(err) { // Without the records there is no evidence.
 		return nil
 	} else if !errors.Is(err, engine.Stop) && !errors.As(err, new(programFault)) && !isProgramError(err) {
 		return wrapEngineError(k, id, err)

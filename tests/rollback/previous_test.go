@@ -638,3 +638,12 @@ func TestPrevious_RebuildKeepsValuesAndLosses(t *testing.T) {
 	assert.Equal(t, 6, must(games.Load(ctx, "idle")).Value.Jackpot)
 	assert.Zero(t, must(games.Rebuild(ctx, "undone", sp.RebuildOptions{})).Rebuilt)
 }
+
+func TestPrevious_FirstGameAfterTheCommand(t *testing.T) {
+	ctx, path := t.Context(), shortPath(t)
+	games := served(t, path, jackpotKind(sp.Hybrid, v1))
+	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	must(games.Append(ctx, "g", richBet{N: 1}))
+	require.NoError(t, games.DB().Close())
+	assert.Equal(t, 2, must(served(t, path, potKind(sp.Hybrid)).Load(ctx, "g")).Value.Chips)
+}

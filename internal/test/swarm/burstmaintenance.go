@@ -111,7 +111,7 @@ func (b *burst) redactCall(n name, red *redaction) *call {
 
 func (b *burst) rebuild(n name) *call {
 	w := b.w
-	if w.Model[n].hasForeign() {
+	if w.rebuildDiffers(w.Model[n]) {
 		return nil
 	}
 	c := &call{what: fmt.Sprint("Rebuild ", n), feature: "rebuild"}

@@ -24,6 +24,9 @@ import (
 // The model does not describe corrupt games, so the operation ends by purging them or by putting
 // the intact file back.
 func (w *world) opCorrupt(n name) {
+	if w.needsSnapshots() {
+		return
+	}
 	// With hidden IDs, there is no telling which values belong to which game.
 	hit := func(id string) bool { return id == n.ID || w.on("hideids") }
 	victims := slices.DeleteFunc(w.Model.names(), func(v name) bool { return !hit(v.ID) })

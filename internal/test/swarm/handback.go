@@ -78,11 +78,14 @@ func (w *world) snapshotTails(closed bool) {
 			continue
 		}
 		missed := m.last().State.Core.Stage == stageOver && m.last().Tick <= w.openedAt && !w.on("minor")
-		if m.replays(m.seq(), func(mv move) bool { return mv.followsNewRule() && (closed || missed) || mv.Name == "gift" && closed }) {
+		if m.replays(m.seq(), func(mv move) bool { return mv.followsNewRule() && (closed || missed) || mv.isNew() && closed }) {
 			w.snapshot(n, false)
 		}
 	}
 }
+
+// needsSnapshots reports whether a game may depend on a snapshot from a rollback of the closed file.
+func (w *world) needsSnapshots() bool { return w.Previous > 0 && w.on("closed") }
 
 // handBackClosed runs the command on the closed file, and deploys the previous release.
 func (w *world) handBackClosed() {

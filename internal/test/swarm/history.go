@@ -168,7 +168,7 @@ func (w *world) rebuildResult(n name, m *machine, rep *report.Rebuild, err error
 }
 
 func (w *world) opRebuild(n name) {
-	if w.Model[n].hasForeign() {
+	if w.rebuildDiffers(w.Model[n]) {
 		return
 	}
 	w.log("Rebuild %v", n)

@@ -159,6 +159,12 @@ func (m *machine) hasForeign() bool {
 	return m != nil && slices.ContainsFunc(m.Records, func(r record) bool { return r.Foreign })
 }
 
+// rebuildDiffers reports whether Rebuild may compute states that the model does not describe. It
+// also recomputes the values that a Down has dropped although the release has a field for them.
+func (s *setup) rebuildDiffers(m *machine) bool {
+	return m.hasForeign() || m != nil && s.on("lossy") && m.hasNewer(s.Version, m.First)
+}
+
 // hasNewerMinor reports whether record from or a later one has a newer minor version.
 func (s *setup) hasNewerMinor(m *machine, from uint64) bool {
 	return s.on("minor") && !s.Updated && slices.ContainsFunc(m.Records[from-m.First:], func(r record) bool {

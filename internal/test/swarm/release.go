@@ -40,6 +40,9 @@ var newMoves = []struct {
 	{"newfinal", move{Name: "stage", N: stageForfeit}},
 }
 
+// isNew reports whether a move needs a field, a registered type or an event that only the update has.
+func (mv move) isNew() bool { return mv.Name == "badge" || mv.Name == "medal" || mv.Name == "gift" }
+
 // has reports whether the release has the change of a feature.
 func (s *setup) has(change string) bool { return s.Updated && s.on(change) }
 
