@@ -183,7 +183,6 @@ func (w *world) unreadable(n name, seq uint64, err error) bool {
 	m := w.Model[n]
 	return errors.Is(err, sp.ErrDeleted) && m.record(seq).Deleted ||
 		errors.Is(err, sp.ErrNoPoint) && m.record(seq).State.blank() ||
-		errors.Is(err, sp.ErrNewer) && w.wentBack() && !w.hasLog(n) && m.Leftover > 0 && seq < m.seq() || // Its snapshot is gone.
 		errors.Is(err, sp.ErrNewer) && m.hasNewer(w.Version, m.First) || w.failsReplay(m, seq, err)
 }
 

@@ -36,8 +36,8 @@ func (w *world) reach(n name, seq uint64) error {
 		if seq < m.First || errors.Is(err, gone) {
 			return gone
 		}
-		if errors.Is(err, sp.ErrNewer) && m.hasNewer(w.Version, m.First) {
-			return sp.ErrNewer // the nearest snapshot that is kept belongs to a newer version
+		if errors.Is(err, sp.ErrNewer) && (m.hasNewer(w.Version, m.First) || w.wentBack() && w.on("newmove")) {
+			return sp.ErrNewer // the nearest snapshot that is kept, or a move after it, belongs to a newer release
 		}
 	}
 	if seq < m.seq() && m.replays(seq, w.rejects) { // Only a snapshot leads past such a move.
