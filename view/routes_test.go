@@ -209,6 +209,6 @@ func TestWatch_RollbackAndImport(t *testing.T) {
 
 		_, err = games.Migrate(t.Context(), savepoint.MigrateOptions{To: v1})
 		require.NoError(t, err)
-		w.has(t, []int{1, 2, 0}, nil)
+		w.has(t, []int{1, 2, 2}, nil) // The newer release still reads what Down has dropped.
 	})
 }

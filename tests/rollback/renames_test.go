@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stretchr/testify/require"
 
 	sp "github.com/liap-tui/savepoint"
 )
@@ -59,20 +58,4 @@ func TestRenames_NameReusedAndRenamed(t *testing.T) {
 	saveOnce(t, path, v1, coinPurse{1})
 	saveOnce(t, path, v1, both{2, 3})
 	requireRollback(t, path, purseKind[bars](v2), bars{7, 8}, both{7, 8})
-}
-
-// renamedTwice returns a file in which Gold has become Coins, and then Money.
-func renamedTwice(t *testing.T) (path string) {
-	type renamed struct {
-		Money int `msgpack:"Money,alias:Coins"`
-	}
-	path = filepath.Join(t.TempDir(), "games.db")
-	saveOnce(t, path, v1, goldPurse{1})
-	saveOnce(t, path, v2, coinPurse{2})
-	k := purseKind[renamed](sp.V(2, 1, 0))
-	k.Without = []string{"Gold"}
-	g := open(t, path, k)
-	must(g.Save(t.Context(), "g", renamed{3}))
-	require.NoError(t, g.DB().Close())
-	return path
 }

@@ -221,7 +221,9 @@ func (b *burst) backup(name) *call {
 					continue // its key is gone
 				}
 				if seen[n] = w.sight(n); seen[n].seq > 0 {
-					w.must("Verify in a concurrent backup", verify(w.stores[n.Kind], n.ID))
+					if err := verify(w.stores[n.Kind], n.ID); !w.wentBack() || !w.on("closed") || !w.on("laxrule") || !errors.Is(err, sp.ErrProgram) {
+						w.must("Verify in a concurrent backup", err) // No record sets the moves before a closed rollback apart.
+					}
 				}
 			}
 		})

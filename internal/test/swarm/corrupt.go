@@ -24,7 +24,7 @@ import (
 // The model does not describe corrupt games, so the operation ends by purging them or by putting
 // the intact file back.
 func (w *world) opCorrupt(n name) {
-	if w.needsSnapshots() {
+	if w.needsSnapshots() || w.snapshotsLose() { // It takes snapshots first.
 		return
 	}
 	// With hidden IDs, there is no telling which values belong to which game.

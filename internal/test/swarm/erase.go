@@ -51,7 +51,8 @@ type redaction struct {
 // planRedaction returns nil if the log does not mention the player.
 func (w *world) planRedaction(n name, who string) *redaction {
 	old := w.Model[n]
-	if old == nil || !w.keeps(n) && old.hasForeign() {
+	// After a rollback of the closed file, a redaction may store the loss of a field by itself.
+	if old == nil || !w.keeps(n) && (old.hasForeign() || w.needsSnapshots() && w.snapshotsLose()) {
 		return nil
 	}
 	if old.Leftover > 0 && old.Base > old.First && !w.snapshotOnly(n) {

@@ -37,7 +37,8 @@ func (w *world) opExport(name) {
 		w.log("import again")
 		w.command(exported, typedImport, "import", w.path())
 	}
-	if w.chance(2) && len(w.Model) > 0 { // an empty import creates no file
+	// An empty import creates no file. A snapshot of another minor version gains an explicit state.
+	if w.chance(2) && len(w.Model) > 0 && !(w.on("minor") && w.Previous > 0) {
 		w.log("export again")
 		w.sameExport(exported, w.command(nil, typedExport, "export", w.path()))
 	}

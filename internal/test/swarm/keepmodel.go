@@ -95,6 +95,7 @@ func (d *draft) takeOver(g game) {
 	if _, known := d.w.nextStages()[from]; !known && from != g.Core.Stage { // No legal change leads there.
 		d.w.must("the model", d.delete())
 		d.addSaved(g)
+		d.last().Undo, d.last().Redo = nil, nil
 		return
 	}
 	d.upgrade()
