@@ -144,15 +144,7 @@ func TestRollback(t *testing.T) {
 			require.NoError(t, start(false, nil, nil, full), "reading loses nothing")
 
 			asOlder(t, func() { require.NoError(t, start(true, nil, &testpb.Everything{Move: passed.Move}, passed)) })
-			err := start(false, nil, nil, passed)
-			if name == "events" { // They still have the field that the state has lost.
-				require.ErrorContains(t, err, "a field that a rollback lost")
-				db, s := open(t, path, boardKind(nil))
-				_, err = s.Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
-				require.NoError(t, errors.Join(err, db.Close()))
-				err = start(false, nil, nil, &testpb.Everything{ByName: full.ByName, Move: passed.Move})
-			}
-			require.NoError(t, err)
+			require.NoError(t, start(false, nil, nil, passed), "the corrected release passes its rehearsal")
 		})
 	}
 }
