@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"testing"
 
-
 	sp "github.com/liap-tui/savepoint"
 )
 
