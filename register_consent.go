@@ -37,8 +37,8 @@ func (b bridged) Probe(notes map[string][]byte, register func() error) (all []re
 	return all, err
 }
 
-// isField reports whether a name from Kind.Without is that of a field, and not that of a registered
-// type or an external value.
+// isField reports whether a name from Kind.Without refers to a field, and not to a registered type
+// or an external value.
 func (k *kind) isField(name string) bool {
 	_, isType := codec.VariantOfPath(name[max(0, strings.LastIndex(name, ".(")+1):]) // It may follow an event's name.
 	return !isType && !slices.ContainsFunc(k.fields.Stored, func(s kindnote.Shape) bool {
