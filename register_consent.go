@@ -219,10 +219,13 @@ func (k *kind) lacksFields() bool {
 	return (k.fields.Lossy || k.fields.Waiver.LacksFields()) && k.patched == nil
 }
 
-// lacksFieldsOf reports whether the latest stored state of a machine with the head h may have
-// fields that the kind drops. The first write then begins with the full state. That stores the
-// loss, so a release that has the fields again does not get them back from a replay.
-func (k *kind) lacksFieldsOf(h *record.Head) bool {
-	return k.lacksFields() && k.strategy.keepsEvents() &&
+// dropsFieldsOf reports whether the latest stored state of a machine with the head h may have
+// fields that the kind drops.
+func (k *kind) dropsFieldsOf(h *record.Head) bool {
+	return k.lacksFields() &&
 		(h.HandedBack || k.fields.Lossy && (h.Version > k.packed || h.StateSeq > 0 && h.State.Shape != k.shape))
 }
+
+// restates reports whether the next write to such a machine begins with the full state. That stores
+// the loss, so a release that has the fields again does not get them back from a replay.
+func (k *kind) restates(h *record.Head) bool { return k.dropsFieldsOf(h) && k.strategy.keepsEvents() }

@@ -160,7 +160,7 @@ func (x *extractor) machine(ctx context.Context, k *kind, id string) error {
 func (db *DB) latestSnapshot(ctx context.Context, k *kind, id string, seq uint64, h *record.Head) (*engine.Snapshot, error) {
 	var enc []byte
 	err := db.withStateAt(ctx, k, id, seq, h.Digest, func(state any) {
-		if k.strategy.keepsEvents() && h.Snapshot != seq && h.Version == k.packed && !k.lacksFieldsOf(h) && k.undecodable(k.value(state)) == nil {
+		if k.strategy.keepsEvents() && h.Snapshot != seq && h.Version == k.packed && !k.dropsFieldsOf(h) && k.undecodable(k.value(state)) == nil {
 			enc = encodeOrNil(k, state)
 		}
 	})

@@ -37,6 +37,7 @@ func (db *DB) checkOwnRules(ctx context.Context, k *kind, id string, s *rebuiltS
 	if err := r.begin(s.seq, encodeOrNil(k, s.st)); err != nil {
 		return err
 	}
+	r.olderBranch = s.branch
 	log.Log = log.Paged(verifyPage, nil) // Reading an outcome must not nest in a read of the engine.
 	same := false
 	err = r.run(ctx, log, r.upTo(s.stored.Seq), func(e *machinelog.Entry) error {
@@ -44,7 +45,11 @@ func (db *DB) checkOwnRules(ctx context.Context, k *kind, id string, s *rebuiltS
 		if err := stored.apply(ctx, &r, e.Seq, e.Record); err != nil || !e.Record.HandsBack() {
 			return err
 		}
-		same, _ = k.compareStates(before, r.st)
+		if same, _ = k.compareStates(before, r.st); !same { // The record may lack fields that the replay sets.
+			if common, err := k.narrowed(before, e.Record.State.Shape); err == nil {
+				same, _ = k.compareStates(common, r.st)
+			}
+		}
 		same = same || k.upcasts(e.Record.Version) && e.Record.Newer == nil // An export omits what Down has dropped.
 		return engine.Stop
 	})

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -68,6 +69,23 @@ func (k *kind) compareStates(a, b any) (same bool, how []string) {
 		return true, nil
 	}
 	return false, how
+}
+
+// narrowed returns st, a *State[S], without the fields and registered types that the stored shape
+// with the given number lacks. It does not modify st.
+func (k *kind) narrowed(st any, shape uint32) (any, error) {
+	other := k.fields.OtherState(shape, k.shape)
+	if other == nil {
+		return st, nil
+	}
+	enc, err := k.encode(k.value(st))
+	if err == nil {
+		enc, err = codec.NarrowTypes(enc, kindnote.ShapeOf(k.state), other.Text)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return k.decode(enc)
 }
 
 // sameDocuments compares two values as documents and returns up to ten differences.

@@ -20,7 +20,8 @@ import (
 //
 // Archived records are first brought back into the log. fn is also called for the snapshot at which
 // a fork or a compacted log starts, and for earlier snapshots. Their metadata has only Kind, ID and
-// Seq. The game is locked during the calls for records, so those must not use the database.
+// Seq. The game is locked during the calls for records, so those must not use the database. A
+// rollback may have stored the game in two versions, and fn is then called for each of them.
 //
 // The errors and limits are the same as for savepoint.Store.Redact.
 func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta *savepoint.Meta) error) error {

@@ -177,9 +177,6 @@ func (b *burst) purge(n name) *call {
 
 func (b *burst) snapshot(n name) *call {
 	w, tag := b.w, b.w.chance(2)
-	if w.snapshotsLose() {
-		return nil
-	}
 	c := &call{what: fmt.Sprintf("Snapshot %v with tag %t", n, tag), feature: "snapshots"}
 	var info sp.SnapshotInfo
 	c.run = func() (err error) {

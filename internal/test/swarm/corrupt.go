@@ -24,7 +24,7 @@ import (
 // The model does not describe corrupt games, so the operation ends by purging them or by putting
 // the intact file back.
 func (w *world) opCorrupt(n name) {
-	if w.needsSnapshots() || w.snapshotsLose() { // It takes snapshots first.
+	if w.needsSnapshots() || w.wentBack() && w.on("newfield") { // A repair may drop that field.
 		return
 	}
 	// With hidden IDs, there is no telling which values belong to which game.
@@ -110,7 +110,7 @@ func (w *world) repairAndPurge(victims []name) {
 		w.must("Recover of a corrupt game", err)
 		if rep.Restored != 0 {
 			d := w.draft(n)
-			d.upgradeForRecovery()
+			d.upgradeVersion()
 			d.restore(d.stored)
 			w.commit(n, d.finish(""))
 		}

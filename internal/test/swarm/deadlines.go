@@ -11,6 +11,9 @@ func (w *world) checkDeadlines() {
 			continue
 		}
 		got, err := bridge.Of(w.db).Deadline(ctx, w.kindName(n.Kind), n.ID, m.seq(), m.last().Time)
+		if w.failsReplay(m, m.seq()-1, err) {
+			continue
+		}
 		if want := m.record(m.seq() - 1).due(); err != nil || got.Due != want {
 			w.fail("a past deadline is wrong", "%v: %d, %v; want %d", n, got.Due, err, want)
 		}

@@ -52,11 +52,11 @@ type redaction struct {
 func (w *world) planRedaction(n name, who string) *redaction {
 	old := w.Model[n]
 	// After a rollback of the closed file, a redaction may store the loss of a field by itself.
-	if old == nil || !w.keeps(n) && (old.hasForeign() || w.needsSnapshots() && w.snapshotsLose()) {
+	if old == nil || !w.keeps(n) && (old.hasForeign() || w.needsSnapshots() && w.wentBack() && w.on("newfield")) {
 		return nil
 	}
-	if old.Leftover > 0 && old.Base > old.First && !w.snapshotOnly(n) {
-		return nil // Records before the base may prevent it, and the model does not know which remain.
+	if w.mayHaveLeftovers(n) {
+		return nil
 	}
 	if w.keeps(n) {
 		red := &redaction{who: who, seqs: []uint64{old.Base + 1}} // and all later ones
@@ -105,6 +105,13 @@ func (w *world) planRedaction(n name, who string) *redaction {
 		return nil
 	}
 	return red
+}
+
+// mayHaveLeftovers reports whether records before the base may prevent a redaction. The model does
+// not know which of them remain.
+func (w *world) mayHaveLeftovers(n name) bool {
+	m := w.Model[n]
+	return m.Leftover > 0 && m.Base > m.First && !w.snapshotOnly(n)
 }
 
 // source returns the seq of the state that r, the record of a migration at seq, was made from.

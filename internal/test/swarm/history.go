@@ -132,7 +132,7 @@ func (w *world) opRecover(n name) {
 	var restored uint64
 	if want == nil {
 		d := w.draft(n)
-		d.upgradeForRecovery()
+		d.upgradeVersion()
 		d.restore(seq)
 		restored = d.seq()
 		m = d.finish("")

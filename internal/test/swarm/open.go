@@ -74,7 +74,7 @@ func (w *world) options(warnings ...string) *sp.Options {
 		warnings = append(warnings, warnCanceled)
 	}
 	if w.on("redact") || w.on("live") {
-		warnings = append(warnings, warnArchived)
+		warnings = append(warnings, warnArchived, warnRedactedNewer)
 	}
 	if w.Previous > 0 {
 		warnings = append(warnings, warnLacks, warnLeftFields)
