@@ -198,6 +198,31 @@ func (db *DB) withdrawConsent(ctx context.Context, k *kind) error {
 	return db.storeConsent(ctx, k.stored, k.consent())
 }
 
+// pendingRollbacks names the registered kinds that wait for an older release. It serves only for
+// messages, so it skips a note that it cannot read.
+func (db *DB) pendingRollbacks(ctx context.Context) (names []string) {
+	kinds, _ := db.kinds.named(nil) // fails only for a name
+	for _, k := range kinds {
+		pending := k.rollback.Load() != nil
+		if r, err := kindnote.ReadReleases(ctx, db.notes, k.stored); err == nil && r.Rollback != nil {
+			pending = pending || r.Rollback.From <= k.packed
+		}
+		if n, _, err := kindnote.Read(ctx, db.eng, k.stored); err == nil && !k.untyped() {
+			pending = pending || k.awaitsPrevious(n.Consent())
+		}
+		if pending {
+			names = append(names, k.name)
+		}
+	}
+	return names
+}
+
+// awaitsPrevious reports whether c is the consent for an older release that has not written yet.
+func (k *kind) awaitsPrevious(c *kindnote.Consent) bool {
+	own := cmp.Or(k.consent(), &kindnote.Consent{})
+	return c != nil && c.AnyPhase && (c.Version < k.packed || len(c.Fields) > len(own.Fields) || len(c.Events) > len(own.Events))
+}
+
 // leftByRollback reports whether the operator has accepted that this release lacks a stored kind.
 func (db *DB) leftByRollback(ctx context.Context, kind string) bool {
 	n, _, err := kindnote.Read(ctx, db.eng, kind)

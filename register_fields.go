@@ -56,19 +56,24 @@ func (r *kindRegister) acceptLoss(u *kind, field string, attrs ...any) bool {
 		why = "AcceptLostFields is set"
 	}
 	u.fields.Without[field], u.fields.Lossy = true, true
-	text := "this release lacks a stored field; " + why + ", so machines lose the field at their next write"
+	key, text := "field", "this release lacks a stored field; "+why+", so machines lose the field at their next write"
+	if !u.isField(field) {
+		key, text = "name", "this release lacks a registered type or external value; "+why+", so it loads as nil, and machines lose it at their next write"
+	}
 	if u.patched == nil && u.strategy.keepsEvents() && !waived {
 		text += ", and replays are wrong if the newer Apply used it"
 	}
-	r.log.Warn(text, append([]any{"kind", u.name, "field", field}, attrs...)...)
+	r.log.Warn(text, append([]any{"kind", u.name, key, field}, attrs...)...)
 	return true
 }
 
 // completeAdvice adds the setting that accepts all of a kind's lost fields to the last problem that
-// suggests accepting one.
+// suggests accepting one. If the kind would not start with that setting, it removes the suggestions.
 func (r *kindRegister) completeAdvice(u *kind, problems []string) {
 	for i, problem := range slices.Backward(problems) {
-		if strings.HasSuffix(problem, kindnote.RollbackAdvice) {
+		if u.fields.LacksEvent {
+			problems[i] = strings.Replace(problem, kindnote.RollbackAdvice, kindnote.CommandAdvice, 1)
+		} else if strings.HasSuffix(problem, kindnote.RollbackAdvice) {
 			problems[i] += r.accepted.Advice(u.name, u.fields.Lost)
 			return
 		}
@@ -80,10 +85,14 @@ func (r *kindRegister) completeAdvice(u *kind, problems []string) {
 func (r *kindRegister) newerMinor(ctx context.Context, u *kind, n *kindnote.Note, stored Version) error {
 	u.fields.Accept = true
 	// The version is the reason to report. Any others follow once it is accepted.
+	_, _ = r.checkEvents(ctx, u, n)
 	_, _ = r.checkFields(ctx, u, n)
 	_, _ = r.checkGraphs(ctx, u, n)
-	return fmt.Errorf("%w: the data has version %s, but the application has %s: to roll back, %s of any added fields%s",
-		ErrNewer, stored, u.version, kindnote.RollbackAdvice, r.accepted.Advice(u.name, u.fields.Lost))
+	advice := kindnote.CommandAdvice
+	if !u.fields.LacksEvent {
+		advice = kindnote.RollbackAdvice + " of any added fields" + r.accepted.Advice(u.name, u.fields.Lost)
+	}
+	return fmt.Errorf("%w: the data has version %s, but the application has %s: to roll back, %s", ErrNewer, stored, u.version, advice)
 }
 
 // checkSuccession compares a kind with the previous release. It rejects fields that take the names

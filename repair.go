@@ -27,7 +27,7 @@ func (b bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result,
 		r.Prepared, err = b.db.handBack(ctx, &q)
 		return r, err
 	case repair.NextNotes:
-		return repair.Result{Notes: b.db.kinds.nextNotes()}, nil
+		return repair.Result{Notes: b.db.kinds.nextNotes(), Pending: b.db.pendingRollbacks(ctx)}, nil
 	}
 	k := b.db.kinds.find(b.db.kinds.any(q.Kind).name)
 	if k == nil {

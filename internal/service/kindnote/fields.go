@@ -165,6 +165,8 @@ type Fields struct {
 	Lost     []string // the stored fields that need an Acceptance
 	Hidden   []string // those that this release is the first to lose, under a blanket Acceptance
 
+	LacksEvent bool // the kind lacks a stored event, so no Acceptance would let it start
+
 	mu      sync.Mutex
 	ignored []string // format 1 fields that were dropped
 }

@@ -109,4 +109,6 @@ type Result struct {
 	// Notes holds, by the kind's stored name, the notes that the server will store before it next
 	// writes to their kinds.
 	Notes map[string][]byte
+	// Pending names, for NextNotes, the registered kinds whose rollback a migration would abandon.
+	Pending []string
 }
