@@ -7,14 +7,15 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // The records before one that hands a machine back may have followed the rules of another release,
 // so a replay of them need not give the states that the players saw.
 
-// handedBackAfter reports whether a record after seq hands the machine back.
-func (l storedLog) handedBackAfter(ctx context.Context, seq uint64) (bool, error) {
-	later, err := l.Last(ctx, machinelog.Records(seq, engine.All), func(e *machinelog.Entry) bool { return e.Record.HandsBack() })
+// hasAfter reports whether a record after seq matches.
+func (l storedLog) hasAfter(ctx context.Context, seq uint64, matches func(*record.Envelope) bool) (bool, error) {
+	later, err := l.Last(ctx, machinelog.Records(seq, engine.All), func(e *machinelog.Entry) bool { return matches(e.Record) })
 	return later > 0, err
 }
 
@@ -26,31 +27,41 @@ func (db *DB) checkOwnRules(ctx context.Context, k *kind, id string, s *rebuiltS
 		return nil
 	}
 	log, handedBack := db.logOf(k, id), false
+	c := correction{kind: k, id: id, replay: replay{kind: k, id: id}, states: map[uint64][]byte{}}
 	_, err := log.Last(ctx, machinelog.Records(s.seq, s.stored.Seq), func(e *machinelog.Entry) bool {
-		handedBack = e.Record.HandsBack()
-		return handedBack || e.Record.Reason == reasonRebuilt
+		if rep, ok := restoredBy(e); ok && e.Record.Reason == reasonRestored {
+			c.states[rep.Seq] = nil
+		}
+		handedBack = handedBack || e.Record.HandsBack()
+		return e.Record.Reason == reasonRebuilt && !handedBack
 	})
 	if err != nil || !handedBack {
 		return wrapEngineError(k, id, err)
 	}
-	r, stored := replay{kind: k, id: id}, outcomes{log: log}
-	if err := r.begin(s.seq, encodeOrNil(k, s.st)); err != nil {
+	r, stored := &c.replay, outcomes{log: log}
+	if err = r.begin(s.seq, encodeOrNil(k, s.st)); err == nil {
+		err = c.keep(s.seq)
+	}
+	if err != nil {
 		return err
 	}
 	r.olderBranch = s.branch
 	log.Log = log.Paged(verifyPage, nil) // Reading an outcome must not nest in a read of the engine.
-	same := false
-	err = r.run(ctx, log, r.upTo(s.stored.Seq), func(e *machinelog.Entry) error {
-		before := r.st
-		if err := stored.apply(ctx, &r, e.Seq, e.Record); err != nil || !e.Record.HandsBack() {
+	same, shapes := false, []uint32{s.shape}
+	err = r.run(ctx, log, r.upTo(s.stored.Seq), func(e *machinelog.Entry) (err error) {
+		before, env := r.st, e.Record
+		if env.Reason == reasonRestored && env.Version == k.packed { // Its stored state would hide a difference.
+			shapes, err = append(shapes, env.State.Shape), c.next(ctx, e)
+		} else {
+			err = stored.apply(ctx, r, e.Seq, env)
+		}
+		if err != nil {
 			return err
+		} else if !env.HandsBack() {
+			return c.keep(e.Seq)
 		}
-		if same, _ = k.compareStates(before, r.st); !same { // The record may lack fields that the replay sets.
-			if common, err := k.narrowed(before, e.Record.State.Shape); err == nil {
-				same, _ = k.compareStates(common, r.st)
-			}
-		}
-		same = same || k.upcasts(e.Record.Version) && e.Record.Newer == nil // An export omits what Down has dropped.
+		same, _ = k.compareCommon(before, r.st, append(shapes, env.State.Shape)...)
+		same = same || k.upcasts(env.Version) && env.Newer == nil // An export omits what Down has dropped.
 		return engine.Stop
 	})
 	if same || damaged(err) { // Without the records there is no evidence.

@@ -3,6 +3,7 @@ package savepoint
 import (
 	"bytes"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
@@ -69,6 +70,31 @@ func (k *kind) compareStates(a, b any) (same bool, how []string) {
 		return true, nil
 	}
 	return false, how
+}
+
+// compareCommon is like compareStates, but ignores the fields that any of the stored shapes with the
+// given numbers lacks. Their values depend on where a replay starts.
+func (k *kind) compareCommon(a, b any, shapes ...uint32) (same bool, how []string) {
+	same, how = k.compareStates(a, b)
+	for _, shape := range shapes {
+		if same || !k.readsShape(shape) {
+			continue
+		}
+		x, errX := k.narrowed(a, shape)
+		y, errY := k.narrowed(b, shape)
+		if errX == nil && errY == nil {
+			a, b = x, y
+			same, how = k.compareStates(a, b)
+		}
+	}
+	return same, how
+}
+
+// readsShape reports whether a number stands for another shape of the state that the kind reads
+// without a migration.
+func (k *kind) readsShape(shape uint32) bool {
+	other := k.fields.OtherState(shape, k.shape)
+	return other != nil && slices.ContainsFunc(other.Versions, func(v uint64) bool { return !k.upcasts(v) })
 }
 
 // narrowed returns st, a *State[S], without the fields and registered types that the stored shape

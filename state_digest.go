@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/run/task"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/report"
@@ -34,6 +35,18 @@ func sumState(k *kind, enc []byte) (record.StateSum, error) {
 		return record.StateSum{}, fmt.Errorf("compute state digest: %w", err)
 	}
 	return record.StateSum{Shape: k.shape, Sum: sum}, nil
+}
+
+// sumAs is like sumState, but covers only the fields of the stored shape with the given number.
+func sumAs(k *kind, enc []byte, shape uint32) (sum record.StateSum, err error) {
+	if other := k.fields.OtherState(shape, k.shape); other != nil {
+		if enc, err = codec.Narrow(enc, kindnote.ShapeOf(k.state), other.Text); err != nil {
+			return sum, err
+		}
+	}
+	sum, err = sumState(k, enc)
+	sum.Shape = shape
+	return sum, err
 }
 
 // sumRecord adds the digest of the resulting state to env, the draft's next record, if that record
