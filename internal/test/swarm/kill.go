@@ -51,6 +51,7 @@ type note struct {
 	Posting    *posting        `json:",omitempty"`
 	Failure    *failure        `json:",omitempty"`
 	HandedBack *bool           `json:",omitempty"` // the command rollback has succeeded, or is being abandoned
+	LagEnds    bool            `json:",omitempty"` // the projections are no longer held
 	Killed     bool            `json:",omitempty"`
 }
 
@@ -225,6 +226,8 @@ func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic ma
 			w.Clock, w.Times[n.Clock], atomic = n.Clock, true, nil
 			w.Tick++
 			w.ops.Add(1)
+		case n.LagEnds:
+			w.HeldAt = 0
 		case n.HandedBack != nil:
 			handedBack = *n.HandedBack
 		case n.Keys != 0:

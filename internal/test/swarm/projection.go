@@ -234,6 +234,7 @@ func (w *world) endLag() {
 	}
 	w.log("the projections continue")
 	w.HeldAt = 0
+	w.tell(note{LagEnds: true})
 	w.projections.held.Store(false)
 	clear(w.retention.settled)
 	w.settle()
