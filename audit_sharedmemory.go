@@ -18,12 +18,13 @@ import (
 //   - the first events of each type that replace the memory of a given field, and change its length
 //     by about the same amount. This finds an assignment in a branch that is rarely taken, such as
 //     the start of a new round. Fields on the state's codec.Surface are examined directly, and the
-//     others by the walk that normalizes the state.
+//     others by the walk that normalizes the state;
+//   - the events that give a field an address that it has had in another machine; see sightings.
 //
 // A probe replaces the memory that Apply has added to the state by a copy, and keeps the original.
 // No state refers to the original any longer, so if a later probe meets it again, it has come from
-// outside. From then on every event of the type is probed. A probe does not run Apply again, and
-// does not change the value of the state.
+// outside. From then on that field is copied whenever an event of the type replaces it. A probe does
+// not run Apply again, and does not change the value of the state.
 //
 // The results of New, Save, Merge and migrations need no probe, because they are encoded.
 const (
@@ -43,9 +44,14 @@ type eventSharing struct {
 	trusted atomic.Bool    // its first events have shared nothing
 	outer   replacements   // on the surface
 	nested  replacements   // below it
+	seen    sightings
+
+	// These are the codec.MarkSets of the fields that have shared memory.
+	sharedOuter, sharedNested atomic.Uint32
 
 	mu        sync.Mutex
-	shares    bool
+	warned    bool
+	always    bool // the fields are unknown, so every event gets a full probe
 	events    int
 	open      int // sorts of replacement that have had some of their probes
 	originals []codec.References
@@ -55,34 +61,35 @@ type eventSharing struct {
 // replacements counts the probes of an event type by mark and by class of codec.Growth.
 type replacements [codec.NumMarks][codec.NumGrowths]atomic.Uint32
 
-// due takes the changes of marks, and returns those that need a probe.
-func (r *replacements) due(changes []int64) (due codec.MarkSet) {
+// due takes the changes of marks, and returns those whose memory was replaced, and those of them that
+// need a probe.
+func (r *replacements) due(changes []int64) (replaced, due codec.MarkSet) {
 	for i, change := range changes {
-		if change != 0 && r.needsProbe(i, change) {
-			due |= 1 << i
+		if change != 0 {
+			r.classify(i, change, &replaced, &due)
 		}
 	}
-	return due
+	return replaced, due
 }
 
 // advance is like due for the changes from last to now. It updates last, and replaces each changed
 // mark in now with its change. Most events change few marks, and every write runs this loop.
-func (r *replacements) advance(last, now *codec.Marks) (due codec.MarkSet) {
+func (r *replacements) advance(last, now *codec.Marks) (replaced, due codec.MarkSet) {
 	for i, mark := range now {
-		if mark == last[i] {
-			continue
-		}
-		now[i], last[i] = mark-last[i], mark
-		if r.needsProbe(i, now[i]) {
-			due |= 1 << i
+		if mark != last[i] {
+			now[i], last[i] = mark-last[i], mark
+			r.classify(i, now[i], &replaced, &due)
 		}
 	}
-	return due
+	return replaced, due
 }
 
-func (r *replacements) needsProbe(mark int, change int64) bool {
-	class, replaced := codec.Growth(change)
-	return replaced && r[mark][class].Load() < probes
+func (r *replacements) classify(mark int, change int64, replaced, due *codec.MarkSet) {
+	if class, ok := codec.Growth(change); ok {
+		if *replaced |= 1 << mark; r[mark][class].Load() < probes {
+			*due |= 1 << mark
+		}
+	}
 }
 
 // count records a probe of the given marks, and returns the change of eventSharing.open.
@@ -109,6 +116,10 @@ type walkMarks struct {
 type probe struct {
 	outer, nested codec.Marks       // The walk after Apply sets nested, and end turns both into changes.
 	own           *codec.References // of the state before Apply; nil if only marks are compared
+	deep          bool              // the nested marks are compared
+
+	outerDue, nestedDue, nestedReplaced codec.MarkSet
+	sighted                             codec.MarkSet // on the surface
 }
 
 // begin is called before an event of type t is applied to value, a *S. last may be nil if the kind
@@ -125,7 +136,7 @@ func (p *probe) begin(k *kind, t *eventType, value any, last *walkMarks, unwalke
 	if k.settler == nil {
 		return
 	}
-	if unwalked {
+	if p.deep = !unwalked || s.sharedNested.Load() != 0; !p.deep {
 		last.state = 0
 	} else if state := reflect.ValueOf(value).Pointer(); last.state != state {
 		last.state = state
@@ -141,61 +152,103 @@ func (p *probe) end(k *kind, id string, t *eventType, value any, last *walkMarks
 		return 0
 	}
 	elements = s.surface.Mark(value, 1, &p.outer)
-	outer, nested := s.outer.due(p.outer[:s.surface.Len()]), codec.MarkSet(0)
-	if k.settler != nil && !unwalked && p.nested != last.marks {
-		nested = s.nested.advance(&last.marks, &p.nested)
+	var replaced codec.MarkSet
+	replaced, p.outerDue = s.outer.due(p.outer[:s.surface.Len()])
+	if p.deep && unwalked {
+		_, _ = k.unsettled(value, &p.nested) // If it fails, isNormalized does too.
 	}
+	if p.deep && p.nested != last.marks {
+		p.nestedReplaced, p.nestedDue = s.nested.advance(&last.marks, &p.nested)
+	}
+	if replaced|p.nestedReplaced == 0 && p.own == nil {
+		return elements
+	}
+	shared := replaced & codec.MarkSet(s.sharedOuter.Load())
+	if shared != 0 {
+		s.surface.DetachParts(value, shared, nil)
+		p.outerDue &^= shared
+	}
+	if unprobed := replaced &^ (shared | p.outerDue); unprobed != 0 && p.own == nil {
+		p.sighted = s.sighted(k, id, value, unprobed)
+	}
+	due := p.outerDue|p.nestedDue|p.sighted != 0 || p.own != nil || p.sharesNested(s)
 	// If Kind.Normalized is wrong, a copy would separate what other replays leave together.
-	if (outer|nested != 0 || p.own != nil) && (!unwalked || k.isNormalized(value)) {
-		p.detach(k, id, t, value, outer, nested)
-		if last != nil {
-			last.state = 0
-		}
+	if due && (!unwalked || k.isNormalized(value)) {
+		p.detach(k, id, t, value)
+	}
+	if (due || shared != 0) && last != nil {
+		last.state = 0
 	}
 	return elements
 }
 
+// sharesNested reports whether Apply has replaced a nested field that has shared memory before.
+func (p *probe) sharesNested(s *eventSharing) bool {
+	return p.nestedReplaced&codec.MarkSet(s.sharedNested.Load()) != 0
+}
+
 // detach copies the memory that Apply has added to the state, and compares it with earlier probes.
-func (p *probe) detach(k *kind, id string, t *eventType, value any, outer, nested codec.MarkSet) {
+func (p *probe) detach(k *kind, id string, t *eventType, value any) {
 	s := &t.sharing
 	detach := func(wanted []codec.References) codec.Detached {
 		switch {
 		case p.own != nil:
 			return codec.Detach(value, *p.own, wanted)
-		case nested != 0:
+		case p.nestedDue != 0 || p.sharesNested(s):
 			return codec.Detach(value, nil, wanted)
 		}
-		return s.surface.DetachParts(value, outer, wanted)
+		return s.surface.DetachParts(value, p.outerDue|p.sighted, wanted)
 	}
 	s.mu.Lock()
-	if s.shares {
+	if s.always || p.outerDue|p.nestedDue|p.sighted == 0 && p.own == nil { // There is nothing to learn.
 		s.mu.Unlock()
 		detach(nil)
 		return
 	}
 	defer s.mu.Unlock() // Concurrent probes must see each other's originals.
+	if found := s.surface.Referring(value, s.originals); found != 0 {
+		s.sharedOuter.Or(uint32(found))
+		s.warn(k, t, id, s.surface.DetachParts(value, found, s.originals).Path)
+	}
 	d := detach(s.originals)
 	if d.Found {
-		s.probeAlways()
-		if log := k.normal.shared.log; log != nil {
-			log.Warn(fmt.Sprintf("Apply of %s/%s sets %s to %s, so from now on that memory is copied after each such event: %s",
-				k.name, t.name, pathIn(k.state, d.Path), sharedCause, sharedRemedy), "kind", k.name, "id", id)
+		switch s.warn(k, t, id, d.Path); {
+		case p.nestedReplaced != 0:
+			s.sharedNested.Or(uint32(p.nestedReplaced))
+		case !p.deep && k.settler != nil:
+			s.sharedNested.Or(uint32(codec.AllMarks))
+		default:
+			s.probeAlways()
+			return
 		}
-		return
 	}
+	s.keep(d)
+	if s.events++; s.events == probes {
+		s.trusted.Store(true)
+	}
+	s.open += s.outer.count(p.outerDue, &p.outer) + s.nested.count(p.nestedDue, &p.nested)
+	if s.events >= probes && s.open == 0 && p.sighted == 0 {
+		s.originals, s.bytes = nil, 0
+	}
+}
+
+// keep adds to the originals. The caller holds s.mu.
+func (s *eventSharing) keep(d codec.Detached) {
 	if len(d.Originals) > 0 {
 		if s.bytes += d.Bytes; s.bytes > maxOriginals {
 			s.originals, s.bytes = nil, d.Bytes
 		}
 		s.originals = append(s.originals, d.Originals)
 	}
-	if s.events++; s.events == probes {
-		s.trusted.Store(true)
+}
+
+// warn logs the first field in which the event type has shared memory. The caller holds s.mu.
+func (s *eventSharing) warn(k *kind, t *eventType, id, path string) {
+	if log := k.normal.shared.log; log != nil && !s.warned {
+		log.Warn(fmt.Sprintf("Apply of %s/%s sets %s to %s, so from now on that memory is copied after each such event: %s",
+			k.name, t.name, pathIn(k.state, path), sharedCause, sharedRemedy), "kind", k.name, "id", id)
 	}
-	s.open += s.outer.count(outer, &p.outer) + s.nested.count(nested, &p.nested)
-	if s.events >= probes && s.open == 0 {
-		s.originals, s.bytes = nil, 0
-	}
+	s.warned = true
 }
 
 const (
@@ -205,7 +258,7 @@ const (
 
 // probeAlways makes every later event of the type get a full probe. The caller holds s.mu.
 func (s *eventSharing) probeAlways() {
-	s.shares, s.originals = true, nil
+	s.always, s.originals = true, nil
 	s.trusted.Store(false)
 }
 

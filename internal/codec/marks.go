@@ -34,6 +34,9 @@ func Growth(difference int64) (class int, replaced bool) {
 // A MarkSet has one bit for each index of Marks.
 type MarkSet uint16
 
+// AllMarks contains every index.
+const AllMarks = ^MarkSet(0)
+
 // All yields the indexes in the set.
 func (s MarkSet) All(yield func(int) bool) {
 	for ; s != 0 && yield(bits.TrailingZeros16(uint16(s))); s &= s - 1 {

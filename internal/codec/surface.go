@@ -85,6 +85,51 @@ func markParts(parts []surfacePart, in slot, sign int64, m *Marks) (elements int
 	return elements
 }
 
+// Ends calls fn for each part of *v that has one of the given marks and refers to memory. end is
+// the address after that memory.
+func (s *Surface) Ends(v any, marks MarkSet, fn func(mark MarkSet, end uintptr)) {
+	endsOfParts(s.parts, pointee(v), marks, fn)
+}
+
+func endsOfParts(parts []surfacePart, in slot, marks MarkSet, fn func(MarkSet, uintptr)) {
+	for i := range parts {
+		p := &parts[i]
+		mark := MarkSet(1) << p.mark
+		if marks&mark == 0 && p.inner == nil {
+			continue
+		}
+		x, size := in.field(p.at), uintptr(0)
+		switch {
+		case p.kind == reflect.Array:
+			endsOfParts(p.inner, x.element(0, 0), marks, fn)
+		case x.address() == 0:
+		case p.kind == reflect.Slice:
+			_, capacity := x.lengths()
+			size = uintptr(capacity) * p.size
+		case p.kind == reflect.Map:
+			size = 1 // as in a Reference
+		default:
+			size = p.size
+			endsOfParts(p.inner, x.follow(), marks, fn)
+		}
+		if size > 0 && marks&mark != 0 {
+			fn(mark, x.address()+size)
+		}
+	}
+}
+
+// Referring returns the marks of the parts of *v whose own memory is among the wanted references.
+func (s *Surface) Referring(v any, wanted []References) (marks MarkSet) {
+	s.Ends(v, AllMarks, func(mark MarkSet, end uintptr) {
+		for _, rs := range wanted {
+			if rs.overlaps(span{end - 1, end}) {
+				marks |= mark
+			}
+		}
+	})
+	return marks
+}
+
 // weightOf returns how many elements, as Limits counts them, each element or target of the slice,
 // array, map or pointer type t adds to an encoding at most, without what it refers to.
 func weightOf(t reflect.Type) int64 {

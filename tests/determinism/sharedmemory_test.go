@@ -3,7 +3,10 @@ package determinism_test
 import (
 	"bytes"
 	"log/slog"
+	"math"
 	"math/big"
+	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -205,4 +208,54 @@ func TestSharedMemory_Migrations(t *testing.T) {
 		assert.Equal(t, 199, dbtest.Load(t, s, "a").Value.Stock["gold"])
 	})
 	assert.EqualValues(t, 100, stock["gold"])
+}
+
+// TestSharedMemory_RareBranch shares a row where the event has often made one of the same size.
+func TestSharedMemory_RareBranch(t *testing.T) {
+	for _, evicted := range []bool{false, true} {
+		starting = newDepot()
+		var log bytes.Buffer
+		o := savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil)), Cache: savepoint.CacheOptions{Off: evicted}}
+		dbtest.WithKind(t, savepoint.Memory, o, depots, func(s *savepoint.Store[depot]) {
+			for i := range 40 {
+				dbtest.AppendAll[depot](t, s, strconv.Itoa(i), stocked{"copies"})
+				runtime.GC() // Other games reuse the addresses.
+			}
+			dbtest.AppendAll[depot](t, s, "ann", stocked{"Row"})
+			dbtest.AppendAll[depot](t, s, "bob", stocked{"Row"})
+			dbtest.AppendAll[depot](t, s, "ann", taxed{})
+			assert.Equal(t, []int{100}, dbtest.Load(t, s, "bob").Value.Row)
+		})
+		assert.Equal(t, newDepot(), starting)
+		assert.Contains(t, log.String(), "sets depot.Row to memory that all machines share")
+	}
+}
+
+// TestSharedMemory_CopiesOnlyTheField checks that an event which has once shared memory does not
+// examine all of a large state by reflection from then on, which allocates for each reference.
+func TestSharedMemory_CopiesOnlyTheField(t *testing.T) {
+	for field, tick := range map[string]string{"Row": "Row", "Stalls[0]": ""} {
+		starting = newDepot()
+		k := depots
+		k.Normalized, k.New = true, func() depot {
+			d := newDepot()
+			for range 3000 {
+				d.Stalls = append(d.Stalls, map[string]int{"gold": 1})
+			}
+			return d
+		}
+		log := warningsOf(t, savepoint.Memory, k, func(s *savepoint.Store[depot]) {
+			dbtest.AppendAll[depot](t, s, "g", stocked{field}, stocked{field})
+			least := math.Inf(1) // Some events are sampled.
+			for range 20 {
+				least = min(least, testing.AllocsPerRun(1, func() { dbtest.AppendAll[depot](t, s, "g", stocked{tick}) }))
+			}
+			assert.Less(t, least, 500.0, field)
+			for range 20 {
+				dbtest.AppendAll[depot](t, s, "g", stocked{field}, taxed{})
+			}
+		})
+		assert.Equal(t, newDepot(), starting, field)
+		assert.Contains(t, log, "sets depot."+field+" to memory")
+	}
 }
