@@ -164,3 +164,5 @@ func (b bridged) ScrubOnce() {
 func (b bridged) CheckNormalized(kind string) { b.db.kinds.find(kind).normal.testing.Store(true) }
 func (b bridged) SetLargeKind(machines int64) { b.db.catalog.SetLargeKind(machines) }
 func (b bridged) FixSeed(seed *uint64)        { b.db.seed.value.Store(seed) }
+
+func (b bridged) SpendDigestBudget(kind string) { b.db.kinds.find(kind).digests.Spend(0, 1<<50) }

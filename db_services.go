@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/maintain"
 	"github.com/liap-tui/savepoint/internal/service/notify"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
+	"github.com/liap-tui/savepoint/internal/service/processor"
 	"github.com/liap-tui/savepoint/internal/service/projection"
 	"github.com/liap-tui/savepoint/internal/service/retention"
 	"github.com/liap-tui/savepoint/internal/service/scrub"
@@ -34,6 +35,7 @@ type services struct {
 	uptime      *timers.Uptime
 	projections *projection.Registry
 	outdated    *outdated.Tracker
+	processors  processor.History
 	notifier    notify.Notifier
 
 	backup  *offsite.Backup

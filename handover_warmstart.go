@@ -176,7 +176,7 @@ func (db *DB) fromPrepared(ctx context.Context, k *kind, id string) *rebuiltStat
 		return nil
 	}
 	p.stored, p.latest = a.out.stored, a.out.latest
-	a.out, a.replay.st, a.replay.unwalked = p.rebuiltState, p.st, p.unwalked
+	a.out, a.replay.st, a.replay.unwalked, a.replay.applied = p.rebuiltState, p.st, p.unwalked, p.applied
 	a.replay.chainFrom(p.seq, p.head.Digest)
 	if p.seq < head.Seq {
 		a.tail = p.tail
@@ -185,6 +185,9 @@ func (db *DB) fromPrepared(ctx context.Context, k *kind, id string) *rebuiltStat
 		}
 	}
 	r, _ := a.result() // It compares the digest of the records with the head's.
+	if r != nil {
+		db.checkLatest(ctx, k, id, r)
+	}
 	return r
 }
 

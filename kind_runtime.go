@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/timers"
@@ -76,6 +77,7 @@ type kind struct {
 	determinism kindDeterminism
 	order       atomic.Int32 // whether the encoding order is stable; see changed
 	hints       kindHints
+	digests     sampling.DigestBudget
 
 	// Its part of the database that it is registered with.
 	callbacks *callback.Marks
@@ -110,6 +112,9 @@ func (k *kindNames) keyOf(id string) string { return record.MachineKey(k.stored,
 
 // at returns the address of a machine of the kind.
 func (k *kind) at(id string) address { return address{kind: k, id: id} }
+
+// replaysApply reports whether loading a machine may run the application's Apply methods.
+func (k *kind) replaysApply() bool { return k.patched == nil && k.strategy.keepsEvents() }
 
 // erase converts k to a kind, which has no type parameter. It also returns any reasons why k cannot
 // be registered.

@@ -291,7 +291,10 @@ func (db *DB) load(ctx context.Context, m *machine) error {
 	}
 	if m.known {
 		db.metrics.secondHits.Add(1)
-		if err := m.decodeLive(); err == nil {
+		if applied, err := m.replayLive(); err == nil {
+			if applied > 0 {
+				db.checkReplay(ctx, m.kind.at(m.id), m.live, &m.h, applied-1, m.seq)
+			}
 			return nil
 		}
 		// The cached records have been applied successfully before, but replaying them has now
@@ -331,7 +334,6 @@ func (db *DB) load(ctx context.Context, m *machine) error {
 	m.counts.rebuilds.Add(1)
 	db.late.addTo(&r.head, m.key, r.seq)
 	m.setRebuilt(db, r)
-	db.checkLoaded(m, r)
 	if m.kind.mutations.found.Load() { // Validate or Phase may have modified the state.
 		m.live = nil
 		if err := m.decodeLive(); err != nil {

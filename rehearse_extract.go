@@ -72,7 +72,7 @@ func (x *extractor) run(ctx context.Context) error {
 	db := x.db
 	kinds, _ := db.kinds.named(nil) // named fails only for an unknown name.
 	x.manifest.Unsteady = map[string][]string{}
-	notes := map[string]bool{record.NoteKinds: true, record.NoteOutside: true, record.NoteDowntime: true}
+	notes := map[string]bool{record.NoteKinds: true, record.NoteOutside: true, record.NoteDowntime: true, record.NoteProcessors: true}
 	for _, k := range kinds {
 		if err := x.kind(ctx, k); err != nil {
 			return err

@@ -17,10 +17,11 @@ import (
 // A trial holds the result of rehearsing one machine.
 type trial struct {
 	err         error
-	sealed      bool   // the machine has its own key
-	uncompared  bool   // some moves have no stored state to compare with
-	stale       bool   // err is about the stored phase or labels, and includes its remedy
-	version     uint64 // of the kind, as stored in the head
+	sealed      bool              // the machine has its own key
+	uncompared  bool              // some moves have no stored state to compare with
+	stale       bool              // err is about the stored phase or labels, and includes its remedy
+	cause       suspectDivergence // what verdict has found
+	version     uint64            // of the kind, as stored in the head
 	differences []suspectDivergence
 	outcomes    []string // events after which the state was stored because they are nondeterministic
 	replayed    []string // events since the last stored state
@@ -31,7 +32,9 @@ type trial struct {
 type suspectDivergence struct {
 	report.Divergence
 	events []string
-	err    error // set instead of Divergence if the replay failed
+	added  []string // the new fields of the state, if only they differ
+	moved  bool     // another processor architecture wrote the records, as the text explains
+	err    error    // set instead of Divergence if the replay failed
 }
 
 // run rehearses a machine. It returns ErrNotFound if the machine is not in play, and a
@@ -40,6 +43,11 @@ func (t *trial) run(ctx context.Context, db *DB, k *kind, id string) error {
 	err := t.replay(ctx, db, k, id)
 	if c, ok := errors.AsType[*CorruptError](err); ok && c.Part != "head" && c.Part != "chain" && db.logOf(k, id).intact(ctx) {
 		err = &ProgramError{Kind: k.name, ID: id, Part: c.Part, Seq: c.Seq, Why: c.Why}
+	}
+	if p, ok := errors.AsType[*ProgramError](err); ok && p.Part == "event" && k.replaysApply() {
+		if cause := db.otherProcessor(ctx, k, id, p.Seq-1, p.Seq); cause != "" {
+			err = fmt.Errorf("%w%s", err, cause)
+		}
 	}
 	if db.erasure == nil {
 		return err
@@ -93,7 +101,7 @@ func (t *trial) replay(ctx context.Context, db *DB, k *kind, id string) error {
 		return ErrNotFound
 	}
 	// A rebuild of engine.All would also update what List knows about the machine.
-	s, _, _, err := db.rebuild(ctx, k, id, stored.Seq, 0)
+	s, err := db.rebuildUnchecked(ctx, k, id, stored.Seq)
 	if err != nil {
 		if k.final[h.Phase] && isProgramError(err) { // As in List, the stored phase counts.
 			return ErrNotFound
@@ -201,7 +209,7 @@ func (t *trial) verdict(unsteady map[string]bool) error {
 	}
 	for _, d := range t.differences {
 		if !slices.ContainsFunc(d.events, func(name string) bool { return unsteady[name] }) {
-			if d.err != nil {
+			if t.cause = d; d.err != nil {
 				return d.err
 			}
 			return fmt.Errorf("%s (events since the last stored state: %s)", d.String(), strings.Join(d.events, ", "))
@@ -213,8 +221,10 @@ func (t *trial) verdict(unsteady map[string]bool) error {
 // remedy says what to do about err, the result of verdict. It returns "" if err already says so.
 func (t *trial) remedy(k *kind, err error) string {
 	switch {
-	case t.stale || unknownVersion(err):
+	case t.stale || t.cause.moved || unknownVersion(err):
 		return ""
+	case len(t.cause.added) > 0:
+		return fmt.Sprintf(errs.NewFields, strings.Join(t.cause.added, ", "))
 	case errors.As(err, new(*MigrationError)):
 		return errs.FailedMigration
 	case errors.Is(err, ErrShape):

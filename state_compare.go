@@ -90,6 +90,14 @@ func (k *kind) compareCommon(a, b any, shapes ...uint32) (same bool, how []strin
 	return same, how
 }
 
+// addedSince returns the fields that have a value in st, a *State[S], and that the stored shape with
+// the given number lacks. readsShape must accept that number.
+func (k *kind) addedSince(shape uint32, st any) []string {
+	old := k.fields.OtherState(shape, k.shape).Text
+	_, fields, _ := codec.NarrowToAny(encodeOrNil(k, st), []string{kindnote.ShapeOf(k.state)}, []string{old})
+	return fields
+}
+
 // readsShape reports whether a number stands for another shape of the state that the kind reads
 // without a migration.
 func (k *kind) readsShape(shape uint32) bool {

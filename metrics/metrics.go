@@ -145,6 +145,7 @@ func Of(s *report.Stats) []Metric {
 
 	c.counter("savepoint_verified_machines_total", "Machines that background verification has replayed.", s.Verification.Machines)
 	c.counter("savepoint_diverged_machines_total", "Machines whose replay differs from what is stored.", s.Verification.Diverged)
+	c.counter("savepoint_unchecked_replays_total", "Replays of a latest state that had no digest to compare with.", s.Verification.Unchecked)
 	c.gauge("savepoint_damaged_values", "Corrupt values found by the last scrub of the file.", s.Scrub.Damaged+s.Scrub.Lost)
 	c.counter("savepoint_mutations_total", "States modified by functions that may only read them.", s.Mutations.Count)
 	c.counter("savepoint_retention_records_total", "Records that retention has removed.", s.Retention.Records)

@@ -16,6 +16,8 @@ type Testing interface {
 	// SetLargeKind sets the number of machines from which a kind counts as large, so that a test
 	// can reach the code for large kinds with few machines. Call it before Register.
 	SetLargeKind(machines int64)
+	// SpendDigestBudget uses up a registered kind's budget for the digests of ordinary writes.
+	SpendDigestBudget(kind string)
 	// FixSeed makes the random seeds of new records deterministic, by deriving them from *seed. If
 	// seed is nil, they are random again.
 	FixSeed(seed *uint64)

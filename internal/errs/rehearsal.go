@@ -5,6 +5,13 @@ const (
 	// ChangedApply is for a replay that differs from what is stored.
 	ChangedApply = "make Apply and Phase give their old results for stored events, or migrate the stored data; " +
 		`if the cause is a bug or a field that a rollback lost, see "The games are wrong" in docs/DEPLOYING.md`
+	// NewFields replaces ChangedApply if only new fields differ. It is a format for their names.
+	NewFields = "Apply sets %s, which the stored states lack, so the value would depend on where a replay starts: " +
+		"raise the minor version, and set it only if Meta.Version is at least that version"
+	// OtherProcessor follows a difference in records of another architecture. It is a format for
+	// that architecture and this one.
+	OtherProcessor = "; the records were written on %s, and floating-point results can differ on %s: if the rules are unchanged, " +
+		"keep the stored states, and deploy anyway by setting handover.Options.Accept"
 	// ChangedByMigration replaces ChangedApply for a machine that the release migrates.
 	ChangedByMigration = "make the migrated events replay to the migrated state; see savepoint.Migration"
 	// ChangedByLoss replaces ChangedApply if the release drops stored fields or reads a newer version.

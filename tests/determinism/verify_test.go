@@ -93,6 +93,7 @@ func TestVerify_ComparesPhases(t *testing.T) {
 	k.Phase = func(l *ledger.State) string { return fmt.Sprint("phase ", l.Sum%2) }
 	where := dbtest.Somewhere(t)
 	dbtest.Use(t, where, k, func(s *savepoint.Store[ledger.State]) {
+		dbtest.OverBudget(s.DB(), k.Name)
 		ledger.Write(t, s, "a", 1, 4)
 		_, err := s.Append(t.Context(), "a", ledger.Multiplied{N: 3})
 		require.NoError(t, err)
@@ -116,6 +117,7 @@ func TestVerify_ComparesPhases(t *testing.T) {
 func TestVerify_NothingComparedIsNotOK(t *testing.T) {
 	k, where := ledger.Kind(-1), dbtest.Somewhere(t)
 	dbtest.Use(t, where, k, func(s *savepoint.Store[ledger.State]) {
+		dbtest.OverBudget(s.DB(), k.Name)
 		ledger.Write(t, s, "a", 1, 5)
 		dbtest.Use(t, where, k, func(s *savepoint.Store[ledger.State]) { // as if the first process had been killed
 			v, err := s.Verify(t.Context(), "a")
@@ -126,7 +128,7 @@ func TestVerify_NothingComparedIsNotOK(t *testing.T) {
 			assert.Contains(t, v.String(), "verify again")
 		})
 	})
-	k.Version = savepoint.V(1, 1, 0)
+	k.Version, k.Migrations = savepoint.V(2, 0, 0), dbtest.UnchangedUpTo(2)
 	dbtest.Use(t, where, k, func(s *savepoint.Store[ledger.State]) { // the previous version's digests have a different form
 		v, err := s.Verify(t.Context(), "a")
 		require.NoError(t, err)
@@ -175,6 +177,7 @@ func TestVerify_LiveStateDoesNotProveItself(t *testing.T) {
 			defer func() { _ = db.Close() }() // as if it had been killed: it stores nothing until the next release is done
 			s, err := savepoint.Register(db, k)
 			require.NoError(t, err)
+			dbtest.OverBudget(s.DB(), k.Name)
 			for range 40 {
 				_, err := s.Append(t.Context(), "a", ledger.Multiplied{N: 3})
 				require.NoError(t, err)
@@ -184,6 +187,7 @@ func TestVerify_LiveStateDoesNotProveItself(t *testing.T) {
 			require.True(t, v.OK(), "what this process wrote itself is compared: %s", v)
 			ledger.Factor.Store(2)
 			dbtest.UseWith(t, where, savepoint.Options{Cache: savepoint.CacheOptions{Machines: 1}}, k, func(s *savepoint.Store[ledger.State]) {
+				dbtest.OverBudget(s.DB(), k.Name)
 				c.use(s)
 				v, err := s.Verify(t.Context(), "a")
 				require.NoError(t, err)
@@ -216,6 +220,7 @@ func TestVerify_MachinesThatLeftTheMemory(t *testing.T) {
 				require.NoError(t, err)
 				s, err := savepoint.Register(db, k)
 				require.NoError(t, err)
+				dbtest.OverBudget(s.DB(), k.Name)
 				for range 100 {
 					id := fmt.Sprint("m", r.IntN(6))
 					_, err := s.Append(t.Context(), id, ledger.Multiplied{N: 3})
@@ -264,6 +269,7 @@ func TestVerify_DigestsOfExpiredMachines(t *testing.T) {
 		require.NoError(t, err)
 		s, err := savepoint.Register(db, k)
 		require.NoError(t, err)
+		dbtest.OverBudget(s.DB(), k.Name)
 		for i := range 100 {
 			ledger.Write(t, s, fmt.Sprint(i), 1, 1+i%7)
 		}

@@ -9,6 +9,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 )
 
 // This file tests the history of games that two releases have played by different rules.
@@ -178,4 +179,16 @@ func TestPrevious_ReusedIDAfterAChangedRule(t *testing.T) {
 	old := served(t, path, potKind(sp.Hybrid))
 	must(old.Append(ctx, "g", bet{N: 1}))
 	assert.NoError(t, old.DB().Rehearse(ctx))
+}
+
+func TestPrevious_UntouchedGameAfterAKill(t *testing.T) {
+	ctx, path := t.Context(), shortPath(t)
+	old := served(t, path, potKind(sp.Hybrid))
+	must(old.Append(ctx, "g", bet{N: 5}))
+	must(old.Append(ctx, "g", bet{N: 5}))
+	path = dbfile.Copied(t, path)
+	games := served(t, path, doubling(sp.Hybrid))
+	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	require.NoError(t, games.DB().Close())
+	assert.Equal(t, 10, must(served(t, path, potKind(sp.Hybrid)).Load(ctx, "g")).Value.Chips)
 }

@@ -2,6 +2,7 @@ package maintain
 
 import (
 	"log/slog"
+	"strings"
 	"sync"
 
 	"github.com/liap-tui/savepoint/internal/run/logonce"
@@ -46,6 +47,7 @@ func (f *Findings) Verified(rep *report.Verify) {
 // Diverged records that a machine's replay differs from what is stored. Each machine is logged
 // once.
 func (f *Findings) Diverged(kind, id string, d report.Divergence) {
+	id = strings.Clone(id)
 	first := f.logged.First(record.MachineKey(kind, id))
 	f.count(func(s *report.VerifyStats) {
 		if first {
@@ -54,10 +56,13 @@ func (f *Findings) Diverged(kind, id string, d report.Divergence) {
 		s.Kind, s.ID, s.Seq = kind, id, d.Seq
 	})
 	if first {
-		f.log.Error("a replay of a machine differs from what is stored: an Apply or Phase was changed, or is not deterministic; see Store.Verify",
+		f.log.Error("a replay of a machine differs from what is stored: an Apply or Phase was changed, is not deterministic, or depends on the processor; see Store.Verify",
 			"kind", kind, "id", id, "record", d.Seq, "difference", d.What)
 	}
 }
+
+// Unchecked records a replay of a machine's latest state that had no digest to compare with.
+func (f *Findings) Unchecked() { f.count(func(s *report.VerifyStats) { s.Unchecked++ }) }
 
 // Corrupt records that a machine cannot be replayed because its stored data is corrupt.
 func (f *Findings) Corrupt(kind, id string, err error) {

@@ -99,6 +99,7 @@ var storedStrings = map[string]string{
 	"NoteFinished":     "finished/",
 	"NotePlay":         "play/",
 	"NoteProgress":     "progress/",
+	"NoteProcessors":   "processors",
 	"NoteReleases":     "releases/",
 	"NoteVersion":      "version/",
 	"NoteExpiry":       "expiry/",

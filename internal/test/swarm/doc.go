@@ -50,7 +50,8 @@
 // The library treats large states, kinds and files differently from small ones. The feature
 // "streak" makes many moves on a large state (large.go), and "manygames" and "largefile" lower the
 // thresholds for kinds and files. The feature "thresholds" lowers a random half of those that are
-// declared with package threshold (thresholds.go). Declare every new threshold that way.
+// declared with package threshold (thresholds.go). Declare every new threshold that way. With
+// "overbudget", ordinary writes store no digest, as on a busy server. No load may raise an alarm.
 //
 // # Careless applications
 //

@@ -42,6 +42,7 @@ var features = []feature{
 	{"mirrors", 30, nil, anywhere},
 	{"manygames", 50, nil, anywhere},
 	{"largefile", 40, nil, fileOnly},
+	{"overbudget", 50, nil, anywhere},
 	{"thresholds", 60, nil, anywhere},
 
 	// Strategies. A run has one kind for each that is on.
@@ -112,6 +113,7 @@ var features = []feature{
 
 	// Restarts and deployments.
 	{"reopen", 70, nil, anywhere},
+	{"processor", 30, []string{"reopen"}, anywhere},
 	{"rename", 30, []string{"reopen"}, anywhere},
 	{"restrategy", 35, []string{"reopen"}, anywhere},
 	{"migrate", 50, nil, anywhere},

@@ -23,6 +23,7 @@ const (
 	warnRolledBack = "backup contains newer records"  // after a restore
 	warnArchived   = "an actor was redacted, but"     // in a game with archived records
 	warnCanceled   = "which cancels its rollback"     // after a kill
+	warnProcessor  = "architecture has changed"       // with the feature "processor"
 
 	warnIgnored = "has no effect with this engine" // options are drawn regardless of the engine
 	warnShared  = "with Options.Shared, "
@@ -60,6 +61,9 @@ func (w *world) options(warnings ...string) *sp.Options {
 	warnings = append(warnings, warnSameDisk, warnSlowWalk, warnIgnored, warnShared)
 	if w.on("misdeclared") {
 		warnings = append(warnings, warnNotNormalized)
+	}
+	if w.on("processor") {
+		warnings = append(warnings, warnProcessor)
 	}
 	if w.on("careless") {
 		warnings = append(warnings, warnSharing)
@@ -132,6 +136,9 @@ func (w *world) connect(ctx context.Context, path string, o *sp.Options) {
 		s, err := w.register(k)
 		w.must("Register", err)
 		w.stores = append(w.stores, s)
+		if w.on("overbudget") {
+			bridge.Of(w.db).SpendDigestBudget(w.kindName(k))
+		}
 	}
 }
 
@@ -243,6 +250,10 @@ func (w *world) maybeCheckAll() {
 
 // opReopen restarts the application, possibly with a different configuration.
 func (w *world) opReopen(n name) {
+	if w.on("processor") {
+		w.must("claim another architecture", bridge.Of(w.db).Engine().SetNote(ctx, "processors", []byte(`[{"arch":"other"}]`)))
+		w.use("processor")
+	}
 	w.close()
 	if w.sometimes("rename", 2) && w.Naming != importedName {
 		w.Naming = (w.Naming + 1) % importedName

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -108,3 +109,6 @@ func Revert[S any](t *testing.T, s *savepoint.Store[S], id string, points ...sav
 	})
 	return err
 }
+
+// OverBudget makes the ordinary writes of a kind store no digest of the state, as on a busy server.
+func OverBudget(db *savepoint.DB, kind string) { bridge.Of(db).SpendDigestBudget(kind) }

@@ -1,0 +1,88 @@
+package savepoint
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// This file compares replays with the digests of the states that the players saw.
+
+// A sumMatch is the result of comparing a state with a stored digest.
+type sumMatch uint8
+
+const (
+	sumUnknown sumMatch = iota // they cannot be compared
+	sumEqual
+	sumDiffers
+)
+
+// matchSum compares st, a *State[S], with a digest that the given version has stored. If the state's
+// type has changed since, it compares the fields that the digest covers.
+func (k *kind) matchSum(st any, version uint64, stored record.StateSum) sumMatch {
+	other := k.fields.OtherState(stored.Shape, k.shape)
+	if stored == (record.StateSum{}) || k.upcasts(version) || other == nil && stored.Shape != k.shape {
+		return sumUnknown
+	}
+	enc := encodeOrNil(k, st)
+	own, err := sumState(k, enc)
+	if err != nil {
+		return sumUnknown
+	} else if own.Sum == stored.Sum {
+		return sumEqual
+	}
+	if other != nil {
+		now := kindnote.ShapeOf(k.state)
+		narrowsTo := func(shape string, want uint64) bool {
+			b, _ := codec.NarrowTypes(enc, now, shape) // ContentSum then fails too.
+			sum, err := codec.ContentSum(b)
+			return err == nil && sum == want
+		}
+		if narrowsTo(other.Text, stored.Sum) {
+			return sumEqual
+		}
+		// An encoding method may write values that the conversion does not preserve.
+		if !codec.Extends(now, other.Text) || !narrowsTo(now, own.Sum) {
+			return sumUnknown
+		}
+	}
+	if k.sumVaries(st, own) {
+		return sumUnknown
+	}
+	return sumDiffers
+}
+
+// checkLatest calls checkReplay if r is the machine's latest state, and Apply has computed it.
+func (db *DB) checkLatest(ctx context.Context, k *kind, id string, r *rebuiltState) {
+	if r.applied == 0 || r.seq != r.stored.Seq {
+		return
+	}
+	h := r.latest
+	if h.StateSeq != r.seq {
+		db.late.addTo(&h, k.keyOf(id), r.seq)
+	}
+	db.checkReplay(ctx, k.at(id), r.st, &h, r.applied-1, r.seq)
+}
+
+// checkReplay compares st, the result of replaying the records in (after, seq], with the digest in
+// h, the machine's head at seq. It reports a difference, and counts a replay that it cannot check.
+func (db *DB) checkReplay(ctx context.Context, at address, st any, h *record.Head, after, seq uint64) {
+	k, match := at.kind, sumUnknown
+	if h.Deleted {
+		return
+	}
+	if h.StateSeq == seq {
+		match = k.matchSum(st, h.Version, h.State)
+	}
+	switch {
+	case match == sumDiffers:
+		db.maintainer.Diverged(k.name, at.id, report.Divergence{Seq: seq, At: seq,
+			What: fmt.Sprintf("the replay from record %d differs from the last stored state%s%s", after, k.encodingCaveat(), db.otherProcessor(ctx, k, at.id, after, seq))})
+	case match == sumUnknown && k.patched == nil:
+		db.maintainer.Unchecked()
+	}
+}

@@ -1,0 +1,278 @@
+package determinism_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/report"
+	"github.com/liap-tui/savepoint/tests/internal/dbfile"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+)
+
+// This file tests that a game loads as its players saw it, or is named.
+
+// A rally is the first release of a game. The next one renames and widens Points, and adds Last.
+type (
+	rally struct {
+		Points int32
+		Spin   float64
+		Name   string
+	}
+	nextRally struct {
+		Score int64 `msgpack:"Score,alias:Points"`
+		Spin  float64
+		Name  string
+		Last  time.Time
+	}
+	stroke         struct{ Name string }
+	harderStroke   stroke // changes the rule
+	nextStroke     stroke
+	nextHardStroke stroke
+	guardedStroke  stroke // sets the new field as the rehearsal advises
+)
+
+func (e stroke) Apply(r *rally, _ savepoint.Meta) error {
+	switch r.Points, r.Name = r.Points+10, e.Name; e.Name {
+	case "fault":
+		return errors.New("fault")
+	case "lucky":
+		r.Spin = rand.Float64()
+	}
+	return nil
+}
+
+func (e harderStroke) Apply(r *rally, _ savepoint.Meta) error {
+	r.Points, r.Name = r.Points+1, e.Name
+	return nil
+}
+
+func (e nextStroke) Apply(r *nextRally, m savepoint.Meta) error {
+	r.Score, r.Name, r.Last = r.Score+10, e.Name, m.Time
+	return nil
+}
+
+func (e nextHardStroke) Apply(r *nextRally, m savepoint.Meta) error {
+	r.Score, r.Name, r.Last = r.Score+1, e.Name, m.Time
+	return nil
+}
+
+func (e guardedStroke) Apply(r *nextRally, m savepoint.Meta) error {
+	if r.Score, r.Name = r.Score+10, e.Name; m.Version.Compare(savepoint.V(1, 1, 0)) >= 0 {
+		r.Last = m.Time
+	}
+	return nil
+}
+
+func rallies(e savepoint.Event[rally]) savepoint.Kind[rally] {
+	return savepoint.Kind[rally]{Name: "rally", Events: savepoint.Events[rally]{"stroke": e}, Final: []string{"true"},
+		Phase: func(r *rally) string { return fmt.Sprint(r.Points >= 100) }}
+}
+
+func nextRallies(e savepoint.Event[nextRally]) savepoint.Kind[nextRally] {
+	return savepoint.Kind[nextRally]{Name: "rally", Version: savepoint.V(1, 1, 0), Events: savepoint.Events[nextRally]{"stroke": e},
+		Final: []string{"true"}, Phase: func(r *nextRally) string { return fmt.Sprint(r.Score >= 100) }}
+}
+
+// killedAfter returns the file that a crash leaves after some strokes in game "g". Ten finish it.
+func killedAfter(t *testing.T, k savepoint.Kind[rally], strokes int, then ...func(*savepoint.Store[rally])) string {
+	s := dbtest.OpenKind(t, dbtest.NewPath(t), savepoint.Options{}, k)
+	for range strokes {
+		dbtest.AppendAll[rally](t, s, "g", stroke{"ann"})
+	}
+	for _, fn := range then {
+		fn(s)
+	}
+	return dbfile.Copied(t, s.DB().Path())
+}
+
+// restarted opens a file without the check after a crash, which would replay the games too.
+func restarted[S any](t *testing.T, path string, k savepoint.Kind[S]) *savepoint.Store[S] {
+	return dbtest.OpenKind(t, path, savepoint.Options{NoRecoverAll: true, NoVerify: true}, k)
+}
+
+func assertReplays(t *testing.T, db *savepoint.DB, diverged, unchecked int64) {
+	t.Helper()
+	got := db.Stats().Verification
+	assert.Equal(t, [2]int64{diverged, unchecked}, [2]int64{got.Diverged, got.Unchecked}, "diverged and unchecked")
+	assert.Equal(t, diverged > 0, strings.Contains(db.Health().String(), `most recently rally "g"`))
+}
+
+func TestFinished_KeepsItsResultUntilRebuild(t *testing.T) {
+	for name, then := range map[string]func(*savepoint.Store[rally]){
+		"as played": func(*savepoint.Store[rally]) {},
+		"redacted": func(s *savepoint.Store[rally]) {
+			require.NoError(t, s.Redact(t.Context(), "g", []uint64{10}, func(r *savepoint.Record[rally]) error {
+				r.Event = stroke{"nobody"}
+				return nil
+			}))
+		},
+	} {
+		s := restarted(t, killedAfter(t, rallies(stroke{}), 10, then), rallies(harderStroke{}))
+		got := dbtest.Load(t, s, "g").Value
+		assert.EqualValues(t, 100, got.Points, name)
+		assert.Equal(t, name == "redacted", got.Name == "nobody")
+		assertReplays(t, s.DB(), 0, 0)
+		dbtest.Rebuild(t, s, "g")
+		assert.EqualValues(t, 10, dbtest.Load(t, s, "g").Value.Points, name)
+	}
+}
+
+func TestFinished_WithoutSnapshotsIsNamed(t *testing.T) {
+	sourced, off := rallies(stroke{}), rallies(stroke{})
+	sourced.Strategy, off.Snapshot = savepoint.EventSourced, savepoint.SnapshotPolicy{Events: -1, Every: -1, OnClose: savepoint.Off}
+	for _, k := range []savepoint.Kind[rally]{sourced, off} {
+		s := restarted(t, killedAfter(t, k, 10), rallies(harderStroke{}))
+		assert.EqualValues(t, 10, dbtest.Load(t, s, "g").Value.Points)
+		assertReplays(t, s.DB(), 1, 0)
+	}
+}
+
+func TestFinished_VerifyIgnoresNewFields(t *testing.T) {
+	path := killedAfter(t, rallies(stroke{}), 10)
+	changed := restarted(t, dbfile.Copied(t, path), nextRallies(nextHardStroke{}))
+	rep := dbtest.Succeeds[*report.Verify](t)(changed.Verify(t.Context(), "g"))
+	assert.NotEmpty(t, rep.Divergences)
+
+	s := restarted(t, path, nextRallies(nextStroke{}))
+	dbtest.Verified(t, s, "g")
+	dbtest.Must(t)(s.Compact(t.Context(), "g", savepoint.Latest()))
+	assert.Equal(t, nextRally{Score: 100, Name: "ann"}, dbtest.Load(t, s, "g").Value)
+}
+
+func TestCheckedLoad_EveryReplayOfTheLatestState(t *testing.T) {
+	ctx, path := t.Context(), killedAfter(t, rallies(stroke{}), 3)
+	for name, read := range map[string]func(*savepoint.Store[rally]) (any, error){
+		"Load":   func(s *savepoint.Store[rally]) (any, error) { return s.Load(ctx, "g") },
+		"At":     func(s *savepoint.Store[rally]) (any, error) { return s.At(ctx, "g", savepoint.AtSeq(3)) },
+		"Fork":   func(s *savepoint.Store[rally]) (any, error) { return s.Fork(ctx, "g", savepoint.Latest(), "h") },
+		"Append": func(s *savepoint.Store[rally]) (any, error) { return s.Append(ctx, "g", harderStroke{}) },
+		"RecoverAll": func(s *savepoint.Store[rally]) (any, error) {
+			return s.DB().RecoverAll(ctx, savepoint.RecoverAllOptions{DryRun: true})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := restarted(t, dbfile.Copied(t, path), rallies(harderStroke{}))
+			dbtest.Must(t)(read(s))
+			assertReplays(t, s.DB(), 1, 0)
+		})
+	}
+}
+
+func TestCheckedLoad_RebuildRaisesNoAlarm(t *testing.T) {
+	s := restarted(t, killedAfter(t, rallies(stroke{}), 3), rallies(harderStroke{}))
+	require.Error(t, s.DB().Rehearse(t.Context()))
+	dbtest.Rebuild(t, s, "g")
+	dbtest.Must(t)(s.Compact(t.Context(), "g", savepoint.Latest()))
+	dbtest.Verified(t, s, "g")
+	assertReplays(t, s.DB(), 0, 0)
+}
+
+// A move that Apply refuses makes the next call replay the cached records.
+func TestCheckedLoad_FromTheCache(t *testing.T) {
+	for name, diverged := range map[string]int64{"ann": 0, "lucky": 1} {
+		s := restarted(t, savepoint.Memory, rallies(stroke{}))
+		dbtest.AppendAll[rally](t, s, "g", stroke{}, stroke{}, stroke{}, stroke{}, stroke{name})
+		_, err := s.Append(t.Context(), "g", stroke{"fault"})
+		require.Error(t, err)
+		dbtest.Load(t, s, "g")
+		assertReplays(t, s.DB(), diverged, 0)
+	}
+}
+
+func TestCheckedLoad_AcrossReleases(t *testing.T) {
+	path, migrated := killedAfter(t, rallies(stroke{}), 3), nextRallies(nextHardStroke{})
+	migrated.Version, migrated.Migrations = savepoint.V(2, 0, 0), dbtest.UnchangedUpTo(2)
+	for name, c := range map[string]struct {
+		kind                savepoint.Kind[nextRally]
+		diverged, unchecked int64
+	}{
+		"other fields":          {nextRallies(nextStroke{}), 0, 0},
+		"other fields and rule": {nextRallies(nextHardStroke{}), 1, 0},
+		"a migration":           {migrated, 0, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := restarted(t, dbfile.Copied(t, path), c.kind)
+			dbtest.Load(t, s, "g")
+			got := s.DB().Stats().Verification // A migration also replays the games for the lists.
+			assert.Equal(t, [2]int64{c.diverged, c.unchecked}, [2]int64{got.Diverged, min(1, got.Unchecked)})
+		})
+	}
+}
+
+func TestCheckedLoad_Budget(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		k := rallies(stroke{})
+		k.Strategy, k.Final = savepoint.EventSourced, nil
+		s := restarted(t, savepoint.Memory, k)
+		unchecked := func(id string, size int) bool {
+			dbtest.AppendAll[rally](t, s, id, stroke{strings.Repeat("x", size)})
+			before := s.DB().Stats().Verification.Unchecked
+			dbtest.Must(t)(s.At(ctx, id, savepoint.Latest()))
+			return s.DB().Stats().Verification.Unchecked > before
+		}
+		for i := range 110 {
+			if got := unchecked(fmt.Sprint(i), 10_000); i < 95 || i > 105 {
+				require.Equal(t, i > 100, got, "game %d", i)
+			}
+		}
+		time.Sleep(time.Second)
+		assert.False(t, unchecked("small", 10_000))
+		unchecked("large", 20_000)
+		assert.True(t, unchecked("large", 20_000))
+	})
+}
+
+func TestRehearse_NamesANewFieldAndItsRemedy(t *testing.T) {
+	path := killedAfter(t, rallies(stroke{}), 3, func(s *savepoint.Store[rally]) { dbtest.Must(t)(s.Snapshot(t.Context(), "g")) })
+	rehearse := func(e savepoint.Event[nextRally]) error {
+		return restarted(t, dbfile.Copied(t, path), nextRallies(e)).DB().Rehearse(t.Context())
+	}
+	dbtest.AssertError(t, rehearse(nextStroke{}), savepoint.ErrProgram, "Apply sets Last,", "Meta.Version")
+	dbtest.AssertError(t, rehearse(nextHardStroke{}), savepoint.ErrProgram, "Score", "give their old results")
+	assert.NoError(t, rehearse(guardedStroke{}))
+}
+
+// A changed rule stands for the other arithmetic.
+func TestProcessor_ExplainsOnlyEarlierRecords(t *testing.T) {
+	ctx := t.Context()
+	path := killedAfter(t, rallies(stroke{}), 3, func(s *savepoint.Store[rally]) {
+		eng := bridge.Of(s.DB()).Engine()
+		note := string(dbtest.Succeeds[[]byte](t)(eng.Note(ctx, "processors")))
+		require.NoError(t, eng.SetNote(ctx, "processors", []byte(strings.Replace(note, runtime.GOARCH, "vax", 1))))
+	})
+	both := "written on vax, and floating-point results can differ on " + runtime.GOARCH
+	rehearse := func(path string) (err error) {
+		dbtest.WithKind(t, path, savepoint.Options{ReadOnly: true}, rallies(harderStroke{}), func(s *savepoint.Store[rally]) { err = s.DB().Rehearse(ctx) })
+		dbtest.AssertError(t, err, savepoint.ErrProgram, both, "Options.Accept")
+		assert.Equal(t, 1, strings.Count(err.Error(), both))
+		return err
+	}
+	assert.NotRegexp(t, "Rebuild|games are wrong", rehearse(path).Error())
+
+	var killed string
+	extract := dbtest.NewPath(t)
+	log := warningsOf(t, path, rallies(stroke{}), func(s *savepoint.Store[rally]) {
+		dbtest.AppendAll[rally](t, s, "a", stroke{}) // The extract gives it the first position.
+		killed = dbfile.Copied(t, path)
+		require.NoError(t, bridge.Of(s.DB()).Extract(ctx, extract))
+	})
+	assert.Equal(t, 1, strings.Count(log, "architecture has changed"), log)
+	assert.ErrorContains(t, rehearse(extract), "games are wrong", "for the later game")
+
+	log = warningsOf(t, killed, rallies(harderStroke{}), func(s *savepoint.Store[rally]) { require.NoError(t, s.Warm(ctx, "a", "g")) })
+	assert.NotContains(t, log, "architecture has changed")
+	assert.Regexp(t, "id=g .*"+both, log)
+	assert.Contains(t, log, "id=a ")
+	assert.Equal(t, 1, strings.Count(log, both), log)
+}
