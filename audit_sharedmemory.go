@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // After `g.Stock = startingStock`, a state shares memory with every other state to which that Apply
@@ -23,14 +24,18 @@ import (
 //
 // A probe replaces the memory that Apply has added to the state by a copy, and keeps the original.
 // No state refers to the original any longer, so if a later probe meets it again, it has come from
-// outside. From then on that field is copied whenever an event of the type replaces it. A probe does
-// not run Apply again, and does not change the value of the state.
+// outside. From then on that field is copied whenever an event of the type replaces it, and so are
+// the other fields as long as that is cheap. A probe does not run Apply again, and does not change
+// the value of the state.
 //
 // The results of New, Save, Merge and migrations need no probe, because they are encoded.
 const (
 	probes       = 16       // for each event type, and for each sort of replacement
 	maxOriginals = 64 << 10 // bytes that an event type keeps, in addition to its latest probe's
 )
+
+// cheapCopy is the number of references up to which a copy is made without evidence against a field.
+var cheapCopy = threshold.New("savepoint.cheapCopy", 512, 1)
 
 // kindSharing holds what the probes of a kind have in common.
 type kindSharing struct {
@@ -48,6 +53,8 @@ type eventSharing struct {
 
 	// These are the codec.MarkSets of the fields that have shared memory.
 	sharedOuter, sharedNested atomic.Uint32
+	// suspect is set if there is such a field, and copying the others has been cheap so far.
+	suspect atomic.Bool
 
 	mu        sync.Mutex
 	warned    bool
@@ -176,7 +183,11 @@ func (p *probe) end(k *kind, id string, t *eventType, value any, last *walkMarks
 	if due && (!unwalked || k.isNormalized(value)) {
 		p.detach(k, id, t, value)
 	}
-	if (due || shared != 0) && last != nil {
+	others := !unwalked && replaced&^shared|p.nestedReplaced != 0 && s.suspect.Load()
+	if others && len(codec.Detach(value, nil, nil).Originals) > cheapCopy {
+		s.suspect.Store(false)
+	}
+	if (due || others || shared != 0) && last != nil {
 		last.state = 0
 	}
 	return elements
@@ -244,11 +255,15 @@ func (s *eventSharing) keep(d codec.Detached) {
 
 // warn logs the first field in which the event type has shared memory. The caller holds s.mu.
 func (s *eventSharing) warn(k *kind, t *eventType, id, path string) {
-	if log := k.normal.shared.log; log != nil && !s.warned {
+	if s.warned {
+		return
+	}
+	s.warned = true
+	s.suspect.Store(true)
+	if log := k.normal.shared.log; log != nil {
 		log.Warn(fmt.Sprintf("Apply of %s/%s sets %s to %s, so from now on that memory is copied after each such event: %s",
 			k.name, t.name, pathIn(k.state, path), sharedCause, sharedRemedy), "kind", k.name, "id", id)
 	}
-	s.warned = true
 }
 
 const (

@@ -149,7 +149,7 @@ func ExampleDB_Buckets() {
 	// Output:
 	// events: 10 entries
 	// machines: 10 entries
-	// notes: 2 entries
+	// notes: 3 entries
 	// snapshots: 10 entries
 	// 0 pages, 0 of them free
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -37,20 +38,43 @@ func (k *kind) matchSum(st any, version uint64, stored record.StateSum) sumMatch
 	}
 	if other != nil {
 		now := kindnote.ShapeOf(k.state)
-		narrowsTo := func(shape string, want uint64) bool {
-			b, _ := codec.NarrowTypes(enc, now, shape) // ContentSum then fails too.
+		narrowsTo := func(narrow func([]byte, string, string) ([]byte, error), shape string, want uint64) bool {
+			b, _ := narrow(enc, now, shape) // ContentSum then fails too.
 			sum, err := codec.ContentSum(b)
 			return err == nil && sum == want
 		}
-		if narrowsTo(other.Text, stored.Sum) {
+		if narrowsTo(codec.NarrowTypes, other.Text, stored.Sum) || narrowsTo(codec.NarrowOmitting, other.Text, stored.Sum) {
 			return sumEqual
 		}
 		// An encoding method may write values that the conversion does not preserve.
-		if !codec.Extends(now, other.Text) || !narrowsTo(now, own.Sum) {
+		if !codec.Extends(now, other.Text) || !narrowsTo(codec.NarrowTypes, now, own.Sum) {
 			return sumUnknown
 		}
 	}
 	if k.sumVaries(st, own) {
+		return sumUnknown
+	}
+	return sumDiffers
+}
+
+// matchSum is like kind.matchSum, for the state after record seq. A mismatch proves nothing if the
+// same values are now encoded differently, as after a new tag or with the type IDs of encoding/gob.
+// The snapshot before seq shows that without a replay.
+func (l storedLog) matchSum(ctx context.Context, seq uint64, st any, version uint64, stored record.StateSum) sumMatch {
+	k := l.kind
+	if match := k.matchSum(st, version, stored); match != sumDiffers {
+		return match
+	}
+	s := new(record.Snapshot) // If none can be read, the mismatch stands.
+	_, _ = l.Walk(ctx, machinelog.NewestSnapshot(seq), func(e *machinelog.Entry) error {
+		if e.Err == nil {
+			s = e.KeepSnapshot()
+		}
+		return nil
+	})
+	sum, err1 := codec.ContentSum(s.State)
+	decoded, err2 := k.decode(s.State)
+	if err1 == nil && err2 == nil && k.matchSum(decoded, s.Version, record.StateSum{Shape: s.Shape, Sum: sum}) == sumDiffers {
 		return sumUnknown
 	}
 	return sumDiffers
@@ -76,7 +100,7 @@ func (db *DB) checkReplay(ctx context.Context, at address, st any, h *record.Hea
 		return
 	}
 	if h.StateSeq == seq {
-		match = k.matchSum(st, h.Version, h.State)
+		match = db.logOf(k, at.id).matchSum(ctx, seq, st, h.Version, h.State)
 	}
 	switch {
 	case match == sumDiffers:

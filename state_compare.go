@@ -98,6 +98,13 @@ func (k *kind) addedSince(shape uint32, st any) []string {
 	return fields
 }
 
+// widensFloats reports whether the state has fewer fields of type float32 than a stored shape. The
+// same rules then give other results.
+func (k *kind) widensFloats(shape uint32) bool {
+	other := k.fields.OtherState(shape, k.shape)
+	return other != nil && strings.Count(other.Text, "float32") > strings.Count(kindnote.ShapeOf(k.state), "float32")
+}
+
 // readsShape reports whether a number stands for another shape of the state that the kind reads
 // without a migration.
 func (k *kind) readsShape(shape uint32) bool {

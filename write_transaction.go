@@ -230,8 +230,10 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	var drafts []*draft // those that take part in the step
 	var absent []engine.Write
 	var size int64
+	load := loadOf(tx.drafts...)
 	for _, d := range tx.drafts {
 		d.reclaimFromCallback()
+		d.snaps.step = load
 		if d.empty() && (d.seq == 0 || d.m.idle() && (!tx.db.opt.Shared || len(tx.drafts) == 1)) { // fn only read the machine, and what it read is durable.
 			if d.seq == 0 && tx.db.sharesEngine() {
 				absent = append(absent, absence(d.m.key))

@@ -99,7 +99,9 @@ func TestRehearse_Sources(t *testing.T) {
 
 func TestRehearse_OlderServer(t *testing.T) {
 	long.SkipOnWindows(t, "the admin socket")
-	_, db, _ := live(t, savepoint.Options{})
+	_, db, s := live(t, savepoint.Options{})
+	bridge.Of(db).SpendDigestBudget(scores.Name) // An older server stores no digest with a move.
+	require.NoError(t, s.Go(t.Context(), "ann", won{2}).Err())
 	path := filepath.Join(t.TempDir(), "old.db")
 	server, err := admin.Serve(path, admin.Database{
 		Engine:  bridge.Of(db).Engine(),

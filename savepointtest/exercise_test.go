@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/savepointtest"
 	"github.com/liap-tui/savepoint/view"
 )
@@ -197,6 +198,7 @@ func TestReplay_ComparesNothing(t *testing.T) {
 	require.NoError(t, acts("seats", "", "")(t.Context(), s, "closed"))
 	require.NoError(t, db.Close())
 	db, s = open(path + ".open")
+	bridge.Of(db).SpendDigestBudget(k.Name)
 	for _, id := range []string{"a", "b"} {
 		require.NoError(t, acts("seats", "", "")(t.Context(), s, id))
 	}

@@ -32,6 +32,13 @@ func NarrowTypes(b []byte, now, old string) ([]byte, error) {
 	return b, err
 }
 
+// NarrowOmitting is like NarrowTypes, but omits a struct that has lost all of its fields. The option
+// omitempty has that effect, and shapes do not record it.
+func NarrowOmitting(b []byte, now, old string) ([]byte, error) {
+	b, _, err := narrowing{types: true, omits: true}.convert(b, []string{now}, []string{old})
+	return b, err
+}
+
 func (n narrowing) convert(b []byte, now, old []string) (_ []byte, lost []string, err error) {
 	from, err := parseUnion(now)
 	if err != nil {
@@ -137,6 +144,7 @@ type narrowing struct {
 	lost map[string]bool // the paths of the omitted values, in the entire document
 
 	types bool // see NarrowTypes
+	omits bool // see NarrowOmitting
 }
 
 // in returns the place of a field. It is valid until the next call.
@@ -234,6 +242,9 @@ func (n narrowing) narrowStruct(fields map[string]any, now, old *shape) map[stri
 		for _, key := range []string{was.name, name, cmp.Or(was.alias, name)} {
 			if v, ok := fields[key]; ok {
 				kept[was.name] = n.in(key).narrow(v, from, was.shape)
+				if n.omits && was.shape.kind == '{' && fieldCount(kept[was.name]) == 0 && fieldCount(v) > 0 {
+					delete(kept, was.name)
+				}
 				delete(omitted, key)
 				break
 			}
@@ -243,6 +254,11 @@ func (n narrowing) narrowStruct(fields map[string]any, now, old *shape) map[stri
 		n.in(name).omit(v, now.field(name))
 	}
 	return kept
+}
+
+func fieldCount(doc any) int {
+	fields, _ := doc.(map[string]any)
+	return len(fields)
 }
 
 func narrowMap[K comparable](n narrowing, m map[K]any, now, old *shape) {

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
@@ -28,12 +32,25 @@ type (
 		Points int32
 		Spin   float64
 		Name   string
+		Sets   []struct {
+			Rules struct {
+				Length int `msgpack:",omitempty"`
+			} `msgpack:",omitempty"`
+		}
+		Ball ball
 	}
 	nextRally struct {
 		Score int64 `msgpack:"Score,alias:Points"`
 		Spin  float64
 		Name  string
-		Last  time.Time
+		Sets  []struct {
+			Rules struct {
+				Length   int  `msgpack:",omitempty"`
+				Tiebreak bool // It keeps Rules from being omitted.
+			} `msgpack:",omitempty"`
+		}
+		Ball ball
+		Last time.Time
 	}
 	stroke         struct{ Name string }
 	harderStroke   stroke // changes the rule
@@ -41,6 +58,27 @@ type (
 	nextHardStroke stroke
 	guardedStroke  stroke // sets the new field as the rehearsal advises
 )
+
+// A ball is encoded as ballFormat, which stands for the type IDs of encoding/gob.
+type ball struct{}
+
+var ballFormat atomic.Int32
+
+func (ball) MarshalText() ([]byte, error) { return fmt.Append(nil, ballFormat.Load()), nil }
+func (*ball) UnmarshalText([]byte) error  { return nil }
+
+// A drift has a float that a release widens.
+type (
+	drift[F float32 | float64]   struct{ X F }
+	drifted[F float32 | float64] struct{}
+)
+
+func (drifted[F]) Apply(d *drift[F], _ savepoint.Meta) error { d.X += 0.1; return nil }
+
+func drifts[F float32 | float64]() savepoint.Kind[drift[F]] {
+	return savepoint.Kind[drift[F]]{Name: "drift", Events: savepoint.Events[drift[F]]{"drifted": drifted[F]{}}, Final: []string{"true"},
+		Phase: func(d *drift[F]) string { return fmt.Sprint(d.X > 0.15) }}
+}
 
 func (e stroke) Apply(r *rally, _ savepoint.Meta) error {
 	switch r.Points, r.Name = r.Points+10, e.Name; e.Name {
@@ -185,6 +223,7 @@ func TestCheckedLoad_FromTheCache(t *testing.T) {
 		dbtest.AppendAll[rally](t, s, "g", stroke{}, stroke{}, stroke{}, stroke{}, stroke{name})
 		_, err := s.Append(t.Context(), "g", stroke{"fault"})
 		require.Error(t, err)
+		dbtest.Must(t)(s.Rebuild(t.Context(), "g", savepoint.RebuildOptions{DryRun: true}))
 		dbtest.Load(t, s, "g")
 		assertReplays(t, s.DB(), diverged, 0)
 	}
@@ -208,6 +247,64 @@ func TestCheckedLoad_AcrossReleases(t *testing.T) {
 			assert.Equal(t, [2]int64{c.diverged, c.unchecked}, [2]int64{got.Diverged, min(1, got.Unchecked)})
 		})
 	}
+}
+
+func TestCheckedLoad_OmittedStructGainsAField(t *testing.T) {
+	path := killedAfter(t, rallies(stroke{}), 0, func(s *savepoint.Store[rally]) {
+		dbtest.Must(t)(s.Save(t.Context(), "g", rally{Sets: slices.Grow(rally{}.Sets, 1)[:1]}))
+		dbtest.AppendAll[rally](t, s, "g", stroke{})
+	})
+	s := restarted(t, path, nextRallies(nextStroke{}))
+	dbtest.Load(t, s, "g")
+	assertReplays(t, s.DB(), 0, 0)
+}
+
+func TestCheckedLoad_OtherEncoding(t *testing.T) {
+	path := killedAfter(t, rallies(stroke{}), 3)
+	ballFormat.Add(1)
+	s := restarted(t, path, rallies(stroke{}))
+	dbtest.Load(t, s, "g")
+	assertReplays(t, s.DB(), 0, 1)
+	assert.NoError(t, s.DB().Rehearse(t.Context()))
+}
+
+func TestCheckedLoad_WidenedFloat(t *testing.T) {
+	old := restarted(t, dbtest.NewPath(t), drifts[float32]())
+	dbtest.AppendAll(t, old, "in play", drifted[float32]{})
+	dbtest.AppendAll(t, old, "finished", drifted[float32]{}, drifted[float32]{})
+	s := restarted(t, dbfile.Copied(t, old.DB().Path()), drifts[float64]())
+	require.NoError(t, s.Warm(t.Context(), "in play", "finished"))
+	assertReplays(t, s.DB(), 0, 1)
+	dbtest.Must(t)(s.Compact(t.Context(), "finished", savepoint.Latest()))
+}
+
+// A redaction by a later release neither hides a changed rule nor removes the digest.
+func TestCheckedLoad_AfterARedaction(t *testing.T) {
+	for diverged, e := range []savepoint.Event[nextRally]{nextStroke{}, nextHardStroke{}} {
+		s := restarted(t, killedAfter(t, rallies(stroke{}), 3), nextRallies(e))
+		require.NoError(t, s.Redact(t.Context(), "g", []uint64{3}, func(r *savepoint.Record[nextRally]) error { r.Event = e; return nil }))
+		dbtest.Load(t, s, "g")
+		assertReplays(t, s.DB(), int64(diverged), 0)
+	}
+}
+
+type narrowSteps struct{ engine.Engine }
+
+func (narrowSteps) Limits() engine.Limits { return engine.Limits{AtomicAcross: true, MaxStep: 50_000} }
+
+func TestFinished_SnapshotsNeverRejectATransaction(t *testing.T) {
+	s := dbtest.OpenKind(t, "small", savepoint.Options{Engine: narrowSteps{memory.New()}}, rallies(stroke{}))
+	for i := range 10 {
+		dbtest.Must(t)(s.Save(t.Context(), fmt.Sprint(i), rally{Points: 90}))
+	}
+	require.NoError(t, s.DB().Update(t.Context(), func(tx *savepoint.Tx) error {
+		for i := range 10 {
+			m, err := s.In(tx, fmt.Sprint(i))
+			require.NoError(t, err)
+			require.NoError(t, m.Append(stroke{strings.Repeat("x", 4000)}))
+		}
+		return nil
+	}))
 }
 
 func TestCheckedLoad_Budget(t *testing.T) {

@@ -259,3 +259,17 @@ func TestSharedMemory_CopiesOnlyTheField(t *testing.T) {
 		assert.Contains(t, log, "sets depot."+field+" to memory")
 	}
 }
+
+// An event type that has shared one field is not trusted with the others.
+func TestSharedMemory_SecondField(t *testing.T) {
+	for _, field := range []string{"Row", "Stalls[0]"} {
+		starting = newDepot()
+		warningsOf(t, savepoint.Memory, depots, func(s *savepoint.Store[depot]) {
+			for range 40 {
+				dbtest.AppendAll[depot](t, s, "a", stocked{"Stock"}, stocked{"copies"})
+			}
+			dbtest.AppendAll[depot](t, s, "a", stocked{field}, taxed{})
+		})
+		assert.Equal(t, newDepot(), starting, field)
+	}
+}

@@ -52,6 +52,7 @@ func TestVerifyAll_TellsAChangedApply(t *testing.T) {
 		var log strings.Builder
 		where := changedMachines(t, k)
 		dbtest.UseWith(t, where, savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, k, func(s *savepoint.Store[ledger.State]) {
+			dbtest.OverBudget(s.DB(), k.Name)
 			ledger.Write(t, s, "played", 1, 1)
 			db := s.DB()
 			for range 2 {

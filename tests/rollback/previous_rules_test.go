@@ -178,7 +178,7 @@ func TestPrevious_ReusedIDAfterAChangedRule(t *testing.T) {
 	require.NoError(t, games.DB().Close())
 	old := served(t, path, potKind(sp.Hybrid))
 	must(old.Append(ctx, "g", bet{N: 1}))
-	assert.NoError(t, old.DB().Rehearse(ctx))
+	requireSound(t, old, "g")
 }
 
 func TestPrevious_UntouchedGameAfterAKill(t *testing.T) {
