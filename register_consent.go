@@ -198,9 +198,10 @@ func (db *DB) withdrawConsent(ctx context.Context, k *kind) error {
 	return db.storeConsent(ctx, k.stored, k.consent())
 }
 
-// pendingRollbacks names the registered kinds that wait for an older release. It serves only for
-// messages, so it skips a note that it cannot read.
-func (db *DB) pendingRollbacks(ctx context.Context) (names []string) {
+// pendingRollbacks names the registered kinds that wait for an older release. It skips a note that
+// it cannot read. See [repair.Result].
+func (db *DB) pendingRollbacks(ctx context.Context) map[string]string {
+	names := map[string]string{}
 	kinds, _ := db.kinds.named(nil) // fails only for a name
 	for _, k := range kinds {
 		pending := k.rollback.Load() != nil
@@ -211,7 +212,7 @@ func (db *DB) pendingRollbacks(ctx context.Context) (names []string) {
 			pending = pending || k.awaitsPrevious(n.Consent())
 		}
 		if pending {
-			names = append(names, k.name)
+			names[k.stored] = k.name
 		}
 	}
 	return names

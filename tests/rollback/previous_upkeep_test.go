@@ -86,3 +86,27 @@ func TestKeep_RedactNamesTheRecordOfANewerState(t *testing.T) {
 	}))
 	assert.Equal(t, []string{"1_replaced", "2_replaced", "2_replaced"}, calls)
 }
+
+// The command that abandons the rollback does not have the kind, and finds no game of it.
+func TestPrevious_AbandonedBeforeTheFirstGame(t *testing.T) {
+	path := shortPath(t)
+	games := served(t, path, jackpotKind(sp.Hybrid, v1))
+	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	assert.Contains(t, command(t, 0, []string{"migrate", path, "-yes"}), "is abandoned")
+	assert.EqualValues(t, 1, must(games.Append(t.Context(), "g", richBet{})).Seq)
+}
+
+// During a rollback, one write can store two snapshots.
+func TestPrevious_PrunesASnapshotOfTheSameWrite(t *testing.T) {
+	path, newer := shortPath(t), jackpotKind(sp.Hybrid, v1)
+	newer.Snapshot = sp.SnapshotPolicy{Events: 1, Keep: 1}
+	games := served(t, path, newer)
+	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	dbtest.AppendAll(t, games, "g", richBet{}, richBet{})
+	var seqs []uint64
+	for info, err := range games.Snapshots(t.Context(), "g", sp.SnapshotRange{}) {
+		require.NoError(t, err)
+		seqs = append(seqs, info.Seq)
+	}
+	assert.Equal(t, []uint64{0, 4}, seqs)
+}

@@ -110,5 +110,6 @@ type Result struct {
 	// writes to their kinds.
 	Notes map[string][]byte
 	// Pending names, for NextNotes, the registered kinds whose rollback a migration would abandon.
-	Pending []string
+	// It maps their stored names to their current ones.
+	Pending map[string]string
 }
