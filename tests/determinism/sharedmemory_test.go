@@ -246,11 +246,15 @@ func TestSharedMemory_CopiesOnlyTheField(t *testing.T) {
 		}
 		log := warningsOf(t, savepoint.Memory, k, func(s *savepoint.Store[depot]) {
 			dbtest.AppendAll[depot](t, s, "g", stocked{field}, stocked{field})
-			least := math.Inf(1) // Some events are sampled.
-			for range 20 {
-				least = min(least, testing.AllocsPerRun(1, func() { dbtest.AppendAll[depot](t, s, "g", stocked{tick}) }))
+			least := uint64(math.MaxUint64) // Some events are sampled.
+			for range 40 {
+				var before, after runtime.MemStats
+				runtime.ReadMemStats(&before)
+				dbtest.AppendAll[depot](t, s, "g", stocked{tick})
+				runtime.ReadMemStats(&after)
+				least = min(least, after.TotalAlloc-before.TotalAlloc)
 			}
-			assert.Less(t, least, 500.0, field)
+			assert.Less(t, least, uint64(30_000), field)
 			for range 20 {
 				dbtest.AppendAll[depot](t, s, "g", stocked{field}, taxed{})
 			}
