@@ -43,7 +43,7 @@ func (s *sightings) swap(end uintptr, id string) (other string) {
 // returns those that need a probe because of their addresses.
 func (s *eventSharing) sighted(k *kind, id string, value any, marks codec.MarkSet) (due codec.MarkSet) {
 	s.surface.Ends(value, marks, func(mark codec.MarkSet, end uintptr) {
-		if other := s.seen.swap(end, id); other != "" && s.probeOther(k, other, end) {
+		if other := s.seen.swap(end, id); other != "" && (s.probeOther(k, other, end) || s.refersToOriginal(value)) {
 			due |= mark
 		}
 	})
@@ -74,4 +74,11 @@ func (s *eventSharing) probeOther(k *kind, id string, end uintptr) bool {
 		s.keep(d)
 	}
 	return marks != 0
+}
+
+// refersToOriginal reports whether value, a *S, has memory that a probe has taken from another state.
+func (s *eventSharing) refersToOriginal(value any) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.surface.Referring(value, s.originals) != 0
 }

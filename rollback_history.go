@@ -27,7 +27,7 @@ func (db *DB) checkOwnRules(ctx context.Context, k *kind, id string, s *rebuiltS
 		return nil
 	}
 	log, handedBack := db.logOf(k, id), false
-	c := correction{kind: k, id: id, replay: replay{kind: k, id: id}, states: map[uint64][]byte{}}
+	c := correction{kind: k, id: id, states: map[uint64][]byte{}}
 	_, err := log.Last(ctx, machinelog.Records(s.seq, s.stored.Seq), func(e *machinelog.Entry) bool {
 		if rep, ok := restoredBy(e); ok && e.Record.Reason == reasonRestored {
 			c.states[rep.Seq] = nil
@@ -38,14 +38,15 @@ func (db *DB) checkOwnRules(ctx context.Context, k *kind, id string, s *rebuiltS
 	if err != nil || !handedBack {
 		return wrapEngineError(k, id, err)
 	}
-	r, stored := &c.replay, outcomes{log: log}
-	if err = r.begin(s.seq, encodeOrNil(k, s.st)); err == nil {
-		err = c.keep(s.seq)
-	}
+	from, err := db.rebuildUnchecked(ctx, k, id, s.seq) // Copying s would normalize it.
 	if err != nil {
 		return err
 	}
-	r.olderBranch = s.branch
+	c.replay = replay{kind: k, id: id, st: from.st, seq: from.seq, unwalked: from.unwalked, olderBranch: from.branch}
+	if err := c.keep(s.seq); err != nil {
+		return err
+	}
+	r, stored := &c.replay, outcomes{log: log}
 	log.Log = log.Paged(verifyPage, nil) // Reading an outcome must not nest in a read of the engine.
 	same, shapes := false, []uint32{s.shape}
 	err = r.run(ctx, log, r.upTo(s.stored.Seq), func(e *machinelog.Entry) (err error) {

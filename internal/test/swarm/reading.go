@@ -161,14 +161,15 @@ func (m *machine) hasForeign() bool {
 
 // rebuildDiffers reports whether Rebuild may compute states that the model does not describe. It
 // also recomputes the values that a Down has dropped although the release has a field for them,
-// and those whose loss an import has forgotten, as docs/LIMITS.md states.
+// those that a redaction has dropped, and those whose loss an import has forgotten.
 func (w *world) rebuildDiffers(m *machine) bool {
 	if m == nil {
 		return false
 	}
 	newValue := func(r record) bool { return r.Tick <= w.Imported && (r.Written.Badge != 0 || r.Written.Medal != 0) }
 	imported := w.Imported > 0 && slices.ContainsFunc(m.Records, newValue)
-	return m.hasForeign() || imported || w.on("lossy") && m.hasNewer(w.Version, m.First)
+	redacted := func(r record) bool { return r.HandsBack && (r.Written.Badge == unknown || r.Written.Medal == unknown) }
+	return m.hasForeign() || slices.ContainsFunc(m.Records, redacted) || imported || w.on("lossy") && m.hasNewer(w.Version, m.First)
 }
 
 // hasNewerMinor reports whether record from or a later one has a newer minor version.
