@@ -51,11 +51,7 @@ type redaction struct {
 // planRedaction returns nil if the log does not mention the player.
 func (w *world) planRedaction(n name, who string) *redaction {
 	old := w.Model[n]
-	// After a rollback of the closed file, a redaction may store the loss of a field by itself.
-	if old == nil || !w.keeps(n) && (old.hasForeign() || w.needsSnapshots() && w.wentBack() && w.on("newfield")) {
-		return nil
-	}
-	if w.mayHaveLeftovers(n) {
+	if old == nil || !w.predictsRedaction(n) {
 		return nil
 	}
 	if w.keeps(n) {
@@ -107,11 +103,15 @@ func (w *world) planRedaction(n name, who string) *redaction {
 	return red
 }
 
-// mayHaveLeftovers reports whether records before the base may prevent a redaction. The model does
-// not know which of them remain.
-func (w *world) mayHaveLeftovers(n name) bool {
+// predictsRedaction reports whether the model knows the result of redacting a game that exists.
+func (w *world) predictsRedaction(n name) bool {
 	m := w.Model[n]
-	return m.Leftover > 0 && m.Base > m.First && !w.snapshotOnly(n)
+	// After a rollback of the closed file, a redaction may store the loss of a field by itself.
+	if !w.keeps(n) && (m.hasForeign() || w.needsSnapshots() && w.wentBack() && w.on("newfield")) {
+		return false
+	}
+	// Records before the base may prevent it, and the model does not know which remain.
+	return m.Leftover == 0 || m.Base == m.First || w.snapshotOnly(n)
 }
 
 // source returns the seq of the state that r, the record of a migration at seq, was made from.

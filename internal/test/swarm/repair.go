@@ -105,7 +105,7 @@ func (w *world) liveFork(n name) {
 // liveRedact removes the actor from the latest record.
 func (w *world) liveRedact(n name) {
 	old := w.Model[n]
-	if w.keeps(n) || old.hasForeign() || w.mayHaveLeftovers(n) || old.seq() == old.Base || old.BaseUnknown || old.last().Key != "" || old.last().Actor == "" || old.last().Name == "_marked" {
+	if w.keeps(n) || !w.predictsRedaction(n) || old.seq() == old.Base || old.BaseUnknown || old.last().Key != "" || old.last().Actor == "" || old.last().Name == "_marked" {
 		return
 	}
 	red := &redaction{seqs: []uint64{old.seq()}, result: old.clone()}
