@@ -343,7 +343,7 @@ func (w *world) sameMeta(what string, n name, meta *sp.Meta) {
 	m := w.Model[n]
 	r, where := m.record(meta.Seq), m.place(n, meta.Seq)
 	want := fields{
-		r.Name, r.Reason, r.Actor, r.Key, w.phase(r.Version, r.State.Core.Stage),
+		r.Name, r.Reason, r.Actor, r.storedKey(), w.phase(r.Version, r.State.Core.Stage),
 		r.Time, r.Version, 0, r.Timer, r.Move.Name == "roll", r.Joint,
 	}
 	got := fields{

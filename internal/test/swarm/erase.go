@@ -127,8 +127,8 @@ func (m *machine) dropKeys(old *machine, base uint64) {
 	for seq := base + 1; seq <= m.seq(); seq++ {
 		who := old.record(seq).Actor
 		for earlier := m.First; who != m.record(seq).Actor && earlier <= base; earlier++ {
-			if r := m.record(earlier); r.Actor == who {
-				r.Key = ""
+			if r := m.record(earlier); r.Actor == who && r.Key != "" {
+				r.Key, r.Forgotten = "", r.Key
 			}
 		}
 	}

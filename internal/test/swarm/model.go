@@ -73,6 +73,7 @@ type record struct {
 	Content string // what a retry with Key has to repeat
 	KeyLife int    // the life in which Key counts
 
+	Forgotten  string // the Key that the game has dropped while the record was archived
 	EndsWrite  bool   // see draft.goBack
 	Upgrades   bool   // see draft.upgrade
 	Lossy      bool   // Down has dropped the score, which only version NamedBy and later ones read
@@ -96,6 +97,14 @@ type record struct {
 	Revision   uint64
 	Mark       uint64   // the seq that the latest error mark names
 	Undo, Redo []uint64 // stacks of the seqs that BeforeLast and BeforeUndo resolve to
+}
+
+// storedKey returns Meta.Key. An archived record keeps it until its own actor is redacted.
+func (r *record) storedKey() string {
+	if r.Actor == "" {
+		return r.Key
+	}
+	return cmp.Or(r.Key, r.Forgotten)
 }
 
 // maintenance reports whether a record is neither activity nor a move. That includes the deletion

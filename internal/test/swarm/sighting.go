@@ -106,7 +106,7 @@ func (s sighting) shows(m *machine) bool {
 			return true
 		}
 		r := m.record(e.Seq)
-		return e.Actor != r.Actor || e.Key != r.Key || e.Joint != r.Joint ||
+		return e.Actor != r.Actor || e.Key != r.storedKey() || e.Joint != r.Joint ||
 			e.move != nil && *e.move != r.Move || e.state != nil && !e.state.equal(r.State) && !e.state.equal(r.payload())
 	})
 }
