@@ -80,6 +80,9 @@ func (d *draft) keep(g game) error {
 	if err := d.w.allowed(before, g); err != nil && !creates {
 		return err
 	}
+	if _, known := d.w.nextStages()[g.Core.Stage]; creates && !known { // It is from before a rollback.
+		return sp.ErrIllegal
+	}
 	if creates {
 		d.addSaved(g)
 		return nil

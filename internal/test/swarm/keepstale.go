@@ -106,7 +106,7 @@ func (s keepStore[M]) useCopy(n name) {
 	w.checkLatest(n)
 }
 
-// saveCopy saves a change to a copy, which must succeed.
+// saveCopy saves a change to a copy that is not stale.
 func (s keepStore[M]) saveCopy(n name, t *table[M]) {
 	g := s.program.game(t)
 	g.Gold++
