@@ -72,12 +72,17 @@ func (l storedLog) matchSum(ctx context.Context, seq uint64, st any, version uin
 		}
 		return nil
 	})
-	sum, err1 := codec.ContentSum(s.State)
-	decoded, err2 := k.decode(s.State)
-	if err1 == nil && err2 == nil && k.matchSum(decoded, s.Version, record.StateSum{Shape: s.Shape, Sum: sum}) == sumDiffers {
+	if k.encodesDifferently(s) {
 		return sumUnknown
 	}
 	return sumDiffers
+}
+
+// encodesDifferently reports whether the state in s has another digest once it is encoded again.
+func (k *kind) encodesDifferently(s *record.Snapshot) bool {
+	sum, err1 := codec.ContentSum(s.State)
+	decoded, err2 := k.decode(s.State)
+	return err1 == nil && err2 == nil && k.matchSum(decoded, s.Version, record.StateSum{Shape: s.Shape, Sum: sum}) == sumDiffers
 }
 
 // checkLatest calls checkReplay if r is the machine's latest state, and Apply has computed it.

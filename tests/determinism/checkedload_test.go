@@ -268,6 +268,14 @@ func TestCheckedLoad_OtherEncoding(t *testing.T) {
 	assert.NoError(t, s.DB().Rehearse(t.Context()))
 }
 
+func TestFinished_RedactedInAnotherEncoding(t *testing.T) {
+	path := killedAfter(t, rallies(stroke{}), 10)
+	ballFormat.Add(1)
+	s := restarted(t, path, rallies(stroke{}))
+	require.NoError(t, s.Redact(t.Context(), "g", []uint64{10}, func(r *savepoint.Record[rally]) error { r.Event = stroke{}; return nil }))
+	dbtest.Must(t)(s.Compact(t.Context(), "g", savepoint.Latest()))
+}
+
 func TestCheckedLoad_WidenedFloat(t *testing.T) {
 	old := restarted(t, dbtest.NewPath(t), drifts[float32]())
 	dbtest.AppendAll(t, old, "in play", drifted[float32]{})
