@@ -218,8 +218,8 @@ func (b *burst) backup(name) *call {
 					continue // its key is gone
 				}
 				if seen[n] = w.sight(n); seen[n].seq > 0 {
-					if err := verify(w.stores[n.Kind], n.ID); !w.wentBack() || !w.on("closed") || !w.on("laxrule") || !errors.Is(err, sp.ErrProgram) {
-						w.must("Verify in a concurrent backup", err) // No record sets the moves before a closed rollback apart.
+					if err := verify(w.stores[n.Kind], n.ID); !b.before[n].mixesRules() {
+						w.must("Verify in a concurrent backup", err)
 					}
 				}
 			}
