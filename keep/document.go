@@ -131,7 +131,7 @@ func (p *Patch) UnmarshalMsgpack(b []byte) error {
 // Apply implements [savepoint.Event]. It applies the patch's edits to d.
 func (p Patch) Apply(d *Document, _ savepoint.Meta) error {
 	edits, _ := p.MarshalMsgpack()
-	b, err := p.outline.Apply(d.bytes(), edits)
+	b, err := p.outline.Apply(d.current(), edits) // The form before a migration no longer describes the game.
 	if err != nil {
 		return err
 	}

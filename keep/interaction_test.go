@@ -342,6 +342,20 @@ func TestStockImport_SeveralVersions(t *testing.T) {
 	assert.Equal(t, exported, s.mustRun("", nil, "export"))
 }
 
+// No record separates the saves of two minor versions.
+func TestStockImport_MinorVersion(t *testing.T) {
+	s, minor := newClubServer(t).start(clubKind(1)), clubKind(1)
+	minor.Version = savepoint.V(1, 1, 0)
+	s.save("g", newClub("ann"))
+	s.start(minor).play("g")
+	s.save("a", newClub("bob"))
+	must(s.Machines().Snapshot(t.Context(), "g", savepoint.Tag("kept")))
+	exported := s.mustRun("", nil, "export")
+	s = newClubServer(t)
+	s.mustRun(exported, nil, "import")
+	assert.Empty(t, must(s.start(minor).Machines().Verify(t.Context(), "g")).Divergences)
+}
+
 func TestStockImport_SnapshotOnlyKeepsRevision(t *testing.T) {
 	s := newClubServer(t)
 	s.options.Strategy = savepoint.Versioned
