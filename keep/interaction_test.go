@@ -332,6 +332,14 @@ func TestImport_SnapshotOfARolledBackGame(t *testing.T) {
 	assert.Equal(t, "lobby", must(s.start(clubKind(2)).At(t.Context(), "g", savepoint.AtSeq(seq))).Phase)
 }
 
+func TestImport_RolledBackGameByAMinorVersion(t *testing.T) {
+	minor := clubKind(1)
+	minor.Version = savepoint.V(1, 1, 0)
+	s, typed := newClubServer(t), []cli.Option{cli.KeepKind(minor)}
+	s.mustRun(rolledBackClub(t).start(minor).mustRun("", typed, "export"), typed, "import")
+	assert.Equal(t, "open", s.start(minor).load("g").Phase)
+}
+
 func TestStockImport_SeveralVersions(t *testing.T) {
 	s := newClubServer(t).start(clubKind(1))
 	s.save("a", newClub("ann"))
