@@ -222,3 +222,32 @@ func TestRepeat_AfterImport(t *testing.T) {
 	repeat := must(open(t, to, newer).Append(ctx, "g", bid{1}, sp.Key("k")))
 	assert.Equal(t, []any{true, first.Seq}, []any{repeat.Repeated, repeat.Seq})
 }
+
+// Only the phases that a rollback may have named are recomputed.
+func TestImport_MinorVersionKeepsPastPhases(t *testing.T) {
+	for _, was := range []string{"", "lobby"} {
+		ctx, dir, k := t.Context(), t.TempDir(), firstKind(sp.Hybrid)
+		from, to := filepath.Join(dir, "a.db"), filepath.Join(dir, "b.db")
+		if was != "" {
+			k.Phase = func(*goldPurse) string { return was }
+		}
+		games := open(t, from, k)
+		for range 2 {
+			must(games.Append(ctx, "g", idleMove[goldPurse]{}))
+		}
+		must(games.Snapshot(ctx, "g", sp.Tag("kept")))
+		must(games.Append(ctx, "g", idleMove[goldPurse]{}))
+		require.NoError(t, games.DB().Close())
+
+		k.Version, k.Phase = sp.V(1, 1, 0), func(*goldPurse) string { return "open" }
+		run := func(in string, args ...string) string {
+			var out, log bytes.Buffer
+			require.Zero(t, cli.Run(ctx, args, strings.NewReader(in), &out, &log, cli.Kind(k)), "%s", &log)
+			return out.String()
+		}
+		export := run("", "export", from)
+		run(export, "import", to, "-")
+		assert.Equal(t, export, run("", "export", to))
+		assert.Equal(t, was, must(open(t, to, k).At(ctx, "g", sp.AtSeq(2))).Phase)
+	}
+}
