@@ -68,8 +68,8 @@ type eventSharing struct {
 // replacements counts the probes of an event type by mark and by class of codec.Growth.
 type replacements [codec.NumMarks][codec.NumGrowths]atomic.Uint32
 
-// due takes the changes of marks, and returns those whose memory was replaced, and those of them that
-// need a probe.
+// due takes the changes of marks, and returns the marks whose memory was replaced and the subset
+// that needs a probe.
 func (r *replacements) due(changes []int64) (replaced, due codec.MarkSet) {
 	for i, change := range changes {
 		if change != 0 {
