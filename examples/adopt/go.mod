@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../../
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20261231233615-fa66df452440
+	github.com/liap-tui/savepoint v0.0.0-20270101000632-8ae055168979
 	github.com/stretchr/testify v1.12.1
 )
 
