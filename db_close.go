@@ -78,6 +78,7 @@ func (db *DB) Shutdown(ctx context.Context) error {
 	db.tasks.Stop(task.BeforeWrites)
 	db.closed.Store(true)
 	defer db.logs.Flush(ctx)
+	defer db.closeKeep()
 	defer db.hooks.flush(ctx)
 	db.tasks.Wait(ctx, task.BeforeWrites)
 	if db.writable() == nil {

@@ -70,7 +70,7 @@ func (d *draft) startFork(ctx context.Context, id string, r *rebuiltState, saved
 		return err
 	}
 	d.seq, d.snaps.based = r.seq, true
-	d.h = record.Head{Phase: r.head.Phase, Version: m.kind.packed, Created: d.now, Updated: d.now, Base: r.seq,
+	d.h = record.Head{Phase: r.head.Phase, Version: m.kind.packed, Created: d.now, Updated: d.now, Base: r.seq, Forked: true,
 		Revision: r.head.Revision, RevisionName: r.head.RevisionName}
 	if resumed.postponed != 0 { // RevertTo can return to the base, so the base must keep the timer's postponement.
 		d.h.Timing = record.Timing{Resumed: d.now, Postponed: resumed.postponed}

@@ -14,7 +14,9 @@ import (
 // the copies that were loaded before. You need not hold the game's lock.
 //
 // If messages are waiting for a save, that save still adds their move to the history, followed by
-// another deletion.
+// another deletion. So does the save of the first Send after Delete, if the game has changed and
+// nothing has happened to the ID since. A handler may therefore delete a room before it announces
+// the winning move.
 //
 // game is the struct that was loaded, saved or passed to Send under id. If the stored game is
 // another one, Delete removes nothing and returns nil. If it has changes that the struct has not
@@ -36,11 +38,11 @@ func (s *Store[T]) Delete(ctx context.Context, id string, game *T, opts ...savep
 		}
 		b := v.binding
 		r.locked(func() { b.deleting = true })
-		if v.situation == unsaved && !v.sent { // Its first save may be waiting for this machine.
+		if v.situation == unstored && !v.sent { // Its first save may be waiting for this machine.
 			r.locked(func() { b.deleted = true })
 			return nil
 		}
-		if v.situation != current && v.situation != unsaved && v.situation != removed {
+		if v.situation != current && v.situation != unstored && v.situation != removed {
 			return nil
 		}
 		if err := r.delete(m, &v); err != nil {
@@ -52,8 +54,12 @@ func (s *Store[T]) Delete(ctx context.Context, id string, game *T, opts ...savep
 			ended = b.game.latest()
 			ended = generation{max(ended.ticket, b.ticket), ended.deletes + 1}
 			b.game.add(ended, o)
-			if b.lastMove = nil; waiting {
-				b.lastMove = &lastMove{deletion: stamp, ticket: ended.ticket, purges: b.purges}
+			b.lastMove, b.lateMove = nil, nil
+			if waiting {
+				b.lastMove = &lastMove{deletion: stamp, ticket: ended.ticket, purges: b.purges, due: true}
+			}
+			if v.situation != removed { // The struct may have missed a redaction.
+				b.lateMove = &lastMove{deletion: stamp, purges: b.purges}
 			}
 		})
 		return nil
@@ -64,6 +70,9 @@ func (s *Store[T]) Delete(ctx context.Context, id string, game *T, opts ...savep
 	case v.situation == changed:
 		err = s.errorf("delete", id, refusals[changed])
 	default:
+		if !t.outbox.waitsFor(id) {
+			b.status.Load().Dropped()
+		}
 		r.locked(func() {
 			b.deleted = true
 			if o != nil && b.game.latest() == ended {
@@ -90,27 +99,38 @@ func (r *registry) delete(m *savepoint.Machine[Document], v *visit) error {
 	return m.Delete()
 }
 
-// A lastMove is a move that was waiting for its save when Delete was called. Delete cannot read the
-// game, because it does not know whether its caller holds the lock.
+// A lastMove is a move that is saved after Delete. Delete cannot read the game, because it does not
+// know whether its caller holds the lock. binding.lastMove was waiting for its save when Delete was
+// called. binding.lateMove is the move of the first Send after that.
 type lastMove struct {
 	deletion       bridge.Stamp
 	ticket, purges uint64
+	due            bool     // Send has been called for it
 	save           *outcome // of the latest attempt to store it, or nil
 }
 
-// storeLastMove adds the struct's lastMove to the history, if it has one that is not stored yet. It
-// then restores what it found: the deletion, or the game that has taken the ID since.
-func (v *saving[T]) storeLastMove(m *savepoint.Machine[Document]) (err error) {
+// storeLastMoves adds the struct's state to the history, if a lastMove is due.
+func (v *saving[T]) storeLastMoves(m *savepoint.Machine[Document]) error {
+	if err := v.storeLastMove(m, &v.binding.lastMove); err != nil {
+		return err
+	}
+	return v.storeLastMove(m, &v.binding.lateMove)
+}
+
+// storeLastMove adds *field to the history, if it is due and not stored yet. It then restores what
+// it found: the deletion, or the game that has taken the ID since.
+func (v *saving[T]) storeLastMove(m *savepoint.Machine[Document], field **lastMove) (err error) {
 	s, r, b, doc := v.store, v.store.typ.rooms, v.binding, *v.buf
+	late := field == &b.lateMove
 	var move *lastMove
 	var allowed bool
 	r.locked(func() {
-		switch last := b.lastMove; {
-		case last == nil:
+		switch last := *field; {
+		case last == nil || !last.due:
 		case last.purges != b.purges, last.save == nil && bytes.Equal(doc, v.seen.doc), last.save != nil && last.save.get() == stored:
-			b.lastMove = nil
+			*field = nil
 		case last.save == nil || last.save.get() != unknown:
-			move, allowed = last, last.ticket < b.game.latest().ticket
+			move, allowed = last, !late && last.ticket < b.game.latest().ticket
 		}
 	})
 	if move != nil && !allowed { // It must not undo a redaction or a recovery.
@@ -132,13 +152,17 @@ func (v *saving[T]) storeLastMove(m *savepoint.Machine[Document]) (err error) {
 		}
 		r.locked(func() { b.interrupted = [2]uint64{life, v.Stamp().Life} })
 	}
-	if err != nil {
+	if err != nil { // The game is invalid, and nobody will correct it now. Its messages must not wait.
+		r.locked(func() { b.lastMove, b.lateMove = nil, nil })
 		return err
 	}
 	v.outcome, v.seen.doc = new(outcome), bytes.Clone(doc)
 	r.locked(func() {
 		move.save = v.outcome
 		b.seen.add(v.seen, v.outcome)
+		if now := v.Stamp(); !late && b.lateMove != nil && !now.Exists() {
+			b.lateMove.deletion = now
+		}
 	})
 	return nil
 }

@@ -77,20 +77,28 @@
 //	changed by someone else (1)  ErrStale      skips (2)  ErrStale     ErrStale
 //	replaced by a new struct     ErrConflict   skips      ErrConflict  does nothing
 //	deleted by Machines.Delete   recreates it  skips      reverts      makes it final
-//	deleted by Delete            ErrDeleted    skips      ErrDeleted   does nothing
+//	deleted by Delete            ErrDeleted    skips (3)  ErrDeleted   does nothing
 //	purged                       ErrDeleted    skips      ErrDeleted   does nothing
 //	loaded after a reopening     ErrClosed     discards   ErrClosed    does nothing
-//	(the struct is new)          replaces (3)  replaces   reverts      does nothing
+//	(the struct is new)          replaces (4)  replaces   reverts      does nothing
+//	(it is new, from a fork)     ErrConflict   skips      ErrConflict  does nothing
 //
 // Reload brings any struct to the first row, if the game exists.
 //
 //  1. That is a repair, a redaction, or a save by another copy or another server.
-//  2. When Send skips the save, it still runs its callback. If the struct has changes, that is
-//     logged, and the database's health is degraded until the struct is reloaded or dropped. A game
-//     that has ended may change a few times, as its players leave. With Kind.Repaired, the messages
-//     of a changed game first wait a few seconds for the reload, which discards them.
-//  3. The history shows a new game, and undo stops there. Replacing a game that this process has
-//     not played logs a warning; see [Store.LoadOrCreate].
+//  2. When Send skips the save, it still runs its callback. With Kind.Repaired, the messages of a
+//     changed game first wait a few seconds for the reload, which discards them.
+//  3. The first Send still adds its change to the history; see [Store.Delete].
+//  4. The history shows a new game, and undo stops there. Replacing a game that was just repaired,
+//     or that this process has not played, logs a warning; see [Store.LoadOrCreate].
+//
+// # Unsaved games
+//
+// If a Send or Go is refused or fails, and no save or Reload succeeds within a few seconds, an
+// error in the log names the game and the remedy. The database's health is then degraded, with the
+// reason unsaved_game, until the struct is saved, reloaded, passed to Delete or garbage collected.
+// The report is immediate once Send has run a callback without its save. A game that has ended may
+// change a few times without a report, as its players leave.
 //
 // # Concurrency
 //

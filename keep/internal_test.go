@@ -29,11 +29,11 @@ func openPolls(t *testing.T) *Store[poll] {
 func TestSave_OvertakenUnderAReadLock(t *testing.T) {
 	s, p := openPolls(t), new(poll)
 	p.votes.Add(1)
-	slow, err := s.read("p", p, s.track(p))
-	require.NoError(t, err)
+	slow := s.read("p", p, s.track(p))
+	require.NoError(t, slow.unreadable)
 
 	p.votes.Add(1)
-	_, err = s.Save(t.Context(), "p", p)
+	_, err := s.Save(t.Context(), "p", p)
 	require.NoError(t, err)
 
 	_, err = s.machines.Update(t.Context(), "p", slow.write)

@@ -22,9 +22,11 @@ import (
 )
 
 type den struct {
-	mu    sync.Mutex
-	phase string
-	host  string
+	mu     sync.Mutex
+	phase  string
+	host   string
+	label  string
+	effect any
 }
 
 // dens is a store whose disk the test can fill, on a fake clock.
@@ -40,6 +42,7 @@ type dens struct {
 func withDens(t *testing.T, legal map[string][]string, fn func(t *testing.T, s *dens)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &dens{t: t, kind: keep.Kind[den]{Name: "den", Phase: func(d *den) string { return d.phase }, Final: []string{"over"}, Legal: legal}}
+		s.kind.Labels = func(d *den) []string { return strings.FieldsFunc(d.label, func(r rune) bool { return r == ',' }) }
 		eng := faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
 			if s.full.Load() {
 				time.Sleep(time.Second)

@@ -5,27 +5,29 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"weak"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/service/unsaved"
 )
 
 // A registry remembers what each struct of a kind has last loaded or saved. All Stores of the kind
 // share it, also after the database is opened again; see reopen.go.
 type registry struct {
 	structs sync.Map // *bindings by weak.Pointer[T]
+	unsaved unsaved.List
 
 	mu       sync.Mutex // guards the fields below, and all slots, bindings and outcomes
 	slots    map[string]weak.Pointer[slot]
-	unsaved  map[weak.Pointer[binding]]bool // see unsaved.go
-	bindings uint64                         // how many have been created
-	opening  opening                        // the latest
+	bindings uint64  // how many have been created
+	opening  opening // the latest
 	db       weak.Pointer[savepoint.DB]
 }
 
 func newRegistry() *registry {
-	return &registry{slots: map[string]weak.Pointer[slot]{}, unsaved: map[weak.Pointer[binding]]bool{}}
+	return &registry{slots: map[string]weak.Pointer[slot]{}}
 }
 
 // A binding is what one struct knows about one ID.
@@ -42,8 +44,13 @@ type binding struct {
 	deleting bool      // Store.Delete has been called for this struct
 	deleted  bool      // Store.Delete has succeeded for this struct
 	lastMove *lastMove // see delete.go
+	lateMove *lastMove // likewise
+	loaded   bool      // the struct was loaded from this ID
+	fork     bool      // the head then said that the game is a fork
 	warned   bool      // its takeover of the ID has been logged
 	skips    skips     // see unsaved.go
+
+	status atomic.Pointer[unsaved.Game] // nil until Send or Go needs it; not guarded by registry.mu
 }
 
 // A version is a stored state of a game. Its stamp is zero for a struct that has seen none.
@@ -127,6 +134,7 @@ func (all *bindings) set(b *binding) {
 		i = len(*all) - 1
 	} else if old := (*all)[i]; old != b {
 		old.skips = skips{reloaded: true}
+		old.status.Load().Saved()
 	}
 	copy((*all)[1:], (*all)[:i])
 	(*all)[0] = b
@@ -150,6 +158,7 @@ func (r *registry) read(id string, at opening, stamp bridge.Stamp, doc []byte, p
 	defer r.mu.Unlock()
 	b := r.newBinding(id, at)
 	b.seen.durable = version{stamp: stamp, doc: doc, game: b.game.latest(), purges: b.purges}
+	b.loaded, b.fork = true, stamp.Forked
 	if play {
 		if b.room == 0 || b.loadedIn < at && b.savedIn < at {
 			b.room = b.serial
@@ -167,6 +176,9 @@ func (r *registry) sending(all *bindings, id string, at opening) {
 		return
 	}
 	b := r.bind(all, id, at)
+	if b.lateMove != nil {
+		b.lateMove.due = true
+	}
 	if seen := b.seen.latest(); b.ticket == 0 && b.seen.durable.stamp.Seq == 0 {
 		if b.ticket = seen.game.ticket; b.ticket == 0 {
 			b.tickets++
@@ -204,4 +216,7 @@ func (r *registry) withSlot(id string, fn func(*slot)) {
 
 // removing implements bridge.Patched.Removing. A struct that has been stored notices a removal from
 // the stamp. This is for one whose first save is still due.
-func (r *registry) removing(id string) { r.withSlot(id, func(s *slot) { s.removed = s.tickets }) }
+func (r *rooms) removing(id string) {
+	r.withSlot(id, func(s *slot) { s.removed = s.tickets })
+	r.locked(func() { delete(r.corrected, id) })
+}

@@ -16,6 +16,8 @@ type rooms struct {
 	kind     string
 	since    time.Time       // when the kind was registered
 	repaired func(id string) // calls Kind.Repaired; nil if no Store has one
+
+	corrected map[string]bool // the IDs whose latest change is a repair; see takeover.go
 }
 
 // changed implements bridge.Patched.Changed.

@@ -36,7 +36,8 @@ import (
 // unless an earlier callback is still running. It does so under any ID, and logs an error if that
 // is not the ID for which they wait. So save a game before you give its struct another ID.
 //
-// If a save fails, the error is logged, the callbacks keep waiting, and the save is retried.
+// If a save fails, the callbacks keep waiting, and the save is retried. After a few seconds, the
+// game is reported in the log and in the database's health, until it is saved, reloaded or deleted.
 // Waiting callbacks are discarded by Reload and Revert, and when the database is closed or has
 // stopped accepting writes. At most 65,536 can wait for one game; any more are discarded. To
 // deliver them before the process exits, call Save.
@@ -145,9 +146,6 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 			s.logError("a game cannot be saved, so its messages are discarded: restart the server", id, err)
 			t.outbox.discard()
 		default:
-			if !errors.Is(err, ErrStale) {
-				s.logError("a game cannot be saved, so its messages are delayed", id, err)
-			}
 			select {
 			case <-time.After(pauses.Next()):
 			case <-t.outbox.whenEmpty(): // by Save or Reload
@@ -175,7 +173,6 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 		}
 		if v, ack = s.start(ctx, id, game, true); v.refused {
 			if v.situation == outdated {
-				v.report()
 				o.discard() // Once the lock is free, the game may be reloaded and send again.
 				ack = nil
 			}
@@ -184,8 +181,11 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.ack, o.covered = ack, end
-	}); err != nil || ack == nil {
+	}); err != nil {
+		(&saving[T]{store: s, id: id, tracked: t}).reportFailure(err)
 		return id, err
+	} else if ack == nil {
+		return id, nil
 	}
 	if s.snapshotOnly { // Go would wait for the next snapshot.
 		_ = s.machines.DB().Flush(ctx) // The Ack has the result for this game.
@@ -199,8 +199,8 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 	}
 	lock.Lock()
 	defer lock.Unlock()
-	if v.refused {
-		v.report()
+	if v.refused && v.loses {
+		v.reportRefusal(true)
 	}
 	s.deliver(id, o, end)
 	return id, nil

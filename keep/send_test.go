@@ -148,7 +148,6 @@ func TestSend_AfterAFailedSave(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, []int{1, 2}, s.seen(lock))
 		require.NoError(t, s.store.Machines().DB().Close()) // Close flushes the log.
-		assert.Contains(t, s.log.String(), "its messages are delayed")
 		assert.Contains(t, s.log.String(), "its messages are discarded: restart the server")
 	})
 }

@@ -14,6 +14,7 @@ import (
 // A Store saves and loads the games of one Kind. It is safe for concurrent use.
 type Store[T any] struct {
 	typ          *gameType[T]
+	bridge       bridge.DB
 	machines     *savepoint.Store[Document]
 	watcher      *view.View[Document, Document]
 	maxPatch     int
@@ -63,11 +64,12 @@ func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
 		return nil, err
 	}
 	s := &Store[T]{
-		typ: g, machines: machines, maxPatch: options.MaxEvent, snapshotOnly: options.Strategy == savepoint.SnapshotOnly,
+		typ: g, bridge: bridge.Of(db), machines: machines, maxPatch: options.MaxEvent, snapshotOnly: options.Strategy == savepoint.SnapshotOnly,
 		watcher: view.New(machines, func(d *Document, _ string) Document { return *d }),
 		buffers: sync.Pool{New: func() any { return new([]byte) }},
 		tracked: new(sync.Map), opening: g.rooms.open(db), shared: options.Shared,
 	}
+	g.rooms.unsaved.Open(s.bridge.Logger().With("kind", k.Name))
 	if k.Repaired != nil {
 		g.rooms.locked(func() { g.rooms.repaired = s.callRepaired })
 	}

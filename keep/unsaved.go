@@ -3,18 +3,19 @@ package keep
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"hash/maphash"
-	"runtime"
 	"slices"
 	"time"
-	"weak"
 
-	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/service/unsaved"
 )
 
-// Send cannot return an error, so the saves that it has to skip are reported in the log and in the
-// database's health.
+// This file decides which results of Send and Go mean that a game is not being saved. Package
+// unsaved reports those games.
 
 // skips describes the saves of a struct that were refused since it was last loaded or saved.
 type skips struct {
@@ -22,7 +23,7 @@ type skips struct {
 	notified time.Time // when that last led to a call of Kind.Repaired
 	changes  int       // how many of the saves had something new to store
 	sum      uint64    // of the latest one's document
-	reported error     // the reason, once it has been logged
+	logged   bool      // the log has said that the struct is outdated
 	reloaded bool      // the struct has another binding now
 }
 
@@ -41,7 +42,7 @@ var sumSeed = maphash.MakeSeed()
 // refuse records that the save stores nothing, and decides whether that is worth a report.
 func (v *saving[T]) refuse() {
 	g, doc := v.store.typ, *v.buf
-	was, is := g.finished(v.seen.doc), g.finished(doc)
+	was, is := g.finished(v.seen.doc), v.unreadable == nil && g.finished(doc)
 	sum := maphash.Bytes(sumSeed, doc)
 	v.refused = true
 	g.rooms.locked(func() {
@@ -58,8 +59,9 @@ func (v *saving[T]) refuse() {
 		if was && is || !was && !is && v.situation == deleted && b.deleting && b.lastMove == nil {
 			allowed = lateChanges
 		}
-		v.loses = skips.changes > allowed || v.situation == changed || v.situation == outdated
+		v.loses = skips.changes > allowed || v.situation == changed || v.situation == outdated || v.unreadable != nil
 		v.awaitsRepair = v.situation == changed && g.rooms.repaired != nil && time.Since(skips.stale) < repairWait
+		v.playsOn = skips.changes > lateChanges && !v.awaitsRepair
 	})
 }
 
@@ -68,44 +70,115 @@ func (g *gameType[T]) finished(doc []byte) bool {
 	return slices.Contains(g.Final, (&Document{doc}).storedMeta().Phase)
 }
 
-// report reports a refused save of Send, once for each struct.
-func (v *saving[T]) report() {
-	r, b, first := v.store.typ.rooms.registry, v.binding, false
-	r.locked(func() {
-		if first = v.loses && b.skips.reported == nil && !b.skips.reloaded; !first {
-			return
-		}
-		b.skips.reported = refusals[v.situation]
-		if w := weak.Make(b); v.situation != outdated && !r.unsaved[w] {
-			r.unsaved[w] = true
-			runtime.AddCleanup(b, func(w weak.Pointer[binding]) { r.locked(func() { delete(r.unsaved, w) }) }, w)
-		}
-	})
+// started reports a save whose caller does not wait for it. ack is the result of its Update.
+func (v *saving[T]) started(ack *savepoint.Ack) {
+	w := watchedWrite{v.store.bridge, ack}
 	switch {
-	case !first:
-	case v.situation == outdated:
-		v.store.logError("a game is no longer saved, so its messages are discarded", v.id, refusals[outdated])
-	default:
-		v.store.logError("a game is no longer saved, so its players see moves that a restart will lose", v.id, refusals[v.situation])
+	case v.refused && v.loses:
+		v.reportRefusal(v.playsOn)
+	case v.binding == nil: // The write has failed early, or repeats an idempotency key.
+		if _, err := w.Result(); err != nil {
+			v.reportFailure(err)
+		}
+	case !v.refused, v.outcome != nil:
+		v.store.status(v.binding).Saving(w)
+		v.forgetWrongIDs()
 	}
 }
 
-// unsavedGames implements bridge.Patched.Unsaved.
-func (r *rooms) unsavedGames() []string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	var first *binding
-	n := 0
-	for w := range r.unsaved {
-		if b := w.Value(); b != nil && b.skips.reported != nil {
-			if n++; first == nil || b.serial < first.serial {
-				first = b
+// saved ends the report of a game that Save has stored.
+func (v *saving[T]) saved() {
+	if v.binding != nil {
+		v.binding.status.Load().Saved()
+		v.forgetWrongIDs()
+	}
+}
+
+// forgetWrongIDs ends the reports for other IDs under which the struct has never been stored. The
+// application has evidently corrected the ID.
+func (v *saving[T]) forgetWrongIDs() {
+	if !v.tracked.failed.Load() {
+		return
+	}
+	v.tracked.failed.Store(false)
+	v.store.typ.rooms.locked(func() {
+		for _, b := range *v.tracked.bindings {
+			if b != v.binding && b.seen.latest().stamp.Seq == 0 {
+				b.status.Load().Saved()
 			}
 		}
+	})
+}
+
+// reportFailure reports a save that has failed before its game was visited.
+func (v *saving[T]) reportFailure(err error) {
+	s, r := v.store, v.store.typ.rooms
+	if errors.Is(err, savepoint.ErrClosed) || isClosed(s.bridge.Closing()) {
+		return
 	}
-	if n == 0 {
+	var b *binding
+	r.locked(func() { b = r.bind(v.tracked.bindings, v.id, s.opening) })
+	v.tracked.failed.Store(true)
+	s.status(b).Failed(withRemedy(err), false)
+}
+
+// reportRefusal reports a refused save that loses something. It is urgent if no Reload is to be
+// expected, as when the players have been told of the move.
+func (v *saving[T]) reportRefusal(urgent bool) {
+	s, b := v.store, v.binding
+	var reloaded, logged bool
+	s.typ.rooms.locked(func() {
+		reloaded, logged = b.skips.reloaded, b.skips.logged
+		b.skips.logged = logged || v.situation == outdated
+	})
+	switch {
+	case reloaded || logged:
+	case v.situation == outdated: // Its successor is in play, so the database is healthy.
+		b.status.Load().Dropped()
+		s.logError("a game is no longer saved, so its messages are discarded", v.id, refusals[outdated])
+	default:
+		v.tracked.failed.Store(true)
+		s.status(b).Failed(refusals[v.situation], urgent)
+	}
+}
+
+// status returns b.status, which it creates if necessary.
+func (s *Store[T]) status(b *binding) *unsaved.Game {
+	if b.status.Load() == nil {
+		b.status.CompareAndSwap(nil, s.typ.rooms.unsaved.Game(b.id))
+	}
+	return b.status.Load()
+}
+
+// A watchedWrite implements unsaved.Write.
+type watchedWrite struct {
+	db  bridge.DB
+	ack *savepoint.Ack
+}
+
+func (w watchedWrite) Result() (done bool, err error) {
+	done, err = w.db.PeekAck(w.ack)
+	return done, withRemedy(err)
+}
+
+// withRemedy adds to the error of a save what the application has to do. It returns nil for nil.
+func withRemedy(err error) error {
+	switch {
+	case err == nil:
 		return nil
+	case errors.Is(err, savepoint.ErrStopped), errors.Is(err, savepoint.ErrInDoubt), errors.Is(err, savepoint.ErrReadOnly):
+		return fmt.Errorf("%w; restart the server", err)
 	}
-	return []string{fmt.Sprintf("%s of kind %q %s being played without being saved, such as %q: %v",
-		plural.Count(n, "game"), r.kind, plural.Pick(n, "is", "are"), first.id, first.skips.reported)}
+	return fmt.Errorf("%w; correct that and save again, or call Reload to take the moves back", err)
+}
+
+// closed implements bridge.Patched.Closed.
+func (r *rooms) closed() { r.unsaved.Close() }
+
+// unsavedGames implements bridge.Patched.Unsaved.
+func (r *rooms) unsavedGames() []string {
+	if text := r.unsaved.Summary(r.kind); text != "" {
+		return []string{text}
+	}
+	return nil
 }

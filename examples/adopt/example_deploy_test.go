@@ -15,6 +15,7 @@ import (
 
 var roomKind = keep.Kind[Room]{
 	Name:     "room",
+	Attach:   func(id string, r *Room) { r.id = id },
 	Repaired: hub.forwardRepair,
 	External: map[string]any{"hub": hub, "classic": classicRules},
 	Phase:    func(r *Room) string { return r.phase },

@@ -66,6 +66,7 @@ func openRooms(path string) (err error) {
 	savepoint.RegisterType("joker", &Joker{})
 	rooms, hub.rooms, err = keep.Open(path, keep.Kind[Room]{
 		Name:     "room",
+		Attach:   func(id string, r *Room) { r.id = id }, // A fork has its original's fields.
 		Repaired: hub.repaired,
 		External: map[string]any{"hub": hub, "classic": classicRules},
 		Skip:     []string{"Player.connected", "Room.cache"},

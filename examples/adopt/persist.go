@@ -17,6 +17,7 @@ func (s *Server) kind() keep.Kind[Table] {
 		Final:         []string{finished, abandoned},
 		FinalAsStored: true,
 		Deadline:      func(t *Table) time.Time { return t.deadline },
+		Attach:        func(id string, t *Table) { t.id = id }, // A fork has its original's fields.
 		Repaired:      s.repaired,
 	}
 }

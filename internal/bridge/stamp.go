@@ -6,7 +6,7 @@ type Stamp struct {
 	Seq, Life       uint64
 	Digest          [16]byte
 	Created, Active int64
-	Deleted         bool
+	Deleted, Forked bool
 }
 
 // Exists reports whether the machine has records, and is not deleted.
@@ -20,6 +20,8 @@ type KeptWrite interface {
 	// earlier stamp to the start of this write. If the log no longer has those records, the error
 	// is savepoint.ErrCompacted.
 	OnlyMaintainedSince(Stamp) (bool, error)
+	// IsFork reports whether another machine of the kind was created by Fork.
+	IsFork(id string) (bool, error)
 	// LeavesNewerPhase reports whether from is a phase of a release that was rolled back, and to is
 	// one that Legal lists. Such a change is always legal.
 	LeavesNewerPhase(from, to string) bool

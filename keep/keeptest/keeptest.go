@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -57,7 +58,7 @@ func restarts[T any](ctx context.Context, kind keep.Kind[T], newGame func() *T, 
 		return err
 	}
 	r := run[T]{store: store, codec: bridge.Of(db).Patched(kind.Name).Codec, newGame: newGame, move: move, began: time.Now()}
-	if err := r.play(ctx); err != nil {
+	if err := r.play(ctx, defaultID); err != nil {
 		return err
 	}
 	for _, reason := range db.Health().Reasons {
@@ -77,8 +78,10 @@ type run[T any] struct {
 	began   time.Time
 }
 
-func (r *run[T]) play(ctx context.Context) error {
-	const id = "game"
+// defaultID is the game's ID, unless Kind.Attach turns out to keep the ID in a field.
+const defaultID = "game"
+
+func (r *run[T]) play(ctx context.Context, id string) error {
 	want := r.playPlainly(maxMoves + 1)
 	if len(want) > maxMoves+1 {
 		return fmt.Errorf("the game has not ended after %d moves: return false from the move function", maxMoves)
@@ -94,6 +97,9 @@ func (r *run[T]) play(ctx context.Context) error {
 		}
 		game = state.Value
 		if path, plain, restarted := r.compare(want[n], r.codec.Contents(game)); path != "" {
+			if own, _ := strconv.Unquote(plain); n == 0 && id == defaultID && restarted == strconv.Quote(id) && own != "" {
+				return r.play(ctx, own)
+			}
 			return r.explain(want[:n+1], fmt.Sprintf("%s, %s is %s with restarts, but %s without", after(n), path, restarted, plain))
 		}
 		if goesOn := n+1 < len(want); more != goesOn {

@@ -37,6 +37,7 @@ type encoder struct {
 	scratch  []byte
 
 	assuming      bool          // onePass is running, so there has been no scan
+	unconverted   bool          // the scan skips converted values; see Sharing
 	values        int64         // the number of values found in the graph so far
 	limit         int           // the maximum length of the output
 	recent        *concreteType // the latest result of concreteOf

@@ -111,6 +111,9 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 			e.place.standIn = outer
 		}
 	case opConverted:
+		if e.unconverted {
+			return
+		}
 		if depth > maxDepth {
 			e.failTooDeep(a)
 		}
@@ -127,6 +130,9 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 			e.scanValue(b.plan, b.at, nil, depth+1)
 		}
 	case opPointer, opSlice, opMap, opSyncMap:
+		if e.unconverted && p.conv != nil {
+			return
+		}
 		k, target, ok := e.keyOf(p, a)
 		if !ok {
 			return

@@ -61,7 +61,7 @@ func (w *world) checkStored() {
 	rates := []string{"failed_reads", "failed_writes", "failed_commits", "failed_recoveries"}
 	for _, r := range w.db.Health().Reasons {
 		starting := r.What == "backup_incomplete" // The full copy runs in the background.
-		late := w.playsUnsaved && isUnsaved(r)
+		late := (w.playsUnsaved || w.mayBeUnsaved("")) && isUnsaved(r)
 		if !starting && !late && !slices.Contains(rates, r.What) && !w.provoked(r) && !w.misdeclared(r) && !w.meddled(r) {
 			w.fail("Health: "+r.What, "%s", r.Text)
 		}

@@ -3,6 +3,7 @@ package swarm
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -19,7 +20,7 @@ type owner interface {
 	succeed(id string) error
 	loadOrCreate(id string, g game) (sp.Head, error)
 	discard(id string) error
-	discardDuring(id string, move game, successor bool) error
+	discardDuring(id string, move game, successor, late bool) error
 	sendLate(id string)
 }
 
@@ -27,6 +28,7 @@ type owner interface {
 const (
 	warnUnsaved  = "a game is no longer saved"
 	warnTakeover = "a new game replaces one"
+	warnRepaired = "a new struct replaces a game that was just repaired"
 )
 
 // takeWarnings returns how many warnings with a text were logged, and keeps them from failing the
@@ -50,10 +52,33 @@ func (w *world) takeNoticed(text string) int {
 
 // expectUnsaved checks whether the log and the health have reported a save that Send has skipped.
 func (w *world) expectUnsaved(id string, want bool) {
-	w.same("Send logs a skipped save", id, want, w.takeWarnings(warnUnsaved) > 0)
+	if logged := w.takeWarnings(warnUnsaved) > 0; !w.mayBeUnsaved(id) {
+		w.same("Send logs a skipped save", id, want, logged)
+	}
 	if want && !slices.ContainsFunc(w.db.Health().Reasons, isUnsaved) {
 		w.fail("Health does not show a skipped save", "%s", id)
 	}
+}
+
+// allowUnsaved is called before a Go that may fail. Whether that is reported depends on how soon
+// the next save or Reload follows.
+func (w *world) allowUnsaved(id string) { w.failedGo.Store(id, true) }
+
+// mayBeUnsaved reports whether allowUnsaved was called for a game, or for any game if id is "".
+func (w *world) mayBeUnsaved(id string) (may bool) {
+	for failed := range w.failedGo.Range {
+		may = may || id == "" || failed == id
+	}
+	return may
+}
+
+// toleratesUnsaved reports whether a log record is a report that allowUnsaved has allowed.
+func (w *world) toleratesUnsaved(r slog.Record) (tolerated bool) {
+	r.Attrs(func(a slog.Attr) bool {
+		tolerated = tolerated || a.Key == "id" && strings.Contains(r.Message, warnUnsaved) && w.mayBeUnsaved(a.Value.String())
+		return true
+	})
+	return tolerated
 }
 
 func isUnsaved(r report.HealthReason) bool { return r.What == "unsaved_game" }
@@ -77,7 +102,7 @@ func (w *world) opSucceed(n name) {
 	w.log("a new table takes %v", n)
 	w.must("load the table", w.stores[n.Kind].(owner).succeed(n.ID))
 	w.write(wr)
-	if w.takeWarnings(warnTakeover) > 1 {
+	if w.takeWarnings(warnTakeover)+w.takeWarnings(warnRepaired) > 1 {
 		w.fail("a takeover is logged more than once", "%v", n)
 	}
 	w.opLate(n)
@@ -101,7 +126,8 @@ func (w *world) opLoadOrCreate(n name) {
 }
 
 // opDiscard deletes a game with keep.Store.Delete. A move that still waits for its save must reach
-// the history, and change neither the deletion nor a game that has taken the ID since.
+// the history, and change neither the deletion nor a game that has taken the ID since. So must the
+// move of the first Send after Delete, if the ID is still free.
 func (w *world) opDiscard(n name) {
 	n.Kind = w.KeepKind
 	s, p := w.stores[n.Kind].(owner), w.predict(w.newDelete(n))
@@ -116,8 +142,9 @@ func (w *world) opDiscard(n name) {
 		m = d.finish("")
 	}
 	if g, successor := w.randomState(), w.chance(3); w.sometimes("send", 2) && !g.equal(p.saw) {
-		what = fmt.Sprintf("Delete the table during a move, successor %t,", successor)
-		call = func() error { return s.discardDuring(n.ID, g, successor) }
+		late := !successor && w.chance(2)
+		what = fmt.Sprintf("Delete the table during a move, successor %t, late %t,", successor, late)
+		call = func() error { return s.discardDuring(n.ID, g, successor, late) }
 		if successor {
 			then(func(d *draft) { d.addSaved(newGame()) })
 			then(func(d *draft) {
@@ -207,17 +234,27 @@ func (s keepStore[M]) loadOrCreate(id string, g game) (sp.Head, error) {
 func (s keepStore[M]) discard(id string) error {
 	return s.withTable(id, func(r *room[M]) error {
 		defer r.retire(nil)
-		return s.tables.Delete(ctx, id, r.table)
+		err := s.tables.Delete(ctx, id, r.table)
+		r.table.mu.Unlock()
+		defer r.table.mu.Lock()
+		if err == nil {
+			s.sendAndWait(id, r.table) // The first Send has no change, and sendLate's comes too late.
+		}
+		return err
 	})
 }
 
 // discardDuring deletes a table while it holds the lock for which the save of a move is waiting.
-func (s keepStore[M]) discardDuring(id string, move game, successor bool) error {
+// If late is set, the move's Send follows the deletion.
+func (s keepStore[M]) discardDuring(id string, move game, successor, late bool) error {
 	return s.withTable(id, func(r *room[M]) error {
 		t, sent := r.table, make(chan struct{})
 		s.program.set(t, move)
-		s.tables.Send(id, t, &t.mu, func() { close(sent) })
+		if !late {
+			s.tables.Send(id, t, &t.mu, nil)
+		}
 		err := s.tables.Delete(ctx, id, t)
+		s.tables.Send(id, t, &t.mu, func() { close(sent) })
 		if r.retire(nil); successor && err == nil {
 			r.table = s.program.newTable(newGame())
 			_, err = s.tables.Save(ctx, id, r.table)

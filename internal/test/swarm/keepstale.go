@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/unsaved"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -39,6 +40,9 @@ func (w *world) opCopy(n name) {
 func (s keepStore[M]) playCopy(n name) {
 	w := s.w
 	s.useCopy(n)
+	if w.on("fork") && w.rolledBackTo == 0 && w.chance(3) {
+		s.playFork(n)
+	}
 	if s.loadCopy(n) && w.rolledBackTo == 0 {
 		between := op{pick(w.rng, slices.Concat(repairOps, repairOps, otherOps)), n, w.rng.Uint64()}
 		if w.do(between); slices.Contains(repairOps, between.What) {
@@ -47,6 +51,28 @@ func (s keepStore[M]) playCopy(n name) {
 		s.useCopy(n)
 		s.loadCopy(n)
 	}
+}
+
+// playFork forks a game, and uses the fork's table under the ID of the original, as a server does
+// whose tables know their IDs.
+func (s keepStore[M]) playFork(n name) {
+	w := s.w
+	seq, to, m, want := w.planFork(n, "")
+	if want != nil {
+		return
+	}
+	w.change(fmt.Sprintf("Fork %v at %d, to play it under that ID, to", n, seq), to, m, nil, func() error {
+		_, err := s.Fork(ctx, n.ID, sp.AtSeq(seq), to.ID)
+		return err
+	})
+	w.do(op{pick(w.rng, []string{"compact", "snapshot", "redact", "repair", "append", "migrate"}), to, w.rng.Uint64()})
+	if w.Model[to].missing() != nil || w.Model[n] == nil {
+		return
+	}
+	st, err := s.tables.Load(ctx, to.ID)
+	w.must("Load a fork", err)
+	s.expectRefusal(n, st.Value, sp.ErrConflict)
+	w.checkLatest(n)
 }
 
 // loadCopy brings the room up to date and loads a copy, if the game exists.
@@ -133,7 +159,11 @@ func (s keepStore[M]) expectRefusal(n name, t *table[M], want error) {
 	case "Save":
 		_, err = s.tables.Save(ctx, n.ID, t)
 	case "Go":
+		w.allowUnsaved(n.ID)
 		_, err = s.tables.Go(ctx, n.ID, t).Wait(ctx)
+		if want == keep.ErrStale && unsaved.Grace == 0 && !w.on("repaired") {
+			w.expectUnsaved(n.ID, true)
+		}
 	case "Revert":
 		_, err = s.tables.Revert(ctx, n.ID, t, sp.BeforeLast())
 	case "Delete":

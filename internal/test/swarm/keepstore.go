@@ -182,8 +182,11 @@ func (s keepStore[M]) goUpdate(id string, cb *callback, opts ...sp.WriteOption) 
 	err := s.withTable(id, func(r *room[M]) error {
 		stage := r.table.stage
 		return s.change(id, r, cb.steps[0], func() bool {
-			ack = s.tables.Go(ctx, id, r.table, opts...)
 			r.stale = cb.conditional || r.table.stage != stage // The Ack may yet reject the save.
+			if r.stale || r.table.effect == (unregistered{}) {
+				s.w.allowUnsaved(id)
+			}
+			ack = s.tables.Go(ctx, id, r.table, opts...)
 			return failed(ack)
 		})
 	})

@@ -26,10 +26,11 @@ type world struct {
 	ops    atomic.Int64
 	fuse   atomic.Int64 // if positive, a child process dies when it has read the clock this often
 
-	die          func() // kills a child process whose disk survives; nil elsewhere
-	rolledBackTo int    // the version that writes are converted to, or 0
-	openedAt     int    // the Tick at which the application last started
-	playsUnsaved bool   // Health reports a former table until it is garbage collected; see sendLate
+	die          func()   // kills a child process whose disk survives; nil elsewhere
+	rolledBackTo int      // the version that writes are converted to, or 0
+	openedAt     int      // the Tick at which the application last started
+	playsUnsaved bool     // Health reports a former table until it is garbage collected; see sendLate
+	failedGo     sync.Map // see allowUnsaved
 
 	lacksNewer [maxKinds]bool // see noteLacks
 

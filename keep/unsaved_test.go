@@ -1,0 +1,389 @@
+package keep_test
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keep"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// obstacles keep a playedDen from being saved. Each returns a part of the report, and a function
+// that removes the obstacle, or nil if only Reload helps.
+var obstacles = map[string]func(s *dens, d *den) (text string, remove func()){
+	"stale": func(s *dens, _ *den) (string, func()) {
+		s.onRepair(func(string, func(*den) error) {})
+		repairs["another copy"](s)
+		return "call Reload", nil
+	},
+	"label": func(_ *dens, d *den) (string, func()) {
+		d.label = "two\nlines"
+		return "label", func() { d.label = "" }
+	},
+	"unregistered type": func(_ *dens, d *den) (string, func()) {
+		d.effect = houseRules{}
+		return "RegisterType", func() { d.effect = nil }
+	},
+	"phase": func(_ *dens, d *den) (string, func()) {
+		d.phase = "unknown"
+		return "Legal", func() { d.phase = "" }
+	},
+	"disk": func(s *dens, _ *den) (string, func()) {
+		s.full.Store(true)
+		return "save again", func() { s.full.Store(false) }
+	},
+}
+
+var unwaited = map[string]func(s *dens, d *den){
+	"Go":   func(s *dens, d *den) { s.Go(s.t.Context(), "a", d) },
+	"Send": func(s *dens, d *den) { s.Send("a", d, &d.mu, nil) },
+	"Send without a lock": func(s *dens, d *den) {
+		s.Send("a", d, nil, nil)
+		_, _ = s.Save(s.t.Context(), "a", d)
+	},
+}
+
+func (s *dens) reports() int { return strings.Count(s.logged(), "no longer saved") }
+
+func TestUnsaved_IsReportedUntilItEnds(t *testing.T) {
+	for name, obstruct := range obstacles {
+		for call, write := range unwaited {
+			for _, end := range []string{"save", "Reload", "Delete"} {
+				for _, wait := range []time.Duration{1500 * time.Millisecond, time.Minute} {
+					// Only Reload helps a stale room, and this disk takes a second for each attempt.
+					if name == "stale" && end != "Reload" || name == "disk" && call != "Go" && wait < time.Minute {
+						continue
+					}
+					t.Run(fmt.Sprint(name, " ", call, " ", end, " ", wait), func(t *testing.T) {
+						withDens(t, map[string][]string{"": {"over"}}, func(t *testing.T, s *dens) {
+							d := s.playedDen()
+							text, remove := obstruct(s, d)
+							d.host = "bob"
+							write(s, d)
+							time.Sleep(wait)
+							want := 0
+							if wait == time.Minute {
+								want = 1
+								assert.Regexp(t, `level=ERROR .* kind=den id=a .*`+text, s.logged())
+								assert.Regexp(t, `"a": .*`+text, s.unsaved())
+							} else {
+								assert.Empty(t, s.unsaved())
+							}
+							require.Equal(t, want, s.reports(), s.logged())
+
+							s.full.Store(false)
+							time.Sleep(1100 * time.Millisecond)
+							d.mu.Lock()
+							switch end {
+							case "save":
+								remove()
+								write(s, d)
+							case "Reload":
+								must(s.Reload(t.Context(), "a", d))
+							case "Delete":
+								if call != "Go" { // The waiting move is lost; see the next test.
+									must(s.Reload(t.Context(), "a", d))
+								} else {
+									want = 1
+								}
+								require.NoError(t, s.Delete(t.Context(), "a", d))
+							}
+							d.mu.Unlock()
+							time.Sleep(time.Minute)
+							assert.Empty(t, s.unsaved())
+							assert.Equal(t, want, s.reports())
+							runtime.KeepAlive(d)
+						})
+					})
+				}
+			}
+		}
+	}
+}
+
+// A room that can never be saved must not be retried for ever once it is closed.
+func TestUnsaved_EndsWhenTheRoomIsClosed(t *testing.T) {
+	for _, name := range []string{"label", "unregistered type"} {
+		withDens(t, nil, func(t *testing.T, s *dens) {
+			d, sent := s.playedDen(), make(chan bool, 1)
+			obstacles[name](s, d)
+			s.Send("a", d, &d.mu, func() { sent <- true })
+			time.Sleep(time.Minute)
+			require.Empty(t, sent)
+			require.NoError(t, s.Delete(t.Context(), "a", d))
+			time.Sleep(time.Minute)
+			require.Len(t, sent, 1, name)
+			assert.Equal(t, 1, s.reports())
+			runtime.GC()
+			for n := 0; s.unsaved() != ""; n++ { // The cleanups need further cycles.
+				require.Less(t, n, 1000, name)
+				runtime.GC()
+			}
+		})
+	}
+}
+
+func TestUnsaved_TickLoop(t *testing.T) {
+	for name := range obstacles {
+		withDens(t, map[string][]string{"": {"over"}}, func(t *testing.T, s *dens) {
+			d := s.playedDen()
+			obstacles[name](s, d)
+			s.Machines().DB().Health()
+			for tick := range 100 { // On the disk, the latest save is always pending.
+				d.host = fmt.Sprint(tick)
+				s.Go(t.Context(), "a", d)
+				time.Sleep(100 * time.Millisecond)
+			}
+			assert.Equal(t, 1, s.reports(), name)
+			assert.NotEmpty(t, s.unsaved(), name)
+			if health := s.Machines().DB().Health(); name != "disk" { // The other rooms can be played.
+				assert.Equal(t, report.Degraded, health.Status, "%s: %v", name, health.Reasons)
+			}
+			s.full.Store(false)
+			time.Sleep(time.Minute)
+			must(s.Reload(t.Context(), "a", d))
+		})
+	}
+}
+
+func TestUnsaved_ManyRefusalsNeedNoGrace(t *testing.T) {
+	withDens(t, nil, func(t *testing.T, s *dens) {
+		d := s.playedDen()
+		repairs["another copy"](s)
+		for tick := range 20 {
+			d.host = fmt.Sprint(tick)
+			s.Go(t.Context(), "a", d)
+		}
+		assert.Equal(t, 1, s.reports())
+	})
+}
+
+func TestUnsaved_IsLoggedAtClose(t *testing.T) {
+	withDens(t, nil, func(t *testing.T, s *dens) {
+		d := s.playedDen()
+		obstacles["label"](s, d)
+		s.Go(t.Context(), "a", d)
+		require.NoError(t, s.Machines().DB().Close())
+		assert.Contains(t, s.log.String(), "no longer saved")
+	})
+}
+
+func TestUnsaved_NotForAFailedSaveOrLeavingPlayers(t *testing.T) {
+	withDens(t, nil, func(t *testing.T, s *dens) {
+		d := s.playedDen()
+		_, remove := obstacles["label"](s, d)
+		_, err := s.Save(t.Context(), "a", d)
+		require.Error(t, err)
+		time.Sleep(time.Minute)
+		remove()
+		require.NoError(t, s.Delete(t.Context(), "a", d))
+		for n := range 8 {
+			d.host = fmt.Sprint(n)
+			s.send(d)
+			require.ErrorIs(t, s.Go(t.Context(), "a", d).Err(), savepoint.ErrDeleted)
+			time.Sleep(time.Minute)
+		}
+		assert.Empty(t, s.logged())
+	})
+}
+
+// hosts returns the hosts of the game's past states, without repetitions.
+func (s *dens) hosts() (hosts []string) {
+	for r := range s.Machines().Events(s.t.Context(), "a", savepoint.EventRange{}) {
+		if state, err := s.At(s.t.Context(), "a", savepoint.AtSeq(r.Seq)); err == nil && !state.Deleted {
+			hosts = append(hosts, state.Value.host)
+		}
+	}
+	return hosts
+}
+
+func TestDelete_StoresTheFirstSendAfterIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after func(s *dens, d *den)
+		want          []string
+	}{
+		"nothing else": {want: []string{"ann", "ann+", "winner"}},
+		"a waiting move": {
+			before: func(s *dens, d *den) { d.host = "bob"; s.Send("a", d, nil, nil) },
+			after:  func(s *dens, d *den) { _, _ = s.Save(s.t.Context(), "a", d) },
+			want:   []string{"ann", "ann+", "bob", "winner"},
+		},
+		"a Save and a Go": {
+			after: func(s *dens, d *den) {
+				d.host = "bob"
+				_, err := s.Save(s.t.Context(), "a", d)
+				require.ErrorIs(s.t, err, savepoint.ErrDeleted)
+				require.ErrorIs(s.t, s.Go(s.t.Context(), "a", d).Err(), savepoint.ErrDeleted)
+			},
+			want: []string{"ann", "ann+", "winner"},
+		},
+		"a full disk": {
+			after: func(s *dens, _ *den) {
+				s.full.Store(true)
+				time.AfterFunc(time.Second/2, func() { s.full.Store(false) })
+			},
+			want: []string{"ann", "ann+", "winner"},
+		},
+		"a Send":      {after: (*dens).send, want: []string{"ann", "ann+"}},
+		"a purge":     {after: func(s *dens, _ *den) { require.NoError(s.t, s.Machines().Purge(s.t.Context(), "a")) }},
+		"a redaction": {after: func(s *dens, _ *den) { repairs["Redact"](s) }, want: []string{"ann", "ann"}},
+		"a missed redaction": {
+			before: func(s *dens, _ *den) { repairs["Redact"](s); must(s.Machines().Delete(s.t.Context(), "a")) },
+			want:   []string{"ann", "ann"},
+		},
+		"a successor": {
+			after: func(s *dens, _ *den) {
+				next := &den{host: "cy"}
+				save(s.t, s.Store, "a", next)
+				require.NoError(s.t, s.Delete(s.t.Context(), "a", next))
+			},
+			want: []string{"ann", "ann+", "cy"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDens(t, nil, func(t *testing.T, s *dens) {
+				d := s.playedDen()
+				if c.before != nil {
+					c.before(s, d)
+				}
+				require.NoError(t, s.Delete(t.Context(), "a", d))
+				if c.after != nil {
+					c.after(s, d)
+				}
+				for _, d.host = range []string{"winner", "left"} {
+					s.send(d)
+					synctest.Wait()
+				}
+				assert.Equal(t, c.want, s.hosts())
+				assert.Empty(t, s.host())
+				_, err := s.Save(t.Context(), "a", d)
+				assert.ErrorIs(t, err, savepoint.ErrDeleted)
+				time.Sleep(time.Minute)
+				assert.Zero(t, s.reports())
+			})
+		})
+	}
+}
+
+func TestFork_NeverTakesOverItsOriginal(t *testing.T) {
+	for name, meanwhile := range map[string]func(s *dens, original *den){
+		"nothing":   func(*dens, *den) {},
+		"finished":  func(s *dens, d *den) { d.phase = "over"; s.send(d) },
+		"deleted":   func(s *dens, d *den) { require.NoError(s.t, s.Delete(s.t.Context(), "a", d)) },
+		"compacted": func(s *dens, _ *den) { must(s.Machines().Compact(s.t.Context(), "fork", savepoint.Latest())) },
+		"forked again": func(s *dens, _ *den) {
+			must(s.Machines().Fork(s.t.Context(), "fork", savepoint.Latest(), "b"))
+			require.NoError(s.t, s.Machines().Purge(s.t.Context(), "fork"))
+			must(s.Machines().Fork(s.t.Context(), "b", savepoint.Latest(), "fork"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
+				ctx := t.Context()
+				s.playedDen()
+				must(s.Machines().Fork(ctx, "a", savepoint.AtSeq(1), "fork"))
+				reopen()
+				original := load(t, s.Store, "a")
+				meanwhile(s, original)
+				fork, want := load(t, s.Store, "fork"), s.hosts()
+
+				fork.host = "support"
+				s.send(fork)
+				synctest.Wait()
+				assert.Contains(t, s.unsaved(), "Kind.Attach")
+				save(t, s.Store, "fork", fork)
+				assert.Empty(t, s.unsaved())
+
+				require.NoError(t, s.Machines().Purge(ctx, "fork"))
+				_, err := s.Save(ctx, "a", fork)
+				assert.ErrorIs(t, err, savepoint.ErrConflict)
+				_, err = s.Revert(ctx, "a", fork, savepoint.BeforeLast())
+				assert.ErrorIs(t, err, savepoint.ErrConflict)
+				require.NoError(t, s.Delete(ctx, "a", fork))
+				s.send(fork)
+				assert.Equal(t, want, s.hosts())
+				if name != "deleted" {
+					s.moves(original)
+				}
+			})
+		})
+	}
+}
+
+// A game that the application has saved under a second ID is no fork, and can be restored.
+func TestTakeover_ByASavedCopy(t *testing.T) {
+	withDens(t, nil, func(t *testing.T, s *dens) {
+		d := s.playedDen()
+		for range 2 {
+			d.host += "+"
+			save(t, s.Store, "slot", d)
+		}
+		must(s.Machines().Compact(t.Context(), "slot", savepoint.AtSeq(1)))
+		s.moves(load(t, s.Store, "slot"))
+	})
+}
+
+func TestTakeover_WarnsIfItUndoesARepair(t *testing.T) {
+	for name, repair := range map[string]func(*dens){"Recover": repairs["Recover"], "Redact": repairs["Redact"], "none": func(*dens) {}} {
+		withDens(t, nil, func(t *testing.T, s *dens) {
+			time.Sleep(time.Second)
+			for _, host := range []string{"ann", "bob"} {
+				save(t, s.Store, "a", &den{host: host})
+			}
+			runtime.GC()
+			repair(s)
+			for _, host := range []string{"cy", "di"} {
+				save(t, s.Store, "a", &den{host: host})
+			}
+			assert.Equal(t, name != "none", strings.Count(s.logged(), "just repaired") == 1, name)
+			assert.Equal(t, name == "none", s.logged() == "", name)
+			assert.Equal(t, "di", s.host())
+			assert.Empty(t, s.Machines().DB().Health().Reasons)
+		})
+	}
+}
+
+type houseRules struct{ limits map[string]int }
+
+var classicRules = &houseRules{map[string]int{"rounds": 3}}
+
+func init() { savepoint.RegisterType("houseRules", classicRules) }
+
+func TestSharing_IsLoggedOnceForEachField(t *testing.T) {
+	for name, c := range map[string]struct {
+		external map[string]any
+		game     func(n int, first *den) (id string, d *den)
+		want     int
+	}{
+		"shared":     {nil, func(n int, _ *den) (string, *den) { return fmt.Sprint(n), &den{effect: classicRules} }, 1},
+		"external":   {map[string]any{"classic": classicRules}, func(n int, _ *den) (string, *den) { return fmt.Sprint(n), &den{effect: classicRules} }, 0},
+		"their own":  {nil, func(n int, _ *den) (string, *den) { runtime.GC(); return fmt.Sprint(n), &den{effect: new(houseRules)} }, 0},
+		"one game":   {nil, func(int, *den) (string, *den) { return "a", &den{effect: classicRules} }, 0},
+		"one struct": {nil, func(n int, first *den) (string, *den) { return fmt.Sprint(n), first }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDens(t, nil, func(t *testing.T, s *dens) {
+				store := register(t, s.Machines().DB(), keep.Kind[den]{Name: "other", External: c.external})
+				first := &den{effect: new(houseRules)}
+				for range 500 { // One long game must not use up the sample.
+					save(t, store, "first", first)
+				}
+				for n := range 10 {
+					id, d := c.game(n, first)
+					save(t, store, id, d)
+				}
+				assert.Equal(t, c.want, strings.Count(s.logged(), "Kind.External"))
+				assert.Equal(t, c.want, strings.Count(s.logged(), "field=den.effect id=1 other=0"))
+				assert.Empty(t, s.Machines().DB().Health().Reasons)
+			})
+		})
+	}
+}
