@@ -48,7 +48,7 @@ func (r retained) segmentsOf(ctx context.Context, id string, proof *outsideHisto
 // mayChange returns an error if another database may need one of the segments.
 func (r retained) mayChange(segments []listedSegment) error {
 	if slices.ContainsFunc(segments, func(s listedSegment) bool { return s.shared }) {
-		return fmt.Errorf("its archived records may belong to another database: %w", r.db.claim.MayBelongToOthers())
+		return retention.Lasting(fmt.Errorf("its archived records may belong to another database: %w", r.db.claim.MayBelongToOthers()))
 	}
 	return nil
 }
@@ -61,7 +61,7 @@ func (r retained) mayDeleteArchived(ctx context.Context, c *retention.Candidate,
 	}
 	base, err := r.db.logOf(r.kind, c.ID).base(ctx, c.Base)
 	if err == nil && base.Removed == record.Archived {
-		return errors.New("it has archived records, but the database was opened without an archive: set Options.Archive or BACKUP_URL, or call Purge if the archive is gone")
+		return retention.Lasting(errors.New("it has archived records, but the database was opened without an archive: set Options.Archive or BACKUP_URL, or call Purge if the archive is gone"))
 	}
 	return err
 }
@@ -84,7 +84,7 @@ func (r retained) deleteUnlisted(ctx context.Context, id string) (deleted bool, 
 		return false, nil
 	}
 	if len(r.db.claim.Older) > 0 && !r.db.opt.OnlyUser { // It would delete the original's segments.
-		return false, r.db.claim.MayBelongToOthers()
+		return false, retention.Lasting(r.db.claim.MayBelongToOthers())
 	}
 	if err := deleteSegments(ctx, a, r.kind.stored, id); err != nil {
 		return false, fmt.Errorf("%w: %w", retention.ErrArchive, err)

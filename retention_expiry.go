@@ -116,6 +116,9 @@ type expiredPurge struct {
 // errInPlay means that the current code does not consider a machine finished.
 var errInPlay = fmt.Errorf("%w: the machine is in play", engine.ErrChanged)
 
+// errNewlyFinal means that a machine is finished, but a later pass has to purge it.
+var errNewlyFinal = fmt.Errorf("%w: the machine's phase has only just become final", engine.ErrChanged)
+
 // confirm returns the head of the locked machine, or an error unless the machine is still as old as
 // the pass has found it, and is finished according to the current code.
 func (p *expiredPurge) confirm(ctx context.Context, m *machine) (engine.Head, error) {
@@ -143,7 +146,7 @@ func (p *expiredPurge) confirm(ctx context.Context, m *machine) (engine.Head, er
 			err = errRewritten
 		}
 		if err == nil {
-			h.Phase, err = db.phaseOfRebuilt(k, m.id, &r.st)
+			h.Phase, err = p.currentPhase(&r.st)
 		}
 		if err != nil {
 			return head, fmt.Errorf("cannot confirm that it is finished, so repair it or call Purge: %w", err)
@@ -152,8 +155,32 @@ func (p *expiredPurge) confirm(ctx context.Context, m *machine) (engine.Head, er
 	if !k.ended(&h) {
 		return head, errInPlay
 	}
+	if !h.Deleted && c.NewlyFinal[h.Phase] {
+		return head, errNewlyFinal
+	}
 	p.confirmed = head.Token
 	return head, nil
+}
+
+// currentPhase returns what the application's Phase function says of a replayed state. A document
+// of package keep contains the phase that it was saved with, so it has to be encoded again.
+func (p *expiredPurge) currentPhase(st *any) (string, error) {
+	k := p.kind
+	if k.patched == nil || !k.phases {
+		return p.db.phaseOfRebuilt(k, p.machine.ID, st)
+	}
+	doc, err := k.encode(k.value(*st))
+	if err == nil {
+		doc, err = k.patched.Normalize(k.shown(doc))
+	}
+	if err != nil {
+		return "", err
+	}
+	current, err := k.decode(doc)
+	if err != nil {
+		return "", err
+	}
+	return k.phaseOf(k.value(current))
 }
 
 // finish implements retention.Purge.Finish. It does not call kind.removing: a new struct of package

@@ -148,7 +148,10 @@ func TestPurgeAfter_DryRunThenPurge(t *testing.T) {
 		content, err := os.ReadFile(path)
 		require.NoError(t, errors.Join(err, os.WriteFile(laptop, content, 0o600)))
 		dbtest.WithKind(t, laptop, o, k, func(s *tallies) {
-			assert.ErrorContains(t, errors.Join(ageBy(t, s.DB(), 0).Failed...), "this database is a copy")
+			rep, err := s.DB().Retain(ctx)
+			require.NoError(t, err)
+			assert.ErrorContains(t, errors.Join(rep.Failed...), "this database is a copy")
+			assert.Contains(t, retentionHealth(t, s.DB()), "OUTSIDE_ONLY_USER=true", "one pass is enough")
 		})
 		forgetful := o
 		forgetful.Archive = nil
@@ -379,7 +382,6 @@ func TestPurgeAfter_BatchesAndOneVacuum(t *testing.T) {
 }
 
 func TestPurgeAfter_KeptGamesInTheBackground(t *testing.T) {
-	type room struct{ Phase string }
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		db := dbtest.Open(t, savepoint.Memory, &savepoint.Options{Retention: afterAnHour})

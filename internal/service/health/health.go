@@ -25,6 +25,8 @@ type Counts struct {
 	CacheMachines int    // Options.Cache.Machines
 	Unsure        error  // set if the store is unresponsive and another process may own it by now
 
+	RetentionFailing string // describes why retention keeps failing
+
 	Losses  []string              // descriptions of values that do not survive a round trip
 	Unsaved []string              // descriptions of the games of package keep that are not saved
 	Stale   []string              // descriptions of the kinds whose lists are stale
@@ -294,6 +296,9 @@ func (v *verdict) data() {
 	}
 	if m := v.now.Mirrors; m.Failing > 0 {
 		v.add(report.Degraded, "mirror", "%s %s failing and %s not receiving snapshots: %s", plural.Count(m.Failing, "mirror"), plural.Pick(m.Failing, "is", "are"), plural.Pick(m.Failing, "is", "are"), m.Error)
+	}
+	if text := v.now.RetentionFailing; text != "" {
+		v.add(report.Degraded, "retention", "%s", text)
 	}
 	if m := v.now.Mutations; m.Count > 0 {
 		function := m.Function

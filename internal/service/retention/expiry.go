@@ -24,7 +24,8 @@ type Expirer interface {
 	// activity, or engine.All if it knows none.
 	ArchivedActivity(ctx context.Context, m *Candidate) (uint64, error)
 	// BeginPurge confirms that the machine is finished and has not changed, and then deletes its
-	// archived records. It returns nil if the machine is not finished.
+	// archived records. It returns nil if the machine is not finished, and engine.ErrChanged if it is
+	// in one of m.NewlyFinal.
 	BeginPurge(ctx context.Context, m *Candidate, dryRun bool) (*Purge, error)
 	// ExpireSegments deletes the archived segments whose records are all old.
 	ExpireSegments(ctx context.Context, id string, old Cutoff, dryRun bool) (Segments, error)
@@ -38,6 +39,8 @@ type Candidate struct {
 	Number, Seq, Pos uint64
 	Base             uint64
 	Interrupted      bool // its head is unreadable, because an unfinished purge has deleted its key
+	// NewlyFinal holds the final phases in which a machine may not be purged yet.
+	NewlyFinal map[string]bool
 
 	ended      bool  // it may be finished
 	maintained bool  // its latest record is no activity
@@ -84,7 +87,7 @@ const maxArchiveErrors = 3
 // is asked for the phase only once it is settled, so that a faulty release can be rolled back.
 func (p *pass) candidate(k *kind, s *heads.Stored) Candidate {
 	h := &s.Head
-	m := Candidate{ID: s.ID, Number: s.Raw.Number, Seq: s.Raw.Seq, Pos: s.Raw.Pos}
+	m := Candidate{ID: s.ID, Number: s.Raw.Number, Seq: s.Raw.Seq, Pos: s.Raw.Pos, NewlyFinal: p.fresh}
 	if m.Interrupted = s.Err != nil; m.Interrupted {
 		return m
 	}
@@ -105,6 +108,9 @@ func (p *pass) selectExpiring(k *kind, s *heads.Stored) bool {
 	n := k.expiry.recall(&m, k.KeepsEvents)
 	if m.Interrupted {
 		k.expiry.unfinished = append(k.expiry.unfinished, purging{m.Number, m.Pos})
+	}
+	if !m.Interrupted && !s.Head.Deleted && p.fresh[s.Head.Phase] {
+		return false
 	}
 	due := m.Interrupted || m.ended && n.activity <= p.old.pos && p.old.pos > 0 ||
 		m.Base > 0 && !m.recent && min(max(1, n.segments), n.snapshots) <= p.old.pos
@@ -162,7 +168,7 @@ func (p *pass) expireOne(k *kind, m *Candidate, n *memo, old Cutoff) (e expired,
 		}
 	}
 	if m.Interrupted || m.ended && old.Covers(n.activity, m.active) {
-		if m.maintained && !p.dryRun && m.Pos > p.ages.Older(min(k.policy.PurgeAfter, rollbackGrace)) {
+		if m.maintained && !p.dryRun && m.Pos > p.ages.Older(k.policy.grace()) {
 			return e, nil // A faulty migration or rebuild may have ended it.
 		}
 		if h := &p.hold; k.KeepsEvents && m.Pos > h.ReadUpTo && !m.Interrupted {

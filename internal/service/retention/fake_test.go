@@ -205,6 +205,8 @@ func (f *fake) Plan(ctx context.Context, r Request, rep *report.Compact) (*Compa
 	return &Compaction{To: to, Push: push, Wait: wait}, nil
 }
 
+func (f *fake) MayExpire() bool { return true }
+
 func (f *fake) MayMigrate() bool { return true }
 
 func (f *fake) Migrate(_ context.Context, id string) error {

@@ -33,7 +33,7 @@ func (p *pass) examine(k *kind, id string, h *record.Head, eh engine.Head) overd
 	if d.unmigrated = p.needsMigration(k, h, &eh); d.unmigrated {
 		return d
 	}
-	if r.ArchiveAfter > 0 && (h.Deleted || k.Final[h.Phase]) {
+	if r.ArchiveAfter > 0 && (h.Deleted || k.Final[h.Phase]) && !p.awaitsGrace(k, h, &eh) {
 		switch old := p.ages.Older(r.ArchiveAfter); {
 		case eh.Pos <= old:
 			d.to, d.final = eh.Seq, true

@@ -43,7 +43,11 @@ type pass struct {
 	done  string  // the same, but without the machines that wait in group
 	top   uint64  // the highest position in any head
 
-	settled bool // the version of kind has been in use for rollbackGrace
+	resumed  bool // it continues an interrupted pass
+	failures failures
+
+	settled bool            // the version of kind has been in use for rollbackGrace
+	fresh   map[string]bool // the phases of kind that have only recently become final
 
 	old           Cutoff      // what has reached the PurgeAfter of kind
 	expiring      []Candidate // of the current page
@@ -102,7 +106,7 @@ func (p *pass) examineKinds() (err error) {
 			return err
 		}
 	}
-	p.worked = time.Now()
+	p.worked, p.resumed = time.Now(), from != ""
 	for _, k := range left {
 		if err := p.examineKind(k, from); err != nil {
 			return err
@@ -116,6 +120,7 @@ func (p *pass) examineKinds() (err error) {
 // first machine if from is empty.
 func (p *pass) examineKind(k *kind, from string) error {
 	p.kind, p.from, p.seen, p.done, p.settled = k, from, "", "", p.isSettled(k)
+	p.fresh = p.newlyFinal(k)
 	if err := p.beginExpiry(k); err != nil {
 		return err
 	}
@@ -317,6 +322,7 @@ func (p *pass) failed(k *kind, id string, err error) error {
 		return why
 	}
 	err = fmt.Errorf("%s %.60q: %w", k.Name, id, err)
+	p.failures.add(err)
 	if len(p.rep.Failed) < maxFailures {
 		p.rep.Failed = append(p.rep.Failed, err)
 		p.catalog.Log.Warn("retention failed for a machine: its old records may be kept until a later pass", "error", err)

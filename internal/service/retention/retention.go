@@ -38,6 +38,9 @@ func (p *Policy) on() bool {
 	return p.MaxRecords > 0 || p.MaxBytes > 0 || p.MaxAge > 0 || p.ArchiveAfter > 0 || p.PurgeAfter > 0
 }
 
+// grace returns for how long a change of the code or a maintenance record delays a purge.
+func (p *Policy) grace() time.Duration { return min(p.PurgeAfter, rollbackGrace) }
+
 // batch returns Batch, or its default.
 func (p *Policy) batch() uint64 {
 	switch {
@@ -102,10 +105,13 @@ type Retainer struct {
 	ages    *Clock
 	passing callback.Lock // held by the pass that is under way
 
-	mu     sync.Mutex // guards the fields below
-	kinds  []*kind    // those to which a limit applies, sorted by stored name
-	stats  report.RetentionStats
-	spared map[string]time.Time // when Spare was called, by key
+	lastFailed bool // the latest pass has failed; guarded by passing
+
+	mu      sync.Mutex // guards the fields below
+	kinds   []*kind    // those to which a limit applies, sorted by stored name
+	stats   report.RetentionStats
+	spared  map[string]time.Time // when Spare was called, by key
+	failing string               // see Failing
 }
 
 type kind struct {
@@ -113,6 +119,8 @@ type kind struct {
 	policy   Policy
 	machines Machines
 	expiry   expiryState
+
+	firstPass time.Time // of this process; only the running pass uses it
 }
 
 // New returns a Retainer without kinds.
@@ -163,7 +171,7 @@ func (r *Retainer) ageLimits() (limits []time.Duration) {
 			}
 		}
 		if k.policy.PurgeAfter > 0 {
-			limits = append(limits, k.policy.PurgeAfter, min(k.policy.PurgeAfter, rollbackGrace))
+			limits = append(limits, k.policy.PurgeAfter, k.policy.grace())
 		}
 	}
 	return limits
@@ -194,6 +202,7 @@ func (r *Retainer) retain(ctx context.Context, gentle bool) (*report.Retain, err
 	if err == nil {
 		err = p.vacuum()
 	}
+	p.judge(err)
 	p.rep.Took = time.Since(start)
 	r.mu.Lock()
 	r.stats.Running = false

@@ -101,7 +101,9 @@ func (r *Retainer) ageFor(ctx context.Context, d time.Duration) bool {
 
 // saveAges stores the ages of the records, and logs a failure.
 func (r *Retainer) saveAges(ctx context.Context) {
-	if err := r.ages.Save(ctx, r.agesEnv()); err != nil && ctx.Err() == nil && r.catalog.Writable() == nil {
+	if err := r.ages.Save(ctx, r.agesEnv()); err == nil {
+		r.countFinal(ctx)
+	} else if ctx.Err() == nil && r.catalog.Writable() == nil {
 		r.catalog.Log.Warn("cannot store the record ages for retention: nothing is lost, but old records may be removed later than the policy allows", "error", err)
 	}
 }
