@@ -211,11 +211,11 @@ var configurable = []setting{
 	{"snapshot.compression", "SNAPSHOT_COMPRESSION", "NoCompression", switched(func(o *Options) *bool { return &o.NoCompression })},
 	{"snapshot.retention_days", "SNAPSHOT_RETENTION_DAYS", "Snapshot.MaxAge", durationSetting(24*time.Hour, func(o *Options) *time.Duration { return &o.Snapshot.MaxAge })},
 	{"snapshot.stores", "SNAPSHOT_STORES", "Mirrors", nil}, // a list: configuration.mirrors
-	{"event_sourcing.max_events", "MAX_EVENTS_PER_STATE", "Retention.MaxRecords", numbered(func(o *Options) *int { return &o.Retention.MaxRecords })},
+	{"event_sourcing.max_events", "MAX_EVENTS_PER_STATE", "Retention.MaxRecords", limitSetting(numbered(func(o *Options) *int { return &o.Retention.MaxRecords }))},
 	{"event_sourcing.compact_after", "EVENT_COMPACT_THRESHOLD", "Retention.Batch", numbered(func(o *Options) *int { return &o.Retention.Batch })},
-	{"event_sourcing.retention_days", "EVENT_RETENTION_DAYS", "Retention.MaxAge", durationSetting(24*time.Hour, func(o *Options) *time.Duration { return &o.Retention.MaxAge })},
-	{"event_sourcing.archive_after_hours", "COMPLETED_GAME_RETENTION_HOURS", "Retention.ArchiveAfter", durationSetting(time.Hour, func(o *Options) *time.Duration { return &o.Retention.ArchiveAfter })},
-	{"event_sourcing.purge_after_days", "PURGE_AFTER_DAYS", "Retention.PurgeAfter", durationSetting(24*time.Hour, func(o *Options) *time.Duration { return &o.Retention.PurgeAfter })},
+	{"event_sourcing.retention_days", "EVENT_RETENTION_DAYS", "Retention.MaxAge", limitSetting(durationSetting(24*time.Hour, func(o *Options) *time.Duration { return &o.Retention.MaxAge }))},
+	{"event_sourcing.archive_after_hours", "COMPLETED_GAME_RETENTION_HOURS", "Retention.ArchiveAfter", limitSetting(durationSetting(time.Hour, func(o *Options) *time.Duration { return &o.Retention.ArchiveAfter }))},
+	{"event_sourcing.purge_after_days", "PURGE_AFTER_DAYS", "Retention.PurgeAfter", limitSetting(durationSetting(24*time.Hour, func(o *Options) *time.Duration { return &o.Retention.PurgeAfter }))},
 	{"cache.enabled", "CACHE_ENABLED", "Cache.Off", switched(func(o *Options) *bool { return &o.Cache.Off })},
 	{"cache.size", "CACHE_SIZE", "Cache.Machines", numbered(func(o *Options) *int { return &o.Cache.Machines })},
 	{"cache.ttl", "CACHE_TTL_SECONDS", "Cache.TTL", durationSetting(time.Second, func(o *Options) *time.Duration { return &o.Cache.TTL })},
@@ -479,6 +479,16 @@ func durationSetting(unit time.Duration, field func(o *Options) *time.Duration) 
 			*field(o) = time.Duration(n) * unit
 		}
 		return err
+	}
+}
+
+// limitSetting wraps the setter for a retention limit, so that its errors say how to have no limit.
+func limitSetting(set func(*Options, string) error) func(*Options, string) error {
+	return func(o *Options, text string) error {
+		if err := set(o, text); err != nil {
+			return fmt.Errorf("%w; to turn it off, remove the setting from the environment and the configuration file", err)
+		}
+		return nil
 	}
 }
 
