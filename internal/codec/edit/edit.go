@@ -6,12 +6,14 @@ package edit
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 )
@@ -29,6 +31,9 @@ type Change struct {
 	Old, New []byte // encoded; nil if absent
 	Seen     []byte // a hash of Old, and of the identity of the objects that contain it
 	Undo     Assignment
+
+	UndoForce bool // Undo is rejected without force
+	Duration  bool // Old and New are the nanoseconds of a time.Duration
 }
 
 // ErrChanged means that a value does not match Assignment.Seen.
@@ -40,39 +45,98 @@ type Type struct {
 	Graph bool
 	// Normalize decodes a state into the application's type, and encodes it again.
 	Normalize func([]byte) ([]byte, error)
+	// Go is the application's type, which tells durations from other integers. It may be nil.
+	Go reflect.Type
+	// Canceled returns an error once the work is no longer wanted. It may be nil.
+	Canceled func() error
+}
+
+func (t Type) canceled() error {
+	if t.Canceled == nil {
+		return nil
+	}
+	return t.Canceled()
+}
+
+// normalized returns the document of a state as the application's type encodes it.
+func (t Type) normalized(state []byte) (document, error) {
+	err := t.canceled()
+	if err == nil {
+		state, err = t.Normalize(state)
+	}
+	return newDocument(state, t.Graph, t.Go), err
+}
+
+// A misfit is an error of the application's type.
+type misfit struct{ error }
+
+// spliced returns doc with the splices, as the application's type encodes it.
+func (t Type) spliced(doc document, splices ...splice) (document, error) {
+	state, err := doc.with(splices...)
+	if err != nil {
+		return doc, err
+	}
+	if err = codec.Scan(state, codec.Limits{}); err == nil {
+		doc, err = t.normalized(state)
+	}
+	if err != nil {
+		return doc, misfit{err}
+	}
+	return doc, nil
 }
 
 // Apply makes the assignments in order, and returns the new state. Unless force is set, it rejects
 // what the types allow but is probably a slip: a new key or element, a value of another type, and
 // the loss of an object that may have a connection.
 func (t Type) Apply(state []byte, list []Assignment, force bool) ([]byte, []Change, error) {
-	state, err := t.Normalize(state) // The type may have gained fields.
+	doc, err := t.normalized(state) // The type may have gained fields.
 	if err != nil {
 		return nil, nil, err
 	}
-	changes := make([]Change, len(list))
+	all := make([]*editor, len(list))
 	for i, a := range list {
-		e := editor{Type: t, doc: document{state, t.Graph}, force: force, Change: Change{Path: a.Path}}
-		if state, err = e.assign(a); err != nil {
-			return nil, nil, fmt.Errorf("%s: %w", a.Path, err)
+		all[i] = &editor{Type: t, Change: Change{Path: a.Path}, force: force, value: a.Value}
+		if err := all[i].parse(); err != nil {
+			return nil, nil, all[i].errorOf(err)
 		}
-		changes[i] = e.Change
 	}
-	return state, changes, nil
+	var changes []Change
+	for len(changes) < len(all) {
+		done := len(changes)
+		batch, err := nextBatch(doc, all[done:])
+		if err != nil {
+			return nil, nil, all[done].errorOf(err)
+		}
+		for i, e := range batch {
+			want := list[done+i].Seen
+			if e.Seen = doc.seen(e.place); want != nil && !bytes.Equal(want, e.Seen) {
+				return nil, nil, e.errorOf(ErrChanged)
+			}
+		}
+		doc, err = t.assignBatch(doc, batch)
+		if err = cmp.Or(t.canceled(), err); err != nil {
+			return nil, nil, err
+		}
+		for _, e := range batch {
+			changes = append(changes, e.Change)
+		}
+		clear(batch) // Each editor refers to a version of the state.
+	}
+	return doc.b, changes, nil
 }
 
 // Checksum returns a short hash of game, of the values in state that list would replace, and of the
 // identity of the objects that contain them.
 func (t Type) Checksum(game string, state []byte, list []Assignment) (string, error) {
-	state, err := t.Normalize(state)
+	doc, err := t.normalized(state)
 	if err != nil {
 		return "", err
 	}
-	doc, sum := document{state, t.Graph}, sha256.New()
+	sum := sha256.New()
 	codec.SumDocument(sum, game)
 	for _, a := range list {
 		steps, _, err := parse(a.Path)
-		if err != nil {
+		if err = cmp.Or(t.canceled(), err); err != nil {
 			return "", err
 		}
 		var seen []byte // An earlier assignment may have to create the container first.
@@ -95,88 +159,164 @@ func (d document) seen(p place) []byte {
 type editor struct {
 	Type
 	Change
-	doc   document
 	force bool
+	value []byte // see Assignment
+	given any    // the document of value
 	steps []step
 	enter bool // see document.find
-	place place
+
+	// These are set by locate.
+	doc      document
+	place    place
+	trail    []place  // of each step, and then place
+	readings [][]byte // the stored forms that value may stand for, the likeliest first
 }
 
-func (e *editor) assign(a Assignment) (state []byte, err error) {
-	var value any
-	if a.Value != nil {
-		if value, err = codec.Document(a.Value); err != nil {
-			return nil, err
+// errorOf adds the path to an error, which may be nil.
+func (e *editor) errorOf(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", e.Path, err)
+}
+
+func (e *editor) parse() (err error) {
+	if e.value != nil {
+		if e.given, err = codec.Document(e.value); err != nil {
+			return err
 		}
 	}
-	if e.steps, _, err = parse(a.Path); err != nil {
-		return nil, err
+	e.enter = isContent(e.given)
+	e.steps, _, err = parse(e.Path)
+	return err
+}
+
+// locate finds the place of the assignment in doc, and works out what the value means there.
+func (e *editor) locate(doc document) (err error) {
+	if err := e.canceled(); err != nil {
+		return err
 	}
-	e.enter = isContent(value)
-	if e.place, err = e.doc.find(e.steps, e.enter); err != nil {
-		return nil, err
+	e.doc, e.trail = doc, nil
+	if e.place, err = doc.follow(e.steps, e.enter, func(p place) { e.trail = append(e.trail, p) }); err != nil {
+		return err
 	}
-	e.Old = e.doc.value(e.place)
-	if e.Seen = e.doc.seen(e.place); a.Seen != nil && !bytes.Equal(a.Seen, e.Seen) {
-		return nil, ErrChanged
+	e.trail, e.Old = append(e.trail, e.place), bytes.Clone(doc.value(e.place))
+	old, v := decode(e.Old), e.value
+	switch e.Duration = e.isDuration(); {
+	case e.Duration:
+		v, err = e.duration()
+	case e.Graph && e.isTime():
+		v, err = e.zoned()
+	case !e.force:
+		err = e.checkUnits(e.Path, v, e.place.typ)
 	}
+	if b, ok := old.([]byte); ok && !IsText(b) && v != nil && codec.ClassOf(v[0]) == codec.String {
+		return errors.New(`it is stored as bytes: write the value as {"$bytes": "<base64>"}, or as a list of numbers`)
+	}
+	e.readings = readings(v, old)
+	switch {
+	case e.place.is(reflect.Float32):
+		preferForm(e.readings, []byte{float32Code, 0, 0, 0, 0})
+	case e.place.is(reflect.Float64):
+		preferForm(e.readings, codec.AppendFloat(nil, 0))
+	case e.place.typ == timeType:
+		preferForm(e.readings, codec.AppendTime(nil, time.Time{}))
+	case !e.force || e.place.typ != nil && !e.place.is(reflect.Interface): // The type stays the same.
+		preferForm(e.readings, e.Old)
+	}
+	return err
+}
+
+// assign makes the assignment by itself, and returns the new state.
+func (e *editor) assign() (after document, err error) {
 	if e.Old == nil {
-		if err := e.checkNew(a.Value); err != nil {
-			return nil, err
+		if err := e.checkNew(); err != nil {
+			return after, err
 		}
-	}
-	old := decode(e.Old)
-	if b, ok := old.([]byte); ok && !IsText(b) && a.Value != nil && codec.ClassOf(a.Value[0]) == codec.String {
-		return nil, errors.New(`it is stored as bytes: write the value as {"$bytes": "<base64>"}, or as a list of numbers`)
 	}
 	var first error
-	for _, v := range readings(a.Value, old) {
-		if state, e.New, err = e.try(v); err == nil {
-			err = e.check(v, state)
+	for _, v := range e.readings {
+		if after, e.New, err = e.try(v); err == nil {
+			err = e.check(v, after)
 		}
 		if err == nil {
-			err = e.checkOthers(document{state, e.Graph})
+			err = e.checkOthers(after, map[int]bool{e.place.start: e.Old != nil})
 		}
 		if err == nil {
-			e.Undo = e.undo(document{state, e.Graph})
-			return state, nil
+			e.setUndo(after)
+			return after, nil
 		}
-		if first == nil {
-			first = err
-		}
+		first = cmp.Or(first, err)
 	}
-	return nil, first
+	return after, first
 }
 
 // try returns the state with the value v, and what has become of v in it.
-func (e *editor) try(v []byte) (state, stored []byte, err error) {
-	if state, err = e.doc.with(e.place, v); err != nil {
-		return nil, nil, err
-	}
-	if err = codec.Scan(state, codec.Limits{}); err == nil {
-		state, err = e.Normalize(state)
+func (e *editor) try(v []byte) (after document, stored []byte, err error) {
+	after, err = e.spliced(e.doc, splice{e.place, v})
+	if cause, ok := err.(misfit); ok {
+		if old := decode(e.Old); isWrongType(old, e.given) {
+			return after, nil, fmt.Errorf("it is %s, and cannot be set to %s%s", e.typeName(old), typeName(e.given), e.rightForm())
+		}
+		return after, nil, fmt.Errorf("the value does not fit the game's types: %w%s", cause.error, e.rightForm())
 	}
 	if err != nil {
-		if old, given := decode(e.Old), decode(v); isWrongType(old, given) {
-			return nil, nil, fmt.Errorf("it is %s, and cannot be set to %s", typeName(old), typeName(given))
-		}
-		return nil, nil, fmt.Errorf("the value does not fit the game's types: %w", err)
+		return after, nil, err
 	}
-	after := document{state, e.Graph}
-	if p, err := after.find(e.steps, e.enter); err == nil { // Otherwise its container is now omitted too.
-		stored = after.value(p)
-	}
-	return state, stored, nil
+	return after, e.storedIn(after), nil
 }
 
-// undo returns the assignment that restores the old value in the state after.
-func (e *editor) undo(after document) Assignment {
-	for n := 1; n < len(e.steps); n++ {
-		if p, err := after.find(e.steps[:n], false); err == nil && decode(after.value(p)) == nil {
-			// The container is now empty, and is stored as null or not at all.
-			p, _ = e.doc.find(e.steps[:n], false)
-			return Assignment{Path: e.steps[n].from, Value: e.doc.value(p)}
+// storedIn returns a copy of the value at the path in a later state, or nil if it is absent.
+func (e *editor) storedIn(after document) []byte {
+	p, err := after.find(e.steps, e.enter)
+	if err != nil { // Its container is now omitted too.
+		return nil
+	}
+	return bytes.Clone(after.value(p))
+}
+
+// typeName names the type of a value at the place.
+func (e *editor) typeName(v any) string {
+	if e.isTime() {
+		return "a time"
+	}
+	return typeName(v)
+}
+
+// rightForm returns the end of an error that shows how the value has to be written, or "".
+func (e *editor) rightForm() string {
+	old := decode(e.Old)
+	if e.isTime() || isTime(old) && e.place.is(reflect.Interface) {
+		return "; write a time as 2030-01-05T18:00:00Z, or with its offset, as 2030-01-05T18:00:00+01:00"
+	}
+	b, isBytes := old.([]byte)
+	if _, isString := old.(string); isString || e.place.is(reflect.String) || isBytes && len(b) > 0 && IsText(b) {
+		switch e.given.(type) {
+		case bool, int64, uint64, float64:
+			return fmt.Sprintf(`; write text in double quotes, and protect them from the shell, as in '%s="%v"'`, e.Path, e.given)
 		}
+	}
+	return ""
+}
+
+// emptied returns the number of steps to the first container that has become empty, and is now
+// stored as null or not at all. It returns 0 if there is none.
+func (e *editor) emptied(after document) (steps int) {
+	n := 0
+	_, _ = after.follow(e.steps[:len(e.steps)-1], false, func(p place) { // The path ends at such a container.
+		if n++; steps == 0 && (p.start == p.end || after.b[p.start] == codec.Nil) {
+			steps = n
+		}
+	})
+	return steps
+}
+
+// setUndo sets the assignment that restores the old value in the state after.
+func (e *editor) setUndo(after document) {
+	if n := e.emptied(after); n > 0 {
+		e.Undo = Assignment{Path: e.steps[n].from, Value: bytes.Clone(e.doc.value(e.trail[n-1]))}
+		e.UndoForce = e.checkUnits("", e.Undo.Value, e.trail[n-1].typ) != nil
+		return
 	}
 	path, last := e.Path, e.steps[len(e.steps)-1]
 	hasStringKey := e.place.entry < e.place.start && e.doc.class(e.place.entry) == codec.String
@@ -186,23 +326,29 @@ func (e *editor) undo(after document) Assignment {
 			path = last.from + path
 		}
 	}
-	return Assignment{Path: path, Value: e.Old}
+	e.Undo, e.UndoForce = Assignment{Path: path, Value: e.Old}, e.checkUnits("", e.Old, e.place.typ) != nil
+	switch old := decode(e.Old).(type) {
+	case int64:
+		if e.Duration && lacksUnit(old) {
+			e.Undo.Value = codec.AppendString(nil, fmt.Sprint(old, "ns"))
+		}
+	case string:
+		t, zone, named := cutZone(old)
+		e.UndoForce = named && checkZone(t, zone, "") != nil
+	}
 }
 
 // checkOthers returns an error if the assignment has changed a value next to the named one, as a
-// type that decodes itself may do.
-func (e *editor) checkOthers(after document) error {
+// type that decodes itself may do. assigned holds the offsets of the values that are meant to change.
+func (e *editor) checkOthers(after document, assigned map[int]bool) error {
 	p, err := after.find(e.steps, e.enter)
 	if err != nil {
 		return nil // Its container is now omitted.
 	}
-	others := map[string][]byte{}
-	for name, c := range after.children(p.parent) {
-		others[name] = after.value(c)
-	}
+	others := after.container(p.parent).byName
 	for name, c := range e.doc.children(e.place.parent) {
-		was, now := e.doc.value(c), others[name]
-		if c.start == e.place.start || bytes.Equal(was, now) || reflect.DeepEqual(decode(was), decode(now)) {
+		was, now := e.doc.value(c), after.value(others[name])
+		if assigned[c.start] || bytes.Equal(was, now) || reflect.DeepEqual(decode(was), decode(now)) {
 			continue
 		}
 		// The encoding of a shared object depends on what refers to it.
@@ -215,8 +361,9 @@ func (e *editor) checkOthers(after document) error {
 	return nil
 }
 
-// checkNew returns an error unless v may be put in a place that has no value.
-func (e *editor) checkNew(v []byte) error {
+// checkNew returns an error unless the value may be put in a place that has none.
+func (e *editor) checkNew() error {
+	v := e.readings[0]
 	missing := e.doc.missing(e.place.parent, e.steps[len(e.steps)-1])
 	_, stored, err := e.try([]byte{codec.Nil})
 	omitted := err == nil && stored == nil // a field with the option omitempty
@@ -233,7 +380,7 @@ func (e *editor) checkNew(v []byte) error {
 }
 
 // check returns an error if storing v has had an effect that was probably not intended.
-func (e *editor) check(v, state []byte) error {
+func (e *editor) check(v []byte, after document) error {
 	old, given, stored := decode(e.Old), decode(v), decode(e.New)
 	switch {
 	case v == nil && e.New != nil:
@@ -245,15 +392,15 @@ func (e *editor) check(v, state []byte) error {
 	case e.force:
 		return nil
 	case old != nil && stored != nil && typeName(old) != typeName(stored) && !(isTime(old) && isTime(stored)):
-		return fmt.Errorf("it is %s, not %s; pass -force to change its type", typeName(old), typeName(stored))
+		return fmt.Errorf("it is %s, not %s; pass -force to change its type%s", typeName(old), typeName(stored), e.rightForm())
 	case !e.Graph || e.Old == nil:
 		return nil
 	}
-	for id := range (document{b: e.Old}).objects(place{}, map[int64]place{}) {
+	for id := range newDocument(e.Old, true, nil).objects() {
 		if id < minLastingID {
 			continue
 		}
-		if _, kept := (document{b: state}).objects(place{}, map[int64]place{})[id]; !kept {
+		if _, kept := after.objects()[id]; !kept {
 			return fmt.Errorf("the object with $id %d would be dropped, along with what is not stored, such as its connection: set its fields one by one, or pass -force", id)
 		}
 	}

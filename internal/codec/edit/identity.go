@@ -1,6 +1,8 @@
 package edit
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,7 +14,7 @@ import (
 // identity returns what tells the element or pointer at p from another that may take its place,
 // such as the next player after one has left. It omits what ordinary moves change, or a busy game
 // could never be repaired.
-func (d document) identity(p place) (marks []string) {
+func (d document) identity(p place) []string {
 	inList := d.class(p.parent) == codec.Array
 	if p.start == p.end || d.class(p.parent) == codec.Binary || !inList && !(d.graph && d.has(p.start, refKey)) {
 		return nil
@@ -21,23 +23,45 @@ func (d document) identity(p place) (marks []string) {
 	if err != nil || len(object.owners) > len(p.owners) { // It has a lasting ID.
 		return nil
 	}
-	for name, c := range d.children(object.start) {
+	m, known := d.marks[object.start]
+	if !known {
+		m = d.marksOf(object.start)
+		d.marks[object.start] = m
+	}
+	if n, _ := d.header(p.parent); inList && !m.named {
+		return slices.Sorted(slices.Values(slices.Concat(m.texts, []string{strconv.Itoa(n)})))
+	}
+	return m.texts
+}
+
+// marks are the values by which an object is recognized.
+type marks struct {
+	texts []string // sorted
+	named bool     // they are its ID and name
+}
+
+// maxMarkBytes is the size above which marks are hashed, because every path through the object
+// repeats them.
+const maxMarkBytes = 1 << 10
+
+func (d document) marksOf(i int) (m marks) {
+	for name, c := range d.children(i) {
 		if name = fieldName(name); strings.EqualFold(name, "id") || strings.EqualFold(name, "name") {
-			marks = append(marks, name+string(d.value(c)))
+			m.texts = append(m.texts, name+string(d.value(c)))
 		}
 	}
-	if marks == nil {
-		marks = d.labels(object.start)
-		if n, _ := d.header(p.parent); inList {
-			marks = append(marks, strconv.Itoa(n))
-		}
+	if m.named = m.texts != nil; !m.named {
+		m.texts = d.labels(i)
 	}
-	slices.Sort(marks)
-	return marks
+	slices.Sort(m.texts)
+	if all := strings.Join(m.texts, " "); len(all) > maxMarkBytes {
+		m.texts = []string{fmt.Sprintf("%x", sha256.Sum256([]byte(all)))}
+	}
+	return m
 }
 
 // labels returns the strings and IDs in the map at i and in its nested maps.
-func (d document) labels(i int) (marks []string) {
+func (d document) labels(i int) (texts []string) {
 	if d.class(i) != codec.Map {
 		return nil
 	}
@@ -45,12 +69,12 @@ func (d document) labels(i int) (marks []string) {
 		name = fieldName(name)
 		isID := name == "id" || strings.HasSuffix(name, "ID") || strings.HasSuffix(name, "Id") || strings.HasSuffix(name, "_id")
 		if isID || d.class(c.start) == codec.String {
-			marks = append(marks, name+string(d.value(c)))
+			texts = append(texts, name+string(d.value(c)))
 		} else if name != patch.MetaKey {
-			marks = append(marks, d.labels(c.start)...)
+			texts = append(texts, d.labels(c.start)...)
 		}
 	}
-	return marks
+	return texts
 }
 
 // fieldName removes the number from the stored name of a Protocol Buffers field.

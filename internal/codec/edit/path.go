@@ -29,7 +29,7 @@ func Cut(assignment string) (path, value string, err error) {
 // parse reads a path, up to the end of text or to an equals sign.
 func parse(text string) (steps []step, rest string, err error) {
 	for rest = text; rest != "" && rest[0] != '='; rest = strings.TrimLeft(rest, " ") {
-		s := step{from: strings.TrimSuffix(text, rest)}
+		s := step{from: text[:len(text)-len(rest)]}
 		ok := false
 		switch {
 		case strings.HasPrefix(rest, `["`):
@@ -42,7 +42,10 @@ func parse(text string) (steps []step, rest string, err error) {
 			s.name, rest, ok = strings.Cut(rest[1:], "]")
 		case rest[0] == '.' || steps == nil:
 			rest = strings.TrimPrefix(rest, ".")
-			end := strings.IndexAny(rest+"=", ".[=")
+			end := strings.IndexAny(rest, ".[=")
+			if end < 0 {
+				end = len(rest)
+			}
 			s.name, rest, ok = strings.TrimSpace(rest[:end]), rest[end:], true
 		}
 		if !ok || s.name == "" && !s.quoted {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,7 +27,11 @@ const (
 // A document is an encoded state. Its values are identified by their offsets.
 type document struct {
 	b     []byte
-	graph bool // see Type.Graph
+	graph bool         // see Type.Graph
+	typ   reflect.Type // see Type.Go
+	*index
+
+	resized map[int]int // by how many elements a batch changes the lengths of lists
 }
 
 // A place is where a value is, or would be inserted.
@@ -35,9 +40,11 @@ type place struct {
 	entry  int // where its key starts; the same as start if it has none
 	start  int
 	end    int // the same as start if the value is absent
+	index  int // in a list
 
-	key    []byte   // the encoded key of an absent map entry
-	owners []string // what identifies the objects that the path leads through
+	typ    reflect.Type // of the value, if it is known; see storedType
+	key    []byte       // the encoded key of an absent map entry
+	owners []string     // what identifies the objects that the path leads through
 }
 
 func (d document) class(i int) codec.Class { return codec.ClassOf(d.b[i]) }
@@ -63,8 +70,12 @@ func (d document) children(i int) iter.Seq2[string, place] {
 	return func(yield func(string, place) bool) {
 		n, at := d.header(i)
 		for index := 0; index < n && d.class(i) != codec.Binary; index++ {
-			name, p := strconv.Itoa(index), place{parent: i, entry: at, start: at}
-			if d.class(i) == codec.Map {
+			name, p := "", place{parent: i, entry: at, start: at}
+			if d.class(i) != codec.Map {
+				name, p.index = strconv.Itoa(index), index
+			} else if key, next, ok := codec.ReadString(d.b, at); ok {
+				name, p.start = string(key), next
+			} else {
 				p.start = codec.Skip(d.b, at, 1)
 				name = fmt.Sprint(decode(d.b[at:p.start]))
 			}
@@ -77,12 +88,8 @@ func (d document) children(i int) iter.Seq2[string, place] {
 }
 
 func (d document) child(i int, name string) (place, bool) {
-	for have, p := range d.children(i) {
-		if have == name {
-			return p, true
-		}
-	}
-	return place{}, false
+	p, ok := d.container(i).byName[name]
+	return p, ok
 }
 
 // has reports whether the value at i is a map with the given key.
@@ -99,17 +106,6 @@ func (d document) number(i int, key string) (n int64, ok bool) {
 	return n, ok
 }
 
-// objects adds the objects at and below p to found, by their IDs.
-func (d document) objects(p place, found map[int64]place) map[int64]place {
-	for name, c := range d.children(p.start) {
-		if id, _, ok := codec.ReadInt(d.b, c.start); ok && name == patch.IDKey {
-			found[id] = p
-		}
-		d.objects(c, found)
-	}
-	return found
-}
-
 // A window is the part of a list that a slice refers to. The zero value is the entire list.
 type window struct {
 	partial   bool
@@ -118,8 +114,9 @@ type window struct {
 
 // target returns what the reference at i refers to.
 func (d document) target(i int, id int64) (p place, w window, ok bool) {
-	root := place{end: len(d.b)}
-	if p, ok = d.objects(root, map[int64]place{0: root})[id]; !ok {
+	if id == 0 {
+		p, ok = place{end: len(d.b)}, true
+	} else if p, ok = d.objects()[id]; !ok {
 		if p, ok = d.child(0, objectsKey); ok {
 			p, ok = d.child(p.start, strconv.FormatInt(id, 10))
 		}
@@ -148,9 +145,9 @@ func (d document) target(i int, id int64) (p place, w window, ok bool) {
 
 // content follows references, and enters the wrappers of interfaces and objects.
 func (d document) content(p place) (_ place, w window, _ error) {
-	owners := p.owners
+	owners, typ := p.owners, p.typ
 	for range codec.MaxDepth {
-		if p.owners = owners; d.class(p.parent) == codec.Binary || d.class(p.start) != codec.Map {
+		if p.owners, p.typ = owners, typ; d.class(p.parent) == codec.Binary || d.class(p.start) != codec.Map {
 			return p, w, nil
 		}
 		if id, _ := d.number(p.start, patch.IDKey); d.graph && id >= minLastingID {
@@ -160,7 +157,7 @@ func (d document) content(p place) (_ place, w window, _ error) {
 		id, isRef := d.number(p.start, refKey)
 		switch {
 		case wrapped && (d.graph || d.has(p.start, codec.TypeKey)):
-			p = inner
+			p, typ = inner, d.wrappedType(p)
 		case d.graph && isRef:
 			if p, w, isRef = d.target(p.start, id); !isRef {
 				return p, w, errors.New("the path leads through a reference that cannot be followed: name the place where the value is stored")
@@ -178,7 +175,12 @@ func (d document) content(p place) (_ place, w window, _ error) {
 // find returns the place of a path, whose last step may be absent. If the path ends at a reference
 // or a wrapper, enter selects its content.
 func (d document) find(steps []step, enter bool) (place, error) {
-	p := place{end: len(d.b)}
+	return d.follow(steps, enter, func(place) {})
+}
+
+// follow is like find, and calls visit with the place of each step that it gets to.
+func (d document) follow(steps []step, enter bool, visit func(place)) (place, error) {
+	p := place{end: len(d.b), typ: storedType(d.typ)}
 	for n, s := range steps {
 		if d.graph && slices.Contains([]string{patch.MetaKey, patch.IDKey, refKey}, s.name) {
 			return p, fmt.Errorf("the library maintains %s: set the game's own fields", s.name)
@@ -196,6 +198,11 @@ func (d document) find(steps []step, enter bool) (place, error) {
 		if err != nil {
 			return p, err
 		}
+		p.typ = d.childType(outer, s.name)
+		if s.name == patch.ValueKey && d.has(outer.start, s.name) {
+			p.typ = d.wrappedType(outer)
+		}
+		visit(p)
 		if p.owners = outer.owners; p.start == p.end && n < len(steps)-1 {
 			return p, d.missing(p.parent, s)
 		}
@@ -214,7 +221,7 @@ func (d document) find(steps []step, enter bool) (place, error) {
 // step returns the place that s selects in the value at i.
 func (d document) step(i int, w window, s step) (place, error) {
 	n, first := d.header(i)
-	end := codec.Skip(d.b, i, 1)
+	end := d.container(i).end
 	absent := place{parent: i, entry: end, start: end, end: end}
 	switch class := d.class(i); {
 	case class == codec.Array || class == codec.Binary:
@@ -222,13 +229,13 @@ func (d document) step(i int, w window, s step) (place, error) {
 		if err == nil && w.partial && index >= w.len {
 			return absent, fmt.Errorf("%s has no element %d: its length is %d", s.from, index, w.len)
 		}
-		if err != nil || index < 0 || index > n || index == n && class == codec.Binary {
+		if err != nil || index < 0 || index > n+max(0, d.resized[i]) || index == n && class == codec.Binary {
 			return absent, d.missing(i, s)
 		}
 		if index += w.from; class == codec.Binary {
 			return place{parent: i, entry: first + index, start: first + index, end: first + index + 1}, nil
 		}
-		s.name = strconv.Itoa(index)
+		s.name, absent.index = strconv.Itoa(index), index
 	case class == codec.Map || d.b[i] == codec.Nil:
 		if d.graph && strings.HasPrefix(s.name, "$") && (d.has(i, "$"+s.name) || !d.has(i, s.name)) {
 			s.name = "$" + s.name
@@ -279,31 +286,4 @@ func (d document) value(p place) []byte {
 		return codec.AppendInt(nil, int64(d.b[p.start]))
 	}
 	return d.b[p.start:p.end]
-}
-
-// with returns a copy of the document that has the value v at p, or no value if v is nil.
-func (d document) with(p place, v []byte) ([]byte, error) {
-	n, first := d.header(p.parent)
-	class := d.class(p.parent)
-	switch {
-	case class == codec.Binary:
-		b, ok := decode(v).(int64)
-		if !ok || b < 0 || b > 255 {
-			return nil, errors.New("a byte must be an integer from 0 to 255")
-		}
-		return slices.Concat(d.b[:p.start], []byte{byte(b)}, d.b[p.end:]), nil
-	case p.start == p.end:
-		n++
-	case v != nil:
-		return slices.Concat(d.b[:p.start], v, d.b[p.end:]), nil
-	case class == codec.Array && p.end != codec.Skip(d.b, p.parent, 1):
-		return nil, errors.New("only the last element can be removed, because the others would move: set the entire list")
-	default:
-		n--
-	}
-	header := codec.AppendMap(nil, n)
-	if class == codec.Array {
-		header = codec.AppendArray(nil, n)
-	}
-	return slices.Concat(d.b[:p.parent], header, d.b[first:p.entry], p.key, v, d.b[p.end:]), nil
 }

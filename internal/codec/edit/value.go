@@ -59,6 +59,21 @@ func readings(value []byte, old any) [][]byte {
 	return all
 }
 
+// float32Code starts the encoding of a float32.
+const float32Code = 0xca
+
+// preferForm moves the reading to the front that is encoded like the given sample.
+func preferForm(all [][]byte, sample []byte) {
+	i := slices.IndexFunc(all, func(v []byte) bool {
+		return v != nil && sample != nil && typeName(decode(v)) == typeName(decode(sample)) && (v[0] == float32Code) == (sample[0] == float32Code)
+	})
+	if i > 0 {
+		v := all[i]
+		copy(all[1:], all[:i])
+		all[0] = v
+	}
+}
+
 func typeName(v any) string {
 	switch v.(type) {
 	case nil:
@@ -96,17 +111,6 @@ func isWrongType(old, given any) bool {
 		convertible = isString || isList
 	}
 	return given != nil && !convertible && typeName(old) != typeName(given)
-}
-
-// isTime reports whether v is a time as package keep stores it, with or without a zone.
-func isTime(v any) bool {
-	if s, ok := v.(string); ok {
-		s, _, zoned := strings.Cut(s, "[")
-		_, err := time.Parse(time.RFC3339Nano, s)
-		return zoned && err == nil
-	}
-	_, ok := v.(time.Time)
-	return ok
 }
 
 // isEmpty reports whether v is nil, or a collection without elements.
