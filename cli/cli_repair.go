@@ -61,16 +61,22 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 	if err := c.confirm(ctx, what); err != nil {
 		return err
 	}
+	execute := func(r repair.Repairer) error {
+		c.repairer = r
+		result, err := r.Repair(ctx, *q)
+		if err != nil && ctx.Err() != nil {
+			c.note("the change may have been made just before the interruption, so read the machine's log before you repeat it")
+		}
+		return done(result, err)
+	}
 	if server != nil {
-		c.repairer = server
-		return done(server.Repair(ctx, *q))
+		return execute(server)
 	}
 	return c.write(func(db *savepoint.DB) error {
 		if _, err := c.machines(ctx, db, q.Kind); err != nil {
 			return err
 		}
-		c.repairer = bridge.Of(db)
-		return done(c.repairer.Repair(ctx, *q))
+		return execute(bridge.Of(db))
 	})
 }
 

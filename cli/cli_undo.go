@@ -3,8 +3,11 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/service/repair"
@@ -38,15 +41,51 @@ func (c *call) printUndo(kind, id string, seq uint64, args []string) {
 		fmt.Fprintln(c.out)
 		return
 	}
-	how := "To undo it:"
+	how := "To undo it"
 	if args[0] == "recover" {
-		how = "To undo it before the next move:"
+		how += " before the next move"
 	}
-	fmt.Fprintf(c.out, " %s\n  %s", how, c.name)
+	if slices.ContainsFunc(args, needsEscapes) {
+		how += ", in bash or zsh"
+	}
+	fmt.Fprintf(c.out, " %s:\n  %s", how, c.name)
 	for _, arg := range args {
-		fmt.Fprint(c.out, " ", shellWord(arg))
+		fmt.Fprint(c.out, " ", exactShellWord(arg))
 	}
 	fmt.Fprintln(c.out)
+}
+
+// exactShellWord quotes an argument so that it survives being copied from a terminal into bash or
+// zsh. It uses $'...' only if the argument needs escapes. A shell without that syntax passes such
+// a word on with its dollar sign, so that it no longer names the file, the machine or the field.
+func exactShellWord(arg string) string {
+	if !needsEscapes(arg) {
+		if word := shellWord(arg); !strings.HasPrefix(word, "=") {
+			return word
+		}
+		return "'" + arg + "'" // zsh would expand it to the path of a command.
+	}
+	word := []byte("$'")
+	for len(arg) > 0 {
+		r, n := utf8.DecodeRuneInString(arg)
+		if isInvisible(r) || strings.ContainsRune(`'\!`, r) {
+			for _, b := range []byte(arg[:n]) { // Unlike \u, bytes do not depend on the locale.
+				word = fmt.Appendf(word, `\%03o`, b)
+			}
+		} else {
+			word = append(word, arg[:n]...)
+		}
+		arg = arg[n:]
+	}
+	return string(word) + "'"
+}
+
+func needsEscapes(arg string) bool { return strings.ContainsFunc(arg, isInvisible) }
+
+// isInvisible reports whether a terminal may drop, change or execute r, or r stands for a byte that
+// is not UTF-8.
+func isInvisible(r rune) bool {
+	return r == utf8.RuneError || !unicode.IsPrint(r) || unicode.In(r, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point)
 }
 
 // notFlag adds prefix to an argument that would be taken for a flag.

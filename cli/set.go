@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
@@ -38,9 +39,11 @@ these fields has changed again.
 
 A path uses the names that "show" and "log" print, as in 'Players[1].Score=14'
 or 'Scores["ann"]=3'. It follows pointers and interfaces. A value is JSON, in
-which plain text and times need no quotes. The value (absent) removes a map
-entry or the last element of a list. The operator is your login name, unless you
-pass -by.
+which plain text, durations and times need no quotes, as in Turn=45s or
+Ends=2030-01-05T18:00:00+01:00. In a game of package keep, a time stays in its
+zone, unless you append another one, such as [Europe/Berlin]. The value (absent)
+removes a map entry or the last element of a list. The operator is your login
+name, unless you pass -by.
 
 The assignments are made in order, and all or none of them are stored. The
 command recognizes a player or other element by its ID or Name field. Without
@@ -132,7 +135,7 @@ func (s *setter) look(ctx context.Context, c *call, d *database) (string, error)
 	var lines string
 	for i, change := range r.Changes {
 		s.Assignments[i].Seen = change.Seen
-		lines += fmt.Sprintf("  %s: %s → %s\n", change.Path, valueForPeople(change.Old), valueForPeople(change.New))
+		lines += fmt.Sprintf("  %s: %s → %s\n", change.Path, valueForPeople(change.Old, change.Duration), valueForPeople(change.New, change.Duration))
 	}
 	if r.From != r.To {
 		lines += fmt.Sprintf("The phase will change from %q to %q.\n", r.From, r.To)
@@ -206,7 +209,7 @@ func (s *setter) undo(ctx context.Context, c *call, r *repair.Result) []string {
 	force := s.Force
 	for _, change := range slices.Backward(r.Changes) {
 		args = append(args, notFlag(".", change.Undo.Path)+"="+exactValue(change.Undo.Value))
-		force = force || change.New == nil || bytes.Contains(change.New, []byte("$id"))
+		force = force || change.UndoForce || change.New == nil || bytes.Contains(change.New, []byte("$id"))
 	}
 	args = append(args, "-if", r.UndoIf)
 	if force {
@@ -225,11 +228,14 @@ func exactValue(b []byte) string {
 }
 
 // valueForPeople formats an encoded value without type tags.
-func valueForPeople(b []byte) string {
+func valueForPeople(b []byte, isDuration bool) string {
 	if b == nil {
 		return absentValue
 	}
 	v, _ := codec.Document(b)
+	if n, ok := v.(int64); ok && isDuration {
+		return time.Duration(n).String()
+	}
 	if text, ok := v.([]byte); ok && edit.IsText(text) {
 		v = string(text)
 	}
