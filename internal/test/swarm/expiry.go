@@ -2,12 +2,18 @@ package swarm
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/report"
 )
+
+// allFinal is on while a release runs whose Kind.Final lists every phase by mistake.
+const allFinal = "allfinal"
+
+func isRetention(r report.HealthReason) bool { return r.What == "retention" }
 
 // opExpire restarts the application with a RetentionPolicy.PurgeAfter that everything has reached,
 // and then without it.
@@ -21,9 +27,12 @@ func (w *world) opExpire(name) {
 	lagging := w.lagging()
 	w.close()
 	w.log("PurgeAfter")
-	o := w.options()
-	o.Retention.PurgeAfter, o.RetainEvery = time.Nanosecond, -1
-	w.connect(ctx, w.path(), o)
+	options := func() *sp.Options {
+		o := w.options()
+		o.Retention.PurgeAfter, o.RetainEvery = time.Nanosecond, -1
+		return o
+	}
+	w.connect(ctx, w.path(), options())
 	retain := func() {
 		rep, err := w.db.Retain(ctx)
 		w.must("Retain with PurgeAfter", errors.Join(append(rep.Failed, err)...))
@@ -35,6 +44,17 @@ func (w *world) opExpire(name) {
 	w.must("PreviewExpiry", errors.Join(append(preview.Failed, err)...))
 	w.same("PreviewExpiry: games", "all kinds", before, w.storedGames())
 	retain()
+	w.same("Health after a successful pass", "all kinds", false, slices.ContainsFunc(w.db.Health().Reasons, isRetention))
+	if w.chance(2) {
+		w.log("a release makes every phase final, and is rolled back after one pass")
+		w.disconnect()
+		features := w.On
+		w.On = maps.Clone(features)
+		w.On[allFinal] = true
+		w.connect(ctx, w.path(), options())
+		retain()
+		w.On = features
+	}
 	after := w.storedGames()
 	w.disconnect()
 
