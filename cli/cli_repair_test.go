@@ -91,6 +91,7 @@ type (
 		Board   []byte
 		Speed   float32
 		Ends    time.Time
+		Turn    time.Duration
 		Bonus   int `msgpack:",omitempty"`
 	}
 	jockey struct {
