@@ -180,6 +180,9 @@ func (d document) find(steps []step, enter bool) (place, error) {
 
 // follow is like find, and calls visit with the place of each step that it gets to.
 func (d document) follow(steps []step, enter bool, visit func(place)) (place, error) {
+	if d.index == nil { // It serves only this path.
+		d = newDocument(d.b, d.graph, d.typ)
+	}
 	p := place{end: len(d.b), typ: storedType(d.typ)}
 	for n, s := range steps {
 		if d.graph && slices.Contains([]string{patch.MetaKey, patch.IDKey, refKey}, s.name) {
