@@ -30,7 +30,7 @@ type finalPhase struct {
 	For  time.Duration // at most rollbackGrace, so that the note then stops changing
 }
 
-var finalNotes = notes.Declare[finalNote](notes.Spec{Name: "final/", What: "the time for which a kind's phases have been final", IfCorrupt: notes.Ignore})
+var finalNotes = notes.Declare[finalNote](notes.Spec{Name: record.NoteFinal, What: "the time for which a kind's phases have been final", IfCorrupt: notes.Ignore})
 
 // count adds the time that this process has run since n.Counted to the phases in final.
 func (n *finalNote) count(c *Clock, final map[string]bool) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
@@ -14,7 +15,7 @@ import (
 
 // failedNote is true if the latest pass has failed. A server may make only one pass before it is
 // restarted.
-var failedNote = notes.Declare[bool](notes.Spec{Name: "retention-failed", What: "the outcome of the latest retention pass", IfCorrupt: notes.Ignore})
+var failedNote = notes.Declare[bool](notes.Spec{Name: record.NoteRetentionFailed, What: "the outcome of the latest retention pass", IfCorrupt: notes.Ignore})
 
 type lastingError struct{ error }
 

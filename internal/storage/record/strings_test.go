@@ -109,6 +109,9 @@ var storedStrings = map[string]string{
 	"NoteDamages":      "damages",
 	"NoteIDs":          "\x00ids",
 
+	"NoteFinal":           "final/",
+	"NoteRetentionFailed": "retention-failed",
+
 	"DocumentTransition": "transition",
 	"DocumentUpdate":     "update",
 }

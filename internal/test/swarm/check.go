@@ -62,7 +62,8 @@ func (w *world) checkStored() {
 	for _, r := range w.db.Health().Reasons {
 		starting := r.What == "backup_incomplete" // The full copy runs in the background.
 		late := (w.playsUnsaved || w.mayBeUnsaved("")) && isUnsaved(r)
-		if !starting && !late && !slices.Contains(rates, r.What) && !w.provoked(r) && !w.misdeclared(r) && !w.meddled(r) {
+		unretained := isRetention(r) && w.Previous > 0 && (w.on("newrule") || w.on("laxrule")) // see warnNotRetained
+		if !starting && !late && !unretained && !slices.Contains(rates, r.What) && !w.provoked(r) && !w.misdeclared(r) && !w.meddled(r) {
 			w.fail("Health: "+r.What, "%s", r.Text)
 		}
 	}

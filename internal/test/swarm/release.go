@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"maps"
 	"slices"
 
 	sp "github.com/liap-tui/savepoint"
@@ -140,6 +141,9 @@ func (s *setup) mayFollow(from, to int64) bool {
 
 // final returns Kind.Final.
 func (s *setup) final() []string {
+	if s.On[allFinal] {
+		return slices.Sorted(maps.Keys(s.legal()))
+	}
 	final := []string{s.phase(s.Version, stageOver)}
 	if s.has("newfinal") {
 		final = append(final, s.phase(s.Version, stageForfeit))
