@@ -183,6 +183,7 @@ type reversal struct {
 	path        []pathStep
 	slots       []slot // where the result belongs
 	needs       []need // the reversals whose results are parts of plain
+	shares      bool   // plain has a slice or map that is shared
 	begun, done bool
 }
 
@@ -297,14 +298,16 @@ func (d *decoder) reverse(r *reversal) {
 	}
 	p, result := r.plan, reflect.New(r.plan.typ)
 	d.path = r.path
-	if err := p.conv.From(result.Interface(), r.plain.pointer(p.conv.Plain).Interface()); err != nil {
+	if old := d.existing(r); !old.isNil() {
+		result.Elem().Set(old.value(p.typ))
+	} else if err := p.conv.From(result.Interface(), r.plain.pointer(p.conv.Plain).Interface()); err != nil {
 		d.failf("cannot be converted back to a %v: %w", p.typ, err)
 	}
 	if r.done = true; r.object != nil {
 		r.object.at, _ = referentOf(result.Elem())
 	}
 	for _, s := range r.slots {
-		s.at.value(p.typ).Set(result.Elem())
+		write(p.typ, s.at, addressOf(result))
 		s.copy.done()
 	}
 }

@@ -1,10 +1,12 @@
 package graph
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,16 +18,19 @@ import (
 // in the document and return the index after it.
 type decoder struct {
 	*Codec
+	*update // nil except in Restore
 	b       []byte
 	objects map[uint32]*object
-	reuse   map[uint32]identity // the resources that Restore fills instead of creating new ones
-	stored  map[uint32]int      // the index of each value in the table of objects
-	pending []pendingObject     // objects of the table that are allocated but not filled yet
-	unions  []pendingObject     // references into objects of the table that may be unions
-	pass    int                 // 1, 2 or 3
-	again   bool                // another pass is needed, mostly because a reference came before its target
-	hosts   []bool              // see Identities
+	stored  map[uint32]int  // the index of each value in the table of objects
+	pending []pendingObject // objects of the table that are allocated but not filled yet
+	unions  []pendingObject // references into objects of the table that may be unions
+	pass    int             // 1, 2 or 3
+	again   bool            // another pass is needed, mostly because a reference came before its target
+	hosts   []bool          // see Identities
 	position
+
+	lists  bool      // filled is wanted
+	filled []*object // in this pass
 
 	reversals []*reversal           // of this pass, in the order in which they were completed
 	shared    map[*object]*reversal // those of converted types that can be nil
@@ -62,15 +67,16 @@ type pathStep struct {
 func (c *Codec) Decode(b []byte, root any, ids *Identities) error {
 	ids.mu.Lock()
 	defer ids.mu.Unlock()
-	_, err := c.decode(b, root, ids, nil)
-	return err
+	return (&decoder{Codec: c, b: b}).decode(root, ids)
 }
 
 // DecodeForPlay is like Decode, for a graph that is going to be played. It then calls attach, which
 // may set skipped fields.
 func (c *Codec) DecodeForPlay(b []byte, root any, ids *Identities, attach func()) error {
 	ids.mu.Lock()
-	d, err := c.decode(b, root, ids, nil)
+	d := &decoder{Codec: c, b: b, lists: true}
+	err := d.decode(root, ids)
+	ids.layout = d.layout()
 	ids.mu.Unlock()
 	if err != nil {
 		return err
@@ -93,42 +99,14 @@ func (c *Codec) lookAtSeats(root any, ids *Identities) {
 	}
 }
 
-// Restore is like Decode, but overwrites a graph that is in use. ids must be the Identities of the
-// graph's latest encoding or decoding. The skipped fields of *root keep their values. A resource
-// that also occurs in the document is updated in place, so it remains the same object and keeps its
-// skipped fields too. For structs that are held by value, see seats.go. After an error the graph is
-// unchanged.
-func (c *Codec) Restore(b []byte, root any, ids *Identities) error {
-	if err := c.Decode(b, reflect.New(c.root.typ).Interface(), new(Identities)); err != nil {
-		return err
-	}
-	c.lookAtSeats(root, ids)
-	ids.mu.Lock()
-	defer ids.mu.Unlock()
-	reuse := map[uint32]identity{}
-	for _, i := range ids.known {
-		if !i.object.strong().isNil() {
-			reuse[i.id] = i
-		}
-	}
-	ids.known = nil
-	_, err := c.decode(b, root, ids, reuse)
-	for _, i := range reuse { // A later Restore may bring back the resources that were not reused.
-		ids.known = append(ids.known, i)
-	}
-	if c.seats && err == nil {
-		var sightings []sighting
-		_, sightings, err = c.encode(nil, root, nil, ids)
-		c.vacateSeats(ids, sightings)
-	}
-	return err
-}
+// maxPasses is the greatest number of passes over a document.
+const maxPasses = 3
 
-func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]identity) (_ *decoder, err error) {
-	a := addressOf(reflect.ValueOf(root))
-	ids.seed(b)
-	d := &decoder{Codec: c, b: b, reuse: reuse, hosts: make([]bool, 2*c.fieldCount), shared: map[*object]*reversal{},
-		bound: map[address]bool{}, mixed: map[mixedField]bool{}}
+func (d *decoder) decode(root any, ids *Identities) (err error) {
+	c, a := d.Codec, addressOf(reflect.ValueOf(root))
+	ids.seed(d.b)
+	d.hosts, d.shared = make([]bool, 2*c.fieldCount), map[*object]*reversal{}
+	d.bound, d.mixed = map[address]bool{}, map[mixedField]bool{}
 	d.objects = map[uint32]*object{0: {nodeKey: nodeKey{plan: c.root, len: pointerNode}, at: a}}
 	defer func() {
 		if x := recover(); x != nil {
@@ -138,10 +116,10 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 	d.indexObjects()
 	// If references come before their targets, the first pass allocates the targets, and the second
 	// fills the same memory again.
-	for d.again = true; d.again && d.pass < 3; {
+	for d.again = true; d.again && d.pass < maxPasses; {
 		d.pass, d.again, d.reversals, d.lockers, d.finish = d.pass+1, false, nil, nil, nil
 		clear(d.shared)
-		d.candidates = nil
+		d.candidates, d.filled = nil, nil
 		d.objects[0].pass, d.place = d.pass, place{container: a.number()}
 		d.fields(c.root, a, 0)
 		d.fillPending()
@@ -158,7 +136,7 @@ func (c *Codec) decode(b []byte, root any, ids *Identities, reuse map[uint32]ide
 			ids.remember(identity{nodeKey: o.nodeKey, id: id, home: o.home, detached: o.detached}, o.at)
 		}
 	}
-	return d, nil
+	return nil
 }
 
 func (d *decoder) where() string {
@@ -228,29 +206,36 @@ func (d *decoder) value(p *plan, a address, i int) (next int) {
 		next, ok = i+1, d.b[i]&^1 == 0xc2
 		doneAt(a).Store(d.b[i] == 0xc3)
 	case opBool:
-		*at[bool](a), next, ok = d.b[i] == 0xc3, i+1, d.b[i]&^1 == 0xc2
+		next, ok = i+1, d.b[i]&^1 == 0xc2
+		if b := d.b[i] == 0xc3; *at[bool](a) != b {
+			*at[bool](a) = b
+		}
 	case opInt:
 		var n int64
-		n, next, ok = codec.ReadInt(d.b, i)
-		storeBits(a, p.size, uint64(n))
-		ok = ok && loadInt(a, p.size) == n
+		if n, next, ok = codec.ReadInt(d.b, i); loadInt(a, p.size) != n {
+			storeBits(a, p.size, uint64(n))
+			ok = ok && loadInt(a, p.size) == n
+		}
 	case opUint:
 		var n uint64
-		n, next, ok = codec.ReadUint(d.b, i)
-		storeBits(a, p.size, n)
-		ok = ok && loadUint(a, p.size) == n
+		if n, next, ok = codec.ReadUint(d.b, i); loadUint(a, p.size) != n {
+			storeBits(a, p.size, n)
+			ok = ok && loadUint(a, p.size) == n
+		}
 	case opFloat:
 		var f float64
-		f, next, ok = codec.ReadFloat(d.b, i)
-		if p.size == 8 {
+		switch f, next, ok = codec.ReadFloat(d.b, i); {
+		case math.Float64bits(loadFloat(a, p.size)) == math.Float64bits(f):
+		case p.size == 8:
 			*at[float64](a) = f
-		} else {
+		default:
 			*at[float32](a), ok = float32(f), ok && (float64(float32(f)) == f || math.IsNaN(f))
 		}
 	case opString:
 		var s []byte
-		s, next, ok = codec.ReadString(d.b, i)
-		*at[string](a) = string(s)
+		if s, next, ok = codec.ReadString(d.b, i); *at[string](a) != string(s) {
+			*at[string](a) = string(s)
+		}
 	case opStruct:
 		return d.fields(p, a, i)
 	case opArray:
@@ -261,7 +246,7 @@ func (d *decoder) value(p *plan, a address, i int) (next int) {
 		m := at[sync.Map](a)
 		m.Clear()
 		defer d.leave(d.enter(p, a))
-		return d.entries(p, i, func(k, v reflect.Value) { m.Store(k.Interface(), v.Interface()) })
+		return d.entries(p, i, reflect.Value{}, func(k, v reflect.Value) { m.Store(k.Interface(), v.Interface()) })
 	case opInterface:
 		return d.dynamic(p, a, i)
 	default:
@@ -281,7 +266,9 @@ func (d *decoder) reset(p *plan, a address) {
 	case p.op == opOnce:
 		doneAt(a).Store(false)
 	case !p.resource:
-		a.value(p.typ).SetZero()
+		if slices.ContainsFunc(a.bytes(int(p.size)), func(b byte) bool { return b != 0 }) {
+			a.value(p.typ).SetZero()
+		}
 	case p.op == opArray:
 		for i := range p.len {
 			d.reset(p.elem, a.element(p.elem, i))
@@ -302,11 +289,17 @@ func reviveAll(p *plan, a address) {
 
 func (d *decoder) opaque(p *plan, a address, i int) int {
 	next := codec.Skip(d.b, i, 1)
+	if d.update != nil && holds(p, a, d.b[i:next]) {
+		return next
+	}
 	var err error
 	switch p.op {
 	case opAtomic:
 		err = readAtomic(d.b[i:next], p, a)
 	case opLeaf:
+		if d.update != nil { // Its methods might write to memory that it shares.
+			d.reset(p, a)
+		}
 		err = p.leaf.ReadWithout(d.b[i:next], a.pointer(p.typ), d.dropInMessage)
 	case opTime:
 		if t, _, ok := codec.ReadTime(d.b, i); ok {
@@ -329,6 +322,9 @@ func (d *decoder) fields(p *plan, a address, start int) int {
 	n, i, ok := codec.ReadMap(d.b, start)
 	if !ok {
 		d.mismatch(p, start)
+	}
+	if p.personal != nil && d.update != nil && d.same[start] {
+		d.vouched[seatAt{p, a}] = true
 	}
 	found, outer := 0, d.place
 	for range n {
@@ -387,7 +383,9 @@ func (d *decoder) elements(p *plan, data address, size, i int) int {
 		d.reset(p.elem, data.element(p.elem, j))
 	}
 	if raw, next, ok := codec.ReadBytes(d.b, i); ok {
-		copy(data.bytes(n), raw)
+		if !bytes.Equal(data.bytes(n), raw) {
+			copy(data.bytes(n), raw)
+		}
 		return next
 	}
 	_, i, _ = codec.ReadArray(d.b, i)
@@ -403,7 +401,7 @@ func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
 		return d.addLockEntries(p, m, i)
 	}
 	m.Clear()
-	return d.entries(p, i, func(k, v reflect.Value) {
+	return d.entries(p, i, reflect.Value{}, func(k, v reflect.Value) {
 		before := m.Len()
 		m.SetMapIndex(k, v)
 		if m.Len() == before && (d.pass > 1 || !p.key.refs) {
@@ -413,8 +411,8 @@ func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
 }
 
 // entries decodes the stored map at d.b[start], whose plan is p, and calls set with each key and
-// value.
-func (d *decoder) entries(p *plan, start int, set func(k, v reflect.Value)) int {
+// value. If the map old is valid, a value that is the same as in old starts as a copy of that.
+func (d *decoder) entries(p *plan, start int, old reflect.Value, set func(k, v reflect.Value)) int {
 	n, i, isMap := codec.ReadMap(d.b, start)
 	if !isMap {
 		var ok bool
@@ -432,13 +430,13 @@ func (d *decoder) entries(p *plan, start int, set func(k, v reflect.Value)) int 
 			}
 			i = first
 		}
-		if d.converts {
-			i = d.deferredEntry(p, isMap, i, set)
+		if d.converts || d.update != nil {
+			i = d.deferredEntry(p, isMap, i, old, set)
 			continue
 		}
 		k.SetZero()
 		v.SetZero()
-		i = d.entry(p, key, value, isMap, i)
+		i = d.entry(p, key, value, isMap, i, old)
 		set(k, v)
 	}
 	return i
@@ -446,7 +444,7 @@ func (d *decoder) entries(p *plan, start int, set func(k, v reflect.Value)) int 
 
 // entry decodes the key at d.b[i] and the value that follows it. escaped means that the key belongs
 // to a msgpack map.
-func (d *decoder) entry(p *plan, key, value address, escaped bool, i int) int {
+func (d *decoder) entry(p *plan, key, value address, escaped bool, i int, old reflect.Value) int {
 	s := pathStep{index: i, key: true}
 	if text, next, ok := codec.ReadString(d.b, i); escaped && ok && len(text) != len(unescape(text)) {
 		doc, path := d.b, d.path
@@ -456,14 +454,19 @@ func (d *decoder) entry(p *plan, key, value address, escaped bool, i int) int {
 	} else {
 		i = d.part(s, p.key, key, i)
 	}
+	if old.IsValid() && d.same[i] {
+		if v := old.MapIndex(key.value(p.key.sliceType.Elem())); v.IsValid() {
+			value.value(v.Type()).Set(v)
+		}
+	}
 	return d.part(s, p.elem, value, i)
 }
 
-// deferredEntry decodes an entry that may contain converted values, and calls set once it is
-// complete.
-func (d *decoder) deferredEntry(p *plan, escaped bool, i int, set func(k, v reflect.Value)) (next int) {
+// deferredEntry decodes an entry into memory of its own, and calls set once any converted values in
+// it are complete.
+func (d *decoder) deferredEntry(p *plan, escaped bool, i int, old reflect.Value, set func(k, v reflect.Value)) (next int) {
 	key, value := allocate(p.key), allocate(p.elem)
-	d.copied(func() { next = d.entry(p, key, value, escaped, i) },
+	d.copied(func() { next = d.entry(p, key, value, escaped, i, old) },
 		func() { set(key.value(p.key.sliceType.Elem()), value.value(p.elem.sliceType.Elem())) })
 	return next
 }
@@ -474,6 +477,7 @@ func (d *decoder) dynamic(p *plan, a address, i int) int {
 	if d.externalRef(p, a, i) {
 		return next
 	}
+	same := d.update != nil && d.same[i]
 	var name []byte
 	switch c := d.b[i]; {
 	case codec.ClassOf(c) == codec.Integer:
@@ -514,8 +518,8 @@ func (d *decoder) dynamic(p *plan, a address, i int) int {
 	if d.inUse(p) {
 		d.bound[a] = true
 	}
-	if d.converts {
-		d.deferredDynamic(ct, v, inner, i)
+	if d.converts || d.update != nil {
+		d.deferredDynamic(ct, v, inner, i, same)
 		return next
 	}
 	d.value(ct.plan, inner, i)
@@ -523,8 +527,19 @@ func (d *decoder) dynamic(p *plan, a address, i int) int {
 	return next
 }
 
-// deferredDynamic decodes a value that may contain converted values, and sets the interface v once
-// it is complete.
-func (d *decoder) deferredDynamic(ct *concreteType, v reflect.Value, inner address, i int) {
-	d.copied(func() { d.value(ct.plan, inner, i) }, func() { v.Set(inner.value(ct.typ)) })
+// deferredDynamic decodes a value, and sets the interface v once any converted values in it are
+// complete. If same is set, the value starts as a copy of the one in v.
+func (d *decoder) deferredDynamic(ct *concreteType, v reflect.Value, inner address, i int, same bool) {
+	var old address
+	if !v.IsNil() && v.Elem().Type() == ct.typ {
+		old = allocate(ct.plan)
+		if old.value(ct.typ).Set(v.Elem()); same {
+			write(ct.typ, inner, old)
+		}
+	}
+	d.copied(func() { d.value(ct.plan, inner, i) }, func() {
+		if size := int(ct.plan.size); old.isNil() || !bytes.Equal(old.bytes(size), inner.bytes(size)) {
+			v.Set(inner.value(ct.typ))
+		}
+	})
 }

@@ -24,6 +24,7 @@ type encoder struct {
 	boxes     map[address]box
 	standIns  map[standInKey]standIn
 	sightings []sighting
+	targets   []uintptr       // see layout
 	ordering  int             // the nesting of stand-ins and their slices in appendOrder
 	used      map[uint32]bool // the IDs in use; nil until a random ID is needed
 
@@ -61,14 +62,15 @@ func (c *Codec) SetMaxBytes(n int) { c.maxBytes = n }
 func (c *Codec) Encode(dst []byte, root any, meta []byte, ids *Identities) ([]byte, error) {
 	ids.mu.Lock()
 	defer ids.mu.Unlock()
-	b, sightings, err := c.encode(dst, root, meta, ids)
+	b, sightings, err := c.encode(dst, root, meta, ids, nil)
 	if c.seats && err == nil {
 		c.rememberSeats(ids, sightings)
 	}
 	return b, err
 }
 
-func (c *Codec) encode(dst []byte, root any, meta []byte, ids *Identities) (b []byte, _ []sighting, err error) {
+// encode implements Encode. If each is not nil, it is called for every node of the graph.
+func (c *Codec) encode(dst []byte, root any, meta []byte, ids *Identities, each func(*node)) (b []byte, _ []sighting, err error) {
 	e := encoders.Get().(*encoder)
 	defer func() {
 		if x := recover(); x != nil {
@@ -85,8 +87,11 @@ func (c *Codec) encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 		e.recall()
 	}
 	start()
-	if b, ok := e.onePass(dst, meta); ok {
-		return b, e.sightings, nil
+	if each == nil {
+		if b, ok := e.onePass(dst, meta); ok {
+			e.rememberLayout()
+			return b, e.sightings, nil
+		}
 	}
 	if e.assuming {
 		e.reset()
@@ -103,6 +108,14 @@ func (c *Codec) encode(dst []byte, root any, meta []byte, ids *Identities) (b []
 	e.assignIDs()
 	b = e.document(dst, meta)
 	e.rememberAll()
+	e.rememberLayout()
+	if each != nil {
+		for _, n := range e.nodes.list {
+			if n.visited || n.within != nil {
+				each(n)
+			}
+		}
+	}
 	return b, e.sightings, nil
 }
 
@@ -115,7 +128,8 @@ func (e *encoder) reset() {
 		clear(claims)
 		e.deferred[i] = claims[:0]
 	}
-	*e = encoder{nodes: e.nodes, boxes: e.boxes, standIns: e.standIns, queue: e.queue, deferred: e.deferred, occupied: e.occupied, scratch: e.scratch}
+	*e = encoder{nodes: e.nodes, boxes: e.boxes, standIns: e.standIns, queue: e.queue, deferred: e.deferred, occupied: e.occupied, scratch: e.scratch,
+		targets: e.targets[:0]}
 }
 
 func (e *encoder) document(b, meta []byte) []byte {
@@ -347,6 +361,9 @@ func checkLeaf(b []byte, depth int) error {
 // reference appends the pointer, slice or map at a.
 func (e *encoder) reference(b []byte, p *plan, a address, depth int) []byte {
 	k, target, isNode := e.keyOf(p, a)
+	if isNode && !p.locks { // A load allocates the locks that were nil.
+		e.targets = append(e.targets, k.start)
+	}
 	switch {
 	case target.isNil():
 		return append(b, codec.Nil)

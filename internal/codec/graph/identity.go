@@ -34,6 +34,9 @@ type Identities struct {
 	companions map[connectionID]*companions // see seats.go
 	seeded     rand.PCG                     // draws the IDs of resources if Deterministic is set
 
+	layout layout          // of the latest encoding or decoding
+	stored []versionLayout // oldest first
+
 	copies []string // see Copies
 }
 

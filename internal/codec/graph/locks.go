@@ -199,7 +199,7 @@ func (p *plan) lockNamed(name string, want *plan) *field {
 // inUse reports whether references of the type p may be in use while they are decoded. During
 // Restore the caller may hold the locks that they lead to, and goroutines that want those locks
 // read the references. So one that is set keeps its target, and is not even written.
-func (d *decoder) inUse(p *plan) bool { return d.reuse != nil && p.locks && !p.once }
+func (d *decoder) inUse(p *plan) bool { return d.update != nil && p.locks && !p.once }
 
 // keepsEntries reports whether a map of the type p is in use, and so only gains entries. Keys with
 // references do not match the restored ones.
@@ -224,7 +224,7 @@ func (d *decoder) adoptLock(p *plan, a address, o *object) (bound bool) {
 // addLockEntries adds to the map m, which is in use, the entries at d.b[i] that it lacks.
 func (d *decoder) addLockEntries(p *plan, m reflect.Value, i int) int {
 	stored := reflect.MakeMap(p.typ)
-	i = d.entries(p, i, stored.SetMapIndex)
+	i = d.entries(p, i, reflect.Value{}, stored.SetMapIndex)
 	d.finish = append(d.finish, func() {
 		for k, v := range stored.Seq2() {
 			if !m.MapIndex(k).IsValid() {

@@ -44,6 +44,14 @@ func (a address) bytes(n int) []byte { return unsafe.Slice((*byte)(a.p), n) }
 // at returns a as a *T.
 func at[T any](a address) *T { return (*T)(a.p) }
 
+// sameNumbers is a faster slices.Equal.
+func sameNumbers(x, y []uintptr) bool {
+	text := func(s []uintptr) string {
+		return unsafe.String((*byte)(unsafe.Pointer(unsafe.SliceData(s))), len(s)*int(unsafe.Sizeof(uintptr(0))))
+	}
+	return text(x) == text(y)
+}
+
 // sliceHeader has the layout of a slice.
 type sliceHeader struct {
 	data     address

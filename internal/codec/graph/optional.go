@@ -237,7 +237,7 @@ type mixedField struct {
 // stored means that the document has a value for the field, which determines its length.
 func (d *decoder) keepOthers(p *plan, a address, stored bool) {
 	op, key, v := p.elem.op, mixedField{a, p}, a.value(p.typ)
-	if d.reuse == nil || p.locks || op != opSlice && op != opArray && op != opMap {
+	if d.update == nil || p.locks || op != opSlice && op != opArray && op != opMap {
 		return
 	}
 	if d.mixed[key] || v.IsZero() { // A later pass finds what an earlier one has decoded.

@@ -287,6 +287,12 @@ func (s isomorphism) same(a, b reflect.Value, path string) (err error) {
 	if a.Kind() == reflect.Interface && !a.IsNil() && a.Elem().Type() == reflect.TypeFor[socket]() {
 		a = reflect.Zero(a.Type())
 	}
+	if s.restored && b.Kind() == reflect.Interface && !b.IsNil() && b.Elem().Type() == reflect.TypeFor[socket]() {
+		return nil // Restore keeps connections.
+	}
+	if s.restored && a.Type() == reflect.TypeFor[[]closer]() && a.IsNil() {
+		return nil
+	}
 	if a.CanAddr() && a.Type().Size() > 0 {
 		if known, err := s.pair(variable{a.UnsafeAddr(), a.Type()}, variable{b.UnsafeAddr(), b.Type()}, path); known {
 			return err
@@ -354,7 +360,8 @@ var noMeta = []byte{0x80}
 //  1. the document is canonical, and decodes to an isomorphic graph;
 //  2. the patch from the previous document produces it;
 //  3. the unchanged graph, and the decoded one, encode to the same bytes;
-//  4. Restore takes a decoded graph back to an earlier document.
+//  4. Restore takes a decoded graph back to an earlier document;
+//  5. Restore takes back unsaved changes, whether the graph was last saved or loaded.
 func TestRandomGraphs(t *testing.T) {
 	codecs := []*Codec{New(reflect.TypeFor[world](), Options{}), New(reflect.TypeFor[world](), Options{Conversions: conversions})}
 	features, steps, rejected := map[string]int{"written in one pass": 0}, 0, 0
@@ -402,11 +409,14 @@ func TestRandomGraphs(t *testing.T) {
 				patched, err := patch.Apply(previous, patch.Diff(previous, doc))
 				require.NoError(t, err, where)
 				require.True(t, bytes.Equal(doc, patched), where)
-				require.NoError(t, c.Restore(previous, got, gotIDs), where)
+				require.NoError(t, c.Restore(previous, got, gotIDs, nil), where)
 				require.NoError(t, sameGraph(earlier, got, true), where)
 			}
 			previous, earlier = doc, new(world)
 			require.NoError(t, c.Decode(doc, earlier, new(Identities)))
+			if step%20 == 19 {
+				takeBack(t, c, doc, earlier, seed+uint64(step)<<32, where)
+			}
 			for _, key := range []string{objectsKey, refKey, atKey, lenKey, valueKey, codec.TypeKey} {
 				features[key] += bytes.Count(doc, []byte(key))
 			}
@@ -416,6 +426,24 @@ func TestRandomGraphs(t *testing.T) {
 	for key, n := range features {
 		require.Positive(t, n, "no document was, or had the key, %s", key)
 	}
+}
+
+// takeBack loads doc, which is the document of want, changes the graph at random, and restores it.
+func takeBack(t *testing.T, c *Codec, doc []byte, want *world, seed uint64, where string) {
+	m, ids, past := newMutator(seed), new(Identities), &Past{Doc: doc, Version: Version{Seq: 1}}
+	m.w, m.tags = new(world), 1<<20
+	require.NoError(t, c.DecodeForPlay(doc, m.w, ids, func() {}))
+	if m.IntN(2) == 0 {
+		_, err := c.Encode(nil, m.w, noMeta, ids)
+		require.NoError(t, err, where)
+	}
+	ids.Stored(past.Version)
+	m.cells = append([]*cell{&m.w.inline}, m.w.all...)
+	for range 1 + m.IntN(12) {
+		m.mutate()
+	}
+	require.NoError(t, c.Restore(doc, m.w, ids, past), where)
+	require.NoError(t, sameGraph(want, m.w, true), where)
 }
 
 func describePatch(a, b []byte) string {

@@ -13,11 +13,17 @@ import (
 // target, slice or map.
 type object struct {
 	nodeKey
+	id       uint32 // 0 if it has none
 	at       address
+	offset   int     // of its value in the document
+	old      address // during Restore, the counterpart of a map
 	home     place
 	detached bool
 	pass     int // the decoding pass in which it was last filled or queued
 }
+
+// hasLastingID reports whether the ID of o identifies it throughout the game's history.
+func (o *object) hasLastingID() bool { return o.id >= minRandomID && o.isResource() }
 
 // A pendingObject identifies an entry in the table of objects that has yet to be decoded. via and
 // place are the type and the place of a reference to it.
@@ -124,7 +130,9 @@ func (d *decoder) externalRef(p *plan, a address, i int) bool {
 	switch {
 	case d.inUse(p) && !a.value(p.typ).IsNil():
 	case ok && v.Type().AssignableTo(p.typ):
-		a.value(p.typ).Set(v)
+		if old := a.value(p.typ); !isReference(v) || !refersTo(old, v) {
+			old.Set(v)
+		}
 	case d.dropped[string(name)]:
 		d.reset(p, a)
 	default:
@@ -133,9 +141,20 @@ func (d *decoder) externalRef(p *plan, a address, i int) bool {
 	return true
 }
 
+// refersTo reports whether x is the pointer or map v, or is an interface that holds it.
+func refersTo(x, v reflect.Value) bool {
+	if x.Kind() == reflect.Interface {
+		x = x.Elem()
+	}
+	return isReference(x) && x.Type() == v.Type() && addressOf(x) == addressOf(v)
+}
+
 // reference decodes the pointer, slice or map at a.
 func (d *decoder) reference(p *plan, a address, i int) int {
 	key, value, size := d.firstKey(i)
+	if r := d.reversing.reversal; r != nil && p.op != opPointer && (string(key) == refKey || string(key) == atKey || string(key) == idKey) {
+		r.shares = true
+	}
 	switch {
 	case string(key) == refKey:
 		d.bind(p, a, d.resolve(p, d.id(value)))
@@ -189,29 +208,36 @@ func (d *decoder) keyFor(p *plan, i int) nodeKey {
 }
 
 // create allocates memory for the stored value at d.b[i], without decoding it. During Restore, it
-// reuses the existing resource with the same ID, if there is one.
+// reuses the memory of the same object in the graph, if there is one.
 func (d *decoder) create(p *plan, id uint32, i int) *object {
-	o := &object{nodeKey: d.keyFor(p, i)}
-	switch o.len {
-	case pointerNode:
-		if old, ok := d.reuse[id]; ok && old.plan == o.plan {
+	o := &object{nodeKey: d.keyFor(p, i), id: id, offset: i}
+	if o.len > 0 && uint64(o.len)*uint64(p.elem.size) > 4*defaultMaxBytes {
+		d.failf("%w: its %d elements need too much memory", ErrTooLarge, o.len)
+	}
+	if d.update != nil && o.len == pointerNode {
+		if old, ok := d.resources[id]; ok && old.plan == o.plan {
 			o.at = old.object.strong()
 		}
-		delete(d.reuse, id)
-		if o.at.isNil() {
-			o.at = allocate(p.elem)
-		}
-	case convertedNode:
-		o.at = allocate(p.elem)
-	case mapNode:
-		o.at = addressOf(reflect.MakeMap(p.typ))
-	default:
-		if uint64(o.len)*uint64(p.elem.size) > 4*defaultMaxBytes {
-			d.failf("%w: its %d elements need too much memory", ErrTooLarge, o.len)
-		}
-		o.at = allocateArray(p.elem, o.len)
+		delete(d.resources, id)
+	}
+	if pl := d.placementOf(p, o); pl != nil {
+		o.at, o.old = pl.memory(p, o), pl.old
+	}
+	if o.at.isNil() {
+		o.at = allocateFor(p, o)
 	}
 	return o
+}
+
+// allocateFor returns new memory for o. p is the plan of a reference to it.
+func allocateFor(p *plan, o *object) address {
+	switch o.len {
+	case pointerNode, convertedNode:
+		return allocate(p.elem)
+	case mapNode:
+		return addressOf(reflect.MakeMap(p.typ))
+	}
+	return allocateArray(p.elem, o.len)
 }
 
 // enter updates d.place as the decoder follows a reference of type via into the node at a. It
@@ -228,6 +254,9 @@ func (d *decoder) leave(home place) { d.place = home }
 func (d *decoder) fill(p *plan, o *object, i int) int {
 	o.home = d.enter(p, o.at)
 	defer d.leave(o.home)
+	if d.lists {
+		d.filled = append(d.filled, o)
+	}
 	if p.external && d.watched != nil && p.conv == nil {
 		d.candidates = append(d.candidates, candidate{p, o.at})
 	}
@@ -250,29 +279,32 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 		}
 		return d.value(p.elem, o.at, i)
 	case mapNode:
-		m := allocate(p)
-		*at[address](m) = o.at
-		return d.fillMap(p, m.value(p.typ), i)
+		if !o.old.isNil() {
+			return d.updateMap(p, mapAt(p, o.at), mapAt(p, o.old), i)
+		}
+		return d.fillMap(p, mapAt(p, o.at), i)
 	}
 	return d.elements(p, o.at, o.len, i)
 }
 
 // bind makes the pointer, slice or map at a refer to o. o is nil if the object comes later in the
-// document and has not been allocated yet. The reference is then set to nil, and the decoder
-// corrects it in a second pass over the document.
+// document and has not been allocated yet. The decoder then sets the reference in a second pass
+// over the document.
 func (d *decoder) bind(p *plan, a address, o *object) {
 	switch {
-	case d.inUse(p) && (o == nil || d.adoptLock(p, a, o)):
-	case o == nil:
-		d.reset(p, a)
+	case o == nil, d.inUse(p) && d.adoptLock(p, a, o):
 	case p.conv != nil && o.plan == p && o.len == convertedNode:
 		d.expect(d.reversalOf(o), a)
 	case p.conv != nil:
 		d.failf("is a %v, but refers to a value of a different type (%v)", p.typ, o.plan.typ)
 	case p.op == opPointer && o.len == pointerNode && o.plan == p.elem, p.op == opMap && o.len == mapNode && o.plan == p.identity:
-		*at[address](a) = o.at
+		if old := at[address](a); *old != o.at && (old.isNil() || p.op == opMap || p.elem.size > 0) {
+			*old = o.at
+		}
 	case p.op == opSlice && o.len >= 0 && o.plan == p.elem:
-		*at[sliceHeader](a) = sliceHeader{o.at, o.len, o.len}
+		if old := at[sliceHeader](a); old.len != o.len || old.data != o.at && (old.data.isNil() || o.len > 0 && p.elem.size > 0) {
+			*old = sliceHeader{o.at, o.len, o.len}
+		}
 	default:
 		d.failf("is a %v, but refers to a value of a different type (%v)", p.typ, o.plan.typ)
 	}

@@ -18,6 +18,9 @@ import (
 // That applies to a seat: a struct with personal fields that is held by value, and of which a game
 // may have several. Any other struct, and any embedded one, counts as a part of the struct around
 // it.
+//
+// A seat also keeps its connections if Restore knows that it is the same; see match.go. Only that
+// applies to the structs in slices, maps and interfaces.
 
 // maxContents is how many different contents are remembered for a connection, at least.
 const maxContents = 4096
@@ -93,6 +96,11 @@ type sighting struct {
 	contents uint64 // a hash of its encoding
 }
 
+type seatAt struct {
+	plan *plan
+	at   address
+}
+
 var seatSeed = maphash.MakeSeed()
 
 // A connectionID identifies the value of a personal field, without keeping the game alive.
@@ -151,9 +159,13 @@ func (c *Codec) rememberSeats(ids *Identities, sightings []sighting) {
 }
 
 // vacateSeats clears each connection that has not been seen with what its seat now contains. If a
-// seat loses all its connections, its other personal fields are cleared too.
-func (c *Codec) vacateSeats(ids *Identities, sightings []sighting) {
+// seat loses all its connections, its other personal fields are cleared too. The seats in vouched are
+// left alone.
+func (c *Codec) vacateSeats(ids *Identities, sightings []sighting, vouched map[seatAt]bool) {
 	for _, s := range sightings {
+		if vouched[seatAt{s.plan, s.at}] {
+			continue
+		}
 		vacate := func(f personal) {
 			s.at.add(f.offset).value(f.typ).SetZero()
 			revive(f.typ, s.at.add(f.offset))
