@@ -43,6 +43,21 @@ func (o *occupancy) mark(start, end uintptr) bool { return o.visit(start, end, ^
 func (o *occupancy) any(start, end uintptr) bool { return o.visit(start, end, 0) }
 
 func (o *occupancy) visit(start, end uintptr, set uint64) (overlaps bool) {
+	number, size, shift := start/pageSize, end-start, start%64
+	r, i := &o.recent[number%uintptr(len(o.recent))], start%pageSize/64
+	if r.number != number+1 || shift+size > 128 || i+1 >= uintptr(len(pageBitmap{})) {
+		return o.visitWords(start, end, set)
+	}
+	// Most nodes lie within two words of a recent page.
+	page := &o.pages[r.index]
+	low, high := ^(^uint64(0)<<(shift+size))>>shift<<shift, ^uint64(0)>>(128-shift-size)
+	overlaps = page[i]&low|page[i+1]&high != 0
+	page[i] |= low & set
+	page[i+1] |= high & set
+	return overlaps
+}
+
+func (o *occupancy) visitWords(start, end uintptr, set uint64) (overlaps bool) {
 	for first, last := start, end-1; first <= last; first = first | 63 + 1 {
 		mask := ^uint64(0) << (first % 64)
 		if last < first|63 {

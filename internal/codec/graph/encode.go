@@ -32,7 +32,7 @@ type encoder struct {
 	deferred [last + 1][]claim // by priority
 	place    place             // the place of the value that is being scanned
 	hosts    []bool            // see Identities
-	occupied occupancy
+	occupied *occupancy
 	notable  addressFilter // the nodes that have an ID or lie within another; only they are looked up
 	detached []*node       // nodes to be written to the table of objects
 	scratch  []byte
@@ -46,7 +46,9 @@ type encoder struct {
 	current       address       // the latest value whose methods were called
 }
 
-var encoders = sync.Pool{New: func() any { return &encoder{boxes: map[address]box{}, standIns: map[standInKey]standIn{}} }}
+var encoders = sync.Pool{New: func() any {
+	return &encoder{boxes: map[address]box{}, standIns: map[standInKey]standIn{}, occupied: new(occupancy)}
+}}
 
 // defaultMaxBytes is the size of a document beyond which Encode stops, unless SetMaxBytes is
 // called.
@@ -361,6 +363,9 @@ func checkLeaf(b []byte, depth int) error {
 // reference appends the pointer, slice or map at a.
 func (e *encoder) reference(b []byte, p *plan, a address, depth int) []byte {
 	k, target, isNode := e.keyOf(p, a)
+	if isNode && k == e.root.nodeKey { // Many objects point back to the game.
+		return e.appendRef(b, 0)
+	}
 	if isNode && !p.locks { // A load allocates the locks that were nil.
 		e.targets = append(e.targets, k.start)
 	}
