@@ -232,7 +232,8 @@ func (h *parlorHost) move() {
 }
 
 // After set has assigned numbers, strings and booleans, all that a server holds is still part of
-// the room. That is so whether the room was last saved, loaded or reloaded, and with an unsaved move.
+// the room. That is so whether the room was last saved, loaded or reloaded, and with an unsaved
+// move.
 func TestReload_AfterCorrectionsEverythingRemains(t *testing.T) {
 	for _, strategy := range []savepoint.Strategy{0, savepoint.SnapshotOnly} {
 		h := newParlorHost(t, savepoint.Options{Strategy: strategy})

@@ -7,8 +7,8 @@ import (
 
 // Extents calls fn with the offsets in after of the values that have been assigned to the paths.
 // before and after are the documents of package keep before and after the assignments. An extent is
-// empty if the value's parts have not been assigned with it: it is a reference to another object, or
-// a container that has lost an entry.
+// empty if the value's parts have not been assigned with it: it is a reference to another object,
+// or a container that has lost an entry.
 func Extents(before, after []byte, paths []string, fn func(start, end int)) {
 	was, now := document{before, true}, document{after, true}
 	for _, path := range paths {

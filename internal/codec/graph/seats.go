@@ -159,8 +159,8 @@ func (c *Codec) rememberSeats(ids *Identities, sightings []sighting) {
 }
 
 // vacateSeats clears each connection that has not been seen with what its seat now contains. If a
-// seat loses all its connections, its other personal fields are cleared too. The seats in vouched are
-// left alone.
+// seat loses all its connections, its other personal fields are cleared too. The seats in vouched
+// are left alone.
 func (c *Codec) vacateSeats(ids *Identities, sightings []sighting, vouched map[seatAt]bool) {
 	for _, s := range sightings {
 		if vouched[seatAt{s.plan, s.at}] {

@@ -10,7 +10,7 @@ import (
 )
 
 // This file holds the parts of the decoder that only Restore uses. Memory that already has the
-// right value is not written, because other games may share it and read it without this game's lock.
+// right value is not written, because other games may read it without this game's lock.
 
 // An update is the decoder's knowledge of the graph that it overwrites.
 type update struct {
