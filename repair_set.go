@@ -14,7 +14,8 @@ import (
 )
 
 // This file implements the command set. Its record is an ordinary save, so that everything that
-// follows a machine follows it too, and earlier releases can read it.
+// follows a machine follows it too, and earlier releases can read it. It also lists the assigned
+// paths, in a field that those releases skip.
 
 // previewSet returns what setFields would do now. It also works in a read-only database.
 func (db *DB) previewSet(ctx context.Context, k *kind, q *repair.Request) (r repair.Result, err error) {
@@ -63,6 +64,12 @@ func (d *draft) setFields(q *repair.Request, r *repair.Result) error {
 	if err != nil || !slices.ContainsFunc(r.Changes, func(c edit.Change) bool { return !bytes.Equal(c.Old, c.New) }) {
 		return err
 	}
+	asked, own := d.opt, *d.opt
+	for _, c := range r.Changes {
+		own.assigned = append(own.assigned, c.Path)
+	}
+	d.opt = &own // A rollback may add a record to the write, which must not have the paths.
+	defer func() { d.opt = asked }()
 	if k.patched == nil {
 		err = d.replace(reasonSaved, after)
 	} else {

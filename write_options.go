@@ -100,6 +100,7 @@ type writeOptions struct {
 	origin                    Origin
 	derived                   bool // origin was derived from actor
 	because                   string
+	assigned                  []string // see record.Envelope.Assigned
 }
 
 // conditions are the preconditions of a write. They apply to the entire write, so a single event in
