@@ -13,7 +13,7 @@ import (
 // A correction recomputes a machine's states with the current code, by replaying the log from its
 // base. Store.Rebuild uses it after a bug in Apply has been fixed. It ignores the states that the
 // earlier code computed and stored: snapshots, and the full states in the records of undos,
-// recoveries, migrations and rebuilds.
+// recoveries, migrations, rebuilds and the command set.
 type correction struct {
 	kind *kind
 	id   string
@@ -46,6 +46,10 @@ type correction struct {
 	// set when a stored state differs from the replay's state, and cleared when the replay reaches
 	// the record of a Rebuild, which has replaced the wrong state.
 	stale bool
+	// uncorrected lists the repairs on which the replay's state depends, and that could not be
+	// repeated. uncorrectedAt holds that list for the entries of states.
+	uncorrected   []uncorrectedRepair
+	uncorrectedAt map[uint64][]uncorrectedRepair
 	// trusted supplies the stored states after nondeterministic events, which a replay cannot
 	// reproduce. If it is nil, those events are applied again like any others.
 	trusted *outcomes
@@ -197,7 +201,10 @@ func (c *correction) next(ctx context.Context, e *machinelog.Entry) error {
 	case converts && env.Newer != nil && env.Newer.TakenBack == 0:
 		return c.nextRollback(e)
 	case converts && env.HandsBack() && c.replay.converted == nil && !c.deleted: // Down has lost nothing.
+	case env.IsRepairedState():
+		return c.nextRepair(e)
 	case restored && c.states[rep.Seq] != nil:
+		c.uncorrected = c.uncorrectedAt[rep.Seq]
 		err := c.replay.begin(e.Seq, c.keptFor(env.Version, rep.Seq))
 		if err == nil && c.kind.resume != nil && rep.Paused > 0 {
 			err = c.kind.resume(c.kind.value(c.replay.st), rep.Paused)
@@ -214,6 +221,9 @@ func (c *correction) next(ctx context.Context, e *machinelog.Entry) error {
 		}
 		return c.replay.pass(e)
 	default:
+		if c.deleted && env.Name == replacedName && env.Reason != reasonMigrated { // A new game has taken the ID.
+			c.uncorrected = nil
+		}
 		return c.replay.next(e)
 	}
 	c.compare(e.Seq, env.Version, env.Payload)
@@ -265,6 +275,10 @@ func (c *correction) keep(seq uint64) error {
 	}
 	enc, err := c.kind.encode(c.kind.value(c.replay.st))
 	c.states[seq] = enc
+	if c.uncorrectedAt == nil {
+		c.uncorrectedAt = map[uint64][]uncorrectedRepair{}
+	}
+	c.uncorrectedAt[seq] = c.uncorrected
 	if err != nil || c.replay.converted == nil {
 		return err
 	}
