@@ -25,7 +25,8 @@ func redactCommand() *command {
 Erase event fields or actors from the given records, for example to remove what
 one player wrote while keeping the game. List every record that contains the
 data, including saved states; "log -wide" shows them. Later states, and the
-copies that undos and migrations have stored, follow the redacted records.
+copies that undos, migrations and "set" have stored, follow the redacted
+records. If "set" has assigned the data itself, redact its record first.
 
 The fields of a saved state begin with "State.", such as State.Players.0. For
 archived records, run "compact -undo" first. The old bytes remain in backups,

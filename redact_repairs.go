@@ -1,0 +1,175 @@
+package savepoint
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/codec/edit"
+)
+
+// This file redacts the records of the command set. Such a record has three parts that may contain
+// the data: its copy of the previous state, the assigned values, and the keys in their paths.
+
+var (
+	errAssigned = errors.New("the command set has assigned a value there: clear it in that record first, or in the same call")
+	errNoPaths  = errors.New("the command set may have copied the state there, without listing what it changed: clear the data in that record first, or in the same call")
+)
+
+// forgetKeptPaths empties the paths in the records of a game of package keep. The callback cannot
+// see them, and its patches are complete without them.
+func (r *redactor) forgetKeptPaths() {
+	if r.kind.patched == nil {
+		return
+	}
+	for i := range r.records {
+		e := &r.records[i]
+		names := e.was.Assigned
+		if len(names) == 0 || e.Seq < r.first && !slices.ContainsFunc(names, r.namesRemoved) {
+			continue
+		}
+		e.now.Assigned, r.first = make([]string, len(names)), min(r.first, e.Seq)
+	}
+}
+
+// namesRemoved reports whether a path contains a string that the redaction has removed.
+func (r *redactor) namesRemoved(path string) bool { return r.changes.Reveals(encodedNames(path), nil) }
+
+// encodedNames returns a document with the field names and keys in a path.
+func encodedNames(path string) []byte {
+	b, _ := codec.Marshal(edit.Names(path)) // Strings can always be encoded.
+	return b
+}
+
+// followRepair redacts e, the next record, if it holds a state that the command set has stored.
+func (r *redactedReplay) followRepair(e *redactedRecord) error {
+	if r.kind.patched != nil || !e.was.IsRepairedState() {
+		return nil
+	}
+	r.was.continueAs(0)
+	r.now.continueAs(0)
+	before, after := r.states()
+	stored, err := r.current(e.Seq, e.now.Version, e.now.Payload)
+	if err == nil {
+		err = r.changes.Learn(before, after)
+	}
+	if err != nil {
+		return err
+	}
+	original, err := r.current(e.Seq, e.was.Version, e.was.Payload)
+	if err != nil {
+		return err
+	}
+	// A callback that changes the state in the record decides about the assigned values.
+	edited := len(r.kind.stateDifferences(original, stored)) > 0
+	paths := edit.Surviving(e.was.Assigned, e.was.Payload, original)
+	switch {
+	case len(paths) == 0:
+		if !edited && (carry.Remains(stored, before, after) || r.changes.Reveals(stored, after)) {
+			r.cannotReach("record", e.Seq, errNoPaths)
+		}
+		return nil
+	case !edited:
+		r.carryAroundRepair(e, paths, stored, before, after)
+	case r.changes.Reveals(stored, after):
+		e.now.Payload = r.carryInto("record", e.Seq, e.now, before, after)
+	}
+	if e.Seq < r.first {
+		return nil
+	}
+	e.now.Assigned = r.redactedPaths(e, paths, before, after)
+	if edited && !slices.Contains(e.now.Assigned, "") {
+		// A Rebuild must not take back what the callback has changed outside the paths.
+		if stored, err = r.current(e.Seq, e.now.Version, e.now.Payload); err != nil {
+			return err
+		}
+		if again, _ := r.kind.repeatRepair(e.now.Assigned, stored, after); len(r.kind.stateDifferences(again, stored)) > 0 {
+			e.now.Assigned = append(e.now.Assigned, "")
+		}
+	}
+	return nil
+}
+
+// current returns a state that the given version has stored, as this release would encode it.
+func (r *redactor) current(seq, version uint64, stored []byte) ([]byte, error) {
+	_, st, err := r.live(seq, version, stored)
+	if err != nil {
+		return nil, err
+	}
+	return r.kind.encode(r.kind.value(st))
+}
+
+// carryAroundRepair changes stored, the state in e, in the way that the previous state was changed
+// from before into after, and keeps the repair. An assigned value is redacted only along with the
+// value that it replaced. If it may still contain the data, the record is listed.
+func (r *redactedReplay) carryAroundRepair(e *redactedRecord, paths []string, stored, before, after []byte) {
+	k := r.kind
+	repairedBefore, repairedAfter, remains := before, after, false
+	unknown := k.upcasts(e.was.Version) || slices.Contains(paths, "")
+	for _, path := range edit.Outermost(paths) {
+		renamed, ok := edit.Renamed(path, before, after)
+		if !ok { // carryInto finds the key, or lists the record.
+			unknown = true
+			continue
+		}
+		value, was, now := edit.Value(stored, path), edit.Value(before, path), edit.Value(after, renamed)
+		repairedBefore = k.withValue(repairedBefore, path, value)
+		if renamed == "" { // The value goes with its place.
+			continue
+		}
+		if value != nil && was != nil && !bytes.Equal(was, now) {
+			if carried, err := r.changes.Into(value, was, now); err == nil {
+				value = carried
+			}
+			remains = remains || carry.Remains(value, was, now)
+		}
+		remains = remains || value != nil && (r.changes.Reveals(value, after) || r.changes.Reveals(encodedNames(renamed), after))
+		repairedAfter = k.withValue(repairedAfter, renamed, value)
+	}
+	if unknown { // Any difference may be an assigned value.
+		remains = remains || r.changes.Reveals(stored, after) && e.Seq < r.first
+		if carried, err := r.changes.Into(stored, repairedBefore, repairedAfter); err == nil {
+			remains = remains || carry.Remains(carried, repairedBefore, repairedAfter)
+		}
+	}
+	if remains {
+		r.cannotReach("record", e.Seq, errAssigned)
+	} else if e.Seq >= r.first {
+		e.now.Payload = r.carryInto("record", e.Seq, e.now, repairedBefore, repairedAfter)
+	}
+}
+
+// withValue returns state with a value at a path, or without one if value is nil. It returns state
+// as it is if the kind's types do not allow that.
+func (k *kind) withValue(state []byte, path string, value []byte) []byte {
+	result, err := func() (b []byte, err error) {
+		defer guard("a method of the state", &err)
+		b, _, err = edit.Type{Normalize: k.reencode}.Apply(state, []edit.Assignment{{Path: path, Value: value}}, true)
+		return b, err
+	}()
+	if err != nil {
+		return state
+	}
+	return result
+}
+
+// redactedPaths returns the paths of e with the keys that they have after the redaction. A path
+// that has lost its place becomes empty. before and after are the previous state.
+func (r *redactedReplay) redactedPaths(e *redactedRecord, paths []string, before, after []byte) (result []string) {
+	for _, path := range paths {
+		was, now := e.was.Payload, e.now.Payload
+		if edit.Value(was, path) == nil { // The repair has removed it.
+			was, now = before, after
+		}
+		renamed, _ := edit.Renamed(path, was, now)
+		// No state shows what has become of a key that neither has.
+		unplaced := edit.Value(was, path) == nil
+		if unplaced && (r.changes.Reveals(encodedNames(renamed), after) || r.kind.upcasts(e.was.Version) && !bytes.Equal(before, after)) {
+			renamed = ""
+		}
+		result = append(result, renamed)
+	}
+	return result
+}
