@@ -65,7 +65,7 @@ func (p *logPrinter) print() error {
 		if sum := stored.Record.KeyActor; sum != 0 {
 			p.fields = append(p.fields, lineField{"key_actor", strconv.FormatUint(sum, 10)})
 		}
-		if seed := stored.Record.Seed; len(seed) > 0 {
+		if seed := jsonl.SeedOf(&stored.Record); len(seed) > 0 {
 			p.fields = append(p.fields, lineField{"seed", base64.StdEncoding.EncodeToString(seed)})
 		}
 		if r.Joint {

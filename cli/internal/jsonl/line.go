@@ -87,6 +87,7 @@ func (l *Line) parse(text []byte, limits Limits) error {
 			return fmt.Errorf("%s %w", name, err)
 		}
 	}
+	l.readPaths()
 	return l.check()
 }
 
