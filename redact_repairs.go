@@ -2,16 +2,20 @@ package savepoint
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/carry"
 	"github.com/liap-tui/savepoint/internal/codec/edit"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // This file redacts the records of the command set. Such a record has three parts that may contain
-// the data: its copy of the previous state, the assigned values, and the keys in their paths.
+// the data: its copy of the previous state, the assigned values, and the keys in their paths,
+// which are also in the record's default reason.
 
 var (
 	errAssigned = errors.New("the command set has assigned a value there: clear it in that record first, or in the same call")
@@ -26,12 +30,39 @@ func (r *redactor) forgetKeptPaths() {
 	}
 	for i := range r.records {
 		e := &r.records[i]
-		names := e.was.Assigned
-		if len(names) == 0 || e.Seq < r.first && !slices.ContainsFunc(names, r.namesRemoved) {
-			continue
+		n, because := len(e.was.Assigned), e.now.Because
+		if !bytes.Equal(e.was.Payload, e.now.Payload) { // A key may have changed, even an integer.
+			r.redactReason(e, make([]string, n), nil)
+		} else {
+			r.redactReason(e, nil, nil)
 		}
-		e.now.Assigned, r.first = make([]string, len(names)), min(r.first, e.Seq)
+		if because != e.now.Because || slices.ContainsFunc(e.was.Assigned, r.namesRemoved) {
+			r.first = min(r.first, e.Seq)
+		}
+		if n > 0 && e.Seq >= r.first {
+			e.now.Assigned = make([]string, n)
+		}
 	}
+}
+
+// redactReason redacts the paths in the reason that the command set gives a record by default.
+// paths is what e.was.Assigned has become. The strings in the document kept may stay.
+func (r *redactor) redactReason(e *redactedRecord, paths []string, kept []byte) {
+	list, ok := strings.CutPrefix(e.now.Because, record.BecauseSet)
+	if !ok || Origin(e.was.Origin) != OriginAdmin {
+		return
+	}
+	if n := len(e.was.Assigned); len(paths) >= n && list == strings.Join(e.was.Assigned, ", ") {
+		paths = slices.Clone(paths[:n])
+		for i := range paths {
+			paths[i] = cmp.Or(paths[i], reasonRedacted)
+		}
+		list = strings.Join(paths, ", ")
+	}
+	if text, _ := codec.Marshal(list); r.changes.Reveals(text, kept) {
+		list = reasonRedacted
+	}
+	e.now.Because = record.BecauseSet + list
 }
 
 // namesRemoved reports whether a path contains a string that the redaction has removed.
@@ -70,7 +101,6 @@ func (r *redactedReplay) followRepair(e *redactedRecord) error {
 		if !edited && (carry.Remains(stored, before, after) || r.changes.Reveals(stored, after)) {
 			r.cannotReach("record", e.Seq, errNoPaths)
 		}
-		return nil
 	case !edited:
 		r.carryAroundRepair(e, paths, stored, before, after)
 	case r.changes.Reveals(stored, after):
@@ -80,7 +110,8 @@ func (r *redactedReplay) followRepair(e *redactedRecord) error {
 		return nil
 	}
 	e.now.Assigned = r.redactedPaths(e, paths, before, after)
-	if edited && !slices.Contains(e.now.Assigned, "") {
+	r.redactReason(e, e.now.Assigned, after)
+	if edited && len(paths) > 0 && !slices.Contains(e.now.Assigned, "") {
 		// A Rebuild must not take back what the callback has changed outside the paths.
 		if stored, err = r.current(e.Seq, e.now.Version, e.now.Payload); err != nil {
 			return err

@@ -138,10 +138,10 @@ func (s *site) set(assignments ...string) {
 }
 
 // setWithoutPaths stores what the command set of an earlier release did.
-func (s *site) setWithoutPaths(change func(*league)) {
+func (s *site) setWithoutPaths(change func(*league), opts ...savepoint.WriteOption) {
 	l := s.load()
 	change(&l)
 	s.use(func(games *savepoint.Store[league]) {
-		dbtest.Must(s.T)(games.Save(s.Context(), "g", l, savepoint.By("admin:kim"), savepoint.OriginAdmin))
+		dbtest.Must(s.T)(games.Save(s.Context(), "g", l, append(opts, savepoint.By("admin:kim"), savepoint.OriginAdmin)...))
 	})
 }

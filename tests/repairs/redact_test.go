@@ -35,13 +35,13 @@ func (s *site) forget(edit func(*league), seqs ...uint64) (err error) {
 	return err
 }
 
-// storedRecords returns the payloads and paths of a game's records.
+// storedRecords returns the payloads, paths and reasons of a game's records.
 func storedRecords(t *testing.T, db *savepoint.DB, kind string) string {
 	var all strings.Builder
 	var stored bridge.Stored
 	for _, err := range db.Events(bridge.WithStored(t.Context(), &stored), kind, "g", savepoint.EventRange{}) {
 		require.NoError(t, err)
-		fmt.Fprintf(&all, "%q %q\n", stored.Record.Payload, stored.Record.Assigned)
+		fmt.Fprintf(&all, "%q %q %s\n", stored.Record.Payload, stored.Record.Assigned, stored.Record.Because)
 	}
 	return all.String()
 }
@@ -129,6 +129,7 @@ func TestRedact_RenamedPathIsRebuilt(t *testing.T) {
 	s.play(won{"Bob"})
 	s.set(`Wins["Ann Example"]=7`)
 	require.NoError(t, s.forget(nil, 1))
+	assert.Contains(t, s.run("export"), `"because":"set Wins[\"gone\"]"`)
 	assert.Empty(t, s.rebuild(rules{prize: 20}).Uncorrected)
 	l := s.load()
 	assert.Equal(t, []int{7, 20}, []int{l.Wins["gone"], l.Points[1]})
@@ -173,6 +174,13 @@ func TestRedact_RecordWithoutPathsOrData(t *testing.T) {
 	s.setWithoutPaths(func(l *league) { l.Points[0] = 14 })
 	s.play(joined{"Cyd", 50})
 	require.NoError(t, s.forget(nil, 4))
+}
+
+func TestRedact_ReasonOfRecordWithoutPaths(t *testing.T) {
+	s := newSite(t)
+	s.setWithoutPaths(func(l *league) { l.Wins[ann] = 1 }, savepoint.Because(`set Wins["Ann Example"]`))
+	require.NoError(t, s.forget(func(l *league) { *l = forgotten() }, 1, 3))
+	s.checkForgotten(forgotten())
 }
 
 func TestRedact_RebuildKeepsAnEditOfTheCopy(t *testing.T) {

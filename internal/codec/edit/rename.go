@@ -2,6 +2,7 @@ package edit
 
 import (
 	"fmt"
+	"go/token"
 	"reflect"
 	"slices"
 	"strings"
@@ -36,13 +37,16 @@ func Renamed(path string, was, now []byte) (renamed string, ok bool) {
 	}
 	var b strings.Builder
 	for _, s := range steps {
-		if s.quoted || strings.ContainsAny(s.name, `]"`) {
+		switch {
+		case !s.quoted && token.IsIdentifier(s.name):
+			b.WriteString("." + s.name)
+		case s.quoted || strings.ContainsAny(s.name, `]"`):
 			fmt.Fprintf(&b, "[%q]", s.name)
-		} else {
+		default:
 			fmt.Fprintf(&b, "[%s]", s.name)
 		}
 	}
-	return b.String(), true
+	return strings.TrimPrefix(b.String(), "."), true
 }
 
 // Surviving returns a copy of paths, in which those are empty that have a value in stored but not

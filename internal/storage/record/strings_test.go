@@ -69,6 +69,7 @@ var storedStrings = map[string]string{
 	"TagNondeterministic": "nondeterministic",
 	"TagRollback":         "rollback",
 	"BecauseRecoverAll":   "recover all",
+	"BecauseSet":          "set ",
 	"TagNewGame":          "new game",
 	"ActorAdmin":          "admin",
 
