@@ -81,12 +81,12 @@ func (w *world) planRedaction(n name, who string) *redaction {
 			if from := r.source(seq); from >= m.Base && was.State.sameCore(old.record(from).State) {
 				r.State.Core, r.State.Gold = m.record(from).State.Core, m.record(from).State.Gold
 			}
-		case r.Reason == "saved" && slices.Contains(r.State.Core.Players, who):
+		case r.Reason == "saved" && !r.Repair && slices.Contains(r.State.Core.Players, who):
 			r.State.Core.Players = []string{anonymous}
 		default:
 			m.replay(seq)
 		}
-		stateChanged := r.Reason == "saved" && !r.State.equal(was.State) // Redact finds the other copies.
+		stateChanged := r.Reason == "saved" && !r.Repair && !r.State.equal(was.State) // Redact finds the other copies.
 		if r.Actor == was.Actor && r.Move == was.Move && !stateChanged {
 			continue
 		}
@@ -141,6 +141,10 @@ func (m *machine) replay(seq uint64) {
 	switch {
 	case r.Name == "move":
 		r.State, _ = before.State.after(r.Move, seq, r.Time) // it succeeded the first time
+	case r.Repair:
+		assigned := r.State.Core
+		r.State = before.State
+		r.State.Core.Padding, r.State.Core.Stage = assigned.Padding, assigned.Stage
 	case r.Reason == "restored" && r.From >= m.Base:
 		r.State = m.record(r.From).State.resumed(r.Paused)
 	case r.Name != "_replaced", r.Reason == "migrated" && !r.WentBack:

@@ -164,6 +164,9 @@ func (w *world) rebuildResult(n name, m *machine, rep *report.Rebuild, err error
 	if err == nil && (len(rep.Differences) > 0 || rep.Rebuilt != 0) {
 		return errors.New("it finds differences")
 	}
+	if err == nil && len(rep.Uncorrected) > 0 {
+		return errors.New("it cannot repeat a repair")
+	}
 	return nil
 }
 

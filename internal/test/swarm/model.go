@@ -81,6 +81,7 @@ type record struct {
 	HandsBack  bool   // it has the state for the previous release
 	Foreign    bool   // the previous release has met it, and has other rules for its move
 	Reinstated bool   // a canceled rollback wrote it
+	Repair     bool   // the command set stored its state, with a new padding and stage
 	Timer      bool   // a timer appended it
 	Joint      bool   // its DB.Update also wrote to another game
 	From       uint64 // of a restored record or a rollback with Restore: the seq whose state it has

@@ -49,7 +49,7 @@ func (w *world) opRepair(n name) {
 	if w.Model[n] == nil {
 		return
 	}
-	pick(w.rng, []func(name){w.liveSet, w.liveSet, w.liveSet, w.liveRecover, w.liveFork, w.liveRedact, w.livePurge})(n)
+	pick(w.rng, []func(name){w.liveSet, w.liveSetAndMaintain, w.liveSetAndMaintain, w.liveRecover, w.liveFork, w.liveRedact, w.livePurge})(n)
 }
 
 // refusesRepair reports whether a kept game is in memory, where no repair would reach it.
@@ -78,9 +78,27 @@ func (w *world) liveSet(n name) {
 	}
 	var m *machine
 	if want == nil {
+		d.last().Repair = !w.keeps(n)
 		m = d.finish("")
 	}
 	w.repair(n, n, m, want, "set", args...)
+}
+
+// liveSetAndMaintain follows a repair with operations that must find its copy of the state.
+func (w *world) liveSetAndMaintain(n name) {
+	w.liveSet(n)
+	next := []struct {
+		feature string
+		run     func(name)
+	}{{"live", w.liveFork}, {"redact", w.opRedact}, {"rebuild", w.opRebuild}}
+	for _, i := range w.rng.Perm(len(next)) {
+		w.moveClock(1)
+		w.settle()
+		w.flush()
+		if w.on(next[i].feature) && w.Model[n] != nil {
+			next[i].run(n)
+		}
+	}
 }
 
 func (w *world) liveRecover(n name) {
