@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/codec/edit"
@@ -34,7 +35,7 @@ func (db *DB) previewSet(ctx context.Context, k *kind, q *repair.Request) (r rep
 	if err != nil {
 		return r, err
 	}
-	if _, err = k.assign(k.shown(before), q, &r); err != nil {
+	if _, err = k.assign(ctx, k.shown(before), q, &r); err != nil {
 		err = outwardf("%s %.60q: %w", k.name, q.ID, err)
 	}
 	return r, err
@@ -45,12 +46,12 @@ func (db *DB) setFields(ctx context.Context, k *kind, q *repair.Request) (r repa
 	o := newWriteOptions([]WriteOption{By(q.Actor), Because(q.Reason), OriginAdmin, MustExist()})
 	_, err = waitForWrite(ctx, func() *Ack {
 		r = repair.Result{}
-		return db.write(ctx, request{k.at(q.ID), opUpdate, o}, func(d *draft) error { return d.setFields(q, &r) })
+		return db.write(ctx, request{k.at(q.ID), opUpdate, o}, func(d *draft) error { return d.setFields(ctx, q, &r) })
 	})
 	return r, err
 }
 
-func (d *draft) setFields(q *repair.Request, r *repair.Result) error {
+func (d *draft) setFields(ctx context.Context, q *repair.Request, r *repair.Result) error {
 	k := d.m.kind
 	if r.Game = (repair.Game{Created: d.h.Created, Life: d.h.Life}); q.Game != (repair.Game{}) && q.Game != r.Game {
 		return fmt.Errorf("%w: a new machine has taken the ID", edit.ErrChanged)
@@ -60,7 +61,7 @@ func (d *draft) setFields(q *repair.Request, r *repair.Result) error {
 		return err
 	}
 	before = k.shown(before)
-	after, err := k.assign(before, q, r)
+	after, err := k.assign(ctx, before, q, r)
 	if err != nil || !slices.ContainsFunc(r.Changes, func(c edit.Change) bool { return !bytes.Equal(c.Old, c.New) }) {
 		return err
 	}
@@ -77,6 +78,9 @@ func (d *draft) setFields(q *repair.Request, r *repair.Result) error {
 		if ev, err = unmarshalAs(k.types[record.Changed].typ, patch.Diff(before, after)); err == nil {
 			err = d.append(ev)
 		}
+		if err == nil {
+			k.patched.Corrections.Add(d.m.id, stampOf(d.m.seq, &d.m.h), stampOf(d.seq, &d.h), own.assigned)
+		}
 	}
 	r.Seq = d.seq
 	return err
@@ -84,14 +88,14 @@ func (d *draft) setFields(q *repair.Request, r *repair.Result) error {
 
 // assign returns the encoded state after the assignments, if the kind's rules allow it, and
 // describes the changes in r.
-func (k *kind) assign(before []byte, q *repair.Request, r *repair.Result) (after []byte, err error) {
+func (k *kind) assign(ctx context.Context, before []byte, q *repair.Request, r *repair.Result) (after []byte, err error) {
 	defer guard("a function of the kind", &err)
-	t := edit.Type{Normalize: k.reencode}
+	t := edit.Type{Normalize: k.reencode, Go: reflect.TypeOf(k.value(k.fresh())), Canceled: ctx.Err}
 	switch {
 	case k.untyped():
 		return nil, fmt.Errorf("%w: the game's Go types are needed to compute its phase, labels and deadline: run this command while the server is running, or from your own binary, with cli.KeepKind", ErrUnsupported)
 	case k.patched != nil:
-		t = edit.Type{Graph: true, Normalize: k.patched.Normalize}
+		t.Graph, t.Normalize, t.Go = true, k.patched.Normalize, k.patched.Type
 	}
 	game := fmt.Sprint(r.Game.Created, r.Game.Life)
 	if q.If != "" {
@@ -132,7 +136,7 @@ func (k *kind) assign(before []byte, q *repair.Request, r *repair.Result) (after
 		return nil, fmt.Errorf("%w: Legal does not allow the phase to change from %q to %q: use recover to return to an earlier phase", ErrIllegal, r.From, r.To)
 	}
 	r.OneWay = !k.allowed(r.To, r.From)
-	return after, nil
+	return after, ctx.Err() // Nothing is stored for an operator who has interrupted the command.
 }
 
 // reencode decodes a state and encodes it again.

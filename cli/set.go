@@ -80,7 +80,7 @@ func (s *setter) run(ctx context.Context, c *call) error {
 		s.Actor = operator(loginName())
 	}
 	if s.Reason == "" {
-		s.Reason = "set " + strings.Join(paths, ", ")
+		s.Reason = record.BecauseSet + strings.Join(paths, ", ")
 	}
 	return c.repair(ctx, &s.Request, func(d *database, _ savepoint.Head) (string, error) {
 		return s.look(ctx, c, d)

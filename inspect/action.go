@@ -288,7 +288,7 @@ func (a *action) rebuild(ctx context.Context) (out outcome, err error) {
 		err = a.note(ctx, a.ID, "rebuilt")
 		out = outcomef("The rebuilt state is the same. It is stored as a snapshot.")
 	}
-	out.Differences = r.Differences
+	out.Differences = append(r.Differences, r.Uncorrected...)
 	return out, err
 }
 

@@ -10,7 +10,7 @@ import (
 // empty if the value's parts have not been assigned with it: it is a reference to another object,
 // or a container that has lost an entry.
 func Extents(before, after []byte, paths []string, fn func(start, end int)) {
-	was, now := document{before, true}, document{after, true}
+	was, now := newDocument(before, true, nil), newDocument(after, true, nil)
 	for _, path := range paths {
 		steps, _, err := parse(path)
 		if err != nil {
