@@ -12,6 +12,10 @@ import (
 // records, which is otherwise only reused by later writes. Stats.FileFree shows in advance how much
 // can be reclaimed.
 //
+// Vacuum also drops the compression dictionaries that no snapshot uses, which may contain text of
+// purged or redacted machines. It does not compress anything again, so a dictionary stays for as
+// long as one snapshot needs it.
+//
 // Vacuum copies the contents to a new file next to the old one, so it needs enough free disk space
 // for that copy. It renames the new file once it is complete and verified. Options.BackupRate
 // limits the copy rate. Reads and writes continue during the copy, including reads that take

@@ -20,17 +20,21 @@ func (b *batch) storeSnapshots(all []pendingSnapshot) error {
 	}
 	for i := range all {
 		s := &all[i]
-		if s.number != s.m.head.number {
-			continue // the machine was purged
-		}
-		if i+1 < len(all) && all[i+1].number == s.number && all[i+1].seq == s.seq {
-			continue // the last write wins
+		if superseded(all, i) {
+			continue
 		}
 		if err := b.storeSnapshot(s, dictionaries[s.kind]); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// superseded reports whether all[i] has no effect, because its machine was purged or a later write
+// has the same seq. all is sorted by machine number and seq.
+func superseded(all []pendingSnapshot, i int) bool {
+	s := &all[i]
+	return s.number != s.m.head.number || i+1 < len(all) && all[i+1].number == s.number && all[i+1].seq == s.seq
 }
 
 // storeSnapshot stores or removes one snapshot, replacing any snapshot at the same seq. d is the

@@ -2,6 +2,7 @@ package bolt
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -17,14 +18,17 @@ import (
 //
 //  1. A dictionary contains only bytes that snapshots of at least two machines have in common, so
 //     that no data unique to a purged machine stays in the file.
-//  2. It is stored in the same transaction as the first snapshots that use it, and is never changed
-//     or removed. Every transaction that reads such a snapshot can therefore read its dictionary,
-//     and the cache in the field known, which is keyed by a checksum of the bytes, is never stale.
+//  2. It is stored in the same transaction as the first snapshots that use it, and is never changed.
+//     Only a vacuum removes it, once no snapshot uses it. Every transaction that reads such a
+//     snapshot can therefore read its dictionary. The cache in the field known is keyed by a
+//     checksum of the bytes, so it is never stale, although a vacuum lets a dictionary's number be
+//     used again. The cache keeps removed dictionaries, for loads that began before the vacuum.
 //  3. It is stored twice, in two buckets, because one wrong byte in it would corrupt many machines.
 //     Open repairs one copy from the other.
 //  4. A pinned snapshot is stored without a dictionary, so that machines with events can be rebuilt
 //     from it even if a dictionary is lost.
 //  5. A kind gets a new dictionary when that saves at least 10%. The older ones are kept.
+//  6. It is built only from snapshots that are still stored, so erased text does not return in it.
 type dictionaries struct {
 	e       *Engine
 	keys    *format.Keyring
@@ -39,9 +43,10 @@ func (d *dictionaries) choose(w *bucketWriter, snapshots []pendingSnapshot) (map
 	if len(snapshots) == 0 || w.opt.noCompression {
 		return nil, nil
 	}
+	d.replaceRemoved(snapshots)
 	counts := map[uint32]int{}
 	for i := range snapshots {
-		if !snapshots[i].drop {
+		if !snapshots[i].drop && !superseded(snapshots, i) {
 			counts[snapshots[i].kind]++
 		}
 	}
@@ -181,6 +186,33 @@ func (d *dictionaries) forget(number uint64) {
 	}
 }
 
+// replaceRemoved discards each sample whose snapshot is about to be removed or rewritten. If the
+// machine gets another snapshot, that one takes its place. all is sorted by machine number and seq.
+func (d *dictionaries) replaceRemoved(all []pendingSnapshot) {
+	for _, s := range d.samples {
+		kept := s.of[:0]
+		for _, have := range s.of {
+			i, _ := slices.BinarySearchFunc(all, have.number, func(p pendingSnapshot, number uint64) int { return cmp.Compare(p.number, number) })
+			removed, latest := false, -1
+			for ; i < len(all) && all[i].number == have.number; i++ {
+				removed = removed || all[i].seq == have.seq
+				if all[i].representative() && !superseded(all, i) {
+					latest = i
+				}
+			}
+			if removed && latest < 0 {
+				continue
+			}
+			if removed {
+				have.take(&all[latest])
+			}
+			kept = append(kept, have)
+		}
+		clear(s.of[len(kept):])
+		s.of = kept
+	}
+}
+
 // decode decodes a payload that was encoded with one of the file's
 // dictionaries. The scratch buffer is used as in [format.Decode].
 func (d *dictionaries) decode(scratch, payload []byte, raw uint32) (decoded, newScratch []byte, err error) {
@@ -248,7 +280,18 @@ type samples struct {
 
 type machineSample struct {
 	number uint64 // of the machine
-	bytes  []byte // the start of its latest sampled snapshot
+	seq    uint64 // of its latest sampled snapshot
+	bytes  []byte // the start of that snapshot
+}
+
+func (m *machineSample) take(s *pendingSnapshot) {
+	m.number, m.seq = s.number, s.seq
+	m.bytes = append(m.bytes[:0], s.bytes[:min(len(s.bytes), sampleBytes)]...)
+}
+
+// representative reports whether s can be a sample. The state of a new machine cannot.
+func (s *pendingSnapshot) representative() bool {
+	return !s.drop && s.seq > 0 && len(s.bytes) <= format.LongestShared
 }
 
 const (
@@ -264,16 +307,17 @@ var (
 )
 
 // sample adds some snapshots of the given kind to the samples. It takes one out of every n from the
-// slice all, where n is the argument each. It retains only the latest sample per machine. It skips
-// snapshots at seq 0, because the state of a new machine is not representative.
+// slice all, where n is the argument each. It retains only the latest sample per machine.
 func (s *samples) sample(all []pendingSnapshot, kind uint32, each int) {
 	n := 0
 	for i := range all {
 		snap := &all[i]
-		if snap.drop || snap.kind != kind || snap.seq == 0 || len(snap.bytes) > format.LongestShared {
+		if snap.kind != kind || !snap.representative() {
 			continue
 		}
-		s.seen++
+		if s.seen++; superseded(all, i) {
+			continue
+		}
 		if n++; n%each != 0 {
 			continue
 		}
@@ -287,8 +331,7 @@ func (s *samples) sample(all []pendingSnapshot, kind uint32, each int) {
 			at = s.next % len(s.of)
 			s.next = at + 1
 		}
-		s.of[at].number = snap.number
-		s.of[at].bytes = append(s.of[at].bytes[:0], snap.bytes[:min(len(snap.bytes), sampleBytes)]...)
+		s.of[at].take(snap)
 	}
 }
 

@@ -26,7 +26,8 @@ import (
 // replaces the old file with it.
 //
 //  1. The first round copies all buckets in key order, in short transactions. From then on, the
-//     keys that the engine's transactions change are tracked and copied again.
+//     keys that the engine's transactions change are tracked and copied again. Compression
+//     dictionaries are copied only if they are in use; see usedDictionaries.
 //  2. The new file gets a full check of its pages, and of its values against their checksums.
 //  3. Further rounds copy what has changed in the meantime. Each is shorter than the previous one,
 //     until little is left.
@@ -46,6 +47,7 @@ type vacuum struct {
 	next    *Engine // the new file; after the swap, the old file
 	changed *changedKeys
 	entries entryBuffer
+	used    usedDictionaries
 	unequal [sumLen]bucketSum // allowed difference between the checksums, due to values that were already corrupt
 	last    *txn              // the new file's last transaction before the swap
 	report  engine.VacuumReport
@@ -94,6 +96,9 @@ func (v *vacuum) make(ctx context.Context) (engine.VacuumReport, error) {
 	if err == nil {
 		v.e.opt.logger.Info("vacuumed the file", "file", v.e.path, "before", v.report.Before, "after", v.report.After,
 			"took", v.report.Took, "paused", v.report.Paused)
+		if v.used.unknown {
+			v.e.opt.logger.Warn("the vacuum has kept all compression dictionaries, which may contain text of purged machines, because a snapshot is corrupt: verify the file, delete that snapshot, and vacuum again", "file", v.e.path)
+		}
 		return v.report, nil
 	}
 	if fullDisk(err) || fullAtWrite(err) {
@@ -123,6 +128,11 @@ func (v *vacuum) run(ctx context.Context) (err error) {
 	}()
 	if err := v.create(info); err != nil {
 		return err
+	}
+	if j := v.e.journal; j != nil { // so that snapshots that were just removed keep no dictionary in use
+		if err := j.checkpoint(nil); err != nil {
+			return err
+		}
 	}
 	if err := v.note(newChangedKeys()); err != nil {
 		return err
@@ -241,10 +251,18 @@ func (v *vacuum) copyAll(ctx context.Context) error {
 	began, copied := time.Now(), int64(0)
 	for number := sumLen - 1; number > 0; number-- {
 		v.changed.begin(number)
+		if holdsDictionaries(number) {
+			continue
+		}
 		for from, more := []byte(nil), true; more; more = from != nil {
 			v.entries.reset()
 			err := v.e.view(func(tx *txn) (err error) {
-				from, err = eachEntry(v.e, tx, tx.numbered()[number], from, v.entries.add)
+				t := tx.numbered()[number]
+				from, err = eachEntry(v.e, tx, t, from, v.entries.add)
+				for i := 0; err == nil && i < v.entries.len(); i++ {
+					key, value := v.entries.at(i)
+					v.used.see(t, key, value, v.e.opt.maxValue())
+				}
 				return err
 			})
 			if err != nil {
@@ -267,7 +285,7 @@ func (v *vacuum) copyAll(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	return v.next.update(func(tx *txn) error { return v.used.copyTo(tx, v.e) })
 }
 
 // putAll writes v.entries, which are in ascending key order, to the new file's bucket with the
@@ -302,6 +320,7 @@ func (v *vacuum) spaceLeft() error {
 // of its transactions on the new file, unless that function is nil.
 func (v *vacuum) copyChanged(ctx context.Context, also func(tx *txn) error) error {
 	keys, err := v.changed.take()
+	keys = slices.DeleteFunc(keys, func(key string) bool { return holdsDictionaries(int(key[0])) })
 	for first := true; err == nil && (len(keys) > 0 || first && also != nil); first = false {
 		if err = ctx.Err(); err != nil {
 			break
@@ -311,8 +330,10 @@ func (v *vacuum) copyChanged(ctx context.Context, also func(tx *txn) error) erro
 		err = v.e.view(func(tx *txn) error {
 			trees := tx.numbered()
 			for ; n < len(keys) && len(v.entries.buf) < v.e.opt.readBytes; n++ {
-				key := []byte(keys[n][1:])
-				v.entries.add(key, trees[keys[n][0]].get(key))
+				t, key := trees[keys[n][0]], []byte(keys[n][1:])
+				value := t.get(key)
+				v.entries.add(key, value)
+				v.used.see(t, key, value, v.e.opt.maxValue())
 			}
 			return nil
 		})
@@ -480,6 +501,7 @@ func (v *vacuum) swap(ctx context.Context) error {
 		}
 		replaced = true
 		v.exchange()
+		v.used.renew(&e.dictionaries)
 		if e.journal != nil {
 			e.memtable.release(generations)
 		}
@@ -499,9 +521,9 @@ func (v *vacuum) swap(ctx context.Context) error {
 	return nil
 }
 
-// finish completes the new file in tx, its last transaction before the swap. It copies the values
-// that no checksum covers, and compares the checksums of both files. It then stores entries, the
-// groups that are only in the old file's journal.
+// finish completes the new file in tx, its last transaction before the swap. It copies the
+// dictionaries in use and the values that no checksum covers, and compares the checksums of both
+// files. It then stores entries, the groups that are only in the old file's journal.
 func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 	var sums sums
 	var rest entryBuffer // v.entries still holds values that tx has put
@@ -518,11 +540,15 @@ func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 		err = tx.counters.put(rest.at(i))
 	}
 	if err == nil {
+		err = v.used.copyTo(tx, v.e)
+	}
+	if err == nil {
 		err = tx.sums.read(&tx.counters)
 	}
 	if err != nil {
 		return err
 	}
+	v.used.subtract(&sums)
 	var unequal [sumLen]bucketSum
 	for i, want := range sums.of {
 		unequal[i] = bucketSum{want.entries - tx.sums.of[i].entries, want.sum - tx.sums.of[i].sum}
@@ -534,6 +560,7 @@ func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 	// A running check continues in the new file. It counts the writes below, but not the copied
 	// ones, which it has already counted in the old file.
 	tx.check, v.last = v.e.checks.current, tx
+	v.used.uncheck(tx)
 	if err := putMark(tx, markOpen, v.e.opt.version, v.next.file); err != nil { // records the identity of the new file
 		return err
 	}
