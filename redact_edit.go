@@ -1,6 +1,7 @@
 package savepoint
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -50,12 +51,31 @@ func (r *redactor) editRecord(e *redactedRecord) error {
 		e.now.Payload, err = after, r.changes.Learn(before, after)
 	case r.followsTail(e):
 	default:
-		e.now.Payload = r.inOwnVersion("record", e.Seq, e.was, before, after)
+		e.now.Payload = r.redactOlder(r.roleOf(e), "record", e.Seq, e.was, before, after)
 	}
 	if err != nil {
 		return err
 	}
+	if r.kind.patched == nil && !bytes.Equal(e.now.Payload, e.was.Payload) && carry.Loses(e.was.Payload, before) {
+		r.dropOlderSums(e.Seq)
+	}
 	return r.setMeta(e, &rec.Meta)
+}
+
+// dropOlderSums removes the digests that other versions have stored of the states from record seq
+// on. They may cover text that this version cannot see, and the older release would then find that
+// its replay diverges.
+func (r *redactor) dropOlderSums(seq uint64) {
+	k, h := r.kind, r.head
+	older := func(version uint64, sum record.StateSum) bool { return k.upcasts(version) || sum.Shape != k.shape }
+	for e := r.at(seq); e != nil; e = r.at(e.Seq + 1) {
+		if older(e.now.Version, e.now.State) {
+			e.now.State = record.StateSum{}
+		}
+	}
+	if h.StateSeq >= seq && older(h.Version, h.State) {
+		h.State, h.StateSeq = record.StateSum{}, 0
+	}
 }
 
 // payloadOf encodes the event of a record with the given name. It returns nil for one without
@@ -75,12 +95,29 @@ func (r *redactor) payloadOf(name string, event any) ([]byte, error) {
 	return codec.Append(nil, event)
 }
 
-// inOwnVersion redacts the payload of env, which this version reads as before, so that it reads as
-// after. The payload keeps its version, because a rollback may need it. Migrations need not have an
-// inverse, so inOwnVersion tries the likely results, and checks each by reading it.
+// roleOf returns the role of a record that the caller has named.
+func (r *redactor) roleOf(e *redactedRecord) carry.Role {
+	if e.was.Name != replacedName {
+		return carry.Event
+	}
+	if _, _, follows := r.sourceOf(e); follows {
+		return carry.Copy
+	}
+	return carry.State
+}
+
+// inOwnVersion is redactOlder for a state that the library has made from earlier records.
 func (r *redactor) inOwnVersion(part string, seq uint64, env record.Envelope, before, after []byte) []byte {
+	return r.redactOlder(carry.Copy, part, seq, env, before, after)
+}
+
+// redactOlder redacts the payload of env, which this version reads as before, so that it reads as
+// after. The payload keeps its version, because a rollback may need it. Migrations need not have an
+// inverse, so redactOlder tries the likely results, and checks each by reading it.
+func (r *redactor) redactOlder(role carry.Role, part string, seq uint64, env record.Envelope, before, after []byte) []byte {
 	k, stored := r.kind, env.Payload
 	fits := func(b []byte) bool {
+		env := env
 		env.Payload = b
 		rec, err := r.record(seq, 0, &env)
 		if err == nil {
@@ -97,13 +134,17 @@ func (r *redactor) inOwnVersion(part string, seq uint64, env record.Envelope, be
 		return len(differences(b, after)) == 0 || sameDecoded(b, after, k.types[rec.Name].decode)
 	}
 	b, err := r.changes.Into(stored, before, after)
+	merged, grafted := err == nil && fits(b), false
+	if !merged && carry.Loses(stored, before) { // The results below lose the dropped fields of all players.
+		b, err = carry.Graft(stored, before, after)
+		grafted = err == nil && fits(b)
+	}
 	switch {
-	case err == nil && fits(b):
-		if k.upcasts(env.Version) {
-			if env.Name != replacedName {
-				b = r.blankUnseen(b, after, fits)
-			}
-			r.noteUnseen(part, seq, b, after)
+	case merged, grafted:
+		b, err = r.clearDropped(&env, carry.Older{Role: role, Stored: stored, Redacted: b, Seen: after, Fits: fits, Place: storedPlace{part, seq}}, grafted)
+		if err != nil {
+			r.cannotReach(part, seq, err)
+			return stored
 		}
 		return b
 	case record.IsStateTail(stored) && fits(stored):

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
@@ -17,13 +18,66 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// This file finds data that the callback of a redaction cannot edit: values that a migration
-// removes, and records outside the log.
+// This file finds data that the callback of a redaction cannot edit: values that Without or a
+// migration removes, and records outside the log.
 
 // A storedPlace names a record or a snapshot.
 type storedPlace struct {
 	part string
 	seq  uint64
+}
+
+// clearDropped returns d.Redacted, the payload of env, without the player's text in fields that this
+// version does not read. grafted means that carry.Changes.Into has not checked d.Redacted.
+func (r *redactor) clearDropped(env *record.Envelope, d carry.Older, grafted bool) (b []byte, err error) {
+	d.IsField = r.kind.fieldNames(env)
+	if grafted { // Into replaces the erased text in the dropped fields too.
+		if b, err := r.changes.Into(d.Redacted, d.Seen, d.Seen); err == nil && d.Fits(b) {
+			d.Redacted = b
+		}
+	}
+	if b, err = r.changes.ClearDropped(d); err != nil {
+		return nil, err
+	}
+	if grafted {
+		if b, err = r.changes.Into(b, d.Seen, d.Seen); err != nil || !d.Fits(b) {
+			return nil, errDropped
+		}
+	}
+	if d.Role == carry.Event && r.kind.upcasts(env.Version) && !d.IsStruct() {
+		b = r.blankUnseen(b, d.Seen, d.Fits)
+	}
+	r.noteUnseen(d, b)
+	return b, nil
+}
+
+var errDropped = errors.New("in a value that Without or a migration removes")
+
+// fieldNames returns a function that reports whether a key in the payload of env is the name of a
+// field. If the stored schema is unknown, every key counts as one.
+func (k *kind) fieldNames(env *record.Envelope) func(key string) bool {
+	event := env.Name
+	if k.patched != nil {
+		event = record.GraphShape
+	} else if event == replacedName {
+		event = ""
+	}
+	var schema strings.Builder
+	own := slices.DeleteFunc(k.fields.Shapes(event, env.Version), func(text string) bool { return text == unknownGraph })
+	for _, s := range k.fields.Stored { // A rollback can leave fields of other versions.
+		if s.Event == event && len(own) > 0 {
+			schema.WriteString(s.Text + " ")
+		}
+	}
+	known := map[string]bool{}
+	return func(key string) bool {
+		is, ok := known[key]
+		if !ok {
+			is = schema.Len() == 0 || carry.Mentions(schema.String(), key)
+			known[key] = is
+		}
+		return is
+	}
 }
 
 // blankUnseen empties the strings of a stored event that have no effect on seen, its migrated form.
@@ -38,17 +92,18 @@ func (r *redactor) blankUnseen(stored, seen []byte, fits func([]byte) bool) []by
 	return stored
 }
 
-// noteUnseen remembers the strings of a redacted payload that are not in seen, its migrated form.
-func (r *redactor) noteUnseen(part string, seq uint64, stored, seen []byte) {
+// noteUnseen remembers the strings of b, the redacted form of d, that are not in d.Seen.
+func (r *redactor) noteUnseen(d carry.Older, b []byte) {
 	if r.unseen == nil {
 		r.unseen = map[string]storedPlace{}
 	}
-	for _, text := range carry.Unseen(stored, seen) {
-		r.unseen[text] = storedPlace{part, seq}
+	for _, text := range d.Unseen(b) {
+		r.unseen[text] = d.Place.(storedPlace)
 	}
 }
 
-// checkUnseen lists the places where those strings mention something that was erased elsewhere.
+// checkUnseen lists the places where those strings mention something that was erased elsewhere,
+// and the dropped fields whose text is not known to be another player's.
 func (r *redactor) checkUnseen() {
 	gone := append(r.changes.Replaced(), r.actors...)
 	var places []storedPlace
@@ -56,7 +111,14 @@ func (r *redactor) checkUnseen() {
 		p := r.unseen[text]
 		if !slices.Contains(places, p) && slices.ContainsFunc(gone, func(name string) bool { return carry.Mentions(text, name) }) {
 			places = append(places, p)
-			r.cannotReach(p.part, p.seq, errors.New("in a value that a migration removes"))
+			r.cannotReach(p.part, p.seq, errDropped)
+		}
+	}
+	var fields []string
+	for _, left := range r.changes.Left() {
+		if p := left.Place.(storedPlace); !slices.Contains(places, p) && !slices.Contains(fields, left.Field) {
+			fields = append(fields, left.Field)
+			r.cannotReach(p.part, p.seq, fmt.Errorf("in the field %s, which Without or a migration removes, and perhaps in later records: its text may be the player's, but cannot be cleared safely; Compact without an archive removes old records, and DeleteSnapshot old snapshots", left.Field))
 		}
 	}
 }

@@ -23,6 +23,10 @@ import (
 // Seq. The game is locked during the calls for records, so those must not use the database. A
 // rollback may have stored the game in two versions, and fn is then called for each of them.
 //
+// fn cannot see a field that Kind.Without or a migration has dropped. Its text is removed from the
+// structs in which fn replaces text, and stays in those of other players. If it is unclear whose it
+// is, Redact changes nothing and names the field in its error; see docs/PRIVACY.md.
+//
 // The errors and limits are the same as for savepoint.Store.Redact.
 func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta *savepoint.Meta) error) error {
 	edit := func(doc []byte, meta any) (before, after []byte, err error) {

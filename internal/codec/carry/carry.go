@@ -19,6 +19,8 @@ import (
 type Changes struct {
 	removed  map[string]bool
 	replaced map[string]string
+	learned  map[string]bool // see LearnState
+	dropped  droppedText
 }
 
 // Learn notes the strings that the document before has lost in becoming after.
@@ -284,10 +286,12 @@ func stringsOf(doc any) map[string]bool {
 		case []byte:
 			all[string(v)] = true
 		}
-		for key, value := range entries(v) {
-			add(key)
+		eachEntry(v, func(key string, value any) {
+			if key != "" {
+				all[key] = true
+			}
 			add(value)
-		}
+		})
 	}
 	add(doc)
 	return all

@@ -28,6 +28,28 @@ func mapValues(v any, fn func(any) any) any {
 	return v
 }
 
+// eachEntry calls fn for each value in a list or a map. key is "" unless the keys are strings.
+func eachEntry(v any, fn func(key string, value any)) {
+	switch v := v.(type) {
+	case []any:
+		for _, value := range v {
+			fn("", value)
+		}
+	case map[string]any:
+		for key, value := range v {
+			fn(key, value)
+		}
+	case map[int64]any:
+		for _, value := range v {
+			fn("", value)
+		}
+	case map[uint64]any:
+		for _, value := range v {
+			fn("", value)
+		}
+	}
+}
+
 func mapEntries[K comparable](m map[K]any, fn func(any) any) map[K]any {
 	result := make(map[K]any, len(m))
 	for key, v := range m {
