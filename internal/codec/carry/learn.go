@@ -42,10 +42,7 @@ func Loses(before, after []byte) bool { return len(lostStrings(before, after)) >
 // does not decode the documents.
 func lostStrings(before, after []byte) []string {
 	lost := map[string]bool{}
-	was := stringReader{b: before}
-	for ahead := was; ahead.next() != nil && ahead.i <= len(after) && bytes.Equal(before[was.i:ahead.i], after[was.i:ahead.i]); {
-		was = ahead
-	}
+	was := stringReader{b: before, i: firstDifference(before, after)}
 	now := stringReader{b: after, i: was.i}
 	for !bytes.Equal(before[was.i:], after[now.i:]) {
 		text := was.next()
@@ -67,6 +64,28 @@ func lostStrings(before, after []byte) []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(lost))
+}
+
+// firstDifference returns the offset of the innermost value at which two valid documents differ.
+func firstDifference(a, b []byte) (i int) {
+	same := func(end int) bool { return end <= len(b) && bytes.Equal(a[i:end], b[i:end]) }
+	for i < len(a) {
+		if i > 0 { // The documents as a whole are known to differ, as a rule.
+			if end := codec.Skip(a, i, 1); same(end) {
+				i = end
+				continue
+			}
+		}
+		_, body, ok := codec.ReadMap(a, i)
+		if !ok {
+			_, body, ok = codec.ReadArray(a, i)
+		}
+		if !ok || !same(body) {
+			break
+		}
+		i = body
+	}
+	return i
 }
 
 // A stringReader reads the strings, keys and binary values of a valid document that are not empty.
