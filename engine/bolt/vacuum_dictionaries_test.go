@@ -191,3 +191,16 @@ func TestDictionary_OmitsErasedText(t *testing.T) {
 		}
 	}
 }
+
+func TestVacuum_DropsTheDictionaryOfRemovedSnapshots(t *testing.T) {
+	needsReplace(t)
+	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{dictionaryDue: 4, journalBytes: 1 << 20})
+	playBoth(t, e)
+	for m := range 6 { // These writes stay in the journal.
+		w := writeOf(fmt.Sprint("1-", m), 2, 1)
+		w.Kind, w.Drop = 1, []uint64{1, 2}
+		require.NoError(t, commitSteps(e, stepOf(w)))
+	}
+	mustVacuum(t, e)
+	require.NotContains(t, dictionariesOf(t, e), firstOfKind1)
+}
