@@ -49,7 +49,7 @@ func lostStrings(before, after []byte) []string {
 		if text == nil {
 			break
 		}
-		if !bytes.Equal(text, now.next()) && !lost[string(text)] {
+		if !bytes.Equal(text, now.next()) && len(text) > 0 && !lost[string(text)] {
 			lost[string(text)] = true
 		}
 	}
@@ -88,7 +88,7 @@ func firstDifference(a, b []byte) (i int) {
 	return i
 }
 
-// A stringReader reads the strings, keys and binary values of a valid document that are not empty.
+// A stringReader reads the strings, keys and binary values of a valid document.
 type stringReader struct {
 	b []byte
 	i int
@@ -96,7 +96,7 @@ type stringReader struct {
 
 // next returns nil at the end.
 func (r *stringReader) next() (text []byte) {
-	for len(text) == 0 {
+	for text == nil {
 		if r.i >= len(r.b) {
 			return nil
 		}
