@@ -77,6 +77,9 @@ func (b *burst) redact(n name) *call {
 	if red == nil || b.redacts { // a second one would have to be planned on the result of the first
 		return nil
 	}
+	if w.hidesMail(n) { // The player may leave the log first; see mayListMail.
+		return nil
+	}
 	if w.keeps(n) && w.archives() { // It would move the base back; see opRedact.
 		return nil
 	}

@@ -51,7 +51,7 @@ type redaction struct {
 // planRedaction returns nil if the log does not mention the player.
 func (w *world) planRedaction(n name, who string) *redaction {
 	old := w.Model[n]
-	if old == nil || !w.predictsRedaction(n) {
+	if old == nil || !w.predictsRedaction(n) || w.mayListMail(n, who) {
 		return nil
 	}
 	if w.keeps(n) {
@@ -237,6 +237,7 @@ func (w *world) opRedact(n name) {
 		w.use("redact", "vacuumatpurge")
 		if w.keeps(n) {
 			w.checkRedacted(n, red.who)
+			w.checkMailRedacted(n, red.who)
 		}
 	}
 }

@@ -61,6 +61,7 @@ func hasRun(o *sync.Once) bool {
 
 type seat[M any] struct {
 	name     string
+	mail     string // see mailOf
 	table    *table[M]
 	conn     io.Closer
 	mu       *sync.Mutex // the table's
@@ -220,6 +221,7 @@ func (t *table[M]) setCore(c core) {
 			t.latest = free[i]
 			free = slices.Delete(free, i, i+1)
 		}
+		t.latest.mail = mailOf[M](name)
 		t.seats = append(t.seats, t.latest)
 	}
 	if t.counts == nil {

@@ -257,7 +257,7 @@ func (s keepStore[M]) redact(id string, red *redaction) error {
 		}
 		for _, p := range t.seats {
 			if p.name == red.who {
-				p.name = anonymous
+				p.name, p.mail = anonymous, ""
 			}
 		}
 		return nil

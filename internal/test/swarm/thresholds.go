@@ -46,6 +46,9 @@ func drawThresholds(seed uint64) threshold.Values {
 			lowered[t.Name] = min(t.Normal, t.Lowest+1+rng.Int64N(4*t.Lowest+1))
 		}
 	}
+	if sourceFor(seed, "dictionaries").IntN(2) == 0 { // A run has too few games unless both are low.
+		lowered["bolt.fewestMachines"], lowered["bolt.firstDue"] = 2, 1
+	}
 	return lowered
 }
 
