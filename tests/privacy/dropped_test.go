@@ -133,6 +133,7 @@ type droppedCase struct {
 	forget func(*club2) // renameAnn by default
 	listed string       // the field that Redact must list, if any
 	keep   bool         // it needs package keep
+	games  bool         // the field is the game's own, so package keep removes it instead of listing it
 }
 
 func droppedCases() map[string]droppedCase {
@@ -151,8 +152,8 @@ func droppedCases() map[string]droppedCase {
 		"copied to the game":      {saves: []*club1{{Members: []*member1{ann(), bob()}, Mail: annsMail}}},
 		"a map of her own":        {saves: []*club1{members(&member1{Name: "ann", Friends: friends}, bob())}},
 		"a map beside other text": {saves: []*club1{members(&member1{Name: "ann", Rival: "bob", Friends: friends})}, listed: "Friends"},
-		"the game's own":          {saves: []*club1{{Host: "ann", Members: []*member1{bob()}, Mail: bobsMail}}, listed: "Mail"},
-		"nothing visible":         {saves: []*club1{{Mail: annsMail}}, listed: "Mail"},
+		"the game's own":          {saves: []*club1{{Host: "ann", Members: []*member1{bob()}, Mail: "secret-theme"}}, listed: "Mail", games: true},
+		"nothing visible":         {saves: []*club1{{Mail: annsMail}}, listed: "Mail", games: true},
 		"before she had a name":   {saves: []*club1{members(&member1{Color: "red", Mail: annsMail}), members(ann())}, listed: "Mail"},
 		"another's rival":         {saves: []*club1{members(ann(), with(bob(), func(m *member1) { m.Rival = "ann" }))}, listed: "Mail"},
 		"target of another field": {saves: []*club1{{Members: []*member1{with(ann(), func(m *member1) { m.Phone = phone })}, Backup: phone}}, keep: true, listed: "Backup"},
@@ -196,6 +197,9 @@ func TestRedact_DroppedFieldsOfKeptGames(t *testing.T) {
 			t.Run(how+"/"+name, func(t *testing.T) {
 				r, ctx := newSalonRun(t), t.Context()
 				first := keep.Kind[club1]{Name: "salon", Labels: func(c *club1) []string { return strings.Fields(c.Mail) }}
+				if c.games {
+					c.listed = ""
+				}
 				old := dbtest.Succeeds[*keep.Store[club1]](t)(keep.Register(r.reopen(), first))
 				game := new(club1)
 				for _, save := range c.saves {
@@ -305,7 +309,7 @@ func TestRedact_DroppedFieldOfABase(t *testing.T) {
 		r, ctx, kind := newSalonRun(t), t.Context(), keptClubs()["Without"]
 		r.opt.Archive, kind.Version = nil, version
 		old := dbtest.Succeeds[*keep.Store[club1]](t)(keep.Register(r.reopen(), keep.Kind[club1]{Name: "salon"}))
-		dbtest.Must(t)(old.Save(ctx, "g", &club1{Mail: annsMail}))
+		dbtest.Must(t)(old.Save(ctx, "g", members(&member1{Mail: annsMail})))
 		dbtest.Must(t)(old.Machines().Compact(ctx, "g", savepoint.Latest()))
 		s := dbtest.Succeeds[*keep.Store[club2]](t)(keep.Register(r.reopen(), kind))
 		nothing := func(*club2, *savepoint.Meta) error { return nil }

@@ -18,7 +18,9 @@ import (
 //     if it is in an event that is about nobody else; see survey.own.
 //  2. It is another player's, and stays, if its struct is unchanged and has text in a field from
 //     which the callback has erased text elsewhere. That struct names somebody else.
-//  3. Any other is reported by Changes.Left.
+//  3. If every state is being redacted, the text of the game itself is removed. It may be anyone's,
+//     and reporting it would block each redaction of an older game.
+//  4. Any other is reported by Changes.Left.
 
 // A Role says what a document is to a redaction.
 type Role int
@@ -32,6 +34,7 @@ const (
 // An Older is a document of an older version in a redaction.
 type Older struct {
 	Role     Role
+	All      bool // the callback gets every state of the game
 	Stored   []byte
 	Redacted []byte // Stored with the changes of the callback
 	Seen     []byte // Redacted as the current version reads it
@@ -113,7 +116,9 @@ func (c *Changes) ClearDropped(d Older) ([]byte, error) {
 		}
 	}
 	for _, f := range dropped {
-		s.prune(f)
+		if s.prune(f); d.All {
+			s.removeIfGames(f)
+		}
 	}
 	s.pruneLabels()
 	for _, f := range dropped {
@@ -273,6 +278,26 @@ func (s *survey) apply(f *field, change edit) bool {
 
 func (s *survey) remove(f *field) { _ = s.apply(f, omit) || s.apply(f, blank) }
 
+// removeIfGames removes a field of a struct that the game has only once. A map is left, because its
+// keys may tell whose the entries are. The text is not known to be the player's, so it does not
+// count as cleared.
+func (s *survey) removeIfGames(f *field) {
+	if _, isMap := unwrap(f.in.fields[f.name]).(map[string]any); isMap || len(f.texts) == 0 {
+		return
+	}
+	for o := f.in; o != nil; o = o.parent {
+		if o.listed || slices.ContainsFunc(s.structs, func(other *object) bool { return other != o && other.typeName() == o.typeName() }) {
+			return
+		}
+	}
+	texts := f.texts
+	if f.texts = nil; s.apply(f, omit) {
+		s.games = append(s.games, texts...)
+	} else {
+		f.texts = texts
+	}
+}
+
 // blankParts empties those strings of a field that a migration drops while it converts the others.
 func (s *survey) blankParts(f *field) {
 	for _, part := range f.texts {
@@ -329,7 +354,7 @@ func (s *survey) pruneLabels() {
 	labels, _ := meta["labels"].([]any)
 	rest := slices.DeleteFunc(slices.Clone(labels), func(label any) bool {
 		text, _ := label.(string)
-		return !s.seen[text] && s.dropped.mentionsCleared(text)
+		return !s.seen[text] && (s.dropped.mentionsCleared(text) || slices.ContainsFunc(s.games, func(gone string) bool { return Mentions(text, gone) }))
 	})
 	if len(rest) < len(labels) {
 		meta["labels"], s.edited = rest, true

@@ -25,6 +25,7 @@ type survey struct {
 	doc    any             // Older.Redacted
 	seen   map[string]bool // the strings of Older.Seen
 	edited bool            // doc has changed
+	games  []string        // the text that removeIfGames has removed
 
 	structs []*object // each before those within it
 	fields  []*field

@@ -43,6 +43,9 @@ func (s keepStore[M]) playCopy(n name) {
 	if w.on("fork") && w.rolledBackTo == 0 && w.chance(3) {
 		s.playFork(n)
 	}
+	if w.on("live") && w.on("repaired") && w.chance(2) {
+		s.playSet(n)
+	}
 	if s.loadCopy(n) && w.rolledBackTo == 0 {
 		between := op{pick(w.rng, slices.Concat(repairOps, repairOps, otherOps)), n, w.rng.Uint64()}
 		if w.do(between); slices.Contains(repairOps, between.What) {
@@ -51,6 +54,30 @@ func (s keepStore[M]) playCopy(n name) {
 		s.useCopy(n)
 		s.loadCopy(n)
 	}
+}
+
+// playSet corrects a string in a room with the command set. All of the room's memory must remain.
+func (s keepStore[M]) playSet(n name) {
+	w := s.w
+	if w.flush(); w.Model[n].missing() != nil || w.rolledBackTo != 0 || w.Model[n].last().Version != w.Version {
+		return
+	}
+	memory := func() (all string) {
+		w.must("load the table", s.withTable(n.ID, func(r *room[M]) error {
+			t := r.table
+			all = fmt.Sprintf("%p %p %p %p", t.conn, t.odometer, t.effect, t.counts)
+			for i, p := range t.seats {
+				all += fmt.Sprintf(" %p %p %p", &t.seats[i], p, p.conn)
+			}
+			return nil
+		}))
+		return all
+	}
+	before := memory()
+	w.liveSet(n)
+	s.checkRoom(n)
+	w.same("set keeps the memory of a room", n, before, memory())
+	w.settle()
 }
 
 // playFork forks a game, and uses the fork's table under the ID of the original, as a server does
