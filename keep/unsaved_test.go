@@ -29,7 +29,7 @@ var obstacles = map[string]func(s *dens, d *den) (text string, remove func()){
 		return "label", func() { d.label = "" }
 	},
 	"unregistered type": func(_ *dens, d *den) (string, func()) {
-		d.effect = houseRules{}
+		d.effect = sharedRules{}
 		return "RegisterType", func() { d.effect = nil }
 	},
 	"phase": func(_ *dens, d *den) (string, func()) {
@@ -351,11 +351,11 @@ func TestTakeover_WarnsIfItUndoesARepair(t *testing.T) {
 	}
 }
 
-type houseRules struct{ limits map[string]int }
+type sharedRules struct{ limits map[string]int }
 
-var classicRules = &houseRules{map[string]int{"rounds": 3}}
+var classicRules = &sharedRules{map[string]int{"rounds": 3}}
 
-func init() { savepoint.RegisterType("houseRules", classicRules) }
+func init() { savepoint.RegisterType("sharedRules", classicRules) }
 
 func TestSharing_IsLoggedOnceForEachField(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -365,14 +365,14 @@ func TestSharing_IsLoggedOnceForEachField(t *testing.T) {
 	}{
 		"shared":     {nil, func(n int, _ *den) (string, *den) { return fmt.Sprint(n), &den{effect: classicRules} }, 1},
 		"external":   {map[string]any{"classic": classicRules}, func(n int, _ *den) (string, *den) { return fmt.Sprint(n), &den{effect: classicRules} }, 0},
-		"their own":  {nil, func(n int, _ *den) (string, *den) { runtime.GC(); return fmt.Sprint(n), &den{effect: new(houseRules)} }, 0},
+		"their own":  {nil, func(n int, _ *den) (string, *den) { runtime.GC(); return fmt.Sprint(n), &den{effect: new(sharedRules)} }, 0},
 		"one game":   {nil, func(int, *den) (string, *den) { return "a", &den{effect: classicRules} }, 0},
 		"one struct": {nil, func(n int, first *den) (string, *den) { return fmt.Sprint(n), first }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withDens(t, nil, func(t *testing.T, s *dens) {
 				store := register(t, s.Machines().DB(), keep.Kind[den]{Name: "other", External: c.external})
-				first := &den{effect: new(houseRules)}
+				first := &den{effect: new(sharedRules)}
 				for range 500 { // One long game must not use up the sample.
 					save(t, store, "first", first)
 				}

@@ -152,7 +152,7 @@ func droppedCases() map[string]droppedCase {
 		"copied to the game":      {saves: []*club1{{Members: []*member1{ann(), bob()}, Mail: annsMail}}},
 		"a map of her own":        {saves: []*club1{members(&member1{Name: "ann", Friends: friends}, bob())}},
 		"a map beside other text": {saves: []*club1{members(&member1{Name: "ann", Rival: "bob", Friends: friends})}, listed: "Friends"},
-		"the game's own":          {saves: []*club1{{Host: "ann", Members: []*member1{bob()}, Mail: "secret-theme"}}, listed: "Mail", games: true},
+		"the game's own":          {saves: []*club1{{Members: []*member1{ann(), bob()}, Mail: "secret-theme"}}, listed: "Mail", games: true},
 		"nothing visible":         {saves: []*club1{{Mail: annsMail}}, listed: "Mail", games: true},
 		"before she had a name":   {saves: []*club1{members(&member1{Color: "red", Mail: annsMail}), members(ann())}, listed: "Mail"},
 		"another's rival":         {saves: []*club1{members(ann(), with(bob(), func(m *member1) { m.Rival = "ann" }))}, listed: "Mail"},
