@@ -56,8 +56,8 @@ func TestRedact_StateFieldThatUpRemoves(t *testing.T) {
 	s := dbtest.Succeeds[*keep.Store[salon1]](t)(keep.Register(r.reopen(), keep.Kind[salon1]{
 		Name: "salon", Version: v2, Migrations: []keep.Migration{{From: v1, To: v2, Up: renameField("Lines", "Chat")}},
 	}))
-	err := s.Redact(t.Context(), "g", func(_ *salon1, m *savepoint.Meta) error { forgetMeta(m); return nil })
-	dbtest.AssertError(t, err, savepoint.ErrUnsupported, "record 1 (", "migration removes")
+	require.NoError(t, s.Redact(t.Context(), "g", func(_ *salon1, m *savepoint.Meta) error { forgetMeta(m); return nil }))
+	require.NotContains(t, r.decoded("g"), marker)
 }
 
 func TestRedact_RecordsFromBeforeSnapshotOnly(t *testing.T) {
