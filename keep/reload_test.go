@@ -412,6 +412,17 @@ func TestReload_Examples(t *testing.T) {
 			}))
 		})
 	})
+	run("new players and a redaction", func(t *testing.T) {
+		v, out := h.byName["k0"], h.array[1].out
+		h.set(`array[0]={"name":"cy"}`, `byName[k0]={"name":"di"}`, `slice=[{"name":"ed"},{"name":"fi"},{"name":"gil"}]`)
+		require.NoError(t, h.store.Redact(t.Context(), "c", func(c *parlor, _ *savepoint.Meta) error {
+			c.array[1].name = ""
+			return nil
+		}))
+		h.reload()
+		assert.NotEqual(t, "di", v.name)
+		assert.Equal(t, []chan string{nil, out, nil}, []chan string{h.array[0].out, h.array[1].out, h.slice[0].out})
+	})
 	run("a redaction that moves players", func(t *testing.T) {
 		require.NoError(t, h.store.Redact(t.Context(), "c", func(c *parlor, _ *savepoint.Meta) error {
 			copy(c.array[:], c.array[1:])

@@ -99,6 +99,10 @@ func (m *matcher) pair(o, old *object) bool {
 
 // value compares the value at i in m.from with the one at j in m.to.
 func (m *matcher) value(p *plan, i, j int) (v verdict) {
+	if m.redacted && m.assigned[j] { // The redaction does not explain what has been assigned.
+		m.redacted = false
+		defer func() { m.redacted = true }()
+	}
 	switch {
 	case i == nowhere:
 		v = different
@@ -213,6 +217,10 @@ func (m *matcher) visit(o *object) {
 	m.depth++
 	defer func() { m.depth-- }()
 	i, j, v := mt.partner.offset, o.offset, verdict(0)
+	if m.redacted && m.assigned[j] { // See value.
+		m.redacted = false
+		defer func() { m.redacted = true }()
+	}
 	switch {
 	case o.len == pointerNode:
 		v = m.value(o.plan, i, j)
