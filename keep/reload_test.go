@@ -44,6 +44,7 @@ type parlor struct {
 	scores   []int
 	counts   map[string]int
 	rules    *houseRules
+	lobby    sync.Map
 }
 
 type (
@@ -422,6 +423,17 @@ func TestReload_Examples(t *testing.T) {
 		h.reload()
 		assert.NotEqual(t, "di", v.name)
 		assert.Equal(t, []chan string{nil, out, nil}, []chan string{h.array[0].out, h.array[1].out, h.slice[0].out})
+	})
+	run("players in a sync.Map", func(t *testing.T) {
+		want, leaving := h.regular(), h.regular()
+		h.lobby.Store("a", want)
+		h.lobby.Store("b", leaving)
+		h.save()
+		h.set("lobby[0][1].score=3")
+		h.lobby.Store("b", h.regular())
+		h.reload()
+		want.score, leaving.out = 3, nil
+		assert.Equal(t, map[any]any{"a": want, "b": leaving}, maps.Collect(h.lobby.Range))
 	})
 	run("a redaction that moves players", func(t *testing.T) {
 		require.NoError(t, h.store.Redact(t.Context(), "c", func(c *parlor, _ *savepoint.Meta) error {

@@ -243,10 +243,10 @@ func (d *decoder) value(p *plan, a address, i int) (next int) {
 	case opPointer, opSlice, opMap:
 		return d.reference(p, a, i)
 	case opSyncMap:
-		m := at[sync.Map](a)
+		m, old := at[sync.Map](a), d.formerEntries(a)
 		m.Clear()
 		defer d.leave(d.enter(p, a))
-		return d.entries(p, i, reflect.Value{}, func(k, v reflect.Value) { m.Store(k.Interface(), v.Interface()) })
+		return d.entries(p, i, old, func(k, v reflect.Value) { m.Store(k.Interface(), v.Interface()) })
 	case opInterface:
 		return d.dynamic(p, a, i)
 	default:

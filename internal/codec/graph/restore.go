@@ -113,7 +113,8 @@ func (c *Codec) survey(root any, ids *Identities, like []byte) *survey {
 // restore overwrites a graph with the document m.to. l is the layout that the graph had for that
 // document, or nil.
 func (c *Codec) restore(m *matcher, now *survey, l *layout) error {
-	ids, u := now.ids, &update{resources: map[uint32]identity{}, vouched: map[seatAt]bool{}, unconverted: map[address]bool{}}
+	ids, u := now.ids, &update{resources: map[uint32]identity{}, vouched: map[seatAt]bool{}, unconverted: map[address]bool{},
+		syncMaps: map[address]map[any]any{}}
 	for _, i := range ids.known {
 		if !i.object.strong().isNil() {
 			u.resources[i.id] = i

@@ -2,8 +2,10 @@ package graph
 
 import (
 	"bytes"
+	"maps"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
@@ -16,9 +18,10 @@ import (
 type update struct {
 	resources   map[uint32]identity // those that have not been reused yet
 	placements  map[spot]*placement
-	same        map[int]bool     // see matcher
-	vouched     map[seatAt]bool  // the seats that are the same as before
-	unconverted map[address]bool // the converted values that have been kept
+	same        map[int]bool            // see matcher
+	vouched     map[seatAt]bool         // the seats that are the same as before
+	unconverted map[address]bool        // the converted values that have been kept
+	syncMaps    map[address]map[any]any // see formerEntries
 }
 
 // A placement links an object of the document with its counterpart in the graph.
@@ -150,6 +153,18 @@ func (d *decoder) updateMap(p *plan, m, old reflect.Value, i int) int {
 			prune()
 		}
 	})
+}
+
+// formerEntries returns the entries that the sync.Map at a had before the first pass. The result is
+// invalid except in Restore.
+func (d *decoder) formerEntries(a address) reflect.Value {
+	if d.update == nil {
+		return reflect.Value{}
+	}
+	if d.syncMaps[a] == nil {
+		d.syncMaps[a] = maps.Collect(at[sync.Map](a).Range)
+	}
+	return reflect.ValueOf(d.syncMaps[a])
 }
 
 // holds reports whether the time or leaf at a already has the given encoding.
