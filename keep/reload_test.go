@@ -45,6 +45,8 @@ type parlor struct {
 	counts   map[string]int
 	rules    *houseRules
 	lobby    sync.Map
+	colors   map[string]stool
+	chairs   [2]numberedSeat
 }
 
 type (
@@ -65,6 +67,11 @@ type (
 	stool struct {
 		score int
 		out   chan string
+	}
+	numberedSeat struct {
+		id     int
+		player string
+		out    chan string
 	}
 	waitingLine struct{ waiting []*visitor } // It has a conversion.
 	houseRules  struct{ limits map[string]int }
@@ -434,6 +441,21 @@ func TestReload_Examples(t *testing.T) {
 		h.reload()
 		want.score, leaving.out = 3, nil
 		assert.Equal(t, map[any]any{"a": want, "b": leaving}, maps.Collect(h.lobby.Range))
+	})
+	run("an unsaved player takes a numbered seat", func(t *testing.T) {
+		h.chairs[0] = numberedSeat{1, "ann", make(chan string)}
+		h.save()
+		h.chairs[0] = numberedSeat{1, "bob", make(chan string)}
+		h.reload()
+		assert.Equal(t, numberedSeat{id: 1, player: "ann"}, h.chairs[0])
+	})
+	run("unsaved players without names change places", func(t *testing.T) {
+		white, black, red := stool{1, make(chan string)}, stool{2, make(chan string)}, stool{0, make(chan string)}
+		h.colors = map[string]stool{"white": white, "black": black, "red": red}
+		h.save()
+		h.colors["white"], h.colors["black"], h.colors["red"] = black, white, stool{1, red.out}
+		h.reload()
+		assert.Equal(t, map[string]stool{"white": {score: 1}, "black": {score: 2}, "red": red}, h.colors)
 	})
 	run("a redaction that moves players", func(t *testing.T) {
 		require.NoError(t, h.store.Redact(t.Context(), "c", func(c *parlor, _ *savepoint.Meta) error {

@@ -131,8 +131,8 @@ func (im *image) keyText(i int) string {
 }
 
 // nameFields are the names, in lower case, of the fields that presumably say who a player is.
-var nameFields = []string{"account", "accountid", "email", "id", "login", "name", "nick", "nickname", "playerid", "secret",
-	"token", "uid", "user", "userid", "username"}
+var nameFields = []string{"account", "accountid", "displayname", "email", "id", "login", "name", "nick", "nickname", "occupant",
+	"player", "playerid", "playername", "secret", "token", "uid", "user", "userid", "username"}
 
 // names returns the values of the nameFields of the value at i, or "" if all are zero. Those of a
 // nested struct count if it has skipped fields, or if the outer one has no names.

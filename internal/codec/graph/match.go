@@ -339,6 +339,7 @@ func (m *matcher) entries(p *plan, i, j int) (v verdict) {
 	for k, key := range oldKeys {
 		indexes[m.from.keyText(key)] = k
 	}
+	var nameless [][2]int // the offsets of the changed values that only their keys identify
 	for k, value := range values {
 		text := m.to.keyText(keys[k])
 		source, found := indexes[text]
@@ -351,11 +352,13 @@ func (m *matcher) entries(p *plan, i, j int) (v verdict) {
 			v |= m.value(p.key, oldKeys[source], keys[k])
 		}
 		v |= m.value(p.elem, old[source], value)
-		if namesake, ok := named[k]; ok && namesake == source ||
-			m.rewinding && p.key.op == opString && m.to.label(p.elem, value) == "" && m.from.label(p.elem, old[source]) == "" {
-			m.same[value] = true // If the value has no name, the key presumably is one.
+		if namesake, ok := named[k]; ok && namesake == source {
+			m.same[value] = true
+		} else if m.rewinding && !m.same[value] && p.key.op == opString && m.to.label(p.elem, value) == "" && m.from.label(p.elem, old[source]) == "" {
+			nameless = append(nameless, [2]int{old[source], value})
 		}
 	}
+	m.trustKeys(nameless)
 	if len(indexes) > 0 {
 		v |= different
 	}
@@ -363,4 +366,17 @@ func (m *matcher) entries(p *plan, i, j int) (v verdict) {
 		v &^= unexplained
 	}
 	return v
+}
+
+// trustKeys takes pairs of offsets in m.from and m.to, of values without names that have the same
+// key. The key presumably is their name, unless they have changed places with other such values.
+func (m *matcher) trustKeys(pairs [][2]int) {
+	from, to := map[string]bool{}, map[string]bool{}
+	for _, p := range pairs {
+		from[string(m.from.bytes(p[0]))], to[string(m.to.bytes(p[1]))] = true, true
+	}
+	for _, p := range pairs {
+		was, is := m.from.bytes(p[0]), m.to.bytes(p[1])
+		m.same[p[1]] = bytes.Equal(was, is) || !to[string(was)] || !from[string(is)]
+	}
 }
