@@ -10,17 +10,22 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/edit"
 	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
@@ -516,4 +521,41 @@ func TestReload_AfterACorrectionOnAnotherServer(t *testing.T) {
 	after, _ := h.held()
 	assert.Equal(t, before, after, len(values))
 	assert.Equal(t, "cy", h.array[0].name)
+}
+
+// The disk fails while several calls of Go are waiting for it.
+func TestReload_AfterAFailedBurst(t *testing.T) {
+	for _, c := range []struct{ stored, failed int }{{1, 1}, {1, 6}, {0, 6}, {0, 40}} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var commits atomic.Int64 // that will succeed
+				commits.Store(100)
+				eng := faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
+					if time.Sleep(time.Second); commits.Add(-1) < 0 {
+						return engine.ErrNothingStored
+					}
+					return c.Run()
+				}})
+				h := &parlorHost{T: t, owners: map[chan string]string{}}
+				h.store = register(t, open(t, "parlors", &savepoint.Options{Engine: eng}), keep.Kind[parlor]{Name: "parlor"})
+				h.start(0)
+				before, values := h.held()
+				commits.Store(int64(c.stored))
+				var ack *savepoint.Ack
+				for range c.stored + c.failed {
+					h.pointers[0].score++
+					h.slice[0].score++
+					ack = h.store.Go(t.Context(), "c", h.parlor)
+					time.Sleep(10 * time.Millisecond)
+				}
+				require.Error(t, ack.Err())
+				commits.Store(100)
+				time.Sleep(time.Minute)
+				h.reload()
+				after, _ := h.held()
+				assert.Equal(t, before, after, len(values))
+				assert.Equal(t, c.stored, h.pointers[0].score)
+			})
+		})
+	}
 }

@@ -32,11 +32,12 @@ type versionLayout struct {
 
 // maxLayouts is the number of versions whose layouts are remembered. All but one are for writes
 // that may still fail.
-const maxLayouts = 4
+const maxLayouts = 32
 
 // Stored records that the document of the latest encoding, DecodeForPlay or Restore is stored as v.
-// It replaces the versions from v.Seq on, whose writes have failed.
-func (ids *Identities) Stored(v Version) {
+// It replaces the versions from v.Seq on, whose writes have failed, and forgets those before the
+// seq that is known to be durable.
+func (ids *Identities) Stored(v Version, durable uint64) {
 	ids.mu.Lock()
 	defer ids.mu.Unlock()
 	n := len(ids.stored)
@@ -44,10 +45,15 @@ func (ids *Identities) Stored(v Version) {
 		n--
 	}
 	clear(ids.stored[n:])
-	if n == maxLayouts {
-		n = copy(ids.stored, ids.stored[1:])
+	obsolete := 0
+	for obsolete < n && ids.stored[obsolete].Seq < durable {
+		obsolete++
 	}
-	ids.stored = append(ids.stored[:n], versionLayout{v, ids.layout})
+	kept := slices.Delete(ids.stored[:n], 0, obsolete)
+	if len(kept) == maxLayouts { // The first one is needed if all the others fail.
+		kept = slices.Delete(kept, 1, 2)
+	}
+	ids.stored = append(kept, versionLayout{v, ids.layout})
 }
 
 // layoutOf returns the layout of a version, or nil if it is unknown.

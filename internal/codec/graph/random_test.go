@@ -437,7 +437,7 @@ func takeBack(t *testing.T, c *Codec, doc []byte, want *world, seed uint64, wher
 		_, err := c.Encode(nil, m.w, noMeta, ids)
 		require.NoError(t, err, where)
 	}
-	ids.Stored(past.Version)
+	ids.Stored(past.Version, 0)
 	m.cells = append([]*cell{&m.w.inline}, m.w.all...)
 	for range 1 + m.IntN(12) {
 		m.mutate()
