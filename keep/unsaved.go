@@ -72,17 +72,18 @@ func (g *gameType[T]) finished(doc []byte) bool {
 
 // started reports a save whose caller does not wait for it. ack is the result of its Update.
 func (v *saving[T]) started(ack *savepoint.Ack) {
-	w := watchedWrite{v.store.bridge, ack}
 	switch {
 	case v.refused && v.loses:
 		v.reportRefusal(v.playsOn)
 	case v.binding == nil: // The write has failed early, or repeats an idempotency key.
-		if _, err := w.Result(); err != nil {
+		if _, err := v.store.bridge.PeekAck(ack); err != nil {
 			v.reportFailure(err)
 		}
 	case !v.refused, v.outcome != nil:
-		v.store.status(v.binding).Saving(w)
+		v.store.status(v.binding).Saving(watchedWrite{v.store.bridge, ack})
 		v.forgetWrongIDs()
+	default: // The game has ended, and nothing is left to save.
+		v.binding.status.Load().Dropped()
 	}
 }
 

@@ -78,6 +78,7 @@ func TestUnsaved_IsReportedUntilItEnds(t *testing.T) {
 								assert.Empty(t, s.unsaved())
 							}
 							require.Equal(t, want, s.reports(), s.logged())
+							assert.LessOrEqual(t, strings.Count(s.unsaved(), "save again"), 1)
 
 							s.full.Store(false)
 							time.Sleep(1100 * time.Millisecond)
@@ -106,6 +107,27 @@ func TestUnsaved_IsReportedUntilItEnds(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// The move that could not be saved is withdrawn, and the room is closed while its message waits.
+func TestUnsaved_EndsWhenNothingIsLeftToSave(t *testing.T) {
+	for _, call := range []string{"Send", "Send without a lock"} {
+		withDens(t, nil, func(t *testing.T, s *dens) {
+			d := s.playedDen()
+			_, remove := obstacles["unregistered type"](s, d)
+			unwaited[call](s, d)
+			time.Sleep(time.Minute)
+			require.NotEmpty(t, s.unsaved())
+			d.mu.Lock()
+			remove()
+			require.NoError(t, s.Delete(t.Context(), "a", d))
+			unwaited[call](s, d)
+			d.mu.Unlock()
+			time.Sleep(time.Minute)
+			assert.Empty(t, s.unsaved(), call)
+			runtime.KeepAlive(d)
+		})
 	}
 }
 
