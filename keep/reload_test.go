@@ -10,17 +10,22 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/edit"
 	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
@@ -44,6 +49,9 @@ type parlor struct {
 	scores   []int
 	counts   map[string]int
 	rules    *houseRules
+	lobby    sync.Map
+	colors   map[string]stool
+	chairs   [2]numberedSeat
 }
 
 type (
@@ -64,6 +72,11 @@ type (
 	stool struct {
 		score int
 		out   chan string
+	}
+	numberedSeat struct {
+		id     int
+		player string
+		out    chan string
 	}
 	waitingLine struct{ waiting []*visitor } // It has a conversion.
 	houseRules  struct{ limits map[string]int }
@@ -412,6 +425,43 @@ func TestReload_Examples(t *testing.T) {
 			}))
 		})
 	})
+	run("new players and a redaction", func(t *testing.T) {
+		v, out := h.byName["k0"], h.array[1].out
+		h.set(`array[0]={"name":"cy"}`, `byName[k0]={"name":"di"}`, `slice=[{"name":"ed"},{"name":"fi"},{"name":"gil"}]`)
+		require.NoError(t, h.store.Redact(t.Context(), "c", func(c *parlor, _ *savepoint.Meta) error {
+			c.array[1].name = ""
+			return nil
+		}))
+		h.reload()
+		assert.NotEqual(t, "di", v.name)
+		assert.Equal(t, []chan string{nil, out, nil}, []chan string{h.array[0].out, h.array[1].out, h.slice[0].out})
+	})
+	run("players in a sync.Map", func(t *testing.T) {
+		want, leaving := h.regular(), h.regular()
+		h.lobby.Store("a", want)
+		h.lobby.Store("b", leaving)
+		h.save()
+		h.set("lobby[0][1].score=3")
+		h.lobby.Store("b", h.regular())
+		h.reload()
+		want.score, leaving.out = 3, nil
+		assert.Equal(t, map[any]any{"a": want, "b": leaving}, maps.Collect(h.lobby.Range))
+	})
+	run("an unsaved player takes a numbered seat", func(t *testing.T) {
+		h.chairs[0] = numberedSeat{1, "ann", make(chan string)}
+		h.save()
+		h.chairs[0] = numberedSeat{1, "bob", make(chan string)}
+		h.reload()
+		assert.Equal(t, numberedSeat{id: 1, player: "ann"}, h.chairs[0])
+	})
+	run("unsaved players without names change places", func(t *testing.T) {
+		white, black, red := stool{1, make(chan string)}, stool{2, make(chan string)}, stool{0, make(chan string)}
+		h.colors = map[string]stool{"white": white, "black": black, "red": red}
+		h.save()
+		h.colors["white"], h.colors["black"], h.colors["red"] = black, white, stool{1, red.out}
+		h.reload()
+		assert.Equal(t, map[string]stool{"white": {score: 1}, "black": {score: 2}, "red": red}, h.colors)
+	})
 	run("a redaction that moves players", func(t *testing.T) {
 		require.NoError(t, h.store.Redact(t.Context(), "c", func(c *parlor, _ *savepoint.Meta) error {
 			copy(c.array[:], c.array[1:])
@@ -471,4 +521,41 @@ func TestReload_AfterACorrectionOnAnotherServer(t *testing.T) {
 	after, _ := h.held()
 	assert.Equal(t, before, after, len(values))
 	assert.Equal(t, "cy", h.array[0].name)
+}
+
+// The disk fails while several calls of Go are waiting for it.
+func TestReload_AfterAFailedBurst(t *testing.T) {
+	for _, c := range []struct{ stored, failed int }{{1, 1}, {1, 6}, {0, 6}, {0, 40}} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var commits atomic.Int64 // that will succeed
+				commits.Store(100)
+				eng := faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
+					if time.Sleep(time.Second); commits.Add(-1) < 0 {
+						return engine.ErrNothingStored
+					}
+					return c.Run()
+				}})
+				h := &parlorHost{T: t, owners: map[chan string]string{}}
+				h.store = register(t, open(t, "parlors", &savepoint.Options{Engine: eng}), keep.Kind[parlor]{Name: "parlor"})
+				h.start(0)
+				before, values := h.held()
+				commits.Store(int64(c.stored))
+				var ack *savepoint.Ack
+				for range c.stored + c.failed {
+					h.pointers[0].score++
+					h.slice[0].score++
+					ack = h.store.Go(t.Context(), "c", h.parlor)
+					time.Sleep(10 * time.Millisecond)
+				}
+				require.Error(t, ack.Err())
+				commits.Store(100)
+				time.Sleep(time.Minute)
+				h.reload()
+				after, _ := h.held()
+				assert.Equal(t, before, after, len(values))
+				assert.Equal(t, c.stored, h.pointers[0].score)
+			})
+		})
+	}
 }
