@@ -74,6 +74,16 @@ func encodedNames(path string) []byte {
 	return b
 }
 
+// assignedIn returns the values and the keys that the command set has put into the state in env.
+func assignedIn(env *record.Envelope) (docs [][]byte) {
+	for _, path := range env.Assigned {
+		if value := edit.Value(env.Payload, path); value != nil {
+			docs = append(docs, value, encodedNames(path))
+		}
+	}
+	return docs
+}
+
 // followRepair redacts e, the next record, if it holds a state that the command set has stored.
 func (r *redactedReplay) followRepair(e *redactedRecord) error {
 	if r.kind.patched != nil || !e.was.IsRepairedState() {
@@ -100,6 +110,8 @@ func (r *redactedReplay) followRepair(e *redactedRecord) error {
 	case len(paths) == 0:
 		if !edited && (carry.Remains(stored, before, after) || r.changes.Reveals(stored, after)) {
 			r.cannotReach("record", e.Seq, errNoPaths)
+		} else if e.Seq >= r.first && e.was.Version != r.kind.packed && !slices.Contains(r.seqs, e.Seq) {
+			e.now.Payload = r.inOwnVersion("record", e.Seq, e.now, stored, stored) // It may have dropped fields.
 		}
 	case !edited:
 		r.carryAroundRepair(e, paths, stored, before, after)

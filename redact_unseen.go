@@ -31,6 +31,7 @@ type storedPlace struct {
 // version does not read. grafted means that carry.Changes.Into has not checked d.Redacted.
 func (r *redactor) clearDropped(env *record.Envelope, d carry.Older, grafted bool) (b []byte, err error) {
 	d.IsField, d.All = r.kind.fieldNames(env), r.kind.patched != nil && d.Role == carry.State
+	d.Assigned = assignedIn(env)
 	if grafted { // Into replaces the erased text in the dropped fields too.
 		if b, err := r.changes.Into(d.Redacted, d.Seen, d.Seen); err == nil && d.Fits(b) {
 			d.Redacted = b

@@ -39,6 +39,8 @@ type Older struct {
 	Redacted []byte // Stored with the changes of the callback
 	Seen     []byte // Redacted as the current version reads it
 
+	Assigned [][]byte // the parts of a Copy that derive from no record, and so count as a State
+
 	IsField func(key string) bool // whether a key is the name of a field, rather than data
 	Fits    func([]byte) bool     // whether the current version reads a document as Seen
 	Place   any                   // for Leftover
@@ -361,8 +363,16 @@ func (s *survey) pruneLabels() {
 	}
 }
 
+// isAssigned reports whether some text of a field is in Older.Assigned.
+func (s *survey) isAssigned(f *field) bool {
+	return slices.ContainsFunc(s.Assigned, func(b []byte) bool {
+		assigned := stringsOf(decoded(b))
+		return slices.ContainsFunc(f.texts, func(text string) bool { return assigned[text] })
+	})
+}
+
 func (s *survey) noteStaying(f *field) {
-	t := stayingText{Leftover: Leftover{s.Place, f.name}, harmless: s.Role == Copy && !f.owned}
+	t := stayingText{Leftover: Leftover{s.Place, f.name}, harmless: s.Role == Copy && !f.owned && !s.isAssigned(f)}
 	if !f.owned {
 		t.names = append(f.in.names(), keysOf(f.name))
 	}

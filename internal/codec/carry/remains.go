@@ -8,11 +8,11 @@ import (
 )
 
 // Reveals reports whether the document value mentions a removed string that the document kept does
-// not mention.
+// not mention, or text that ClearDropped has removed.
 func (c *Changes) Reveals(value, kept []byte) bool {
 	m := merger{Changes: c, kept: stringsOf(decoded(kept))}
 	for text := range stringsOf(decoded(value)) {
-		if !m.kept[text] && m.reveals(text) {
+		if !m.kept[text] && (m.reveals(text) || c.dropped.mentionsCleared(text)) {
 			return true
 		}
 	}
