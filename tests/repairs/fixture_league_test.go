@@ -39,6 +39,7 @@ type (
 type rules struct {
 	prize, penalty, limit int
 	reversed, noWins      bool
+	ignored               string // a player whose joining has no effect
 }
 
 var (
@@ -47,6 +48,9 @@ var (
 )
 
 func (e joined) Apply(l *league, m savepoint.Meta) error {
+	if e.Name == current.ignored {
+		return nil
+	}
 	at := len(l.Players)
 	if current.reversed {
 		at = 0

@@ -139,6 +139,22 @@ func TestRebuild_NamesWhatItCannotCorrect(t *testing.T) {
 	}
 }
 
+// A bug has lost Cyd, and the operator has added a player in what should have been her place.
+func TestRebuild_AddedElement(t *testing.T) {
+	for assignment, named := range map[string]bool{
+		`Players[2]={"Name":"Dan"}`: true,
+		`Players[2]={"Name":"Cyd"}`: false,
+		"Names[2]=Dan":              true,
+		"Names[2]=Cyd":              false,
+	} {
+		s := newSite(t)
+		current.ignored = "Cyd"
+		s.play(joined{"Cyd", 50})
+		s.set(assignment)
+		assert.Equal(t, named, len(s.rebuild(faulty).Uncorrected) > 0, "%s gives %+v", assignment, s.load())
+	}
+}
+
 func TestRebuild_OwnSaveIsNoRepair(t *testing.T) {
 	s := newSite(t)
 	saved := league{Note: "saved"}

@@ -52,12 +52,16 @@ func (t Type) Repeat(paths []string, repaired, state []byte) (result []byte, dou
 		steps, _, _ := parse(path)
 		want, got := lookup(repaired, steps, false), lookup(result, steps, false)
 		// If the repair has overwritten what identifies an element, only the others can tell.
-		renamed := lookup(state, steps, false).owners != want.owners
+		old := lookup(state, steps, false)
+		renamed := old.owners != want.owners
+		text, isText := decode(old.value).(string)
 		switch {
 		case !codec.Equal(decode(got.value), decode(want.value)):
 			note(path, errGone)
 		case got.owners != want.owners || !sameSeats(result, repaired, steps, renamed):
 			note(path, errors.New("it may now belong to another player"))
+		case old.value != nil && (renamed || isText && decode(want.value) != any(text)) && isLastElement(repaired, steps):
+			note(path, errors.New("the repair may have added it, and the state now has another element there"))
 		}
 	}
 	return result, doubt
@@ -106,6 +110,13 @@ func lookup(state []byte, steps []step, enter bool) located {
 		return located{}
 	}
 	return located{doc.value(p), fmt.Sprint(p.owners)}
+}
+
+// isLastElement reports whether a path leads to the last element of a list.
+func isLastElement(state []byte, steps []step) bool {
+	n := len(steps) - 1
+	list, ok := decode(lookup(state, steps[:n], true).value).([]any)
+	return ok && steps[n].name == strconv.Itoa(len(list)-1)
 }
 
 // sameSeats reports whether the lists on a path seem to have the same order in two states, judging
