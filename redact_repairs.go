@@ -107,10 +107,11 @@ func (r *redactedReplay) followRepair(e *redactedRecord) error {
 	edited := len(r.kind.stateDifferences(original, stored)) > 0
 	paths := edit.Surviving(e.was.Assigned, e.was.Payload, original)
 	switch {
-	case len(paths) == 0:
-		if !edited && (carry.Remains(stored, before, after) || r.changes.Reveals(stored, after)) {
+	case len(paths) == 0: // It may be the application's own Save, which its callback can judge.
+		named := slices.Contains(r.seqs, e.Seq)
+		if !edited && (!named && carry.Remains(stored, before, after) || r.changes.Reveals(stored, after)) {
 			r.cannotReach("record", e.Seq, errNoPaths)
-		} else if e.Seq >= r.first && e.was.Version != r.kind.packed && !slices.Contains(r.seqs, e.Seq) {
+		} else if e.Seq >= r.first && e.was.Version != r.kind.packed && !named {
 			e.now.Payload = r.inOwnVersion("record", e.Seq, e.now, stored, stored) // It may have dropped fields.
 		}
 	case !edited:

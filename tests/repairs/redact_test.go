@@ -176,6 +176,15 @@ func TestRedact_RecordWithoutPathsOrData(t *testing.T) {
 	require.NoError(t, s.forget(nil, 4))
 }
 
+// The application's own Save can look like a repair. Here it has given Ann's place to Cyd.
+func TestRedact_NamedRecordWithoutPaths(t *testing.T) {
+	s := newSite(t)
+	s.setWithoutPaths(func(l *league) { *l = league{Names: []string{"Cyd"}} })
+	dbtest.AssertError(t, s.forget(nil, 1), savepoint.ErrUnsupported, "record 3 (the command set")
+	require.NoError(t, s.forget(nil, 1, 3))
+	s.checkForgotten(league{Names: []string{"Cyd"}})
+}
+
 func TestRedact_ReasonOfRecordWithoutPaths(t *testing.T) {
 	s := newSite(t)
 	s.setWithoutPaths(func(l *league) { l.Wins[ann] = 1 }, savepoint.Because(`set Wins["Ann Example"]`))
