@@ -2,8 +2,10 @@ package savepoint
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/storage/snapshots"
 )
@@ -49,18 +51,22 @@ func (db *DB) fork(ctx context.Context, k *kind, id string, p Point, newID strin
 	if err != nil {
 		return Head{}, err
 	}
+	origins, err := db.originsOf(ctx, k, id)
+	if err != nil {
+		return Head{}, err
+	}
 	return waitForWrite(ctx, func() *Ack {
 		o := *newWriteOptions(opts)
 		if o.cause == "" {
 			o.cause = fmt.Sprintf("fork of %s %q at %d", k.name, id, r.seq)
 		}
-		return db.write(ctx, request{k.at(newID), opFork, &o}, func(d *draft) error { return d.startFork(ctx, id, r, saved) })
+		return db.write(ctx, request{k.at(newID), opFork, &o}, func(d *draft) error { return d.startFork(ctx, id, r, saved, origins.With(id)) })
 	})
 }
 
 // startFork initializes the draft's new machine from r, a state of machine id. saved reports
 // whether the record at r saved a revision.
-func (d *draft) startFork(ctx context.Context, id string, r *rebuiltState, saved bool) error {
+func (d *draft) startFork(ctx context.Context, id string, r *rebuiltState, saved bool, origins record.Origins) error {
 	m := d.m
 	if m.seq > 0 {
 		return &ConflictError{Kind: m.kind.name, ID: m.id, Want: 0, Have: m.seq}
@@ -70,7 +76,7 @@ func (d *draft) startFork(ctx context.Context, id string, r *rebuiltState, saved
 		return err
 	}
 	d.seq, d.snaps.based = r.seq, true
-	d.h = record.Head{Phase: r.head.Phase, Version: m.kind.packed, Created: d.now, Updated: d.now, Base: r.seq, Forked: true,
+	d.h = record.Head{Phase: r.head.Phase, Version: m.kind.packed, Created: d.now, Updated: d.now, Base: r.seq, Origins: origins,
 		Revision: r.head.Revision, RevisionName: r.head.RevisionName}
 	if resumed.postponed != 0 { // RevertTo can return to the base, so the base must keep the timer's postponement.
 		d.h.Timing = record.Timing{Resumed: d.now, Postponed: resumed.postponed}
@@ -84,4 +90,24 @@ func (d *draft) startFork(ctx context.Context, id string, r *rebuiltState, saved
 	env := d.envelope(replacedName)
 	env.Reason = reasonForked
 	return d.addResumed(&env, resumed)
+}
+
+// originsOf returns the machines that a stored machine was forked from.
+func (db *DB) originsOf(ctx context.Context, k *kind, id string) (record.Origins, error) {
+	log := db.logOf(k, id)
+	stored, h, err := log.readHead(ctx)
+	if errors.Is(err, ErrNotFound) {
+		return 0, nil
+	}
+	if err != nil || h.Origins != 0 || h.Base == 0 || stored.Seq == h.Base || !k.strategy.keepsEvents() {
+		return h.Origins, err
+	}
+	// A head that savepoint 0.5.0 has written lacks the field.
+	_, err = log.Walk(ctx, machinelog.Records(h.Base, h.Base+1), func(e *machinelog.Entry) error {
+		if e.Record != nil && e.Record.Reason == reasonForked {
+			h.Origins = record.UnknownOrigins
+		}
+		return nil
+	})
+	return h.Origins, wrapEngineError(k, id, err)
 }

@@ -81,7 +81,7 @@
 //	purged                       ErrDeleted    skips      ErrDeleted   does nothing
 //	loaded after a reopening     ErrClosed     discards   ErrClosed    does nothing
 //	(the struct is new)          replaces (4)  replaces   reverts      does nothing
-//	(it is new, from a fork)     ErrConflict   skips      ErrConflict  does nothing
+//	(the struct is its fork)     ErrConflict   skips      ErrConflict  does nothing
 //
 // Reload brings any struct to the first row, if the game exists.
 //
@@ -96,7 +96,7 @@
 //
 // If a Send or Go is refused or fails, and no save or Reload succeeds within a few seconds, an
 // error in the log names the game and the remedy. The database's health is then degraded, with the
-// reason unsaved_game, until the struct is saved, reloaded, passed to Delete or garbage collected.
+// reason unsaved_game, until the struct is saved, reloaded or dropped.
 // The report is immediate once Send has run a callback without its save. A game that has ended may
 // change a few times without a report, as its players leave.
 //

@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/service/unsaved"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // A registry remembers what each struct of a kind has last loaded or saved. All Stores of the kind
@@ -41,14 +42,14 @@ type binding struct {
 	// save. New structs thus take an ID in the order of the calls, not of the background saves.
 	ticket uint64
 
-	deleting bool      // Store.Delete has been called for this struct
-	deleted  bool      // Store.Delete has succeeded for this struct
-	lastMove *lastMove // see delete.go
-	lateMove *lastMove // likewise
-	loaded   bool      // the struct was loaded from this ID
-	fork     bool      // the head then said that the game is a fork
-	warned   bool      // its takeover of the ID has been logged
-	skips    skips     // see unsaved.go
+	deleting bool           // Store.Delete has been called for this struct
+	deleted  bool           // Store.Delete has succeeded for this struct
+	lastMove *lastMove      // see delete.go
+	lateMove *lastMove      // likewise
+	loaded   bool           // the struct was loaded from this ID
+	origins  record.Origins // in the head at that time
+	warned   bool           // its takeover of the ID has been logged
+	skips    skips          // see unsaved.go
 
 	status atomic.Pointer[unsaved.Game] // nil until Send or Go needs it; not guarded by registry.mu
 }
@@ -158,7 +159,7 @@ func (r *registry) read(id string, at opening, stamp bridge.Stamp, doc []byte, p
 	defer r.mu.Unlock()
 	b := r.newBinding(id, at)
 	b.seen.durable = version{stamp: stamp, doc: doc, game: b.game.latest(), purges: b.purges}
-	b.loaded, b.fork = true, stamp.Forked
+	b.loaded, b.origins = true, stamp.Origins
 	if play {
 		if b.room == 0 || b.loadedIn < at && b.savedIn < at {
 			b.room = b.serial

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // This file lets a new struct take the ID of a stored game.
@@ -61,21 +62,24 @@ func (r *rooms) correct(id string) {
 	})
 }
 
-// isFork reports whether a struct was loaded from a fork under another ID than that of v. Such a
-// struct takes no ID over: a fork copies all fields, so the ID is probably that of its original.
-func (s *Store[T]) isFork(t *tracked, v *visit) (fork bool, err error) {
-	var sources []string
+// isFork reports whether a struct was loaded from a fork of the game that v visits. A fork copies
+// all fields, so such a struct probably has the wrong ID by accident.
+func (s *Store[T]) isFork(t *tracked, v *visit) (bool, error) {
+	var origins record.Origins
+	var unknown []string // An old or missing stamp does not tell.
 	s.typ.rooms.locked(func() {
 		for _, b := range *t.bindings {
-			if fork = fork || b.fork; b.loaded {
-				sources = append(sources, b.id)
+			if origins |= b.origins; b.loaded && b.origins == 0 {
+				unknown = append(unknown, b.id)
 			}
 		}
 	})
-	for _, id := range sources {
-		if !fork && err == nil {
-			fork, err = v.IsFork(id)
+	for _, id := range unknown {
+		more, err := v.OriginsOf(id)
+		if err != nil {
+			return false, err
 		}
+		origins |= more
 	}
-	return fork, err
+	return origins.MayHave(v.binding.id), nil
 }

@@ -353,6 +353,27 @@ func TestTakeover_ByASavedCopy(t *testing.T) {
 	})
 }
 
+func TestFork_MayReplaceAnotherGame(t *testing.T) {
+	withDens(t, nil, func(t *testing.T, s *dens) {
+		s.playedDen()
+		save(t, s.Store, "puzzle", &den{host: "bob"})
+		must(s.Machines().Fork(t.Context(), "puzzle", savepoint.Latest(), "template"))
+		s.moves(load(t, s.Store, "template"))
+	})
+}
+
+// An import has only the record of the fork, as in a file of savepoint 0.5.0.
+func TestFork_AfterAnImport(t *testing.T) {
+	path, kind := tempFile(t), keep.Kind[den]{Name: "den"}
+	s := register(t, open(t, path, nil), kind)
+	save(t, s, "a", &den{host: "ann"})
+	must(s.Machines().Fork(t.Context(), "a", savepoint.Latest(), "fork"))
+	require.NoError(t, s.Machines().DB().Close())
+	s = register(t, open(t, reimport(t, path), nil), kind)
+	_, err := s.Save(t.Context(), "a", load(t, s, "fork"))
+	require.ErrorIs(t, err, savepoint.ErrConflict)
+}
+
 func TestTakeover_WarnsIfItUndoesARepair(t *testing.T) {
 	for name, repair := range map[string]func(*dens){"Recover": repairs["Recover"], "Redact": repairs["Redact"], "none": func(*dens) {}} {
 		withDens(t, nil, func(t *testing.T, s *dens) {

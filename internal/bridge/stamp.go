@@ -1,12 +1,15 @@
 package bridge
 
+import "github.com/liap-tui/savepoint/internal/storage/record"
+
 // A Stamp identifies the state of a machine. Every record changes it, and so does a redaction.
 // Snapshots and compaction do not. The fields are those of record.Head.
 type Stamp struct {
 	Seq, Life       uint64
 	Digest          [16]byte
 	Created, Active int64
-	Deleted, Forked bool
+	Deleted         bool
+	Origins         record.Origins
 }
 
 // Exists reports whether the machine has records, and is not deleted.
@@ -20,8 +23,8 @@ type KeptWrite interface {
 	// earlier stamp to the start of this write. If the log no longer has those records, the error
 	// is savepoint.ErrCompacted.
 	OnlyMaintainedSince(Stamp) (bool, error)
-	// IsFork reports whether another machine of the kind was created by Fork.
-	IsFork(id string) (bool, error)
+	// OriginsOf returns the machines that another machine of the kind was forked from.
+	OriginsOf(id string) (record.Origins, error)
 	// LeavesNewerPhase reports whether from is a phase of a release that was rolled back, and to is
 	// one that Legal lists. Such a change is always legal.
 	LeavesNewerPhase(from, to string) bool

@@ -8,7 +8,7 @@ import (
 )
 
 // A Sharing remembers some of the pointers and maps in the graphs that it is shown, to find those
-// that several graphs contain. It keeps nothing alive. The zero value is ready to use, and it is
+// that several graphs contain. It keeps no graph alive. The zero value is ready to use, and it is
 // safe for concurrent use.
 type Sharing struct {
 	mu     sync.Mutex
@@ -20,6 +20,10 @@ type Sharing struct {
 type owner struct {
 	value, root weakAddress
 	name        string
+
+	// plain is set instead of value if that contains no pointers. It may then lie in memory that Go
+	// does not manage, for which a weak pointer is a fatal error.
+	plain address
 }
 
 // A SharedValue is a pointer or map that two graphs contain.
@@ -32,6 +36,7 @@ type SharedValue struct {
 const (
 	ownersPerField = 8 // added by one call of Find
 	maxOwners      = 4096
+	maxPlainBytes  = 2048
 )
 
 // Find returns the values in the graph at root that it has seen under another root with another
@@ -49,6 +54,7 @@ func (s *Sharing) Find(c *Codec, name string, root any) (shared []SharedValue) {
 	e.root = e.nodes.get(nodeKey{a.number(), c.root, pointerNode})
 	e.root.at = a
 	e.scan()
+	e.findAliases()
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,8 +67,8 @@ func (s *Sharing) Find(c *Codec, name string, root any) (shared []SharedValue) {
 		switch o, known := s.owners[n.start]; {
 		case outside[n.place.container]:
 			outside[n.start] = true
-		case n.len != pointerNode && n.via.op != opMap:
-		case known && o.value.strong() == n.at && o.root != self.root && o.name != name:
+		case n.via == nil, n.within != nil, n.len != pointerNode && n.via.op != opMap:
+		case known && (o.plain == n.at || o.value.strong() == n.at) && o.root != self.root && o.name != name:
 			if outside[n.start] = true; !s.found[n.place.field.number] {
 				s.found[n.place.field.number] = true
 				shared = append(shared, SharedValue{e.pathTo(n.home), o.name})
@@ -74,11 +80,29 @@ func (s *Sharing) Find(c *Codec, name string, root any) (shared []SharedValue) {
 	for _, nodes := range own {
 		rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 		for _, n := range nodes[:min(len(nodes), ownersPerField)] {
-			self.value = n.at.weak()
-			s.add(n.start, self)
+			if n.len == mapNode || hasPointers(n.plan.typ) {
+				s.add(n.start, owner{value: n.at.weak(), root: self.root, name: self.name})
+			} else if n.plan.size <= maxPlainBytes {
+				s.add(n.start, owner{plain: n.at, root: self.root, name: self.name})
+			}
 		}
 	}
 	return shared
+}
+
+func hasPointers(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Array:
+		return t.Len() > 0 && hasPointers(t.Elem())
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if hasPointers(f.Type) {
+				return true
+			}
+		}
+		return false
+	}
+	return t.Kind() > reflect.Complex128
 }
 
 // add remembers the owner of a value, if necessary in place of an arbitrary other one.

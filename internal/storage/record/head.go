@@ -15,9 +15,8 @@ type Head struct {
 	// HandedBack means that [Envelope.HandsBack] holds for the latest record. Phase and Labels may
 	// then come from either release.
 	HandedBack bool
-	// Forked means that the machine was created by Fork. Unlike the record that says so, the flag
-	// outlasts a compaction.
-	Forked bool
+	// Origins is set in a fork. Unlike the record that creates one, it outlasts a compaction.
+	Origins Origins
 
 	Deleted      bool
 	Version      uint64 // schema version of the latest record
@@ -56,7 +55,7 @@ func (h *Head) Follow(e *Envelope, size int) {
 	}
 }
 
-// FollowLife updates Deleted, Forked and Life to account for e, the machine's next record. A life of a
+// FollowLife updates Deleted, Origins and Life to account for e, the machine's next record. A life of a
 // machine lasts from its creation to its deletion, so a deletion increments Life. If a deleted
 // machine is then recovered or migrated, Life is decremented again: the life that the deletion
 // ended continues, and keeps its idempotency keys.
@@ -69,7 +68,9 @@ func (h *Head) FollowLife(e *Envelope) {
 		if h.Deleted && (e.Reason == Restored || e.Reason == Migrated) && h.Life > 0 {
 			h.Life--
 		}
-		h.Deleted, h.Forked = false, h.Forked || e.Reason == Forked
+		if h.Deleted = false; e.Reason == Forked && h.Origins == 0 {
+			h.Origins = UnknownOrigins
+		}
 	}
 }
 
@@ -107,10 +108,7 @@ func (h *Head) Append(dst []byte, owner string) []byte {
 	if list = h.Derived.appendField(h.Timing.appendField(list)); h.HandedBack {
 		list = list.add(fieldHandedBack, nil)
 	}
-	if h.Forked {
-		list = list.add(fieldForked, nil)
-	}
-	return seal(list.b, from, owner)
+	return seal(h.Origins.appendField(list).b, from, owner)
 }
 
 // Parse decodes a head; owner is the machine's key. It does not retain b.
@@ -157,8 +155,8 @@ func (h *Head) Parse(b []byte, owner string) error {
 				h.Derived = parseDerived(value)
 			case fieldHandedBack:
 				h.HandedBack = true
-			case fieldForked:
-				h.Forked = true
+			case fieldOrigins:
+				h.Origins = parseOrigins(value)
 			}
 			return false // All are odd.
 		}); err != nil {
