@@ -11,6 +11,7 @@ const causes = {
 	stopped: 'No server was running.',
 	crashed: 'The server crashed, or did not shut down. The outage counts from its last write.',
 	blocked: 'The server could not store moves.',
+	paused: 'The host had paused the server.',
 };
 
 /**

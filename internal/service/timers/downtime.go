@@ -23,7 +23,7 @@ type downtimeView struct {
 	ended     Outages
 	blocked   bool
 	from      int64 // when the outage in progress began
-	unblocked int64 // when the server was last blocked, if it is not now
+	unblocked int64 // when the server was last blocked or paused, if it is not blocked now
 }
 
 var noDowntime = downtimeView{unblocked: math.MinInt64}
@@ -63,10 +63,28 @@ func (d *Downtime) Unblock(now func() time.Time) bool {
 	return v.blocked
 }
 
+// Paused adds an outage of the given length that ends now, as far as the one in progress does not
+// cover it.
+func (d *Downtime) Paused(length time.Duration, now func() time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	v, to := *d.view(), now().UnixMicro()
+	from := to - length.Microseconds()
+	if v.blocked {
+		to = v.from // A commit that the pause has interrupted looks slow.
+	} else {
+		v.unblocked = to
+	}
+	if from < to {
+		v.ended = v.ended.Ended(Paused, to, from)
+		d.current.Store(&v)
+	}
+}
+
 // Blocked reports whether an outage is in progress.
 func (d *Downtime) Blocked() bool { return d.view().blocked }
 
-// BlockedSince reports whether the server has been blocked at or after t.
+// BlockedSince reports whether the server has been blocked or paused at or after t.
 func (d *Downtime) BlockedSince(t int64) bool {
 	v := d.view()
 	return v.blocked || v.unblocked >= t

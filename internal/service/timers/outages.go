@@ -22,6 +22,7 @@ const (
 	Stopped Cause = 1 // no server was running
 	Crashed Cause = 2 // the server did not shut down, so it may have run for a while after From
 	Blocked Cause = 3 // the server could not store moves
+	Paused  Cause = 4 // the host had paused the server
 )
 
 func (c Cause) String() string {
@@ -32,6 +33,8 @@ func (c Cause) String() string {
 		return "crashed"
 	case Blocked:
 		return "blocked"
+	case Paused:
+		return "paused"
 	}
 	return "unknown"
 }

@@ -106,6 +106,9 @@ func Serve(ctx context.Context, env Env) error {
 			cancel(err)
 		}
 	})
+	if env.WallClock && !env.Shared && !pace.InBubble() {
+		running.Go(func() { env.Uptime.keepBeating(ctx) })
+	}
 	slots := make(chan struct{}, concurrency)
 	for {
 		select {

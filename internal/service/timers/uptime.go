@@ -29,11 +29,12 @@ type UptimeEnv struct {
 }
 
 // An Uptime finds and stores the outages of one database, for savepoint.DB.Downtime. A server is a
-// process that runs timers. This file finds the outages between servers, and blocked.go those of a
-// running server.
+// process that runs timers. This file finds the outages between servers, and blocked.go and
+// pauses.go those of a running server.
 type Uptime struct {
 	env      UptimeEnv
 	outages  Downtime
+	heart    heartbeat
 	loaded   atomic.Bool  // the note has been read
 	used     atomic.Bool  // Downtime has been called, here or by an earlier server
 	serving  atomic.Bool  // timers have been started, without UptimeEnv.Shared
@@ -61,6 +62,7 @@ func (u *Uptime) Downtime(since time.Time) time.Duration {
 			u.env.Notes.Log.Warn("with Options.Shared, DB.Downtime is always 0, so an outage costs players their time: give each shard one owner to avoid that")
 		}
 	}
+	u.noticePause()
 	return u.outages.Between(Micros(since), math.MaxInt64, u.env.Now)
 }
 
@@ -72,6 +74,7 @@ func (u *Uptime) Credit(from, to int64) int64 {
 	if !u.used.Load() {
 		return 0
 	}
+	u.noticePause()
 	return u.outages.Between(from, to, u.env.Now).Microseconds()
 }
 
@@ -248,6 +251,7 @@ func (u *Uptime) NoteShutdown(ctx context.Context) {
 	if !u.serving.Load() || ctx.Err() != nil {
 		return
 	}
+	u.noticePause()
 	u.closing.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, shutdownWait)
 	defer cancel()
