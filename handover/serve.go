@@ -145,6 +145,7 @@ func serve(ctx context.Context, o Options, register func(*savepoint.DB) (startFu
 	if err := o.complete(); err != nil {
 		return err
 	}
+	o.logBackup()
 	p := &process{
 		Options: o, register: register, started: time.Now(), socket: atomicfile.Abs(o.Path) + ".handover",
 		offers: make(chan offer), successors: make(chan successor),

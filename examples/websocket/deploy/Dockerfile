@@ -1,17 +1,20 @@
-# Build in your copy of the example, whose go.mod has no replace directives:
+# Build in your copy of the example, whose go.mod has no replace directives. The platform is that of
+# the server, not of your laptop: linux/amd64 if "uname -m" prints x86_64 there, or else linux/arm64.
 #
-#   docker buildx build -f deploy/Dockerfile -t dice .
+#   docker buildx build --platform linux/amd64 -f deploy/Dockerfile -t dice .
 #   docker run -d --name dice --restart always --stop-timeout 45 --memory 1g --env-file ~/dice.env \
 #       -v dice:/data -p 127.0.0.1:8080:8080 -p 127.0.0.1:8081:8081 dice
 #
 # Docker restarts only a server that exits, so restart the container when /livez fails.
 
-FROM golang:1.26 AS build
+# Go compiles for the other processor, so nothing is emulated.
+FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -buildvcs=false -o .image/server .
+ARG TARGETOS TARGETARCH
+RUN CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -buildvcs=false -o .image/server .
 RUN mkdir .image/data
 
 FROM scratch
