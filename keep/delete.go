@@ -123,16 +123,21 @@ func (v *saving[T]) storeLastMove(m *savepoint.Machine[Document], field **lastMo
 	s, r, b, doc := v.store, v.store.typ.rooms, v.binding, *v.buf
 	late := field == &b.lateMove
 	var move *lastMove
-	var allowed bool
+	var allowed, first bool
 	r.locked(func() {
 		switch last := *field; {
 		case last == nil || !last.due:
 		case last.purges != b.purges, last.save == nil && bytes.Equal(doc, v.seen.doc), last.save != nil && last.save.get() == stored:
 			*field = nil
 		case last.save == nil || last.save.get() != unknown:
-			move, allowed = last, !late && last.ticket < b.game.latest().ticket
+			move, allowed, first = last, !late && last.ticket < b.game.latest().ticket, last.save == nil
 		}
 	})
+	if first && v.seen.doc != nil && s.typ.sameGame(v.seen.doc, doc) { // An earlier release may have encoded it.
+		v.seen.doc = doc
+		r.locked(func() { *field = nil })
+		return nil
+	}
 	if move != nil && !allowed { // It must not undo a redaction or a recovery.
 		if allowed, err = v.OnlyMaintainedSince(move.deletion); errors.Is(err, savepoint.ErrCompacted) {
 			return nil
