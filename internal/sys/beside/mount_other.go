@@ -1,0 +1,5 @@
+//go:build !linux
+
+package beside
+
+func isMount(string) bool { return false }

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package beside
+
+func writable(string) bool { return true }
