@@ -29,6 +29,7 @@ import (
 // if the server is busy. If the connection fails, the error matches [engine.ErrUnavailable].
 type Client struct {
 	socket  string
+	others  []string // sockets to try if that one does not connect
 	limits  engine.Limits
 	opened  engine.OpenReport
 	pending chan struct{} // holds a value for each call that is waiting for its response to begin
@@ -55,7 +56,8 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 	register()
 	ctx, cancel := context.WithTimeoutCause(ctx, admintime.Dial, fmt.Errorf("%w: the server does not respond", engine.ErrUnavailable))
 	defer cancel()
-	c := &Client{socket: SocketOf(path), pending: make(chan struct{}, maxPending)}
+	sockets := socketsOf(path)
+	c := &Client{socket: sockets[0], others: sockets[1:], pending: make(chan struct{}, maxPending)}
 	unexported.Set[repair.Repairer](c, remoteRepairer{c, path})
 	if err := c.get(ctx, &request{Call: "limits"}, &c.limits); err != nil {
 		return nil, err
@@ -141,7 +143,7 @@ func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
 func (c *Client) connect(ctx context.Context) (*response, error) {
 	dialing, cancel := context.WithTimeout(ctx, admintime.Dial)
 	defer cancel()
-	conn, err := unixsocket.Dial(dialing, c.socket)
+	conn, err := unixsocket.DialAny(dialing, c.socket, c.others...)
 	if err != nil {
 		return nil, errors.Join(context.Cause(ctx), fmt.Errorf("%w: %w", engine.ErrUnavailable, err))
 	}

@@ -11,7 +11,8 @@
 // accepts those only from a process that has opened the database file for writing.
 //
 // The socket is named after the file, with ".admin" appended. Only the user who runs the server may
-// connect. Server and client must use the same protocol version.
+// connect. Server and client must use the same protocol version. If the file's path is a symbolic
+// link, there is a socket next to the link and another next to its target.
 //
 // A socket left by a crash is replaced at the next start. If the socket cannot be created, the
 // database works without it. The socket is not available on Windows.
@@ -21,10 +22,18 @@
 // symbolic link on other systems.
 package admin
 
-import "path/filepath"
+import (
+	"path/filepath"
+
+	"github.com/liap-tui/savepoint/internal/sys/beside"
+)
 
 // Suffix is appended to the name of the database file to form the name of its socket.
 const Suffix = ".admin"
 
-// SocketOf returns the path of the socket for the database file at path.
+// SocketOf returns the path of the socket for the database file at path. It does not follow a
+// symbolic link, whereas [Serve] and [Dial] also use the socket of the link's target.
 func SocketOf(path string) string { return filepath.Clean(path) + Suffix }
+
+// socketsOf returns the paths of all sockets for the database file at path.
+func socketsOf(path string) []string { return beside.Locate(filepath.Clean(path)).Paths(Suffix) }

@@ -9,7 +9,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"runtime"
 	"sync"
 	"time"
@@ -48,15 +47,14 @@ type Database struct {
 
 // A Server serves a database until it is closed.
 type Server struct {
-	db       Database
-	log      *slog.Logger
-	path     string // the socket's path; absolute, because the working directory may change before Close
-	file     string // the absolute path of the database file
-	listener *net.UnixListener
-	ctx      context.Context
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
-	slots    chan struct{}
+	db      Database
+	log     *slog.Logger
+	file    string // the absolute path of the database file
+	sockets []unixsocket.Socket
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	slots   chan struct{}
 }
 
 // These limits keep the admin server from interfering with the game.
@@ -70,20 +68,24 @@ const (
 // must have that file open for writing, which guarantees that no other server is using the socket.
 // Serve therefore replaces an existing socket, as a leftover from a crash. If the socket's path is
 // taken by a file that is not a socket, Serve returns an error. Errors that occur after Serve has
-// returned are written to log.
+// returned are written to log. So is a failure at only one of the two sockets of a symbolic link.
 func Serve(path string, db Database, log *slog.Logger) (*Server, error) {
 	if runtime.GOOS == "windows" {
 		return nil, fmt.Errorf("%w: the admin socket is not available on Windows, where it cannot be restricted to one user", engine.ErrUnsupported)
 	}
 	register()
-	socket := SocketOf(path)
-	l, err := unixsocket.Listen(socket)
-	if err != nil {
+	sockets, err := unixsocket.ListenEach(socketsOf(path), unixsocket.Listen)
+	if len(sockets) == 0 {
 		return nil, err
 	}
-	s := &Server{db: db, log: log, path: atomicfile.Abs(socket), file: atomicfile.Abs(path), listener: l, slots: make(chan struct{}, maxConnections)}
+	if err != nil {
+		log.Warn("cannot create one of the two admin sockets, so commands may need the file's other path", "socket", sockets[0].Path, "error", err)
+	}
+	s := &Server{db: db, log: log, file: atomicfile.Abs(path), sockets: sockets, slots: make(chan struct{}, maxConnections)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.running.Go(s.accept)
+	for _, socket := range sockets {
+		s.running.Go(func() { s.accept(socket) })
+	}
 	return s, nil
 }
 
@@ -92,16 +94,19 @@ func Serve(path string, db Database, log *slog.Logger) (*Server, error) {
 // late Close would remove that socket.
 func (s *Server) Close() error {
 	s.cancel()
-	err := errors.Join(s.listener.Close(), os.Remove(s.path))
+	var err error
+	for _, socket := range s.sockets {
+		err = errors.Join(err, socket.Close(), socket.Remove())
+	}
 	s.running.Wait()
 	return err
 }
 
 // accept serves connections until the server is closed. While all slots are taken, new connections
 // wait in the listener's backlog.
-func (s *Server) accept() {
+func (s *Server) accept(socket unixsocket.Socket) {
 	for {
-		conn, err := s.listener.AcceptUnix()
+		conn, err := socket.AcceptUnix()
 		if s.ctx.Err() != nil {
 			if err == nil {
 				conn.Close()
@@ -109,7 +114,7 @@ func (s *Server) accept() {
 			return
 		}
 		if err != nil { // The error may be temporary, such as too many open files.
-			s.log.Warn("admin socket failed to accept a connection; retrying", "socket", s.path, "error", err)
+			s.log.Warn("admin socket failed to accept a connection; retrying", "socket", socket.Path, "error", err)
 			select {
 			case <-time.After(time.Second):
 			case <-s.ctx.Done():

@@ -27,7 +27,7 @@ func (p *process) begin(ctx context.Context) error {
 	deadline := time.Now().Add(cmp.Or(p.DB.LockTimeout, lockTimeout))
 	var locked error
 	for attempts := 0; ; {
-		old, err := dial(p.socket, p.Timeout)
+		old, err := p.dialControl()
 		switch {
 		case err != nil:
 			return err
@@ -93,7 +93,7 @@ func (p *process) openUnlessServed(ctx context.Context) (*savepoint.DB, error) {
 
 // served reports whether a process listens on the handover socket.
 func (p *process) served() bool {
-	old, _ := dial(p.socket, p.Timeout) // begin dials again and reports any error.
+	old, _ := p.dialControl() // begin dials again and reports any error.
 	if old != nil {
 		old.close()
 	}
@@ -104,7 +104,9 @@ func (p *process) served() bool {
 // is closed.
 func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
 	// Remove any extract that a killed process left behind.
-	atomicfile.RemoveTemp(filepath.Dir(p.socket))
+	for _, socket := range p.sockets {
+		atomicfile.RemoveTemp(filepath.Dir(socket))
+	}
 	err := awaitAddress(ctx, p.Timeout, p.listen)
 	if addressInUse(err) {
 		path, _ := filepath.Abs(p.Path) // It fails only without a working directory.

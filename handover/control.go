@@ -7,8 +7,10 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 )
 
 // An offer lends the open database to a goroutine that answers a candidate. A candidate is a new
@@ -27,37 +29,68 @@ type successor struct {
 }
 
 // openControl creates the handover socket, replacing any other. The caller holds the file's lock.
+// If there are two paths, one socket is enough.
 func (p *process) openControl() error {
-	l, err := listenPrivate(p.socket)
+	created, err := unixsocket.ListenEach(p.sockets, listenPrivate)
+	if len(created) == 0 {
+		return err
+	}
 	if err != nil {
-		return fmt.Errorf("create %s: %w", p.socket, err)
+		p.Logger.Warn("handover: cannot create one of the two handover sockets, so only a process that finds the other can take over", "socket", created[0].Path, "error", err)
 	}
-	if p.control != nil {
-		p.control.Close()
+	for _, s := range p.control {
+		s.Close()
 	}
-	p.control = l
-	p.peers.Go(func() {
-		for {
-			c, err := l.AcceptUnix()
-			if err == nil {
-				p.peers.Go(func() { p.answer(c) })
-			} else if errors.Is(err, net.ErrClosed) || !sleep(p.retired, acceptRetry) {
-				return
-			}
-		}
-	})
+	p.control = created
+	for _, s := range created {
+		p.peers.Go(func() { p.acceptControl(s) })
+	}
 	return nil
+}
+
+// acceptControl answers the connections to s until it is closed.
+func (p *process) acceptControl(s unixsocket.Socket) {
+	for {
+		c, err := s.AcceptUnix()
+		if err == nil {
+			p.peers.Go(func() { p.answer(c, filepath.Dir(s.Path)) })
+		} else if errors.Is(err, net.ErrClosed) || !sleep(p.retired, acceptRetry) {
+			return
+		}
+	}
+}
+
+// dialControl connects to the process that serves the file. It returns nil if there is none. If
+// there are two paths, a failure at one of them is only logged, once.
+func (p *process) dialControl() (*peer, error) {
+	var errs []error
+	var found *peer
+	for _, socket := range p.sockets {
+		var err error
+		if found, err = dial(socket, p.Timeout); found != nil {
+			break
+		} else if err != nil {
+			errs = append(errs, err)
+		}
+	}
+	if len(errs) == len(p.sockets) {
+		return nil, errors.Join(errs...)
+	}
+	if len(errs) > 0 && !p.dialFailed.Swap(true) {
+		p.Logger.Warn("handover: cannot connect to one of the two handover sockets", "error", errs[0])
+	}
+	return found, nil
 }
 
 // closeControl closes the handover socket and disconnects all new processes that have not yet asked
 // for the database file. If remove is set, it also removes the socket's file. Only the process that
 // holds the lock on the database file may do that.
 func (p *process) closeControl(remove bool) {
-	if p.control != nil {
+	for _, s := range p.control {
 		if remove {
-			_ = os.Remove(p.socket) // The next process replaces it otherwise.
+			_ = s.Remove() // The next process replaces it otherwise.
 		}
-		p.control.Close()
+		s.Close()
 	}
 	p.retire()
 }
@@ -81,9 +114,10 @@ func (p *process) awaitSuccessor(ctx context.Context) (successor, error) {
 	}
 }
 
-// answer serves one connection to the handover socket.
-func (p *process) answer(c *net.UnixConn) {
+// answer serves one connection to the handover socket in dir.
+func (p *process) answer(c *net.UnixConn, dir string) {
 	from, err := newPeer(c, p.Timeout)
+	from.dir = dir
 	var first message
 	if err == nil {
 		stop := context.AfterFunc(p.ended, from.close)
@@ -128,7 +162,7 @@ func (p *process) answerCandidate(c *peer) (err error) {
 		if err != nil {
 			stopBeating()
 			if dir != "" {
-				p.peers.Go(func() { p.removeExtract(dir) })
+				p.peers.Go(func() { p.removeExtract(c.dir, dir) })
 			}
 		}
 	}()

@@ -134,11 +134,13 @@
 // # Protocol
 //
 // The process that has the file open listens on the handover socket. This is a Unix socket with
-// mode 0600, at the file's path plus ".handover". Both sides check that the other has the same user
-// ID, by peer credentials on Linux, macOS and FreeBSD. Each message is a line of JSON with a
-// "type". Unknown fields and types are ignored. The first message carries the protocol version,
-// which is 1; a different version is answered with an error. The table lists the messages in order,
-// each with its sender, its type and its meaning:
+// mode 0600, at the file's path plus ".handover". If that path is a symbolic link, there is a
+// second socket next to its target, which a new process tries first.
+//
+// Both sides check that the other has the same user ID, by peer credentials on Linux, macOS and
+// FreeBSD. Each message is a line of JSON with a "type". Unknown fields and types are ignored. The
+// first message carries the protocol version, which is 1; a different version is answered with an
+// error. The table lists the messages in order, each with its sender, its type and its meaning:
 //
 //	new: hello       Carries the protocol version and Options.Timeout.
 //	old: welcome     Carries the old process's Options.Addr and start time, and whether its listening

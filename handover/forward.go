@@ -139,7 +139,7 @@ func (f *forwarder) connect(r *http.Request) (*http.ClientConn, error) {
 // the connection. The result http2 reports whether that process understands HTTP/2 on it.
 func (p *process) dialSuccessor(ctx context.Context, origin message) (c net.Conn, http2 bool, err error) {
 	for deadline := time.Now().Add(p.Timeout); ; {
-		next, err := dial(p.socket, p.Timeout)
+		next, err := p.dialControl()
 		if next != nil {
 			_ = next.send(origin) // The reply shows a failure.
 			var reply message
@@ -150,7 +150,7 @@ func (p *process) dialSuccessor(ctx context.Context, origin message) (c net.Conn
 			err = errors.Join(err, next.failure(reply))
 		}
 		if time.Now().After(deadline) || !sleep(ctx, 10*time.Millisecond) {
-			return nil, false, errors.Join(fmt.Errorf("no process accepts requests at %s", p.socket), err)
+			return nil, false, errors.Join(fmt.Errorf("no process accepts requests at %s", p.sockets[0]), err)
 		}
 	}
 }

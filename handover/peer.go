@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"sync"
 	"syscall"
 	"time"
@@ -87,6 +88,7 @@ type peer struct {
 	conn    *net.UnixConn
 	pid     int           // 0 if unknown, as in another PID namespace
 	timeout time.Duration // the new process's Options.Timeout
+	dir     string        // the directory of the socket that connects the two; it holds the extract
 	private bool          // see message.Private; set before any connection moves
 
 	messages chan message    // closed after the last one; see startReceiving
@@ -135,6 +137,7 @@ func dial(socket string, timeout time.Duration) (*peer, error) {
 		p.close()
 		return nil, fmt.Errorf("%s: %w", socket, err)
 	}
+	p.dir = filepath.Dir(socket)
 	return p, nil
 }
 

@@ -62,7 +62,7 @@ func (p *process) openPrivate() error {
 // inheritPrivate asks the old process for its socket at p.PrivateAddr. It returns nil if it gets
 // none, for whatever reason: the caller then reports why it cannot listen itself.
 func (p *process) inheritPrivate() net.Listener {
-	old, _ := dial(p.socket, p.Timeout)
+	old, _ := p.dialControl()
 	if old == nil {
 		return nil
 	}

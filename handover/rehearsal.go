@@ -26,7 +26,7 @@ func (p *process) rehearse(ctx context.Context, old *peer) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := atomicfile.NewTempDir(filepath.Dir(p.socket))
+	dir, err := atomicfile.NewTempDir(old.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -79,9 +79,10 @@ func (p *process) rehearse(ctx context.Context, old *peer) (any, error) {
 	return warm, nil
 }
 
-// extract writes the extract for the new process c into dir, a directory next to the database file.
-// A handover to another new process interrupts the writing. If that handover fails, extract starts
-// again. declared is nil if c is an earlier release, which does not check its settings.
+// extract writes the extract for the new process c into dir, a directory next to the socket that c
+// has dialed. A handover to another new process interrupts the writing. If that handover fails,
+// extract starts again. declared is nil if c is an earlier release, which does not check its
+// settings.
 func (p *process) extract(c *peer, dir string, declared *protection.Inventory) error {
 	if !filepath.IsLocal(dir) {
 		return fmt.Errorf("%q is not a directory next to the database", dir)
@@ -95,7 +96,7 @@ func (p *process) extract(c *peer, dir string, declared *protection.Inventory) e
 			return err
 		}
 	}
-	path := filepath.Join(filepath.Dir(p.socket), dir, extractName)
+	path := filepath.Join(c.dir, dir, extractName)
 	for {
 		o, err := p.borrow()
 		if err != nil {
@@ -142,13 +143,12 @@ func (p *process) sendExtracted(c *peer, db *savepoint.DB, own *protection.Inven
 	return c.sendWith(message{Type: msgExtracted, Protection: own}, r)
 }
 
-// removeExtract removes dir, the directory of an extract, if the new process that created dir has
-// died. It retries for up to p.Timeout, because a dying process can disconnect shortly before it
-// loses its lock on the directory.
-func (p *process) removeExtract(dir string) {
+// removeExtract removes dir, the directory of an extract in parent, if the new process that created
+// dir has died. It retries for up to p.Timeout, because a dying process can disconnect shortly
+// before it loses its lock on the directory.
+func (p *process) removeExtract(parent, dir string) {
 	ctx, cancel := context.WithTimeout(p.retired, p.Timeout)
 	defer cancel()
-	parent := filepath.Dir(p.socket)
 	for {
 		atomicfile.RemoveTemp(parent)
 		if _, err := os.Lstat(filepath.Join(parent, dir)); err != nil || !sleep(ctx, 50*time.Millisecond) {

@@ -14,6 +14,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
+	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 )
 
 // Options configure [Serve]. Path is required, and so is Addr or Listen.
@@ -124,15 +126,16 @@ type process struct {
 	Options
 	register func(*savepoint.DB) (startFunc, error)
 	started  time.Time
-	socket   string // absolute path of the handover socket
+	sockets  []string // absolute paths of the handover socket: two if Path is a symbolic link
 
 	front   *front
-	term    *term             // nil while the file is not open
-	control *net.UnixListener // the handover socket, or nil
-	peers   sync.WaitGroup    // goroutines that talk to other processes
+	term    *term               // nil while the file is not open
+	control []unixsocket.Socket // those of sockets that this process has created
+	peers   sync.WaitGroup      // goroutines that talk to other processes
 
-	noControl error                        // why the handover socket could not be created, or nil
-	watched   atomic.Pointer[savepoint.DB] // the database of the latest term, for the watchdog
+	noControl  error                        // why the handover socket could not be created, or nil
+	dialFailed atomic.Bool                  // dialControl has logged a failure
+	watched    atomic.Pointer[savepoint.DB] // the database of the latest term, for the watchdog
 
 	offers     chan offer      // run sends on it while no handover is in progress
 	successors chan successor  // run receives from it while no handover is in progress
@@ -146,7 +149,7 @@ func serve(ctx context.Context, o Options, register func(*savepoint.DB) (startFu
 		return err
 	}
 	p := &process{
-		Options: o, register: register, started: time.Now(), socket: atomicfile.Abs(o.Path) + ".handover",
+		Options: o, register: register, started: time.Now(), sockets: beside.Locate(atomicfile.Abs(o.Path)).Paths(".handover"),
 		offers: make(chan offer), successors: make(chan successor),
 	}
 	if p.front, err = newFront(o.Server(), o.Logger); err != nil {

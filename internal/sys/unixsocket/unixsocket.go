@@ -49,6 +49,45 @@ func Listen(path string) (l *net.UnixListener, err error) {
 	return l, nil
 }
 
+// A Socket is a listener with its path, which is absolute because the working directory may change.
+type Socket struct {
+	*net.UnixListener
+	Path string
+}
+
+// ListenEach calls listen for each path. It returns the sockets that were created, even if there is
+// an error for others.
+func ListenEach(paths []string, listen func(string) (*net.UnixListener, error)) (sockets []Socket, err error) {
+	for _, path := range paths {
+		if l, failed := listen(path); failed != nil {
+			err = errors.Join(err, fmt.Errorf("create %s: %w", path, failed))
+		} else {
+			sockets = append(sockets, Socket{l, atomicfile.Abs(path)})
+		}
+	}
+	return sockets, err
+}
+
+// Remove removes the socket's file, if it still exists.
+func (s Socket) Remove() error {
+	if err := os.Remove(s.Path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// DialAny connects to the first of the sockets that accepts a connection.
+func DialAny(ctx context.Context, first string, others ...string) (_ *net.UnixConn, err error) {
+	for _, path := range append([]string{first}, others...) {
+		c, failed := Dial(ctx, path)
+		if failed == nil {
+			return c, nil
+		}
+		err = errors.Join(err, failed)
+	}
+	return nil, err
+}
+
 // Dial connects to the socket at path.
 func Dial(ctx context.Context, path string) (c *net.UnixConn, err error) {
 	err = withAddress(path, func(address string) error {
