@@ -60,7 +60,7 @@ func (db *DB) joinOutside(ctx context.Context) (err error) {
 	if !db.opt.ReadOnly && db.opt.Engine == nil && !bridge.IsScratch(ctx) {
 		db.backup.CheckRecorded(db.background, db.notes)
 	}
-	if file, ok := contract.As[interface{ VacuumAtRest(int64, func()) }](db.eng); ok && db.opt.Engine == nil {
+	if file, ok := contract.As[interface{ VacuumAtRest(int64, func()) }](db.eng); ok && db.opt.Engine == nil && !db.file.Mounted() {
 		file.VacuumAtRest(db.opt.BackupRate, db.claimNewFile)
 	}
 	db.mirrors, err = mirrors.Open(db.background, db.opt.Mirrors, mirrors.Env{

@@ -7,6 +7,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/protection"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
 // This file describes a database and its options to package protection, which checks deploys.
@@ -19,7 +20,7 @@ func init() {
 		}
 		atURL := o.Archive == nil && o.Backup.URL != ""
 		o.ReadOnly = true // This selects a local archive that Open is going to upload.
-		o.setDefaultArchive(path)
+		o.setDefaultArchive(beside.Locate(path).Archive().Beside)
 		if o.KeyStore != nil {
 			o.KeyStoreURL = ""
 		}

@@ -24,7 +24,7 @@ import (
 // up with them. The old file occupies its space for as long as any process has it open.
 //
 // The file must not have other hard links. In a container, mount the file's directory and not the
-// file, because a mount point cannot be replaced.
+// file: a mount point cannot be replaced, so Vacuum returns an error before it copies anything.
 //
 // After an error, the old file remains in use. The exception is an error that matches ErrStopped:
 // the new file is complete and in use, but the disk has not confirmed the rename, and nothing more
@@ -44,6 +44,9 @@ func (db *DB) Vacuum(ctx context.Context) (engine.VacuumReport, error) {
 	v, ok := contract.As[engine.Vacuumer](db.eng)
 	if !ok {
 		return engine.VacuumReport{}, fmt.Errorf("%w: vacuum: the database is not in a file", ErrUnsupported)
+	}
+	if err := db.file.CheckReplaceable(); err != nil && db.hasFile() && !db.opt.ReadOnly {
+		return engine.VacuumReport{}, outwardf("vacuum: %w", err)
 	}
 	ctx, cancel := db.tasks.Bind(ctx)
 	defer cancel(nil)

@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
 // archivePrefix is the prefix of the names of archived segments at the backup location.
@@ -40,10 +41,27 @@ func (s *Site) UseArchive() archive.Archive {
 // uploadWorkers is the number of segments that are uploaded at the same time.
 const uploadWorkers = 16
 
-// uploadArchive copies the local archive directory next to the database file, if there is one, to
-// the backup location. It then renames the directory to mark it as uploaded.
+// uploadArchive moves the local archives of the database file to the backup location. There can be
+// several if the file has been opened through a symbolic link.
 func (s *Site) uploadArchive(ctx context.Context) error {
-	local := s.path + ".archive"
+	a := beside.Locate(s.path).Archive()
+	if err := s.uploadDir(ctx, a.Dir()); err != nil {
+		return err
+	}
+	for _, dir := range a.Others {
+		if err := s.uploadDir(ctx, dir); err != nil {
+			s.log.Warn("cannot move a second archive of the database file to the backup location; the next start tries again", "directory", dir, "error", err)
+		}
+	}
+	if err := a.Disconnect(); err != nil {
+		s.log.Warn("cannot remove a link to the uploaded archive: remove it yourself", "error", err)
+	}
+	return nil
+}
+
+// uploadDir copies an archive directory, if it exists, to the backup location. It then renames the
+// directory to mark it as uploaded.
+func (s *Site) uploadDir(ctx context.Context, local string) error {
 	if _, err := os.Stat(local); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -74,7 +92,7 @@ func (s *Site) uploadArchive(ctx context.Context) error {
 		return fmt.Errorf("upload the archive %s: %w", local, err)
 	}
 	renamed := local + ".uploaded-" + time.Now().UTC().Format("20060102T150405.000")
-	return atomicfile.InDir(filepath.Dir(s.path), func() error {
+	return atomicfile.InDir(filepath.Dir(local), func() error {
 		if err := os.Rename(local, renamed); err != nil {
 			return fmt.Errorf("%w: the archive has been uploaded to the backup location, but its local directory cannot be renamed to mark it as uploaded; move the directory away yourself: %w", fs.ErrInvalid, err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 	"github.com/liap-tui/savepoint/internal/text/settings"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/report"
@@ -105,6 +106,9 @@ func (b *Backup) Site() *Site { return b.site }
 // URL.
 func (b *Backup) HoldsArchive() bool { return b.site != nil && b.site.archives }
 
+// KeepsSeat reports whether a .lease file is stored next to the database file.
+func (b *Backup) KeepsSeat() bool { return b.site != nil && b.site.lease != nil }
+
 // Subscriber creates the continuous backup, to which the file engine passes its changes. It returns
 // nil if none is configured.
 func (b *Backup) Subscriber() engine.Subscriber {
@@ -113,7 +117,7 @@ func (b *Backup) Subscriber() engine.Subscriber {
 		return nil
 	}
 	*o = o.WithDefaults(b.env.Path)
-	b.continuous = backup.New(b.env.Path, *o, b.env.Log)
+	b.continuous = backup.New(beside.Locate(b.env.Path).Home(), *o, b.env.Log)
 	return b.continuous
 }
 

@@ -1,6 +1,7 @@
 package offsite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,13 +17,16 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 	"github.com/liap-tui/savepoint/report"
 )
 
-// missing reports whether there is no database at the path. An empty file is not a database.
+// missing reports whether there is no database at the path. An empty file is not a database, but
+// if it is a mount point, nothing can take its place, and the engine reports that.
 func (s *Site) missing() bool {
-	info, err := os.Lstat(s.path)
-	return errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0
+	file := beside.Locate(s.path)
+	info, err := os.Lstat(file.Real)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0 && !file.Mounted()
 }
 
 // Restore restores a missing database file from the backup, and does nothing if the file exists. It
@@ -33,9 +37,10 @@ func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 	if !s.missing() {
 		return nil
 	}
-	dir := filepath.Dir(s.path)
+	file := beside.Locate(s.path)
+	dir := filepath.Dir(file.Real)
 	if _, err := os.Stat(dir); err != nil {
-		return err
+		return cmp.Or(file.CheckTarget(), err)
 	}
 	hidden, err := atomicfile.NewTempDir(dir)
 	if err != nil {
@@ -61,14 +66,14 @@ func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 	case err != nil:
 		return unavailable(err)
 	}
-	if err := os.Remove(s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(file.Real); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	s.admit()
 	if s.created = restored == nil; s.created {
 		return nil
 	}
-	if err := atomicfile.InDir(dir, func() error { return atomicfile.Rename(temp, s.path) }); err != nil {
+	if err := atomicfile.InDir(dir, func() error { return atomicfile.Rename(temp, file.Real) }); err != nil {
 		return err
 	}
 	s.log.Warn("restored the file from the backup", "file", s.path, "moment", restored.Moment.String(), "machines", restored.Machines, "bytes", restored.Bytes, "took", restored.Took)
@@ -171,7 +176,7 @@ func (s *Site) Created() bool { return s.created }
 // has failed.
 func (s *Site) RemoveFile() error {
 	s.removeSeat()
-	return os.Remove(s.path)
+	return os.Remove(beside.Locate(s.path).Real)
 }
 
 // AwaitFirstCopy waits until the backup has a full copy of the file. Without that copy, later

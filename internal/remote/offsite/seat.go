@@ -2,18 +2,24 @@ package offsite
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/liap-tui/savepoint/internal/remote/ownership"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
 // A seat is the content of the .lease file next to a database file. It records that the database
 // file was the last to hold the lease, as far as this host knows. With a seat, the database may
 // start while the store is down, and after a crash it need not wait for the lease to expire.
 // Nothing else depends on the seat, so it is safe to remove.
+//
+// If the file's path is a symbolic link, there are two copies: one next to the target, for processes
+// with another link, and one next to the link, for earlier releases.
 type seat struct {
 	ID        string          `json:"id"`
 	Location  string          `json:"location"`
@@ -22,11 +28,11 @@ type seat struct {
 	Directory ownership.Place `json:"directory"`
 	// Unused means that the latest server ran without the backup. Earlier releases ignore it.
 	Unused bool `json:"unused,omitzero"`
+	// Link is the link that has the other copy, if this one is next to the target.
+	Link string `json:"link,omitzero"`
 }
 
 const seatSuffix = ".lease"
-
-func (s *Site) seatPath() string { return s.path + seatSuffix }
 
 // readSeat returns the ID of the seat, or "" if there is none for this database and location. A
 // seat records the identity of its directory, so it is not valid in a copy of that directory
@@ -35,7 +41,7 @@ func (s *Site) seatPath() string { return s.path + seatSuffix }
 func (s *Site) readSeat(database string) string {
 	was := s.validSeat(database)
 	// Without an endpoint, the seat would stay valid for all of them.
-	if was.ID != "" && (was.Endpoint == nil || was.Unused) {
+	if was.ID != "" && (was.Endpoint == nil || was.Unused || !was.isComplete(s.path)) {
 		s.writeSeat(was.ID, database)
 	}
 	return was.ID
@@ -54,8 +60,37 @@ func (s *Site) isAt(was seat) bool {
 	return was.Location == s.Location() && (was.Endpoint == nil || *was.Endpoint == s.address().Endpoint)
 }
 
-// localSeat returns the seat of the database file at path, if it was written in that directory.
-func localSeat(path string) (was seat) {
+// localSeat returns the seat of the database file at path. Of two copies, the later one counts,
+// because an earlier release updates only one.
+func localSeat(path string) (latest seat) {
+	var written time.Time
+	for _, path := range beside.Locate(path).Paths("") {
+		info, err := os.Stat(path + seatSuffix)
+		if was := seatAt(path); err == nil && was.ID != "" && !was.revoked() && !info.ModTime().Before(written) {
+			latest, written = was, info.ModTime()
+		}
+	}
+	return latest
+}
+
+// revoked reports whether the other copy has been removed while its link remains, as by an earlier
+// release that has lost the lease.
+func (s seat) revoked() bool {
+	return s.Link != "" && ownership.Taken(s.Link) && !ownership.Taken(s.Link+seatSuffix)
+}
+
+// isComplete reports whether s is stored next to each path of the file at path.
+func (s seat) isComplete(path string) bool {
+	file := beside.Locate(path)
+	if !file.IsLink() {
+		return true
+	}
+	real := seatAt(file.Real)
+	return real.ID == s.ID && real.Link == file.Link() && seatAt(file.Given).ID == s.ID
+}
+
+// seatAt returns the seat next to path, if it was written in that directory.
+func seatAt(path string) (was seat) {
 	if b, err := os.ReadFile(path + seatSuffix); err != nil || json.Unmarshal(b, &was) != nil {
 		return seat{}
 	}
@@ -84,7 +119,19 @@ func markUnused(path string) error {
 	return was.write(path)
 }
 
-func (s seat) write(path string) error {
+// write stores s next to each path of the file at path.
+func (s seat) write(path string) (err error) {
+	file := beside.Locate(path)
+	if s.Link = ""; file.IsLink() {
+		if err = s.writeAt(file.Given); err == nil {
+			s.Link = file.Link()
+		}
+	}
+	return errors.Join(err, s.writeAt(file.Real))
+}
+
+func (s seat) writeAt(path string) error {
+	s.Directory = ownership.PlaceOf(filepath.Dir(path))
 	return atomicfile.Write(path+seatSuffix, func(w io.Writer) error { return json.NewEncoder(w).Encode(s) })
 }
 
@@ -102,19 +149,22 @@ func KeepSeat(path string) (restore func() error) {
 }
 
 func (s *Site) writeSeat(id, database string) {
-	now := seat{id, s.Location(), new(s.address().Endpoint), database, ownership.PlaceOf(filepath.Dir(s.path)), false}
+	now := seat{ID: id, Location: s.Location(), Endpoint: new(s.address().Endpoint), Database: database}
 	if err := now.write(s.path); err != nil {
-		s.log.Warn("cannot write the .lease file next to the database: no data is affected, but the next start will require the backup to be reachable", "error", err)
+		s.log.Warn("cannot write the .lease file next to the database: no data is affected, but the next start may require the backup to be reachable", "error", err)
 	}
 }
 
 // removeSeat removes the seat for this location. What happens here says nothing about the lease of
 // another one.
 func (s *Site) removeSeat() {
-	if !s.isAt(localSeat(s.path)) {
-		return
+	var err error
+	for _, path := range beside.Locate(s.path).Paths("") {
+		if s.isAt(seatAt(path)) {
+			err = errors.Join(err, atomicfile.Remove(path+seatSuffix))
+		}
 	}
-	if err := atomicfile.Remove(s.seatPath()); err != nil {
+	if err != nil {
 		s.log.Warn("another server has taken over the backup's lease, but the .lease file next to this database cannot be removed: remove it, or this server could start again with outdated data while the backup is unreachable", "error", err)
 	}
 }

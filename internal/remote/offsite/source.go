@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
 type requestKey struct{}
@@ -115,7 +116,7 @@ func timesToTry(generations []backup.Generation) []time.Time {
 
 func (s *Source) restore(ctx context.Context, at time.Time) (err error) {
 	s.forget()
-	if s.dir, err = atomicfile.NewTempDir(filepath.Dir(s.backup.env.Path)); err != nil {
+	if s.dir, err = atomicfile.NewTempDir(filepath.Dir(beside.Locate(s.backup.env.Path).Home())); err != nil {
 		return err
 	}
 	s.made = time.Now()

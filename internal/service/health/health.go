@@ -25,7 +25,8 @@ type Counts struct {
 	CacheMachines int    // Options.Cache.Machines
 	Unsure        error  // set if the store is unresponsive and another process may own it by now
 
-	RetentionFailing string // describes why retention keeps failing
+	RetentionFailing string   // describes why retention keeps failing
+	Unmounted        []string // descriptions of what is stored next to a file that is mounted by itself
 
 	Losses  []string              // descriptions of values that do not survive a round trip
 	Unsaved []string              // descriptions of the games of package keep that are not saved
@@ -299,6 +300,9 @@ func (v *verdict) data() {
 	}
 	if text := v.now.RetentionFailing; text != "" {
 		v.add(report.Degraded, "retention", "%s", text)
+	}
+	for _, text := range v.now.Unmounted {
+		v.add(report.Degraded, "mount", "%s", text)
 	}
 	if m := v.now.Mutations; m.Count > 0 {
 		function := m.Function

@@ -1,0 +1,64 @@
+//go:build unix
+
+package offsite_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// release makes the server use a new link to file, in a directory of its own.
+func (s *server) release(file string) *server {
+	s.path = filepath.Join(s.t.TempDir(), "link.db")
+	require.NoError(s.t, os.Symlink(file, s.path))
+	return s
+}
+
+func TestSeat_BehindALink(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server().start().play("g", 1)
+		a.stop()
+		file := a.path
+		a.release(file).start().stop()
+		require.NoError(t, os.RemoveAll(filepath.Dir(a.path)))
+
+		a.link.fail(down)
+		a.release(file).start().crash()
+		assert.FileExists(t, a.path+".lease", "where earlier releases look")
+
+		// An earlier release that loses the lease removes only this copy.
+		require.NoError(t, os.Remove(a.path+".lease"))
+		a.link.fail(down)
+		assert.ErrorIs(t, a.open(), savepoint.ErrUnavailable)
+	})
+}
+
+func TestArchive_BehindALink_IsUploaded(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server()
+		file, url := a.path, a.opt.Backup.URL
+		a.opt.Backup.URL, a.opt.Retention.ArchiveAfter = "", time.Second
+		a.start().stop()
+		old := a.release(file).path
+		require.NoError(t, os.Mkdir(old+".archive", 0o700))
+		a.start().play("g", 3).archive("g")
+		a.stop()
+		a.release(file).start().play("h", 3).archive("h")
+		a.stop()
+
+		a.opt.Backup.URL = url
+		a.start().stop()
+		assert.Len(t, s.objects.names("archive/"), 2)
+		for _, left := range []string{old + ".archive", file + ".archive", file + ".archive-link", a.path + ".archive"} {
+			_, err := os.Lstat(left)
+			assert.ErrorIs(t, err, os.ErrNotExist, left)
+		}
+	})
+}
