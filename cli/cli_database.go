@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint"
@@ -20,6 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -115,8 +118,10 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 
 // hasSocket reports whether a file has an admin socket. The socket may be left over from a crash.
 func hasSocket(path string) bool {
-	_, err := os.Lstat(admin.SocketOf(path))
-	return err == nil
+	return slices.ContainsFunc(beside.Locate(path).Paths(admin.Suffix), func(socket string) bool {
+		_, err := os.Lstat(socket)
+		return err == nil
+	})
 }
 
 // dial connects to the admin socket of the server that has the file open, and returns an engine
@@ -148,7 +153,7 @@ func (c *call) quiet(o *savepoint.Options, path string) {
 // openStore opens a database file read-only and returns its engine.
 func openStore(path string, o *savepoint.Options) (engine.Engine, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s: %w", path, fs.ErrNotExist)
+		return nil, errMissing(path)
 	}
 	e, err := bolt.Open(path, &bolt.Options{ReadOnly: true, LockTimeout: o.LockTimeout, Keys: o.Encryption, Logger: o.Logger})
 	if err != nil {
@@ -159,6 +164,11 @@ func openStore(path string, o *savepoint.Options) (engine.Engine, error) {
 		return nil, errors.Join(err, e.Close())
 	}
 	return hidden, nil
+}
+
+// errMissing returns the error for a database file that does not exist.
+func errMissing(path string) error {
+	return cmp.Or(beside.Locate(path).CheckTarget(), fmt.Errorf("%s: %w", path, fs.ErrNotExist))
 }
 
 // readStore opens a database file read-only, calls fn with its engine, and closes it. No server may
@@ -195,7 +205,7 @@ func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) err
 	c.quiet(o, path)
 	o.VacuumAtOpen, o.Backup = 0, backup.Options{} // the file may be a trial copy, which must not start a new history in the backup
 	if _, err := os.Stat(path); o.MustExist && errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s: %w", path, fs.ErrNotExist)
+		return errMissing(path)
 	}
 	db, err := savepoint.OpenContext(bridge.WithScratch(context.Background()), path, o)
 	if err != nil {
@@ -208,7 +218,11 @@ func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) err
 	if target != nil && hasBackup(target) {
 		defer c.warn("the continuous backup does not include this command's changes yet: " + backupCatchesUp)
 	}
+	_, hadArchive := localArchive(path)
 	err = fn(db)
+	if !hadArchive {
+		c.connectNewArchive(path)
+	}
 	return errors.Join(err, db.Close())
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 	"github.com/liap-tui/savepoint/internal/text/settings"
 )
 
@@ -71,7 +72,23 @@ func targetOf(o *savepoint.Options, path string) (backup.Target, error) {
 
 // localArchive returns the archive directory next to the file at path, and whether it exists.
 func localArchive(path string) (a archive.Archive, exists bool) {
-	return archive.Dir(path + ".archive"), isDir(path + ".archive")
+	local := beside.Locate(path).Archive()
+	return archive.Dir(local.Dir()), local.Exists()
+}
+
+// connectNewArchive does for an archive that a command has just created what Open does for one that
+// exists.
+func (c *call) connectNewArchive(path string) {
+	a := beside.Locate(path).Archive()
+	if !a.Exists() {
+		return
+	}
+	if err := a.Connect(false); err != nil {
+		c.warn("cannot link to the new archive, so an earlier release may not find it: " + err.Error())
+	}
+	if a.OutsideMount() {
+		c.warn("only the database file is mounted, so the new archive " + a.Dir() + " would be lost with the container: mount the file's directory instead")
+	}
 }
 
 // archiveOf returns the archive of the file at path, or nil if there is none. An archive directory

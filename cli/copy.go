@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/engine/transfer"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
 // A Shards function opens a shard for the copy command; see [Copies]. A shard is one savepoint
@@ -261,10 +262,11 @@ func (f *fileTarget) Rewind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	path, err := filepath.EvalSymlinks(f.path)
-	if err != nil {
+	file := beside.Locate(f.path)
+	if err := file.CheckReplaceable(); err != nil {
 		return err
 	}
+	path := file.Real
 	old, err := os.Stat(path)
 	if err != nil {
 		return err

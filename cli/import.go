@@ -22,6 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 	"github.com/liap-tui/savepoint/internal/text/settings"
 )
 
@@ -158,6 +159,9 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 			staged := *o
 			staged.Logger = slog.New(&warnings{c: c})
 			err = i.runAtomically(ctx, db, &staged)
+			if _, renaming := errors.AsType[*os.LinkError](err); renaming {
+				err = cmp.Or(beside.Locate(db.Path()).CheckReplaceable(), err)
+			}
 		}
 		stop()
 		if err == nil || i.records > 0 || c.json {

@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
 // askHistory returns the error for a point in time that exists in several histories of the backup.
@@ -68,15 +69,19 @@ stops after 30 seconds, and the file is kept whatever it finds.` + backupStatuse
 			if !to.isLatest() && to.at.IsZero() && to.number == 0 {
 				return usageErrorf("restore: -to 0 is not a valid position: the first position is 1")
 			}
-			if _, err := os.Lstat(c.args[0]); err == nil {
-				return fmt.Errorf("%s: %w", c.args[0], errFileExists)
+			file := beside.Locate(c.args[0])
+			if _, err := os.Lstat(file.Real); err == nil {
+				if err := file.CheckReplaceable(); err != nil {
+					return fmt.Errorf("%w; %w", errFileExists, err)
+				}
+				return fmt.Errorf("%s: %w", file.Real, errFileExists)
 			}
 			if err := b.open(c); err != nil {
 				return err
 			}
 			stop := b.read.progress().Show(c.stderr)
 			defer stop()
-			restored, err := b.restore(ctx, c.args[0], backup.Moment{Generation: generation, Pos: to.number, Time: to.at})
+			restored, err := b.restore(ctx, file.Real, backup.Moment{Generation: generation, Pos: to.number, Time: to.at})
 			if errors.Is(err, backup.ErrEmpty) {
 				return b.errEmpty()
 			}
@@ -85,7 +90,7 @@ stops after 30 seconds, and the file is kept whatever it finds.` + backupStatuse
 			}
 			if e, ok := errors.AsType[*backup.MomentError](err); ok && nearest && e.Nearest != nil {
 				c.note("%v", err)
-				restored, err = b.restore(ctx, c.args[0], *e.Nearest)
+				restored, err = b.restore(ctx, file.Real, *e.Nearest)
 			}
 			if err != nil {
 				return err
@@ -95,7 +100,7 @@ stops after 30 seconds, and the file is kept whatever it finds.` + backupStatuse
 					exactly(restored.Moment.Time))
 			}
 			stop()
-			x := b.checkRestored(ctx, c, restored.Path)
+			x := b.checkRestored(ctx, c, file.Given)
 			defer x.print(c)
 			if c.json {
 				c.printJSON(struct {

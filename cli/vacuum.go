@@ -8,6 +8,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
 func vacuumCommand() *command {
@@ -45,7 +46,7 @@ its free space may contain intact copies of them that "salvage" can find.`,
 			}
 			var rep engine.VacuumReport
 			if err := c.write(func(db *savepoint.DB) (err error) {
-				defer newFile(db.Path(), used(db)).Show(c.stderr)()
+				defer newFile(beside.Locate(db.Path()).Real, used(db)).Show(c.stderr)()
 				rep, err = db.Vacuum(ctx)
 				return err
 			}); err != nil {
