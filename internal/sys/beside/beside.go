@@ -19,6 +19,7 @@ import (
 	"syscall"
 
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/fileid"
 )
 
 // A File holds the paths of a database file, which need not exist.
@@ -84,7 +85,7 @@ func (f File) Paths(suffix string) []string {
 // Home returns the path next to which new files are created. That is the real path, unless only the
 // link's directory is writable.
 func (f File) Home() string {
-	if f.IsLink() && !writable(filepath.Dir(f.Real)) && writable(filepath.Dir(f.Given)) {
+	if f.IsLink() && !fileid.Writable(filepath.Dir(f.Real)) && fileid.Writable(filepath.Dir(f.Given)) {
 		return f.Given
 	}
 	return f.Real
@@ -100,7 +101,7 @@ func (f File) CheckTarget() error {
 
 // IsMount reports whether something is mounted on a path whose last element is not a link. It is
 // always false on systems other than Linux. It is a variable so that tests can replace it.
-var IsMount = isMount
+var IsMount = fileid.IsMount
 
 // Mounted reports whether the file is mounted by itself, without its directory.
 func (f File) Mounted() bool { return IsMount(f.Real) }

@@ -1,4 +1,5 @@
-// Package fileid distinguishes a file from a copy of it.
+// Package fileid distinguishes a file from a copy of it, and reports how it is mounted and may be
+// accessed.
 //
 // File systems reuse the inode numbers of removed files; ext4 often does so for the very next file.
 // An inode number therefore identifies a file only in combination with the file's creation time.

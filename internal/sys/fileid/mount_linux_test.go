@@ -1,4 +1,4 @@
-package beside
+package fileid
 
 import (
 	"testing"
@@ -15,7 +15,7 @@ func TestListsMount(t *testing.T) {
 }
 
 func TestIsMount(t *testing.T) {
-	assert.True(t, isMount("/proc"))
-	assert.False(t, isMount(t.TempDir()))
-	assert.False(t, isMount("/proc/missing"))
+	assert.True(t, IsMount("/proc"))
+	assert.False(t, IsMount(t.TempDir()))
+	assert.False(t, IsMount("/proc/missing"))
 }

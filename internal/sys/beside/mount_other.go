@@ -1,5 +1,0 @@
-//go:build !linux
-
-package beside
-
-func isMount(string) bool { return false }

@@ -1,5 +1,0 @@
-//go:build !unix
-
-package beside
-
-func writable(string) bool { return true }
