@@ -42,6 +42,7 @@ var features = []feature{
 	{"mirrors", 30, nil, anywhere},
 	{"manygames", 50, nil, anywhere},
 	{"largefile", 40, nil, fileOnly},
+	{"link", 25, nil, replacing}, // Windows needs a privilege for symbolic links.
 	{"overbudget", 50, nil, anywhere},
 	{"thresholds", 60, nil, anywhere},
 

@@ -115,6 +115,9 @@ func (w *world) connect(ctx context.Context, path string, o *sp.Options) {
 		w.rolledBackTo, w.openedAt = 0, w.Tick
 	}
 	w.now.Store(w.Clock)
+	if path == w.path() && w.on("link") {
+		path = w.link()
+	}
 	w.db, err = sp.OpenContext(ctx, path, o)
 	w.must("Open", err)
 	if w.on("manygames") {
@@ -140,6 +143,21 @@ func (w *world) connect(ctx context.Context, path string, o *sp.Options) {
 			bridge.Of(w.db).SpendDigestBudget(w.kindName(k))
 		}
 	}
+}
+
+// link returns a symbolic link to the file, through which the application opens it. Commands still
+// use the real path, and so does the Open that creates the file.
+func (w *world) link() string {
+	if _, err := os.Stat(w.path()); err != nil {
+		return w.path()
+	}
+	link := filepath.Join(w.file(fmt.Sprint("release", w.Disk)), filepath.Base(w.path()))
+	w.must("link", os.MkdirAll(filepath.Dir(link), 0o700))
+	if err := os.Symlink(w.path(), link); !os.IsExist(err) {
+		w.must("link", err)
+	}
+	w.use("link")
+	return link
 }
 
 // register registers kind number k.
