@@ -18,8 +18,8 @@ import (
 // start while the store is down, and after a crash it need not wait for the lease to expire.
 // Nothing else depends on the seat, so it is safe to remove.
 //
-// If the file's path is a symbolic link, there are two copies: one next to the target, for processes
-// with another link, and one next to the link, for earlier releases.
+// If the file's path is a symbolic link, there are two copies: one next to the target, for
+// processes with another link, and one next to the link, for earlier releases.
 type seat struct {
 	ID        string          `json:"id"`
 	Location  string          `json:"location"`

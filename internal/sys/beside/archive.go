@@ -31,8 +31,8 @@ type Archive struct {
 //
 //  1. An archive next to the given link stays in use.
 //  2. An archive next to the real file is used.
-//  3. If the real path is given, an archive next to a link is used; see [Archive.Connect]. A process
-//     with another link does not use it, because the first link's directory may soon be removed.
+//  3. If the real path is given, an archive next to a link is used; see [Archive.Connect]. Through
+//     another link it is not, because the first link's directory may soon be removed.
 //  4. A new archive goes next to [File.Home].
 func (f File) Archive() Archive {
 	a := Archive{Beside: f.Home(), file: f}
@@ -73,8 +73,8 @@ func (a Archive) Dir() string { return a.Beside + archiveSuffix }
 // Exists reports whether the directory exists.
 func (a Archive) Exists() bool { return isDir(a.Dir()) }
 
-// Connect makes an existing archive visible from the file's other path: to earlier releases if it is
-// next to the real file, and to commands that are given the real path if it is next to the link.
+// Connect makes an existing archive visible from the file's other path: to earlier releases if it
+// is next to the real file, and to commands that are given the real path if it is next to the link.
 // With create, it first creates a missing archive, because earlier releases cannot write through a
 // link to nothing. It does nothing unless the path is a link. The caller must hold the file's lock.
 func (a Archive) Connect(create bool) error {
