@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
 // Restored describes a restored file.
@@ -92,7 +93,7 @@ type restorer struct {
 
 func (r *restorer) restore(ctx context.Context, path string, keys []encryption.Keys) (Restored, error) {
 	began := time.Now()
-	r.report.Path = path
+	r.report.Path = beside.Locate(path).Real
 	if len(keys) > 0 {
 		r.opt.Keys = keys[0]
 	}

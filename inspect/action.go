@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -297,7 +298,7 @@ func (a *action) backup(ctx context.Context) (outcome, error) {
 	if _, ok := contract.As[engine.Backuper](bridge.Of(db).Engine()); !ok {
 		return outcome{}, fmt.Errorf("%w: the database is not in a file, so there is nothing to copy", savepoint.ErrUnsupported)
 	}
-	dir, err := filepath.Abs(cmp.Or(a.h.backups, filepath.Dir(db.Path())))
+	dir, err := filepath.Abs(cmp.Or(a.h.backups, filepath.Dir(beside.Locate(db.Path()).Home())))
 	if err == nil {
 		_, err = os.Stat(dir)
 	}
