@@ -132,6 +132,22 @@ func TestLink_ArchiveNextToTheLink(t *testing.T) {
 	assert.Zero(t, segmentsAt(link))
 }
 
+// The warning asks to move the archive's contents, which leaves its directory behind.
+func TestLink_ArchiveIsMovedAsTheWarningSays(t *testing.T) {
+	file := dataFile(t)
+	link := releaseLink(t, file)
+	require.NoError(t, os.Mkdir(link+".archive", 0o700))
+	require.Contains(t, servePlaced(t, link, archivingOptions).compact().stop(), "move its contents")
+	require.NoError(t, os.Rename(link+".archive", file+".archive"))
+	require.NoError(t, os.Mkdir(link+".archive", 0o700))
+
+	assert.Empty(t, servePlaced(t, file, archivingOptions).stop())
+	assert.Empty(t, servePlaced(t, link, archivingOptions).stop())
+	assert.Equal(t, 1, segmentsAt(link), "where earlier releases look")
+	succeed(t, "purge", link, "g", "-yes")
+	assert.Zero(t, segmentsAt(file))
+}
+
 func TestLink_CommandsShareTheArchive(t *testing.T) {
 	for _, byLink := range []bool{true, false} {
 		file := dataFile(t)

@@ -29,7 +29,7 @@ type Archive struct {
 
 // Archive returns the location of the default archive. The first rule that applies decides:
 //
-//  1. An archive next to the given link stays in use.
+//  1. An archive next to the given link stays in use, until its contents have been moved.
 //  2. An archive next to the real file is used.
 //  3. If the real path is given, an archive next to a link is used; see [Archive.Connect]. Through
 //     another link it is not, because the first link's directory may soon be removed.
@@ -41,7 +41,7 @@ func (f File) Archive() Archive {
 	_, notLink := os.Readlink(given)
 	unreachable := notLink == nil && !isDir(real) // Its disk may be missing.
 	switch {
-	case f.IsLink() && (isDir(given) || unreachable) && !samePlace(given, real):
+	case f.IsLink() && (isDir(given) || unreachable) && !samePlace(given, real) && !f.emptied(given):
 		a.Beside = f.Given
 	case isDir(real):
 		a.Beside = f.Real
@@ -50,11 +50,19 @@ func (f File) Archive() Archive {
 	}
 	for _, dir := range []string{real, pointed} {
 		same := func(other string) bool { return sameFile(dir, other) }
-		if isDir(dir) && !same(a.Dir()) && !slices.ContainsFunc(a.Others, same) {
+		if isDir(dir) && !f.emptied(dir) && !same(a.Dir()) && !slices.ContainsFunc(a.Others, same) {
 			a.Others = append(a.Others, dir)
 		}
 	}
 	return a
+}
+
+// emptied reports whether dir is what remains of an archive whose contents are now next to the real
+// file. A link or a mount point was set up on purpose, and does not count.
+func (f File) emptied(dir string) bool {
+	info, err := os.Lstat(dir)
+	real := f.Real + archiveSuffix
+	return err == nil && info.IsDir() && isEmpty(dir) && isDir(real) && !isEmpty(real) && !IsMount(dir)
 }
 
 // pointedArchive returns the archive that the pointer leads to, or "". A pointer that was copied
@@ -93,6 +101,11 @@ func (a Archive) Connect(create bool) error {
 	case a.Beside == f.Real && sameFile(given, a.Dir()):
 		return nil
 	case a.Beside == f.Real:
+		if f.emptied(given) {
+			if err := os.Remove(given); err != nil {
+				return err
+			}
+		}
 		// A relative link survives a move of the whole tree, so imitate the file's link.
 		target, err := os.Readlink(f.Given)
 		if target += archiveSuffix; err != nil || !sameFile(filepath.Join(filepath.Dir(f.Link()), target), a.Dir()) {
@@ -143,6 +156,12 @@ func (a Archive) OutsideMount() bool {
 func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
+}
+
+// isEmpty reports whether dir is known to have no entries.
+func isEmpty(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return err == nil && len(entries) == 0
 }
 
 // samePlace is like sameFile, but the file need not exist.
