@@ -40,6 +40,28 @@ func TestSeat_BehindALink(t *testing.T) {
 	})
 }
 
+// A server that has lost the lease must not start through the link of an earlier deploy either.
+func TestSeat_BehindAnEarlierLink(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server().start().play("g", 1)
+		a.stop()
+		file := a.path
+		previous := a.release(file).path
+		a.start().stop()
+		a.release(file).start().stop()
+		current := a.path
+
+		b := s.server().start().play("g", 1)
+		defer b.stop()
+		require.Error(t, a.open())
+		require.NoFileExists(t, current+".lease")
+
+		a.path = previous
+		a.link.fail(down)
+		assert.ErrorIs(t, a.open(), savepoint.ErrUnavailable)
+	})
+}
+
 func TestArchive_BehindALink_IsUploaded(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a := s.server()

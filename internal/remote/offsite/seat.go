@@ -28,7 +28,7 @@ type seat struct {
 	Directory ownership.Place `json:"directory"`
 	// Unused means that the latest server ran without the backup. Earlier releases ignore it.
 	Unused bool `json:"unused,omitzero"`
-	// Link is the link that has the other copy, if this one is next to the target.
+	// Link is the file's other path, if that has a copy too: the link, or its target.
 	Link string `json:"link,omitzero"`
 }
 
@@ -73,8 +73,8 @@ func localSeat(path string) (latest seat) {
 	return latest
 }
 
-// revoked reports whether the other copy has been removed while its link remains, as by an earlier
-// release that has lost the lease.
+// revoked reports whether the other copy has been removed while its path remains. A process that
+// loses the lease does not know of other links, and an earlier release does not know of the target.
 func (s seat) revoked() bool {
 	return s.Link != "" && ownership.Taken(s.Link) && !ownership.Taken(s.Link+seatSuffix)
 }
@@ -120,18 +120,23 @@ func markUnused(path string) error {
 }
 
 // write stores s next to each path of the file at path.
-func (s seat) write(path string) (err error) {
+func (s seat) write(path string) error {
 	file := beside.Locate(path)
-	if s.Link = ""; file.IsLink() {
-		if err = s.writeAt(file.Given); err == nil {
-			s.Link = file.Link()
-		}
+	if !file.IsLink() {
+		return s.writeAt(path, "")
 	}
-	return errors.Join(err, s.writeAt(file.Real))
+	if err := s.writeAt(file.Given, file.Real); err != nil {
+		return errors.Join(err, s.writeAt(file.Real, ""))
+	}
+	if err := s.writeAt(file.Real, file.Link()); err != nil {
+		return errors.Join(err, s.writeAt(file.Given, ""))
+	}
+	return nil
 }
 
-func (s seat) writeAt(path string) error {
-	s.Directory = ownership.PlaceOf(filepath.Dir(path))
+// writeAt stores s next to path. other is the path that has the other copy, or "".
+func (s seat) writeAt(path, other string) error {
+	s.Directory, s.Link = ownership.PlaceOf(filepath.Dir(path)), other
 	return atomicfile.Write(path+seatSuffix, func(w io.Writer) error { return json.NewEncoder(w).Encode(s) })
 }
 
