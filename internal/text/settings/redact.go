@@ -6,7 +6,8 @@ import (
 )
 
 var (
-	userInfo  = regexp.MustCompile(`(?i)(://|%3A%2F%2F)[^?]*(@|%40)`)
+	// After a colon that begins no port, a question mark may be part of a password.
+	userInfo  = regexp.MustCompile(`(?i)(://|%3A%2F%2F)([^/?@[]*:[0-9]*[^0-9/?].*|[^?]*)(@|%40)`)
 	parameter = regexp.MustCompile(`[?&#][^?&#]+`)
 	harmless  = regexp.MustCompile(`^[?&](endpoint=[^;]*|(region|style)=[a-z0-9-]*|credentials=[A-Z_]{1,12})$`)
 )
