@@ -34,11 +34,20 @@ func TestWithenv_SettingsArriveAsWritten(t *testing.T) {
 		"X=\n":                             "",
 		"# a comment\n\n  X=1\nX=2":        "2",
 		"\ufeffX=1\r\nY=2\r\n":             "1",
+		`X="a"b&c"d"`:                      `"a"b&c"d"`,
+		"X='a' b":                          "'a' b",
+		"X='it's'":                         "'it's'",
 
 		// These were written for a shell.
 		"X='" + url + "'\n":        url,
 		"export X='$BASE' # why\n": "$BASE",
 		`X="$BASE/my keys"`:        "/srv/my keys",
+		`X="$BASE"/keys`:           "/srv/keys",
+		`X="$UNSET/keys"`:          "/keys",
+		"export \tX='a&b';":        "a&b",
+		`X="a\"b"`:                 `a"b`,
+		`X="$(echo "a b")"`:        "a b",
+		"Y='1' X='2'":              "2",
 		`X='it'\''s'`:              "it's",
 	} {
 		got, err := withenv(t, settings, "printenv", "X")
