@@ -1,7 +1,6 @@
 package bolt
 
 import (
-	"runtime"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
@@ -47,13 +46,12 @@ const (
 )
 
 // journalSizes returns the initial and the maximum size of the journal for a value of
-// Options.Journal. A maximum of 0 means that the journal does not grow. By default Windows gets no
-// journal.
+// Options.Journal. A maximum of 0 means that the journal does not grow.
 func journalSizes(option int64) (first, most int64) {
 	switch {
 	case option > 0:
 		return option, 0
-	case option == 0 && runtime.GOOS != "windows":
+	case option == 0:
 		return firstJournal, lastJournal
 	}
 	return 0, 0
