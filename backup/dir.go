@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -132,7 +131,7 @@ func (d dir) Delete(_ context.Context, name string) error {
 
 // diskError wraps a disk-full error so that it matches engine.ErrDiskFull.
 func diskError(err error) error {
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if atomicfile.IsFull(err) {
 		return fmt.Errorf("%w: %w", engine.ErrDiskFull, err)
 	}
 	return err
