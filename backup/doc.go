@@ -97,6 +97,8 @@
 //     "change" identify the change after which this generation continues. "first" is the number of
 //     this generation's first change after that point, and "next" is the LSN of the first group
 //     after it.
+//   - "after": the generation that the same file wrote before, if that is known and "follows" is
+//     absent. Generations between the two were written by copies of the file.
 //   - "copied": the time of the full copy on which this generation builds. That is the latest copy
 //     from which a restore can reach the change that "follows" identifies.
 //   - "term": the sequence number of the lease that the server held.

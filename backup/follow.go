@@ -31,18 +31,22 @@ func followed(ctx context.Context, c *continuous.Client, g *continuous.Generatio
 // file's journal must still contain every group after the last one that g has stored; otherwise the
 // result is nil.
 func followedRestart(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) *continuous.Link {
-	at := func(change, lsn uint64) *continuous.Link {
-		if lsn < o.LSN || lsn-o.LSN > o.Repeated {
-			return nil
-		}
-		return &continuous.Link{Generation: g.Name, Change: change, First: lsn - o.LSN + 1}
+	change, lsn, ok := lastLogged(ctx, c, g)
+	if !ok || lsn < o.LSN || lsn-o.LSN > o.Repeated {
+		return nil
 	}
+	return &continuous.Link{Generation: g.Name, Change: change, First: lsn - o.LSN + 1}
+}
+
+// lastLogged returns the last change that g has stored, and the LSN of the latest group at that
+// point. ok is false if g was written without a journal, or cannot be read.
+func lastLogged(ctx context.Context, c *continuous.Client, g *continuous.Generation) (change, lsn uint64, ok bool) {
 	log := slices.Clone(g.Log)
 	slices.SortFunc(log, func(a, b continuous.Segment) int { return cmp.Compare(b.Last, a.Last) })
 	// If nothing followed the last full copy, the log up to it may have been pruned or dropped.
 	if n := len(g.Copies); n > 0 && (len(log) == 0 || log[0].Last < g.Copies[n-1].Change) {
 		if h, _, err := g.ReadCopy(ctx, c, &g.Copies[n-1]); err == nil && h.LSN > 0 {
-			return at(h.Change, h.LSN)
+			return h.Change, h.LSN, true
 		}
 	}
 	var last uint64
@@ -52,10 +56,10 @@ func followedRestart(ctx context.Context, c *continuous.Client, g *continuous.Ge
 			continue
 		}
 		if err != nil {
-			return nil
+			return 0, 0, false
 		}
 		if h.LSN > 0 {
-			return at(h.Last, h.LSN)
+			return h.Last, h.LSN, true
 		}
 		last = h.Last
 		break
@@ -63,9 +67,9 @@ func followedRestart(ctx context.Context, c *continuous.Client, g *continuous.Ge
 	// The process stored no group, or had no journal. Only its start can tell which.
 	s, err := g.ReadStart(ctx, c)
 	if err != nil || s.Follows == nil || s.Follows.Next == 0 {
-		return nil
+		return 0, 0, false
 	}
-	return at(max(last, s.Follows.First-1), s.Follows.Next-1)
+	return max(last, s.Follows.First-1), s.Follows.Next - 1, true
 }
 
 // followedRestore implements followed for a file that was restored to the given change of g. It

@@ -40,6 +40,9 @@ func (w *logWriter) start(ctx context.Context) error {
 	if header.Follows, header.Copied, err = stored.predecessor(ctx, &origin); err != nil {
 		return err
 	}
+	if header.Follows == nil {
+		header.After = stored.writtenBefore(ctx, &origin)
+	}
 	if err := endCopies(ctx, w.backup.client, origin.Before, header.Eras); err != nil {
 		return err
 	}
@@ -74,6 +77,25 @@ func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follow
 		}
 	}
 	return nil, time.Time{}, nil
+}
+
+// writtenBefore returns the name of the generation that the database with the given origin wrote
+// when it was last open. It returns "" if there is none, or if the file is a copy that lacks changes
+// of that generation.
+func (f *finder) writtenBefore(ctx context.Context, origin *engine.Origin) string {
+	if origin.Before == 0 || origin.Restored > 0 {
+		return ""
+	}
+	for _, g := range slices.Backward(f.All) {
+		if g.Opening != origin.Before {
+			continue
+		}
+		if _, lsn, ok := lastLogged(ctx, f.Client, g); ok && lsn > origin.LSN+origin.Repeated {
+			return ""
+		}
+		return g.Name
+	}
+	return ""
 }
 
 // putStart stores the object that begins generation g.

@@ -576,24 +576,56 @@ func TestRestore_EditedAfterRollback(t *testing.T) {
 // TestRestore_CopyInBetween opens a copy from before an edit between two runs of the database.
 func TestRestore_CopyInBetween(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := newServer(t, 0)
-		s.start()
-		s.say("a", 1)
-		other := *s
-		other.path = filepath.Join(t.TempDir(), "copy.db")
-		_, err := s.DB().BackupFile(t.Context(), other.path)
-		require.NoError(t, err)
-		require.NoError(t, s.Purge(t.Context(), "a"))
-		purged := s.now()
-		s.stop()
-		other.start()
-		other.stop()
-		between := time.Now()
-		s.start()
-		s.stop()
-		s.requireRestores(backup.Moment{Time: between}, purged)
-	})
+	for name, journal := range map[string][2]int64{"journal": {0, 0}, "no journal": {-1, -1}, "journal added": {-1, 0}, "journal removed": {0, -1}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newServer(t, journal[0])
+				s.start()
+				s.say("a", 1)
+				other := *s
+				other.path = filepath.Join(t.TempDir(), "copy.db")
+				_, err := s.DB().BackupFile(t.Context(), other.path)
+				require.NoError(t, err)
+				require.NoError(t, s.Purge(t.Context(), "a"))
+				purged := s.now()
+				s.stop()
+				other.start()
+				other.stop()
+				between := time.Now()
+				s.opt.Journal = journal[1]
+				s.start()
+				s.stop()
+				s.requireRestores(backup.Moment{Time: between}, purged)
+			})
+		})
+	}
+}
+
+// TestRestore_CopyAfterwards opens a copy from the middle of the first run after the second one. The
+// copy does not continue the first run, so the edits of the second run still count.
+func TestRestore_CopyAfterwards(t *testing.T) {
+	t.Parallel()
+	for _, journal := range []int64{0, -1} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newServer(t, journal)
+			s.start()
+			s.say("a", 1)
+			s.say("b", 1)
+			other := *s
+			other.path = filepath.Join(t.TempDir(), "copy.db")
+			_, err := s.DB().BackupFile(t.Context(), other.path)
+			require.NoError(t, err)
+			require.NoError(t, s.Purge(t.Context(), "a"))
+			s.stop()
+			s.start()
+			require.NoError(t, s.Purge(t.Context(), "b"))
+			purged := s.now()
+			s.stop()
+			other.start()
+			other.stop()
+			s.requireRestores(backup.Moment{Time: purged.time}, purged)
+		})
+	}
 }
 
 // TestPrune_KeepsWhatTheFileLacks replaces the file and lets it make full copies past KeepFor.

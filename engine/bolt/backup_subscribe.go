@@ -48,6 +48,8 @@ type lastOpening struct {
 	id           uint64 // the ID of the era that began then
 	checkpointed uint64 // the LSN up to which its groups are in the buckets
 	repaired     bool   // this Open has repaired or upgraded the file
+	unfinished   bool   // the file may have been copied before that opening ended
+	journal      bool   // the file had a journal
 
 	restored restoredFrom // set if the file is unchanged since a restore
 }
@@ -84,6 +86,9 @@ func subscribe(o *opening) error {
 		History: &engine.History{Eras: slices.Clone(e.counts.eras), Last: e.counters.pos}, Made: o.found.identity.public(nil).Made, Logged: e.changes.logged}
 	if n := len(e.counts.eras); n > 0 {
 		origin.Opening = e.counts.eras[n-1].ID
+	}
+	if o.last.unfinished && !(o.last.journal && e.changes.logged) { // No LSN shows what the copy lacks.
+		origin.Before = 0
 	}
 	if from := o.last.restored; from.change > 0 {
 		origin.Before, origin.Restored = from.opening, from.change

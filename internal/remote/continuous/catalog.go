@@ -247,13 +247,13 @@ func (c *Catalog) History(end *Generation) (all []*Generation) {
 // the generations that lie between those two, which were written by other copies of the database.
 func (c *Catalog) Ancestors(end *Generation) []*Generation {
 	all := c.History(end)
-	for g := end; c.Starts[g] != nil && c.Starts[g].Follows != nil; {
-		before := c.Named(c.Starts[g].Follows.Generation)
+	for g := end; g != nil; {
+		before := ParseGeneration(c.Starts[g].Before()) // It may have been pruned.
 		if before == nil || before.Number >= g.Number {
 			break
 		}
 		all = slices.DeleteFunc(all, func(h *Generation) bool { return h.Number > before.Number && h.Number < g.Number })
-		g = before
+		g = c.Named(before.Name)
 	}
 	return all
 }

@@ -44,8 +44,23 @@ type StartHeader struct {
 	// Copied is the time of the full copy on which this generation builds, and whose manifest was
 	// found intact. It saves the next Open from reading that manifest again.
 	Copied time.Time `json:"copied,omitzero"`
+	// After names the generation that the same file wrote before this one. It is set instead of
+	// Follows if changes may be missing in between, as always without a journal.
+	After string `json:"after,omitempty"`
 
 	Eras []engine.Era `json:"-"` // the file's eras, one per line after the header; release 0.1 wrote none
+}
+
+// Before returns the name of the generation that the file wrote, or was restored from, before the
+// one that s starts. It returns "" if that is unknown, or if s is nil.
+func (s *StartHeader) Before() string {
+	switch {
+	case s == nil:
+		return ""
+	case s.Follows != nil:
+		return s.Follows.Generation
+	}
+	return s.After
 }
 
 // Link identifies the generation that a new one continues. In the old generation, the last change
