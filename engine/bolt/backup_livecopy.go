@@ -27,9 +27,10 @@ import (
 // old journal's pages are held like the tree's.
 //
 // The hold ends when the program closes the file. It ends early if it lasts too long or holds too
-// many bytes, if the disk is full, or before bbolt has to remap the file, which would wait for the
-// transaction. If an early end spoils the copy, Open rejects that copy. copyHold costs nothing
-// while no other program has the file open.
+// many bytes, if the disk is full, or when bbolt has to remap the file, which would wait for the
+// transaction. An early end is logged and counted, and so is a hold that cannot begin. If that
+// spoils the copy, Open rejects the copy. copyHold costs nothing while no other program has the
+// file open.
 //
 // Only Linux reports when other programs open a file.
 type copyHold struct {
@@ -58,6 +59,7 @@ type holdLimits struct {
 // reusing its pages.
 type heldTree struct {
 	tx      *txn
+	guard   *treeGuard // ends tx; set once the tree is held
 	id      uint64
 	wanted  time.Time        // when the file was last opened by a program that may be copying this tree
 	journal *journal.Journal // contains the data that is not in the tree; nil if there is no journal
@@ -75,10 +77,13 @@ const (
 	// recountAfter is the interval at which recount checks whether another program still has the
 	// file open. Each check reads the file descriptors of all processes.
 	recountAfter = 10 * time.Second
-	// remapRoom is the free space in bbolt's memory map that one transaction may need. With less,
-	// no tree is held, because remapping the file would have to wait for the hold to end.
+	// remapRoom is the free space in bbolt's memory map that one transaction may need, or a
+	// sixteenth of the initial map if that is less. With less free space no tree is held, so that a
+	// remap rarely has to wait for a treeGuard.
 	remapRoom = 256 << 20
 )
+
+const mustRemap = "the file must be remapped"
 
 func (h *copyHold) e() *Engine { return h.owner.Load() }
 
@@ -148,7 +153,12 @@ func (h *copyHold) keepLatest() error {
 	if err := e.latest.check(e.file); err != nil { // the other program is overwriting the file, so bbolt would panic
 		return err
 	}
-	if e.handle.room(e.name.size.Load()) < remapRoom {
+	if e.handle.nearlyFull(e.name.size.Load()) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if len(h.trees) == 0 && h.open > 0 { // Otherwise beforeWrite reports it.
+			h.giveUp(1, mustRemap)
+		}
 		return nil
 	}
 	t := heldTree{wanted: time.Now()}
@@ -181,6 +191,7 @@ func (h *copyHold) keep(t heldTree, last uint64) (err error) {
 		}
 		err = t.tx.rollback()
 	} else {
+		t.guard = guardTree(t.tx, h.remapped)
 		h.trees = append(h.trees, t)
 	}
 	h.held.Store(int32(len(h.trees)))
@@ -197,7 +208,7 @@ func (h *copyHold) keep(t heldTree, last uint64) (err error) {
 // therefore pair the old journal with a tree that already contains the new one. The caller must
 // hold mu.
 func (h *copyHold) findJournal(t *heldTree) {
-	if h.latest.journal == nil || t.journal == h.latest.journal {
+	if h.latest.journal == nil || t.journal == h.latest.journal || t.guard != nil && t.guard.remapped.Load() {
 		return
 	}
 	_ = guarded(func() error { // an error will fail the next read
@@ -289,9 +300,16 @@ func (h *copyHold) journalReplaced(j *journal.Journal, s *journalState) {
 
 // beforeWrite releases everything if the next transaction might have to remap the file.
 func (h *copyHold) beforeWrite() {
-	if h.held.Load() > 0 && h.e().handle.room(h.e().name.size.Load()) < remapRoom {
-		h.abandonAll("the file must be remapped")
+	if h.held.Load() > 0 && h.e().handle.nearlyFull(h.e().name.size.Load()) {
+		h.abandonAll(mustRemap)
 	}
+}
+
+// remapped gives up the tree whose transaction g has ended for a remap, and all older trees.
+func (h *copyHold) remapped(g *treeGuard) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.abandon(1+slices.IndexFunc(h.trees, func(t heldTree) bool { return t.guard == g }), mustRemap)
 }
 
 func (h *copyHold) abandonAll(why string) {
@@ -324,16 +342,21 @@ func (h *copyHold) abandon(n int, why string) {
 	if n = min(n, len(h.trees)); n == 0 {
 		return
 	}
+	h.giveUp(n, why)
+	h.release(n)
+}
+
+// giveUp counts and logs that n trees are not preserved. The caller must hold mu.
+func (h *copyHold) giveUp(n int, why string) {
 	h.counts.GivenUp += int64(n)
 	h.e().opt.logger.Warn("another program may be copying the file, and the pages that it needs can no longer be preserved, so its copy may be unusable: use DB.BackupFile or DB.Pause instead",
 		"file", h.e().path, "reason", why, "bytes", h.counts.Bytes)
-	h.release(n)
 }
 
 // release releases the n oldest trees. The caller holds mu.
 func (h *copyHold) release(n int) {
 	for _, t := range h.trees[:n] {
-		_ = guarded(t.tx.rollback) // fails only if called twice
+		t.guard.end()
 	}
 	h.trees = append([]heldTree(nil), h.trees[n:]...)
 	h.held.Store(int32(len(h.trees)))

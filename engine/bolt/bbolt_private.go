@@ -23,7 +23,7 @@ func warnOfBbolt(log *slog.Logger, path string, db any, readOnly bool) {
 		log.Warn("this version of bbolt is not fully supported: "+loss+"; build with go.etcd.io/bbolt "+testedBbolt+", or upgrade savepoint", "file", path, "error", err)
 	}
 	if _, _, err := bboltLocks(db); err != nil {
-		warn("if the file is truncated or becomes unreadable while it is open, reads, writes and Close may block forever instead of failing", err)
+		warn("if the file is truncated or becomes unreadable while it is open, reads, writes and Close may block forever instead of failing, and a write that grows the file may wait for a program that is copying it", err)
 	}
 	if readOnly { // The file does not grow, and bbolt has not loaded its free list.
 		return

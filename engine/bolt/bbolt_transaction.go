@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"runtime"
 	"runtime/debug"
 	"strings"
 	"syscall"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // view runs fn in a read transaction. To keep the transaction short, fn should copy what it needs
@@ -84,7 +86,11 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		}
 		committing, checked = true, tx.checked
 		before := tx.size()
-		if err = e.opt.seams.commit(tx); err == nil {
+		err = e.opt.seams.commit(tx)
+		if err == nil && runtime.GOOS == "openbsd" { // bbolt syncs only its map there, not what it wrote.
+			err = e.opt.seams.syncFile(e.file)
+		}
+		if err == nil {
 			e.follow(e.handle)
 			if page := e.handle.pageSize(); e.copies.held.Load() > 0 {
 				noteGrowth(e.handle.db, id, before/page, e.name.size.Load()/page)
@@ -105,8 +111,9 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		}
 		return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
 	}
+	unmapped := fullAtMap(err)
 	err = classifyCommitError(err, func() bool { return e.dead.Load() == nil && metaUntouched(e.file, id) })
-	if !errors.Is(err, engine.ErrNothingStored) {
+	if unmapped || !errors.Is(err, engine.ErrNothingStored) {
 		e.halt(err)
 	} else if errors.Is(err, engine.ErrDiskFull) {
 		e.copies.abandonAll("the disk is full")
@@ -236,6 +243,9 @@ func (e *Engine) broken(doing string, err error) error {
 		return e.die(doing, err)
 	}
 	if e.handle == nil { // bbolt could not open the file
+		if fullAtMap(err) {
+			return fmt.Errorf("%w: %s %s: %w: free space on the disk, or open the file with ReadOnly", engine.ErrDiskFull, doing, e.path, err)
+		}
 		if _, system := errors.AsType[syscall.Errno](err); system { // a system error does not imply corruption
 			return fmt.Errorf("%s %s: %w", doing, e.path, err)
 		}
@@ -277,29 +287,25 @@ func classifyCommitError(err error, untouched func() bool) error {
 }
 
 // fullAtWrite reports whether err means that bbolt found the disk full outside of a sync. bbolt
-// reports that in two ways. A failed write returns an *fs.PathError from package os, whereas a
-// failed sync returns a bare errno. A failure to grow the file returns an error that contains its
-// cause only as text.
+// reports that in two ways. A failed write returns an *fs.PathError from package os, whose
+// operation tells it from a failed sync. A failure to grow the file returns an error that contains
+// its cause only as text.
 func fullAtWrite(err error) bool {
 	if path := (*fs.PathError)(nil); errors.As(err, &path) {
 		return (path.Op == "write" || path.Op == "truncate") && fullDisk(path.Err)
 	}
-	text, grow := strings.CutPrefix(err.Error(), "file resize error: ")
-	if !grow {
-		return false
-	}
-	for _, full := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT} {
-		if strings.HasSuffix(text, full.Error()) {
-			return true
-		}
-	}
-	return false
+	return fullAtMap(err) || strings.HasPrefix(err.Error(), "file resize error: ") && atomicfile.EndsFull(err.Error())
+}
+
+// fullAtMap reports whether err means that the disk had no space for a file as long as its new map,
+// which only Windows needs. bbolt is then left without a map.
+func fullAtMap(err error) bool {
+	text := strings.TrimPrefix(err.Error(), "mmap allocate error: ")
+	return strings.HasPrefix(text, "truncate: ") && atomicfile.EndsFull(text)
 }
 
 // fullDisk reports whether err means that the disk is full or a quota is exceeded.
-func fullDisk(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
+func fullDisk(err error) bool { return atomicfile.IsFull(err) }
 
 // panicError is a panic in bbolt, or a fault in the memory that it maps.
 type panicError struct {

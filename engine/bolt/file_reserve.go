@@ -3,6 +3,7 @@ package bolt
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"sync"
 	"time"
 
@@ -18,11 +19,13 @@ import (
 // While the reserve is too small, all other steps are rejected. Space that deletes free counts
 // toward the reserve, so those steps are accepted again once enough has been deleted.
 //
-// On a file system that cannot preallocate there is no reserve, and a transaction simply fails when
-// the disk is full.
+// Only Linux preallocates. On other systems the disk's free space serves as the reserve, although
+// other programs can take it. If that is unknown, or a Linux file system cannot preallocate, there
+// is no reserve, and a transaction simply fails when the disk is full.
 type reserve struct {
 	file     *os.File
 	allocate func(f *os.File, from, to int64) error // seams.allocate
+	space    func(f *os.File) (free, size int64)    // seams.unreserved; may be nil
 
 	mu   sync.Mutex
 	end  int64 // offset at which the pages end
@@ -105,7 +108,10 @@ func (r *reserve) fullWith(u unstored, journal int64) error {
 // disk is full. The caller holds mu.
 func (r *reserve) lacks(u unstored) bool {
 	want, size := r.wants(u)
-	if r.none || r.have >= want {
+	if r.none {
+		return r.lacksFree(want)
+	}
+	if r.have >= want {
 		return false
 	}
 	from, to := max(r.end, r.have), want+size // allocate extra, to avoid a call for every group
@@ -117,8 +123,29 @@ func (r *reserve) lacks(u unstored) bool {
 	if err == nil {
 		r.have = to
 	}
-	r.none = err != nil && !fullDisk(err)
+	if r.none = err != nil && !fullDisk(err); r.none {
+		return r.lacksFree(want)
+	}
 	return fullDisk(err)
+}
+
+// lacksFree reports whether the disk has too little free space for the pages to grow up to the
+// offset want. The caller holds mu.
+func (r *reserve) lacksFree(want int64) bool {
+	if r.space == nil {
+		return false
+	}
+	if runtime.GOOS == "windows" { // The file is as long as its map, and all of it is allocated.
+		if mmapFor(want) == mmapFor(r.end) {
+			return false
+		}
+		info, err := r.file.Stat()
+		free, size := r.space(r.file)
+		return err == nil && size > 0 && free < mmapFor(want)-info.Size()
+	}
+	// APFS and ZFS need free space even to overwrite the journal, and a failure there stops writing.
+	free, size := r.space(r.file)
+	return size > 0 && free < want-r.end+min(leastDiskFree, size/64)
 }
 
 // wants returns end, the file offset up to which disk space should be allocated in order to store
@@ -253,6 +280,9 @@ func (f *packedFile) ReadAt(b []byte, at int64) (int, error) {
 }
 
 func cutOff(e *Engine) error {
+	if runtime.GOOS == "windows" { // A mapped file cannot be truncated.
+		return nil
+	}
 	if free, size := diskSpace(e.file); size == 0 || free < leastDiskFree {
 		return nil
 	}

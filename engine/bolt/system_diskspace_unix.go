@@ -14,5 +14,9 @@ func diskSpace(file *os.File) (free, size int64) {
 	if err := syscall.Fstatfs(int(file.Fd()), &fs); err != nil {
 		return 0, 0
 	}
-	return int64(fs.Bavail) * int64(fs.Bsize), int64(fs.Blocks) * int64(fs.Bsize)
+	blocks := max(0, int64(fs.Bavail)) // It is negative on FreeBSD once root has used its share.
+	if os.Geteuid() == 0 {
+		blocks = int64(fs.Bfree)
+	}
+	return blocks * int64(fs.Bsize), int64(fs.Blocks) * int64(fs.Bsize)
 }

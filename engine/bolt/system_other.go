@@ -15,7 +15,8 @@ func initialMmap() int {
 	if runtime.GOOS == "windows" {
 		return 0
 	}
-	return smallMmap
+	limit := addressLimit()
+	return fittingMmap(func(n int64) bool { return uint64(n)+runtimeAddresses <= limit })
 }
 
 // readDisk is not implemented on this system.
