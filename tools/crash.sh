@@ -2,12 +2,20 @@
 # Tests that acknowledged events survive simulated power failures and kill -9. The harness is
 # tools/crashimg, and tests/crashload is both the workload and the verifier.
 #
-# usage: tools/crash.sh IMAGES KILLS [CRASHLOAD-FLAG...]
+# usage: tools/crash.sh [-maclike] IMAGES KILLS [CRASHLOAD-FLAG...]
+#
+# With -maclike, the workload takes the code paths of macOS, which the BSDs and Windows mostly share:
+# no O_DSYNC, direct I/O or preallocation. It needs bin/maclike.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+maclike=
+if [ "${1:-}" = -maclike ]; then
+	maclike=1
+	shift
+fi
 if (($# < 2)); then
-	echo "usage: tools/crash.sh IMAGES KILLS [CRASHLOAD-FLAG...]" >&2
+	echo "usage: tools/crash.sh [-maclike] IMAGES KILLS [CRASHLOAD-FLAG...]" >&2
 	exit 2
 fi
 images=$1 kills=$2
@@ -17,7 +25,12 @@ go=${GO:-go}
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 "$go" build -C tools/crashimg -o "$tmp/" .
-"$go" build -o "$tmp/" ./tests/crashload
+if [ -n "$maclike" ] && [ "$(uname -s)" = Linux ]; then
+	bin/maclike . "$tmp/overlay"
+	"$go" build -overlay "$tmp/overlay/overlay.json" -o "$tmp/" ./tests/crashload
+else
+	"$go" build -o "$tmp/" ./tests/crashload
+fi
 verify=(-db game.db -verify "$tmp/crashload -mode verify $*" -timeout 60s)
 
 if [ "$(uname -s)" != Linux ] || ! strace -f -o /dev/null true 2>/dev/null; then

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Runs tests as Windows programs under Wine: the short tests of the root package, the tests of
-# engine/bolt that match PATTERN, and the README's two programs, one of which is killed and resumes.
+# engine/bolt that match PATTERN or are specific to Windows, the kill loop of tools/crash.sh, and the
+# README's two programs, one of which is killed and resumes.
 #
-# usage: tools/windows.sh PATTERN
+# usage: tools/windows.sh PATTERN [KILLS]
 #
 # Wine 8 lacks two functions that Go's standard library calls on Windows, so the programs are compiled
 # with a patched library, which falls back to older functions for random bytes and for removing files.
@@ -55,7 +56,14 @@ rm -rf "$users/Temp" && ln -s "$temp" "$users/Temp"
 export GOOS=windows CGO_ENABLED=0
 tests() { "$go" test -overlay "$out/overlay.json" -exec "$wine" -short -vet=off -json "$@" | bin/testlog; }
 tests -run '^Test' .
-tests -run "$1" ./engine/bolt
+tests -run "$1|^Test(Windows_|Journal_Default|Reserve_FreeSpace|Fault_FullAtRemap)" ./engine/bolt
+
+"$go" build -C tools/crashimg -overlay "$out/overlay.json" -o "$temp/" .
+"$go" build -overlay "$out/overlay.json" -o "$temp/" ./tests/crashload
+load=Z:$temp/crashload.exe
+(cd "$temp" && "$wine" crashimg.exe kill -dir kill -verify "$load -mode verify" -timeout 60s -longer 1s -rounds "${2:-40}" -- \
+	"$load" -mode run -appends 0) | tee "$temp/kills"
+grep -q ' [1-9][0-9]* acknowledgements' "$temp/kills" || { echo "the workload was always killed before its first write" >&2; exit 1; }
 
 sed -n '/^<!-- from: examples.quickstart/,/^```$/p' README.md | sed '1,2d; $d' >"$temp/main.go"
 "$go" build -overlay "$out/overlay.json" -o "$temp/first.exe" "$temp/main.go"

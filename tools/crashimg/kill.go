@@ -29,7 +29,7 @@ func kill(o options) bool {
 	acked := map[string]uint64{}
 	failed, acks := 0, 0
 	for round := range o.rounds {
-		lifetime := time.Duration(minLifetime+random.Intn(maxLifetime-minLifetime+1)) * time.Millisecond
+		lifetime := time.Duration(minLifetime+random.Intn(maxLifetime+int(o.longer.Milliseconds())-minLifetime+1)) * time.Millisecond
 		begun := map[string][]trace.Event{}
 		for _, e := range runAndKill(o, lifetime) {
 			if e.Kind == trace.Ack {

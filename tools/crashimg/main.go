@@ -29,6 +29,7 @@ type options struct {
 	scratch, saveBad       string
 
 	rounds int
+	longer time.Duration
 }
 
 func main() {
@@ -49,6 +50,7 @@ func main() {
 	flags.StringVar(&o.scratch, "scratch", os.TempDir(), "check: the directory for temporary images")
 	flags.StringVar(&o.saveBad, "save-bad", "", "check: a directory in which to save failing images")
 	flags.IntVar(&o.rounds, "rounds", 100, "kill: how many times to kill the workload")
+	flags.DurationVar(&o.longer, "longer", 0, "kill: extends the longest lifetime of a workload that starts slowly")
 	flags.Parse(os.Args[2:])
 	o.workload, o.verify = flags.Args(), strings.Fields(*verify)
 
