@@ -80,8 +80,8 @@ func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follow
 }
 
 // writtenBefore returns the name of the generation that the database with the given origin wrote
-// when it was last open. It returns "" if there is none, or if the file is a copy that lacks changes
-// of that generation.
+// when it was last open. It returns "" if there is none, or if the file is a copy that lacks
+// changes of that generation.
 func (f *finder) writtenBefore(ctx context.Context, origin *engine.Origin) string {
 	if origin.Before == 0 || origin.Restored > 0 {
 		return ""

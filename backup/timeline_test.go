@@ -601,8 +601,8 @@ func TestRestore_CopyInBetween(t *testing.T) {
 	}
 }
 
-// TestRestore_CopyAfterwards opens a copy from the middle of the first run after the second one. The
-// copy does not continue the first run, so the edits of the second run still count.
+// TestRestore_CopyAfterwards opens a copy from the middle of the first run after the second one.
+// The copy does not continue the first run, so the edits of the second run still count.
 func TestRestore_CopyAfterwards(t *testing.T) {
 	t.Parallel()
 	for _, journal := range []int64{0, -1} {

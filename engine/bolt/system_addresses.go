@@ -13,8 +13,8 @@ const (
 	heapAddresses = 512 << 20
 )
 
-// mmapFor returns the size of the smallest map that bbolt uses for pages that end at the offset end:
-// a power of two up to 1 GiB, and then a multiple of 1 GiB.
+// mmapFor returns the size of the smallest map that bbolt uses for pages that end at the offset
+// end: a power of two up to 1 GiB, and then a multiple of 1 GiB.
 func mmapFor(end int64) int64 {
 	if end < 1<<30 {
 		return 1 << bits.Len64(uint64(end))

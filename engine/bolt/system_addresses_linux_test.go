@@ -96,8 +96,8 @@ func TestCopyHold_CannotBegin(t *testing.T) {
 	assert.True(t, log.has(mustRemap))
 }
 
-// TestCopyHold_UnforeseenRemap outgrows a small map in one transaction, while several trees are held
-// and a reader keeps starting transactions. The write must not wait for the copy to end.
+// TestCopyHold_UnforeseenRemap outgrows a small map in one transaction, while several trees are
+// held and a reader keeps starting transactions. The write must not wait for the copy to end.
 func TestCopyHold_UnforeseenRemap(t *testing.T) {
 	var log lockedLog
 	path := filepath.Join(t.TempDir(), "game.db")
