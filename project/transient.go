@@ -13,12 +13,13 @@ import (
 	"syscall"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 var transientErrors = []error{
 	savepoint.ErrUnavailable, savepoint.ErrDiskFull, savepoint.ErrInDoubt, savepoint.ErrBusy, savepoint.ErrAborted,
 	context.DeadlineExceeded, driver.ErrBadConn, sql.ErrConnDone,
-	syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.EPIPE, syscall.ETIMEDOUT,
+	syscall.EMFILE, syscall.ENFILE, syscall.EPIPE, syscall.ETIMEDOUT,
 	syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ENETDOWN,
 }
 
@@ -45,7 +46,7 @@ func transient(err error) bool {
 	if fatal(err) {
 		return false
 	}
-	if slices.ContainsFunc(transientErrors, func(target error) bool { return errors.Is(err, target) }) {
+	if atomicfile.IsFull(err) || slices.ContainsFunc(transientErrors, func(target error) bool { return errors.Is(err, target) }) {
 		return true
 	}
 	if e, ok := errors.AsType[sqlError](err); ok {

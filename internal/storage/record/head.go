@@ -15,11 +15,10 @@ type Head struct {
 	// HandedBack means that [Envelope.HandsBack] holds for the latest record. Phase and Labels may
 	// then come from either release.
 	HandedBack bool
-	// Origins is set in a fork. Unlike the record that creates one, it outlasts a compaction.
-	Origins Origins
 
 	Deleted      bool
-	Version      uint64 // schema version of the latest record
+	Origins      Origins // set in a fork; unlike the record that creates one, it outlasts a compaction
+	Version      uint64  // schema version of the latest record
 	Phase        string
 	Created      int64  // microseconds since 1970, UTC
 	Updated      int64  // time of the latest record

@@ -11,16 +11,16 @@ import (
 // Origins is the set of the machines from which a machine was forked, directly or through other
 // forks. It is a Bloom filter, so it has a fixed size and reveals no ID. It is zero for a machine
 // that is not a fork.
-type Origins uint64
+type Origins uint32
 
 // UnknownOrigins may contain any machine. It is for a fork that is known only from its record.
-const UnknownOrigins Origins = math.MaxUint64
+const UnknownOrigins Origins = math.MaxUint32
 
 // With returns the set that also contains the machine with the given ID.
 func (o Origins) With(id string) Origins {
 	sum := sha256.Sum256([]byte(id))
-	for _, b := range sum[:6] {
-		o |= 1 << (b % 64)
+	for _, b := range sum[:5] {
+		o |= 1 << (b % 32)
 	}
 	return o
 }
