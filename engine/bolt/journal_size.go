@@ -47,13 +47,13 @@ const (
 )
 
 // journalSizes returns the initial and the maximum size of the journal for a value of
-// Options.Journal. A maximum of 0 means that the journal does not grow. By default only Linux gets
-// a journal, because the journal has not yet been proven reliable on other systems.
+// Options.Journal. A maximum of 0 means that the journal does not grow. By default Windows gets no
+// journal.
 func journalSizes(option int64) (first, most int64) {
 	switch {
 	case option > 0:
 		return option, 0
-	case option == 0 && runtime.GOOS == "linux":
+	case option == 0 && runtime.GOOS != "windows":
 		return firstJournal, lastJournal
 	}
 	return 0, 0
