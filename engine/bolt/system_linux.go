@@ -28,25 +28,6 @@ func lookUp(path string) (id fileID, size int64, err error) {
 	return fileID{uint64(old.Dev), old.Ino, uint64(old.Nlink)}, old.Size, err
 }
 
-// initialMmap returns the size of the initial memory map. While the file is smaller, it can grow
-// without a remap, which would wait for readers such as a backup. The map reserves address space,
-// not memory. A process usually has 128 TiB of address space; once only an eighth is left, after
-// about 1,800 files, further files get small maps.
-func initialMmap() int {
-	var limit syscall.Rlimit
-	const large, left = 64 << 30, 16 << 40
-	if strconv.IntSize < 64 || syscall.Getrlimit(syscall.RLIMIT_AS, &limit) != nil || limit.Cur != ^uint64(0) || !addresses(left*(strconv.IntSize/64)) {
-		return smallMmap
-	}
-	return large * (strconv.IntSize / 64)
-}
-
-// addresses reports whether the process has n bytes of contiguous address space left.
-func addresses(n int) bool {
-	b, err := syscall.Mmap(-1, 0, n, syscall.PROT_NONE, syscall.MAP_ANON|syscall.MAP_PRIVATE|syscall.MAP_NORESERVE)
-	return err == nil && syscall.Munmap(b) == nil
-}
-
 // diskSpace returns the bytes available to this process on the file's disk, and the disk's size.
 // Both are 0 if the system does not report them.
 func diskSpace(file *os.File) (free, size int64) {
