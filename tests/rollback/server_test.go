@@ -14,6 +14,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/project"
 )
 
@@ -83,6 +84,7 @@ func TestMain(m *testing.M) {
 	var err error
 	switch release := os.Getenv(releaseVariable); release {
 	case "":
+		long.SkipSyncs()
 		m.Run()
 	case "newer":
 		err = serve(release, newer, bid{1})

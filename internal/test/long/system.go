@@ -1,6 +1,8 @@
 package long
 
 import (
+	"os"
+	"os/exec"
 	"runtime"
 	"testing"
 )
@@ -11,4 +13,16 @@ func SkipOnWindows(t testing.TB, feature string) {
 	if runtime.GOOS == "windows" {
 		t.Skip("not on this system: the test needs " + feature)
 	}
+}
+
+// Emulator returns the program in SAVEPOINT_TEST_EMULATOR, such as qemu-aarch64, which runs a test
+// binary that was built for another processor. It returns "" if the tests run natively.
+func Emulator() string { return os.Getenv("SAVEPOINT_TEST_EMULATOR") }
+
+// Self returns a command that runs this test binary with args, under the Emulator if there is one.
+func Self(args ...string) *exec.Cmd {
+	if emulator := Emulator(); emulator != "" {
+		return exec.Command(emulator, append([]string{os.Args[0]}, args...)...)
+	}
+	return exec.Command(os.Args[0], args...)
 }
