@@ -21,6 +21,8 @@ step cover
 step codec
 step bench-short
 step cross
+step maclike TIMEOUT=1h
+step arm64 TIMEOUT=2h
 step postgres-latest
 step test SAVEPOINT_LONG=1 SAVEPOINT_SEED=new SAVEPOINT_SOAK=30m TIMEOUT=6h
 step race-all SAVEPOINT_LONG=0.1 SAVEPOINT_SEED=new TIMEOUT=4h

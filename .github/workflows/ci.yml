@@ -90,10 +90,5 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      # The default is behind a symbolic link, and leaves little room for the path of a Unix socket.
-      - name: Use a short temporary directory
-        if: runner.os == 'macOS'
-        run: echo TMPDIR=/private/tmp >>"$GITHUB_ENV"
-      # Only on Linux do the tests keep their files in memory. Here every sync waits for the disk.
       - name: Run the tests
         run: go test -timeout 40m ./...

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -47,14 +46,9 @@ func TestReadme_Page(t *testing.T) {
 	text = strings.Replace(text, string(said[3]), strings.Replace(string(said[4]), "localhost:8080", address, 1), 1)
 
 	dir := t.TempDir()
-	here, err := filepath.Abs("main.go")
-	require.NoError(t, err)
-	changed, overlay, cards := filepath.Join(dir, "main.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "cards.exe") // Windows needs the extension.
+	changed, cards := filepath.Join(dir, "main.go"), filepath.Join(dir, "cards.exe") // Windows needs the extension.
 	require.NoError(t, os.WriteFile(changed, []byte(text), 0o600))
-	files, err := json.Marshal(map[string]any{"Replace": map[string]string{here: changed}})
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(overlay, files, 0o600))
-	out, err := exec.Command("go", "build", "-ldflags=-s -w", "-overlay", overlay, "-o", cards, ".").CombinedOutput()
+	out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", cards, changed).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
 	server := exec.Command(cards)
