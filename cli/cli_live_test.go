@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -117,7 +118,11 @@ func TestLive_NoSocket(t *testing.T) {
 	require.NoError(t, err)
 	code, _, errs := run(t, "ls", path)
 	assert.Equal(t, 3, code)
-	assert.Contains(t, errs, fmt.Sprintf("(pid %d)", os.Getpid()), "who has the file")
+	holder := "another process, or in this one"
+	if runtime.GOOS == "linux" { // Other systems do not tell who holds a lock.
+		holder = fmt.Sprintf("(pid %d)", os.Getpid())
+	}
+	assert.Contains(t, errs, holder, "who has the file")
 	require.NoError(t, db.Close())
 	assert.Contains(t, log.String(), "is not a socket")
 }

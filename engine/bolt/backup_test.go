@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -271,7 +270,7 @@ func TestBackup_Killed(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for n := range long.N(t, 3, 100) {
-		child := exec.Command(os.Args[0], "-test.run=^TestBackup_Killed$")
+		child := long.Self("-test.run=^TestBackup_Killed$")
 		child.Env = append(os.Environ(), "SAVEPOINT_BACKUPS="+dir)
 		out, err := child.StdoutPipe()
 		require.NoError(t, err)

@@ -2,7 +2,6 @@ package bolt
 
 import (
 	"os"
-	"runtime"
 	"sync/atomic"
 	"testing"
 
@@ -53,9 +52,6 @@ func (f countedJournal) ReadAt(b []byte, at int64) (int, error) {
 }
 
 func TestOpenReleased_DoesNotReadTheJournal(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux has a journal")
-	}
 	c := config{journalBytes: 1 << 20, seams: asLarge.seams}
 	path := crowdedFile(t, 10, c)
 	var read atomic.Int64
@@ -76,9 +72,6 @@ func TestOpenReleased_DoesNotReadTheJournal(t *testing.T) {
 
 // The rounds of a shutdown are not mistaken for a load that needs a larger journal.
 func TestClosingFile_PrepareKeepsTheJournal(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux has a journal")
-	}
 	c := config{journalBytes: 1 << 20, journalMaxBytes: lastJournal}
 	e := openAt(t, crowdedFile(t, 10, c), c)
 	for seq := uint64(3); seq < 6; seq++ {

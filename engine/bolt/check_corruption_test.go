@@ -81,7 +81,7 @@ func change(t testing.TB, path string, fn func(tx *bbolt.Tx) error) {
 // changeSummed is like change, but leaves the bucket checksums unchanged.
 func changeSummed(t testing.TB, path string, fn func(tx *bbolt.Tx) error) {
 	t.Helper()
-	db, err := bbolt.Open(path, 0o600, nil)
+	db, err := openRaw(path, bbolt.Options{})
 	require.NoError(t, err)
 	require.NoError(t, db.Update(fn))
 	require.NoError(t, db.Close())
@@ -153,7 +153,7 @@ func TestDamage_EachByte(t *testing.T) {
 		return nil
 	})
 	require.Len(t, places, 1+3+2+4)
-	db, err := bbolt.Open(path, 0o600, nil)
+	db, err := openRaw(path, bbolt.Options{})
 	require.NoError(t, err)
 	for _, p := range places {
 		step := max(1, p.size/97)

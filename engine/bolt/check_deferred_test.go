@@ -45,10 +45,14 @@ func crowdedFile(t testing.TB, n int, c config) string {
 	return e.path
 }
 
+// defersAfterKill reports whether this system can tell that only the process died, and so can defer
+// the checks of a file that was not closed.
+func defersAfterKill() bool { return runtime.GOOS == "linux" }
+
 // writeAndKill appends a fourth event to the first ten machines, and abandons the file.
 func writeAndKill(t *testing.T, path string, c config) {
 	t.Helper()
-	if runtime.GOOS != "linux" {
+	if !defersAfterKill() {
 		t.Skip("on this system a file that was not closed always gets a full check")
 	}
 	e, err := openWith(path, c)
@@ -137,7 +141,7 @@ func TestDeferred_PagesRead(t *testing.T) {
 			require.Equal(t, killed, rep.Replay.Resumed)
 			require.False(t, rep.Check.Whole)
 			require.Zero(t, rep.Content)
-			require.Less(t, rep.Check.Bytes, 100<<10+int64(e.proof.leaves.end)*e.handle.pageSize()/30)
+			require.Less(t, rep.Check.Bytes, (25+int64(e.proof.leaves.end)/30)*e.handle.pageSize())
 			seq, err := seqOf(t, e, "new")
 			require.NoError(t, err)
 			require.Zero(t, seq)
@@ -294,7 +298,7 @@ func TestScrub_ComparesAcrossRestarts(t *testing.T) {
 					total.Entries, total.Differs = total.Entries+rep.Entries, append(total.Differs, rep.Differs...)
 					require.NoError(t, e.SetNote(t.Context(), "place", []byte(from)))
 					write(machines - 1 - run)
-					if run%2 == 0 {
+					if run%2 == 0 || !defersAfterKill() {
 						require.NoError(t, e.Close())
 					} else {
 						killBolt(e)
@@ -314,7 +318,8 @@ func TestDeferred_CorruptLeaf(t *testing.T) {
 	for mode, c := range deferredModes {
 		t.Run(mode, func(t *testing.T) {
 			path := crowdedFile(t, 1500, c)
-			keyLength := func(at int64) int64 { return at/4096*4096 + 16 + 8 }
+			page := pageSizeAt(t, path)
+			keyLength := func(at int64) int64 { return at/page*page + 16 + 8 }
 			require.Positive(t, damageAt(t, path, append(appendValueKey(nil, 701, 1), "SvPt"...), keyLength))
 			e := openCorrupt(t, path, c)
 			_, err := readAll(e, machineName(700))
@@ -348,14 +353,22 @@ func TestScrub_ProgressAfterOlderWriter(t *testing.T) {
 }
 
 func TestScrub_ReadsEachPageOnce(t *testing.T) {
-	c, read := deferred(0), int64(0)
+	const block = 4096 // the unit of reading; the unused end of a larger page is skipped
+	c := deferred(0)
+	path := crowdedFile(t, 20_000, c)
+	size, read := pageSizeAt(t, path), 0
+	blocks, pages := map[int64]bool{}, map[int64]bool{}
 	c.seams.readPage = func(r io.ReaderAt, b []byte, at int64) (int, error) {
-		read += int64(len(b))
+		read += len(b)
+		for i := at / block * block; i < at+int64(len(b)); i += block {
+			blocks[i], pages[i/size] = true, true
+		}
 		return r.ReadAt(b, at)
 	}
-	e := openAt(t, crowdedFile(t, 20_000, c), c)
+	e := openAt(t, path, c)
 	require.True(t, scrubAll(t, e, "").OK())
-	require.InEpsilon(t, e.reserve.content(), read, 0.02)
+	require.InEpsilon(t, e.reserve.content()/size, len(pages), 0.02, "pages that were read")
+	require.InEpsilon(t, len(blocks)*block, read, 0.02, "bytes that were read")
 }
 
 // Transactions between two rounds reuse the numbers of pages that the scrub has just read.

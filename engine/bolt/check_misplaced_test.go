@@ -18,7 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
-const recordedPage = 4096
+// recordedPage is the page size of a new file.
+var recordedPage = os.Getpagesize()
 
 // recordedRun records the file and its facts after each transaction of an engine.
 type recordedRun struct {

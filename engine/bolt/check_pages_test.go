@@ -65,7 +65,7 @@ func (f *leafFile) try(t *testing.T, checked bool, fn func(b *tree) error) error
 	file, err := os.Open(f.path)
 	require.NoError(t, err)
 	defer file.Close()
-	db, err := bbolt.Open(f.path, 0o600, nil)
+	db, err := openRaw(f.path, bbolt.Options{})
 	require.NoError(t, err)
 	opened := &openedFile{file: file, handle: newHandle(db, 0)}
 	tx, err := opened.handle.begin(true)

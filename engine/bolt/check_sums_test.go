@@ -57,7 +57,7 @@ func TestContent_StalePages(t *testing.T) {
 	require.NoError(t, os.WriteFile(whole, after, 0o600))
 	e := openAt(t, whole, config{readOnly: true})
 	want := dump(t, e, []engine.LoadRange{everything}, true)
-	const page = 4096
+	page := pageSizeIn(after)
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	told, harmless := 0, 0
@@ -279,7 +279,7 @@ func TestMachinesCheck_DamagedPage(t *testing.T) {
 	require.NoError(t, e.Close())
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
-	page := raw[root*4096:]
+	page := raw[int(root)*pageSizeIn(raw):]
 	last := page[int(binary.NativeEndian.Uint16(page[10:]))*16:] // the element of the last child
 	binary.NativeEndian.PutUint64(last[8:], root)
 	require.NoError(t, os.WriteFile(path, raw, 0o600))

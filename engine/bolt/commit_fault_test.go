@@ -169,7 +169,7 @@ func TestFault_Sigbus(t *testing.T) {
 	e, err := openWith(path, config{})
 	require.NoError(t, err)
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 200))))
-	require.NoError(t, os.Truncate(path, 8192))
+	require.NoError(t, os.Truncate(path, 2*e.handle.pageSize()))
 	_, err = readAll(e, "a")
 	require.ErrorIs(t, err, engine.ErrCorrupt)
 	require.ErrorIs(t, commitSteps(e, stepOf(writeOf("a", 200, 1))), engine.ErrCorrupt)

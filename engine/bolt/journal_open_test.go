@@ -116,7 +116,7 @@ func TestJournal_Compacted(t *testing.T) {
 			to := filepath.Join(t.TempDir(), "compacted.db")
 			src, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true})
 			require.NoError(t, err)
-			dst, err := bbolt.Open(to, 0o600, &bbolt.Options{PageSize: page})
+			dst, err := openRaw(to, bbolt.Options{PageSize: page})
 			require.NoError(t, err)
 			require.NoError(t, bbolt.Compact(dst, src, 0))
 			require.NoError(t, src.Close())
@@ -278,7 +278,7 @@ func TestJournal_DamagedHead(t *testing.T) {
 // is allowed, such as one about a value too short for the journal's head.
 func TestJournal_DamagedLeafNumbers(t *testing.T) {
 	path, want := killedFile(t, journalConfigs["Small"], 6)
-	page := int(journalIn(t, path).root) * 4096
+	page := int(journalIn(t, path).root) * int(pageSizeAt(t, path))
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
 	const pageHeader, element, number = 16, 16, 4
@@ -353,7 +353,8 @@ func TestJournal_DamagedLeaf(t *testing.T) {
 	found := journalIn(t, path)
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
-	page := int64(found.root) * 4096
+	size := pageSizeAt(t, path)
+	page := int64(found.root) * size
 	for name, change := range map[string]struct {
 		at   int64
 		with byte
@@ -363,7 +364,7 @@ func TestJournal_DamagedLeaf(t *testing.T) {
 	} {
 		bad := bytes.Clone(raw)
 		bad[page+change.at] = change.with
-		_, _, err := findJournal(bytes.NewReader(bad), int64(len(bad)), found.root, 4096)
+		_, _, err := findJournal(bytes.NewReader(bad), int64(len(bad)), found.root, size)
 		if name == "the head" {
 			require.NoError(t, err)
 			_, err = journal.ReadHead(bytes.NewReader(bad), found.place)
@@ -373,7 +374,7 @@ func TestJournal_DamagedLeaf(t *testing.T) {
 		require.ErrorIs(t, err, engine.ErrCorrupt, name)
 	}
 	for _, root := range []uint64{0, 1, 1 << 40, ^uint64(0)} {
-		_, _, err := findJournal(bytes.NewReader(raw), int64(len(raw)), root, 4096)
+		_, _, err := findJournal(bytes.NewReader(raw), int64(len(raw)), root, size)
 		require.ErrorIs(t, err, engine.ErrCorrupt)
 	}
 }

@@ -110,7 +110,7 @@ func TestJournal_GrowsInPieces(t *testing.T) {
 	want = ""
 	usage := engine.Bucket{Name: string(bucketJournal)}
 	require.NoError(t, e.measureBucket(t.Context(), &usage))
-	require.EqualValues(t, 1+16*(1+16<<10/4096), usage.Pages, "the list, and each piece with its head")
+	require.EqualValues(t, 1+16*(1+(16<<10+e.handle.pageSize()-1)/e.handle.pageSize()), usage.Pages, "the list, and each piece with its head")
 	require.EqualValues(t, 16, usage.Entries)
 	seq = busy(t, e, seq, 200) // through all pieces, more than once
 	require.NoError(t, e.Close())

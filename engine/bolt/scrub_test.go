@@ -139,7 +139,7 @@ func TestScrub_Page(t *testing.T) {
 	e, path := scrubbedFile(t, config{})
 	sound, err := e.Check(t.Context())
 	require.NoError(t, err)
-	flags := func(at int64) int64 { return at/4096*4096 + 8 }
+	flags := func(at int64) int64 { return at - at%e.handle.pageSize() + 8 }
 	require.Positive(t, damageAt(t, path, firstBlock(t, e, "machine 20"), flags))
 	var found []engine.Damage
 	rep, err := e.Scrub(t.Context(), engine.Pass{Rest: func(string, int64) error { return nil }, Found: func(d *engine.Damage, _ []byte) { found = append(found, *d) }})
@@ -155,8 +155,9 @@ func TestScrub_Page(t *testing.T) {
 func TestScrub_Unreadable(t *testing.T) {
 	for _, c := range []config{{}, {journalBytes: 1 << 20}} {
 		bad := map[int64]bool{} // page offsets
+		size := int64(os.Getpagesize())
 		c.seams.readPage = func(r io.ReaderAt, b []byte, at int64) (int, error) {
-			for page := at / 4096 * 4096; page < at+int64(len(b)); page += 4096 {
+			for page := at / size * size; page < at+int64(len(b)); page += size {
 				if bad[page] {
 					return 0, syscall.EIO
 				}
@@ -168,8 +169,8 @@ func TestScrub_Unreadable(t *testing.T) {
 		require.NoError(t, err)
 		all, err := os.ReadFile(path)
 		require.NoError(t, err)
-		for page := 0; page < len(all); page += 4096 { // some of them are free
-			if bytes.Contains(all[page:min(page+4096, len(all))], firstBlock(t, e, "machine 20")) {
+		for page := 0; page < len(all); page += int(size) { // some of them are free
+			if bytes.Contains(all[page:min(page+int(size), len(all))], firstBlock(t, e, "machine 20")) {
 				bad[int64(page)] = true
 			}
 		}
@@ -185,7 +186,7 @@ func TestScrub_Unreadable(t *testing.T) {
 		number, _, _ := strings.Cut(after, ":")
 		page, err := strconv.ParseInt(number, 10, 64)
 		require.NoError(t, err, found[0].Why)
-		assert.True(t, bad[page*4096], "page %d", page)
+		assert.True(t, bad[page*size], "page %d", page)
 		assert.EqualValues(t, 1, rep.Damaged)
 		assert.Greater(t, rep.Entries, sound.Entries*9/10, "the others were read")
 		h, err := e.Load(t.Context(), "machine 07", engine.LoadRange{}, nil)

@@ -376,7 +376,9 @@ func TestClose_PacksForATime(t *testing.T) {
 		big := writeOf("big", 0, 1)
 		big.Events[0].Bytes = noise(rand.New(rand.NewPCG(1, 1)), 4<<20)
 		commitBolt(t, e, big)
-		commitBolt(t, e, writeOf("stays", 0, 300))
+		stays := writeOf("stays", 0, 1, 1) // too large for the few pages that are free before big
+		stays.Snapshots[0].Bytes = noise(rand.New(rand.NewPCG(2, 2)), 256<<10)
+		commitBolt(t, e, stays)
 		require.NoError(t, commitSteps(e, stepOf(engine.Write{Machine: "big", Expect: 1, Purge: true})))
 		want := holds(t, e)
 		require.NoError(t, e.Close())
