@@ -196,7 +196,7 @@ func TestDB_Shutdown_HandsTheFileOver(t *testing.T) {
 	var before int64
 	require.NoError(t, db.Shutdown(withLastCall(ctx, func() error {
 		content, err := os.ReadFile(path)
-		if before = size(); runtime.GOOS != "linux" { // Only Linux has a journal.
+		if before = size(); runtime.GOOS == "windows" { // There the file is as long as its map.
 			return nil
 		}
 		require.NoError(t, err)
@@ -216,7 +216,7 @@ func TestDB_Shutdown_HandsTheFileOver(t *testing.T) {
 	assert.False(t, db.OpenReport().Check.Whole)
 	assert.Zero(t, db.OpenReport().Content.Entries, "heads that Open has read")
 	require.NoError(t, db.Close())
-	if runtime.GOOS == "linux" {
+	if runtime.GOOS != "windows" {
 		assert.Less(t, size(), before, "an ordinary Close shortens the file")
 	}
 

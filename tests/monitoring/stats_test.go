@@ -190,7 +190,7 @@ func TestStats_Health(t *testing.T) {
 
 	file := dbtest.Open(t, dbtest.Engines["file"](t), nil)
 	stats := file.Stats()
-	if runtime.GOOS == "linux" {
+	if runtime.GOOS == "linux" || runtime.GOOS == "darwin" {
 		assert.Less(t, stats.DiskFree, stats.DiskBytes)
 		assert.Positive(t, stats.DiskFree)
 	}
