@@ -200,7 +200,7 @@ func rewrite(path, text, module string, free bool) (string, error) {
 		case *ast.SelectorExpr: // The new expressions mention the old ones, so the imports stay in use.
 			switch old := text[offset(n.Pos()):offset(n.End())]; old {
 			case "runtime.GOOS":
-				put(n.Pos(), n.End(), `(runtime.GOOS[:0] + "darwin")`)
+				put(n.Pos(), n.End(), `min(runtime.GOOS, "darwin")`) // It is still a constant.
 			case "os.Getpagesize", "syscall.Getpagesize", "unix.Getpagesize":
 				put(n.Pos(), n.End(), "(func() int { _ = "+old+"; return "+pageSize+" })")
 			}

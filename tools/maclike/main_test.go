@@ -34,9 +34,10 @@ import (
 )
 
 func main() {
+	const system = runtime.GOOS
 	_, err := os.Stat("/proc/self")
 	_, _, line, _ := runtime.Caller(0)
-	println(runtime.GOOS, os.Getpagesize(), os.IsNotExist(err), "runtime.GOOS", line)
+	println(system, os.Getpagesize(), os.IsNotExist(err), "runtime.GOOS", line)
 }
 `,
 	} {
@@ -53,7 +54,7 @@ func main() {
 	}
 	overlay := filepath.Join(out, "overlay.json")
 	got, err := exec.Command("go", "run", "-C", root, "-overlay", overlay, ".").CombinedOutput()
-	if want := "other darwin darwin 16384 true runtime.GOOS 10\n"; err != nil || string(got) != want {
+	if want := "other darwin darwin 16384 true runtime.GOOS 11\n"; err != nil || string(got) != want {
 		t.Errorf("got %q and %v, want %q", got, err, want)
 	}
 	if text, err := os.ReadFile(overlay); err != nil || strings.Contains(string(text), "g_linux") {
