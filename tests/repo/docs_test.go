@@ -60,7 +60,7 @@ func TestDocs_Names(t *testing.T) {
 
 var (
 	createdInText  = regexp.MustCompile("Create `(\\w+\\.go)`:") // a file that the reader writes
-	targetInText   = regexp.MustCompile("`make ([a-z-]+)")
+	targetInText   = regexp.MustCompile("`make ([a-z0-9-]+)")
 	exportedInText = regexp.MustCompile("`\\*?((?:[A-Z]\\w*|savepoint)(?:\\.[A-Z]\\w*)+|Err[A-Z]\\w*|[A-Z]\\w*Error)\\b")
 )
 

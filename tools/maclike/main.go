@@ -4,8 +4,8 @@
 //	go test -overlay DIRECTORY/overlay.json ./...
 //
 // In the module whose root is MODULE, the overlay selects the files that macOS builds, and replaces
-// runtime.GOOS. Paths in /proc and /dev/shm lead nowhere. Both os.Getpagesize and bbolt see pages of
-// 16 KiB. Line numbers do not change.
+// runtime.GOOS. Paths in /proc and /dev/shm lead nowhere. Both os.Getpagesize and bbolt see pages
+// of 16 KiB. Line numbers do not change.
 //
 // It does not imitate the kernel, the file system, the processor or the standard library.
 package main
