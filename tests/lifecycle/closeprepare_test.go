@@ -216,7 +216,7 @@ func TestDB_Shutdown_HandsTheFileOver(t *testing.T) {
 	assert.False(t, db.OpenReport().Check.Whole)
 	assert.Zero(t, db.OpenReport().Content.Entries, "heads that Open has read")
 	require.NoError(t, db.Close())
-	if runtime.GOOS != "windows" {
+	if runtime.GOOS == "linux" { // Only Linux reserves space, which Close gives back.
 		assert.Less(t, size(), before, "an ordinary Close shortens the file")
 	}
 
