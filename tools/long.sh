@@ -33,4 +33,5 @@ step faults
 step windows
 step crash
 step crash-large
+step crash-maclike
 printf '%s' "$report"

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+
+	"github.com/liap-tui/savepoint/internal/sys/nosync"
 )
 
 // Sync is the function that this package calls to sync a file. It is a variable so that tests can
@@ -19,7 +21,7 @@ var Sync = SyncFile
 // Windows SyncFile succeeds for a directory without syncing it, and relies on the file system's own
 // journal.
 func SyncFile(f *os.File) error {
-	err := f.Sync()
+	err := nosync.Sync(f)
 	if err != nil && runtime.GOOS == "windows" {
 		if info, err := f.Stat(); err == nil && info.IsDir() {
 			return nil
