@@ -59,11 +59,11 @@ type holdLimits struct {
 // reusing its pages.
 type heldTree struct {
 	tx      *txn
-	guard   *treeGuard // ends tx; set once the tree is held
+	guard   *treeGuard // ends tx, which must not be used once guard is set
 	id      uint64
 	wanted  time.Time        // when the file was last opened by a program that may be copying this tree
 	journal *journal.Journal // contains the data that is not in the tree; nil if there is no journal
-	root    uint64           // that journal's root page; set only in copyHold.latest
+	root    uint64           // the root page of the tree's journal; 0 if it has none
 	after   uint64           // this tree, or the previous one, needs the journal's records after this LSN
 }
 
@@ -176,12 +176,17 @@ func (h *copyHold) keepLatest() error {
 		return err
 	}
 	t.tx, t.id = tx, tx.id()
-	return h.keep(t, last)
+	h.keep(t, last)
+	return nil
 }
 
 // keep adds t to the held trees, or ends its transaction if that tree is already held. last is the
 // LSN of the latest record in the tree's journal.
-func (h *copyHold) keep(t heldTree, last uint64) (err error) {
+func (h *copyHold) keep(t heldTree, last uint64) {
+	_ = guarded(func() error { t.root, _ = t.tx.journalRoot(); return nil }) // an error will fail the next read
+
+	// Start the guard before waiting for mu, whose holder may be waiting for a remap.
+	t.guard = guardTree(t.tx, h.remapped)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.findJournal(&t)
@@ -189,9 +194,10 @@ func (h *copyHold) keep(t heldTree, last uint64) (err error) {
 		if n > 0 {
 			h.trees[n-1].wanted = t.wanted
 		}
-		err = t.tx.rollback()
+		t.guard.end()
+	} else if t.guard.remapped.Load() { // h.remapped may have run already.
+		h.giveUp(1, mustRemap)
 	} else {
-		t.guard = guardTree(t.tx, h.remapped)
 		h.trees = append(h.trees, t)
 	}
 	h.held.Store(int32(len(h.trees)))
@@ -200,7 +206,6 @@ func (h *copyHold) keep(t heldTree, last uint64) (err error) {
 	if h.expiry == nil && len(h.trees) > 0 {
 		h.expiry = time.AfterFunc(h.e().opt.hold.time, h.expire)
 	}
-	return err
 }
 
 // findJournal corrects t.journal and t.after if the journal has just been replaced. The correction
@@ -208,15 +213,9 @@ func (h *copyHold) keep(t heldTree, last uint64) (err error) {
 // therefore pair the old journal with a tree that already contains the new one. The caller must
 // hold mu.
 func (h *copyHold) findJournal(t *heldTree) {
-	if h.latest.journal == nil || t.journal == h.latest.journal || t.guard != nil && t.guard.remapped.Load() {
-		return
+	if h.latest.journal != nil && t.journal != h.latest.journal && t.root == h.latest.root {
+		t.journal, t.after = h.latest.journal, h.latest.after
 	}
-	_ = guarded(func() error { // an error will fail the next read
-		if root, there := t.tx.journalRoot(); there && root == h.latest.root {
-			t.journal, t.after = h.latest.journal, h.latest.after
-		}
-		return nil
-	})
 }
 
 // reserve tells the journal not to overwrite the records that a copy of any held tree needs. The
