@@ -48,7 +48,7 @@ type lastOpening struct {
 	id           uint64 // the ID of the era that began then
 	checkpointed uint64 // the LSN up to which its groups are in the buckets
 	repaired     bool   // this Open has repaired or upgraded the file
-	unfinished   bool   // the file may have been copied before that opening ended
+	copied       bool   // the file is a copy, or may have been copied before that opening ended
 	journal      bool   // the file had a journal
 
 	restored restoredFrom // set if the file is unchanged since a restore
@@ -87,7 +87,7 @@ func subscribe(o *opening) error {
 	if n := len(e.counts.eras); n > 0 {
 		origin.Opening = e.counts.eras[n-1].ID
 	}
-	if o.last.unfinished && !(o.last.journal && e.changes.logged) { // No LSN shows what the copy lacks.
+	if o.last.copied && !(o.last.journal && e.changes.logged) { // No LSN shows what the copy lacks.
 		origin.Before = 0
 	}
 	if from := o.last.restored; from.change > 0 {
