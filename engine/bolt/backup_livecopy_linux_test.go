@@ -184,7 +184,7 @@ func TestCopyHold_Remap(t *testing.T) {
 	require.NoError(t, err)
 	defer f.Close()
 	waitFor(t, func() bool { return e.copies.state().Now == 1 })
-	e.handle.mapped = remapRoom
+	e.handle.mapped = e.handle.margin
 	require.NoError(t, e.SetNote(t.Context(), "n", []byte("x")))
 	assert.EqualValues(t, 1, e.copies.state().GivenUp)
 	assert.Zero(t, e.copies.held.Load())
