@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../../
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270101000632-8ae055168979
+	github.com/liap-tui/savepoint v0.0.0-20270101033243-8692f9160f64
 	github.com/stretchr/testify v1.12.1
 )
 
