@@ -2,7 +2,6 @@ package savepoint
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -51,7 +50,7 @@ func (db *DB) fork(ctx context.Context, k *kind, id string, p Point, newID strin
 	if err != nil {
 		return Head{}, err
 	}
-	origins, err := db.originsOf(ctx, k, id)
+	origins, err := db.originsOf(ctx, k, id, r.stored.Seq, r.latest)
 	if err != nil {
 		return Head{}, err
 	}
@@ -92,18 +91,13 @@ func (d *draft) startFork(ctx context.Context, id string, r *rebuiltState, saved
 	return d.addResumed(&env, resumed)
 }
 
-// originsOf returns the machines that a stored machine was forked from.
-func (db *DB) originsOf(ctx context.Context, k *kind, id string) (record.Origins, error) {
-	log := db.logOf(k, id)
-	stored, h, err := log.readHead(ctx)
-	if errors.Is(err, ErrNotFound) {
-		return 0, nil
-	}
-	if err != nil || h.Origins != 0 || h.Base == 0 || stored.Seq == h.Base || !k.strategy.keepsEvents() {
-		return h.Origins, err
+// originsOf returns the machines that a machine was forked from, given its stored seq and head.
+func (db *DB) originsOf(ctx context.Context, k *kind, id string, seq uint64, h record.Head) (record.Origins, error) {
+	if h.Origins != 0 || h.Base == 0 || seq == h.Base || !k.strategy.keepsEvents() {
+		return h.Origins, nil
 	}
 	// A head that savepoint 0.5.0 has written lacks the field.
-	_, err = log.Walk(ctx, machinelog.Records(h.Base, h.Base+1), func(e *machinelog.Entry) error {
+	_, err := db.logOf(k, id).Walk(ctx, machinelog.Records(h.Base, h.Base+1), func(e *machinelog.Entry) error {
 		if e.Record != nil && e.Record.Reason == reasonForked {
 			h.Origins = record.UnknownOrigins
 		}

@@ -96,9 +96,9 @@
 //
 // If a Send or Go is refused or fails, and no save or Reload succeeds within a few seconds, an
 // error in the log names the game and the remedy. The database's health is then degraded, with the
-// reason unsaved_game, until the struct is saved, reloaded or dropped.
-// The report is immediate once Send has run a callback without its save. A game that has ended may
-// change a few times without a report, as its players leave.
+// reason unsaved_game, until the struct is saved, reloaded or dropped. The report is immediate once
+// Send has run a callback without its save. A game that has ended may change a few times without a
+// report, as its players leave.
 //
 // # Concurrency
 //

@@ -24,8 +24,9 @@ import (
 // rollback may have stored the game in two versions, and fn is then called for each of them.
 //
 // fn cannot see a field that Kind.Without or a migration has dropped. Its text is removed from the
-// structs in which fn replaces text, and stays in those of other players. If it is unclear whose it
-// is, Redact changes nothing and names the field in its error; see docs/PRIVACY.md.
+// game itself and from the structs in which fn replaces text, and stays in other players' structs.
+// If it is unclear whose it is, Redact changes nothing and names the field in its error; see
+// docs/PRIVACY.md.
 //
 // The errors and limits are the same as for savepoint.Store.Redact.
 func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta *savepoint.Meta) error) error {
@@ -43,5 +44,5 @@ func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta 
 		}
 		return before, after, err
 	}
-	return bridge.Of(s.machines.DB()).RedactGame(ctx, s.typ.Name, id, &bridge.Redaction{Edit: edit})
+	return s.bridge.RedactGame(ctx, s.typ.Name, id, &bridge.Redaction{Edit: edit})
 }

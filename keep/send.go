@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
@@ -150,7 +149,7 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 			case <-time.After(pauses.Next()):
 			case <-t.outbox.whenEmpty(): // by Save or Reload
 				pauses.Reset()
-			case <-bridge.Of(s.machines.DB()).Closing():
+			case <-s.bridge.Closing():
 				t.outbox.discard()
 			}
 		}
@@ -216,5 +215,5 @@ func (s *Store[T]) logError(message, id string, err error) {
 	if err != nil {
 		attrs = append(attrs, "error", err)
 	}
-	bridge.Of(s.machines.DB()).Logger().Error(message, attrs...)
+	s.bridge.Logger().Error(message, attrs...)
 }

@@ -96,16 +96,16 @@ func (s *Store[T]) Machines() *savepoint.Store[Document] { return s.machines }
 func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
 
 func (s *Store[T]) failedAck(err error) *savepoint.Ack {
-	return bridge.Of(s.machines.DB()).FailedAck(err).(*savepoint.Ack)
+	return s.bridge.FailedAck(err).(*savepoint.Ack)
 }
 
 // unfinished returns the Ack of the write that has returned err, if its caller stopped waiting.
 func (s *Store[T]) unfinished(err error) *savepoint.Ack {
-	return bridge.Of(s.machines.DB()).UnfinishedAck(err).(*savepoint.Ack)
+	return s.bridge.UnfinishedAck(err).(*savepoint.Ack)
 }
 
 func (s *Store[T]) errorf(operation, id string, err error) error {
-	return bridge.Of(s.machines.DB()).Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
+	return s.bridge.Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
 }
 
 var errNilGame = classified{errors.New("the game is nil"), savepoint.ErrBadEvent}
@@ -142,7 +142,7 @@ func (c classified) Unwrap() []error { return []error{c.error, c.class} }
 // The errors are the same as for [savepoint.Store.RunTimers].
 func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {
 	if s.typ.Deadline == nil || expire == nil {
-		return bridge.Of(s.machines.DB()).Errorf("run timers of %s: %w: set Kind.Deadline, and pass a non-nil function to RunTimers", s.typ.Name, savepoint.ErrUnsupported)
+		return s.bridge.Errorf("run timers of %s: %w: set Kind.Deadline, and pass a non-nil function to RunTimers", s.typ.Name, savepoint.ErrUnsupported)
 	}
-	return bridge.Of(s.machines.DB()).RunTimers(ctx, s.typ.Name, expire)
+	return s.bridge.RunTimers(ctx, s.typ.Name, expire)
 }
