@@ -5,7 +5,7 @@ go 1.26
 replace github.com/liap-tui/savepoint => ../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270101033243-8692f9160f64
+	github.com/liap-tui/savepoint v0.0.0-20270101035047-80af62647b81
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/protobuf v1.36.8
 )
