@@ -172,3 +172,29 @@ func ExampleStore_List() {
 	// open: blue
 	// ann plays in red
 }
+
+// A player's games, the latest move first, in pages.
+func ExampleStore_List_newest() {
+	ctx, db, rooms := inMemory(savepoint.Kind[Room]{
+		Name:   "room",
+		Events: savepoint.Events[Room]{"enter": Enter{}},
+		Labels: func(r *Room) []string { return []string{"player:" + r.Players[0]} },
+	})
+	defer db.Close()
+	for _, id := range []string{"red", "green", "blue"} {
+		_, err := rooms.Append(ctx, id, Enter{"ann"})
+		must(err)
+	}
+	mine := savepoint.ListOptions{Label: "player:ann", Newest: true, Limit: 2}
+	for page := 1; page <= 2; page++ {
+		for head, err := range rooms.List(ctx, mine) {
+			must(err)
+			fmt.Println(page, head.ID)
+			mine.Until, mine.After = head.Updated, head.ID // where the next page begins
+		}
+	}
+	// Output:
+	// 1 blue
+	// 1 green
+	// 2 red
+}

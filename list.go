@@ -20,17 +20,27 @@ type ListOptions struct {
 	// labels that they were stored with.
 	Phase        string
 	Since, Until time.Time // Since <= Head.Updated <= Until
+
+	// Newest lists the machine with the latest move (Head.Updated) first, and machines with equal
+	// times in the order of their IDs. For the next page, set Until and After to the Updated and
+	// the ID of the last head; After then applies only to the machines with exactly that time. A
+	// machine that is played between two pages moves to the first page. Without a Limit, one that
+	// is played during the loop may come out of order.
+	//
+	// An unreadable machine has no time. Its error can come before the heads of any page, and does
+	// not count toward Limit.
+	Newest bool
 }
 
 // List returns the heads of the kind's machines in byte order of their IDs (unless IDs are hidden;
-// see Options.HideIDs). List reads what is on disk, so it sees writes that have returned but not
-// those that are still queued.
+// see Options.HideIDs), or by their latest move with ListOptions.Newest. List reads what is on
+// disk, so it sees writes that have returned but not those that are still queued.
 //
 // If a machine's head cannot be read, List yields an error and a Head with only Kind and ID set,
 // regardless of the filters (but see below), and then continues. That error is a *CorruptError, or
 // matches ErrNewer or keystore.ErrNoKey. An error that ends the list comes with the zero Head.
 //
-// To filter by Label, Phase, Since or Until, List normally uses an in-memory index of all machines.
+// For Label, Phase, Since, Until and Newest, List normally uses an in-memory index of all machines.
 // The first such call builds the index by reading all heads, which takes a few seconds for a
 // million. The index needs 100 to 200 bytes per machine and some CPU time at each write; an
 // application that never uses these filters does not pay for it. If other processes write to the
@@ -76,7 +86,7 @@ func (o ListOptions) clone() ListOptions {
 
 func (db *DB) list(ctx context.Context, k *kind, o ListOptions, yield func(Head, error) bool) {
 	db.currentHeads(ctx, k, catalog.Filter{Prefix: o.Prefix, After: o.After, Limit: o.Limit, Deleted: o.Deleted,
-		Label: o.Label, Phase: o.Phase, Since: o.Since, Until: o.Until})(yield)
+		Label: o.Label, Phase: o.Phase, Since: o.Since, Until: o.Until, Newest: o.Newest})(yield)
 }
 
 // currentHeads is like kind.heads, but first makes sure that this process still owns the store,

@@ -67,6 +67,8 @@ func benchmarkLists(b *testing.B, path string) {
 		name string
 		o    savepoint.ListOptions
 	}{
+		{"the newest", savepoint.ListOptions{Newest: true}},
+		{"the newest of a player", savepoint.ListOptions{Label: "player:p7", Newest: true}},
 		{"the rare phase", savepoint.ListOptions{Phase: "playing"}},
 		{"the common phase", savepoint.ListOptions{Phase: "waiting"}},
 		{"a player", savepoint.ListOptions{Label: "player:p77"}},

@@ -123,6 +123,9 @@ func compareLists(t *testing.T, r *rand.Rand, now time.Time, s *savepoint.Store[
 				want = append(want, all[i].Head)
 			}
 		}
+		if o.Newest = r.IntN(2) == 0; o.Newest {
+			slices.SortStableFunc(want, func(a, b savepoint.Head) int { return b.Updated.Compare(a.Updated) })
+		}
 		o.Limit = 1 + r.IntN(100)
 		for more := true; more; {
 			n := len(got)
@@ -131,7 +134,9 @@ func compareLists(t *testing.T, r *rand.Rand, now time.Time, s *savepoint.Store[
 				got = append(got, h)
 			}
 			if more = len(got) == n+o.Limit; more {
-				o.After = got[len(got)-1].ID
+				if o.After = got[len(got)-1].ID; o.Newest {
+					o.Until = got[len(got)-1].Updated
+				}
 			}
 		}
 		require.Equal(t, want, got, "%+v", o)

@@ -25,6 +25,7 @@ type Filter struct {
 	Deleted       bool
 	Label, Phase  string
 	Since, Until  time.Time
+	Newest        bool
 
 	InPlay bool // only machines that are not in a final phase
 	SoFar  bool // do not wait for a survey to find finished machines that a migration reopens
@@ -32,12 +33,15 @@ type Filter struct {
 
 // indexed reports whether the in-memory index of heads speeds up the filter.
 func (f *Filter) indexed() bool {
-	return f.Label != "" || f.Phase != "" || !f.Since.IsZero() || !f.Until.IsZero()
+	return f.Label != "" || f.Phase != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.Newest
 }
 
 // has reports whether a machine matches the filter, ignoring Label and InPlay.
 func (f *Filter) has(e *Entry) bool {
 	updated := time.UnixMicro(e.Head.Active())
+	if f.Newest && e.ID <= f.After && updated.Equal(f.Until) { // It was on an earlier page.
+		return false
+	}
 	return (f.Deleted || !e.Head.Deleted) && (f.Phase == "" || f.Phase == e.Phase) &&
 		(f.Since.IsZero() || !updated.Before(f.Since)) && (f.Until.IsZero() || !updated.After(f.Until))
 }
@@ -112,8 +116,14 @@ func (l *listing) run(ctx context.Context, yield func(*Entry) bool) error {
 	if l.o.Label != "" && !l.kind.Labels {
 		return fmt.Errorf("%w: cannot filter by label: the kind has no Labels function, or is not registered", engine.ErrUnsupported)
 	}
+	if l.o.Newest && l.o.After != "" && l.o.Until.IsZero() {
+		return errHalfCursor
+	}
 	if err := l.begin(ctx); err != nil {
 		return err
+	}
+	if l.o.Newest {
+		return l.rank(ctx, yield)
 	}
 	for n, more := 0, true; more; {
 		if l.kind.catalog.Closed() {
@@ -138,7 +148,7 @@ func (l *listing) run(ctx context.Context, yield func(*Entry) bool) error {
 			if m.pending() { // err is set
 				break
 			}
-			if m.without || m.BadHead && l.onlyInPlay() && l.unreadable.finished(ctx, l.kind, m.ID) {
+			if l.omits(ctx, m) {
 				continue
 			}
 			if n++; !yield(&m.Entry) || n == l.o.Limit {
@@ -150,6 +160,11 @@ func (l *listing) run(ctx context.Context, yield func(*Entry) bool) error {
 		}
 	}
 	return nil
+}
+
+// omits reports whether a machine of the page, which is not pending, is left out of the list.
+func (l *listing) omits(ctx context.Context, m *listed) bool {
+	return m.without || m.BadHead && l.onlyInPlay() && l.unreadable.finished(ctx, l.kind, m.ID)
 }
 
 func (l *listing) begin(ctx context.Context) (err error) {
@@ -177,7 +192,7 @@ func (l *listing) begin(ctx context.Context) (err error) {
 	if o.indexed() {
 		l.size = listPage
 	}
-	if o.After != "" {
+	if o.After != "" && !o.Newest {
 		l.last = l.kind.keyOf(o.After)
 	}
 	return nil

@@ -73,7 +73,7 @@ func (r *randomRun) change(id string, old bool) change {
 	if _, exists := r.games[id]; exists && r.IntN(8) == 0 {
 		return r.next(id, nil)
 	}
-	g := &game{phase: r.phase(), label: r.label(), updated: r.Int64N(10) * 1e6}
+	g := &game{phase: r.phase(), label: r.label(), updated: r.Int64N(10)*1e6 + r.Int64N(2)}
 	switch n := r.IntN(20); {
 	case n < 2:
 		g.deleted = true
@@ -171,6 +171,9 @@ func (r *randomRun) filter() Filter {
 	if r.IntN(6) == 0 {
 		f.After = r.id()
 	}
+	if f.Newest = r.IntN(3) == 0; f.Newest && f.After != "" {
+		f.Since, f.Until = time.Unix(0, 0), time.Unix(r.Int64N(10), 0)
+	}
 	if r.onHead == nil && !r.corrupts && r.IntN(4) == 0 { // Otherwise the model cannot tell what counts.
 		f.Limit = 1 + r.IntN(5)
 	}
@@ -193,15 +196,26 @@ func (r *randomRun) compare(f Filter) error {
 		g := r.games[id]
 		return r.touched[id] || onlyInPlay && g.corrupt && g.phase == "over"
 	}
+	ids := slices.Sorted(maps.Keys(r.games))
+	if f.Newest { // Unreadable machines come in any place.
+		ids = slices.DeleteFunc(ids, func(id string) bool {
+			g := r.games[id]
+			listed := slices.ContainsFunc(entries, func(e Entry) bool { return e.ID == id && e.BadHead })
+			require.True(r.t, ignored(id) || listed == (g.corrupt && strings.HasPrefix(id, f.Prefix)), id)
+			return g.corrupt || id <= f.After && g.updated == f.Until.UnixMicro()
+		})
+		slices.SortStableFunc(ids, func(a, b string) int { return int(r.games[b].updated - r.games[a].updated) })
+		entries = slices.DeleteFunc(entries, func(e Entry) bool { return e.BadHead })
+	}
 	var want, got []string
 	for _, e := range entries {
 		if !ignored(e.ID) {
 			got = append(got, fmt.Sprintf("%s %d %s", e.ID, e.Seq, e.Phase))
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(r.games)) {
+	for _, id := range ids {
 		switch g := r.games[id]; {
-		case ignored(id) || !strings.HasPrefix(id, f.Prefix) || id <= f.After || f.Limit > 0 && len(want) == f.Limit:
+		case ignored(id) || !strings.HasPrefix(id, f.Prefix) || !f.Newest && id <= f.After || f.Limit > 0 && len(want) == f.Limit:
 		case g.corrupt:
 			want = append(want, fmt.Sprintf("%s %d ", id, g.seq))
 		case g.matches(f):

@@ -301,4 +301,13 @@ func (x *Index) filter(q *Query, phase uint32) filter {
 	return f
 }
 
+func (f *filter) matches(s stamp) bool {
+	return s.time-f.low <= f.span && (s.phase^f.phase)&f.care == 0
+}
+
+// mayMatch reports whether the summary of p allows that one of its stamps matches.
+func (f *filter) mayMatch(p *piece) bool {
+	return p.classes&f.classes != 0 && p.high >= f.low && p.low <= f.low+f.span
+}
+
 var everything = filter{span: math.MaxUint32, classes: math.MaxUint64}

@@ -176,11 +176,11 @@ func (l *list) search(f *filter, ids []string, from place, n int) (_ []string, n
 		if i == 0 && !strings.HasPrefix(p.ids[0], from.prefix) {
 			return ids, from, false
 		}
-		if p.classes&f.classes == 0 || p.high < f.low || p.low > f.low+f.span {
+		if !f.mayMatch(p) {
 			continue
 		}
 		for k, s := range p.stamps[i:] {
-			if s.time-f.low > f.span || (s.phase^f.phase)&f.care != 0 {
+			if !f.matches(s) {
 				continue
 			}
 			id := p.ids[i+k]

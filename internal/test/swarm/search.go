@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,9 +74,10 @@ func (w *world) checkList(what string, k int, o sp.ListOptions, match func(*reco
 			}
 		}
 	}
+	var heads []sp.Head
 	for h, err := range w.stores[k].List(ctx, o) {
 		w.must("List", err)
-		got = append(got, item{h.ID, h.Seq, h.Deleted})
+		got, heads = append(got, item{h.ID, h.Seq, h.Deleted}), append(heads, h)
 	}
 	if w.on("hideids") {
 		slices.SortFunc(got, func(a, b item) int { return name{k, a.id}.compare(name{k, b.id}) })
@@ -83,7 +85,27 @@ func (w *world) checkList(what string, k int, o sp.ListOptions, match func(*reco
 	if !slices.Equal(want, got) {
 		w.same("List "+what, fmt.Sprintf("kind %d, %+v", k, o), want, got)
 	}
+	if w.on("labels") {
+		w.checkNewest(what, k, o, heads)
+	}
 	return len(got) > 0
+}
+
+// checkNewest checks that the pages of a list with Newest contain the given heads, latest first.
+func (w *world) checkNewest(what string, k int, o sp.ListOptions, heads []sp.Head) {
+	slices.SortFunc(heads, func(a, b sp.Head) int { return cmp.Or(b.Updated.Compare(a.Updated), cmp.Compare(a.ID, b.ID)) })
+	var want, got []string
+	for _, h := range heads {
+		want = append(want, h.ID)
+	}
+	o.Newest, o.Limit = true, 2
+	for range len(want)/o.Limit + 1 {
+		for h, err := range w.stores[k].List(ctx, o) {
+			w.must("List", err)
+			got, o.Until, o.After = append(got, h.ID), h.Updated, h.ID
+		}
+	}
+	w.same("List with Newest "+what, fmt.Sprintf("kind %d, %+v", k, o), want, got)
 }
 
 // checkQueries checks Query and Feed.
