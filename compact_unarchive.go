@@ -37,6 +37,24 @@ func (s *Store[S]) Unarchive(ctx context.Context, id string) (*report.Compact, e
 	return rep, nil
 }
 
+// compacted returns the error for a read of records at or before base, where the log starts.
+func (l storedLog) compacted(ctx context.Context, base uint64) error {
+	return fmt.Errorf("%w: the log starts after record %d%s", ErrCompacted, base, l.unarchiveAdvice(ctx, base))
+}
+
+// unarchiveAdvice returns the end of an error about the records up to base. It is empty unless they
+// may be in an archive.
+func (l storedLog) unarchiveAdvice(ctx context.Context, base uint64) string {
+	const remedy = `bring them back with Store.Unarchive or the command "compact -undo"`
+	switch s, err := l.Snapshot(ctx, base); {
+	case err != nil || s == nil || s.Removed == record.Unmarked && s.OwnReason() == record.SnapshotCompacted:
+		return "; if earlier records are archived, " + remedy
+	case s.Removed == record.Archived:
+		return "; earlier records are archived: " + remedy
+	}
+	return ""
+}
+
 // restoreItems is how many of the engine's Limits.MaxItems must be left for items other than
 // records, such as snapshots and the head, in the step that restores an archived segment.
 const restoreItems = 4

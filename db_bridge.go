@@ -119,6 +119,10 @@ func (b bridged) ReadLatest(ctx context.Context, kind, id string, changes *bridg
 	return b.db.readThroughOutage(ctx, b.db.kinds.find(kind).at(id), changes)
 }
 
+func (b bridged) ReplayWrites(ctx context.Context, kind, id string, from any, yield func(any, []byte) bool) error {
+	return b.db.statesForView(ctx, b.db.kinds.find(kind), id, from.(Point), func(h Head, enc []byte) bool { return yield(h, enc) })
+}
+
 func (b bridged) Decode(kind string, encoded []byte) (any, error) {
 	st, err := b.db.kinds.find(kind).decode(encoded)
 	return st, outward(err)

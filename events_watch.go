@@ -91,7 +91,7 @@ func (w *watcher) read(ctx context.Context, yield func(AnyRecord, error) bool) (
 		case w.number != 0 && log.version.number != w.number && (err == nil || errors.Is(err, ErrNotFound)):
 			return errPurged
 		case log.version.number != 0 && log.damage == nil && w.after < log.head.Base:
-			return fmt.Errorf("%w: the log starts after record %d", ErrCompacted, log.head.Base)
+			return log.compacted(ctx, log.head.Base)
 		}
 		return nil
 	}

@@ -137,7 +137,8 @@ func (p Point) storedText() string {
 // At returns the state of a machine at a point. The caller owns the result. At sees all writes that
 // were made before the call, and holds no lock while it reads. The error matches ErrNoPoint if the
 // machine was never at the point, ErrCompacted if the point is before the base of the log, and
-// ErrDeleted if the machine was in the deleted state at that point.
+// ErrDeleted if the machine was in the deleted state at that point. At does not read the archive;
+// call [Store.Unarchive] first.
 func (s *Store[S]) At(ctx context.Context, id string, p Point) (State[S], error) {
 	id = strings.Clone(id)
 	return s.ref(id).At(ctx, p)
@@ -402,7 +403,7 @@ func (r *pointReader) baseAtTime(ctx context.Context) (uint64, error) {
 	case micros(r.point.at) < r.head.Created:
 		return 0, r.noPoint("the machine was created after that time")
 	}
-	return 0, r.compacted()
+	return 0, r.compacted(ctx, r.head.Base)
 }
 
 // snapshotAtTime is seqAtTime for a machine that stores only snapshots. The latest write that is
@@ -496,7 +497,7 @@ func (r *pointReader) seqOfRevision(ctx context.Context) (uint64, error) {
 	case err != nil:
 		return 0, wrapEngineError(r.kind, r.id, err)
 	case seq == 0 && r.head.Base > 0:
-		return 0, r.compacted()
+		return 0, r.compacted(ctx, r.head.Base)
 	case seq == 0:
 		return 0, r.noPoint("no record of that revision exists")
 	}
@@ -533,7 +534,7 @@ func (r *pointReader) notKept(ctx context.Context, seq uint64, err error) error 
 	if !r.kind.strategy.keepsEvents() {
 		return r.noPoint("the SnapshotOnly strategy keeps only snapshots, and there is none at this point")
 	}
-	return r.compacted()
+	return r.compacted(ctx, r.head.Base)
 }
 
 // discarded returns an error if a recovery has discarded record seq.
@@ -550,8 +551,4 @@ func (r *pointReader) noPoint(why string) error {
 
 func (r *pointReader) inGap(g record.Gap) error {
 	return fmt.Errorf("%w: %w", ErrNoPoint, &GapError{From: g.From, To: g.To})
-}
-
-func (r *pointReader) compacted() error {
-	return fmt.Errorf("%w: the log starts after record %d", ErrCompacted, r.head.Base)
 }

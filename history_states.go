@@ -78,7 +78,7 @@ func (db *DB) states(ctx context.Context, k *kind, id string, p Point, asked *br
 	if err != nil {
 		return head, err
 	}
-	return Head{}, db.statesFrom(ctx, k, head, first, func(head *Head, st any) error {
+	return Head{}, db.statesFrom(ctx, k, head, first, endAtDeletion, func(head *Head, st any) error {
 		enc, err := k.encode(k.value(st))
 		if err != nil {
 			return err
@@ -89,6 +89,14 @@ func (db *DB) states(ctx context.Context, k *kind, id string, p Point, asked *br
 		}
 		return give(head, enc)
 	})
+}
+
+// endAtDeletion returns an error for a record that deletes its machine.
+func endAtDeletion(e *logEntry) error {
+	if e.env.Name == deletedName {
+		return fmt.Errorf("%w: record %d deleted the machine", ErrDeleted, e.seq)
+	}
+	return nil
 }
 
 // copier returns the type in which the application holds a state, and a function that decodes enc
@@ -109,8 +117,8 @@ func (k *kind) copier(value any, enc []byte) (reflect.Type, func() (any, error))
 
 // statesFrom calls give with the state in from, and then with the state after each later record. If
 // the log is rewritten concurrently, for example by a redaction, it continues with the states that
-// the new log produces.
-func (db *DB) statesFrom(ctx context.Context, k *kind, head Head, from *rebuiltState, give func(*Head, any) error) error {
+// the new log produces. It calls before with each record that it is about to apply.
+func (db *DB) statesFrom(ctx context.Context, k *kind, head Head, from *rebuiltState, before func(*logEntry) error, give func(*Head, any) error) error {
 	if err := give(&head, from.st); err != nil {
 		return err
 	}
@@ -124,14 +132,14 @@ func (db *DB) statesFrom(ctx context.Context, k *kind, head Head, from *rebuiltS
 				return errPurged
 			}
 		}
-		err, from = db.statesAfter(ctx, k, &head, from, give), nil
+		err, from = db.statesAfter(ctx, k, &head, from, before, give), nil
 		return err
 	})
 }
 
 // statesAfter replays the records that follow the state from. After each record, it updates *head
 // and calls give with the new state.
-func (db *DB) statesAfter(ctx context.Context, k *kind, head *Head, from *rebuiltState, give func(*Head, any) error) error {
+func (db *DB) statesAfter(ctx context.Context, k *kind, head *Head, from *rebuiltState, before func(*logEntry) error, give func(*Head, any) error) error {
 	r := replay{kind: k, id: head.ID, st: from.st, unwalked: from.unwalked, olderBranch: from.branch}
 	stored := outcomes{log: db.logOf(k, head.ID)}
 	log := db.pagesOf(k, head.ID, EventRange{After: head.Seq})
@@ -142,18 +150,18 @@ func (db *DB) statesAfter(ctx context.Context, k *kind, head *Head, from *rebuil
 		case log.version.number != from.stored.Number:
 			return errPurged
 		case log.head.Base > head.Seq:
-			return fmt.Errorf("%w: the log now starts after record %d", ErrCompacted, log.head.Base)
+			return log.compacted(ctx, log.head.Base)
 		case log.version != from.version():
 			return errRewritten
 		}
 		return nil
 	}
 	return log.each(ctx, func(e *logEntry) error {
-		switch {
-		case e.gap != nil:
+		if e.gap != nil {
 			return e.gap
-		case e.env.Name == deletedName:
-			return fmt.Errorf("%w: record %d deleted the machine", ErrDeleted, e.seq)
+		}
+		if err := before(e); err != nil {
+			return err
 		}
 		if err := stored.apply(ctx, &r, e.seq, &e.env); errors.As(err, new(programFault)) {
 			return corrupt(k, head.ID, "event", e.seq, err)
@@ -197,7 +205,7 @@ func (db *DB) storedStates(ctx context.Context, k *kind, id string, p Point, giv
 	r.head, r.enc, r.lost = db.storedUpTo(ctx, k, id, to)
 	switch {
 	case errors.Is(r.lost, ErrNoPoint) && to < point.head.Base:
-		return Head{}, point.compacted()
+		return Head{}, point.compacted(ctx, point.head.Base)
 	case r.lost != nil && !errors.Is(r.lost, ErrCorrupt) && !errors.Is(r.lost, ErrNoPoint):
 		return Head{}, r.lost
 	}

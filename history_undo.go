@@ -342,7 +342,7 @@ func (d *draft) preview(ctx context.Context, p Point, move func(rec AnyRecord, u
 			*later = seq
 			continue
 		case seq <= r.head.Base:
-			return h, nil, r.compacted()
+			return h, nil, r.compacted(ctx, r.head.Base)
 		case !env.IsActivity(): // A migration has repeated a deletion.
 			*later--
 			continue

@@ -167,7 +167,7 @@ func (db *DB) Outcome(ctx context.Context, token string) (stored bool, err error
 	}
 	var h record.Head
 	if h.Parse(head.Bytes, key) == nil && seq < h.Base {
-		return false, outwardf("outcome: %w: record %d of %s %q", ErrCompacted, seq, kindName, id)
+		return false, outwardf("outcome: record %d of %s %q: %w", seq, kindName, id, db.logOf(kinds[0], id).compacted(ctx, h.Base))
 	}
 	r, _, _, err := db.rebuild(ctx, kinds[0], id, seq, 0)
 	if err != nil {

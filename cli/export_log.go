@@ -27,6 +27,8 @@ type logPrinter struct {
 	held   savepoint.AnyRecord
 	fields []lineField
 
+	separate uint64 // the latest record that was read with record.Envelope.Separate
+
 	gaps     []*savepoint.GapError // the gaps that follow the held record
 	detached bool                  // records are missing, and no state has been printed since
 	skipped  uint64                // the missing records that are not yet counted as lost
@@ -53,6 +55,9 @@ func (p *logPrinter) print() error {
 		}
 		next = r.Seq + 1
 		p.records.Done.Add(1)
+		if stored.Record.Separate {
+			p.separate = r.Seq
+		}
 		if err := p.crossGaps(&r); err != nil {
 			return err
 		}
@@ -124,7 +129,7 @@ func (p *logPrinter) flush(next *savepoint.AnyRecord) error {
 	if p.held.Name == "" { // nothing is held, or it was already printed
 		return nil
 	}
-	if next != nil && next.Time.Equal(p.held.Time) { // the records of one write share their time
+	if next != nil && next.Time.Equal(p.held.Time) && next.Seq != p.separate { // the records of one write share their time
 		p.fields = append(p.fields, lineField{jsonl.ContinuesField, true})
 	}
 	if err := p.line(asStored(&p.held), p.fields...); err != nil {

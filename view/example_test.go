@@ -73,6 +73,26 @@ func ExampleNew() {
 	// Output: {Hand:[] Others:map[ann:2]} <nil>
 }
 
+// A replay shows a player what they saw after each move.
+func ExampleView_States() {
+	db, rounds := dealt()
+	defer db.Close()
+	ctx, tables := context.Background(), view.New(rounds, seen)
+	if _, err := rounds.Append(ctx, "r-1", Dealt{"bob", []int{3}}); err != nil {
+		fmt.Println(err)
+	}
+	for frame, err := range tables.States(ctx, "r-1", "bob", savepoint.AtSeq(1)) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Println(frame.Value)
+	}
+	// Output:
+	// {[] map[ann:2]}
+	// {[3] map[ann:2]}
+}
+
 // A player sees the current game, and an update after each move.
 func ExampleView_Watch() {
 	db, rounds := dealt()

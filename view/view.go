@@ -6,7 +6,7 @@
 //		tables.Serve(w, r, r.PathValue("id"), playerOf(r))
 //	})
 //
-// [View.Serve] sends a browser the view and nothing else. Load, At and Watch are for server code:
+// [View.Serve] sends a browser the view and nothing else. The other methods are for server code:
 // they also return the machine's head and detailed errors, both of which reveal hidden moves.
 //
 // # Hidden moves
@@ -14,8 +14,8 @@
 // If players must not learn that a hidden move was made, or when, send them only the view's Value,
 // even in the answer to a move. These things can also reveal such a move:
 //
-//   - [View.Watch] yields after every move. Use [View.Serve], or skip a view whose encoding is
-//     unchanged.
+//   - [View.Watch] and [View.States] yield after every move. Use [View.Serve], or skip a view whose
+//     encoding is unchanged.
 //   - Any move makes a seq outdated, so do not pass one from a player to savepoint.IfSeq. Count the
 //     public moves in the state, show the count in the view, and compare it in Check.
 //   - A turn clock that counts from Head.Updated restarts at every move. Keep the deadline in the

@@ -10,8 +10,8 @@ import (
 )
 
 // Watch yields what a viewer may see of a machine now, and again after each write or Store.Redact.
-// If the caller's loop is slow, Watch skips states, but never the latest. The caller owns each
-// value that is yielded.
+// If the caller's loop is slow, Watch skips states, but never the latest; [View.States] returns
+// those in between. The caller owns each value that is yielded.
 //
 // The state is read once for all who watch the same machine. Each Watch loop then makes its own
 // copy and passes it to the see function of [New], so the cost of a move grows with the size of the

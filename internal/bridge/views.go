@@ -66,6 +66,9 @@ type Views interface {
 	// ReadLatest is like Store.Load, for any number of watchers. If a queued write to the machine
 	// fails and is rolled back, ReadLatest reads again instead of failing. changes may be nil.
 	ReadLatest(ctx context.Context, kind, id string, changes *Changes) (Latest, error)
+	// ReplayWrites calls yield with the savepoint.Head and the encoding of each state that
+	// view.View.States shows, until yield returns false. from is a savepoint.Point.
+	ReplayWrites(ctx context.Context, kind, id string, from any, yield func(head any, encoded []byte) bool) error
 	// Decode decodes an encoded state into a new *savepoint.State, whose head is not set.
 	Decode(kind string, encoded []byte) (any, error)
 	// MayWait reports whether the caller may block. It returns ErrNested if the caller is inside a

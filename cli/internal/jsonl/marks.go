@@ -124,7 +124,9 @@ func (c *Checker) see(l *Line) {
 	exported := l.Version != 0 && (l.placed || l.Snapshot != nil)
 	l.History = c.began != 0 || exported || l.marks != exportMarks{}
 	c.Unmarked = c.Unmarked || l.History && c.began == 0
-	if name := (machine{l.Kind, l.ID}); l.marks.continues {
+	name := machine{l.Kind, l.ID}
+	l.Separate = c.open[name] == 0 && (c.began != 0 || !l.History) // An unmarked export does not tell.
+	if l.marks.continues {
 		c.open[name] = l.Number
 	} else if l.Name != SnapshotName {
 		delete(c.open, name)

@@ -64,7 +64,7 @@ func (h *Head) FollowLife(e *Envelope) {
 		h.Deleted = true
 		h.Life++
 	case Replaced:
-		if h.Deleted && (e.Reason == Restored || e.Reason == Migrated) && h.Life > 0 {
+		if h.Deleted && e.Undeletes() && h.Life > 0 {
 			h.Life--
 		}
 		if h.Deleted = false; e.Reason == Forked && h.Origins == 0 {
@@ -72,6 +72,9 @@ func (h *Head) FollowLife(e *Envelope) {
 		}
 	}
 }
+
+// Undeletes reports whether e, a full state, continues the life that a deletion before it has ended.
+func (e *Envelope) Undeletes() bool { return e.Reason == Restored || e.Reason == Migrated }
 
 // Append appends the encoding of h to dst; owner is the machine's key.
 func (h *Head) Append(dst []byte, owner string) []byte {

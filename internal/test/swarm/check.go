@@ -110,6 +110,9 @@ func (w *world) checkGame(n name) {
 	if !w.snapshotOnly(n) {
 		w.checkNamedPoints(n)
 		w.checkStates(n)
+		if s, ok := w.stores[n.Kind].(server); ok && w.on("serve") {
+			w.checkReplay(s, n)
+		}
 	}
 	if w.keeps(n) {
 		w.checkNoOrigin(n)

@@ -31,6 +31,7 @@ func (g game) seenBy(viewer string) game {
 type server interface {
 	serve(w http.ResponseWriter, r *http.Request, id string)
 	watchAs(ctx context.Context, id, viewer string) iter.Seq2[sp.State[game], error]
+	replayAs(id, viewer string, from sp.Point) iter.Seq2[sp.State[game], error]
 }
 
 func (w *world) startWatchers(running context.Context) {
@@ -163,4 +164,35 @@ func (w *world) spectatorLags(n name) error {
 		return fmt.Errorf("%v: want %v, got %v", n, want, got)
 	}
 	return nil
+}
+
+// checkReplay compares View.States with the model. The model does not know which records with equal
+// times were written together, so their states may be omitted.
+func (w *world) checkReplay(s server, n name) {
+	m := w.Model[n]
+	next := max(m.Base, 1)
+	visible := func(seq uint64) bool { return !m.record(seq).Deleted && m.record(seq).Life == m.last().Life }
+	for st, err := range s.replayAs(n.ID, spectator, sp.AtSeq(next)) {
+		if m.last().Deleted {
+			w.expect("View.States", sp.ErrDeleted, err)
+			return
+		}
+		for seq := next; err != nil && seq <= m.seq(); seq++ {
+			if w.unreadable(n, seq, err) && (seq == m.Base || !isAny(err, sp.ErrDeleted)) {
+				return
+			}
+		}
+		w.must("View.States", err)
+		for ; next < st.Seq; next++ {
+			if visible(next) && m.record(next).Time != m.record(next+1).Time {
+				w.fail("View.States omits a move", "%v: record %d", n, next)
+			}
+		}
+		if st.Seq < next || !visible(st.Seq) {
+			w.fail("View.States shows too much", "%v: record %d", n, st.Seq)
+		}
+		w.sameGame("View.States", n, m.record(st.Seq).State.seenBy(spectator), st.Value)
+		next++
+	}
+	w.same("View.States: end", n, m.seq()+1, next)
 }
