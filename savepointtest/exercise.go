@@ -19,11 +19,12 @@ import (
 // that depends on map iteration order or on a random source.
 const replays = 4
 
-// Exercise registers k in an in-memory database and calls play, which must append events to the
-// machine whose ID it receives. Exercise then checks the properties that savepoint relies on, and
-// fails the test unless all of them hold:
+// Exercise registers k in an in-memory database and calls play, which must append events. It may
+// use the ID that it receives and any others, for example for a second ending. Exercise then checks
+// the properties that savepoint relies on in every machine of the kind that has not been purged,
+// and fails the test unless all of them hold:
 //
-//   - Every event of the kind was appended at least once.
+//   - Every event of the kind was appended at least once, to any of the machines.
 //   - Every event and state is unchanged by encoding and decoding: no encoding method loses data,
 //     and no struct inside an any turns into a map. (Values in fields of type any are checked in
 //     the first 256 writes of each event type, and only in a sample of the later writes.)
@@ -33,7 +34,7 @@ const replays = 4
 //     SnapshotWhen, Timer and Labels functions, and the callbacks of View and Update only read it.
 //   - The see function of a view only reads the state, as view.NewIncremental requires. Every call
 //     is checked, so create the View in play, and Load it for each player after each move.
-//   - The machine is replayed several times, and each replay produces the stored states. This fails
+//   - Each machine is replayed several times, and each replay yields the stored states. This fails
 //     if an Apply reads a clock or a random source or depends on map iteration order, or if your
 //     code keeps the pointer from View or Machine.State and writes through it later.
 //
@@ -77,6 +78,37 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 		return fmt.Errorf("%s changed a state that it may only read: only Apply may change it", m.Function)
 	}
 	missing := maps.Clone(k.Events)
+	var ids []string
+	for h, err := range s.List(ctx, savepoint.ListOptions{Deleted: true}) {
+		if err != nil {
+			return err
+		}
+		ids = append(ids, h.ID)
+	}
+	if ids == nil {
+		return fmt.Errorf("%w: the play function left no machine to check: append events to the ID that it receives", savepoint.ErrNotFound)
+	}
+	for _, id := range ids {
+		if err := checkRecords(ctx, s, &k, id, missing); err != nil {
+			return fmt.Errorf("machine %q: %w", id, err)
+		}
+	}
+	if err := losses(db); err != nil {
+		return err
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("the play function did not append the events %q: append each at least once", slices.Sorted(maps.Keys(missing)))
+	}
+	for _, id := range ids {
+		if err := checkReplays(ctx, s, id); err != nil {
+			return fmt.Errorf("machine %q: %w", id, err)
+		}
+	}
+	return nil
+}
+
+// checkRecords checks each record of a machine, and removes its event from missing.
+func checkRecords[S any](ctx context.Context, s *savepoint.Store[S], k *savepoint.Kind[S], id string, missing savepoint.Events[S]) error {
 	for rec, err := range s.Events(ctx, id, savepoint.EventRange{}) {
 		if err != nil {
 			return err
@@ -89,12 +121,11 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 			return fmt.Errorf("record %d, event %q: %w", rec.Seq, rec.Name, err)
 		}
 	}
-	if err := losses(db); err != nil {
-		return err
-	}
-	if len(missing) > 0 {
-		return fmt.Errorf("the play function did not append the events %q: append each at least once", slices.Sorted(maps.Keys(missing)))
-	}
+	return nil
+}
+
+// checkReplays returns an error unless each replay of a machine produces its stored states.
+func checkReplays[S any](ctx context.Context, s *savepoint.Store[S], id string) error {
 	for range replays {
 		rep, err := s.Verify(ctx, id)
 		if err != nil {
@@ -151,6 +182,9 @@ func askTimer[S any](ctx context.Context, s *savepoint.Store[S], timer func(*sav
 
 // roundTrip returns an error if an event differs after encoding and decoding it.
 func roundTrip(ev any) error {
+	if ev == nil { // a record without data, such as a deletion
+		return nil
+	}
 	typ := reflect.TypeOf(ev)
 	if typ.Kind() == reflect.Pointer {
 		typ = typ.Elem()

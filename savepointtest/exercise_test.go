@@ -80,6 +80,31 @@ func acts(what ...string) func(context.Context, *savepoint.Store[board], string)
 	}
 }
 
+type resign struct{}
+
+func (resign) Apply(*board, savepoint.Meta) error { return nil }
+
+func TestExercise_SeveralMachines(t *testing.T) {
+	k := boardKind()
+	k.Events["resign"] = resign{}
+	for _, deleted := range []bool{false, true} {
+		second := func(what string) string {
+			return errorsOf(t, func(tb testing.TB) {
+				savepointtest.Exercise(tb, k, func(ctx context.Context, s *savepoint.Store[board], id string) error {
+					require.NoError(t, acts("", what, "", "")(ctx, s, "second"))
+					_, err := s.Append(ctx, id, resign{})
+					if deleted && err == nil {
+						_, err = s.Delete(ctx, "second")
+					}
+					return err
+				})
+			})
+		}
+		assert.Empty(t, second("seats"))
+		assert.Contains(t, second("random"), `machine "second": the replayed state differs`)
+	}
+}
+
 func TestExercise(t *testing.T) {
 	var kept *board
 	keep := func(ctx context.Context, s *savepoint.Store[board], id string) error {
