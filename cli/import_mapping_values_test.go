@@ -140,6 +140,25 @@ func TestMapping_TypedValues(t *testing.T) {
 	})
 }
 
+func TestMapping_NotFinite(t *testing.T) {
+	t.Parallel()
+	float := typedData(`{"Float":"{v}"}`)
+	for _, v := range []string{"NaN", "-Infinity", "inf"} {
+		setting := `"null": ["","NULL","\\N","` + v + `"]`
+		checkMapped(t, dataOf, []mappedCase{
+			{mapping: untypedData, input: column(v, "0.5"), err: setting},
+			{mapping: untypedData, input: column("0.5", v), err: setting},
+			{mapping: untypedData + `,"types":{"v":"number"}`, input: column(v), err: setting},
+			{mapping: float, input: column(v), err: setting},
+			{mapping: untypedData + "," + setting, input: column(v, "0.5"), want: `{"v":0.5}`, warning: "{v}"},
+			{mapping: untypedData, input: column("ann", v), want: v},
+			{mapping: float, input: `{"v":"` + v + `"}`, err: "write null instead"},
+			{mapping: float, input: `{"v": ` + v + `}`, err: v + " is not valid JSON: if it means no value, write null"},
+			{mapping: untypedData, input: `{"v":[1, ` + v + `]}`, err: "write null instead"},
+		})
+	}
+}
+
 func TestMapping_UntypedValues(t *testing.T) {
 	t.Parallel()
 	as := func(name string) string { return untypedData + `,"types":{"v":"` + name + `"}` }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -103,6 +104,11 @@ func (r *jsonReader) parse(text []byte) (any, error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil, ErrIncomplete
 	}
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
+		if m := notFinite.FindSubmatch(text[r.dec.InputOffset():]); m != nil {
+			return nil, fmt.Errorf("%s is not valid JSON: if it means no value, write null instead", m[1])
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -111,6 +117,9 @@ func (r *jsonReader) parse(text []byte) (any, error) {
 	}
 	return v, checkSurrogates(text)
 }
+
+// notFinite matches a NaN or an infinity as the next value. Python writes them by default.
+var notFinite = regexp.MustCompile(`(?i)^[\s:,]*([+-]?(?:nan|inf|infinity))\s*[,\]}]`)
 
 // ErrIncomplete means that the input ends in the middle of a JSON value.
 var ErrIncomplete = errors.New("unexpected end of JSON")

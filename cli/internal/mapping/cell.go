@@ -1,10 +1,12 @@
 package mapping
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -188,4 +190,20 @@ func identifierOf(v any) (string, error) {
 		return "", errRounded
 	}
 	return text, nil
+}
+
+// notFinite matches the ways in which programs write NaN and infinity.
+var notFinite = regexp.MustCompile(`(?i)^[+-]?(nan|inf|infinity)$`)
+
+// nullHelp returns the remedy for a value that is NaN or infinite, and "" for any other.
+func (r *row) nullHelp(v any) string {
+	text := strings.TrimSpace(textOf(v))
+	if !notFinite.MatchString(text) {
+		return ""
+	}
+	if _, ok := v.(cell); !ok { // The mapping's "null" applies only to CSV cells.
+		return "if it means no value, write null instead"
+	}
+	list, _ := json.Marshal(append(slices.Clone(r.Null), text)) // cannot fail for strings
+	return fmt.Sprintf(`if %s means no value, set "null": %s in the mapping file`, text, list)
 }

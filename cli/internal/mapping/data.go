@@ -257,6 +257,7 @@ type inferredField struct {
 type inferredType struct {
 	name string
 	line int
+	text cell
 }
 
 // infer converts a cell for a field whose Go type is unknown, by guessing the type from the text.
@@ -270,7 +271,7 @@ func (r *row) infer(name string, c cell) (any, error) {
 	if startsLikeJSON(c) {
 		v = r.convertedJSON(name, c, nil)
 	}
-	now := inferredType{"a number", r.number}
+	now := inferredType{"a number", r.number, c}
 	switch v.(type) {
 	case string:
 		now.name = "text"
@@ -283,8 +284,11 @@ func (r *row) infer(name string, c cell) (any, error) {
 	first := cmp.Or(r.inferred[field], now)
 	r.inferred[field] = first
 	if first.name != now.name && r.Types[name] != "any" {
-		return nil, fmt.Errorf(`is %s, but line %d has %s in the same field: correct the value, or list the field as "text" or "any" in "types" in the mapping file`,
-			now.name, first.line, first.name)
+		err := fmt.Errorf(`is %s, but line %d has %s in the same field`, now.name, first.line, first.name)
+		if r.nullHelp(c) != "" { // failValue adds it
+			return nil, err
+		}
+		return nil, fmt.Errorf("%w: %s", err, cmp.Or(r.nullHelp(first.text), `correct the value, or list the field as "text" or "any" in "types" in the mapping file`))
 	}
 	return v, nil
 }

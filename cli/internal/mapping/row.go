@@ -50,6 +50,9 @@ func (r *row) failValue(name string, v any, err error) {
 	if e, ok := v.(jsonl.Exponential); ok {
 		v = e.Text
 	}
+	if help := r.nullHelp(v); help != "" {
+		err = fmt.Errorf("%w; %s", err, help)
+	}
 	name = term.Shorten(strings.Join(append([]string{name}, r.inside...), "."), 200)
 	r.fail(fmt.Errorf("{%s} is %s, which %w", name, jsonl.ShortValue(textOf(v)), err))
 }
