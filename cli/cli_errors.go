@@ -106,7 +106,7 @@ func (c *call) advice(err error, code int) string {
 	if c.command != nil && c.command.name == "recover" && errors.Is(err, savepoint.ErrCorrupt) {
 		return "restore a backup, or discard the corrupt records: preview with -partial -dry-run"
 	}
-	if c.command != nil && c.command.name == "set" && errors.Is(err, errNoTypes) {
+	if c.command != nil && (c.command.name == "set" || c.command.name == "log") && errors.Is(err, errNoTypes) {
 		return "start the server with ADMIN_SOCKET=true, or run this command from your own\n  binary: cli.Main(cli.Kind(yourKind))"
 	}
 	if c.command != nil && c.command.name == "expiry" && errors.Is(err, errNoTypes) { // It also needs the types of keep's games.

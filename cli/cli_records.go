@@ -70,14 +70,18 @@ func newRecordPrinter(c *call, named, wide bool) *recordPrinter {
 	return p
 }
 
-// print prints a record, or why it cannot be read. Any changes are printed in place of its data.
-func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...string) {
+// print prints a record, or why it cannot be read. Any changes are printed in place of its data,
+// or in addition to it in JSON.
+func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...display.Change) {
 	if err != nil {
 		p.problem(r, err)
 		return
 	}
 	if p.c.json {
 		p.buf = display.JSON{}.Record(p.buf[:0], r)
+		if changes != nil {
+			p.buf = append(display.AppendChanges(append(p.buf[:len(p.buf)-1], `,"changes":`...), changes), '}')
+		}
 		p.json()
 		return
 	}
@@ -93,15 +97,15 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 		}
 		cells = append(cells, name)
 	}
-	data := strings.Join(changes, "; ")
-	var below []string
+	data := display.Join(changes)
+	var below []display.Change
 	if n := utf8.RuneCountInString(r.Because + data); !p.wide && (n > maxInline || p.named && n > term.MinEvent) {
 		data, below = "", changes
 	}
 	if r.Event != nil && changes == nil {
 		data = string(display.JSON{}.Append(nil, p.shown(r)))
 	}
-	if r.Error != "" {
+	if r.Error != "" && changes == nil {
 		data = fmt.Sprintf("record %d: %s", r.Marked, r.Error)
 	}
 	if r.Because != "" {
@@ -112,12 +116,12 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...stri
 		cells = append(cells, phases(&r.Meta))
 	}
 	p.table.Row(append(cells, r.Actor, data)...)
-	for i, line := range below {
-		if i == maxBelow {
-			p.table.Row(fmt.Sprintf("      and %s more (use -wide)", term.Thousands(len(below)-i)))
-			break
-		}
-		p.table.Row(shortenOld("      " + line))
+	shown := display.Abridge(below, maxBelow)
+	for _, change := range shown {
+		p.table.Row(shortenOld("      " + change.Line))
+	}
+	if more := len(below) - len(shown); more > 0 {
+		p.table.Row(fmt.Sprintf("      and %s more (use -wide)", term.Thousands(more)))
 	}
 }
 
@@ -134,7 +138,7 @@ func shortenOld(change string) string {
 }
 
 // Without -wide, changes that take more than maxInline characters are printed below their record,
-// on up to maxBelow lines.
+// on up to maxBelow lines, or one for each field if that is more.
 const maxInline, maxBelow = 36, 20
 
 // shown returns the part of an event to print. If lines may be truncated, it saves space by

@@ -30,7 +30,7 @@ type historyPrinter struct {
 type logRow struct {
 	savepoint.AnyRecord
 	err     error
-	changes []string
+	changes []display.Change
 }
 
 func (p *historyPrinter) add(ctx context.Context, r *savepoint.AnyRecord, err error) {
@@ -53,7 +53,7 @@ func (p *historyPrinter) flush(ctx context.Context) {
 }
 
 // changes returns what a save changed, or nil if that is unknown.
-func (p *recordPrinter) changes(ctx context.Context, d *database, history *display.History, r *savepoint.AnyRecord) []string {
+func (p *recordPrinter) changes(ctx context.Context, d *database, history *display.History, r *savepoint.AnyRecord) []display.Change {
 	lines, err := history.Changes(ctx, r)
 	if err != nil && !p.registered[r.Kind] { // The states are neither stored nor available from a server.
 		p.registered[r.Kind] = true
@@ -66,7 +66,7 @@ func (p *recordPrinter) changes(ctx context.Context, d *database, history *displ
 		p.unknown = err
 	}
 	if err == nil && len(lines) == 0 {
-		return []string{"no field changed"}
+		return []display.Change{{Line: "no field changed"}}
 	}
 	return lines
 }
@@ -85,7 +85,7 @@ func (p *recordPrinter) printAll(ctx context.Context, d *database, records ...sa
 			byMachine[key] = append(byMachine[key], i)
 		}
 	}
-	changes := make([][]string, len(records))
+	changes := make([][]display.Change, len(records))
 	for key, indexes := range byMachine {
 		slices.SortFunc(indexes, func(a, b int) int { return cmp.Compare(records[a].Seq, records[b].Seq) })
 		history := d.texts.History(ctx, key[0], key[1])

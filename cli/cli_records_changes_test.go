@@ -84,3 +84,19 @@ func TestLog_TailAndQuery(t *testing.T) {
 	assert.Equal(t, []string{"a 3 changed Score: 1 → 2", "a 2 changed Score: 0 → 1"}, loggedLines(t, nil, "query", path, "-newest")[:2])
 	assert.Contains(t, loggedText(t, "tail", path, "-json"), `{"Score":2}`)
 }
+
+func TestLog_LongChangeHidesNoField(t *testing.T) {
+	type seat struct {
+		Hand  []int
+		Score int
+	}
+	type game struct {
+		Deck  []int
+		Seats []seat
+	}
+	path := savedMoves(t, &game{make([]int, 1001), []seat{{make([]int, 50), 1}, {make([]int, 50), 249}}},
+		func(g *game) { g.Deck, g.Seats = []int{}, []seat{{[]int{}, 0}, {[]int{}, 0}} })
+	want := []string{"Deck[0]: 0 → (absent)", "Seats[0].Score: 1 → 0", "Seats[1].Hand[0]: 0 → (absent)", "Seats[1].Score: 249 → 0"}
+	assert.Subset(t, loggedLines(t, nil, "log", path, "a", "-after", "1"), append(want, "and 1,083 more (use -wide)"))
+	assert.Subset(t, loggedLines(t, nil, "show", path, "a", "-diff", "1"), append(want, "and 103 more"))
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
+	"iter"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
@@ -12,6 +14,7 @@ import (
 func logCommand() *command {
 	var r savepoint.EventRange
 	var wide bool
+	var field pathFlag
 	since, until := timeFlag{}, timeFlag{ahead: true}
 	return &command{name: "log", args: "<file.db> <machine>", group: groupInspect, summary: "show the records of a machine", opens: true,
 		text: `
@@ -21,12 +24,19 @@ Records that the library wrote itself are shown in brackets.
 A save is shown as its changes, such as Players[1].Score: 0 → 14, with paths
 that "set" accepts. &Players[1] is a pointer to that element, and (absent) is a
 missing entry or element. A removed element has its old index. (saved) marks a
-record that holds the full state. -json prints the stored record instead.`,
+record that holds the full state. -json prints the stored record instead.
+
+-field 'Players[1].Score' prints only the records that changed that value or a
+part of it, with the old and new values. -n counts these records, and -json adds
+"changes" to each. The path follows pointers and interfaces, but a pointer field
+within the selected value changes only when it leads elsewhere. Rebuilding the
+states from events requires a running server or your kind's Go types.`,
 		flags: func(f *flag.FlagSet) {
 			f.Uint64Var(&r.After, "after", 0, "show only records after this `seq`")
 			f.Uint64Var(&r.To, "to", 0, "show only records up to this `seq`")
 			f.Var(&since, "since", "show only records since this `time` or age (such as 10m)")
 			f.Var(&until, "until", "show only records up to this `time` or age (such as 10m)")
+			f.Var(&field, "field", "show only records that changed the value at this `path`")
 			f.BoolVar(&r.Newest, "newest", false, "show the latest records first")
 			f.IntVar(&r.Limit, "n", 0, "show at most `n` records")
 			f.BoolVar(&wide, "wide", false, "show phases, and do not truncate lines")
@@ -40,30 +50,52 @@ record that holds the full state. -json prints the stored record instead.`,
 				p := historyPrinter{recordPrinter: newRecordPrinter(c, false, wide), d: d, history: d.texts.History(ctx, head.Kind, head.ID), newest: r.Newest}
 				defer p.history.Release()
 				most := r.Limit
-				if !since.IsZero() || !until.IsZero() {
-					r.Limit = 0 // the limit applies after filtering by time
+				byField := field.text != ""
+				if byField || !since.IsZero() || !until.IsZero() {
+					r.Limit = 0 // the limit applies after filtering
 				}
-				printed := 0
-				for r, err := range d.records(ctx, head, r) {
-					if err == nil && (!since.IsZero() && r.Time.Before(since.Time) || !until.IsZero() && r.Time.After(until.Time)) {
-						continue
-					}
-					if err != nil && r.Seq == 0 {
-						return errors.Join(p.finish(ctx), err)
-					}
-					p.add(ctx, &r, err)
-					if printed++; printed == most {
-						break
+				records := func(yield func(savepoint.AnyRecord, error) bool) {
+					for r, err := range d.records(ctx, head, r) {
+						outside := !since.IsZero() && r.Time.Before(since.Time) || !until.IsZero() && r.Time.After(until.Time)
+						if (err != nil || !outside) && !yield(r, err) {
+							return
+						}
 					}
 				}
-				if err := p.finish(ctx); err != nil || r.Newest || !since.IsZero() {
+				_, base, baseErr := headOf(ctx, d.DB, head.Kind, head.ID)
+				gone := fmt.Sprintf("the records up to %s are no longer in the database: %s", term.Thousands(base), archivedHelp)
+				fromStart := !r.Newest && since.IsZero()
+				switch {
+				case !byField:
+					err = p.printRecords(ctx, records, most)
+				case base > r.After && (base >= head.Seq || r.To > 0 && base >= r.To):
+					err = errors.New("-field has no states to compare: either the kind keeps no records, or " + gone)
+				default:
+					err = p.printField(ctx, records, &field, most)
+					fromStart = !r.Newest || most == 0 || p.printed < most
+				}
+				if err != nil || !fromStart {
 					return err
 				}
-				_, base, err := headOf(ctx, d.DB, head.Kind, head.ID)
 				if base > r.After {
-					c.note("the records up to %s are no longer in the database: %s", term.Thousands(base), archivedHelp)
+					c.note("%s", gone)
 				}
-				return err
+				return baseErr
 			})
 		}}
+}
+
+// printRecords prints records, up to most if that is not 0.
+func (p *historyPrinter) printRecords(ctx context.Context, records iter.Seq2[savepoint.AnyRecord, error], most int) error {
+	added := 0
+	for r, err := range records {
+		if err != nil && r.Seq == 0 {
+			return errors.Join(p.finish(ctx), err)
+		}
+		p.add(ctx, &r, err)
+		if added++; added == most {
+			break
+		}
+	}
+	return p.finish(ctx)
 }

@@ -144,11 +144,12 @@ func printDifferences(ctx context.Context, c *call, d *database, a, b *shown) er
 	}
 	lines := d.texts.Changes(ctx, b.Kind, a.state, b.state)
 	fmt.Fprintf(c.out, "%s/%s from record %d to record %d: %s\n", term.Printable(a.Kind), term.Printable(a.ID), a.Seq, b.Seq, term.Count(len(lines), "difference"))
-	for _, line := range lines[:min(len(lines), maxDifferences)] {
-		fmt.Fprintf(c.out, "  %s\n", term.Printable(line))
+	shown := display.Abridge(lines, maxDifferences)
+	for _, change := range shown {
+		fmt.Fprintf(c.out, "  %s\n", term.Printable(change.Line))
 	}
-	if len(lines) > maxDifferences {
-		fmt.Fprintf(c.out, "  and %s more\n", term.Thousands(len(lines)-maxDifferences))
+	if len(lines) > len(shown) {
+		fmt.Fprintf(c.out, "  and %s more\n", term.Thousands(len(lines)-len(shown)))
 	}
 	if a.Seq != b.Seq {
 		printReasons(ctx, c, d, &b.Head, savepoint.EventRange{After: min(a.Seq, b.Seq), To: max(a.Seq, b.Seq)})

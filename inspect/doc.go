@@ -73,14 +73,16 @@
 //
 // A search consists of up to 16 conditions, separated by spaces or commas, which must all hold. In
 // the list of machines, it tests each machine's latest state. In a game, it tests the full state
-// after each move. Searches are case-insensitive.
+// after each move. Searches are case-insensitive, except for a quoted key in brackets.
 //
 //	Round=3              a field of that name, at any depth, has the value; also "round 3"
 //	Score>=50            also <, <= and >; != holds if no such field has the value
 //	Name~bot             the field contains the string
 //	Name="Bot 1"         a string with spaces
 //	Hand=14              a list contains the element
-//	Players.2.Score<0    a path; Players.Score matches the score of any player
+//	Players[2].Score<0   a path as it is printed; also Players.2.Score
+//	Bids["Bot 1"]=2      an entry of a map
+//	Players.Score<0      the score of any player
 //	Piles                in a game: the move changed the field
 //
 // For example, "Round=3 Piles" finds the moves of round 3 that changed the field Piles. Click Last

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
+	"unicode/utf8"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/display"
@@ -50,9 +50,28 @@ func (h *handler) saves(w http.ResponseWriter, r *http.Request) error {
 
 // summary returns what a save changed as one line, or "" if its states cannot be rebuilt.
 func summary(ctx context.Context, history *display.History, rec *savepoint.AnyRecord) string {
-	lines, _ := history.Changes(ctx, rec)
-	text := strings.Join(lines, "; ")
-	if short := fmt.Sprintf("%.*s", maxSummary, text); short != text {
+	changes, _ := history.Changes(ctx, rec)
+	return summarize(changes)
+}
+
+// summarize joins changes. If they are too long, the fields share the space.
+func summarize(changes []display.Change) string {
+	const least = 30 // characters for a change
+	if text := display.Join(changes); utf8.RuneCountInString(text) <= maxSummary {
+		return text
+	}
+	shown := display.Abridge(changes, 1)
+	for i, c := range shown {
+		shown[i].Line = shorten(c.Line, max(least, maxSummary/len(shown)-len("; …")))
+	}
+	if len(shown) < len(changes) {
+		shown = append(shown, display.Change{Line: "…"})
+	}
+	return shorten(display.Join(shown), maxSummary)
+}
+
+func shorten(text string, most int) string {
+	if short := fmt.Sprintf("%.*s", most, text); short != text {
 		return short + "…"
 	}
 	return text

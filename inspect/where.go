@@ -31,7 +31,7 @@ const changed = ""
 
 type condition struct {
 	name   string
-	path   []string
+	path   display.Path
 	op     string
 	text   string // in lower case
 	number any    // text parsed as a number, or nil
@@ -40,9 +40,9 @@ type condition struct {
 	before map[string]any // for changed: the values in the previous state, by path
 }
 
-// term matches one condition at the start of a search. A condition is a field name with an operator
-// and a value ("Round=3"), a name and a number ("round 3"), or a name alone ("Piles").
-var term = regexp.MustCompile(`^("[^"]+"|[^\s,"=!<>~]+)(?:\s*(==?|!=|<=?|>=?|~)\s*("(?:[^"\\]|\\.)*"|[^\s,"=<>~][^\s,"]*)|\s+(-?[0-9]+))?(?:[\s,]+|$)`)
+// term matches what follows the path in a condition: an operator and a value ("Round=3"), a number
+// ("round 3"), or nothing ("Piles").
+var term = regexp.MustCompile(`^(?:\s*(==?|!=|<=?|>=?|~)\s*("(?:[^"\\]|\\.)*"|[^\s,"=<>~][^\s,"]*)|\s+(-?[0-9]+))?(?:[\s,]+|$)`)
 
 // parseWhere parses a search. It returns nil if text has no conditions.
 func parseWhere(text string) (w where, err error) {
@@ -50,21 +50,22 @@ func parseWhere(text string) (w where, err error) {
 		return nil, wrongf("where is %d bytes long: use at most %d", len(text), mostWhereBytes)
 	}
 	for text = strings.TrimSpace(text); text != ""; {
-		m := term.FindStringSubmatch(text)
-		if m == nil {
-			return nil, wrongf(`where: %.40q is not a condition: write Round=3, Score>=10 or Name="Bot 1"`, text)
+		path, rest, err := display.CutPath(text)
+		m := term.FindStringSubmatch(rest)
+		if err != nil || m == nil {
+			return nil, wrongf(`where: %.40q is not a condition: write Round=3, Players[0].Score>=10 or Name="Bot 1"`, text)
 		}
-		c := &condition{name: strings.Trim(m[1], `"`), op: m[2], text: m[3] + m[4]}
-		if c.op == "==" || m[4] != "" {
+		c := &condition{name: strings.Trim(strings.TrimSuffix(text, rest), `"`), path: path, op: m[1], text: m[2] + m[3]}
+		if c.op == "==" || m[3] != "" {
 			c.op = "="
 		}
 		if strings.HasPrefix(c.text, `"`) {
 			if c.text, err = strconv.Unquote(c.text); err != nil {
-				return nil, wrongf(`where: cannot parse %.40s: write \ as \\`, m[3])
+				return nil, wrongf(`where: cannot parse %.40s: write \ as \\`, m[2])
 			}
 		}
-		c.path, c.number, c.text = strings.Split(c.name, "."), numberOf(c.text), strings.ToLower(c.text)
-		if w, text = append(w, c), text[len(m[0]):]; len(w) > mostConditions {
+		c.number, c.text = numberOf(c.text), strings.ToLower(c.text)
+		if w, text = append(w, c), rest[len(m[0]):]; len(w) > mostConditions {
 			return nil, wrongf("where has too many conditions: use at most %d", mostConditions)
 		}
 	}
@@ -109,10 +110,7 @@ func (w where) unknown() []string {
 
 func (c *condition) holds(state map[string]any) bool {
 	there, match, now := false, false, map[string]any{}
-	walk(state, make([]step, 0, 8), func(path []step, v any) {
-		if !c.names(path) {
-			return
-		}
+	c.values(state, func(path []step, v any) {
 		there = true
 		if c.op == changed {
 			now[fmt.Sprint(path)] = v
@@ -128,6 +126,26 @@ func (c *condition) holds(state map[string]any) bool {
 		match = there && !match
 	}
 	return match
+}
+
+// values calls visit with each value that the condition refers to. A path with brackets that leads
+// from the top of the state to a value refers to only that value, as it does where it is printed.
+// Any other path may start at any depth.
+func (c *condition) values(state map[string]any, visit func([]step, any)) {
+	isExact := len(c.path) == 0 || slices.ContainsFunc(c.path, func(s display.Step) bool { return s.Bracketed })
+	// A name alone asks whether a pointer has changed, and not its target.
+	if isExact || len(c.path) > 1 || c.op != changed {
+		if v, ok := c.path.Find(state); ok {
+			if visit(nil, v); isExact {
+				return
+			}
+		}
+	}
+	walk(state, make([]step, 0, 8), func(path []step, v any) {
+		if c.names(path) {
+			visit(path, v)
+		}
+	})
 }
 
 // A step is one element of a path: a field name or an index.
@@ -160,32 +178,21 @@ func walk(v any, path []step, visit func([]step, any)) {
 }
 
 // names reports whether the condition refers to the value at path, that is, whether path ends with
-// c.path. c.path may omit indexes, so Players.Score matches Players.2.Score.
+// c.path. c.path may omit indexes, so Players.Score matches Players.2.Score, but not before a
+// bracket: Board[1] does not match Board[0][1].
 //
 // A condition that is only an index matches nothing. Such a condition is the remainder of an
 // unquoted value, like the 1 in Name=Bot 1.
 func (c *condition) names(path []step) bool {
 	left := len(c.path)
 	for i := len(path) - 1; i >= 0 && left > 0; i-- {
-		name := path[i].name
-		if (strings.EqualFold(name, c.path[left-1]) || strings.EqualFold(withoutNumber(name), c.path[left-1])) && (left > 1 || !path[i].index) {
+		if c.path[left-1].Matches(path[i].name) && (left > 1 || !path[i].index) {
 			left--
-		} else if !path[i].index || left == len(c.path) {
+		} else if !path[i].index || left == len(c.path) || c.path[left].Bracketed {
 			return false
 		}
 	}
 	return left == 0
-}
-
-// withoutNumber returns "rank" for "rank#1", which is how a protobuf field is stored.
-// It returns any other text unchanged.
-func withoutNumber(text string) string {
-	if name, number, ok := strings.Cut(text, "#"); ok {
-		if _, err := strconv.ParseInt(number, 10, 32); err == nil {
-			return name
-		}
-	}
-	return text
 }
 
 // matches reports whether v satisfies the condition. If v is a list, one matching element is

@@ -31,3 +31,32 @@ func TestWhere(t *testing.T) {
 		assert.Error(t, err, text)
 	}
 }
+
+func TestWhere_PrintedPaths(t *testing.T) {
+	type m = map[string]any
+	state := func(n int64) m {
+		return m{
+			"$keep": m{}, "Turn": m{"$ref": int64(1)}, "Players": []any{m{"$id": int64(1), "Score": n}, m{"Score": int64(0)}},
+			"Bids":  m{`a.b ="],`: n, "$$ref": n, "": n, "Ann": n, "ann": int64(0), "\x1b\xff": n},
+			"Board": []any{[]any{int64(0), int64(0), n}, []any{}}, "Cells": []byte{0, byte(n)}, "Seats": map[int64]any{-1: n},
+			"Card": m{"$type": "ace", "$value": m{"rank#1": n}},
+		}
+	}
+	for want, paths := range map[bool][]string{
+		true: {"Players[0].Score", "players[0].score", "Players.0.Score", "Turn.Score", `Bids["a.b =\"],"]`, `Bids["$ref"]`, `Bids[""]`, `Bids["Ann"]`,
+			`Bids["\x1b\xff"]`, `Bids["\u001b\ufffd"]`, "Board[0][2]", "Board[0][1–2]", "Cells[1]", "Seats[-1]", `Card["rank#1"]`, "Card.rank"},
+		false: {"Players[1].Score", `Bids["ann"]`, `Bids["ANN"]`, "Board[2]", "Board[0][0–1]", "Cells[0]", "Players[-1]", "Turn"},
+	} {
+		for _, path := range paths {
+			for _, text := range []string{path, path + "=7", path + " 7, (state)"} {
+				w, err := parseWhere(text)
+				require.NoError(t, err, text)
+				assert.False(t, w.holds(state(1)), text)
+				assert.Equal(t, want, w.holds(state(7)), text)
+			}
+		}
+	}
+	w, err := parseWhere(`[0]=7 [""][0]=7 .0=7`)
+	require.NoError(t, err)
+	assert.True(t, w.holds(m{"": []any{int64(7)}}), "a state that is a list")
+}

@@ -5,14 +5,52 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
 )
 
-// Changes returns a line of the form "path: old → new" for each difference between two states of a
-// kind. A removed element has its old index, and any other its new one.
-func (r *Reader) Changes(ctx context.Context, kind string, a, b Document) []string {
+// A Change is one difference between two states.
+type Change struct {
+	Line string // of the form "path: old → new"
+
+	path     string
+	old, now any
+	field    string // the path without indexes and map keys
+	owner    string // the path without its final indexes
+}
+
+// Join returns changes as one line.
+func Join(changes []Change) string {
+	lines := make([]string, len(changes))
+	for i, c := range changes {
+		lines[i] = c.Line
+	}
+	return strings.Join(lines, "; ")
+}
+
+// AppendChanges appends a JSON array of objects with "path", "old" and "new". It omits the values
+// that are absent.
+func AppendChanges(dst []byte, changes []Change) []byte {
+	var j JSON
+	dst = append(dst, '[')
+	for i, c := range changes {
+		dst = AppendString(append(j.Comma(dst, i), `{"path":`...), c.path)
+		if c.old != (absent{}) {
+			dst = j.Append(append(dst, `,"old":`...), c.old)
+		}
+		if c.now != (absent{}) {
+			dst = j.Append(append(dst, `,"new":`...), c.now)
+		}
+		dst = append(dst, '}')
+	}
+	return append(dst, ']')
+}
+
+// Changes returns the differences between two states of a kind. A removed element has its old
+// index, and any other its new one.
+func (r *Reader) Changes(ctx context.Context, kind string, a, b Document) []Change {
 	return newComparer(r.schema(ctx, kind)).changes(a, b)
 }
 
@@ -20,7 +58,7 @@ func (r *Reader) Changes(ctx context.Context, kind string, a, b Document) []stri
 type comparer struct {
 	schema
 	old, now side
-	lines    []string
+	found    []Change
 	moved    map[int64]bool // the objects that were compared with what had their place before
 }
 
@@ -28,17 +66,32 @@ func newComparer(s schema) *comparer {
 	return &comparer{schema: s, moved: map[int64]bool{}, old: side{schema: s, homes: homes{}}, now: side{schema: s, homes: homes{}}}
 }
 
-func (c *comparer) changes(a, b Document) []string {
-	c.old.root, c.now.root, c.lines = a.Stored, b.Stored, nil
+// start begins a comparison of a and b.
+func (c *comparer) start(a, b Document) {
+	clear(c.moved)
+	c.old.root, c.now.root, c.found = a.Stored, b.Stored, nil
 	if !c.kept { // Package keep already stores text where a value has one.
 		c.old.root, c.now.root = distinguish(a, b)
 	}
+}
+
+func (c *comparer) add(steps []any, a, b any) {
+	c.addText(steps, a, b, c.old.format(a)+" → "+c.now.format(b))
+}
+
+func (c *comparer) addText(steps []any, a, b any, text string) {
+	path := c.path(steps)
+	field, owner := c.groups(steps)
+	c.found = append(c.found, Change{Line: path + ": " + text, path: path, old: a, now: b, field: field, owner: owner})
+}
+
+func (c *comparer) changes(a, b Document) []Change {
+	c.start(a, b)
 	c.compare(nil, c.old.root, c.now.root)
 	if len(c.moved) > 0 {
 		c.compareTargets(nil, c.old.root, c.now.root)
-		clear(c.moved)
 	}
-	return c.lines
+	return c.found
 }
 
 // compareTargets reports the unchanged references to moved objects. If two players swap seats, their
@@ -46,8 +99,8 @@ func (c *comparer) changes(a, b Document) []string {
 func (c *comparer) compareTargets(steps []any, a, b any) {
 	a, b = c.old.content(a), c.now.content(b)
 	if id, ok := child(b, refKey).(int64); ok && c.moved[id] && same(a, b) {
-		if old, now := c.old.format(a), c.now.format(b); old != now {
-			c.lines = append(c.lines, c.path(steps)+": "+old+" → "+now)
+		if c.old.format(a) != c.now.format(b) {
+			c.add(steps, a, b)
 		}
 	}
 	list, _ := b.([]any)
@@ -61,16 +114,17 @@ func (c *comparer) compareTargets(steps []any, a, b any) {
 }
 
 // initial returns a line of the form "path: value" for each field of a new game.
-func (c *comparer) initial(state any) (lines []string) {
-	c.now.root = state
+func (c *comparer) initial(state any) []Change {
+	c.now.root, c.found = state, nil
 	keys, _ := keysOf(state)
 	for _, key := range slices.DeleteFunc(keys, c.isHidden) {
-		lines = append(lines, c.path([]any{key})+": "+c.now.format(child(state, key)))
+		v := child(state, key)
+		c.addText([]any{key}, absent{}, v, c.now.format(v))
 	}
-	if lines == nil {
-		return []string{c.path(nil) + ": " + c.now.format(state)}
+	if c.found == nil {
+		c.addText(nil, absent{}, state, c.now.format(state))
 	}
-	return lines
+	return c.found
 }
 
 func (c *comparer) compare(steps []any, a, b any) {
@@ -89,7 +143,7 @@ func (c *comparer) compare(steps []any, a, b any) {
 	}
 	a, b = c.old.content(a), c.now.content(b)
 	if !same(a, b) && !c.compareParts(steps, a, b) {
-		c.lines = append(c.lines, c.path(steps)+": "+c.old.format(a)+" → "+c.now.format(b))
+		c.add(steps, a, b)
 	}
 }
 
@@ -113,7 +167,7 @@ func (c *comparer) compareParts(steps []any, a, b any) bool {
 		y, _ := b.(string)
 		n := commonStart(x, y)
 		if n > 0 {
-			c.lines = append(c.lines, fmt.Sprintf("%s: ...%q → ...%q", c.path(steps), x[n:], y[n:]))
+			c.addText(steps, a, b, fmt.Sprintf("...%q → ...%q", x[n:], y[n:]))
 		}
 		return n > 0
 	case []byte:

@@ -37,6 +37,6 @@ func TestChanges(t *testing.T) {
 			require.NoError(t, err)
 			docs[i] = Document{doc, doc}
 		}
-		assert.Equal(t, want, strings.Join(newComparer(schema{kept: true}).changes(docs[0], docs[1]), "; "))
+		assert.Equal(t, want, Join(newComparer(schema{kept: true}).changes(docs[0], docs[1])))
 	}
 }

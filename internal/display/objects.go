@@ -36,6 +36,10 @@ func child(v, key any) (c any) {
 	case uint64:
 		m, _ := v.(map[uint64]any)
 		c, found = m[key]
+	case span:
+		if list, _ := v.([]any); key.first < len(list) && key.first <= key.last {
+			return list[key.first : min(key.last, len(list)-1)+1]
+		}
 	case int:
 		if list, _ := v.([]any); key < len(list) {
 			return list[key]

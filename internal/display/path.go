@@ -52,6 +52,9 @@ func (r *Reader) FieldNames(ctx context.Context, kind string) []string {
 	return slices.Sorted(maps.Keys(r.schema(ctx, kind).fields))
 }
 
+// wholeState is the text of the empty path.
+const wholeState = "(state)"
+
 var identifier = regexp.MustCompile(`^[\pL_][\pL\p{Nd}_]*$`)
 
 // path formats keys and indexes in the syntax of the set command.
@@ -70,7 +73,7 @@ func (s schema) path(steps []any) string {
 		}
 	}
 	if b.Len() == 0 {
-		return "(state)"
+		return wholeState
 	}
 	return strings.TrimPrefix(b.String(), ".")
 }

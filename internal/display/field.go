@@ -1,0 +1,149 @@
+package display
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A Field follows the value at one path through the history of a machine.
+type Field struct {
+	history *History
+	path    Path
+
+	found   bool  // some state had the path
+	reached []any // the longest start of the path that a state had
+	nearest any   // the value there
+}
+
+// Field returns the Field for a path.
+func (h *History) Field(p Path) *Field { return &Field{history: h, path: p, nearest: absent{}} }
+
+// Changes returns what a record of any type changed at or below the path. Records in ascending
+// order all cost one replay.
+func (f *Field) Changes(ctx context.Context, r *savepoint.AnyRecord) (_ []Change, err error) {
+	h, before := f.history, noState
+	if r.Seq > 1 || !h.comparer.kept && r.Name != record.Replaced { // A first event changes the initial state.
+		if before, err = h.stateAfter(ctx, r.Seq-1); err != nil {
+			return nil, err
+		}
+	}
+	h.applyPatch(r) // If that works, stateAfter has nothing to rebuild.
+	after, err := h.stateAfter(ctx, r.Seq)
+	if err != nil {
+		return nil, err
+	}
+	return f.compare(before, after), nil
+}
+
+// noState stands for the state of a machine that does not exist.
+var noState = Document{absent{}, absent{}}
+
+func (h *History) stateAfter(ctx context.Context, seq uint64) (Document, error) {
+	err := h.seek(ctx, seq)
+	if errors.Is(err, savepoint.ErrDeleted) {
+		return noState, nil
+	}
+	return h.state, err
+}
+
+func (f *Field) compare(before, after Document) []Change {
+	c := f.history.comparer
+	c.start(before, after)
+	a, oldKeys := f.valueIn(&c.old)
+	b, keys := f.valueIn(&c.now)
+	if b == (absent{}) {
+		keys = oldKeys
+	}
+	// A pointer that now leads elsewhere is shown as a pointer. Otherwise its target is compared.
+	if _, ok := c.sameObject(a, b); ok || same(a, b) || has(a, lenKey) || has(b, lenKey) {
+		a, b = c.old.target(a), c.now.target(b)
+	}
+	a, b = c.old.withTargets(a), c.now.withTargets(b)
+	if !slices.ContainsFunc(keys, func(key any) bool { _, ok := key.(span); return ok }) {
+		c.compare(keys, a, b)
+	} else if !same(a, b) { // Indexes within a range would be misleading.
+		c.add(keys, a, b)
+	}
+	return c.found
+}
+
+// withTargets resolves the references that are elements of the list or map v, because another field
+// may hold the objects. It leaves the fields of a struct, which may lead back to the entire game.
+func (s *side) withTargets(v any) any {
+	if !s.kept {
+		return v
+	}
+	switch v := s.content(v).(type) {
+	case []any:
+		if slices.ContainsFunc(v, s.isLink) {
+			v = slices.Clone(v)
+			for i, e := range v {
+				v[i] = s.target(e)
+			}
+		}
+		return v
+	case map[string]any:
+		return entryTargets(s, v)
+	case map[int64]any:
+		return entryTargets(s, v)
+	case map[uint64]any:
+		return entryTargets(s, v)
+	}
+	return v
+}
+
+func entryTargets[K comparable](s *side, m map[K]any) map[K]any {
+	m = maps.Clone(m)
+	for key, e := range m {
+		if s.isLink(e) && len(s.fields) > 0 && !s.fields[fmt.Sprint(key)] {
+			m[key] = s.target(e)
+		}
+	}
+	return m
+}
+
+func (f *Field) valueIn(s *side) (any, []any) {
+	v, keys, ok := s.lookup(f.path, false)
+	if ok {
+		f.found = true
+		return v, keys
+	}
+	if v != (absent{}) && len(keys) >= len(f.reached) {
+		f.reached, f.nearest = keys, v
+	}
+	return absent{}, nil
+}
+
+// Missing describes where the path ends, if Changes has seen states and none of them had the path.
+// Otherwise it returns "".
+func (f *Field) Missing() string {
+	if f.found || f.nearest == (absent{}) {
+		return ""
+	}
+	c, where := f.history.comparer, "the state"
+	if len(f.reached) > 0 {
+		where = c.path(f.reached)
+	}
+	if list, ok := f.nearest.([]any); ok {
+		return fmt.Sprintf("%s is a list of length %d, whose indexes start at [0]", where, len(list))
+	}
+	keys, _ := keysOf(f.nearest)
+	var names []string
+	for _, key := range slices.DeleteFunc(keys, c.isHidden) {
+		names = append(names, c.path([]any{key}))
+	}
+	if names == nil {
+		return where + " has no fields or elements"
+	}
+	if most := 40; len(names) > most {
+		names = append(names[:most], "...")
+	}
+	return where + " has " + strings.Join(names, ", ")
+}
