@@ -230,6 +230,22 @@ func (g *Game) checkTurn(player string, turn int) error {
 	return nil
 }
 
+// players returns who sits at the table, in the order of the seats.
+func (g *Game) players() (players []Player) {
+	for _, s := range g.Seats {
+		players = append(players, Player{s.Player, s.Name})
+	}
+	return players
+}
+
+// winner returns the zero Player until the game is over. A game with draws returns it for those too.
+func (g *Game) winner() Player {
+	if g.Phase != finalPhase || g.Next >= len(g.Seats) {
+		return Player{}
+	}
+	return g.players()[g.Next]
+}
+
 // seatOf returns a player's seat, or -1 for a spectator.
 func (g *Game) seatOf(player string) int {
 	return slices.IndexFunc(g.Seats, func(s Seat) bool { return s.Player == player })

@@ -55,7 +55,7 @@ func TestLimits_Tables(t *testing.T) {
 func TestLimits_Connections(t *testing.T) {
 	games := openGames(t, savepoint.Memory, nil)
 	require.Empty(t, ask(t, serveTable(t, games), "ann", "1", join))
-	server := httptest.NewServer(routes(games, settingsOf(t, map[string]string{"MAX_CONNECTIONS": "1"})))
+	server := httptest.NewServer(routes(t.Context(), games, settingsOf(t, map[string]string{"MAX_CONNECTIONS": "1"})))
 	defer server.Close()
 	var open []*websocket.Conn
 	connect := func(player string) error {

@@ -24,7 +24,7 @@ import (
 
 func main() {
 	if len(os.Args) > 1 { // For example, "websocket ls dice.db".
-		cli.Main(cli.Kind(kind(nil)))
+		cli.Main(append(commandKinds, cli.Kind(kind(nil)))...)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -70,6 +70,11 @@ func cannotListen(err error, addr string) bool {
 }
 
 func register(db *savepoint.DB) (*savepoint.Store[Game], error) {
+	for _, register := range featureKinds {
+		if err := register(db); err != nil {
+			return nil, err
+		}
+	}
 	return savepoint.Register(db, kind(db))
 }
 
@@ -80,7 +85,7 @@ func (s settings) start(ctx context.Context, games *savepoint.Store[Game]) http.
 		}
 	}()
 	go sweep(ctx, games, waitingPhase)
-	public, private := routes(games, s), privateRoutes(games.DB(), s.inspectPassword)
+	public, private := routes(ctx, games, s), privateRoutes(games.DB(), s.inspectPassword)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if handover.IsPrivate(r) {
 			private.ServeHTTP(w, r)

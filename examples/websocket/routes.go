@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"embed"
@@ -19,7 +20,7 @@ import (
 var page embed.FS
 
 // routes are for players.
-func routes(games *savepoint.Store[Game], s settings) http.Handler {
+func routes(ctx context.Context, games *savepoint.Store[Game], s settings) http.Handler {
 	tables := &sockets[Game, Table]{
 		games: games,
 		views: view.New(games, see),
@@ -58,6 +59,11 @@ func routes(games *savepoint.Store[Game], s settings) http.Handler {
 	mux.HandleFunc("GET /tables/{id}", s.limitConnections(seated, func(w http.ResponseWriter, r *http.Request) {
 		tables.serve(w, r, r.PathValue("id"), playerOf(r))
 	}))
+	for _, start := range features {
+		if err := start(ctx, &site{games: games, views: tables.views, mux: mux}); err != nil {
+			log.Print("starting a feature: ", err)
+		}
+	}
 	return http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(mux, maxRequest))
 }
 

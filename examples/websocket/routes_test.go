@@ -15,7 +15,7 @@ func TestRoutes_Lobby(t *testing.T) {
 	require.Empty(t, ask(t, url, "ann", "1", join))
 	require.Empty(t, ask(t, url, "bob", "1", join))
 	require.Empty(t, ask(t, url, "bob", "2", `{"Type": "start"}`))
-	h := routes(games, settingsOf(t, map[string]string{"MAX_NEW_TABLES": "1"}))
+	h := routes(t.Context(), games, settingsOf(t, map[string]string{"MAX_NEW_TABLES": "1"}))
 	id := call(h, "POST", "/tables?seconds=9", "", "eve").Header().Get("Location")[len("/?table="):]
 	assert.Equal(t, 429, call(h, "POST", "/tables?seconds=9", "", "eve").Code)
 	for viewer, yours := range map[string]string{"ann": "true", "eve": "false"} {

@@ -48,6 +48,9 @@ type Listing struct {
 // No turn timer runs in waitingPhase, so sweep deletes the tables that stay in it.
 const waitingPhase = "open"
 
+// A game in finalPhase has a result, a replay and a rematch.
+const finalPhase = "over"
+
 var listedPhases = []string{waitingPhase, "playing"}
 
 func describe(id string, g *Game, viewer string) Listing {
