@@ -1,0 +1,258 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/project"
+)
+
+func init() {
+	addKind(scoreKind)
+	addKind(markerKind)
+	addFeature(func(ctx context.Context, s *site) error {
+		board, err := newLeaderboard(s.games, finalPhase, (*Game).winner)
+		if err != nil {
+			return err
+		}
+		go board.run(ctx) // project.Run reports a failure in the log and in DB.Health.
+		go board.pruneDaily(ctx)
+		s.mux.HandleFunc("GET /leaderboard", func(w http.ResponseWriter, r *http.Request) {
+			if id := r.FormValue("table"); id != "" { // The projection may not have seen it yet.
+				if err := board.settle(r.Context(), id); err != nil {
+					respond(w, r, nil, err)
+					return
+				}
+			}
+			best, err := board.top(r.Context(), 10, playerOf(r))
+			respond(w, r, best, err)
+		})
+		return nil
+	})
+}
+
+type (
+	// A score is the total of one player, stored under the player's ID.
+	score struct {
+		Name   string
+		Wins   int
+		Erased bool
+	}
+	// A marker records whose score includes a game, as of the game's record Seq.
+	marker struct {
+		Seq    uint64
+		Winner string
+	}
+	// A standing is what a browser sees of a score.
+	standing struct {
+		Name string
+		Wins int
+		You  bool
+	}
+)
+
+// These kinds have no history and no final phase, so retention neither archives nor purges them.
+var (
+	latestOnly = savepoint.SnapshotPolicy{Keep: 1}
+	markerKind = savepoint.Kind[marker]{Name: "marker", Strategy: savepoint.SnapshotOnly, Snapshot: latestOnly}
+	scoreKind  = savepoint.Kind[score]{
+		Name: "score", Strategy: savepoint.SnapshotOnly, Snapshot: latestOnly,
+		Labels: func(s *score) (labels []string) { // They let top skip most players.
+			for least := 1; least <= min(s.Wins, highestLabel); least *= 2 {
+				labels = append(labels, fmt.Sprint("wins>=", least))
+			}
+			return labels
+		},
+	}
+)
+
+const highestLabel = 1 << 16
+
+// markerID includes the time of creation, because a purged game's ID can be used again.
+func markerID(game savepoint.Head) string { return fmt.Sprint(game.ID, "@", game.Created.UnixMicro()) }
+
+// A leaderboard counts the wins in games with the state S. It knows no game's rules.
+type leaderboard[S any] struct {
+	games   *savepoint.Store[S]
+	final   string          // the phase in which a game can have a winner
+	winner  func(*S) Player // returns the zero Player if there is none
+	scores  *savepoint.Store[score]
+	markers *savepoint.Store[marker]
+}
+
+func newLeaderboard[S any](games *savepoint.Store[S], final string, winner func(*S) Player) (*leaderboard[S], error) {
+	scores, err1 := savepoint.Register(games.DB(), scoreKind)
+	markers, err2 := savepoint.Register(games.DB(), markerKind)
+	return &leaderboard[S]{games, final, winner, scores, markers}, errors.Join(err1, err2)
+}
+
+// run settles each game whose result may have changed, until ctx is done.
+func (b *leaderboard[S]) run(ctx context.Context) error {
+	handle := func(ctx context.Context, records []savepoint.AnyRecord) (err error) {
+		for _, r := range records {
+			if err == nil && (r.From == b.final || r.To == b.final) {
+				err = b.settle(ctx, r.ID)
+			}
+		}
+		return err
+	}
+	aside := func(r savepoint.AnyRecord, _ error) error {
+		if r.ID == "" { // A purge, a restore or an import leaves the scores correct.
+			return nil
+		}
+		err := b.settle(ctx, r.ID) // An archived game still has its state.
+		if errors.Is(err, savepoint.ErrQuarantined) || errors.Is(err, savepoint.ErrProgram) {
+			return nil // One broken game must not hold up the others. Run logs it.
+		}
+		return err
+	}
+	return project.Run(ctx, b.games.DB(), "leaderboard", handle, &project.Options{Kinds: []string{b.games.Kind()}, Aside: aside})
+}
+
+// settle brings the scores up to date with a game. It can be called at any time, and repeatedly.
+func (b *leaderboard[S]) settle(ctx context.Context, id string) error {
+	latest, err := b.games.Load(ctx, id)
+	if err != nil && !errors.Is(err, savepoint.ErrDeleted) {
+		return unlessGone(err)
+	}
+	// A deleted game keeps its result, and a new game under its ID continues the same log.
+	var began, deleted uint64
+	for r, err := range b.games.Events(ctx, id, savepoint.EventRange{To: latest.Seq}) {
+		switch {
+		case err != nil && r.Seq == 0: // Other errors concern a single record.
+			return unlessGone(err)
+		case r.Reason == "created", r.Reason == "saved" && r.Seq == deleted+1:
+			began = r.Seq
+		case r.Name == "_deleted":
+			deleted = r.Seq
+			last, err := b.games.At(ctx, id, savepoint.AtSeq(r.Seq-1))
+			if err == nil {
+				err = b.count(ctx, last, began)
+			}
+			if unlessGone(err) != nil {
+				return err
+			}
+		}
+	}
+	if errors.Is(err, savepoint.ErrDeleted) {
+		return nil
+	}
+	return b.count(ctx, latest, began)
+}
+
+func unlessGone(err error) error {
+	if errors.Is(err, savepoint.ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+// count moves a game's win from the player in its marker to its winner, in one atomic write. began
+// is the seq of the game's first record, or 0 if that is no longer in the log.
+func (b *leaderboard[S]) count(ctx context.Context, game savepoint.State[S], began uint64) error {
+	return b.games.DB().Update(ctx, func(tx *savepoint.Tx) error {
+		m, err := b.markers.In(tx, markerID(game.Head))
+		if err != nil || m.State().Seq >= game.Seq {
+			return err
+		}
+		from, to := Player{ID: m.State().Winner}, b.winner(&game.Value)
+		if m.State().Seq < began { // That win was in an earlier game with this ID.
+			from = Player{}
+		}
+		if from.ID != to.ID {
+			err = errors.Join(b.add(tx, from, -1), b.add(tx, to, +1))
+		}
+		return errors.Join(err, m.Save(marker{game.Seq, to.ID}))
+	})
+}
+
+func (b *leaderboard[S]) add(tx *savepoint.Tx, p Player, wins int) error {
+	if p.ID == "" {
+		return nil
+	}
+	m, err := b.scores.In(tx, p.ID)
+	if err != nil || m.State().Erased {
+		return err
+	}
+	return m.Save(score{Name: cmp.Or(p.Name, m.State().Name), Wins: m.State().Wins + wins})
+}
+
+// erase removes a player's name and wins, and keeps the player's games from adding them again.
+func (b *leaderboard[S]) erase(ctx context.Context, player string) error {
+	_, err := b.scores.Save(ctx, player, score{Erased: true})
+	return err
+}
+
+// top returns the n players with the most wins, best first.
+func (b *leaderboard[S]) top(ctx context.Context, n int, viewer string) ([]standing, error) {
+	best := []standing{}
+	for least := highestLabel; least > 0 && len(best) < n; least /= 2 {
+		best = best[:0]
+		for h, err := range b.scores.List(ctx, savepoint.ListOptions{Label: fmt.Sprint("wins>=", least)}) {
+			var s savepoint.State[score]
+			if err == nil {
+				s, err = b.scores.Load(ctx, h.ID)
+			}
+			if unlessGone(err) != nil {
+				return nil, err
+			}
+			if s.Value.Wins > 0 {
+				best = append(best, standing{s.Value.Name, s.Value.Wins, h.ID == viewer})
+			}
+		}
+	}
+	slices.SortStableFunc(best, func(a, b standing) int { return b.Wins - a.Wins })
+	return best[:min(len(best), n)], nil
+}
+
+func (b *leaderboard[S]) pruneDaily(ctx context.Context) {
+	for daily := time.Tick(24 * time.Hour); ctx.Err() == nil; {
+		if err := b.prune(ctx); err != nil && ctx.Err() == nil {
+			log.Print("removing the markers of purged games: ", err)
+		}
+		select {
+		case <-daily:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// prune removes the markers of purged games. A deleted game needs its marker, because it can be
+// recovered. The markers are listed first, so that a new game is not mistaken for a purged one.
+func (b *leaderboard[S]) prune(ctx context.Context) error {
+	unused := map[string]bool{}
+	for h, err := range b.markers.List(ctx, savepoint.ListOptions{}) {
+		if err != nil {
+			return err
+		}
+		unused[h.ID] = true
+	}
+	for h, err := range b.games.List(ctx, savepoint.ListOptions{Deleted: true}) {
+		if err != nil {
+			return err
+		}
+		delete(unused, markerID(h))
+	}
+	// Moves wait during a purge, so let many purges share a commit.
+	for ids := range slices.Chunk(slices.Collect(maps.Keys(unused)), 256) {
+		var purges sync.WaitGroup
+		errs := make([]error, len(ids))
+		for i, id := range ids {
+			purges.Go(func() { errs[i] = unlessGone(b.markers.Purge(ctx, id)) })
+		}
+		purges.Wait()
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
