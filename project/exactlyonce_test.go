@@ -148,6 +148,14 @@ func TestExactlyOnce_RestoreAndImport(t *testing.T) {
 	assert.Equal(t, map[string]int{"ann": 0, "bob": 60}, must(c.prizes.Load(ctx, "all")).Value.Coins)
 }
 
+func TestExactlyOnce_DeletedGameKeepsItsPrize(t *testing.T) {
+	c := openCasino(t, savepoint.Memory, prizesKind)
+	due, _ := c.play(t, "deleted", 1)
+	must(c.games.Delete(t.Context(), "deleted0"))
+	more, last := c.play(t, "next", 1)
+	assert.Equal(t, append(due, more...), c.settle(t, last))
+}
+
 func TestRun_Resume(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
 	db, s := open(t, filepath.Join(dir, "scores.db"))

@@ -31,7 +31,8 @@ func winnerAfter(r savepoint.AnyRecord) (player string, ok bool) {
 	return "", false
 }
 
-// Prizes is the result of the projection. It is a machine in the same database as the games.
+// Prizes is the result of the projection. This machine stands in for a table in another database.
+// For results that can stay with the games, see the leaderboard in docs/PROJECTIONS.md.
 type Prizes struct {
 	Position string            // the position of the last record included
 	Winners  map[string]string // by game
