@@ -87,7 +87,7 @@ func TestDeploy(t *testing.T) {
 		crash("dice-v2")
 		require.Error(t, run("dice-v1").Wait(), "version 1 cannot take over before the migration")
 		play()
-		require.NoError(t, run("dice-v2", "migrate", "dice.db", "-to", "1.0.0", "-yes").Wait())
+		require.NoError(t, run("dice-v2", "migrate", "dice.db", "-to", "1.1.0", "-yes").Wait())
 		play()
 		deploy("dice-v1")
 	}
@@ -105,7 +105,7 @@ func TestDeploy(t *testing.T) {
 	defer db.Close()
 	k := kind(db)
 	k.Version = savepoint.V(3, 0, 0)
-	k.Migrations = []savepoint.Migration{renaming(1, "Seats", "Chairs"), renaming(2, "Chairs", "Seats")}
+	k.Migrations = []savepoint.Migration{renaming(savepoint.V(1, 1, 0), "Seats", "Chairs"), renaming(savepoint.V(2, 0, 0), "Chairs", "Seats")}
 	games, err := savepoint.Register(db, k)
 	require.NoError(t, err)
 	for table := range slices.Chunk(bots, players+1) {

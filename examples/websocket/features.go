@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"log"
 	"net/http"
 
@@ -23,10 +24,23 @@ type site struct {
 	games *savepoint.Store[Game]
 	views *view.View[Game, Table]
 	mux   *http.ServeMux
+	lobby *lobby[Game, Listing]
+	// admitTable counts a new table against the limits, or rejects the request and returns false.
+	admitTable func(http.ResponseWriter, *http.Request) bool
 }
 
 // A Player is what the features know of a seat. Send browsers only the name.
 type Player struct{ ID, Name string }
+
+func playerLabel(id string) string { return "player:" + id }
+
+// labels lets List find the games of a player.
+func labels(g *Game) (labels []string) {
+	for _, p := range g.players() {
+		labels = append(labels, playerLabel(p.ID))
+	}
+	return labels
+}
 
 var (
 	features     []feature
@@ -46,14 +60,31 @@ func addKind[S any](k savepoint.Kind[S]) {
 	})
 }
 
+// ifFinished passes next the game whose ID is in the path, provided that the game is over.
+func (s *site) ifFinished(next func(http.ResponseWriter, *http.Request, savepoint.State[Game])) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		switch game, err := s.games.Load(r.Context(), r.PathValue("id")); {
+		case err != nil:
+			respond(w, r, nil, err)
+		case game.Phase != finalPhase:
+			http.Error(w, "this game is not over", http.StatusConflict)
+		default:
+			next(w, r, game)
+		}
+	}
+}
+
 // respond sends result as JSON, unless err is set. The text of an error may reveal hidden state, so
-// it only goes to the log.
+// only a refusal by the rules is passed on.
 func respond(w http.ResponseWriter, r *http.Request, result any, err error) {
 	w.Header().Set("Cache-Control", "no-store")
-	switch {
+	switch no, refused := errors.AsType[*savepoint.RefusedError](err); {
 	case err == nil:
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(result)
+	case refused:
+		http.Error(w, no.Why.Error(), http.StatusConflict)
 	case isAny(err, savepoint.ErrNotFound, savepoint.ErrBadID):
 		http.Error(w, "this game does not exist", http.StatusNotFound)
 	default:

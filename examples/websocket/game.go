@@ -20,8 +20,9 @@ type Game struct {
 	Phase   string // "open", "playing" or "over"
 	Seconds int    // the length of a turn
 	Seats   []Seat
-	Turn    int // counts the turns, so that a delayed move is not played in a later one
-	Next    int // the seat that is to move, or the winner
+	Turn    int       // counts the turns, so that a delayed move is not played in a later one
+	Began   time.Time // the start of the turn; zero if version 1.0 began it
+	Next    int       // the seat that is to move, or the winner
 	Bidder  int
 	Bid     Bid
 	Last    *Round
@@ -56,20 +57,26 @@ type (
 func kind(db *savepoint.DB) savepoint.Kind[Game] {
 	return savepoint.Kind[Game]{
 		Name:    "dice",
-		Version: savepoint.V(1, 0, 0),
+		Version: savepoint.V(1, 1, 0),
 		Events: savepoint.Events[Game]{
 			"opened": Opened{}, "joined": Joined{}, "started": Started{},
 			"raised": Raised{}, "called": Called{}, "timed out": TimedOut{},
 		},
 		New:           func() Game { return Game{Phase: "open"} },
 		Phase:         func(g *Game) string { return g.Phase },
+		Labels:        labels,
 		Validate:      validate,
 		Final:         []string{"over"},
 		FinalAsStored: true,
 		Timer: func(s *savepoint.State[Game]) (time.Time, savepoint.Event[Game]) {
-			return deadline(db, s.Head, s.Value.Seconds), TimedOut{}
+			return deadline(db, s.Head, s.Value.Began, s.Value.Seconds), TimedOut{}
 		},
 		TimerActor: func(g *Game) string { return g.Seats[g.Next].Player },
+		Resume: func(g *Game, paused time.Duration) { // An undo returns the time that was left.
+			if !g.Began.IsZero() {
+				g.Began = g.Began.Add(paused)
+			}
+		},
 	}
 }
 
@@ -92,11 +99,24 @@ func validate(g *Game) error {
 }
 
 // deadline returns the end of the turn. The clock stops while moves cannot be stored.
-func deadline(db *savepoint.DB, h savepoint.Head, seconds int) time.Time {
+func deadline(db *savepoint.DB, h savepoint.Head, began time.Time, seconds int) time.Time {
 	if h.Phase != "playing" {
 		return time.Time{}
 	}
-	return h.Updated.Add(time.Duration(seconds)*time.Second + db.Downtime(h.Updated))
+	if began.IsZero() {
+		began = h.Updated
+	}
+	return began.Add(time.Duration(seconds)*time.Second + db.Downtime(began))
+}
+
+// nextTurn counts a turn and restarts the clock.
+func (g *Game) nextTurn(m savepoint.Meta) {
+	g.Turn++
+	g.Began = m.Time
+	// Version 1.0 lacked Began, and its moves must still give the states that it has stored.
+	if m.Version.Compare(savepoint.V(1, 1, 0)) < 0 {
+		g.Began = time.Time{}
+	}
 }
 
 func (e Opened) Check(*Game, savepoint.Meta) error {
@@ -163,9 +183,9 @@ func (e Raised) Check(g *Game, m savepoint.Meta) error {
 	return nil
 }
 
-func (e Raised) Apply(g *Game, _ savepoint.Meta) error {
+func (e Raised) Apply(g *Game, m savepoint.Meta) error {
 	g.Bid, g.Bidder, g.Next = Bid{e.Count, e.Face}, g.Next, g.firstWithDice(g.Next+1)
-	g.Turn++
+	g.nextTurn(m)
 	return nil
 }
 
@@ -217,7 +237,7 @@ func (g *Game) roll(m savepoint.Meta) {
 		}
 		slices.Sort(s.Dice)
 	}
-	g.Turn++
+	g.nextTurn(m)
 }
 
 func (g *Game) checkTurn(player string, turn int) error {
@@ -238,7 +258,7 @@ func (g *Game) players() (players []Player) {
 	return players
 }
 
-// winner returns the zero Player until the game is over. A game with draws returns it for those too.
+// winner returns the zero Player if nobody has won, as during the game or after a draw.
 func (g *Game) winner() Player {
 	if g.Phase != finalPhase || g.Next >= len(g.Seats) {
 		return Player{}

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -82,4 +84,41 @@ func TestGame_ValidateDice(t *testing.T) {
 		err := kind(nil).Validate(&Game{Phase: "playing", Seats: []Seat{{Dice: []int{1, face}}}})
 		assert.Equal(t, valid, err == nil, "a die of %d", face)
 	}
+}
+
+func TestGame_Clock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		games := openGames(t, savepoint.Memory, nil)
+		left := func() time.Duration {
+			s, err := games.Load(t.Context(), "t")
+			require.NoError(t, err)
+			due, _ := kind(nil).Timer(&s)
+			assert.Equal(t, s.Value.Began, see(&s.Value, "").Began)
+			return time.Until(due).Round(time.Second)
+		}
+		afterAMinute := func(e savepoint.Event[Game]) time.Duration {
+			time.Sleep(time.Minute)
+			_, err := games.Append(t.Context(), "t", e, savepoint.By(idOfSecret("ann")))
+			require.NoError(t, err)
+			return left()
+		}
+		startGame(t, games, "t", "ann", "bob")
+		assert.Equal(t, 9*time.Minute, afterAMinute(Opened{600}), "an event that does not end the turn")
+		assert.Equal(t, 10*time.Minute, afterAMinute(Raised{1, 1, 1}))
+		assert.Equal(t, 10*time.Minute, afterAMinute(TimedOut{}))
+		_, err := games.Recover(t.Context(), "t", savepoint.RecoverOptions{To: savepoint.AtSeq(5)})
+		require.NoError(t, err)
+		assert.Equal(t, 8*time.Minute, left(), "an undo returns the time that was left")
+	})
+}
+
+// After a rollback and another deploy, moves of version 1.0 follow those of version 1.1.
+func TestGame_ClockOfFirstVersion(t *testing.T) {
+	now := time.Now()
+	s := savepoint.State[Game]{Head: savepoint.Head{Phase: "playing", Updated: now}, Value: Game{Seconds: 60, Began: now.Add(-time.Hour)}}
+	s.Value.nextTurn(savepoint.Meta{Version: savepoint.V(1, 0, 0), Time: now})
+	kind(nil).Resume(&s.Value, time.Hour)
+	assert.Zero(t, s.Value.Began, "a replay must agree with the states that version 1.0 has stored")
+	due, _ := kind(nil).Timer(&s)
+	assert.Equal(t, now.Add(time.Minute), due)
 }

@@ -72,18 +72,19 @@ func (s settings) limitConnections(seated func(*http.Request) bool, next http.Ha
 	}
 }
 
-// limitTables limits the calls of next within any minute.
-func (s settings) limitTables(next http.HandlerFunc) http.HandlerFunc {
+// limitTables returns a function that counts a new table for a minute. Over the limit, it rejects
+// the request and returns false.
+func (s settings) limitTables() func(http.ResponseWriter, *http.Request) bool {
 	q := newQuota("MAX_NEW_TABLES", s.tables)
-	return func(w http.ResponseWriter, r *http.Request) {
+	return func(w http.ResponseWriter, r *http.Request) bool {
 		release := q.take(s.proxies.clientOf(r), 1)
 		if release == nil {
 			w.Header().Set("Retry-After", "60")
 			http.Error(w, "too many new tables; join one, or try again in a minute", http.StatusTooManyRequests)
-			return
+			return false
 		}
 		time.AfterFunc(time.Minute, release)
-		next(w, r)
+		return true
 	}
 }
 

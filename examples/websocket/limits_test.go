@@ -42,7 +42,8 @@ func TestLimits_Client(t *testing.T) {
 func TestLimits_Tables(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := settingsOf(t, map[string]string{"MAX_NEW_TABLES": "2", "MAX_NEW_TABLES_PER_CLIENT": "1"})
-		h := s.limitTables(func(http.ResponseWriter, *http.Request) {})
+		admit := s.limitTables()
+		h := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { admit(w, r) })
 		open := func(client string) int { return call(h, "POST", "/", client, "").Code }
 		for range 2 {
 			assert.Equal(t, []int{200, 429, 200, 429},

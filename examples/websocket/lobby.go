@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"log"
 	"net/http"
 	"slices"
 	"sync"
@@ -24,6 +22,8 @@ type lobby[S, L any] struct {
 	phases []string
 	// describe returns what a visitor may see of a game, which it must not modify.
 	describe func(id string, game *S, viewer string) L
+	// first, if set, returns the games that a visitor gets before the latest ones.
+	first func(ctx context.Context, viewer string) ([]savepoint.State[S], error)
 
 	mu     sync.Mutex
 	read   time.Time
@@ -31,50 +31,53 @@ type lobby[S, L any] struct {
 }
 
 func (l *lobby[S, L]) serve(w http.ResponseWriter, r *http.Request, viewer string) {
-	tables, err := l.latest(r.Context())
-	if err != nil {
-		if r.Context().Err() == nil {
-			log.Print("listing the tables: ", err)
+	var first []savepoint.State[S]
+	latest, err := l.latest(r.Context())
+	if err == nil && l.first != nil {
+		first, err = l.first(r.Context(), viewer)
+	}
+	listings, listed := []L{}, map[string]bool{}
+	for _, t := range slices.Concat(first, latest) {
+		if !listed[t.ID] {
+			listed[t.ID] = true
+			listings = append(listings, l.describe(t.ID, &t.Value, viewer))
 		}
-		http.Error(w, "the tables cannot be listed now; try again", http.StatusServiceUnavailable)
-		return
 	}
-	listings := []L{}
-	for _, t := range tables {
-		listings = append(listings, l.describe(t.ID, &t.Value, viewer))
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
-	json.NewEncoder(w).Encode(listings)
+	respond(w, r, listings, err)
 }
 
-// latest omits a game that cannot be read, so that it does not hide the others.
 func (l *lobby[S, L]) latest(ctx context.Context) ([]savepoint.State[S], error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.read) < lobbyRefresh {
-		return l.tables, nil
+	if time.Since(l.read) >= lobbyRefresh {
+		active := savepoint.ListOptions{Since: time.Now().Add(-lobbyIdle), Limit: lobbySize}
+		tables, err := loadNewest(ctx, l.games, active, l.phases...)
+		if err != nil {
+			return nil, err
+		}
+		l.tables, l.read = tables, time.Now()
 	}
-	var tables []savepoint.State[S]
-	for _, phase := range l.phases {
-		var heads []savepoint.Head
-		for h, err := range l.games.List(ctx, savepoint.ListOptions{Phase: phase, Since: time.Now().Add(-lobbyIdle)}) {
-			if err == nil {
-				heads = append(heads, h)
-			} else if h.ID == "" {
+	return l.tables, nil
+}
+
+// loadNewest loads, for each phase, the games with the latest moves among those that match o. It
+// omits a game that cannot be read, so that it does not hide the others.
+func loadNewest[S any](ctx context.Context, games *savepoint.Store[S], o savepoint.ListOptions, phases ...string) ([]savepoint.State[S], error) {
+	var all []savepoint.State[S]
+	for _, phase := range phases {
+		o.Phase, o.Newest = phase, true
+		var tables []savepoint.State[S]
+		for h, err := range games.List(ctx, o) {
+			if err != nil && h.ID == "" {
 				return nil, err
 			}
-		}
-		slices.SortStableFunc(heads, func(a, b savepoint.Head) int { return b.Created.Compare(a.Created) })
-		for _, h := range heads[:min(len(heads), lobbySize)] {
-			if s, err := l.games.Load(ctx, h.ID); err == nil && s.Phase == phase {
+			if s, loadErr := games.Load(ctx, h.ID); err == nil && loadErr == nil && s.Phase == phase {
 				tables = append(tables, s)
 			}
 		}
+		// In the order of their moves, the rows would jump while a visitor aims at one.
+		slices.SortStableFunc(tables, func(a, b savepoint.State[S]) int { return b.Created.Compare(a.Created) })
+		all = append(all, tables...)
 	}
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	l.tables, l.read = tables, time.Now()
-	return tables, nil
+	return all, ctx.Err()
 }

@@ -85,7 +85,7 @@ func (s settings) start(ctx context.Context, games *savepoint.Store[Game]) http.
 		}
 	}()
 	go sweep(ctx, games, waitingPhase)
-	public, private := routes(ctx, games, s), privateRoutes(games.DB(), s.inspectPassword)
+	public, private := routes(ctx, games, s), privateRoutes(games, s.inspectPassword)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if handover.IsPrivate(r) {
 			private.ServeHTTP(w, r)

@@ -19,14 +19,16 @@ import (
 //go:embed page
 var page embed.FS
 
-// routes are for players.
+const idLength = 12 // of a table
+
+// routes are for players. The background work of the features ends with ctx.
 func routes(ctx context.Context, games *savepoint.Store[Game], s settings) http.Handler {
 	tables := &sockets[Game, Table]{
 		games: games,
 		views: view.New(games, see),
 		parse: parseMove,
 		deadline: func(s savepoint.State[Table]) time.Time {
-			return deadline(games.DB(), s.Head, s.Value.Seconds)
+			return deadline(games.DB(), s.Head, s.Value.Began, s.Value.Seconds)
 		},
 	}
 	list := &lobby[Game, Listing]{games: games, phases: listedPhases, describe: describe}
@@ -34,6 +36,7 @@ func routes(ctx context.Context, games *savepoint.Store[Game], s settings) http.
 		game, err := games.Load(r.Context(), r.PathValue("id"))
 		return err == nil && game.Value.seatOf(playerOf(r)) >= 0
 	}
+	admitTable := s.limitTables()
 	mux := http.NewServeMux()
 	mux.Handle("GET /page/", http.FileServerFS(page))
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
@@ -43,8 +46,11 @@ func routes(ctx context.Context, games *savepoint.Store[Game], s settings) http.
 	mux.HandleFunc("GET /tables", func(w http.ResponseWriter, r *http.Request) {
 		list.serve(w, r, playerOf(r))
 	})
-	mux.HandleFunc("POST /tables", s.limitTables(func(w http.ResponseWriter, r *http.Request) {
-		id := rand.Text()[:12]
+	mux.HandleFunc("POST /tables", func(w http.ResponseWriter, r *http.Request) {
+		if !admitTable(w, r) {
+			return
+		}
+		id := rand.Text()[:idLength]
 		seconds, _ := strconv.Atoi(r.FormValue("seconds")) // Check refuses the result of an error.
 		_, err := games.Append(r.Context(), id, Opened{seconds}, savepoint.By(playerOf(r)))
 		if no, ok := errors.AsType[*savepoint.RefusedError](err); ok {
@@ -55,12 +61,13 @@ func routes(ctx context.Context, games *savepoint.Store[Game], s settings) http.
 		} else {
 			http.Redirect(w, r, "/?table="+id, http.StatusSeeOther)
 		}
-	}))
+	})
 	mux.HandleFunc("GET /tables/{id}", s.limitConnections(seated, func(w http.ResponseWriter, r *http.Request) {
 		tables.serve(w, r, r.PathValue("id"), playerOf(r))
 	}))
+	shared := &site{games: games, views: tables.views, mux: mux, lobby: list, admitTable: admitTable}
 	for _, start := range features {
-		if err := start(ctx, &site{games: games, views: tables.views, mux: mux}); err != nil {
+		if err := start(ctx, shared); err != nil {
 			log.Print("starting a feature: ", err)
 		}
 	}

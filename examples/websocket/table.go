@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"time"
 
 	"github.com/liap-tui/savepoint"
 )
@@ -14,6 +15,7 @@ type Table struct {
 	Cups                        []Cup
 	Bid                         Bid
 	Last                        *Round
+	Began                       time.Time `json:"-"` // Browsers get the time that is left instead.
 }
 
 // A Cup is what a viewer sees of a Seat. A hidden die is 0.
@@ -25,7 +27,7 @@ type Cup struct {
 func see(g *Game, viewer string) Table {
 	t := Table{
 		Phase: g.Phase, Seconds: g.Seconds, Turn: g.Turn, Next: g.Next, Bidder: g.Bidder,
-		You: g.seatOf(viewer), Cups: []Cup{}, Bid: g.Bid, Last: g.Last,
+		You: g.seatOf(viewer), Cups: []Cup{}, Bid: g.Bid, Last: g.Last, Began: g.Began,
 	}
 	for i, s := range g.Seats {
 		cup := Cup{s.Name, make([]int, len(s.Dice))}
@@ -62,6 +64,11 @@ func describe(id string, g *Game, viewer string) Listing {
 		l.Free = maxSeats - len(g.Seats)
 	}
 	return l
+}
+
+// rematchEvents returns the events that open another table like g, and that seat p there.
+func rematchEvents(g *Game, p Player) (open, join savepoint.Event[Game]) {
+	return Opened{g.Seconds}, Joined{p.Name}
 }
 
 // A Move is what a player does at a Table. Pages stay open through a deploy or a rollback, so

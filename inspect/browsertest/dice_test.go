@@ -100,7 +100,7 @@ func TestDice_Deploys(t *testing.T) {
 		func() { deploy("dice-v1"); bob.raise() },
 		func() { deploy("dice-v2"); bob.raise() },
 		func() {
-			out, err := exec.Command(filepath.Join(programs, "dice-v2"), "migrate", "dice.db", "-to", "1.0.0", "-yes").CombinedOutput()
+			out, err := exec.Command(filepath.Join(programs, "dice-v2"), "migrate", "dice.db", "-to", "1.1.0", "-yes").CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			bob.raise()
 			bob.until(allAnswered)
@@ -193,11 +193,49 @@ func TestDice_Lobby(t *testing.T) {
 	bob.reads("#cups b", "Ann")
 }
 
-func TestDice_TimeRunsOut(t *testing.T) {
-	_, ann, _ := startDice(t, "1")
+func TestDice_AfterTheGame(t *testing.T) {
+	_, ann, bob := startDice(t, "1")
 	ann.reads("#result", "Time ran out. Ann lost a die.")
 	ann.reads("#status", "<i>Bob wins!")
+	ann.reads("#leaders b, #leaders span", "<i>Bob", "1 win")
+	bob.reads("#leaders b", "<i>Bob (you)")
+	finished := value[string](ann, `location.href`)
+
+	bob.click("#rematch", "Rematch")
+	bob.reads("#cups b", "<i>Bob (you)")
+
+	ann.click("#replay", "")
+	ann.reads("#step", "1 of 9")
+	for range 4 {
+		ann.click("#later", "")
+	}
+	ann.click("#earlier", "")
+	ann.reads("#step, #status", "4 of 9", "Your turn")
+	ann.reads("#controls, #clock")
+	ann.until(`(window.views = wire.got.filter(m => m.View).length, wire.expire(), true)`)
+	ann.until(`wire.got.filter(m => m.View).length > views`)
+	ann.reads("#status", "Your turn") // A reconnect does not end the replay.
+	ann.review("dice-replay")
+	ann.click("#leave", "")
+	ann.reads("#status", "<i>Bob wins!")
+
+	ann.reads("#challenge", "At the rematch: <i>Bob")
 	ann.review("dice-over")
+	ann.click("#rematch", "Join the rematch")
+	ann.reads("#cups b", "<i>Bob", "Ann (you)")
+	bob.click("#back", "")
+	bob.reads("#tables span, #finished span", "Return", "Result")
+	bob.reads("#leaders b", "<i>Bob (you)")
+	bob.review("dice-results")
+
+	// A server without the features lacks their routes.
+	ann.do(command(page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: `
+		window.missed = 0;
+		window.fetch = (real => (path, options) => /rematch|replay|leaderboard/.test(path) ?
+			real('/missing').finally(() => missed++) : real(path, options))(fetch);`}))
+	ann.open(finished)
+	ann.until(`missed === 3`)
+	ann.reads("#rematch, #replay, #leaderboard, #problem")
 	ann.click("#new button", "")
 	ann.reads("#status", "Waiting for players")
 	ann.review("dice-open")

@@ -14,8 +14,8 @@ const text = (tag, textContent) => Object.assign(document.createElement(tag), { 
 
 /** @param {Listing} table */
 function row({ ID, Phase, Names, Free, Seconds, Yours }) {
-	const action = Yours ? 'Return' : Free ? 'Join' : 'Watch';
-	const seats = Phase === 'open' ? `${Free || 'No'} free ${Free === 1 ? 'seat' : 'seats'}` : 'In play';
+	const action = Phase === 'over' ? 'Result' : Yours ? 'Return' : Free ? 'Join' : 'Watch';
+	const seats = Phase === 'open' ? `${Free || 'No'} free ${Free === 1 ? 'seat' : 'seats'}` : Phase === 'over' ? 'Finished' : 'In play';
 	const link = Object.assign(document.createElement('a'), {
 		id: `table-${ID}`, href: `/?table=${encodeURIComponent(ID)}`, className: action.toLowerCase(),
 	});
@@ -31,10 +31,13 @@ let shown = '';
 function show(json) {
 	if (json === shown) return; // Redrawing would interrupt a screen reader.
 	/** @type {Listing[]} */
-	const tables = JSON.parse(json);
-	const focused = $('tables').querySelector(':focus')?.id;
+	const all = JSON.parse(json);
+	const tables = all.filter(t => t.Phase !== 'over'), finished = all.filter(t => t.Phase === 'over');
+	const focused = document.querySelector('.tables :focus')?.id;
 	$('tables').replaceChildren(...tables.sort((a, b) => Number(b.Yours) - Number(a.Yours)).map(row));
 	$('empty').hidden = tables.length > 0;
+	$('finished').replaceChildren(...finished.map(row));
+	$('history').hidden = finished.length === 0;
 	if (focused) $(focused)?.focus({ preventScroll: true });
 	shown = json;
 }

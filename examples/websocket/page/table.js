@@ -1,4 +1,5 @@
 // This file draws a table, and turns clicks into moves.
+import { withFeatures } from './features.js';
 import { connect } from './socket.js';
 
 /**
@@ -125,7 +126,7 @@ const id = new URLSearchParams(location.search).get('table');
 $('new').hidden = Boolean(id);
 if (id) {
 	send = connect(`/tables/${encodeURIComponent(id)}`, {
-		view: show,
+		view: withFeatures(show),
 		clock(left) { deadline = performance.now() + left; showClock(); },
 		online(now) { online = $('offline').hidden = now; },
 		ended(why) {

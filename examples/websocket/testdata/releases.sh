@@ -8,7 +8,7 @@ out=$(cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 
 sed -e 's/Seats  *\[\]Seat$/& "msgpack:\\"Chairs\\""/' \
-	-e 's/savepoint.V(1, 0, 0),/savepoint.V(2, 0, 0), Migrations: []savepoint.Migration{renaming(1, "Seats", "Chairs")},/' \
+	-e 's/savepoint.V(1, 1, 0),/savepoint.V(2, 0, 0), Migrations: []savepoint.Migration{renaming(savepoint.V(1, 1, 0), "Seats", "Chairs")},/' \
 	game.go >"$out/game.go"
 printf '{"Replace": {"game.go": "%s/game.go", "renaming.go": "renaming_test.go"}}' "$out" >"$out/overlay.json"
 go build -buildvcs=false -ldflags=-s -o "$out/dice-v1" .
