@@ -30,7 +30,7 @@ type Rematch struct {
 }
 
 // rematchID gives all players the same ID without a write to the finished game. The time
-// distinguishes games that have used the same ID.
+// distinguishes that game from a purged one with its ID.
 func rematchID(game savepoint.Head) string {
 	hash := sha256.Sum256(fmt.Appendf(nil, "%s %d", game.ID, game.Created.UnixMicro()))
 	return base32.StdEncoding.EncodeToString(hash[:])[:idLength]
