@@ -42,7 +42,8 @@ func TestLimits_Client(t *testing.T) {
 func TestLimits_Tables(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := settingsOf(t, map[string]string{"MAX_NEW_TABLES": "2", "MAX_NEW_TABLES_PER_CLIENT": "1"})
-		h := s.limitTables(func(http.ResponseWriter, *http.Request) {})
+		admit := s.limitTables()
+		h := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { admit(w, r) })
 		open := func(client string) int { return call(h, "POST", "/", client, "").Code }
 		for range 2 {
 			assert.Equal(t, []int{200, 429, 200, 429},
@@ -55,7 +56,7 @@ func TestLimits_Tables(t *testing.T) {
 func TestLimits_Connections(t *testing.T) {
 	games := openGames(t, savepoint.Memory, nil)
 	require.Empty(t, ask(t, serveTable(t, games), "ann", "1", join))
-	server := httptest.NewServer(routes(games, settingsOf(t, map[string]string{"MAX_CONNECTIONS": "1"})))
+	server := httptest.NewServer(routes(t.Context(), games, settingsOf(t, map[string]string{"MAX_CONNECTIONS": "1"})))
 	defer server.Close()
 	var open []*websocket.Conn
 	connect := func(player string) error {
