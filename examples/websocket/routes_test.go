@@ -42,4 +42,9 @@ func TestRoutes_Private(t *testing.T) {
 func TestRoutes_InspectorNames(t *testing.T) {
 	g := Game{Seats: []Seat{{Player: "a", Name: "Kim"}, {Player: "b", Name: "Kim"}, {Player: "c", Name: "Kim (2)"}}}
 	assert.Equal(t, map[string]string{"Kim": "a", "Kim (2)": "b", "Kim (2) (2)": "c"}, playersByName(&g))
+
+	games := openGames(t, savepoint.Memory, nil)
+	startGame(t, games, "t", "ann", "bob")
+	w := call(privateRoutes(games, "secret"), "GET", "/inspect/machine?kind=dice&id=t&as=bob", "", "secret")
+	assert.Regexp(t, `"You":\s*1`, w.Body.String())
 }
