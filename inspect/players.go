@@ -32,7 +32,8 @@ type View struct {
 //
 // viewers returns the players that the inspector offers to choose from, for a given state. Each key
 // of the map is a name to display, and its value is the string that identifies that player to v.
-// viewers gets a private copy of the state, and may be called concurrently.
+// viewers gets a private copy of the state, and may be called concurrently. If a move's actor (see
+// savepoint.By) is one of the values, the game's page shows the name instead.
 //
 // A View is not access control: anyone who can open the inspector can still select the full state.
 func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]string) View {
@@ -76,6 +77,9 @@ func (v View) show(db *savepoint.DB, st *state, stored *bridge.Stored, name stri
 		viewers = v.viewers(private)
 	}
 	st.viewers = slices.Sorted(maps.Keys(viewers))
+	for _, name := range st.viewers {
+		st.actors = append(st.actors, viewers[name])
+	}
 	if name == "" {
 		return nil
 	}

@@ -13,6 +13,8 @@ export class Game {
 	outages = new Map();
 	/** @type {Map<number, {because?: string, changes?: string}>} The saves fetched so far, by seq. */
 	saves = new Map();
+	/** @type {Map<string, string>} The players' names by actor. A change replaces the map. */
+	names = new Map();
 
 	constructor(t) {
 		Object.assign(this, { base: t.base || 0, after: t.after, outline: t.outline || [], outlined: t.head.seq });
@@ -61,7 +63,24 @@ export class Game {
 	 * Returns who made a move: its actor, a timer, or both.
 	 * @param {number} i The index of the record.
 	 */
-	by(i) { return byline(this.actors[this.actor[i]], this.timeouts.has(this.seq[i])); }
+	by(i) { return byline(this.nameOf(this.actors[this.actor[i]]), this.timeouts.has(this.seq[i])); }
+
+	/**
+	 * Returns the name to show for an actor.
+	 * @param {string} actor
+	 */
+	nameOf(actor) { return (actor && this.names.get(actor)) || actor; }
+
+	/**
+	 * Adds the names of a state's players, and reports whether any is new.
+	 * @param {{viewers?: string[], viewer_ids?: string[]}} state
+	 */
+	learnNames({ viewers = [], viewer_ids: ids = [] }) {
+		if (ids.every(id => this.names.has(id))) return false;
+		this.names = new Map(this.names);
+		ids.forEach((id, i) => this.names.has(id) || this.names.set(id, viewers[i]));
+		return true;
+	}
 
 	// placeOf returns the index of a record. If the record is missing, it returns -1, or the index
 	// of the next record if near is set.

@@ -113,6 +113,18 @@ export function machine(main, query, { name, about, visit }) {
 		viewer.hidden = viewer.options.length < 2;
 	}
 
+	/**
+	 * Shows the names of a state's players instead of their actors. The latest state is read once
+	 * too, for the players who join later.
+	 * @param {{viewers?: string[], viewer_ids?: string[]}} from
+	 */
+	function namePlayers(from) {
+		const first = !game.names.size;
+		if (ended || !game.learnNames(from)) return;
+		show();
+		if (first) get(game.head.seq, 1).then(namePlayers);
+	}
+
 	function describe(t) {
 		const h = game.head;
 		put(title, el('h1', {}, id), t.problem && el('span', { class: 'bad' }, t.problem), h.deleted ? el('span', {}, 'deleted') : h.phase && el('span', { class: 'phase' }, dot(game.phases.indexOf(h.phase)), h.phase),
@@ -238,10 +250,11 @@ export function machine(main, query, { name, about, visit }) {
 		tree.scrollTop = scroll;
 		reveal(tree);
 		offerViews(now.viewers || []);
+		namePlayers(now);
 		if (!as) finder.suggest(now.state);
 		const r = now.record, list = was === unknown ? [] : changes(was, is);
 		const isListed = isKept(now.state) && (starts || was !== unknown); // The patch would only repeat the list.
-		const who = r && byline(r.actor, r.origin === 'timeout');
+		const who = r && byline(game.nameOf(r.actor), r.origin === 'timeout');
 		put(event,
 			r && el('h2', {}, eventName(r), who && el('small', {}, who)),
 			r?.because && el('p', { class: 'because' }, text(r.because)),
@@ -257,7 +270,7 @@ export function machine(main, query, { name, about, visit }) {
 
 	function meta(r, kept) {
 		const t = new Date(r.time);
-		return [['Time', clock(t, true), date(t)], ['After', r.took_us > 0 && '+' + span(r.took_us / 1e6)], ['Phase', r.from === r.to ? r.to : (r.from || '–') + ' → ' + r.to], ['Origin', r.origin], ['Tags', r.tags?.join(', ')], ['Labels', kept?.labels], ['Deadline', kept?.deadline],
+		return [['Time', clock(t, true), date(t)], ['After', r.took_us > 0 && '+' + span(r.took_us / 1e6)], ['Phase', r.from === r.to ? r.to : (r.from || '–') + ' → ' + r.to], ['Actor', game.nameOf(r.actor) !== r.actor && r.actor], ['Origin', r.origin], ['Tags', r.tags?.join(', ')], ['Labels', kept?.labels], ['Deadline', kept?.deadline],
 			['Cause', r.cause], ['Correlation', r.correlation], ['Key', r.key], ['Revision', r.revision_name || r.revision], ['Position', number(r.pos)], ['Version', r.version]]
 			.filter(([, v]) => v).map(([name, v, more]) => [el('dt', {}, name), el('dd', {}, text(v), more && el('small', {}, more))]);
 	}

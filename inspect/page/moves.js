@@ -35,10 +35,11 @@ export class Moves {
 			select.append(...names.filter(n => !there.has('=' + n)).map(n => el('option', { value: '=' + n }, n || 'nobody')));
 			select.hidden = !!game.states;
 		}
+		if (game.names !== this.names) for (const o of [...this.actors.options].slice(1)) o.textContent = game.nameOf(o.value.slice(1)) || 'nobody';
 		this.element.classList.toggle('saves', game.events.includes('changed')); // Their names need room.
 		this.reveal ||= at !== this.at || game !== this.game || !game.match !== !this.list;
-		if (game !== this.game || discreet !== this.discreet) this.drawn = new Map(); // rows, by position and index
-		this.game = game; this.at = at; this.discreet = discreet;
+		if (game !== this.game || game.names !== this.names || discreet !== this.discreet) this.drawn = new Map(); // rows, by position and index
+		this.game = game; this.at = at; this.discreet = discreet; this.names = game.names;
 		this.list = game.match ? [...game.match.keys()].filter(i => game.match[i]) : null;
 		const n = this.list ? this.list.length : game.seq.length;
 		this.rows.style.setProperty('--digits', number(game.to).length);

@@ -55,16 +55,17 @@ export class Timeline {
 	// lanes gives each actor a lane. Actors with few records share the last one.
 	lanes() {
 		const g = this.game;
-		if (this.laned === g.seq.length) return;
+		if (this.laned === g.seq.length && this.named === g.names) return;
 		this.laned = g.seq.length;
+		this.named = g.names;
 		const counts = new Array(g.actors.length).fill(0);
 		for (const a of g.actor) counts[a]++;
 		const order = g.actors.map((name, i) => i).filter(i => counts[i]).sort((a, b) => counts[b] - counts[a]);
 		const own = order.slice(0, order.length > mostLanes ? mostLanes - 1 : mostLanes);
 		const last = name => name === '' || /^(system|server)$/.test(name);
-		own.sort((a, b) => last(g.actors[a]) - last(g.actors[b]) || g.actors[a].localeCompare(g.actors[b], 'en', { numeric: true }));
+		own.sort((a, b) => last(g.actors[a]) - last(g.actors[b]) || g.nameOf(g.actors[a]).localeCompare(g.nameOf(g.actors[b]), 'en', { numeric: true }));
 		const onlyTimers = g.seq.every((seq, i) => g.actors[g.actor[i]] || g.timeouts.has(seq));
-		this.names = own.map(i => g.actors[i] || (onlyTimers ? 'timer' : 'nobody'));
+		this.names = own.map(i => g.nameOf(g.actors[i]) || (onlyTimers ? 'timer' : 'nobody'));
 		this.laneOf = g.actors.map((_, i) => own.indexOf(i));
 		if (order.length > own.length) this.names.push(number(order.length - own.length) + ' others');
 		this.laneOf = this.laneOf.map(l => (l < 0 ? this.names.length - 1 : l));
