@@ -60,20 +60,25 @@ type (
 	}
 )
 
-// These kinds have no history and no final phase, so retention neither archives nor purges them.
-var (
-	latestOnly = savepoint.SnapshotPolicy{Keep: 1}
-	markerKind = savepoint.Kind[marker]{Name: "marker", Strategy: savepoint.SnapshotOnly, Snapshot: latestOnly}
-	scoreKind  = savepoint.Kind[score]{
-		Name: "score", Strategy: savepoint.SnapshotOnly, Snapshot: latestOnly,
-		Labels: func(s *score) (labels []string) { // They let top skip most players.
-			for least := 1; least <= min(s.Wins, highestLabel); least *= 2 {
-				labels = append(labels, fmt.Sprint("wins>=", least))
-			}
-			return labels
-		},
+var markerKind, scoreKind = resultKind[marker]("marker", nil), resultKind("score", scoreLabels)
+
+// resultKind returns a kind without history. Its machines are always in a final phase, so that a
+// release without the kind can take over, but they never expire.
+func resultKind[S any](name string, labels func(*S) []string) savepoint.Kind[S] {
+	return savepoint.Kind[S]{
+		Name: name, Labels: labels, Strategy: savepoint.SnapshotOnly, Snapshot: savepoint.SnapshotPolicy{Keep: 1},
+		Phase: func(*S) string { return "counted" }, Final: []string{"counted"}, FinalAsStored: true,
+		Retention: savepoint.RetentionPolicy{ArchiveAfter: -1, PurgeAfter: -1},
 	}
-)
+}
+
+// scoreLabels lets top skip most players.
+func scoreLabels(s *score) (labels []string) {
+	for least := 1; least <= min(s.Wins, highestLabel); least *= 2 {
+		labels = append(labels, fmt.Sprint("wins>=", least))
+	}
+	return labels
+}
 
 const highestLabel = 1 << 16
 
