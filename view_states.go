@@ -2,6 +2,7 @@ package savepoint
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -31,48 +32,57 @@ func (db *DB) statesForView(ctx context.Context, k *kind, id string, p Point, yi
 	return nil
 }
 
-// rebuiltInLife is like rebuiltAt, but never returns a state of a deleted game. If the ID was used
-// again after a deletion, an earlier point stands for the start of the current life.
+// rebuiltInLife is like rebuiltAt, but never returns a state of a deleted game. A point before the
+// start of a fork, or before the ID was used again, stands for the start of the current life.
 func (db *DB) rebuiltInLife(ctx context.Context, k *kind, id string, p Point) (Head, *rebuiltState, error) {
 	if _, err := db.awaitDurable(ctx, k, id); err != nil {
 		return Head{}, nil, err
 	}
 	log := db.logOf(k, id)
-	_, latest, err := log.readHead(ctx)
+	top, latest, err := log.readHead(ctx)
 	switch {
 	case err != nil:
 		return Head{}, nil, err
 	case latest.Deleted:
 		return Head{}, nil, ErrDeleted
-	case latest.Life > 0:
+	case latest.Life > 0 || latest.Base > 0:
 		seq, _, err := db.resolvePoint(ctx, k, id, p)
 		if err != nil {
 			return Head{}, nil, err
 		}
-		begin, err := log.startOfLife(ctx, seq)
+		begin, err := log.startOfLife(ctx, &latest, seq)
 		if err != nil {
 			return Head{}, nil, wrapEngineError(k, id, err)
 		}
 		p = AtSeq(max(seq, begin))
 	}
 	head, first, err := db.rebuiltAt(ctx, k, id, p)
+	for errors.Is(err, errDeletedAtPoint) && head.Seq < top.Seq { // The deletion was undone.
+		head, first, err = db.rebuiltAt(ctx, k, id, AtSeq(head.Seq+1))
+	}
 	if err == nil && first.head.Life != first.latest.Life {
 		return Head{}, nil, fmt.Errorf("%w: the point belongs to a machine that has been deleted since", ErrDeleted)
 	}
 	return head, first, err
 }
 
-// startOfLife returns the seq of the latest record after seq that began a new machine under a
-// deleted ID, or 0 if the log has none.
-func (l storedLog) startOfLife(ctx context.Context, seq uint64) (uint64, error) {
+// startOfLife returns the seq of the latest record after seq that began a fork, or a new machine
+// under a deleted ID. It returns 0 if the log has none.
+func (l storedLog) startOfLife(ctx context.Context, latest *record.Head, seq uint64) (uint64, error) {
+	to := uint64(engine.All)
+	if latest.Life == 0 { // Only the first record can be the start.
+		if to = latest.Base + 1; seq >= to {
+			return 0, nil
+		}
+	}
 	var begin uint64 // the next full state, unless it would continue a deleted life
-	found, err := l.Last(ctx, machinelog.Records(max(seq, 1)-1, engine.All), func(e *machinelog.Entry) bool {
+	found, err := l.Last(ctx, machinelog.Records(max(seq, 1)-1, to), func(e *machinelog.Entry) bool {
 		if e.Record.Name == replacedName {
 			if begin = e.Seq; e.Record.Undeletes() {
 				begin = 0
 			}
 		}
-		return begin > 0 && (e.Record.Name == deletedName || e.Record.Reason == reasonCreated)
+		return begin > 0 && (e.Record.Name == deletedName || e.Record.Reason == reasonCreated || e.Record.Reason == reasonForked)
 	})
 	if found == 0 {
 		return 0, err

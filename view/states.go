@@ -18,7 +18,7 @@ import (
 //   - The events of one write, such as an Update, are one move. The states between them are
 //     omitted, and so is the state before the first move.
 //   - A deleted machine yields ErrDeleted. If its ID was used again, the sequence starts no earlier
-//     than the new machine.
+//     than the new machine. Likewise, a fork starts with the state that it was given.
 //
 // Like Watch, it yields after a move that did not change the viewer's Value. To keep such moves
 // secret, send only the encoded Value, and only if it differs from the previous one. Moves that
@@ -28,7 +28,8 @@ import (
 // with the same time count as one move.
 //
 // An error ends the sequence. The errors are those of [savepoint.Store.At], and a
-// *savepoint.GapError for lost records. For an archived machine, call Store.Unarchive first.
+// *savepoint.GapError for lost records. For an archived machine, call Store.Unarchive first. A
+// kind with the SnapshotOnly strategy stores no moves, so States always fails for it.
 func (v *View[S, V]) States(ctx context.Context, id, viewer string, from savepoint.Point) iter.Seq2[savepoint.State[V], error] {
 	id, viewer = strings.Clone(id), strings.Clone(viewer)
 	return func(yield func(savepoint.State[V], error) bool) {

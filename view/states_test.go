@@ -89,10 +89,26 @@ func TestView_States_Deleted(t *testing.T) {
 	r.must(r.games.Recover(ctx, "g", savepoint.RecoverOptions{To: savepoint.AtSeq(4)}))
 	r.draw(3)
 	r.shows(1, [][]int{{2}, {2}, {2, 3}})
+	r.shows(5, [][]int{{2}, {2, 3}}) // Record 5 is the deletion.
 
 	r.must(r.games.Delete(ctx, "g"))
 	r.must(r.games.Save(ctx, "g", game{Hands: map[string][]int{"ann": {9}}}))
 	r.shows(1, [][]int{{9}})
+}
+
+func TestView_States_Fork(t *testing.T) {
+	r, ctx := newReplayed(t, nil), t.Context()
+	for card := range 3 {
+		r.must(r.games.Append(ctx, "origin", drawn{"ann", card}))
+	}
+	r.must(r.games.Fork(ctx, "origin", savepoint.Latest(), "g"))
+	r.draw(3)
+	for from := range uint64(5) {
+		r.shows(from, [][]int{{0, 1, 2}, {0, 1, 2, 3}})
+	}
+	r.must(r.games.Compact(ctx, "g", savepoint.AtSeq(4)))
+	_, err := r.hands(1)
+	require.ErrorIs(t, err, savepoint.ErrCompacted)
 }
 
 type tallied struct{}
