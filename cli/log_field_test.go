@@ -187,3 +187,39 @@ func TestLogField_ReplayFails(t *testing.T) {
 	assert.NotZero(t, code)
 	assert.Regexp(t, `(?s)Score: 0 → 1.*cannot tell whether record 2 changed`, out)
 }
+
+type pawn struct{ Steps int }
+
+func init() { savepoint.RegisterType("pawn", &pawn{}) }
+
+// TestLogField_SharedObjects selects values that refer to an object which another field holds.
+func TestLogField_SharedObjects(t *testing.T) {
+	type game struct {
+		All    []*pawn
+		Board  [][]*pawn
+		Chosen any
+		Mixed  []any
+		Teams  map[string][]*pawn
+	}
+	p := &pawn{}
+	path := savedMoves(t, &game{[]*pawn{p}, [][]*pawn{{p}}, p, []any{p}, map[string][]*pawn{"red": {p}}},
+		func(g *game) { g.All[0].Steps = 5 })
+	for field, rest := range map[string]string{"All": "[0]", "Board": "[0][0]", "Chosen": "", "Mixed": "[0]", "Teams": `["red"][0]`} {
+		lines := loggedLines(t, nil, "log", path, "a", "-wide", "-field", field)
+		assert.Equal(t, []string{"2 changed " + field + rest + ".Steps: 0 → 5"}, lines[1:], field)
+	}
+}
+
+func TestLogField_SharedSlice(t *testing.T) {
+	type seat struct{ Hand []int }
+	type game struct {
+		Deck  []int
+		Seats []seat
+	}
+	deck := []int{1, 2, 3}
+	path := savedMoves(t, &game{deck, []seat{{deck[1:]}}}, func(g *game) { g.Seats[0].Hand[1] = 9 })
+	for _, field := range []string{"Seats", "Seats[0]"} {
+		lines := loggedLines(t, nil, "log", path, "a", "-wide", "-field", field)
+		assert.Equal(t, []string{"2 changed Seats[0].Hand[1]: 3 → 9"}, lines[1:], field)
+	}
+}

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -65,7 +65,7 @@ func (f *Field) compare(before, after Document) []Change {
 	if _, ok := c.sameObject(a, b); ok || same(a, b) || has(a, lenKey) || has(b, lenKey) {
 		a, b = c.old.target(a), c.now.target(b)
 	}
-	a, b = c.old.withTargets(a), c.now.withTargets(b)
+	a, b = c.old.withTargets(c.old.content(a), true), c.now.withTargets(c.now.content(b), true)
 	if !slices.ContainsFunc(keys, func(key any) bool { _, ok := key.(span); return ok }) {
 		c.compare(keys, a, b)
 	} else if !same(a, b) { // Indexes within a range would be misleading.
@@ -74,39 +74,52 @@ func (f *Field) compare(before, after Document) []Change {
 	return c.found
 }
 
-// withTargets resolves the references that are elements of the list or map v, because another field
-// may hold the objects. It leaves the fields of a struct, which may lead back to the entire game.
-func (s *side) withTargets(v any) any {
-	if !s.kept {
+// withTargets resolves the references to slices within v, because another field may hold their
+// elements. If pointers is set, it also resolves the pointers in lists, maps and interfaces, but not
+// those within a struct, which may lead back to the entire game.
+func (s *side) withTargets(v any, pointers bool) any {
+	if !s.kept || s.isLink(v) {
 		return v
 	}
-	switch v := s.content(v).(type) {
+	switch v := v.(type) {
 	case []any:
-		if slices.ContainsFunc(v, s.isLink) {
-			v = slices.Clone(v)
-			for i, e := range v {
-				v[i] = s.target(e)
-			}
+		v = slices.Clone(v)
+		for i, e := range v {
+			v[i] = s.partTarget(e, pointers)
 		}
 		return v
 	case map[string]any:
-		return entryTargets(s, v)
+		return entryTargets(s, v, pointers)
 	case map[int64]any:
-		return entryTargets(s, v)
+		return entryTargets(s, v, pointers)
 	case map[uint64]any:
-		return entryTargets(s, v)
+		return entryTargets(s, v, pointers)
 	}
 	return v
 }
 
-func entryTargets[K comparable](s *side, m map[K]any) map[K]any {
-	m = maps.Clone(m)
+func entryTargets[K comparable](s *side, m map[K]any, pointers bool) map[K]any {
+	resolved := make(map[K]any, len(m))
 	for key, e := range m {
-		if s.isLink(e) && len(s.fields) > 0 && !s.fields[fmt.Sprint(key)] {
-			m[key] = s.target(e)
-		}
+		name, isName := any(key).(string)
+		isField := isName && name != codec.ValueKey && (len(s.fields) == 0 || s.fields[name] || name == objectsKey)
+		resolved[key] = s.partTarget(e, pointers && !isField)
 	}
-	return m
+	return resolved
+}
+
+// partTarget is like withTargets, but also resolves v itself. It follows at most one pointer and
+// one slice on any path, because references may form a cycle.
+func (s *side) partTarget(v any, pointers bool) any {
+	switch {
+	case !s.isLink(v):
+		return s.withTargets(v, pointers)
+	case pointers:
+		return s.withTargets(s.target(v), false)
+	case has(v, lenKey):
+		return s.target(v)
+	}
+	return v
 }
 
 func (f *Field) valueIn(s *side) (any, []any) {
