@@ -32,6 +32,7 @@ const changed = ""
 type condition struct {
 	name   string
 	path   display.Path
+	dotted display.Path // name read with its brackets as parts of keys; nil if it has none
 	op     string
 	text   string // in lower case
 	number any    // text parsed as a number, or nil
@@ -44,6 +45,17 @@ type condition struct {
 // ("round 3"), or nothing ("Piles").
 var term = regexp.MustCompile(`^(?:\s*(==?|!=|<=?|>=?|~)\s*("(?:[^"\\]|\\.)*"|[^\s,"=<>~][^\s,"]*)|\s+(-?[0-9]+))?(?:[\s,]+|$)`)
 
+// bareName matches a path whose keys may contain brackets, such as Bids.[EU]ann.
+var bareName = regexp.MustCompile(`^[^\s,"=!<>~]+`)
+
+// dottedPath splits text at its dots only.
+func dottedPath(text string) (p display.Path) {
+	for name := range strings.SplitSeq(text, ".") {
+		p = append(p, display.Step{Name: name})
+	}
+	return p
+}
+
 // parseWhere parses a search. It returns nil if text has no conditions.
 func parseWhere(text string) (w where, err error) {
 	if len(text) > mostWhereBytes {
@@ -52,10 +64,17 @@ func parseWhere(text string) (w where, err error) {
 	for text = strings.TrimSpace(text); text != ""; {
 		path, rest, err := display.CutPath(text)
 		m := term.FindStringSubmatch(rest)
+		if name := bareName.FindString(text); name != "" && (err != nil || m == nil) {
+			path, rest, err = dottedPath(name), text[len(name):], nil
+			m = term.FindStringSubmatch(rest)
+		}
 		if err != nil || m == nil {
 			return nil, wrongf(`where: %.40q is not a condition: write Round=3, Players[0].Score>=10 or Name="Bot 1"`, text)
 		}
 		c := &condition{name: strings.Trim(strings.TrimSuffix(text, rest), `"`), path: path, op: m[1], text: m[2] + m[3]}
+		if slices.ContainsFunc(path, func(s display.Step) bool { return s.Bracketed }) {
+			c.dotted = dottedPath(c.name)
+		}
 		if c.op == "==" || m[3] != "" {
 			c.op = "="
 		}
@@ -132,7 +151,7 @@ func (c *condition) holds(state map[string]any) bool {
 // from the top of the state to a value refers to only that value, as it does where it is printed.
 // Any other path may start at any depth.
 func (c *condition) values(state map[string]any, visit func([]step, any)) {
-	isExact := len(c.path) == 0 || slices.ContainsFunc(c.path, func(s display.Step) bool { return s.Bracketed })
+	isExact := len(c.path) == 0 || c.dotted != nil
 	// A name alone asks whether a pointer has changed, and not its target.
 	if isExact || len(c.path) > 1 || c.op != changed {
 		if v, ok := c.path.Find(state); ok {
@@ -142,7 +161,7 @@ func (c *condition) values(state map[string]any, visit func([]step, any)) {
 		}
 	}
 	walk(state, make([]step, 0, 8), func(path []step, v any) {
-		if c.names(path) {
+		if endsWith(path, c.path) || c.dotted != nil && endsWith(path, c.dotted) {
 			visit(path, v)
 		}
 	})
@@ -177,18 +196,17 @@ func walk(v any, path []step, visit func([]step, any)) {
 	}
 }
 
-// names reports whether the condition refers to the value at path, that is, whether path ends with
-// c.path. c.path may omit indexes, so Players.Score matches Players.2.Score, but not before a
-// bracket: Board[1] does not match Board[0][1].
+// endsWith reports whether path ends with want. want may omit indexes, so Players.Score matches
+// Players.2.Score, but not before a bracket: Board[1] does not match Board[0][1].
 //
 // A condition that is only an index matches nothing. Such a condition is the remainder of an
 // unquoted value, like the 1 in Name=Bot 1.
-func (c *condition) names(path []step) bool {
-	left := len(c.path)
+func endsWith(path []step, want display.Path) bool {
+	left := len(want)
 	for i := len(path) - 1; i >= 0 && left > 0; i-- {
-		if c.path[left-1].Matches(path[i].name) && (left > 1 || !path[i].index) {
+		if want[left-1].Matches(path[i].name) && (left > 1 || !path[i].index) {
 			left--
-		} else if !path[i].index || left == len(c.path) || c.path[left].Bracketed {
+		} else if !path[i].index || left == len(want) || want[left].Bracketed {
 			return false
 		}
 	}

@@ -60,3 +60,16 @@ func TestWhere_PrintedPaths(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, w.holds(m{"": []any{int64(7)}}), "a state that is a list")
 }
+
+func TestWhere_BracketsInKeys(t *testing.T) {
+	type m = map[string]any
+	for _, key := range []string{"[EU]ann", "ann[2]", "[1]", ":[", "x[]"} {
+		for _, text := range []string{"Bids." + key + "=7", key + ">6"} {
+			w, err := parseWhere(text)
+			if assert.NoError(t, err, text) {
+				assert.True(t, w.holds(m{"Bids": m{key: int64(7)}}), text)
+				assert.False(t, w.holds(m{"Bids": m{key: int64(1)}}), text)
+			}
+		}
+	}
+}
