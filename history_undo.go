@@ -169,7 +169,7 @@ func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
 	case err != nil:
 		return 0, err
 	case seq <= r.head.Base:
-		return 0, r.noPoint("the log has no earlier event")
+		return 0, r.notInLog(ctx, "earlier event")
 	case env.Reason == reasonForked:
 		return 0, r.noPoint("the machine is a fork, and has no earlier moves of its own")
 	case r.kind.patched != nil && slices.Contains(env.Tags, record.TagNewGame):
@@ -199,7 +199,15 @@ func (r *pointReader) beforeUndo(ctx context.Context) (uint64, error) {
 			return 0, r.noPoint(fmt.Sprintf("record %d is newer than any undo", seq))
 		}
 	}
-	return 0, r.noPoint("the log has no undo")
+	return 0, r.notInLog(ctx, "undo")
+}
+
+// notInLog returns the error for a search that has reached the base of the log.
+func (r *pointReader) notInLog(ctx context.Context, what string) error {
+	if r.head.Base > 0 && r.kind.strategy.keepsEvents() {
+		what += r.unarchiveAdvice(ctx, r.head.Base)
+	}
+	return r.noPoint("the log has no " + what)
 }
 
 // undone returns the seq to which an undo or a redo returns, and the seq of a stored record with

@@ -1,6 +1,7 @@
 package view_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -159,6 +160,11 @@ func TestView_States_Archived(t *testing.T) {
 			} else {
 				require.ErrorContains(t, err, "Store.Unarchive")
 			}
+		}
+		for _, p := range []savepoint.Point{savepoint.BeforeLast(), savepoint.BeforeUndo()} {
+			_, err := r.games.At(ctx, "g", p)
+			require.ErrorIs(t, err, savepoint.ErrNoPoint)
+			require.Equal(t, o.Archive != nil, strings.Contains(err.Error(), "Store.Unarchive"), "%v", err)
 		}
 		if o.Archive != nil {
 			r.must(r.games.Unarchive(ctx, "g"))
