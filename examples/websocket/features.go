@@ -37,7 +37,9 @@ func playerLabel(id string) string { return "player:" + id }
 // labels lets List find the games of a player.
 func labels(g *Game) (labels []string) {
 	for _, p := range g.players() {
-		labels = append(labels, playerLabel(p.ID))
+		if p.ID != "" { // A redaction removes the ID.
+			labels = append(labels, playerLabel(p.ID))
+		}
 	}
 	return labels
 }

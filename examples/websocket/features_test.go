@@ -3,11 +3,16 @@ package main
 import (
 	"encoding/json"
 	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
 )
 
 func idOfSecret(secret string) string { return playerOf(&http.Request{Header: cookie(secret)}) }
@@ -40,4 +45,23 @@ func fetchJSON[T any](t *testing.T, h http.Handler, method, target, secret strin
 	require.Equal(t, http.StatusOK, w.Code, w.Body)
 	require.NoError(t, json.Unmarshal(w.Body.Bytes(), &result))
 	return result
+}
+
+// An erased player has the empty ID, as a visitor without a cookie does.
+func TestFeatures_NobodyInheritsAnErasedSeat(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "dice.db")
+	games := openGames(t, path, nil)
+	startGame(t, games, "t", "ann", "bob")
+	timeOutGame(t, games, "t")
+	require.NoError(t, games.DB().Close())
+	redact := []string{"redact", path, "dice/t", "3", "-actor", "-yes"}
+	require.Zero(t, cli.Run(t.Context(), redact, nil, t.Output(), t.Output(), cli.Kind(kind(nil))))
+
+	h := routes(t.Context(), openGames(t, path, nil), settingsOf(t, nil))
+	for _, route := range []string{"GET /tables", "GET /tables/t/replay", "GET /tables/t/rematch", "POST /tables/t/rematch"} {
+		method, target, _ := strings.Cut(route, " ")
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest(method, target, nil))
+		assert.Equal(t, call(h, method, target, "", "eve").Body.String(), w.Body.String(), route)
+	}
 }

@@ -266,9 +266,10 @@ func (g *Game) winner() Player {
 	return g.players()[g.Next]
 }
 
-// seatOf returns a player's seat, or -1 for a spectator.
+// seatOf returns a player's seat, or -1 for a spectator. The empty ID has no seat, because both a
+// redacted player and a visitor without a cookie have it.
 func (g *Game) seatOf(player string) int {
-	return slices.IndexFunc(g.Seats, func(s Seat) bool { return s.Player == player })
+	return slices.IndexFunc(g.Seats, func(s Seat) bool { return s.Player == player && player != "" })
 }
 
 // firstWithDice returns the first seat that is still in the game, going round from seat.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/liap-tui/savepoint"
 )
@@ -53,8 +52,7 @@ func (s *site) showRematch(w http.ResponseWriter, r *http.Request, game savepoin
 }
 
 func (s *site) joinRematch(w http.ResponseWriter, r *http.Request, game savepoint.State[Game]) {
-	id, players := rematchID(game.Head), game.Value.players()
-	seat := slices.IndexFunc(players, func(p Player) bool { return p.ID == playerOf(r) })
+	id, seat := rematchID(game.Head), game.Value.seatOf(playerOf(r))
 	if seat < 0 {
 		http.Error(w, "only the players of a game can ask for a rematch", http.StatusForbidden)
 		return
@@ -62,7 +60,7 @@ func (s *site) joinRematch(w http.ResponseWriter, r *http.Request, game savepoin
 	if _, err := s.games.Load(r.Context(), id); err != nil && !s.admitTable(w, r) {
 		return
 	}
-	player := players[seat]
+	player := game.Value.players()[seat]
 	open, join := rematchEvents(&game.Value, player)
 	_, err := s.games.Update(r.Context(), id, func(next *savepoint.Machine[Game]) error {
 		switch h := next.Head(); {
