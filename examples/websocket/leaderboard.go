@@ -27,13 +27,7 @@ func init() {
 		go board.run(ctx) // project.Run reports a failure in the log and in DB.Health.
 		go board.pruneDaily(ctx)
 		s.mux.HandleFunc("GET /leaderboard", func(w http.ResponseWriter, r *http.Request) {
-			if id := r.FormValue("table"); id != "" { // The projection may not have seen it yet.
-				if err := board.settle(r.Context(), id); err != nil {
-					respond(w, r, nil, err)
-					return
-				}
-			}
-			best, err := board.top(r.Context(), 10, playerOf(r))
+			best, err := board.topAfter(r.Context(), r.FormValue("table"), 10, playerOf(r))
 			respond(w, r, best, err)
 		})
 		return nil
@@ -68,19 +62,19 @@ func resultKind[S any](name string, labels func(*S) []string) savepoint.Kind[S] 
 	return savepoint.Kind[S]{
 		Name: name, Labels: labels, Strategy: savepoint.SnapshotOnly, Snapshot: savepoint.SnapshotPolicy{Keep: 1},
 		Phase: func(*S) string { return "counted" }, Final: []string{"counted"}, FinalAsStored: true,
-		Retention: savepoint.RetentionPolicy{ArchiveAfter: -1, PurgeAfter: -1},
+		Retention: savepoint.RetentionPolicy{PurgeAfter: -1},
 	}
 }
 
-// scoreLabels lets top skip most players.
+// scoreLabels returns each prefix of the padded number of wins, so that top can search by digit.
 func scoreLabels(s *score) (labels []string) {
-	for least := 1; least <= min(s.Wins, highestLabel); least *= 2 {
-		labels = append(labels, fmt.Sprint("wins>=", least))
+	for i := 1; i <= digits && s.Wins > 0; i++ {
+		labels = append(labels, fmt.Sprintf("%0*d", digits, s.Wins)[:i])
 	}
 	return labels
 }
 
-const highestLabel = 1 << 16
+const digits = 7 // of the highest score that is ranked correctly
 
 // markerID includes the time of creation, because a purged game's ID can be used again.
 func markerID(game savepoint.Head) string { return fmt.Sprint(game.ID, "@", game.Created.UnixMicro()) }
@@ -197,16 +191,38 @@ func (b *leaderboard[S]) erase(ctx context.Context, player string) error {
 	return err
 }
 
-// top returns the n players with the most wins, best first.
+// topAfter is like top, but includes the finished game id even if run has not seen it yet. The ID
+// may come from a visitor: only a game that is still to be counted causes a write.
+func (b *leaderboard[S]) topAfter(ctx context.Context, id string, n int, viewer string) ([]standing, error) {
+	game, err := b.games.Load(ctx, id)
+	if err == nil && game.Phase == b.final {
+		if m, _ := b.markers.Load(ctx, markerID(game.Head)); m.Value.Seq < game.Seq {
+			err = b.settle(ctx, id)
+		}
+	}
+	if unlessGone(err) != nil && !errors.Is(err, savepoint.ErrBadID) {
+		return nil, err
+	}
+	return b.top(ctx, n, viewer)
+}
+
+// top returns the n players with the most wins, best first. It loads no other player's score.
 func (b *leaderboard[S]) top(ctx context.Context, n int, viewer string) ([]standing, error) {
 	best := []standing{}
-	for least := highestLabel; least > 0 && len(best) < n; least /= 2 {
-		best = best[:0]
-		for h, err := range b.scores.List(ctx, savepoint.ListOptions{Label: fmt.Sprint("wins>=", least)}) {
-			var s savepoint.State[score]
-			if err == nil {
-				s, err = b.scores.Load(ctx, h.ID)
+	for stack := []string{""}; len(stack) > 0 && len(best) < n; {
+		prefix := stack[len(stack)-1]
+		stack = stack[:len(stack)-1]
+		for h, err := range b.scores.List(ctx, savepoint.ListOptions{Label: prefix, Limit: n - len(best)}) {
+			if err != nil {
+				return nil, err
 			}
+			if len(prefix) < digits {
+				for digit := range 10 {
+					stack = append(stack, fmt.Sprint(prefix, digit))
+				}
+				break
+			}
+			s, err := b.scores.Load(ctx, h.ID)
 			if unlessGone(err) != nil {
 				return nil, err
 			}
@@ -215,8 +231,7 @@ func (b *leaderboard[S]) top(ctx context.Context, n int, viewer string) ([]stand
 			}
 		}
 	}
-	slices.SortStableFunc(best, func(a, b standing) int { return b.Wins - a.Wins })
-	return best[:min(len(best), n)], nil
+	return best, nil
 }
 
 func (b *leaderboard[S]) pruneDaily(ctx context.Context) {

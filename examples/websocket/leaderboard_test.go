@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -343,4 +345,58 @@ func TestLeaderboard_RouteIsFresh(t *testing.T) {
 	assert.JSONEq(t, `[]`, get("?table=unknown", "ann"))
 	assert.JSONEq(t, `[{"Name": "Ann", "Wins": 1, "You": true}]`, get("?table=t", "ann"))
 	assert.JSONEq(t, `[{"Name": "Ann", "Wins": 1, "You": false}]`, get("", "bob"))
+}
+
+func TestLeaderboard_VisitorsCauseNoWrites(t *testing.T) {
+	games := openGames(t, savepoint.Memory, nil)
+	h := routes(t.Context(), games, settingsOf(t, nil))
+	startGame(t, games, "playing", "ann", "bob")
+	for _, id := range []string{"playing", "unknown", "%00", strings.Repeat("x", 2000)} {
+		assert.Equal(t, "[]\n", call(h, "GET", "/leaderboard?table="+id, "", "eve").Body.String())
+	}
+	for m := range games.DB().List(t.Context(), "marker", savepoint.ListOptions{}) {
+		t.Errorf("the marker %q was stored", m.ID)
+	}
+}
+
+func TestLeaderboard_LoadsOnlyTheBest(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "games.db")
+	l := openLeague(t, path, nil)
+	for i, wins := range append([]int{99, 100, 0, -1}, slices.Repeat([]int{1}, 20)...) {
+		name := string(rune('a' + i))
+		l.ok(l.scores.Save(l.ctx, name, score{Name: name, Wins: wins}))
+	}
+	require.NoError(t, l.db.Close())
+
+	var loaded sync.Map
+	defer func() { scoreKind.Validate = nil }()
+	scoreKind.Validate = func(s *score) error { loaded.Store(s.Name, true); return nil }
+	l = openLeague(t, path, &savepoint.Options{NoVerify: true, NoRecoverAll: true})
+	loaded.Clear()
+	assert.Equal(t, "b:100 a:99 e:1", l.board())
+	assert.Len(t, maps.Collect(loaded.Range), 3)
+}
+
+func TestLeaderboard_OutlivesAReleaseWithoutIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "games.db")
+		o := &savepoint.Options{Retention: savepoint.RetentionPolicy{ArchiveAfter: time.Hour, PurgeAfter: 2 * time.Hour}}
+		l := openLeague(t, path, o)
+		l.play("g", "ann")
+		l.catchUp()
+		require.NoError(t, l.db.Close())
+
+		db, err := savepoint.Open(path, o)
+		require.NoError(t, err)
+		l.ok(savepoint.Register(db, duelKind))
+		time.Sleep(30 * time.Hour)
+		require.NoError(t, db.Close())
+
+		l = openLeague(t, path, o)
+		time.Sleep(5 * time.Hour)
+		_, err = l.games.Load(l.ctx, "g")
+		assert.ErrorIs(t, err, savepoint.ErrNotFound)
+		assert.Equal(t, "ANN:1", l.board())
+		assert.Equal(t, []string{"g"}, l.markedGames())
+	})
 }
