@@ -142,7 +142,7 @@ func (e *exporter) noteGap(h *savepoint.Head, format string, args ...any) {
 }
 
 // archivedHelp is the advice about records that precede the start of a log.
-const archivedHelp = "run \"compact -undo\" to bring back archived records"
+const archivedHelp = `if they were archived, run "compact -undo" to bring them back`
 
 // noteReaders prints a warning for each feed reader that has saved its position in the database. An
 // import assigns new positions, so the saved position will be meaningless afterward.
@@ -154,7 +154,7 @@ func (e *exporter) noteReaders(ctx context.Context) {
 	notes, _ := contents.Notes(ctx) // the export is complete without them
 	for _, note := range notes {
 		if name, ok := strings.CutPrefix(note, "feed/"); ok {
-			e.c.note("after an import, the feed reader %q starts over with different positions: delete its output, or it will count records twice", name)
+			e.c.note("after an import, the feed reader %q starts over with different positions: if it would count records twice, delete its output", name)
 		}
 	}
 }
