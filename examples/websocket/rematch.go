@@ -40,11 +40,9 @@ func (s *site) showRematch(w http.ResponseWriter, r *http.Request, game savepoin
 	rematch := Rematch{Names: []string{}, MayJoin: game.Value.seatOf(viewer) >= 0}
 	next, err := s.games.Load(r.Context(), rematchID(game.Head))
 	if err == nil {
-		rematch.ID = next.ID
-		rematch.MayJoin = rematch.MayJoin && next.Phase == waitingPhase && next.Value.seatOf(viewer) < 0
-		for _, p := range next.Value.players() {
-			rematch.Names = append(rematch.Names, p.Name)
-		}
+		listing := describe(next.ID, &next.Value, viewer)
+		rematch.ID, rematch.Names = next.ID, listing.Names
+		rematch.MayJoin = rematch.MayJoin && listing.Free > 0 && !listing.Yours
 	} else if errors.Is(err, savepoint.ErrNotFound) {
 		err = nil
 	}

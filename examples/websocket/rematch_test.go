@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strconv"
 	"sync"
 	"testing"
 
@@ -37,6 +38,11 @@ func TestRematch(t *testing.T) {
 	assert.EqualValues(t, 3, next.Seq)
 	assert.Equal(t, 600, next.Value.Seconds)
 
+	for stranger := range maxSeats - 2 {
+		_, err = games.Append(t.Context(), offer.ID, Joined{"stranger"}, savepoint.By(strconv.Itoa(stranger)))
+		require.NoError(t, err)
+	}
+	assert.False(t, get("kim").MayJoin, "the table is full")
 	_, err = games.Append(t.Context(), offer.ID, Started{}, savepoint.By(idOfSecret("ann")))
 	require.NoError(t, err)
 	assert.False(t, get("kim").MayJoin)
