@@ -169,7 +169,7 @@ func (t *storeTimeout) withdrawLate(ctx context.Context, a *Ack) error {
 	late := time.NewTimer(t.length)
 	defer late.Stop()
 	select {
-	case <-a.group:
+	case <-a.group.Ran():
 	case <-ctx.Done():
 	case <-late.C:
 		if t.advance(a, stageWithdrawn) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/queue"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -23,9 +24,9 @@ type Ack struct {
 	// done is the channel that Done returns. It is nil until Done is called, and resolvedDone once
 	// the result is known.
 	done atomic.Pointer[chan struct{}]
-	// group is closed once all writes that are committed together with this one have resolved, so
+	// group ends once all writes that are committed together with this one have resolved, so
 	// Wait needs no channel of its own. It is set under the machine's lock, if the write is queued.
-	group <-chan struct{}
+	group *queue.Round
 
 	head   Head
 	kind   *kind // of the machine in head
@@ -102,17 +103,15 @@ func (a *Ack) wait(ctx context.Context) (Head, error) {
 			return Head{}, outward(err)
 		}
 	}
-	done := w.group
-	if done == nil {
-		done = w.Done()
-	} else if w.kind != nil && w.kind.timeout != nil {
-		if err := w.kind.timeout.withdrawLate(ctx, w); err != nil {
-			return Head{}, outward(err)
+	if w.group == nil {
+		_ = w.await(ctx)
+	} else {
+		if w.kind != nil && w.kind.timeout != nil {
+			if err := w.kind.timeout.withdrawLate(ctx, w); err != nil {
+				return Head{}, outward(err)
+			}
 		}
-	}
-	select {
-	case <-done:
-	case <-ctx.Done():
+		w.group.Wait(ctx.Done())
 	}
 	if !w.resolved() {
 		return Head{}, &InDoubtError{Token: token(w.kind.keyOf(w.head.ID), w.head.Seq, w.digest), Cause: fmt.Errorf("the caller stopped waiting: %w", context.Cause(ctx)), open: true, ack: a}

@@ -3,7 +3,8 @@
 // A Queue holds a bounded number of items and bytes. A caller first reserves a slot, so that
 // pushing never blocks and can be done under a lock. Waiting for a slot is a separate call, so that
 // it can be done without the lock. A single goroutine takes everything in the queue as one group,
-// runs it, and takes the next group as soon as it has finished. There is no timer.
+// runs it, and takes the next group once the callers that it has woken have had a chance to push
+// again. There is no timer.
 package queue
 
 import (
@@ -37,11 +38,12 @@ type Queue[T any] struct {
 	work     *sync.Cond // there is an item, or the queue was closed
 	idle     *sync.Cond // nothing is queued and nothing runs
 	items    []T
-	ran      chan struct{} // closed when items have run
-	reserved int           // slots in use, including slots for queued and running items
-	lent     int           // reserved slots that do not count against maxItems
-	bytes    int64         // total size of queued and running items
-	waiting  int           // number of callers waiting for a slot
+	round    *Round // of items
+	target   int    // the number of items for which awaitWoken waits; otherwise 0
+	reserved int    // slots in use, including slots for queued and running items
+	lent     int    // reserved slots that do not count against maxItems
+	bytes    int64  // total size of queued and running items
+	waiting  int    // number of callers waiting for a slot
 	running  bool
 	closed   bool
 	done     chan struct{}
@@ -144,19 +146,19 @@ func (q *Queue[T]) free(n int, bytes int64) {
 }
 
 // Push queues an item of the given size in a reserved slot. It never blocks. Items run in the order
-// in which they were pushed. The returned channel is closed when the item's group has run.
-func (q *Queue[T]) Push(item T, bytes int64) (ran <-chan struct{}) {
+// in which they were pushed. It returns the Round of the item's group.
+func (q *Queue[T]) Push(item T, bytes int64) *Round {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.items) == 0 {
-		q.ran = make(chan struct{})
+		q.round = &Round{ran: make(chan struct{}), work: q.work}
 	}
 	q.items = append(q.items, item)
 	q.bytes += bytes
-	if len(q.items) == 1 && !q.running {
+	if len(q.items) == 1 && !q.running || len(q.items) == q.target {
 		q.work.Signal()
 	}
-	return q.ran
+	return q.round
 }
 
 // Len returns the number of reserved slots and the total size in bytes of the queued and running
@@ -204,16 +206,40 @@ func (q *Queue[T]) gather(expected int) {
 	}
 }
 
+// restGroups is how many groups are formed without awaitWoken after it has waited in vain.
+const restGroups = 16
+
+// awaitWoken sleeps until the queue has target items, or all goroutines that the previous round has
+// woken have run. Otherwise a few busy writers would form two groups that take turns, and pay for
+// twice as many syncs. The goroutines are runnable, so this needs no timer. Yielding cannot replace
+// it, because with an idle processor a yield returns at once. q.mu must be held.
+func (q *Queue[T]) awaitWoken(previous *Round, target int) {
+	q.target = target
+	previous.awaited.Store(true)
+	for len(q.items) < target && previous.sleepers.Load() > 0 {
+		q.work.Wait()
+	}
+	previous.awaited.Store(false)
+	q.target = 0
+}
+
 // loop runs groups until the queue is closed and empty.
 func (q *Queue[T]) loop() {
 	defer close(q.done)
 	var spare []T
-	single := false // the previous group contained one item
+	var round *Round // of the previous group
+	previous := 0    // the size of that group
+	rest := 0        // see restGroups
 	for {
 		q.mu.Lock()
+		target := 0
+		if rest = max(0, rest-1); rest == 0 && round != nil && previous+len(q.items) > 1 {
+			target = previous + len(q.items)
+			q.awaitWoken(round, target)
+		}
 		q.running = false
 		expected := 0
-		if single && len(q.items) == 0 {
+		if previous == 1 && len(q.items) == 0 {
 			// There is probably only one writer. A yield would not enlarge its group, and
 			// would wake another thread.
 			expected = 1
@@ -226,10 +252,15 @@ func (q *Queue[T]) loop() {
 			q.work.Wait()
 		}
 		q.running = true
-		q.gather(expected)
-		group, bytes, ran := q.items, q.bytes, q.ran
-		q.items, single = spare, len(group) == 1
+		if target == 0 || len(q.items) < target {
+			q.gather(expected)
+		}
+		group, bytes := q.items, q.bytes
+		q.items, previous, round = spare, len(group), q.round
 		q.mu.Unlock()
+		if 2*len(group) <= target { // The woken goroutines did not come back.
+			rest = restGroups
+		}
 
 		freed := false
 		free := func() {
@@ -243,7 +274,7 @@ func (q *Queue[T]) loop() {
 		}
 		q.run(group, free)
 		free()
-		close(ran)
+		close(round.ran)
 		clear(group)
 		spare = group[:0]
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -228,7 +229,49 @@ func TestQueue_Allocs(t *testing.T) {
 				t.Fatalf("groups of %d and %d items", first, second)
 			}
 		})
-		assert.LessOrEqual(t, allocs, 6.0, "two groups, the second one of %d", items)
+		assert.LessOrEqual(t, allocs, 8.0, "two groups, the second one of %d", items)
 		q.Close()
 	}
+}
+
+// The next group is not formed while a goroutine that the previous one has woken has yet to run.
+func TestQueue_AwaitsWokenWriters(t *testing.T) {
+	for _, comesBack := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			groups := make(chan []int)
+			q := New(10, 1<<20, func(g []int, _ func()) { groups <- slices.Clone(g) })
+			defer q.Close()
+			push := func(item int) *Round {
+				require.NoError(t, q.Reserve(t.Context()))
+				defer synctest.Wait()
+				return q.Push(item, 1)
+			}
+			first := push(1)
+			first.sleepers.Add(1) // a writer that is slow to be scheduled
+			push(2)
+			require.Equal(t, []int{1}, <-groups)
+			synctest.Wait()
+			if comesBack {
+				push(3)
+				require.Equal(t, []int{2, 3}, <-groups)
+				return
+			}
+			first.sleepers.Add(-1)
+			first.Wait(nil)
+			require.Equal(t, []int{2}, <-groups)
+		})
+	}
+}
+
+func TestQueue_LoneWriterNeverWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := New(10, 1<<20, func([]int, func()) {})
+		defer q.Close()
+		start := time.Now()
+		for i := range 3 * restGroups {
+			require.NoError(t, q.Reserve(t.Context()))
+			q.Push(i, 1).Wait(nil)
+		}
+		require.Zero(t, time.Since(start))
+	})
 }
