@@ -142,3 +142,26 @@ func TestCache_DemoteClips(t *testing.T) {
 	m.encoded.tail.add([]byte("second"))
 	assert.Equal(t, "first second", string(m.encoded.tail.record(0))+" "+string(m.encoded.tail.record(1)))
 }
+
+type board struct{ Cells []int64 }
+
+type resized struct{ Cells int }
+
+func (e resized) Apply(b *board, _ Meta) error {
+	b.Cells = make([]int64, e.Cells)
+	return nil
+}
+
+// Small states are rarely measured, but one small event can make such a state large.
+func TestCache_CountsSuddenGrowth(t *testing.T) {
+	db, err := Open(Memory, nil)
+	require.NoError(t, err)
+	defer db.Close()
+	boards, err := Register(db, Kind[board]{Name: "board", Events: Events[board]{"resized": resized{}}})
+	require.NoError(t, err)
+	for _, cells := range []int{1, 2, 100_000} {
+		_, err := boards.Append(t.Context(), "g", resized{cells})
+		require.NoError(t, err)
+	}
+	require.Greater(t, boards.kind.machines.find("g").liveBytes, int64(800_000))
+}

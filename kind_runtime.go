@@ -238,6 +238,8 @@ func (k *kind) planWrites() {
 		if !t.direct && flat(t.typ) {
 			t.copier = codec.FlatCopierOf(t.typ) // The caller may reuse the memory of its strings.
 			t.direct = t.copier == nil
+		} else if !t.direct {
+			t.copier = codec.SliceCopierOf(t.typ)
 		}
 		if k.patched == nil && !t.settled {
 			t.sharing.surface = surface

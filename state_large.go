@@ -196,6 +196,9 @@ func (d *draft) sizeCheckDue() bool {
 // noteElements takes an upper bound for the number of the state's elements after an event. The
 // bound may be far too high, so only its growth since the latest size check is used.
 func (d *draft) noteElements(bound int64) {
+	if m := d.m; bound > max(m.liveBytes, 4*minGrown) { // A small event may have made a small state large.
+		m.grown = max(m.grown, minGrown)
+	}
 	if bound > codec.MaxElements/2 || d.m.spaced != nil && d.m.spaced.bound > 0 {
 		s := d.m.spacing()
 		s.bound, s.room = bound, s.room-max(0, bound-s.bound)

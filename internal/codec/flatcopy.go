@@ -5,16 +5,41 @@ import (
 	"strings"
 )
 
-// A FlatCopier copies the values of a type that consists of numbers, bools and strings, in structs
-// and arrays. The copy shares no memory with the original, not even the bytes of its strings.
+// A FlatCopier copies the values of a type that consists of numbers, bools and strings, in structs,
+// arrays and slices. The copy shares no memory with the original, not even the bytes of its strings.
 type FlatCopier struct{ plan *plan }
 
-// FlatCopierOf returns the FlatCopier for such a type, or nil if the type contains no strings.
+// FlatCopierOf returns the FlatCopier for such a type without slices, or nil if it contains no strings.
 func FlatCopierOf(t reflect.Type) *FlatCopier {
 	if isFlat(t) {
 		return nil
 	}
 	return &FlatCopier{planOf(t)}
+}
+
+// SliceCopierOf returns a FlatCopier for a struct that also contains slices of such values, or nil
+// if t is anything else. Its copies have the capacities that decoding would give them.
+func SliceCopierOf(t reflect.Type) *FlatCopier {
+	if p := planOf(t); p.op == opStruct && !p.copied && !p.marshalMsg && !p.unmarshalMsg && p.plain(maxDepth/8) {
+		return &FlatCopier{p}
+	}
+	return nil
+}
+
+// plain reports whether a round trip changes no value of p's type, and calls none of its methods.
+func (p *plan) plain(depth int) bool {
+	switch p.op {
+	case opSlice, opArray:
+		return depth > 0 && p.elem.size > 0 && p.elem.plain(depth-1)
+	case opStruct:
+		for i, f := range p.fields {
+			if depth == 0 || p.omits || len(p.fields) != p.typ.NumField() || p.typ.Field(i).Anonymous || !f.plan.plain(depth-1) {
+				return false
+			}
+		}
+		return len(p.fields) == p.typ.NumField()
+	}
+	return p.op >= opBool && p.op <= opText && p.op != opFloat32 // Decoding changes a signaling NaN.
 }
 
 // Copy sets *to to a copy of from.
@@ -62,6 +87,22 @@ func (r *RecentStrings) copy(p *plan, to, from slot) {
 	case opArray:
 		for i := range p.typ.Len() {
 			r.copy(p.elem, to.element(i, p.elem.size), from.element(i, p.elem.size))
+		}
+	case opSlice:
+		n := from.len()
+		if n > 0 && p.elem.op < opText {
+			to.cloneNumbers(from, p.elem.size)
+			return
+		}
+		v := p.value(to)
+		if v.SetZero(); n == 0 {
+			v.Set(p.empty)
+		} else if n > 0 {
+			v.Grow(n)
+			v.SetLen(n)
+		}
+		for i := range n {
+			r.copy(p.elem, to.elements().element(i, p.elem.size), from.elements().element(i, p.elem.size))
 		}
 	case opText:
 		*at[string](to) = r.clone(*at[string](from))

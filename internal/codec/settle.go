@@ -248,7 +248,49 @@ func (w *settling) enter(below int) error {
 
 func (w *settling) leave() { w.depth-- }
 
+// leaves is a faster form of structure for the first walk, which reports no paths.
+func (w *settling) leaves(p *settlePlan, x slot) error {
+	depth, outer := w.depth, w.field
+	if depth+p.height > maxDepth {
+		return errUnsettled
+	}
+	for i := range p.leaves {
+		l := &p.leaves[i]
+		field := x.field(l.at)
+		if l.slice && field.address() == 0 {
+			continue
+		}
+		if l.plain {
+			n, capacity := field.lengths()
+			start, size := field.address(), uintptr(capacity)*l.size
+			if w.counted += int64(n) * l.weight; depth+l.depth > 1 {
+				w.marks[uint(l.field+5*(depth+l.depth))%NumMarks] += markOf(start+size, n)
+			}
+			if size > 0 && !w.spans.add(start, start+size) {
+				return errUnsettled
+			}
+			continue
+		}
+		var err error
+		switch w.depth, w.field = depth+l.depth, l.field; {
+		case l.slice && w.plainSlice(l.part, field):
+		case l.part.lost || l.part.omit != nil && l.part.omit.isEmpty(field):
+			err = w.omit(l.part, field)
+		case l.part.plan != nil:
+			err = w.walk(l.part.plan, field)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	w.depth, w.field = depth, outer
+	return nil
+}
+
 func (w *settling) structure(p *settlePlan, x slot) error {
+	if w.collection == nil {
+		return w.leaves(p, x)
+	}
 	if err := w.enter(p.below); err != nil {
 		return err
 	}
@@ -257,9 +299,6 @@ func (w *settling) structure(p *settlePlan, x slot) error {
 		f := &p.parts[i]
 		w.field = i + 1
 		field := x.field(f.at)
-		if f.slice && w.collection == nil && w.plainSlice(f, field) {
-			continue
-		}
 		var err error
 		w.push(step{name: f.path})
 		switch {

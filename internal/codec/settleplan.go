@@ -19,6 +19,51 @@ type settlePlan struct {
 	parts     []settlePart // the fields of a struct that need a walk
 	below     int          // nesting depth of the maps and arrays in the omitted parts
 	pairs     *plan        // of a map: provides scratch space for a key and a value
+
+	// leaves lists the parts of a struct together with those of the structs and short arrays in it,
+	// so that the first walk needs one loop. height is the nesting depth that they cover.
+	leaves []settleLeaf
+	height int
+}
+
+// A settleLeaf is a part of a struct, or of a struct inside it.
+type settleLeaf struct {
+	at           offset
+	size         uintptr // of an element, if plain
+	weight       int64
+	depth, field int  // as in settling; depth counts from the outer struct
+	slice, plain bool // plain: it is a slice whose elements need no walk
+	part         *settlePart
+}
+
+// maxLeaves limits how many leaves an array adds.
+const maxLeaves = 64
+
+// flatten sets the leaves of a struct, whose parts are complete.
+func (p *settlePlan) flatten() {
+	p.height = 1 + p.below
+	for i := range p.parts {
+		f := &p.parts[i]
+		inner, n, depth, height := f.plan, 1, 1, 0
+		if inner != nil && inner.op == settleArray && inner.elem != nil {
+			inner, n, depth, height = inner.elem, inner.typ.Len(), 2, 1+inner.below
+		}
+		if !flattens || f.omit != nil || inner == nil || len(inner.leaves) == 0 || n*len(inner.leaves) > maxLeaves {
+			l := settleLeaf{at: f.at, depth: 1, field: i + 1, part: f, slice: f.slice}
+			if l.plain = f.slice && f.omit == nil && f.plan.op == settleSlice && f.plan.elem == nil && isFlat(f.typ.Elem()); l.plain {
+				l.size, l.weight = f.typ.Elem().Size(), weightOf(f.typ)
+			}
+			p.leaves = append(p.leaves, l)
+			continue
+		}
+		p.height = max(p.height, 1+height, depth+inner.height)
+		for j := range n {
+			for _, l := range inner.leaves {
+				l.at, l.depth = f.at.plus(l.at, uintptr(j)*inner.typ.Size()), l.depth+depth
+				p.leaves = append(p.leaves, l)
+			}
+		}
+	}
 }
 
 // A settlePart is the plan for settling one field of a struct.
@@ -160,6 +205,7 @@ func (all *settlePlanner) structure(p *settlePlan) {
 	for _, f := range lostFields(p.typ, all.keys) {
 		p.parts = append(p.parts, settlePart{path: f.path, at: offsetOf(p.typ, f.at), typ: f.typ, lost: true})
 	}
+	p.flatten()
 }
 
 // lostFields returns the fields of a struct that are tagged "-", and so are not stored.

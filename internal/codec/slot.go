@@ -88,3 +88,17 @@ func (x slot) assign(y slot, size uintptr) {
 
 // pointee is like target, for a pointer in an interface.
 func pointee(v any) slot { return boxOf(v) }
+
+// cloneNumbers sets the slice at x to a copy of the one at y, which is not empty. The elements have
+// the given size and contain no pointers. The capacity is that of reflect.Value.Grow.
+func (x slot) cloneNumbers(y slot, size uintptr) {
+	n := y.len()
+	b := append([]byte(nil), unsafe.Slice((*byte)(y.elements().p), uintptr(n)*size)...)
+	*(*[]byte)(x.p) = b[: n : uintptr(cap(b))/size]
+}
+
+// flattens reports whether offsets can be added.
+const flattens = true
+
+// plus returns the offset of a field of a struct that is skip bytes after at.
+func (at offset) plus(field offset, skip uintptr) offset { return at + field + offset(skip) }

@@ -84,3 +84,12 @@ func (x slot) assign(y slot, size uintptr) { x.v.Set(y.v) }
 
 // pointee is like target, for a pointer in an interface.
 func pointee(v any) slot { return target(reflect.ValueOf(v)) }
+
+func (x slot) cloneNumbers(y slot, _ uintptr) {
+	x.v.SetZero()
+	x.v.Set(reflect.AppendSlice(x.v, y.v))
+}
+
+const flattens = false
+
+func (at offset) plus(offset, uintptr) offset { return at }

@@ -235,6 +235,9 @@ func (p *plan) isEmpty(x slot) bool {
 	if p.op == opText && !p.zeroer {
 		return *at[string](x) == ""
 	}
+	if (p.op == opSlice || p.op == opBytes) && !p.zeroer {
+		return x.len() <= 0
+	}
 	if p.op == opAdapter { // Its memory may hold caches, so being zero says nothing about its content.
 		return false
 	}
