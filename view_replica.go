@@ -91,9 +91,15 @@ func (s *replicaSource) advance(r *bridge.Replica) bool {
 		digest = digest.Next(missing(i))
 	}
 	p := replay{kind: s.kind, id: s.id, st: r.State, seq: r.Seq, unwalked: r.Unwalked}
+	marks, _ := r.Marks.(*walkMarks) // Without them, each event would cost two walks.
+	if marks == nil {
+		marks = new(walkMarks)
+	}
+	p.marks, r.Marks = *marks, nil
 	if digest != s.digest || p.applyTail(n, missing) != nil {
 		return false
 	}
+	*marks, r.Marks = p.marks, marks
 	r.State, r.Seq, r.Digest, r.Unwalked = p.st, s.seq, digest, p.unwalked
 	return s.suspect == nil || s.confirms(r)
 }
