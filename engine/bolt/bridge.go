@@ -109,6 +109,8 @@ func (b bridged) checkpoint(all bool) error {
 	if _, unstored := b.e.memtable.sizes(); !all && unstored.bytes <= int64(maxKept) {
 		return nil
 	}
+	j.awaited.Add(1)
+	defer j.awaited.Add(-1)
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
 	j.lastCheckpoint = time.Time{} // Otherwise checkpoints in quick succession would grow the journal.

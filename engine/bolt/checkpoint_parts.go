@@ -22,7 +22,8 @@ const (
 	// yields to other goroutines. The runtime would otherwise let it run for 10 ms.
 	yieldEvery = 16
 	// A part is small so that it delays commits only briefly. If a caller waits for the checkpoint,
-	// as in Close, the size doubles after each part that has met no commit, at most this often.
+	// as in Close, the size grows after each part that has met no commit, by at most this many
+	// doublings in all.
 	mostDoublings = 3
 )
 
@@ -51,9 +52,9 @@ type checkpointParts struct {
 
 // begin adds the groups to the engine's batch.
 func (p *checkpointParts) begin(entries []journalEntry) error {
-	j, e, b := p.j, p.j.e, &p.j.e.batch
-	p.last, b.changes.groups = entries[len(entries)-1].lsn, entries
-	if err := e.view(func(tx *txn) error { return j.replay(tx, entries) }); err != nil {
+	e, b := p.j.e, &p.j.e.batch
+	p.last = entries[len(entries)-1].lsn
+	if err := e.view(func(tx *txn) error { return p.take(tx, entries) }); err != nil {
 		if errors.Is(err, engine.ErrCorrupt) { // a page is corrupt, so later checkpoints would fail too
 			e.halt(err)
 		}
@@ -77,7 +78,7 @@ func (p *checkpointParts) begin(entries []journalEntry) error {
 // store stores the events and snapshots, in one transaction per part. If they all fit in one part,
 // it does nothing and leaves them to storeLast. After an error, some parts may have been stored;
 // journalWriter.ahead records how far store got. The size of the parts doubles at most doublings
-// times.
+// times, unless journalWriter.awaited is set.
 func (p *checkpointParts) store(doublings int) error {
 	bytes := int64(0)
 	for _, gen := range p.frozen {
@@ -96,6 +97,9 @@ func (p *checkpointParts) store(doublings int) error {
 		p.pause()
 		if p.j.journal.Load().State().Last == before {
 			p.doublings = min(p.doublings+1, doublings)
+			if p.j.awaited.Load() > 0 {
+				p.doublings = mostDoublings
+			}
 		} else {
 			p.doublings = 0
 		}
@@ -168,15 +172,13 @@ func (p *checkpointParts) find(m *machineState) error {
 			p.refs = append(p.refs, gen.ref(at))
 		}
 	}
-	w := &p.write
+	var w format.WriteEvents
 	for _, ref := range slices.Backward(p.refs) {
-		if err := w.Parse(ref.write); err != nil {
-			return err
+		for w.Begin(ref.write); w.Next(); {
+			p.pending = append(p.pending, pendingEvent{m, w.Number, w.Kind, w.Schema, w.Entry})
 		}
-		for i := range w.Events {
-			back := uint64(len(w.Events) - 1 - i)
-			p.pending = append(p.pending, pendingEvent{m, w.Number, w.Kind, w.Schema,
-				format.Entry{Seq: w.Seq - back, Pos: w.Pos - back, Time: w.Events[i].Time, Bytes: w.Events[i].Bytes}})
+		if err := w.Err(); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -103,7 +103,7 @@ func TestCheckpointParts_Snapshots(t *testing.T) {
 func TestCheckpointParts_GrowWhileIdle(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: 16 << 20, partMachines: 4})
 	var steps []engine.Step
-	for m := range 4 + 8 + 16 + 32 + 32 {
+	for m := range 4 + 32 + 32 + 24 {
 		steps = append(steps, stepOf(writeOf(fmt.Sprint("m", m), 0, 1)))
 	}
 	require.NoError(t, commitSteps(e, steps...))
@@ -113,7 +113,7 @@ func TestCheckpointParts_GrowWhileIdle(t *testing.T) {
 	}
 	before := lastTx()
 	require.NoError(t, bridged{e}.checkpoint(true))
-	require.EqualValues(t, 5+1, lastTx()-before, "five parts, and the heads")
+	require.EqualValues(t, 4+1, lastTx()-before, "four parts, and the heads")
 }
 
 // TestCheckpointParts_BoundMemory checks that no cause of a checkpoint makes one transaction hold

@@ -355,19 +355,19 @@ func (c *changes) newEntries() iter.Seq2[format.IndexEntry, error] {
 				return
 			}
 		}
+		var w format.WriteEvents
 		for i := range c.groups {
 			if i%yieldEvery == 0 {
 				runtime.Gosched()
 			}
-			err := eachWrite(c.groups[i].payload, func(w *format.StepWrite) bool {
-				for k := range w.Events {
-					back := uint64(len(w.Events) - 1 - k)
-					if !yield(format.IndexEntry{Pos: w.Pos - back, Number: w.Number, Seq: w.Seq - back,
-						Time: w.Events[k].Time, Terms: hashesOf(w.Kind, w.Events[k].Bytes)}, nil) {
-						return false
+			err := eachEncodedWrite(c.groups[i].payload, func(b []byte) error {
+				for w.Begin(b); w.Next(); {
+					e := &w.Entry
+					if !yield(format.IndexEntry{Pos: e.Pos, Number: w.Number, Seq: e.Seq, Time: e.Time, Terms: hashesOf(w.Kind, e.Bytes)}, nil) {
+						return errWritesEnd
 					}
 				}
-				return true
+				return w.Err()
 			})
 			if errors.Is(err, errWritesEnd) || err != nil && !yield(format.IndexEntry{}, err) {
 				return
@@ -381,18 +381,26 @@ var errWritesEnd = errors.New("the callback stopped the iteration over the group
 // eachWrite calls fn for each write of a group. If fn returns false, it stops and returns
 // errWritesEnd.
 func eachWrite(payload []byte, fn func(w *format.StepWrite) bool) error {
-	var head format.GroupHeader
 	var w format.StepWrite
+	return eachEncodedWrite(payload, func(b []byte) error {
+		err := w.Parse(b)
+		if err == nil && !fn(&w) {
+			return errWritesEnd
+		}
+		return err
+	})
+}
+
+// eachEncodedWrite calls fn for each write of a group, until fn returns an error.
+func eachEncodedWrite(payload []byte, fn func(write []byte) error) error {
+	var head format.GroupHeader
 	rest, err := head.Cut(payload)
 	for err == nil && len(rest) > 0 {
 		var writes int
 		for writes, rest, err = format.CutStepLen(rest); err == nil && writes > 0; writes-- {
 			var b []byte
 			if b, rest, err = format.CutWrite(rest); err == nil {
-				err = w.Parse(b)
-			}
-			if err == nil && !fn(&w) {
-				err = errWritesEnd
+				err = fn(b)
 			}
 		}
 	}

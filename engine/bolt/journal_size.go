@@ -34,6 +34,14 @@ const (
 	fillSample       = 512 << 10 // bytes that must be written before the fill rate is evaluated
 )
 
+// Writing the largest journal costs as much as several checkpoints, which a short burst of moves
+// never repays. The journal therefore exceeds smallJournal only once groups have occupied
+// burstBlocks bytes since Open, or burstData bytes of them wait for a checkpoint.
+const (
+	burstBlocks = lastJournal / 2
+	burstData   = smallJournal / 2
+)
+
 var firstJournal = threshold.New[int64]("bolt.firstJournal", 1<<20, 64<<10)
 
 // When the journal grows, the new journal is written in pieces, so that groups can be committed in
@@ -110,6 +118,7 @@ type fillRate struct {
 func (j *journalWriter) fillsFast(n int64) bool {
 	f, size := &j.fill, j.place.size()
 	f.bytes += n
+	j.written.Add(n)
 	if f.bytes < max(size/8, min(size/2, fillSample)) || !j.grows() || j.targetSize.Load() != 0 {
 		return false
 	}
@@ -144,7 +153,7 @@ func (j *journalWriter) sizeFor(full time.Duration) int64 {
 	u := j.e.memtable.unstored()
 	content := max(0, used-j.place.place.Length) + 2*(u.bytes+u.born*bytesOfMachine)
 	size := j.place.size() * max(journalGrowth, int64(checkpointsApart/full))
-	if content < smallContent {
+	if burst := j.written.Load() < burstBlocks && u.bytes < burstData; burst || content < smallContent {
 		size = min(size, smallJournal)
 	}
 	if size < 2*j.place.size() {

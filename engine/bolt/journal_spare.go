@@ -158,8 +158,8 @@ func (s *spareJournal) lay(j *journalWriter) (next *journalState, salt journal.S
 	return &at, j.place.salt, nil
 }
 
-// open opens the spare journal, which reads all of its blocks. This is done before the switch, so
-// that no commit has to wait for it.
+// open opens the spare journal before the switch, so that no commit has to wait for it. Its blocks
+// need not be read, because they are blank and its salt is new.
 func (s *spareJournal) open(j *journalWriter, next *journalState) error {
 	if err := j.e.view(func(tx *txn) error { next.root = tx.spareRoot(); return nil }); err != nil {
 		return err
@@ -167,7 +167,7 @@ func (s *spareJournal) open(j *journalWriter, next *journalState) error {
 	if err := next.locate(j.e); err != nil {
 		return err
 	}
-	opened, err := journal.Open(next.file(j.file), next.place, next.id, next.salt, j.journal.Load().State().Checkpointed)
+	opened, err := journal.OpenUnread(next.file(j.file), next.place, next.id, next.salt, j.journal.Load().State().Checkpointed)
 	if err != nil {
 		return journalError(j.e.path, err)
 	}

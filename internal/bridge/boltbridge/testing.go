@@ -16,3 +16,7 @@ var DeferChecks bool
 // IsLarge lets tests make Open treat a small file as large, and so skip checking all of its pages.
 // If IsLarge is not nil, Open calls it with the file's path. Set it before any file is opened.
 var IsLarge func(path string) bool
+
+// ReplayCheckpoints makes each checkpoint also replay and check every step, and stop all writing if
+// that gives a different result. Set it before any file is opened.
+var ReplayCheckpoints bool

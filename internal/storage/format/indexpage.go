@@ -249,19 +249,24 @@ func (m *PageBuilder) count(entries []IndexEntry) {
 	clear(m.actors[:])
 	m.terms, m.of = m.terms[:0], m.of[:0]
 	m.min, m.max = math.MaxInt64, math.MinInt64
+	var recent [256]uint16 // guesses at indexes in m.terms, which save most lookups
 	for i := range entries {
 		p := &entries[i]
 		s := p.Terms
 		m.actors[s.Actor/64] |= 1 << (s.Actor % 64)
 		m.min, m.max = min(m.min, p.Time), max(m.max, p.Time)
 		s.Actor = 0
-		n, ok := m.numbers[s]
-		if !ok {
-			n = uint16(len(m.terms))
-			m.numbers[s] = n
-			m.terms = append(m.terms, s)
+		guess := &recent[uint8(s.Name+3*s.From+5*s.To)]
+		if int(*guess) >= len(m.terms) || m.terms[*guess] != s {
+			n, ok := m.numbers[s]
+			if !ok {
+				n = uint16(len(m.terms))
+				m.numbers[s] = n
+				m.terms = append(m.terms, s)
+			}
+			*guess = n
 		}
-		m.of = append(m.of, n)
+		m.of = append(m.of, *guess)
 	}
 }
 

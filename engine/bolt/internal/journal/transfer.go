@@ -1,8 +1,13 @@
 package journal
 
+import "sync"
+
 // transferred is the size of Transfer's writes. A buffer of this size is page-aligned, as direct
 // I/O requires.
 const transferred = 1 << 20
+
+// transferBuffers lets the several transfers to a new journal share one buffer.
+var transferBuffers = sync.Pool{New: func() any { return new([transferred]byte) }}
 
 // transfer is the write buffer of Journal.Transfer. It holds consecutive records that are not
 // written yet.

@@ -1,0 +1,121 @@
+package bolt
+
+import (
+	"fmt"
+	"maps"
+	"runtime"
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
+	"github.com/liap-tui/savepoint/internal/storage/format"
+)
+
+// take fills the engine's batch with the heads and snapshots that result from the groups.
+func (p *checkpointParts) take(tx *txn, groups []journalEntry) error {
+	b := &p.j.e.batch
+	restart := func() {
+		b.end()
+		b.changes.groups = groups
+	}
+	var want map[string]string
+	if restart(); boltbridge.ReplayCheckpoints {
+		if err := p.j.replay(tx, groups); err != nil {
+			return err
+		}
+		want = b.describe()
+		restart()
+	}
+	if !p.takeLatest(tx, groups[0].payload) {
+		restart()
+		return p.j.replay(tx, groups)
+	}
+	if want != nil && !maps.Equal(want, b.describe()) {
+		err := fmt.Errorf("%w: a checkpoint would store %v, but a replay of each step gives %v", errJournalDiffers, b.describe(), want)
+		p.j.e.halt(err)
+		return err
+	}
+	return nil
+}
+
+// takeLatest fills the engine's batch as a replay of the groups would, but reads only the writes
+// that store snapshots, and the first and last write of each machine. The committer has checked the
+// writes in between. Like Open after a crash, takeLatest checks that the groups continue from the
+// buckets. It returns false if anything is unusual, and leaves that to a replay.
+func (p *checkpointParts) takeLatest(tx *txn, firstGroup []byte) bool {
+	var head format.GroupHeader
+	if _, err := head.Cut(firstGroup); err != nil {
+		return false
+	}
+	stored, err := parseCounters(tx.counters.get(countersLast))
+	if err != nil || stored != (fileCounters{head.Number, head.Pos, head.Machines}) {
+		return false
+	}
+	b, w := &p.j.e.batch, &p.write
+	b.begin(tx, stored)
+	for _, gen := range p.frozen {
+		for i, key := range gen.keys {
+			if i%(16*yieldEvery) == 0 { // A machine is less work than a group.
+				runtime.Gosched()
+			}
+			m, last := b.ledger.machine(key), gen.latest[i].last
+			first := gen.writes.oldest(last, func(*writeRef) bool { return true })
+			if m.lost || m.rejection != nil || w.Parse(gen.ref(first).write) != nil || stored.follows(w, &m.head) != nil {
+				return false
+			}
+			if !p.takeSnapshots(m, gen, last) || last != first && w.Parse(gen.ref(last).write) != nil {
+				return false
+			}
+			b.ledger.skipTo(w, m)
+		}
+	}
+	return true
+}
+
+// takeSnapshots adds the snapshots that a machine's writes in gen store or drop, up to the write
+// last. It reports whether it could parse them.
+func (p *checkpointParts) takeSnapshots(m *machineState, gen *generation, last int32) bool {
+	p.refs = p.refs[:0]
+	for at := gen.writes.withSnaps(last); at != noWrite; at = gen.writes.withSnaps(gen.writes.at(at).before) {
+		p.refs = append(p.refs, gen.ref(at))
+	}
+	c, w := &p.j.e.batch.changes, &p.write
+	for _, ref := range slices.Backward(p.refs) {
+		if w.Parse(ref.write) != nil {
+			return false
+		}
+		for _, seq := range w.Drop {
+			c.snapshots = append(c.snapshots, pendingSnapshot{m: m, number: w.Number, seq: seq, drop: true})
+		}
+		for _, s := range w.Snaps {
+			c.snapshots = append(c.snapshots, pendingSnapshot{m: m, number: w.Number, seq: s.Seq, kind: w.Kind, schema: w.Schema, bytes: s.Bytes})
+		}
+	}
+	return true
+}
+
+// skipTo has the effect of calling apply for each journaled write of a machine, up to w.
+func (l *ledger) skipTo(w *format.StepWrite, m *machineState) {
+	if !m.exists {
+		l.counters.machines++
+	}
+	m.exists, m.changed = true, true
+	h := &m.head
+	h.kind, h.schema, h.number, h.seq, h.pos, h.token, h.bytes = w.Kind, w.Schema, w.Number, w.Seq, w.Pos, [16]byte(w.Token), w.Head
+	l.phases.set(h, w.Head)
+	l.counters.number, l.counters.pos = max(l.counters.number, w.Number), max(l.counters.pos, w.Pos)
+}
+
+// describe returns a comparable form of the batch's heads and snapshots by machine, and of its
+// counters under the empty key.
+func (b *batch) describe() map[string]string {
+	sums := map[*machineState]uint32{}
+	for _, s := range b.changes.snapshots {
+		sums[s.m] = keySum(fmt.Append(nil, sums[s.m], s.number, s.seq, s.kind, s.schema, s.drop, keySum(s.bytes)))
+	}
+	all := map[string]string{"": fmt.Sprint(b.ledger.counters)}
+	var part [headPartLen]byte
+	for _, m := range b.ledger.touched {
+		all[m.key] = fmt.Sprintf("%x %v %t %t %x", m.head.append(nil, nil, &part, nil), m.head.group(), m.exists, m.changed, sums[m])
+	}
+	return all
+}
