@@ -247,7 +247,7 @@ func TestSettle_NamesBothPaths(t *testing.T) {
 	ring.Partner = ring
 	list := []any{nil}
 	list[0] = list
-	notes["all"] = []any{map[string]any{"again": notes}}
+	notes["all"] = []any{notes} // Of several maps in a cycle, any one may be named.
 	for want, g := range map[string]game{
 		"Players[1].Partner is the same pointer as Players[0]":                 {Players: []*player{a, {Partner: a}}},
 		`ByName["b"] is the same pointer as Players[1]`:                        {Players: []*player{a, b}, ByName: map[string]*player{"b": b}},
@@ -256,7 +256,7 @@ func TestSettle_NamesBothPaths(t *testing.T) {
 		"Score points into Row":                                                {Row: a, Score: &a.Name},
 		"Marks is the same map as Players[0].Marks":                            {Players: []*player{{Marks: marks}}, Marks: marks},
 		"Row.Partner is the same pointer as Row":                               {Row: ring},
-		`Notes["all"][0]["again"] is the same map as Notes`:                    {Notes: notes},
+		`Notes["all"][0] is the same map as Notes`:                             {Notes: notes},
 		"is nested deeper than 64, or contains itself":                         {Extra: list},
 		"Extra holds a chan int, which cannot be stored":                       {Extra: make(chan int)},
 		`Notes["err"] holds a *errors.errorString, which cannot be stored: `:   {Notes: map[string]any{"err": errSpilled}},
