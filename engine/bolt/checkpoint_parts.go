@@ -25,6 +25,8 @@ const (
 	// as in Close, the size grows after each part that has met no commit, by at most this many
 	// doublings in all.
 	mostDoublings = 3
+	// onlyIfAwaited, in place of a number of doublings, allows none until a caller waits.
+	onlyIfAwaited = -1
 )
 
 var (
@@ -78,7 +80,7 @@ func (p *checkpointParts) begin(entries []journalEntry) error {
 // store stores the events and snapshots, in one transaction per part. If they all fit in one part,
 // it does nothing and leaves them to storeLast. After an error, some parts may have been stored;
 // journalWriter.ahead records how far store got. The size of the parts doubles at most doublings
-// times, unless journalWriter.awaited is set.
+// times. With 0, which is for a full disk, it stays the same even if a caller waits.
 func (p *checkpointParts) store(doublings int) error {
 	bytes := int64(0)
 	for _, gen := range p.frozen {
@@ -96,8 +98,8 @@ func (p *checkpointParts) store(doublings int) error {
 		p.j.throttle.setLeft(float64(len(p.left)) / all)
 		p.pause()
 		if p.j.journal.Load().State().Last == before {
-			p.doublings = min(p.doublings+1, doublings)
-			if p.j.awaited.Load() > 0 {
+			p.doublings = min(p.doublings+1, max(doublings, 0))
+			if doublings != 0 && p.j.awaited.Load() > 0 {
 				p.doublings = mostDoublings
 			}
 		} else {

@@ -116,6 +116,27 @@ func TestCheckpointParts_GrowWhileIdle(t *testing.T) {
 	require.EqualValues(t, 4+1, lastTx()-before, "four parts, and the heads")
 }
 
+// The retry after ErrDiskFull needs small parts, even if another caller waits for a checkpoint.
+func TestCheckpointParts_StaySmallForFullDisk(t *testing.T) {
+	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: 16 << 20, partMachines: 4})
+	var steps []engine.Step
+	for m := range 5 * 4 {
+		steps = append(steps, stepOf(writeOf(fmt.Sprint("m", m), 0, 1)))
+	}
+	require.NoError(t, commitSteps(e, steps...))
+	lastTx := func() (id uint64) {
+		require.NoError(t, e.view(func(tx *txn) error { id = tx.id(); return nil }))
+		return id
+	}
+	before := lastTx()
+	j := e.journal
+	j.awaited.Add(1)
+	j.checkpointing.Lock()
+	defer j.checkpointing.Unlock()
+	require.NoError(t, j.checkpointNow(nil, 0))
+	require.EqualValues(t, 5+1, lastTx()-before, "five parts, and the heads")
+}
+
 // TestCheckpointParts_BoundMemory checks that no cause of a checkpoint makes one transaction hold
 // the pages of all machines.
 func TestCheckpointParts_BoundMemory(t *testing.T) {
