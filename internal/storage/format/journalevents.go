@@ -17,6 +17,9 @@ type WriteEvents struct {
 func uvarintAt(b []byte, at int) (v uint64, next int) {
 	for shift := 0; uint(at) < uint(len(b)); shift += 7 {
 		c := b[at]
+		if shift == 63 && c > 1 {
+			break
+		}
 		if at++; c < 0x80 {
 			return v | uint64(c)<<(shift&63), at
 		}
@@ -25,17 +28,20 @@ func uvarintAt(b []byte, at int) (v uint64, next int) {
 	return 0, len(b) + 1
 }
 
+// skipBytes returns the index after the n bytes at b[at:], which is beyond len(b) if b is too short.
+func skipBytes(b []byte, at int, n uint64) int { return at + int(min(n, uint64(len(b)+1-at))) }
+
 // Begin starts to read b, a result of CutWrite.
 func (w *WriteEvents) Begin(b []byte) {
 	n, at := uvarintAt(b, 0)
-	kind, at := uvarintAt(b, at+int(uint32(n)))
+	kind, at := uvarintAt(b, skipBytes(b, at, n))
 	w.Schema, at = uvarintAt(b, at)
 	w.Number, at = uvarintAt(b, at)
 	pos, at := uvarintAt(b, at)
 	expect, at := uvarintAt(b, at)
 	added, at := uvarintAt(b, at)
 	n, at = uvarintAt(b, at+16)
-	for n, at = uvarintAt(b, at+int(uint32(n))); n > 0 && at <= len(b); n-- {
+	for n, at = uvarintAt(b, skipBytes(b, at, n)); n > 0 && at <= len(b); n-- {
 		_, at = uvarintAt(b, at)
 	}
 	w.left, w.at = uvarintAt(b, at)
@@ -59,7 +65,7 @@ func (w *WriteEvents) Next() bool {
 	return true
 }
 
-// Err returns an error if the write is malformed.
+// Err returns an error if the part of the write that has been read is malformed.
 func (w *WriteEvents) Err() error {
 	if w.at > len(w.b) {
 		return errStep
