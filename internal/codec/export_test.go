@@ -21,3 +21,13 @@ type Sealed = sealedText
 
 // NewSealed returns a Sealed that holds text.
 func NewSealed(text string) *Sealed { return &sealedText{text: text} }
+
+// Walk makes the first walk of Settle over *v, or the second one, which visits each struct in turn.
+func (s *Settler) Walk(v any, second bool) (int64, Marks, error) {
+	w := settling{settlePlans: s.plans.Load(), keep: true}
+	if w.reset(); second {
+		w.collection = &collection{}
+	}
+	err := w.from(s, reflect.ValueOf(v))
+	return w.counted, w.marks, err
+}
