@@ -21,6 +21,7 @@ func (c walkCounter) IsZero() bool {
 
 type walkedRoom struct {
 	Ticks walkCounter `msgpack:",omitempty"`
+	Hands [][]int     // A state without references needs no marks.
 }
 
 type roomTicked struct{}
