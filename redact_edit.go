@@ -212,7 +212,7 @@ func redactReport(edited string, env *record.Envelope) (string, error) {
 func (r *redactor) clearKeys() {
 	for rest := r.records; len(rest) > 0; {
 		key, n := rest[0].was.Key, 1
-		for n < len(rest) && rest[n].was.Key == key {
+		for n < len(rest) && rest[n].was.Key == key && !isKeyedDelete(&rest[n-1].was) {
 			n++
 		}
 		write := rest[:n]
@@ -228,6 +228,11 @@ func (r *redactor) clearKeys() {
 			}
 		}
 	}
+}
+
+// isKeyedDelete reports whether env ends a Store.Delete with a key, which the next write may reuse.
+func isKeyedDelete(env *record.Envelope) bool {
+	return env.Name == deletedName && env.KeySum == deletionSum
 }
 
 // ofClearedActor reports whether a key with the given record.ActorSum belongs to an actor that was

@@ -377,3 +377,16 @@ func TestRedact_DropsRememberedKeys(t *testing.T) {
 		}
 	})
 }
+
+func TestRedact_KeepsTheSameKeyBeforeADeletion(t *testing.T) {
+	points = func() int { return 1 }
+	dbtest.Use(t, dbtest.Somewhere(t), salonKind1(v1), func(s *savepoint.Store[salon1]) {
+		ctx, key := t.Context(), savepoint.Key("1")
+		dbtest.Must(t)(s.Append(ctx, "g", said1{}))
+		dbtest.Must(t)(s.Delete(ctx, "g", savepoint.By("bob"), key))
+		head := dbtest.Succeeds[savepoint.Head](t)(s.Append(ctx, "g", said1{}, savepoint.By("ann"), key))
+		require.NoError(t, s.Redact(ctx, "g", []uint64{head.Seq}, forgetSpeaker))
+		retry := dbtest.Succeeds[savepoint.Head](t)(s.Delete(ctx, "g", savepoint.By("bob"), key))
+		require.True(t, retry.Repeated, "the retry has deleted the new game")
+	})
+}
