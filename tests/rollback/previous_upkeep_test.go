@@ -110,3 +110,22 @@ func TestPrevious_PrunesASnapshotOfTheSameWrite(t *testing.T) {
 	}
 	assert.Equal(t, []uint64{0, 4}, seqs)
 }
+
+func TestPrevious_RebuildAfterARedactionKeepsLosses(t *testing.T) {
+	ctx, path, newer := t.Context(), shortPath(t), jackpotKind(sp.Hybrid, v1)
+	games := served(t, path, newer)
+	must(games.Append(ctx, "g", richBet{N: 5}))
+	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	require.NoError(t, games.DB().Close())
+	old := served(t, path, potKind(sp.Hybrid))
+	must(old.Append(ctx, "g", bet{}))
+	require.NoError(t, old.DB().Close())
+
+	games = served(t, path, newer)
+	require.NoError(t, games.Redact(ctx, "g", []uint64{1}, func(r *sp.Record[jackpot]) error {
+		r.Event = richBet{N: 2}
+		return nil
+	}))
+	must(games.Rebuild(ctx, "g", sp.RebuildOptions{}))
+	assert.EqualValues(t, 1, must(games.Load(ctx, "g")).Value.Jackpot, "only the bet after the loss counts")
+}
