@@ -123,6 +123,18 @@ var faults = []fault{
 	}},
 }
 
+// memberFaults are for a store with store.pause.
+var memberFaults = []fault{
+	{"paused follower", true, func(r *run, _ *server, wait func()) {
+		defer r.store.pause(false)()
+		wait()
+	}},
+	{"paused leader", false, func(r *run, _ *server, wait func()) {
+		defer r.store.pause(true)()
+		wait()
+	}},
+}
+
 func (r *run) setUp(start func(*run) store) {
 	r.ctx, r.abort = context.WithCancelCause(long.Context(r.T))
 	var err error
@@ -155,6 +167,10 @@ func (r *run) test(seed uint64) {
 		players.Go(func() { r.play(rand.New(rand.NewPCG(seed, i+1))) })
 	}
 	rng := rand.New(rand.NewPCG(seed, 0))
+	faults := faults
+	if r.store.pause != nil {
+		faults = slices.Concat(faults, memberFaults)
+	}
 	for range long.N(r.T, 1, 3) {
 		for n, i := range rng.Perm(len(faults)) {
 			if faults[i].quick || !long.Quick() {

@@ -22,6 +22,9 @@ type store struct {
 	// failover crashes the primary or leader, lets another member take over, and brings the crashed
 	// one back as a follower.
 	failover func()
+	// pause stops the leader or a follower until resume is called. It is nil if the store cannot
+	// continue without one of its members.
+	pause func(leader bool) (resume func())
 }
 
 // postgresBin returns the directory with PostgreSQL's programs, or skips the test.
@@ -99,6 +102,7 @@ func startEtcd(r *run) store {
 	client := func(i int) string { return fmt.Sprint("127.0.0.1:1", i) }
 	peer := func(i int) string { return fmt.Sprint("unix://127.0.0.1:2", i) }
 	var crash [3]func()
+	var processes [3]*os.Process
 	var sockets, peers []string
 	for i := range crash {
 		sockets = append(sockets, filepath.Join(dir, client(i)))
@@ -113,6 +117,7 @@ func startEtcd(r *run) store {
 			"--enable-grpc-gateway=false", "--auto-compaction-retention=10s", "--heartbeat-interval=200", "--pre-vote")
 		cmd.Dir = dir
 		crash[i] = r.spawn(name, cmd)
+		processes[i] = cmd.Process
 	}
 	for i := range crash {
 		start(i)
@@ -134,10 +139,21 @@ func startEtcd(r *run) store {
 		return i
 	}
 	leader(-1)
-	return store{sockets, func() {
-		old := leader(-1)
-		crash[old]()
-		leader(old)
-		start(old)
-	}}
+	return store{
+		sockets: sockets,
+		failover: func() {
+			old := leader(-1)
+			crash[old]()
+			leader(old)
+			start(old)
+		},
+		pause: func(isLeader bool) func() {
+			i := leader(-1)
+			if !isLeader {
+				i = (i + 1) % len(processes)
+			}
+			require.NoError(r, processes[i].Signal(syscall.SIGSTOP))
+			return func() { require.NoError(r, processes[i].Signal(syscall.SIGCONT)) }
+		},
+	}
 }
