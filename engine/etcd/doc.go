@@ -36,9 +36,9 @@
 // compares and updates the state key, so positions are assigned in the order in which writes are
 // acknowledged.
 //
-// If a response is lost, the engine resends the same transaction. At most one of the two attempts
+// If a response is late or lost, the engine resends the same transaction. At most one attempt
 // can commit. The state key records each writer's latest transaction, so the engine can tell
-// whether the first attempt committed. A write is therefore either acknowledged or reported as not
+// whether an earlier attempt committed. A write is therefore either acknowledged or reported as not
 // stored. It is in doubt only if the database is closed while the cluster is not responding, or
 // if 16 other processes write and etcd compacts its history before the engine gets a response.
 //
@@ -86,10 +86,11 @@
 //
 // Give the client a DialKeepAliveTime of 10 seconds, which is the minimum that gRPC allows, and a
 // DialKeepAliveTimeout of 3 seconds. An unresponsive member is then detected after 13 seconds.
-// During those 13 seconds, the engine resends each request that has had no response for a second.
-// If the client has several endpoints, the request goes to another member. If the client has only
+// Until then, the engine resends a request that has had no response for 250 ms, and sooner once
+// that has helped. With several endpoints, the copy goes to another member. If the client has only
 // one endpoint, the lease cannot be renewed during those 13 seconds. In that case set Options.Lease
-// to 20 seconds, so that reads do not block.
+// to 20 seconds, so that reads do not block. While requests wait for a connection, the engine makes
+// the client try to connect twice a second.
 //
 // # Moving a file
 //

@@ -49,13 +49,17 @@ func (e *eraStamp) matches(revision int64, writers []writer) bool {
 	})
 }
 
+// errStale makes a request be retried. In some releases of etcd, a member that was paused can
+// answer a linearizable read with old data.
+var errStale = errors.New("an etcd member has responded with older data than this process has already seen")
+
 // checkedTxn runs a transaction. It returns the results of a read, or of a failed condition, only
-// if the cluster has everything that the engine has seen.
-func (s *store) checkedTxn(ctx context.Context, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (*clientv3.TxnResponse, error) {
+// if they include everything that the engine has seen. doubt is as for hedge.Do.
+func (s *store) checkedTxn(ctx context.Context, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (r *clientv3.TxnResponse, doubt bool, err error) {
 	if err := s.witness.Err(); err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	before, reads := s.witness.Mark(), &then
+	before, revision, reads := s.witness.Mark(), s.revision.Load(), &then
 	if len(expected) > 0 {
 		reads = &otherwise
 	}
@@ -63,20 +67,51 @@ func (s *store) checkedTxn(ctx context.Context, expected []clientv3.Cmp, then, o
 	if opened && n+2 <= s.opt.MaxTxnOps {
 		*reads = append(slices.Clip(*reads), clientv3.OpGet(s.at(erasKey), clientv3.WithKeysOnly()), clientv3.OpGet(s.at(stateKey)))
 	}
-	r, err := s.client.Txn(ctx).If(expected...).Then(then...).Else(otherwise...).Commit()
-	if err != nil || !opened || len(expected) > 0 && r.Succeeded {
-		return r, err
+	r, doubt, err = s.plainTxn(ctx, expected, then, otherwise)
+	if err != nil || len(expected) > 0 && r.Succeeded {
+		return r, doubt, err
 	}
 	added := r.Responses[n:]
 	r.Responses = r.Responses[:n]
-	if s.continues(before, added) {
-		return r, nil
+	stale := r.Header.Revision < revision
+	if !stale && (!opened || s.continues(before, added)) {
+		return r, doubt, nil
 	}
-	full, err := s.client.Txn(ctx).Then(s.historyReads()...).Commit()
-	if err != nil {
-		return nil, err
+	// A member that has just given stale data may do so again, which would look like a restore. A
+	// write cannot be stale, but needs permission and space.
+	full, _, err := s.plainTxn(ctx, nil, s.historyReads(), nil)
+	for i := 0; i < rereads && err == nil && full.Header.Revision < revision; i++ {
+		full, _, err = s.plainTxn(ctx, nil, s.historyReads(), nil)
 	}
-	return r, s.checkHistory(before, full.Responses)
+	if err == nil && opened {
+		err = s.checkHistory(before, full.Responses)
+	}
+	if err == nil && stale {
+		if err = errStale; full.Header.Revision < revision { // A restore has lost none of this shard's records.
+			s.revision.CompareAndSwap(revision, full.Header.Revision)
+		}
+	}
+	return r, doubt, err
+}
+
+// rereads is how many further responses must show a lower revision before the engine believes it.
+const rereads = 3
+
+// plainTxn runs a transaction, and records the revision of its response.
+func (s *store) plainTxn(ctx context.Context, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (*clientv3.TxnResponse, bool, error) {
+	h := &s.reads
+	if slices.ContainsFunc(then, func(op clientv3.Op) bool { return !op.IsGet() }) {
+		h = &s.writes
+	}
+	r, doubt, err := request(ctx, s, h, func(ctx context.Context) (*clientv3.TxnResponse, error) {
+		return s.client.Txn(ctx).If(expected...).Then(then...).Else(otherwise...).Commit()
+	})
+	for err == nil {
+		if seen := s.revision.Load(); seen >= r.Header.Revision || s.revision.CompareAndSwap(seen, r.Header.Revision) {
+			break
+		}
+	}
+	return r, doubt, err
 }
 
 // continues reports whether the responses that checkedTxn added show the same era as before, and no
@@ -134,20 +169,29 @@ func (s *store) rewrite(ctx context.Context, fn func(context.Context) error) err
 	})
 }
 
-// pollEvery is how often an idle engine looks for a restore.
-const pollEvery = 5 * time.Second
+// pollEvery is how often an idle engine looks for a restore. While a member is silent, it polls
+// every pollOften instead, in place of a watch that may be connected to that member.
+const (
+	pollEvery = 5 * time.Second
+	pollOften = 500 * time.Millisecond
+)
 
 // pollHistory reads from the cluster periodically, until ctx is done or writes have been lost. It
 // calls advanced if the last position has changed.
 func (s *store) pollHistory(ctx context.Context, advanced func()) {
-	tick := time.NewTicker(pollEvery)
+	tick := time.NewTicker(pollOften)
 	defer tick.Stop()
+	var waited time.Duration
 	for last := s.witness.Mark(); s.witness.Err() == nil; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
+		if waited += pollOften; waited < pollEvery && !s.memberSilent() {
+			continue
+		}
+		waited = 0
 		_, _ = s.read(ctx) // checkedTxn adds the reads, and the witness keeps the result.
 		if now := s.witness.Mark(); now != last {
 			last = now

@@ -66,9 +66,11 @@ type grant struct {
 
 func (s *store) grant(ctx context.Context) (grant, error) {
 	g := grant{sent: time.Now()}
-	within, cancel := context.WithTimeout(ctx, min(3*attemptTime, s.opt.Timeout))
+	within, cancel := context.WithTimeout(ctx, min(answerTime, s.opt.Timeout))
 	defer cancel()
-	r, err := s.client.Grant(within, int64(s.opt.Lease/time.Second))
+	r, _, err := request(within, s, &s.writes, func(ctx context.Context) (*clientv3.LeaseGrantResponse, error) {
+		return s.client.Grant(ctx, int64(s.opt.Lease/time.Second)) // The lease of another copy expires unused.
+	})
 	if err != nil {
 		return g, err
 	}
@@ -84,6 +86,9 @@ func (l *lease) use(g grant) {
 }
 
 func (l *lease) renewed(sent time.Time) { l.last.Store(int64(sent.Sub(l.began))) }
+
+// age returns the time since the latest successful renewal was sent.
+func (l *lease) age() time.Duration { return time.Since(l.began) - time.Duration(l.last.Load()) }
 
 func (l *lease) end() { l.once.Do(func() { close(l.lost) }) }
 
@@ -102,18 +107,20 @@ func (l *lease) held() error {
 	if l.isLost() {
 		return engine.ErrLost
 	}
-	if age := time.Since(l.began) - time.Duration(l.last.Load()); age > time.Duration(l.length.Load())*3/4 {
+	if age := l.age(); age > time.Duration(l.length.Load())*3/4 {
 		return fmt.Errorf("%w: the cluster has not renewed the lease for %v, so this process may no longer own the shard", engine.ErrUnavailable, age.Round(time.Millisecond))
 	}
 	return nil
 }
 
+// renewalPause is the least time between two attempts to renew a lease.
+const renewalPause = 200 * time.Millisecond
+
 // keep renews the lease until ctx is done or the shard is lost.
 func (s *store) keep(ctx context.Context) {
 	l := s.lease
 	for {
-		every := time.Duration(l.length.Load()) / 4
-		timer := time.NewTimer(every)
+		timer := time.NewTimer(max(time.Duration(l.length.Load())/4-l.age(), renewalPause))
 		select {
 		case <-ctx.Done():
 		case <-l.lost:
@@ -123,17 +130,15 @@ func (s *store) keep(ctx context.Context) {
 		if ctx.Err() != nil || l.isLost() {
 			return
 		}
-		s.renew(ctx, every)
+		s.renew(ctx)
 	}
 }
 
-// renew makes one attempt to renew the lease, with the given timeout. If the lease has already
-// expired, it tries to regain the shard. Other errors are ignored, because keep calls renew again.
-func (s *store) renew(ctx context.Context, within time.Duration) {
-	id, sent := s.lease.id.Load(), time.Now()
-	short, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	_, err := s.client.KeepAliveOnce(short, clientv3.LeaseID(id))
+// renew tries to renew the lease. If the lease has already expired, it tries to regain the shard.
+// Other errors are ignored, because keep calls renew again.
+func (s *store) renew(ctx context.Context) {
+	id := s.lease.id.Load()
+	sent, err := s.keepAlive(ctx, clientv3.LeaseID(id))
 	if err == nil {
 		s.lease.renewed(sent)
 	}

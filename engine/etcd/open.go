@@ -277,6 +277,6 @@ func (s *store) Close() error {
 	if err != nil {
 		return fmt.Errorf("etcd: close shard %q: the shard stays locked until this process's lease expires: %w", s.opt.Shard, err)
 	}
-	_, _ = s.client.Revoke(ctx, clientv3.LeaseID(s.lease.id.Load())) // No key is attached to the lease anymore.
+	s.revoke(ctx, clientv3.LeaseID(s.lease.id.Load())) // No key is attached to the lease anymore.
 	return nil
 }

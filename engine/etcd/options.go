@@ -102,6 +102,6 @@ func (o *Options) complete() error {
 	case o.QuotaBackendBytes < 0:
 		return fmt.Errorf("Options.QuotaBackendBytes is %d: use the cluster's --quota-backend-bytes, or 0", o.QuotaBackendBytes)
 	}
-	o.Timeout = max(o.Timeout, attemptTime)
+	o.Timeout = max(o.Timeout, time.Second)
 	return nil
 }

@@ -25,7 +25,9 @@ func (s *store) announce(ctx context.Context) error {
 		return err
 	}
 	key := of(presenceKey, s.id)
-	r, err := s.attempt(ctx, 1, []clientv3.Cmp{clientv3.Compare(clientv3.CreateRevision(s.at(ownerKey)), "=", 0)},
+	within, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	r, _, err := s.checkedTxn(within, []clientv3.Cmp{clientv3.Compare(clientv3.CreateRevision(s.at(ownerKey)), "=", 0)},
 		[]clientv3.Op{clientv3.OpPut(s.at(key), seal(key, nil), clientv3.WithLease(g.id))}, nil)
 	if err == nil && r.Succeeded {
 		s.presence = g.id
@@ -44,10 +46,7 @@ func (s *store) stayPresent(ctx context.Context) {
 			return
 		case <-time.After(every):
 		}
-		short, cancel := context.WithTimeout(ctx, every)
-		_, err := s.client.KeepAliveOnce(short, s.presence)
-		cancel()
-		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
+		if _, err := s.keepAlive(ctx, s.presence); errors.Is(err, rpctypes.ErrLeaseNotFound) {
 			_ = s.announce(ctx) // The next round tries again.
 		}
 	}
@@ -58,7 +57,7 @@ func (s *store) withdraw() {
 	if s.presence != clientv3.NoLease {
 		ctx, cancel := context.WithTimeout(context.Background(), min(closeTime, s.opt.Timeout))
 		defer cancel()
-		_, _ = s.client.Revoke(ctx, s.presence)
+		s.revoke(ctx, s.presence)
 	}
 }
 

@@ -54,7 +54,7 @@ func (s *store) status(ctx context.Context) (r *clientv3.StatusResponse, err err
 	limited, cancel := context.WithTimeout(ctx, s.opt.Timeout)
 	defer cancel()
 	for _, endpoint := range s.client.Endpoints() {
-		within, cancel := context.WithTimeout(limited, min(3*attemptTime, s.opt.Timeout/2))
+		within, cancel := context.WithTimeout(limited, min(answerTime, s.opt.Timeout/2))
 		r, err = s.client.Status(within, endpoint)
 		cancel()
 		if err == nil || ctx.Err() != nil {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/etcd/internal/hedge"
 	"github.com/liap-tui/savepoint/engine/etcd/internal/witness"
 )
 
@@ -31,7 +32,10 @@ type store struct {
 	witness *witness.Witness // see history.go
 	stamp   atomic.Pointer[eraStamp]
 
-	revision atomic.Int64 // of the cluster, in a recent response
+	revision atomic.Int64 // the highest in any response, unless the cluster was restored since
+
+	reads, writes hedge.Hedger // see request.go
+	reconnected   atomic.Pointer[time.Time]
 
 	closed  atomic.Bool
 	closing context.Context // canceled by Close
@@ -87,30 +91,8 @@ func over(within context.Context) error {
 	return within.Err()
 }
 
-// attemptTime is how long the first attempt waits for a response before the request is resent, to
-// another member if there is one. Each later attempt waits twice as long, up to maxAttempt.
-// maxAttempt allows for a member whose leader has died, which takes 7 seconds to respond.
-const (
-	attemptTime = time.Second
-	maxAttempt  = 8 * time.Second
-)
-
-var errClient = errors.New("the etcd client is closed: close the engine before its client")
-
-// attempt sends a transaction once. n is the number of earlier attempts, and determines the
-// timeout.
-func (s *store) attempt(ctx context.Context, n int, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (*clientv3.TxnResponse, error) {
-	if s.client.Ctx().Err() != nil {
-		return nil, errClient
-	}
-	within, cancel := context.WithTimeout(ctx, min(attemptTime<<min(n, 10), maxAttempt))
-	defer cancel()
-	r, err := s.checkedTxn(within, expected, then, otherwise)
-	if err == nil {
-		s.revision.Store(r.Header.Revision)
-	}
-	return r, err
-}
+// answerTime is how long a request that is not retried waits for its response.
+const answerTime = 3 * time.Second
 
 // read runs the reads at a single revision. While the cluster does not respond, it retries for up
 // to Options.Timeout.
@@ -124,8 +106,8 @@ func (s *store) ask(ctx context.Context, ops, never []clientv3.Op) (*clientv3.Tx
 	var p pause
 	limited, cancel := context.WithTimeout(ctx, s.opt.Timeout)
 	defer cancel()
-	for n := 0; ; n++ {
-		r, err := s.attempt(limited, n, nil, ops, never)
+	for {
+		r, _, err := s.checkedTxn(limited, nil, ops, never)
 		if err == nil {
 			return r, nil
 		}

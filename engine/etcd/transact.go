@@ -73,7 +73,7 @@ func (s *store) expected() []clientv3.Cmp {
 
 // send is like transact, but does not handle a change of owner.
 //
-// If a response is lost, send resends the same transaction. At most one attempt can commit, because
+// If a response is late, send resends the same transaction. At most one attempt can commit, because
 // each requires the previous state and changes it. If the second attempt fails its conditions, send
 // calls committed to learn whether the first attempt committed. If the first has not
 // committed by then, it never can, because the state has changed.
@@ -98,8 +98,9 @@ func (s *store) send(ctx context.Context, t *txn) (stored bool, err error) {
 	var p pause
 	doubt := false
 	before := s.witness.Mark()
-	for try := 0; ; try++ {
-		r, err := s.attempt(ctx, try, expected, then, s.stateReads(machines))
+	for {
+		r, copied, err := s.checkedTxn(ctx, expected, then, s.stateReads(machines))
+		doubt = doubt || copied
 		if err == nil && r.Succeeded {
 			t.stored(raw, next)
 			s.witness.Wrote(before, next.pos)

@@ -28,8 +28,11 @@ type turn struct {
 	moved   chan struct{} // signals that a ticket was deleted
 }
 
-// turnTime is how long a turn may last, unless its ticket asks for more.
-const turnTime = 500 * time.Millisecond
+// turnTime is how long a turn may last, unless its ticket asks for more, up to longestTurn.
+const (
+	turnTime    = 500 * time.Millisecond
+	longestTurn = 8 * time.Second
+)
 
 func (s *store) ticket() string { return s.at(of(ticketKey, s.id)) }
 
@@ -79,15 +82,19 @@ func (s *store) awaitTurn(ctx context.Context, machines []string) error {
 			front, since = queue[0].CreateRevision, time.Now()
 		}
 		asked, _ := time.ParseDuration(string(queue[0].Value)) // A corrupt ticket gets turnTime.
-		if time.Since(since) > min(max(asked, turnTime), maxAttempt) {
+		if time.Since(since) > min(max(asked, turnTime), longestTurn) {
 			change = []clientv3.Op{clientv3.OpDelete(string(queue[0].Key))}
 			continue
+		}
+		poll := turnTime / 5
+		if s.memberSilent() {
+			poll /= 5
 		}
 		select {
 		case <-ctx.Done():
 			return nothingStored(over(ctx))
 		case <-s.turn.moved:
-		case <-time.After(turnTime / 5):
+		case <-time.After(poll):
 		}
 	}
 }
@@ -108,7 +115,7 @@ func (s *store) unlock() {
 		s.turn.queued = false
 		ctx, cancel := context.WithTimeout(context.Background(), min(turnTime, s.opt.Timeout))
 		defer cancel()
-		_, _ = s.client.Delete(ctx, s.ticket()) // Otherwise the next engine deletes it.
+		_, _, _ = s.plainTxn(ctx, nil, []clientv3.Op{clientv3.OpDelete(s.ticket())}, nil) // Otherwise the next engine deletes it.
 	}
 }
 
