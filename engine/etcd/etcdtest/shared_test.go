@@ -36,6 +36,7 @@ type interceptor struct {
 	pb.KVClient
 	next          atomic.Pointer[func(deliver func()) error]
 	unconditional atomic.Int64 // counts reads and tickets
+	busy          sync.Mutex   // holds back the copies of a write while its function runs
 }
 
 func intercepted(t *testing.T, addr string) (*clientv3.Client, *interceptor) {
@@ -53,6 +54,11 @@ func (i *interceptor) Txn(ctx context.Context, r *pb.TxnRequest, opts ...grpc.Ca
 		i.unconditional.Add(1)
 	}
 	if len(r.Compare) > 1 {
+		i.busy.Lock()
+		defer i.busy.Unlock()
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
 		if fn := i.next.Swap(nil); fn != nil {
 			if err := (*fn)(func() { i.KVClient.Txn(context.WithoutCancel(ctx), r, opts...) }); err != nil {
 				return nil, err
