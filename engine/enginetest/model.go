@@ -52,8 +52,8 @@ func (m *model) token(machine string) (token [16]byte) {
 
 // take checks that r, the engine's result for a step, is what the model expects. If the step is
 // valid, take also applies it to the model.
-func (m *model) take(step engine.Step, limits engine.Limits, r engine.Result) error {
-	if broken(step) || limits.Check(&step) != nil {
+func (m *model) take(step engine.Step, checkLimits func(*engine.Step) error, r engine.Result) error {
+	if broken(step) || checkLimits(&step) != nil {
 		if r.Err == nil || r.Pos != nil {
 			return fmt.Errorf("a step that breaks a rule was not rejected: %+v", r)
 		}

@@ -60,6 +60,15 @@ func (s *subject) across() {
 	}
 }
 
+// checkLimits returns an error if a step is too large. An engine that stores restored events in
+// blocks accepts more of them than Limits.MaxItems, and has its own check.
+func (s *subject) checkLimits(step *engine.Step) error {
+	if e, ok := s.e.(interface{ CheckLimits(*engine.Step) error }); ok {
+		return e.CheckLimits(step)
+	}
+	return s.e.Limits().Check(step)
+}
+
 // items limits n to a number of events that fits into one write under the engine's Limits.MaxItems.
 func (s *subject) items(n uint64) uint64 {
 	if limit := s.e.Limits().MaxItems; limit > 0 {
