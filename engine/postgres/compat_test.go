@@ -55,11 +55,11 @@ func awaitRow(t *testing.T, sql string, args ...any) {
 	}, time.Minute, 5*time.Millisecond, sql)
 }
 
-// awaitUpgrade waits until a shard has its last index, and checks that earlier releases can open
-// it.
+// awaitUpgrade waits until a shard has all additions, and checks that earlier releases can open it.
 func awaitUpgrade(t *testing.T, shard string) {
 	t.Helper()
 	awaitRow(t, `SELECT count(*) = 2 FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 		WHERE nspname = $1 AND relname IN ('events_by_time', 'machines_by_change') AND indisvalid`, shard)
+	awaitRow(t, "SELECT to_regclass(quote_ident($1) || '.recovery') IS NOT NULL", shard)
 	awaitRow(t, fmt.Sprintf("SELECT format = 1 FROM %q.state", shard))
 }

@@ -176,8 +176,12 @@
 //
 //	SELECT setval(pg_get_serial_sequence('"eu-17".eras', 'n'), max(n)) FROM "eu-17".eras;
 //
-// The upgrade needs the role that owns the tables. With any other role the shard works as before,
-// and the engine logs a warning to slog.Default.
+// Finally, the upgrade adds the unlogged table "recovery", which shows that PostgreSQL has recovered
+// from the crash of one of its processes. Grant other roles SELECT on it, and INSERT if they write.
+// Without those privileges they still work, but do not notice such a recovery.
+//
+// The upgrade needs the role that owns the tables, with the CREATE privilege on the schema. With
+// any other role the shard works as before, and the engine logs a warning to slog.Default.
 //
 // # Limits
 //

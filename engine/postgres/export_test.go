@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -19,6 +20,16 @@ func (e *Engine) EndFrozenImmediately() {
 	defer e.writer.release()
 	e.writer.frozenAfter = 0
 }
+
+// LimitAttempts sets how long one attempt to write waits for a silent server.
+func (e *Engine) LimitAttempts(limit time.Duration) {
+	_ = e.writer.acquire(context.Background())
+	defer e.writer.release()
+	e.writer.txTimeout = limit
+}
+
+// EraNode returns the key of an era's row in the table nodes.
+func EraNode(id int64) [16]byte { return eraNode(id) }
 
 // WriteOn starts a write transaction on c, as if c were the connection that the engine used ago
 // reconnections earlier.

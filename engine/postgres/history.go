@@ -2,8 +2,12 @@ package postgres
 
 import (
 	"context"
+	"crypto/fips140"
+	"crypto/md5"
 	"errors"
 	"math/rand/v2"
+	"slices"
+	"strconv"
 	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
@@ -24,7 +28,7 @@ import (
 // observed is what the engine has seen of a shard besides its history.
 type observed struct {
 	writes atomic.Int64 // state.writes, which also counts notes and purges; they take no position
-	server atomic.Value // a string that changes with a restart, a failover or a restore
+	server atomic.Value // a string that changes with a restart, a crash, a failover or a restore
 }
 
 func (o *observed) advance(writes int64) {
@@ -33,9 +37,16 @@ func (o *observed) advance(writes int64) {
 	}
 }
 
-// eraNode is the key, for a row of the table eras, of the row of the table nodes that holds the
+// eraNode returns the key, for the ID of an era, of the row of the table nodes that holds the
 // count of writes that survived the failover. That row looks like a former owner's, and expires.
-const eraNode = "overlay(md5(id::text) placing '8' from 13)::uuid"
+//
+// Earlier releases compute the same key with SQL's md5, which a server in FIPS mode refuses.
+func eraNode(id int64) (node [16]byte) {
+	// The hash only derives a name, and protects nothing.
+	fips140.WithoutEnforcement(func() { node = md5.Sum(strconv.AppendInt(nil, id, 10)) })
+	node[6] = node[6]&0x0f | 0x80
+	return node
+}
 
 var _ engine.Witness = (*Engine)(nil)
 
@@ -64,23 +75,34 @@ func (r *reader) history(ctx context.Context) (h engine.History, err error) {
 // checkHistory reads the shard's history, and compares it with what the engine has seen. It uses a
 // single statement, so that the result is consistent on the writer's connection too.
 func (s *shard) checkHistory(ctx context.Context, c *pgx.Conn) (h engine.History, err error) {
+	recovered, err := s.recovered(ctx, c, false)
+	if err != nil {
+		return h, err
+	}
 	known, sameServer := s.observed.writes.Load(), s.observed.server.Load()
 	before := s.witness.Mark()
-	var writes, survived int64
+	var writes int64
+	var behind [][16]byte // If an era has begun, these are the nodes that count fewer writes than known.
 	var server string
 	var ids, after []int64
 	var standby bool
 	err = c.QueryRow(ctx, s.sql(`SELECT pos, ARRAY(SELECT id FROM @.eras ORDER BY n), ARRAY(SELECT after FROM @.eras ORDER BY n),
-		pg_is_in_recovery(), concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), pg_is_in_recovery(), pg_relation_filenode(tableoid)), writes,
-		(SELECT coalesce(min(nodes.writes), $2) FROM @.eras JOIN @.nodes ON node = `+eraNode+` WHERE n > (SELECT max(n) FROM @.eras WHERE id = $1))
-		FROM @.state`), int64(before.Era), known).Scan(&h.Last, &ids, &after, &standby, &server, &writes, &survived)
+		pg_is_in_recovery(), concat_ws(' ', extract(epoch FROM greatest(pg_postmaster_start_time(), $3)), pg_is_in_recovery(), pg_relation_filenode(tableoid)), writes,
+		ARRAY(SELECT node FROM @.nodes WHERE nodes.writes < $2 AND $1 <> (SELECT id FROM @.eras ORDER BY n DESC LIMIT 1))
+		FROM @.state`), int64(before.Era), known, recovered).Scan(&h.Last, &ids, &after, &standby, &server, &writes, &behind)
 	if err != nil {
 		return h, err
 	}
+	var later, lost bool
 	for i, id := range ids {
 		h.Eras = append(h.Eras, engine.Era{ID: uint64(id), After: uint64(after[i])})
+		if uint64(id) == before.Era {
+			later, lost = true, false
+		} else if later && slices.Contains(behind, eraNode(id)) {
+			lost = true
+		}
 	}
-	if survived < known || writes < known && !standby {
+	if lost || writes < known && !standby {
 		s.witness.Stop()
 	}
 	// An earlier release begins eras without announceEra, which must not look like a loss.
@@ -160,17 +182,22 @@ func (r *reader) queryChecked(ctx context.Context, c *pgx.Conn, sql string, args
 
 // beginEraAfterFailover begins an era if the server may have lost writes since the last one began:
 // if the shard is in another place, or has no owner and no writer has connected since the server
-// started. The second case is skipped while the table nodes lists a writer of an earlier release
-// (see newWriter), because that writer would not learn of the era, and would save invalid positions.
+// started or recovered. The second case is skipped while the table nodes lists a writer of an
+// earlier release (see newWriter), because that writer would not learn of the era, and would save
+// invalid positions.
 func (w *writer) beginEraAfterFailover(ctx context.Context, c *pgx.Conn) error {
 	const due = ` FROM @.state WHERE owner IS NOT DISTINCT FROM $1::uuid AND ($2::text <> (SELECT place FROM @.eras ORDER BY n DESC LIMIT 1)
-		OR owner IS NULL AND (SELECT bool_and(seen < pg_postmaster_start_time() AND substr(node::text, 15, 1) = '8') FROM @.nodes))`
+		OR owner IS NULL AND (SELECT bool_and(seen < greatest(pg_postmaster_start_time(), $3) AND substr(node::text, 15, 1) = '8') FROM @.nodes))`
+	recovered, err := w.shard.recovered(ctx, c, true)
+	if err != nil {
+		return err
+	}
 	place, id := w.shard.place(ctx, c), int64(rand.Uint64())
 	var b pgx.Batch
-	b.Queue(w.shard.sql("SELECT 1"+due+" FOR UPDATE"), w.owner, place)
-	b.Queue(w.shard.sql(`WITH era AS (INSERT INTO @.eras (id, after, place) SELECT $3::bigint, pos, $2::text`+due+` RETURNING n, id),
+	b.Queue(w.shard.sql("SELECT 1"+due+" FOR UPDATE"), w.owner, place, recovered)
+	b.Queue(w.shard.sql(`WITH era AS (INSERT INTO @.eras (id, after, place) SELECT $4::bigint, pos, $2::text`+due+` RETURNING n),
 		old AS (DELETE FROM @.eras WHERE n <= (SELECT n - 1000 FROM era))
-		INSERT INTO @.nodes (node, writes, seen) SELECT `+eraNode+`, writes, now() - interval '1 day' FROM era, @.state`), w.owner, place, id)
+		INSERT INTO @.nodes (node, writes, seen) SELECT $5::uuid, writes, now() - interval '1 day' FROM era, @.state`), w.owner, place, recovered, id, eraNode(id))
 	w.announceEra(&b, id)
 	return c.SendBatch(ctx, &b).Close()
 }

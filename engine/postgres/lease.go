@@ -107,7 +107,7 @@ func (w *writer) renewOnce(ctx context.Context) error {
 	}
 	defer w.release()
 	_, err := w.once(ctx, 0, new(bool), func(ctx context.Context, c *pgx.Conn) (r receipt, err error) {
-		ctx, cancel := context.WithTimeout(ctx, patience(w.timeout))
+		ctx, cancel := w.untilSilent(ctx, patience(w.timeout))
 		defer cancel()
 		if w.lease == nil {
 			_, err = c.Exec(ctx, w.shard.sql("UPDATE @.nodes SET seen = now() WHERE node = $1"), w.node)
@@ -201,14 +201,18 @@ func (s *sighting) gone(h holding) bool {
 }
 
 // alone reports whether no process with Options.Shared, of any release, is using a shard that has
-// no owner. Such a process has a recent heartbeat, and a session unless the server has restarted
-// since. If an owner was the last to open the shard (lease > 0), only heartbeats after its Close
-// count, because earlier ones may come from former owners.
+// no owner. Such a process has a recent heartbeat, and a session unless the server has restarted or
+// recovered since. If an owner was the last to open the shard (lease > 0), only heartbeats after
+// its Close count, because earlier ones may come from former owners.
 func (w *writer) alone(ctx context.Context) (alone bool, err error) {
+	recovered, err := w.shard.recovered(ctx, w.conn, true)
+	if err != nil {
+		return false, err
+	}
 	err = w.conn.QueryRow(ctx, w.shard.sql(`SELECT NOT EXISTS (SELECT 1 FROM @.nodes n, @.state s
 		WHERE n.seen > now() - $1::bigint * interval '1 microsecond' AND (s.lease = 0 OR n.seen >= s.until)
-		AND (n.seen < pg_postmaster_start_time() OR 'savepoint ' || replace(n.node::text, '-', '') IN (SELECT application_name FROM pg_stat_activity)))`),
-		3*seenEvery.Microseconds()).Scan(&alone)
+		AND (n.seen < greatest(pg_postmaster_start_time(), $2) OR 'savepoint ' || replace(n.node::text, '-', '') IN (SELECT application_name FROM pg_stat_activity)))`),
+		3*seenEvery.Microseconds(), recovered).Scan(&alone)
 	return alone, err
 }
 

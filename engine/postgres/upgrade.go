@@ -12,25 +12,26 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
-// An addition is a column, an index or a replica identity. Unlike a migration, it does not
-// change the format: every release works on a shard with or without it. A new shard has all
-// additions from the start, and a writer adds missing ones in the background.
+// An addition is a column, an index, a replica identity or an unlogged table. Unlike a migration,
+// it does not change the format: every release works on a shard with or without it. A new shard has
+// all additions from the start, and a writer adds missing ones in the background.
 type addition struct {
 	table      string
 	name       string
 	definition string
 	index      bool
 	identity   bool
+	unlogged   bool // a new table with one row, and with the given column
 }
 
-// These constants index the array additions. They are in the order in which a writer adds the
-// columns and indexes.
+// These constants index the array additions. They are in the order in which a writer adds them.
 const (
 	trimmedIdentity = iota
 	changedColumn
 	trackedColumn
 	changedIndex
 	timeIndex
+	recoveryTable
 )
 
 // additions lists all additions. changes.go explains those that support Changes. The table trimmed
@@ -41,10 +42,15 @@ var additions = [...]addition{
 	trackedColumn:   {table: "state", name: "tracked", definition: "bigint NOT NULL DEFAULT 0"},
 	changedIndex:    {table: "machines", name: "machines_by_change", definition: "(changed) WHERE changed IS NOT NULL", index: true},
 	timeIndex:       {table: "events", name: "events_by_time", definition: "(at, pos)", index: true},
+	recoveryTable:   {table: "recovery", name: "noticed", definition: "timestamptz", unlogged: true}, // see recovery.go
 }
 
-// create returns the statement that adds the column or index to a table that is not in use yet.
+// create returns the SQL that makes the addition in a shard that is not in use yet.
 func (a *addition) create() string {
+	if a.unlogged {
+		return fmt.Sprintf(`CREATE UNLOGGED TABLE @.%[1]s (one boolean PRIMARY KEY DEFAULT true CHECK (one), %s %s);
+			INSERT INTO @.%[1]s DEFAULT VALUES`, a.table, a.name, a.definition)
+	}
 	if a.identity {
 		return fmt.Sprintf("ALTER TABLE @.%s REPLICA IDENTITY FULL", a.table)
 	}
@@ -54,9 +60,13 @@ func (a *addition) create() string {
 	return fmt.Sprintf("ALTER TABLE @.%s ADD COLUMN %s %s", a.table, a.name, a.definition)
 }
 
-// createOnline returns the statements that add the column or index to a table that is in use,
+// createOnline returns the statements that make the addition in a shard that is in use,
 // without blocking writers for long.
 func (a *addition) createOnline() []string {
+	if a.unlogged { // The owner of the other tables must be able to use this one, and to dump it.
+		return []string{a.create() + `; DO $$ BEGIN EXECUTE $q$ALTER TABLE @.` + a.table + ` OWNER TO $q$ ||
+			(SELECT relowner::regrole::text FROM pg_class WHERE oid = (SELECT tableoid FROM @.state)); END $$`}
+	}
 	if a.index { // An interrupted build leaves an invalid index behind.
 		return []string{
 			"DROP INDEX CONCURRENTLY IF EXISTS @." + a.name,
@@ -141,11 +151,11 @@ func (e *Engine) upgrade(ctx context.Context) {
 		}
 		forbidden := codeOf(err) == codeForbidden
 		if forbidden {
-			err = fmt.Errorf("this role may not alter the shard's tables: open the shard with the role that owns its tables, and keep it open until any missing indexes are built: %w", err)
+			err = fmt.Errorf("this role may not alter the shard's tables: open the shard with the role that owns its tables and may create tables in its schema, and keep it open until any missing indexes are built: %w", err)
 		}
 		pause := pauses.Next()
 		if forbidden || pause == pauses.Max && !warned && !errors.Is(err, errUpgradeBusy) {
-			slog.Warn("postgres: cannot upgrade the shard's tables; no data is affected, but queries by time and Store.List may be slow, and purges may fail if the tables are in a publication", "shard", e.shard.name, "error", err)
+			slog.Warn("postgres: cannot upgrade the shard's tables; no data is affected, but queries by time and Store.List may be slow, purges may fail if the tables are in a publication, and with AcceptLoss a projection may skip records after a PostgreSQL process has crashed", "shard", e.shard.name, "error", err)
 			warned = true
 		}
 		if forbidden {

@@ -84,6 +84,7 @@ func TestTimeout_SlowWrite(t *testing.T) {
 	ctx, o := t.Context(), postgres.Options{Shard: newShard(), Shared: true, Timeout: 2 * time.Second}
 	e, other := open(t, o), open(t, o)
 	defer other.Close()
+	e.(*postgres.Shared).LimitAttempts(o.Timeout)
 	_, s := tallies(t, e, savepoint.Options{})
 	_, err := s.Append(ctx, "m", added{"x"})
 	require.NoError(t, err)

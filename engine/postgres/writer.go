@@ -54,6 +54,7 @@ type writer struct {
 
 	tracking    bool          // the shard has the columns described in changes.go
 	frozenAfter time.Duration // see frozen.go
+	txTimeout   time.Duration // the constant, except in tests
 }
 
 // receipt is the server's response to a transaction.
@@ -67,11 +68,11 @@ type receipt struct {
 const (
 	firstWait = 5 * time.Millisecond // between attempts; doubles each time
 	maxWait   = time.Second
-	txTimeout = 20 * time.Second // timeout of a transaction, plus one second per MiB
+	txTimeout = 20 * time.Second // an attempt ends after this much silence, plus one second per MiB
 )
 
 func newWriter(s *shard, o *Options) *writer {
-	w := &writer{shard: s, timeout: o.Timeout, frozenAfter: frozenAfter, durable: !o.AcceptLoss && !o.ReadOnly, closing: make(chan struct{}), redial: make(chan struct{}, 1), lock: make(semaphore, 1)}
+	w := &writer{shard: s, timeout: o.Timeout, frozenAfter: frozenAfter, txTimeout: txTimeout, durable: !o.AcceptLoss && !o.ReadOnly, closing: make(chan struct{}), redial: make(chan struct{}, 1), lock: make(semaphore, 1)}
 	_, _ = rand.Read(w.node[:])
 	// A random UUID of version 8. Releases that do not follow new eras use version 4.
 	w.node[6], w.node[8] = w.node[6]&0x0f|0x80, w.node[8]&0x3f|0x80
@@ -116,6 +117,9 @@ func (w *writer) transact(ctx context.Context, size int, try attempt) (receipt, 
 		}
 		if errors.Is(err, engine.ErrLost) {
 			return receipt{}, err
+		}
+		if errors.Is(err, context.Canceled) && within.Err() == nil {
+			err = errSilent // Only this attempt was canceled, and not by the caller.
 		}
 		retry := temporary(err) || codeOf(err) == codeOwner && w.lease == nil && w.reclaim(within)
 		if within.Err() != nil && ctx.Err() == nil && codeOf(err) == "" {
@@ -187,7 +191,7 @@ func (w *writer) once(ctx context.Context, size int, sent *bool, try attempt) (r
 		return receipt{}, err
 	}
 	before := w.shard.witness.Mark()
-	within, cancel := context.WithTimeout(ctx, txTimeout+time.Duration(size>>20)*time.Second)
+	within, cancel := w.untilSilent(ctx, w.txTimeout+time.Duration(size>>20)*time.Second)
 	defer cancel()
 	defer w.unblock(within)()
 	began := time.Now()
@@ -227,7 +231,7 @@ func application(node [16]byte) string { return fmt.Sprintf("savepoint %x", node
 // connect replaces the writer's connection with a new one. sent means that a transaction on the old
 // connection got no response. In that case, stored reports whether the transaction committed.
 func (w *writer) connect(ctx context.Context, sent bool) (stored bool, r receipt, err error) {
-	ctx, cancel := context.WithTimeout(ctx, txTimeout)
+	ctx, cancel := w.untilSilent(ctx, w.txTimeout)
 	defer cancel()
 	c, err := w.dial(ctx, false)
 	if err != nil {
@@ -322,6 +326,9 @@ func (w *writer) settle(ctx context.Context) error {
 		return nil
 	}
 	_, _, err := w.connect(ctx, false)
+	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+		return errSilent
+	}
 	return err
 }
 

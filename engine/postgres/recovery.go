@@ -1,0 +1,40 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+)
+
+// When one of its processes crashes, PostgreSQL ends all sessions and recovers from its log. That
+// can lose commits just as a restart can, but it does not change pg_postmaster_start_time. It does
+// empty the unlogged table recovery, in which the next writer to connect then stores the time.
+
+// recovered returns the time at which a writer noticed the server's latest recovery, or infinity if
+// none has noticed it yet. If record is set, the caller is a writer, and the result is never
+// infinity. The result is NULL if there has been no recovery, or if c cannot use the table.
+func (s *shard) recovered(ctx context.Context, c *pgx.Conn, record bool) (at pgtype.Timestamptz, err error) {
+	cache, key := c.PgConn().CustomData(), "recovered "+s.name // No connection survives a recovery.
+	if at, ok := cache[key].(pgtype.Timestamptz); ok {
+		return at, nil
+	}
+	// A standby rejects any statement that mentions an unlogged table.
+	var usable bool
+	err = c.QueryRow(ctx, `SELECT (NOT pg_is_in_recovery() AND has_table_privilege(t, 'SELECT') AND (NOT $2 OR has_table_privilege(t, 'INSERT'))) IS TRUE
+		FROM to_regclass($1) t`, s.quoted+".recovery", s.primary).Scan(&usable)
+	if err == nil && usable {
+		var b pgx.Batch
+		if record {
+			b.Queue(s.sql("INSERT INTO @.recovery (noticed) VALUES (now()) ON CONFLICT DO NOTHING"))
+		}
+		// A time in the future, as in a dump from another host, would make each connection begin an era.
+		b.Queue(s.sql(`SELECT CASE WHEN count(*) = 0 THEN 'infinity' ELSE max(noticed) FILTER (WHERE noticed <= clock_timestamp()) END
+			FROM @.recovery`)).QueryRow(func(row pgx.Row) error { return row.Scan(&at) })
+		err = c.SendBatch(ctx, &b).Close()
+	}
+	if err == nil && at.InfinityModifier != pgtype.Infinity {
+		cache[key] = at
+	}
+	return at, err
+}

@@ -1,0 +1,92 @@
+package postgres_test
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/postgres"
+)
+
+// eras returns the number of eras in the engine's shard.
+func eras(t *testing.T, e engine.Engine) int {
+	t.Helper()
+	h, err := e.(engine.Feeder).History(t.Context())
+	require.NoError(t, err)
+	return len(h.Eras)
+}
+
+func TestRecovery_OneProcessCrashes(t *testing.T) {
+	t.Parallel()
+	server(t) // or skip
+	ctx := t.Context()
+	pg, err := newCluster(inMemory())
+	require.NoError(t, err)
+	t.Cleanup(pg.remove)
+	connect := func(o postgres.Options) engine.Engine {
+		e, err := postgres.Open(ctx, pg.url(""), o)
+		require.NoError(t, err)
+		t.Cleanup(func() { e.Close() })
+		return e
+	}
+	a, b := connect(postgres.Options{Shared: true}), connect(postgres.Options{Shared: true})
+	follower := connect(postgres.Options{ReadOnly: true})
+	require.NoError(t, commit(ctx, a, appendTo("m", 0, 1)))
+	before := eras(t, follower)
+
+	admin, err := pgx.Connect(ctx, pg.url(""))
+	require.NoError(t, err)
+	defer admin.Close(ctx)
+	var pid int
+	require.NoError(t, admin.QueryRow(ctx, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'").Scan(&pid))
+	process, err := os.FindProcess(pid)
+	require.NoError(t, err)
+	require.NoError(t, process.Kill())
+	require.Eventually(t, func() bool { return admin.Ping(ctx) != nil }, time.Minute, time.Millisecond)
+	require.Equal(t, before, eras(t, follower))
+
+	// The writers are alive, although they have no sessions.
+	_, err = postgres.Open(ctx, pg.url(""), postgres.Options{Wait: -1})
+	require.ErrorIs(t, err, engine.ErrLocked)
+	for i, e := range []engine.Engine{a, b, a, b} {
+		require.NoError(t, commit(ctx, e, appendTo("m", uint64(i+1), 1)))
+		require.Equal(t, before+1, eras(t, follower))
+	}
+}
+
+// Neither the upgrade nor a table that the role cannot use is mistaken for a recovery.
+func TestRecovery_NoNeedlessEra(t *testing.T) {
+	o := postgres.Options{Shard: releasedShard(t), Shared: true}
+	execute(t, o.Shard, `CREATE ROLE @ LOGIN; GRANT ALL ON SCHEMA @ TO @; GRANT ALL ON ALL TABLES IN SCHEMA @ TO @;
+		ALTER TABLE @.state OWNER TO @`)
+	defer open(t, o).Close()
+	awaitUpgrade(t, o.Shard)
+	awaitRow(t, "SELECT tableowner = schemaname FROM pg_tables WHERE schemaname = $1 AND tablename = 'recovery'", o.Shard)
+	for _, sql := range []string{
+		"SELECT 1",
+		"UPDATE @.recovery SET noticed = now() + interval '1 day'",
+		"REVOKE INSERT ON @.recovery FROM @; DELETE FROM @.recovery",
+		"REVOKE ALL ON @.recovery FROM @",
+	} {
+		execute(t, o.Shard, sql)
+		e, err := postgres.Open(t.Context(), server(t).urlAs(o.Shard, "postgres", ""), o)
+		require.NoError(t, err, sql)
+		require.Equal(t, 1, eras(t, e), sql)
+		require.NoError(t, e.Close())
+	}
+}
+
+func TestHistory_EraNodeOfEarlierReleases(t *testing.T) {
+	for _, id := range []int64{0, 7, math.MinInt64, math.MaxInt64} {
+		var want [16]byte
+		sql := fmt.Sprintf("SELECT overlay(md5('%d'::bigint::text) placing '8' from 13)::uuid", id)
+		require.NoError(t, administrator(t).QueryRow(t.Context(), sql).Scan(&want))
+		require.Equal(t, want, postgres.EraNode(id))
+	}
+}
