@@ -39,6 +39,9 @@ func TestRecovery_OneProcessCrashes(t *testing.T) {
 	follower := connect(postgres.Options{ReadOnly: true})
 	require.NoError(t, commit(ctx, a, appendTo("m", 0, 1)))
 	before := eras(t, follower)
+	require.NoError(t, commit(ctx, connect(postgres.Options{Shard: "lost", Shared: true}), appendTo("m", 0, 1)))
+	misled := connect(postgres.Options{Shard: "lost", ReadOnly: true})
+	require.Equal(t, 1, eras(t, misled))
 
 	admin, err := pgx.Connect(ctx, pg.url(""))
 	require.NoError(t, err)
@@ -58,6 +61,15 @@ func TestRecovery_OneProcessCrashes(t *testing.T) {
 		require.NoError(t, commit(ctx, e, appendTo("m", uint64(i+1), 1)))
 		require.Equal(t, before+1, eras(t, follower))
 	}
+
+	// After a recovery, an era that begins before a position that was seen means that it was lost.
+	admin, err = pgx.Connect(ctx, pg.url(""))
+	require.NoError(t, err)
+	defer admin.Close(ctx)
+	_, err = admin.Exec(ctx, "INSERT INTO lost.eras (id, after, place) VALUES (7, 0, '')")
+	require.NoError(t, err)
+	_, err = misled.(engine.Feeder).History(ctx)
+	require.ErrorIs(t, err, engine.ErrStopped)
 }
 
 // Neither the upgrade nor a table that the role cannot use is mistaken for a recovery.
