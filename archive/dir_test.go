@@ -78,7 +78,7 @@ func TestDir_Files(t *testing.T) {
 		require.NoError(t, err)
 	}
 	want := map[string]string{}
-	for name, file := range map[string]string{"1-17e76efee2c1f5ed": "segment1.jsonl", "3-4fd791a7211f9a06": "segment2.jsonl"} {
+	for name, file := range map[string]string{"1-17e76efee2c1f5ed": "segment1.jsonl", "3-6afc253b5278a8bd": "segment2.jsonl"} {
 		want["docs/87/%47ame%20%C3%9C%2F1-"+name+".jsonl.gz"] = read(t, file)
 	}
 	assert.Equal(t, want, files(t, dir))
