@@ -16,6 +16,13 @@ import (
 // has then been refreshed, it is this engine's turn, and the caller must rebuild t. The caller
 // holds mu.
 func (s *store) transact(ctx context.Context, t *txn) (stored bool, err error) {
+	// An owner's lease expires without a change of the state. If t were sent and rejected now, a
+	// late copy of it could still commit.
+	if s.lease == nil && s.owner != "" {
+		if same, err := s.compare(ctx); !same {
+			return false, err
+		}
+	}
 	for {
 		before := s.known.raw
 		if stored, err := s.send(ctx, t); stored || err != nil {

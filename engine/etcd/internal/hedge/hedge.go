@@ -32,7 +32,7 @@ const (
 type Hedger struct {
 	mu        sync.Mutex
 	typical   time.Duration // falls at once and rises gradually, so that one outage hardly counts
-	overtaken time.Time     // when a later copy last got the first response
+	overtaken time.Time     // when a copy last overtook one that had waited for calmDelay
 }
 
 // Alert reports whether a member appears to have been silent recently.
@@ -54,10 +54,18 @@ func (h *Hedger) delay(n int) time.Duration {
 	return max(min(d<<min(max(n-2, 0), 8), longestDelay), 3*h.typical)
 }
 
+// ceiling returns how far a request that begins now may raise h.typical. Requests that wait for the
+// same outage thus raise it only once.
+func (h *Hedger) ceiling() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return 2*h.typical + time.Millisecond
+}
+
 func (h *Hedger) answered(took time.Duration, overtook bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.typical = min(took, 2*h.typical+time.Millisecond); overtook {
+	if h.typical = took; overtook {
 		h.overtaken = time.Now()
 	}
 }
@@ -88,7 +96,7 @@ func Do[T any](ctx context.Context, h *Hedger, r Request[T]) (value T, doubt boo
 			c.cancel()
 		}
 	}()
-	copies, refusals := 0, 0
+	copies, refusals, ceiling := 0, 0, h.ceiling()
 	send := func() {
 		if len(running) == mostRunning {
 			running[mostRunning-1].cancel()
@@ -119,12 +127,13 @@ func Do[T any](ctx context.Context, h *Hedger, r Request[T]) (value T, doubt boo
 			timer.Reset(h.delay(copies))
 		case c := <-ended:
 			c.cancel()
-			overtook := c != running[0]
+			// An early copy often wins by chance, which would keep a busy cluster on alert for good.
+			overtook := c != running[0] && time.Since(running[0].at) >= calmDelay
 			running = slices.DeleteFunc(running, func(other *sent[T]) bool { return other == c })
 			switch {
 			case c.err == nil:
-				h.answered(time.Since(c.at), overtook)
-				return c.value, copies > refusals+1, nil
+				h.answered(min(time.Since(c.at), ceiling), overtook)
+				return c.value, copies > 1, nil // A full member refuses a write that it has stored.
 			case r.Refused(c.err):
 				err, refusals = c.err, refusals+1
 				timer.Reset(refusalTime)

@@ -99,3 +99,33 @@ func TestDo_SparesASlowCluster(t *testing.T) {
 		}
 	})
 }
+
+// On a busy cluster, an early copy often wins by chance.
+func TestDo_JitterDoesNotProlongAnAlert(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var h Hedger
+		do(t.Context(), &h, reply{after: never}, reply{})
+		for range 2 * alertTime / time.Second {
+			time.Sleep(time.Second)
+			do(t.Context(), &h, reply{after: ms})
+			do(t.Context(), &h, reply{after: 20 * ms}, reply{after: ms})
+		}
+		if h.Alert() {
+			t.Error("the alert has not ended")
+		}
+	})
+}
+
+// Many requests wait for the same election, after which the former leader is still silent.
+func TestDo_OneOutageCountsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var h Hedger
+		for range 20 {
+			go do(t.Context(), &h, reply{after: 2100 * ms})
+		}
+		time.Sleep(2200 * ms)
+		if got := do(t.Context(), &h, reply{after: never}, reply{}).took; got != calmDelay {
+			t.Errorf("took %v, want %v", got, calmDelay)
+		}
+	})
+}
