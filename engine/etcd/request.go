@@ -59,14 +59,26 @@ func (s *store) keepAlive(ctx context.Context, id clientv3.LeaseID) (time.Time, 
 // first logs in, and etcd then hashes the password. On the wire, a unary call is a stream with one
 // message each way, and for such a call the client logs in only if its token has expired.
 func (s *store) keepAliveOnce(ctx context.Context, id clientv3.LeaseID) error {
+	if s.client.Username == "" {
+		_, err := s.client.KeepAliveOnce(ctx, id)
+		return err
+	}
+	// etcd's gRPC proxy cancels the call once the client has closed its side of the stream. The
+	// client would then repeat it for seconds.
+	unary, cancel := context.WithCancel(ctx)
+	defer cancel()
+	once := grpc.OnFinish(func(err error) {
+		if status.Code(err) == codes.Canceled {
+			cancel()
+		}
+	})
 	var r etcdserverpb.LeaseKeepAliveResponse
-	err := s.client.ActiveConnection().Invoke(ctx, etcdserverpb.Lease_LeaseKeepAlive_FullMethodName,
-		&etcdserverpb.LeaseKeepAliveRequest{ID: int64(id)}, &r, grpc.WaitForReady(true))
+	err := s.client.ActiveConnection().Invoke(unary, etcdserverpb.Lease_LeaseKeepAlive_FullMethodName,
+		&etcdserverpb.LeaseKeepAliveRequest{ID: int64(id)}, &r, grpc.WaitForReady(true), once)
 	switch {
 	case err == nil && r.TTL <= 0:
 		return rpctypes.ErrLeaseNotFound
 	case err != nil && ctx.Err() == nil && status.Code(err) != codes.Unavailable:
-		// etcd's gRPC proxy does not respond once the client has closed its side of the stream.
 		_, err = s.client.KeepAliveOnce(ctx, id)
 	}
 	return err
