@@ -60,6 +60,6 @@ func awaitUpgrade(t *testing.T, shard string) {
 	t.Helper()
 	awaitRow(t, `SELECT count(*) = 2 FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 		WHERE nspname = $1 AND relname IN ('events_by_time', 'machines_by_change') AND indisvalid`, shard)
-	awaitRow(t, "SELECT to_regclass(quote_ident($1) || '.recovery') IS NOT NULL", shard)
+	awaitRow(t, "SELECT to_regclass(quote_ident($1) || '.savepoint_recovery') IS NOT NULL", shard)
 	awaitRow(t, fmt.Sprintf("SELECT format = 1 FROM %q.state", shard))
 }

@@ -9,7 +9,8 @@ import (
 
 // When one of its processes crashes, PostgreSQL ends all sessions and recovers from its log. That
 // can lose commits just as a restart can, but it does not change pg_postmaster_start_time. It does
-// empty the unlogged table recovery, in which the next writer to connect then stores the time.
+// empty the unlogged table savepoint_recovery, in which the next writer to connect stores the time.
+// The name has a prefix because an existing shard may contain tables of the application.
 
 // recovered returns the time at which a writer noticed the server's latest recovery, or infinity if
 // none has noticed it yet. If record is set, the caller is a writer, and the result is never
@@ -22,15 +23,17 @@ func (s *shard) recovered(ctx context.Context, c *pgx.Conn, record bool) (at pgt
 	// A standby rejects any statement that mentions an unlogged table.
 	var usable bool
 	err = c.QueryRow(ctx, `SELECT (NOT pg_is_in_recovery() AND has_table_privilege(t, 'SELECT') AND (NOT $2 OR has_table_privilege(t, 'INSERT'))) IS TRUE
-		FROM to_regclass($1) t`, s.quoted+".recovery", s.primary).Scan(&usable)
+		FROM to_regclass($1) t`, s.quoted+".savepoint_recovery", s.primary).Scan(&usable)
 	if err == nil && usable {
 		var b pgx.Batch
 		if record {
-			b.Queue(s.sql("INSERT INTO @.recovery (noticed) VALUES (now()) ON CONFLICT DO NOTHING"))
+			// Heartbeats from before the recovery must look older, even if the clock has been set back.
+			b.Queue(s.sql(`WITH r AS (INSERT INTO @.savepoint_recovery (noticed) VALUES (now()) ON CONFLICT DO NOTHING RETURNING noticed)
+				UPDATE @.nodes SET seen = noticed - interval '1 microsecond' FROM r WHERE seen >= noticed`))
 		}
 		// A time in the future, as in a dump from another host, would make each connection begin an era.
 		b.Queue(s.sql(`SELECT CASE WHEN count(*) = 0 THEN 'infinity' ELSE max(noticed) FILTER (WHERE noticed <= clock_timestamp()) END
-			FROM @.recovery`)).QueryRow(func(row pgx.Row) error { return row.Scan(&at) })
+			FROM @.savepoint_recovery`)).QueryRow(func(row pgx.Row) error { return row.Scan(&at) })
 		err = c.SendBatch(ctx, &b).Close()
 	}
 	if err == nil && at.InfinityModifier != pgtype.Infinity {

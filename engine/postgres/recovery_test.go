@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -76,15 +79,15 @@ func TestRecovery_OneProcessCrashes(t *testing.T) {
 func TestRecovery_NoNeedlessEra(t *testing.T) {
 	o := postgres.Options{Shard: releasedShard(t), Shared: true}
 	execute(t, o.Shard, `CREATE ROLE @ LOGIN; GRANT ALL ON SCHEMA @ TO @; GRANT ALL ON ALL TABLES IN SCHEMA @ TO @;
-		ALTER TABLE @.state OWNER TO @`)
+		ALTER TABLE @.nodes OWNER TO @`)
 	defer open(t, o).Close()
 	awaitUpgrade(t, o.Shard)
-	awaitRow(t, "SELECT tableowner = schemaname FROM pg_tables WHERE schemaname = $1 AND tablename = 'recovery'", o.Shard)
+	awaitRow(t, "SELECT tableowner = schemaname FROM pg_tables WHERE schemaname = $1 AND tablename = 'savepoint_recovery'", o.Shard)
 	for _, sql := range []string{
 		"SELECT 1",
-		"UPDATE @.recovery SET noticed = now() + interval '1 day'",
-		"REVOKE INSERT ON @.recovery FROM @; DELETE FROM @.recovery",
-		"REVOKE ALL ON @.recovery FROM @",
+		"UPDATE @.savepoint_recovery SET noticed = now() + interval '1 day'",
+		"REVOKE INSERT ON @.savepoint_recovery FROM @; DELETE FROM @.savepoint_recovery",
+		"REVOKE ALL ON @.savepoint_recovery FROM @",
 	} {
 		execute(t, o.Shard, sql)
 		e, err := postgres.Open(t.Context(), server(t).urlAs(o.Shard, "postgres", ""), o)
@@ -101,4 +104,45 @@ func TestHistory_EraNodeOfEarlierReleases(t *testing.T) {
 		require.NoError(t, administrator(t).QueryRow(t.Context(), sql).Scan(&want))
 		require.Equal(t, want, postgres.EraNode(id))
 	}
+}
+
+// Roles that were granted the tables before the upgrade can still dump the shard, and notice a
+// recovery. No role gains the right to write.
+func TestRecovery_InheritsGrants(t *testing.T) {
+	o := postgres.Options{Shard: releasedShard(t), Shared: true}
+	backup := o.Shard + "-backup"
+	execute(t, o.Shard, `CREATE ROLE @ LOGIN; CREATE ROLE "`+backup+`" LOGIN; GRANT USAGE ON SCHEMA @ TO PUBLIC;
+		GRANT SELECT ON ALL TABLES IN SCHEMA @ TO PUBLIC; GRANT SELECT ON ALL SEQUENCES IN SCHEMA @ TO PUBLIC;
+		GRANT INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA @ TO @`)
+	defer open(t, o).Close()
+	awaitUpgrade(t, o.Shard)
+	_, err := exec.Command(filepath.Join(binaries(), "pg_dump"), "--schema="+o.Shard, server(t).urlAs(backup, "postgres", "")).Output()
+	assert.NoError(t, err, "pg_dump")
+	awaitRow(t, "SELECT NOT has_table_privilege($1, quote_ident($2) || '.savepoint_recovery', 'INSERT')", backup, o.Shard)
+
+	execute(t, o.Shard, "TRUNCATE @.savepoint_recovery") // as a recovery does
+	e, err := postgres.Open(t.Context(), server(t).urlAs(o.Shard, "postgres", ""), o)
+	require.NoError(t, err)
+	defer e.Close()
+	require.Equal(t, 2, eras(t, e))
+}
+
+// A heartbeat from before the clock was set back does not hide a recovery.
+func TestRecovery_ClockSetBack(t *testing.T) {
+	o := postgres.Options{Shard: newShard(), Shared: true}
+	defer open(t, o).Close()
+	execute(t, o.Shard, "UPDATE @.nodes SET seen = now() + interval '1 hour'; TRUNCATE @.savepoint_recovery")
+	for range 2 {
+		e := open(t, o)
+		defer e.Close()
+		require.Equal(t, 2, eras(t, e))
+	}
+}
+
+// An application may have added tables of its own to the shard's schema.
+func TestRecovery_ApplicationTable(t *testing.T) {
+	shard := releasedShard(t)
+	execute(t, shard, `CREATE TABLE @."recovery" (player text, code text)`)
+	defer open(t, postgres.Options{Shard: shard}).Close()
+	awaitUpgrade(t, shard)
 }

@@ -42,7 +42,7 @@ var additions = [...]addition{
 	trackedColumn:   {table: "state", name: "tracked", definition: "bigint NOT NULL DEFAULT 0"},
 	changedIndex:    {table: "machines", name: "machines_by_change", definition: "(changed) WHERE changed IS NOT NULL", index: true},
 	timeIndex:       {table: "events", name: "events_by_time", definition: "(at, pos)", index: true},
-	recoveryTable:   {table: "recovery", name: "noticed", definition: "timestamptz", unlogged: true}, // see recovery.go
+	recoveryTable:   {table: "savepoint_recovery", name: "noticed", definition: "timestamptz", unlogged: true}, // see recovery.go
 }
 
 // create returns the SQL that makes the addition in a shard that is not in use yet.
@@ -60,12 +60,25 @@ func (a *addition) create() string {
 	return fmt.Sprintf("ALTER TABLE @.%s ADD COLUMN %s %s", a.table, a.name, a.definition)
 }
 
+// copyPrivileges gives a new table the owner and the grants of the table nodes, into which every
+// writer inserts. Otherwise other roles could not use the new table, and their pg_dump would fail.
+const copyPrivileges = `DO $$ DECLARE
+	model regclass := to_regclass($q$@.nodes$q$);
+	added text := $q$@.%s$q$;
+	g record;
+BEGIN
+	EXECUTE concat_ws(' ', 'ALTER TABLE', added, 'OWNER TO', (SELECT relowner::regrole FROM pg_class WHERE oid = model));
+	FOR g IN SELECT a.* FROM pg_class c, aclexplode(c.relacl) a WHERE c.oid = model LOOP
+		EXECUTE concat_ws(' ', 'GRANT', g.privilege_type, 'ON', added, 'TO',
+			coalesce(nullif(g.grantee, 0)::regrole::text, 'PUBLIC'), CASE WHEN g.is_grantable THEN 'WITH GRANT OPTION' END);
+	END LOOP;
+END $$`
+
 // createOnline returns the statements that make the addition in a shard that is in use,
 // without blocking writers for long.
 func (a *addition) createOnline() []string {
-	if a.unlogged { // The owner of the other tables must be able to use this one, and to dump it.
-		return []string{a.create() + `; DO $$ BEGIN EXECUTE $q$ALTER TABLE @.` + a.table + ` OWNER TO $q$ ||
-			(SELECT relowner::regrole::text FROM pg_class WHERE oid = (SELECT tableoid FROM @.state)); END $$`}
+	if a.unlogged {
+		return []string{a.create() + ";" + fmt.Sprintf(copyPrivileges, a.table)}
 	}
 	if a.index { // An interrupted build leaves an invalid index behind.
 		return []string{
