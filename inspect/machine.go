@@ -33,7 +33,6 @@ type state struct {
 	ordered any
 	form    display.JSON    // how ordered and the record are encoded
 	viewers []string        // the names of the players whose views are available
-	actors  []string        // the string that identifies each of them
 	seen    json.RawMessage // the requested player's view; nil if none was requested
 	picture picture
 }
@@ -179,7 +178,6 @@ func (h *handler) appendPoint(ctx context.Context, texts *display.Reader, b []by
 	b = st.picture.append(b)
 	if len(st.viewers) > 0 {
 		b = display.JSON{}.Append(append(b, `,"viewers":`...), st.viewers)
-		b = display.JSON{}.Append(append(b, `,"viewer_ids":`...), st.actors)
 	}
 	if st.seen != nil {
 		return append(append(append(b, `,"state":`...), st.seen...), '}')

@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -77,9 +78,6 @@ func (v View) show(db *savepoint.DB, st *state, stored *bridge.Stored, name stri
 		viewers = v.viewers(private)
 	}
 	st.viewers = slices.Sorted(maps.Keys(viewers))
-	for _, name := range st.viewers {
-		st.actors = append(st.actors, viewers[name])
-	}
 	if name == "" {
 		return nil
 	}
@@ -106,6 +104,32 @@ func (v View) show(db *savepoint.DB, st *state, stored *bridge.Stored, name stri
 	withNumbers(map[string]any(st.Value))
 	st.text = st.Value
 	return nil
+}
+
+// namesOf returns the names that a machine's latest state has for the given actors. It omits the
+// other viewers, because the strings that identify them may be secret.
+func (v View) namesOf(ctx context.Context, db *savepoint.DB, id string, actors []string) (names map[string]string) {
+	if v.viewers == nil {
+		return nil
+	}
+	defer func() { _ = recover() }() // The actors can be shown without names.
+	var latest bridge.Stored
+	for _, err := range db.States(bridge.WithStored(ctx, &latest), v.kind, id, savepoint.Latest()) {
+		if err != nil {
+			return nil
+		}
+	}
+	private, err := bridge.Of(db).Decode(v.kind, latest.State)
+	if err != nil {
+		return nil
+	}
+	names, viewers := map[string]string{}, v.viewers(private)
+	for _, name := range slices.Sorted(maps.Keys(viewers)) {
+		if actor := viewers[name]; actor != "" && slices.Contains(actors, actor) {
+			names[actor] = name
+		}
+	}
+	return names
 }
 
 // withNumbers converts the numbers in decoded JSON to the types that documents use, so that the

@@ -31,6 +31,7 @@ type timeline struct {
 	Outline   []int             `json:"outline,omitempty"` // for a history longer than a part: phases at even intervals, -1 if unreadable
 	Events    []string          `json:"events"`
 	Actors    []string          `json:"actors"`
+	Players   map[string]string `json:"players,omitempty"` // the names of actors; see ViewOf
 	Phases    []string          `json:"phases"`
 	Runs      runs              `json:"runs"`  // the seqs of the records
 	Event     []int             `json:"event"` // one entry per record
@@ -165,6 +166,7 @@ func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, a
 		}
 	}
 	slices.Sort(t.Snapshots)
+	t.Players = h.players[kind].namesOf(ctx, h.db, id, t.Actors)
 	return nil
 }
 

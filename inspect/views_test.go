@@ -183,6 +183,7 @@ func TestViews(t *testing.T) {
 	assert.Regexp(t, `"state":{"value":1152921504606846977}.*"state":{"value":1152921504606846979}`, row)
 	assert.Contains(t, compared, `["value: 1152921504606846977 != 1152921504606846982"]`)
 	assert.NotRegexp(t, "secret|card|Chips", row+compared)
+	assert.NotContains(t, shown("timeline"), "secret")
 	assert.Contains(t, shown("machine", "as", "south"), "panicked: who?")
 	assert.Contains(t, shown("machine", "as", "west"), "has no view of move 3")
 	assert.Contains(t, shown("machine", "at", "0"), `"Pot":0`)

@@ -28,6 +28,8 @@ export class Game {
 		this.head = t.head;
 		this.to = t.to;
 		Object.assign(this.reasons, t.reasons);
+		const players = Object.entries(t.players || {});
+		if (players.some(([actor, name]) => this.names.get(actor) !== name)) this.names = new Map([...this.names, ...players]);
 		const known = {};
 		for (const list of ['events', 'actors', 'phases']) {
 			known[list] = t[list].map(name => {
@@ -69,18 +71,7 @@ export class Game {
 	 * Returns the name to show for an actor.
 	 * @param {string} actor
 	 */
-	nameOf(actor) { return (actor && this.names.get(actor)) || actor; }
-
-	/**
-	 * Adds the names of a state's players, and reports whether any is new.
-	 * @param {{viewers?: string[], viewer_ids?: string[]}} state
-	 */
-	learnNames({ viewers = [], viewer_ids: ids = [] }) {
-		if (ids.every(id => this.names.has(id))) return false;
-		this.names = new Map(this.names);
-		ids.forEach((id, i) => this.names.has(id) || this.names.set(id, viewers[i]));
-		return true;
-	}
+	nameOf(actor) { return this.names.get(actor) || actor; }
 
 	// placeOf returns the index of a record. If the record is missing, it returns -1, or the index
 	// of the next record if near is set.

@@ -113,18 +113,6 @@ export function machine(main, query, { name, about, visit }) {
 		viewer.hidden = viewer.options.length < 2;
 	}
 
-	/**
-	 * Shows the names of a state's players instead of their actors. The latest state is read once
-	 * too, for the players who join later.
-	 * @param {{viewers?: string[], viewer_ids?: string[]}} from
-	 */
-	function namePlayers(from) {
-		const first = !game.names.size;
-		if (ended || !game.learnNames(from)) return;
-		show();
-		if (first) get(game.head.seq, 1).then(namePlayers);
-	}
-
 	function describe(t) {
 		const h = game.head;
 		put(title, el('h1', {}, id), t.problem && el('span', { class: 'bad' }, t.problem), h.deleted ? el('span', {}, 'deleted') : h.phase && el('span', { class: 'phase' }, dot(game.phases.indexOf(h.phase)), h.phase),
@@ -250,7 +238,6 @@ export function machine(main, query, { name, about, visit }) {
 		tree.scrollTop = scroll;
 		reveal(tree);
 		offerViews(now.viewers || []);
-		namePlayers(now);
 		if (!as) finder.suggest(now.state);
 		const r = now.record, list = was === unknown ? [] : changes(was, is);
 		const isListed = isKept(now.state) && (starts || was !== unknown); // The patch would only repeat the list.
