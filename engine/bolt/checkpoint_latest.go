@@ -100,9 +100,12 @@ func (l *ledger) skipTo(w *format.StepWrite, m *machineState) {
 	}
 	m.exists, m.changed = true, true
 	h := &m.head
+	l.counters.pos += w.Seq - h.seq
+	if h.number == 0 {
+		l.counters.number++
+	}
 	h.kind, h.schema, h.number, h.seq, h.pos, h.token, h.bytes = w.Kind, w.Schema, w.Number, w.Seq, w.Pos, [16]byte(w.Token), w.Head
 	l.phases.set(h, w.Head)
-	l.counters.number, l.counters.pos = max(l.counters.number, w.Number), max(l.counters.pos, w.Pos)
 }
 
 // describe returns a comparable form of the batch's heads and snapshots by machine, and of its

@@ -355,6 +355,9 @@ func (m *salvagedMachine) carry() error {
 		return err
 	}
 	m.head.seq, m.made, m.keep = format.PeekHeader(b).Seq, !m.heads[0].live && !s.behind, kept[foundSnapshot]
+	if h, err := parseHead(b, m.key, len(b)); err == nil { // The position is never encrypted.
+		m.head.pos = h.pos
+	}
 	m.lost = m.lostLocked(kept[foundBlock], m.head.seq)
 	for _, v := range kept[foundBlock] {
 		if v.flags&isEncrypted == 0 { // the end of an encrypted block is unknown
@@ -375,7 +378,7 @@ func (m *salvagedMachine) storeHead(value []byte) error {
 	s := m.s
 	s.report.Machines++
 	h := format.Header{Type: format.TypeNumber, Number: m.number, Raw: uint32(len(m.key))}
-	s.counters.number = max(s.counters.number, m.number)
+	s.counters.number, s.counters.pos = max(s.counters.number, m.number), max(s.counters.pos, m.head.pos)
 	return errors.Join(s.out.put(inNumbers, appendNumberKey(nil, m.number), format.AppendValue(nil, &h, m.key, nil)),
 		s.heads.Add(append(appendSorted(nil, m.key), value...)))
 }

@@ -305,7 +305,6 @@ func (m *salvagedMachine) store() error {
 			m.head.bytes = m.secret.SealHead(m.owner, m.head.bytes)
 		}
 	}
-	s.counters.pos = max(s.counters.pos, m.head.pos)
 	m.report(latest)
 	return m.storeHead(m.head.append(nil, m.key, new([headPartLen]byte), s.opt.keys.Sealer()))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/salvage"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
 )
 
@@ -76,6 +77,8 @@ func TestDamage_SalvageWriteOrder(t *testing.T) {
 				for _, id := range ids {
 					require.Equal(t, c.observe(t, s, id), c.observe(t, salvaged, id), id)
 				}
+				ledger.Write(t, salvaged, "new", 1, 1)
+				require.Greater(t, dbtest.Load(t, salvaged, "new").Pos, dbtest.Load(t, salvaged, ids[len(ids)-1]).Pos, "a position is used twice")
 			})
 		}
 	}
