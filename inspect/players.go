@@ -34,7 +34,7 @@ type View struct {
 // viewers returns the players that the inspector offers to choose from, for a given state. Each key
 // of the map is a name to display, and its value is the string that identifies that player to v.
 // viewers gets a private copy of the state, and may be called concurrently. If a move's actor (see
-// savepoint.By) is one of the values, the game's page shows the name instead.
+// savepoint.By) is one of the values for the game's last state, its page shows the name instead.
 //
 // A View is not access control: anyone who can open the inspector can still select the full state.
 func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]string) View {
@@ -108,16 +108,21 @@ func (v View) show(db *savepoint.DB, st *state, stored *bridge.Stored, name stri
 
 // namesOf returns the names that a machine's latest state has for the given actors. It omits the
 // other viewers, because the strings that identify them may be secret.
-func (v View) namesOf(ctx context.Context, db *savepoint.DB, id string, actors []string) (names map[string]string) {
+func (v View) namesOf(ctx context.Context, db *savepoint.DB, head *savepoint.Head, actors []string) (names map[string]string) {
 	if v.viewers == nil {
 		return nil
 	}
 	defer func() { _ = recover() }() // The actors can be shown without names.
+	at := savepoint.Latest()
+	if head.Deleted {
+		at = savepoint.AtSeq(head.Seq - 1)
+	}
 	var latest bridge.Stored
-	for _, err := range db.States(bridge.WithStored(ctx, &latest), v.kind, id, savepoint.Latest()) {
+	for _, err := range db.States(bridge.WithStored(ctx, &latest), v.kind, head.ID, at) {
 		if err != nil {
 			return nil
 		}
+		break
 	}
 	private, err := bridge.Of(db).Decode(v.kind, latest.State)
 	if err != nil {

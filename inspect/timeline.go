@@ -166,7 +166,7 @@ func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, a
 		}
 	}
 	slices.Sort(t.Snapshots)
-	t.Players = h.players[kind].namesOf(ctx, h.db, id, t.Actors)
+	t.Players = h.players[kind].namesOf(ctx, h.db, head, t.Actors)
 	return nil
 }
 

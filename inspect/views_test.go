@@ -190,6 +190,19 @@ func TestViews(t *testing.T) {
 	assert.Panics(t, func() { inspect.Handler(db, inspect.Options{Views: []inspect.View{v, v}}) })
 }
 
+func TestViews_NamesOutlastADeletion(t *testing.T) {
+	db, s := tables(t)
+	bet(t, s, "a", 3)
+	v := inspect.ViewOf(view.New(s, func(*Table, string) int { return 0 }), func(t *Table) map[string]string {
+		return map[string]string{fmt.Sprint("Ann ", t.Pot): "player 0", "guest": "secret"}
+	})
+	h := inspect.Handler(db, inspect.Options{Views: []inspect.View{v}})
+	const want = `"players":{"player 0":"Ann 6"}`
+	assert.Contains(t, get(h, "timeline", "kind", "tables", "id", "a").Body.String(), want)
+	must(s.Delete(t.Context(), "a"))
+	assert.Contains(t, get(h, "timeline", "kind", "tables", "id", "a").Body.String(), want)
+}
+
 // TestLongGame reads a game that is too long for one timeline, both as an outline and in detail. It
 // also follows the game from a seq that is too far behind, and from one beyond its head.
 func TestLongGame(t *testing.T) {
