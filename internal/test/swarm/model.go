@@ -55,6 +55,7 @@ type machine struct {
 	Restated uint64 // see world.findRestated
 
 	TakenBack    bool // canceling the Restore that wrote the last record restores the one before it
+	Discarded    bool // that Restore has discarded moves, and so has restarted the clock
 	BaseUnknown  bool // Base may have moved; it is read from the database at the next start
 	FloorUnknown bool // the archive may have lost or gained segments
 }
