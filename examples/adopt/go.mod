@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../../
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270101064006-01ccb6d879e3
+	github.com/liap-tui/savepoint v0.0.0-20270101064720-975557e2a815
 	github.com/stretchr/testify v1.12.1
 )
 
