@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -21,9 +22,13 @@ func (s *shard) recovered(ctx context.Context, c *pgx.Conn, record bool) (at pgt
 		return at, nil
 	}
 	// A standby rejects any statement that mentions an unlogged table.
-	var usable bool
-	err = c.QueryRow(ctx, `SELECT (NOT pg_is_in_recovery() AND has_table_privilege(t, 'SELECT') AND (NOT $2 OR has_table_privilege(t, 'INSERT'))) IS TRUE
-		FROM to_regclass($1) t`, s.quoted+".savepoint_recovery", s.primary).Scan(&usable)
+	var onPrimary, usable bool
+	err = c.QueryRow(ctx, `SELECT t IS NOT NULL AND NOT pg_is_in_recovery(),
+		(NOT pg_is_in_recovery() AND has_table_privilege(t, 'SELECT') AND (NOT $2 OR has_table_privilege(t, 'INSERT'))) IS TRUE
+		FROM to_regclass($1) t`, s.quoted+".savepoint_recovery", s.primary).Scan(&onPrimary, &usable)
+	if err == nil && s.primary && onPrimary && !usable && !s.warnedOfGrants.Swap(true) { // Engine.upgrade warns if it cannot add the table.
+		slog.Warn("postgres: this role cannot use the table savepoint_recovery, so with Shared and AcceptLoss a projection may skip records after a PostgreSQL process has crashed: grant it SELECT and INSERT on that table, and open the shard again", "shard", s.name)
+	}
 	if err == nil && usable {
 		var b pgx.Batch
 		if record {

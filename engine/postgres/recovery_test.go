@@ -2,10 +2,12 @@ package postgres_test
 
 import (
 	"fmt"
+	"log/slog"
 	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -75,7 +77,8 @@ func TestRecovery_OneProcessCrashes(t *testing.T) {
 	require.ErrorIs(t, err, engine.ErrStopped)
 }
 
-// Neither the upgrade nor a table that the role cannot use is mistaken for a recovery.
+// Neither the upgrade nor a table that the role cannot use is mistaken for a recovery. A writer that
+// cannot use the table warns once, and a reader never does.
 func TestRecovery_NoNeedlessEra(t *testing.T) {
 	o := postgres.Options{Shard: releasedShard(t), Shared: true}
 	execute(t, o.Shard, `CREATE ROLE @ LOGIN; GRANT ALL ON SCHEMA @ TO @; GRANT ALL ON ALL TABLES IN SCHEMA @ TO @;
@@ -83,17 +86,25 @@ func TestRecovery_NoNeedlessEra(t *testing.T) {
 	defer open(t, o).Close()
 	awaitUpgrade(t, o.Shard)
 	awaitRow(t, "SELECT tableowner = schemaname FROM pg_tables WHERE schemaname = $1 AND tablename = 'savepoint_recovery'", o.Shard)
+	defer slog.SetDefault(slog.Default())
 	for _, sql := range []string{
 		"SELECT 1",
 		"UPDATE @.savepoint_recovery SET noticed = now() + interval '1 day'",
 		"REVOKE INSERT ON @.savepoint_recovery FROM @; DELETE FROM @.savepoint_recovery",
 		"REVOKE ALL ON @.savepoint_recovery FROM @",
 	} {
+		var log lockedBuffer
+		slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
 		execute(t, o.Shard, sql)
 		e, err := postgres.Open(t.Context(), server(t).urlAs(o.Shard, "postgres", ""), o)
 		require.NoError(t, err, sql)
 		require.Equal(t, 1, eras(t, e), sql)
 		require.NoError(t, e.Close())
+		e, err = postgres.Open(t.Context(), server(t).urlAs(o.Shard, "postgres", ""), postgres.Options{Shard: o.Shard, ReadOnly: true})
+		require.NoError(t, err, sql)
+		require.Equal(t, 1, eras(t, e), sql)
+		require.NoError(t, e.Close())
+		require.Equal(t, strings.Count(sql, "REVOKE"), log.count("grant it SELECT and INSERT"), sql)
 	}
 }
 

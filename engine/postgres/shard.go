@@ -28,6 +28,8 @@ type shard struct {
 	witness  *witness.Witness // see history.go
 	observed observed
 
+	warnedOfGrants atomic.Bool // see recovered
+
 	password PasswordSource // may be nil
 	primary  bool           // the engine writes, so it must not read from a standby
 }

@@ -136,10 +136,12 @@ func (l *lockedBuffer) Write(b []byte) (int, error) {
 	return l.b.Write(b)
 }
 
-func (l *lockedBuffer) contains(text string) bool {
+func (l *lockedBuffer) contains(text string) bool { return l.count(text) > 0 }
+
+func (l *lockedBuffer) count(text string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Contains(l.b.String(), text)
+	return strings.Count(l.b.String(), text)
 }
 
 // A role that may write to the tables but does not own them keeps working, before and after
