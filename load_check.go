@@ -22,6 +22,15 @@ const (
 	sumDiffers
 )
 
+// A narrowing converts an encoded state from one shape to another, as codec.NarrowTypes does.
+type narrowing func(enc []byte, from, to string) ([]byte, error)
+
+// sum returns the content sum of enc after the conversion.
+func (narrow narrowing) sum(enc []byte, from, to string) (uint64, error) {
+	b, _ := narrow(enc, from, to) // If it fails, ContentSum fails too.
+	return codec.ContentSum(b)
+}
+
 // matchSum compares st, a *State[S], with a digest that the given version has stored. If the state's
 // type has changed since, it compares the fields that the digest covers.
 func (k *kind) matchSum(st any, version uint64, stored record.StateSum) sumMatch {
@@ -38,9 +47,8 @@ func (k *kind) matchSum(st any, version uint64, stored record.StateSum) sumMatch
 	}
 	if other != nil {
 		now := kindnote.ShapeOf(k.state)
-		narrowsTo := func(narrow func([]byte, string, string) ([]byte, error), shape string, want uint64) bool {
-			b, _ := narrow(enc, now, shape) // ContentSum then fails too.
-			sum, err := codec.ContentSum(b)
+		narrowsTo := func(narrow narrowing, shape string, want uint64) bool {
+			sum, err := narrow.sum(enc, now, shape)
 			return err == nil && sum == want
 		}
 		if narrowsTo(codec.NarrowTypes, other.Text, stored.Sum) || narrowsTo(codec.NarrowOmitting, other.Text, stored.Sum) {
