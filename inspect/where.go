@@ -48,14 +48,6 @@ var term = regexp.MustCompile(`^(?:\s*(==?|!=|<=?|>=?|~)\s*("(?:[^"\\]|\\.)*"|[^
 // bareName matches a path whose keys may contain brackets, such as Bids.[EU]ann.
 var bareName = regexp.MustCompile(`^[^\s,"=!<>~]+`)
 
-// dottedPath splits text at its dots only.
-func dottedPath(text string) (p display.Path) {
-	for name := range strings.SplitSeq(text, ".") {
-		p = append(p, display.Step{Name: name})
-	}
-	return p
-}
-
 // parseWhere parses a search. It returns nil if text has no conditions.
 func parseWhere(text string) (w where, err error) {
 	if len(text) > mostWhereBytes {
@@ -65,7 +57,7 @@ func parseWhere(text string) (w where, err error) {
 		path, rest, err := display.CutPath(text)
 		m := term.FindStringSubmatch(rest)
 		if name := bareName.FindString(text); name != "" && (err != nil || m == nil) {
-			path, rest, err = dottedPath(name), text[len(name):], nil
+			path, rest, err = display.DottedPath(name), text[len(name):], nil
 			m = term.FindStringSubmatch(rest)
 		}
 		if err != nil || m == nil {
@@ -73,7 +65,7 @@ func parseWhere(text string) (w where, err error) {
 		}
 		c := &condition{name: strings.Trim(strings.TrimSuffix(text, rest), `"`), path: path, op: m[1], text: m[2] + m[3]}
 		if slices.ContainsFunc(path, func(s display.Step) bool { return s.Bracketed }) {
-			c.dotted = dottedPath(c.name)
+			c.dotted = display.DottedPath(c.name)
 		}
 		if c.op == "==" || m[3] != "" {
 			c.op = "="

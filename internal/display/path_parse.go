@@ -26,6 +26,14 @@ func ParsePath(text string) (Path, error) {
 	return p, err
 }
 
+// DottedPath splits text at its dots only, so brackets are part of the names.
+func DottedPath(text string) (p Path) {
+	for name := range strings.SplitSeq(text, ".") {
+		p = append(p, Step{Name: name})
+	}
+	return p
+}
+
 // afterPath holds the characters that end a path, unless they are in brackets or quotes.
 const afterPath = " \t\n\f\r,\"=!<>~"
 
@@ -36,10 +44,7 @@ func CutPath(text string) (p Path, rest string, err error) {
 		if !ok || names == "" {
 			return nil, "", malformed(text)
 		}
-		for name := range strings.SplitSeq(names, ".") {
-			p = append(p, Step{Name: name})
-		}
-		return p, rest, nil
+		return DottedPath(names), rest, nil
 	}
 	for rest = text; rest != "" && !strings.Contains(afterPath, rest[:1]); {
 		s, after, ok := cutStep(rest, p == nil)
