@@ -32,12 +32,15 @@ func (p *plan) plain(depth int) bool {
 	case opSlice, opArray:
 		return depth > 0 && p.elem.size > 0 && p.elem.plain(depth-1)
 	case opStruct:
+		if len(p.fields) != p.typ.NumField() {
+			return false
+		}
 		for i, f := range p.fields {
-			if depth == 0 || p.omits || len(p.fields) != p.typ.NumField() || p.typ.Field(i).Anonymous || !f.plan.plain(depth-1) {
+			if depth == 0 || p.omits || p.typ.Field(i).Anonymous || !f.plan.plain(depth-1) {
 				return false
 			}
 		}
-		return len(p.fields) == p.typ.NumField()
+		return true
 	}
 	return p.op >= opBool && p.op <= opText && p.op != opFloat32 // Decoding changes a signaling NaN.
 }
