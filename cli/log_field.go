@@ -37,7 +37,8 @@ type fieldPrinter struct {
 	noTypes error // why the kind could not be registered
 }
 
-// printField prints those of records that changed the value at a path, up to most if that is not 0.
+// printField prints the records that changed the value at path. If most is not 0, it stops after
+// that many.
 func (p *historyPrinter) printField(ctx context.Context, records iter.Seq2[savepoint.AnyRecord, error], path *pathFlag, most int) error {
 	f := fieldPrinter{historyPrinter: p, field: p.history.Field(path.path)}
 	err := f.printMatches(ctx, records, most)

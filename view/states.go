@@ -27,7 +27,7 @@ import (
 // Release 0.5.0 and earlier ones did not store where a write begins, so their consecutive records
 // with the same time count as one move.
 //
-// An error ends the sequence. The errors are those of [savepoint.Store.At], and a
+// An error ends the sequence. It can be any error that [savepoint.Store.At] returns, or a
 // *savepoint.GapError for lost records. For an archived machine, call Store.Unarchive first. A
 // kind with the SnapshotOnly strategy stores no moves, so States always fails for it.
 func (v *View[S, V]) States(ctx context.Context, id, viewer string, from savepoint.Point) iter.Seq2[savepoint.State[V], error] {

@@ -78,7 +78,8 @@ func (s *store) checkedTxn(ctx context.Context, expected []clientv3.Cmp, then, o
 		return r, doubt, nil
 	}
 	// A member that has just given stale data may do so again, which would look like a restore. A
-	// write cannot be stale, but needs permission and space.
+	// write would never get a stale response, but a read also works for a read-only user, and when
+	// etcd is full.
 	full, _, err := s.plainTxn(ctx, nil, s.historyReads(), nil)
 	for i := 0; i < rereads && err == nil && full.Header.Revision < revision; i++ {
 		full, _, err = s.plainTxn(ctx, nil, s.historyReads(), nil)

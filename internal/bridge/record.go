@@ -16,7 +16,8 @@ type Record struct {
 	// Envelope is stored as given, except for From, To, State and Salt, which are derived from the
 	// state. The record is rejected if From or To differs from the derived value. Payload may use a
 	// different encoding than the kind does. A Version of 0 means the kind's version. A nil Seed is
-	// set to the seed that Apply drew from. Separate is dropped if the times already show it.
+	// set to the seed that Apply drew from. Separate is stored only if the record has the same time
+	// as the previous one.
 	record.Envelope
 	// Unsummed means that Envelope.KeySum, the checksum that is stored with an idempotency key, is
 	// unknown. Put then computes it as an Append does.

@@ -20,7 +20,7 @@ type settlePlan struct {
 	below     int          // nesting depth of the maps and arrays in the omitted parts
 	pairs     *plan        // of a map: provides scratch space for a key and a value
 
-	// leaves lists the parts of a struct together with those of the structs and short arrays in it,
+	// leaves lists the parts of a struct and the parts of its nested structs and short arrays,
 	// so that the first walk needs one loop. height is the nesting depth that they cover.
 	leaves []settleLeaf
 	height int

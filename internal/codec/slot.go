@@ -90,7 +90,7 @@ func (x slot) assign(y slot, size uintptr) {
 func pointee(v any) slot { return boxOf(v) }
 
 // cloneNumbers sets the slice at x to a copy of the one at y, which is not empty. The elements have
-// the given size and contain no pointers. The capacity is that of reflect.Value.Grow.
+// the given size and contain no pointers. The capacity is the same as after reflect.Value.Grow.
 func (x slot) cloneNumbers(y slot, size uintptr) {
 	n := y.len()
 	b := append([]byte(nil), unsafe.Slice((*byte)(y.elements().p), uintptr(n)*size)...)

@@ -80,7 +80,7 @@ type timed struct {
 	time uint32
 }
 
-// add considers those of the first n machines of p that match f.
+// add considers each of the first n machines of p, if it matches f.
 func (t *latest) add(p *piece, n int, f *filter) {
 	if p.high < t.floor || !f.mayMatch(p) {
 		return
