@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../../
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270101064720-975557e2a815
+	github.com/liap-tui/savepoint v0.0.0-20270101074901-2ab62b990bdf
 	github.com/stretchr/testify v1.12.1
 )
 

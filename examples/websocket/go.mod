@@ -8,8 +8,8 @@ replace github.com/liap-tui/savepoint/s3 => ../../s3
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270101064720-975557e2a815
-	github.com/liap-tui/savepoint/s3 v0.0.0-20270101064720-975557e2a815
+	github.com/liap-tui/savepoint v0.0.0-20270101074901-2ab62b990bdf
+	github.com/liap-tui/savepoint/s3 v0.0.0-20270101074901-2ab62b990bdf
 	github.com/stretchr/testify v1.12.1
 )
 

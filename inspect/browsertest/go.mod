@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270101064720-975557e2a815
+	github.com/liap-tui/savepoint v0.0.0-20270101074901-2ab62b990bdf
 	github.com/stretchr/testify v1.12.1
 )
 
