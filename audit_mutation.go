@@ -316,9 +316,13 @@ func (b borrower) String() string {
 // lend lends the live state to functions of the kind. Whether that is compared is decided once for
 // each event or full state, by checkEvent or addState.
 func (d *draft) lend() *loan {
-	d.state.lent = true
+	d.noteLent()
 	return d.db.lend(d.m.kind, d.m.id, &d.m.live, d.state.compared)
 }
+
+// noteLent records that an application function sees the live state, so that draft.rollback checks
+// it for mutations.
+func (d *draft) noteLent() { d.state.lent = true }
 
 // checkEvent calls the Check of an event, if it has one.
 func (d *draft) checkEvent(t *eventType, ev any) (err error) {

@@ -142,15 +142,7 @@ func (b bridged) VerifyAll(ctx context.Context) error {
 	return b.db.maintainer.VerifyAll(ctx)
 }
 
-func (b bridged) EvictAll() {
-	c := b.db.cache
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	never := func() bool { return false }
-	c.shrink(&c.live, c.evict, never)
-	c.shrink(&c.encoded, c.evict, never)
-	c.left = nil
-}
+func (b bridged) EvictAll() { b.db.cache.evictAll() }
 
 func (b bridged) AwaitBackupAtClose() { b.db.backup.BePatient() }
 

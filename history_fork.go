@@ -6,7 +6,6 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
-	"github.com/liap-tui/savepoint/internal/storage/snapshots"
 )
 
 // Fork creates the machine newID, starting from the state of machine id at point p. The new
@@ -74,14 +73,14 @@ func (d *draft) startFork(ctx context.Context, id string, r *rebuiltState, saved
 	if err != nil {
 		return err
 	}
-	d.seq, d.snaps.based = r.seq, true
-	d.h = record.Head{Phase: r.head.Phase, Version: m.kind.packed, Created: d.now, Updated: d.now, Base: r.seq, Origins: origins,
+	base := record.Head{Phase: r.head.Phase, Version: m.kind.packed, Created: d.now, Updated: d.now, Base: r.seq, Origins: origins,
 		Revision: r.head.Revision, RevisionName: r.head.RevisionName}
 	if resumed.postponed != 0 { // RevertTo can return to the base, so the base must keep the timer's postponement.
-		d.h.Timing = record.Timing{Resumed: d.now, Postponed: resumed.postponed}
+		base.Timing = record.Timing{Resumed: d.now, Postponed: resumed.postponed}
 	}
+	d.startLogAt(base)
 	if m.kind.strategy.keepsEvents() {
-		m.snaps = &snapshots.Index{}
+		d.beginLog()
 		s := newSnapshot(m, r.seq, d.h.Version, &d.h, resumed.enc)
 		s.Time, s.Reason, s.Pinned, s.Saved = d.now, reasonForked, true, saved
 		d.addSnapshot(s)

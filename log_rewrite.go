@@ -154,6 +154,17 @@ func (db *DB) pushHead(m *machine, h *record.Head, w engine.Write, ack *Ack) *Ac
 	return ack
 }
 
+// pushPurge queues a write that purges a locked machine if it still has the given head.
+func (db *DB) pushPurge(m *machine, head *engine.Head, start time.Time) *Ack {
+	m.forget()
+	ack := newAck(opDelete, start)
+	ack.head, ack.kind, ack.digest = Head{Kind: m.kind.name, ID: m.id}, m.kind, purgeDigest(head.Number)
+	m.latest.Store(ack)
+	db.hooks.writeOf(ack, m, nil)
+	db.pushWrite(ack, m, engine.Write{Machine: m.key, Expect: head.Seq, Was: head.Token, Purge: true}, 0)
+	return ack
+}
+
 // amendHead calls amend with a machine's stored head. If amend returns true, amendHead queues a
 // write that stores the amended head and changes nothing else. The Ack is nil if nothing was
 // queued, which also happens if the machine is missing or has unsaved writes. If there is an Ack,

@@ -65,12 +65,12 @@ func (d *draft) setFields(ctx context.Context, q *repair.Request, r *repair.Resu
 	if err != nil || !slices.ContainsFunc(r.Changes, func(c edit.Change) bool { return !bytes.Equal(c.Old, c.New) }) {
 		return err
 	}
-	asked, own := d.opt, *d.opt
+	own := *d.opt
 	for _, c := range r.Changes {
 		own.assigned = append(own.assigned, c.Path)
 	}
-	d.opt = &own // A rollback may add a record to the write, which must not have the paths.
-	defer func() { d.opt = asked }()
+	asked := d.setOptions(&own) // A rollback may add a record to the write, which must not have the paths.
+	defer d.setOptions(asked)
 	if k.patched == nil {
 		err = d.replace(reasonSaved, after)
 	} else {

@@ -51,10 +51,7 @@ func (d *draft) takeSetAside(ctx context.Context, r *kindnote.Rollback) (n *reco
 		n = &record.Newer{Version: s.Version, State: s.State, TakenBack: r.ID(), Seq: s.Seq, Active: then.Active(), Timing: s.Timing}
 		s.Reason = strings.TrimSuffix(s.Reason, label)
 		s.Tags = slices.DeleteFunc(s.Tags, func(tag string) bool { return deleted && tag == record.TagRollback })
-		d.snaps.outcome = &s.Outcome // It stays as it is.
-		m.closedAt = 0               // Shutdown may remove only its own snapshot.
-		d.addSnapshot(s)
-		d.snaps.outcome = nil
+		d.relabelSnapshot(s)
 	}
 	return n, false, nil
 }

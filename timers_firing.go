@@ -129,7 +129,7 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 // time of the first event. For package keep it adds no event, and sets f.overdue instead.
 func (f *firing) append(ctx context.Context, d *draft) error {
 	f.events, f.overdue = 0, time.Time{}
-	d.state.lent = true
+	d.noteLent()
 	allowed := f.queue.Allowed(f.ID, timerBatch)
 	for latestDue := int64(math.MinInt64); ; f.events, allowed = f.events+1, allowed-1 {
 		at, ev, err := d.timerOf()
@@ -195,8 +195,8 @@ func (d *draft) appendTimed(ev any) error {
 		if err != nil {
 			return err
 		}
-		d.opt = newWriteOptions([]WriteOption{OriginTimeout, By(actor)})
-		defer func() { d.opt = timerOptions }()
+		d.setOptions(newWriteOptions([]WriteOption{OriginTimeout, By(actor)}))
+		defer d.setOptions(timerOptions)
 	}
 	return d.append(ev)
 }

@@ -22,10 +22,7 @@ func (d *draft) append(ev any) error {
 		return err
 	}
 	env := d.envelope(t.name)
-	d.meta.set(k.name, d.m.id, d.seq+1, &env)
-	d.meta.Upcast = k.upcasts(env.Version)
-	d.meta.Tags = slices.Clone(env.Tags) // The event may keep them in the state.
-	d.meta.draws = nil                   // Check gets different random numbers.
+	d.setMeta(&env)
 	if err := d.checkEvent(t, ev); err != nil {
 		return d.refusal(t.name, err, err)
 	}
@@ -47,13 +44,35 @@ func (d *draft) append(ev any) error {
 	return d.checkGrowth()
 }
 
-// addEvent applies an event, and adds its record env to the write. scope is as in apply.
+// setMeta sets the Meta that Check and Apply get for env, the draft's next record.
+func (d *draft) setMeta(env *record.Envelope) {
+	k := d.m.kind
+	d.meta.set(k.name, d.m.id, d.seq+1, env)
+	d.meta.Upcast = k.upcasts(env.Version)
+	d.meta.Tags = slices.Clone(env.Tags) // The event may keep them in the state.
+	d.meta.draws = nil                   // Check gets different random numbers.
+}
+
+// addEvent applies a new event, and adds its record env to the write. scope is as in apply.
 func (d *draft) addEvent(t *eventType, ev any, env *record.Envelope, scope codec.Scope) error {
-	if d.draws == nil || d.draws.seed != nil {
-		d.draws = new(draws)
+	env.Unwalked = d.skipsWalk()
+	if err := d.applyEvent(t, ev, env, scope); err != nil {
+		return err
+	}
+	if err := d.addRecord(env, true); err != nil {
+		return err
+	}
+	d.state.appended = d.state.appended || !env.Unwalked
+	return nil
+}
+
+// applyEvent calls apply with the random numbers and the normalization that the event's record env
+// specifies. If Apply draws random numbers and env has no seed, it gets one.
+func (d *draft) applyEvent(t *eventType, ev any, env *record.Envelope, scope codec.Scope) error {
+	if d.draws == nil || d.draws.seed != nil || env.Seed != nil {
+		d.draws = &draws{seed: env.Seed}
 	}
 	d.meta.draws = d.draws
-	env.Unwalked = d.skipsWalk()
 	d.state.skipsWalk = env.Unwalked
 	d.draws.state.Store(drawsOpen)
 	err := d.apply(t, ev, env.Payload, scope)
@@ -63,10 +82,6 @@ func (d *draft) addEvent(t *eventType, ev any, env *record.Envelope, scope codec
 		return d.refusal(t.name, err, err)
 	}
 	env.Seed = d.draws.seed
-	if err := d.addRecord(env, true); err != nil {
-		return err
-	}
-	d.state.appended = d.state.appended || !env.Unwalked
 	return nil
 }
 
