@@ -16,12 +16,17 @@ import (
 
 // A trial holds the result of rehearsing one machine.
 type trial struct {
-	err         error
-	sealed      bool              // the machine has its own key
-	uncompared  bool              // some moves have no stored state to compare with
-	stale       bool              // err is about the stored phase or labels, and includes its remedy
-	cause       suspectDivergence // what verdict has found
-	version     uint64            // of the kind, as stored in the head
+	trialFindings
+	err     error
+	sealed  bool              // the machine has its own key
+	stale   bool              // err is about the stored phase or labels, and includes its remedy
+	cause   suspectDivergence // what verdict has found
+	version uint64            // of the kind, as stored in the head
+}
+
+// trialFindings holds what a verifier finds during a rehearsal.
+type trialFindings struct {
+	uncompared  bool // some moves have no stored state to compare with
 	differences []suspectDivergence
 	outcomes    []string // events after which the state was stored because they are nondeterministic
 	replayed    []string // events since the last stored state
@@ -119,7 +124,7 @@ func (t *trial) replay(ctx context.Context, db *DB, k *kind, id string) error {
 	if k.strategy.keepsEvents() {
 		err = retryRewritten(ctx, func() error {
 			*t = trial{version: h.Version}
-			v := verifier{db: db, kind: k, rep: &report.Verify{Kind: k.name, ID: id}, trial: t}
+			v := verifier{db: db, kind: k, rep: &report.Verify{Kind: k.name, ID: id}, trial: &t.trialFindings}
 			err := v.verify(ctx)
 			t.uncompared = t.uncompared || v.agreed < v.rep.Head
 			return err

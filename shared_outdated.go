@@ -3,6 +3,7 @@ package savepoint
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 
@@ -61,7 +62,7 @@ func (db *DB) hasNewerVersion(ctx context.Context, k *kind, id string) (bool, er
 		return inUse, err
 	}
 	releases, err := kindnote.ReadReleases(ctx, db.notes, k.stored)
-	return err == nil && releases.Rollback == nil && releases.NewerRanAt(k.packed, never), err
+	return err == nil && releases.Rollback == nil && releases.NewerRanAt(k.packed, math.MaxInt64), err
 }
 
 // hasNewerTypes reports whether another process has added types to the kind since this one

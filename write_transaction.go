@@ -325,7 +325,7 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 	if held >= 0 {
 		d := tx.drafts[held]
 		d.opt = &o
-		return d, d.opt.check(d.m)
+		return d, d.m.checkConditions(&d.opt.conditions)
 	}
 	if len(tx.drafts) > 0 && !db.eng.Limits().AtomicAcross {
 		return nil, fmt.Errorf("%w: the engine cannot write to several machines atomically", engine.ErrUnsupported)
@@ -346,7 +346,7 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 	d.key.actor = actor
 	d.state.callback, d.joint = tx.callback, k.strategy.keepsEvents() && db.guessJoint()
 	tx.drafts = append(tx.drafts, d)
-	return d, d.opt.check(m)
+	return d, m.checkConditions(&d.opt.conditions)
 }
 
 var (

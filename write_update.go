@@ -20,6 +20,12 @@ type borrowed struct {
 	failed error  // the first error of a Store's Update
 }
 
+// borrow gives the callback of a Store's Update access to the draft.
+func (d *draft) borrow(ctx context.Context, id string, callback any) borrowed {
+	d.state.callback = callback
+	return borrowed{id: id, ctx: ctx, draft: d}
+}
+
 // ID returns the machine's ID.
 func (m *Machine[S]) ID() string { return m.id }
 
