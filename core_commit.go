@@ -1,0 +1,746 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/histogram"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// The committer performs the second half of every write: it takes groups of steps from the queue,
+// makes them durable and resolves their acks. It accesses the database only through commitEnv.
+//
+//  1. It runs in one goroutine, and sends steps to the engine in queue order.
+//  2. An ack resolves only after the engine's Commit of its entire group has returned. Acks resolve
+//     in queue order.
+//  3. A step that the engine rejects does not fail the rest of its group. Later steps that involve
+//     one of its machines fail with ErrAborted until that machine is reloaded. If the cause was a
+//     conflict with another process, the rejected step and those later steps can be retried.
+//  4. If the engine reports that one particular step is in doubt, that step's machines are blocked
+//     until they are reloaded. Other machines continue.
+//  5. If an error leaves the outcome of an entire group unknown, nothing more is committed. The
+//     steps of that group and all steps queued after it are in doubt. After a call of stop with
+//     ErrLost, nothing more is committed either, but no step is in doubt.
+//  6. The only part of a machine that it writes is commitState, and it takes no machine locks.
+type committer struct {
+	env     commitEnv
+	stopped atomic.Pointer[error] // why commits have stopped
+	since   atomic.Int64          // when the current commit began, in nanoseconds after began; 0 if there is none
+	began   time.Time
+	now     time.Time // when the current group was committed; a clock reading per write would be too slow
+
+	// failedAt is when the store last failed a step for a reason that affects every machine, or nil
+	// if it has stored a step since.
+	failedAt atomic.Pointer[time.Time]
+
+	// Buffers for one group, reused by the next.
+	live    []*step         // the group's steps that are sent to the engine
+	steps   []engine.Step   // the engine steps for live; see step.engineSteps
+	results []engine.Result // one for each of steps
+}
+
+// commitEnv holds the dependencies of a committer. None of the functions may be nil. Except for
+// stopped, they are called only from the committer's goroutine.
+type commitEnv struct {
+	// commit makes steps durable, like Commit of [engine.Engine].
+	commit func(steps []engine.Step, results []engine.Result) error
+	// stopped is called once, from any goroutine, with the error that stops all writing.
+	stopped func(cause error)
+	// committed is called for each group that was sent to the engine, with its number of queued
+	// steps and the time that the engine took.
+	committed func(steps int, took time.Duration)
+	// stored is called for each durable step, before its acks resolve. It must not retain the step.
+	stored func(s *step, result *engine.Result)
+	// resolving is called just before an ack resolves with err.
+	resolving func(a *Ack, err error, now time.Time)
+	// notify wakes the readers that are waiting for records, after all acks of a group have
+	// resolved. It must not retain steps.
+	notify func(steps []engine.Step, stopped bool)
+	// machineOf returns the kind and ID of the machine with the given engine key.
+	machineOf func(key string) (kind, id string, ok bool)
+
+	timeout *storeTimeout // may be nil
+}
+
+// commitState is the part of a machine that the committer updates. Its fields are atomic, because
+// the committer takes no machine locks. The fields from durable to snapshots share one cache line,
+// so that a write touches little memory.
+type commitState struct {
+	durable atomic.Uint64 // seq of the latest record on disk
+	pos     atomic.Uint64 // position of that record
+	pending atomic.Int32  // steps for this machine whose acks have not resolved
+	failed  atomic.Bool   // a step was not stored, so memory is ahead of the engine and must be reloaded
+	doubt   atomic.Bool   // it is unknown whether a step was stored
+	raced   atomic.Bool   // the first failed step lost to another process; later steps can be retried
+
+	// latest is the Ack of the latest queued step. The committer clears it when that step is
+	// durable, and keeps it if the step fails.
+	latest atomic.Pointer[Ack]
+
+	memo      engine.Memo     // owned by the engine
+	notStored atomic.Int32    // writes that were queued but not stored
+	snapshots atomic.Int32    // snapshots that were stored
+	writes    histogram.Small // time from the call until the write was stored
+
+	dropped atomic.Pointer[Ack] // the latest failed write whose call did not wait for the disk
+}
+
+// A step is an atomic batch of writes on its way through the queue.
+type step struct {
+	ack     *Ack
+	acks    []*Ack         // earlier writes that this step makes durable: Go under SnapshotOnly
+	first   []engine.Write // stored before writes, each in its own engine step
+	writes  []engine.Write // one for each part, and then any absences
+	parts   []part
+	skipped error // why the step was not sent to the engine; nil if it was
+
+	// Buffers for a step with one machine. Later steps reuse them, because the engine retains no
+	// slice of a step after Commit.
+	oneWrite [1]engine.Write
+	onePart  [1]part
+	bytes    []byte // holds records and head
+	events   []engine.Event
+}
+
+// part is one machine's share of a step.
+type part struct {
+	machine *commitState
+	seq     uint64 // the machine's seq after the step
+}
+
+// commitGroup makes one group durable and resolves its acks in order. It calls release, which frees
+// the group's queue slots, as soon as the engine returns.
+func (c *committer) commitGroup(group []*step, release func()) {
+	for _, s := range group {
+		c.admit(s)
+	}
+	err := c.commit()
+	release()
+	c.now = time.Now()
+	results := c.results
+	for _, s := range group {
+		if s.skipped != nil {
+			c.fail(s, s.skipped, s.skipped != errEarlierFailed && s.skipped != errNotSent && !errors.Is(s.skipped, engine.ErrLost))
+			continue
+		}
+		c.finish(s, s.result(results), err)
+		results = results[s.engineSteps():]
+	}
+	c.env.notify(c.steps, c.stopped.Load() != nil)
+	clear(c.live)
+	clear(c.steps)
+	clear(c.results)
+	c.live, c.steps, c.results = c.live[:0], c.steps[:0], c.results[:0]
+	for _, s := range group {
+		s.free()
+	}
+}
+
+// admit adds a step to the group for the engine, or records why the step is skipped.
+func (c *committer) admit(s *step) {
+	if why := c.stopped.Load(); why != nil {
+		s.skipped = *why
+		return
+	}
+	if !c.env.timeout.send(s) {
+		s.skipped = errNotSent
+		return
+	}
+	if s.followsFailed() {
+		s.skipped = errEarlierFailed
+		s.markFailed() // Its other machines are now ahead of the engine.
+		return
+	}
+	c.live = append(c.live, s)
+	for i := range s.first {
+		c.steps = append(c.steps, engine.Step{Writes: s.first[i : i+1]})
+	}
+	c.steps = append(c.steps, engine.Step{Writes: s.writes})
+	for range s.engineSteps() {
+		c.results = append(c.results, engine.Result{})
+	}
+}
+
+// followsFailed reports whether an earlier write to one of the step's machines
+// was not stored.
+func (s *step) followsFailed() bool {
+	for _, p := range s.parts {
+		if p.machine.failed.Load() {
+			return true
+		}
+	}
+	return false
+}
+
+// markFailed records on each of the step's machines that a write was not stored.
+func (s *step) markFailed() {
+	for _, p := range s.parts {
+		p.machine.failed.Store(true)
+	}
+}
+
+// engineSteps is the number of engine steps that s takes.
+func (s *step) engineSteps() int { return len(s.first) + 1 }
+
+// commit sends the engine the steps that admit has collected. It stops the committer permanently if
+// the engine's error leaves the outcome unknown, or means that the engine can store nothing more.
+func (c *committer) commit() error {
+	if len(c.live) == 0 {
+		return nil
+	}
+	start := time.Now()
+	c.since.Store(int64(start.Sub(c.began)) + 1)
+	err := c.env.commit(c.steps, c.results)
+	c.since.Store(0)
+	c.env.timeout.commitEnded(start, c.results, err)
+	c.env.committed(len(c.live), time.Since(start))
+	if err != nil && (!errors.Is(err, engine.ErrNothingStored) || errors.Is(err, engine.ErrStopped)) {
+		c.stop(err)
+	}
+	return err
+}
+
+// stop ends all writing. It may be called from any goroutine.
+func (c *committer) stop(cause error) {
+	why := fmt.Errorf("commit: %w", cause)
+	if c.stopped.CompareAndSwap(nil, &why) {
+		c.env.stopped(cause)
+	}
+}
+
+// finish resolves a step that was sent to the engine. result is what the engine
+// returned for the step, groupErr what it returned for the group.
+func (c *committer) finish(s *step, result *engine.Result, groupErr error) {
+	if groupErr != nil || errors.Is(result.Err, ErrDiskFull) {
+		c.failedAt.Store(new(c.now))
+	} else if result.Err == nil && c.failedAt.Load() != nil {
+		c.failedAt.Store(nil)
+	}
+	switch {
+	case result.Err != nil && s.followsFailed() && !errors.Is(result.Err, ErrInDoubt):
+		c.fail(s, errEarlierFailed, false)
+	case result.Err != nil:
+		c.fail(s, result.Err, errors.Is(result.Err, ErrInDoubt))
+	case groupErr != nil:
+		c.fail(s, groupErr, !errors.Is(groupErr, engine.ErrNothingStored))
+	default:
+		c.succeed(s, result)
+	}
+}
+
+// result returns the engine's result for s. If the engine rejected one of the writes in s.first, it
+// returns the result of the earliest such write instead. results must start with the results for s.
+func (s *step) result(results []engine.Result) *engine.Result {
+	for i := range s.first {
+		if results[i].Err != nil {
+			return &results[i]
+		}
+	}
+	return &results[len(s.first)]
+}
+
+// succeed resolves a step that is durable.
+func (c *committer) succeed(s *step, result *engine.Result) {
+	took := c.now.Sub(s.ack.start)
+	for i, p := range s.parts {
+		p.machine.writes.Add(took)
+		if n := len(s.writes[i].Snapshots); n > 0 {
+			p.machine.snapshots.Add(int32(n))
+		}
+		p.machine.pos.Store(result.Pos[i])
+		p.machine.durable.Store(p.seq)
+		p.machine.pending.Add(-1)
+	}
+	if len(s.parts) == 1 {
+		s.ack.head.Pos = result.Pos[0]
+	}
+	c.env.stored(s, result)
+	c.resolve(s, nil)
+	for _, p := range s.parts {
+		p.machine.latest.CompareAndSwap(s.ack, nil)
+	}
+}
+
+// fail resolves a step that was not stored, or whose outcome is unknown.
+func (c *committer) fail(s *step, err error, doubt bool) {
+	if !doubt {
+		err = stoppedIfLost(err)
+	}
+	if doubt && len(s.writes) > 0 {
+		err = &InDoubtError{Token: token(s.writes[0].Machine, s.writes[0].Seq, s.ack.digest), Cause: err, open: c.stopped.Load() == nil}
+	}
+	conflict, raced := errors.AsType[*engine.Conflict](err)
+	if doubt {
+		conflict, raced = nil, false
+	}
+	for _, p := range s.parts {
+		raced = raced || err == errEarlierFailed && p.machine.raced.Load()
+	}
+	s.ack.again = raced
+	for _, p := range s.parts {
+		if doubt {
+			p.machine.doubt.Store(true)
+		}
+		if raced {
+			p.machine.raced.Store(true)
+		}
+		if s.ack.op == opGo || s.ack.op == opGoUpdate {
+			p.machine.dropped.Store(s.ack)
+		} else if n := len(s.acks); n > 0 {
+			p.machine.dropped.Store(s.acks[n-1])
+		}
+		p.machine.notStored.Add(1)
+		p.machine.failed.Store(true)
+		p.machine.pending.Add(-1)
+	}
+	if conflict != nil {
+		kind, id, _ := c.env.machineOf(conflict.Machine)
+		err = &ConflictError{Kind: kind, ID: id, Want: conflict.Want, Have: conflict.Have, Other: conflict.Other}
+	}
+	c.resolve(s, err)
+}
+
+// errEarlierFailed is the error for a step after an earlier write to one of its machines has
+// failed.
+var errEarlierFailed = fmt.Errorf("%w: a write queued before it failed", ErrAborted)
+
+// errNotSent is the error for a step that timed out in the queue.
+var errNotSent = fmt.Errorf("%w: %w: the store did not respond to an earlier write: try again later", engine.ErrNothingStored, ErrUnavailable)
+
+// stoppedIfLost makes err match ErrStopped if another process has taken over the store.
+func stoppedIfLost(err error) error {
+	if errors.Is(err, engine.ErrLost) && !errors.Is(err, ErrStopped) && !errors.Is(err, ErrInDoubt) {
+		return fmt.Errorf("%w: %w", ErrStopped, err)
+	}
+	return err
+}
+
+// resolve resolves the acks of a step, the older ones first.
+func (c *committer) resolve(s *step, err error) {
+	for _, a := range s.acks {
+		c.env.resolving(a, err, c.now)
+		a.resolve(err)
+	}
+	c.env.resolving(s.ack, err, c.now)
+	s.ack.resolve(err)
+}
+
+// stepPool holds steps whose acks have resolved.
+var stepPool = sync.Pool{New: func() any { return new(step) }}
+
+// maxScratch is the largest buffer, in bytes, that a pool keeps for the next write.
+var maxScratch = threshold.New("savepoint.maxScratch", 64<<10, 256)
+
+// setWrite sets up s as a step with a single write to m. The caller must already have put that
+// write in s.oneWrite.
+func (s *step) setWrite(ack *Ack, m *machine) {
+	s.ack, s.onePart[0] = ack, part{&m.commitState, s.oneWrite[0].Seq}
+	s.writes, s.parts = s.oneWrite[:], s.onePart[:]
+}
+
+// free returns s to the pool. There must be no remaining references to its memory.
+func (s *step) free() {
+	clear(s.events)
+	*s = step{bytes: s.bytes[:0], events: s.events[:0]}
+	if cap(s.bytes) > maxScratch || cap(s.events) > maxScratch/256 {
+		s.bytes, s.events = nil, nil
+	}
+	stepPool.Put(s)
+}
+
+func (db *DB) flush(ctx context.Context) error { return db.flushMachines(ctx, db.cache.machines()) }
+
+// flushMachines waits until the earlier writes to some machines are durable.
+func (db *DB) flushMachines(ctx context.Context, machines []*machine) error {
+	return db.writeAll(ctx, machines, false, func(m *machine) (*Ack, error) {
+		if err := m.acquire(ctx, callback.Library); err != nil {
+			return nil, err
+		}
+		ack, unsaved := m.awaited(), m.unsaved != nil
+		settled := ack.resolved() && (ack.err == nil || db.reported(m, ack))
+		m.release()
+		switch {
+		case unsaved:
+			return db.goSave(ctx, m.kind, m.id), nil
+		case settled:
+			return nil, nil
+		}
+		return ack, nil
+	})
+}
+
+// reported reports whether a flush can ignore the failure of latest, the last write to a locked
+// machine, because the application knows of it. Flush always returns the failure of a write that
+// did not wait for the disk, since its caller may rely on that. Shutdown returns it only if it is
+// news. Under package keep it always is, because keep itself reads the Acks of background saves.
+func (db *DB) reported(m *machine, latest *Ack) bool {
+	if m.doubt.Load() || db.committer.stopped.Load() != nil || !latest.told.Load() && latest.op != opFlush {
+		return false
+	}
+	dropped := m.dropped.Load()
+	return dropped == nil || dropped.told.Load() && db.closed.Load() && m.kind.patched == nil
+}
+
+// writeAll calls write for each machine, concurrently, and waits for the Acks that it returns. It
+// continues after an error and returns the first one, but stops when ctx is done. A callback that
+// calls runtime.Goexit fails only its own write. If optional is set, a conflict with another
+// process is not an error.
+func (db *DB) writeAll(ctx context.Context, machines []*machine, optional bool, write func(*machine) (*Ack, error)) error {
+	type queued struct {
+		machine *machine
+		ack     *Ack
+	}
+	var writes []queued
+	var first error
+	ended := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(machines), func(i int) (*Ack, error) {
+		return write(machines[i])
+	}, func(i int, ack *Ack, err error) error {
+		if err != nil && first == nil {
+			first = err
+		}
+		if ack != nil {
+			writes = append(writes, queued{machines[i], ack})
+		}
+		return context.Cause(ctx)
+	})
+	if ended != nil {
+		return ended
+	}
+	for _, w := range writes {
+		_, err := w.ack.wait(ctx)
+		if optional && w.ack.resolved() && w.ack.retry() {
+			continue
+		}
+		if errors.Is(err, ErrStopped) { // No later save can store them either.
+			db.abandon(ctx, w.machine.kind, w.machine.id, err)
+		}
+		if err != nil && first == nil {
+			first = err
+		}
+	}
+	return first
+}
+
+// Under SnapshotOnly, Go applies a write immediately but stores nothing. The write is "unsaved"
+// until a stored state makes it durable, along with all other unsaved writes.
+
+// saveLater starts a timer that stores the unsaved writes of a locked machine at the end of the
+// snapshot interval. A failed save is retried after another interval.
+func (db *DB) saveLater(m *machine) {
+	every := m.kind.policy.Every
+	if m.unsaved.saver != nil || every <= 0 {
+		return
+	}
+	m.unsaved.saver = time.AfterFunc(every, func() {
+		ctx := db.background
+		err := parallel.Contain(func() error { return db.save(ctx, m.kind, m.id, nil) })
+		if err == nil || db.closed.Load() { // Close stores the writes itself, and reports a failure.
+			return
+		}
+		db.log.Warn("an interval snapshot failed: the machine's latest writes are only in memory, and are lost if the process ends before a retry succeeds", "kind", m.kind.name, "id", m.id, "error", err)
+		if m.acquire(ctx, callback.Library) == nil {
+			if m.unsaved != nil {
+				m.unsaved.saver = nil
+				db.saveLater(m)
+			}
+			m.release()
+		}
+	})
+}
+
+// save stores the unsaved writes of a machine and waits until they are durable. If last is not nil,
+// it is the Ack of one of those writes, and save also returns that write's error.
+func (db *DB) save(ctx context.Context, k *kind, id string, last *Ack) error {
+	_, err := db.goSave(ctx, k, id).Wait(ctx)
+	if errors.Is(err, ErrStopped) { // No later save can store them either.
+		db.abandon(ctx, k, id, err)
+	}
+	if err == nil && last != nil {
+		_, err = last.Wait(ctx)
+	}
+	return err
+}
+
+// goSave queues a step that stores the unsaved writes of a machine.
+func (db *DB) goSave(ctx context.Context, k *kind, id string) *Ack {
+	return db.write(ctx, request{k.at(id), opFlush, defaultWriteOptions}, func(d *draft) error {
+		if d.m.unsaved == nil {
+			return nil
+		}
+		return d.snapshot(record.SnapshotInterval, nil)
+	})
+}
+
+// abandon fails the unsaved writes of a machine with the error why. If there were any, the machine
+// is reloaded on its next use.
+func (db *DB) abandon(ctx context.Context, k *kind, id string, why error) {
+	m := k.machines.find(id)
+	if m == nil || m.acquire(ctx, callback.Library) != nil {
+		return
+	}
+	if db.failUnsaved(m, why) {
+		m.failed.Store(true)
+	}
+	m.release()
+}
+
+// failUnsaved resolves the acks of a locked machine's unsaved writes with why,
+// and reports whether there were any.
+func (db *DB) failUnsaved(m *machine, why error) bool {
+	acks := m.takeUnsaved()
+	for _, a := range acks {
+		now := time.Now()
+		db.metrics.wrote(a, why, now)
+		db.hooks.resolved(a, why, now)
+		a.resolve(why)
+	}
+	return len(acks) > 0
+}
+
+// commitEnv returns the functions through which the committer uses the database.
+func (db *DB) commitEnv() commitEnv {
+	commit := func(steps []engine.Step, results []engine.Result) error {
+		db.storing.Lock()
+		defer db.storing.Unlock()
+		ctx := db.committing
+		if err := db.kinds.unnoted.Store(ctx, db.eng, steps); err != nil {
+			return err
+		}
+		err := db.eng.Commit(ctx, steps, results)
+		db.catalog.Committed(steps, results, err)
+		return err
+	}
+	site := db.backup.Site()
+	if local := commit; site != nil && db.opt.Backup.Strict {
+		commit = func(steps []engine.Step, results []engine.Result) error {
+			return site.CommitStrictly(db.committing, func() error { return local(steps, results) })
+		}
+	}
+	return commitEnv{
+		commit: db.uptime.Watch(commit),
+		stopped: func(cause error) {
+			db.uptime.Block()
+			advice := "reopen the database"
+			if site != nil && errors.Is(cause, engine.ErrLost) {
+				advice = "stop this server, and keep its file, which may contain moves that the backup lacks"
+			}
+			db.log.Error("writing has stopped: "+advice, "path", db.path, "error", cause)
+			db.hooks.stopped(cause)
+		},
+		committed: db.metrics.group,
+		stored: func(s *step, result *engine.Result) {
+			db.metrics.stored(s, result)
+			db.hooks.stored(s)
+			db.mirrors.Stored(s.first)
+			db.mirrors.Stored(s.writes)
+		},
+		resolving: func(a *Ack, err error, now time.Time) {
+			db.metrics.wrote(a, err, now)
+			db.hooks.resolved(a, err, now)
+		},
+		notify:    db.notifier.Committed,
+		machineOf: db.kinds.machineOf,
+		timeout:   db.timeout,
+	}
+}
+
+// stopWhenLost ends all writing when another process has taken over the store.
+func (db *DB) stopWhenLost(ctx context.Context, o engine.Owner) {
+	select {
+	case <-o.Lost():
+		db.committer.stop(o.Held()) // Held returns the reason.
+		db.notifier.Committed(nil, true)
+	case <-ctx.Done():
+	}
+}
+
+// storeTimeout applies the timeout of an [engine.Timeouter] to calls that wait for the store
+// outside the engine: for the lease, in the write queue, or behind another call. When one call
+// times out, those that wait behind it fail too, so that their timeouts do not add up.
+//
+// A nil *storeTimeout, as a file has, sets no limit.
+type storeTimeout struct {
+	length time.Duration
+	err    error // matches ErrUnavailable
+
+	// These hold when a read and a commit last timed out, or nil if the store has responded since.
+	read, commit atomic.Pointer[time.Time]
+
+	mu        sync.Mutex   // guards Ack.stage
+	withdrawn atomic.Int64 // the number of withdrawn writes that the committer has yet to skip
+}
+
+// A queueStage tells whether a queued write can still be withdrawn.
+type queueStage uint8
+
+const (
+	stageQueued queueStage = iota
+	stageSent
+	stageWithdrawn
+)
+
+func newStoreTimeout(e engine.Engine) *storeTimeout {
+	t, ok := contract.As[engine.Timeouter](e)
+	if !ok || t.Timeout() <= 0 {
+		return nil
+	}
+	return &storeTimeout{length: t.Timeout(), err: fmt.Errorf("%w: the store has not responded for %v: try again later", ErrUnavailable, t.Timeout())}
+}
+
+// now returns the current time, or the zero time if there is no limit to measure.
+func (t *storeTimeout) now() (now time.Time) {
+	if t != nil {
+		now = time.Now()
+	}
+	return now
+}
+
+// over reports whether a call that began at start has used up the timeout.
+func (t *storeTimeout) over(start time.Time) bool { return t != nil && time.Since(start) >= t.length }
+
+// limit calls wait, which must return the cause of its context, and ends it after the timeout.
+func (t *storeTimeout) limit(ctx context.Context, wait func(context.Context) error) error {
+	if t == nil {
+		return wait(ctx)
+	}
+	limited, cancel := context.WithTimeoutCause(ctx, t.length, t.err)
+	defer cancel()
+	err := wait(limited)
+	if errors.Is(err, t.err) {
+		t.read.Store(new(time.Now()))
+	}
+	return err
+}
+
+// timedOut reports whether an engine call that began at start failed after a long wait.
+func (t *storeTimeout) timedOut(start time.Time, err error) bool {
+	return errors.Is(err, ErrUnavailable) && time.Since(start) >= t.length/2
+}
+
+// outlast calls next, one step of a stream. It hides a timeout of the store, so that the stream
+// repeats the step until the outage is over.
+func (db *DB) outlast(ctx context.Context, next func() error) error {
+	start := db.timeout.now()
+	err := next()
+	if db.timeout == nil || ctx.Err() != nil || !db.timeout.timedOut(start, err) || db.callbacks.Check() != nil {
+		return err
+	}
+	return nil
+}
+
+// readEnded records the result of a read that began at start.
+func (t *storeTimeout) readEnded(ctx context.Context, start time.Time, err error) {
+	switch {
+	case t == nil:
+	case err == nil:
+		t.read.Store(nil)
+	case ctx.Err() == nil && t.timedOut(start, err):
+		t.read.Store(new(time.Now()))
+	}
+}
+
+// commitEnded records the results of a commit that began at start.
+func (t *storeTimeout) commitEnded(start time.Time, results []engine.Result, err error) {
+	if t == nil {
+		return
+	}
+	timedOut := t.timedOut(start, err)
+	for i := range results {
+		timedOut = timedOut || t.timedOut(start, results[i].Err)
+	}
+	if timedOut {
+		t.commit.Store(new(time.Now()))
+	} else if err == nil {
+		t.commit.Store(nil)
+	}
+}
+
+// responded records that an outage has ended.
+func (t *storeTimeout) responded() {
+	if t != nil {
+		t.read.Store(nil)
+		t.commit.Store(nil)
+	}
+}
+
+// since returns an error if another call has timed out after start.
+func (t *storeTimeout) since(start time.Time) error {
+	if t != nil && (happenedAfter(&t.read, start) || happenedAfter(&t.commit, start)) {
+		return t.err
+	}
+	return nil
+}
+
+func happenedAfter(event *atomic.Pointer[time.Time], start time.Time) bool {
+	at := event.Load()
+	return at != nil && at.After(start)
+}
+
+// caused reports whether err means that a call stopped waiting because of t.
+func (t *storeTimeout) caused(err error) bool { return t != nil && errors.Is(err, t.err) }
+
+// send reports whether the committer may pass a step to the engine. If not, it marks the step's
+// machines as failed.
+func (t *storeTimeout) send(s *step) bool {
+	if t == nil {
+		return true
+	}
+	if happenedAfter(&t.commit, s.ack.start) {
+		t.advance(s.ack, stageWithdrawn)
+	}
+	if t.advance(s.ack, stageSent) {
+		return true
+	}
+	s.markFailed()
+	t.withdrawn.Add(-1)
+	return false
+}
+
+// awaitWithdrawn waits for the queued writes of a locked machine if one of them may have been
+// withdrawn. Its caller was told that it had no effect, but the state in memory still includes it.
+func (t *storeTimeout) awaitWithdrawn(ctx context.Context, m *machine) error {
+	if t == nil || t.withdrawn.Load() == 0 {
+		return nil
+	}
+	return m.awaitQueued(ctx)
+}
+
+// withdrawLate waits for a queued write for at most the timeout. If the write has not been sent by
+// then, it never will be, and withdrawLate returns an error. The Ack still resolves in queue order.
+func (t *storeTimeout) withdrawLate(ctx context.Context, a *Ack) error {
+	late := time.NewTimer(t.length)
+	defer late.Stop()
+	select {
+	case <-a.group.Ran():
+	case <-ctx.Done():
+	case <-late.C:
+		if t.advance(a, stageWithdrawn) {
+			return t.err
+		}
+	}
+	return nil
+}
+
+// advance moves a write that is still queued to a stage, and reports whether it is in that stage.
+func (t *storeTimeout) advance(a *Ack, to queueStage) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if a.stage == stageQueued {
+		a.stage = to
+		if to == stageWithdrawn {
+			t.withdrawn.Add(1)
+		}
+	}
+	return a.stage == to
+}

@@ -1,0 +1,513 @@
+package savepoint
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// This file supports the kinds of package keep, whose events are patches: the differences between
+// two saved states. Other events are migrated and then applied to the migrated state. A patch
+// cannot be migrated, so it is applied to the state of its own version, which is migrated
+// afterwards. A state that was migrated in memory therefore carries its "origin", which is the same
+// state as it is stored, before migration. See patch.WithOrigin.
+
+// untyped reports whether k is a kind of package keep that was registered without its game type.
+func (k *kind) untyped() bool { return k.patched != nil && k.patched.Untyped }
+
+// shown returns an encoded state in the form that callers see. It removes the unmigrated copy (the
+// origin) that a state of package keep may carry; see patch.WithOrigin.
+func (k *kind) shown(enc []byte) []byte {
+	if k.patched != nil {
+		enc, _ = patch.SplitOrigin(enc)
+	}
+	return enc
+}
+
+// checkSaved returns an error if st is the empty state that a game of package keep has before its
+// first save. No game can be loaded from that state, so a fork or a revert must not restore it.
+func (k *kind) checkSaved(st any) error {
+	if k.patched == nil {
+		return nil
+	}
+	enc, err := k.encode(k.value(st))
+	if err == nil && bytes.Equal(k.shown(enc), patch.Empty) {
+		err = fmt.Errorf("%w: there is no game before the first save", ErrNoPoint)
+	}
+	return err
+}
+
+// patchedState runs the migrations c on b, a stored state of package keep. The result also carries
+// b itself, so that later patches of the old version can still be applied; see patch.WithOrigin.
+func (u *upcaster) patchedState(seq, version uint64, c course, b []byte) ([]byte, error) {
+	if u.kind.patched.Untyped {
+		return patch.WithOrigin(b, b), nil
+	}
+	up, err := u.run(seq, c, b, "")
+	if err != nil {
+		return nil, err
+	}
+	if up, err = u.kind.patched.Normalize(up); err != nil {
+		return nil, u.failed(seq, version, "", fmt.Errorf("the result of Up does not fit the game type: %w", err))
+	}
+	return patch.WithOrigin(up, b), nil
+}
+
+// olderState is the state of a replay while it applies the patches of an older version.
+type olderState struct {
+	// deferred postpones the migration of doc into replay.st until upcastOlder is called, so that
+	// consecutive patches need only one migration.
+	deferred bool
+
+	doc          []byte // nil if replay.st is current
+	seq, version uint64 // of the latest patch
+}
+
+// applyOlderPatch applies record seq, a patch that was written by an older version of the kind. It
+// applies the patch to the unmigrated state, and then migrates the result unless r.older.deferred
+// is set.
+func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
+	o := &r.older
+	doc := o.doc
+	if doc == nil {
+		enc, err := r.kind.encode(r.kind.value(r.st))
+		if err != nil {
+			return err
+		}
+		if _, doc = patch.SplitOrigin(enc); doc == nil && r.kind.untyped() { // It may be a minor version without a migration.
+			doc = enc
+		} else if doc == nil {
+			return fmt.Errorf("the record holds changes saved by version %s, but the state that they apply to has a different version", unpackVersion(e.Version))
+		}
+	}
+	doc, err := patch.Apply(doc, e.Payload)
+	if err != nil {
+		return err
+	}
+	o.doc, o.seq, o.version = doc, seq, e.Version
+	if o.deferred {
+		return nil
+	}
+	return r.upcastOlder()
+}
+
+// upcastOlder migrates the older version's state, to which applyOlderPatch has applied patches, and
+// stores the result in r.st. It does nothing if r.st is up to date.
+func (r *replay) upcastOlder() error {
+	o := &r.older
+	doc := o.doc
+	o.doc = nil
+	if doc == nil {
+		return nil
+	}
+	enc, err := r.upcasterFor().state(o.seq, o.version, doc)
+	if err != nil {
+		return err
+	}
+	st, err := r.kind.decode(enc)
+	if err == nil {
+		r.st = st
+	}
+	return err
+}
+
+// catchUp calls upcastOlder on the attempt's replay, and makes the migrated state the attempt's
+// result. If the migration fails, the attempt is left without a state.
+func (a *attempt) catchUp() error {
+	if a.replay.older.doc == nil {
+		return nil
+	}
+	if err := a.replay.upcastOlder(); err != nil {
+		a.out.st = nil
+		return a.corrupt("event", a.replay.older.seq, err)
+	}
+	a.out.st = a.replay.st
+	return nil
+}
+
+// foldPatches applies the patches in t.Records to t.State, and removes them from t.Records. Unlike
+// other events, patches can be applied without the code of the version that wrote them.
+func foldPatches(t *record.StateTail) error {
+	if record.IsStateTail(t.State) {
+		return errors.New("the state was written by a kind with events, so the changes saved by package keep cannot be applied to it")
+	}
+	err := codec.Scan(t.State, codec.Limits{})
+	for ; err == nil && len(t.Records) > 0; t.Records = t.Records[1:] {
+		var env record.Envelope
+		t.Seq++
+		if err = env.Parse(t.Records[0], nil); err == nil && env.Name == record.Changed {
+			t.State, err = patch.Apply(t.State, env.Payload)
+			t.Version = env.Version
+		}
+	}
+	return err
+}
+
+// unknownGraph is stored in place of the game type's shape when a kind of package keep is imported
+// without its Go types.
+const unknownGraph = "?"
+
+// importedUntyped reports whether a kind of package keep was created by an import that did not have
+// its Go types. The imported games may have been rolled back from a newer version, and then have
+// that version's phase names. Such an import can neither detect nor correct this.
+func importedUntyped(n *kindnote.Note) bool {
+	return slices.ContainsFunc(n.Shapes, func(s kindnote.Shape) bool {
+		return s.Event == record.GraphShape && s.Text == unknownGraph
+	})
+}
+
+// graphLosses returns what a kind of package keep would lose of the games that a version has stored
+// in the given shapes. Of a newer major version, only the messages count; see readsMessages.
+func (k *kind) graphLosses(version uint64, shapes []string) ([]graph.Loss, error) {
+	if unpackVersion(version).Major > k.version.Major {
+		rolledBack := make([]string, len(shapes))
+		for i, newer := range shapes {
+			var err error
+			if rolledBack[i], err = graph.WithMessagesOf(k.patched.Shape, newer); err != nil {
+				return nil, err
+			}
+		}
+		return k.patched.Losses(rolledBack, 0, 0)
+	}
+	path, err := k.path(unpackVersion(version))
+	if err != nil {
+		return nil, nil // checkVersions reports the machines that have this version.
+	}
+	var from, to uint64
+	if len(path) > 0 {
+		from, to = path[0].from.pack(), path[0].to.pack()
+	}
+	return k.patched.Losses(shapes, from, to)
+}
+
+// tolerant reports whether the doubts about a kind of package keep are only warnings.
+func (k *kind) tolerant() bool { return k.patched.Repairs || !k.isNew }
+
+// registeredPatched tells package keep that its kind u has been accepted, and reports the warnings
+// about it. first is u, or the earlier registration of the same kind.
+func (db *DB) registeredPatched(u, first *kind) {
+	if u.patched == nil || u.patched.Untyped || first.patched == nil {
+		return
+	}
+	warn := func(text string) {
+		text = fmt.Sprintf("games of kind %q may not come back intact: %s", u.name, text)
+		db.log.Warn(text)
+		db.metrics.losses.add(text)
+	}
+	u.patched.Registered(first.patched, first.tolerant(), warn)
+	for _, w := range slices.Compact(u.warnings) {
+		if w.Severity == graph.Notable {
+			db.log.Warn(w.Problem, "kind", u.name)
+		} else {
+			warn(w.Problem)
+		}
+	}
+}
+
+// removing tells package keep that a locked machine is about to be deleted or purged.
+func (k *kind) removing(id string) {
+	if k.patched != nil && k.patched.Removing != nil {
+		k.patched.Removing(id)
+	}
+}
+
+// purged tells package keep that a locked machine has been purged.
+func (k *kind) purged(id string) {
+	if k.patched != nil && k.patched.Purged != nil {
+		k.patched.Purged(id)
+	}
+}
+
+// This file checks the games of package keep that were not encoded from the application's struct,
+// such as those that an import has changed.
+
+// adopt prepares an encoded state for being stored under the kind's current version. For a kind of
+// package keep, it removes the unmigrated copy (the origin) that the state may carry. Without the
+// game type, it fails if the state needs a conversion or contradicts the stored schema.
+func (k *kind) adopt(enc []byte) ([]byte, error) {
+	if k.untyped() {
+		if err := k.checkCurrent(enc); err != nil {
+			return nil, err
+		}
+		for _, m := range k.misfits(enc) {
+			if m.Certain {
+				return nil, fmt.Errorf("the state does not fit the game's type: %s: correct it, or choose another state", m.Problem)
+			}
+		}
+	}
+	return k.shown(enc), nil
+}
+
+// checkCurrent fails if the kind's version has not saved the encoded game.
+func (k *kind) checkCurrent(enc []byte) error {
+	enc, origin := patch.SplitOrigin(enc)
+	if version, _ := savedBy(enc); origin != nil || version != k.version.String() && !bytes.Equal(enc, patch.Empty) {
+		return fmt.Errorf("%w: the state was not saved by version %s of kind %q, and converting it needs the game's types: run this command from your own binary, with cli.KeepKind", ErrUnsupported, k.version, k.name)
+	}
+	return nil
+}
+
+// savedBy returns the version of the kind that computed the phase and the labels in doc, an encoded
+// game. It is "" if a rollback wrote doc. saved is false if doc does not come from package keep.
+func savedBy(doc []byte) (version string, saved bool) {
+	i, ok := codec.Lookup(doc, 0, patch.MetaKey)
+	if !ok {
+		return "", false
+	}
+	if i, ok = codec.Lookup(doc, i, "version"); !ok {
+		return "", true
+	}
+	text, _, _ := codec.ReadString(doc, i)
+	return string(text), true
+}
+
+// checkUntypedWrite rejects a record for a game whose phase cannot be computed without its types.
+func (d *draft) checkUntypedWrite() error {
+	k := d.m.kind
+	if !k.untyped() || d.h.Deleted {
+		return nil
+	}
+	enc, err := k.encode(d.value())
+	if err != nil {
+		return err
+	}
+	return k.checkCurrent(enc)
+}
+
+// fitting calls change, and fails if that adds something to a game of package keep that could not
+// be loaded. What was wrong before may stay, so that faults can be repaired one at a time.
+func (d *draft) fitting(change func() error) error {
+	k := d.m.kind
+	if k.patched == nil {
+		return change()
+	}
+	before, err := k.encode(d.value())
+	if err == nil {
+		err = change()
+	}
+	if err != nil || d.h.Deleted {
+		return err
+	}
+	after, err := k.encode(d.value())
+	if err != nil {
+		return err
+	}
+	misfits := k.misfits(after)
+	if len(misfits) == 0 {
+		return nil
+	}
+	known := map[graph.Misfit]bool{}
+	for _, m := range k.misfits(before) {
+		known[m] = true
+	}
+	for _, m := range misfits {
+		if !known[m] {
+			return fmt.Errorf("the result does not fit the game's type: %s: correct the record%s", m.Problem, k.ifTypesDiffer(m))
+		}
+	}
+	return nil
+}
+
+// ifTypesDiffer ends the advice on a misfit that the application's types may allow.
+func (k *kind) ifTypesDiffer(m graph.Misfit) string {
+	if m.Certain || !k.untyped() {
+		return ""
+	}
+	return "; if your types allow it, run this command from your own binary, with cli.KeepKind"
+}
+
+// misfits returns what would keep an encoded game from being loaded. The game type decides if it is
+// known, and otherwise the stored schema.
+func (k *kind) misfits(enc []byte) (misfits []graph.Misfit) {
+	var failure error
+	if !k.untyped() {
+		st, err := k.decode(enc)
+		if failure = err; err == nil {
+			_, failure = k.patched.Game(k.value(st))
+		}
+		if failure == nil {
+			return nil
+		}
+	}
+	doc := k.shown(enc)
+	if schema := k.schemaFor(doc); schema != nil {
+		misfits = schema.Misfits(doc)
+	}
+	if failure != nil && len(misfits) == 0 {
+		return []graph.Misfit{{Problem: failure.Error()}}
+	}
+	return misfits
+}
+
+// schemaFor returns the stored schema of the version that saved doc and of the later versions with
+// its major number. It returns nil if that version's schema is unknown.
+func (k *kind) schemaFor(doc []byte) *graph.Schema {
+	name, saved := savedBy(doc)
+	if !saved {
+		name = k.version.String()
+	}
+	if schema, ok := k.schemas.Load(name); ok {
+		return schema.(*graph.Schema)
+	}
+	graphs := slices.DeleteFunc(slices.Clone(k.fields.Stored), func(s kindnote.Shape) bool {
+		return s.Event != record.GraphShape || s.Text == unknownGraph
+	})
+	var version uint64
+	for _, s := range graphs {
+		if i := slices.IndexFunc(s.Versions, func(v uint64) bool { return unpackVersion(v).String() == name }); i >= 0 {
+			version = s.Versions[i]
+		}
+	}
+	if version == 0 {
+		return nil
+	}
+	covers := func(v uint64) bool { return v >= version && unpackVersion(v).Major == unpackVersion(version).Major }
+	var shapes []string
+	for _, s := range graphs {
+		if slices.ContainsFunc(s.Versions, covers) {
+			shapes = append(shapes, s.Text)
+		}
+	}
+	schema, _ := graph.NewSchema(shapes) // Register reports a corrupt schema to the application.
+	k.schemas.Store(name, schema)
+	return schema
+}
+
+// This file tells package keep whether a game has changed since a struct was loaded or saved.
+
+func stampOf(seq uint64, h *record.Head) bridge.Stamp {
+	return bridge.Stamp{Seq: seq, Digest: h.Digest, Life: h.Life, Created: h.Created, Active: h.Active(), Deleted: h.Deleted, Origins: h.Origins}
+}
+
+// assignedBetween returns the paths in the records between two stamps. ok is false unless the log
+// shows that only the command set and maintenance have written those records.
+func (db *DB) assignedBetween(ctx context.Context, k *kind, id string, from, to bridge.Stamp) (paths []string, ok bool) {
+	if to.Seq <= from.Seq || to.Life != from.Life || to.Created != from.Created || !k.strategy.keepsEvents() {
+		return nil, false
+	}
+	digest := record.Digest(from.Digest)
+	_, err := db.logOf(k, id).Walk(ctx, machinelog.Records(from.Seq, to.Seq), func(e *machinelog.Entry) error {
+		if e.Err != nil || len(e.Record.Assigned) == 0 && mayChangeGame(e.Record) || slices.Contains(e.Record.Assigned, "") {
+			return engine.Stop
+		}
+		paths, digest = append(paths, e.Record.Assigned...), digest.Next(e.Bytes)
+		return nil
+	})
+	return paths, err == nil && digest == to.Digest
+}
+
+// mayChangeGame reports whether a record is a move, or returns to an earlier state.
+func mayChangeGame(r *record.Envelope) bool {
+	_, restores := restoredSeq(r)
+	return restores || !r.IsMaintenance() && r.IsActivity()
+}
+
+// keptWrite implements [bridge.KeptWrite].
+type keptWrite struct{ *borrowed }
+
+func (b *borrowed) kept() keptWrite {
+	b.draft.kept = true
+	return keptWrite{b}
+}
+
+func (w keptWrite) Stamp() bridge.Stamp { return stampOf(w.draft.seq, &w.draft.h) }
+
+func (w keptWrite) LeavesNewerPhase(from, to string) bool {
+	return w.draft.m.kind.leavesNewerPhase(from, to)
+}
+
+func (w keptWrite) TagNewGame() {
+	if o := *w.draft.opt; !slices.Contains(o.tags, record.TagNewGame) {
+		o.tags = append(slices.Clip(o.tags), record.TagNewGame)
+		w.draft.opt = &o
+	}
+}
+
+func (w keptWrite) OriginsOf(id string) (record.Origins, error) {
+	db, k := w.draft.db, w.draft.m.kind
+	stored, h, err := db.logOf(k, id).readHead(w.ctx)
+	if errors.Is(err, ErrNotFound) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return db.originsOf(w.ctx, k, id, stored.Seq, h)
+}
+
+func (w keptWrite) OnlyMaintainedSince(then bridge.Stamp) (bool, error) {
+	return w.draft.onlyMaintainedSince(w.ctx, then)
+}
+
+// onlyMaintainedSince reports whether the machine has had no move since it had the stamp then, and
+// has not been returned to an earlier state. It returns ErrCompacted if those records are gone.
+func (d *draft) onlyMaintainedSince(ctx context.Context, then bridge.Stamp) (bool, error) {
+	m := d.m
+	now := stampOf(m.seq, &m.h)
+	if now.Seq <= then.Seq || now.Life != then.Life || now.Created != then.Created {
+		return now == then, nil
+	}
+	if !m.kind.strategy.keepsEvents() { // Only the time of the last activity tells, if the clock has moved.
+		return now.Active == then.Active && (m.h.Updated != now.Active || m.kind.upcasts(m.h.Version)), nil
+	}
+	if then.Seq < m.h.Base {
+		return false, ErrCompacted
+	}
+	if err := m.awaitQueued(ctx); err != nil {
+		return false, err
+	}
+	if m.failed.Load() {
+		return false, errEarlierFailed
+	}
+	digest := record.Digest(then.Digest) // It also reveals a redaction of earlier records.
+	_, err := d.db.logOf(m.kind, m.id).Walk(ctx, machinelog.Records(then.Seq, now.Seq), func(e *machinelog.Entry) error {
+		if e.Err != nil || mayChangeGame(e.Record) {
+			return engine.Stop
+		}
+		digest = digest.Next(e.Bytes)
+		return nil
+	})
+	return digest == now.Digest, wrapEngineError(m.kind, m.id, err)
+}
+
+// changedOutsideKeep tells package keep that something other than its own writes may have changed a
+// locked machine. repair means that it was not maintenance or a deletion.
+func (k *kind) changedOutsideKeep(id string, repair bool) {
+	if k.patched != nil && k.patched.Changed != nil {
+		if k.patched.Changed(id); repair {
+			k.patched.Corrected(id)
+		}
+	}
+}
+
+// closeKeep tells package keep that the database has closed.
+func (db *DB) closeKeep() {
+	kinds, _ := db.kinds.named(nil)
+	for _, k := range kinds {
+		if k.patched != nil && k.patched.Closed != nil {
+			k.patched.Closed()
+		}
+	}
+}
+
+// unsavedGames describes the games of package keep that are being played without being saved.
+func (db *DB) unsavedGames() (texts []string) {
+	kinds, _ := db.kinds.named(nil)
+	for _, k := range kinds {
+		if k.patched != nil && k.patched.Unsaved != nil {
+			texts = append(texts, k.patched.Unsaved()...)
+		}
+	}
+	return texts
+}

@@ -1,0 +1,788 @@
+package savepoint
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// An attempt rebuilds a state from one starting point: a snapshot, a record that holds a full
+// state, or the result of New. One value is reused for successive attempts, so that they share
+// memory. Its invariants are:
+//
+//   - out shows how far the attempt got, even if it fails.
+//   - No record is skipped: a corrupt or missing one ends the attempt. Records before a full state
+//     at which the replay starts are not applied, but they are checked and included in the digest.
+//   - stored is the head as the attempt first read it. Records appended later are not read.
+type attempt struct {
+	rebuildTarget
+	db  *DB
+	log storedLog
+
+	out     *rebuiltState
+	stored  engine.Head
+	snap    record.Snapshot // where the attempt starts; its state is in out.enc
+	replay  replay
+	tail    tail // the records after out.encSeq
+	reading reading
+}
+
+// attemptOptions control how an attempt reads the log.
+type attemptOptions struct {
+	// keepTail adds the records to those of the previous read, instead of replacing them.
+	keepTail bool
+	// skipToFullState starts the attempt at the latest record after the snapshot that holds a full
+	// state, because the application cannot read the data before that record.
+	skipToFullState bool
+	// fullSeq is the seq of the record with that state. Earlier records are checked but not
+	// applied. If it is 0, every record is applied.
+	fullSeq uint64
+	// compare makes the replay check the phases and the state digest in each record; see
+	// compareRecord.
+	compare bool
+}
+
+// reading describes one call of attempt.read: its options, and how it ended. It is a field of the
+// attempt so that the engine's callback can fill it in without an allocation.
+type reading struct {
+	attemptOptions
+	head engine.Head
+	stop stopReason
+	err  error // why stop is stopFailed
+}
+
+// stopReason is why a reading ended.
+type stopReason uint8
+
+const (
+	stopEnd        stopReason = iota // all items were read
+	stopNoSnapshot                   // there is no snapshot to start at
+	stopOlder                        // the snapshot is of an older version, or skipToFullState is set: the replay has not started yet
+	stopFailed                       // an item could not be used
+)
+
+// attemptPool recycles attempts and their buffers.
+var attemptPool = sync.Pool{New: func() any { return new(attempt) }}
+
+// newAttempt returns an attempt that has not been started. The caller must release it with free.
+func newAttempt(db *DB, t rebuildTarget) *attempt {
+	a := attemptPool.Get().(*attempt)
+	a.db, a.rebuildTarget, a.log = db, t, db.logOf(t.kind, t.id)
+	return a
+}
+
+// start resets a for one more attempt.
+func (a *attempt) start(source string) {
+	*a = attempt{rebuildTarget: a.rebuildTarget, db: a.db, log: a.log,
+		tail: a.tail, replay: replay{chain: a.replay.chain, kind: a.kind, id: a.id, events: a.replay.events}}
+	a.out = &rebuiltState{source: source}
+}
+
+// free returns a to the pool. The states that it produced do not share its memory.
+func (a *attempt) free() {
+	*a = attempt{tail: a.tail, replay: replay{chain: a.replay.chain, events: eventDecoder{Decoder: a.replay.events.Decoder}}}
+	a.tail.reset()
+	if a.tail.size() > int64(maxTail) {
+		a.tail = tail{}
+	}
+	attemptPool.Put(a)
+}
+
+// fromSnapshot rebuilds the state from the latest snapshot at or before snapTo.
+func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOptions) (*rebuiltState, error) {
+	a.start(record.SourceSnapshot)
+	got, err := a.read(ctx, a.log, machinelog.NewestSnapshot(snapTo).AndRecords(a.to), o)
+	if err != nil {
+		return nil, err
+	}
+	if got.head.Number == 0 && got.head.Err == nil {
+		return a.absent()
+	}
+	if err := a.setStored(got.head); err != nil {
+		a.out = &rebuiltState{source: a.out.source, from: a.out.from, stored: a.stored} // without the head its state cannot be trusted
+		return nil, err
+	}
+	if a.deletedByNewer(nil) {
+		return a.deleted(ctx)
+	}
+	switch got.stop {
+	case stopFailed:
+		return nil, got.err
+	case stopNoSnapshot:
+		a.out.source, a.out.damaged = record.SourceNew, []uint64{a.out.latest.Base}
+		return nil, a.corrupt("snapshot", a.out.latest.Base, errors.New("no snapshot is left to replay from"))
+	case stopOlder:
+		if err := a.fromOlder(ctx); err != nil && a.deletedByNewer(err) {
+			return a.deleted(ctx)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return a.result()
+}
+
+// read reads a range of a log and replays it. Entries are valid only during the engine's callback,
+// so they are decoded and applied as they arrive. Each record is copied once, into a.tail. The
+// returned error comes from the engine. Problems with an entry or the head are reported in the
+// returned reading.
+func (a *attempt) read(ctx context.Context, log storedLog, want machinelog.Range, o attemptOptions) (reading, error) {
+	if !o.keepTail {
+		a.tail.reset()
+	}
+	a.reading = reading{attemptOptions: o}
+	if a.out.st == nil && !a.replay.chained { // it has not started
+		a.reading.stop = stopNoSnapshot
+	}
+	a.replay.older.deferred = a.prefix == nil && !o.compare
+	head, err := log.Walk(ctx, want.Consecutive().DespiteHead(), a.take)
+	if failed := a.catchUp(); failed != nil && a.reading.stop == stopEnd {
+		a.reading.stop, a.reading.err = stopFailed, failed
+	}
+	a.reading.head, a.out.tail = head, a.tail.clone()
+	return a.reading, err
+}
+
+// take is the callback of read. It processes one snapshot or record, and returns engine.Stop if the
+// reading must end.
+func (a *attempt) take(e *machinelog.Entry) error {
+	r := &a.reading
+	switch {
+	case e.IsSnapshot:
+		r.stop, r.err = a.takeSnapshot(e, r.skipToFullState)
+	case r.stop == stopEnd:
+		if err := a.takeRecord(e, r.fullSeq); err != nil {
+			r.stop, r.err = stopFailed, err
+		}
+	}
+	if r.stop == stopFailed || r.stop == stopOlder {
+		return engine.Stop
+	}
+	return nil
+}
+
+// takeSnapshot starts the attempt at a snapshot.
+func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopReason, error) {
+	a.out.from = e.Seq
+	if e.Err != nil {
+		a.out.damaged = []uint64{e.Seq}
+		return stopFailed, a.log.lost(e)
+	}
+	a.snap = *e.Snapshot
+	a.out.enc, a.snap.State = append([]byte(nil), a.snap.State...), nil
+	a.out.seq, a.out.head, a.out.newer = e.Seq, headOf(&a.snap), a.snap.Newer
+	a.out.shape = a.snap.Shape
+	reason := a.snap.OwnReason()
+	a.out.migrated = reason == reasonMigrated || reason == record.SnapshotBeforeMigration
+	a.replay.chainFrom(e.Seq, a.snap.Digest)
+	for _, key := range a.snap.Keys {
+		a.out.keys = appendKey(a.out.keys, knownKey{Key: key})
+	}
+	if skipToFullState || a.kind.upcasts(a.snap.Version) {
+		return stopOlder, nil
+	}
+	if err := a.startAtSnapshot(); err != nil {
+		return stopFailed, err
+	}
+	return stopEnd, nil
+}
+
+// headOf returns the head that a machine had at a snapshot.
+func headOf(s *record.Snapshot) record.Head {
+	h := record.Head{Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated,
+		Bytes: s.Bytes, Digest: s.Digest, Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Snapshot: s.Seq, SnapshotTime: s.Time, Life: s.Life,
+		Timing: s.Timing}
+	if s.Deleted && s.Life == 0 { // Format 1 did not count lives.
+		h.Life = 1
+	}
+	return h
+}
+
+// startAtSnapshot starts the replay at the snapshot's state, upcast if need be.
+func (a *attempt) startAtSnapshot() (err error) {
+	s := &a.snap
+	if a.out.enc, err = a.replay.upcasterFor().state(s.Seq, s.Version, a.out.enc); err == nil {
+		err = a.replay.begin(s.Seq, a.out.enc)
+	}
+	if err == nil {
+		err = a.replay.preferNewer(s.Seq, s.Newer)
+	}
+	if err != nil {
+		return a.corrupt("snapshot", s.Seq, err)
+	}
+	a.out.st, a.out.encSeq = a.replay.st, s.Seq
+	a.prefix.note(a, s.Seq)
+	return nil
+}
+
+// takeRecord applies one record, or only checks it if its seq is less than fullSeq.
+func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
+	out, env := a.out, e.Record
+	switch {
+	case e.Last <= out.seq: // the snapshot includes it
+		return nil
+	case e.Err != nil:
+		return a.log.lost(e)
+	case a.limit > 0 && out.replayed >= a.limit:
+		return fmt.Errorf("%s %q: more than %s would have to be replayed: raise the limit (RecoverOptions.MaxReplay) or take a snapshot", a.kind.name, a.id, plural.Count(a.limit, "record"))
+	case e.Seq < fullSeq:
+		err = a.replay.pass(e)
+	default:
+		b := a.tail.add(e.Bytes)
+		env.Payload = b[len(b)-len(env.Payload):] // Application decoders must never see the engine's memory.
+		err = a.replay.next(e)
+	}
+	if err != nil {
+		return err
+	}
+	if e.Seq == fullSeq {
+		err = a.startAtFullState(e.Seq, env)
+	}
+	if err == nil && a.reading.compare {
+		err = a.compareRecord(env, out.head.Phase)
+	}
+	if err != nil {
+		return a.corrupt("event", e.Seq, err)
+	}
+	out.seq, out.pos, out.migrated, out.newer = e.Seq, e.Pos, env.Reason == reasonMigrated, env.Newer
+	a.updateHead(e.Seq, env, e.Bytes)
+	if a.prefix != nil && e.Seq >= fullSeq {
+		a.prefix.note(a, e.Seq)
+	}
+	if e.Seq <= fullSeq {
+		return nil
+	}
+	out.st, out.unwalked = a.replay.st, a.replay.unwalked
+	out.replayed++
+	if len(a.tail.bytes) > max(maxTail, longestTail(out.enc)) && a.replay.converted == nil {
+		return a.shortenTail()
+	}
+	return nil
+}
+
+// startAtFullState makes the full state in record seq, which the replay has just applied, the
+// attempt's starting point.
+func (a *attempt) startAtFullState(seq uint64, e *record.Envelope) error {
+	enc, err := a.replay.upcasterFor().state(seq, e.Version, e.Payload)
+	if err != nil {
+		return err
+	}
+	a.out.st, a.out.encSeq = a.replay.st, seq
+	a.out.enc = append([]byte(nil), enc...)
+	a.tail.reset()
+	return nil
+}
+
+// updateHead advances out.head past record seq, whose bytes are b.
+func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
+	h := &a.out.head
+	life := h.Life
+	h.Follow(e, len(b))
+	if e.KeySum != deletionSum { // see newKey
+		life = h.Life
+	}
+	if a.replay.chained {
+		h.Digest = a.replay.chain.At()
+	}
+	if e.Key != "" {
+		a.out.keys = appendKey(a.out.keys, keyOfRecord(seq, life, e))
+		a.out.keys[len(a.out.keys)-1].Time = h.Active()
+	} else if endsWrite(e) {
+		extendKey(a.out.keys, seq)
+	}
+}
+
+// maxTail is how many bytes of replayed records a rebuild keeps in its tail before it calls
+// shortenTail. For a large state, the limit is longestTail if that is higher.
+var maxTail = threshold.New("savepoint.maxTail", 1<<20, 64)
+
+// shortenTail frees the records that the attempt has kept in its tail. It encodes the current
+// state, which replaces both those records and the earlier encoded state. It does nothing if the
+// next records could not be replayed from that encoding; see machine.resumable.
+func (a *attempt) shortenTail() error {
+	if err := a.catchUp(); err != nil {
+		return err
+	}
+	value := a.kind.value(a.out.st)
+	if a.out.unwalked && !a.kind.checkDeclaration(a.id, nil, value) || a.kind.undecodable(value) != nil {
+		return nil
+	}
+	enc, err := a.kind.encode(value)
+	if err != nil {
+		return a.corrupt("state", a.out.seq, programFault{err})
+	}
+	a.out.enc, a.out.encSeq, a.out.tail = enc, a.out.seq, tail{}
+	a.tail.reset()
+	return nil
+}
+
+// setStored validates the machine's stored head and saves it in a. The head determines the latest
+// record that the attempt may read, and the digest that the records must match.
+func (a *attempt) setStored(head engine.Head) error {
+	damage := head.Err
+	a.stored, a.out.stored = head, head
+	if damage != nil && a.assumedSeq > 0 && !errors.Is(damage, record.ErrNewer) {
+		a.stored = engine.Head{Seq: a.assumedSeq}
+		a.out.stored = a.stored
+		return nil
+	}
+	if damage != nil {
+		return a.corrupt("head", head.Seq, damage)
+	}
+	if head.Number == 0 {
+		return fmt.Errorf("%w: %s %q", ErrNotFound, a.kind.name, a.id)
+	}
+	err := a.out.latest.Parse(head.Bytes, a.log.Key)
+	if err == nil && !record.IsHeadToken(head.Token, a.out.latest.Digest) {
+		err = fmt.Errorf("the head is inconsistent: its token %x (a value derived from the digest) does not match the digest of the machine's records, %x", head.Token, a.out.latest.Digest)
+	}
+	if err != nil {
+		return a.corrupt("head", head.Seq, err)
+	}
+	return nil
+}
+
+// lastSeq returns the seq that the attempt has to reach.
+func (a *attempt) lastSeq() uint64 { return min(a.to, a.stored.Seq) }
+
+// deletedByNewer reports whether the attempt is for the latest state of a machine that a newer
+// release has deleted, and whose state this application cannot read. failed is nil, or the error of
+// a replay from the latest full state, which is all that shows a release with the same version.
+func (a *attempt) deletedByNewer(failed error) bool {
+	h := &a.out.latest
+	if !h.Deleted || a.lastSeq() != a.stored.Seq {
+		return false
+	}
+	_, err := a.kind.path(unpackVersion(h.Version))
+	return errors.Is(err, ErrNewer) || isProgramError(failed) && !a.kind.upcasts(h.Version)
+}
+
+// deleted returns the result for a deleted machine without reading its stored state, and uses the
+// result of New in its place. That is enough for a later write to recreate the machine.
+func (a *attempt) deleted(ctx context.Context) (*rebuiltState, error) {
+	if err := a.readKeys(ctx); err != nil {
+		return nil, err
+	}
+	r, err := a.absent()
+	if err != nil {
+		return nil, err
+	}
+	r.head, r.tail, r.standIn = r.latest, tail{}, true
+	r.seq, r.encSeq, r.pos, r.replayed = a.stored.Seq, a.stored.Seq, a.stored.Pos, 0
+	return r, nil
+}
+
+// readKeys collects the idempotency keys of the records after the attempt's snapshot, without
+// applying the records. It replaces those that an incomplete replay has collected.
+func (a *attempt) readKeys(ctx context.Context) error {
+	out := a.out
+	out.head = headOf(&a.snap)
+	out.keys = nil
+	for _, key := range a.snap.Keys {
+		out.keys = append(out.keys, knownKey{Key: key})
+	}
+	_, err := a.log.Walk(ctx, machinelog.Records(out.from, a.stored.Seq), func(e *machinelog.Entry) error {
+		if e.Record != nil {
+			a.updateHead(e.Seq, e.Record, e.Bytes)
+		}
+		return nil
+	})
+	return err
+}
+
+// absent returns the state of a machine that does not exist yet.
+func (a *attempt) absent() (*rebuiltState, error) {
+	enc, err := a.kind.first()
+	if err != nil {
+		return nil, err
+	}
+	if err := a.replay.begin(0, enc); err != nil {
+		return nil, err
+	}
+	phase, err := a.db.phaseOfRebuilt(a.kind, a.id, &a.replay.st)
+	if err != nil {
+		return nil, err
+	}
+	a.out.source, a.out.enc, a.out.st = record.SourceNew, enc, a.replay.st
+	a.out.head = record.Head{Phase: phase, Version: a.kind.packed}
+	return a.out, nil
+}
+
+// fromOlder continues an attempt whose snapshot was written by an older version. If a record
+// between the snapshot and the target holds a full state, the replay starts at the latest such
+// record, and the records before it are only checked. Otherwise the snapshot's state is upcast, and
+// the replay starts there.
+func (a *attempt) fromOlder(ctx context.Context) error {
+	fullSeq, err := a.log.Last(ctx, machinelog.Records(a.snap.Seq, a.lastSeq()).DespiteHead(), (*machinelog.Entry).Whole)
+	if err != nil {
+		return err
+	}
+	if fullSeq == 0 {
+		if err := a.startAtSnapshot(); err != nil {
+			return err
+		}
+	}
+	return a.readOn(ctx, a.log, attemptOptions{fullSeq: fullSeq})
+}
+
+// readOn continues the replay with the records after a.out.seq, up to the attempt's target.
+func (a *attempt) readOn(ctx context.Context, log storedLog, o attemptOptions) error {
+	if a.out.seq >= a.lastSeq() {
+		return nil
+	}
+	got, err := a.read(ctx, log, machinelog.Records(a.out.seq, a.lastSeq()), o)
+	if err != nil {
+		return err
+	}
+	var h record.Head // A copy has no head, and a corrupt one has no version.
+	if seen := a.out.version(); seen.number != 0 && h.Parse(got.head.Bytes, log.Key) == nil {
+		if err := seen.check(&got.head, &h); err != nil {
+			return err
+		}
+	}
+	return got.err
+}
+
+// result returns the rebuilt state, after checking that the attempt reached the point, that the
+// digest of the records matches the head, and that the state is valid.
+func (a *attempt) result() (*rebuiltState, error) {
+	out := a.out
+	end := a.lastSeq()
+	if out.seq+1 == end && a.lacksTombstone() {
+		life := out.head.Life
+		out.seq, out.encSeq, out.pos, out.head = end, end, a.stored.Pos, out.latest
+		out.head.Life = life
+		return out, nil
+	}
+	if out.seq != end {
+		return nil, a.log.missing(out.seq+1, end)
+	}
+	if end == a.stored.Seq && a.assumedSeq == 0 {
+		if sum := a.replay.chain.At(); a.replay.chained && sum != out.latest.Digest {
+			return nil, a.corrupt("chain", end, fmt.Errorf("the digest of the records is %x, but the head has %x", sum, out.latest.Digest))
+		}
+		created, life := out.head.Created, out.head.Life
+		out.head = out.latest
+		out.head.Life = life // In format 1, the head's Life is 0.
+		if out.head.Created == 0 {
+			out.head.Created = created
+		}
+		out.pos = a.stored.Pos
+	} else {
+		out.head.Base, out.head.Gaps = out.latest.Base, out.latest.Gaps
+	}
+	if out.head.Deleted {
+		return out, nil
+	}
+	out.branch, out.applied = a.replay.olderBranch, a.replay.applied
+	if out.branch.converted != nil || a.kind.lacksFields() && out.encSeq == out.seq { // The state may differ from its stored form.
+		enc, err := a.kind.encode(a.kind.value(out.st))
+		if err != nil {
+			return nil, a.corrupt("state", out.seq, programFault{err})
+		}
+		out.enc, out.encSeq, out.tail = enc, out.seq, tail{}
+	}
+	upcast, err := a.kind.upcasts(out.head.Version), a.db.validRebuilt(a.kind, a.id, &out.st)
+	if err != nil {
+		err = fmt.Errorf("the state is not valid: %w", err)
+	} else if upcast && end == a.stored.Seq { // A past state may be in a phase that cannot be left.
+		err = a.kind.checkUpcastPhase(a.kind.value(out.st))
+	}
+	switch {
+	case err == nil:
+		if (out.migrated || a.kind.rolledBack) && !upcast { // A rollback may have stored the newer version's name.
+			if phase, err := a.db.phaseOfRebuilt(a.kind, a.id, &out.st); err == nil {
+				out.head.Phase = phase
+			}
+		}
+		if a.to == engine.All && a.assumedSeq == 0 {
+			above.checkRebuilt(a.db, a.kind, a.id, out)
+		}
+		return out, nil
+	case upcast:
+		return nil, a.replay.upcasterFor().failed(out.seq, out.head.Version, "", err)
+	}
+	return nil, a.corrupt("state", out.seq, programFault{err})
+}
+
+// lacksTombstone reports whether the only record that the attempt lacks is a deletion that was
+// never stored. In releases up to 0.2.0, Migrate left deleted machines like that under
+// SnapshotOnly.
+func (a *attempt) lacksTombstone() bool {
+	s, h := &a.snap, &a.out.latest
+	return h.Deleted && s.Reason == reasonMigrated && !s.Pinned && s.Seq == h.Base && s.Seq+1 == a.stored.Seq && s.Seq == a.out.seq
+}
+
+func (a *attempt) corrupt(part string, seq uint64, why error) error {
+	return corrupt(a.kind, a.id, part, seq, why)
+}
+
+// replacedRecord is a machine's latest readable record that holds a full state (see Replaced), with
+// the data from earlier records that a replay from there needs.
+type replacedRecord struct {
+	machinelog.Entry
+	keys []knownKey // from the records before it, latest first
+
+	revision     uint64 // the latest revision saved before the record, or 0
+	revisionName string
+	ends         []uint64 // the earlier records for which endsWrite is true
+}
+
+// latestReplaced starts a new attempt, and finds the latest readable record up to the target that
+// holds a full state. fromReplaced continues the attempt from there.
+func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err error) {
+	a.start(record.SourceReplaced)
+	ended := false // The backward walk has passed a deletion, so only the keys of Delete calls count.
+	head, err := a.log.Walk(ctx, machinelog.Records(0, a.to).Backward(true).DespiteHead(), func(e *machinelog.Entry) error {
+		switch env := e.Record; {
+		case found.Record == nil && e.Whole():
+			found.Entry = *e
+			found.Bytes, found.Record = bytes.Clone(e.Bytes), new(e.KeepRecord())
+		case found.Record != nil && env != nil:
+			if env.Key != "" && (!ended || env.KeySum == deletionSum) {
+				found.keys = append(found.keys, keyOfRecord(e.Seq, 0, env))
+			} else if endsWrite(env) {
+				found.ends = append(found.ends, e.Seq)
+			}
+			if found.revision == 0 && env.Revision != 0 {
+				found.revision, found.revisionName = env.Revision, strings.Clone(env.RevisionName)
+			}
+			ended = ended || env.Name == deletedName
+		}
+		return nil
+	})
+	if err == nil {
+		err = a.setStored(head)
+	}
+	if err != nil {
+		return found, err
+	}
+	if found.Record == nil || a.to < a.out.latest.Base { // Records before the base are leftovers.
+		return found, a.corrupt("event", 0, errors.New("no record with a full state is readable"))
+	}
+	if found.revision == 0 && a.out.latest.Base > 0 && a.out.latest.Revision > 0 {
+		err = a.findRevision(ctx, &found)
+	}
+	return found, err
+}
+
+// findRevision sets found.revision, the latest revision saved before the record in found. It is
+// needed when compaction has removed the record that saved this revision. It infers the number from
+// the next revision in the log, or from the head if there is no later revision. The revision's name
+// is known only in the latter case.
+func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error {
+	found.revision, found.revisionName = a.out.latest.Revision, a.out.latest.RevisionName
+	_, err := a.log.Walk(ctx, machinelog.Records(found.Seq-1, a.stored.Seq), func(e *machinelog.Entry) error {
+		if e.Record == nil || e.Record.Revision == 0 {
+			return nil
+		}
+		found.revision, found.revisionName = e.Record.Revision-1, ""
+		return engine.Stop
+	})
+	return err
+}
+
+// fromReplaced rebuilds the state, starting at the record with a full state that latestReplaced has
+// found.
+func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*rebuiltState, error) {
+	a.out.from = found.Seq
+	a.out.head = record.Head{Created: a.out.latest.Created, Revision: found.revision, RevisionName: found.revisionName}
+	for _, k := range slices.Backward(found.keys) {
+		a.out.keys = appendKey(a.out.keys, k)
+		if slices.Contains(found.ends, k.Seq+1) {
+			extendKey(a.out.keys, k.Seq+1)
+		}
+	}
+	if err := a.followTimes(ctx, found.Seq-1); err != nil {
+		return nil, err
+	}
+	if err := a.takeRecord(&found.Entry, found.Seq); err != nil {
+		return nil, err
+	}
+	if err := a.readOn(ctx, a.log, attemptOptions{}); err != nil {
+		return nil, err
+	}
+	return a.result()
+}
+
+// followTimes reads the log up to record to, and sets the time fields in the attempt's head: when
+// the machine was last active, and by how much its timer is postponed. An attempt that starts at a
+// record with a full state needs this, because such a record contains neither value. Unreadable
+// entries are skipped.
+func (a *attempt) followTimes(ctx context.Context, to uint64) error {
+	h, base := &a.out.head, a.out.latest.Base
+	_, err := a.log.Walk(ctx, machinelog.NewestSnapshot(base).AndRecords(to).DespiteHead(), func(e *machinelog.Entry) error {
+		switch {
+		case e.Err != nil:
+		case e.IsSnapshot:
+			h.Updated, h.Timing = e.Snapshot.Updated, e.Snapshot.Timing
+		default:
+			h.FollowTime(e.Record)
+		}
+		return nil
+	})
+	return err
+}
+
+// fromNew rebuilds the state from the result of New and all records. It is the last resort if the
+// base of the log is corrupt. The application may have changed New since the first write, so the
+// result is used only if it agrees with everything stored: the phases in each record, the state
+// digests, and the digest of all records.
+func (a *attempt) fromNew(ctx context.Context) (*rebuiltState, error) {
+	to := a.to
+	defer func() { a.to = to }()
+	a.to = engine.All // the head has the digest of all records
+	state, err := a.replayFromNew(ctx)
+	if err != nil || to >= a.stored.Seq {
+		return state, err
+	}
+	a.to = to
+	return a.replayFromNew(ctx)
+}
+
+// replayFromNew replays the records from the result of New up to the attempt's target, and checks
+// each with compareRecord.
+func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
+	a.start(record.SourceNew)
+	k := a.kind
+	enc, err := k.first()
+	if err != nil {
+		return nil, a.corrupt("state", 0, err)
+	}
+	again, err := k.first()
+	if err != nil {
+		return nil, a.corrupt("state", 0, err)
+	}
+	if !bytes.Equal(enc, again) && len(k.stateDifferences(enc, again)) > 0 {
+		return nil, a.corrupt("snapshot", 0, errors.New("the initial state is lost, and Kind.New cannot recreate it because New returns a different state each time"))
+	}
+	if err := a.replay.begin(0, enc); err != nil {
+		return nil, err
+	}
+	phase, err := a.db.phaseOfRebuilt(k, a.id, &a.replay.st)
+	if err != nil {
+		return nil, a.corrupt("state", 0, err)
+	}
+	a.out.enc, a.out.st = enc, a.replay.st
+	a.out.head = record.Head{Phase: phase, Version: k.packed}
+	a.prefix.note(a, 0)
+	a.replay.chainFrom(0, record.Digest{})
+	got, err := a.read(ctx, a.log, machinelog.Records(0, a.to), attemptOptions{compare: true})
+	if err != nil {
+		return nil, err
+	}
+	if err := a.setStored(got.head); err != nil {
+		a.out = &rebuiltState{source: a.out.source, stored: a.stored} // without the head its state cannot be trusted
+		return nil, err
+	}
+	h := &a.out.latest
+	switch {
+	case h.Base > 0:
+		return nil, a.corrupt("snapshot", h.Base, fmt.Errorf("cannot replay from Kind.New, because the log has no records before seq %d", h.Base+1))
+	case got.stop == stopFailed:
+		return nil, got.err
+	case a.assumedSeq > 0:
+		return nil, a.corrupt("chain", a.out.seq, errors.New("cannot replay from the start of the log: without the head, there is no way to verify that New still returns the machine's original initial state"))
+	}
+	if h.StateSeq == a.out.seq {
+		if err := a.compareState(h.State); err != nil {
+			return nil, a.corrupt("state", a.out.seq, err)
+		}
+	}
+	a.out.head.Created = h.Created
+	if a.out.seq == 0 {
+		a.out.head.Updated = h.Created
+	}
+	return a.result()
+}
+
+// compareRecord checks that the replay agrees with the phases and the state digest stored in e, the
+// record that was just applied. before is the replay's phase before that record.
+func (a *attempt) compareRecord(e *record.Envelope, before string) error {
+	if a.kind.upcasts(e.Version) {
+		return fmt.Errorf("the record was written by version %s of the kind, so there is no way to verify that New still returns the same initial state as in that version", unpackVersion(e.Version))
+	}
+	after, err := a.db.phaseOfRebuilt(a.kind, a.id, &a.replay.st)
+	if err != nil {
+		return err
+	}
+	if e.From != before || e.To != after {
+		return fmt.Errorf("in a replay from the state that New returns, this event goes from phase %q to %q, but it originally went from %q to %q", before, after, e.From, e.To)
+	}
+	return a.compareState(e.State)
+}
+
+// compareState returns an error if the replay's state does not match a stored state digest. It does
+// nothing if the digest is zero, or was computed for a different shape of the state.
+func (a *attempt) compareState(stored record.StateSum) error {
+	if stored == (record.StateSum{}) || stored.Shape != a.kind.shape {
+		return nil
+	}
+	enc, err := a.kind.encode(a.kind.value(a.replay.st))
+	if err != nil {
+		return err
+	}
+	if sum, err := sumState(a.kind, enc); err != nil || sum != stored {
+		return errors.Join(errors.New("a replay from the state that New returns does not match the stored state digest (a checksum of the original state)"), err)
+	}
+	return nil
+}
+
+// validPrefix tracks the last record of a replay after which Validate accepted the state. That
+// record ends the longest valid prefix of the log.
+type validPrefix struct {
+	found bool
+	seq   uint64
+}
+
+// note calls Validate on the attempt's state after record seq, and remembers seq if the state is
+// valid. It does nothing if p is nil, which means that no valid prefix is being searched for.
+func (p *validPrefix) note(a *attempt, seq uint64) {
+	if p == nil || p.found && p.seq >= seq || a.replay.name == deletedName {
+		return
+	}
+	if a.db.validRebuilt(a.kind, a.id, &a.replay.st) == nil {
+		p.found, p.seq = true, seq
+	}
+	a.out.st = a.replay.st
+}
+
+// longestValid returns the state at the end of the longest valid prefix of the log, or nil if there
+// is none. best is the latest state that the failed attempts to rebuild t reached, and the result
+// is at or before it. The result is rebuilt afresh, because a failed Apply may have modified the
+// state in best.
+func (db *DB) longestValid(ctx context.Context, t rebuildTarget, best *rebuiltState) (*rebuiltState, error) {
+	if best == nil || best.st == nil {
+		return nil, nil
+	}
+	var p validPrefix
+	t.to, t.prefix = best.seq, &p
+	s, err := db.upTo(ctx, t)
+	if isOutage(err) {
+		return nil, err
+	}
+	if err == nil || ctx.Err() != nil || !p.found {
+		return s, ctx.Err()
+	}
+	t.to, t.prefix = p.seq, nil
+	return db.upTo(ctx, t)
+}
+
+// upTo rebuilds the state at record t.to. Unlike tryInOrder, it accepts a state that cannot be
+// verified because the machine's head or the digest of its records is missing.
+func (db *DB) upTo(ctx context.Context, t rebuildTarget) (*rebuiltState, error) {
+	res, err := db.tryInOrder(ctx, t)
+	if s := res.best; err != nil && !isOutage(err) && s != nil && s.seq == t.to && (s.head.Deleted || db.validRebuilt(t.kind, t.id, &s.st) == nil) {
+		return s, nil
+	}
+	return res.state, err
+}

@@ -1,0 +1,453 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
+	"github.com/liap-tui/savepoint/keystore"
+)
+
+// storedLog is the stored log of one machine. Package machinelog reads it, and the methods here
+// convert the problems that it finds to this package's errors.
+type storedLog struct {
+	machinelog.Log
+	kind *kind
+	id   string
+}
+
+// logOf returns the stored log of a machine. It includes the records that are so far only in the
+// journal.
+func (db *DB) logOf(k *kind, id string) storedLog { return storedLog{db.logAt(k.keyOf(id)), k, id} }
+
+// logAt is like logOf, but takes the machine's engine key.
+func (db *DB) logAt(key string) machinelog.Log { return machinelog.Log{Source: db.eng, Key: key} }
+
+// in returns a storedLog for the same machine that reads from c instead of the engine.
+func (l storedLog) in(c *machinelog.Copy) storedLog {
+	l.Source = c
+	return l
+}
+
+// read walks a range of the log and returns the machine's head, both as stored and parsed. It
+// returns an error if the machine does not exist.
+func (l storedLog) read(ctx context.Context, r machinelog.Range, fn func(*machinelog.Entry) error) (head engine.Head, h record.Head, err error) {
+	if head, err = l.Walk(ctx, r, fn); err != nil {
+		return head, h, wrapEngineError(l.kind, l.id, err)
+	}
+	if head.Number == 0 {
+		return head, h, notFoundError(newMachine(l.kind, l.id))
+	}
+	if err := h.Parse(head.Bytes, l.Key); err != nil {
+		return head, h, corrupt(l.kind, l.id, "head", head.Seq, err)
+	}
+	return head, h, nil
+}
+
+// readHead is like read, but reads only the head.
+func (l storedLog) readHead(ctx context.Context) (engine.Head, record.Head, error) {
+	return l.read(ctx, machinelog.Range{}, nil)
+}
+
+// base returns the snapshot with which the log starts. seq is the seq of that snapshot, as given by
+// the head's Base.
+func (l storedLog) base(ctx context.Context, seq uint64) (*record.Snapshot, error) {
+	s, err := l.Snapshot(ctx, seq)
+	if err != nil || s != nil {
+		return s, wrapEngineError(l.kind, l.id, err)
+	}
+	if _, _, err := l.readHead(ctx); err != nil { // It may have been purged in the meantime.
+		return nil, err
+	}
+	return nil, corrupt(l.kind, l.id, "snapshot", seq, machinelog.ErrMissing)
+}
+
+// all returns the range of everything that the kind stores for a machine.
+func (l storedLog) all() machinelog.Range {
+	if !l.kind.strategy.keepsEvents() {
+		return machinelog.Snapshots(engine.All)
+	}
+	return machinelog.Snapshots(engine.All).AndRecords(engine.All)
+}
+
+// lost returns the error for an entry that cannot be read.
+func (l storedLog) lost(e *machinelog.Entry) error {
+	switch {
+	case e.IsSnapshot:
+		return corrupt(l.kind, l.id, "snapshot", e.Seq, e.Err)
+	case e.Missing():
+		return l.missing(e.Seq, e.Last)
+	}
+	return corrupt(l.kind, l.id, "event", e.Seq, e.Err)
+}
+
+// missing returns the error for missing records, whose seqs are the range [from, to].
+func (l storedLog) missing(from, to uint64) error {
+	return corrupt(l.kind, l.id, "event", from, &GapError{From: from, To: to, Why: machinelog.ErrMissing})
+}
+
+// restorable converts archived records of the machine to the form in which an engine restores them.
+// It also returns their total size.
+func (l storedLog) restorable(ctx context.Context, records []archive.Record) (events []engine.StoredEvent, size int64, err error) {
+	_, err = l.in(&machinelog.Copy{Records: records}).Walk(ctx, machinelog.Records(0, engine.All), func(e *machinelog.Entry) error {
+		if e.Err != nil {
+			return l.lost(e)
+		}
+		events = append(events, engine.StoredEvent{Seq: e.Seq, Pos: e.Pos, Event: engine.Event{Bytes: e.Bytes, Terms: e.Record.Terms()}})
+		size += int64(len(e.Bytes))
+		return nil
+	})
+	return events, size, err
+}
+
+// rebuildable reports whether a rebuild that failed with err may succeed from a different starting
+// point. That is the case if stored bytes were corrupt or missing, or if the application cannot use
+// them.
+func rebuildable(err error) bool {
+	var p *ProgramError
+	return damaged(err) || errors.As(err, &p)
+}
+
+// unreadable reports whether err means that one machine cannot be read, although the database
+// works. A pass over all machines continues after such an error.
+func unreadable(err error) bool {
+	return damaged(err) || isProgramError(err) || errors.Is(err, ErrQuarantined) || errors.Is(err, keystore.ErrNoKey)
+}
+
+// damaged reports whether err means that stored bytes are corrupt or missing.
+func damaged(err error) bool {
+	var c *CorruptError
+	return errors.As(err, &c)
+}
+
+// corrupt returns the error for a stored value that cannot be used for the reason why. It is a
+// *CorruptError, unless the value is intact and only this application cannot use it. In that case
+// the error matches ErrNewer, ErrProgram or keystore.ErrNoKey, or is why itself.
+func corrupt(k *kind, id, part string, seq uint64, why error) error {
+	if errors.Is(why, ErrNewer) || errors.Is(why, record.ErrNewer) {
+		return fmt.Errorf("%w: %s %d of %s %q: %w", ErrNewer, part, seq, k.name, id, why)
+	}
+	if isProgramError(why) || errors.Is(why, keystore.ErrNoKey) {
+		return why
+	}
+	if isProgramFault(why) {
+		path, _ := shapeError(why)
+		return &ProgramError{Kind: k.name, ID: id, Part: part, Seq: seq, Path: path, Why: why}
+	}
+	return &CorruptError{Kind: k.name, ID: id, Part: part, Seq: seq, Why: why}
+}
+
+// A source holds copies of machines outside the file. A rebuild uses it when the state cannot be
+// reconstructed from the file. A source need not be trusted: its data is accepted only if it
+// matches the digest in the machine's head.
+type source interface {
+	// Name identifies the source in reports and logs. It must not be "snapshot", "new" or
+	// "replaced", which refer to data in the file.
+	Name() string
+	// Find returns the latest snapshot of a machine at or before record to, in the same bytes as it
+	// was stored in the file, and as many of the following records as the source has. The records
+	// of an erasable machine are decrypted. If there is no snapshot, the error matches
+	// fs.ErrNotExist.
+	Find(ctx context.Context, kind, id string, to uint64) (*machinelog.Copy, error)
+}
+
+// The limits on the number and the total size of the records in one page of a logPages.
+var (
+	eventsPage  = threshold.New("savepoint.eventsPage", 512, 1)
+	eventsBytes = threshold.New("savepoint.eventsBytes", 256<<10, 64)
+)
+
+// logPages reads a machine's records for iterators such as Store.Events, page by page, forward or
+// backward. It accounts for every seq after the base of the log, either as a record or as part of a
+// gap.
+type logPages struct {
+	storedLog
+	db       *DB
+	want     EventRange
+	upcaster upcaster
+	asked    *bridge.Stored // the caller's request for stored data; nil if there is none
+	// check, if not nil, is called with the error of each page before its entries are delivered. If
+	// it returns an error, reading stops.
+	check func(error) error
+
+	begun    bool        // the fields below are set
+	version  logVersion  // the log's version when the latest page was read
+	head     record.Head // its base is raised when a compaction is seen
+	damage   error       // the head is corrupt, so the latest seq is unknown
+	low, top uint64      // every seq in (low, top] must exist
+	next     uint64      // the seq expected next, in the direction of reading
+	returned int         // the number of records returned, not counting gaps
+	previous *logEntry   // the record returned last; nil after a gap
+}
+
+// logEntry is one item that logPages returns: a record or, if gap is not nil, a range of records
+// that are unreadable or were discarded.
+type logEntry struct {
+	seq, pos      uint64
+	env           record.Envelope
+	sincePrevious time.Duration
+	gap           *GapError
+}
+
+func (db *DB) pagesOf(k *kind, id string, want EventRange) *logPages {
+	return &logPages{storedLog: db.logOf(k, id), db: db, want: want, upcaster: upcaster{kind: k, id: id}}
+}
+
+// each calls fn for each entry, and returns the first error. fn may call the database.
+func (p *logPages) each(ctx context.Context, fn func(*logEntry) error) error {
+	for {
+		var page []logEntry
+		var more bool
+		err := retryRewritten(ctx, func() (err error) {
+			page, more, err = p.page(ctx)
+			return err
+		})
+		if p.check != nil {
+			if err := p.check(err); err != nil {
+				return err
+			}
+		}
+		for i := range page {
+			if err := fn(&page[i]); err != nil {
+				return err
+			}
+		}
+		if err != nil || !more {
+			return wrapEngineError(p.kind, p.id, err)
+		}
+	}
+}
+
+// stopUnless returns engine.Stop, which ends a walk, unless more is true.
+func stopUnless(more bool) error {
+	if more {
+		return nil
+	}
+	return engine.Stop
+}
+
+// page returns the next entries. more reports whether there may be further ones.
+func (p *logPages) page(ctx context.Context) (out []logEntry, more bool, err error) {
+	if p.db.closed.Load() {
+		return nil, false, ErrClosed
+	}
+	if !p.begun {
+		if err := p.begin(ctx); err != nil {
+			return nil, false, err
+		}
+	}
+	if p.full() || p.top <= p.want.After {
+		return nil, false, nil
+	}
+	want := machinelog.Records(p.next-1, p.top)
+	if p.want.Newest {
+		want = machinelog.Records(p.want.After, p.next).Backward(true)
+	}
+	if !p.want.GivenUp {
+		want = want.Gaps(p.head.Gaps)
+	}
+	n, size, first := 0, 0, p.previous == nil
+	next, previous, returned := p.next, p.previous, p.returned
+	head, err := p.Walk(ctx, want.Limit(eventsPage+1).Complete().DespiteHead(), func(e *machinelog.Entry) error {
+		if n >= eventsPage || size >= eventsBytes || p.full() {
+			more = !p.full()
+			return engine.Stop
+		}
+		size += len(e.Bytes)
+		if !e.Missing() {
+			n++
+		}
+		out = p.add(out, e)
+		return nil
+	})
+	var h record.Head
+	switch {
+	case errors.Is(err, engine.ErrChanged): // Without a head, nothing tells which log the entries are from.
+		p.next, p.previous, p.returned = next, previous, returned
+		return nil, false, errRewritten
+	case err != nil || head.Err != nil || p.damage != nil:
+	case head.Number != p.version.number:
+		return nil, false, errPurged
+	case h.Parse(head.Bytes, p.Key) == nil:
+		p.version = versionOf(&head, &h)
+		out = p.dropCompacted(h.Base, out)
+	}
+	if err == nil && !more && !p.full() {
+		err = p.damage
+	}
+	if err == nil && len(out) > 0 && (first || p.want.Newest) {
+		p.timeFirst(ctx, out)
+	}
+	return out, more, err
+}
+
+// begin reads the head and sets the bounds.
+func (p *logPages) begin(ctx context.Context) error {
+	head, err := p.Head(ctx)
+	if err != nil && !errors.Is(err, engine.ErrDamaged) {
+		return err
+	}
+	if err == nil {
+		if head.Number == 0 {
+			return notFoundError(newMachine(p.kind, p.id))
+		}
+		err = p.head.Parse(head.Bytes, p.Key)
+	}
+	if err == nil && !p.kind.strategy.keepsEvents() && p.head.Base == head.Seq { // Otherwise there are records from an earlier strategy.
+		return fmt.Errorf("%w: a kind with strategy %s keeps no records", ErrUnsupported, p.kind.strategy)
+	}
+	p.begun, p.version = true, versionOf(&head, &p.head)
+	p.top = p.want.To
+	if p.top == 0 {
+		p.top = engine.All
+	}
+	if err == nil {
+		p.top = min(p.top, head.Seq)
+	} else {
+		p.damage = &CorruptError{Kind: p.kind.name, ID: p.id, Part: "head", Seq: head.Seq, Why: err}
+		p.head.Base = engine.All // No record is known to be missing.
+	}
+	if p.damage == nil { // A write under SnapshotOnly moves the base and leaves earlier records stored.
+		p.want.After = max(p.want.After, p.head.Base)
+	}
+	p.low = max(p.want.After, p.head.Base)
+	p.next = p.want.After + 1
+	if p.want.Newest {
+		p.next = p.top
+	}
+	return nil
+}
+
+// full reports whether p has returned as many records as EventRange.Limit allows.
+func (p *logPages) full() bool { return p.want.Limit > 0 && p.returned >= p.want.Limit }
+
+// add converts an entry of the log to a record or a gap, appends it to out, and advances p past it.
+func (p *logPages) add(out []logEntry, it *machinelog.Entry) []logEntry {
+	from, last := it.Seq, min(it.Last, p.top)
+	p.next = last + 1
+	if p.want.Newest {
+		p.next = from - 1
+	}
+	if it.Missing() {
+		if from = max(from, p.low+1); from > last { // They are before the base.
+			return out
+		}
+	}
+	if it.GivenUp {
+		gap, _ := p.head.Gaps.At(from)
+		return p.addGap(out, gap.From, gap.To, nil)
+	}
+	if it.Err != nil {
+		return p.addGap(out, from, last, it.Err)
+	}
+	e := logEntry{seq: it.Seq, pos: it.Pos, env: it.KeepRecord()}
+	if p.want.Newest {
+		if len(out) > 0 && out[len(out)-1].gap == nil && out[len(out)-1].seq == it.Seq+1 {
+			out[len(out)-1].sincePrevious = microsBetween(e.env.Time, out[len(out)-1].env.Time)
+		}
+	} else if p.previous != nil && p.previous.seq+1 == it.Seq {
+		e.sincePrevious = microsBetween(p.previous.env.Time, e.env.Time)
+	}
+	p.previous = &logEntry{seq: e.seq, env: record.Envelope{Time: e.env.Time}}
+	p.returned++
+	return append(out, e)
+}
+
+// addGap appends a gap, unless it is already present. Adjacent ranges of corrupt records are merged
+// into one gap. A nil why means that a recovery left the gap.
+func (p *logPages) addGap(out []logEntry, from, to uint64, why error) []logEntry {
+	p.previous = nil
+	from, to = max(from, p.want.After+1), min(to, p.top)
+	if n := len(out); n > 0 && out[n-1].gap != nil {
+		g := out[n-1].gap
+		if why == nil && g.Why == nil && g.From == from && g.To == to {
+			return out
+		}
+		if why != nil && g.Why != nil && (g.To+1 == from || to+1 == g.From) {
+			g.From, g.To = min(g.From, from), max(g.To, to)
+			return out
+		}
+	}
+	return append(out, logEntry{seq: from, gap: &GapError{From: from, To: to, Why: why}})
+}
+
+// isMissing reports whether an entry is a gap of records that should exist but do not.
+func isMissing(e logEntry) bool { return e.gap != nil && e.gap.Why == machinelog.ErrMissing }
+
+// dropCompacted corrects a page that was read during a compaction. Records that were compacted
+// since the reading began look as if they were missing, so it removes them from the page's gaps.
+// base is the base of the log at the time the page was read.
+func (p *logPages) dropCompacted(base uint64, out []logEntry) []logEntry {
+	if base <= p.head.Base {
+		return out
+	}
+	p.head.Base = base
+	p.low = max(p.low, base)
+	return slices.DeleteFunc(out, func(e logEntry) bool {
+		if !isMissing(e) || e.gap.From > base {
+			return false
+		}
+		e.gap.From = base + 1 // This updates the entry, as gap is a pointer.
+		return e.gap.From > e.gap.To
+	})
+}
+
+// timeFirst sets sincePrevious for the oldest record of a page, whose predecessor is on another
+// page or outside the range.
+func (p *logPages) timeFirst(ctx context.Context, page []logEntry) {
+	e := &page[0]
+	if p.want.Newest {
+		e = &page[len(page)-1]
+	}
+	if e.gap == nil {
+		e.sincePrevious = p.db.sincePrevious(ctx, p.Key, e.seq, e.env.Time)
+	}
+}
+
+// sincePrevious returns the time between record seq, which was written at the time at, and the
+// record before it. It returns 0 if that record does not exist or is unreadable.
+func (db *DB) sincePrevious(ctx context.Context, key string, seq uint64, at int64) time.Duration {
+	if seq < 2 {
+		return 0
+	}
+	env, pos, err := db.logAt(key).Record(ctx, seq-1)
+	switch {
+	case err != nil:
+		return 0
+	case pos != 0:
+		return microsBetween(env.Time, at)
+	}
+	base, err := db.logAt(key).Snapshot(ctx, seq-1) // The log may start right after it.
+	if err != nil || base == nil {
+		return 0
+	}
+	return microsBetween(base.Updated, at)
+}
+
+// microsBetween returns the duration between two stored times, or 0 if the clock was set back.
+func microsBetween(from, to int64) time.Duration {
+	return max(0, time.Duration(to-from)*time.Microsecond)
+}
+
+// originsOf returns the machines that a machine was forked from, given its stored seq and head.
+func (db *DB) originsOf(ctx context.Context, k *kind, id string, seq uint64, h record.Head) (record.Origins, error) {
+	if h.Origins != 0 || h.Base == 0 || seq == h.Base || !k.strategy.keepsEvents() {
+		return h.Origins, nil
+	}
+	// A head that savepoint 0.5.0 has written lacks the field.
+	_, err := db.logOf(k, id).Walk(ctx, machinelog.Records(h.Base, h.Base+1), func(e *machinelog.Entry) error {
+		if e.Record != nil && e.Record.Reason == reasonForked {
+			h.Origins = record.UnknownOrigins
+		}
+		return nil
+	})
+	return h.Origins, wrapEngineError(k, id, err)
+}

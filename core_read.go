@@ -1,0 +1,258 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/service/catalog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/storage/statedoc"
+)
+
+// loadCopy returns a copy of the latest state of a machine, as a *State[S], once it is durable.
+func (db *DB) loadCopy(ctx context.Context, at address) (st any, err error) {
+	var enc []byte
+	err = db.readDurable(ctx, at, func(m *machine) (err error) {
+		st, enc, err = m.copyLatest()
+		return err
+	}, func(head Head) (err error) {
+		if st == nil {
+			st, err = at.kind.decode(enc)
+		}
+		if err == nil {
+			at.kind.setHead(st, &head)
+		}
+		return err
+	})
+	return st, err
+}
+
+// copyLatest returns the latest state of a locked machine, either as a new *State[S] or encoded.
+// The caller must not modify enc.
+func (m *machine) copyLatest() (st any, enc []byte, err error) {
+	if m.encoded.current(m.seq) { // The live state may have a mutation that no sample has found.
+		return nil, m.encoded.state, nil
+	}
+	if st = m.kind.clone(m.live); st != nil {
+		return st, nil, nil
+	}
+	enc, err = m.kind.encode(m.kind.value(m.live))
+	return nil, enc, err
+}
+
+// readDurable reads a machine in two steps. First it calls take with the machine locked. Then it
+// waits until the state that take saw is durable, and calls use without the lock. If that state
+// could not be stored because another process wrote first, take is called again.
+func (db *DB) readDurable(ctx context.Context, at address, take func(*machine) error, use func(Head) error) error {
+	start := time.Now()
+	m, head, err := db.takeDurable(ctx, at, start, take)
+	for n := 1; readAgain(ctx, n, err); n++ {
+		m, head, err = db.takeDurable(ctx, at, start, take)
+	}
+	if err == nil {
+		err = use(head)
+	}
+	db.metrics.read(opLoad, start, err)
+	if err != nil {
+		return outwardf("load %s %.60q: %w", at.kind.name, at.id, err)
+	}
+	m.counts.loaded(time.Since(start))
+	return nil
+}
+
+// takeDurable is one attempt of readDurable.
+func (db *DB) takeDurable(ctx context.Context, at address, start time.Time, take func(*machine) error) (m *machine, head Head, err error) {
+	if m, err = db.acquireExisting(ctx, at, start); err != nil {
+		return nil, head, err
+	}
+	ack := m.latest.Load() // Before m.head: the committer drops it once the machine has the position.
+	if err := db.whileHeld(m, func() error {
+		head = m.head()
+		return take(m)
+	}); err != nil {
+		return nil, head, err
+	}
+	if err := db.releaseWhenDurable(ctx, m); err != nil {
+		return nil, head, err
+	}
+	if head.Pos == 0 && ack != nil && ack.resolved() && ack.head.Seq == head.Seq {
+		head.Pos = ack.head.Pos
+	}
+	return m, head, nil
+}
+
+// headOf returns the head of a machine, or the zero Head if the machine does not exist. base is the
+// seq after which the machine's log starts; it is 0 if the log is complete.
+func (db *DB) headOf(ctx context.Context, kind, id string) (out Head, base uint64, err error) {
+	k := db.kinds.any(kind)
+	if _, err := db.awaitDurable(ctx, k, id); err != nil {
+		return out, 0, err
+	}
+	return db.durableHead(ctx, k, id)
+}
+
+// durableHead is like headOf, but does not wait for queued writes.
+func (db *DB) durableHead(ctx context.Context, k *kind, id string) (out Head, base uint64, err error) {
+	if err := checkID(id); err != nil {
+		return out, 0, err
+	}
+	key := k.keyOf(id)
+	head, err := db.logAt(key).Head(ctx)
+	if err == nil && head.Number == 0 || err != nil && !errors.Is(err, engine.ErrDamaged) {
+		return out, 0, wrapEngineError(k, id, err)
+	}
+	var h record.Head
+	if err == nil {
+		err = h.Parse(head.Bytes, key)
+	}
+	if err != nil {
+		return Head{Kind: k.name, ID: id}, 0, corrupt(k, id, "head", head.Seq, err)
+	}
+	out = publicHead(k, id, head.Seq, &h)
+	out.Pos = head.Pos
+	return out, h.Base, nil
+}
+
+// readEvents yields the records of a machine, decoded with decode.
+func (db *DB) readEvents(ctx context.Context, at address, r EventRange, decode func(*logPages, *logEntry) (AnyRecord, error), yield func(AnyRecord, error) bool) {
+	_, err := db.awaitDurable(ctx, at.kind, at.id)
+	if err == nil {
+		log := db.pagesOf(at.kind, at.id, r)
+		log.asked = bridge.StoredOf(ctx)
+		err = log.records(ctx, decode, yield)
+	}
+	if err != nil && !errors.Is(err, engine.Stop) {
+		yield(AnyRecord{}, outwardf("events of %s %.60q: %w", at.kind.name, at.id, err))
+	}
+}
+
+// records yields each record, decoded with decode, and each gap as an error. It returns engine.Stop
+// if yield returns false.
+func (p *logPages) records(ctx context.Context, decode func(*logPages, *logEntry) (AnyRecord, error), yield func(AnyRecord, error) bool) error {
+	return p.each(ctx, func(e *logEntry) error {
+		if e.gap != nil {
+			return stopUnless(yield(AnyRecord{Meta: Meta{Kind: p.kind.name, ID: p.id, Seq: e.gap.From}}, e.gap))
+		}
+		rec, err := decode(p, e)
+		rec.Took = e.sincePrevious
+		return stopUnless(yield(rec, p.db.recordError(ctx, p.kind, p.id, err)))
+	})
+}
+
+// recordOf converts a record of a registered kind to a typed Record.
+func recordOf[S any](r AnyRecord) Record[S] {
+	ev, _ := r.Event.(Event[S]) // nil with an error
+	return Record[S]{r.Meta, ev}
+}
+
+// entry decodes a record with the types of its kind.
+func (p *logPages) entry(e *logEntry) (AnyRecord, error) {
+	return p.upcaster.record(e.seq, e.pos, &e.env)
+}
+
+// anyEntry is like entry, but also works for a kind that is not registered; see DB.decodeRecord.
+func (p *logPages) anyEntry(e *logEntry) (AnyRecord, error) {
+	if p.asked != nil {
+		p.asked.Record = e.env
+	}
+	return p.db.decodeRecord(p.kind.name, p.id, e.seq, e.pos, &e.env)
+}
+
+// record decodes an envelope into a record whose event has the kind's type, upcasting it if
+// necessary.
+func (u *upcaster) record(seq, pos uint64, env *record.Envelope) (rec AnyRecord, err error) {
+	k, id := u.kind, u.id
+	rec.Meta = metaOf(k, id, seq, pos, env)
+	defer guard("the decoding of a record", &err)
+	switch env.Name {
+	case replacedName:
+		b, err := u.state(seq, env.Version, env.Payload)
+		if err != nil {
+			return rec, corrupt(k, id, "event", seq, err)
+		}
+		st, err := k.decode(k.shown(b))
+		if err != nil {
+			return rec, corrupt(k, id, "event", seq, err)
+		}
+		rec.Event = k.replaced(st)
+	case deletedName, markedName:
+		rec.Event = k.unchanged()
+	default:
+		name, b, err := u.event(seq, env.Version, env.Name, env.Payload)
+		if err != nil {
+			return rec, corrupt(k, id, "event", seq, err)
+		}
+		if name == "" {
+			rec.Event = k.unchanged()
+			return rec, nil
+		}
+		rec.Name = name
+		t := k.types[name]
+		if err := k.newerEvent(name); err != nil {
+			return rec, err
+		}
+		if t == nil {
+			return rec, fmt.Errorf("%w: record %d: kind %q has no event %q", ErrBadEvent, seq, k.name, name)
+		}
+		ev, err := t.decode(b)
+		if err != nil {
+			return rec, corrupt(k, id, "event", seq, err)
+		}
+		rec.Event = ev
+	}
+	return rec, nil
+}
+
+// heads returns the heads of the machines that match f, with the same errors as List.
+func (k *kind) heads(ctx context.Context, f catalog.Filter) iter.Seq2[Head, error] {
+	return func(yield func(Head, error) bool) {
+		err := k.catalog.List(ctx, f, func(e *catalog.Entry) bool {
+			switch {
+			case e.BadHead:
+				return yield(Head{Kind: k.name, ID: e.ID}, corrupt(k, e.ID, "head", e.Seq, e.Err))
+			case e.Err != nil:
+				return yield(Head{Kind: k.name, ID: e.ID}, e.Err)
+			}
+			h := publicHead(k, e.ID, e.Seq, &e.Head)
+			h.Pos, h.Phase = e.Pos, e.Phase
+			return yield(h, nil)
+		})
+		if err != nil {
+			yield(Head{}, outwardf("list %s: %w", k.name, err))
+		}
+	}
+}
+
+// decodeRecord returns the record in an envelope. Its event is typed if the kind is registered and
+// can decode it, and a document otherwise.
+func (db *DB) decodeRecord(name, id string, seq, pos uint64, env *record.Envelope) (AnyRecord, error) {
+	if k := db.kinds.find(name); k != nil {
+		if out, err := (&upcaster{kind: k, id: id}).record(seq, pos, env); err == nil {
+			return out, nil
+		}
+	}
+	return documentRecord(name, id, seq, pos, env)
+}
+
+// documentRecord returns the record in an envelope, with the stored document as its event.
+func documentRecord(name, id string, seq, pos uint64, env *record.Envelope) (out AnyRecord, err error) {
+	k := &kind{kindNames: kindNames{name: name}, packed: env.Version}
+	out.Meta = metaOf(k, id, seq, pos, env)
+	if len(env.Payload) == 0 {
+		return out, nil
+	}
+	doc, err := statedoc.Document(env.Payload)
+	if err != nil {
+		return out, corrupt(k, id, "event", seq, err)
+	}
+	if fields, ok := doc.(map[string]any); ok {
+		doc = Doc(fields)
+	}
+	out.Event = doc
+	return out, nil
+}

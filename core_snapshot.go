@@ -1,0 +1,620 @@
+package savepoint
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/storage/snapshots"
+)
+
+func (db *DB) snapshotByHand(ctx context.Context, k *kind, id string, opts []WriteOption) (SnapshotInfo, error) {
+	var info SnapshotInfo
+	o := newWriteOptions(opts)
+	_, err := waitForWrite(ctx, func() *Ack {
+		return db.write(ctx, request{k.at(id), opSnapshot, o}, func(d *draft) error {
+			if !d.m.exists() {
+				return notFoundError(d.m)
+			}
+			if err := d.prepareSnapshot(ctx); err != nil {
+				return err
+			}
+			if err := k.undecodable(d.value()); err != nil {
+				return fmt.Errorf("no snapshot was stored, because this state could not be loaded back from it: %w", err)
+			}
+			reason := o.because
+			if reason == "" {
+				reason = record.SnapshotByHand
+			}
+			if err := d.replaceSnapshot(ctx, reason, o.tags); err != nil {
+				return err
+			}
+			var r record.Snapshot
+			if err := r.Parse(d.snaps.made[len(d.snaps.made)-1].Bytes, d.m.key); err != nil {
+				return err
+			}
+			info = snapshotInfo(k, id, &r, d.h.Base)
+			return nil
+		})
+	})
+	return info, err
+}
+
+// prepareSnapshot migrates the machine for Store.Snapshot. A snapshot is not a move, so if the stored
+// state has fields that this release lacks, it selects that state in place of the live one.
+func (d *draft) prepareSnapshot(ctx context.Context) error {
+	m, k := d.m, d.m.kind
+	if !k.dropsFieldsOf(&d.h) || k.upcasts(d.h.Version) || m.unsaved != nil || m.dependsOn != "" {
+		return d.migrate()
+	}
+	if err := m.awaitQueued(ctx); err != nil {
+		return err
+	}
+	t, err := d.db.storedState(ctx, k, m.id, m.seq)
+	if err == nil {
+		d.snaps.asStored = encodedStateTail(t)
+	}
+	return err
+}
+
+func (db *DB) deleteSnapshot(ctx context.Context, k *kind, id string, seq uint64) (bool, error) {
+	var found bool
+	_, err := waitForWrite(ctx, func() *Ack {
+		return db.write(ctx, request{k.at(id), opSnapshot, defaultWriteOptions}, func(d *draft) error {
+			found = false
+			if d.m.seq == 0 {
+				return notFoundError(d.m)
+			}
+			if err := d.loadSnapshotIndex(ctx); err != nil {
+				return err
+			}
+			if _, ok := d.m.snaps.Find(seq); !ok {
+				return nil
+			}
+			if seq == d.h.Base {
+				return fmt.Errorf("snapshot %d is the base of the log: the records after it need it", seq)
+			}
+			found = true
+			d.snaps.drop = append(d.snaps.drop, seq)
+			d.m.snaps = d.m.snaps.Without(seq)
+			if d.h.Snapshot == seq {
+				d.h.Snapshot = d.h.Base
+				for _, e := range d.m.snaps.All {
+					d.h.Snapshot = max(d.h.Snapshot, e.Seq)
+				}
+			}
+			return nil
+		})
+	})
+	if found && err == nil && k.strategy.keepsEvents() {
+		err = db.forgetLive(ctx, k, id)
+	}
+	return found && err == nil, err
+}
+
+func (db *DB) listSnapshots(ctx context.Context, k *kind, id string, r SnapshotRange, yield func(SnapshotInfo, error) bool) {
+	if _, err := db.awaitDurable(ctx, k, id); err != nil {
+		yield(SnapshotInfo{}, outward(err))
+		return
+	}
+	var list []SnapshotInfo
+	log := db.logOf(k, id)
+	add := func(e *machinelog.Entry) error {
+		info := SnapshotInfo{Kind: k.name, ID: id, Seq: e.Seq}
+		if e.Err != nil {
+			info.Err = log.lost(e)
+		} else {
+			info = snapshotInfo(k, id, e.Snapshot, engine.All)
+		}
+		if r.Tag == "" || slices.Contains(info.Tags, r.Tag) {
+			list = append(list, info)
+		}
+		if r.Limit > 0 && len(list) >= r.Limit {
+			return engine.Stop
+		}
+		return nil
+	}
+	var h record.Head
+	err := log.retryPruned(ctx, func() (err error) {
+		list = nil
+		_, h, err = log.read(ctx, machinelog.Snapshots(engine.All).Backward(r.Newest), add)
+		return err
+	})
+	for i := range list {
+		list[i].Base = err == nil && list[i].Seq == h.Base
+		if !yield(list[i], nil) {
+			return
+		}
+	}
+	if err != nil {
+		yield(SnapshotInfo{}, outward(err))
+	}
+}
+
+// retryPruned calls read, and calls it again if snapshots were pruned while it ran. That can happen
+// because an engine reads large snapshots in several transactions.
+func (l storedLog) retryPruned(ctx context.Context, read func() error) error {
+	return retryRewritten(ctx, func() error { return l.explain(ctx, logVersion{}, read()) })
+}
+
+func snapshotInfo(k *kind, id string, r *record.Snapshot, base uint64) SnapshotInfo {
+	return SnapshotInfo{Kind: k.name, ID: id, Seq: r.Seq, Phase: r.Phase, Version: unpackVersion(r.Version),
+		Taken: stored(r.Time), Updated: stored(r.Updated), Size: len(r.State), Digest: fmt.Sprintf("%x", r.Digest),
+		Base: r.Seq == base, Revision: r.Revision, RevisionName: r.RevisionName, Reason: r.Reason, Tags: slices.Clone(r.Tags)}
+}
+
+// forgetLive drops a machine's live state, which forces a rebuild on its next use. DeleteSnapshot
+// calls it because the live state may derive from the deleted snapshot, so the next snapshot would
+// bring the deleted content back.
+func (db *DB) forgetLive(ctx context.Context, k *kind, id string) error {
+	m, err := db.acquireIdle(ctx, k, id, false)
+	if err == nil {
+		m.forget()
+		db.release(m)
+	}
+	return err
+}
+
+// lastSnapshot returns the time of the latest snapshot in Unix microseconds. The first write counts
+// as a snapshot, because it stores the base.
+func (d *draft) lastSnapshot() int64 {
+	if d.h.SnapshotTime != 0 {
+		return d.h.SnapshotTime
+	}
+	return d.h.Created
+}
+
+// draftSnapshots are the snapshots that a draft stores and removes.
+type draftSnapshots struct {
+	made     []engine.Snapshot
+	drop     []uint64         // seqs of stored snapshots to remove
+	encoded  []byte           // the state at the draft's seq, if it was encoded for a snapshot
+	asStored []byte           // what the snapshot holds instead; see prepareSnapshot
+	before   *snapshots.Index // the machine's index before the draft
+	current  bool             // a snapshot at the draft's seq is in made
+	optional bool             // the policy's snapshot is skipped if the state violates Kind.Normalized
+	based    bool             // the base of a new log is in made
+	saved    bool             // the snapshot replaces a base that stands for a revision
+	removed  record.Removal   // of the base that the snapshot replaces
+	revised  bool             // the draft has a Save under Versioned
+	because  string           // the Because of the last unstored record, for the snapshot that is stored instead
+
+	step    *stepLoad       // of the draft's transaction, or nil
+	outcome *record.Outcome // set while the snapshot that it belongs to is added
+}
+
+// canSnapshot reports whether the live state may be stored as a snapshot of the draft's latest
+// record. It may not if that record belongs to another version, which could not read the snapshot.
+func (d *draft) canSnapshot() bool {
+	k := d.m.kind
+	return d.h.Version <= k.packed && !k.upcasts(d.h.Version)
+}
+
+// replaceSnapshot is like draft.snapshot, but the record may already have a snapshot. The new
+// snapshot keeps the tags and the Outcome of the old one. If the old one represented a revision, so
+// does the new one.
+func (d *draft) replaceSnapshot(ctx context.Context, reason string, tags []string) error {
+	d.m.closedAt = 0 // Shutdown may remove only its own snapshot.
+	if d.h.Snapshot == d.seq {
+		if err := d.loadSnapshotIndex(ctx); err != nil {
+			return err
+		}
+		if i, found := d.m.snaps.Find(d.seq); found {
+			old := &d.m.snaps.All[i]
+			tags = slices.Compact(slices.Sorted(slices.Values(slices.Concat(tags, old.Tags))))
+			d.snaps.saved, d.snaps.removed = old.Saved, old.Removed
+			if isOutcome(old.Tags) {
+				outcome, err := d.storedOutcome(ctx, reason)
+				if err != nil {
+					return err
+				}
+				d.snaps.outcome = outcome
+				defer func() { d.snaps.outcome = nil }()
+			}
+		}
+	}
+	return d.snapshot(reason, tags)
+}
+
+// snapshot adds a snapshot of the state at the draft's seq to the write. If the kind stores
+// records, it skips a state whose encoding would fail to decode. An earlier release may have
+// accepted such a state, and it can still be rebuilt from the records.
+func (d *draft) snapshot(reason string, tags []string) error {
+	if d.badNow != nil {
+		return d.badNow
+	}
+	if d.snaps.asStored != nil {
+		d.stateSnapshot(d.h.Version, d.snaps.asStored, reason, tags)
+		return nil
+	}
+	if k := d.m.kind; k.strategy.keepsEvents() && k.undecodable(d.value()) != nil {
+		return nil
+	}
+	if err := d.encodeState(); err != nil {
+		return err
+	}
+	if d.snaps.because != "" {
+		reason = d.snaps.because
+	}
+	d.stateSnapshot(d.m.kind.packed, d.snaps.encoded, reason, tags)
+	return nil
+}
+
+// ownSnapshot is like snapshot, but the caller's Because never replaces the reason.
+func (d *draft) ownSnapshot(reason string) error {
+	d.snaps.because = ""
+	return d.snapshot(reason, nil)
+}
+
+// encodeState encodes the state at the draft's seq, if it has not done so yet, and sets the state's
+// digest in the head.
+func (d *draft) encodeState() (err error) {
+	if d.snaps.encoded != nil {
+		return nil
+	}
+	m, enc := d.m, []byte(nil)
+	switch {
+	case d.state.encodedUpTo > 0 && d.state.encodedUpTo == len(d.made.records):
+		enc = d.state.encoded
+	case d.seq == m.seq && m.encoded.current(d.seq):
+		enc = m.encoded.state
+	default:
+		if enc, err = encodeProven(d.db, m, d, nil); err != nil {
+			return err
+		}
+	}
+	if d.state.grows && !d.h.Deleted { // An existing state can always be stored.
+		if err := d.checkStateSize(enc); err != nil {
+			return err
+		}
+	}
+	if err := d.sumHead(enc); err != nil {
+		return err
+	}
+	d.snaps.encoded = enc
+	return nil
+}
+
+// stateSnapshot adds a snapshot at the draft's seq. enc is the state, encoded in the given version
+// of the kind.
+func (d *draft) stateSnapshot(version uint64, enc []byte, reason string, tags []string) {
+	k := d.m.kind
+	d.snaps.current = true
+	d.h.Snapshot, d.h.SnapshotTime = d.seq, d.now
+	if !k.strategy.keepsEvents() {
+		d.h.Base, d.h.Bytes = d.seq, 0 // Records from an earlier strategy are no longer needed.
+	}
+	s := newSnapshot(d.m, d.seq, version, &d.h, enc)
+	s.Time, s.Reason, s.Tags, s.Keys, s.Saved = d.now, reason, tags, d.keysAfter(), d.snaps.saved
+	s.Outcome, s.Newer = d.outcome(tags), d.newer
+	if d.snaps.asStored != nil {
+		if s.Shape = 0; d.h.StateSeq == d.seq {
+			s.Shape = d.h.State.Shape
+		}
+	}
+	s.Pinned = k.strategy.keepsEvents() && d.seq == d.h.Base // the log was compacted up to here
+	if s.Pinned {
+		s.Removed = d.snaps.removed
+	}
+	d.addSnapshot(s)
+}
+
+// newSnapshot returns a snapshot of the state at record seq, where the machine's head is h.
+func newSnapshot(m *machine, seq, version uint64, h *record.Head, enc []byte) *record.Snapshot {
+	s := &record.Snapshot{Kind: m.kind.stored, ID: m.id, Seq: seq, Version: version, Phase: h.Phase, Created: h.Created, Updated: h.Updated,
+		Deleted: h.Deleted, Digest: h.Digest, Bytes: h.Bytes, Revision: h.Revision, RevisionName: h.RevisionName, Mark: h.Mark,
+		Life: h.Life, Timing: h.Timing, State: enc}
+	if version == m.kind.packed {
+		s.Shape = m.kind.shape
+	}
+	return s
+}
+
+// addSnapshot adds an encoded snapshot to the write and to the machine's index, if
+// that is loaded.
+func (d *draft) addSnapshot(s *record.Snapshot) {
+	if d.snaps.outcome == nil { // A recomputed snapshot, as from Rebuild, may follow a different state.
+		s.Outcome.Before = record.StateSum{}
+	}
+	b := s.Append(make([]byte, 0, len(s.State)+256), d.m.key)
+	d.snaps.made = append(d.snaps.made, engine.Snapshot{Seq: s.Seq, Bytes: b})
+	d.made.size += int64(len(b))
+	if d.m.snaps != nil {
+		d.m.snaps = d.m.snaps.With(snapshots.EntryOf(s))
+	}
+}
+
+// relabelSnapshot stores s again after its reason or its tags have changed. Unlike addSnapshot, it
+// leaves the Outcome as it is.
+func (d *draft) relabelSnapshot(s *record.Snapshot) {
+	d.m.closedAt = 0 // Shutdown may remove only its own snapshot.
+	d.snaps.outcome = &s.Outcome
+	d.addSnapshot(s)
+	d.snaps.outcome = nil
+}
+
+// dropSnapshots makes the write remove stored snapshots. It updates neither the machine's index nor
+// the head.
+func (d *draft) dropSnapshots(seqs ...uint64) { d.snaps.drop = append(d.snaps.drop, seqs...) }
+
+// setLatestSnapshot makes the head refer to an earlier snapshot, after the later ones were dropped.
+func (d *draft) setLatestSnapshot(seq uint64) { d.h.Snapshot = seq }
+
+// ensureBase adds the base snapshot to the first write of a new machine. The base holds the state
+// before the first record and is never pruned, so a later change to Kind.New does not change the
+// machine's history.
+func (d *draft) ensureBase() {
+	m := d.m
+	if m.seq > 0 || d.snaps.based || !m.kind.strategy.keepsEvents() || len(d.made.events) == 0 {
+		return
+	}
+	d.beginLog()
+	d.addInitial(m.kind.packed, m.h.Phase, d.now, m.encoded.state)
+}
+
+// beginLog declares that the machine has no snapshots yet, and that the caller adds its base.
+func (d *draft) beginLog() { d.m.snaps, d.snaps.based = &snapshots.Index{}, true }
+
+// addInitial adds the snapshot at seq 0, which holds the machine's state before its first record.
+func (d *draft) addInitial(version uint64, phase string, created int64, state []byte) {
+	s := newSnapshot(d.m, 0, version, &record.Head{Phase: phase, Created: created, Updated: created}, state)
+	s.Time, s.Reason, s.Pinned = created, record.SnapshotBase, true
+	d.addSnapshot(s)
+}
+
+// skipPolicySnapshot completes the draft as if its latest record had a snapshot.
+func (d *draft) skipPolicySnapshot() { d.snaps.current = true }
+
+// prune removes the snapshots that the policy does not keep.
+func (d *draft) prune(ctx context.Context) error {
+	m, k := d.m, d.m.kind
+	if err := d.loadSnapshotIndex(ctx); err != nil {
+		return err
+	}
+	base := d.h.Base
+	if !k.strategy.keepsEvents() {
+		base = engine.All // no records need the base, so it is a snapshot like the others
+	}
+	drop := m.snaps.Prune(snapshots.Policy{Newest: k.policy.Keep, Spread: k.spread, MaxAge: k.policy.MaxAge}, base, d.now)
+	if most := d.db.eng.Limits().MaxItems; most > 0 { // What does not fit is dropped with later snapshots.
+		room := most - 1 - len(d.made.events) - len(d.snaps.made) - len(d.snaps.drop) - len(m.damaged)
+		drop = drop[:min(len(drop), max(0, room))]
+	}
+	if len(drop) > 0 {
+		// An engine would keep a snapshot that the same write both stores and removes.
+		d.snaps.made = slices.DeleteFunc(d.snaps.made, func(s engine.Snapshot) bool { return slices.Contains(drop, s.Seq) })
+		d.dropSnapshots(drop...)
+		m.snaps = m.snaps.Without(drop...)
+	}
+	return nil
+}
+
+// loadSnapshotIndex loads the machine's snapshot index if necessary, and adds the snapshots that
+// the draft has created.
+func (d *draft) loadSnapshotIndex(ctx context.Context) error {
+	m := d.m
+	if m.snaps != nil {
+		return nil
+	}
+	if m.unindexed { // The engine does not have them yet.
+		if err := m.awaitQueued(ctx); err != nil {
+			return err
+		}
+		m.unindexed = false
+	}
+	x := &snapshots.Index{}
+	if m.seq > 0 {
+		want := machinelog.Snapshots(engine.All).DespiteHead() // A recovery replaces a corrupt head.
+		add := func(e *machinelog.Entry) error {
+			known := snapshots.Entry{Seq: e.Seq, Pinned: true} // A corrupt snapshot is never pruned, so that it can be examined.
+			if e.Err == nil {
+				known = snapshots.EntryOf(e.Snapshot)
+			}
+			x.All = append(x.All, known)
+			return nil
+		}
+		log := d.db.logOf(m.kind, m.id)
+		if err := log.retryPruned(ctx, func() error {
+			x.All = nil
+			_, err := log.Walk(ctx, want, add)
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	made := d.snaps.made
+	if d.first != nil {
+		made = slices.Concat(d.first.Snapshots, made)
+	}
+	for i := range made {
+		var s record.Snapshot
+		if err := s.Parse(made[i].Bytes, m.key); err != nil {
+			return err
+		}
+		x = x.With(snapshots.EntryOf(&s))
+	}
+	m.snaps = x
+	return nil
+}
+
+// repairSnapshots recreates the snapshots that a rebuild found to be corrupt, by replaying from
+// other data such as an older snapshot. Their tags are lost. It skips snapshots that an older
+// version of the kind wrote, and states that cannot be rebuilt.
+func (d *draft) repairSnapshots(ctx context.Context) {
+	m, k := d.m, d.m.kind
+	damaged := m.damaged
+	m.damaged = nil
+	for _, seq := range damaged {
+		r, _, _, err := d.db.rebuild(ctx, k, m.id, seq, 0)
+		if err != nil || k.upcasts(r.head.Version) || k.undecodable(k.value(r.st)) != nil {
+			continue
+		}
+		enc, err := k.encode(k.value(r.st))
+		if err != nil {
+			continue
+		}
+		s := r.snapshot(m, enc)
+		s.Time, s.Reason, s.Pinned = d.now, record.SnapshotRepaired, seq == d.h.Base
+		d.addSnapshot(s)
+	}
+}
+
+// snapshot returns a snapshot of the rebuilt state, which is encoded as enc.
+func (r *rebuiltState) snapshot(m *machine, enc []byte) *record.Snapshot {
+	s := newSnapshot(m, r.seq, m.kind.packed, &r.head, enc)
+	s.Newer = r.newer
+	for i := range r.keys {
+		s.Keys = append(s.Keys, r.keys[i].Key)
+	}
+	return s
+}
+
+// closingSnapshot adds the snapshot that is due at Close. It replaces one that an earlier round has
+// stored, so that the rounds do not displace older snapshots under SnapshotPolicy.Keep.
+func (d *draft) closingSnapshot(ctx context.Context) error {
+	m := d.m
+	if err := d.snapshot(record.SnapshotClose, nil); err != nil || !d.snaps.current {
+		return err
+	}
+	earlier := m.closedAt
+	m.closedAt = d.seq
+	if earlier <= d.h.Base || earlier != m.h.Snapshot {
+		return nil
+	}
+	if err := d.loadSnapshotIndex(ctx); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(m.snaps.All, func(e snapshots.Entry) bool { return e.Seq == earlier && !e.Pinned && len(e.Tags) == 0 }) {
+		d.snaps.drop, m.snaps = append(d.snaps.drop, earlier), m.snaps.Without(earlier)
+	}
+	return nil
+}
+
+var defaultSnapshotPolicy = SnapshotPolicy{Events: 100, Every: 5 * time.Minute, OnPhase: Off, OnError: Off, OnClose: On, Keep: 10, MaxAge: -1}
+
+// or returns p with its zero fields set from d.
+func (p SnapshotPolicy) or(d SnapshotPolicy) SnapshotPolicy {
+	orDefault(&p.Events, d.Events)
+	orDefault(&p.Every, d.Every)
+	orDefault(&p.OnPhase, d.OnPhase)
+	orDefault(&p.OnError, d.OnError)
+	orDefault(&p.OnClose, d.OnClose)
+	orDefault(&p.Keep, d.Keep)
+	orDefault(&p.MaxAge, d.MaxAge)
+	return p
+}
+
+// snapshotDue reports whether the policy calls for a snapshot with the draft's write, and why.
+func (d *draft) snapshotDue() (reason string, due bool) {
+	k, p := d.m.kind, &d.m.kind.policy
+	switch {
+	case k.strategy == SnapshotOnly:
+		return record.SnapshotEveryWrite, true
+	case d.snaps.revised:
+		return record.SnapshotRevision, true
+	case d.m.dependsOn != "":
+		return d.m.dependsOn, true
+	case !k.strategy.byPolicy() || d.seq == d.m.seq:
+		return "", false
+	}
+	switch reason := d.dueByEvents(); {
+	case reason != "":
+		return reason, true
+	case p.intervalOver(d):
+		return record.SnapshotInterval, true
+	case p.OnPhase == On && d.changesPhase():
+		return record.SnapshotPhase, true
+	case p.OnError == On && d.made.has(func(t *engine.Terms) bool { return t.Name == markedName }):
+		return record.SnapshotError, true
+	}
+	if k.snapshot != nil {
+		var when bool
+		var err error
+		d.lend().to(borrower{function: "SnapshotWhen"}, func() { when, err = k.wantsSnapshot(d.value()) })
+		if err != nil {
+			d.db.log.Warn("SnapshotWhen panicked: the write continues without that snapshot; fix Kind.SnapshotWhen", "kind", k.name, "id", d.m.id, "error", err)
+		}
+		return record.SnapshotAsked, when
+	}
+	return "", false
+}
+
+// changesPhase reports whether any of the draft's records changes the phase.
+func (d *draft) changesPhase() bool {
+	return d.made.has(func(t *engine.Terms) bool { return t.From != t.To })
+}
+
+// storesResults reports whether the kind stores a snapshot of each finished machine, so that its
+// result does not depend on a later Apply.
+func (k *kind) storesResults() bool {
+	p := &k.policy
+	return k.replaysApply() && k.strategy.byPolicy() &&
+		(p.Events > 0 || p.Every > 0 || p.OnPhase == On || p.OnError == On || p.OnClose == On || k.snapshot != nil)
+}
+
+// storeResult adds the state's digest to a write that finishes or deletes its machine, which then
+// needs no second write when it leaves the cache. It also adds the snapshot of a finished machine.
+func (d *draft) storeResult() error {
+	m, k := d.m, d.m.kind
+	snapshot := !d.h.Deleted && !d.snaps.current && d.canSnapshot() && k.storesResults()
+	if !snapshot && !headNeedsSum(k, d.seq, &d.h) || m.live == nil || !m.resumable() {
+		return nil
+	}
+	// A state that cannot be encoded could never be loaded or repaired. One that only exceeds
+	// MaxState can be loaded, and must not keep the game from ending.
+	switch err := d.encodeState(); {
+	case err != nil && d.state.grows && !d.h.Deleted && !onlyTooManyBytes(err):
+		return err
+	case err != nil || !snapshot || !d.hasRoomForResult():
+		return nil
+	}
+	return d.snapshot(record.SnapshotPhase, nil)
+}
+
+// A stepLoad is what the drafts of one step hold before they are completed.
+type stepLoad struct {
+	machines, items int
+	bytes           int64
+}
+
+func loadOf(drafts ...*draft) *stepLoad {
+	l := &stepLoad{machines: len(drafts)}
+	for _, d := range drafts {
+		l.items += 1 + len(d.made.events) + len(d.snaps.made)
+		l.bytes += d.made.size
+	}
+	return l
+}
+
+// hasRoomForResult reports whether a snapshot takes at most half of the draft's share of the room
+// that the engine's limits leave in its step.
+func (d *draft) hasRoomForResult() bool {
+	limits, l := d.db.eng.Limits(), cmp.Or(d.snaps.step, loadOf(d))
+	size := int64(len(d.snaps.encoded)) + sizeOfKeys(d.m.keys) + writeOverhead
+	return (limits.MaxStep == 0 || l.bytes+2*size*int64(l.machines) <= int64(limits.MaxStep)) &&
+		(limits.MaxItems == 0 || l.items+2*l.machines <= limits.MaxItems)
+}
+
+// flushDue reports whether a write by Store.Go under SnapshotOnly must store the state now, instead
+// of leaving the change in memory.
+func (d *draft) flushDue() bool {
+	p := &d.m.kind.policy
+	since := d.seq - d.m.queued
+	return p.Events > 0 && since >= uint64(p.Events) || d.m.queued > 0 && p.intervalOver(d)
+}
+
+// intervalOver reports whether Every has elapsed since the latest snapshot. It also reports true if
+// the clock has been set back by as much; otherwise no snapshot would be stored until the clock had
+// caught up.
+func (p *SnapshotPolicy) intervalOver(d *draft) bool {
+	since, every := d.now-d.lastSnapshot(), p.Every.Microseconds()
+	return every > 0 && (since >= every || since <= -every)
+}
+
+// writeOverhead allows for the head, and for the metadata of a record and a snapshot.
+const writeOverhead = 1 << 10

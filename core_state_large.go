@@ -1,0 +1,328 @@
+package savepoint
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// Snapshots, size checks and the cache each encode the full state. For a small state that happens
+// at fixed intervals. For a large one the intervals grow with its size, so that the cost per event
+// stays the same, and shrink again if the records would be slow to replay. The intervals of digests
+// and comparisons depend only on the size, and are in package sampling.
+
+const (
+	// replayBudget is how long replaying the records after a snapshot may take, per MiB of encoded
+	// state. A state below 1 MiB counts as 1 MiB. The budget is roughly what a snapshot costs.
+	replayBudget  = 25 * time.Millisecond
+	replayPerByte = 10 * time.Nanosecond // to read, check and decode a record
+	maxBudgets    = 2                    // the largest factor by which a slow host raises the budget
+	minRecords    = 4                    // between two snapshots, however slow Apply is
+)
+
+// stateSize returns the size of the state when it was last encoded.
+func (d *draft) stateSize() int {
+	if d.state.encodedUpTo > 0 {
+		return len(d.state.encoded)
+	}
+	return len(d.m.encoded.state)
+}
+
+// spacing holds the measurements that determine how often a machine with a large state is encoded,
+// for a snapshot, a size check or the cache.
+type spacing struct {
+	sinceSnapshot, sinceEncoded replayCost
+	measureAt                   uint64 // the seq from which the size must be checked again
+
+	// These are kept only for a state that approaches codec.MaxElements.
+	bound int64 // the latest argument of noteElements
+	room  int64 // how much that may still grow before the next size check
+	slack int   // by how much the bytes outnumbered the elements at the latest size check
+
+	encodeTook, digestTook time.Duration // how long the latest encoding and the latest digest took
+}
+
+// encodeLive encodes the live state, and records how long that takes for a large one.
+func (m *machine) encodeLive() ([]byte, error) {
+	if m.spaced != nil {
+		defer timeInto(&m.spaced.encodeTook, time.Now())
+	}
+	enc, err := m.kind.encode(m.kind.value(m.live))
+	if _, tooMany := errors.AsType[*codec.ElementsError](err); tooMany {
+		err = fmt.Errorf("%w: %w", ErrTooLarge, err)
+	}
+	return enc, err
+}
+
+// onlyTooManyBytes reports whether err says that a state can be encoded, but exceeds MaxState.
+func onlyTooManyBytes(err error) bool {
+	_, elements := errors.AsType[*codec.ElementsError](err)
+	return !elements && errors.Is(err, ErrTooLarge)
+}
+
+// digest is like sumState, and records how long it takes for a large state.
+func (d *draft) digest(enc []byte) (record.StateSum, error) {
+	if d.m.spaced != nil {
+		defer timeInto(&d.m.spaced.digestTook, time.Now())
+	}
+	return sumState(d.m.kind, enc)
+}
+
+func timeInto(took *time.Duration, start time.Time) { *took = time.Since(start) }
+
+// budget returns how long replaying the records after a snapshot may take, for a state whose
+// encoding has size bytes.
+//
+// On an overloaded host Apply seems slow, and the extra snapshots that this causes would add to the
+// load. Encoding is slow on such a host too, so the budget rises to the time that the latest
+// encoding and digest took, up to maxBudgets times the usual budget.
+func (s *spacing) budget(size int) time.Duration {
+	usual := replayBudget * time.Duration(max(1, size>>20))
+	return min(max(usual, s.encodeTook+s.digestTook), maxBudgets*usual)
+}
+
+// spacing returns the machine's spacing, which it creates on first use.
+func (m *machine) spacing() *spacing {
+	if m.spaced == nil {
+		m.spaced = new(spacing)
+	}
+	return m.spaced
+}
+
+// A replayCost estimates how long it takes to replay a machine's records after a given seq, which
+// is stored in replayCost.after. The estimate is based on how long the records took to apply when
+// they were written.
+type replayCost struct {
+	after   uint64
+	apply   time.Duration // in Apply
+	library time.Duration // in reading, decoding full states and normalizing
+}
+
+// since makes c count the records after seq, and returns c. If c was counting from a different seq,
+// its times are reset to zero.
+func (c *replayCost) since(seq uint64) *replayCost {
+	if c.after != seq {
+		*c = replayCost{after: seq}
+	}
+	return c
+}
+
+// exceeds decides whether a snapshot is due because replaying the n records that c counts would
+// exceed budget. It returns the snapshot's Reason, or "" if none is due. If the time in Apply alone
+// exceeds budget, minRecords records are enough. Otherwise n must also have reached the default of
+// SnapshotPolicy.Events, as for a small state.
+func (c *replayCost) exceeds(n uint64, budget time.Duration) string {
+	total := c.apply+c.library >= budget && n >= uint64(defaultSnapshotPolicy.Events)
+	switch {
+	case c.apply >= budget && n >= minRecords, total && c.apply > c.library:
+		return record.SnapshotReplayTime
+	case total:
+		return record.SnapshotEvents
+	}
+	return ""
+}
+
+// addReplayCost adds the times of the draft's new record to the machine's estimates of replay cost.
+// It is for machines with a large state.
+func (d *draft) addReplayCost(apply, library time.Duration) {
+	s := d.m.spacing()
+	for _, c := range [...]*replayCost{s.sinceSnapshot.since(d.h.Snapshot), s.sinceEncoded.since(d.m.encoded.seq)} {
+		c.apply += apply
+		c.library += library
+	}
+}
+
+// noteFullState updates the estimates of replay cost for a record that contains a full state of
+// size bytes, and makes the next size check due.
+//
+// Snapshots of a large state are normally delayed until the replay would exceed its budget. A
+// record with a large full state is charged that entire budget, which ends the delay. Writing such
+// a record already costs as much as a snapshot, so the delay would save little.
+func (d *draft) noteFullState(size int) {
+	if size > sampling.SmallState {
+		d.addReplayCost(0, d.m.spacing().budget(size))
+	}
+	if s := d.m.spaced; s != nil {
+		s.measureAt, s.bound, s.room, s.slack = 0, 0, 0, 0
+	}
+}
+
+// dueByEvents returns the reason for a snapshot under SnapshotPolicy.Events, or "" if none is due.
+func (d *draft) dueByEvents() string {
+	m, size, n := d.m, d.stateSize(), d.seq-d.h.Snapshot
+	if events := m.kind.policy.Events; events > 0 && n >= uint64(events) {
+		// With the default policy, the snapshot of a large state waits until the next state digest
+		// is due, so that one encoding serves both. The first write after a load does not wait: the
+		// load has cost as much as a snapshot, and the machine may soon be loaded again.
+		interval := sampling.DigestInterval(size)
+		if !m.kind.adaptive || size <= sampling.SmallState || m.seq == m.loaded || d.seq/interval > d.h.Snapshot/interval {
+			return record.SnapshotEvents
+		}
+	}
+	if !m.kind.adaptive || m.spaced == nil {
+		return ""
+	}
+	return m.spaced.sinceSnapshot.since(d.h.Snapshot).exceeds(n, m.spaced.budget(size))
+}
+
+// slowTail reports whether the cached encoding of a large state should be renewed. The cache holds
+// that encoding and the records after it (the tail). When Apply rejects a write, it may already
+// have changed the live state, so the state is rebuilt by replaying the tail. A new encoding is
+// worthwhile if that replay would be slow, or if a replay of at least sampling.DigestEvery records
+// has just happened and so may happen again.
+func (m *machine) slowTail() bool {
+	e := &m.encoded
+	if m.spaced == nil || len(e.state) <= sampling.SmallState {
+		return false
+	}
+	n := uint64(len(e.tail.ends))
+	again := m.replayedTail && n >= sampling.DigestEvery
+	m.replayedTail = false
+	return again || m.spaced.sinceEncoded.since(e.seq).exceeds(n, m.spaced.budget(len(e.state))) != ""
+}
+
+// sizeCheckDue reports whether the size of a large state must be checked against Options.MaxState
+// after the draft's latest record. A check can be due only every sampling.DigestEvery records,
+// which is when a small state is encoded for its digest and so checked anyway.
+func (d *draft) sizeCheckDue() bool {
+	return d.seq%sampling.DigestEvery == 0 && d.stateSize() > sampling.SmallState && d.m.kind.strategy.keepsEvents() &&
+		d.seq >= d.m.spacing().measureAt
+}
+
+// noteElements takes an upper bound for the number of the state's elements after an event. The
+// bound may be far too high, so only its growth since the latest size check is used.
+func (d *draft) noteElements(bound int64) {
+	if m := d.m; bound > max(m.liveBytes, 4*minGrown) { // A small event may have made a small state large.
+		m.grown = max(m.grown, minGrown)
+	}
+	if bound > codec.MaxElements/2 || d.m.spaced != nil && d.m.spaced.bound > 0 {
+		s := d.m.spacing()
+		s.bound, s.room = bound, s.room-max(0, bound-s.bound)
+	}
+}
+
+// elementCheckDue reports whether the state may have more than codec.MaxElements elements. size is
+// the size of its last encoding and of the records since. That covers the events after which the
+// state is not walked, if they add no more elements than they have bytes.
+func (d *draft) elementCheckDue(size int) bool {
+	if s := d.m.spaced; s != nil {
+		if s.room < 0 {
+			return true
+		}
+		size -= s.slack
+	}
+	return size > codec.MaxElements && d.m.kind.patched == nil // Package keep counts them itself.
+}
+
+// planSizeCheck schedules the next size check of a large state whose encoding is now enc.
+// From the state's recent rate of growth, it estimates when the state will have doubled, or will
+// have used up half of the room left below Options.MaxState or codec.MaxElements. The check is due
+// at the earliest of these. Once the state exceeds half of MaxState, no check is skipped.
+func (d *draft) planSizeCheck(enc []byte) {
+	size, elements := len(enc), len(enc) // Each element takes at least one byte.
+	if size <= sampling.SmallState && d.m.spaced == nil {
+		return
+	}
+	if size > codec.MaxElements/2 {
+		elements = codec.Elements(enc)
+	}
+	s, before := d.m.spacing(), &d.m.encoded
+	s.measureAt, s.room, s.slack = d.seq, int64(codec.MaxElements-elements), size-elements
+	if limit := d.db.opt.MaxState; size > sampling.SmallState && size <= limit/2 {
+		room, grown := min(size, (limit-size)/2, int(s.room)/2), max(1, size-len(before.state))
+		s.measureAt += (d.seq - before.seq) * uint64(room) / uint64(grown)
+	}
+}
+
+// A hint is a warning, logged once per kind, that the application uses the library in a needlessly
+// expensive way.
+
+// kindHints holds the evidence for each hint about one kind; see tally.
+type kindHints struct {
+	slowWalks     atomic.Int32 // see noteWalk
+	wastefulSaves atomic.Int32 // see noteSave
+}
+
+// tally decides when to log a one-time warning. It increments count if evidence is true, and
+// otherwise decrements it, but not below zero. It returns true only once, when count reaches limit.
+func tally(count *atomic.Int32, evidence bool, limit int32) bool {
+	n := count.Load()
+	switch {
+	case n >= limit:
+	case evidence:
+		return count.Add(1) == limit
+	case n > 0:
+		count.CompareAndSwap(n, n-1)
+	}
+	return false
+}
+
+// These constants determine when noteWalk suggests Kind.Normalized: once a kind's slow
+// normalizations outnumber its other ones by hintAfter. A normalization is slow if it takes longer
+// than both Apply and slowWalk. slowWalk is several times as long as the rest of a write takes.
+const (
+	hintAfter = 256
+	slowWalk  = 50 * time.Microsecond
+)
+
+// noteWalk takes the time that Apply took and the time that normalizing the state took (walk). If
+// normalizing dominates the cost of a kind's events, it logs a suggestion to set Kind.Normalized,
+// once per kind.
+func (d *draft) noteWalk(t *eventType, apply, walk time.Duration) {
+	k := d.m.kind
+	if k.settler == nil || t.settled || k.normal.declared {
+		return
+	}
+	if tally(&k.hints.slowWalks, walk > max(apply, slowWalk), hintAfter) {
+		d.db.log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes): see Kind.Normalized for how to skip that",
+			k.name, walk.Round(time.Microsecond), d.stateSize()), "kind", k.name, "id", d.m.id)
+	}
+}
+
+// A Save is wasteful if the state has at least largeState bytes and has barely changed. A warning
+// is logged once a kind's wasteful saves outnumber its other saves of large states by
+// wastefulSaves.
+const (
+	wastefulSaves = 32
+	largeState    = 8 << 10 // encoded bytes
+)
+
+// noteSave warns, once per kind, about an application that keeps saving nearly the same state.
+func (d *draft) noteSave(enc []byte) {
+	m, k := d.m, d.m.kind
+	count := &k.hints.wastefulSaves
+	if len(enc) < largeState || !m.exists() || count.Load() >= wastefulSaves || k.state.PkgPath() == codec.KeepPackage {
+		return
+	}
+	if tally(count, similar(m.encoded.state, enc), wastefulSaves) {
+		d.db.log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: to store only the changes, use package %s, or append events instead", len(enc), k.name, codec.KeepPackage),
+			"kind", k.name, "id", m.id)
+	}
+}
+
+// similar estimates whether most of b also occurs in a. b must have at least largeState bytes. It
+// takes a few short pieces of b and looks for each near the corresponding offset in a, so its cost
+// does not depend on the size.
+func similar(a, b []byte) bool {
+	const pieces, length, reach, mayDiffer = 16, 24, 1 << 10, 3
+	missing := 0
+	for i := range pieces {
+		at := (2*i + 1) * len(b) / (2 * pieces)
+		near := func(center int) bool {
+			from, to := max(0, center-reach), min(len(a), center+reach)
+			return from < to && bytes.Contains(a[from:to], b[at:at+length])
+		}
+		if !near(at) && !near(at+len(a)-len(b)) {
+			if missing++; missing > mayDiffer {
+				return false
+			}
+		}
+	}
+	return true
+}

@@ -1,0 +1,453 @@
+package savepoint
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// borrowed is the part of Machine that does not depend on the state type. The rest is compiled
+// separately for each state type.
+type borrowed struct {
+	id     string
+	ctx    context.Context
+	draft  *draft // nil after the callback of a Store's Update
+	tx     *Tx    // set in DB.Update; nil in Store.Update
+	failed error  // the first error of a Store's Update
+}
+
+// borrow gives the callback of a Store's Update access to the draft.
+func (d *draft) borrow(ctx context.Context, id string, callback any) borrowed {
+	d.state.callback = callback
+	return borrowed{id: id, ctx: ctx, draft: d}
+}
+
+func (b *borrowed) head() Head {
+	if b.over() {
+		return Head{}
+	}
+	return b.draft.head()
+}
+
+// lendAgain resumes the check for direct modifications of the state after an event has changed it.
+// The callback may still hold the pointer that Machine.State returned.
+func (b *borrowed) lendAgain() {
+	if b.draft.state.watched {
+		b.draft.lendToCallback()
+	}
+}
+
+func (b *borrowed) with(opts []WriteOption) error {
+	if err := b.usable(); err != nil {
+		return err
+	}
+	o := *b.draft.opt
+	o.tags = nil
+	o.add(opts)
+	if o.conditions != b.draft.opt.conditions {
+		return b.fail(fmt.Errorf("%w: IfSeq, MustExist, Key and NoWait apply to the entire write: pass them to the call that starts the write, such as Store.Update, instead of to With", ErrUnsupported))
+	}
+	b.draft.opt = &o
+	return nil
+}
+
+func (b *borrowed) save(state any) error {
+	if err := b.usable(); err != nil {
+		return err
+	}
+	enc, err := b.draft.encodeSaved(state)
+	if err == nil {
+		b.draft.noteSave(enc)
+		err = b.draft.replace(reasonSaved, enc)
+	}
+	if err != nil {
+		return b.fail(err)
+	}
+	return nil
+}
+
+func (b *borrowed) delete() error {
+	if err := b.usable(); err != nil {
+		return err
+	}
+	b.draft.reclaimFromCallback()
+	if err := b.draft.delete(); err != nil {
+		return b.fail(err)
+	}
+	return nil
+}
+
+// usable returns the reason why nothing more can be appended, or nil.
+func (b *borrowed) usable() error {
+	switch {
+	case b.over():
+		return errMachineEnded
+	case b.tx != nil:
+		return b.tx.failed
+	}
+	return b.failed
+}
+
+var errMachineEnded = errors.New("the Machine was used after its callback returned")
+
+func (b *borrowed) over() bool { return b.draft == nil || b.tx != nil && b.tx.ended }
+
+// fail makes the entire Update fail, whatever its callback returns.
+func (b *borrowed) fail(err error) error {
+	if b.tx != nil {
+		b.tx.failed = b.draft.errorf("write to", err)
+		return b.tx.failed
+	}
+	b.failed = err
+	return err
+}
+
+func (b *borrowed) end() { b.draft = nil }
+
+func (db *DB) updateAcross(ctx context.Context, fn func(*Tx) error, opts []WriteOption) (*Ack, error) {
+	start := time.Now()
+	o := newWriteOptions(opts)
+	if o.conditions != (conditions{noWait: o.noWait, key: o.key}) {
+		return nil, fmt.Errorf("%w: IfSeq and MustExist apply to one machine: pass them to In", ErrUnsupported)
+	}
+	tx := &Tx{db: db, ctx: ctx, opt: *o, who: db.callbacks.NewWaiter()}
+	for {
+		ack, err := tx.run(start, fn)
+		if tx.wanted == nil {
+			return ack, err
+		}
+		m, err := db.locked(ctx, tx.wanted.kind.at(tx.wanted.id), callback.Call) // This may wait indefinitely, since no other lock is held.
+		if err != nil {
+			return nil, err
+		}
+		db.release(m)
+		tx = tx.next()
+	}
+}
+
+// run calls fn once and queues the step. It returns with no lock held.
+func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure error) {
+	var premises []premise
+	defer func() { // This runs after the locks and the slot are released.
+		if err := tx.db.awaitPremises(tx.ctx, premises); err != nil {
+			result, failure = refused(fmt.Errorf("update: %w", err)), nil
+		}
+	}()
+	db := tx.db
+	if err := db.reserveAcross(tx.ctx, tx.opt.noWait); err != nil {
+		return nil, err
+	}
+	db.queue.Lend() // fn may wait for a machine, and holding a queue slot during that wait would block writes to others.
+	defer db.queue.Reclaim()
+	var ack *Ack
+	queued := false
+	defer func() { // deferred because the callback may call runtime.Goexit
+		tx.ended = true
+		if ack == nil { // nothing was queued
+			db.queue.Release()
+		}
+		for _, d := range tx.drafts {
+			if !queued {
+				d.rollback()
+			}
+		}
+		for _, m := range tx.locked {
+			tx.who.Drop(&m.lock)
+			db.release(m)
+		}
+	}()
+	err := db.callbacks.Run(func() (err error) {
+		ack, err = tx.queue(tx.ctx, start, fn)
+		return err
+	})
+	if tx.before != nil {
+		if tx.before.of == nil && db.unconfirmed(tx.keyed) { // The key was loaded.
+			ack = db.confirm(tx.ctx, tx.keyed, tx.before)
+			return ack, nil
+		}
+		return tx.before, nil
+	}
+	if ack == nil && tx.wanted == nil && !errors.Is(err, ErrUnavailable) { // No step checks what fn has seen.
+		if err := db.recheckAll(tx.ctx, tx.locked); err != nil {
+			return undecided(fmt.Errorf("update: %w", err)), nil
+		}
+		premises = db.premisesOf(tx.locked...)
+	}
+	if err != nil {
+		for _, d := range tx.drafts {
+			if tx.wanted == nil { // otherwise it runs again
+				db.hooks.refused(d.m, opAcross, start, err)
+			}
+		}
+		return nil, err
+	}
+	queued = true
+	if ack == nil {
+		return resolvedAck(Head{}), nil
+	}
+	return ack, nil
+}
+
+// reserveAcross reserves a queue slot for a DB.Update.
+func (db *DB) reserveAcross(ctx context.Context, noWait bool) error {
+	if db.closed.Load() {
+		return ErrClosed
+	}
+	if err := db.writable(); err != nil {
+		return err
+	}
+	for {
+		err := db.reserve(ctx)
+		if err == nil || noWait || !errors.Is(err, ErrBusy) {
+			return err
+		}
+		if err := db.awaitSlot(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// queue calls fn, combines its writes into one step and queues the step. It returns a nil Ack if
+// nothing needs to become durable.
+func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*Ack, error) {
+	for _, m := range tx.known { // Lock in a fixed order, so that retried Updates do not deadlock.
+		if _, err := tx.lock(m.kind, m.id); tx.wanted != nil {
+			return nil, err
+		} // fn returns the other errors if it still uses the machine
+	}
+	err := tx.call(fn)
+	tx.ended = true
+	if err == nil {
+		err = tx.failed
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := tx.db.settleJoint(tx.drafts); err != nil {
+		return nil, err
+	}
+	s := &step{ack: newAck(opAcross, start)}
+	var drafts []*draft // those that take part in the step
+	var absent []engine.Write
+	var size int64
+	load := loadOf(tx.drafts...)
+	for _, d := range tx.drafts {
+		d.reclaimFromCallback()
+		d.snaps.step = load
+		if d.empty() && (d.seq == 0 || d.m.idle() && (!tx.db.opt.Shared || len(tx.drafts) == 1)) { // fn only read the machine, and what it read is durable.
+			if d.seq == 0 && tx.db.sharesEngine() {
+				absent = append(absent, absence(d.m.key))
+			}
+			continue
+		}
+		w, err := d.completeInTx(ctx)
+		if err != nil {
+			return nil, d.errorf("write to", err)
+		}
+		size += d.made.size
+		if err := tx.db.fits(&w, size, s.writes...); err != nil {
+			return nil, err
+		}
+		s.writes = append(s.writes, w)
+		drafts = append(drafts, d)
+	}
+	if len(drafts) == 0 {
+		return nil, nil
+	}
+	s.writes = append(s.writes, absent...)
+	for i, d := range drafts {
+		onlyRead, migrated := d.empty(), d.first
+		d.publish(s.ack)
+		if !onlyRead {
+			tx.db.hooks.writeOf(s.ack, d.m, withFirst(migrated, d.made.events))
+		}
+		d.m.setQueued(&s.writes[i], s.ack)
+		d.putFirst(s)
+		s.acks = append(s.acks, d.m.takeUnsaved()...)
+		s.parts = append(s.parts, part{&d.m.commitState, d.m.seq})
+	}
+	ack, first := s.ack, drafts[0].m // push hands s to the committer
+	ack.head, ack.kind, ack.digest = publicHead(first.kind, first.id, first.seq, &first.h), first.kind, digestAfter(&s.writes[0], &first.h)
+	tx.db.push(s, size)
+	return ack, nil
+}
+
+func (tx *Tx) call(fn func(*Tx) error) (err error) {
+	if fn == nil {
+		return errors.New("the callback is nil")
+	}
+	defer guard("the callback", &err)
+	tx.callback = fn
+	if err := fn(tx); err != nil {
+		return answer(tx.ctx, "", "", err, tx.failed)
+	}
+	return nil
+}
+
+// next returns the Tx with which an Update starts over after it has backed off, that is, released
+// all its machines; see [DB.Update].
+func (tx *Tx) next() *Tx {
+	known := append(append(tx.known, tx.locked...), tx.wanted)
+	slices.SortFunc(known, func(a, b *machine) int { return strings.Compare(a.key, b.key) })
+	known = slices.CompactFunc(known, func(a, b *machine) bool { return a.key == b.key })
+	return &Tx{db: tx.db, ctx: tx.ctx, opt: tx.opt, who: tx.who, known: known}
+}
+
+// machine locks a machine for the Tx, unless the Tx already holds it, and returns its draft.
+func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, error) {
+	if tx.ended {
+		return nil, errTxEnded
+	}
+	if tx.failed != nil {
+		return nil, tx.failed
+	}
+	if tx.db != db {
+		return nil, fmt.Errorf("kind %q belongs to another database", k.name)
+	}
+	if err := checkID(id); err != nil {
+		return nil, err
+	}
+	o := tx.opt
+	held := slices.IndexFunc(tx.drafts, func(d *draft) bool { return d.m.kind == k && d.m.id == id })
+	if held >= 0 {
+		o = *tx.drafts[held].opt
+	}
+	tags := o.tags
+	o.tags = nil
+	o.add(opts)
+	if held >= 0 {
+		o.tags = slices.DeleteFunc(o.tags, func(tag string) bool { return slices.Contains(tags, tag) })
+	}
+	o.tags = append(slices.Clip(tags), o.tags...)
+	if o.key != tx.opt.key {
+		return nil, fmt.Errorf("%w: a Key applies to everything that the Update writes: pass it to DB.Update", ErrUnsupported)
+	}
+	if held >= 0 {
+		d := tx.drafts[held]
+		d.opt = &o
+		return d, d.m.checkConditions(&d.opt.conditions)
+	}
+	if len(tx.drafts) > 0 && !db.eng.Limits().AtomicAcross {
+		return nil, fmt.Errorf("%w: the engine cannot write to several machines atomically", engine.ErrUnsupported)
+	}
+	m, err := tx.lock(k, id)
+	if err != nil {
+		return nil, err
+	}
+	actor := cmp.Or(tx.opt.actor, o.actor)
+	ack, found, err := m.findKey(o.key, actor, 0)
+	if found && err == nil {
+		tx.before, tx.keyed, err = ack, m, errDone
+	}
+	if err != nil {
+		return nil, err
+	}
+	d := newDraft(db, m, &o, time.Time{})
+	d.key.actor = actor
+	d.state.callback, d.joint = tx.callback, k.strategy.keepsEvents() && db.guessJoint()
+	tx.drafts = append(tx.drafts, d)
+	return d, m.checkConditions(&d.opt.conditions)
+}
+
+var (
+	errTxEnded = errors.New("the Tx was used after its callback returned")
+	errDone    = errors.New("an Update with this Key has already been committed: return from the callback, and DB.Update returns the earlier result")
+)
+
+// lock locks a machine for the Tx, unless the Tx already holds it, and returns the machine. Tx.run
+// releases the lock.
+func (tx *Tx) lock(k *kind, id string) (*machine, error) {
+	for _, m := range tx.locked {
+		if m.kind == k && m.id == id {
+			return m, nil
+		}
+	}
+	m, err := tx.db.acquire(tx.ctx, k.at(id), tx.who)
+	if err != nil {
+		if errors.Is(err, callback.ErrGaveWay) {
+			tx.wanted = newMachine(k, id)
+		}
+		return nil, err
+	}
+	tx.who.Hold(&m.lock)
+	tx.locked = append(tx.locked, m)
+	return m, nil
+}
+
+// Meta.Joint says whether a record's transaction wrote to more than one machine. That is not yet
+// known when the record is encoded. A transaction therefore assumes the same answer as for the
+// previous transaction, and corrects its records if the guess was wrong.
+
+// guessJoint predicts whether a new transaction will write to more than one machine. Its records
+// are first encoded with this value for Meta.Joint.
+func (db *DB) guessJoint() bool { return !db.lastTxAlone.Load() }
+
+// settleJoint runs once it is known whether a transaction writes to more than one machine. It
+// corrects Meta.Joint in the transaction's records if guessJoint was wrong.
+func (db *DB) settleJoint(drafts []*draft) error {
+	writers := 0
+	for _, d := range drafts {
+		if d.seq > d.m.seq {
+			writers++
+		}
+	}
+	joint := writers > 1
+	if writers > 0 && db.guessJoint() != joint {
+		db.lastTxAlone.Store(!joint)
+	}
+	for _, d := range drafts {
+		if d.seq == d.m.seq || d.joint == joint || !d.m.kind.strategy.keepsEvents() {
+			continue
+		}
+		if err := d.setJoint(joint); err != nil {
+			return d.errorf("write to", err)
+		}
+	}
+	return nil
+}
+
+// setJoint encodes the draft's records again with the given Meta.Joint, and updates the digests in
+// the head and the snapshots to match.
+func (d *draft) setJoint(joint bool) error {
+	digest, grown := d.m.h.Digest, uint64(0)              // grown wraps around if the records shrink.
+	migration := len(d.made.records) - len(d.made.events) // It is stored in a step of its own.
+	snaps := d.snaps.made
+	var env record.Envelope
+	for i, b := range d.made.records {
+		if i < migration {
+			digest = digest.Next(b)
+			continue
+		}
+		if err := env.Parse(b, &env); err != nil {
+			return err
+		}
+		env.Joint = joint && env.Reason != reasonMigrated
+		if d.m.kind.erasable {
+			env.Salt = newSalt()
+		}
+		marked := d.appendScratch(env.Append)
+		d.made.records[i], d.made.events[i-migration].Bytes = marked, marked
+		digest, grown = digest.Next(marked), grown+uint64(len(marked)-len(b))
+		for seq := d.m.seq + uint64(i) + 1; len(snaps) > 0 && snaps[0].Seq <= seq; snaps = snaps[1:] {
+			if snaps[0].Seq < seq {
+				continue
+			}
+			var s record.Snapshot
+			if err := s.Parse(snaps[0].Bytes, d.m.key); err != nil {
+				return err
+			}
+			s.Digest, s.Bytes = digest, s.Bytes+grown
+			snaps[0].Bytes = s.Append(nil, d.m.key)
+		}
+	}
+	d.h.Digest, d.h.Bytes, d.made.size = digest, d.h.Bytes+grown, d.made.size+int64(grown)
+	return nil
+}

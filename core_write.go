@@ -1,0 +1,669 @@
+package savepoint
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/queue"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+)
+
+// The first half of every write runs in the caller's goroutine: lock the machine, reserve a queue
+// slot, fill a draft, queue its step, and unlock. The second half is in commit.go.
+//
+// No call waits for a slot while it holds a machine's lock. Only DB.Update waits for a lock while
+// it holds a slot or other locks. It lets other writes use its slot while it waits, and releases
+// the locks after a second. A stuck callback therefore ties up its machines and at most one slot,
+// and the callers that wait for those machines tie up nothing.
+
+// request describes the target, operation and options of a write.
+type request struct {
+	address
+	op  op
+	opt *writeOptions
+}
+
+// write is the common path of all writes to one machine. fn fills the draft, and rejects the write
+// by returning an error. write returns once the step is queued or rejected.
+func (db *DB) write(ctx context.Context, r request, fn func(*draft) error) *Ack {
+	ack, err := db.draftAndQueue(ctx, r, fn)
+	if err != nil {
+		db.metrics.refuse(r.op, err)
+		return refused(err)
+	}
+	return ack
+}
+
+func (db *DB) draftAndQueue(ctx context.Context, r request, fn func(*draft) error) (result *Ack, failure error) {
+	start := time.Now()
+	m, read, err := db.acquireForWrite(ctx, r, start)
+	if err != nil {
+		return nil, err
+	}
+	var d *draft
+	var ack *Ack
+	var premises []premise
+	queued := false
+	defer func() { // deferred because a callback may call runtime.Goexit
+		if !queued {
+			if d != nil {
+				d.rollback()
+			}
+			m.counts.refused.Add(1)
+			db.queue.Release()
+		}
+		db.release(m)
+		if d != nil && (r.op == opAppend || r.op == opGo) { // a callback may have kept the draft of another op, in its Machine
+			d.free()
+		}
+		if err := db.awaitPremises(ctx, premises); err != nil {
+			result, failure = refused(fmt.Errorf("%s %s %q: %w", r.op.phrase(), r.kind.name, r.id, err)), nil
+		}
+	}()
+	err = db.callbacks.Run(func() (err error) {
+		d = newDraft(db, m, r.opt, read)
+		if err = d.fill(r.op, fn); err == nil {
+			ack, err = d.queue(ctx, r.op, start)
+		}
+		return err
+	})
+	if err == nil {
+		queued = true
+		return ack, nil
+	}
+	decided := !errors.Is(err, ErrUnavailable) // Otherwise the call may have used up its timeout.
+	if decided && !m.compared {
+		if err := db.recheck(ctx, m); err != nil {
+			return undecided(d.errorf(r.op.phrase(), err)), nil
+		}
+	}
+	if decided && r.op != opGo && r.op != opGoUpdate && r.op != opFlush {
+		premises = db.premisesOf(m)
+	}
+	db.hooks.refused(m, r.op, start, err)
+	return nil, d.errorf(r.op.phrase(), err)
+}
+
+// acquireForWrite returns the request's machine, loaded and locked, and reserves a queue slot. The
+// caller passes the current time as now, and usually gets it back, so that one clock reading serves
+// the entire write. If acquireForWrite had to wait or to load the machine, it returns a later time
+// or the zero time instead.
+func (db *DB) acquireForWrite(ctx context.Context, r request, now time.Time) (*machine, time.Time, error) {
+	who := callback.Call
+	if r.op == opFlush { // An internal write, which Close makes after the database is closed to other callers.
+		who = callback.Library
+	} else if db.closed.Load() {
+		return nil, now, ErrClosed
+	}
+	if err := db.writable(); err != nil {
+		return nil, now, err
+	}
+	for {
+		if db.owner != nil && r.opt.noWait {
+			if err := db.owner.Held(); err != nil {
+				return nil, now, stoppedIfLost(err)
+			}
+		}
+		m, err := db.acquireLive(r.address, now), error(nil)
+		if m == nil {
+			if err = checkID(r.id); err == nil {
+				m, err = db.acquire(ctx, r.address, who)
+			}
+			now = time.Time{}
+		}
+		if err != nil {
+			return nil, now, err
+		}
+		if err = db.reserve(ctx); err == nil {
+			return m, now, nil
+		}
+		db.release(m)
+		if r.opt.noWait || !errors.Is(err, ErrBusy) {
+			return nil, now, err
+		}
+		if err := db.awaitSlot(ctx); err != nil {
+			return nil, now, err
+		}
+		now = time.Now()
+	}
+}
+
+// writable returns the reason why nothing can be written, or nil.
+func (db *DB) writable() error {
+	if err := db.callbacks.CheckAlone(); err != nil {
+		return err
+	}
+	if db.opt.ReadOnly {
+		return fmt.Errorf("%w: %s was opened with Options.ReadOnly", ErrReadOnly, db.path)
+	}
+	if why := db.committer.stopped.Load(); why != nil {
+		if errors.Is(*why, ErrInDoubt) { // that was another write
+			return fmt.Errorf("%w: %v", ErrStopped, *why)
+		}
+		return fmt.Errorf("%w: %w", ErrStopped, *why)
+	}
+	return nil
+}
+
+// reserve reserves a queue slot without waiting. It returns ErrBusy if the queue is full.
+func (db *DB) reserve(ctx context.Context) error {
+	err := db.queue.Reserve(ctx)
+	if errors.Is(err, queue.ErrFull) {
+		n, bytes := db.queue.Len()
+		return fmt.Errorf("%w: the write queue is full: %s with %d bytes %s queued", ErrBusy, plural.Count(n, "write"), bytes, plural.Pick(n, "is", "are"))
+	}
+	return queueError(err)
+}
+
+// awaitSlot waits until the queue has a free slot. Another goroutine may take it first.
+func (db *DB) awaitSlot(ctx context.Context) error {
+	start := db.timeout.now()
+	err := db.timeout.limit(ctx, func(ctx context.Context) error { return db.callbacks.Await(ctx, db.queue.Await) })
+	if err == nil {
+		err = db.timeout.since(start)
+	}
+	return queueError(err)
+}
+
+// queueError converts an error from the queue to one of this package.
+func queueError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, queue.ErrClosed):
+		return ErrClosed
+	}
+	return fmt.Errorf("wait for a queue slot: %w", err)
+}
+
+// fill calls draft.begin, and then calls fn to fill the draft. It skips fn if the write repeats an
+// earlier idempotency key or a condition such as IfSeq fails.
+//
+// Append, Go and Save are exceptions, because begin needs a hash of their content. For them, fill
+// calls only fn, which must call begin itself.
+func (d *draft) fill(op op, fn func(*draft) error) error {
+	d.state.unsaved = op == opGo || op == opGoUpdate
+	if op != opAppend && op != opGo && op != opSave {
+		sum := uint64(0)
+		if op == opDelete {
+			sum = deletionSum
+		}
+		if done, err := d.begin(sum); done || err != nil {
+			return err
+		}
+	}
+	return fn(d)
+}
+
+// refusal converts the error of a game rule into a *RefusedError for the draft's machine; see the
+// function refusal. event is the name of the rejected record. For a Save, the error has no event
+// name.
+func (d *draft) refusal(event string, why, err error) error {
+	if event == replacedName {
+		event = ""
+	}
+	return refusal(d.m.kind.name, d.m.id, event, why, err)
+}
+
+// begin checks whether the write repeats an earlier one with the same idempotency key, and then
+// checks its conditions, such as IfSeq. sum is the hash of the write's content. done reports that
+// the write is a repeat; the draft then holds the earlier write's Ack.
+func (d *draft) begin(sum uint64) (done bool, err error) {
+	d.key.sum, d.key.actor = sum, d.opt.actor
+	if d.key.earlier, done, err = d.m.findKey(d.opt.key, d.opt.actor, sum); done || err != nil {
+		return done, err
+	}
+	return false, d.m.checkConditions(&d.opt.conditions)
+}
+
+// checkConditions returns an error if m does not satisfy MustExist or IfSeq.
+func (m *machine) checkConditions(c *conditions) error {
+	if c.mustExist && !m.exists() {
+		return notFoundError(m)
+	}
+	if !c.hasIfSeq || c.ifSeq == m.seq || c.ifSeq == 0 && !m.exists() {
+		return nil
+	}
+	return &ConflictError{Kind: m.kind.name, ID: m.id, Want: c.ifSeq, Have: m.seq}
+}
+
+// queue queues the step of a filled draft and returns the write's Ack. It consumes the reserved
+// queue slot unless it returns an error. If the draft changes nothing, the Ack resolves once the
+// state that the caller has seen is durable.
+func (d *draft) queue(ctx context.Context, op op, start time.Time) (*Ack, error) {
+	d.reclaimFromCallback()
+	if err := d.auditResult(); err != nil {
+		return nil, err
+	}
+	db, m := d.db, d.m
+	goes := op == opGo || op == opGoUpdate
+	if d.key.earlier != nil && d.key.earlier.of == nil && db.unconfirmed(m) { // The key was loaded.
+		return db.confirm(ctx, m, d.key.earlier), nil
+	}
+	if d.empty() && m.unsaved != nil && !goes {
+		if err := d.snapshot(record.SnapshotInterval, nil); err != nil { // what the caller has seen must be durable on return
+			return nil, err
+		}
+	}
+	empty := d.empty()
+	if empty && !d.needsCheck(op) {
+		ack := d.key.earlier
+		if ack == nil {
+			ack = m.awaited().follow(m.head())
+			if (d.kept || op == opSave || op == opDelete) && m.idle() && db.unconfirmed(m) { // It may be a retry without a key.
+				return db.confirm(ctx, m, ack), nil
+			}
+		}
+		db.queue.Release()
+		return ack, nil
+	}
+	ack := newAck(op, start)
+	if goes && !empty && m.kind.strategy == SnapshotOnly && d.snaps.because == "" && d.first == nil && d.back == nil && !d.flushDue() && !db.closed.Load() {
+		d.askTimer()
+		d.publish(ack)
+		db.hooks.writeOf(ack, m, d.made.events)
+		ack.head, ack.kind, ack.digest, ack.unsaved = m.head(), m.kind, m.h.Digest, db.callbacks
+		m.addUnsaved(ack)
+		db.saveLater(m)
+		db.wakeViews(m)
+		db.queue.Release()
+		return ack, nil
+	}
+	w := &d.made.step.oneWrite[0]
+	if err := d.complete(ctx, w); err != nil {
+		return nil, err
+	}
+	if err := db.fits(w, d.made.size); err != nil {
+		return nil, err
+	}
+	migrated := d.first
+	d.publish(ack)
+	if d.key.earlier == nil && !empty {
+		db.hooks.writeOf(ack, m, withFirst(migrated, d.made.events))
+	}
+	m.setQueued(w, ack)
+	ack.head, ack.kind, ack.digest = publicHead(m.kind, m.id, m.seq, &m.h), m.kind, digestAfter(w, &m.h)
+	s := d.takeStep()
+	s.setWrite(ack, m)
+	s.acks = m.takeUnsaved()
+	d.putFirst(s)
+	db.push(s, d.made.size)
+	if d.key.earlier != nil { // the step only makes the earlier write durable
+		return d.key.earlier, nil
+	}
+	return ack, nil
+}
+
+// needsCheck reports whether an empty draft must be written anyway, so that the engine checks that
+// the caller has seen the latest state. Unsaved writes get that check when they are stored.
+func (d *draft) needsCheck(op op) bool {
+	m := d.m
+	return !m.compared && m.seq > 0 && m.unsaved == nil && d.key.earlier == nil && op != opFlush && op != opMigrate
+}
+
+// complete adds what every write needs, including any snapshot that the policy calls for and the
+// pruning of older ones. It then fills in w, which must be zero, with the engine's write.
+func (d *draft) complete(ctx context.Context, w *engine.Write) error {
+	m, k := d.m, d.m.kind
+	if k.erasable {
+		if err := d.db.erasure.MakeKey(ctx, m.key, m.seq == 0); err != nil {
+			return err
+		}
+	}
+	d.ensureBase()
+	back := false
+	if d.back != nil {
+		if err := d.checkReinstated(); err != nil {
+			return err
+		}
+		back = d.goesBack()
+	}
+	superseded := back && !d.h.Deleted && k.strategy == SnapshotOnly // goBack stores the state.
+	if reason, due := d.snapshotDue(); due && !superseded && !d.snaps.current && (d.seq > m.seq || m.unsaved != nil) && d.canSnapshot() &&
+		(!d.snaps.optional || m.checkSkipped()) {
+		if err := d.snapshot(reason, tagsFor(reason)); err != nil {
+			return err
+		}
+	}
+	if back {
+		if err := above.goBack(ctx, d); err != nil {
+			return err
+		}
+	} else if d.ends() {
+		if err := d.storeResult(); err != nil {
+			return err
+		}
+	}
+	if d.snaps.current && (k.policy.Keep >= 0 || k.policy.MaxAge > 0) {
+		if err := d.prune(ctx); err != nil {
+			return err
+		}
+	}
+	if !d.empty() { // Otherwise the write only checks that the machine is unchanged.
+		if len(m.damaged) > 0 {
+			d.repairSnapshots(ctx)
+		}
+		d.sumLive()
+		d.h.Labels, d.h.Derived = nil, nil
+		for _, derive := range k.derive {
+			if err := derive(d); err != nil {
+				return err
+			}
+		}
+	}
+	d.engineWrite(w)
+	return nil
+}
+
+// ends reports whether the draft adds records that finish or delete its machine.
+func (d *draft) ends() bool {
+	m := d.m
+	moved := d.h.Phase != m.h.Phase || d.h.Deleted || m.seq == 0 || len(d.made.events) > 1 && d.changesPhase()
+	return moved && d.seq > m.seq && m.kind.ended(&d.h)
+}
+
+// completeInTx is like complete, for a draft that is part of a DB.Update. The draft may be empty,
+// if the Update has only read a state that is not durable yet. Its write then changes nothing, but
+// makes the entire step fail if that state is not stored.
+func (d *draft) completeInTx(ctx context.Context) (w engine.Write, err error) {
+	if err := d.auditResult(); err != nil {
+		return w, err
+	}
+	if d.empty() && d.m.unsaved != nil {
+		if err := d.snapshot(record.SnapshotInterval, nil); err != nil {
+			return w, err
+		}
+	}
+	err = d.complete(ctx, &w)
+	return w, err
+}
+
+// engineWrite fills in w, which must be zero, from the draft's contents so far.
+func (d *draft) engineWrite(w *engine.Write) {
+	m, k := d.m, d.m.kind
+	head := d.appendScratch(func(dst []byte) []byte { return d.h.Append(dst, m.key) })
+	w.Machine, w.Memo, w.Kind, w.Schema = m.key, &m.memo, k.number, d.h.Version
+	w.Expect, w.Was, w.Seq = m.queued, m.token.Token, d.seq
+	w.Snapshots, w.Drop = d.snaps.made, d.snaps.drop
+	w.Head, w.Phase, w.Deleted = head, d.h.Phase, d.h.Deleted
+	if d.first != nil {
+		w.Expect, w.Was = d.first.Seq, d.first.Token
+	}
+	w.Token = m.token.After(d.h.Digest)
+	if w.Seq == w.Expect {
+		w.Token = m.token.InPlace(d.h.Digest)
+	}
+	if k.strategy.keepsEvents() {
+		w.Events = d.made.events
+	}
+}
+
+// fits returns an error if a step exceeds the engine's limits. size is the step's size in bytes,
+// excluding w's head, and before lists the writes that precede w in the step.
+func (db *DB) fits(w *engine.Write, size int64, before ...engine.Write) error {
+	limits := db.eng.Limits()
+	if size += int64(len(w.Head)); limits.MaxStep > 0 && size > int64(limits.MaxStep) {
+		return fmt.Errorf("%w: the write has %d bytes, but the engine's limit is %d", ErrTooLarge, size, limits.MaxStep)
+	}
+	if limits.MaxItems == 0 {
+		return nil
+	}
+	items := w.Items()
+	for i := range before {
+		items += before[i].Items()
+	}
+	if items > limits.MaxItems {
+		return fmt.Errorf("%w: the write has %d events, snapshots and heads, but the engine's limit is %d", ErrTooLarge, items, limits.MaxItems)
+	}
+	return nil
+}
+
+// publish makes the draft's result the machine's latest state. ack is the write's Ack, which is
+// kept for a later write with the same key.
+func (d *draft) publish(ack *Ack) {
+	m := d.m
+	rest := d.made.records // the records between the encoded state and the latest one
+	switch {
+	case d.snaps.encoded != nil:
+		rest = nil
+		m.encoded.reset(d.snaps.encoded, d.seq)
+	case d.state.encodedUpTo > 0:
+		rest = rest[d.state.encodedUpTo:]
+		m.encoded.reset(d.state.encoded, d.seq-uint64(len(rest)))
+	}
+	if d.opt.key != "" && d.seq > m.seq {
+		m.keys = appendKey(m.keys, d.newKey(ack))
+	} else if d.key.ends {
+		extendKey(m.keys, d.seq)
+	}
+	m.written = m.written || d.seq > m.seq
+	if m.kind.patched != nil && !d.kept && d.seq > m.seq {
+		m.kind.changedOutsideKeep(m.id, !d.h.Deleted && ack != nil && (ack.op == opUpdate || ack.op == opRecover))
+	}
+	m.justEnded = m.justEnded || d.ends()
+	m.seq, m.h, m.newer = d.seq, d.h, d.newer
+	d.noteTimer()
+	if d.snaps.current {
+		m.dependsOn = ""
+	}
+	if m.snaps == nil && (d.first != nil || len(d.snaps.made)+len(d.snaps.drop) > 0) {
+		m.unindexed = true
+	}
+	m.grown += d.made.size
+	for _, b := range rest {
+		m.encoded.tail.add(b)
+	}
+}
+
+// putFirst makes the step s store the draft's migration of its machine (d.first), if there is one,
+// before the step's other writes.
+func (d *draft) putFirst(s *step) {
+	if d.first != nil {
+		s.first = append(s.first, *d.first)
+	}
+}
+
+// push queues a step of size bytes in a reserved slot. Its machines must be locked.
+func (db *DB) push(s *step, size int64) {
+	for _, p := range s.parts {
+		p.machine.pending.Add(1)
+	}
+	ack := s.ack // The committer owns s once it is queued.
+	ack.group = db.queue.Push(s, size+256)
+}
+
+// pushWrite queues a step that is one write to a locked machine.
+func (db *DB) pushWrite(ack *Ack, m *machine, w engine.Write, size int64) {
+	s := stepPool.Get().(*step)
+	s.oneWrite[0] = w
+	s.setWrite(ack, m)
+	db.push(s, size)
+}
+
+// rollback returns the machine to its state before the draft. If the draft has changed the live
+// state, rollback drops it, and it is rebuilt from its encoded form at the machine's next use.
+func (d *draft) rollback() {
+	if d.state.touched {
+		d.m.live = nil
+	} else if d.state.lent {
+		d.revertMutations()
+	}
+	d.m.snaps = d.snaps.before
+}
+
+func (db *DB) append(ctx context.Context, at address, ev any, op op, opts []WriteOption) *Ack {
+	o := newWriteOptions(opts)
+	return db.write(ctx, request{at, op, o}, func(d *draft) error {
+		var t *eventType
+		var payload []byte
+		if o.key != "" {
+			var err error
+			if t, err = at.kind.typeOf(ev); err != nil {
+				return err
+			}
+			if payload, err = d.encodeEvent(t, ev); err != nil {
+				return err
+			}
+		}
+		if done, err := d.beginRecord(ctx, t, payload); done || err != nil {
+			return err
+		}
+		return d.append(ev)
+	})
+}
+
+// waitForWrite calls write and waits for the Ack that it returns. If the engine reports that
+// another process wrote first, it retries after a short random delay.
+func waitForWrite(ctx context.Context, write func() *Ack) (Head, error) {
+	for n := 1; ; n++ {
+		a := write()
+		h, err := a.Wait(ctx)
+		if err == nil || !a.resolved() || !a.retry() || n >= maxConflicts || !waitAfterConflict(ctx, n) {
+			return h, err
+		}
+	}
+}
+
+// maxConflicts is the maximum number of attempts at a write that keeps conflicting with other
+// processes.
+const maxConflicts = 16
+
+// waitAfterConflict sleeps for a random time that grows with the number of conflicts, so that
+// competing processes do not retry in lockstep. It returns false if ctx is done.
+func waitAfterConflict(ctx context.Context, conflicts int) bool {
+	most := min(time.Duration(conflicts)*200*time.Microsecond, 2*time.Millisecond)
+	select {
+	case <-time.After(rand.N(most)):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (db *DB) delete(ctx context.Context, k *kind, id string, opts []WriteOption) (Head, error) {
+	return waitForWrite(ctx, func() *Ack {
+		o := newWriteOptions(opts)
+		return db.write(ctx, request{k.at(id), opDelete, o}, (*draft).delete)
+	})
+}
+
+// wakeViews wakes the views that watch a locked machine. It is called after a write that stays in
+// memory under SnapshotOnly, because the committer does not see such a write. When a view then
+// reads the machine, the write is stored, as it is by Load.
+func (db *DB) wakeViews(m *machine) {
+	if m.kind.viewed.Load() > 0 {
+		db.notifier.Wake(m.key)
+	}
+}
+
+// writeOptions are the options of one write.
+type writeOptions struct {
+	conditions
+	actor, cause, correlation string
+	tags                      []string
+	origin                    Origin
+	derived                   bool // origin was derived from actor
+	because                   string
+	assigned                  []string // see record.Envelope.Assigned
+}
+
+// conditions are the preconditions of a write. They apply to the entire write, so a single event in
+// an Update cannot have its own.
+type conditions struct {
+	key              string
+	ifSeq            uint64
+	hasIfSeq, noWait bool
+	mustExist        bool
+}
+
+// newWriteOptions returns the result of applying opts. The result may be shared, so the caller must
+// not modify it.
+func newWriteOptions(opts []WriteOption) *writeOptions {
+	if len(opts) == 0 {
+		return defaultWriteOptions
+	}
+	o := new(writeOptions)
+	o.add(opts)
+	return o
+}
+
+// defaultWriteOptions is the result for no options. It must not be changed.
+var defaultWriteOptions = func() *writeOptions {
+	o := new(writeOptions)
+	o.add(nil)
+	return o
+}()
+
+// add applies opts. Unless an option has set the origin explicitly, add then derives it from the
+// actor: OriginSystem if the actor starts with "system", and otherwise OriginUser.
+func (o *writeOptions) add(opts []WriteOption) {
+	given := o.origin
+	if o.derived {
+		given = 0
+	}
+	o.origin = given
+	for _, opt := range opts {
+		if opt != nil {
+			opt.set(o)
+		}
+	}
+	if o.derived = o.origin == 0; o.derived {
+		o.origin = OriginUser
+		if strings.HasPrefix(o.actor, "system") {
+			o.origin = OriginSystem
+		}
+	}
+}
+
+// A premise is a write, possibly not stored yet, on which a refusal or a "not found" rests. On a
+// shard, a takeover or an outage routinely fails such writes, so the answer waits for them.
+type premise struct {
+	m       *machine
+	ack     *Ack
+	unsaved bool
+}
+
+// premisesOf returns the premises of an answer about locked machines, or nil for a file.
+func (db *DB) premisesOf(machines ...*machine) (premises []premise) {
+	if db.owner == nil && !db.sharesEngine() {
+		return nil
+	}
+	for _, m := range machines {
+		if !m.idle() || m.failed.Load() {
+			premises = append(premises, premise{m, m.awaited(), m.unsaved != nil})
+		}
+	}
+	return premises
+}
+
+// awaitPremises waits until the writes are stored. The caller must hold no lock or queue slot.
+func (db *DB) awaitPremises(ctx context.Context, premises []premise) error {
+	if premises == nil {
+		return nil
+	}
+	start := db.timeout.now()
+	return db.timeout.limit(ctx, func(ctx context.Context) error {
+		for _, p := range premises {
+			if p.unsaved {
+				if a := db.goSave(ctx, p.m.kind, p.m.id); a.group == nil && a.err != nil {
+					return a.err
+				}
+			}
+			if err := p.ack.await(ctx); err != nil {
+				return err
+			}
+			if p.ack.err != nil {
+				return cmp.Or(db.timeout.since(start), errEarlierFailed)
+			}
+		}
+		return nil
+	})
+}

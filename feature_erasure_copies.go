@@ -1,0 +1,627 @@
+package savepoint
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/codec/edit"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A redactedReplay replays a log with and without a redaction, side by side. The difference between
+// the two states is what the redaction has changed, and only that is carried into the states that
+// the library has stored. Replacing them with the result of a replay would rewrite the game if
+// Apply has changed since. Like a load, both replays continue from each snapshot.
+type redactedReplay struct {
+	*redactor
+	was, now  replay
+	broken    bool                 // Apply has rejected an original record, so was has no state
+	reencodes bool                 // the same values had other digests when the log began
+	sources   map[uint64][2][]byte // both states at each seq that a later record has copied
+}
+
+// followCopies updates the states, snapshots and digests that derive from the edited records.
+func (r *redactor) followCopies(ctx context.Context) error {
+	k, h, base := r.kind, r.head, r.snaps[r.head.Base]
+	c := redactedReplay{redactor: r, was: replay{kind: k, id: r.id}, now: replay{kind: k, id: r.id}, sources: map[uint64][2][]byte{}}
+	for i := range r.records {
+		if seq, _, ok := r.sourceOf(&r.records[i]); ok {
+			c.sources[seq] = [2][]byte{}
+			c.expectTail(r.records[i].was.Payload)
+		}
+		if n := r.records[i].was.Newer; n != nil && n.TakenBack != 0 {
+			c.sources[n.Seq] = [2][]byte{}
+		}
+	}
+	for _, s := range r.snaps {
+		c.expectTail(s.State)
+	}
+	if err := c.was.start(r.base); err != nil {
+		return err
+	}
+	if r.forked() && r.first == base.Seq+1 {
+		base.State, r.amended[base.Seq] = r.records[0].now.Payload, true
+	}
+	if err := c.now.start(base); err != nil {
+		return err
+	}
+	c.reencodes = k.patched == nil && k.encodesDifferently(r.base)
+	h.Digest, h.Bytes = base.Digest, 0
+	c.passed(base.Seq)
+	for i := range r.records {
+		e := &r.records[i]
+		if err := cmp.Or(ctx.Err(), c.next(e)); err != nil {
+			return fmt.Errorf("record %d: %w", e.Seq, err)
+		}
+		c.passed(e.Seq)
+	}
+	h.Labels, h.Derived = nil, nil // They may contain redacted data. If they stay unset, List computes them.
+	if !h.Deleted && k.labels != nil && h.Version == k.packed {
+		h.Labels, _ = k.labels(c.now.st)
+	}
+	if top := h.Base + uint64(len(r.records)); !h.Deleted && headNeedsSum(k, top, h) {
+		sum, err := sumState(k, encodeOrNil(k, c.now.st))
+		h.State, h.StateSeq = sum, top
+		return err
+	}
+	return nil
+}
+
+// forked reports whether the log starts with the state that Fork has copied.
+func (r *redactor) forked() bool {
+	return len(r.records) > 0 && r.records[0].was.Reason == reasonForked
+}
+
+// sourceOf returns the seq of the state from which the library has made the one in e, and the
+// argument of Kind.Resume. ok is false unless there is one, and the redaction may have changed it.
+func (r *redactor) sourceOf(e *redactedRecord) (seq uint64, paused time.Duration, ok bool) {
+	env := e.was
+	switch {
+	case env.Name != replacedName || r.game != nil:
+	case env.Reason == reasonRestored:
+		rep, err := reportOf(&env)
+		seq, paused, ok = rep.Seq, rep.Paused, err == nil
+	case env.IsMaintenance():
+		seq, ok = previous(e.Seq, &env), true
+	}
+	return seq, paused, ok && seq < e.Seq && (seq >= r.first || r.forked() && seq == r.head.Base && seq+1 == r.first)
+}
+
+// followsTail reports whether e holds a state in the form of earlier records that are redacted.
+func (r *redactor) followsTail(e *redactedRecord) bool {
+	_, _, ok := r.sourceOf(e)
+	return ok && record.IsStateTail(e.was.Payload)
+}
+
+// states returns the encoded states of both replays.
+func (r *redactedReplay) states() (before, after []byte) {
+	after = encodeOrNil(r.kind, r.now.st)
+	if r.broken {
+		return after, after
+	}
+	return encodeOrNil(r.kind, r.was.st), after
+}
+
+// passed does what needs the states after record seq.
+func (r *redactedReplay) passed(seq uint64) {
+	if _, needed := r.sources[seq]; needed {
+		before, after := r.states()
+		r.sources[seq] = [2][]byte{before, after}
+	}
+	if h := r.head; h.StateSeq == seq {
+		if h.State = r.sum(h.Version, h.State); h.State == (record.StateSum{}) {
+			h.StateSeq = 0
+		}
+	}
+}
+
+// next replays a record, and gives it and its snapshot their final form.
+func (r *redactedReplay) next(e *redactedRecord) error {
+	k, h, s, affected := r.kind, r.head, r.snaps[e.Seq], e.Seq >= r.first
+	if err := cmp.Or(r.followSource(e), r.followRepair(e)); err != nil {
+		return err
+	}
+	if e.was.Newer != nil && affected && r.game == nil {
+		e.now.Newer = r.followNewer(e)
+	}
+	if s == nil || !isOutcome(s.Tags) || e.was.Name == replacedName {
+		if !r.broken || e.was.Name == replacedName {
+			r.broken = r.was.apply(e.Seq, &e.was) != nil
+		}
+		if err := r.now.apply(e.Seq, &e.now); err != nil {
+			return err
+		}
+	}
+	needed := s != nil && r.followSnapshot(s)
+	if affected {
+		if err := r.checkState(&e.now); err != nil {
+			return err
+		}
+		if e.now.State = r.recordSum(&e.now); e.changed() {
+			if k.erasable {
+				e.now.Salt = newSalt()
+			}
+			e.Bytes = e.now.Append(nil)
+		}
+	}
+	h.Digest, h.Bytes = h.Digest.Next(e.Bytes), h.Bytes+uint64(len(e.Bytes))
+	if s != nil && affected {
+		r.keepOrDrop(s, needed)
+	}
+	return nil
+}
+
+// keepOrDrop removes the snapshot of the current state, unless followSnapshot has found it needed,
+// or a rollback may need it: it is the last one of its version, or savepoint 0.5.0 has set it aside.
+func (r *redactedReplay) keepOrDrop(s *record.Snapshot, needed bool) {
+	k, h := r.kind, r.head
+	delete(r.snaps, s.Seq)
+	label := s.RollbackLabel()
+	if next := r.at(s.Seq + 1); !needed && (label != "" || next != nil && next.was.Version > s.Version && s.Version == r.at(s.Seq).was.Version) {
+		state, err := r.storedAt(s.Seq)
+		if s.Version == k.packed && k.patched == nil && !record.IsStateTail(s.State) {
+			state, err = k.encode(k.value(r.now.st))
+			s.Shape = k.shape
+		}
+		s.State, needed = state, err == nil && (label != "" || len(state) <= r.db.opt.MaxState)
+	}
+	if !needed {
+		r.drop = append(r.drop, s.Seq)
+		return
+	}
+	own := []string{reasonMigrated, record.SnapshotBeforeMigration, record.SnapshotBeforeRollback, record.TagNondeterministic}
+	if !slices.Contains(own, s.OwnReason()) {
+		s.Reason = reasonRedacted + label
+	}
+	s.Tags = slices.DeleteFunc(s.Tags, func(tag string) bool { return tag != record.TagNondeterministic })
+	s.Newer = r.at(s.Seq).now.Newer
+	s.Digest, s.Bytes, s.Outcome.Before = h.Digest, h.Bytes, record.StateSum{}
+	r.snaps[s.Seq], r.amended[s.Seq] = s, true
+}
+
+// followSource redacts the state in e, if the library has made it from an earlier one.
+func (r *redactedReplay) followSource(e *redactedRecord) (err error) {
+	k := r.kind
+	seq, paused, ok := r.sourceOf(e)
+	if !ok {
+		return nil
+	}
+	source := r.sources[seq]
+	for i := 0; i < len(source) && k.resume != nil && paused > 0; i++ {
+		st, err := k.decode(source[i])
+		if err == nil {
+			err = k.resume(k.value(st), paused)
+		}
+		if err != nil {
+			return err
+		}
+		source[i] = encodeOrNil(k, st)
+	}
+	e.now.Payload = r.carryInto("record", e.Seq, e.now, source[0], source[1])
+	return nil
+}
+
+// followNewer returns the redacted form of the newer state in e, the next record. It follows the
+// state from which it was made, and any change that the callback has made to the record itself.
+func (r *redactedReplay) followNewer(e *redactedRecord) *record.Newer {
+	n := *e.was.Newer
+	if !r.canEdit(&n) {
+		return nil
+	}
+	before, after := r.states()
+	if source := r.sources[n.Seq]; n.TakenBack != 0 {
+		before, after = source[0], source[1]
+	}
+	if before != nil {
+		n.State = r.carryInto("record", e.Seq, wholeState(n.Version, n.State), before, after)
+	}
+	if _, _, follows := r.sourceOf(e); follows || bytes.Equal(e.was.Payload, e.now.Payload) {
+		return &n
+	}
+	_, was, err1 := r.live(e.Seq, e.was.Version, e.was.Payload)
+	_, now, err2 := r.live(e.Seq, e.now.Version, e.now.Payload)
+	if err := errors.Join(err1, err2); err != nil {
+		r.cannotReach("record", e.Seq, err)
+	} else {
+		n.State = r.carryInto("record", e.Seq, wholeState(n.Version, n.State), encodeOrNil(r.kind, was), encodeOrNil(r.kind, now))
+	}
+	return &n
+}
+
+// canEdit reports whether this release can redact the state in n. If not, the state is removed.
+func (r *redactor) canEdit(n *record.Newer) bool {
+	_, err := r.hops(n.Version)
+	ok := err == nil && n.Version <= r.kind.packed
+	r.dropsNewer = r.dropsNewer || !ok && n.Differs
+	return ok
+}
+
+// followSnapshot reports whether s holds a state that a replay does not reproduce, or the result of
+// a finished machine. If so, it redacts that state, and both replays continue from it.
+func (r *redactedReplay) followSnapshot(s *record.Snapshot) bool {
+	stored := replay{kind: r.kind, id: r.id}
+	if r.kind.patched != nil || stored.start(s) != nil {
+		return false
+	}
+	if same, _ := r.kind.compareStates(r.was.st, stored.st); same && !r.isResult(s) && !r.broken && !isOutcome(s.Tags) {
+		return false
+	}
+	if s.Seq >= r.first {
+		before, after := r.states()
+		s.State, s.Newer = r.carryInto("snapshot", s.Seq, wholeState(s.Version, s.State), before, after), r.at(s.Seq).now.Newer
+	}
+	r.was, r.broken = stored, false
+	if err := r.now.start(s); err != nil {
+		r.cannotReach("snapshot", s.Seq, err)
+	}
+	return true
+}
+
+// isResult reports whether s keeps the result of a finished machine from depending on a later Apply.
+// One that needs a migration does not count, because it may have text that the callback cannot see.
+func (r *redactor) isResult(s *record.Snapshot) bool {
+	k := r.kind
+	return k.final[s.Phase] && !s.Deleted && k.storesResults() && !k.upcasts(s.Version) &&
+		(s.Seq == r.head.Snapshot || r.at(s.Seq).was.From != s.Phase)
+}
+
+// wholeState returns a record with a state that the given version has stored.
+func wholeState(version uint64, state []byte) record.Envelope {
+	return record.Envelope{Name: replacedName, Version: version, Payload: state}
+}
+
+// carryInto returns the state in env, changed in the way that before was changed into after.
+func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope, before, after []byte) []byte {
+	var t record.StateTail
+	if t.Parse(env.Payload) == nil {
+		return r.carryIntoTail(part, seq, &t)
+	}
+	k := r.kind
+	var stored []byte
+	_, st, err := r.live(seq, env.Version, env.Payload)
+	if err == nil {
+		stored, err = k.encode(k.value(st))
+	}
+	if err == nil && len(k.stateDifferences(stored, before)) > 0 && len(k.stateDifferences(stored, after)) > 0 {
+		if k.upcasts(env.Version) { // A rollback has not copied the values that it drops.
+			was, err1 := r.rollBack(seq, unpackVersion(env.Version), before)
+			now, err2 := r.rollBack(seq, unpackVersion(env.Version), after)
+			if err1 == nil && err2 == nil && k.hasValues(was.st, stored) {
+				before, after = stored, encodeOrNil(k, now.st)
+			}
+		}
+		if after, err = r.changes.Into(stored, before, after); err == nil {
+			st, err = k.decode(after)
+		}
+		if err == nil {
+			after, err = k.encode(k.value(st))
+		}
+	}
+	switch {
+	case err != nil:
+		r.cannotReach(part, seq, err)
+		return env.Payload
+	case env.Version != k.packed:
+		return r.inOwnVersion(part, seq, env, stored, after)
+	}
+	return after
+}
+
+// expectTail makes the replay keep the states that carryIntoTail needs for a stored state.
+func (r *redactedReplay) expectTail(state []byte) {
+	for t := new(record.StateTail); t.Parse(state) == nil; state = t.State {
+		r.sources[t.Seq] = [2][]byte{}
+	}
+}
+
+// carryIntoTail redacts a state that is stored as an earlier state and the records since.
+func (r *redactedReplay) carryIntoTail(part string, seq uint64, t *record.StateTail) []byte {
+	if source := r.sources[t.Seq]; source[0] != nil && (t.Seq >= r.first || r.amended[t.Seq]) {
+		t.State = r.carryInto(part, seq, wholeState(t.Version, t.State), source[0], source[1])
+	}
+	for i := range t.Records {
+		if e := r.at(t.Seq + 1 + uint64(i)); e != nil {
+			env := e.now
+			env.State = record.StateSum{} // It may not be recomputed yet.
+			t.Records[i] = env.Append(nil)
+		}
+	}
+	return t.Append(nil)
+}
+
+// storedAt returns the redacted state after record seq in the form of the version that wrote the
+// record: the latest full state, and the records since.
+func (r *redactor) storedAt(seq uint64) (_ []byte, err error) {
+	t := record.StateTail{Seq: seq}
+	for t.State == nil {
+		switch s, e := r.snaps[t.Seq], r.at(t.Seq); {
+		case e != nil && e.now.Name == replacedName:
+			t.Version, t.State = e.now.Version, e.now.Payload
+		case s != nil && (e == nil || s.Version <= e.now.Version):
+			t.Version, t.State = s.Version, s.State
+		default:
+			t.Records = append(t.Records, e.Bytes)
+			t.Seq--
+		}
+	}
+	if slices.Reverse(t.Records); r.kind.patched != nil {
+		err = foldPatches(&t)
+	}
+	return encodedStateTail(&t), err
+}
+
+// checkState returns an error if the redaction has changed the phase after a record, or has made
+// the state invalid.
+func (r *redactedReplay) checkState(env *record.Envelope) error {
+	k := r.kind
+	was, now := k.value(r.was.st), k.value(r.now.st)
+	if phase, err := k.phaseOf(now); err != nil || phase != env.To {
+		if before, _ := k.phaseOf(was); err != nil || r.broken || phase != before {
+			return errors.Join(err, fmt.Errorf("the machine would be in phase %q after this record, instead of %q", phase, env.To))
+		}
+	}
+	if env.Name == deletedName || env.Name == markedName {
+		return nil
+	}
+	if err := k.valid(now); err != nil && (r.broken || k.valid(was) == nil) {
+		return fmt.Errorf("the state after this record would not be valid: %w", err)
+	}
+	return r.checkFit()
+}
+
+// sum returns what replaces a stored digest of the current state. One that the original log does
+// not reproduce stays, so that Verify still reports it.
+func (r *redactedReplay) sum(version uint64, stored record.StateSum) record.StateSum {
+	if stored == (record.StateSum{}) {
+		return stored
+	}
+	k := r.kind
+	before, after := r.states()
+	was, _ := sumState(k, before) // A digest is optional.
+	now, _ := sumState(k, after)
+	switch {
+	case r.reencodes && !k.upcasts(version): // The snapshots get the new encoding too.
+	case was == now && !r.broken && (stored.Shape == k.shape || !k.lacksFields()): // Otherwise the state loses fields.
+		return stored
+	case !r.broken && k.patched == nil && k.matchSum(r.was.st, version, stored) == sumDiffers:
+		return stored
+	case k.upcasts(version) || version != k.packed && k.patched != nil:
+		return record.StateSum{}
+	}
+	return now
+}
+
+// recordSum is like sum, for the digest in a record. A full state's digest keeps its shape if
+// possible, because the shape tells Rebuild which fields and types the record's writer has dropped.
+func (r *redactedReplay) recordSum(env *record.Envelope) record.StateSum {
+	k, stored := r.kind, env.State
+	sum := r.sum(env.Version, stored)
+	other := k.fields.OtherState(stored.Shape, k.shape)
+	if env.Name != replacedName || k.patched != nil || other == nil || sum.Shape != k.shape {
+		return sum
+	}
+	before, after := r.states()
+	shape := kindnote.ShapeOf(k.state)
+	for _, narrow := range []narrowing{codec.NarrowTypes, codec.NarrowOmitting} {
+		was, err1 := narrow.sum(before, shape, other.Text)
+		now, err2 := narrow.sum(after, shape, other.Text)
+		if err1 == nil && err2 == nil && was == stored.Sum {
+			return record.StateSum{Shape: stored.Shape, Sum: now}
+		}
+	}
+	return sum
+}
+
+// This file redacts the records of the command set. Such a record has three parts that may contain
+// the data: its copy of the previous state, the assigned values, and the keys in their paths,
+// which are also in the record's default reason.
+
+var (
+	errAssigned = errors.New("the command set has assigned a value there: clear it in that record first, or in the same call")
+	errNoPaths  = errors.New("the command set may have copied the state there, without listing what it changed: clear the data in that record first, or in the same call")
+)
+
+// forgetKeptPaths empties the paths in the records of a game of package keep. The callback cannot
+// see them, and its patches are complete without them.
+func (r *redactor) forgetKeptPaths() {
+	if r.kind.patched == nil {
+		return
+	}
+	for i := range r.records {
+		e := &r.records[i]
+		n, because := len(e.was.Assigned), e.now.Because
+		if !bytes.Equal(e.was.Payload, e.now.Payload) { // A key may have changed, even an integer.
+			r.redactReason(e, make([]string, n), nil)
+		} else {
+			r.redactReason(e, nil, nil)
+		}
+		if because != e.now.Because || slices.ContainsFunc(e.was.Assigned, r.namesRemoved) {
+			r.first = min(r.first, e.Seq)
+		}
+		if n > 0 && e.Seq >= r.first {
+			e.now.Assigned = make([]string, n)
+		}
+	}
+}
+
+// redactReason redacts the paths in the reason that the command set gives a record by default.
+// paths is what e.was.Assigned has become. The strings in the document kept may stay.
+func (r *redactor) redactReason(e *redactedRecord, paths []string, kept []byte) {
+	list, ok := strings.CutPrefix(e.now.Because, record.BecauseSet)
+	if !ok || Origin(e.was.Origin) != OriginAdmin {
+		return
+	}
+	if n := len(e.was.Assigned); len(paths) >= n && list == strings.Join(e.was.Assigned, ", ") {
+		paths = slices.Clone(paths[:n])
+		for i := range paths {
+			paths[i] = cmp.Or(paths[i], reasonRedacted)
+		}
+		list = strings.Join(paths, ", ")
+	}
+	if text, _ := codec.Marshal(list); r.changes.Reveals(text, kept) {
+		list = reasonRedacted
+	}
+	e.now.Because = record.BecauseSet + list
+}
+
+// namesRemoved reports whether a path contains a string that the redaction has removed.
+func (r *redactor) namesRemoved(path string) bool { return r.changes.Reveals(encodedNames(path), nil) }
+
+// encodedNames returns a document with the field names and keys in a path.
+func encodedNames(path string) []byte {
+	b, _ := codec.Marshal(edit.Names(path)) // Strings can always be encoded.
+	return b
+}
+
+// assignedIn returns the values and the keys that the command set has put into the state in env.
+func assignedIn(env *record.Envelope) (docs [][]byte) {
+	for _, path := range env.Assigned {
+		if value := edit.Value(env.Payload, path); value != nil {
+			docs = append(docs, value, encodedNames(path))
+		}
+	}
+	return docs
+}
+
+// followRepair redacts e, the next record, if it holds a state that the command set has stored.
+func (r *redactedReplay) followRepair(e *redactedRecord) error {
+	if r.kind.patched != nil || !e.was.IsRepairedState() {
+		return nil
+	}
+	r.was.continueAs(0)
+	r.now.continueAs(0)
+	before, after := r.states()
+	stored, err := r.current(e.Seq, e.now.Version, e.now.Payload)
+	if err == nil {
+		err = r.changes.Learn(before, after)
+	}
+	if err != nil {
+		return err
+	}
+	original, err := r.current(e.Seq, e.was.Version, e.was.Payload)
+	if err != nil {
+		return err
+	}
+	// A callback that changes the state in the record decides about the assigned values.
+	edited := len(r.kind.stateDifferences(original, stored)) > 0
+	paths := edit.Surviving(e.was.Assigned, e.was.Payload, original)
+	switch {
+	case len(paths) == 0: // It may be the application's own Save, which its callback can judge.
+		named := slices.Contains(r.seqs, e.Seq)
+		if !edited && (!named && carry.Remains(stored, before, after) || r.changes.Reveals(stored, after)) {
+			r.cannotReach("record", e.Seq, errNoPaths)
+		} else if e.Seq >= r.first && e.was.Version != r.kind.packed && !named {
+			e.now.Payload = r.inOwnVersion("record", e.Seq, e.now, stored, stored) // It may have dropped fields.
+		}
+	case !edited:
+		r.carryAroundRepair(e, paths, stored, before, after)
+	case r.changes.Reveals(stored, after):
+		e.now.Payload = r.carryInto("record", e.Seq, e.now, before, after)
+	}
+	if e.Seq < r.first {
+		return nil
+	}
+	e.now.Assigned = r.redactedPaths(e, paths, before, after)
+	r.redactReason(e, e.now.Assigned, after)
+	if edited && len(paths) > 0 && !slices.Contains(e.now.Assigned, "") {
+		// A Rebuild must not take back what the callback has changed outside the paths.
+		if stored, err = r.current(e.Seq, e.now.Version, e.now.Payload); err != nil {
+			return err
+		}
+		if again, _ := r.kind.repeatRepair(e.now.Assigned, stored, after); len(r.kind.stateDifferences(again, stored)) > 0 {
+			e.now.Assigned = append(e.now.Assigned, "")
+		}
+	}
+	return nil
+}
+
+// current returns a state that the given version has stored, as this release would encode it.
+func (r *redactor) current(seq, version uint64, stored []byte) ([]byte, error) {
+	_, st, err := r.live(seq, version, stored)
+	if err != nil {
+		return nil, err
+	}
+	return r.kind.encode(r.kind.value(st))
+}
+
+// carryAroundRepair changes stored, the state in e, in the way that the previous state was changed
+// from before into after, and keeps the repair. An assigned value is redacted only along with the
+// value that it replaced. If it may still contain the data, the record is listed.
+func (r *redactedReplay) carryAroundRepair(e *redactedRecord, paths []string, stored, before, after []byte) {
+	k := r.kind
+	repairedBefore, repairedAfter, remains := before, after, false
+	unknown := k.upcasts(e.was.Version) || slices.Contains(paths, "")
+	for _, path := range edit.Outermost(paths) {
+		renamed, ok := edit.Renamed(path, before, after)
+		if !ok { // carryInto finds the key, or lists the record.
+			unknown = true
+			continue
+		}
+		value, was, now := edit.Value(stored, path), edit.Value(before, path), edit.Value(after, renamed)
+		repairedBefore = k.withValue(repairedBefore, path, value)
+		if renamed == "" { // The value goes with its place.
+			continue
+		}
+		if value != nil && was != nil && !bytes.Equal(was, now) {
+			if carried, err := r.changes.Into(value, was, now); err == nil {
+				value = carried
+			}
+			remains = remains || carry.Remains(value, was, now)
+		}
+		remains = remains || value != nil && (r.changes.Reveals(value, after) || r.changes.Reveals(encodedNames(renamed), after))
+		repairedAfter = k.withValue(repairedAfter, renamed, value)
+	}
+	if unknown { // Any difference may be an assigned value.
+		remains = remains || r.changes.Reveals(stored, after) && e.Seq < r.first
+		if carried, err := r.changes.Into(stored, repairedBefore, repairedAfter); err == nil {
+			remains = remains || carry.Remains(carried, repairedBefore, repairedAfter)
+		}
+	}
+	if remains {
+		r.cannotReach("record", e.Seq, errAssigned)
+	} else if e.Seq >= r.first {
+		e.now.Payload = r.carryInto("record", e.Seq, e.now, repairedBefore, repairedAfter)
+	}
+}
+
+// withValue returns state with a value at a path, or without one if value is nil. It returns state
+// as it is if the kind's types do not allow that.
+func (k *kind) withValue(state []byte, path string, value []byte) []byte {
+	result, err := func() (b []byte, err error) {
+		defer guard("a method of the state", &err)
+		b, _, err = edit.Type{Normalize: k.reencode}.Apply(state, []edit.Assignment{{Path: path, Value: value}}, true)
+		return b, err
+	}()
+	if err != nil {
+		return state
+	}
+	return result
+}
+
+// redactedPaths returns the paths of e with the keys that they have after the redaction. A path
+// that has lost its place becomes empty. before and after are the previous state.
+func (r *redactedReplay) redactedPaths(e *redactedRecord, paths []string, before, after []byte) (result []string) {
+	for _, path := range paths {
+		was, now := e.was.Payload, e.now.Payload
+		if edit.Value(was, path) == nil { // The repair has removed it.
+			was, now = before, after
+		}
+		renamed, _ := edit.Renamed(path, was, now)
+		// No state shows what has become of a key that neither has.
+		unplaced := edit.Value(was, path) == nil
+		if unplaced && (r.changes.Reveals(encodedNames(renamed), after) || r.kind.upcasts(e.was.Version) && !bytes.Equal(before, after)) {
+			renamed = ""
+		}
+		result = append(result, renamed)
+	}
+	return result
+}

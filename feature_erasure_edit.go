@@ -1,0 +1,609 @@
+package savepoint
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// edit calls the application's callback, and puts its changes into r.records.
+func (r *redactor) edit() (err error) {
+	defer guard("the Redact callback", &err)
+	r.called = true
+	if r.game != nil {
+		return r.editGame()
+	}
+	for _, seq := range r.seqs {
+		if err := r.editRecord(r.at(seq)); err != nil {
+			return fmt.Errorf("record %d: %w", seq, err)
+		}
+	}
+	return nil
+}
+
+func (r *redactor) editRecord(e *redactedRecord) error {
+	rec, err := r.record(e.Seq, e.Pos, &e.now)
+	if err != nil {
+		return err
+	}
+	name := rec.Name
+	rec.Tags = slices.Clone(rec.Tags)
+	before, err := r.payloadOf(name, rec.Event)
+	if err == nil {
+		err = r.fn(&rec)
+	}
+	if err != nil {
+		return err
+	}
+	after, err := r.payloadOf(name, rec.Event)
+	switch {
+	case err != nil, name == deletedName, name == markedName:
+	case before == nil: // A migration drops the event.
+		e.now.Payload, err = carry.Blank(e.was.Payload)
+	case after == nil:
+	case e.was.Version == r.kind.packed && !record.IsStateTail(e.was.Payload):
+		e.now.Payload, err = after, r.changes.Learn(before, after)
+	case r.followsTail(e):
+	default:
+		e.now.Payload = r.redactOlder(r.roleOf(e), "record", e.Seq, e.was, before, after)
+	}
+	if err != nil {
+		return err
+	}
+	if r.kind.patched == nil && !bytes.Equal(e.now.Payload, e.was.Payload) && carry.Loses(e.was.Payload, before) {
+		r.dropOlderSums(e.Seq)
+	}
+	return r.setMeta(e, &rec.Meta)
+}
+
+// dropOlderSums removes the digests that other versions have stored of the states from record seq
+// on. They may cover text that this version cannot see, and the older release would then find that
+// its replay diverges.
+func (r *redactor) dropOlderSums(seq uint64) {
+	k, h := r.kind, r.head
+	older := func(version uint64, sum record.StateSum) bool { return k.upcasts(version) || sum.Shape != k.shape }
+	for e := r.at(seq); e != nil; e = r.at(e.Seq + 1) {
+		if older(e.now.Version, e.now.State) {
+			e.now.State = record.StateSum{}
+		}
+	}
+	if h.StateSeq >= seq && older(h.Version, h.State) {
+		h.State, h.StateSeq = record.StateSum{}, 0
+	}
+}
+
+// payloadOf encodes the event of a record with the given name. It returns nil for one without
+// content.
+func (r *redactor) payloadOf(name string, event any) ([]byte, error) {
+	switch ev := event.(type) {
+	case interface{ unchanged() }:
+		return nil, nil
+	case interface{ fullState() any }:
+		if name == replacedName {
+			return r.kind.encode(ev.fullState())
+		}
+	}
+	if t, err := r.kind.typeOf(event); err != nil || t.name != name {
+		return nil, errors.Join(err, fmt.Errorf("the event must remain a %q event", name))
+	}
+	return codec.Append(nil, event)
+}
+
+// roleOf returns the role of a record that the caller has named.
+func (r *redactor) roleOf(e *redactedRecord) carry.Role {
+	if e.was.Name != replacedName {
+		return carry.Event
+	}
+	if _, _, follows := r.sourceOf(e); follows {
+		return carry.Copy
+	}
+	return carry.State
+}
+
+// inOwnVersion is redactOlder for a state that the library has made from earlier records.
+func (r *redactor) inOwnVersion(part string, seq uint64, env record.Envelope, before, after []byte) []byte {
+	return r.redactOlder(carry.Copy, part, seq, env, before, after)
+}
+
+// redactOlder redacts the payload of env, which this version reads as before, so that it reads as
+// after. The payload keeps its version, because a rollback may need it. Migrations need not have an
+// inverse, so redactOlder tries the likely results, and checks each by reading it.
+func (r *redactor) redactOlder(role carry.Role, part string, seq uint64, env record.Envelope, before, after []byte) []byte {
+	k, stored := r.kind, env.Payload
+	fits := func(b []byte) bool {
+		env := env
+		env.Payload = b
+		rec, err := r.record(seq, 0, &env)
+		if err == nil {
+			b, err = r.payloadOf(rec.Name, rec.Event)
+		}
+		switch {
+		case err != nil:
+			return false
+		case r.game != nil:
+			return k.patched.Same(b, after)
+		case env.Name == replacedName:
+			return len(k.stateDifferences(b, after)) == 0
+		}
+		return len(differences(b, after)) == 0 || sameDecoded(b, after, k.types[rec.Name].decode)
+	}
+	b, err := r.changes.Into(stored, before, after)
+	merged, grafted := err == nil && fits(b), false
+	if !merged && carry.Loses(stored, before) { // The results below lose the dropped fields of all players.
+		b, err = carry.Graft(stored, before, after)
+		grafted = err == nil && fits(b)
+	}
+	switch {
+	case merged, grafted:
+		b, err = r.clearDropped(&env, carry.Older{Role: role, Stored: stored, Redacted: b, Seen: after, Fits: fits, Place: storedPlace{part, seq}}, grafted)
+		if err != nil {
+			r.cannotReach(part, seq, err)
+			return stored
+		}
+		return b
+	case record.IsStateTail(stored) && fits(stored):
+		return stored
+	case env.Name == replacedName:
+		if b, err := r.downcast(seq, unpackVersion(env.Version), after); err == nil && fits(b) {
+			return b
+		}
+	case !k.upcasts(env.Version):
+		return after
+	}
+	r.cannotReach(part, seq, fmt.Errorf("the change cannot be converted to version %s", unpackVersion(env.Version)))
+	return stored
+}
+
+// setMeta puts the metadata that the callback has left into a record whose payload is redacted.
+func (r *redactor) setMeta(e *redactedRecord, m *Meta) (err error) {
+	env := &e.now
+	if m.Actor != env.Actor {
+		if m.Actor != "" {
+			return errors.New("the actor can be removed but not replaced: the query index is not updated, so a query for the new actor would miss the record")
+		}
+		r.actors = appendNew(r.actors, env.Actor)
+	}
+	if env.Reason != reasonMigrated && (env.Name != deletedName || env.IsActivity()) { // Undo and timers read a migration's cause.
+		env.Cause = m.Cause
+	}
+	if r.kind.patched != nil && slices.Contains(env.Tags, record.TagNewGame) {
+		m.Tags = appendNew(slices.Clip(m.Tags), record.TagNewGame)
+	}
+	env.Actor, env.Because, env.Correlation, env.Tags, env.Error, env.Key = m.Actor, m.Because, m.Correlation, m.Tags, m.Error, m.Key
+	if env.Name[0] != '_' {
+		env.Reason = reasonRedacted
+	}
+	if env.Report, err = redactReport(m.Report, env); err == nil && env.KeySum > deletionSum {
+		env.KeySum, err = keySum(env.Name, env.Payload)
+	}
+	return err
+}
+
+// redactReport returns the report for env, a redacted record, without the texts that came from the
+// application. edited is the report as the Redact callback left it. It is used only if the stored
+// one is not a report of the library's, which is possible after an import.
+func redactReport(edited string, env *record.Envelope) (string, error) {
+	if env.Reason != reasonRestored {
+		return edited, nil
+	}
+	rep, err := reportOf(env)
+	if err != nil {
+		return edited, nil
+	}
+	rep.Reason = env.Because
+	for i := range rep.Violations {
+		rep.Violations[i] = reasonRedacted
+	}
+	for i := range rep.Tried {
+		rep.Tried[i].Err = reasonRedacted
+	}
+	text, err := json.Marshal(&rep)
+	return string(text), err
+}
+
+// clearKeys removes the idempotency key from all records of each write whose actor was cleared,
+// because keys usually contain the player's name.
+func (r *redactor) clearKeys() {
+	for rest := r.records; len(rest) > 0; {
+		key, n := rest[0].was.Key, 1
+		for n < len(rest) && rest[n].was.Key == key && !isKeyedDelete(&rest[n-1].was) {
+			n++
+		}
+		write := rest[:n]
+		rest = rest[n:]
+		if key == "" || !slices.ContainsFunc(write, func(e redactedRecord) bool {
+			return e.now.Actor != e.was.Actor && r.ofClearedActor(key, e.was.ActorOfKey())
+		}) {
+			continue
+		}
+		for i := range write {
+			if e := &write[i]; e.now.Key == key {
+				e.now.Key, r.first = "", min(r.first, e.Seq)
+			}
+		}
+	}
+}
+
+// isKeyedDelete reports whether env ends a Store.Delete with a key, which the next write may reuse.
+func isKeyedDelete(env *record.Envelope) bool {
+	return env.Name == deletedName && env.KeySum == deletionSum
+}
+
+// ofClearedActor reports whether a key with the given record.ActorSum belongs to an actor that was
+// cleared. If the key was stored without an actor, its text decides.
+func (r *redactor) ofClearedActor(key string, sum uint64) bool {
+	return slices.ContainsFunc(r.actors, func(actor string) bool {
+		return sum == record.ActorSum(key, actor) || sum == 0 && carry.Mentions(key, actor)
+	})
+}
+
+// redactKeys updates the keys that a snapshot remembers, and reports whether any has changed.
+func (r *redactor) redactKeys(s *record.Snapshot) bool {
+	var keys []record.Key
+	for _, k := range s.Keys {
+		e := r.at(k.Seq)
+		if e != nil && endsWrite(&e.was) {
+			e = r.at(k.Seq - 1)
+		}
+		switch {
+		case e != nil && e.was.Key == k.Name:
+			if e.now.Key != k.Name || e.now.Actor != e.was.Actor {
+				k.Actor, k.Player = e.now.ActorOfKey(), e.now.PlayerOfKey()
+			}
+			k.Name, k.Sum = e.now.Key, e.now.KeySum
+		case r.ofClearedActor(k.Name, k.Actor):
+			continue
+		}
+		if k.Name != "" {
+			keys = append(keys, k)
+		}
+	}
+	changed := !slices.Equal(keys, s.Keys)
+	s.Keys = keys
+	return changed
+}
+
+// A shownState is the state of a snapshot as the callback sees it.
+type shownState struct {
+	seq uint64
+	doc string
+}
+
+// editBaseEarly runs the callback for the base and the earlier snapshots before the game is locked.
+// Applications may rely on using the database in those calls.
+func (r *redactor) editBaseEarly(ctx context.Context) (err error) {
+	if r.game == nil {
+		return nil
+	}
+	early := redactor{db: r.db, upcaster: r.upcaster, redaction: r.redaction}
+	if _, err = r.db.awaitDurable(ctx, r.kind, r.id); err == nil {
+		early.floor, early.first = r.floor, r.first
+		_, err = early.read(ctx, r.db.logOf(r.kind, r.id))
+	}
+	if err != nil { // The read under the lock decides.
+		return nil
+	}
+	return early.edit()
+}
+
+// show passes a state to the callback, but that of a snapshot only once.
+func (r *redactor) show(doc []byte, meta *Meta) (before, after []byte, err error) {
+	if meta.Name != "" {
+		return r.game.Edit(doc, meta)
+	}
+	key := shownState{meta.Seq, string(doc)}
+	if result, ok := r.edited[key]; ok {
+		return result[0], result[1], nil
+	}
+	if before, after, err = r.game.Edit(doc, meta); err == nil {
+		r.edited[key] = [2][]byte{before, after}
+	}
+	return before, after, err
+}
+
+// editGame passes every stored state of a game of package keep to the callback, and computes the
+// patches between the results.
+func (r *redactor) editGame() error {
+	base := r.snaps[r.head.Base]
+	stored, version := base.State, base.Version
+	var unreadable []*record.Snapshot
+	for _, seq := range slices.Sorted(maps.Keys(r.snaps)) {
+		s := r.snaps[seq]
+		if seq > base.Seq || bytes.Equal(s.State, patch.Empty) {
+			continue
+		}
+		if _, err := r.hops(s.Version); err != nil {
+			unreadable = append(unreadable, s)
+			continue
+		}
+		doc, changed, err := r.editState("snapshot", s.Version, s.State, &Meta{Kind: r.kind.name, ID: r.id, Seq: seq})
+		newer := s.Newer
+		if err == nil {
+			s.Newer, err = r.editNewer("snapshot", newer, Meta{Kind: r.kind.name, ID: r.id, Seq: seq})
+		}
+		if err != nil {
+			return fmt.Errorf("snapshot %d: %w", seq, err)
+		}
+		if changed || s.Newer != newer {
+			s.State, r.amended[seq] = doc, true
+		}
+	}
+	if r.amended[base.Seq] && !r.forked() { // Readers notice a redaction by the digest, and no record need change.
+		base.Digest = base.Digest.Next(base.State)
+	}
+	redacted := base.State
+	for i := range r.records {
+		e := &r.records[i]
+		var doc []byte
+		var err error
+		switch e.was.Name {
+		case replacedName:
+			stored, version = e.was.Payload, e.was.Version
+		case record.Changed:
+			stored, err = patch.Apply(stored, e.was.Payload)
+			version = e.was.Version
+		}
+		meta := metaOf(r.kind, r.id, e.Seq, e.Pos, &e.now)
+		meta.Tags = slices.Clone(meta.Tags)
+		if err == nil {
+			doc, _, err = r.editState("record", version, stored, &meta)
+		}
+		if err == nil {
+			switch e.was.Name {
+			case replacedName:
+				e.now.Payload, redacted = doc, doc
+			case record.Changed:
+				if e.now.Payload, redacted = patch.Diff(redacted, doc), doc; e.now.Payload == nil {
+					e.now.Payload = patch.Empty
+				}
+			}
+			err = r.setMeta(e, &meta)
+		}
+		if err == nil {
+			e.now.Newer, err = r.editNewer("record", e.was.Newer, metaOf(r.kind, r.id, e.Seq, e.Pos, &e.was))
+		}
+		if err != nil {
+			return fmt.Errorf("record %d: %w", e.Seq, err)
+		}
+	}
+	for _, s := range unreadable {
+		if r.changes.FoundIn(s.State) {
+			r.cannotReach("snapshot", s.Seq, fmt.Errorf("this release cannot read version %s; DeleteSnapshot removes it", unpackVersion(s.Version)))
+		}
+	}
+	return nil
+}
+
+// editNewer passes the state in n, if there is one, to the callback. It returns n if nothing changes.
+func (r *redactor) editNewer(part string, n *record.Newer, meta Meta) (*record.Newer, error) {
+	if n == nil || !r.canEdit(n) {
+		return nil, nil
+	}
+	meta.Tags = slices.Clone(meta.Tags)
+	doc, changed, err := r.editState(part, n.Version, n.State, &meta)
+	if changed {
+		n = new(*n)
+		n.State = doc
+	}
+	return n, err
+}
+
+// editState passes a game that the given version has stored to the callback. It returns the result
+// in the form of that version.
+func (r *redactor) editState(part string, version uint64, stored []byte, meta *Meta) (doc []byte, changed bool, err error) {
+	seq := meta.Seq
+	up, err := r.state(seq, version, stored)
+	if err != nil {
+		return nil, false, err
+	}
+	before, after, err := r.show(r.kind.shown(up), meta)
+	switch {
+	case err != nil || bytes.Equal(stored, patch.Empty):
+		return stored, false, err
+	case version != r.kind.packed:
+		doc = r.redactOlder(carry.State, part, seq, wholeState(version, stored), before, after)
+		return doc, !bytes.Equal(doc, stored), nil
+	case bytes.Equal(before, after): // The stored game may have a field that Without lists.
+		return after, carry.Loses(stored, after), nil
+	}
+	return after, true, r.changes.LearnState(before, after)
+}
+
+// checkFit fails if an edit of its patches has left a game with something that cannot be loaded.
+func (r *redactedReplay) checkFit() error {
+	k := r.kind
+	if k.patched == nil || r.game != nil {
+		return nil
+	}
+	before, after := r.states()
+	for _, m := range k.misfits(after) {
+		if !slices.Contains(k.misfits(before), m) {
+			return fmt.Errorf("the result does not fit the game's type: %s: clear only the fields that hold the data%s", m.Problem, k.ifTypesDiffer(m))
+		}
+	}
+	return nil
+}
+
+// This file finds data that the callback of a redaction cannot edit: values that Without or a
+// migration removes, and records outside the log.
+
+// A storedPlace names a record or a snapshot.
+type storedPlace struct {
+	part string
+	seq  uint64
+}
+
+// clearDropped returns d.Redacted, the payload of env, without the player's text in fields that this
+// version does not read. grafted means that carry.Changes.Into has not checked d.Redacted.
+func (r *redactor) clearDropped(env *record.Envelope, d carry.Older, grafted bool) (b []byte, err error) {
+	d.IsField, d.All = r.kind.fieldNames(env), r.kind.patched != nil && d.Role == carry.State
+	d.Assigned = assignedIn(env)
+	if grafted { // Into replaces the erased text in the dropped fields too.
+		if b, err := r.changes.Into(d.Redacted, d.Seen, d.Seen); err == nil && d.Fits(b) {
+			d.Redacted = b
+		}
+	}
+	if b, err = r.changes.ClearDropped(d); err != nil {
+		return nil, err
+	}
+	if grafted {
+		if b, err = r.changes.Into(b, d.Seen, d.Seen); err != nil || !d.Fits(b) {
+			return nil, errDropped
+		}
+	}
+	if d.Role == carry.Event && r.kind.upcasts(env.Version) && !d.IsStruct() {
+		b = r.blankUnseen(b, d.Seen, d.Fits)
+	}
+	r.noteUnseen(d, b)
+	return b, nil
+}
+
+var errDropped = errors.New("in a value that Without or a migration removes")
+
+// fieldNames returns a function that reports whether a key in the payload of env is the name of a
+// field. If the stored schema is unknown, every key counts as one.
+func (k *kind) fieldNames(env *record.Envelope) func(key string) bool {
+	event := env.Name
+	if k.patched != nil {
+		event = record.GraphShape
+	} else if event == replacedName {
+		event = ""
+	}
+	var schema strings.Builder
+	own := slices.DeleteFunc(k.fields.Shapes(event, env.Version), func(text string) bool { return text == unknownGraph })
+	for _, s := range k.fields.Stored { // A rollback can leave fields of other versions.
+		if s.Event == event && len(own) > 0 {
+			schema.WriteString(s.Text + " ")
+		}
+	}
+	known := map[string]bool{}
+	return func(key string) bool {
+		is, ok := known[key]
+		if !ok {
+			is = schema.Len() == 0 || carry.Mentions(schema.String(), key)
+			known[key] = is
+		}
+		return is
+	}
+}
+
+// blankUnseen empties the strings of a stored event that have no effect on seen, its migrated form.
+// fits reports whether a payload migrates to seen.
+func (r *redactor) blankUnseen(stored, seen []byte, fits func([]byte) bool) []byte {
+	for _, text := range carry.Unseen(stored, seen) {
+		blank, err := carry.Replace(stored, text, "")
+		if err == nil && fits(blank) && r.changes.Learn(stored, blank) == nil {
+			stored = blank
+		}
+	}
+	return stored
+}
+
+// noteUnseen remembers the strings of b, the redacted form of d, that are not in d.Seen.
+func (r *redactor) noteUnseen(d carry.Older, b []byte) {
+	if r.unseen == nil {
+		r.unseen = map[string]storedPlace{}
+	}
+	for _, text := range d.Unseen(b) {
+		r.unseen[text] = d.Place.(storedPlace)
+	}
+}
+
+// checkUnseen lists the places where those strings mention something that was erased elsewhere,
+// and the dropped fields whose text is not known to be another player's.
+func (r *redactor) checkUnseen() {
+	gone := append(r.changes.Replaced(), r.actors...)
+	var places []storedPlace
+	for _, text := range slices.Sorted(maps.Keys(r.unseen)) {
+		p := r.unseen[text]
+		if !slices.Contains(places, p) && slices.ContainsFunc(gone, func(name string) bool { return carry.Mentions(text, name) }) {
+			places = append(places, p)
+			r.cannotReach(p.part, p.seq, errDropped)
+		}
+	}
+	var fields []string
+	for _, left := range r.changes.Left() {
+		if p := left.Place.(storedPlace); !slices.Contains(places, p) && !slices.Contains(fields, left.Field) {
+			fields = append(fields, left.Field)
+			r.cannotReach(p.part, p.seq, fmt.Errorf("in the field %s, which Without or a migration removes, and perhaps in later records: its text may be the player's, but cannot be cleared safely; Compact without an archive removes old records, and DeleteSnapshot old snapshots", left.Field))
+		}
+	}
+}
+
+// checkLeftovers lists the records that SnapshotOnly has left before the base, if they may contain
+// the data.
+func (r *redactor) checkLeftovers(ctx context.Context) error {
+	left := r.copied.Records[:len(r.copied.Records)-len(r.records)]
+	if len(left) == 0 {
+		return nil
+	}
+	affected, err := r.affects(ctx, nil, left)
+	if affected {
+		r.left = append(r.left, fmt.Sprintf("records %d to %d (from before the switch to SnapshotOnly; Compact without an archive removes them)", left[0].Seq, left[len(left)-1].Seq))
+	}
+	return err
+}
+
+// affects reports whether the redaction may concern records that it cannot rewrite. Those of a kept
+// game are passed to the callback to find out. base is the snapshot before them, or nil.
+func (r *redactor) affects(ctx context.Context, base *record.Snapshot, records []archive.Record) (affected bool, err error) {
+	defer guard("the Redact callback", &err)
+	if base == nil {
+		base = &record.Snapshot{Version: r.kind.packed, State: patch.Empty}
+	}
+	seq, version, state := base.Seq, base.Version, base.State
+	try := func(meta Meta) error {
+		up, err := r.state(seq, version, state)
+		if err != nil {
+			return err
+		}
+		edited := meta
+		edited.Tags = slices.Clone(meta.Tags)
+		before, after, err := r.show(r.kind.shown(up), &edited)
+		affected = err == nil && (!bytes.Equal(before, after) || !reflect.DeepEqual(meta, edited))
+		return err
+	}
+	if !bytes.Equal(state, patch.Empty) {
+		if err := try(Meta{Kind: r.kind.name, ID: r.id, Seq: seq}); err != nil {
+			return false, err
+		}
+	}
+	log := r.db.logOf(r.kind, r.id)
+	_, err = log.in(&machinelog.Copy{Records: records}).Walk(ctx, machinelog.Records(0, engine.All), func(e *machinelog.Entry) (err error) {
+		if e.Err != nil {
+			return log.lost(e)
+		}
+		env := e.KeepRecord()
+		switch affected = affected || slices.Contains(r.actors, env.Actor); {
+		case affected || r.game == nil:
+			return nil
+		case env.Name == replacedName:
+			state, version = env.Payload, env.Version
+		case e.Seq != seq+1: // The state before it is unknown.
+			affected = true
+			return nil
+		case env.Name == record.Changed:
+			if state, err = patch.Apply(state, env.Payload); err != nil {
+				return err
+			}
+			version = env.Version
+		}
+		seq = e.Seq
+		return try(metaOf(r.kind, r.id, seq, e.Pos, &env))
+	})
+	return affected, err
+}

@@ -1,0 +1,562 @@
+package savepoint
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// A redaction says what to change: either some records, or all states of a game of package keep.
+type redaction struct {
+	seqs []uint64
+	fn   func(*AnyRecord) error
+	game *bridge.Redaction
+
+	edited map[shownState][2][]byte // the results of game.Edit for snapshots, kept across attempts
+}
+
+// redact implements [Store.Redact].
+func (db *DB) redact(ctx context.Context, k *kind, id string, what redaction) error {
+	what.seqs = slices.Compact(slices.Sorted(slices.Values(what.seqs)))
+	before := db.historyOf(ctx, k, id)
+	var r redactor
+	var err error
+	for n := 1; n == 1 || !r.called && readAgain(ctx, n-1, err); n++ {
+		r = redactor{db: db, upcaster: upcaster{kind: k, id: id}, redaction: what}
+		err = r.run(ctx)
+	}
+	if err == nil && r.head != nil {
+		err = errors.Join(db.redactArchive(ctx, k, id, r.first, r.mayDropKeys(), before), db.forgetMirroredBefore(ctx, k.keyOf(id), before))
+	}
+	if err == nil && r.head != nil { // The log replays, and the cause of an earlier failure may quote it.
+		db.quarantine.remove(k, id)
+	}
+	if r.head != nil { // The state has changed without a draft.
+		k.timers.Recheck(id)
+	}
+	if err == nil {
+		err = db.forgetDamagesOf(ctx, k, id)
+	}
+	if err == nil && db.opt.VacuumAtPurge {
+		err = db.vacuumPurged(ctx)
+	}
+	if err != nil {
+		return outwardf("redact %s %.60q: %w", k.name, id, err)
+	}
+	return nil
+}
+
+// reasonRedacted is the reason of an event that Redact has changed.
+const reasonRedacted = record.Redacted
+
+var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records to redact: instead, save a state without the data to be erased, and delete the snapshots before it", ErrUnsupported)
+
+// A redactor redacts one machine. It reads the log into memory, lets the caller edit it
+// (redact_edit.go), brings the library's copies in line (redact_copies.go, redact_edit.go), and
+// writes the result.
+type redactor struct {
+	db *DB
+	upcaster
+	redaction
+	called bool   // the callback may keep state, so the redaction is not retried once it has run
+	floor  uint64 // the base of the log after unarchive
+	first  uint64 // the first record that changes
+
+	head    *record.Head
+	base    *record.Snapshot            // as it was before the redaction
+	copied  *machinelog.Copy            // all stored records
+	records []redactedRecord            // those after the base
+	snaps   map[uint64]*record.Snapshot // the intact snapshots that stay
+	amended map[uint64]bool             // which of them have changed
+	drop    []uint64
+
+	changes carry.Changes
+	actors  []string // that were cleared
+	left    []string // the copies that cannot be redacted
+
+	dropsNewer bool // values of a newer release may be lost, because the callback cannot see them
+
+	unseen map[string]storedPlace // the strings that a migration hides from the callback
+}
+
+// A redactedRecord is a record before and after a redaction.
+type redactedRecord struct {
+	*archive.Record // in redactor.copied
+	was, now        record.Envelope
+}
+
+// at returns record seq, or nil if it is not in the log.
+func (r *redactor) at(seq uint64) *redactedRecord {
+	if seq <= r.head.Base || seq-r.head.Base > uint64(len(r.records)) {
+		return nil
+	}
+	return &r.records[seq-r.head.Base-1]
+}
+
+// run performs the redaction. It holds the machine's lock until the write is durable.
+func (r *redactor) run(ctx context.Context) error {
+	db, k := r.db, r.kind
+	if !k.strategy.keepsEvents() {
+		return errNothingToRedact
+	}
+	if r.game == nil && len(r.seqs) == 0 {
+		return nil
+	}
+	if err := r.unarchive(ctx); err != nil {
+		return err
+	}
+	if r.first = r.floor + 1; r.game == nil {
+		r.first = r.seqs[0]
+	}
+	if err := db.logOf(k, r.id).retryPruned(ctx, func() error { return db.checkRedactable(ctx, k, r.id, r.first) }); err != nil {
+		return err
+	}
+	if err := r.editBaseEarly(ctx); err != nil {
+		return err
+	}
+	ack := newAck(opCompact, time.Now())
+	err := db.rewrite(ctx, k.at(r.id), rewriting{queue: func(ctx context.Context, m *machine) (*Ack, error) {
+		w, err := r.write(ctx, db.logOf(k, r.id))
+		if err == nil {
+			err = db.fitsRestore(&w)
+		}
+		if err == nil { // Only the engine can reject the write now.
+			err = db.mirrors.Forget(ctx, db.committing, m.key)
+		}
+		if err != nil {
+			return nil, err
+		}
+		m.forget()
+		k.changedOutsideKeep(r.id, !r.head.Deleted)
+		return db.pushHead(m, r.head, w, ack), nil
+	}})
+	if err != nil {
+		return err
+	}
+	db.log.Info("records were redacted", "kind", k.name, "id", r.id, "from", r.first, "records", r.seqs)
+	if r.dropsNewer {
+		db.log.Warn("a machine was redacted after a rollback, so it may have lost the values of fields that this release lacks: check it when you deploy the newer release again", "kind", k.name, "id", r.id)
+	}
+	if r.game == nil && len(r.actors) > 0 && r.snaps[r.head.Base].Removed == record.Archived {
+		db.log.Warn("an actor was redacted, but may also appear in earlier records, which are archived: call Unarchive to find them, and redact them too", "kind", k.name, "id", r.id, "to", r.head.Base)
+	}
+	return nil
+}
+
+// write returns the engine write that stores the redaction. It updates r.head to the head that the
+// machine will have after that write.
+func (r *redactor) write(ctx context.Context, log storedLog) (w engine.Write, err error) {
+	stored, err := r.read(ctx, log)
+	if err != nil {
+		return w, err
+	}
+	h, digest := r.head, r.head.Digest
+	r.dropsNewer = r.kind.dropsFieldsOf(h) || h.HandedBack && r.kind.fields.Waiver.LacksFields()
+	if err := r.readRecords(ctx, log, stored.Seq); err != nil {
+		return w, log.explainHeld(ctx, versionOf(&stored, h), err)
+	}
+	if err = r.edit(); err == nil {
+		r.clearKeys()
+		r.forgetKeptPaths()
+		err = r.followCopies(ctx)
+	}
+	if err == nil {
+		r.checkUnseen()
+		err = r.checkLeftovers(ctx)
+	}
+	if len(r.left) > 0 {
+		err = fmt.Errorf("%w: nothing was changed, because the data would remain in %s: replace entire strings and change nothing else, or Purge the machine; see Store.Redact",
+			ErrUnsupported, strings.Join(r.left, ", "))
+	}
+	if err != nil {
+		return w, err
+	}
+	w = writeRewritten(&stored, digest, h.Digest)
+	for _, seq := range slices.Sorted(maps.Keys(r.snaps)) {
+		s := r.snaps[seq]
+		if h.Snapshot = seq; r.redactKeys(s) || r.amended[seq] {
+			w.Snapshots = append(w.Snapshots, engine.Snapshot{Seq: seq, Bytes: s.Append(nil, log.Key)})
+		}
+	}
+	w.Drop = r.drop
+	end := len(r.copied.Records)
+	for i := len(r.records) - 1; i >= 0 && !r.records[i].changed(); i-- {
+		end--
+	}
+	w.Restore, _, err = log.restorable(ctx, r.copied.Records[:end])
+	return w, err
+}
+
+func (e *redactedRecord) changed() bool { return !bytes.Equal(e.was.Append(nil), e.now.Append(nil)) }
+
+// read reads the machine's head and snapshots, and returns an error if it cannot be redacted.
+func (r *redactor) read(ctx context.Context, log storedLog) (stored engine.Head, err error) {
+	r.snaps, r.amended = map[uint64]*record.Snapshot{}, map[uint64]bool{}
+	stored, h, err := log.read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		if e.Err == nil {
+			r.snaps[e.Seq] = e.KeepSnapshot()
+		} else if e.Seq >= r.first { // Most of its content is still there.
+			r.drop = append(r.drop, e.Seq)
+		}
+		return nil
+	})
+	if err != nil {
+		return stored, err
+	}
+	r.head = &h
+	base := r.snaps[h.Base]
+	switch {
+	case r.db.opt.Archive != nil && h.Base > r.floor && r.first <= h.Base:
+		return stored, racedError{errRewritten}
+	case r.game != nil:
+		r.first = h.Base + 1
+	case r.first <= h.Base:
+		return stored, fmt.Errorf("%w: record %d: the log starts after record %d; if the record is archived, set Options.Archive to that archive", ErrCompacted, r.first, h.Base)
+	case slices.Max(r.seqs) > stored.Seq:
+		return stored, fmt.Errorf("%w: record %d does not exist: the machine is at seq %d", ErrNoPoint, slices.Max(r.seqs), stored.Seq)
+	}
+	switch {
+	case len(h.Gaps) > 0:
+		return stored, fmt.Errorf("%w: a recovery has left gaps in the log, so it cannot be redacted: Purge the machine", ErrUnsupported)
+	case base == nil:
+		return stored, corrupt(r.kind, r.id, "snapshot", h.Base, machinelog.ErrMissing)
+	case r.game != nil && base.Removed == record.Archived && r.db.opt.Archive == nil:
+		return stored, fmt.Errorf("%w: nothing was changed, because the records up to %d are in an archive: set Options.Archive to it, or to an empty one if it is gone", ErrCompacted, h.Base)
+	}
+	r.base = new(*base)
+	return stored, (&replay{kind: r.kind, id: r.id}).start(base)
+}
+
+// readRecords reads the log, whose latest record is top.
+func (r *redactor) readRecords(ctx context.Context, log storedLog, top uint64) (err error) {
+	k := r.kind
+	if r.copied, err = log.Copy(ctx, machinelog.Records(0, top)); err != nil {
+		return wrapEngineError(k, r.id, err)
+	}
+	rest := r.copied.Records
+	return new(replay).run(ctx, log.in(r.copied), machinelog.Records(r.head.Base, top), func(e *machinelog.Entry) error {
+		env := e.KeepRecord()
+		switch v := env.Version; {
+		case v > k.packed:
+			return fmt.Errorf("%w: record %d was written by the newer version %s: redact with that release, or Purge the machine", ErrUnsupported, e.Seq, unpackVersion(v))
+		case k.patched != nil && r.game == nil && k.upcasts(v):
+			return fmt.Errorf("%w: record %d was saved by version %s, and converting it needs the entire game: call Store.Redact of package keep", ErrUnsupported, e.Seq, unpackVersion(v))
+		}
+		for rest[0].Seq < e.Seq {
+			rest = rest[1:]
+		}
+		r.records = append(r.records, redactedRecord{&rest[0], env, env})
+		return nil
+	})
+}
+
+// cannotReach notes a record or a snapshot that cannot be redacted.
+func (r *redactor) cannotReach(part string, seq uint64, why error) {
+	r.left = append(r.left, fmt.Sprintf("%s %d (%v)", part, seq, why))
+}
+
+// unarchive brings the machine's archived records back into the log, if they are to be redacted.
+func (r *redactor) unarchive(ctx context.Context) error {
+	if r.db.opt.Archive == nil {
+		return nil
+	}
+	if _, err := r.db.awaitDurable(ctx, r.kind, r.id); err != nil {
+		return err
+	}
+	_, h, err := r.db.logOf(r.kind, r.id).readHead(ctx)
+	if r.floor = h.Base; err != nil || h.Base == 0 || r.game == nil && r.seqs[0] > h.Base {
+		return err
+	}
+	u := unarchiver{db: r.db, kind: r.kind, id: r.id, rep: &report.Compact{}}
+	if _, lists := r.db.opt.Archive.(archive.Lister); !lists && r.game != nil {
+		// Its segments cannot be deleted, which only matters if they contain the data.
+		if affected, err := r.affectsArchive(ctx, &u); err != nil || !affected {
+			return err
+		}
+	}
+	if err := u.run(ctx); err != nil && !errors.Is(err, ErrNotFound) {
+		return fmt.Errorf("nothing was redacted: fetch the records up to %d from the archive: %w", h.Base, err)
+	}
+	r.floor = u.rep.Base
+	return nil
+}
+
+// affectsArchive reports whether the callback would change the archived records of a kept game.
+func (r *redactor) affectsArchive(ctx context.Context, u *unarchiver) (bool, error) {
+	_, base, err := u.base(ctx)
+	var segments []*archive.Segment
+	var bases []*record.Snapshot
+	for err == nil && base != nil && base.Seq > 0 {
+		var s *archive.Segment
+		if s, err = u.get(ctx, base); err != nil {
+			break
+		}
+		end := base.Seq
+		if base = new(record.Snapshot); base.Parse(s.Base, r.kind.keyOf(r.id)) != nil || base.Seq >= end {
+			return true, nil // Unarchiving reports it.
+		}
+		segments, bases = append(segments, s), append(bases, base)
+	}
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return false, fmt.Errorf("nothing was redacted: read the archived records: %w", err)
+	}
+	for i, s := range slices.Backward(segments) {
+		if affected, err := r.affects(ctx, bases[i], s.Records); affected || err != nil {
+			return affected, err
+		}
+	}
+	return false, nil
+}
+
+// An archived segment is stale if its records have been redacted or purged since it was stored. A
+// stale segment holds data that was meant to be erased, and the machine can never use it again. To
+// find out whether a segment is stale, its digest is compared with the machine's records. Its
+// position relative to the base of the log proves nothing: a segment after the base may belong to a
+// compaction that is about to commit.
+
+// checkRedactable returns an error if a redaction that starts at record first would leave
+// unredacted records in the archive. That happens if the archive holds that record or a later one,
+// and does not implement archive.Lister, which is needed to delete a single segment.
+//
+// Such an archive cannot list its segments either, so checkRedactable has to probe for them. Only
+// records in the log can be redacted, and the archive keeps its copy of the records that Unarchive
+// has put back there. Unarchive leaves a snapshot at the end of each segment that it restores. So
+// for each snapshot from seq first on, checkRedactable asks the archive whether a segment ends
+// there.
+func (db *DB) checkRedactable(ctx context.Context, k *kind, id string, first uint64) error {
+	if _, lists := db.opt.Archive.(archive.Lister); lists || db.opt.Archive == nil {
+		return nil
+	}
+	if _, err := db.awaitDurable(ctx, k, id); err != nil {
+		return err
+	}
+	var ends []record.Snapshot
+	_, h, err := db.logOf(k, id).read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		if e.Err == nil && e.Seq >= first {
+			ends = append(ends, record.Snapshot{Seq: e.Seq, Digest: e.Snapshot.Digest})
+		}
+		return nil
+	})
+	if err != nil || first <= h.Base { // The redaction itself reports a compacted record.
+		return err
+	}
+	u := unarchiver{db: db, kind: k, id: id}
+	for i := range ends {
+		switch s, err := u.get(ctx, &ends[i]); {
+		case err == nil:
+			return fmt.Errorf("%w: Options.Archive holds records %d to %d, and Redact cannot delete them from the archive: implement archive.Lister, or delete the segment with those records and redact again",
+				ErrUnsupported, s.After+1, s.To)
+		case !errors.Is(err, ErrNotFound):
+			return fmt.Errorf("look for the records in Options.Archive: %w", err)
+		}
+	}
+	return nil
+}
+
+// redactArchive deletes the archived segments that a redaction has made stale. first is the seq of
+// the first redacted record. before holds the digests of the machine's records from before the
+// redaction, which help to identify the segments that belong to this database. If keys is set, the
+// earlier segments lose the idempotency keys that the redaction has dropped.
+func (db *DB) redactArchive(ctx context.Context, k *kind, id string, first uint64, keys bool, before *outsideHistory) (err error) {
+	l, ok := db.opt.Archive.(archive.Lister)
+	if !ok {
+		return nil
+	}
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("the records are redacted, but the archive still has the old ones; call Redact again: %w", err)
+		}
+	}()
+	all, err := listSegments(ctx, l, k.stored, id)
+	if err == nil && len(all) > 0 { // Until the backup has the redaction, a restore needs the old segments.
+		err = db.backup.AwaitChanges(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	var foreign error
+	var staying []*archive.Segment
+	for i := range all {
+		s := &all[i]
+		own := db.claim.Owns(s.Owner, before.has(s.To, s.Digest))
+		if own && s.To < first && keys {
+			staying = append(staying, s)
+		}
+		if s.To < first || !own && !db.claim.MayOwn(s.Owner) {
+			continue
+		}
+		stale, err := db.isStale(ctx, k, s)
+		if stale && own {
+			err = deleteSegment(ctx, l, s)
+		} else if stale {
+			foreign = db.claim.MayBelongToOthers()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	slices.SortFunc(staying, func(a, b *archive.Segment) int { return cmp.Compare(a.To, b.To) })
+	var run archivedRun
+	for _, s := range staying {
+		if err := db.dropArchivedKeys(ctx, k, s, &run); err != nil && !errors.Is(err, ErrNotFound) {
+			return fmt.Errorf("remove idempotency keys from the segment that ends at record %d: %w", s.To, err)
+		}
+	}
+	return foreign
+}
+
+// mayDropKeys reports whether the redaction clears an actor, or may repeat one that has.
+func (r *redactor) mayDropKeys() bool {
+	return len(r.actors) > 0 || slices.ContainsFunc(r.seqs, func(seq uint64) bool {
+		was := &r.at(seq).was
+		return was.Actor == "" && (was.Reason == reasonRedacted || was.Name[0] == '_')
+	})
+}
+
+// An archivedRun is a range of records that are all in the archive.
+type archivedRun struct{ after, to uint64 }
+
+// dropArchivedKeys adds a segment to run, and removes the keys of the records before the run from
+// its base, unless the machine still remembers them. It does not depend on which actors were
+// cleared, because a repeated Redact no longer knows that.
+func (db *DB) dropArchivedKeys(ctx context.Context, k *kind, listed *archive.Segment, run *archivedRun) (err error) {
+	defer guard("Archive.Get", &err)
+	u := unarchiver{db: db, kind: k, id: listed.ID, rep: &report.Compact{}}
+	var live *record.Snapshot
+	err = retryRewritten(ctx, func() error {
+		seen, base, err := u.base(ctx)
+		live = base
+		return db.logOf(k, u.id).explain(ctx, seen, err)
+	})
+	if err != nil || live == nil {
+		return err
+	}
+	forgotten := func(key record.Key) bool {
+		return key.Seq <= min(run.after, live.Seq) && !slices.ContainsFunc(live.Keys, func(l record.Key) bool { return l.Name == key.Name })
+	}
+	for stored := false; ; stored = true {
+		var base record.Snapshot
+		s, err := db.opt.Archive.Get(ctx, listed.Kind, listed.ID, listed.To, listed.Digest)
+		if err == nil {
+			err = db.openSegment(ctx, s)
+		}
+		if err == nil {
+			err = base.Parse(s.Base, k.keyOf(u.id))
+		}
+		if base.Seq > run.to {
+			run.after = base.Seq
+		}
+		switch run.to = listed.To; {
+		case errors.Is(err, archive.ErrNotFound):
+			return nil
+		case err != nil || !slices.ContainsFunc(base.Keys, forgotten):
+			return err
+		case stored:
+			return fmt.Errorf("%w: Archive.Put has not replaced it: call Unarchive, and delete the segment", ErrUnsupported)
+		}
+		base.Keys = slices.DeleteFunc(base.Keys, forgotten)
+		s.Base, s.Owner = base.Append(nil, k.keyOf(u.id)), listed.Owner
+		if s, err = db.sealSegment(ctx, s); err == nil {
+			err = putSegment(ctx, db.opt.Archive, s)
+		}
+		if err == nil { // The Put must not undo another Redact, or a Purge.
+			err = db.deleteIfStale(context.WithoutCancel(ctx), k, listed)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// deleteIfStale deletes a segment that this process has stored, if it is stale.
+func (db *DB) deleteIfStale(ctx context.Context, k *kind, s *archive.Segment) error {
+	if stale, err := db.isStale(ctx, k, s); !stale {
+		return err
+	}
+	if l, ok := db.opt.Archive.(archive.Lister); ok {
+		return deleteSegment(ctx, l, s)
+	}
+	if d, ok := db.opt.Archive.(archive.Deleter); ok {
+		if _, _, err := db.logOf(k, s.ID).readHead(ctx); errors.Is(err, ErrNotFound) {
+			return deleteSegments(ctx, d, s.Kind, s.ID)
+		}
+	}
+	db.log.Warn("the archive still holds a segment (a range of records) with data that Redact or Purge removed from the database: delete the segment yourself, because the library can do so only if the archive implements archive.Lister",
+		"kind", k.name, "id", s.ID, "to", s.To, "digest", s.Digest)
+	return nil
+}
+
+// isStale reports whether a segment is no longer part of the machine's history.
+func (db *DB) isStale(ctx context.Context, k *kind, s *archive.Segment) (stale bool, err error) {
+	u := unarchiver{db: db, kind: k, id: s.ID, rep: &report.Compact{}}
+	log := db.logOf(k, s.ID)
+	err = retryRewritten(ctx, func() error {
+		seen, base, err := u.base(ctx)
+		if stale = errors.Is(err, ErrNotFound); stale {
+			return nil
+		}
+		if err == nil {
+			var digest string
+			digest, err = u.digestAt(ctx, base, s.To)
+			stale = err == nil && !strings.HasPrefix(digest, s.Digest)
+			if errors.Is(err, archive.ErrNotFound) { // Later records were removed without being archived, so the digest is unknown.
+				return nil
+			}
+		}
+		if stale { // A concurrent redaction would have made the computed digest wrong.
+			err = log.unchanged(ctx, seen)
+			stale = err == nil
+		}
+		return log.explain(ctx, seen, err)
+	})
+	return stale, err
+}
+
+// digestAt returns the digest of the machine's records up to seq in hex, or "" if the machine has
+// fewer records. base is the base of the log, or nil if the log is complete. Earlier records are
+// read from the archive.
+func (u *unarchiver) digestAt(ctx context.Context, base *record.Snapshot, seq uint64) (string, error) {
+	log := u.db.logOf(u.kind, u.id)
+	if base == nil {
+		base = new(record.Snapshot)
+	}
+	for base.Seq > seq {
+		s, err := u.get(ctx, base)
+		if err != nil {
+			return "", err
+		}
+		if err := base.Parse(s.Base, log.Key); err != nil {
+			return "", err
+		}
+		if base.Seq >= s.To {
+			return "", fmt.Errorf("%w: the archive segment that ends at record %d starts at %d, which is not before its end", ErrCorrupt, s.To, base.Seq)
+		}
+		log = log.in(&machinelog.Copy{Records: s.Records})
+	}
+	var r replay
+	r.chainFrom(base.Seq, base.Digest)
+	_, err := log.Walk(ctx, r.upTo(seq).Consecutive().Raw(), func(e *machinelog.Entry) error {
+		if e.Err != nil {
+			return log.lost(e)
+		}
+		return r.pass(e)
+	})
+	if err != nil || r.seq < seq {
+		return "", err
+	}
+	return fmt.Sprintf("%x", r.chain.At()), nil
+}

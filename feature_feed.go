@@ -1,0 +1,606 @@
+package savepoint
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/service/notify"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
+	"github.com/liap-tui/savepoint/internal/service/projection"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// longestFeedName is the maximum length of a feed reader's name, in bytes.
+const longestFeedName = 255
+
+func checkFeedName(name string) error {
+	if name == "" || len(name) > longestFeedName {
+		return fmt.Errorf("%w: the name under which a feed position is saved has %d bytes, but must have 1 to %d", ErrBadID, len(name), longestFeedName)
+	}
+	return nil
+}
+
+// saveFeedPos implements SaveFeedPos. It calls store to write the note.
+func (db *DB) saveFeedPos(ctx context.Context, name string, pos uint64, store func(ctx context.Context, position []byte) error) error {
+	err := checkFeedName(name)
+	if err == nil {
+		err = db.writable()
+	}
+	if err == nil {
+		err = db.checkPosition(ctx, pos, nil)
+	}
+	if err == nil {
+		err = store(ctx, db.appendPosition([]byte{feedNoteShape}, pos))
+	}
+	if err != nil {
+		return outwardf("save the position of feed %.60q: %w", name, err)
+	}
+	db.projections.ReportPosition(name, pos)
+	return nil
+}
+
+func (db *DB) feedPos(ctx context.Context, name string) (uint64, error) {
+	err := checkFeedName(name)
+	var b []byte
+	if err == nil {
+		b, err = projection.PositionNote.Of(name).Read(ctx, db.notes)
+	}
+	switch {
+	case err != nil:
+		return 0, outwardf("position of feed %.60q: %w", name, err)
+	case b == nil:
+		return 0, nil
+	case len(b) == 8 && b[0] == 0:
+		return binary.BigEndian.Uint64(b), nil
+	}
+	pos, rest := uint64(0), []byte(nil)
+	err = errPosition
+	if len(b) > 0 && b[0] == feedNoteShape {
+		pos, rest, err = db.cutPosition(ctx, b[1:])
+	}
+	switch {
+	case errors.Is(err, errPosition) || len(rest) > 0:
+		return 0, fmt.Errorf("%w: position of feed %.60q: %w", ErrCorrupt, name, errPosition)
+	case err != nil:
+		return 0, outwardf("position of feed %.60q: %w", name, err)
+	}
+	return pos, nil
+}
+
+// feed yields records until an error occurs. It returns engine.Stop if the caller leaves its loop.
+func (db *DB) feed(ctx context.Context, at uint64, yield func(AnyRecord, error) bool) error {
+	r, err := db.newFeedReader()
+	if err == nil {
+		err = db.checkPosition(ctx, at, nil)
+	}
+	var warnedUpTo uint64 // ErrCompacted has been returned for the positions up to here
+	yieldPage := func(page *recordPage, upTo uint64) error {
+		for i := range page.records {
+			rec := &page.records[i]
+			if errors.Is(rec.Err, engine.ErrTrimmed) {
+				if rec.Pos <= warnedUpTo {
+					continue
+				}
+				history, err := r.engine.History(ctx)
+				if err != nil {
+					return err
+				}
+				warnedUpTo = history.Last
+			}
+			out, env, err := db.parseFeedRecord(rec)
+			if err == nil {
+				out, err = db.decodeRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env)
+			}
+			if !yield(out, err) {
+				return engine.Stop
+			}
+			at = rec.Pos
+		}
+		at = upTo
+		return nil
+	}
+	for err == nil {
+		err = db.outlast(ctx, func() error { return r.next(ctx, at, recordPageLen, yieldPage) })
+	}
+	return err
+}
+
+// feedReader reads the feed page by page.
+type feedReader struct {
+	db     *DB
+	engine engine.Feeder
+	waited bool
+	page   recordPage
+}
+
+func (db *DB) newFeedReader() (*feedReader, error) {
+	f, ok := contract.As[engine.Feeder](db.eng)
+	if !ok {
+		return nil, fmt.Errorf("%w: the engine does not order records across machines", ErrUnsupported)
+	}
+	return &feedReader{db: db, engine: f}, nil
+}
+
+// next reads at most limit records whose positions are greater than the argument after. It calls
+// use with those records and with the position at which the next read should continue. If there
+// were no records, next then waits for a commit.
+func (r *feedReader) next(ctx context.Context, after uint64, limit int, use func(page *recordPage, upTo uint64) error) error {
+	db := r.db
+	if db.closed.Load() {
+		return ErrClosed
+	}
+	sub := db.notifier.Subscribe("") // before the read, so that no later commit is missed
+	defer db.notifier.Unsubscribe("", sub)
+	stopped := db.committer.stopped.Load() // before the read, which then sees all durable records
+	r.page.reset(limit)
+	upTo, err := r.engine.Feed(ctx, after, limit, r.page.add)
+	empty := len(r.page.records) == 0
+	if empty && err != nil {
+		return err
+	}
+	if err := cmp.Or(use(&r.page, upTo), err); err != nil || !empty {
+		return err
+	}
+	db.metrics.noRecord(after, upTo)
+	return db.waitForCommit(ctx, sub, stopped, &r.waited)
+}
+
+// recordPage holds the records from one read of the feed, copied out of the engine's memory.
+type recordPage struct {
+	records []engine.Record
+	bytes   int
+	limit   int // on the number of records
+}
+
+// The default limits of a recordPage, in records and in bytes. If a page has a higher limit on
+// records, its limit on bytes is higher in proportion.
+var (
+	recordPageLen   = threshold.New("savepoint.recordPageLen", 256, 1)
+	recordPageBytes = threshold.New("savepoint.recordPageBytes", 1<<20, 64)
+)
+
+// add copies a record into the page. It is a callback of the engine and returns
+// engine.Stop when the page is full.
+func (p *recordPage) add(r engine.Record) error {
+	r.Bytes = append([]byte(nil), r.Bytes...)
+	p.records = append(p.records, r)
+	p.bytes += len(r.Bytes)
+	return stopUnless(!p.full())
+}
+
+func (p *recordPage) full() bool {
+	return len(p.records) >= p.limit || p.bytes >= recordPageBytes*max(1, p.limit/recordPageLen)
+}
+
+func (p *recordPage) reset(limit int) {
+	clear(p.records)
+	p.records, p.bytes, p.limit = p.records[:0], 0, limit
+}
+
+// parseFeedRecord parses the envelope of a record from the engine's feed. It also returns an
+// AnyRecord with only Kind, ID, Seq and Pos set, which identifies the record even after an error.
+func (db *DB) parseFeedRecord(rec *engine.Record) (out AnyRecord, env record.Envelope, err error) {
+	name, id, ok := db.kinds.machineOf(rec.Machine)
+	out.Meta = Meta{Kind: name, ID: id, Seq: rec.Seq, Pos: rec.Pos}
+	k := &kind{kindNames: kindNames{name: name}}
+	switch {
+	case errors.Is(rec.Err, engine.ErrTrimmed):
+		err = fmt.Errorf("%w: record %d of %s %q, at position %d, has been removed, and others may have been too: rebuild projections from the machines' states instead of their records", ErrCompacted, rec.Seq, name, id, rec.Pos)
+	case rec.Err != nil:
+		err = wrapEngineError(k, id, rec.Err)
+	case !ok:
+		err = &CorruptError{Kind: name, ID: id, Part: "head", Seq: rec.Seq, Why: fmt.Errorf("%.60q is not a valid machine key", rec.Machine)}
+	default:
+		if err = env.Parse(rec.Bytes, nil); err != nil {
+			err = corrupt(k, id, "event", rec.Seq, err)
+		}
+	}
+	return out, env, err
+}
+
+// feedNoteShape is the first byte of the note in which SaveFeedPos stores a position. It tells the
+// current layout from the layout in files of format 1, where the note is just the 8-byte position.
+// The first byte of such a position is 0 in any real file.
+const feedNoteShape = 2
+
+// positionEras is the maximum number of eras (see [engine.Era]) that are encoded with a position.
+// Only a sample of the eras up to the position is encoded: the latest, the 2nd, 4th, 8th and so on
+// up to the 512th latest, and the oldest. The sample lets commonPosition find a shared position
+// even after a very old backup has been restored.
+const positionEras = 11
+
+// appendPosition appends to b a position and a sample of the eras (see [engine.Era]) up to it,
+// latest first. The layout is:
+//   - the position, as a uvarint;
+//   - the number of eras, as a uvarint;
+//   - for each era, its ID in 8 bytes, and then a boundary as a uvarint.
+//
+// The boundary is the last position of the next older era in the sample. The oldest era has no such
+// neighbor, so its boundary is the last position assigned before it began.
+func (db *DB) appendPosition(b []byte, pos uint64) []byte {
+	var eras []engine.Era
+	list := func(era engine.Era, end uint64) {
+		if n := len(eras); n > 0 {
+			eras[n-1].After = end
+		}
+		eras = append(eras, era)
+	}
+	var oldest engine.Era
+	end, oldestEnd, gave := pos, pos, 0 // end is the last position of the next era that assigned any
+	for _, era := range slices.Backward(db.erasUpTo(pos)) {
+		if era.After >= end {
+			continue
+		}
+		if gave++; gave&(gave-1) == 0 {
+			list(era, end)
+		}
+		oldest, oldestEnd, end = era, end, era.After
+	}
+	if gave&(gave-1) != 0 {
+		list(oldest, oldestEnd)
+	}
+	b = binary.AppendUvarint(b, pos)
+	b = binary.AppendUvarint(b, uint64(len(eras)))
+	for _, era := range eras {
+		b = binary.BigEndian.AppendUint64(b, era.ID)
+		b = binary.AppendUvarint(b, era.After)
+	}
+	return b
+}
+
+// erasUpTo returns a list of eras that includes the one in which pos was assigned.
+func (db *DB) erasUpTo(pos uint64) []engine.Era {
+	w, ok := contract.As[engine.Witness](db.eng)
+	if !ok {
+		return db.eras
+	}
+	if f, ok := contract.As[engine.Feeder](db.eng); ok && db.owner == nil && pos > w.Witnessed().Last {
+		ctx, cancel := context.WithTimeout(db.background, 5*time.Second)
+		defer cancel()
+		_, _ = f.History(ctx) // At worst, outdated eras cause a HistoryError later.
+	}
+	return w.Witnessed().Eras
+}
+
+var errPosition = errors.New("invalid position")
+
+// isBadPosition reports whether an error from cutPosition is about the position, as opposed to a
+// failure to read the store.
+func isBadPosition(err error) bool {
+	_, diverged := errors.AsType[*HistoryError](err)
+	return diverged || errors.Is(err, errPosition)
+}
+
+// cutPosition reads the output of appendPosition from the front of b. The error is a *HistoryError
+// if the position belongs to another history.
+func (db *DB) cutPosition(ctx context.Context, b []byte) (pos uint64, rest []byte, err error) {
+	pos, n := binary.Uvarint(b)
+	if n <= 0 {
+		return 0, nil, errPosition
+	}
+	b = b[n:]
+	count, n := binary.Uvarint(b)
+	if n <= 0 || count > positionEras {
+		return 0, nil, errPosition
+	}
+	b = b[n:]
+	eras := make([]engine.Era, count)
+	for i := range eras {
+		if len(b) < 8 {
+			return 0, nil, errPosition
+		}
+		after, n := binary.Uvarint(b[8:])
+		if n <= 0 {
+			return 0, nil, errPosition
+		}
+		eras[i] = engine.Era{ID: binary.BigEndian.Uint64(b), After: after}
+		b = b[8+n:]
+	}
+	return pos, b, db.checkPosition(ctx, pos, eras)
+}
+
+// checkPosition returns a *HistoryError if pos, which was assigned in eras[0], does not belong to
+// this file's history. eras is sorted latest first. Without eras, it can only check that the file
+// has reached pos.
+func (db *DB) checkPosition(ctx context.Context, pos uint64, eras []engine.Era) error {
+	f, ok := contract.As[engine.Feeder](db.eng)
+	if !ok || pos == 0 {
+		return nil
+	}
+	have, err := f.History(ctx)
+	if err != nil {
+		return err
+	}
+	if common := commonPosition(have, pos, eras); common < pos {
+		return &HistoryError{At: pos, Common: common}
+	}
+	return nil
+}
+
+// commonPosition compares the file's own history (have) with the history in which pos was assigned
+// (eras, the list that appendPosition encodes). It returns the last position, at most pos, up to
+// which the two are known to have the same records, or 0 if none is known.
+func commonPosition(have engine.History, pos uint64, eras []engine.Era) uint64 {
+	if len(eras) == 0 && pos <= have.Last {
+		return pos
+	}
+	upTo := pos
+	for _, era := range eras {
+		i := slices.IndexFunc(have.Eras, func(e engine.Era) bool { return e.ID == era.ID })
+		if i < 0 {
+			upTo = era.After
+			continue
+		}
+		end := have.Last
+		if i+1 < len(have.Eras) {
+			end = have.Eras[i+1].After
+		}
+		return min(upTo, end)
+	}
+	return 0
+}
+
+func (db *DB) watch(ctx context.Context, k *kind, id string, after uint64, yield func(AnyRecord, error) bool) error {
+	if err := checkID(id); err != nil {
+		return err
+	}
+	if !k.strategy.keepsEvents() {
+		return fmt.Errorf("%w: a kind with strategy %s keeps no records", ErrUnsupported, k.strategy)
+	}
+	w := watcher{db: db, kind: k, machine: newMachine(k, id), after: after}
+	for {
+		if err := db.outlast(ctx, func() error { return w.next(ctx, yield) }); err != nil {
+			return err
+		}
+	}
+}
+
+// watcher is the state of one Watch.
+type watcher struct {
+	db       *DB
+	kind     *kind
+	machine  *machine
+	number   uint64    // the engine's number of the machine; 0 until it exists
+	after    uint64    // the next read starts after this seq
+	previous *logEntry // the record returned last; nil after a gap
+	waited   bool
+}
+
+// next yields the records that are stored, or waits if there are none.
+func (w *watcher) next(ctx context.Context, yield func(AnyRecord, error) bool) error {
+	db := w.db
+	if db.closed.Load() {
+		return ErrClosed
+	}
+	sub := db.notifier.Subscribe(w.machine.key)
+	defer db.notifier.Unsubscribe(w.machine.key, sub)
+	stopped := db.committer.stopped.Load() // Load this before the read, which then returns everything that is durable.
+	seen, err := w.read(ctx, yield)
+	if err == nil && !seen {
+		err = db.waitForCommit(ctx, sub, stopped, &w.waited)
+	}
+	return err
+}
+
+// read yields the records that are stored, and reports whether there were any.
+func (w *watcher) read(ctx context.Context, yield func(AnyRecord, error) bool) (seen bool, err error) {
+	log := w.db.pagesOf(w.kind, w.machine.id, EventRange{After: w.after})
+	log.previous = w.previous
+	log.check = func(err error) error {
+		switch {
+		case w.number != 0 && log.version.number != w.number && (err == nil || errors.Is(err, ErrNotFound)):
+			return errPurged
+		case log.version.number != 0 && log.damage == nil && w.after < log.head.Base:
+			return log.compacted(ctx, log.head.Base)
+		}
+		return nil
+	}
+	err = log.records(ctx, (*logPages).entry, func(rec AnyRecord, err error) bool {
+		seen = true
+		w.number, w.after, w.previous = log.version.number, max(w.after, rec.Seq), log.previous // in case the next page fails
+		return yield(rec, err)
+	})
+	if w.number == 0 && log.version.number == 0 && errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	if err == nil {
+		w.number, w.after, w.previous = log.version.number, max(w.after, log.top), log.previous
+	}
+	return seen, err
+}
+
+// waitForCommit waits until the subscription is signaled. It returns an error if no further signal
+// is possible. stopped is the error that made the database stop accepting writes, or nil.
+// waitForCommit sets *waited, so that the check for a call from inside a callback runs only on a
+// reader's first wait.
+func (db *DB) waitForCommit(ctx context.Context, sub *notify.Subscription, stopped *error, waited *bool) error {
+	if stopped != nil {
+		return fmt.Errorf("%w: %w", ErrStopped, *stopped)
+	}
+	if !*waited { // Inside a callback, waiting would hold a machine's lock until the next write.
+		if err := db.callbacks.Check(); err != nil {
+			return err
+		}
+		*waited = true
+	}
+	select {
+	case <-sub.Signal:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-db.background.Done():
+		return ErrClosed
+	}
+}
+
+// projectionSource implements [projection.Source], which documents the methods.
+type projectionSource struct {
+	*projection.Leader
+	db     *DB
+	name   string
+	reader *feedReader
+}
+
+func (db *DB) openProjection(name string) (projection.Source[AnyRecord], error) {
+	if err := checkFeedName(name); err != nil {
+		return nil, err
+	}
+	if err := db.writable(); err != nil {
+		return nil, err
+	}
+	reader, err := db.newFeedReader()
+	if err != nil {
+		return nil, err
+	}
+	return &projectionSource{db.projections.Leader(name), db, name, reader}, nil
+}
+
+func (s *projectionSource) Lead(ctx context.Context, fn func(context.Context) error) error {
+	led := false
+	refreshStats := func() { _, _ = s.db.FeedPos(ctx, s.name) }
+	err := s.Leader.Lead(ctx, refreshStats, func(ctx context.Context) error {
+		led = true
+		return fn(ctx)
+	})
+	if led {
+		return err
+	}
+	return outward(err)
+}
+
+func (s *projectionSource) Enroll(ctx context.Context) error {
+	return outward(s.db.projections.Enroll(ctx, s.name))
+}
+
+func (s *projectionSource) Announce(ctx context.Context, saved uint64, report func(error) error) error {
+	var refused error
+	err := s.db.projections.Announce(ctx, s.name, saved, func(text string) error {
+		refused = report(otherTimeline{&HistoryError{At: saved, Common: saved}, text})
+		return refused
+	})
+	return cmp.Or(refused, outward(err))
+}
+
+// otherTimeline is the error that tells a projection about a restore or an import. It wraps a
+// HistoryError but has its own text, because it is not known how far the projection had read
+// before.
+type otherTimeline struct {
+	err  *HistoryError
+	text string
+}
+
+func (e otherTimeline) Error() string { return e.text }
+func (e otherTimeline) Unwrap() error { return e.err }
+
+func (s *projectionSource) Save(ctx context.Context, pos uint64) error {
+	return s.db.saveFeedPos(ctx, s.name, pos, s.SavePosition)
+}
+
+func (s *projectionSource) Next(ctx context.Context, after uint64, limit int, fn func(projection.Page[AnyRecord]) error) error {
+	return s.reader.next(ctx, after, limit, func(page *recordPage, upTo uint64) error {
+		// Purge records a loss before it removes the machine, so this must follow the read of page.
+		purges, err := s.db.projections.Purged(ctx, page.records, after, upTo)
+		if err != nil {
+			return err
+		}
+		var items []projection.Item[AnyRecord]
+		for _, p := range purges {
+			items = append(items, s.purgeItem(p))
+		}
+		for i := range page.records {
+			items = append(items, s.recordItem(ctx, &page.records[i]))
+		}
+		slices.SortFunc(items, func(a, b projection.Item[AnyRecord]) int { return cmp.Compare(a.Record.Pos, b.Record.Pos) })
+		if err := fn(projection.Page[AnyRecord]{Items: items, UpTo: upTo, More: page.full()}); err != nil {
+			return err
+		}
+		s.Reached(upTo)
+		return nil
+	})
+}
+
+// purgeItem returns the item that tells a projection about a purge.
+func (s *projectionSource) purgeItem(p projection.Purge) projection.Item[AnyRecord] {
+	kind, what := s.db.kinds.any(p.Kind).name, "a machine"
+	if p.Earlier > 0 {
+		what = fmt.Sprintf("up to %d machines", p.Earlier+1)
+	}
+	return projection.Item[AnyRecord]{
+		Record: AnyRecord{Meta: Meta{Kind: kind, Seq: p.Seq, Pos: p.Pos}},
+		State:  projection.Purged,
+		Err:    outwardf("%w: %w: Purge removed records of %s of kind %q before the projection had read them", ErrCompacted, ErrNotFound, what, kind),
+	}
+}
+
+// recordItem decodes a record for a projection. Like Feed, it falls back to a document if it cannot
+// decode the event into its Go type. Unlike Feed, it also reports the reason.
+func (s *projectionSource) recordItem(ctx context.Context, rec *engine.Record) projection.Item[AnyRecord] {
+	db := s.db
+	var item projection.Item[AnyRecord]
+	out, env, err := db.parseFeedRecord(rec)
+	if err == nil {
+		if k := db.kinds.find(out.Kind); k == nil {
+			item.State = projection.Unregistered
+			out, err = documentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env)
+			if err == nil && len(s.Kinds()) > 0 && db.leftByRollback(ctx, out.Kind) {
+				return projection.Item[AnyRecord]{Record: out, State: projection.RolledBack, Err: outwardf("%w: only a release that was rolled back has the kind", ErrNewer)}
+			}
+		} else if out, err = (&upcaster{kind: k, id: out.ID}).record(rec.Seq, rec.Pos, &env); err != nil {
+			out, _ = documentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env) // the first error is more informative
+			err = db.markOutdated(ctx, k, out.ID, false, err)
+		}
+	}
+	item.Record = out
+	switch {
+	case errors.Is(rec.Err, engine.ErrTrimmed):
+		item.State = projection.Compacted
+	case errors.Is(err, ErrNewer) && !outdated.Is(err):
+		item.State, item.Err = s.newerRecord(ctx, &out.Meta, err)
+	case err != nil:
+		item.State, item.Err = projection.Unreadable, outward(err)
+	}
+	return item
+}
+
+// newerRecord classifies a record that cannot be decoded because of why, which matches ErrNewer.
+func (s *projectionSource) newerRecord(ctx context.Context, m *Meta, why error) (projection.State, error) {
+	k := s.db.kinds.find(m.Kind)
+	if k != nil && k.newerEvent(m.Name) != nil {
+		return projection.RolledBack, outward(why)
+	}
+	if k == nil || m.Version.Compare(k.version) <= 0 {
+		return projection.Unreadable, outward(why)
+	}
+	head, _, err := s.db.durableHead(ctx, k, m.ID)
+	if err != nil {
+		return projection.Unreadable, outward(err)
+	}
+	if head.Version.Compare(k.version) > 0 && !(head.Deleted && (k.rolledBack || s.Shared())) { // see hasNewerVersion
+		return projection.Unreadable, outward(why)
+	}
+	return projection.RolledBack, outwardf("%w: version %s wrote the record, and was rolled back before the projection had read it", ErrNewer, m.Version)
+}
+
+func (s *projectionSource) Kinds() map[string]bool {
+	kinds, _ := s.db.kinds.named(nil) // fails only for a name
+	keepsEvents := make(map[string]bool, len(kinds))
+	for _, k := range kinds {
+		keepsEvents[k.name] = k.strategy.keepsEvents()
+	}
+	return keepsEvents
+}
+
+func (s *projectionSource) Registered(kind string) bool {
+	return s.db.kinds.has(kind) || s.db.kinds.find(kind) != nil
+}
+
+// Closed is true as soon as Lead can return ErrClosed, which is just before db.closed is set.
+func (s *projectionSource) Closed() bool { return s.db.tasks.Stopping() }

@@ -1,0 +1,350 @@
+package savepoint
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// This file supports package view. See [bridge.Views].
+
+// subscribeView subscribes a view to a machine.
+func (db *DB) subscribeView(k *kind, id string) bridge.Subscription {
+	key := k.keyOf(id)
+	k.viewed.Add(1)
+	sub := db.notifier.Subscribe(key)
+	s := bridge.Subscription{Changed: sub.Signal, Closed: db.background.Done(), Stop: func() {
+		db.notifier.Unsubscribe(key, sub)
+		k.viewed.Add(-1)
+	}}
+	if stopped := db.committer.stopped.Load(); stopped != nil {
+		s.Ended = outwardf("watch %s %.60q: %w: %w", k.name, id, ErrStopped, *stopped)
+	}
+	return s
+}
+
+// readThroughOutage is like readForView, but continues after the engine's timeout.
+func (db *DB) readThroughOutage(ctx context.Context, at address, changes *bridge.Changes) (bridge.Latest, error) {
+	for {
+		latest, err := db.readForView(ctx, at, changes)
+		outage := errors.Is(err, ErrUnavailable) && !outdated.Is(err) || errors.Is(err, ErrInDoubt)
+		if db.timeout == nil || !outage || db.committer.stopped.Load() != nil {
+			return latest, err
+		}
+		if pace.Rest(ctx, 100*time.Millisecond) != nil {
+			return latest, fmt.Errorf("%w: %w", err, context.Cause(ctx))
+		}
+	}
+}
+
+// readForView returns the latest durable state of a machine. A read waits for the queued
+// writes that it has seen, and fails if one of them is rolled back. Such a failure must not end a
+// watch, so readForView then tries again.
+func (db *DB) readForView(ctx context.Context, at address, changes *bridge.Changes) (latest bridge.Latest, err error) {
+	read := func() error {
+		return db.readDurable(ctx, at, func(m *machine) (err error) {
+			latest, err = db.latestForView(m, changes)
+			return err
+		}, func(head Head) error {
+			latest.Head = head
+			return nil
+		})
+	}
+	if err = read(); errors.Is(err, ErrDeleted) { // Load reports a deletion without waiting for it to be stored.
+		_, _ = db.awaitDurable(ctx, at.kind, at.id) // The next read reports the outcome.
+		err = read()
+	}
+	for n := 1; n < maxConflicts && sawFailedWrite(err); n++ {
+		err = read()
+	}
+	return latest, err
+}
+
+// sawFailedWrite reports whether a read failed because a write that it waited for was rolled back.
+func sawFailedWrite(err error) bool {
+	return errors.Is(err, engine.ErrNothingStored) || errors.Is(err, ErrDiskFull) ||
+		errors.Is(err, ErrAborted) || errors.Is(err, ErrTooLarge)
+}
+
+// checkSee runs call, which passes state to the see function of a view, and reports it if see has
+// modified the state.
+func (db *DB) checkSee(k *kind, id string, see *bridge.Reader, state any, call func()) {
+	before, err := k.encode(state)
+	call()
+	if err != nil {
+		return
+	}
+	see.Size.Store(int64(len(before)))
+	if field, modified := k.modifiedSince(before, state); modified {
+		db.seeModified(k, id, see, field, "the change affects only that viewer's copy of the state, and is not stored")
+	}
+}
+
+// seeModified logs and counts that a see function has modified a state, and ends the reuse of
+// copies by its view. There is nothing to undo, and no reason to check the kind's other functions
+// more often, because see gets only copies.
+func (db *DB) seeModified(k *kind, id string, see *bridge.Reader, field, detail string) {
+	see.Caught.Store(true)
+	by := borrower{function: "the see function of a view", which: see.Func}
+	if db.metrics.mutations.add(k, id, by, field) {
+		db.log.Error(fmt.Sprintf("%s changes %s of a %s: %s; each further call gets a new copy; copy slices and maps before you modify them",
+			by, cmp.Or(field, "the state"), k.name, detail), "kind", k.name, "id", id)
+	}
+}
+
+// replicaLag is the number of records by which a watcher may be behind the previous read and still
+// advance its replica. A slower watcher copies the state.
+var replicaLag = threshold.New[uint64]("savepoint.replicaLag", 8, 1)
+
+// A replicaSource creates and advances replicas, the private states of a machine's watchers. It is
+// filled while the machine is locked, and is safe for concurrent use afterwards.
+type replicaSource struct {
+	db     *DB
+	kind   *kind
+	id     string
+	seq    uint64
+	digest record.Digest
+	origin uint32
+
+	state   any       // a *State[S] that no application code can reach; or nil
+	encoded []byte    // in place of state; see machine.copyLatest
+	decode  sync.Once // sets state from encoded
+	records tail      // the last ones up to seq
+
+	suspect *bridge.Reader // if not nil, advanced replicas are compared with the state
+}
+
+// latestForView returns what watchers need of a locked machine, except for the head.
+func (db *DB) latestForView(m *machine, changes *bridge.Changes) (latest bridge.Latest, err error) {
+	s := &replicaSource{db: db, kind: m.kind, id: m.id, seq: m.seq, digest: m.h.Digest, origin: m.origin}
+	latest.Digest, latest.Origin = s.digest, s.origin
+	if changes != nil && m.kind.replaysExactly() {
+		latest.Advance = s.advance
+		for i := range m.encoded.tail.ends {
+			if m.encoded.seq+uint64(i)+replicaLag >= changes.After {
+				s.records.add(m.encoded.tail.record(i))
+			}
+		}
+		if rate := changes.See.Rate(); changes.Copy && rate.First(&changes.See.Comparisons) || rate.Draw() {
+			s.suspect = changes.See
+		} else if !changes.Copy && changes.Origin == m.origin && changes.After >= m.encoded.seq {
+			return latest, nil
+		}
+		// A copy is normalized. If the live state is not, later events may act differently on the
+		// two. This check then makes replaysExactly false.
+		m.checkSkipped()
+	}
+	latest.Copy = s.copy
+	s.state, s.encoded, err = m.copyLatest()
+	return latest, err
+}
+
+// replaysExactly reports whether applying records to a copy of a live state can be trusted to
+// produce the next live state. SnapshotOnly does not require a deterministic Apply.
+func (k *kind) replaysExactly() bool {
+	return k.strategy.keepsEvents() && !k.determinism.unsteady.Load() &&
+		!k.normal.disproved.Load() && !k.mutations.found.Load()
+}
+
+// copy implements [bridge.Latest.Copy].
+func (s *replicaSource) copy() (r bridge.Replica, err error) {
+	r.Seq, r.Digest, r.Origin = s.seq, s.digest, s.origin
+	if s.encoded != nil && s.kind.cloner != nil {
+		s.decode.Do(func() { s.state, _ = s.kind.decode(s.encoded) }) // An error recurs below.
+	}
+	if s.state != nil {
+		r.State = s.kind.clone(s.state)
+	}
+	if r.State == nil {
+		r.State, err = s.kind.decode(s.encoded)
+	}
+	return r, outward(err)
+}
+
+// advance implements [bridge.Latest.Advance]. The digest proves that the records continue the
+// replica's history, which they do not after a redaction or a purge. It does not cover the state
+// to which the records were applied, so the origin must match too.
+func (s *replicaSource) advance(r *bridge.Replica) bool {
+	kept := len(s.records.ends)
+	if r.Origin != s.origin || r.Seq > s.seq || s.seq-r.Seq > uint64(kept) {
+		return false
+	}
+	n, digest := int(s.seq-r.Seq), record.Digest(r.Digest)
+	missing := func(i int) []byte { return s.records.record(kept - n + i) }
+	for i := range n {
+		digest = digest.Next(missing(i))
+	}
+	p := replay{kind: s.kind, id: s.id, st: r.State, seq: r.Seq, unwalked: r.Unwalked}
+	marks, _ := r.Marks.(*walkMarks) // Without them, each event would cost two walks.
+	if marks == nil {
+		marks = new(walkMarks)
+	}
+	p.marks, r.Marks = *marks, nil
+	if digest != s.digest || p.applyTail(n, missing) != nil {
+		return false
+	}
+	*marks, r.Marks = p.marks, marks
+	r.State, r.Seq, r.Digest, r.Unwalked = p.st, s.seq, digest, p.unwalked
+	return s.suspect == nil || s.confirms(r)
+}
+
+// confirms compares an advanced replica with the state, and reports a difference. Unlike a check
+// around one call of see, this finds a modification that happened only once, as that of a sort does.
+func (s *replicaSource) confirms(r *bridge.Replica) bool {
+	want := s.encoded
+	if want == nil {
+		want = encodeOrNil(s.kind, s.state)
+	}
+	if want == nil || !s.kind.replaysExactly() {
+		return false
+	}
+	field, modified := s.kind.modifiedSince(want, s.kind.value(r.State))
+	if modified {
+		s.db.seeModified(s.kind, s.id, s.suspect, field,
+			"a watcher's copy differs from the state, so it may have been shown wrong or secret data (an Apply that is not deterministic has the same effect)")
+	}
+	return !modified
+}
+
+// statesForView implements view.View.States. It calls yield with the encoded states, from p on,
+// that a watcher of the machine's current life could have seen: those at the end of a write.
+func (db *DB) statesForView(ctx context.Context, k *kind, id string, p Point, yield func(Head, []byte) bool) error {
+	start := time.Now()
+	head, first, err := db.rebuiltInLife(ctx, k, id, p)
+	db.metrics.read(opAt, start, err)
+	if err == nil {
+		w := writeEnds{kind: k, yield: yield, life: first.head.Life, log: first.head}
+		if err = db.statesFrom(ctx, k, head, first, w.before, w.hold); err == nil {
+			err = w.finish()
+		}
+		if w.stopped {
+			return nil
+		}
+	}
+	if err != nil {
+		return outwardf("%s %.60q at %s: %w", k.name, id, p, err)
+	}
+	return nil
+}
+
+// rebuiltInLife is like rebuiltAt, but never returns a state of a deleted game. A point before the
+// start of a fork, or before the ID was used again, stands for the start of the current life.
+func (db *DB) rebuiltInLife(ctx context.Context, k *kind, id string, p Point) (Head, *rebuiltState, error) {
+	if _, err := db.awaitDurable(ctx, k, id); err != nil {
+		return Head{}, nil, err
+	}
+	log := db.logOf(k, id)
+	top, latest, err := log.readHead(ctx)
+	switch {
+	case err != nil:
+		return Head{}, nil, err
+	case latest.Deleted:
+		return Head{}, nil, ErrDeleted
+	case latest.Life > 0 || latest.Base > 0:
+		seq, _, err := db.resolvePoint(ctx, k, id, p)
+		if err != nil {
+			return Head{}, nil, err
+		}
+		begin, err := log.startOfLife(ctx, &latest, seq)
+		if err != nil {
+			return Head{}, nil, wrapEngineError(k, id, err)
+		}
+		p = AtSeq(max(seq, begin))
+	}
+	head, first, err := db.rebuiltAt(ctx, k, id, p)
+	for errors.Is(err, errDeletedAtPoint) && head.Seq < top.Seq { // The deletion was undone.
+		head, first, err = db.rebuiltAt(ctx, k, id, AtSeq(head.Seq+1))
+	}
+	if err == nil && first.head.Life != first.latest.Life {
+		return Head{}, nil, fmt.Errorf("%w: the point belongs to a machine that has been deleted since", ErrDeleted)
+	}
+	return head, first, err
+}
+
+// startOfLife returns the seq of the latest record after seq that began a fork, or a new machine
+// under a deleted ID. It returns 0 if the log has none.
+func (l storedLog) startOfLife(ctx context.Context, latest *record.Head, seq uint64) (uint64, error) {
+	to := uint64(engine.All)
+	if latest.Life == 0 { // Only the first record can be the start.
+		if to = latest.Base + 1; seq >= to {
+			return 0, nil
+		}
+	}
+	var begin uint64 // the next full state, unless it would continue a deleted life
+	found, err := l.Last(ctx, machinelog.Records(max(seq, 1)-1, to), func(e *machinelog.Entry) bool {
+		if e.Record.Name == replacedName {
+			if begin = e.Seq; e.Record.Undeletes() {
+				begin = 0
+			}
+		}
+		return begin > 0 && (e.Record.Name == deletedName || e.Record.Reason == reasonCreated || e.Record.Reason == reasonForked)
+	})
+	if found == 0 {
+		return 0, err
+	}
+	return begin, err
+}
+
+// writeEnds holds back each state of a replay until it is known to be the last one of its write.
+type writeEnds struct {
+	kind    *kind
+	yield   func(Head, []byte) bool
+	stopped bool // yield has returned false
+
+	life uint64      // that the states belong to
+	log  record.Head // the time and the life of the latest record
+
+	head Head
+	enc  []byte // nil if no state is held
+}
+
+// hold is called with the state after each record.
+func (w *writeEnds) hold(head *Head, st any) (err error) {
+	if w.enc = nil; head.Seq > 0 && !w.log.Deleted {
+		w.head = *head
+		w.enc, err = w.kind.encode(w.kind.value(st))
+	}
+	return err
+}
+
+// before is called before a record is applied.
+func (w *writeEnds) before(e *logEntry) error {
+	if e.env.BeginsWrite(w.log.Updated) {
+		if err := w.release(); err != nil {
+			return err
+		}
+	}
+	w.log.Updated = e.env.Time
+	if w.log.FollowLife(&e.env); !w.log.Deleted && w.log.Life != w.life {
+		return ErrDeleted
+	}
+	return nil
+}
+
+// finish is called at the end of the log, which is also the end of a write.
+func (w *writeEnds) finish() error {
+	if w.log.Deleted {
+		return ErrDeleted
+	}
+	return w.release()
+}
+
+func (w *writeEnds) release() error {
+	enc := w.enc
+	if w.enc = nil; enc != nil && !w.yield(w.head, enc) {
+		w.stopped = true
+		return engine.Stop
+	}
+	return nil
+}

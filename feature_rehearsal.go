@@ -1,0 +1,598 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/errs"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/service/rehearsal"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint/keystore"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// rehearse implements Rehearse, and fills in rep.
+func (db *DB) rehearse(ctx context.Context, rep *rehearsal.Report) error {
+	if db.closed.Load() {
+		return ErrClosed
+	}
+	r := rehearser{db: db, rep: rep}
+	err := db.callbacks.Check() // The workers could not detect a callback.
+	if err == nil {
+		err = r.run(ctx)
+	}
+	if err == nil && len(r.rep.Problems) > 0 {
+		err = fmt.Errorf("%w: %w", ErrProgram, r.rep.Problems)
+	}
+	if err != nil {
+		return outwardf("rehearse: %w", err)
+	}
+	return nil
+}
+
+// A rehearser holds the state of one Rehearse call.
+type rehearser struct {
+	db       *DB
+	rep      *rehearsal.Report
+	unsteady map[string][]string // see rehearsal.Manifest
+}
+
+func (r *rehearser) run(ctx context.Context) error {
+	m, err := rehearsal.ReadManifest(ctx, r.db.eng)
+	if err != nil {
+		return err
+	}
+	if m != nil {
+		r.unsteady = m.Unsteady
+		for _, o := range m.Omitted {
+			r.skip(o.Kind, o.ID, errors.New(o.Why))
+		}
+	}
+	kinds, err := r.db.Kinds(ctx)
+	if err != nil {
+		return err
+	}
+	for i := range kinds {
+		if k := r.db.kinds.find(kinds[i].Name); k != nil {
+			err = r.registered(ctx, k)
+		} else {
+			err = r.unregistered(ctx, &kinds[i])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	r.db.log.Info("rehearsal finished", "machines", r.rep.Machines, "problems", len(r.rep.Problems), "skipped", len(r.rep.Skipped),
+		"uncompared", r.rep.Uncompared)
+	return nil
+}
+
+func (r *rehearser) problem(kind, id string, err error) {
+	r.rep.Problems = append(r.rep.Problems, rehearsal.Problem{Kind: kind, ID: id, Err: err})
+}
+
+func (r *rehearser) skip(kind, id string, err error) {
+	r.rep.Skipped = append(r.rep.Skipped, rehearsal.Problem{Kind: kind, ID: id, Err: err})
+	r.db.log.Warn("the rehearsal skipped a machine that cannot be read, so this release was not tested against it", "kind", kind, "id", id, "error", err)
+}
+
+// unregistered adds a problem to the report for a stored kind that the application has not
+// registered, unless all its machines are known to be finished.
+func (r *rehearser) unregistered(ctx context.Context, info *KindInfo) error {
+	final, err := r.db.kinds.any(info.Name).catalog.StoredFinal(ctx)
+	n := info.Machines
+	for _, phase := range final {
+		n -= info.Phases[phase]
+	}
+	if n <= 0 || err != nil || r.db.leftByRollback(ctx, info.Name) {
+		return err
+	}
+	advice := "register it, or list it in FormerNames if it was renamed; if this is a rollback, " + kindnote.CommandAdvice
+	if problems, ok := r.db.kinds.rejected.Load(info.Name); ok {
+		advice = "Register rejected it: " + strings.Join(problems.([]string), "; ")
+	}
+	r.problem(info.Name, "", fmt.Errorf("the kind is not registered, but %d of its machines may be in play: %s", n, advice))
+	return nil
+}
+
+// registered rehearses the machines in play of one kind.
+func (r *rehearser) registered(ctx context.Context, k *kind) error {
+	if hidden := k.fields.Hidden; len(hidden) > 0 {
+		r.problem(k.name, "", fmt.Errorf("this release would lose %s: unset %s (Options.AcceptLostFields) to see how to keep the values, "+
+			"or accept the loss%s", strings.Join(hidden, ", "), kindnote.AcceptVariable, r.db.kinds.accepted.Advice(k.name, k.fields.Lost)))
+	}
+	ids, err := r.db.idsToRehearse(ctx, k, r.db.opt.ReadOnly, true)
+	if err != nil {
+		return err
+	}
+	trials := make([]trial, len(ids))
+	unsteady := map[string]bool{}
+	for _, name := range slices.Concat(k.nondeterministicEvents(), r.unsteady[k.stored]) {
+		unsteady[name] = true
+	}
+	keyFailures := 0
+	err = parallel.Do(ctx, max(1, runtime.GOMAXPROCS(0)/2), len(ids), func(i int) (t trial, err error) {
+		err = r.db.callbacks.Run(func() error { return t.run(ctx, r.db, k, ids[i]) })
+		return t, err
+	}, func(i int, t trial, err error) error {
+		if errors.Is(err, parallel.ErrEnded) {
+			err = fmt.Errorf("%w: %w", ErrProgram, err)
+		}
+		if err != nil && !unreadable(err) && !errors.Is(err, ErrNotFound) {
+			return err
+		}
+		if keyStoreFailed(err) {
+			if keyFailures++; keyFailures > 1 { // A single failure may be one corrupt key.
+				return err
+			}
+		}
+		trials[i] = t
+		trials[i].err = err
+		for _, name := range t.outcomes {
+			unsteady[name] = true
+		}
+		return context.Cause(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	r.judge(k, ids, trials, unsteady)
+	return r.finished(ctx, k)
+}
+
+// finished warns of what the release means for the finished machines of a kind.
+func (r *rehearser) finished(ctx context.Context, k *kind) error {
+	if k.asStored && r.db.opt.ReadOnly { // A writable database runs this check in the background.
+		id, problem, err := k.catalog.FirstStaleFinished(ctx)
+		if problem != "" {
+			r.warn(k.name, id, errors.New(problem+" once this release runs"))
+		}
+		return err
+	}
+	counts, err := rehearsal.WithSourceCounts(r.db.eng).Counts(ctx)
+	if n := k.catalog.LongWait(counts); n > 0 {
+		r.warn(k.name, "", fmt.Errorf("the first lists of version %s may wait until %d finished machines have been rebuilt: set Kind.FinalAsStored", k.version, n))
+	}
+	return err
+}
+
+func (r *rehearser) warn(kind, id string, err error) {
+	r.rep.Warnings = append(r.rep.Warnings, rehearsal.Problem{Kind: kind, ID: id, Err: err})
+	r.db.log.Warn("the rehearsal found that this release affects how finished machines are listed", "kind", kind, "id", id, "problem", err)
+}
+
+// judge adds the results for the machines of one kind to the report. trials[i] is the result for
+// ids[i], and unsteady holds the names of the events that are known to be nondeterministic.
+func (r *rehearser) judge(k *kind, ids []string, trials []trial, unsteady map[string]bool) {
+	var keyless []int
+	withKey := 0
+	advised := map[string]bool{} // Many machines usually share one cause.
+	for i := range trials {
+		t := &trials[i]
+		switch {
+		case errors.Is(t.err, ErrProgram): // It may wrap any of the errors below.
+		case errors.Is(t.err, ErrNotFound):
+			continue
+		case errors.Is(t.err, keystore.ErrNoKey):
+			keyless = append(keyless, i)
+			continue
+		case damaged(t.err):
+			r.skip(k.name, ids[i], t.err)
+			continue
+		}
+		r.rep.Machines++
+		if t.sealed {
+			withKey++
+		}
+		if err := t.verdict(unsteady); err != nil {
+			if remedy := t.remedy(k, err); remedy != "" && !advised[remedy] {
+				err, advised[remedy] = fmt.Errorf("%w; what to do: %s", err, remedy), true
+			}
+			r.problem(k.name, ids[i], err)
+		} else if t.uncompared || len(t.differences) > 0 {
+			r.rep.Uncompared++
+		}
+	}
+	if len(keyless) > withKey {
+		r.problem(k.name, "", fmt.Errorf("the encryption keys of %d of %s in play cannot be read; check Options.KeyStore or KEY_STORE_URL: %w",
+			len(keyless), plural.Count(len(keyless)+withKey, "machine"), trials[keyless[0]].err))
+		return
+	}
+	for _, i := range keyless {
+		r.skip(k.name, ids[i], trials[i].err)
+	}
+}
+
+// idsToRehearse returns the sorted IDs of the machines in play. The result may include other
+// machines too. If load is set, it first builds the catalog's set of them if necessary, and a
+// writable database then stores that set. If reopened is set, the result includes the finished
+// machines that a migration may put back in play.
+func (db *DB) idsToRehearse(ctx context.Context, k *kind, load, reopened bool) (ids []string, err error) {
+	if ids, ok, err := k.catalog.InPlayIDs(ctx, load, reopened); ok || err != nil {
+		return ids, err
+	}
+	// Reading the heads as they are stored needs no keys.
+	err = db.sealedEngine().Scan(ctx, k.keyOf(""), "", 0, func(key string, stored engine.Head) error {
+		_, id, _ := splitKey(key)
+		var h record.Head
+		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil {
+			if phase, known := k.catalog.Phase(id, &h); h.Deleted || known && k.final[phase] {
+				return nil
+			}
+		} else if phase, deleted, ok := record.PeekPhase(stored.Bytes); ok && (deleted || k.final[string(phase)]) {
+			return nil
+		}
+		ids = append(ids, id)
+		return nil
+	})
+	slices.Sort(ids)
+	return ids, err
+}
+
+// A trial holds the result of rehearsing one machine.
+type trial struct {
+	trialFindings
+	err     error
+	sealed  bool              // the machine has its own key
+	stale   bool              // err is about the stored phase or labels, and includes its remedy
+	cause   suspectDivergence // what verdict has found
+	version uint64            // of the kind, as stored in the head
+}
+
+// run rehearses a machine. It returns ErrNotFound if the machine is not in play, and a
+// *CorruptError only if stored bytes are corrupt.
+func (t *trial) run(ctx context.Context, db *DB, k *kind, id string) error {
+	err := t.replay(ctx, db, k, id)
+	if c, ok := errors.AsType[*CorruptError](err); ok && c.Part != "head" && c.Part != "chain" && db.logOf(k, id).intact(ctx) {
+		err = &ProgramError{Kind: k.name, ID: id, Part: c.Part, Seq: c.Seq, Why: c.Why}
+	}
+	if p, ok := errors.AsType[*ProgramError](err); ok && p.Part == "event" && k.replaysApply() {
+		if cause := db.otherProcessor(ctx, k, id, p.Seq-1, p.Seq); cause != "" {
+			err = fmt.Errorf("%w%s", err, cause)
+		}
+	}
+	if db.erasure == nil {
+		return err
+	}
+	// The phase of an erasable machine is readable without its key.
+	stored, _ := machinelog.Log{Source: db.sealedEngine(), Key: k.keyOf(id)}.Head(ctx) // replay has reported any error.
+	t.sealed = record.Encrypted(stored.Bytes)
+	if phase, deleted, _ := record.PeekPhase(stored.Bytes); keyMissing(err) && (deleted || k.final[string(phase)]) {
+		return ErrNotFound
+	}
+	return err
+}
+
+// intact reports whether the base, all snapshots and all records of a machine can be read, without
+// using the kind's types. If they can, a failure to decode them is a fault in the application, not
+// corruption.
+func (l storedLog) intact(ctx context.Context) bool {
+	head, h, err := l.readHead(ctx)
+	if err != nil {
+		return false
+	}
+	first := h.Base
+	if !l.kind.strategy.keepsEvents() {
+		first = head.Seq
+	}
+	based := false
+	_, err = l.Walk(ctx, machinelog.Snapshots(head.Seq), func(e *machinelog.Entry) error {
+		based = based || e.Seq == first
+		return e.Err
+	})
+	if err != nil || !based {
+		return false
+	}
+	_, err = l.Walk(ctx, machinelog.Records(first, head.Seq).Complete().Gaps(h.Gaps), func(e *machinelog.Entry) error {
+		if e.GivenUp {
+			return nil
+		}
+		return e.Err
+	})
+	return err == nil
+}
+
+// replay does the work of run. It may report an error from the application's decoders as
+// corruption, which run then corrects.
+func (t *trial) replay(ctx context.Context, db *DB, k *kind, id string) error {
+	stored, h, err := db.logOf(k, id).readHead(ctx)
+	if err != nil {
+		return err
+	}
+	if h.Deleted {
+		return ErrNotFound
+	}
+	// A rebuild of engine.All would also update what List knows about the machine.
+	s, err := db.rebuildUnchecked(ctx, k, id, stored.Seq)
+	if err != nil {
+		if k.final[h.Phase] && isProgramError(err) { // As in List, the stored phase counts.
+			return ErrNotFound
+		}
+		return err
+	}
+	head := publicHead(k, id, s.seq, &s.head)
+	db.renamePhase(k, &head, &s.st)
+	if head.Deleted || k.final[head.Phase] {
+		return ErrNotFound
+	}
+	if err := db.tryFunctions(k, head, s); err != nil {
+		return fmt.Errorf("after record %d: %w", s.seq, functionError{err})
+	}
+	if k.strategy.keepsEvents() {
+		err = retryRewritten(ctx, func() error {
+			*t = trial{version: h.Version}
+			v := verifier{db: db, kind: k, rep: &report.Verify{Kind: k.name, ID: id}, trial: &t.trialFindings}
+			err := v.verify(ctx)
+			t.uncompared = t.uncompared || v.agreed < v.rep.Head
+			return err
+		})
+	}
+	if err != nil || len(t.differences) > 0 || !canBeStale(k, &s.head) || s.seq != s.stored.Seq {
+		return err
+	}
+	if want, err := db.listedAs(k, id, s.seq, &s.head, &s.st); err == nil {
+		if problem := want.Problem(k.catalog, &s.head); problem != "" {
+			t.stale = true
+			return functionError{fmt.Errorf("after record %d: %s", s.seq, problem)}
+		}
+	}
+	return nil
+}
+
+// functionError makes an error match ErrProgram without changing its text.
+type functionError struct{ error }
+
+func (e functionError) Unwrap() []error { return []error{ErrProgram, withoutRefusal(e.error)} }
+
+// verdict returns the machine's first problem, or nil. It ignores a divergence that a
+// nondeterministic event can explain. unsteady holds the names of those events.
+func (t *trial) verdict(unsteady map[string]bool) error {
+	if t.err != nil {
+		return t.err
+	}
+	for _, d := range t.differences {
+		if !slices.ContainsFunc(d.events, func(name string) bool { return unsteady[name] }) {
+			if t.cause = d; d.err != nil {
+				return d.err
+			}
+			return fmt.Errorf("%s (events since the last stored state: %s)", d.String(), strings.Join(d.events, ", "))
+		}
+	}
+	return nil
+}
+
+// remedy says what to do about err, the result of verdict. It returns "" if err already says so.
+func (t *trial) remedy(k *kind, err error) string {
+	switch {
+	case t.stale || t.cause.moved || unknownVersion(err):
+		return ""
+	case len(t.cause.added) > 0:
+		return fmt.Sprintf(errs.NewFields, strings.Join(t.cause.added, ", "))
+	case errors.As(err, new(*MigrationError)):
+		return errs.FailedMigration
+	case errors.Is(err, ErrShape):
+		return errs.Misfit
+	case k.fields.Lossy || t.version > k.packed:
+		return errs.ChangedByLoss
+	case t.err != nil || errors.Is(err, ErrProgram):
+		return errs.FailedFunction
+	case k.upcasts(t.version):
+		return errs.ChangedByMigration
+	}
+	return errs.ChangedApply
+}
+
+// extract writes a new database file at path, with which another release can test that it handles
+// the current games; see DB.Rehearse. The file contains:
+//   - the machines in play of all registered kinds, encrypted as they are in this database;
+//   - a snapshot of each machine's latest state, so that the test also checks the latest moves;
+//   - the notes that Register and a replay need;
+//   - a [rehearsal.Manifest].
+//
+// Each machine is consistent, but different machines may be copied at different times. extract
+// delays a write at most for as long as it takes to encode the state of that write's machine.
+func (db *DB) extract(ctx context.Context, path string) error {
+	if db.closed.Load() {
+		return ErrClosed
+	}
+	if _, err := os.Lstat(path); err == nil {
+		return outwardf("extract: %s: %w", path, fs.ErrExist)
+	}
+	ctx, cancel := db.tasks.Bind(ctx)
+	defer cancel(nil)
+
+	idSecret, err := db.eng.Note(ctx, record.NoteIDs)
+	if err != nil {
+		return outwardf("extract: %w", err)
+	}
+	file, err := openFile(path, &Options{Encryption: db.opt.Encryption, HideIDs: idSecret != nil, NoCompression: db.opt.NoCompression, Journal: -1}, nil)
+	if err != nil {
+		return outwardf("extract: %w", err)
+	}
+	x := extractor{db: db, out: rehearsal.NewWriter(db.sealedEngine(), file)}
+	if err := errors.Join(x.run(ctx), file.Close()); err != nil {
+		return outwardf("extract: %w", errors.Join(err, os.Remove(path)))
+	}
+	return nil
+}
+
+// sealedEngine returns the engine below the layer that encrypts erasable machines. Reading from it
+// returns those machines still encrypted.
+func (db *DB) sealedEngine() engine.Engine {
+	if db.erasure != nil {
+		return db.erasure.Inner()
+	}
+	return db.eng
+}
+
+// An extractor holds the state of one call of extract.
+type extractor struct {
+	db       *DB
+	out      *rehearsal.Writer
+	manifest rehearsal.Manifest
+}
+
+func (x *extractor) run(ctx context.Context) error {
+	db := x.db
+	kinds, _ := db.kinds.named(nil) // named fails only for an unknown name.
+	x.manifest.Unsteady = map[string][]string{}
+	notes := map[string]bool{record.NoteKinds: true, record.NoteOutside: true, record.NoteDowntime: true, record.NoteProcessors: true}
+	for _, k := range kinds {
+		if err := x.kind(ctx, k); err != nil {
+			return err
+		}
+		x.manifest.Unsteady[k.stored] = k.nondeterministicEvents()
+		notes[kindnote.Name(k.name)], notes[kindnote.Name(k.stored)] = true, true
+	}
+	// The notes are read last, so that they describe every write that was copied or counted.
+	var err error
+	if x.manifest.Counts, err = db.eng.Counts(ctx); err != nil {
+		return err
+	}
+	if c, ok := contract.As[engine.Contents](db.eng); ok {
+		all, err := c.Notes(ctx)
+		if err != nil {
+			return err
+		}
+		for _, name := range all {
+			if strings.HasPrefix(name, record.NoteKind) {
+				notes[name] = true
+			}
+		}
+	}
+	return x.out.Finish(ctx, slices.Sorted(maps.Keys(notes)), &x.manifest)
+}
+
+// kind copies the machines in play of one kind.
+func (x *extractor) kind(ctx context.Context, k *kind) error {
+	ids, err := x.db.idsToRehearse(ctx, k, true, false)
+	if err != nil {
+		return err
+	}
+	for len(ids) > 0 {
+		// Contain runs the loop in its own goroutine, because a function of the kind may call
+		// runtime.Goexit. One goroutine handles many machines, as one for each would be slow.
+		err := parallel.Contain(func() error {
+			for ; len(ids) > 0; ids = ids[1:] {
+				if err := x.machine(ctx, k, ids[0]); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case unreadable(err), errors.Is(err, engine.ErrDamaged), errors.Is(err, parallel.ErrEnded):
+			x.manifest.Omitted = append(x.manifest.Omitted, rehearsal.Omission{Kind: k.name, ID: ids[0], Why: err.Error()})
+		case !errors.Is(err, ErrNotFound):
+			return err
+		}
+		ids = ids[1:]
+	}
+	return nil
+}
+
+// machine copies a machine to the new file if the machine is in play. If the running release cannot
+// load the machine, machine returns that error and copies nothing, so that the release under test
+// is not blamed for the failure.
+func (x *extractor) machine(ctx context.Context, k *kind, id string) error {
+	db := x.db
+	m := rehearsal.Machine{Key: k.keyOf(id), Kind: k.number, Schema: k.packed}
+	stored, h, err := db.logOf(k, id).readHead(ctx)
+	if err == nil {
+		if phase, _ := k.catalog.Phase(id, &h); h.Deleted || k.final[phase] {
+			return nil
+		}
+		m.Schema, m.Token, m.Records = h.Version, stored.Token, stored.Seq-h.Base
+		m.Latest, err = db.latestSnapshot(ctx, k, id, stored.Seq, &h)
+	}
+	if err != nil && !keyStoreFailed(err) { // The next release may be able to reach the key store.
+		return err
+	}
+	for n := 1; ; n++ {
+		err := x.out.Copy(ctx, &m)
+		if !errors.Is(err, engine.ErrChanged) || n == maxConflicts {
+			return err
+		}
+	}
+}
+
+// latestSnapshot returns a snapshot of a machine's latest state, like the one that Close would
+// store. h is the machine's head and seq its latest seq. The result is nil if no snapshot is needed
+// or none can be made. It returns an error if the machine cannot be loaded.
+func (db *DB) latestSnapshot(ctx context.Context, k *kind, id string, seq uint64, h *record.Head) (*engine.Snapshot, error) {
+	var enc []byte
+	err := db.withStateAt(ctx, k, id, seq, h.Digest, func(state any) {
+		if k.strategy.keepsEvents() && h.Snapshot != seq && h.Version == k.packed && !k.dropsFieldsOf(h) && k.undecodable(k.value(state)) == nil {
+			enc = encodeOrNil(k, state)
+		}
+	})
+	if enc == nil {
+		return nil, err
+	}
+	m := newMachine(k, id)
+	s := newSnapshot(m, seq, k.packed, h, enc)
+	s.Time = h.Updated
+	b := s.Append(nil, m.key)
+	secret, err := db.secretOf(ctx, m.key)
+	if err != nil {
+		return nil, nil // The snapshot is optional, and the machine may just have been purged.
+	}
+	if secret != nil {
+		b = secret.SealSnapshot(m.key, b)
+	}
+	return &engine.Snapshot{Seq: seq, Bytes: b}, nil
+}
+
+// withStateAt calls fn with the state of a machine after record seq. digest is the digest of the
+// records up to seq. It takes the state from the cache if possible, and never adds to the cache. It
+// does not call fn if that state no longer exists, for example because the log has been compacted
+// or redacted since.
+func (db *DB) withStateAt(ctx context.Context, k *kind, id string, seq uint64, digest record.Digest, fn func(state any)) error {
+	if m := k.machines.find(id); m != nil {
+		if done, err := db.withLiveState(ctx, m, seq, digest, fn); done || err != nil {
+			return err
+		}
+	}
+	return db.callbacks.Run(func() error {
+		r, _, _, err := db.rebuild(ctx, k, id, seq, 0)
+		if errors.Is(err, ErrCompacted) || errors.Is(err, ErrNoPoint) {
+			return nil
+		}
+		if err == nil && r.head.Digest == digest {
+			fn(r.st)
+		}
+		return err
+	})
+}
+
+// withLiveState calls fn with the live state of m if that is the state after record seq, and
+// reports whether it was.
+func (db *DB) withLiveState(ctx context.Context, m *machine, seq uint64, digest record.Digest, fn func(state any)) (bool, error) {
+	if err := m.acquire(ctx, callback.Library); err != nil {
+		return false, err
+	}
+	defer m.release()
+	if m.live == nil || m.gone || m.failed.Load() || m.seq != seq || m.h.Digest != digest {
+		return false, nil
+	}
+	return true, db.callbacks.Run(func() error {
+		fn(m.live)
+		return nil
+	})
+}

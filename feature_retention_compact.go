@@ -1,0 +1,478 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/storage/snapshots"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint/internal/threshold"
+	"github.com/liap-tui/savepoint/report"
+)
+
+func (db *DB) compact(ctx context.Context, k *kind, id string, p Point) (*report.Compact, error) {
+	start := time.Now()
+	rep := &report.Compact{Kind: k.name, ID: id}
+	if err := db.writable(); err != nil {
+		return rep, err
+	}
+	if !k.strategy.keepsEvents() {
+		return rep, fmt.Errorf("%w: the SnapshotOnly strategy keeps no records; use SnapshotPolicy to limit the number of snapshots", ErrUnsupported)
+	}
+	if _, err := db.awaitDurable(ctx, k, id); err != nil {
+		return rep, err
+	}
+	err := retryRewritten(ctx, func() error {
+		to, seen, err := db.resolvePoint(ctx, k, id, p)
+		if err == nil {
+			err = db.compactTo(ctx, k, id, seen.number, to, rep)
+		}
+		if errors.Is(err, errPurged) { // The point has to be found again in the new machine.
+			return errRewritten
+		}
+		return err
+	})
+	rep.Took = time.Since(start)
+	return rep, err
+}
+
+// compactTo removes a machine's records up to and including the seq to, one segment at a time. See
+// planCompaction for number.
+func (db *DB) compactTo(ctx context.Context, k *kind, id string, number, to uint64, rep *report.Compact) error {
+	for n := 1; ; {
+		c, err := db.planCompaction(ctx, k, id, number, to, rep)
+		if c == nil && err == nil {
+			return nil
+		}
+		if err == nil {
+			err = c.push(ctx)
+		}
+		if err == nil {
+			err = c.wait(ctx)
+		}
+		if errors.Is(err, ErrConflict) && n < maxConflicts && waitAfterConflict(ctx, n) {
+			n++
+			continue
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// segmentBytes is the approximate size of the records that one compaction removes.
+var segmentBytes = threshold.New("savepoint.segmentBytes", 16<<20, 256)
+
+// reasonCompacted is the Reason stored in a snapshot that compaction has made the base of a log.
+const reasonCompacted = record.SnapshotCompacted
+
+// A compaction removes one segment of records from the start of a machine's log, and stores the
+// state after that segment as the new base. It is planned without the machine's lock. If the log
+// has been rewritten in the meantime (see logVersion), push fails with errRewritten.
+type compaction struct {
+	db   *DB
+	kind *kind
+	id   string
+	rep  *report.Compact
+
+	version  logVersion      // the log version that the plan is based on
+	written  logVersion      // the log version after the compaction
+	byPolicy bool            // planned by retention
+	expired  bool            // a snapshot that contains removed records is not kept for a rollback
+	from     uint64          // the old base
+	to       uint64          // the new base
+	base     record.Snapshot // the snapshot at to
+	bytes    uint64          // size of the records in (from, to]
+
+	records   []archive.Record // to be removed
+	before    []byte           // the snapshot at from
+	snapshots []uint64         // to be removed
+	archived  *archive.Segment // identifies what the archive has stored; nil if nothing
+
+	m   *machine
+	ack *Ack // of the write; nil until it is pushed
+}
+
+// planCompaction prepares the removal of a machine's records up to the given seq (to). If they do
+// not fit in one segment, the plan covers only the first segment. When planCompaction returns, the
+// new base has been verified and the archive has stored the records. It returns nil if there is
+// nothing to remove.
+//
+// number is the engine.Head.Number that the machine had when the caller chose which records to
+// remove. If the number has changed, the machine has been purged since, and the error is errPurged.
+func (db *DB) planCompaction(ctx context.Context, k *kind, id string, number, to uint64, rep *report.Compact) (*compaction, error) {
+	m, err := db.awaitDurable(ctx, k, id)
+	if err != nil {
+		return nil, err
+	}
+	c := &compaction{db: db, kind: k, id: id, rep: rep, to: to, m: m}
+	v := &verifier{db: db, kind: k, m: m, rep: &report.Verify{Kind: k.name, ID: id}}
+	if err := v.encodeLive(ctx); err != nil {
+		return nil, err
+	}
+	log := db.logOf(k, id)
+	snaps, err := v.snapshots(ctx)
+	if err != nil {
+		return nil, log.explain(ctx, v.start, err)
+	}
+	if v.start.number != number {
+		return nil, errPurged
+	}
+	c.version, c.from = v.start, v.head.Base
+	rep.Base = c.from
+	if c.to = beforeGap(c.to, v.head.Gaps); c.to <= c.from || c.to > v.rep.Head {
+		return nil, nil
+	}
+	err = log.explain(ctx, c.version, c.plan(ctx, snaps, v))
+	if err != nil || c.to <= c.from {
+		return nil, err
+	}
+	if err = c.archive(ctx); err != nil {
+		// A concurrent Redact or Purge may have caused the failure, because those calls also delete
+		// unfinished segments. They hold the machine's lock until their write is durable, so after
+		// this wait, explain can detect them.
+		_, _ = db.awaitDurable(ctx, k, id)
+	}
+	return c, log.explain(ctx, c.version, err)
+}
+
+// plan reads the records, builds the new base and verifies that nothing would be lost.
+func (c *compaction) plan(ctx context.Context, snaps []record.Snapshot, v *verifier) error {
+	if err := c.chooseSegment(ctx, snaps, v.head.Gaps); err != nil || c.to <= c.from {
+		return err
+	}
+	if err := c.noteRevision(ctx); err != nil {
+		return err
+	}
+	if err := v.compareAll(ctx, snaps); err != nil {
+		return err
+	}
+	if err := checkAgreement(v.rep, "a replay of the log"); err != nil {
+		return err
+	}
+	return c.proveBase(ctx, snaps, v)
+}
+
+// chooseSegment reads the first segment of the records up to c.to, and builds the base after it. If
+// only a stored snapshot can become that base (see makeBase) and the segment contains none, it
+// tries a segment of twice the size.
+func (c *compaction) chooseSegment(ctx context.Context, snaps []record.Snapshot, gaps record.Gaps) error {
+	wanted, reached := c.to, c.from
+	for limit := segmentBytes; ; {
+		c.to, c.records, c.bytes = wanted, nil, 0
+		if err := c.readRecords(ctx, gaps, limit); err != nil {
+			return err
+		}
+		end := c.to
+		limit = 2 * max(limit, int(c.bytes))
+		if err := c.makeBase(ctx, snaps); err != nil || c.to > c.from || end == wanted || end == reached {
+			return err
+		}
+		reached = end // If the next segment ends here too, the engine allows no more records.
+	}
+}
+
+// readRecords copies about maxBytes of the records to be removed, and sets c.to to the last one.
+func (c *compaction) readRecords(ctx context.Context, gaps record.Gaps, maxBytes int) error {
+	more, most := false, math.MaxInt
+	if limit := c.db.eng.Limits().MaxItems; limit > 0 {
+		most = limit - restoreItems
+	}
+	log := c.db.logOf(c.kind, c.id)
+	_, err := log.Walk(ctx, machinelog.Records(0, c.to).Gaps(gaps), func(e *machinelog.Entry) error {
+		needed := e.Seq > c.from && !e.GivenUp
+		switch {
+		case e.Err != nil && e.Bytes == nil && !needed: // It is removed with the others.
+			return nil
+		case e.Err != nil:
+			return log.lost(e)
+		case (c.bytes >= uint64(maxBytes) || len(c.records) >= most) && needed && !gaps.Has(e.Seq-1):
+			more = true
+			return engine.Stop
+		}
+		c.records = append(c.records, archive.Record{Seq: e.Seq, Pos: e.Pos, Bytes: slices.Clone(e.Bytes)})
+		if e.Seq > c.from {
+			c.bytes += uint64(len(e.Bytes))
+		}
+		return nil
+	})
+	if err != nil {
+		return wrapEngineError(c.kind, c.id, err)
+	}
+	if more {
+		c.to = c.records[len(c.records)-1].Seq
+	}
+	return nil
+}
+
+// makeBase builds the new base from the state after record c.to. In some cases a newly encoded
+// state would differ from the original, so the latest snapshot at or before c.to becomes the base
+// instead:
+//   - Another version of the kind wrote the record. Only a migration may store that state in this
+//     version's form.
+//   - A release that was rolled back may have written the record, by other rules.
+//   - The machine is deleted, and this release cannot rebuild its state.
+//   - The application's type may lack some of the machine's stored fields.
+//   - The state violates Kind.Normalized.
+func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) error {
+	k := c.kind
+	endsOther := func(e *record.Envelope) bool { return e.HandsBack() || k.fields.Lossy && e.Reason == reasonMigrated }
+	if byOther, err := c.db.logOf(k, c.id).hasAfter(ctx, c.to, endsOther); err != nil {
+		return wrapEngineError(k, c.id, err)
+	} else if byOther {
+		c.useSnapshot(snaps)
+		return nil
+	}
+	r, _, tried, err := c.db.rebuild(ctx, k, c.id, c.to, 0)
+	if unknownVersion(err) { // A version that was rolled back wrote the record.
+		c.useSnapshot(snaps)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if len(tried) > 0 {
+		return fmt.Errorf("nothing was removed: the state after record %d cannot be rebuilt from the closest snapshot at or before that record: %s", c.to, tried[0])
+	}
+	otherVersion := k.upcasts(r.head.Version) || r.head.Version > k.packed
+	lacksFields := k.dropsFieldsOf(&r.latest) || k.fields.Lossy && r.latest.StateSeq < c.to
+	if otherVersion || r.standIn || lacksFields || r.unwalked && !k.checkDeclaration(c.id, nil, k.value(r.st)) {
+		c.useSnapshot(snaps)
+		return nil
+	}
+	if err := k.undecodable(k.value(r.st)); err != nil {
+		return fmt.Errorf("nothing was removed: a snapshot of the state after record %d could not be loaded again: %w", c.to, err)
+	}
+	enc, err := k.encode(k.value(r.st))
+	if err != nil {
+		return err
+	}
+	c.base = *r.snapshot(c.m, enc)
+	c.base.Time, c.base.Reason, c.base.Pinned, c.base.Bytes = micros(c.db.opt.Now()), reasonCompacted, true, 0
+	return nil
+}
+
+// useSnapshot makes the latest snapshot at or before c.to the new base.
+func (c *compaction) useSnapshot(snaps []record.Snapshot) {
+	for i := range snaps {
+		if snaps[i].Seq <= c.to {
+			c.base = snaps[i]
+		}
+	}
+	c.to = c.base.Seq
+	c.base.Pinned, c.base.Bytes = true, 0
+	c.records = slices.DeleteFunc(c.records, func(a archive.Record) bool {
+		if a.Seq > c.to && a.Seq > c.from {
+			c.bytes -= uint64(len(a.Bytes))
+		}
+		return a.Seq > c.to
+	})
+}
+
+// noteRevision sets c.base.Saved if record c.to saved a revision. The base has to keep that fact,
+// because the record itself is about to be removed.
+func (c *compaction) noteRevision(ctx context.Context) error {
+	env, pos, err := c.db.logOf(c.kind, c.id).in(&machinelog.Copy{Records: c.records}).Record(ctx, c.to)
+	if pos > 0 {
+		c.base.Saved = env.Revision != 0
+	}
+	return err
+}
+
+// proveBase replays from the encoded new base and compares the results with all later snapshots and
+// with the head.
+func (c *compaction) proveBase(ctx context.Context, snaps []record.Snapshot, v *verifier) error {
+	var base record.Snapshot
+	if err := base.Parse(c.base.Append(nil, c.m.key), c.m.key); err != nil {
+		return err
+	}
+	after := []record.Snapshot{base}
+	for i := range snaps {
+		switch s := &snaps[i]; {
+		case s.Seq == c.from:
+			c.before = s.Append(nil, c.m.key)
+		case s.Seq > c.to:
+			after = append(after, *s)
+		}
+	}
+	proof := &verifier{db: v.db, kind: c.kind, m: v.m, head: v.head, live: v.live, rep: &report.Verify{Head: v.rep.Head}}
+	if err := proof.compareAll(ctx, after); err != nil {
+		return fmt.Errorf("nothing was removed: replay from record %d: %w", c.to, err)
+	}
+	return checkAgreement(proof.rep, fmt.Sprintf("a replay from record %d", c.to))
+}
+
+// beforeGap returns the last seq before the gap that contains the given seq. If no gap contains
+// that seq, beforeGap returns it unchanged.
+func beforeGap(to uint64, gaps record.Gaps) uint64 {
+	if g, ok := gaps.At(to); ok {
+		return g.From - 1
+	}
+	return to
+}
+
+// checkAgreement returns an error if a replay found a divergence.
+func checkAgreement(rep *report.Verify, what string) error {
+	if len(rep.Divergences) == 0 {
+		return nil
+	}
+	return fmt.Errorf("nothing was removed: %s differs from what is stored: %s", what, rep.Divergences[0])
+}
+
+// archive stores the records that the compaction removes in Options.Archive.
+func (c *compaction) archive(ctx context.Context) error {
+	if !c.db.opt.archives() {
+		c.base.Removed = record.Discarded
+		if was := new(record.Snapshot); was.Parse(c.before, c.m.key) == nil && was.Removed == record.Archived {
+			return c.db.rememberArchived(ctx, c.kind, c.id)
+		}
+		return nil
+	}
+	c.base.Removed = record.Archived
+	s := &archive.Segment{Kind: c.kind.stored, ID: c.id, After: c.from, To: c.to,
+		Digest: fmt.Sprintf("%x", c.base.Digest), Owner: c.db.claim.HexTag(), Base: c.before, Records: c.records}
+	sealed, err := c.db.sealSegment(ctx, s)
+	if err == nil {
+		err = putSegment(ctx, c.db.opt.Archive, sealed)
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was removed: the archive failed to store records %d to %d: %w", c.from+1, c.to, err)
+	}
+	c.archived = &archive.Segment{Kind: s.Kind, ID: s.ID, After: s.After, To: s.To, Digest: s.Digest, Owner: s.Owner}
+	c.rep.Segments++
+	return nil
+}
+
+// push queues the write with the new base and the removal. It takes the machine's lock.
+func (c *compaction) push(ctx context.Context) error {
+	ack := newAck(opCompact, time.Now())
+	err := c.db.rewrite(ctx, c.kind.at(c.id), rewriting{noWait: true, queue: func(ctx context.Context, m *machine) (*Ack, error) {
+		if c.byPolicy && c.db.retainer.IsSpared(m.key) { // Unarchive was called after the machine was examined.
+			return nil, errRewritten
+		}
+		w, h, err := c.engineWrite(ctx)
+		if err != nil {
+			return nil, err
+		}
+		c.m, c.ack = m, c.db.pushHead(m, h, w, ack)
+		return ack, nil
+	}})
+	return c.abandon(ctx, err)
+}
+
+// abandon cleans up after the compaction's write has ended with err, and returns err. If the write
+// lost a race with Redact or Purge, abandon deletes the segment that the compaction has already
+// archived. That segment contains the data that Redact or Purge was meant to erase.
+func (c *compaction) abandon(ctx context.Context, err error) error {
+	if c.archived == nil || !errors.Is(err, ErrConflict) && !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	c.rep.Segments--
+	if why := c.db.deleteIfStale(context.WithoutCancel(ctx), c.kind, c.archived); why != nil {
+		return fmt.Errorf("a concurrent write stopped the compaction, and its copy of records %d to %d remains in the archive; if that write was a Redact or Purge, repeat it: %w",
+			c.from+1, c.to, why)
+	}
+	return err
+}
+
+// engineWrite reads the machine's stored head, and returns the engine write that performs the
+// compaction and the head after that write. The machine must be locked.
+func (c *compaction) engineWrite(ctx context.Context) (w engine.Write, _ *record.Head, err error) {
+	var older []snapshots.Entry
+	var tails []uint64 // the snapshots that contain expired records
+	head, h, err := c.db.logOf(c.kind, c.id).read(ctx, machinelog.Snapshots(c.to), func(e *machinelog.Entry) error {
+		switch {
+		case e.Err != nil:
+		case e.Seq < c.to:
+			older = append(older, snapshots.EntryOf(e.Snapshot))
+			if c.expired && record.IsStateTail(e.Snapshot.State) {
+				tails = append(tails, e.Seq)
+			}
+		default:
+			c.base.Tags, c.base.Outcome.Events = e.Snapshot.Tags, e.Snapshot.Outcome.Events
+			c.base.Reason = c.base.OwnReason() + e.Snapshot.RollbackLabel() // See rollback_setaside.go.
+		}
+		return nil
+	})
+	if err != nil {
+		return w, nil, err
+	}
+	var drop []uint64
+	for i, e := range append(older, snapshots.EntryOf(&c.base))[1:] {
+		o := &older[i]
+		// The snapshot after a nondeterministic event (see isOutcome) is needed as long as the
+		// event's record can be restored from the archive.
+		obsolete := len(o.Tags) == 1 && isOutcome(o.Tags) && c.archived == nil && o.Seq >= c.from
+		forRollback := o.ForRollback(&e) && !slices.Contains(tails, o.Seq)
+		if !forRollback && (len(o.Tags) == 0 || obsolete) {
+			drop = append(drop, o.Seq)
+		}
+	}
+	if c.version.check(&head, &h) != nil || beforeGap(c.to, h.Gaps) != c.to {
+		return w, nil, errRewritten
+	}
+	c.snapshots = drop
+	h.Base = c.to
+	h.Bytes -= min(h.Bytes, c.bytes)
+	if h.Snapshot < c.to {
+		h.Snapshot, h.SnapshotTime = c.to, c.base.Time
+	}
+	w = writeRewritten(&head, h.Digest, h.Digest)
+	c.written = versionOf(&engine.Head{Number: head.Number, Token: w.Token}, &h)
+	w.Drop, w.TrimTo, w.Snapshots = drop, c.to, []engine.Snapshot{{Seq: c.to, Bytes: c.base.Append(nil, c.m.key)}}
+	return w, &h, c.db.fits(&w, bytesOf(&w))
+}
+
+// wait waits until the write is durable and counts what was removed.
+func (c *compaction) wait(ctx context.Context) error {
+	if _, err := c.ack.Wait(ctx); err != nil {
+		return c.abandon(ctx, err)
+	}
+	if err := c.db.dropUnused(ctx, c.m); err != nil {
+		return err
+	}
+	c.rep.Base = c.to
+	return c.countRemoved(ctx)
+}
+
+// countRemoved adds what the engine removed to the report. It returns an error if the engine kept
+// any of the records.
+func (c *compaction) countRemoved(ctx context.Context) error {
+	left, kept := map[uint64]bool{}, 0
+	head, err := c.db.logAt(c.m.key).Walk(ctx, machinelog.Snapshots(c.to-1).AndRecords(c.to).Raw().DespiteHead(), func(e *machinelog.Entry) error {
+		if !e.IsSnapshot {
+			left[e.Seq] = true
+		} else if slices.Contains(c.snapshots, e.Seq) {
+			kept++
+		}
+		return nil
+	})
+	var h record.Head
+	switch {
+	case errors.Is(err, engine.ErrChanged), err == nil && h.Parse(head.Bytes, c.m.key) == nil && versionOf(&head, &h) != c.written:
+		left, kept = nil, 0 // A later Unarchive, or a new machine with this ID, has stored them.
+	case err != nil:
+		return err
+	}
+	records := 0
+	for i := range c.records {
+		if !left[c.records[i].Seq] {
+			records++
+			c.rep.Bytes += int64(len(c.records[i].Bytes))
+		}
+	}
+	c.rep.Records += records
+	c.rep.Snapshots += len(c.snapshots) - kept
+	if n := len(c.records) - records; n > 0 {
+		return fmt.Errorf("the compaction is incomplete: %s up to record %d %s not removed", plural.Count(n, "record"), c.to, plural.Pick(n, "was", "were"))
+	}
+	return nil
+}
