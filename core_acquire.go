@@ -153,8 +153,9 @@ func (db *DB) acquire(ctx context.Context, a address, who *callback.Waiter) (*ma
 }
 
 // lockedAndHeld is like locked, but also makes sure that the cached state can be trusted. If the
-// engine allows only one writing process (see engine.Owner), this process must still own the store.
-// While the engine cannot tell whether that is so, lockedAndHeld waits. The call began at start.
+// engine allows only one writing process (see engine.Owner), this process must still own the
+// database. While the engine cannot tell whether that is so, lockedAndHeld waits. The call began at
+// start.
 func (db *DB) lockedAndHeld(ctx context.Context, a address, who *callback.Waiter, start time.Time) (*machine, error) {
 	for {
 		m, err := db.locked(ctx, a, who)
@@ -168,8 +169,8 @@ func (db *DB) lockedAndHeld(ctx context.Context, a address, who *callback.Waiter
 	}
 }
 
-// awaitHeld waits until this process is certain to own the store, if the engine is an engine.Owner.
-// The engine's timeout counts from start.
+// awaitHeld waits until this process is certain to own the database, if the engine is an
+// engine.Owner. The engine's timeout counts from start.
 func (db *DB) awaitHeld(ctx context.Context, start time.Time) error {
 	if db.owner == nil {
 		return nil
@@ -183,7 +184,7 @@ func (db *DB) awaitHeld(ctx context.Context, start time.Time) error {
 			return nil
 		}
 		db.uptime.Block()
-		if errors.Is(err, engine.ErrLost) || db.timeout.over(start) || db.closed.Load() { // Close does not wait for the store.
+		if errors.Is(err, engine.ErrLost) || db.timeout.over(start) || db.closed.Load() { // Close does not wait for the engine.
 			return stoppedIfLost(err)
 		}
 		select {
@@ -197,7 +198,7 @@ func (db *DB) awaitHeld(ctx context.Context, start time.Time) error {
 	}
 }
 
-// heldAgain is the interval between checks of whether this process still owns the store.
+// heldAgain is the interval between checks of whether this process still owns the database.
 const heldAgain = 5 * time.Millisecond
 
 // locked returns the machine with its lock held. It does not load the machine.

@@ -40,8 +40,8 @@ type committer struct {
 	began   time.Time
 	now     time.Time // when the current group was committed; a clock reading per write would be too slow
 
-	// failedAt is when the store last failed a step for a reason that affects every machine, or nil
-	// if it has stored a step since.
+	// failedAt is when the engine last failed a step for a reason that affects every machine, or
+	// nil if it has stored a step since.
 	failedAt atomic.Pointer[time.Time]
 
 	// Buffers for one group, reused by the next.
@@ -316,9 +316,9 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 var errEarlierFailed = fmt.Errorf("%w: a write queued before it failed", ErrAborted)
 
 // errNotSent is the error for a step that timed out in the queue.
-var errNotSent = fmt.Errorf("%w: %w: the store did not respond to an earlier write: try again later", engine.ErrNothingStored, ErrUnavailable)
+var errNotSent = fmt.Errorf("%w: %w: the engine did not respond to an earlier write: try again later", engine.ErrNothingStored, ErrUnavailable)
 
-// stoppedIfLost makes err match ErrStopped if another process has taken over the store.
+// stoppedIfLost makes err match ErrStopped if another process has taken over the database.
 func stoppedIfLost(err error) error {
 	if errors.Is(err, engine.ErrLost) && !errors.Is(err, ErrStopped) && !errors.Is(err, ErrInDoubt) {
 		return fmt.Errorf("%w: %w", ErrStopped, err)
@@ -555,7 +555,7 @@ func (db *DB) commitEnv() commitEnv {
 	}
 }
 
-// stopWhenLost ends all writing when another process has taken over the store.
+// stopWhenLost ends all writing when another process has taken over the database.
 func (db *DB) stopWhenLost(ctx context.Context, o engine.Owner) {
 	select {
 	case <-o.Lost():
@@ -565,7 +565,7 @@ func (db *DB) stopWhenLost(ctx context.Context, o engine.Owner) {
 	}
 }
 
-// storeTimeout applies the timeout of an [engine.Timeouter] to calls that wait for the store
+// storeTimeout applies the timeout of an [engine.Timeouter] to calls that wait for the engine
 // outside the engine: for the lease, in the write queue, or behind another call. When one call
 // times out, those that wait behind it fail too, so that their timeouts do not add up.
 //
@@ -574,7 +574,7 @@ type storeTimeout struct {
 	length time.Duration
 	err    error // matches ErrUnavailable
 
-	// These hold when a read and a commit last timed out, or nil if the store has responded since.
+	// These hold when a read and a commit last timed out, or nil if the engine has responded since.
 	read, commit atomic.Pointer[time.Time]
 
 	mu        sync.Mutex   // guards Ack.stage
@@ -595,7 +595,7 @@ func newStoreTimeout(e engine.Engine) *storeTimeout {
 	if !ok || t.Timeout() <= 0 {
 		return nil
 	}
-	return &storeTimeout{length: t.Timeout(), err: fmt.Errorf("%w: the store has not responded for %v: try again later", ErrUnavailable, t.Timeout())}
+	return &storeTimeout{length: t.Timeout(), err: fmt.Errorf("%w: the engine has not responded for %v: try again later", ErrUnavailable, t.Timeout())}
 }
 
 // now returns the current time, or the zero time if there is no limit to measure.
@@ -628,7 +628,7 @@ func (t *storeTimeout) timedOut(start time.Time, err error) bool {
 	return errors.Is(err, ErrUnavailable) && time.Since(start) >= t.length/2
 }
 
-// outlast calls next, one step of a stream. It hides a timeout of the store, so that the stream
+// outlast calls next, one step of a stream. It hides a timeout of the engine, so that the stream
 // repeats the step until the outage is over.
 func (db *DB) outlast(ctx context.Context, next func() error) error {
 	start := db.timeout.now()

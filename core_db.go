@@ -75,9 +75,9 @@ type core struct {
 	endCommits context.CancelFunc
 }
 
-// services holds everything that works beside the core. Whatever has its own goroutine, note or
-// index is a package that cannot see DB, and gets the little that it needs in an Env. If it needs
-// a machine's state, the root implements an interface for it, in the file of that subject.
+// services holds the packages that work beside the core. They cannot see DB, and get the little
+// that they need in an Env. If one needs a machine's state, a feature implements an interface for
+// it.
 type services struct {
 	tasks      *task.Group
 	background context.Context // canceled with the last stage of tasks

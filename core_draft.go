@@ -18,9 +18,9 @@ import (
 
 // A draft is one machine's part of a write that is under construction. All checking, applying and
 // encoding happens here, in the caller's goroutine, with the machine's lock held from newDraft
-// until publish or rollback. The committer only stores the result. The methods from fill to
-// rollback are in write.go, an event's path is in write_append.go, and the methods for a single feature
-// are in that feature's file.
+// until publish or rollback. The committer only stores the result.
+//
+// Only the core changes the fields of a draft or a machine. Features read them, and call methods.
 type draft struct {
 	db  *DB
 	m   *machine
@@ -44,7 +44,7 @@ type draft struct {
 	copies *flatCopies // nil until an event needs it
 
 	joint    bool   // Meta.Joint of its records, until settleJoint has run
-	kept     bool   // see bridge.KeptWrite
+	byKeep   bool   // see bridge.KeptWrite
 	restored uint64 // the seq of its first restored record, or 0
 
 	key   draftKey
@@ -76,7 +76,7 @@ type draftState struct {
 	grows       bool   // an event was applied, so the state may be larger than before
 
 	checked   *eventType // the type of the latest event whose Check was called
-	skipsWalk bool       // the state is not normalized after the current event; see state_normalize.go
+	skipsWalk bool       // the state is not normalized after the current event; see normalization
 
 	appended bool // the application has appended an event since the last full state; see auditResult
 	unsaved  bool // the write may stay in memory, where a replay can happen even under SnapshotOnly
@@ -589,7 +589,7 @@ func (d *draft) addExamined(t *eventType, ev any, env *record.Envelope) (before 
 // apply applies an event to the live state. ev is the value that the application passed, and
 // payload is its encoding. Apply gets a copy decoded from payload, as in a replay, unless ev itself
 // or a plain copy is known to be equivalent. scope selects what to audit in the resulting state;
-// see audit_encoding.go.
+// see kindAudit.
 func (d *draft) apply(t *eventType, ev any, payload []byte, scope codec.Scope) error {
 	k := d.m.kind
 	if t.direct {

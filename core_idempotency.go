@@ -248,8 +248,8 @@ func sizeOfKeys(keys []knownKey) int64 {
 
 // An idempotency key remembers a hash of its write's content. A repeat of that write has a
 // different hash if a release has changed the event in between, or if an encoding method writes
-// different bytes for equal values. This file recognizes such repeats. It never guesses: a write
-// that cannot be shown to be a repeat fails with ErrKeyReused, because it would otherwise be
+// different bytes for equal values. The code below recognizes such repeats. It never guesses: a
+// write that cannot be shown to be a repeat fails with ErrKeyReused, because it would otherwise be
 // acknowledged and not stored.
 
 // beginRecord is like begin for a write of one record. payload is an encoded event of type t, or an

@@ -17,9 +17,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// This file supports the kinds of package keep, whose events are patches: the differences between
-// two saved states. Other events are migrated and then applied to the migrated state. A patch
-// cannot be migrated, so it is applied to the state of its own version, which is migrated
+// The code below supports the kinds of package keep, whose events are patches: the differences
+// between two saved states. Other events are migrated and then applied to the migrated state. A
+// patch cannot be migrated, so it is applied to the state of its own version, which is migrated
 // afterwards. A state that was migrated in memory therefore carries its "origin", which is the same
 // state as it is stored, before migration. See patch.WithOrigin.
 
@@ -229,8 +229,8 @@ func (k *kind) purged(id string) {
 	}
 }
 
-// This file checks the games of package keep that were not encoded from the application's struct,
-// such as those that an import has changed.
+// The code below checks the games of package keep that were not encoded from the application's
+// struct, such as those that an import has changed.
 
 // adopt prepares an encoded state for being stored under the kind's current version. For a kind of
 // package keep, it removes the unmigrated copy (the origin) that the state may carry. Without the
@@ -384,7 +384,7 @@ func (k *kind) schemaFor(doc []byte) *graph.Schema {
 	return schema
 }
 
-// This file tells package keep whether a game has changed since a struct was loaded or saved.
+// The code below tells package keep whether a game has changed since a struct was loaded or saved.
 
 func stampOf(seq uint64, h *record.Head) bridge.Stamp {
 	return bridge.Stamp{Seq: seq, Digest: h.Digest, Life: h.Life, Created: h.Created, Active: h.Active(), Deleted: h.Deleted, Origins: h.Origins}
@@ -413,28 +413,28 @@ func mayChangeGame(r *record.Envelope) bool {
 	return restores || !r.IsMaintenance() && r.IsActivity()
 }
 
-// keptWrite implements [bridge.KeptWrite].
-type keptWrite struct{ *borrowed }
+// keepWrite implements [bridge.KeptWrite].
+type keepWrite struct{ *borrowed }
 
-func (b *borrowed) kept() keptWrite {
-	b.draft.kept = true
-	return keptWrite{b}
+func (b *borrowed) forKeep() keepWrite {
+	b.draft.byKeep = true
+	return keepWrite{b}
 }
 
-func (w keptWrite) Stamp() bridge.Stamp { return stampOf(w.draft.seq, &w.draft.h) }
+func (w keepWrite) Stamp() bridge.Stamp { return stampOf(w.draft.seq, &w.draft.h) }
 
-func (w keptWrite) LeavesNewerPhase(from, to string) bool {
+func (w keepWrite) LeavesNewerPhase(from, to string) bool {
 	return w.draft.m.kind.leavesNewerPhase(from, to)
 }
 
-func (w keptWrite) TagNewGame() {
+func (w keepWrite) TagNewGame() {
 	if o := *w.draft.opt; !slices.Contains(o.tags, record.TagNewGame) {
 		o.tags = append(slices.Clip(o.tags), record.TagNewGame)
 		w.draft.opt = &o
 	}
 }
 
-func (w keptWrite) OriginsOf(id string) (record.Origins, error) {
+func (w keepWrite) OriginsOf(id string) (record.Origins, error) {
 	db, k := w.draft.db, w.draft.m.kind
 	stored, h, err := db.logOf(k, id).readHead(w.ctx)
 	if errors.Is(err, ErrNotFound) {
@@ -446,7 +446,7 @@ func (w keptWrite) OriginsOf(id string) (record.Origins, error) {
 	return db.originsOf(w.ctx, k, id, stored.Seq, h)
 }
 
-func (w keptWrite) OnlyMaintainedSince(then bridge.Stamp) (bool, error) {
+func (w keepWrite) OnlyMaintainedSince(then bridge.Stamp) (bool, error) {
 	return w.draft.onlyMaintainedSince(w.ctx, then)
 }
 

@@ -14,11 +14,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 )
 
-// With Options.Shared, the engine checks each write against the stored head. This file does the
-// same for answers that write nothing, such as refusals and repeats. It leaves their machines
+// With Options.Shared, the engine checks each write against the stored head. The code below does
+// the same for answers that write nothing, such as refusals and repeats. It leaves their machines
 // untouched, because a new token would make the writes of other processes conflict.
 
-// recheck returns an error unless the state of a locked machine is still the latest in the store.
+// recheck returns an error unless the state of a locked machine is still the latest in the engine.
 // It first waits for the machine's queued writes. The error is a racedError if another process has
 // written to the machine.
 func (db *DB) recheck(ctx context.Context, m *machine) error {
@@ -45,7 +45,7 @@ func (db *DB) recheck(ctx context.Context, m *machine) error {
 }
 
 // recheckAll is like recheck for machines that were read in the given order. If it returns nil, the
-// store held all of their states at one time.
+// engine held all of their states at one time.
 func (db *DB) recheckAll(ctx context.Context, machines []*machine) error {
 	if !db.opt.Shared {
 		return nil
@@ -82,7 +82,7 @@ func absence(key string) engine.Write { return engine.Write{Machine: key, Purge:
 func (db *DB) sharesEngine() bool { return db.opt.Shared && db.opt.Engine != nil }
 
 // unconfirmed reports whether a failover could lose the records from which a locked machine was
-// loaded. A store may show the write of another process before a standby has received it.
+// loaded. A database server may show the write of another process before a standby has received it.
 func (db *DB) unconfirmed(m *machine) bool {
 	return db.sharesEngine() && m.loaded > 0 && !m.confirmed && m.durable.Load() <= m.loaded
 }
@@ -113,7 +113,8 @@ func (db *DB) confirm(ctx context.Context, m *machine, answer *Ack) *Ack {
 	return answer
 }
 
-// This file recognizes the data of a newer release that shares the database in a rolling deploy.
+// The code below recognizes the data of a newer release that shares the database in a rolling
+// deploy.
 
 // markOutdated takes the error of reading a machine's state or record. It adds outdated.Err if a
 // server of a newer release can read the data. latest means that the data is the current state.

@@ -96,7 +96,7 @@ func init() { codec.DocumentsOnly[reflect.TypeFor[Doc]()] = true }
 // its encoding. Kind.Normalized lets most events on a large state skip the walk. The declaration
 // may be false, so the live state and its replays are kept equal without relying on it:
 //
-//  1. A record whose walk was skipped is marked with Envelope.Unwalked. Replays follow the marks,
+//  1. A record whose walk was skipped has the flag Envelope.Unwalked. Replays follow that flag,
 //     not the declaration, so they skip exactly the same walks in every process.
 //  2. An unmarked event that follows marked ones normalizes the state before Apply too. It
 //     therefore does not matter whether a replay starts from a snapshot between them.
@@ -110,7 +110,7 @@ func init() { codec.DocumentsOnly[reflect.TypeFor[Doc]()] = true }
 // checked map keys or fields that a tag clears, and no two slices or maps of the same type.
 
 // normalization holds what a kind needs in order to decide whether the state must be normalized
-// after an Apply. Normalizing visits the entire state, which this file calls a walk.
+// after an Apply. Normalizing visits the entire state, which is called a walk.
 type normalization struct {
 	declared  bool        // Kind.Normalized
 	disproved atomic.Bool // an Apply has broken that promise
@@ -289,7 +289,7 @@ func (db *DB) reportNotNormalized(k *kind, id, by string, problem error) {
 	db.metrics.losses.add(text)
 }
 
-// This file compares states. An encoding method may write different bytes for equal values, as
+// The code below compares states. An encoding method may write different bytes for equal values, as
 // encoding/gob and protobuf do for maps. Where such methods are involved, different bytes do not
 // prove that two values differ, so the decoded values are compared instead.
 

@@ -291,7 +291,7 @@ func (s *lateSums) addTo(h *record.Head, key string, seq uint64) {
 	}
 }
 
-// This file compares replays with the digests of the states that the players saw.
+// The code below compares replays with the digests of the states that the players saw.
 
 // A sumMatch is the result of comparing a state with a stored digest.
 type sumMatch uint8
@@ -403,8 +403,6 @@ func (db *DB) checkReplay(ctx context.Context, at address, st any, h *record.Hea
 		db.maintainer.Unchecked()
 	}
 }
-
-// This file explains the replays that differ because the database has moved to another processor.
 
 // otherProcessor returns text to append to the report of a replay that differs, if another
 // architecture has written any of the records in (after, to]. Otherwise it returns "".

@@ -116,7 +116,7 @@ func (m *migrations) check(to Version, lists func(event string) bool, problem fu
 			case h.to.Compare(to) > 0:
 				problem("migration %s to %s goes beyond the kind's version %s: raise Kind.Version", from, h.to, to)
 			case !leads:
-				problem("there is a gap: migration %s to %s ends at %s, and no migration continues from there to %s: add the missing migration", from, h.to, h.to, to)
+				problem("migration %s to %s ends at %s, and no migration continues from there to %s: add the missing migration", from, h.to, h.to, to)
 			default:
 				m.checkEvents(h, to, lists, problem)
 			}

@@ -17,7 +17,7 @@ import (
 )
 
 // The first half of every write runs in the caller's goroutine: lock the machine, reserve a queue
-// slot, fill a draft, queue its step, and unlock. The second half is in commit.go.
+// slot, fill a draft, queue its step, and unlock. The second half is in core_commit.go.
 //
 // No call waits for a slot while it holds a machine's lock. Only DB.Update waits for a lock while
 // it holds a slot or other locks. It lets other writes use its slot while it waits, and releases
@@ -258,7 +258,7 @@ func (d *draft) queue(ctx context.Context, op op, start time.Time) (*Ack, error)
 		ack := d.key.earlier
 		if ack == nil {
 			ack = m.awaited().follow(m.head())
-			if (d.kept || op == opSave || op == opDelete) && m.idle() && db.unconfirmed(m) { // It may be a retry without a key.
+			if (d.byKeep || op == opSave || op == opDelete) && m.idle() && db.unconfirmed(m) { // It may be a retry without a key.
 				return db.confirm(ctx, m, ack), nil
 			}
 		}
@@ -445,7 +445,7 @@ func (d *draft) publish(ack *Ack) {
 		extendKey(m.keys, d.seq)
 	}
 	m.written = m.written || d.seq > m.seq
-	if m.kind.patched != nil && !d.kept && d.seq > m.seq {
+	if m.kind.patched != nil && !d.byKeep && d.seq > m.seq {
 		m.kind.changedOutsideKeep(m.id, !d.h.Deleted && ack != nil && (ack.op == opUpdate || ack.op == opRecover))
 	}
 	m.justEnded = m.justEnded || d.ends()

@@ -421,9 +421,9 @@ func (r *redactedReplay) recordSum(env *record.Envelope) record.StateSum {
 	return sum
 }
 
-// This file redacts the records of the command set. Such a record has three parts that may contain
-// the data: its copy of the previous state, the assigned values, and the keys in their paths,
-// which are also in the record's default reason.
+// The code below redacts the records of the command set. Such a record has three parts that may
+// contain the data: its copy of the previous state, the assigned values, and the keys in their
+// paths, which are also in the record's default reason.
 
 var (
 	errAssigned = errors.New("the command set has assigned a value there: clear it in that record first, or in the same call")

@@ -438,7 +438,7 @@ func (r *redactedReplay) checkFit() error {
 	return nil
 }
 
-// This file finds data that the callback of a redaction cannot edit: values that Without or a
+// The code below finds data that the callback of a redaction cannot edit: values that Without or a
 // migration removes, and records outside the log.
 
 // A storedPlace names a record or a snapshot.

@@ -66,7 +66,7 @@ const reasonRedacted = record.Redacted
 var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records to redact: instead, save a state without the data to be erased, and delete the snapshots before it", ErrUnsupported)
 
 // A redactor redacts one machine. It reads the log into memory, lets the caller edit it
-// (redact_edit.go), brings the library's copies in line (redact_copies.go, redact_edit.go), and
+// (feature_erasure_edit.go), brings the library's copies in line (feature_erasure_copies.go), and
 // writes the result.
 type redactor struct {
 	db *DB
@@ -295,7 +295,8 @@ func (r *redactor) unarchive(ctx context.Context) error {
 	return nil
 }
 
-// affectsArchive reports whether the callback would change the archived records of a kept game.
+// affectsArchive reports whether the callback would change the archived records of a game of
+// package keep.
 func (r *redactor) affectsArchive(ctx context.Context, u *unarchiver) (bool, error) {
 	_, base, err := u.base(ctx)
 	var segments []*archive.Segment

@@ -273,14 +273,14 @@ func (db *DB) erasUpTo(pos uint64) []engine.Era {
 var errPosition = errors.New("invalid position")
 
 // isBadPosition reports whether an error from cutPosition is about the position, as opposed to a
-// failure to read the store.
+// failure to read the engine.
 func isBadPosition(err error) bool {
 	_, diverged := errors.AsType[*HistoryError](err)
 	return diverged || errors.Is(err, errPosition)
 }
 
 // cutPosition reads the output of appendPosition from the front of b. The error is a *HistoryError
-// if the position belongs to another history.
+// if the position belongs to another timeline.
 func (db *DB) cutPosition(ctx context.Context, b []byte) (pos uint64, rest []byte, err error) {
 	pos, n := binary.Uvarint(b)
 	if n <= 0 {
@@ -308,7 +308,7 @@ func (db *DB) cutPosition(ctx context.Context, b []byte) (pos uint64, rest []byt
 }
 
 // checkPosition returns a *HistoryError if pos, which was assigned in eras[0], does not belong to
-// this file's history. eras is sorted latest first. Without eras, it can only check that the file
+// this file's timeline. eras is sorted latest first. Without eras, it can only check that the file
 // has reached pos.
 func (db *DB) checkPosition(ctx context.Context, pos uint64, eras []engine.Era) error {
 	f, ok := contract.As[engine.Feeder](db.eng)
@@ -325,9 +325,9 @@ func (db *DB) checkPosition(ctx context.Context, pos uint64, eras []engine.Era) 
 	return nil
 }
 
-// commonPosition compares the file's own history (have) with the history in which pos was assigned
-// (eras, the list that appendPosition encodes). It returns the last position, at most pos, up to
-// which the two are known to have the same records, or 0 if none is known.
+// commonPosition compares the file's own timeline (have) with the timeline in which pos was
+// assigned (eras, the list that appendPosition encodes). It returns the last position, at most pos,
+// up to which the two are known to have the same records, or 0 if none is known.
 func commonPosition(have engine.History, pos uint64, eras []engine.Era) uint64 {
 	if len(eras) == 0 && pos <= have.Last {
 		return pos

@@ -23,7 +23,7 @@ func (db *DB) list(ctx context.Context, k *kind, o ListOptions, yield func(Head,
 		Label: o.Label, Phase: o.Phase, Since: o.Since, Until: o.Until, Newest: o.Newest})(yield)
 }
 
-// currentHeads is like kind.heads, but first makes sure that this process still owns the store,
+// currentHeads is like kind.heads, but first makes sure that this process still owns the database,
 // since the indexes in memory lack the writes of a later owner.
 func (db *DB) currentHeads(ctx context.Context, k *kind, f catalog.Filter) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) {
@@ -37,7 +37,7 @@ func (db *DB) currentHeads(ctx context.Context, k *kind, f catalog.Filter) iter.
 	}
 }
 
-// othersWrite reports whether other processes may write to the store.
+// othersWrite reports whether other processes may write to the database.
 func (db *DB) othersWrite() bool {
 	return db.opt.Shared || db.opt.ReadOnly && db.opt.Engine != nil
 }
@@ -160,7 +160,7 @@ func (c cataloged) StoreDerived(ctx context.Context, ids []string, values func(s
 // the state whenever the latest state is rebuilt.
 //
 // Stale heads are reported, not repaired. A process that only reads a machine must not change it:
-// the process may be a faulty release, or may share the store with a release that computes
+// the process may be a faulty release, or may share the database with a release that computes
 // different values.
 
 // listedAs computes the phase and labels that the head h should contain. *st is the state after

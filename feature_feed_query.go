@@ -301,7 +301,7 @@ type cursor struct {
 }
 
 // The first byte of a cursor identifies its layout. The old layout has a bare position. The current
-// one also identifies the database's history; see DB.appendPosition.
+// one also identifies the database's timeline; see DB.appendPosition.
 const (
 	cursorShapeOld = 1
 	cursorShape    = 2

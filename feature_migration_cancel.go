@@ -181,7 +181,7 @@ func (d *draft) takeSetAside(ctx context.Context, r *kindnote.Rollback) (n *reco
 	return n, false, nil
 }
 
-// This file holds what the start and the end of a process do to an open rollback.
+// The start and the end of a process affect an open rollback too.
 
 // noteRelease records that the kind's version starts. If that version was rolled back and no older
 // one has started since, it cancels the rollback, unless other servers or an operator may need it.

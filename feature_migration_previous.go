@@ -23,7 +23,7 @@ import (
 // The command rollback runs in the previous binary, which knows what it lacks. The running release
 // then hands the machines back: each gets a record with its full state, so that the previous release
 // need not replay the newer one's moves. That is the rollback of Migrate, which here needs no
-// migration. Last, the operator's consent is stored; see register_consent.go.
+// migration. Last, the operator's consent is stored; see DB.storeConsent.
 
 // A handback prepares one stored kind for the previous release.
 type handback struct {

@@ -315,7 +315,7 @@ func (r retained) rewriteSnapshots(ctx context.Context, id string, number uint64
 	return err
 }
 
-// This file applies RetentionPolicy.PurgeAfter to the archive.
+// The code below applies RetentionPolicy.PurgeAfter to the archive.
 
 // A listedSegment is a segment, without its content, that may hold records of this database.
 type listedSegment struct {

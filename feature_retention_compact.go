@@ -398,7 +398,7 @@ func (c *compaction) engineWrite(ctx context.Context) (w engine.Write, _ *record
 			}
 		default:
 			c.base.Tags, c.base.Outcome.Events = e.Snapshot.Tags, e.Snapshot.Outcome.Events
-			c.base.Reason = c.base.OwnReason() + e.Snapshot.RollbackLabel() // See rollback_setaside.go.
+			c.base.Reason = c.base.OwnReason() + e.Snapshot.RollbackLabel() // See draft.takeSetAside.
 		}
 		return nil
 	})

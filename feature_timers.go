@@ -61,7 +61,7 @@ func (db *DB) canFire() error {
 	return db.writable()
 }
 
-// timed implements [timers.Machines], which documents the methods. Fire is in timers_firing.go.
+// timed implements [timers.Machines], which documents the methods.
 type timed struct {
 	db     *DB
 	kind   *kind
@@ -512,7 +512,7 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 			since, due = ended, then
 		}
 		if r.paused = microsBetween(since, d.now); r.paused > 0 {
-			r.paused += d.lostCredit(s, r, since, due)
+			r.paused += d.lostExtension(s, r, since, due)
 			if err = k.resume(k.value(resumed.st), r.paused); err == nil {
 				r.enc, err = d.encodeAudited(k.value(resumed.st))
 			}
@@ -526,15 +526,15 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 	return r, nil
 }
 
-// lostCredit returns how much to add to r.paused, so that the timer of s has as much time left now
-// as it had at the time since, when it was set to fire at due.
+// lostExtension returns how much to add to r.paused, so that the timer of s has as much time left
+// now as it had at the time since, when it was set to fire at due.
 //
 // This is needed if Kind.Timer takes a timestamp from the state, such as the start of a turn, and
 // extends its deadline by the DB.Downtime since that timestamp. If Kind.Resume moves the timestamp
 // past an outage, the deadline loses the extension for that outage.
 //
 // The result is 0 if no amount would help, as for a deadline on a fixed date.
-func (d *draft) lostCredit(s *rebuiltState, r resumption, since, due int64) time.Duration {
+func (d *draft) lostExtension(s *rebuiltState, r resumption, since, due int64) time.Duration {
 	k, limit := d.m.kind, d.db.uptime.Credit(0, never)
 	if limit == 0 || due == never || s.head.Timing.Postponed != 0 {
 		return 0

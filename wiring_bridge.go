@@ -189,7 +189,7 @@ func (b bridged) Explain(ctx context.Context, kind, id string, from, to bridge.S
 }
 
 func (bridged) KeptWrite(machine any) bridge.KeptWrite {
-	return machine.(interface{ kept() keptWrite }).kept()
+	return machine.(interface{ forKeep() keepWrite }).forKeep()
 }
 
 func (b bridged) Misfits(kind string, state []byte) []graph.Misfit {
@@ -258,7 +258,7 @@ func (b bridged) FixSeed(seed *uint64)        { b.db.seed.value.Store(seed) }
 
 func (b bridged) SpendDigestBudget(kind string) { b.db.kinds.find(kind).digests.Spend(0, 1<<50) }
 
-// This file describes a database and its options to package protection, which checks deploys.
+// The code below describes a database and its options to package protection, which checks deploys.
 
 func init() {
 	protection.SetupOf = func(path string, options any) (*protection.Setup, error) {

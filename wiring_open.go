@@ -76,8 +76,8 @@ func (db *DB) limitHeap() {
 	}
 }
 
-// This file applies the decisions of package beside to a database whose path may be a symbolic link
-// or a mount point.
+// The code below applies the decisions of package beside to a database whose path may be a symbolic
+// link or a mount point.
 
 // findArchive sets the default archive, and returns its location. used reports whether the options
 // now name that directory.
@@ -135,7 +135,7 @@ func (db *DB) readEras() error {
 		c.Begin(h.Last)
 	}
 	if err != nil {
-		return fmt.Errorf("read the metadata that identifies the database's history of record positions: %w", err)
+		return fmt.Errorf("read the metadata that identifies the database's timeline: %w", err)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (db *DB) encryptMachines(path string) {
 	}
 }
 
-// This file connects a database to what it keeps outside its file: the continuous backup, the
+// The code below connects a database to what it keeps outside its file: the continuous backup, the
 // archive, the key store and the mirrors.
 
 // locateOutside sets db.backup, and the key store, the archive and the backup's target that the

@@ -35,13 +35,13 @@ func TestConfig_Documented(t *testing.T) {
 	for _, key := range fileOnly {
 		variables[key] = ""
 	}
-	fromEnv := docComment(t, "options_sources.go", "FromEnv")
+	fromEnv := docComment(t, "options.go", "FromEnv")
 	for _, s := range configurable {
 		variables[s.key] = s.variable
 		assert.Contains(t, fromEnv, s.variable)
 		assert.Contains(t, slices.Collect((&Options{}).fieldNames()), s.field)
 	}
-	_, deprecated, _ := strings.Cut(docComment(t, "options_sources.go", "FromFile"), "deprecated")
+	_, deprecated, _ := strings.Cut(docComment(t, "options.go", "FromFile"), "deprecated")
 	for _, m := range regexp.MustCompile(`(?m)^ +- "([a-z_.]+)"`).FindAllStringSubmatch(deprecated, -1) {
 		assert.Contains(t, variables, m[1])
 		delete(variables, m[1])

@@ -365,7 +365,7 @@ func (k *kind) conflictsWith(n *kindnote.Note) bool {
 // ifSharedAndEmpty ends the problems of a kind that has no machines in a shared database.
 const ifSharedAndEmpty = "; the kind has no machines, but its stored types apply because of Options.Shared (see savepoint.Register)"
 
-// This file checks which stored fields a kind would lose, or would take for fields of its own.
+// The code below checks which stored fields a kind would lose, or would take for fields of its own.
 
 // checkFields rejects a kind that would lose fields that may be stored in the file.
 func (r *kindRegister) checkFields(_ context.Context, u *kind, n *kindnote.Note) (problems []string, err error) {
@@ -562,7 +562,7 @@ func (r *kindRegister) checkGraphs(_ context.Context, u *kind, n *kindnote.Note)
 	return problems, nil
 }
 
-// This file lets a release register its kinds without what a newer release has added, once the
+// The code below lets a release register its kinds without what a newer release has added, once the
 // command rollback has stored the operator's consent; see [kindnote.Consent].
 
 func (b bridged) Probe(notes map[string][]byte, register func() error) (all []repair.PreviousKind, err error) {

@@ -46,7 +46,7 @@ func (db *DB) startServices() {
 	db.backup.Start(file)
 	db.serveAdmin()
 	if db.owner != nil {
-		db.tasks.Go("watch the store's lease", func(ctx context.Context) { db.stopWhenLost(ctx, db.owner) })
+		db.tasks.Go("watch the database's lease", func(ctx context.Context) { db.stopWhenLost(ctx, db.owner) })
 	}
 	if site := db.backup.Site(); site != nil {
 		db.tasks.Go("watch the backup's lease", func(ctx context.Context) { db.stopWhenLost(ctx, site) })
@@ -87,7 +87,7 @@ func (db *DB) openMaintainer() {
 	db.maintainer = maintain.New(maintain.Env{
 		Catalog: db.catalog, OpenedAt: db.lastPos, Crashed: !db.report.Clean, Repairs: o.RecoverPartial,
 		Verify:     !o.NoVerify && !o.ReadOnly,
-		CheckCrash: !o.NoRecoverAll && !o.ReadOnly && db.owner == nil, // A store with an owner does not crash together with this process.
+		CheckCrash: !o.NoRecoverAll && !o.ReadOnly && db.owner == nil, // A database server does not crash together with this process.
 	})
 }
 
@@ -184,7 +184,7 @@ func (db *DB) resumeRekey() {
 	}
 }
 
-// slowness returns how long the engine may take to report its size before the store counts as
+// slowness returns how long the engine may take to report its size before the engine counts as
 // unreachable; see health.SizeGauge. A local file gets 10 seconds, because a disk under load can be
 // slow. For a database server the result is 0, so that only the gauge's own short timeout applies.
 func (db *DB) slowness() time.Duration {

@@ -609,7 +609,7 @@ func TestMigration_RegisterReportsAll(t *testing.T) {
 	}{
 		"twice":      {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Up: up}, {From: v(1, 0, 0), To: v(2, 0, 0), Up: up}}, []string{"migration 1.0.0 to 2.0.0 is listed twice"}},
 		"event":      {[]savepoint.Migration{{From: v(1, 0, 0), To: v(2, 0, 0), Event: "played", Drop: true}, {From: v(1, 0, 0), To: v(2, 0, 0), Event: "played", Up: up}}, []string{`of event "played" is listed twice`}},
-		"gap":        {[]savepoint.Migration{{From: v(0, 1, 0), To: v(1, 0, 0), Up: up}}, []string{"there is a gap: migration 0.1.0 to 1.0.0 ends at 1.0.0, and no migration continues from there to 2.0.0"}},
+		"gap":        {[]savepoint.Migration{{From: v(0, 1, 0), To: v(1, 0, 0), Up: up}}, []string{"migration 0.1.0 to 1.0.0 ends at 1.0.0, and no migration continues from there to 2.0.0"}},
 		"circle":     {[]savepoint.Migration{{From: v(1, 0, 0), To: v(1, 1, 0), Up: up}, {From: v(1, 1, 0), To: v(2, 0, 0), Up: up}, {From: v(2, 0, 0), To: v(1, 0, 0), Up: up}}, []string{"migrations form a cycle: 1.0.0 to 1.1.0 to 2.0.0, and back through migration 2.0.0 to 1.0.0"}},
 		"back":       {[]savepoint.Migration{{From: v(2, 0, 0), To: v(1, 0, 0), Up: up}}, []string{"goes to an older version: use Down for the reverse direction"}},
 		"beyond":     {[]savepoint.Migration{{From: v(2, 0, 0), To: v(3, 0, 0), Up: up}}, []string{"goes beyond the kind's version 2.0.0"}},
