@@ -27,8 +27,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
-// bridgeSlot holds the result of [bridge.Of].
-type bridgeSlot = unexported.Slot[bridge.DB]
+// bridgeSlot holds the result of [bridge.Of]. With the interface itself as the type argument, every
+// package that uses a DB would compile a wrapper for each of its methods.
+type bridgeSlot = unexported.Slot[*bridge.DB]
 
 // bridged implements [bridge.DB], which documents the methods.
 type bridged struct{ db *DB }

@@ -64,9 +64,9 @@ type playStored struct {
 // playNotes are raw, so that a purge can search them for an ID without decoding them.
 var playNotes = notes.Declare[[]byte](notes.Spec{Name: record.NotePlay, What: "the list of machines in play", Encoding: notes.Raw, IfCorrupt: notes.Ignore})
 
-func (k *Kind) playNote(i int) notes.Note[[]byte] {
-	return playNotes.Of(fmt.Sprintf("%d/%s", i, k.Stored))
-}
+// playNoteName returns the name of note i within playNotes. If it returned the generic Note, every
+// package that uses a savepoint.DB would compile that type's methods.
+func (k *Kind) playNoteName(i int) string { return fmt.Sprintf("%d/%s", i, k.Stored) }
 
 // setStored records what the notes of s contain: note is the encoded note 0, and base lists the IDs
 // in the other notes. rebase reports whether those other notes must be rewritten.
@@ -91,7 +91,7 @@ func (s *playSet) setScanned() {
 // eachPlayNote calls fn for each stored note. value is empty if the note is corrupt.
 func (k *Kind) eachPlayNote(ctx context.Context, fn func(i int, value []byte) error) error {
 	for i := 0; ; i++ {
-		value, exists, err := k.playNote(i).Lookup(ctx, k.catalog.Notes)
+		value, exists, err := playNotes.Of(k.playNoteName(i)).Lookup(ctx, k.catalog.Notes)
 		switch {
 		case exists:
 			err = fn(i, value)
@@ -234,7 +234,7 @@ func (k *Kind) savePlaySet(ctx context.Context, s *playSet, closing bool) error 
 	if err != nil || bytes.Equal(value, old) {
 		return err
 	}
-	if err := k.playNote(0).Write(ctx, k.catalog.Notes, value); err != nil {
+	if err := playNotes.Of(k.playNoteName(0)).Write(ctx, k.catalog.Notes, value); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -304,7 +304,7 @@ func (k *Kind) storeBase(ctx context.Context, ids []string) error {
 		}
 		value, err := codec.Marshal(&playNote{IDs: ids[:n]})
 		if err == nil {
-			err = k.playNote(i).Write(ctx, k.catalog.Notes, value)
+			err = playNotes.Of(k.playNoteName(i)).Write(ctx, k.catalog.Notes, value)
 		}
 		if err != nil {
 			return err
@@ -312,7 +312,7 @@ func (k *Kind) storeBase(ctx context.Context, ids []string) error {
 		ids = ids[n:]
 	}
 	for ; last >= i; last-- { // from the end, because readers stop at the first missing note
-		if err := k.playNote(last).Write(ctx, k.catalog.Notes, nil); err != nil {
+		if err := playNotes.Of(k.playNoteName(last)).Write(ctx, k.catalog.Notes, nil); err != nil {
 			return err
 		}
 	}
@@ -340,7 +340,7 @@ func (k *Kind) ForgetPurged(ctx context.Context, id string) error {
 			if err != nil {
 				return err
 			}
-			swapped, err := k.playNote(i).Swap(ctx, k.catalog.Notes, old, value)
+			swapped, err := playNotes.Of(k.playNoteName(i)).Swap(ctx, k.catalog.Notes, old, value)
 			k.play.purges.Add(1)
 			again = again || !swapped
 			return err
