@@ -499,3 +499,15 @@ func (db *DB) awaitDurable(ctx context.Context, k *kind, id string) (*machine, e
 		}
 	}
 }
+
+// forgetLive drops a machine's live state, which forces a rebuild on its next use. DeleteSnapshot
+// calls it because the live state may derive from the deleted snapshot, so the next snapshot would
+// bring the deleted content back.
+func (db *DB) forgetLive(ctx context.Context, k *kind, id string) error {
+	m, err := db.acquireIdle(ctx, k, id, false)
+	if err == nil {
+		m.forget()
+		db.release(m)
+	}
+	return err
+}

@@ -704,13 +704,6 @@ func storedNow(t time.Time) (int64, error) {
 	return us, nil
 }
 
-// micros converts a time to its stored form, microseconds since 1970. A time that is out of range
-// is clamped.
-func micros(t time.Time) int64 { return record.Micros(t) }
-
-// stored converts stored microseconds to a time in UTC.
-func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }
-
 // A draftTimer is the timer that a machine will have once a draft is accepted.
 type draftTimer struct {
 	timers.Timer

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/run/sampling"
@@ -316,3 +317,10 @@ func deriveSeed(fixed uint64, method string, m *Meta) []byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d\x00%s\x00%s\x00%s\x00%d", fixed, method, m.Kind, m.ID, m.Seq))
 	return sum[:seedLen]
 }
+
+// micros converts a time to its stored form, microseconds since 1970. A time that is out of range
+// is clamped.
+func micros(t time.Time) int64 { return record.Micros(t) }
+
+// stored converts stored microseconds to a time in UTC.
+func stored(us int64) time.Time { return time.UnixMicro(us).UTC() }

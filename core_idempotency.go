@@ -176,6 +176,14 @@ func appendKey(keys []knownKey, k knownKey) []knownKey {
 	return keys
 }
 
+// extendKey makes a repeat of the write that record seq ends (see endsWrite) return that seq, as
+// the write did. The record itself has no key, or readers would count the move twice.
+func extendKey(keys []knownKey, seq uint64) {
+	if n := len(keys); n > 0 && keys[n-1].Seq+1 == seq {
+		keys[n-1].Seq = seq
+	}
+}
+
 // trimKeys drops the keys that the last one has displaced.
 func trimKeys(keys []knownKey) []knownKey {
 	older, latest := len(keys)-maxKeys, &keys[len(keys)-1]

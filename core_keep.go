@@ -229,6 +229,27 @@ func (k *kind) purged(id string) {
 	}
 }
 
+// closeKeep tells package keep that the database has closed.
+func (db *DB) closeKeep() {
+	kinds, _ := db.kinds.named(nil)
+	for _, k := range kinds {
+		if k.patched != nil && k.patched.Closed != nil {
+			k.patched.Closed()
+		}
+	}
+}
+
+// unsavedGames describes the games of package keep that are being played without being saved.
+func (db *DB) unsavedGames() (texts []string) {
+	kinds, _ := db.kinds.named(nil)
+	for _, k := range kinds {
+		if k.patched != nil && k.patched.Unsaved != nil {
+			texts = append(texts, k.patched.Unsaved()...)
+		}
+	}
+	return texts
+}
+
 // The code below checks the games of package keep that were not encoded from the application's
 // struct, such as those that an import has changed.
 
@@ -489,25 +510,4 @@ func (k *kind) changedOutsideKeep(id string, repair bool) {
 			k.patched.Corrected(id)
 		}
 	}
-}
-
-// closeKeep tells package keep that the database has closed.
-func (db *DB) closeKeep() {
-	kinds, _ := db.kinds.named(nil)
-	for _, k := range kinds {
-		if k.patched != nil && k.patched.Closed != nil {
-			k.patched.Closed()
-		}
-	}
-}
-
-// unsavedGames describes the games of package keep that are being played without being saved.
-func (db *DB) unsavedGames() (texts []string) {
-	kinds, _ := db.kinds.named(nil)
-	for _, k := range kinds {
-		if k.patched != nil && k.patched.Unsaved != nil {
-			texts = append(texts, k.patched.Unsaved()...)
-		}
-	}
-	return texts
 }

@@ -256,3 +256,37 @@ func documentRecord(name, id string, seq, pos uint64, env *record.Envelope) (out
 	out.Event = doc
 	return out, nil
 }
+
+func (r Ref[S]) view(ctx context.Context, fn func(*State[S]) error, start time.Time) error {
+	db := r.store.db
+	m, err := db.acquireExisting(ctx, r.address, time.Now())
+	if err != nil {
+		return err
+	}
+	if err = db.whileHeld(m, func() (err error) {
+		st := m.live.(*State[S])
+		if st.Seq != m.seq || st.Pos == 0 || st.Kind == "" {
+			st.Head = m.head()
+		}
+		head := st.Head
+		db.lendToView(m, !start.IsZero()).to(borrower{function: "the callback of a View", which: fn}, func() { err = callView(st, fn) })
+		st.Head = head
+		if err != nil && db.opt.Shared && m.unsaved != nil { // Nothing else compares this state with the engine.
+			if stale := db.recheck(ctx, m); stale != nil {
+				return stale
+			}
+		}
+		return err
+	}); err == nil {
+		err = db.releaseWhenDurable(ctx, m)
+	}
+	if !start.IsZero() {
+		m.counts.loaded(time.Since(start))
+	}
+	return err
+}
+
+func callView[S any](st *State[S], fn func(*State[S]) error) (err error) {
+	defer guard("the callback", &err)
+	return fn(st)
+}

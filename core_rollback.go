@@ -84,14 +84,6 @@ func endsWrite(e *record.Envelope) bool {
 	return e.Reason == reasonMigrated && strings.HasSuffix(e.Cause, record.CauseAfterWrite)
 }
 
-// extendKey makes a repeat of the write that record seq ends (see endsWrite) return that seq, as
-// the write did. The record itself has no key, or readers would count the move twice.
-func extendKey(keys []knownKey, seq uint64) {
-	if n := len(keys); n > 0 && keys[n-1].Seq+1 == seq {
-		keys[n-1].Seq = seq
-	}
-}
-
 // reinstates reports whether a canceled rollback wrote the record.
 func reinstates(e *record.Envelope) bool {
 	return e.Reason == reasonMigrated && strings.Contains(e.Cause, record.CauseCanceled)

@@ -148,18 +148,6 @@ func snapshotInfo(k *kind, id string, r *record.Snapshot, base uint64) SnapshotI
 		Base: r.Seq == base, Revision: r.Revision, RevisionName: r.RevisionName, Reason: r.Reason, Tags: slices.Clone(r.Tags)}
 }
 
-// forgetLive drops a machine's live state, which forces a rebuild on its next use. DeleteSnapshot
-// calls it because the live state may derive from the deleted snapshot, so the next snapshot would
-// bring the deleted content back.
-func (db *DB) forgetLive(ctx context.Context, k *kind, id string) error {
-	m, err := db.acquireIdle(ctx, k, id, false)
-	if err == nil {
-		m.forget()
-		db.release(m)
-	}
-	return err
-}
-
 // lastSnapshot returns the time of the latest snapshot in Unix microseconds. The first write counts
 // as a snapshot, because it stores the base.
 func (d *draft) lastSnapshot() int64 {

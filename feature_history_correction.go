@@ -11,7 +11,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec/edit"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
-	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A correction recomputes a machine's states with the current code, by replaying the log from its
@@ -420,6 +419,3 @@ func (db *DB) checkOwnRules(ctx context.Context, k *kind, id string, s *rebuiltS
 	}
 	return fmt.Errorf("%w: the moves up to record %d were made under the rules of a release that was rolled back, and this one replays them differently", ErrNewer, s.seq)
 }
-
-// verifyPage is the number of records that a verification reads from the engine at a time.
-var verifyPage = threshold.New("savepoint.verifyPage", 1024, 1)

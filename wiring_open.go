@@ -76,6 +76,34 @@ func (db *DB) limitHeap() {
 	}
 }
 
+// readEras reads the file's eras (see [engine.Era]) and its last position. The eras do not change
+// while the file is open, unless the engine is an [engine.Witness].
+func (db *DB) readEras() error {
+	f, ok := contract.As[engine.Feeder](db.eng)
+	if !ok {
+		return nil
+	}
+	h, err := f.History(context.Background())
+	db.eras, db.lastPos = h.Eras, h.Last
+	db.metrics.recorded.Store(h.Last)
+	if c, ok := db.eng.(*contract.Checked); ok {
+		c.Begin(h.Last)
+	}
+	if err != nil {
+		return fmt.Errorf("read the metadata that identifies the database's timeline: %w", err)
+	}
+	return nil
+}
+
+// encryptMachines wraps the engine in the layer that encrypts machines of erasable kinds. It does
+// nothing without a key store.
+func (db *DB) encryptMachines(path string) {
+	if db.opt.KeyStore != nil {
+		db.erasure = erasure.New(db.eng, db.opt.KeyStore, db.opt.Engine == nil && path != Memory)
+		db.eng = db.erasure
+	}
+}
+
 // The code below applies the decisions of package beside to a database whose path may be a symbolic
 // link or a mount point.
 
@@ -119,34 +147,6 @@ func (db *DB) warnOfMount(what string) {
 	text := fmt.Sprintf("only the file %s is mounted, so %s would be lost with the container: mount the file's directory instead", db.file.Real, what)
 	db.log.Warn(text)
 	db.unmounted = append(db.unmounted, text)
-}
-
-// readEras reads the file's eras (see [engine.Era]) and its last position. The eras do not change
-// while the file is open, unless the engine is an [engine.Witness].
-func (db *DB) readEras() error {
-	f, ok := contract.As[engine.Feeder](db.eng)
-	if !ok {
-		return nil
-	}
-	h, err := f.History(context.Background())
-	db.eras, db.lastPos = h.Eras, h.Last
-	db.metrics.recorded.Store(h.Last)
-	if c, ok := db.eng.(*contract.Checked); ok {
-		c.Begin(h.Last)
-	}
-	if err != nil {
-		return fmt.Errorf("read the metadata that identifies the database's timeline: %w", err)
-	}
-	return nil
-}
-
-// encryptMachines wraps the engine in the layer that encrypts machines of erasable kinds. It does
-// nothing without a key store.
-func (db *DB) encryptMachines(path string) {
-	if db.opt.KeyStore != nil {
-		db.erasure = erasure.New(db.eng, db.opt.KeyStore, db.opt.Engine == nil && path != Memory)
-		db.eng = db.erasure
-	}
 }
 
 // The code below connects a database to what it keeps outside its file: the continuous backup, the
