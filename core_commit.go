@@ -69,7 +69,7 @@ type commitEnv struct {
 	// machineOf returns the kind and ID of the machine with the given engine key.
 	machineOf func(key string) (kind, id string, ok bool)
 
-	timeout *storeTimeout // may be nil
+	timeout *engineTimeout // may be nil
 }
 
 // commitState is the part of a machine that the committer updates. Its fields are atomic, because
@@ -315,7 +315,7 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 var errEarlierFailed = fmt.Errorf("%w: a write queued before it failed", ErrAborted)
 
 // errNotSent is the error for a step that timed out in the queue.
-var errNotSent = fmt.Errorf("%w: %w: the engine did not respond to an earlier write: try again later", engine.ErrNothingStored, ErrUnavailable)
+var errNotSent = fmt.Errorf("%w: %w: the database did not respond to an earlier write: try again later", engine.ErrNothingStored, ErrUnavailable)
 
 // stoppedIfLost makes err match ErrStopped if another process has taken over the database.
 func stoppedIfLost(err error) error {

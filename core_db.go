@@ -40,7 +40,7 @@ type storage struct {
 	eng     engine.Engine
 	notes   notes.Store
 	owner   engine.Owner    // nil if the engine is not an Owner
-	timeout *storeTimeout   // nil if the engine has none
+	timeout *engineTimeout  // nil if the engine has none
 	erasure *erasure.Engine // same as eng if Options.KeyStore is set; otherwise nil
 
 	file      beside.File // absolute, as the working directory may change

@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// The code below supports the kinds of package keep, whose events are patches: the differences
+// This file supports the kinds of package keep, whose events are patches: the differences
 // between two saved states. Other events are migrated and then applied to the migrated state. A
 // patch cannot be migrated, so it is applied to the state of its own version, which is migrated
 // afterwards. A state that was migrated in memory therefore carries its "origin", which is the same

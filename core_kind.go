@@ -83,7 +83,7 @@ type kind struct {
 
 	// Its part of the database that it is registered with.
 	callbacks *callback.Marks
-	timeout   *storeTimeout
+	timeout   *engineTimeout
 	seed      *fixedSeed
 	machines  *machineTable
 	prepared  *sync.Map    // by ID, the preparedState that no load has used yet; nil without a warm start

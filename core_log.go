@@ -452,5 +452,6 @@ func (db *DB) originsOf(ctx context.Context, k *kind, id string, seq uint64, h r
 	return h.Origins, wrapEngineError(k, id, err)
 }
 
-// verifyPage is the number of records that a verification reads from the engine at a time.
+// verifyPage is the number of records that a verification or a correction reads from the engine at
+// a time.
 var verifyPage = threshold.New("savepoint.verifyPage", 1024, 1)

@@ -251,8 +251,8 @@ func (m *machine) setRebuilt(db *DB, r *rebuiltState) {
 	}
 }
 
-// setRecovering gives the machine its stored head, but the state s, which may be an earlier one. The
-// caller must queue a record with a full state before it releases the lock, or call forget.
+// setRecovering gives the machine its stored head, but the state s, which may be an earlier one.
+// The caller must queue a record with a full state before it releases the lock, or call forget.
 func (m *machine) setRecovering(s *rebuiltState) {
 	m.forget()
 	m.known, m.seq, m.h, m.queued, m.loaded = true, s.stored.Seq, s.latest, s.stored.Seq, s.stored.Seq

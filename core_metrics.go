@@ -219,5 +219,5 @@ func (c *machineCounts) loaded(took time.Duration) {
 	h.Add(took)
 }
 
-// recovered counts a recovery of the machine.
-func (c *machineCounts) recovered() { c.recovers.Add(1) }
+// countRecovery counts a recovery of the machine.
+func (m *machine) countRecovery() { m.counts.recovers.Add(1) }

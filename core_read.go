@@ -271,7 +271,7 @@ func (r Ref[S]) view(ctx context.Context, fn func(*State[S]) error, start time.T
 		head := st.Head
 		db.lendToView(m, !start.IsZero()).to(borrower{function: "the callback of a View", which: fn}, func() { err = callView(st, fn) })
 		st.Head = head
-		if err != nil && db.opt.Shared && m.unsaved != nil { // Nothing else compares this state with the engine.
+		if err != nil && db.opt.Shared && m.unsaved != nil { // Nothing else compares this state with the stored one.
 			if stale := db.recheck(ctx, m); stale != nil {
 				return stale
 			}

@@ -18,7 +18,7 @@ import (
 // the same for answers that write nothing, such as refusals and repeats. It leaves their machines
 // untouched, because a new token would make the writes of other processes conflict.
 
-// recheck returns an error unless the state of a locked machine is still the latest in the engine.
+// recheck returns an error unless the state of a locked machine is still the latest stored one.
 // It first waits for the machine's queued writes. The error is a racedError if another process has
 // written to the machine.
 func (db *DB) recheck(ctx context.Context, m *machine) error {
@@ -45,7 +45,7 @@ func (db *DB) recheck(ctx context.Context, m *machine) error {
 }
 
 // recheckAll is like recheck for machines that were read in the given order. If it returns nil, the
-// engine held all of their states at one time.
+// database held all of their states at one time.
 func (db *DB) recheckAll(ctx context.Context, machines []*machine) error {
 	if !db.opt.Shared {
 		return nil

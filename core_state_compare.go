@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// The code below compares states. An encoding method may write different bytes for equal values, as
+// This file compares states. An encoding method may write different bytes for equal values, as
 // encoding/gob and protobuf do for maps. Where such methods are involved, different bytes do not
 // prove that two values differ, so the decoded values are compared instead.
 

@@ -12,12 +12,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
-// storeTimeout applies the timeout of an [engine.Timeouter] to calls that wait for the engine
+// engineTimeout applies the timeout of an [engine.Timeouter] to calls that wait for the engine
 // outside the engine: for the lease, in the write queue, or behind another call. When one call
 // times out, those that wait behind it fail too, so that their timeouts do not add up.
 //
-// A nil *storeTimeout, as a file has, sets no limit.
-type storeTimeout struct {
+// A nil *engineTimeout, as a file has, sets no limit.
+type engineTimeout struct {
 	length time.Duration
 	err    error // matches ErrUnavailable
 
@@ -37,16 +37,16 @@ const (
 	stageWithdrawn
 )
 
-func newStoreTimeout(e engine.Engine) *storeTimeout {
+func newEngineTimeout(e engine.Engine) *engineTimeout {
 	t, ok := contract.As[engine.Timeouter](e)
 	if !ok || t.Timeout() <= 0 {
 		return nil
 	}
-	return &storeTimeout{length: t.Timeout(), err: fmt.Errorf("%w: the engine has not responded for %v: try again later", ErrUnavailable, t.Timeout())}
+	return &engineTimeout{length: t.Timeout(), err: fmt.Errorf("%w: the database has not responded for %v: try again later", ErrUnavailable, t.Timeout())}
 }
 
 // now returns the current time, or the zero time if there is no limit to measure.
-func (t *storeTimeout) now() (now time.Time) {
+func (t *engineTimeout) now() (now time.Time) {
 	if t != nil {
 		now = time.Now()
 	}
@@ -54,10 +54,10 @@ func (t *storeTimeout) now() (now time.Time) {
 }
 
 // over reports whether a call that began at start has used up the timeout.
-func (t *storeTimeout) over(start time.Time) bool { return t != nil && time.Since(start) >= t.length }
+func (t *engineTimeout) over(start time.Time) bool { return t != nil && time.Since(start) >= t.length }
 
 // limit calls wait, which must return the cause of its context, and ends it after the timeout.
-func (t *storeTimeout) limit(ctx context.Context, wait func(context.Context) error) error {
+func (t *engineTimeout) limit(ctx context.Context, wait func(context.Context) error) error {
 	if t == nil {
 		return wait(ctx)
 	}
@@ -71,7 +71,7 @@ func (t *storeTimeout) limit(ctx context.Context, wait func(context.Context) err
 }
 
 // timedOut reports whether an engine call that began at start failed after a long wait.
-func (t *storeTimeout) timedOut(start time.Time, err error) bool {
+func (t *engineTimeout) timedOut(start time.Time, err error) bool {
 	return errors.Is(err, ErrUnavailable) && time.Since(start) >= t.length/2
 }
 
@@ -87,7 +87,7 @@ func (db *DB) outlast(ctx context.Context, next func() error) error {
 }
 
 // readEnded records the result of a read that began at start.
-func (t *storeTimeout) readEnded(ctx context.Context, start time.Time, err error) {
+func (t *engineTimeout) readEnded(ctx context.Context, start time.Time, err error) {
 	switch {
 	case t == nil:
 	case err == nil:
@@ -98,7 +98,7 @@ func (t *storeTimeout) readEnded(ctx context.Context, start time.Time, err error
 }
 
 // commitEnded records the results of a commit that began at start.
-func (t *storeTimeout) commitEnded(start time.Time, results []engine.Result, err error) {
+func (t *engineTimeout) commitEnded(start time.Time, results []engine.Result, err error) {
 	if t == nil {
 		return
 	}
@@ -114,7 +114,7 @@ func (t *storeTimeout) commitEnded(start time.Time, results []engine.Result, err
 }
 
 // responded records that an outage has ended.
-func (t *storeTimeout) responded() {
+func (t *engineTimeout) responded() {
 	if t != nil {
 		t.read.Store(nil)
 		t.commit.Store(nil)
@@ -122,7 +122,7 @@ func (t *storeTimeout) responded() {
 }
 
 // since returns an error if another call has timed out after start.
-func (t *storeTimeout) since(start time.Time) error {
+func (t *engineTimeout) since(start time.Time) error {
 	if t != nil && (happenedAfter(&t.read, start) || happenedAfter(&t.commit, start)) {
 		return t.err
 	}
@@ -135,11 +135,11 @@ func happenedAfter(event *atomic.Pointer[time.Time], start time.Time) bool {
 }
 
 // caused reports whether err means that a call stopped waiting because of t.
-func (t *storeTimeout) caused(err error) bool { return t != nil && errors.Is(err, t.err) }
+func (t *engineTimeout) caused(err error) bool { return t != nil && errors.Is(err, t.err) }
 
 // send reports whether the committer may pass a step to the engine. If not, it marks the step's
 // machines as failed.
-func (t *storeTimeout) send(s *step) bool {
+func (t *engineTimeout) send(s *step) bool {
 	if t == nil {
 		return true
 	}
@@ -156,7 +156,7 @@ func (t *storeTimeout) send(s *step) bool {
 
 // awaitWithdrawn waits for the queued writes of a locked machine if one of them may have been
 // withdrawn. Its caller was told that it had no effect, but the state in memory still includes it.
-func (t *storeTimeout) awaitWithdrawn(ctx context.Context, m *machine) error {
+func (t *engineTimeout) awaitWithdrawn(ctx context.Context, m *machine) error {
 	if t == nil || t.withdrawn.Load() == 0 {
 		return nil
 	}
@@ -165,7 +165,7 @@ func (t *storeTimeout) awaitWithdrawn(ctx context.Context, m *machine) error {
 
 // withdrawLate waits for a queued write for at most the timeout. If the write has not been sent by
 // then, it never will be, and withdrawLate returns an error. The Ack still resolves in queue order.
-func (t *storeTimeout) withdrawLate(ctx context.Context, a *Ack) error {
+func (t *engineTimeout) withdrawLate(ctx context.Context, a *Ack) error {
 	late := time.NewTimer(t.length)
 	defer late.Stop()
 	select {
@@ -180,7 +180,7 @@ func (t *storeTimeout) withdrawLate(ctx context.Context, a *Ack) error {
 }
 
 // advance moves a write that is still queued to a stage, and reports whether it is in that stage.
-func (t *storeTimeout) advance(a *Ack, to queueStage) bool {
+func (t *engineTimeout) advance(a *Ack, to queueStage) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if a.stage == stageQueued {

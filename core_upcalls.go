@@ -11,8 +11,8 @@ var above upcalls
 // The hooks are methods and not function values, so that the compiler inlines them.
 type upcalls struct{}
 
-// nextTimer returns the timer of a draft's new state. Each write calls it while RunTimers runs, with
-// the machine's lock held.
+// nextTimer returns the timer of a draft's new state. Each write calls it while RunTimers runs,
+// with the machine's lock held.
 func (upcalls) nextTimer(d *draft) draftTimer { return d.nextTimer() }
 
 // stateAt returns the *State[S] that a machine had after record seq. A Save calls it without the
@@ -22,8 +22,8 @@ func (upcalls) stateAt(ctx context.Context, db *DB, at address, seq uint64) (any
 	return st, err
 }
 
-// checkRebuilt compares what lists know about a machine with r. Each rebuild of a latest state calls
-// it.
+// checkRebuilt compares what lists know about a machine with r. Each rebuild of a latest state
+// calls it.
 func (upcalls) checkRebuilt(db *DB, k *kind, id string, r *rebuiltState) { db.checkRebuilt(k, id, r) }
 
 // goBack converts a draft's result to the older version, or rejects the write. Each write calls it

@@ -272,7 +272,7 @@ func (db *DB) erasUpTo(pos uint64) []engine.Era {
 var errPosition = errors.New("invalid position")
 
 // isBadPosition reports whether an error from cutPosition is about the position, as opposed to a
-// failure to read the engine.
+// failure to read from the engine.
 func isBadPosition(err error) bool {
 	_, diverged := errors.AsType[*HistoryError](err)
 	return diverged || errors.Is(err, errPosition)

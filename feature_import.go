@@ -214,7 +214,7 @@ func (d importer) importEvent(env *record.Envelope) error {
 	return err
 }
 
-// sumKey computes the hash of the record's content if it has an idempotency key but lacks that hash.
+// sumKey computes the hash of the record's content if it has an idempotency key but no hash.
 func (d importer) sumKey(name string, content []byte) error {
 	if !d.r.Unsummed || d.r.Key == "" {
 		return nil

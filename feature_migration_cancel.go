@@ -181,8 +181,6 @@ func (d *draft) takeSetAside(ctx context.Context, r *kindnote.Rollback) (n *reco
 	return n, false, nil
 }
 
-// The start and the end of a process affect an open rollback too.
-
 // noteRelease records that the kind's version starts. If that version was rolled back and no older
 // one has started since, it cancels the rollback, unless other servers or an operator may need it.
 func (db *DB) noteRelease(k *kind) {

@@ -106,7 +106,7 @@ type recoverer struct {
 // this is a dry run.
 func (r *recoverer) run(ctx context.Context) error {
 	return r.db.rewrite(ctx, r.kind.at(r.id), rewriting{dryRun: r.opt.DryRun, queue: r.recoverHeld, durable: func(m *machine) {
-		m.counts.recovered()
+		m.countRecovery()
 		r.db.quarantine.remove(r.kind, r.id)
 		r.db.log.Info("machine recovered", "kind", r.kind.name, "id", r.id, "report", r.rep.String())
 	}})

@@ -184,7 +184,7 @@ func (db *DB) resumeRekey() {
 	}
 }
 
-// slowness returns how long the engine may take to report its size before the engine counts as
+// slowness returns how long the engine may take to report its size before it counts as
 // unreachable; see health.SizeGauge. A local file gets 10 seconds, because a disk under load can be
 // slow. For a database server the result is 0, so that only the gauge's own short timeout applies.
 func (db *DB) slowness() time.Duration {

@@ -33,7 +33,7 @@ func inMemory(t *testing.T, kind savepoint.Kind[game], fn func(t *testing.T, gam
 		require.NoError(t, err)
 		draw(t, games, "ann", 1)
 		open := new(atomic.Int32)
-	unexported.Set[*bridge.DB](db, new(bridge.DB(countingDB{bridge.Of(db), open})))
+		unexported.Set[*bridge.DB](db, new(bridge.DB(countingDB{bridge.Of(db), open})))
 		fn(t, games, view.New(games, see))
 		synctest.Wait()
 		require.Zero(t, open.Load(), "nothing is left of those who have gone")

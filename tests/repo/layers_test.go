@@ -59,22 +59,30 @@ func TestHouse_RootLayersFindFaults(t *testing.T) {
 			type core struct{ open bool }
 			type kind struct{ name string }
 			type flags struct{ known bool }
-			type machine struct { flags; kind *kind; keys []int; pos atomic.Int64 }
+			type tail struct{ n int }
+			func (t *tail) reset() { t.n = 0 }
+			type unsavedWrites struct{ n int }
+			type spacing struct{}
+			type step struct{}
+			type machine struct { flags; kind *kind; keys []int; pos atomic.Int64; tail tail }
 			type draft struct { m *machine; seq int }
 			func low() {}`,
 		"feature_history.go": `type point[T any] struct{ seq T }; func (*draft) revert() {}`,
+		upcallsFile:          `func hook() { wire() }`,
 		"wiring_open.go":     `func wire() {}`,
 	}
 	const feature, params = "feature_timers.go", "func f(db *DB, d *draft) "
 	r := newLayering(t)
 	for _, c := range []struct{ file, code, want string }{
 		{feature, params + "{ low(); By(); print(d.seq, d.m.pos.Load(), &d.seq) }", ""},
-		{"core_write.go", params + "{ d.seq++; d.m.pos.Store(1) }", ""},
+		{"core_write.go", params + "{ d.seq++; d.m.pos.Store(1); hook() }", ""},
 		{"wiring_register.go", params + "{ db.open, d.m.kind.name = true, `` }", ""},
 		{upcallsFile, params + "{ d.revert() }", ""},
 
 		{"helpers.go", "", "belongs to no layer"},
 		{feature, "func (*DB) Fire() {}", "is exported"},
+		{feature, "func (*core) Fire() {}", "is exported through DB"},
+		{feature, params + "{ hook() }", "only the core may use the hooks"},
 		{feature, "const a, B = 1, 2", "is exported"},
 		{feature, params + "{ d.revert() }", "needs the layer history"},
 		{feature, "var p point[int]", "needs the layer history"},
@@ -89,14 +97,18 @@ func TestHouse_RootLayersFindFaults(t *testing.T) {
 		{feature, params + "{ p := &d.seq; *p = 1 }", "changes a draft"},
 		{feature, "type importer struct{ *draft }; func (i importer) f() { i.seq = 1 }", "changes a draft"},
 		{feature, params + "{ d.m.known = true }", "changes a machine"},
+		{feature, params + "{ d.m.tail.reset() }", "changes a machine"},
+		{feature, "func f(t *tail) { *t = tail{} }", "changes a machine"},
+		{feature, "func (u *unsavedWrites) f() { u.n = 0 }", "changes a machine"},
 		{feature, params + "{ d.m.keys[0] = 1 }", "changes a machine"},
 		{feature, params + "{ clear(d.m.keys[1:]) }", "changes a machine"},
 		{"wiring_close.go", params + "{ d.m.pos.Store(1) }", "changes a machine"},
 		{feature, params + "{ d.m.kind.name = `` }", "changes a kind"},
 		{feature, params + "{ db.open = true }", "changes a DB"},
 	} {
-		sources := map[string]string{c.file: "package p; " + c.code}
-		for name, code := range model {
+		sources := maps.Clone(model)
+		sources[c.file] = c.code
+		for name, code := range sources {
 			sources[name] = "package p; " + code
 		}
 		if got := strings.Join(r.check(t, sources), "\n"); c.want == "" {
@@ -206,6 +218,7 @@ func (r *layering) check(t *testing.T, sources map[string]string) []string {
 	for _, d := range c.decls {
 		c.checkUses(d)
 	}
+	c.checkPromoted()
 	c.checkWrites(t)
 	return c.problems
 }
@@ -228,6 +241,9 @@ func (c *layerCheck) checkUses(d *declaration) {
 		level := used.level
 		if level == api && used.exported() {
 			level = c.needs(used, map[*declaration]bool{})
+		}
+		if used.file == upcallsFile && d.level != used.level {
+			c.report(id, "only the core may use the hooks")
 		}
 		upward = upward || level > d.level
 		if level > d.level && d.file != upcallsFile {
@@ -256,13 +272,35 @@ func (c *layerCheck) needs(d *declaration, seen map[*declaration]bool) (level in
 func (c *layerCheck) eachUse(d *declaration, fn func(id *ast.Ident, used *declaration)) {
 	for n := range ast.Preorder(d.node) {
 		id, _ := n.(*ast.Ident)
-		o := c.info.Uses[id]
-		if o == nil || o.Pkg() != c.pkg {
+		if used := c.declarationOf(c.info.Uses[id]); used != nil {
+			fn(id, used)
+		}
+	}
+}
+
+// declarationOf returns the declaration that contains o, or nil if the package has none.
+func (c *layerCheck) declarationOf(o types.Object) *declaration {
+	if o == nil || o.Pkg() != c.pkg {
+		return nil
+	}
+	i, _ := slices.BinarySearchFunc(c.decls, o.Pos(), func(d *declaration, p token.Pos) int { return int(d.node.End() - p) })
+	if i == len(c.decls) || c.decls[i].node.Pos() > o.Pos() { // It names an import.
+		return nil
+	}
+	return c.decls[i]
+}
+
+// checkPromoted reports the methods of private types that become public through embedding.
+func (c *layerCheck) checkPromoted() {
+	for _, name := range c.pkg.Scope().Names() {
+		typ, ok := c.pkg.Scope().Lookup(name).(*types.TypeName)
+		if !ok || !typ.Exported() {
 			continue
 		}
-		i, _ := slices.BinarySearchFunc(c.decls, o.Pos(), func(d *declaration, p token.Pos) int { return int(d.node.End() - p) })
-		if i < len(c.decls) && c.decls[i].node.Pos() <= o.Pos() { // Otherwise it names an import.
-			fn(id, c.decls[i])
+		for m := range types.NewMethodSet(types.NewPointer(typ.Type())).Methods() {
+			if d := c.declarationOf(m.Obj()); d != nil && m.Obj().Exported() && !d.exported() {
+				c.report(d.node, "the method is exported through %s: declare it on that type", name)
+			}
 		}
 	}
 }

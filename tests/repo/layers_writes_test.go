@@ -10,21 +10,26 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// readingMethods lists the methods of other packages that have a pointer receiver, but do not
-// change it.
-var readingMethods = []string{"Active", "Load"}
+// readingMethods lists methods that have a pointer receiver, but do not change it.
+var readingMethods = []string{"Active", "Load", "clone", "current", "record"}
 
 // A guardedType is a struct of the core whose fields features must not change.
 type guardedType struct {
-	name string
+	name  string
+	parts []string // the types that it owns through pointers
 	// wired is set if the wiring and the API fill in the struct. Its fields include services and
 	// atomic values, whose methods any layer may call.
 	wired bool
 }
 
-var guardedTypes = []guardedType{{"draft", false}, {"machine", false}, {"kind", true}, {"DB", true}}
+var guardedTypes = []guardedType{
+	{name: "draft", parts: []string{"step"}},
+	{name: "machine", parts: []string{"unsavedWrites", "spacing"}},
+	{name: "kind", wired: true},
+	{name: "DB", wired: true},
+}
 
-// fieldOwners maps the guarded types, their fields and the fields of their private parts to their
+// fieldOwners maps the guarded types, their private parts and the fields of both to their
 // entry in guardedTypes.
 type fieldOwners map[types.Object]guardedType
 
@@ -33,6 +38,7 @@ func (owners fieldOwners) add(typ *types.TypeName, owner guardedType) {
 	if !ok {
 		return
 	}
+	owners[typ] = owner
 	for f := range s.Fields() {
 		owners[f] = owner
 		if part, ok := f.Type().(*types.Named); ok && !part.Obj().Exported() {
@@ -42,14 +48,16 @@ func (owners fieldOwners) add(typ *types.TypeName, owner guardedType) {
 }
 
 // checkWrites reports the places outside the core that change a guarded type. It cannot see what a
-// function does with a pointer that is passed to it, or a write through a copy of a slice.
+// function does with a pointer that is passed to it, or a write through a copy of a pointer or a
+// slice.
 func (c *layerCheck) checkWrites(t *testing.T) {
 	owners := fieldOwners{}
 	for _, g := range guardedTypes {
-		typ, ok := c.pkg.Scope().Lookup(g.name).(*types.TypeName)
-		require.True(t, ok, "the type %s does not exist", g.name)
-		owners[typ] = g
-		owners.add(typ, g)
+		for _, name := range append([]string{g.name}, g.parts...) {
+			typ, ok := c.pkg.Scope().Lookup(name).(*types.TypeName)
+			require.True(t, ok, "the type %s does not exist", name)
+			owners.add(typ, g)
+		}
 	}
 	for _, d := range c.decls {
 		if d.level == c.level("core") {
@@ -94,14 +102,14 @@ func (c *layerCheck) eachWrite(d *declaration, fn func(target ast.Expr, assigned
 	})
 }
 
-// takesAddress reports whether s selects a method of another package that gets the address of s.X.
+// takesAddress reports whether s selects a method that gets the address of s.X.
 func (c *layerCheck) takesAddress(s *ast.SelectorExpr) bool {
 	isPointer := func(t types.Type) bool {
 		_, ok := t.Underlying().(*types.Pointer)
 		return ok
 	}
 	m, ok := c.info.Uses[s.Sel].(*types.Func)
-	return ok && m.Pkg() != c.pkg && m.Signature().Recv() != nil && isPointer(m.Signature().Recv().Type()) && !isPointer(c.info.TypeOf(s.X))
+	return ok && m.Signature().Recv() != nil && isPointer(m.Signature().Recv().Type()) && !isPointer(c.info.TypeOf(s.X))
 }
 
 // ownerOf returns the innermost guarded type that e is a part of. For d.m.seq, that is machine.
