@@ -11,7 +11,7 @@ import (
 )
 
 // readingMethods lists methods that have a pointer receiver, but do not change it.
-var readingMethods = []string{"Active", "Load", "clone", "current", "record"}
+var readingMethods = []string{"Active", "Load", "current", "record"}
 
 // A guardedType is a struct of the core whose fields features must not change.
 type guardedType struct {
