@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// Objects is a store of named values, such as an S3 bucket. A name consists of letters, digits and
+// Objects is an object store, such as an S3 bucket. A name consists of letters, digits and
 // the characters "-", "_", "%", "." and "/". The methods may be called concurrently.
 type Objects interface {
 	// Put stores an object durably, replacing any object with that name.

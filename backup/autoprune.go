@@ -53,7 +53,7 @@ func (c *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err er
 	p := pruner{finder: f, keep: o.Keep, keepFor: o.KeepFor, most: maxPruned, idle: max(0, c.backup.copyAge()), stays: map[string]bool{}}
 	own := f.Named(c.backup.writer.g.Name)
 	for _, way := range f.routes(target{g: own, change: math.MaxUint64}) {
-		if len(p.stays) < o.Keep { // An idle database must not look like an abandoned history.
+		if len(p.stays) < o.Keep { // An idle database must not look like an abandoned timeline.
 			p.stays[way.g.Object(way.copy.Name())] = true
 		}
 	}

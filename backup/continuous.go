@@ -44,7 +44,7 @@ type Continuous struct {
 
 	mu      sync.Mutex
 	origin  engine.Origin
-	since   time.Time // when the store was opened
+	since   time.Time // when the database was opened
 	queue   []*packed // new changes are appended to the last one
 	spare   [][]byte  // buffers of stored segments, for reuse
 	needed  time.Time // when a segment last filled a quarter of its buffer
@@ -110,10 +110,11 @@ func (c *Continuous) opened() bool {
 // are not included. If the database is encrypted, pass the value of savepoint.Options.Encryption as
 // the last argument. The errors are the same as for the function [Restore].
 //
-// If the backup contains several histories (see [History]), Restore selects the history of the open
-// database, even if nothing has been backed up since the database was opened. Restore learns that
-// history from the engine's call to Opened, which does not happen for a read-only file. Without
-// that call, a backup with several histories results in an error that wraps a [*HistoriesError].
+// If the backup contains several timelines (see [History]), Restore selects the timeline of the
+// open database, even if nothing has been backed up since the database was opened. Restore learns
+// that timeline from the engine's call to Opened, which does not happen for a read-only file.
+// Without that call, a backup with several timelines results in an error that wraps a
+// [*HistoriesError].
 //
 // Restore may be called from any goroutine, even while Run is running.
 func (c *Continuous) Restore(ctx context.Context, path string, at time.Time, keys ...encryption.Keys) (Restored, error) {
@@ -369,7 +370,7 @@ func (c *Continuous) Close(ctx context.Context) error {
 	}
 	defer cancel()
 	err := c.writer.ship(storing)
-	// After a handover the store is already closed, and the successor makes the full copy.
+	// After a handover the database is already closed, and the successor makes the full copy.
 	if err == nil && c.Stats().Incomplete && succession.LeavingOf(ctx) == nil {
 		err = c.lastCopy(storing)
 	}

@@ -43,9 +43,10 @@
 //     matching Close. If the opened file has the state with which the previous generation ended,
 //     the new generation continues the previous one and needs no full copy. Otherwise it starts
 //     with a full copy.
-//   - history: one timeline of the database. Writing to an outdated copy of the file starts a
-//     second history in the same backup; see [History]. A file that is only read starts none: the
-//     latest state is still the one with the most records and, among equals, the one opened last.
+//   - timeline: one sequence of changes to the database. Writing to an outdated copy of the file
+//     starts a second timeline in the same backup; see [History]. A file that is only read starts
+//     none: the latest state is still the one with the most records and, among equals, the one
+//     opened last.
 //   - lease: a lock that is stored in the target so that only one server at a time uses the backup.
 //     It does not expire, but another server can take it if the holder does not answer; see
 //     [Options].Lease.

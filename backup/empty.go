@@ -52,7 +52,7 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 	}
 	if len(remains) > 0 {
 		return &MomentError{Wanted: when, Why: fmt.Errorf("%w: the target contains objects of a backup (%s, such as %s), but no full copy that this release can read: "+
-			"check whether an expiry rule of the store has removed objects, or whether a newer release of savepoint wrote the backup", engine.ErrCorrupt, plural.Count(len(remains), "object"), slices.Min(remains))}
+			"check whether an expiry rule of the object store has removed objects, or whether a newer release of savepoint wrote the backup", engine.ErrCorrupt, plural.Count(len(remains), "object"), slices.Min(remains))}
 	}
 	if d, ok := f.Client.Target.(dir); ok { // Its List does not distinguish a disk that is not mounted.
 		if _, err := os.Stat(filepath.Dir(filepath.Clean(string(d)))); err != nil {

@@ -87,9 +87,9 @@ func followedRestore(g *continuous.Generation, change uint64) *continuous.Link {
 // from, so that a prune keeps that copy. The set is empty if the generation continues no other, or
 // began more than age before now.
 //
-// A prune already keeps the copies that the end of each history needs. But the last generation does
-// not count as such an end if it has no records of its own, and the generation that it continues
-// has since received more segments.
+// A prune already keeps the copies that the end of each timeline needs. But the last generation
+// does not count as such an end if it has no records of its own, and the generation that it
+// continues has since received more segments.
 func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool {
 	g := f.All[len(f.All)-1]
 	routes := f.routes(target{g: g, change: g.Last()})
@@ -99,10 +99,10 @@ func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool 
 	return map[string]bool{routes[0].g.Object(routes[0].copy.Name()): true}
 }
 
-// leftAt returns the change of generation g at which a history branched off from g. end is the last
-// generation of that history. Later changes of g do not belong to the history.
+// leftAt returns the change of generation g at which a timeline branched off from g. end is the
+// last generation of that timeline. Later changes of g do not belong to the timeline.
 //
-// leftAt returns 0 if no generation of the history continues g. It also returns 0 if the one that
+// leftAt returns 0 if no generation of the timeline continues g. It also returns 0 if the one that
 // continues g began by repeating later records of g, which Open delivered again from the journal.
 func (f *finder) leftAt(g, end *continuous.Generation) uint64 {
 	for next := end; next != nil && next.Number > g.Number; {
@@ -125,10 +125,10 @@ func (f *finder) leftAt(g, end *continuous.Generation) uint64 {
 	return 0
 }
 
-// withoutLate keeps a restore target within the history whose last generation is end. That history
-// may have branched off from to.g, which then received more segments. If to.change lies after the
-// branch, withoutLate returns the point of the branch (see leftAt). Otherwise it returns the target
-// unchanged.
+// withoutLate keeps a restore target within the timeline whose last generation is end. That
+// timeline may have branched off from to.g, which then received more segments. If to.change lies
+// after the branch, withoutLate returns the point of the branch (see leftAt). Otherwise it returns
+// the target unchanged.
 func (f *finder) withoutLate(to target, end *continuous.Generation) target {
 	if left := f.leftAt(to.g, end); left > 0 && to.change > left {
 		return target{g: to.g, change: left, pos: min(to.pos, f.own(to.g, end)), parted: to.parted}

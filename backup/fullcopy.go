@@ -23,7 +23,7 @@ import (
 type copier struct {
 	backup     *Continuous
 	client     *continuous.Client
-	store      engine.Backuper
+	source     engine.Backuper
 	tempParent string // the directory for temporary files
 	rate       int64
 	awaitLog   func(ctx context.Context, change uint64) error // returns once the log is stored up to a change
@@ -37,8 +37,8 @@ type copier struct {
 	sure map[string]bool // the chunks that were found intact or corrupt since the latest copy
 }
 
-func newCopier(c *Continuous, store engine.Backuper, tempParent string, rate int64) *copier {
-	copies := &copier{backup: c, client: c.client.OnFailure(c.copyFailed), store: store, tempParent: tempParent, rate: rate, awaitLog: c.awaitLog, sure: map[string]bool{}}
+func newCopier(c *Continuous, source engine.Backuper, tempParent string, rate int64) *copier {
+	copies := &copier{backup: c, client: c.client.OnFailure(c.copyFailed), source: source, tempParent: tempParent, rate: rate, awaitLog: c.awaitLog, sure: map[string]bool{}}
 	copies.checks = checkState{turn: int(rand.Uint32() >> 2), unwatched: c.watchEdits()}
 	return copies
 }
@@ -131,10 +131,10 @@ func (c *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 	}
 	defer file.Close()
 	s, path := newSpool(file, continuous.ChunkSize, known), filepath.Join(hidden.Path, "copy.db")
-	if report, err = c.store.Backup(ctx, path, engine.BackupOptions{Rate: c.rate, Temporary: true, Stream: s}); err != nil {
+	if report, err = c.source.Backup(ctx, path, engine.BackupOptions{Rate: c.rate, Temporary: true, Stream: s}); err != nil {
 		return report, 0, err
 	}
-	if s.bytes == 0 && len(s.partial) == 0 { // The store ignores Stream.
+	if s.bytes == 0 && len(s.partial) == 0 { // The engine ignores Stream.
 		err = s.writeFile(path)
 	}
 	if err == nil {

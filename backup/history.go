@@ -14,33 +14,33 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
-// A History is one timeline of the database. A backup normally contains a single history. A second
+// A History is one timeline of the database. A backup normally contains a single timeline. A second
 // one begins if an outdated file, such as an old copy or a restore of an earlier state, receives
 // new writes. For example, if the backup ends at position 100 and you write to a file that was
-// restored to position 80, the backup contains two histories that differ from position 81 on.
+// restored to position 80, the backup contains two timelines that differ from position 81 on.
 //
-// If the history that began last was written under a lease (see Options.Lease), a restore of the
+// If the timeline that began last was written under a lease (see Options.Lease), a restore of the
 // latest state uses it. Otherwise the restore fails with a [HistoriesError]. The end of an
-// abandoned history stays restorable for 30 days, even if Options.KeepFor is shorter. So do the
+// abandoned timeline stays restorable for 30 days, even if Options.KeepFor is shorter. So do the
 // records that an older file lacks while it runs without writes.
 type History struct {
-	// Newest is the latest point in time of this history. To restore from this history, pass
+	// Newest is the latest point in time of this timeline. To restore from this timeline, pass
 	// [Restore] a Moment whose Generation field equals Newest.Generation.
 	Newest Moment
-	// Common is the point at which this history branched off. Common.Pos is the last position that
-	// this history shares with another one. Common.Time is only a lower bound for the time of the
+	// Common is the point at which this timeline branched off. Common.Pos is the last position that
+	// this timeline shares with another one. Common.Time is only a lower bound for the time of the
 	// branch: it is the time of a log segment or full copy that was stored before the branch, or
 	// zero if there is no such object.
 	Common Moment
-	// Records is the number of records that this history contains after Common.Pos. It can be less
+	// Records is the number of records that this timeline contains after Common.Pos. It can be less
 	// than the difference between the positions, because the rescue of a corrupt file (package
 	// salvage) may skip positions.
 	Records uint64
 }
 
-// A HistoriesError reports that a restore is ambiguous, because several histories (see [History])
+// A HistoriesError reports that a restore is ambiguous, because several timelines (see [History])
 // contain the requested point in time. It is returned in the field Why of a [MomentError]. To
-// select a history, set Moment.Generation and restore again.
+// select a timeline, set Moment.Generation and restore again.
 type HistoriesError struct {
 	Histories []History // most recently started first
 }
@@ -54,7 +54,7 @@ func (e *HistoriesError) Error() string {
 		}
 		parts[i] = fmt.Sprintf("%v (records of its own: %d, since %s)", h.Newest, h.Records, since)
 	}
-	return fmt.Sprintf("the backup contains the histories of several copies of the database; specify the generation to restore: %s", strings.Join(parts, "; "))
+	return fmt.Sprintf("the backup contains the timelines of several copies of the database; specify the generation to restore: %s", strings.Join(parts, "; "))
 }
 
 // A finder locates points in time in a catalog, and the objects that a restore of them needs.
@@ -68,7 +68,7 @@ func newFinder(ctx context.Context, c *continuous.Client) (*finder, error) {
 	return &finder{catalog}, nil
 }
 
-// describe returns the error for a point in time that is in several histories.
+// describe returns the error for a point in time that is in several timelines.
 func (f *finder) describe(when Moment, ends []*continuous.Generation) *MomentError {
 	why := &HistoriesError{}
 	for _, end := range ends {
@@ -81,7 +81,7 @@ func (f *finder) describe(when Moment, ends []*continuous.Generation) *MomentErr
 		h.Records = f.recordsAfter(end, h.Common.Pos)
 		for _, g := range f.History(end) {
 			if !slices.ContainsFunc(f.ErasOf(end), func(e engine.Era) bool { return e.ID == g.Opening }) {
-				continue // It may be a copy that was opened after this history's own records.
+				continue // It may be a copy that was opened after this timeline's own records.
 			}
 			if m := latestMoment(g, min(h.Common.Pos, f.own(g, end))); m != nil {
 				h.Common.Time = m.Time
@@ -93,9 +93,9 @@ func (f *finder) describe(when Moment, ends []*continuous.Generation) *MomentErr
 	return &MomentError{Wanted: when, Why: why}
 }
 
-// latestOfHistory returns the latest point in time of the history that contains the restore target
-// to.
-func (f *finder) latestOfHistory(to target) Moment {
+// latestOfTimeline returns the latest point in time of the timeline that contains the restore
+// target to.
+func (f *finder) latestOfTimeline(to target) Moment {
 	g, ends := to.g, f.Histories()
 	if slices.Contains(ends, g) {
 		ends = nil
@@ -130,9 +130,9 @@ func (f *finder) copied(ctx context.Context, g *continuous.Generation, change ui
 	return time.Time{}, nil
 }
 
-// otherHistory returns the latest Moment of a history that the new generation g does not continue,
-// or nil if there is none.
-func (f *finder) otherHistory(g *continuous.Generation, s *continuous.StartHeader) *Moment {
+// otherTimeline returns the latest Moment of a timeline that the new generation g does not
+// continue, or nil if there is none.
+func (f *finder) otherTimeline(g *continuous.Generation, s *continuous.StartHeader) *Moment {
 	f.Starts[g] = s
 	for _, end := range f.Histories() {
 		if end.Pos() > f.Common(end, g) {

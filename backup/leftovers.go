@@ -21,7 +21,7 @@ func (f *finder) dropLeftovers(ctx context.Context) (bool, error) {
 		return abortive, err
 	}
 	// A restore stops before an incomplete last segment. Once the restored file has records of its
-	// own, the name of that segment looks like a second history.
+	// own, the name of that segment looks like a second timeline.
 	for _, g := range ends[min(1, len(ends)):] {
 		log, err := completeLog(ctx, f.Client, g)
 		if err != nil {

@@ -30,20 +30,20 @@ type Options struct {
 	// Lease is how long the holder of the lease has to answer a server that asks for it. After a
 	// crash, a replacement server with a different disk waits this long before it takes over. Lease
 	// applies only if URL is set. The default is 30 seconds. A negative value turns the lease off,
-	// which is necessary for a store that does not support conditional writes. Such a server still
-	// respects a lease that another one holds. Without a lease, never run two servers: a restore
-	// would omit the writes of one. Any existing file then starts while the store is down, and
-	// Purge on a new host needs savepoint.Options.OnlyUser.
+	// which is necessary for an object store that does not support conditional writes. Such a
+	// server still respects a lease that another one holds. Without a lease, never run two servers:
+	// a restore would omit the writes of one. Any existing file then starts while the object store
+	// is down, and Purge on a new host needs savepoint.Options.OnlyUser.
 	//
 	// A running holder answers within a third of Lease, and the other server's Open fails with
 	// engine.ErrLocked. With a long savepoint.Options.LockTimeout, that server waits as a standby
 	// instead. There is no wait after a Close, a handover, or a restart on the same disk and host.
 	Lease time.Duration
 	// Strict stops writes whenever the server cannot confirm that it holds the lease, for example
-	// while the backup's store is down. Open and all writes then fail with engine.ErrUnavailable.
-	// By default, games continue during such an outage, and writes stop only when the server learns
-	// that another server has taken the lease. The writes that it acknowledges until then exist
-	// only in its file.
+	// while the backup's object store is down. Open and all writes then fail with
+	// engine.ErrUnavailable. By default, games continue during such an outage, and writes stop only
+	// when the server learns that another server has taken the lease. The writes that it
+	// acknowledges until then exist only in its file.
 	//
 	// With the default Lease, Strict rejects writes from 12 to 23 seconds into an outage. Writes
 	// are still acknowledged before they are uploaded.
@@ -90,7 +90,7 @@ type Options struct {
 	//
 	// While the server runs, purged and redacted data leaves the backup about a day after KeepFor:
 	// with the defaults, within eight days and two hours. It stays longer in the latest Keep
-	// copies, in an abandoned history (see [Prune]), and if the backup may not delete objects.
+	// copies, in an abandoned timeline (see [Prune]), and if the backup may not delete objects.
 	KeepFor time.Duration
 	// Memory limits the size, in bytes, of the changes that wait in memory while the target is slow
 	// or failing. If the limit is exceeded, the waiting changes are not uploaded, which leaves a

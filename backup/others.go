@@ -159,6 +159,6 @@ func (w *watcher) report(running bool, generation string) {
 		c.log.Warn("another server with a copy of this database stores its changes in the same continuous backup: stop one of the two servers, or give one a different backup location",
 			"file", c.path, "other", generation)
 	case was && !running:
-		c.log.Info("the other server no longer writes to the continuous backup; if both servers stored records, `savepoint restore` needs -generation to select a history", "file", c.path)
+		c.log.Info("the other server no longer writes to the continuous backup; if both servers stored records, `savepoint restore` needs -generation to select a timeline", "file", c.path)
 	}
 }

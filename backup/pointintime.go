@@ -39,7 +39,7 @@ type Moment struct {
 	// Generation is the name of the generation that contains the state. If it is set in an
 	// argument, Restore searches only that generation and the earlier generations that it
 	// continues. If it is "", Restore uses the latest generation that contains the state. If
-	// Generation is "" and several histories have different states at the requested time or
+	// Generation is "" and several timelines have different states at the requested time or
 	// position, Restore fails with a [HistoriesError].
 	Generation string
 	Pos        uint64
@@ -135,7 +135,7 @@ type target struct {
 }
 
 // find returns the last change that must be restored to reach the point in time when. If the backup
-// has several histories and their states at that point differ, find fails, even if only one of
+// has several timelines and their states at that point differ, find fails, even if only one of
 // those states can be restored.
 func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 	ends := f.Histories()
@@ -163,7 +163,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 		if err != nil {
 			return to, err
 		}
-		if when.Generation == "" && one.parted { // This history diverged only after the requested time.
+		if when.Generation == "" && one.parted { // This timeline diverged only after the requested time.
 			continue
 		}
 		if !slices.ContainsFunc(found, func(other target) bool { return f.same(one, other) }) {
@@ -189,7 +189,7 @@ func (f *finder) same(a, b target) bool {
 	return a == b || a.until > 0 && a.until == b.until && f.Common(a.g, b.g) >= a.until
 }
 
-// findIn is like find, but searches only the history that ends with the generation end.
+// findIn is like find, but searches only the timeline that ends with the generation end.
 func (f *finder) findIn(ctx context.Context, end *continuous.Generation, when Moment) (to target, err error) {
 	switch {
 	case when.Pos > 0 && !when.Time.IsZero():
@@ -204,8 +204,8 @@ func (f *finder) findIn(ctx context.Context, end *continuous.Generation, when Mo
 	return target{g: end, change: end.Last(), pos: end.Pos()}, nil
 }
 
-// own returns the last position up to which the records of g are part of the history that ends with
-// the generation end. If g is end, there is no limit, and own returns math.MaxUint64.
+// own returns the last position up to which the records of g are part of the timeline that ends
+// with the generation end. If g is end, there is no limit, and own returns math.MaxUint64.
 func (f *finder) own(g, end *continuous.Generation) uint64 {
 	if g == end {
 		return math.MaxUint64
@@ -323,11 +323,11 @@ func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when 
 }
 
 // lastShared returns the last state of g at position own, which is the last position that g shares
-// with the requested history. The caller has established that g went beyond that position at or
+// with the requested timeline. The caller has established that g went beyond that position at or
 // before time t.
 func lastShared(ctx context.Context, c *continuous.Client, g *continuous.Generation, when Moment, t time.Time, own uint64) (target, error) {
 	to, err := targetAt(ctx, c, g, when, t, own)
-	if err == nil && to.pos != own { // The histories diverge in the middle of a change.
+	if err == nil && to.pos != own { // The timelines diverge in the middle of a change.
 		to = target{g: g, change: cmp.Or(g.AtPos(own), g.Last()), pos: own, until: own}
 	}
 	to.parted = true

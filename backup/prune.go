@@ -36,11 +36,11 @@ type Pruned struct {
 //     that period.
 //   - Of the copies that are more than a day old, only one per day stays, provided that the states
 //     in between can be restored from the log.
-//   - If the backup has several histories (see [History]), the parameter keep also applies to each
-//     history separately. The latest copies of a history stay for 30 days after its last change, or
-//     for keepFor if that is longer.
+//   - If the backup has several timelines (see [History]), the parameter keep also applies to each
+//     timeline separately. The latest copies of a timeline stay for 30 days after its last change,
+//     or for keepFor if that is longer.
 //   - If the database file was rescued with package salvage, the time before the rescue counts as
-//     a separate history in the previous rule, so its latest copies stay too.
+//     a separate timeline in the previous rule, so its latest copies stay too.
 //
 // Prune also removes log segments whose changes are duplicated in a longer segment. It never
 // removes objects that belong neither to the log nor to a full copy, such as an archive or a lease.
@@ -168,16 +168,16 @@ func (p *pruner) copies(ctx context.Context) error {
 	return nil
 }
 
-// forgetAfter is how long the last full copies of a history are protected from pruning after the
-// history's last change.
+// forgetAfter is how long the last full copies of a timeline are protected from pruning after the
+// timeline's last change.
 const forgetAfter = 30 * 24 * time.Hour
 
 // nows returns the times that count as "now" when the age of a full copy is computed. A copy's age
 // is its distance from the nearest of these times.
 //
 // The first is the argument last, which is the time of the latest copy in the last generation. The
-// server of another history may have kept running and made a later copy. For each such history, the
-// result also contains the time of its latest copy.
+// server of another timeline may have kept running and made a later copy. For each such timeline,
+// the result also contains the time of its latest copy.
 func (f *finder) nows(last time.Time) []time.Time {
 	nows := []time.Time{last}
 	for _, end := range f.Histories() {
@@ -188,13 +188,13 @@ func (f *finder) nows(last time.Time) []time.Time {
 	return nows
 }
 
-// protected returns the names of the manifests that must not be pruned. For each history, these are
-// the latest full copies, up to keep of them, from which the end of the history can be restored. A
-// history that ended more than age before now is not protected.
+// protected returns the names of the manifests that must not be pruned. For each timeline, these
+// are the latest full copies, up to keep of them, from which the end of the timeline can be
+// restored. A timeline that ended more than age before now is not protected.
 //
-// This is needed even if there is only one history. An outdated copy of the file that is open but
-// receives no records belongs to the same history. Its full copies lack the later records, and must
-// not displace the copies that have those records.
+// This is needed even if there is only one timeline. An outdated copy of the file that is open but
+// receives no records belongs to the same timeline. Its full copies lack the later records, and
+// must not displace the copies that have those records.
 func (f *finder) protected(now time.Time, keep int, age time.Duration) map[string]bool {
 	stays := f.followedCopy(now, age)
 	for _, end := range append(f.Histories(), f.salvagedEnds()...) {

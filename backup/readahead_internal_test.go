@@ -124,7 +124,7 @@ func BenchmarkFind(b *testing.B) {
 				for b.Loop() {
 					to, err := f.find(context.Background(), when)
 					require.NoError(b, err)
-					f.latestOfHistory(to)
+					f.latestOfTimeline(to)
 					l := routeReader{way: &f.routes(to)[0]}
 					require.Len(b, l.plan(0, 2), int(to.pos-1))
 				}

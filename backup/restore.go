@@ -80,7 +80,7 @@ func Restore(ctx context.Context, t Target, path string, when Moment, keys ...en
 type restorer struct {
 	client  *continuous.Client
 	when    Moment
-	origin  engine.Origin // identifies the open database whose history to restore; zero if when selects it
+	origin  engine.Origin // identifies the open database whose timeline to restore; zero if when selects it
 	opt     bolt.Options
 	report  Restored
 	corrupt []string // the names of the full copies that could not be read
@@ -183,7 +183,7 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 	if err != nil {
 		return r.withFirst(ctx, f, err)
 	}
-	r.report.Newest = f.latestOfHistory(to)
+	r.report.Newest = f.latestOfTimeline(to)
 	routes := f.routes(to)
 	if len(routes) == 0 {
 		return r.noRouteError(ctx, f, to, errors.New("the backup has no complete full copy from before that point in time"))
@@ -211,7 +211,7 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 }
 
 // mark starts a new era in the restored file, and records whether the file may continue the
-// backup's log. It may do so only if it has the latest state of a history and the restore skipped
+// backup's log. It may do so only if it has the latest state of a timeline and the restore skipped
 // no corrupt copy. Otherwise its next generation starts with a full copy, so that it does not
 // depend on parts of the backup that are corrupt or about to expire.
 //

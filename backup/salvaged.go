@@ -11,7 +11,7 @@ import "github.com/liap-tui/savepoint/internal/remote/continuous"
 // finds, so that no position is used twice. positionJump equals counterSlack in package bolt.
 const positionJump = 1 << 40
 
-// recordsAfter returns the number of records after position pos in the history that ends with the
+// recordsAfter returns the number of records after position pos in the timeline that ends with the
 // generation end. Skipped positions (see positionJump) do not count.
 func (f *finder) recordsAfter(end *continuous.Generation, pos uint64) (n uint64) {
 	last := end.Pos()
@@ -32,7 +32,7 @@ func (f *finder) recordsAfter(end *continuous.Generation, pos uint64) (n uint64)
 	return n
 }
 
-// salvagedEnds returns the generations that were the last of their history at the time of a
+// salvagedEnds returns the generations that were the last of their timeline at the time of a
 // salvage. It covers every salvage that the backup shows.
 func (f *finder) salvagedEnds() (ends []*continuous.Generation) {
 	var before *continuous.Generation

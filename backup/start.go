@@ -49,8 +49,8 @@ func (w *logWriter) start(ctx context.Context) error {
 	if err := putStart(ctx, w.backup.client, next, header); err != nil {
 		return w.backup.explain(err)
 	}
-	if other := stored.otherHistory(next, header); other != nil && term == 0 {
-		w.backup.log.Warn("the continuous backup contains newer records than this file, so writing to the file starts a second history, and a restore will need -generation; if this file is a test copy, give it a different backup location",
+	if other := stored.otherTimeline(next, header); other != nil && term == 0 {
+		w.backup.log.Warn("the continuous backup contains newer records than this file, so writing to the file starts a second timeline, and a restore will need -generation; if this file is a test copy, give it a different backup location",
 			"file", w.backup.path, "position", origin.Pos, "newest", other.String())
 	}
 	w.adopt(next, header)

@@ -20,11 +20,11 @@ import (
 // cancels whichever is slower. These errors are not retried:
 //
 //   - fs.ErrNotExist: the object does not exist. Never return it for a missing bucket.
-//   - fs.ErrPermission: the store rejects the credentials, or they lack a permission. A backup
-//     works without the permission to delete, but then only grows.
+//   - fs.ErrPermission: the object store rejects the credentials, or they lack a permission. A
+//     backup works without the permission to delete, but then only grows.
 //   - fs.ErrInvalid: another setting is wrong, such as the bucket, the region or the endpoint, or
-//     the store's certificate is not trusted.
-//   - errors.ErrUnsupported: the store lacks a feature, such as conditional writes.
+//     the object store's certificate is not trusted.
+//   - errors.ErrUnsupported: the object store lacks a feature, such as conditional writes.
 //   - engine.ErrLost: another server has taken over the backup. A [Continuous] then stops.
 //
 // # Optional methods
@@ -40,15 +40,16 @@ import (
 //
 //	Versioned(ctx context.Context) (bool, error)
 //
-// Versioned reports whether the store keeps deleted objects, as an S3 bucket does if its versioning
-// is enabled or suspended. Such a store cannot erase an encryption key, so it is rejected as a key
-// store.
+// Versioned reports whether the object store keeps deleted objects, as an S3 bucket does if its
+// versioning is enabled or suspended. Such an object store cannot erase an encryption key, so it is
+// rejected as a key store.
 //
 //	Endpoint() string
 //
-// Endpoint returns the address of the store, or "" for the default store of the URL's scheme. It is
-// called if the URL has no parameter "endpoint". The same URL at another endpoint counts as another
-// location, so a database that is restored from there does not own the original's keys.
+// Endpoint returns the address of the object store, or "" for the default object store of the URL's
+// scheme. It is called if the URL has no parameter "endpoint". The same URL at another endpoint
+// counts as another location, so a database that is restored from there does not own the original's
+// keys.
 //
 //	Expect(objects int)
 //

@@ -20,7 +20,7 @@ var schemes sync.Map
 // URL with that scheme. For example, importing the module github.com/liap-tui/savepoint/s3
 // registers the scheme "s3". Registering a scheme again replaces its open function.
 //
-// The function open should not contact the store, so that a server can start while the store is
+// The function open should not contact the object store, so that a server can start while it is
 // down. If the returned Target implements [Swapper], the backup is protected by a lease; see
 // Options.Lease.
 func Register(scheme string, open func(url string) (Target, error)) {

@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// A Backuper is an Engine that can back up its store while it is in use.
+// A Backuper is an Engine that can back up its database while it is in use.
 type Backuper interface {
-	// Backup writes a point-in-time copy of the store to a file at path. The copy contains
+	// Backup writes a point-in-time copy of the database to a file at path. The copy contains
 	// everything that was committed before the call. Commits continue during the backup, and the
 	// copy contains each of those later steps either entirely or not at all.
 	//
 	// The copy is renamed to path only once it is complete, verified and durable. After an error,
 	// or if ctx is canceled, there is no copy and the file at path is unchanged.
 	//
-	// If a file already exists at path, it must be an unmodified backup of the same store, or
+	// If a file already exists at path, it must be an unmodified backup of the same database, or
 	// Backup fails. The old backup is normally overwritten. It is renamed instead (see
-	// BackupReport.Kept) if it contains records that the store lacks, or if it was made before the
-	// store was salvaged.
+	// BackupReport.Kept) if it contains records that the database lacks, or if it was made before
+	// the database was salvaged.
 	Backup(ctx context.Context, path string, o BackupOptions) (BackupReport, error)
 }
 
@@ -51,7 +51,7 @@ type BackupReport struct {
 	Change   uint64
 	Machines int64     // number of machines, including deleted ones
 	Time     time.Time // the point in time that the backup reflects
-	// Damaged is the number of values that were already corrupt in the store. They are copied
+	// Damaged is the number of values that were already corrupt in the database. They are copied
 	// unchanged.
 	Damaged int64
 	Took    time.Duration

@@ -4,8 +4,8 @@ import "context"
 
 // A ChangeTracker is an Engine that can report which machines have been written to, by any process.
 //
-// It is useful when several processes write to one store. savepoint uses it to update the index of
-// machines on which savepoint.Store.List relies. If the engine of such a store is not a
+// It is useful when several processes write to one database. savepoint uses it to update the index
+// of machines on which savepoint.Store.List relies. If the engine of such a database is not a
 // ChangeTracker, each call to List must read the heads of all machines of the kind.
 type ChangeTracker interface {
 	// Changes returns the machines that have been written to since an earlier call, limited to

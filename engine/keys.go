@@ -2,12 +2,12 @@ package engine
 
 import "context"
 
-// A Rekeyer is an Engine whose store can be encrypted.
+// A Rekeyer is an Engine whose database can be encrypted.
 type Rekeyer interface {
-	// KeyUse reports how much of the store is encrypted with each key. It reads the entire store, a
-	// little at a time.
+	// KeyUse reports how much of the database is encrypted with each key. It reads the entire
+	// database, a little at a time.
 	KeyUse(ctx context.Context) ([]KeyUse, error)
-	// Rekey re-encrypts the store with the current key, which is the one that the application's
+	// Rekey re-encrypts the database with the current key, which is the one that the application's
 	// encryption.Keys designates for new data. It switches all new writes to that key, and then
 	// rewrites everything that is unencrypted or encrypted with an older key. Reads and writes
 	// continue in the meantime. Rekey returns the result of calling KeyUse at the end. If Rekey
@@ -15,7 +15,7 @@ type Rekeyer interface {
 	Rekey(ctx context.Context) ([]KeyUse, error)
 }
 
-// KeyUse describes how much of a store is encrypted with one key.
+// KeyUse describes how much of a database is encrypted with one key.
 type KeyUse struct {
 	// Key is the ID of the encryption key. The entry with Key 0 describes the values that could be
 	// encrypted but are stored unencrypted.

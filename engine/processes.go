@@ -6,18 +6,19 @@ import (
 	"time"
 )
 
-// Several processes can open engines on the same store, in one of two modes.
+// Several processes can open engines on the same database, in one of two modes.
 //
 // Shared: all processes write. Write.Was detects writes that are based on a stale state, and each
 // process checks a machine's head before it uses its cached state.
 //
 // Owned: one process at a time writes, for as long as it holds a lease. It may serve cached state
-// without querying the store. The store rejects writes from all other processes.
+// without querying the database. The database rejects writes from all other processes.
 
 // A Listener is an Engine that is notified of writes by other processes. With a Listener, the
-// change feed delivers another process's writes immediately; without one, savepoint polls the store
-// every second. An engine may also implement Listen by polling the store itself. It then passes an
-// empty machine key to Listen's callback, which means that any machine may have changed.
+// change feed delivers another process's writes immediately; without one, savepoint polls the
+// database every second. An engine may also implement Listen by polling the database itself. It
+// then passes an empty machine key to Listen's callback, which means that any machine may have
+// changed.
 type Listener interface {
 	// Listen reports the writes of other processes. Once such a write is visible to readers, Listen
 	// passes the machine's key to the callback, heard. One call may stand for several writes. This
@@ -29,27 +30,28 @@ type Listener interface {
 	Listen(ctx context.Context, heard func(machine string)) error
 }
 
-// A Timeouter is an Engine whose calls stop waiting for an unreachable store. savepoint applies the
-// same limit to calls that wait for [Owner.Held] or behind other calls. With other engines, those
-// calls wait until their context is done.
+// A Timeouter is an Engine whose calls stop waiting for an unreachable database. savepoint applies
+// the same limit to calls that wait for [Owner.Held] or behind other calls. With other engines,
+// those calls wait until their context is done.
 type Timeouter interface {
 	// Timeout returns how long a call waits before it fails with ErrUnavailable, or 0 for no limit.
 	// The result never changes.
 	Timeout() time.Duration
 }
 
-// ErrLost means that another process now owns the store.
+// ErrLost means that another process now owns the database.
 var ErrLost = errors.New("savepoint: another process has taken over")
 
-// An Owner is an Engine whose store is owned by one process at a time. If another process owns the
-// store, opening the engine either waits or returns an error that matches ErrLocked. Once an engine
-// has lost ownership, none of its writes is stored, not even in part: Commit, SetNote and SwapNote
-// return an error that matches ErrLost. For Commit, the error also matches ErrNothingStored.
+// An Owner is an Engine whose database is owned by one process at a time. If another process owns
+// the database, opening the engine either waits or returns an error that matches ErrLocked. Once an
+// engine has lost ownership, none of its writes is stored, not even in part: Commit, SetNote and
+// SwapNote return an error that matches ErrLost. For Commit, the error also matches
+// ErrNothingStored.
 type Owner interface {
-	// Held returns nil as long as this process is certain to own the store. The error matches
-	// ErrUnavailable while ownership is uncertain because the store is not responding, and ErrLost
-	// once ownership is permanently lost. Held must be fast, because savepoint calls it before
-	// every use of cached state.
+	// Held returns nil as long as this process is certain to own the database. The error matches
+	// ErrUnavailable while ownership is uncertain because the database is not responding, and
+	// ErrLost once ownership is permanently lost. Held must be fast, because savepoint calls it
+	// before every use of cached state.
 	Held() error
 	// Lost returns a channel that is closed when Held starts to return ErrLost.
 	Lost() <-chan struct{}

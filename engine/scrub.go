@@ -17,7 +17,7 @@ type Scrubber interface {
 
 // A Pass configures one run of Scrub.
 type Pass struct {
-	// From tells the scrub where to start. It is "" for the beginning of the store. To resume an
+	// From tells the scrub where to start. It is "" for the beginning of the database. To resume an
 	// earlier scrub, set From to a place that the earlier scrub passed to the callback Rest. The
 	// new scrub may start before that place if it needs the earlier data to compare checksums.
 	From string

@@ -2,9 +2,9 @@ package engine
 
 import "hash/fnv"
 
-// ShardOf assigns a machine to one of n shards (separate stores), and returns the shard's number,
-// from 0 to n-1. For a given kind, id and n, the result is the same in every process and every
-// version of the library.
+// ShardOf assigns a machine to one of n shards (each with its own engine), and returns the shard's
+// number, from 0 to n-1. For a given kind, id and n, the result is the same in every process and
+// every version of the library.
 //
 // If you increase n, some machines move to the added shards, and no machine moves between existing
 // shards. You must then copy the data of the machines that move. To avoid that, start with more

@@ -7,7 +7,7 @@ import (
 )
 
 // Check returns an error if the step breaks a rule documented on [Step] or [Write]. Such a step is
-// invalid for every engine, whatever the store contains. An engine rejects the step without
+// invalid for every engine, whatever the database contains. An engine rejects the step without
 // affecting the other steps in the same call to Commit.
 func (s Step) Check() error {
 	for i := range s.Writes {

@@ -2,10 +2,10 @@ package engine
 
 import "context"
 
-// A Bucketer is an Engine that can report how its store's space is used.
+// A Bucketer is an Engine that can report how its database's space is used.
 type Bucketer interface {
-	// Buckets returns the size of each bucket in the store. It reads the store in chunks, so that
-	// the scan neither blocks Commit nor delays the reuse of freed space for long. Commits can
+	// Buckets returns the size of each bucket in the database. It reads the database in chunks, so
+	// that the scan neither blocks Commit nor delays the reuse of freed space for long. Commits can
 	// therefore happen between chunks, which makes the figures approximate. They are exact if
 	// nothing is committed during the call. If ctx is done, Buckets returns ctx.Err().
 	Buckets(ctx context.Context) (Usage, error)
@@ -18,11 +18,11 @@ type Bucketer interface {
 type Usage struct {
 	// Buckets lists all buckets, sorted by name.
 	Buckets []Bucket
-	// FileBytes is the size of the file, or 0 for an in-memory store. Any space beyond the file's
-	// pages is reserved for growth.
+	// FileBytes is the size of the file, or 0 for an in-memory database. Any space beyond the
+	// file's pages is reserved for growth.
 	FileBytes int64
-	// PageBytes is the page size. It is 0 if the store has no pages, and all page counts are then 0
-	// too.
+	// PageBytes is the page size. It is 0 if the database has no pages, and all page counts are
+	// then 0 too.
 	PageBytes int64
 	// Pages is the number of pages in the file, both used and free.
 	Pages int64
@@ -54,7 +54,7 @@ func (u *Usage) Moved() int64 {
 	return pages * u.PageBytes
 }
 
-// A Bucket describes the size of one bucket in a store.
+// A Bucket describes the size of one bucket in a database.
 type Bucket struct {
 	Name       string // engine-specific
 	Entries    int64  // number of keys

@@ -28,9 +28,10 @@
 //     old process and holds no archived games. A backup of another database or server is rejected.
 //   - A key store or an archive may move if the new location has its data. Only a sample is checked,
 //     so run "savepoint backups validate" afterwards.
-//   - A store that denies access is rejected, unless it denies the old process too. An unreachable
-//     one is accepted if its URL is unchanged and the old process cannot reach it either, except
-//     with BACKUP_STRICT. A backup.Target or an archive that you implement is only read.
+//   - An external store that denies access is rejected, unless it denies the old process too. An
+//     unreachable one is accepted if its URL is unchanged and the old process cannot reach it
+//     either, except with BACKUP_STRICT. A backup.Target or an archive that you implement is only
+//     read.
 //   - A key that the file needs cannot be dropped. One that only the backup, the archive or a mirror
 //     needs can. An unused key may be omitted.
 //
@@ -146,7 +147,7 @@
 //	old: welcome     Carries the old process's Options.Addr and start time, and whether its listening
 //	                 socket is in the right network. It is sent once no other handover is in progress.
 //	new: extract     Asks for the extract, and names a temporary directory for it next to the file.
-//	                 This message and the next may list the sender's backup and other stores.
+//	                 This message and the next may list the sender's backup and other external stores.
 //	old: extracted   The extract is written. The new process opens it read-only, registers its
 //	                 kinds and rehearses. The message may carry a pipe, through which the old process
 //	                 sends the heads for the index of labels until it has closed the file.

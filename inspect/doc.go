@@ -97,7 +97,7 @@
 //	snapshot  Store.Snapshot  the snapshot, which is tagged "inspect" and so is not pruned
 //	fork      Store.Fork      the first record of the new machine
 //	revert    Store.Recover   the new record that restores the earlier state
-//	mark      Store.Mark      the mark
+//	mark      Store.Mark      the error mark
 //	rebuild   Store.Rebuild   a record with the rebuilt state, or a snapshot if the state is the same
 //	backup    DB.BackupFile   a text file next to the backup; old backups are not removed
 //

@@ -40,7 +40,7 @@ type timeline struct {
 	Time      []int64           `json:"time"`  // in microseconds: Unix time for the first record, then deltas
 	Snapshots []uint64          `json:"snapshots"`
 	Reasons   map[uint64]string `json:"reasons,omitempty"` // for tagged snapshots
-	Marks     []mark            `json:"marks"`
+	Marks     []errorMark       `json:"marks"`
 	Gaps      []gap             `json:"gaps"`
 	Timeouts  []uint64          `json:"timeouts,omitempty"` // the seqs of the records with OriginTimeout
 	Outages   []outage          `json:"outages,omitempty"`
@@ -51,9 +51,9 @@ type timeline struct {
 	last  int64
 }
 
-// A mark describes a record that Store.Mark has added. The record at Seq marks the record at Marked
-// as the cause of an error.
-type mark struct {
+// An errorMark describes a record that Store.Mark has added. The record at Seq marks the record at
+// Marked as the cause of an error.
+type errorMark struct {
 	Seq    uint64 `json:"seq"`
 	Marked uint64 `json:"marked"`
 	Error  string `json:"error"`
@@ -69,7 +69,7 @@ type gap struct {
 func newTimeline(head *savepoint.Head) *timeline {
 	return &timeline{Head: display.AppendHead(nil, head, nil), To: head.Seq, Reasons: map[uint64]string{},
 		Events: []string{}, Actors: []string{}, Phases: []string{}, Runs: runs{}, Event: []int{}, Actor: []int{}, Phase: []int{}, Time: []int64{},
-		Snapshots: []uint64{}, Marks: []mark{}, Gaps: []gap{}, names: map[string]map[string]int{"event": {}, "actor": {}, "phase": {}}}
+		Snapshots: []uint64{}, Marks: []errorMark{}, Gaps: []gap{}, names: map[string]map[string]int{"event": {}, "actor": {}, "phase": {}}}
 }
 
 // timeline serves up to mostRecords records of a machine's history. They follow the seq in the
@@ -182,7 +182,7 @@ func (t *timeline) add(r *savepoint.AnyRecord) {
 		t.Timeouts = append(t.Timeouts, r.Seq)
 	}
 	if r.Marked > 0 {
-		t.Marks = append(t.Marks, mark{r.Seq, r.Marked, r.Error})
+		t.Marks = append(t.Marks, errorMark{r.Seq, r.Marked, r.Error})
 	}
 }
 

@@ -154,8 +154,8 @@ type pacer struct {
 
 func (p *pacer) rest(ctx context.Context) {
 	if p.worked += time.Since(p.since); p.worked >= slice {
-		// Any time beyond a second for one state was spent waiting for the store. The caller checks
-		// ctx.
+		// Any time beyond a second for one state was spent waiting for the database. The caller
+		// checks ctx.
 		_ = pace.Rest(ctx, pace.Share(min(p.worked, time.Second), share))
 		p.worked = 0
 	}

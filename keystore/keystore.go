@@ -32,8 +32,8 @@
 //   - A copy on any host also replaces the original if it has taken over the original's continuous
 //     backup, that is, if it holds the lease on the backup at Options.Backup.URL. Purge then
 //     deletes the shared data too. A backup is identified by its bucket, prefix and endpoint, so
-//     give all servers the same host name for the store. Credentials, style and region do not
-//     matter, except that AWS in China and GovCloud are separate stores.
+//     give all servers the same host name for the object store. Credentials, style and region do
+//     not matter, except that AWS in China and GovCloud are separate object stores.
 //   - In any other copy, Purge keeps the shared data, and returns an error that lists what it kept.
 //     If no other database needs that data, declare this with Options.OnlyUser
 //     (OUTSIDE_ONLY_USER=true in the environment), and purge again.

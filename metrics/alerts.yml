@@ -15,8 +15,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The store of {{ $labels.database }} has not responded for {{ $value | humanizeDuration }}
-          description: Games wait for the store, and resume automatically when it responds. Check the PostgreSQL or etcd server and the network. Restarting the game server does not help.
+          summary: The database server of {{ $labels.database }} has not responded for {{ $value | humanizeDuration }}
+          description: Games wait for the database server, and resume automatically when it responds. Check the PostgreSQL or etcd server and the network. Restarting the game server does not help.
 
       - alert: SavepointDiskNearlyFull
         expr: savepoint_disk_free_bytes / savepoint_disk_bytes < 0.05
@@ -129,7 +129,7 @@ groups:
           severity: warning
         annotations:
           summary: Timers of kind {{ $labels.kind }} in {{ $labels.database }} are {{ $value | humanizeDuration }} overdue
-          description: Turns do not end on time. Either machines are still catching up after downtime, or the store is full or too slow for their timers.
+          description: Turns do not end on time. Either machines are still catching up after downtime, or the database is full or too slow for their timers.
 
       - alert: SavepointTimersNotRunning
         expr: max by (job, database, kind) (savepoint_timers_running) == 0
@@ -188,7 +188,7 @@ groups:
           severity: warning
         annotations:
           summary: The backup lease of {{ $labels.database }} cannot be confirmed
-          description: Nothing is backed up until the store answers, and the server would not notice being replaced. Check the store, the network and the credentials. A restart does not help.
+          description: Nothing is backed up until the object store answers, and the server would not notice being replaced. Check the object store, the network and the credentials. A restart does not help.
 
       - alert: SavepointBackupHasTwoServers
         expr: savepoint_continuous_backup_conflict{with="server"} > 0
@@ -205,7 +205,7 @@ groups:
           severity: warning
         annotations:
           summary: The backup of {{ $labels.database }} is {{ $value | humanizeDuration }} behind
-          description: Losing the disk now would lose these moves. The log and the health handler show the error. Check the store and the network.
+          description: Losing the disk now would lose these moves. The log and the health handler show the error. Check the object store and the network.
 
       - alert: SavepointBackupIncomplete
         expr: savepoint_continuous_backup_incomplete > 0

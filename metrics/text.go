@@ -20,7 +20,7 @@ func WritePrometheus(w io.Writer, databases ...Source) error {
 	all := make([][]Metric, len(databases))
 	var asked sync.WaitGroup
 	for i, db := range databases {
-		asked.Go(func() { // concurrently, because an unreachable store delays the call
+		asked.Go(func() { // concurrently, because an unreachable database server delays the call
 			s := db.Stats()
 			all[i] = Of(&s)
 		})

@@ -39,7 +39,7 @@ func probe(databases []Database, fails func(int, *report.Health) bool) http.Hand
 		found := make([]report.Health, len(databases))
 		var asked sync.WaitGroup
 		for i, db := range databases {
-			asked.Go(func() { found[i] = db.Health() }) // an unreachable store delays the call
+			asked.Go(func() { found[i] = db.Health() }) // an unreachable database server delays the call
 		}
 		asked.Wait()
 		for i, name := range metrics.LabelsOf(databases) {

@@ -84,7 +84,7 @@ func (r *run) reportTimeline(ctx context.Context, why error) error {
 			return err
 		}
 	}
-	r.countLoss("a projection may repeat or miss records, because the database's history was replaced; results kept outside the database may be wrong", why)
+	r.countLoss("a projection may repeat or miss records, because the database's timeline was replaced; results kept outside the database may be wrong", why)
 	return nil
 }
 

@@ -35,7 +35,7 @@ type sqlError interface {
 }
 
 // fatal reports whether err must end Run: the database is closed, has stopped, or has a different
-// history. Neither retrying nor skipping a record would help.
+// timeline. Neither retrying nor skipping a record would help.
 func fatal(err error) bool {
 	_, otherTimeline := errors.AsType[*savepoint.HistoryError](err)
 	return otherTimeline || errors.Is(err, savepoint.ErrClosed) || errors.Is(err, savepoint.ErrStopped)

@@ -24,7 +24,7 @@ type FeedStats struct {
 	SetAside int64
 	// Losses counts the incidents that may have made the projection's results wrong. One cause is
 	// that records were compacted, purged or rolled back before it read them. The other is that a
-	// restore or an import replaced the database's history.
+	// restore or an import replaced the database's timeline.
 	Losses int64
 	// Eventless names a kind whose writes the projection cannot see, because the kind stores no
 	// events (the strategy SnapshotOnly). It is empty if there is no such kind.

@@ -26,8 +26,8 @@ import (
 // "games/x" but not "games2/x". The target is also a [backup.Swapper].
 //
 // The target uses a copy of client in which retries and logging are turned off. The copy protects
-// uploads with a Content-MD5 header, because many S3-compatible stores reject the SDK's default
-// checksums.
+// uploads with a Content-MD5 header, because many S3-compatible object stores reject the SDK's
+// default checksums.
 func New(client *awss3.Client, bucket, prefix string) (backup.Target, error) {
 	if client == nil {
 		return nil, failf(fs.ErrInvalid, "the client is nil: pass a client of the AWS SDK to New")
@@ -98,7 +98,7 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 }
 
 func (b *bucket) putInput(name string, data []byte) *awss3.PutObjectInput {
-	// Every store verifies Content-MD5, and a bucket with object lock requires a checksum.
+	// Every object store verifies Content-MD5, and a bucket with object lock requires a checksum.
 	sum := md5.Sum(data)
 	return &awss3.PutObjectInput{
 		Bucket:     &b.name,
@@ -145,7 +145,8 @@ func (b *bucket) Versioned(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	// Amazon omits the status if versioning was never enabled. Some stores report "Disabled".
+	// Amazon omits the status if versioning was never enabled. Some object stores report
+	// "Disabled".
 	versioned := versioning.Status != "" && versioning.Status != "Disabled"
 	if !versioned && ex.google {
 		return false, failf(errors.ErrUnsupported, "Google does not report whether the bucket %q uses soft delete, which by default keeps "+

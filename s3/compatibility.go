@@ -9,9 +9,10 @@ import (
 )
 
 // This file adapts the SDK's requests to stores other than Amazon's. Each change is harmless
-// elsewhere and so applies to all stores, because a host name does not reveal what is behind it.
+// elsewhere and so applies to all object stores, because a host name does not reveal what is behind
+// it.
 
-// adaptBeforeSigning is an API option that removes from a request what some stores reject.
+// adaptBeforeSigning is an API option that removes from a request what some object stores reject.
 func adaptBeforeSigning(stack *middleware.Stack) error {
 	adapt := func(ctx context.Context, in middleware.FinalizeInput, next middleware.FinalizeHandler,
 	) (middleware.FinalizeOutput, middleware.Metadata, error) {

@@ -1,6 +1,6 @@
-// Package s3 stores a backup, an archive or a key store in Amazon S3 or a compatible store. It is a
-// separate module, so only programs that import it depend on the AWS SDK. A blank import registers
-// the scheme s3 for BACKUP_URL and KEY_STORE_URL:
+// Package s3 stores a backup, an archive or a key store in Amazon S3 or a compatible object store.
+// It is a separate module, so only programs that import it depend on the AWS SDK. A blank import
+// registers the scheme s3 for BACKUP_URL and KEY_STORE_URL:
 //
 //	import _ "github.com/liap-tui/savepoint/s3"
 //
@@ -12,7 +12,7 @@
 //
 // It accepts these parameters:
 //
-//	endpoint     the store's address; default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or Amazon S3
+//	endpoint     the object store's address; default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or Amazon S3
 //	region       default: AWS_REGION, the profile's region, or us-east-1
 //	style        "path" puts the bucket in the path of each request, "host" in the host name;
 //	             default: "path" if an endpoint is set
@@ -28,13 +28,13 @@
 //
 // Errors never contain credentials. They match
 //
-//   - [io/fs.ErrNotExist] only if the store reports that the object is missing;
+//   - [io/fs.ErrNotExist] only if the object store reports that the object is missing;
 //   - [io/fs.ErrPermission] if credentials are missing or rejected, or lack a permission;
 //   - [io/fs.ErrInvalid] for another wrong setting, such as the bucket, region or endpoint;
-//   - [errors.ErrUnsupported] if the store lacks conditional writes or cannot report whether it
-//     keeps deleted objects.
+//   - [errors.ErrUnsupported] if the object store lacks conditional writes or cannot report whether
+//     it keeps deleted objects.
 //
 // Any other error counts as a temporary outage. This package does not retry after one; package
-// backup does. A proxy in front of the store must report an outage as 502 or 503, because 404 looks
-// like a wrong endpoint.
+// backup does. A proxy in front of the object store must report an outage as 502 or 503, because
+// 404 looks like a wrong endpoint.
 package s3

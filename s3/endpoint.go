@@ -7,8 +7,8 @@ import (
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// Endpoint returns the address of the store, whether it comes from the URL, the environment or a
-// profile. It is one of the optional methods of backup.Target.
+// Endpoint returns the address of the object store, whether it comes from the URL, the environment
+// or a profile. It is one of the optional methods of backup.Target.
 //
 // It returns "" for the ordinary regions of Amazon S3, in which a bucket's name is unique. Other
 // partitions of AWS, such as China and GovCloud, may have another bucket of the same name.

@@ -175,7 +175,7 @@ func (ex *exchange) acceptDocument(response *http.Response) error {
 	case ex.op == opDelete && status == http.StatusNoContent:
 		accepted = true
 	case ex.op != opGet:
-		// Some stores label an empty body as HTML.
+		// Some object stores label an empty body as HTML.
 		accepted = hasS3Headers(response) && (len(body) == 0 || !isHTML(response))
 	}
 	if !accepted {

@@ -62,5 +62,5 @@ func (b *bucket) ListPage(ctx context.Context, prefix, token string) (names []st
 
 func (b *bucket) badList(problem string) error {
 	return failf(fs.ErrInvalid, "the list of objects in %s %s: "+
-		"set endpoint= in the URL to a store that supports ListObjectsV2", b, problem)
+		"set endpoint= in the URL to an object store that supports ListObjectsV2", b, problem)
 }

@@ -76,8 +76,8 @@ func loadConfig(l location) (aws.Config, error) {
 	return cfg, nil
 }
 
-// newHTTPClient returns the client for requests to the store. It trusts the same certificates as
-// cfg, and follows no redirects.
+// newHTTPClient returns the client for requests to the object store. It trusts the same
+// certificates as cfg, and follows no redirects.
 func newHTTPClient(cfg aws.Config) *http.Client {
 	base, ok := cfg.HTTPClient.(*awshttp.BuildableClient)
 	if !ok {

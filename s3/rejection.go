@@ -83,11 +83,11 @@ func (ex *exchange) outcome(r rejection) error {
 	case ex.op == opSwap && (missing || r.StatusCode == http.StatusPreconditionFailed):
 		return failf(backup.ErrChanged, "the object in %s has changed", ex.bucket)
 	case ex.op == opSwap && unsupported:
-		return failf(errors.ErrUnsupported, "the store at %s does not support conditional writes", ex.host())
+		return failf(errors.ErrUnsupported, "the object store at %s does not support conditional writes", ex.host())
 	case ex.op == opSwap && r.StatusCode == http.StatusBadRequest && (r.Code == "InvalidArgument" || r.Code == "InvalidRequest"):
-		return failf(errors.ErrUnsupported, "the store at %s rejects conditional writes with %s", ex.host(), ex.quote(r))
+		return failf(errors.ErrUnsupported, "the object store at %s rejects conditional writes with %s", ex.host(), ex.quote(r))
 	case ex.op == opVersioning && unsupported:
-		return failf(errors.ErrUnsupported, "the store at %s does not report whether the bucket uses versioning", ex.host())
+		return failf(errors.ErrUnsupported, "the object store at %s does not report whether the bucket uses versioning", ex.host())
 	}
 	return nil
 }
@@ -181,11 +181,11 @@ func (ex *exchange) denied(r rejection) error {
 
 // notS3 returns the error for a response that does not follow the S3 protocol. If the endpoint has
 // worked before, the error counts as a temporary outage, because many proxies respond with 404 or a
-// web page while the store is down.
+// web page while the object store is down.
 func (ex *exchange) notS3(response *http.Response) error {
 	text := fmt.Sprintf("the response from %s (status %d) is not from an S3 store", ex.host(), response.StatusCode)
 	if ex.bucket.proven.Load() {
 		return failf(nil, "%s", text)
 	}
-	return failf(fs.ErrInvalid, "%s: set %s to the address of the store's S3 API, and check style= in the URL", text, endpointSetting)
+	return failf(fs.ErrInvalid, "%s: set %s to the address of the object store's S3 API, and check style= in the URL", text, endpointSetting)
 }

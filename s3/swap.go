@@ -32,11 +32,11 @@ func (b *bucket) Read(ctx context.Context, name string) (data []byte, version st
 
 // Swap implements [backup.Swapper] with a conditional write.
 //
-// HTTP requires quotes around the ETag in If-Match, but Ceph and the stores built on it match only
-// an ETag without them. So if the store rejects the write although the object still has the version,
-// Swap tries the other form, and uses it first from then on. A store might ignore a condition that
-// it considers malformed, and a read can be outdated. So once quotes have worked, as they do in the
-// probe at startup, Swap never omits them.
+// HTTP requires quotes around the ETag in If-Match, but Ceph and the object stores built on it
+// match only an ETag without them. So if the object store rejects the write although the object
+// still has the version, Swap tries the other form, and uses it first from then on. An object store
+// might ignore a condition that it considers malformed, and a read can be outdated. So once quotes
+// have worked, as they do in the probe at startup, Swap never omits them.
 func (b *bucket) Swap(ctx context.Context, name, version string, data []byte) (string, error) {
 	if version == "" || b.quoted.Load() {
 		return b.putIf(ctx, name, version, data)
@@ -65,7 +65,7 @@ func (b *bucket) Swap(ctx context.Context, name, version string, data []byte) (s
 		}
 	}
 	return "", failf(errors.ErrUnsupported,
-		"the store that hosts %s rejects conditional writes even if the object has the expected ETag", b)
+		"the object store that hosts %s rejects conditional writes even if the object has the expected ETag", b)
 }
 
 // putIf stores an object if it has the given ETag or, if that is empty, if it does not exist.
@@ -83,13 +83,13 @@ func (b *bucket) putIf(ctx context.Context, name, etag string, data []byte) (ver
 	return b.version(stored.ETag)
 }
 
-// version returns an ETag in its strong, quoted form. Some stores omit the quotes, and some
+// version returns an ETag in its strong, quoted form. Some object stores omit the quotes, and some
 // proxies mark the ETag as weak.
 func (b *bucket) version(etag *string) (string, error) {
 	tag := strings.Trim(strings.TrimPrefix(aws.ToString(etag), "W/"), `"`)
 	if tag == "" {
 		return "", failf(errors.ErrUnsupported,
-			"the store that hosts %s returns no ETag, which conditional writes require", b)
+			"the object store that hosts %s returns no ETag, which conditional writes require", b)
 	}
 	return `"` + tag + `"`, nil
 }

@@ -29,7 +29,7 @@
 // The continuous backup and the readers of DB.Feed rely on positions, the numbers that order the
 // records of all machines. Three kinds of loss affect them:
 //
-//   - If the latest records were lost and their positions are reused, the backup has two histories,
+//   - If the latest records were lost and their positions are reused, the backup has two timelines,
 //     and projections and other readers of the feed get a savepoint.HistoryError.
 //   - If the latest transaction was not found (see Report.Tree), positions jump by 2^40, so that
 //     none is used twice. The jump does not stand for any records. A time between the last

@@ -27,19 +27,19 @@ type answer struct {
 	hash    uint64
 }
 
-// A history records the calls of all clients on all servers, with their answers. The
+// A callHistory records the calls of all clients on all servers, with their answers. The
 // linearizability check uses only the observed states, and assumes nothing about the order in which
 // writes are stored.
-type history struct {
+type callHistory struct {
 	start time.Time
 
 	mu  sync.Mutex
 	ops []porcupine.Operation
 }
 
-func newHistory() *history { return &history{start: time.Now()} }
+func newCallHistory() *callHistory { return &callHistory{start: time.Now()} }
 
-func (h *history) note(c call, a answer, from, to time.Duration) {
+func (h *callHistory) note(c call, a answer, from, to time.Duration) {
 	if a.unknown {
 		to = math.MaxInt64
 	}
@@ -50,7 +50,7 @@ func (h *history) note(c call, a answer, from, to time.Duration) {
 
 // add appends ev to a ledger, and records the call in h. If it fails, nothing was appended, unless
 // the error matches ErrInDoubt.
-func (h *history) add(ctx context.Context, s *savepoint.Store[ledger], id string, ev added) error {
+func (h *callHistory) add(ctx context.Context, s *savepoint.Store[ledger], id string, ev added) error {
 	from := time.Since(h.start)
 	var a answer
 	_, err := s.Update(ctx, id, func(m *savepoint.Machine[ledger]) error {
@@ -64,7 +64,7 @@ func (h *history) add(ctx context.Context, s *savepoint.Store[ledger], id string
 }
 
 // load reads a ledger, and records the call in h.
-func (h *history) load(ctx context.Context, s *savepoint.Store[ledger], id string) error {
+func (h *callHistory) load(ctx context.Context, s *savepoint.Store[ledger], id string) error {
 	from := time.Since(h.start)
 	st, err := s.Load(ctx, id)
 	if errors.Is(err, savepoint.ErrNotFound) {
@@ -78,7 +78,7 @@ func (h *history) load(ctx context.Context, s *savepoint.Store[ledger], id strin
 
 // requireLinearizable fails the test unless all answers are explained by a single order of the
 // calls, in which each call takes effect between its start and its end.
-func (h *history) requireLinearizable(t *testing.T) {
+func (h *callHistory) requireLinearizable(t *testing.T) {
 	t.Helper()
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -129,7 +129,7 @@ func testDifferentMachines(s *servers) {
 
 func testLoad(s *servers) {
 	a, b := s.two()
-	h := newHistory()
+	h := newCallHistory()
 	for n := range 20 {
 		for i, x := range []server{a, b} {
 			require.NoError(s, h.add(s.Context(), x.Store, "m", added{"x", fmt.Sprint(i, n)}))
@@ -158,7 +158,7 @@ func testByTurns(s *servers) {
 // testAtOnce writes and reads one machine concurrently, from several goroutines on both servers.
 func testAtOnce(s *servers, goroutines int) {
 	a, b := s.two()
-	h := newHistory()
+	h := newCallHistory()
 	var acked, refused atomic.Int64
 	var wg sync.WaitGroup
 	for i, x := range []server{a, b} {
@@ -193,7 +193,7 @@ func testGo(s *servers) {
 	}
 	acks := []*savepoint.Ack{a.Go(s.Context(), "m", added{"a", "2"}), a.Go(s.Context(), "m", added{"a", "3"})}
 	for _, ack := range acks {
-		require.NoError(s, ack.Err(), "an idle machine is compared with the store before it is used")
+		require.NoError(s, ack.Err(), "an idle machine is compared with the database before it is used")
 	}
 	s.requireSound(kindOf("ledger", savepoint.Hybrid), "m", 4)
 }

@@ -1,4 +1,4 @@
-// Package measure runs stores under load and measures time, space and memory.
+// Package measure runs databases under load and measures time, space and memory.
 package measure
 
 import (

@@ -11,18 +11,18 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// Grown holds the cost of operations in a store of a given size.
+// Grown holds the cost of operations in a database of a given size.
 type Grown struct {
 	Alone     float64       // durable appends per second with one writer
 	Many      float64       // the same with 64 writers
-	Load      time.Duration // time per event to load an entire machine; 0 if the store cannot load a single machine
+	Load      time.Duration // time per event to load an entire machine; 0 if the database cannot load a single machine
 	Open      time.Duration // after a clean close
 	FileBytes float64       // bytes per event
 	File      int64         // bytes
-	Idle      int64         // bytes of anonymous memory that the open store uses while idle
+	Idle      int64         // bytes of anonymous memory that the open database uses while idle
 }
 
-// Grow fills a store with the given number of events per machine and measures it.
+// Grow fills a database with the given number of events per machine and measures it.
 func Grow(p peer.Peer, dir string, load *workload.Load, machines, events int, d time.Duration) (g Grown, err error) {
 	s, err := p.Open(dir, load)
 	if err != nil {
@@ -72,10 +72,10 @@ func Grow(p peer.Peer, dir string, load *workload.Load, machines, events int, d 
 	return g, err
 }
 
-// settles is how long a newly opened store is given to finish its background work.
+// settles is how long a newly opened database is given to finish its background work.
 const settles = 5 * time.Second
 
-// idle returns how much memory a store uses while it is open and idle.
+// idle returns how much memory a database uses while it is open and idle.
 func idle(p peer.Peer, dir string, load *workload.Load) (bytes int64, err error) {
 	debug.FreeOSMemory()
 	before := status("RssAnon:")

@@ -42,7 +42,7 @@ func watchMemory() *memoryWatch {
 
 // watchGrowth returns unused memory to the system, and measures only the increase from then on.
 func watchGrowth() *memoryWatch {
-	runtime.GC() // an object that contains a sync.Pool, such as the previous store, survives two collections
+	runtime.GC() // an object that contains a sync.Pool, such as the previous database, survives two collections
 	runtime.GC()
 	debug.FreeOSMemory()
 	w := watchMemory()

@@ -13,21 +13,22 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// Opened holds how long a store with many events takes to open.
+// Opened holds how long a database with many events takes to open.
 type Opened struct {
 	Clean, Crash Opening
 	FileBytes    int64
 }
 
-// Opening is the result of opening a store once. Check and Replayed are reported by the store.
+// Opening is the result of opening a database once. Check and Replayed are reported by the
+// database.
 type Opening struct {
 	Time     time.Duration // without Check
 	Check    time.Duration // the check of the file's structure
 	Replayed int64         // journal bytes replayed
 }
 
-// Open fills a store, and measures how long it takes to open after a clean close, and from a copy
-// that equals what a killed process leaves behind. The files are in the page cache.
+// Open fills a database, and measures how long it takes to open after a clean close, and from a
+// copy that equals what a killed process leaves behind. The files are in the page cache.
 func Open(p peer.Peer, dir string, load *workload.Load, machines, events int) (r Opened, err error) {
 	at, copyAt := filepath.Join(dir, "full"), filepath.Join(dir, "copy")
 	for _, d := range []string{at, copyAt} {
@@ -165,7 +166,7 @@ func copyFile(to, from string) error {
 		return err
 	}
 	_, err = io.Copy(out, in)
-	if err == nil { // otherwise the store's first sync would have to flush the copy too
+	if err == nil { // otherwise the database's first sync would have to flush the copy too
 		err = out.Sync()
 	}
 	return errors.Join(err, out.Close())

@@ -19,13 +19,13 @@ type Reading struct {
 	Machines int
 	Events   int
 	Loads    int
-	Cold     bool // reopen the store first, with its files evicted from the page cache
+	Cold     bool // reopen the database first, with its files evicted from the page cache
 }
 
-// ErrNoReading means that a store cannot find one machine's events without reading all events.
+// ErrNoReading means that a database cannot find one machine's events without reading all events.
 var ErrNoReading = errors.New("cannot read a single machine")
 
-// Read fills a store and returns its loads per second.
+// Read fills a database and returns its loads per second.
 func Read(p peer.Peer, dir string, load *workload.Load, o Reading) (rate float64, err error) {
 	s, err := p.Open(dir, load)
 	if err != nil {

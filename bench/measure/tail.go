@@ -30,14 +30,14 @@ const SlowAppend = 50 * time.Millisecond
 type Tail struct {
 	Latency *hdrhistogram.Histogram // in microseconds, from the time at which an append was due until it was durable
 	Memory  int64                   // the peak size of the process's anonymous memory
-	Closing int64                   // the same during the store's Close; set only for the last run
+	Closing int64                   // the same during the database's Close; set only for the last run
 }
 
 // longest is the largest latency that a Tail can hold, in microseconds.
 const longest = 60 * 1e6
 
-// Tails runs the load the given number of times on a new store in dir. Each run continues with the
-// file that the previous one left.
+// Tails runs the load the given number of times on a new database in dir. Each run continues with
+// the file that the previous one left.
 func Tails(p peer.Peer, dir string, load *workload.Load, o Rated, runs int) (tails []Tail, err error) {
 	s, err := p.Open(dir, load)
 	if err != nil {

@@ -33,7 +33,7 @@ func OpenEngine(dir string, journal int64) (Store, error) {
 	return &engineStore{engine: e}, nil
 }
 
-// Reporter is a store that reports what it did when it was opened.
+// Reporter is a database that reports what it did when it was opened.
 type Reporter interface{ OpenReport() engine.OpenReport }
 
 // OpenReport returns the report of the engine.

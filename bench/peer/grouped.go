@@ -11,8 +11,8 @@ import (
 )
 
 // groupStore groups the appends of many goroutines with savepoint's own committer, and passes them
-// to the store in batches. This lets single-writer stores take part, and shows how fast a store is
-// with savepoint's group commit.
+// to the database in batches. This lets single-writer databases take part, and shows how fast a
+// database is with savepoint's group commit.
 type groupStore struct {
 	Store
 	queue *queue.Queue[*call]
@@ -41,7 +41,7 @@ func grouped(open opener) opener {
 	}
 }
 
-// OpenReport returns the report of the store, empty if it has none.
+// OpenReport returns the report of the database, empty if it has none.
 func (g *groupStore) OpenReport() (rep savepoint.OpenReport) {
 	if r, ok := g.Store.(Reporter); ok {
 		rep = r.OpenReport()
@@ -98,7 +98,7 @@ func (g *groupStore) Close() error {
 	return g.Store.Close()
 }
 
-// inner returns the store that s wraps, for calls that need no queue.
+// inner returns the database that s wraps, for calls that need no queue.
 func inner(s Store) Store {
 	switch s := s.(type) {
 	case *groupStore:
@@ -115,7 +115,7 @@ func CanRead(s Store) (Reader, bool) { r, ok := inner(s).(Reader); return r, ok 
 // CanCount returns s as a Counter, if it can count its events.
 func CanCount(s Store) (Counter, bool) { c, ok := inner(s).(Counter); return c, ok }
 
-// singleStore uses a store directly, without grouping: each append is its own batch. Batches run
+// singleStore uses a database directly, without grouping: each append is its own batch. Batches run
 // one at a time.
 type singleStore struct {
 	Store

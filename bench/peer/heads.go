@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// heads caches the seq of each machine, so that the store need not be read before each append. A
-// careful user of a store that does not check the seq would do the same. The map is sharded to
+// heads caches the seq of each machine, so that the database need not be read before each append. A
+// careful user of a database that does not check the seq would do the same. The map is sharded to
 // reduce lock contention.
 type heads struct {
 	find  func(machine string) (uint64, error) // looks up a machine that is not cached

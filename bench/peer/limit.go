@@ -7,9 +7,9 @@ import (
 	"github.com/liap-tui/savepoint/bench/workload"
 )
 
-// limitStore is not a real store, but an upper bound on what any store can achieve here. It makes
-// one synced write per group, to a file whose blocks were allocated and written in advance. Nothing
-// is ever read, and writing wraps around at the end of the file.
+// limitStore is not a real database, but an upper bound on what any database can achieve here. It
+// makes one synced write per group, to a file whose blocks were allocated and written in advance.
+// Nothing is ever read, and writing wraps around at the end of the file.
 type limitStore struct {
 	file    *os.File
 	at      int64

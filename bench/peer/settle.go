@@ -8,12 +8,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 )
 
-// A settler is a store that first writes to a log, and later moves that data to its final place.
+// A settler is a database that first writes to a log, and later moves that data to its final place.
 type settler interface{ settle() error }
 
-// Settle makes a store do the work that it has deferred: a checkpoint, or a flush of its memtable.
-// It does nothing for a store that defers no work, and for badger, which has no such call. The
-// compactions that pebble makes later are not included.
+// Settle makes a database do the work that it has deferred: a checkpoint, or a flush of its
+// memtable. It does nothing for a database that defers no work, and for badger, which has no such
+// call. The compactions that pebble makes later are not included.
 func Settle(s Store) error {
 	if s, ok := inner(s).(settler); ok {
 		return s.settle()

@@ -51,7 +51,7 @@ func (e turnScored) Apply(g *game.Game, _ meta) error     { return game.TurnScor
 func (e roundScored) Apply(g *game.Game, _ meta) error    { return game.RoundScored(e).Apply(g) }
 
 // GameKind returns the kind of the generated games. It has no Validate, so that the cost of the
-// game's own rules is not attributed to the store.
+// game's own rules is not attributed to the database.
 func GameKind() savepoint.Kind[game.Game] {
 	return savepoint.Kind[game.Game]{
 		Name: "game",
@@ -86,7 +86,7 @@ func Play(seed uint64, events int) ([]savepoint.Event[game.Game], error) {
 }
 
 // distinctGames limits the memory of a load. The garbage collector lets garbage grow in proportion
-// to all live data, so a large load would count towards the memory of each store that allocates.
+// to all live data, so a large load would count towards the memory of each database that allocates.
 const distinctGames = 251
 
 // games plays games for the given number of events or to their end. Beyond distinctGames, several

@@ -202,10 +202,10 @@ func (b *backup) inRing(id uint64) bool {
 	return slices.ContainsFunc(b.rings, func(part [2]int64) bool { return at >= part[0] && at < part[1] })
 }
 
-// smallGap is the number of consecutive unwanted pages at which copyChunk ends a read. A shorter
-// gap between wanted pages is copied along with them, because that is cheaper than another system
+// skipPages is the number of consecutive unwanted pages at which copyChunk ends a read. A shorter
+// run between wanted pages is copied along with them, because that is cheaper than another system
 // call.
-const smallGap = 16
+const skipPages = 16
 
 // copyChunk copies the next run of wanted pages, starting from page at, up to len(b.buf) bytes. It
 // returns the page to continue from. Free pages and pages with journal records are written as
@@ -214,7 +214,7 @@ func (b *backup) copyChunk(at uint64, pages pagecheck.Pages, wanted func(id uint
 	for ; at < pages.End && !wanted(at); at++ {
 	}
 	end := at // one past the last wanted page
-	for id := at; id < pages.End && id < end+smallGap && int64(id-at) < int64(len(b.buf))/b.size; id++ {
+	for id := at; id < pages.End && id < end+skipPages && int64(id-at) < int64(len(b.buf))/b.size; id++ {
 		if wanted(id) {
 			end = id + 1
 		}
@@ -333,10 +333,10 @@ func (b *backup) mark() error {
 		}
 		h.db.NoSync = true
 		err = writeOnce(h, o, func(tx *txn, o *config) error {
-			if err := putMark(tx, markBackup, o.version, b.file); err != nil {
+			if err := putFileMark(tx, markBackup, o.version, b.file); err != nil {
 				return err
 			}
-			return retimeMark(tx, b.report.Time) // The copy lacks what has been committed since.
+			return retimeFileMark(tx, b.report.Time) // The copy lacks what has been committed since.
 		})
 		return errors.Join(err, h.close())
 	})

@@ -213,5 +213,5 @@ func markCopied(e *Engine, tx *txn) error {
 	if _, err := beginEra(tx, e.counters.pos); err != nil {
 		return err
 	}
-	return putMark(tx, markBackup, e.opt.version, e.file)
+	return putFileMark(tx, markBackup, e.opt.version, e.file)
 }

@@ -16,9 +16,9 @@ import (
 
 // madeBackup is the metadata of an existing backup file.
 type madeBackup struct {
-	id      journal.ID
-	made    uint64 // the creation time, which a salvage changes
-	history engine.History
+	id       journal.ID
+	made     uint64 // the creation time, which a salvage changes
+	timeline engine.History
 }
 
 // readBackup reads the metadata of a file that may be a backup. It returns errNoBackup if the file
@@ -41,11 +41,11 @@ func readBackup(f *os.File) (old madeBackup, err error) {
 		return old, fmt.Errorf("%w: %w", errNoBackup, err)
 	}
 	id, err := parseFile(top.file, func() bool { return true })
-	if err != nil || parseMark(top.mark) != markBackup {
+	if err != nil || parseFileMark(top.mark) != markBackup {
 		return old, errNoBackup
 	}
 	old.id, old.made = id.id, id.made
-	old.history.Last = engine.MaxSeq // assumed if the last position cannot be read
+	old.timeline.Last = engine.MaxSeq // assumed if the last position cannot be read
 	pages, err := pagecheck.New(f, info.Size(), &metas)
 	if err == nil {
 		err = pages.Top(old.see, string(bucketHistory), string(bucketCounters))
@@ -59,23 +59,23 @@ func readBackup(f *os.File) (old madeBackup, err error) {
 var errNoBackup = errors.New("the destination exists and is not a backup of this database: choose another path, or remove the file")
 
 // see is called for each entry of the backup's history and counters buckets. It collects the eras
-// and the last position in m.history.
+// and the last position in m.timeline.
 func (m *madeBackup) see(bucket string, key, value []byte) {
 	switch bucket {
 	case string(bucketHistory):
 		if era, err := parseEra(key, value); err == nil {
-			m.history.Eras = append(m.history.Eras, era)
+			m.timeline.Eras = append(m.timeline.Eras, era)
 		}
 	case string(bucketCounters):
 		if c, err := parseCounters(value); err == nil && string(key) == string(countersLast) {
-			m.history.Last = c.pos
+			m.timeline.Last = c.pos
 		}
 	}
 }
 
-// hasAll reports whether one copy of a database contains every record of a second copy. store is
-// the history of the first copy, and other is the history of the second.
-func hasAll(store, other *engine.History) bool {
+// hasAll reports whether one copy of a database contains every record of a second copy. first is
+// the timeline of the first copy, and other is the timeline of the second.
+func hasAll(first, other *engine.History) bool {
 	end := func(h *engine.History, i int) uint64 {
 		if i+1 < len(h.Eras) {
 			return h.Eras[i+1].After
@@ -83,16 +83,16 @@ func hasAll(store, other *engine.History) bool {
 		return h.Last
 	}
 	for i := len(other.Eras) - 1; i >= 0; i-- {
-		for j := range store.Eras {
-			if store.Eras[j].ID == other.Eras[i].ID {
-				return other.Last <= min(end(store, j), end(other, i))
+		for j := range first.Eras {
+			if first.Eras[j].ID == other.Eras[i].ID {
+				return other.Last <= min(end(first, j), end(other, i))
 			}
 		}
 	}
-	if len(store.Eras) == 0 {
-		return other.Last <= store.Last
+	if len(first.Eras) == 0 {
+		return other.Last <= first.Last
 	}
-	return other.Last <= store.Eras[0].After // earlier eras are no longer kept
+	return other.Last <= first.Eras[0].After // earlier eras are no longer kept
 }
 
 // mayReplace returns an error if the file at b.path is not a backup of this database. If it is a
@@ -128,7 +128,7 @@ func (b *backup) mayReplace() error {
 	if old.made < mine.made {
 		return b.keepUnsalvaged()
 	}
-	if old.made == mine.made && hasAll(&engine.History{Eras: b.e.counts.eras, Last: b.e.counts.last.Load()}, &old.history) {
+	if old.made == mine.made && hasAll(&engine.History{Eras: b.e.counts.eras, Last: b.e.counts.last.Load()}, &old.timeline) {
 		return nil
 	}
 	b.kept = b.path + keptSuffix
@@ -166,7 +166,7 @@ func (b *backup) mayKeep(old *madeBackup) error {
 	}
 	defer f.Close()
 	before, err := readBackup(f)
-	if err == nil && before.id == old.id && before.made == old.made && hasAll(&old.history, &before.history) {
+	if err == nil && before.id == old.id && before.made == old.made && hasAll(&old.timeline, &before.timeline) {
 		return nil
 	}
 	return fmt.Errorf("the existing backup contains records that the database lacks, so it must be kept under another name, but an earlier backup is already kept at %s: move one of the two backups, or choose another path", b.kept)
@@ -243,12 +243,12 @@ func keepReplaced(path string) (release func()) {
 	return func() { go old.Close() }
 }
 
-const backupMark = ".savepoint-backup-"
+const backupInfix = ".savepoint-backup-"
 
 // removeOldBackups removes the temporary files that crashed backups of release 0.1 left behind:
 // those that are not locked and have not been modified for an hour.
 func removeOldBackups(dir, base string) {
-	for _, name := range leftovers(dir, base, backupMark) {
+	for _, name := range leftovers(dir, base, backupInfix) {
 		f, err := os.Open(name)
 		if err != nil {
 			continue

@@ -77,7 +77,7 @@ func markRestored(path string, opening, change uint64, taken time.Time) error {
 			if err := (restoredFrom{opening, change}).put(tx); err != nil {
 				return err
 			}
-			return retimeMark(tx, taken)
+			return retimeFileMark(tx, taken)
 		})
 		return errors.Join(err, h.close())
 	})
@@ -92,7 +92,7 @@ func (r restoredFrom) put(tx *txn) error {
 	if err != nil {
 		return err
 	}
-	if parseMark(tx.meta.get(metaMark)) != markBackup {
+	if parseFileMark(tx.meta.get(metaMark)) != markBackup {
 		return errors.New("the file is not a backup, or has been opened for writing since the backup was made")
 	}
 	counters, err := parseCounters(tx.counters.get(countersLast))

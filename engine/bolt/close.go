@@ -54,7 +54,7 @@ func (e *Engine) markClosed() (err error) {
 		return nil
 	}
 	mark := func(tx *txn) error {
-		return errors.Join(tx.removeSpare(), putMark(tx, markClosed, e.opt.version, e.file))
+		return errors.Join(tx.removeSpare(), putFileMark(tx, markClosed, e.opt.version, e.file))
 	}
 	if e.opt.copied {
 		mark = func(tx *txn) error { return markCopied(e, tx) }

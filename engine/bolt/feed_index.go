@@ -263,9 +263,9 @@ func parseIndexPageKey(k []byte) (s indexPageKey, ok bool) {
 // it returns the range of uncovered positions around pos, limited to 1 through last, and false. A
 // page whose header does not match its key counts as missing.
 func (tx *txn) indexPageAt(pos, last uint64) (s indexPageKey, there bool) {
-	gap := indexPageKey{1, last}
+	unindexed := indexPageKey{1, last}
 	if !tx.positions.there() {
-		return gap, false
+		return unindexed, false
 	}
 	cur := tx.positions.cursor()
 	key := appendValueAfter(nil, pos, engine.All)
@@ -274,17 +274,17 @@ func (tx *txn) indexPageAt(pos, last uint64) (s indexPageKey, there bool) {
 			if s.last >= pos {
 				return s, true
 			}
-			gap.first = s.last + 1
+			unindexed.first = s.last + 1
 			break
 		}
 	}
 	for k, v := cur.seek(key); k != nil; k, v = cur.next() {
 		if s, ok := confirmedPage(k, v); ok {
-			gap.last = min(last, s.first-1)
+			unindexed.last = min(last, s.first-1)
 			break
 		}
 	}
-	return gap, false
+	return unindexed, false
 }
 
 // confirmedPage returns the range of the index page that is stored, in whole or in part, as the

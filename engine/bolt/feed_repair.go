@@ -18,8 +18,8 @@ import (
 //
 // If Open skipped the full check, repairIndex only checks whether the last position has an index
 // page, and does nothing more if so. That is enough to notice a repair that a crash interrupted,
-// because that page is written last. Other gaps are repaired by the next Open that runs a full
-// check, which a scrub requests if it finds a lost page.
+// because that page is written last. Other missing pages are repaired by the next Open that runs a
+// full check, which a scrub requests if it finds a lost page.
 func (o *opening) repairIndex() error {
 	r := indexRepair{e: o.e}
 	last := r.e.counters.pos
@@ -81,19 +81,19 @@ func (r *indexRepair) repairAt(at, last uint64) (covered indexPageKey, err error
 	return covered, nil
 }
 
-// storePage rebuilds the index pages for a gap from the stored events. It returns the range of
-// positions that it has covered, which may be only the start of the gap.
-func (r *indexRepair) storePage(gap indexPageKey) (indexPageKey, error) {
+// storePage rebuilds the index pages for unindexed positions from the stored events. It returns the
+// range of positions that it has covered, which may be only the start of that range.
+func (r *indexRepair) storePage(unindexed indexPageKey) (indexPageKey, error) {
 	if !r.numbers {
-		r.e.opt.logger.Info("an index page is missing; rebuilding the position index, which the feed and queries use, from the stored records", "file", r.e.path, "from", gap.first, "to", gap.last)
+		r.e.opt.logger.Info("an index page is missing; rebuilding the position index, which the feed and queries use, from the stored records", "file", r.e.path, "from", unindexed.first, "to", unindexed.last)
 		if err := r.storeNumbers(); err != nil {
-			return gap, err
+			return unindexed, err
 		}
 		r.numbers = true
 	}
-	found, err := collectPositions(context.Background(), r.e, gap, false)
+	found, err := collectPositions(context.Background(), r.e, unindexed, false)
 	if err != nil {
-		return gap, err
+		return unindexed, err
 	}
 	covered := found.within
 	return covered, r.update(func(tx *txn, b *batch) error {

@@ -96,7 +96,7 @@ func parseFile(b []byte, hasMagic func() bool) (id fileIdentity, err error) {
 
 // public converts the identity and the file's stored mark to an engine.Identity.
 func (f *fileIdentity) public(mark []byte) engine.Identity {
-	id := engine.Identity{ID: hex.EncodeToString(f.id[:]), Format: int(f.format), Made: time.UnixMicro(int64(f.made)).UTC(), Library: f.version, Backup: parseMark(mark) == markBackup}
+	id := engine.Identity{ID: hex.EncodeToString(f.id[:]), Format: int(f.format), Made: time.UnixMicro(int64(f.made)).UTC(), Library: f.version, Backup: parseFileMark(mark) == markBackup}
 	if _, payload, err := format.ParseValue(mark, longestMeta); err == nil && len(payload) >= 9 {
 		id.Left = time.UnixMicro(int64(binary.BigEndian.Uint64(payload[1:]))).UTC()
 	}
@@ -112,11 +112,11 @@ const (
 	markBackup                 // created as a backup, and not written to since
 )
 
-// putMark stores the mark. It also records which physical file the mark was written to, so that a
-// later Open can recognize a copy: the Number and Seq of the value's header hold the fileid.ID of
-// f. The payload is big-endian: the mark (1 byte), microseconds since 1970 (8 bytes), and the
+// putFileMark stores the file mark. It also records which physical file it was written to, so that
+// a later Open can recognize a copy: the Number and Seq of the value's header hold the fileid.ID of
+// f. The payload is big-endian: the file mark (1 byte), microseconds since 1970 (8 bytes), and the
 // library version.
-func putMark(tx *txn, mark fileMark, version string, f *os.File) error {
+func putFileMark(tx *txn, mark fileMark, version string, f *os.File) error {
 	b := []byte{byte(mark)}
 	b = binary.BigEndian.AppendUint64(b, uint64(time.Now().UnixMicro()))
 	b = append(b, version...)
@@ -124,8 +124,8 @@ func putMark(tx *txn, mark fileMark, version string, f *os.File) error {
 	return tx.meta.put(metaMark, format.AppendValue(nil, &format.Header{Type: format.TypeMark, Number: id.Number, Seq: id.Born, Raw: uint32(len(b))}, b, nil))
 }
 
-// retimeMark changes the time of the stored mark, which must be intact.
-func retimeMark(tx *txn, to time.Time) error {
+// retimeFileMark changes the time of the stored file mark, which must be intact.
+func retimeFileMark(tx *txn, to time.Time) error {
 	h, payload, err := format.ParseValue(tx.meta.get(metaMark), longestMeta)
 	if err != nil || len(payload) < 9 {
 		return err
@@ -135,8 +135,8 @@ func retimeMark(tx *txn, to time.Time) error {
 	return tx.meta.put(metaMark, format.AppendValue(nil, &format.Header{Type: format.TypeMark, Number: h.Number, Seq: h.Seq, Raw: uint32(len(b))}, b, nil))
 }
 
-// parseMark parses a stored mark. A corrupt or unknown mark counts as markOpen.
-func parseMark(b []byte) fileMark {
+// parseFileMark parses a stored file mark. A corrupt or unknown file mark counts as markOpen.
+func parseFileMark(b []byte) fileMark {
 	h, payload, err := format.ParseValue(b, longestMeta)
 	if err != nil || h.Type != format.TypeMark || len(payload) == 0 || fileMark(payload[0]) > markBackup {
 		return markOpen
@@ -147,7 +147,7 @@ func parseMark(b []byte) fileMark {
 // isOriginal reports whether f is the same physical file in which mark was written. If not, f is a
 // copy, possibly taken while the original was being written. A copy that was written over its
 // original counts as the original. known is false on systems that do not report file creation
-// times, and for marks written by older versions.
+// times, and for file marks written by older versions.
 func isOriginal(mark []byte, f *os.File) (original, known bool) {
 	h, _, err := format.ParseValue(mark, longestMeta)
 	if err != nil {
@@ -157,7 +157,7 @@ func isOriginal(mark []byte, f *os.File) (original, known bool) {
 }
 
 // longestMeta is the maximum length of the payload of the values that describe the file, such as
-// its identity, mark and counters.
+// its identity, file mark and counters.
 const longestMeta = 1 << 10
 
 // The history bucket holds the eras (see [engine.Era]), keyed by ascending numbers. Each value
@@ -206,12 +206,12 @@ func beginEraWith(tx *txn, last uint64, fields []byte) ([]engine.Era, error) {
 	if err := tx.history.put(binary.BigEndian.AppendUint64(nil, number), format.AppendValue(nil, &h, b, nil)); err != nil {
 		return nil, err
 	}
-	return readHistory(tx), nil
+	return readEras(tx), nil
 }
 
-// readHistory reads the eras, oldest first. It skips corrupt eras, whose positions are then treated
+// readEras reads the eras, oldest first. It skips corrupt eras, whose positions are then treated
 // as belonging to another file.
-func readHistory(tx *txn) (eras []engine.Era) {
+func readEras(tx *txn) (eras []engine.Era) {
 	if !tx.history.there() {
 		return nil
 	}
@@ -227,7 +227,7 @@ func readHistory(tx *txn) (eras []engine.Era) {
 func parseEra(k, v []byte) (era engine.Era, err error) {
 	h, payload, err := format.ParseValue(v, longestMeta)
 	if err == nil && (h.Type != format.TypeEra || len(payload) < eraLen || len(k) != 8 || h.Number != binary.BigEndian.Uint64(k)) {
-		err = fmt.Errorf("value is a %s of %d bytes under key %x, not an era (an entry in the history of the file's positions)", h.Type, len(payload), k)
+		err = fmt.Errorf("value is a %s of %d bytes under key %x, not an era (an entry in the file's timeline)", h.Type, len(payload), k)
 	}
 	if err == nil {
 		err = format.SkipFields(payload[eraLen:])
@@ -277,7 +277,7 @@ func (found *fileState) read(tx *txn) error {
 	if found.lostCounters != nil {
 		found.counters = recount(tx)
 	}
-	found.eras = readHistory(tx)
+	found.eras = readEras(tx)
 	found.counts = foundCounts(tx, nil, found.counters.machines)
 	return found.journal.read(tx, found.clean)
 }

@@ -97,7 +97,7 @@ type salvage struct {
 	roots  map[uint64]*foundRoot // by their page
 	root   *foundRoot            // the chosen root; empty if none is found
 	behind bool                  // a transaction later than root's may exist, with intact values
-	purged uint64                // end of the last seen range of purged machine numbers; see foundGap
+	purged uint64                // end of the last seen range of purged machine numbers; see foundPurged
 
 	aside       *os.File
 	asideWriter *bufio.Writer
@@ -125,9 +125,9 @@ type salvage struct {
 	out          bulkWriter
 }
 
-// salvageMark is part of the names of the temporary files that a salvage created in release 0.1. It
-// is used to remove such leftovers.
-const salvageMark = ".savepoint-salvage-"
+// salvageInfix is part of the names of the temporary files that a salvage created in release 0.1.
+// It is used to remove such leftovers.
+const salvageInfix = ".savepoint-salvage-"
 
 func (s *salvage) run(ctx context.Context) (err error) {
 	if _, err := os.Lstat(s.to); !errors.Is(err, fs.ErrNotExist) {
@@ -144,7 +144,7 @@ func (s *salvage) run(ctx context.Context) (err error) {
 	if dir == "" {
 		dir = "."
 	}
-	for _, name := range leftovers(dir, base, salvageMark) {
+	for _, name := range leftovers(dir, base, salvageInfix) {
 		os.Remove(name)
 	}
 	hidden, err := atomicfile.NewTempDir(dir)
@@ -255,7 +255,7 @@ func (s *salvage) eachMachine(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		for ; len(values) > 0 && values[0].part == foundGap; values = values[1:] {
+		for ; len(values) > 0 && values[0].part == foundPurged; values = values[1:] {
 			s.purged = max(s.purged, values[0].last)
 		}
 		if len(values) == 0 || values[0].number == 0 {

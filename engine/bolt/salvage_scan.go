@@ -175,7 +175,7 @@ func (scan *salvageScan) take(page uint64, at int64, key, value []byte) {
 		f.part = foundNumber
 		scan.key(payload, &f)
 		if scan.neighbour.page == page && scan.neighbour.number+1 < h.Number && key != nil {
-			scan.add(&foundValue{number: scan.neighbour.number + 1, part: foundGap, last: h.Number - 1})
+			scan.add(&foundValue{number: scan.neighbour.number + 1, part: foundPurged, last: h.Number - 1})
 		}
 		scan.neighbour.page, scan.neighbour.number = page, h.Number
 		scan.add(&f)
@@ -407,7 +407,7 @@ type foundValue struct {
 	piece  uint32
 
 	count uint32 // of pieces
-	last  uint64 // of a block: the last seq; of a gap: the last number; of a head: trims and edits
+	last  uint64 // of a block: the last seq; of a purged range: the last number; of a head: trims and edits
 	lsn   uint64 // LSN of its journal record, if the value is in salvage.aside; 0 = it is in a page
 	page  uint64
 	at    int64
@@ -430,7 +430,7 @@ func (f *foundValue) compareWritten(g *foundValue) int {
 type foundPart uint8
 
 const (
-	foundGap foundPart = iota + 1 // two entries of the numbers bucket were adjacent, so the numbers between them had been purged
+	foundPurged foundPart = iota + 1 // two entries of the numbers bucket were adjacent, so the numbers between them had been purged
 	foundNumber
 	foundHead
 	foundSnapshot

@@ -160,7 +160,7 @@ func (s *salvage) putNamed() error {
 			return err
 		}
 		if bytes.Equal(name, metaMark) {
-			s.report.Closed = s.isLive(&best) && !s.behind && parseMark(b) != markOpen
+			s.report.Closed = s.isLive(&best) && !s.behind && parseFileMark(b) != markOpen
 			return nil
 		}
 		if bytes.Equal(name, metaFile) {

@@ -54,7 +54,7 @@ type vacuum struct {
 }
 
 const (
-	vacuumMark = ".savepoint-vacuum"
+	vacuumInfix = ".savepoint-vacuum"
 	// A round that takes less than shortRound leaves so few changes that writers can be paused for
 	// the final round. After mostRounds rounds, the final round starts in any case.
 	shortRound = 10 * time.Millisecond
@@ -74,7 +74,7 @@ var changesPerRound = threshold.New("bolt.changesPerRound", 1<<16, 1)
 // fixed name suffices, because only the process that has locked the database creates that file.
 func vacuumName(path string) string {
 	dir, base := filepath.Split(path)
-	return filepath.Join(dir, siblingName(base, vacuumMark))
+	return filepath.Join(dir, siblingName(base, vacuumInfix))
 }
 
 // removeOldVacuum removes the unfinished file of a vacuum that crashed.
@@ -561,7 +561,7 @@ func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 	// ones, which it has already counted in the old file.
 	tx.check, v.last = v.e.checks.current, tx
 	v.used.uncheck(tx)
-	if err := putMark(tx, markOpen, v.e.opt.version, v.next.file); err != nil { // records the identity of the new file
+	if err := putFileMark(tx, markOpen, v.e.opt.version, v.next.file); err != nil { // records the identity of the new file
 		return err
 	}
 	j := v.e.journal

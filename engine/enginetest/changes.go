@@ -18,17 +18,17 @@ func testChanges(s *subject) {
 	first, err := tracker.Changes(s.ctx(), "g/", "")
 	require.NoError(s.t, err)
 	require.True(s.t, first.Unknown)
-	mark := first.Mark
+	bookmark := first.Mark
 	expect := func(what string, want ...string) {
 		s.t.Helper()
-		got, err := tracker.Changes(s.ctx(), "g/", mark)
+		got, err := tracker.Changes(s.ctx(), "g/", bookmark)
 		require.NoError(s.t, err, what)
 		require.False(s.t, got.Unknown, what)
 		require.NotEmpty(s.t, got.Mark, what)
 		require.True(s.t, slices.Equal(want, got.Machines), "%s: want %q, got %q", what, want, got.Machines)
-		mark = got.Mark
+		bookmark = got.Mark
 	}
-	expect("an empty store")
+	expect("an empty database")
 	pos := s.store(grow("g/c", 0, 2), grow("g/a", 0, 2), grow("g/b", 0, 2), grow("g", 0, 1), grow("h/a", 0, 1))
 	expect("new machines", "g/a", "g/b", "g/c")
 	expect("no write")

@@ -10,8 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
-// testCut commits while Config.Cut makes the engine lose responses from its store. A write that is
-// reported as stored must be stored exactly once. A write that is reported as not stored must be
+// testCut commits while Config.Cut makes the engine lose responses from its database. A write that
+// is reported as stored must be stored exactly once. A write that is reported as not stored must be
 // absent.
 func testCut(s *subject) {
 	if s.config.Cut == nil {

@@ -277,8 +277,8 @@ func (m *model) requireNote(s *subject, name string) {
 	require.Equal(s.t, want, string(got), "note %q", name)
 }
 
-// requireAll checks that the entire store matches the model. machines and notes list the names to
-// read, and may include names that do not exist.
+// requireAll checks that the entire database matches the model. machines and notes list the names
+// to read, and may include names that do not exist.
 func (m *model) requireAll(s *subject, machines, notes []string) {
 	s.t.Helper()
 	m.requireScan(s, "", "", 0)

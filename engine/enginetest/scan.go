@@ -32,7 +32,7 @@ var hostileKeys = func() []string {
 }()
 
 // scanned returns the keys that Scan must deliver for the given prefix, after and limit. keys lists
-// all machines in the store, sorted.
+// all machines in the database, sorted.
 func scanned(keys []string, prefix, after string, limit int) []string {
 	var want []string
 	for _, key := range keys {

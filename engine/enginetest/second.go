@@ -171,8 +171,8 @@ func testListen(s *subject) {
 	}
 }
 
-// testOwner has a second engine take over the store, and checks that the first engine notices and
-// can no longer write.
+// testOwner has a second engine take over the database, and checks that the first engine notices
+// and can no longer write.
 func testOwner(s *subject) {
 	first, ok := s.e.(engine.Owner)
 	if !ok {
@@ -187,7 +187,7 @@ func testOwner(s *subject) {
 	select {
 	case <-first.Lost():
 	case <-time.After(notifyTimeout):
-		require.Fail(s.t, "the first engine has not noticed that it lost the store")
+		require.Fail(s.t, "the first engine has not noticed that it lost the database")
 	}
 	require.ErrorIs(s.t, first.Held(), engine.ErrLost)
 	_, err := commit(s.ctx(), s.e, []engine.Step{step(grow("a", 1, 1)), step(grow("b", 0, 1))})

@@ -34,10 +34,10 @@ func (s *subject) reopen() {
 	}
 }
 
-// second returns a new subject with another engine for the same store as s.
+// second returns a new subject with another engine for the same database as s.
 func (s *subject) second() *subject {
 	if s.config.Second == nil {
-		s.t.Skip("the store supports only one engine (Config.Second is nil)")
+		s.t.Skip("the database supports only one engine (Config.Second is nil)")
 	}
 	o := &subject{t: s.t, config: s.config, e: s.config.Second(s.t, s.e)}
 	s.t.Cleanup(func() { require.NoError(s.t, o.e.Close()) })
@@ -48,7 +48,7 @@ func (s *subject) second() *subject {
 // is an Owner, which allows only one writer at a time.
 func (s *subject) shared() *subject {
 	if _, ok := s.e.(engine.Owner); ok {
-		s.t.Skip("only one engine at a time owns the store")
+		s.t.Skip("only one engine at a time owns the database")
 	}
 	return s.second()
 }

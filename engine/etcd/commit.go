@@ -11,13 +11,13 @@ import (
 const maxKey = 1024
 
 // Limits implements engine.Engine.
-func (s *store) Limits() engine.Limits {
+func (s *shardEngine) Limits() engine.Limits {
 	return engine.Limits{AtomicAcross: true, MaxStep: s.opt.MaxRequestBytes / 6 * 5, MaxItems: s.opt.MaxTxnOps - 32, MaxKey: maxKey}
 }
 
 // CheckLimits is like Limits().Check, but does not count the restored events and dropped snapshots
 // of a write with Restore as items: they are stored in blocks, and removed in ranges.
-func (s *store) CheckLimits(step *engine.Step) error {
+func (s *shardEngine) CheckLimits(step *engine.Step) error {
 	limits, restored := s.Limits(), 0
 	for i := range step.Writes {
 		if w := &step.Writes[i]; len(w.Restore) > 0 {
@@ -34,7 +34,7 @@ func (s *store) CheckLimits(step *engine.Step) error {
 
 // Commit implements engine.Engine. A group is split into as many consecutive transactions as it
 // needs.
-func (s *store) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+func (s *shardEngine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	return s.write(ctx, func(ctx context.Context) error {
 		for at := 0; at < len(steps); {
 			n, err := s.commitSome(ctx, steps[at:], out[at:])
@@ -69,7 +69,7 @@ func refuse(out []engine.Result, err error) {
 
 // write calls fn while holding s.mu, with a context that Close also cancels. If the engine is
 // closed, is read-only or has lost the shard, write returns an error instead.
-func (s *store) write(ctx context.Context, fn func(context.Context) error) error {
+func (s *shardEngine) write(ctx context.Context, fn func(context.Context) error) error {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return nothingStored(err)
@@ -90,7 +90,7 @@ func (s *store) write(ctx context.Context, fn func(context.Context) error) error
 
 // commitSome stores the first n steps in one transaction, where n is as many as fit, and writes
 // their results to out. If it returns an error, the error applies to the first n steps.
-func (s *store) commitSome(ctx context.Context, steps []engine.Step, out []engine.Result) (n int, err error) {
+func (s *shardEngine) commitSome(ctx context.Context, steps []engine.Step, out []engine.Result) (n int, err error) {
 	machines := machinesOf(steps)
 	if err := s.yield(ctx, machines); err != nil {
 		return len(steps), err

@@ -18,12 +18,12 @@ type cut struct {
 	cost  cost
 }
 
-func (c *cut) put(s *store, key, value string) {
+func (c *cut) put(s *shardEngine, key, value string) {
 	c.ops = append(c.ops, clientv3.OpPut(s.at(key), value))
 	c.cost.add(1, len(key)+len(value)+opBytes)
 }
 
-func (s *store) remove(from, to string) clientv3.Op {
+func (s *shardEngine) remove(from, to string) clientv3.Op {
 	return clientv3.OpDelete(s.at(from), clientv3.WithRange(s.at(to)))
 }
 
@@ -77,7 +77,7 @@ func (t *txn) cut(ctx context.Context, w *engine.Write, old *head, c *cut) error
 }
 
 // dropSnapshots removes the snapshots in w.Drop, with one operation for each run of neighbors.
-func (c *cut) dropSnapshots(s *store, w *engine.Write, old *head) {
+func (c *cut) dropSnapshots(s *shardEngine, w *engine.Write, old *head) {
 	dropped := map[uint64]bool{}
 	for _, seq := range old.snapshots {
 		dropped[seq] = slices.Contains(w.Drop, seq)
@@ -97,7 +97,7 @@ func (c *cut) dropSnapshots(s *store, w *engine.Write, old *head) {
 	}
 }
 
-func (c *cut) putBlocks(s *store, number uint64, events []event) {
+func (c *cut) putBlocks(s *shardEngine, number uint64, events []event) {
 	for last, value := range blocks(number, events) {
 		c.put(s, of(eventKey, number, last), value)
 	}
@@ -138,7 +138,7 @@ func (c *cut) place(ctx context.Context, t *txn, w *engine.Write, number uint64)
 // that ends at or after that position. It first searches a narrow range of keys, which nearly
 // always suffices. A wide range is slow, because etcd counts every key in a range even if it
 // returns only one.
-func (s *store) spansOf(ctx context.Context, events []engine.StoredEvent) (map[uint64]*span, error) {
+func (s *shardEngine) spansOf(ctx context.Context, events []engine.StoredEvent) (map[uint64]*span, error) {
 	found := map[uint64]*span{}
 	for _, width := range []uint64{spanWindow, engine.MaxSeq} {
 		var ops []clientv3.Op

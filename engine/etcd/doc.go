@@ -40,7 +40,8 @@
 // can commit. The state key records each writer's latest transaction, so the engine can tell
 // whether an earlier attempt committed. A write is therefore either acknowledged or reported as not
 // stored. It is in doubt only if the database is closed while the cluster is not responding, or
-// if 16 other processes write and etcd compacts its history before the engine gets a response.
+// if 16 other processes write and etcd compacts its revision history before the engine gets a
+// response.
 //
 // # Limits
 //
@@ -55,12 +56,12 @@
 //
 // # Cluster requirements
 //
-// The cluster must compact its history automatically (--auto-compaction-retention), because etcd
-// keeps every old value until it is compacted. If etcd compacts the revision that a long read is
-// using, the read continues at the latest revision. The quota (--quota-backend-bytes, 2 GiB by
-// default) must be large enough for all data plus the old values that are not yet compacted; Size
-// reports how much is left. A full cluster rejects writes with ErrDiskFull, and accepts them again
-// once there is space.
+// The cluster must compact its revision history automatically (--auto-compaction-retention),
+// because etcd keeps every old value until it is compacted. If etcd compacts the revision that a
+// long read is using, the read continues at the latest revision. The quota (--quota-backend-bytes,
+// 2 GiB by default) must be large enough for all data plus the old values that are not yet
+// compacted; Size reports how much is left. A full cluster rejects writes with ErrDiskFull, and
+// accepts them again once there is space.
 //
 // A snapshot of the cluster (etcdctl snapshot save) is a backup of all shards. Stop the servers
 // before you restore one. A server that was left running stops with ErrStopped when it finds that

@@ -19,9 +19,10 @@ const (
 	spanWindow = 4096 // positions; etcd counts every key in a range, however few it returns
 )
 
-// Inherit adopts the history of another store, so that the positions of the records copied from it
-// remain valid here. Positions assigned afterwards belong to this store. Package transfer calls it.
-func (s *store) Inherit(ctx context.Context, h engine.History) error {
+// Inherit adopts the timeline of another database, so that the positions of the records copied from
+// it remain valid here. Positions assigned afterwards belong to this database. Package transfer
+// calls it.
+func (s *shardEngine) Inherit(ctx context.Context, h engine.History) error {
 	return s.rewrite(ctx, func(ctx context.Context) error {
 		for {
 			if _, err := s.compare(ctx); err != nil {
@@ -41,10 +42,10 @@ func (s *store) Inherit(ctx context.Context, h engine.History) error {
 	})
 }
 
-// Rewind discards the history of a shard without machines, so that positions start at 1 again.
+// Rewind discards the timeline of a shard without machines, so that positions start at 1 again.
 // Package transfer calls it when it replaces the shard's contents. The error matches
 // engine.ErrLocked if other processes have the shard open for writing.
-func (s *store) Rewind(ctx context.Context) error {
+func (s *shardEngine) Rewind(ctx context.Context) error {
 	return s.rewrite(ctx, func(ctx context.Context) error {
 		for {
 			if _, err := s.compare(ctx); err != nil {
@@ -73,13 +74,13 @@ func (s *store) Rewind(ctx context.Context) error {
 }
 
 // History implements engine.Feeder.
-func (s *store) History(ctx context.Context) (h engine.History, err error) {
+func (s *shardEngine) History(ctx context.Context) (h engine.History, err error) {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return h, err
 	}
 	defer end()
-	r, err := s.read(within, s.historyReads()...)
+	r, err := s.read(within, s.timelineReads()...)
 	if err != nil {
 		return h, err
 	}
@@ -102,7 +103,7 @@ func lastPosition(answer *etcdserverpb.ResponseOp) (uint64, error) {
 }
 
 // Feed implements engine.Feeder.
-func (s *store) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
+func (s *shardEngine) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return after, err
@@ -144,7 +145,7 @@ func (s *store) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 
 // spansAfter reads the next batch of spans that end after the given position. The batch includes
 // all such spans up to position upTo. more reports whether further spans may follow.
-func (s *store) spansAfter(ctx context.Context, after uint64) (spans []*span, upTo uint64, more bool, err error) {
+func (s *shardEngine) spansAfter(ctx context.Context, after uint64) (spans []*span, upTo uint64, more bool, err error) {
 	for width := uint64(spanWindow); ; width *= 16 {
 		to := min(after+width, engine.MaxSeq)
 		r, err := s.read(ctx, s.between(of(spanKey, after+1), of(spanKey, to+1), clientv3.WithLimit(spanBatch)), clientv3.OpGet(s.at(stateKey)))
@@ -188,7 +189,7 @@ type found struct {
 // records reads the events that the spans list, and returns them in position order. If some of a
 // machine's events in a span were trimmed, only the latest trimmed one is returned, with Err set to
 // ErrTrimmed.
-func (s *store) records(ctx context.Context, spans []*span) (records []engine.Record, err error) {
+func (s *shardEngine) records(ctx context.Context, spans []*span) (records []engine.Record, err error) {
 	var all []*wanted
 	for _, sp := range spans {
 		all = append(all, wantedOf(sp)...)
@@ -235,7 +236,7 @@ func wantedOf(sp *span) (all []*wanted) {
 // reads for one element: a read of blocks, optionally followed by a read of the machine's head. The
 // argument each is the number of those reads, 1 or 2. The reads are sent in batches as large as the
 // cluster allows.
-func (s *store) readWanted(ctx context.Context, all []*wanted, each int, ops func(*wanted) []clientv3.Op) error {
+func (s *shardEngine) readWanted(ctx context.Context, all []*wanted, each int, ops func(*wanted) []clientv3.Op) error {
 	for len(all) > 0 {
 		some := all[:min(len(all), s.opt.MaxTxnOps/each)]
 		all = all[len(some):]
@@ -329,7 +330,7 @@ func (w *wanted) appendRecords(records []engine.Record) []engine.Record {
 // Query implements engine.Querier. It filters only by position and, roughly, by time: it delivers
 // all events of each transaction whose range of event times overlaps the query's time range. The
 // other terms are not indexed, so the caller has to filter by them.
-func (s *store) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
+func (s *shardEngine) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return err
@@ -381,7 +382,7 @@ func (s *store) Query(ctx context.Context, q engine.Query, fn func(engine.Record
 	return err
 }
 
-func (s *store) queryUp(ctx context.Context, low, high uint64, each func(spans []*span, newest bool) error) error {
+func (s *shardEngine) queryUp(ctx context.Context, low, high uint64, each func(spans []*span, newest bool) error) error {
 	for after, more := low-1, true; more && after < high; {
 		spans, upTo, others, err := s.spansAfter(ctx, after)
 		if err != nil {
@@ -397,7 +398,7 @@ func (s *store) queryUp(ctx context.Context, low, high uint64, each func(spans [
 
 // queryDown calls each with batches of the spans for the positions low through high, starting with
 // the latest batch.
-func (s *store) queryDown(ctx context.Context, low, high uint64, each func(spans []*span, newest bool) error) error {
+func (s *shardEngine) queryDown(ctx context.Context, low, high uint64, each func(spans []*span, newest bool) error) error {
 	r, err := s.read(ctx, clientv3.OpGet(s.at(stateKey)), s.between(of(spanKey, high), after(spanKey), clientv3.WithLimit(1)))
 	if err != nil {
 		return err
@@ -422,7 +423,7 @@ type window struct{ low, high, width uint64 }
 
 // spansBelow reads the next batch of a backward iteration: the latest spans that end before w.high,
 // in ascending order. It lowers w.high to the start of the range that it has read.
-func (s *store) spansBelow(ctx context.Context, w *window) ([]*span, error) {
+func (s *shardEngine) spansBelow(ctx context.Context, w *window) ([]*span, error) {
 	for w.high > w.low {
 		w.width = max(w.width, spanBatch)
 		from := w.low

@@ -16,13 +16,13 @@ import (
 
 // This file detects that a restored snapshot lacks writes that the engine has seen. Nothing in etcd
 // reliably shows a restore, so each Open for writing begins an era, and each response is compared
-// with the history seen so far. A successful write needs no comparison, because it requires a state
-// that has been compared.
+// with the timeline seen so far. A successful write needs no comparison, because it requires a
+// state that has been compared.
 
-var _ engine.Witness = (*store)(nil)
+var _ engine.Witness = (*shardEngine)(nil)
 
 // Witnessed implements engine.Witness.
-func (s *store) Witnessed() engine.History { return s.witness.Seen() }
+func (s *shardEngine) Witnessed() engine.History { return s.witness.Seen() }
 
 // followsEras is the top 16 bits of the ID of a writer that learns of the eras that others begin.
 // Writers of earlier releases do not, and would save invalid positions from then on.
@@ -55,7 +55,7 @@ var errStale = errors.New("an etcd member has responded with older data than thi
 
 // checkedTxn runs a transaction. It returns the results of a read, or of a failed condition, only
 // if they include everything that the engine has seen. doubt is as for hedge.Do.
-func (s *store) checkedTxn(ctx context.Context, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (r *clientv3.TxnResponse, doubt bool, err error) {
+func (s *shardEngine) checkedTxn(ctx context.Context, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (r *clientv3.TxnResponse, doubt bool, err error) {
 	if err := s.witness.Err(); err != nil {
 		return nil, false, err
 	}
@@ -80,12 +80,12 @@ func (s *store) checkedTxn(ctx context.Context, expected []clientv3.Cmp, then, o
 	// A member that has just given stale data may do so again, which would look like a restore. A
 	// write would never get a stale response, but a read also works for a read-only user, and when
 	// etcd is full.
-	full, _, err := s.plainTxn(ctx, nil, s.historyReads(), nil)
+	full, _, err := s.plainTxn(ctx, nil, s.timelineReads(), nil)
 	for i := 0; i < rereads && err == nil && full.Header.Revision < revision; i++ {
-		full, _, err = s.plainTxn(ctx, nil, s.historyReads(), nil)
+		full, _, err = s.plainTxn(ctx, nil, s.timelineReads(), nil)
 	}
 	if err == nil && opened {
-		err = s.checkHistory(before, full.Responses)
+		err = s.checkTimeline(before, full.Responses)
 	}
 	if err == nil && stale {
 		if err = errStale; full.Header.Revision < revision { // A restore has lost none of this shard's records.
@@ -99,7 +99,7 @@ func (s *store) checkedTxn(ctx context.Context, expected []clientv3.Cmp, then, o
 const rereads = 3
 
 // plainTxn runs a transaction, and records the revision of its response.
-func (s *store) plainTxn(ctx context.Context, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (*clientv3.TxnResponse, bool, error) {
+func (s *shardEngine) plainTxn(ctx context.Context, expected []clientv3.Cmp, then, otherwise []clientv3.Op) (*clientv3.TxnResponse, bool, error) {
 	h := &s.reads
 	if slices.ContainsFunc(then, func(op clientv3.Op) bool { return !op.IsGet() }) {
 		h = &s.writes
@@ -117,7 +117,7 @@ func (s *store) plainTxn(ctx context.Context, expected []clientv3.Cmp, then, oth
 
 // continues reports whether the responses that checkedTxn added show the same era as before, and no
 // earlier position.
-func (s *store) continues(before witness.Mark, added []*etcdserverpb.ResponseOp) bool {
+func (s *shardEngine) continues(before witness.Mark, added []*etcdserverpb.ResponseOp) bool {
 	if len(added) == 0 {
 		return false
 	}
@@ -130,13 +130,13 @@ func (s *store) continues(before witness.Mark, added []*etcdserverpb.ResponseOp)
 	return err == nil && stamp.matches(eras[0].ModRevision, st.writers) && s.witness.Advance(before, stamp.era, st.pos)
 }
 
-func (s *store) historyReads() []clientv3.Op {
+func (s *shardEngine) timelineReads() []clientv3.Op {
 	return []clientv3.Op{clientv3.OpGet(s.at(erasKey)), clientv3.OpGet(s.at(stateKey))}
 }
 
-// checkHistory compares the responses to historyReads with what the engine has seen. A corrupt key
-// is left to the calls that need its value.
-func (s *store) checkHistory(before witness.Mark, responses []*etcdserverpb.ResponseOp) error {
+// checkTimeline compares the responses to timelineReads with what the engine has seen. A corrupt
+// key is left to the calls that need its value.
+func (s *shardEngine) checkTimeline(before witness.Mark, responses []*etcdserverpb.ResponseOp) error {
 	lists, states := responses[0].GetResponseRange().Kvs, responses[1].GetResponseRange().Kvs
 	switch len(lists) + len(states) {
 	case 0: // The snapshot is older than the shard.
@@ -153,20 +153,20 @@ func (s *store) checkHistory(before witness.Mark, responses []*etcdserverpb.Resp
 	return s.witness.Check(before, engine.History{Eras: eras, Last: st.pos}, false)
 }
 
-// learnHistory reads the history with which later responses are compared.
-func (s *store) learnHistory(ctx context.Context) error {
+// learnTimeline reads the timeline with which later responses are compared.
+func (s *shardEngine) learnTimeline(ctx context.Context) error {
 	before := s.witness.Mark()
-	r, err := s.read(ctx, s.historyReads()...)
+	r, err := s.read(ctx, s.timelineReads()...)
 	if err != nil {
 		return err
 	}
-	return s.checkHistory(before, r.Responses)
+	return s.checkTimeline(before, r.Responses)
 }
 
-// rewrite is like write, for a function that replaces the shard's history on purpose.
-func (s *store) rewrite(ctx context.Context, fn func(context.Context) error) error {
+// rewrite is like write, for a function that replaces the shard's timeline on purpose.
+func (s *shardEngine) rewrite(ctx context.Context, fn func(context.Context) error) error {
 	return s.write(ctx, func(ctx context.Context) error {
-		return errors.Join(s.witness.Rewrite(func() error { return fn(ctx) }), s.learnHistory(ctx))
+		return errors.Join(s.witness.Rewrite(func() error { return fn(ctx) }), s.learnTimeline(ctx))
 	})
 }
 
@@ -177,9 +177,9 @@ const (
 	pollOften = 500 * time.Millisecond
 )
 
-// pollHistory reads from the cluster periodically, until ctx is done or writes have been lost. It
+// pollTimeline reads from the cluster periodically, until ctx is done or writes have been lost. It
 // calls advanced if the last position has changed.
-func (s *store) pollHistory(ctx context.Context, advanced func()) {
+func (s *shardEngine) pollTimeline(ctx context.Context, advanced func()) {
 	tick := time.NewTicker(pollOften)
 	defer tick.Stop()
 	var waited time.Duration

@@ -45,7 +45,7 @@ func (c *heads) put(machine string, h *head) {
 
 // stateReads returns the operations that read the state key, the owner key, the machine counts and
 // the heads of the given machines. Pass their responses to setKnown.
-func (s *store) stateReads(machines []string) []clientv3.Op {
+func (s *shardEngine) stateReads(machines []string) []clientv3.Op {
 	ops := append(make([]clientv3.Op, 0, 3+len(machines)), clientv3.OpGet(s.at(stateKey)), clientv3.OpGet(s.at(ownerKey)), s.allOf(countKey))
 	for _, machine := range machines {
 		ops = append(ops, clientv3.OpGet(s.at(headKey+machine)))
@@ -55,7 +55,7 @@ func (s *store) stateReads(machines []string) []clientv3.Op {
 
 // setKnown updates the cache from the responses to stateReads, which are all from one revision. The
 // caller holds mu.
-func (s *store) setKnown(machines []string, responses []*etcdserverpb.ResponseOp) error {
+func (s *shardEngine) setKnown(machines []string, responses []*etcdserverpb.ResponseOp) error {
 	value := func(i int) []byte {
 		if kvs := responses[i].GetResponseRange().Kvs; len(kvs) > 0 {
 			return kvs[0].Value
@@ -97,7 +97,7 @@ func (s *store) setKnown(machines []string, responses []*etcdserverpb.ResponseOp
 // learn is like setKnown, but is for a read that precedes a write. If the engine owns the shard,
 // learn also checks that it still does. The write itself could not detect that another process has
 // owned the shard in the meantime, because its conditions use the state that was just cached.
-func (s *store) learn(ctx context.Context, machines []string, responses []*etcdserverpb.ResponseOp) error {
+func (s *shardEngine) learn(ctx context.Context, machines []string, responses []*etcdserverpb.ResponseOp) error {
 	before := s.known.raw
 	if err := s.setKnown(machines, responses); err != nil || s.lease == nil {
 		return err
@@ -108,7 +108,7 @@ func (s *store) learn(ctx context.Context, machines []string, responses []*etcds
 
 // look makes sure that the heads of the given machines are in the cache, by reading the missing
 // ones from etcd.
-func (s *store) look(ctx context.Context, machines []string) error {
+func (s *shardEngine) look(ctx context.Context, machines []string) error {
 	for try, again := 0, true; again; try++ {
 		if try > 1 { // Other engines keep invalidating the cache.
 			if err := s.awaitTurn(ctx, machines); err != nil {
@@ -145,7 +145,7 @@ func (s *store) look(ctx context.Context, machines []string) error {
 }
 
 // refresh reads the state key, the owner key and the machine counts, and updates the cache.
-func (s *store) refresh(ctx context.Context) error {
+func (s *shardEngine) refresh(ctx context.Context) error {
 	r, err := s.read(ctx, s.stateReads(nil)...)
 	if err != nil {
 		return err

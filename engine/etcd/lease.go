@@ -64,7 +64,7 @@ type grant struct {
 	sent   time.Time // when it was requested
 }
 
-func (s *store) grant(ctx context.Context) (grant, error) {
+func (s *shardEngine) grant(ctx context.Context) (grant, error) {
 	g := grant{sent: time.Now()}
 	within, cancel := context.WithTimeout(ctx, min(answerTime, s.opt.Timeout))
 	defer cancel()
@@ -117,7 +117,7 @@ func (l *lease) held() error {
 const renewalPause = 200 * time.Millisecond
 
 // keep renews the lease until ctx is done or the shard is lost.
-func (s *store) keep(ctx context.Context) {
+func (s *shardEngine) keep(ctx context.Context) {
 	l := s.lease
 	for {
 		timer := time.NewTimer(max(time.Duration(l.length.Load())/4-l.age(), renewalPause))
@@ -136,7 +136,7 @@ func (s *store) keep(ctx context.Context) {
 
 // renew tries to renew the lease. If the lease has already expired, it tries to regain the shard.
 // Other errors are ignored, because keep calls renew again.
-func (s *store) renew(ctx context.Context) {
+func (s *shardEngine) renew(ctx context.Context) {
 	id := s.lease.id.Load()
 	sent, err := s.keepAlive(ctx, clientv3.LeaseID(id))
 	if err == nil {
@@ -154,7 +154,7 @@ func (s *store) renew(ctx context.Context) {
 
 // regain reacquires ownership after the lease has expired, provided that no other process has
 // written to or owned the shard since, or has it open with Options.Shared. The caller holds mu.
-func (s *store) regain(ctx context.Context) error {
+func (s *shardEngine) regain(ctx context.Context) error {
 	g, err := s.grant(ctx)
 	if err != nil {
 		return nothingStored(fmt.Errorf("%w: this process's lease on the shard has expired and could not be reacquired: %w", engine.ErrUnavailable, err))
@@ -177,7 +177,7 @@ func (s *store) regain(ctx context.Context) error {
 
 // taking returns a transaction that makes this engine the shard's owner, by writing the owner key
 // and attaching it to the etcd lease g.
-func (s *store) taking(g grant) *txn {
+func (s *shardEngine) taking(g grant) *txn {
 	t := s.begun()
 	t.requires = append(t.requires, s.nonePresent())
 	t.ops = append(t.ops, clientv3.OpPut(s.at(ownerKey), s.lease.value, clientv3.WithLease(g.id)))

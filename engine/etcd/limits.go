@@ -16,7 +16,7 @@ import (
 // findLimits lowers MaxTxnOps and MaxRequestBytes in s.opt to what the client and the cluster
 // accept. etcd has no request that reports those limits, so findLimits probes them with
 // transactions of different sizes that have no effect.
-func (s *store) findLimits(ctx context.Context) (err error) {
+func (s *shardEngine) findLimits(ctx context.Context) (err error) {
 	s.opt.MaxTxnOps, err = most(defaultOps, s.opt.MaxTxnOps, 1, func(n int) (bool, error) {
 		return s.takes(ctx, slices.Repeat([]clientv3.Op{clientv3.OpGet(s.at(ownerKey), clientv3.WithKeysOnly())}, n))
 	})
@@ -41,7 +41,7 @@ const requestBytes = 2048
 // takes reports whether the client and the cluster accept a transaction that is as large as ops.
 // The operations are not executed, because they are placed in the Else branch of a transaction that
 // always succeeds.
-func (s *store) takes(ctx context.Context, ops []clientv3.Op) (bool, error) {
+func (s *shardEngine) takes(ctx context.Context, ops []clientv3.Op) (bool, error) {
 	_, err := s.ask(ctx, []clientv3.Op{clientv3.OpGet(s.at(ownerKey), clientv3.WithKeysOnly())}, ops)
 	if errors.Is(err, engine.ErrTooLarge) {
 		return false, nil
@@ -76,7 +76,7 @@ func most(least, want, step int, works func(n int) (bool, error)) (int, error) {
 // If the transaction combined several steps, refused lowers the size limit for combining steps and
 // returns 0, so that the caller retries. Otherwise it fails the only step with that error, and
 // returns the number of steps that now have a result.
-func (s *store) refused(t *txn, out []engine.Result, why error) (n int) {
+func (s *shardEngine) refused(t *txn, out []engine.Result, why error) (n int) {
 	joined := 0
 	for i := range out {
 		if out[i].Err == nil {

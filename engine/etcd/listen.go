@@ -28,7 +28,7 @@ func (e shared) Listen(ctx context.Context, heard func(machine string)) error {
 		heard(machine)
 	}
 	// After a restore, a watch is silent until the cluster reaches its former revision.
-	polling.Go(func() { e.pollHistory(within, func() { report("") }) })
+	polling.Go(func() { e.pollTimeline(within, func() { report("") }) })
 	for p := (pause{}); within.Err() == nil; _ = p.wait(within) {
 		e.watch(within, func(machine string) {
 			p = pause{}

@@ -15,7 +15,7 @@ import (
 // loading is the state of one call to Load. For a consistent view, all its reads use the same etcd
 // revision as its first read, unless the cluster compacts that revision.
 type loading struct {
-	s        *store
+	s        *shardEngine
 	machine  string
 	head     *head
 	revision int64
@@ -25,7 +25,7 @@ type loading struct {
 
 // Load implements engine.Engine. It takes one round trip for the head, and one more for a snapshot
 // and a few hundred kilobytes of events.
-func (s *store) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
+func (s *shardEngine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return engine.Head{}, err
@@ -54,7 +54,7 @@ func (s *store) Load(ctx context.Context, machine string, want engine.LoadRange,
 }
 
 // Written implements engine.Contents.
-func (s *store) Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
+func (s *shardEngine) Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return 0, 0, err
@@ -333,7 +333,7 @@ func (l *loading) descend(ctx context.Context) error {
 }
 
 // Heads implements engine.HeadReader. It takes one round trip per Options.MaxTxnOps heads.
-func (s *store) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
+func (s *shardEngine) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return err
@@ -367,7 +367,7 @@ func (s *store) Heads(ctx context.Context, machines []string, fn func(machine st
 const headBatch = 512
 
 // Scan implements engine.Engine.
-func (s *store) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
+func (s *shardEngine) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return err

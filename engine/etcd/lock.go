@@ -18,7 +18,7 @@ func (m mutex) Unlock() { <-m }
 
 // lock acquires mu for a call. A sweep or a lease renewal can hold mu throughout an outage, so the
 // wait counts toward Options.Timeout.
-func (s *store) lock(ctx context.Context) error {
+func (s *shardEngine) lock(ctx context.Context) error {
 	select {
 	case s.mu <- struct{}{}:
 		return nil

@@ -12,7 +12,7 @@ import (
 )
 
 // Note implements engine.Engine.
-func (s *store) Note(ctx context.Context, name string) ([]byte, error) {
+func (s *shardEngine) Note(ctx context.Context, name string) ([]byte, error) {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func noteOf(key string, answer *etcdserverpb.ResponseOp) (value []byte, err erro
 }
 
 // Notes implements engine.Contents.
-func (s *store) Notes(ctx context.Context) ([]string, error) {
+func (s *shardEngine) Notes(ctx context.Context) ([]string, error) {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return nil, err
@@ -56,19 +56,19 @@ func (s *store) Notes(ctx context.Context) ([]string, error) {
 }
 
 // SetNote implements engine.Engine.
-func (s *store) SetNote(ctx context.Context, name string, value []byte) error {
+func (s *shardEngine) SetNote(ctx context.Context, name string, value []byte) error {
 	_, err := s.swap(ctx, name, value, func([]byte) bool { return true })
 	return err
 }
 
 // SwapNote implements engine.Engine.
-func (s *store) SwapNote(ctx context.Context, name string, old, value []byte) (swapped bool, err error) {
+func (s *shardEngine) SwapNote(ctx context.Context, name string, old, value []byte) (swapped bool, err error) {
 	return s.swap(ctx, name, value, func(have []byte) bool { return (have == nil) == (old == nil) && string(have) == string(old) })
 }
 
 // swap sets a note to value if may(have) is true, where have is the note's current value. A nil
 // value removes the note.
-func (s *store) swap(ctx context.Context, name string, value []byte, may func(have []byte) bool) (swapped bool, err error) {
+func (s *shardEngine) swap(ctx context.Context, name string, value []byte, may func(have []byte) bool) (swapped bool, err error) {
 	if most := s.Limits().MaxStep; len(value) > most {
 		return false, fmt.Errorf("%w: the note is %d bytes, but the limit is %d", engine.ErrTooLarge, len(value), most)
 	}

@@ -17,20 +17,20 @@ import (
 )
 
 // owned is an engine that owns its shard.
-type owned struct{ *store }
+type owned struct{ *shardEngine }
 
 // shared is an engine for a shard that other processes also write to.
-type shared struct{ *store }
+type shared struct{ *shardEngine }
 
 var (
 	_ engine.Owner      = owned{}
 	_ engine.Listener   = shared{}
-	_ engine.Engine     = (*store)(nil)
-	_ engine.Feeder     = (*store)(nil)
-	_ engine.Querier    = (*store)(nil)
-	_ engine.Reporter   = (*store)(nil)
-	_ engine.Contents   = (*store)(nil)
-	_ engine.HeadReader = (*store)(nil)
+	_ engine.Engine     = (*shardEngine)(nil)
+	_ engine.Feeder     = (*shardEngine)(nil)
+	_ engine.Querier    = (*shardEngine)(nil)
+	_ engine.Reporter   = (*shardEngine)(nil)
+	_ engine.Contents   = (*shardEngine)(nil)
+	_ engine.HeadReader = (*shardEngine)(nil)
 )
 
 // Open opens a shard in the cluster that client is connected to, creating the shard if it does not
@@ -48,11 +48,11 @@ func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Eng
 	if err := opt.complete(); err != nil {
 		return nil, fmt.Errorf("etcd: open: %w", err)
 	}
-	s := &store{client: client, opt: opt, id: newWriterID(), witness: witness.New(), mu: make(mutex, 1), turn: turn{moved: make(chan struct{}, 1)}}
+	s := &shardEngine{client: client, opt: opt, id: newWriterID(), witness: witness.New(), mu: make(mutex, 1), turn: turn{moved: make(chan struct{}, 1)}}
 	s.closing, s.end = context.WithCancel(context.Background())
 	err := s.open(ctx)
 	if err == nil {
-		err = s.learnHistory(ctx)
+		err = s.learnTimeline(ctx)
 	}
 	if err != nil {
 		s.end()
@@ -67,7 +67,7 @@ func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Eng
 		return shared{s}, nil
 	}
 	s.background.Go(func() { s.keep(s.closing) })
-	s.background.Go(func() { s.pollHistory(s.closing, func() {}) })
+	s.background.Go(func() { s.pollTimeline(s.closing, func() {}) })
 	s.witness.AfterStop(s.lease.end)
 	return owned{s}, nil
 }
@@ -82,7 +82,7 @@ func OwnerOf(ctx context.Context, client *clientv3.Client, shard string) (addr s
 	if err := opt.complete(); err != nil {
 		return "", fmt.Errorf("etcd: look up the owner of a shard: %w", err)
 	}
-	s := &store{client: client, opt: opt, witness: witness.New()}
+	s := &shardEngine{client: client, opt: opt, witness: witness.New()}
 	r, err := s.read(ctx, clientv3.OpGet(s.at(ownerKey)), clientv3.OpGet(s.at(stateKey), clientv3.WithKeysOnly()))
 	if err == nil {
 		owner, state := r.Responses[0].GetResponseRange().Kvs, r.Responses[1].GetResponseRange().Kvs
@@ -100,7 +100,7 @@ func OwnerOf(ctx context.Context, client *clientv3.Client, shard string) (addr s
 }
 
 // open creates the shard or takes it over, waiting for its current owner if there is one.
-func (s *store) open(ctx context.Context) error {
+func (s *shardEngine) open(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.unlock()
 	if !s.opt.Shared && !s.opt.ReadOnly {
@@ -145,7 +145,7 @@ func (s *store) open(ctx context.Context) error {
 
 // admit returns an error that matches engine.ErrLocked if other processes keep this engine from
 // writing. Otherwise an engine with Options.Shared announces its presence.
-func (s *store) admit(ctx context.Context) error {
+func (s *shardEngine) admit(ctx context.Context) error {
 	switch {
 	case s.owner != "":
 		return fmt.Errorf("%w: %s", engine.ErrLocked, ownedBy(s.owner))
@@ -160,7 +160,7 @@ func (s *store) admit(ctx context.Context) error {
 	return nil
 }
 
-func (s *store) openToRead() error {
+func (s *shardEngine) openToRead() error {
 	if s.known.raw == "" {
 		return fmt.Errorf("%w: the shard does not exist, and cannot be created in read-only mode", fs.ErrNotExist)
 	}
@@ -172,7 +172,7 @@ func (s *store) openToRead() error {
 // transaction, take creates the shard if necessary, starts a new era and, unless Options.Shared is
 // set, makes this engine the owner. With Options.Shared, it does nothing beside an earlier release.
 // done is false if another process changed the shard first.
-func (s *store) take(ctx context.Context) (done bool, err error) {
+func (s *shardEngine) take(ctx context.Context) (done bool, err error) {
 	created := s.known.raw == ""
 	s.report = engine.OpenReport{Created: created, Clean: created || s.known.state.clean || s.lease == nil}
 	if s.lease == nil && s.known.state.hasEarlierRelease() {
@@ -218,7 +218,7 @@ func encodeEras(eras []engine.Era) string {
 }
 
 // eras returns the shard's eras.
-func (s *store) eras(ctx context.Context) ([]engine.Era, error) {
+func (s *shardEngine) eras(ctx context.Context) ([]engine.Era, error) {
 	r, err := s.read(ctx, clientv3.OpGet(s.at(erasKey)))
 	if err != nil || len(r.Responses[0].GetResponseRange().Kvs) == 0 {
 		return nil, err
@@ -247,14 +247,14 @@ func (e owned) Held() error { return cmp.Or(e.witness.Err(), e.lease.held()) }
 func (e owned) Lost() <-chan struct{} { return e.lease.lost }
 
 // OpenReport implements engine.Reporter.
-func (s *store) OpenReport() engine.OpenReport { return s.report }
+func (s *shardEngine) OpenReport() engine.OpenReport { return s.report }
 
 // closeTime is how long Close waits for the cluster. If it times out, the shard is released when
 // the lease expires.
 const closeTime = 5 * time.Second
 
 // Close implements engine.Engine. It releases the shard immediately.
-func (s *store) Close() error {
+func (s *shardEngine) Close() error {
 	if s.closed.Swap(true) {
 		return nil
 	}

@@ -16,10 +16,10 @@ import (
 // No process becomes the shard's owner while such a key exists. Writes do not depend on the key.
 
 // Shared reports whether other processes may write to the shard while this engine is open.
-func (s *store) Shared() bool { return s.lease == nil }
+func (s *shardEngine) Shared() bool { return s.lease == nil }
 
 // announce stores the engine's presence key, unless the shard has an owner.
-func (s *store) announce(ctx context.Context) error {
+func (s *shardEngine) announce(ctx context.Context) error {
 	g, err := s.grant(ctx)
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (s *store) announce(ctx context.Context) error {
 
 // stayPresent renews the presence key, and restores it if it has expired or could not be stored.
 // When ctx is done, it removes the key.
-func (s *store) stayPresent(ctx context.Context) {
+func (s *shardEngine) stayPresent(ctx context.Context) {
 	every := s.opt.Lease / 4
 	for {
 		select {
@@ -53,7 +53,7 @@ func (s *store) stayPresent(ctx context.Context) {
 }
 
 // withdraw removes the presence key. If that fails, the key expires.
-func (s *store) withdraw() {
+func (s *shardEngine) withdraw() {
 	if s.presence != clientv3.NoLease {
 		ctx, cancel := context.WithTimeout(context.Background(), min(closeTime, s.opt.Timeout))
 		defer cancel()
@@ -62,13 +62,13 @@ func (s *store) withdraw() {
 }
 
 // nonePresent is the condition that no engine has the shard open with Options.Shared.
-func (s *store) nonePresent() clientv3.Cmp {
+func (s *shardEngine) nonePresent() clientv3.Cmp {
 	return clientv3.Compare(clientv3.CreateRevision(s.at(presenceKey)), "=", 0).WithPrefix()
 }
 
 // checkAlone returns an error that matches engine.ErrLocked if another engine has the shard open
 // with Options.Shared. remedy ends the error's text.
-func (s *store) checkAlone(ctx context.Context, remedy string) error {
+func (s *shardEngine) checkAlone(ctx context.Context, remedy string) error {
 	r, err := s.read(ctx, s.allOf(presenceKey, clientv3.WithKeysOnly(), clientv3.WithLimit(2)))
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 // machine's latest stored event or snapshot. Events and snapshots are stored under the machine's
 // number (engine.Head.Number), which is read from the corrupt head. If that number is unreadable
 // too, the new head is empty.
-func (s *store) repair(ctx context.Context, damaged *head) (*head, error) {
+func (s *shardEngine) repair(ctx context.Context, damaged *head) (*head, error) {
 	h := &head{Head: engine.Head{Number: damaged.Number}, repaired: true}
 	if h.Number == 0 {
 		return h, nil
@@ -43,7 +43,7 @@ func (s *store) repair(ctx context.Context, damaged *head) (*head, error) {
 
 // repairKnown replaces the corrupt cached heads of the given machines with the result of repair. A
 // write that recovers such a machine can then be accepted, and overwrites the corrupt head in etcd.
-func (s *store) repairKnown(ctx context.Context, machines []string) error {
+func (s *shardEngine) repairKnown(ctx context.Context, machines []string) error {
 	for _, machine := range machines {
 		if h, _ := s.known.heads.get(machine); h != nil && h.Err != nil {
 			repaired, err := s.repair(ctx, h)
@@ -58,7 +58,7 @@ func (s *store) repairKnown(ctx context.Context, machines []string) error {
 
 // recount rebuilds the stored machine counts from all heads, if state.recount marks them as wrong.
 // The caller holds mu.
-func (s *store) recount(ctx context.Context) error {
+func (s *shardEngine) recount(ctx context.Context) error {
 	for try := 0; s.known.state.recount && try < 5; try++ { // Concurrent writers may keep interfering.
 		var all tallies
 		for from, more := s.at(headKey), true; more; {

@@ -19,7 +19,7 @@ import (
 var errClient = errors.New("the etcd client is closed: close the engine before its client")
 
 // request calls send, and calls it again while it has no response. doubt is as for hedge.Do.
-func request[T any](ctx context.Context, s *store, h *hedge.Hedger, send func(context.Context) (T, error)) (_ T, doubt bool, _ error) {
+func request[T any](ctx context.Context, s *shardEngine, h *hedge.Hedger, send func(context.Context) (T, error)) (_ T, doubt bool, _ error) {
 	if s.client.Ctx().Err() != nil {
 		return *new(T), false, errClient
 	}
@@ -28,7 +28,7 @@ func request[T any](ctx context.Context, s *store, h *hedge.Hedger, send func(co
 
 // memberSilent reports whether a member has recently failed to respond. A watch may be connected to
 // that member, so its user should poll.
-func (s *store) memberSilent() bool { return s.reads.Alert() || s.writes.Alert() }
+func (s *shardEngine) memberSilent() bool { return s.reads.Alert() || s.writes.Alert() }
 
 // reconnectEvery is the least time between two calls of reconnect that have an effect.
 const reconnectEvery = 400 * time.Millisecond
@@ -36,7 +36,7 @@ const reconnectEvery = 400 * time.Millisecond
 // reconnect makes a client without a connection try again now. gRPC would wait ever longer during
 // an outage, up to two minutes. A connected client is left alone, because it may be updating its
 // endpoints, and gRPC does not synchronize that with ResetConnectBackoff.
-func (s *store) reconnect() {
+func (s *shardEngine) reconnect() {
 	conn, last := s.client.ActiveConnection(), s.reconnected.Load()
 	if state := conn.GetState(); state != connectivity.TransientFailure && state != connectivity.Connecting {
 		return
@@ -47,7 +47,7 @@ func (s *store) reconnect() {
 }
 
 // keepAlive renews an etcd lease, and returns when the successful request was sent.
-func (s *store) keepAlive(ctx context.Context, id clientv3.LeaseID) (time.Time, error) {
+func (s *shardEngine) keepAlive(ctx context.Context, id clientv3.LeaseID) (time.Time, error) {
 	sent, _, err := request(ctx, s, &s.reads, func(ctx context.Context) (time.Time, error) {
 		sent := time.Now()
 		return sent, s.keepAliveOnce(ctx, id)
@@ -58,7 +58,7 @@ func (s *store) keepAlive(ctx context.Context, id clientv3.LeaseID) (time.Time, 
 // keepAliveOnce is like the client's KeepAliveOnce. That method opens a stream, for which the client
 // first logs in, and etcd then hashes the password. On the wire, a unary call is a stream with one
 // message each way, and for such a call the client logs in only if its token has expired.
-func (s *store) keepAliveOnce(ctx context.Context, id clientv3.LeaseID) error {
+func (s *shardEngine) keepAliveOnce(ctx context.Context, id clientv3.LeaseID) error {
 	if s.client.Username == "" {
 		_, err := s.client.KeepAliveOnce(ctx, id)
 		return err
@@ -85,7 +85,7 @@ func (s *store) keepAliveOnce(ctx context.Context, id clientv3.LeaseID) error {
 }
 
 // revoke tries to end an etcd lease, which otherwise expires.
-func (s *store) revoke(ctx context.Context, id clientv3.LeaseID) {
+func (s *shardEngine) revoke(ctx context.Context, id clientv3.LeaseID) {
 	_, _, _ = request(ctx, s, &s.writes, func(ctx context.Context) (*clientv3.LeaseRevokeResponse, error) {
 		return s.client.Revoke(ctx, id)
 	})

@@ -11,7 +11,7 @@ import (
 )
 
 // Counts implements engine.Engine.
-func (s *store) Counts(ctx context.Context) ([]engine.Count, error) {
+func (s *shardEngine) Counts(ctx context.Context) ([]engine.Count, error) {
 	within, end, err := s.begin(ctx)
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (s *store) Counts(ctx context.Context) ([]engine.Count, error) {
 
 // Size implements engine.Engine. FileBytes, FileFree and the disk figures describe one member, and
 // include everything that the cluster holds. The size of the disk is the member's quota.
-func (s *store) Size(ctx context.Context) (size engine.Size, err error) {
+func (s *shardEngine) Size(ctx context.Context) (size engine.Size, err error) {
 	counts, err := s.Counts(ctx)
 	if err != nil {
 		return size, err
@@ -50,7 +50,7 @@ func (s *store) Size(ctx context.Context) (size engine.Size, err error) {
 }
 
 // status returns the status of the first member that responds.
-func (s *store) status(ctx context.Context) (r *clientv3.StatusResponse, err error) {
+func (s *shardEngine) status(ctx context.Context) (r *clientv3.StatusResponse, err error) {
 	limited, cancel := context.WithTimeout(ctx, s.opt.Timeout)
 	defer cancel()
 	for _, endpoint := range s.client.Endpoints() {

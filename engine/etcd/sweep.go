@@ -21,7 +21,7 @@ const spansSwept = 16
 //
 // Waiting for the runs to double limits the space that obsolete runs take, and makes sweeping cost
 // about as much as the writes. The caller holds mu.
-func (s *store) sweepIfDue() {
+func (s *shardEngine) sweepIfDue() {
 	g := s.known.state.spans
 	if g.removals == 0 || g.runs < 2*g.swept+sweepAfter || s.closing.Err() != nil || s.sweeping.Swap(true) {
 		return
@@ -35,7 +35,7 @@ func (s *store) sweepIfDue() {
 // sweep removes obsolete entries from the spans: the entries for trimmed events and for the events
 // of purged machines. It keeps the entry for each machine's latest trimmed event, so that Feed can
 // report that events are missing. If a sweep is interrupted, a later write restarts it.
-func (s *store) sweep(ctx context.Context, before garbage) {
+func (s *shardEngine) sweep(ctx context.Context, before garbage) {
 	w := window{low: 1, high: s.position() + 1}
 	lost := map[uint64]bool{} // machines whose latest trimmed event has been found
 	runs := uint64(0)
@@ -65,7 +65,7 @@ func (s *store) sweep(ctx context.Context, before garbage) {
 }
 
 // position returns the last position assigned.
-func (s *store) position() uint64 {
+func (s *shardEngine) position() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.known.state.pos
@@ -74,7 +74,7 @@ func (s *store) position() uint64 {
 // sweepSome sweeps the next batch of spans below w.high, and advances w. It returns the number of
 // runs that remain in those spans. If stored is false, w is unchanged and the batch must be
 // retried.
-func (s *store) sweepSome(ctx context.Context, w *window, lost map[uint64]bool) (left uint64, stored bool, err error) {
+func (s *shardEngine) sweepSome(ctx context.Context, w *window, lost map[uint64]bool) (left uint64, stored bool, err error) {
 	s.mu.Lock()
 	defer s.unlock()
 	if err := s.awaitTurn(ctx, nil); err != nil {
@@ -131,7 +131,7 @@ func (s *store) sweepSome(ctx context.Context, w *window, lost map[uint64]bool) 
 //
 // lost and found are sets of machine numbers. lost holds the machines whose latest trimmed event
 // was in an earlier batch. If that event is in this batch, useful adds the machine to found.
-func (s *store) useful(runs []run, lost, found map[uint64]bool) (some []run) {
+func (s *shardEngine) useful(runs []run, lost, found map[uint64]bool) (some []run) {
 	for _, r := range slices.Backward(runs) {
 		h, _ := s.known.heads.get(r.machine)
 		switch {

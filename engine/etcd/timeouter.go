@@ -6,7 +6,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-var _ engine.Timeouter = (*store)(nil)
+var _ engine.Timeouter = (*shardEngine)(nil)
 
 // Timeout implements [engine.Timeouter]. It returns [Options.Timeout], or its default.
-func (s *store) Timeout() time.Duration { return s.opt.Timeout }
+func (s *shardEngine) Timeout() time.Duration { return s.opt.Timeout }

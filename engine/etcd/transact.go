@@ -15,7 +15,7 @@ import (
 // transact commits t. It returns false if another engine has written since t was built. The cache
 // has then been refreshed, it is this engine's turn, and the caller must rebuild t. The caller
 // holds mu.
-func (s *store) transact(ctx context.Context, t *txn) (stored bool, err error) {
+func (s *shardEngine) transact(ctx context.Context, t *txn) (stored bool, err error) {
 	// An owner's lease expires without a change of the state. If t were sent and rejected now, a
 	// late copy of it could still commit.
 	if s.lease == nil && s.owner != "" {
@@ -40,7 +40,7 @@ func (s *store) transact(ctx context.Context, t *txn) (stored bool, err error) {
 
 // compare refreshes the cache, and reports whether the shard's state was unchanged. It returns an
 // error if the shard has an unexpected owner.
-func (s *store) compare(ctx context.Context) (same bool, err error) {
+func (s *shardEngine) compare(ctx context.Context) (same bool, err error) {
 	before := s.known.raw
 	if err := s.refresh(ctx); err != nil {
 		return false, nothingStored(err)
@@ -53,7 +53,7 @@ func (s *store) compare(ctx context.Context) (same bool, err error) {
 // owner. before is the encoded state that the engine had cached before that read. If the engine's
 // lease has expired but no other process has written since, own takes the shard again and returns
 // true.
-func (s *store) own(ctx context.Context, before string) (regained bool, err error) {
+func (s *shardEngine) own(ctx context.Context, before string) (regained bool, err error) {
 	switch {
 	case s.owner == s.holder:
 		return false, nil
@@ -68,7 +68,7 @@ func (s *store) own(ctx context.Context, before string) (regained bool, err erro
 
 // expected returns the conditions of every transaction: no other engine has written, and the owner
 // is unchanged.
-func (s *store) expected() []clientv3.Cmp {
+func (s *shardEngine) expected() []clientv3.Cmp {
 	is := func(key, value string) clientv3.Cmp {
 		if value == "" {
 			return clientv3.Compare(clientv3.CreateRevision(s.at(key)), "=", 0)
@@ -84,7 +84,7 @@ func (s *store) expected() []clientv3.Cmp {
 // each requires the previous state and changes it. If the second attempt fails its conditions, send
 // calls committed to learn whether the first attempt committed. If the first has not
 // committed by then, it never can, because the state has changed.
-func (s *store) send(ctx context.Context, t *txn) (stored bool, err error) {
+func (s *shardEngine) send(ctx context.Context, t *txn) (stored bool, err error) {
 	if err := s.connected(ctx); err != nil {
 		return false, nothingStored(err)
 	}
@@ -152,8 +152,9 @@ type sending struct {
 
 // committed reports whether the engine's latest transaction has committed, given a cache that was
 // refreshed after it was sent. If the state no longer lists the engine, committed bisects etcd's
-// history for the states that followed the required one. It waits for the cluster to respond.
-func (s *store) committed(ctx context.Context, sent sending) (bool, error) {
+// revision history for the states that followed the required one. It waits for the cluster to
+// respond.
+func (s *shardEngine) committed(ctx context.Context, sent sending) (bool, error) {
 	if s.known.raw == sent.from || !s.known.state.mayHaveForgotten(s.id) {
 		return s.known.state.has(s.id, sent.n), nil
 	}
@@ -186,14 +187,14 @@ func (s *store) committed(ctx context.Context, sent sending) (bool, error) {
 		high = middle
 	}
 	if compacted {
-		return false, unsettled(true, fmt.Errorf("the response was lost, %d other processes have written since, and the cluster has compacted its history", maxWriters))
+		return false, unsettled(true, fmt.Errorf("the response was lost, %d other processes have written since, and the cluster has compacted its revision history", maxWriters))
 	}
 	return false, nil
 }
 
 // has reads the state, and reports whether a transaction, which must be the engine's latest, has
 // committed. It waits for the cluster to respond.
-func (s *store) has(ctx context.Context, sent sending) (bool, error) {
+func (s *shardEngine) has(ctx context.Context, sent sending) (bool, error) {
 	for p := (pause{}); ; {
 		err := s.refresh(ctx)
 		switch {

@@ -34,10 +34,10 @@ const (
 	longestTurn = 8 * time.Second
 )
 
-func (s *store) ticket() string { return s.at(of(ticketKey, s.id)) }
+func (s *shardEngine) ticket() string { return s.at(of(ticketKey, s.id)) }
 
 // yield waits for a turn if other engines are known to be waiting. The caller holds mu.
-func (s *store) yield(ctx context.Context, machines []string) error {
+func (s *shardEngine) yield(ctx context.Context, machines []string) error {
 	if !s.turn.crowded || s.turn.queued {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (s *store) yield(ctx context.Context, machines []string) error {
 // awaitTurn waits until the engine is first in the queue. It refreshes the cache, and prefetches
 // the heads of the given machines. The turn ends with the next successful transaction, or with
 // unlock. The caller holds mu.
-func (s *store) awaitTurn(ctx context.Context, machines []string) error {
+func (s *shardEngine) awaitTurn(ctx context.Context, machines []string) error {
 	if !s.opt.Shared {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (s *store) awaitTurn(ctx context.Context, machines []string) error {
 
 // passTurn returns the operations with which a transaction ends the engine's turn. The last one
 // counts the engines that are waiting.
-func (s *store) passTurn() []clientv3.Op {
+func (s *shardEngine) passTurn() []clientv3.Op {
 	if !s.opt.Shared {
 		return nil
 	}
@@ -109,7 +109,7 @@ func (s *store) passTurn() []clientv3.Op {
 }
 
 // unlock releases mu, and ends a turn in which nothing was written.
-func (s *store) unlock() {
+func (s *shardEngine) unlock() {
 	defer s.mu.Unlock()
 	if s.turn.queued {
 		s.turn.queued = false
@@ -120,7 +120,7 @@ func (s *store) unlock() {
 }
 
 // watchTurns wakes awaitTurn whenever the queue advances, until ctx is done.
-func (s *store) watchTurns(ctx context.Context) {
+func (s *shardEngine) watchTurns(ctx context.Context) {
 	for p := (pause{}); ctx.Err() == nil; _ = p.wait(ctx) {
 		for range s.client.Watch(clientv3.WithRequireLeader(ctx), s.at(ticketKey), clientv3.WithPrefix(), clientv3.WithFilterPut()) {
 			select {

@@ -14,7 +14,7 @@ import (
 // txn is a transaction under construction. Writes to the same machine are merged, because etcd
 // allows each key to be written only once per transaction.
 type txn struct {
-	s        *store
+	s        *shardEngine
 	next     state
 	changes  map[string]*change
 	order    []string // the machines that change, in the order of their first write
@@ -46,7 +46,7 @@ const (
 	headBytes = 160
 )
 
-func (s *store) begun() *txn {
+func (s *shardEngine) begun() *txn {
 	t := &txn{s: s, next: s.known.state, changes: map[string]*change{}, tallies: s.known.tallies, spans: map[uint64]*span{}}
 	t.next.clean = s.lease == nil && t.next.clean
 	t.span.first = t.next.pos + 1
@@ -138,7 +138,7 @@ func (t *txn) refuse(step *engine.Step) error {
 		}
 		taken := w.Seq - w.Expect
 		if taken > engine.MaxSeq-t.next.pos-positions {
-			return fmt.Errorf("write to machine %q: no positions left: the store has reached the highest position that a record can have", w.Machine)
+			return fmt.Errorf("write to machine %q: no positions left: the database has reached the highest position that a record can have", w.Machine)
 		}
 		positions += taken
 	}

@@ -10,9 +10,9 @@ import (
 
 var _ engine.Owner = (*Owned)(nil)
 
-// Owned is an Engine that has exclusive ownership of its store until [Owned.TakeOver] is called. It
-// simulates an engine that holds a lease. Use it to test how your application behaves when another
-// process takes over the store.
+// Owned is an Engine that has exclusive ownership of its database until [Owned.TakeOver] is called.
+// It simulates an engine that holds a lease. Use it to test how your application behaves when
+// another process takes over the database.
 type Owned struct {
 	*Engine
 	lost chan struct{}
@@ -21,7 +21,7 @@ type Owned struct {
 	unsure bool
 }
 
-// TakeOver transfers ownership of the store to a new engine, and returns that engine. It may be
+// TakeOver transfers ownership of the database to a new engine, and returns that engine. It may be
 // called only once.
 func (o *Owned) TakeOver() *Owned {
 	o.fence.Lock()
@@ -32,7 +32,7 @@ func (o *Owned) TakeOver() *Owned {
 }
 
 // SetUnsure(true) simulates a lease that cannot be renewed, so that o is unsure whether it still
-// owns the store. [Owned.Held] then returns an error that matches [engine.ErrUnavailable], until
+// owns the database. [Owned.Held] then returns an error that matches [engine.ErrUnavailable], until
 // SetUnsure(false) is called.
 func (o *Owned) SetUnsure(unsure bool) {
 	o.fence.Lock()
@@ -40,7 +40,7 @@ func (o *Owned) SetUnsure(unsure bool) {
 	o.fence.Unlock()
 }
 
-// Held implements [engine.Owner]. It returns nil while o owns the store. The error matches
+// Held implements [engine.Owner]. It returns nil while o owns the database. The error matches
 // [engine.ErrLost] after [Owned.TakeOver], and [engine.ErrUnavailable] while [Owned.SetUnsure] is
 // in effect.
 func (o *Owned) Held() error {
@@ -64,7 +64,7 @@ func (o *Owned) held() error {
 // Lost implements [engine.Owner]. It returns a channel that [Owned.TakeOver] closes.
 func (o *Owned) Lost() <-chan struct{} { return o.lost }
 
-// write calls fn unless another engine owns the store.
+// write calls fn unless another engine owns the database.
 func (o *Owned) write(fn func() error) error {
 	o.fence.RLock()
 	defer o.fence.RUnlock()

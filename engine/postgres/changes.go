@@ -36,9 +36,9 @@ func (w *writer) startTracking(ctx context.Context) error {
 	return nil
 }
 
-// A mark is the decoded form of engine.Changes.Mark. It holds the shard's counters at one call to
-// Changes, so that the next call can find what was written since.
-type mark struct {
+// A bookmark is the decoded form of engine.Changes.Mark. It holds the shard's counters at one call
+// to Changes, so that the next call can find what was written since.
+type bookmark struct {
 	// origin identifies the server's start time, the state table and the latest era. If it has
 	// changed, the counters may have been rolled back, for example by a restore or a failover.
 	origin                         string
@@ -57,7 +57,7 @@ const (
 
 // changes implements Changes of engine.ChangeTracker in one round trip.
 func (r *reader) changes(ctx context.Context, prefix, since string) (out engine.Changes, err error) {
-	var old, now mark
+	var old, now bookmark
 	_, err = fmt.Sscanf(since, markFormat, &old.origin, &old.writes, &old.untracked, &old.pos, &old.number)
 	first := err != nil
 	err = r.read(searching(ctx), func(ctx context.Context, c *pgx.Conn) error {
@@ -108,4 +108,4 @@ func (r *reader) changes(ctx context.Context, prefix, since string) (out engine.
 // horizon returns a limit on the shard's last position. Once the shard has passed that limit, too
 // many events have been written since m, and Changes reports the changes as unknown; see
 // eventsPerHead.
-func (m *mark) horizon() int64 { return m.pos + eventsPerHead*m.number + eventsAnyway }
+func (m *bookmark) horizon() int64 { return m.pos + eventsPerHead*m.number + eventsAnyway }

@@ -21,7 +21,7 @@
 // With Options.Shared, several processes write to a shard concurrently. With Options.ReadOnly, a
 // process is a follower: it only reads what others write.
 //
-// With Options.Shared, a call that writes nothing is also checked against the store, such as a
+// With Options.Shared, a call that writes nothing is also checked against the database, such as a
 // refusal or a DB.Update that finds a machine absent. The repeat of another server's write waits
 // for a commit, so it is as durable as a new write. Only a refusal from Go or GoUpdate, and an
 // error from the callback of View, may rest on a write that later fails.

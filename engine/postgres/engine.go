@@ -153,7 +153,7 @@ func (e *Engine) Feed(ctx context.Context, after uint64, limit int, fn func(engi
 // History implements [engine.Feeder]. It returns the ranges of positions that this shard has
 // assigned, each with a random ID. A feed reader uses them to check that a position that it saved
 // earlier came from this shard, and not from a copy that has diverged.
-func (e *Engine) History(ctx context.Context) (engine.History, error) { return e.history(ctx) }
+func (e *Engine) History(ctx context.Context) (engine.History, error) { return e.timeline(ctx) }
 
 // Query implements [engine.Querier]. The PostgreSQL server filters the events.
 func (e *Engine) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
@@ -174,10 +174,10 @@ func (e *Engine) Written(ctx context.Context, machine string) (kind uint32, sche
 	return e.written(ctx, machine)
 }
 
-// Inherit makes h, the [engine.History] of another store, part of this shard's history. Package
-// transfer calls Inherit when it copies that store into the shard. As a result, a feed reader that
-// saved a position in the other store can resume from that position here. Positions assigned after
-// the call are recorded as this shard's own.
+// Inherit makes h, the [engine.History] of another database, part of this shard's timeline. Package
+// transfer calls Inherit when it copies that database into the shard. As a result, a feed reader
+// that saved a position in the other database can resume from that position here. Positions
+// assigned after the call are recorded as this shard's own.
 func (e *Engine) Inherit(ctx context.Context, h engine.History) error {
 	if err := e.writable(ctx); err != nil {
 		return err

@@ -20,12 +20,12 @@ import (
 // possible, even if others have since assigned the lost positions again:
 //
 //   - The first writer that connects after a failover begins an era.
-//   - Whoever begins an era makes the other writers reconnect, and a writer checks the history on
+//   - Whoever begins an era makes the other writers reconnect, and a writer checks the timeline on
 //     each new connection. So a commit need not ask for the era.
 //   - Unless the engine owns the shard, each read of heads, records or a note also returns the
 //     current era, the last position and the count of writes, in the same round trip.
 
-// observed is what the engine has seen of a shard besides its history.
+// observed is what the engine has seen of a shard besides its timeline.
 type observed struct {
 	writes atomic.Int64 // state.writes, which also counts notes and purges; they take no position
 	server atomic.Value // a string that changes with a restart, a crash, a failover or a restore
@@ -50,31 +50,31 @@ func eraNode(id int64) (node [16]byte) {
 
 var _ engine.Witness = (*Engine)(nil)
 
-// Witnessed implements [engine.Witness]. It returns the history that this engine has seen.
+// Witnessed implements [engine.Witness]. It returns the timeline that this engine has seen.
 func (e *Engine) Witnessed() engine.History { return e.shard.witness.Seen() }
 
-// rewrite calls fn, which replaces the shard's history on purpose.
+// rewrite calls fn, which replaces the shard's timeline on purpose.
 func (e *Engine) rewrite(ctx context.Context, fn func() error) error {
 	if err := e.shard.witness.Err(); err != nil {
 		return e.shard.explain(err)
 	}
 	failed := e.shard.explain(e.shard.witness.Rewrite(fn))
-	_, err := e.history(ctx)
+	_, err := e.timeline(ctx)
 	return errors.Join(failed, err)
 }
 
-// history implements History of engine.Feeder.
-func (r *reader) history(ctx context.Context) (h engine.History, err error) {
+// timeline implements History of engine.Feeder.
+func (r *reader) timeline(ctx context.Context) (h engine.History, err error) {
 	err = r.read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		h, err = r.shard.checkHistory(ctx, c)
+		h, err = r.shard.checkTimeline(ctx, c)
 		return err
 	})
 	return h, err
 }
 
-// checkHistory reads the shard's history, and compares it with what the engine has seen. It uses a
-// single statement, so that the result is consistent on the writer's connection too.
-func (s *shard) checkHistory(ctx context.Context, c *pgx.Conn) (h engine.History, err error) {
+// checkTimeline reads the shard's timeline, and compares it with what the engine has seen. It uses
+// a single statement, so that the result is consistent on the writer's connection too.
+func (s *shard) checkTimeline(ctx context.Context, c *pgx.Conn) (h engine.History, err error) {
 	recovered, err := s.recovered(ctx, c, false)
 	if err != nil {
 		return h, err
@@ -122,7 +122,7 @@ func (s *shard) checkHistory(ctx context.Context, c *pgx.Conn) (h engine.History
 	return h, nil
 }
 
-var errHistoryChanged = errors.New("the shard's history has changed")
+var errTimelineChanged = errors.New("the shard's timeline has changed")
 
 // sendChecked runs a batch of reads. It calls their callbacks only if the server has everything
 // that the engine has seen.
@@ -147,27 +147,27 @@ func (r *reader) sendChecked(ctx context.Context, c *pgx.Conn, b *pgx.Batch) err
 	})
 }
 
-// progress is the end of a shard's history, as progressColumns selects it from the table state.
+// progress is the end of a shard's timeline, as progressColumns selects it from the table state.
 type progress struct{ era, pos, writes int64 }
 
 const progressColumns = "coalesce((SELECT id FROM @.eras ORDER BY n DESC LIMIT 1), 0), state.pos, state.writes"
 
 // checked calls read, which must pass the shard's progress to check before it uses any other
-// result, and return check's error. It calls read again if the history has changed without a loss.
+// result, and return check's error. It calls read again if the timeline has changed without a loss.
 func (r *reader) checked(ctx context.Context, c *pgx.Conn, read func(check func(progress) error) error) error {
 	for {
 		known, before := r.shard.observed.writes.Load(), r.shard.witness.Mark()
 		err := read(func(p progress) error {
 			if p.writes < known || !r.shard.witness.Advance(before, uint64(p.era), uint64(p.pos)) {
-				return errHistoryChanged
+				return errTimelineChanged
 			}
 			r.shard.observed.advance(p.writes)
 			return nil
 		})
-		if !errors.Is(err, errHistoryChanged) {
+		if !errors.Is(err, errTimelineChanged) {
 			return err
 		}
-		if _, err := r.shard.checkHistory(ctx, c); err != nil {
+		if _, err := r.shard.checkTimeline(ctx, c); err != nil {
 			return err
 		}
 	}

@@ -180,7 +180,7 @@ func (w *writer) beginEra(ctx context.Context) error {
 	if err := w.conn.SendBatch(ctx, &b).Close(); err != nil {
 		return err
 	}
-	_, err := w.shard.checkHistory(ctx, w.conn)
+	_, err := w.shard.checkTimeline(ctx, w.conn)
 	return err
 }
 

@@ -9,8 +9,8 @@ import (
 
 // Options configure Open. The zero value selects the defaults.
 type Options struct {
-	// Shard is the name of the schema that holds the store. It is at most 63 bytes long and must
-	// not contain $. Open creates the schema if it does not exist. Default "savepoint".
+	// Shard is the name of the schema that holds the shard's tables. It is at most 63 bytes long
+	// and must not contain $. Open creates the schema if it does not exist. Default "savepoint".
 	Shard string
 	// Shared lets several processes write to the shard concurrently. It implies
 	// savepoint.Options.Shared, so every access to a machine costs an extra round trip. While they

@@ -137,7 +137,7 @@ func (p *plan) refuse(s *engine.Step, heads map[string]head, given uint64) error
 			continue
 		}
 		if w.Seq-w.Expect > engine.MaxSeq-given-positions {
-			return fmt.Errorf("write to machine %q: no positions left: the store has reached the highest position that a record can have", w.Machine)
+			return fmt.Errorf("write to machine %q: no positions left: the database has reached the highest position that a record can have", w.Machine)
 		}
 		positions += w.Seq - w.Expect
 	}

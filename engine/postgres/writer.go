@@ -272,7 +272,7 @@ func (w *writer) use(ctx context.Context, c *pgx.Conn, sent bool) (stored bool, 
 		w.shard.witness.Stop()
 	}
 	// Even if writes were lost, the caller needs the outcome of the one that it has sent.
-	if _, err := w.shard.checkHistory(ctx, c); err != nil && !errors.Is(err, witness.ErrDiverged) {
+	if _, err := w.shard.checkTimeline(ctx, c); err != nil && !errors.Is(err, witness.ErrDiverged) {
 		return false, r, err
 	}
 	if w.append, err = w.prepareAppend(ctx, c); err != nil {

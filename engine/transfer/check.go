@@ -51,7 +51,7 @@ func (c *copying) check(ctx context.Context) error {
 }
 
 // descends reports whether the source has a position from the given era.
-func (c *copying) descends(era, pos uint64) bool { return era != 0 && eraOf(c.history, pos) == era }
+func (c *copying) descends(era, pos uint64) bool { return era != 0 && eraOf(c.timeline, pos) == era }
 
 // checkWithoutReceipt accepts a copy that release 0.4.0 or earlier has made.
 func (c *copying) checkWithoutReceipt(ctx context.Context) error {
@@ -89,7 +89,7 @@ func readerPosition(note []byte) uint64 {
 }
 
 // checkRemovals rejects a source that would bring back purged or redacted data, such as an older
-// backup. Removals use no position, so the history does not show them. The target has received all
+// backup. Removals use no position, so the timeline does not show them. The target has received all
 // machines up to the position covered.
 func (c *copying) checkRemovals(covered uint64) error {
 	for machine, h := range c.heads {

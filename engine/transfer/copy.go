@@ -47,9 +47,9 @@ type copying struct {
 	rep    Report
 	seen   func(Report)
 
-	heads   map[string]head // the source's heads, without their bytes
-	history engine.History  // the source's, read after its heads
-	lost    map[string]engine.Record
+	heads    map[string]head // the source's heads, without their bytes
+	timeline engine.History  // the source's, read after its heads
+	lost     map[string]engine.Record
 
 	current      map[string]head // the target's heads
 	currentNotes []string
@@ -114,7 +114,7 @@ func (c *copying) run(ctx context.Context, overwrite bool) (Report, error) {
 	if err := c.decide(ctx, overwrite); err != nil {
 		return c.rep, err
 	}
-	for _, do := range []func(context.Context) error{c.findTrimmed, c.remove, c.place, c.copyMachines, c.copyNotes, c.copyHistory} {
+	for _, do := range []func(context.Context) error{c.findTrimmed, c.remove, c.place, c.copyMachines, c.copyNotes, c.copyTimeline} {
 		if err := do(ctx); err != nil {
 			return c.rep, err
 		}
@@ -187,7 +187,7 @@ func (c *copying) plan() (err error) {
 	if c.restart {
 		used = 0
 	}
-	c.todo, err = pieces(all, used, c.history.Last)
+	c.todo, err = pieces(all, used, c.timeline.Last)
 	if _, can := c.to.(rewinder); err != nil && can && !c.restart {
 		c.restart = true
 		return c.plan()
@@ -318,7 +318,7 @@ type heir interface {
 	Inherit(ctx context.Context, h engine.History) error
 }
 
-func (c *copying) copyHistory(ctx context.Context) error {
+func (c *copying) copyTimeline(ctx context.Context) error {
 	to, is := c.to.(heir)
 	if !is {
 		return nil

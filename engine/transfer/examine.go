@@ -30,9 +30,9 @@ func headOf(machine string, stored engine.Head) head {
 	return h
 }
 
-// examine reads the heads and the history of both sides, and takes the target's inventory.
+// examine reads the heads and the timeline of both sides, and takes the target's inventory.
 func (c *copying) examine(ctx context.Context) (err error) {
-	if c.history, err = readHeads(ctx, c.from, c.heads); err != nil {
+	if c.timeline, err = readHeads(ctx, c.from, c.heads); err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
 	c.rep.Machines = int64(len(c.heads))
@@ -45,11 +45,11 @@ func (c *copying) examine(ctx context.Context) (err error) {
 }
 
 func (c *copying) examineTarget(ctx context.Context) error {
-	history, err := readHeads(ctx, c.to, c.current)
+	timeline, err := readHeads(ctx, c.to, c.current)
 	if err != nil {
 		return err
 	}
-	c.used = history
+	c.used = timeline
 	for machine, h := range c.current {
 		c.stored.set(machineVersion(machine, h.Seq, h.Token))
 	}
@@ -68,7 +68,7 @@ func (c *copying) examineTarget(ctx context.Context) error {
 	return nil
 }
 
-// readHeads adds an engine's heads to a map, and returns a history that includes their positions.
+// readHeads adds an engine's heads to a map, and returns a timeline that includes their positions.
 func readHeads(ctx context.Context, e Source, into map[string]head) (engine.History, error) {
 	var last uint64
 	err := e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
@@ -78,9 +78,9 @@ func readHeads(ctx context.Context, e Source, into map[string]head) (engine.Hist
 	if err != nil {
 		return engine.History{}, err
 	}
-	history, err := e.History(ctx)
-	history.Last = max(history.Last, last)
-	return history, err
+	timeline, err := e.History(ctx)
+	timeline.Last = max(timeline.Last, last)
+	return timeline, err
 }
 
 // findTrimmed finds the machines whose oldest records were trimmed (removed) in the source, and

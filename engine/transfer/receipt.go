@@ -101,7 +101,7 @@ func (in *inventory) matches(r receipt) bool {
 // announce stores a receipt that allows for the changes which the caller is about to make. It
 // stores none while the target has data of its own, which a later Copy would then destroy.
 func (c *copying) announce(ctx context.Context, changes ...version) error {
-	r := receipt{Era: eraOf(c.history, c.history.Last), Last: c.history.Last, Covered: c.covered}
+	r := receipt{Era: eraOf(c.timeline, c.timeline.Last), Last: c.timeline.Last, Covered: c.covered}
 	for _, v := range changes {
 		r.Pending = append(r.Pending, c.stored.hashes[v.entry], v.hash)
 		c.stored.set(v.with(nil))

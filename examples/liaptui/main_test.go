@@ -194,7 +194,7 @@ func TestRun_Errors(t *testing.T) {
 		says []string
 	}{
 		{"file in use", []string{"-db", used}, 1, []string{used, "in use", "choose another file with -db"}},
-		{"foreign file", []string{"-db", foreign}, 1, []string{foreign, "not a savepoint store", "-db"}},
+		{"foreign file", []string{"-db", foreign}, 1, []string{foreign, "not a savepoint database", "-db"}},
 		{"empty file", []string{"-db", empty}, 1, []string{"liaptui: savepoint: " + empty + ": corrupt: the file is empty: if it never contained data, remove it\n$"}},
 		{"empty file to verify", []string{"-db", empty, "-verify"}, 1, []string{"remove it\n$"}},
 		{"directory", []string{"-db", filepath.Dir(empty)}, 1, []string{"is a directory: specify a file in it\n$"}},

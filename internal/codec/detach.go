@@ -60,7 +60,7 @@ func Detach(v any, own References, wanted []References) Detached {
 	return w.Detached
 }
 
-// DetachParts is like Detach, for everything in the parts that have the given marks.
+// DetachParts is like Detach, for everything in the parts that have the given memory marks.
 func (s *Surface) DetachParts(v any, marks MarkSet, wanted []References) Detached {
 	w := detaching{copies: true, wanted: wanted}
 	w.parts(s.parts, target(reflect.ValueOf(v)), marks)

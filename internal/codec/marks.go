@@ -2,8 +2,8 @@ package codec
 
 import "math/bits"
 
-// Marks summarizes which memory the slices, maps and pointers of a value refer to. Each mark is the
-// sum of markOf for some of them, so the order of a map's entries does not matter.
+// Marks summarizes which memory the slices, maps and pointers of a value refer to. Each memory mark
+// is the sum of markOf for some of them, so the order of a map's entries does not matter.
 type Marks [NumMarks]int64
 
 // NumMarks is the length of Marks.
@@ -11,14 +11,14 @@ const NumMarks = 16
 
 const lengthBits = 24
 
-// markOf returns the mark for n elements in memory that ends at the given address. The end of a
-// slice stays the same when it is resliced.
+// markOf returns the memory mark for n elements in memory that ends at the given address. The end
+// of a slice stays the same when it is resliced.
 func markOf(end uintptr, n int) int64 { return int64(end)<<lengthBits + int64(n) }
 
 // NumGrowths is the number of classes that Growth distinguishes.
 const NumGrowths = 8
 
-// Growth takes the difference between two values of a mark, and reports whether memory was
+// Growth takes the difference between two values of a memory mark, and reports whether memory was
 // replaced. If so, class says roughly by how many elements it has grown.
 func Growth(difference int64) (class int, replaced bool) {
 	switch n := difference << (64 - lengthBits) >> (64 - lengthBits); {
@@ -43,7 +43,7 @@ func (s MarkSet) All(yield func(int) bool) {
 	}
 }
 
-// mark adds memory to the mark of the current field.
+// mark adds memory to the memory mark of the current field.
 func (w *settling) mark(end uintptr, n int) {
 	w.marks[uint(w.field+5*w.depth)%NumMarks] += markOf(end, n)
 }

@@ -88,7 +88,7 @@ func (s *Settler) Unsettled(v any) error {
 
 // Count is like Settle, or like Unsettled if strict is set. It also returns an upper bound for the
 // number of encoded elements in the parts of *v that are not on its [Surface]. It stores the
-// marks of those parts in m, unless that is nil.
+// memory marks of those parts in m, unless that is nil.
 func (s *Settler) Count(v any, strict bool, m *Marks) (elements int64, err error) {
 	return s.run(v, strict, strict, m)
 }

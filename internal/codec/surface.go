@@ -55,13 +55,14 @@ func (s *Surface) find(outer, t reflect.Type, index []int, path string, open map
 	return []surfacePart{p}
 }
 
-// Mark adds the marks of *v, multiplied by sign, to m. It returns an upper bound for the number of
-// encoded elements directly inside the parts.
+// Mark adds the memory marks of *v, multiplied by sign, to m. It returns an upper bound for the
+// number of encoded elements directly inside the parts.
 func (s *Surface) Mark(v any, sign int64, m *Marks) (elements int64) {
 	return markParts(s.parts, pointee(v), sign, m)
 }
 
-// Len returns the number of marks that s uses. If it has more parts than that, several share one.
+// Len returns the number of memory marks that s uses. If it has more parts than that, several share
+// one.
 func (s *Surface) Len() int { return min(s.n, NumMarks) }
 
 func markParts(parts []surfacePart, in slot, sign int64, m *Marks) (elements int64) {
@@ -85,8 +86,8 @@ func markParts(parts []surfacePart, in slot, sign int64, m *Marks) (elements int
 	return elements
 }
 
-// Ends calls fn for each part of *v that has one of the given marks and refers to memory. end is
-// the address after that memory.
+// Ends calls fn for each part of *v that has one of the given memory marks and refers to memory.
+// end is the address after that memory.
 func (s *Surface) Ends(v any, marks MarkSet, fn func(mark MarkSet, end uintptr)) {
 	endsOfParts(s.parts, pointee(v), marks, fn)
 }
@@ -118,7 +119,8 @@ func endsOfParts(parts []surfacePart, in slot, marks MarkSet, fn func(MarkSet, u
 	}
 }
 
-// Referring returns the marks of the parts of *v whose own memory is among the wanted references.
+// Referring returns the memory marks of the parts of *v whose own memory is among the wanted
+// references.
 func (s *Surface) Referring(v any, wanted []References) (marks MarkSet) {
 	s.Ends(v, AllMarks, func(mark MarkSet, end uintptr) {
 		for _, rs := range wanted {

@@ -67,11 +67,11 @@ func (j JSON) Append(dst []byte, v any) []byte {
 			}
 			return append(dst, ']')
 		}
-		return j.marked(dst, "$bytes", func(dst []byte) []byte {
+		return j.tagged(dst, "$bytes", func(dst []byte) []byte {
 			return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v), '"')
 		})
 	case time.Time:
-		return j.marked(dst, "$time", func(dst []byte) []byte {
+		return j.tagged(dst, "$time", func(dst []byte) []byte {
 			return append(v.AppendFormat(append(dst, '"'), time.RFC3339Nano), '"')
 		})
 	case []any:
@@ -91,11 +91,11 @@ func (j JSON) Append(dst []byte, v any) []byte {
 		}
 		return append(dst, '}')
 	case map[int64]any:
-		return j.marked(dst, "$numbered", func(dst []byte) []byte {
+		return j.tagged(dst, "$numbered", func(dst []byte) []byte {
 			return appendNumbered(j, dst, v, func(k int64) string { return strconv.FormatInt(k, 10) })
 		})
 	case map[uint64]any:
-		return j.marked(dst, "$numbered", func(dst []byte) []byte {
+		return j.tagged(dst, "$numbered", func(dst []byte) []byte {
 			return appendNumbered(j, dst, v, func(k uint64) string { return strconv.FormatUint(k, 10) })
 		})
 	}
@@ -117,13 +117,13 @@ func (j JSON) Comma(dst []byte, i int) []byte {
 	return dst
 }
 
-// marked calls value to append a JSON value. If j.Exact is set, it wraps that value in an object
-// whose only key is mark, as in {"$time": "..."}.
-func (j JSON) marked(dst []byte, mark string, value func([]byte) []byte) []byte {
+// tagged calls value to append a JSON value. If j.Exact is set, it wraps that value in an object
+// whose only key is tag, as in {"$time": "..."}.
+func (j JSON) tagged(dst []byte, tag string, value func([]byte) []byte) []byte {
 	if !j.Exact {
 		return value(dst)
 	}
-	return append(value(append(append(append(dst, `{"`...), mark...), `":`...)), '}')
+	return append(value(append(append(append(dst, `{"`...), tag...), `":`...)), '}')
 }
 
 // Key appends the name of a field and the colon after it.
@@ -137,17 +137,17 @@ func (j JSON) Key(dst []byte, name string) []byte {
 
 func (j JSON) appendMap(dst []byte, m map[string]any) []byte {
 	if j.Exact {
-		mark := ""
+		tag := ""
 		for k := range m {
 			if !utf8.ValidString(k) {
-				return j.marked(dst, "$texts", func(dst []byte) []byte { return j.appendFields(dst, encodedKeys(m)) })
+				return j.tagged(dst, "$texts", func(dst []byte) []byte { return j.appendFields(dst, encodedKeys(m)) })
 			}
 			if strings.HasPrefix(k, "$") {
-				mark = "$map"
+				tag = "$map"
 			}
 		}
-		if mark != "" {
-			return j.marked(dst, mark, func(dst []byte) []byte { return j.appendFields(dst, m) })
+		if tag != "" {
+			return j.tagged(dst, tag, func(dst []byte) []byte { return j.appendFields(dst, m) })
 		}
 	}
 	return j.appendFields(dst, m)
@@ -186,7 +186,7 @@ func appendNumbered[K int64 | uint64](f JSON, dst []byte, m map[K]any, text func
 
 func (j JSON) appendFloat(dst []byte, v float64) []byte {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
-		return j.marked(dst, "$float", func(dst []byte) []byte {
+		return j.tagged(dst, "$float", func(dst []byte) []byte {
 			return append(strconv.AppendFloat(append(dst, '"'), v, 'g', -1, 64), '"')
 		})
 	}
@@ -202,7 +202,7 @@ func (j JSON) appendFloat(dst []byte, v float64) []byte {
 // written as {"$text": "..."}, in base64.
 func (j JSON) Text(dst []byte, s string) []byte {
 	if j.Exact && !utf8.ValidString(s) {
-		return j.marked(dst, "$text", func(dst []byte) []byte {
+		return j.tagged(dst, "$text", func(dst []byte) []byte {
 			return append(base64.StdEncoding.AppendEncode(append(dst, '"'), []byte(s)), '"')
 		})
 	}

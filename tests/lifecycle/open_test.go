@@ -209,7 +209,7 @@ func TestOpen_Garbage(t *testing.T) {
 	}
 	for name, text := range map[string]string{"text": strings.Repeat("a line of text\n", 5000), "JSON": `{"games": []}`} {
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o600), name)
-		refuses(t, path, []error{savepoint.ErrForeign}, "not a savepoint store: it is not a bbolt file")
+		refuses(t, path, []error{savepoint.ErrForeign}, "not a savepoint database: it is not a bbolt file")
 	}
 	for _, n := range []int{8192, 12288, 16384} {
 		require.NoError(t, os.WriteFile(path, whole[:n], 0o600))

@@ -16,7 +16,7 @@ var (
 	millionGrown = [][2]int{{1000, 10_000}, {100_000, 100}, {1_000_000, 1}, {1_000_000, 10}}
 )
 
-// growth measures the cost of appending, loading and opening in stores of several sizes.
+// growth measures the cost of appending, loading and opening in databases of several sizes.
 func (s *session) growth() error {
 	sizes := grown
 	switch {
@@ -34,7 +34,7 @@ func (s *session) growth() error {
 		if err != nil {
 			return err
 		}
-		peers := s.stores()
+		peers := s.databases()
 		results := map[string][]measure.Grown{}
 		err = s.interleave(peers, func(_ int, p peer.Peer, dir string) error {
 			g, err := measure.Grow(p, dir, load, machines, events, s.duration)

@@ -27,7 +27,7 @@ import (
 type config struct {
 	dir, out       string
 	quick, million bool
-	grown          int // the growth scenario measures only stores with this many machines; 0 = all
+	grown          int // the growth scenario measures only databases with this many machines; 0 = all
 	only           []string
 	payloads       []string
 	peers          []peer.Peer
@@ -104,9 +104,9 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 	f.SetOutput(stderr)
 	f.StringVar(&c.dir, "dir", "", "data directory, on a real disk (default: .data in the working directory)")
 	f.StringVar(&c.out, "out", "", "write Markdown and SVG charts to this directory, for example results")
-	f.IntVar(&c.grown, "grown", 0, "growth: measure only stores with this many machines; 0 = all")
+	f.IntVar(&c.grown, "grown", 0, "growth: measure only databases with this many machines; 0 = all")
 	f.BoolVar(&c.quick, "quick", false, "first results within a minute: 1 and 64 writers, 10,000 machines, two rounds")
-	f.BoolVar(&c.million, "million", false, "open, growth: also measure larger stores, with a million events or more")
+	f.BoolVar(&c.million, "million", false, "open, growth: also measure larger databases, with a million events or more")
 	f.StringVar(&only, "only", "", "comma-separated scenarios: "+strings.Join(scenarios, ", "))
 	f.StringVar(&payloads, "payload", "games", "comma-separated payloads: "+strings.Join(workload.Ways, ", ")+", or all")
 	f.StringVar(&peers, "peers", "", "comma-separated peers; savepoint's own are added if none of them is listed (default all)")

@@ -16,9 +16,9 @@ var groupSizes = []int{57, 500}
 // eventsOfEach is the number of events per machine in the memory scenario.
 const eventsOfEach = 230
 
-// memory measures how much anonymous memory the stores use under load. It uses its own small load,
-// because the garbage collector lets the heap grow in proportion to all live data, including the
-// load.
+// memory measures how much anonymous memory the databases use under load. It uses its own small
+// load, because the garbage collector lets the heap grow in proportion to all live data, including
+// the load.
 func (s *session) memory() error {
 	s.load, s.loadName = nil, ""
 	machines := slices.Max(s.machines)

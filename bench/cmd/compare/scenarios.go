@@ -118,7 +118,7 @@ func (s *session) loads() error {
 
 func (s *session) reading(payload string, o measure.Reading) error {
 	rates := map[string]map[int]float64{}
-	peers := s.stores()
+	peers := s.databases()
 	err := s.interleave(peers, func(round int, p peer.Peer, dir string) error {
 		r, err := measure.Read(p, dir, s.load, o)
 		if errors.Is(err, measure.ErrNoReading) {
@@ -171,7 +171,7 @@ func (s *session) reading(payload string, o measure.Reading) error {
 	return nil
 }
 
-// opens measures how long it takes to open stores that contain many events.
+// opens measures how long it takes to open databases that contain many events.
 func (s *session) opens() error {
 	sizes := []int{10_000}
 	if s.million {

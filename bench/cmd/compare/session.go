@@ -171,9 +171,9 @@ func (s *session) interleave(peers []peer.Peer, fn func(round int, p peer.Peer, 
 	return nil
 }
 
-// stores returns the peers that store encoded bytes on a disk: all but the typed
+// databases returns the peers that store encoded bytes on a disk: all but the typed
 // API and those that store nothing.
-func (s *session) stores() []peer.Peer {
+func (s *session) databases() []peer.Peer {
 	return slices.DeleteFunc(slices.Clone(s.peers), func(p peer.Peer) bool {
 		return p.Typed || p.Volatile
 	})

@@ -138,7 +138,7 @@ func (t Type) assignTogether(doc document, batch []*editor) (after document, ok 
 	}
 	assigned := map[int]bool{}
 	for _, e := range batch {
-		for _, p := range e.trail {
+		for _, p := range e.visited {
 			assigned[p.start] = assigned[p.start] || p.start < p.end
 		}
 	}

@@ -168,7 +168,7 @@ type editor struct {
 	// These are set by locate.
 	doc      document
 	place    place
-	trail    []place  // of each step, and then place
+	visited  []place  // of each step, and then place
 	readings [][]byte // the stored forms that value may stand for, the likeliest first
 }
 
@@ -196,11 +196,11 @@ func (e *editor) locate(doc document) (err error) {
 	if err := e.canceled(); err != nil {
 		return err
 	}
-	e.doc, e.trail = doc, nil
-	if e.place, err = doc.follow(e.steps, e.enter, func(p place) { e.trail = append(e.trail, p) }); err != nil {
+	e.doc, e.visited = doc, nil
+	if e.place, err = doc.follow(e.steps, e.enter, func(p place) { e.visited = append(e.visited, p) }); err != nil {
 		return err
 	}
-	e.trail, e.Old = append(e.trail, e.place), bytes.Clone(doc.value(e.place))
+	e.visited, e.Old = append(e.visited, e.place), bytes.Clone(doc.value(e.place))
 	old, v := decode(e.Old), e.value
 	switch e.Duration = e.isDuration(); {
 	case e.Duration:
@@ -314,8 +314,8 @@ func (e *editor) emptied(after document) (steps int) {
 // setUndo sets the assignment that restores the old value in the state after.
 func (e *editor) setUndo(after document) {
 	if n := e.emptied(after); n > 0 {
-		e.Undo = Assignment{Path: e.steps[n].from, Value: bytes.Clone(e.doc.value(e.trail[n-1]))}
-		e.UndoForce = e.checkUnits("", e.Undo.Value, e.trail[n-1].typ) != nil
+		e.Undo = Assignment{Path: e.steps[n].from, Value: bytes.Clone(e.doc.value(e.visited[n-1]))}
+		e.UndoForce = e.checkUnits("", e.Undo.Value, e.visited[n-1].typ) != nil
 		return
 	}
 	path, last := e.Path, e.steps[len(e.steps)-1]

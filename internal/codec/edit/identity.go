@@ -23,10 +23,10 @@ func (d document) identity(p place) []string {
 	if err != nil || len(object.owners) > len(p.owners) { // It has a lasting ID.
 		return nil
 	}
-	m, known := d.marks[object.start]
+	m, known := d.traits[object.start]
 	if !known {
-		m = d.marksOf(object.start)
-		d.marks[object.start] = m
+		m = d.traitsOf(object.start)
+		d.traits[object.start] = m
 	}
 	if n, _ := d.header(p.parent); inList && !m.named {
 		return slices.Sorted(slices.Values(slices.Concat(m.texts, []string{strconv.Itoa(n)})))
@@ -34,17 +34,17 @@ func (d document) identity(p place) []string {
 	return m.texts
 }
 
-// marks are the values by which an object is recognized.
-type marks struct {
+// traits are the values by which an object is recognized.
+type traits struct {
 	texts []string // sorted
 	named bool     // they are its ID and name
 }
 
-// maxMarkBytes is the size above which marks are hashed, because every path through the object
+// maxTraitBytes is the size above which traits are hashed, because every path through the object
 // repeats them.
-const maxMarkBytes = 1 << 10
+const maxTraitBytes = 1 << 10
 
-func (d document) marksOf(i int) (m marks) {
+func (d document) traitsOf(i int) (m traits) {
 	for name, c := range d.children(i) {
 		if name = fieldName(name); strings.EqualFold(name, "id") || strings.EqualFold(name, "name") {
 			m.texts = append(m.texts, name+string(d.value(c)))
@@ -54,7 +54,7 @@ func (d document) marksOf(i int) (m marks) {
 		m.texts = d.labels(i)
 	}
 	slices.Sort(m.texts)
-	if all := strings.Join(m.texts, " "); len(all) > maxMarkBytes {
+	if all := strings.Join(m.texts, " "); len(all) > maxTraitBytes {
 		m.texts = []string{fmt.Sprintf("%x", sha256.Sum256([]byte(all)))}
 	}
 	return m

@@ -12,7 +12,7 @@ import (
 type index struct {
 	containers map[int]container // by offset
 	byID       map[int64]place   // see document.objects
-	marks      map[int]marks     // see document.identity; by the offset of the object
+	traits     map[int]traits    // see document.identity; by the offset of the object
 }
 
 type container struct {
@@ -22,7 +22,7 @@ type container struct {
 
 // newDocument returns the document of an encoded value, whose Go type t may be nil.
 func newDocument(b []byte, graph bool, t reflect.Type) document {
-	return document{b: b, graph: graph, typ: t, index: &index{containers: map[int]container{}, marks: map[int]marks{}}}
+	return document{b: b, graph: graph, typ: t, index: &index{containers: map[int]container{}, traits: map[int]traits{}}}
 }
 
 // container returns the children and the end of the value at i.

@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// A Catalog holds a listing of a backup's generations, and works out how they form histories.
+// A Catalog holds a listing of a backup's generations, and works out how they form timelines.
 type Catalog struct {
 	Client *Client
 	All    []*Generation
@@ -181,7 +181,7 @@ func (c *Catalog) Common(a, b *Generation) uint64 {
 // their eras.
 func (c *Catalog) unrelated(a, b *Generation, x, y []engine.Era) uint64 {
 	switch s, t := c.Starts[a], c.Starts[b]; {
-	case t == nil: // The start is corrupt. Assume a single history, as in most backups.
+	case t == nil: // The start is corrupt. Assume a single timeline, as in most backups.
 		return a.Pos()
 	case len(t.Eras) == 0: // Release 0.1 wrote b. It continues a if its positions do.
 		return min(a.Pos(), y[len(y)-1].After)
@@ -191,12 +191,13 @@ func (c *Catalog) unrelated(a, b *Generation, x, y []engine.Era) uint64 {
 	return min(a.Pos(), y[0].After) // nonzero only if more than maxEras eras lie in between
 }
 
-// Histories returns the last generation of each history, the latest first.
+// Histories returns the last generation of each timeline, the latest first.
 func (c *Catalog) Histories() []*Generation { return c.EndsOf(c.All) }
 
-// EndsOf returns the last generation of each history that the generations in all form. A generation
-// is not the end of a history if another generation contains all its records. The exception is a
-// generation in which an outdated file was later edited, for example by a purge; see findEdits.
+// EndsOf returns the last generation of each timeline that the generations in all form. A
+// generation is not the end of a timeline if another generation contains all its records. The
+// exception is a generation in which an outdated file was later edited, for example by a purge; see
+// findEdits.
 func (c *Catalog) EndsOf(all []*Generation) (ends []*Generation) {
 	edited := map[*Generation]bool{}
 	for _, g := range slices.Backward(all) {
@@ -221,10 +222,10 @@ func (c *Catalog) EndsOf(all []*Generation) (ends []*Generation) {
 	return ends
 }
 
-// History returns the generations that hold states of one history, latest first. end is the last
-// generation of that history.
+// History returns the generations that hold states of one timeline, latest first. end is the last
+// generation of that timeline.
 //
-// A generation is included even if the history shares only its starting state, and none of its
+// A generation is included even if the timeline shares only its starting state, and none of its
 // records. It may be the only generation that holds that state.
 func (c *Catalog) History(end *Generation) (all []*Generation) {
 	for _, g := range slices.Backward(c.All) {

@@ -47,12 +47,12 @@ func (c *Catalog) findEdits(ctx context.Context) error {
 
 // Compare checks whether the backup has changes that a database file lacks. Changes are records,
 // and edits such as purges, which add no record. If there are such changes, it returns the
-// latest point in time of the backup's current history; otherwise it returns nil.
+// latest point in time of the backup's current timeline; otherwise it returns nil.
 //
-// id is the file's ID, and file is its history just after it was opened for writing. otherWriter
+// id is the file's ID, and file is its timeline just after it was opened for writing. otherWriter
 // means that a server on another disk was the last to write to the backup.
 //
-// A file's history omits the sessions (from Open to Close) that added no records. An edit that the
+// A file's timeline omits the sessions (from Open to Close) that added no records. An edit that the
 // backup has from an unlisted session may therefore have been made by this same file. Such an edit
 // counts as one that the file lacks only if otherWriter is true.
 func (c *Catalog) Compare(ctx context.Context, id string, file engine.History, otherWriter bool) (*Moment, error) {
@@ -77,7 +77,7 @@ func (c *Catalog) Compare(ctx context.Context, id string, file engine.History, o
 
 // editedElsewhere reports whether another copy of a database file has made an edit, such as a
 // purge, that the file itself lacks. eras are the file's eras. end is the last generation of the
-// history to examine, and the file must contain all records of that history. The search goes back
+// timeline to examine, and the file must contain all records of that timeline. The search goes back
 // from end, and stops at the first generation that the file itself wrote.
 func (c *Catalog) editedElsewhere(ctx context.Context, end *Generation, eras []engine.Era) (bool, error) {
 	for _, g := range c.Ancestors(end) {

@@ -17,8 +17,8 @@ import (
 // SHA-256 of everything before it.
 
 const (
-	endMark      = "\nsha256 "
-	endLen       = len(endMark) + 2*sha256.Size + 1
+	endPrefix    = "\nsha256 "
+	endLen       = len(endPrefix) + 2*sha256.Size + 1
 	ObjectPrefix = "savepoint backup " // prefix of the "object" field; the type and the format follow
 	Format1      = " 1"
 
@@ -116,7 +116,7 @@ func encodeInPlace(header any, b []byte) ([]byte, error) {
 	b = b[at:]
 	b[copy(b, line)] = '\n'
 	sum := sha256.Sum256(b)
-	return append(hex.AppendEncode(append(b, endMark...), sum[:]), '\n'), nil
+	return append(hex.AppendEncode(append(b, endPrefix...), sum[:]), '\n'), nil
 }
 
 // ErrIncomplete means that the process or its host died while the object was being stored.
@@ -125,10 +125,10 @@ var ErrIncomplete = fmt.Errorf("%w: the object is incomplete", engine.ErrCorrupt
 // DecodeObject reverses EncodeObject. It verifies the checksum of the object b, and checks that its
 // type is what, such as "start" or "copy". It decodes the header into header, and returns the body.
 func DecodeObject(b []byte, what string, header any) ([]byte, error) {
-	if len(b) < endLen || !bytes.HasPrefix(b[len(b)-endLen:], []byte(endMark)) {
+	if len(b) < endLen || !bytes.HasPrefix(b[len(b)-endLen:], []byte(endPrefix)) {
 		return nil, ErrIncomplete
 	}
-	b, end := b[:len(b)-endLen], b[len(b)-endLen+len(endMark):]
+	b, end := b[:len(b)-endLen], b[len(b)-endLen+len(endPrefix):]
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != string(end[:2*sha256.Size]) {
 		return nil, fmt.Errorf("%w: the object does not match its checksum", engine.ErrCorrupt)
 	}

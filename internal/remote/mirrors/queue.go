@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/async"
 )
 
-// This file delivers values asynchronously to a store that may be slow, fail, block or
-// panic. Callers wait for the store only if they choose to.
+// This file delivers values asynchronously to a mirror that may be slow, fail, block or
+// panic. Callers wait for the mirror only if they choose to.
 
 // Store is the destination of the values.
 type Store interface {
@@ -41,18 +41,18 @@ var ErrFull = errors.New("too many removals are queued for the mirror")
 // Counts holds the statistics of a Queue.
 type Counts struct {
 	Waiting int   // values and removals not yet delivered
-	Stored  int64 // values that the store accepted
+	Stored  int64 // values that the mirror accepted
 	Failed  int64 // calls that returned an error, panicked, called Goexit or timed out
-	Dropped int64 // values dropped because the queue was full or the store kept rejecting them
-	Err     error // why the store is currently failing, or nil
+	Dropped int64 // values dropped because the queue was full or the mirror kept rejecting them
+	Err     error // why the mirror is currently failing, or nil
 }
 
-// Queue queues puts and removals for one store. A goroutine, which runs only while there is work,
-// delivers them one at a time. A new value replaces a queued value of the same name, so the store
+// Queue queues puts and removals for one mirror. A goroutine, which runs only while there is work,
+// delivers them one at a time. A new value replaces a queued value of the same name, so the mirror
 // may never see the older one. A Queue is safe for concurrent use.
 type Queue struct {
-	store  Store
-	failed func(err error) // called when the store starts failing
+	mirror Store
+	failed func(err error) // called when the mirror starts failing
 	ctx    context.Context // parent of every call's context; canceled by End
 	end    context.CancelFunc
 	gets   chan struct{}
@@ -78,10 +78,10 @@ type item struct {
 	tries  int
 }
 
-// newQueue returns a Queue for a store. failed is called on the Queue's goroutine when the store
+// newQueue returns a Queue for a mirror. failed is called on the Queue's goroutine when the mirror
 // starts failing.
 func newQueue(s Store, failed func(err error)) *Queue {
-	o := &Queue{store: s, failed: failed, most: mostWaiting, gets: make(chan struct{}, maxGets), byName: map[string]*list.Element{}, changed: make(chan struct{})}
+	o := &Queue{mirror: s, failed: failed, most: mostWaiting, gets: make(chan struct{}, maxGets), byName: map[string]*list.Element{}, changed: make(chan struct{})}
 	o.ctx, o.end = context.WithCancel(context.Background())
 	return o
 }
@@ -187,21 +187,21 @@ func (q *Queue) next() *item {
 	return q.current
 }
 
-// deliver sends an item to the store. It first deletes the stored value if it.remove is set, and
+// deliver sends an item to the mirror. It first deletes the stored value if it.remove is set, and
 // then puts it.value if there is one.
 func (q *Queue) deliver(it *item) error {
 	if it.remove {
-		if err := q.call("Delete", func(ctx context.Context) error { return q.store.Delete(ctx, it.name) }); err != nil {
+		if err := q.call("Delete", func(ctx context.Context) error { return q.mirror.Delete(ctx, it.name) }); err != nil {
 			return err
 		}
 	}
 	if it.value == nil {
 		return nil
 	}
-	return q.call("Put", func(ctx context.Context) error { return q.store.Put(ctx, it.name, it.value) })
+	return q.call("Put", func(ctx context.Context) error { return q.mirror.Put(ctx, it.name, it.value) })
 }
 
-// call runs fn, which calls the given method of the store. It waits until fn returns, even after
+// call runs fn, which calls the given method of the mirror. It waits until fn returns, even after
 // the timeout, so that a later call cannot take effect before this one.
 func (q *Queue) call(method string, fn func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(q.ctx, callTime)
@@ -240,8 +240,8 @@ func (q *Queue) finish(it *item, err error) {
 	}
 }
 
-// Get returns the latest value of a name, from the queue or else from the store. If there is none,
-// the error matches fs.ErrNotExist. Get waits at most 5 seconds for the store.
+// Get returns the latest value of a name, from the queue or else from the mirror. If there is none,
+// the error matches fs.ErrNotExist. Get waits at most 5 seconds for the mirror.
 func (q *Queue) Get(ctx context.Context, name string) ([]byte, error) {
 	if it := q.latestItem(name); it != nil {
 		if it.value == nil {
@@ -259,7 +259,7 @@ func (q *Queue) Get(ctx context.Context, name string) ([]byte, error) {
 	var value []byte
 	result := async.Call("Get", func() (err error) {
 		defer func() { <-q.gets }()
-		value, err = q.store.Get(ctx, name)
+		value, err = q.mirror.Get(ctx, name)
 		return err
 	})
 	var err error
@@ -296,7 +296,7 @@ func (q *Queue) latestItem(name string) *item {
 func (q *Queue) Has(name string) bool { return q.latestItem(name) != nil }
 
 // Await waits until nothing is pending for a name, and then returns true. It returns false when ctx
-// is done, and immediately if the store is failing.
+// is done, and immediately if the mirror is failing.
 func (q *Queue) Await(ctx context.Context, name string) bool {
 	for {
 		q.mu.Lock()
@@ -317,7 +317,7 @@ func (q *Queue) Await(ctx context.Context, name string) bool {
 }
 
 // Flush waits until everything is delivered, and returns the number of items left. It gives up when
-// ctx is done, when the store is failing, or when no call succeeds for a second.
+// ctx is done, when the mirror is failing, or when no call succeeds for a second.
 func (q *Queue) Flush(ctx context.Context) (left int) {
 	for {
 		q.mu.Lock()
@@ -347,7 +347,7 @@ func (q *Queue) left() int {
 	return n
 }
 
-// End cancels the calls to the store and drops the queued items.
+// End cancels the calls to the mirror and drops the queued items.
 func (q *Queue) End() { q.end() }
 
 // Counts returns the current statistics.

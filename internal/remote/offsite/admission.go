@@ -114,8 +114,8 @@ func (a *admission) do(ctx context.Context, step startup.Step) error {
 	}
 }
 
-// written returns the error of a write of the lease. A server without a lease has to work with a
-// store that has no conditional writes.
+// written returns the error of a write of the lease. A server without a lease has to work with an
+// object store that has no conditional writes.
 func (a *admission) written(err error) error {
 	if a.lease == nil && permanent(err) {
 		return backup.ErrChanged
@@ -125,7 +125,7 @@ func (a *admission) written(err error) error {
 
 // read does the step Read.
 func (a *admission) read(ctx context.Context) error {
-	if a.gate == nil { // The store cannot have a lease, but it has to answer.
+	if a.gate == nil { // The object store cannot have a lease, but it has to answer.
 		err := a.do(ctx, startup.Probe)
 		a.probed = err == nil
 		return err
@@ -209,7 +209,7 @@ func (a *admission) explain(reason startup.Reason, err error) error {
 	case reason == startup.Locked:
 		return fmt.Errorf("%w: a server on %q is using this backup: stop that server, or give this one a backup URL of its own", engine.ErrLocked, a.record.Host)
 	case reason == startup.Unchanged:
-		return adviseNoLease(fmt.Errorf("%w: the store rejects each change of the lease although no other server has changed it", errors.ErrUnsupported))
+		return adviseNoLease(fmt.Errorf("%w: the object store rejects each change of the lease although no other server has changed it", errors.ErrUnsupported))
 	}
 	return err
 }

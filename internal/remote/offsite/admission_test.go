@@ -150,7 +150,7 @@ func TestStart_OnlyANewCopyRollsBack(t *testing.T) {
 		_, err = db.BackupFile(t.Context(), b.path+".copy")
 		require.NoError(t, errors.Join(err, db.Close(), os.Rename(b.path+".copy", b.path)))
 		assert.Equal(t, 1, b.start().seq("g"))
-		assert.Contains(t, b.log.String(), "this file replaces the history")
+		assert.Contains(t, b.log.String(), "this file replaces the timeline")
 	})
 }
 

@@ -16,8 +16,9 @@ var endpointsNote = notes.Declare[endpoints](notes.Spec{Name: record.NoteEndpoin
 
 type endpoints struct{ Backup, KeyStore address }
 
-// An address is the identity of a location. Buckets of the same name in two stores are different
-// locations. The region, the credentials and the style of requests only say how to reach one.
+// An address is the identity of a location. Buckets of the same name in two object stores are
+// different locations. The region, the credentials and the style of requests only say how to reach
+// one.
 type address struct {
 	Location string // the URL without its parameters
 	Endpoint string // see canonicalEndpoint

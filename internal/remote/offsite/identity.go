@@ -16,9 +16,9 @@ var (
 	keyStoreURLNote = notes.Declare[[]byte](notes.Spec{Name: record.NoteKeyStoreURL, What: "the location of the key store", Encoding: notes.Raw, IfCorrupt: notes.Fail})
 )
 
-// NoteChosen stores the time that a restored or copied file records in its mark. That time decides
-// whether the file may replace the history in the backup; see [File]. It has to be stored at once,
-// because Open replaces the mark.
+// NoteChosen stores the time that a restored or copied file records in its file mark. That time
+// decides whether the file may replace the timeline in the backup; see [File]. It has to be stored
+// at once, because Open replaces the file mark.
 func NoteChosen(ctx context.Context, s notes.Store, taken time.Time) {
 	if err := chosenNote.Write(ctx, s, []byte(taken.UTC().Format(time.RFC3339Nano))); err != nil {
 		s.Log.Warn("cannot record when the database file was restored, so a later Open may reject it as outdated (backup.ErrStale)", "error", err)

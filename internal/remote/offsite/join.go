@@ -42,17 +42,17 @@ func (f *File) compare(ctx context.Context, target backup.Target, otherWriter bo
 	return (*backup.Moment)(latest), err
 }
 
-// startTimeout is how long startup waits for the store's first answer when it can also proceed
-// without the store.
+// startTimeout is how long startup waits for the object store's first answer when it can also
+// proceed without the object store.
 const startTimeout = 3 * time.Second
 
 // Join takes the lease and checks that the open file may continue the backup. If the file may not,
-// the error matches engine.ErrLocked, backup.ErrOther or backup.ErrStale. If the store is down, the
-// error matches engine.ErrUnavailable.
+// the error matches engine.ErrLocked, backup.ErrOther or backup.ErrStale. If the object store is
+// down, the error matches engine.ErrUnavailable.
 //
-// As an exception, a file that was the last to hold the lease may start while the store is down,
-// unless Options.Strict is set. Join then returns nil and keeps trying in the background. If a
-// later attempt shows that the file may not continue the backup, [Site.Lost] is closed.
+// As an exception, a file that was the last to hold the lease may start while the object store is
+// down, unless Options.Strict is set. Join then returns nil and keeps trying in the background. If
+// a later attempt shows that the file may not continue the backup, [Site.Lost] is closed.
 //
 // predecessor is nil except after a handover. It is closed when the previous server has stopped
 // using the backup. Join normally waits until then. For a file to which the exception above
@@ -83,7 +83,7 @@ func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) er
 		case err = <-j.outage:
 		case <-timeout:
 			if j.silence() {
-				err = errors.New("the store has not responded yet")
+				err = errors.New("the object store has not responded yet")
 			}
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -101,12 +101,12 @@ func refused(err error) bool {
 }
 
 // unavailable wraps a startup error in engine.ErrUnavailable, with advice, if the error is due to
-// an outage of the store. It returns other errors unchanged.
+// an outage of the object store. It returns other errors unchanged.
 func unavailable(err error) error {
 	if err == nil || permanent(err) || refused(err) || errors.Is(err, context.Canceled) || errors.Is(err, errUnlisted) {
 		return err
 	}
-	return fmt.Errorf("%w: the backup is unreachable (check the URL and the store): %w", engine.ErrUnavailable, err)
+	return fmt.Errorf("%w: the backup is unreachable (check the URL and the object store): %w", engine.ErrUnavailable, err)
 }
 
 // joining holds the state of one call of [Site.Join], and of its retries in the background.
@@ -226,7 +226,7 @@ func (j *joining) check(ctx context.Context, l *listing) error {
 	if left == nil || err != nil {
 		return err
 	}
-	j.log.Warn("this file replaces the history in the backup, so restores will omit the later changes; to get them back, run `savepoint restore -generation` with the generation that is logged as `replaced`",
+	j.log.Warn("this file replaces the timeline in the backup, so restores will omit the later changes; to get them back, run `savepoint restore -generation` with the generation that is logged as `replaced`",
 		"file", j.path, "replaced", left.String())
 	return nil
 }

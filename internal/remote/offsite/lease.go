@@ -26,8 +26,8 @@ const (
 )
 
 // A leaseRecord is the content of the lease object at the backup location. No two records are ever
-// equal. This matters for a store that derives an object's version from its content, because such a
-// store would otherwise repeat a version.
+// equal. This matters for an object store that derives an object's version from its content,
+// because such an object store would otherwise repeat a version.
 type leaseRecord struct {
 	Object     string           `json:"object"`
 	Term       uint64           `json:"term"`   // increases with each holder
@@ -47,17 +47,17 @@ type leaseRecord struct {
 // A lease makes one process the only writer of a backup.
 //
 // A process that wants the lease marks the leaseRecord as challenged. It takes the lease if the
-// mark stays for one lease period, which is leaseRecord.Lasts. The holder reads the record three
-// times per period, and removes any mark. After reading a record without a mark, the holder knows
-// that no other process can take the lease for one period. The holder reads instead of renewing the
-// record, because a read costs a twelfth as much as a write.
+// challenge stays for one lease period, which is leaseRecord.Lasts. The holder reads the record
+// three times per period, and removes any challenge. After reading a record without a challenge,
+// the holder knows that no other process can take the lease for one period. The holder reads
+// instead of renewing the record, because a read costs a twelfth as much as a write.
 //
 // No clocks are compared. A request that is already under way can arrive after a takeover. A late
-// segment stays in the old history. A late delete can remove a chunk, which the new holder's next
+// segment stays in the old timeline. A late delete can remove a chunk, which the new holder's next
 // self-check replaces.
 type lease struct {
-	store backup.Swapper
-	mine  leaseRecord // used by one goroutine at a time
+	target backup.Swapper
+	mine   leaseRecord // used by one goroutine at a time
 
 	emptied    chan struct{} // receives a value when the lease object was found missing
 	handedOver bool          // the previous holder has passed the file on, possibly from another container
@@ -67,14 +67,14 @@ type lease struct {
 	confirmed time.Time // the start of the latest request that showed this process as the holder
 }
 
-func newLease(store backup.Swapper, lasts time.Duration) *lease {
+func newLease(target backup.Swapper, lasts time.Duration) *lease {
 	host, _ := os.Hostname() // Without a name, a restart waits like any other server.
-	return &lease{store: store, emptied: make(chan struct{}, 1), mine: leaseRecord{Object: leaseObject + leaseFormat, Holder: rand.Text(), Host: strings.ToValidUTF8(host, "?"), Lasts: lasts}}
+	return &lease{target: target, emptied: make(chan struct{}, 1), mine: leaseRecord{Object: leaseObject + leaseFormat, Holder: rand.Text(), Host: strings.ToValidUTF8(host, "?"), Lasts: lasts}}
 }
 
 func (l *lease) read(ctx context.Context) (leaseRecord, error) {
 	return retrySmall(ctx, func(ctx context.Context) (r leaseRecord, err error) {
-		b, version, err := l.store.Read(ctx, leaseName)
+		b, version, err := l.target.Read(ctx, leaseName)
 		if errors.Is(err, fs.ErrNotExist) {
 			return r, nil
 		}
@@ -102,7 +102,7 @@ func (l *lease) swap(ctx context.Context, version string, r leaseRecord) error {
 		return err
 	}
 	_, err = retrySmall(ctx, func(ctx context.Context) (string, error) {
-		return l.store.Swap(ctx, leaseName, version, append(b, '\n'))
+		return l.target.Swap(ctx, leaseName, version, append(b, '\n'))
 	})
 	return adviseNoLease(err)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
-// Some stores list a new object only after a while. So a server that releases the lease records in
-// it where the log ends, and the next one waits until its listing reaches that far.
+// Some object stores list a new object only after a while. So a server that releases the lease
+// records in it where the log ends, and the next one waits until its listing reaches that far.
 
 // A furthest is the furthest point of the log among some objects.
 type furthest struct {
@@ -57,7 +57,7 @@ func (l *listing) ListPage(ctx context.Context, prefix, token string) (names []s
 	return names, next, err
 }
 
-var errUnlisted = fmt.Errorf("%w: the store does not list the latest changes that the previous server stored", engine.ErrUnavailable)
+var errUnlisted = fmt.Errorf("%w: the object store does not list the latest changes that the previous server stored", engine.ErrUnavailable)
 
 // complete returns an error that matches errUnlisted if the listings end before the log does.
 func (l *listing) complete() error {

@@ -12,10 +12,10 @@ import (
 
 // This file predicts the result of Join for a file that another process still has open.
 
-// Denied reports whether err is a definite answer of a store, rather than an outage.
+// Denied reports whether err is a definite answer of an object store, rather than an outage.
 func Denied(err error) bool { return permanent(err) || refused(err) }
 
-// Endpoint returns the endpoint of the store at a URL, without credentials.
+// Endpoint returns the endpoint of the object store at a URL, without credentials.
 func Endpoint(url string) string { return addressOf(url, nil).Endpoint }
 
 // Required reports whether the file at an absolute path can be opened only while its backup works.
@@ -66,7 +66,7 @@ func Preflight(ctx context.Context, path string, o backup.Options, f File, moved
 }
 
 // compareOpen compares a backup with a file that is in use.
-func compareOpen(ctx context.Context, target backup.Target, f File, history bool) error {
+func compareOpen(ctx context.Context, target backup.Target, f File, timeline bool) error {
 	if err := probeListing(ctx, target); err != nil || f.ID == "" {
 		return err
 	}
@@ -81,7 +81,7 @@ func compareOpen(ctx context.Context, target backup.Target, f File, history bool
 	if other && !own {
 		return otherError{misdirected: true}
 	}
-	if !history || !own {
+	if !timeline || !own {
 		return nil
 	}
 	left, err := f.compare(ctx, target, false)

@@ -19,17 +19,17 @@ const (
 )
 
 // probe checks that the target accepts writes. If a lease is used, probe also checks that a
-// conditional write succeeds if its condition holds, and fails otherwise. A store that ignores
-// conditions would give the lease to every server. On one that rejects them all, the first server
-// would create a lease that no server could ever take over.
+// conditional write succeeds if its condition holds, and fails otherwise. An object store that
+// ignores conditions would give the lease to every server. On one that rejects them all, the first
+// server would create a lease that no server could ever take over.
 //
 // Several servers may probe at the same time.
 func (s *Site) probe(ctx context.Context) error {
 	var unsupported error
 	if s.lease != nil {
-		err := probeChange(ctx, s.lease.store)
+		err := probeChange(ctx, s.lease.target)
 		if err == nil {
-			err = probeRejection(ctx, s.lease.store)
+			err = probeRejection(ctx, s.lease.target)
 		}
 		if !errors.Is(err, errors.ErrUnsupported) {
 			return err
@@ -46,8 +46,8 @@ func (s *Site) probe(ctx context.Context) error {
 	return unsupported
 }
 
-// adviseNoLease adds advice to an error which shows that the store cannot support a lease. It
-// returns other errors unchanged.
+// adviseNoLease adds advice to an error which shows that the object store cannot support a lease.
+// It returns other errors unchanged.
 func adviseNoLease(err error) error {
 	if !errors.Is(err, errors.ErrUnsupported) {
 		return err
@@ -62,17 +62,17 @@ func probeData() []byte {
 
 // probeChange changes the probe object with a conditional write, after creating it with one if
 // necessary.
-func probeChange(ctx context.Context, store backup.Swapper) error {
-	current, err := readProbe(ctx, store)
+func probeChange(ctx context.Context, target backup.Swapper) error {
+	current, err := readProbe(ctx, target)
 	for rejections := 0; err == nil; {
 		before := current
 		data := probeData()
-		current.version, err = swapProbe(ctx, store, before.version, data)
+		current.version, err = swapProbe(ctx, target, before.version, data)
 		current.data = data
 		if errors.Is(err, backup.ErrChanged) {
-			// Another server is probing, the response to an earlier attempt was lost, or the store
-			// rejects true conditions. The content shows which.
-			current, err = readProbe(ctx, store)
+			// Another server is probing, the response to an earlier attempt was lost, or the object
+			// store rejects true conditions. The content shows which.
+			current, err = readProbe(ctx, target)
 		}
 		switch {
 		case err != nil:
@@ -81,21 +81,21 @@ func probeChange(ctx context.Context, store backup.Swapper) error {
 		case bytes.Equal(current.data, before.data):
 			// Once can be a conflict with another request.
 			if rejections++; rejections == 2 {
-				return fmt.Errorf("%w: the store rejects a conditional write whose condition holds", errors.ErrUnsupported)
+				return fmt.Errorf("%w: the object store rejects a conditional write whose condition holds", errors.ErrUnsupported)
 			}
 		}
 	}
 	return err
 }
 
-// probeRejection checks that the store rejects both types of conditional write if the condition is
-// false. The probe object must exist. It runs after probeChange, from which a target may have
-// learned how the store wants conditions to be written.
-func probeRejection(ctx context.Context, store backup.Swapper) error {
+// probeRejection checks that the object store rejects both types of conditional write if the
+// condition is false. The probe object must exist. It runs after probeChange, from which a target
+// may have learned how the object store wants conditions to be written.
+func probeRejection(ctx context.Context, target backup.Swapper) error {
 	for _, version := range []string{"", `"00000000000000000000000000000000"`} {
-		_, err := swapProbe(ctx, store, version, probeData())
+		_, err := swapProbe(ctx, target, version, probeData())
 		if err == nil {
-			return fmt.Errorf("%w: the store ignores the conditions of writes", errors.ErrUnsupported)
+			return fmt.Errorf("%w: the object store ignores the conditions of writes", errors.ErrUnsupported)
 		}
 		if !errors.Is(err, backup.ErrChanged) {
 			return err
@@ -110,9 +110,9 @@ type probeObject struct {
 	version string
 }
 
-func readProbe(ctx context.Context, store backup.Swapper) (probeObject, error) {
+func readProbe(ctx context.Context, target backup.Swapper) (probeObject, error) {
 	return retrySmall(ctx, func(ctx context.Context) (probeObject, error) {
-		data, version, err := store.Read(ctx, probeName)
+		data, version, err := target.Read(ctx, probeName)
 		if errors.Is(err, fs.ErrNotExist) {
 			return probeObject{}, nil
 		}
@@ -120,6 +120,6 @@ func readProbe(ctx context.Context, store backup.Swapper) (probeObject, error) {
 	})
 }
 
-func swapProbe(ctx context.Context, store backup.Swapper, version string, data []byte) (string, error) {
-	return retrySmall(ctx, func(ctx context.Context) (string, error) { return store.Swap(ctx, probeName, version, data) })
+func swapProbe(ctx context.Context, target backup.Swapper, version string, data []byte) (string, error) {
+	return retrySmall(ctx, func(ctx context.Context) (string, error) { return target.Swap(ctx, probeName, version, data) })
 }

@@ -30,9 +30,9 @@ func (s *Site) missing() bool {
 }
 
 // Restore restores a missing database file from the backup, and does nothing if the file exists. It
-// downloads the latest state, takes the lease, and only then gives the file its name. If the store
-// confirms that there is no backup, Restore returns nil without creating a file. An unreachable
-// store is an error.
+// downloads the latest state, takes the lease, and only then gives the file its name. If the object
+// store confirms that there is no backup, Restore returns nil without creating a file. An
+// unreachable object store is an error.
 func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 	if !s.missing() {
 		return nil
@@ -114,7 +114,7 @@ func (s *Site) checkNotNested(ctx context.Context) error {
 	if len(nested) > 0 {
 		return fmt.Errorf("%w: there is no backup at this URL, but there is one in a subdirectory: add /%s to the URL", fs.ErrInvalid, name)
 	}
-	if errors.Is(err, fs.ErrInvalid) { // The store does not allow this name.
+	if errors.Is(err, fs.ErrInvalid) { // The object store does not allow this name.
 		return nil
 	}
 	return err
@@ -181,9 +181,9 @@ func (s *Site) RemoveFile() error {
 
 // AwaitFirstCopy waits until the backup has a full copy of the file. Without that copy, later
 // changes cannot be restored, so no write should be acknowledged before it exists. Call
-// AwaitFirstCopy once the continuous backup of a new or restored file is running. If the store
-// fails during the wait, AwaitFirstCopy returns an error for a new file, but nil for a restored
-// one.
+// AwaitFirstCopy once the continuous backup of a new or restored file is running. If the object
+// store fails during the wait, AwaitFirstCopy returns an error for a new file, but nil for a
+// restored one.
 func (s *Site) AwaitFirstCopy(ctx context.Context, stats func() report.ContinuousStats) error {
 	if s.created {
 		s.log.Warn("found neither a database file nor a backup: creating a new database", "file", s.path, "backup", s.Location())

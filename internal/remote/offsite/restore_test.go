@@ -146,7 +146,7 @@ func TestRestore_AdoptedCopy(t *testing.T) {
 
 		b.opt.AdoptCopy = true
 		assert.Equal(t, 2, b.start().play("g", 1).seq("g"))
-		assert.Contains(t, b.log.String(), "this file replaces the history")
+		assert.Contains(t, b.log.String(), "this file replaces the timeline")
 		b.stop()
 		assert.Equal(t, 2, s.server().start().seq("g"))
 	})
@@ -170,7 +170,7 @@ func TestRestore_ByHand(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, db.Close())
 		assert.Equal(t, 2, late.start().play("g", 1).seq("g"))
-		assert.Contains(t, late.log.String(), "this file replaces the history")
+		assert.Contains(t, late.log.String(), "this file replaces the timeline")
 		late.stop()
 		late.start().stop()
 		assert.ErrorIs(t, a.open(), backup.ErrStale)

@@ -62,12 +62,12 @@ func attempt[T any](ctx context.Context, limit time.Duration, request func(conte
 	case err := <-done:
 		return value, err
 	case <-ctx.Done():
-		return none, fmt.Errorf("the store is not responding: %w", context.Cause(ctx))
+		return none, fmt.Errorf("the object store is not responding: %w", context.Cause(ctx))
 	}
 }
 
-// permanent reports whether err is a definite answer from the store, such as a missing object or a
-// denied permission, so that a retry would fail the same way.
+// permanent reports whether err is a definite answer from the object store, such as a missing
+// object or a denied permission, so that a retry would fail the same way.
 func permanent(err error) bool {
 	return slices.ContainsFunc([]error{
 		fs.ErrNotExist, fs.ErrPermission, fs.ErrInvalid, errors.ErrUnsupported,

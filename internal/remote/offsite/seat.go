@@ -15,7 +15,7 @@ import (
 
 // A seat is the content of the .lease file next to a database file. It records that the database
 // file was the last to hold the lease, as far as this host knows. With a seat, the database may
-// start while the store is down, and after a crash it need not wait for the lease to expire.
+// start while the object store is down, and after a crash it need not wait for the lease to expire.
 // Nothing else depends on the seat, so it is safe to remove.
 //
 // If the file's path is a symbolic link, there are two copies: one next to the target, for

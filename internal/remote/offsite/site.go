@@ -26,7 +26,7 @@ type Site struct {
 	log    *slog.Logger
 	target backup.Target
 	lease  *lease   // nil if there is none
-	gate   *lease   // the lease even if it is turned off; nil if the store cannot have one
+	gate   *lease   // the lease even if it is turned off; nil if the object store cannot have one
 	stored furthest // of the objects that this process has stored
 
 	seated   bool // the seat file is valid
@@ -59,8 +59,8 @@ func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*
 		return nil, err
 	}
 	s := &Site{path: path, opt: o.WithDefaults(path), wait: wait, log: log, target: t, lost: make(chan struct{}), tried: make(chan struct{})}
-	if store, ok := t.(backup.Swapper); ok {
-		s.gate = newLease(store, s.opt.Lease)
+	if target, ok := t.(backup.Swapper); ok {
+		s.gate = newLease(target, s.opt.Lease)
 		s.gate.mine.Seat = rand.Text()
 		if s.opt.Lease > 0 {
 			s.lease = s.gate
@@ -69,7 +69,7 @@ func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*
 		}
 	}
 	if s.lease == nil && o.Strict {
-		return nil, fmt.Errorf("%w: this type of store does not support a lease, which Options.Backup.Strict requires: turn Strict off", errors.ErrUnsupported)
+		return nil, fmt.Errorf("%w: this type of object store does not support a lease, which Options.Backup.Strict requires: turn Strict off", errors.ErrUnsupported)
 	}
 	s.background, s.cancel = context.WithCancel(context.Background())
 	return s, nil
@@ -253,7 +253,7 @@ func (s *Site) CommitStrictly(ctx context.Context, commit func() error) error {
 }
 
 // pollEvery is the polling interval of the loops that wait for a change in this process's own
-// state. Those loops send no requests to the store.
+// state. Those loops send no requests to the object store.
 const pollEvery = 10 * time.Millisecond
 
 // Count adds the state of the lease to the statistics of the backup.
@@ -275,8 +275,8 @@ func (s *Site) Count(stats *report.ContinuousStats) {
 
 var errLeft = fmt.Errorf("%w: the database has been closed", engine.ErrLost)
 
-// releaseLimit is how long Leave waits for the store to release the lease. If that fails, the lease
-// simply expires.
+// releaseLimit is how long Leave waits for the object store to release the lease. If that fails,
+// the lease simply expires.
 const releaseLimit = 2 * time.Second
 
 // PassOn stops using the location without releasing the lease. The next process that opens the file

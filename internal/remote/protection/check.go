@@ -62,7 +62,8 @@ func (s *Setup) Check(ctx context.Context, old *Inventory, log *slog.Logger) err
 	return v.err()
 }
 
-// expendable reports whether a store is failing, and holds only copies of data in the file.
+// expendable reports whether an external store is failing, and holds only copies of data in the
+// file.
 func (inv *Inventory) expendable(s Store) bool {
 	if s.Kind == kindMirror && s.Opaque && len(inv.ofKind(kindMirror)) > 1 {
 		return false // The failure may be another mirror's.
@@ -70,7 +71,8 @@ func (inv *Inventory) expendable(s Store) bool {
 	return s.Failing && (s.Kind == kindBackup || s.Kind == kindMirror)
 }
 
-// checkStore returns an error if a store does not work, unless the deploy makes nothing worse.
+// checkStore returns an error if an external store does not work, unless the deploy makes nothing
+// worse.
 func (s *Setup) checkStore(ctx context.Context, st Store, old *Inventory, log *slog.Logger) error {
 	was, kept := old.find(st)
 	unknown := old.inferred && len(old.ofKind(st.Kind)) == 0
@@ -98,12 +100,12 @@ func (s *Setup) checkStore(ctx context.Context, st Store, old *Inventory, log *s
 	case kept && !was.Failing && !old.inferred:
 		return fmt.Errorf("%w: the new process cannot reach %v, which works in the running process: %w: correct its settings, or deploy again if an outage has just begun", engine.ErrUnavailable, st, err)
 	case required && s.Backup.Strict:
-		return fmt.Errorf("%w: the new process cannot reach %v, and cannot serve without it in strict mode: %w: deploy when the store is back, or without BACKUP_STRICT", engine.ErrUnavailable, st, err)
+		return fmt.Errorf("%w: the new process cannot reach %v, and cannot serve without it in strict mode: %w: deploy when it is reachable again, or without BACKUP_STRICT", engine.ErrUnavailable, st, err)
 	}
-	return fmt.Errorf("%w: the new process cannot reach %v: %w: correct its settings, or deploy when the store is back", engine.ErrUnavailable, st, err)
+	return fmt.Errorf("%w: the new process cannot reach %v: %w: correct its settings, or deploy when it is reachable again", engine.ErrUnavailable, st, err)
 }
 
-// checkKept returns an error if the new process has neither the store was nor a replacement.
+// checkKept returns an error if the new process has neither the Store was nor a replacement for it.
 func (s *Setup) checkKept(ctx context.Context, was Store, old, now *Inventory) error {
 	now.inferred = old.inferred // Endpoints cannot be compared then.
 	_, kept := now.find(was)

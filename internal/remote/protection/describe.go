@@ -137,7 +137,7 @@ func (s *sample) add(m sampled) {
 }
 
 // sample adds some of the data that this process can read outside the file, and the encryption
-// keys that it needs. A store that lacks this data is not the database's own.
+// keys that it needs. An external store that lacks this data is not the database's own.
 func (r *Running) sample(ctx context.Context, inv *Inventory) error {
 	var all, erasable, compacted sample
 	err := r.Engine.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {

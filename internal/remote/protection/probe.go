@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	briefLimit = 5 * time.Second  // for a store whose outage does not block the deploy
-	leaveLimit = 20 * time.Second // for a store that the new process lacks: a slow one still works
+	briefLimit = 5 * time.Second  // for an external store whose outage does not block the deploy
+	leaveLimit = 20 * time.Second // for an external store that the new process lacks: a slow one still works
 	longLimit  = time.Minute
 
 	probeKind = "savepoint-probe"
@@ -33,14 +33,14 @@ func within(ctx context.Context, limit time.Duration, fn func(context.Context) e
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	select {
-	case err := <-async.Call("the store", func() error { return fn(ctx) }):
+	case err := <-async.Call("the external store", func() error { return fn(ctx) }):
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("the store is not responding: %w", context.Cause(ctx))
+		return fmt.Errorf("the external store is not responding: %w", context.Cause(ctx))
 	}
 }
 
-// each calls fn for all stores concurrently, and returns the results in order.
+// each calls fn for all external stores concurrently, and returns the results in order.
 func each(stores []Store, fn func(Store) error) []error {
 	errs := make([]error, len(stores))
 	var all sync.WaitGroup
@@ -58,8 +58,8 @@ func (s *Setup) keyStore() (keystore.Store, error) {
 	return offsite.KeyStore(s.KeyStoreURL)
 }
 
-// probe checks that a store can be used. It does nothing for the backup's URL, or for a backup
-// that is not a directory, which package offsite checks.
+// probe checks that an external store can be used. It does nothing for the backup's URL, or for a
+// backup that is not a directory, which package offsite checks.
 func (s *Setup) probe(ctx context.Context, st Store, log *slog.Logger) error {
 	switch {
 	case st.Kind == kindKeyStore && st.URL != "":

@@ -49,7 +49,7 @@ type Inventory struct {
 	inferred bool // the process may have more, and it is unknown what works there
 }
 
-// A Store is a backup, a key store, an archive or a mirror.
+// A Store is an external store: a backup, a key store, an archive or a mirror.
 type Store struct {
 	Kind     string `json:"kind"`
 	Location string `json:"location"` // a URL without parameters, a directory, or a Go type
@@ -98,7 +98,7 @@ type Setup struct {
 // public type crosses: options is a *savepoint.Options.
 var SetupOf func(path string, options any) (*Setup, error)
 
-// Declare returns what s configures. It sends no request to a store.
+// Declare returns what s configures. It sends no request to an external store.
 func (s *Setup) Declare() *Inventory {
 	inv := &Inventory{}
 	add := func(kind, url string, value any) {
@@ -129,8 +129,8 @@ func storeAt(kind, url string) Store {
 	return Store{Kind: kind, Location: offsite.Location(settings.Redact(url)), Endpoint: offsite.Endpoint(url), URL: settings.Redact(url)}
 }
 
-// storeOf describes a store that is given as a value. It never prints a value of the application's
-// own type, which may hold credentials.
+// storeOf describes an external store that is given as a value. It never prints a value of the
+// application's own type, which may hold credentials.
 func storeOf(kind string, value any) Store {
 	s := Store{Kind: kind, value: value}
 	switch v := reflect.ValueOf(value); v.Type() {
@@ -153,7 +153,7 @@ func (s Store) String() string {
 	return "the " + s.Kind + " " + s.Location
 }
 
-// find returns the entry for the same store as s.
+// find returns the entry for the same external store as s.
 func (inv *Inventory) find(s Store) (Store, bool) {
 	for _, o := range inv.ofKind(s.Kind) {
 		if o.Location == s.Location && (o.Endpoint == s.Endpoint || inv.inferred) {

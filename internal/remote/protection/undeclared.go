@@ -16,7 +16,7 @@ import (
 // Linux, the environment with which it was started. An application need not use a variable, so only
 // a difference between the two environments counts.
 
-// startedWith returns the stores that the initial environment of a process names, and its
+// startedWith returns the external stores that the initial environment of a process names, and its
 // offsite.DropVariable. It keeps nothing else. The result is nil if the environment is not visible.
 func startedWith(pid int, path string) (inv *Inventory, allowed string) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
@@ -43,7 +43,7 @@ func startedWith(pid int, path string) (inv *Inventory, allowed string) {
 	return s.Declare(), allowed
 }
 
-// without returns the stores of inv that other lacks, or none if either is nil.
+// without returns the external stores of inv that other lacks, or none if either is nil.
 func (inv *Inventory) without(other *Inventory) []Store {
 	if inv == nil || other == nil {
 		return nil
@@ -81,7 +81,7 @@ func (s *Setup) CheckUndeclared(pid int, log *slog.Logger) error {
 		}
 	}
 	if len(used.Stores) > 0 && !v.unlisted {
-		log.Warn("handover: the new process has an earlier release of savepoint, which does not test its backup and other stores before it takes over; check its health afterwards", "pid", pid)
+		log.Warn("handover: the new process has an earlier release of savepoint, which does not test its backup and other external stores before it takes over; check its health afterwards", "pid", pid)
 	}
 	return v.err()
 }

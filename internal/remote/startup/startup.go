@@ -16,12 +16,13 @@
 //  4. A server that already accepts moves never waits for another holder. It stops at the first
 //     sign of one.
 //  5. A server accepts moves before it has joined only if it was the last holder as far as it
-//     knows, and the store is silent or has failed. A slow store is not an unreachable one.
+//     knows, and the object store is silent or has failed. A slow object store is not an
+//     unreachable one.
 //  6. A file is verified only against a listing that reaches the end of the log which the lease
 //     records.
 //  7. A write of the lease that was stored counts, even if its answer was lost.
 //
-// By 1, 3 and 6, the history that a restore uses never gets shorter. The exception is a file that
+// By 1, 3 and 6, the timeline that a restore uses never gets shorter. The exception is a file that
 // an operator has chosen, which Verify accepts.
 package startup
 
@@ -34,7 +35,7 @@ type Config struct {
 	Leased bool
 	// Seated means that the file was the last to hold the lease, as far as its host knows.
 	Seated bool
-	// Optional means that the server may accept moves while the store is unreachable.
+	// Optional means that the server may accept moves while the object store is unreachable.
 	Optional bool
 	// Wait is how long the server waits for a holder that is running.
 	Wait time.Duration
@@ -69,7 +70,7 @@ type Step int
 // with [Machine.Done]. Challenge and Take are conditional on the version of the latest Read.
 const (
 	Read      Step = iota // read the lease
-	Probe                 // test the store's permissions and conditional writes
+	Probe                 // test the object store's permissions and conditional writes
 	Challenge             // mark the lease as challenged
 	Verify                // compare the file with the backup, or download it if it is missing
 	Take                  // write the lease
@@ -84,11 +85,11 @@ type Result int
 // The results.
 const (
 	OK          Result = iota
-	Changed            // Challenge or Take: the store has rejected the condition
+	Changed            // Challenge or Take: the object store has rejected the condition
 	Unlisted           // Verify: the listing ends before the log does
 	Rejected           // Verify: the file may not continue the backup
-	Unreachable        // the store has failed, and may work later
-	Denied             // the store's answer will be the same next time
+	Unreachable        // the object store has failed, and may work later
+	Denied             // the object store's answer will be the same next time
 )
 
 // A Reason says why a server is refused.
@@ -98,14 +99,15 @@ type Reason int
 const (
 	Failed    Reason = iota // see the error of the latest step
 	Locked                  // another server holds the lease, or has held it since this one did
-	Unchanged               // the store rejects writes whose condition is true
+	Unchanged               // the object store rejects writes whose condition is true
 )
 
 const (
 	// maxListingLag is how long a listing may take to show the end of the log.
 	maxListingLag = time.Minute
 	// maxRejections is the number of rejected writes, all on one unchanged version, after which the
-	// store counts as unable to change the lease. A few may be conflicts with other requests.
+	// object store counts as unable to change the lease. A few may be conflicts with other
+	// requests.
 	maxRejections = 5
 )
 
@@ -116,7 +118,7 @@ type Machine struct {
 	reason Reason
 
 	serving  bool // the server accepts moves
-	answered bool // the store has answered
+	answered bool // the object store has answered
 	doubted  bool // the lease has shown that another server may have written to the backup
 	probed   bool
 
@@ -141,8 +143,8 @@ func (m *Machine) Reason() Reason { return m.reason }
 // Serving reports whether the server may accept moves although it has not joined yet.
 func (m *Machine) Serving() bool { return m.serving && m.step != Refuse }
 
-// Silence reports that players should not wait any longer for the store's first answer. That is the
-// case after a few seconds, and at once after a handover.
+// Silence reports that players should not wait any longer for the object store's first answer. That
+// is the case after a few seconds, and at once after a handover.
 func (m *Machine) Silence() { m.serving = m.serving || m.config.Optional && !m.answered }
 
 // Read reports the result of the step Read.
@@ -223,8 +225,8 @@ func (m *Machine) Done(now time.Duration, r Result) {
 	}
 }
 
-// fail handles a step that the store has made impossible. A server that accepts moves tries again
-// for as long as it runs.
+// fail handles a step that the object store has made impossible. A server that accepts moves tries
+// again for as long as it runs.
 func (m *Machine) fail(r Result, why Reason) {
 	m.serving = m.serving || r == Unreachable && m.config.Optional && !m.doubted
 	if m.step, m.reason = Pause, why; !m.serving {

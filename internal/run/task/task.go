@@ -1,7 +1,7 @@
 // Package task starts, paces, retries and stops the background work of a database.
 //
 // A job describes its work as a [Task], and passes it to the database's [Group]. The group retries
-// the task while the store is unreachable, logs any other failure, and cancels the task in its
+// the task while the database is unreachable, logs any other failure, and cancels the task in its
 // [Stage] of the shutdown. Work that would compete with players calls [Group.Rest].
 package task
 
@@ -52,7 +52,7 @@ const (
 	BeforeEngine
 )
 
-// retryAfter is the pause after a task has found the store unreachable.
+// retryAfter is the pause after a task has found the database unreachable.
 const retryAfter = time.Minute
 
 // A Group runs the tasks of one database. It has no goroutine while there is no work.

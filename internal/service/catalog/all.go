@@ -32,7 +32,7 @@ type allOwner struct {
 
 	// Guarded by reading.
 	finished uint64 // value of started for the last call that succeeded
-	mark     string // the engine's bookmark after the last changes that were applied
+	bookmark string // the engine's bookmark after the last changes that were applied
 	scanned  int    // size of the index after its scan
 }
 
@@ -106,17 +106,17 @@ func (a *allOwner) getTracked(ctx context.Context, k *Kind) (*index, error) {
 // if necessary. If the engine cannot tell what has changed, it discards the index.
 func (a *allOwner) applyChanges(ctx context.Context, k *Kind, tracker engine.ChangeTracker) error {
 	prefix := k.keyOf("")
-	changes, err := tracker.Changes(ctx, prefix, a.mark)
+	changes, err := tracker.Changes(ctx, prefix, a.bookmark)
 	if err != nil {
 		return err
 	}
 	switch x := a.current.Load(); {
-	case changes.Unknown && a.mark != "":
+	case changes.Unknown && a.bookmark != "":
 		// Discard the index, but do not rebuild it yet. The changes may stay unknown throughout a
 		// rolling deploy, and a plain scan is cheaper than an index that is used only once. The
 		// next List rebuilds the index if the changes are known again.
 		a.current.Store(nil)
-		a.mark = changes.Mark
+		a.bookmark = changes.Mark
 		return nil
 	case x == nil:
 	case x.ready.Load() && x.search.Len() > 2*a.scanned+followedSlack:
@@ -132,7 +132,7 @@ func (a *allOwner) applyChanges(ctx context.Context, k *Kind, tracker engine.Cha
 			return err
 		}
 	}
-	a.mark = changes.Mark
+	a.bookmark = changes.Mark
 	return a.fill(ctx, k)
 }
 

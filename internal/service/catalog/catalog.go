@@ -57,7 +57,7 @@ type Env struct {
 	Now       func() time.Time
 
 	ReadOnly    bool
-	OthersWrite bool // other processes may write to the store
+	OthersWrite bool // other processes may write to the database
 }
 
 // Machines provides the operations that need a machine's state or its lock.
@@ -178,8 +178,8 @@ func (c *Catalog) Writes() int64 { return c.writes.Load() }
 func (c *Catalog) largeKind() int64 { return cmp.Or(c.large.Load(), defaultLargeKind) }
 
 // NewYielder returns a Yielder that lets background work give way to writes. It is for work that
-// visits many machines after a start, when players are reconnecting. The result is nil for a store
-// on the network, where such work mostly waits anyway.
+// visits many machines after a start, when players are reconnecting. The result is nil for a
+// database on the network, where such work mostly waits anyway.
 func (c *Catalog) NewYielder() *pace.Yielder {
 	if _, owned := contract.As[engine.Owner](c.Engine); owned || c.OthersWrite {
 		return nil

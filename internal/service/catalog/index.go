@@ -38,7 +38,7 @@ type index struct {
 
 	mu        sync.Mutex
 	committed map[string]bool // IDs committed to since the current reading began; nil if none runs
-	missing   []string        // IDs that a List has found in the index but not in the store
+	missing   []string        // IDs that a List has found in the index but not in the database
 	outboxes  []*outbox       // receive the commits too; see Catalog.Send
 }
 
@@ -112,7 +112,7 @@ func (ix *index) reread(ctx context.Context, ids []string) (vanished bool, err e
 	return vanished, nil
 }
 
-// reportMissing makes the next reread check a machine that is in the index but not in the store.
+// reportMissing makes the next reread check a machine that is in the index but not in the database.
 // This is needed only for the purges of other processes, which no source of changes reports.
 func (ix *index) reportMissing(id string) {
 	if ix.kind.catalog.OthersWrite {

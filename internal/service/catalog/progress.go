@@ -18,7 +18,7 @@ import (
 // which a purge must remove. If the note is lost, some work is merely repeated.
 type Progress struct {
 	Verified  uint64 // the machines written up to this position have been verified
-	Surveyed  uint64 // the version of the kind whose survey is complete; see surveyMark
+	Surveyed  uint64 // the version of the kind whose survey is complete; see surveyedValue
 	Corrected correctedUpTo
 	Retained  RetainedUpTo
 

@@ -60,13 +60,13 @@ func (k *Kind) StartSurvey() {
 		if err := k.storeDerived(ctx, -1); err != nil {
 			return err
 		}
-		return k.UpdateProgress(ctx, func(p *Progress) { p.Surveyed = k.surveyMark() })
+		return k.UpdateProgress(ctx, func(p *Progress) { p.Surveyed = k.surveyedValue() })
 	})
 }
 
-// surveyMark returns the value of Progress.Surveyed after a complete survey. A survey that skips
+// surveyedValue returns the value of Progress.Surveyed after a complete survey. A survey that skips
 // the finished machines must not count for a later process that needs them.
-func (k *Kind) surveyMark() uint64 {
+func (k *Kind) surveyedValue() uint64 {
 	if k.FinalAsStored {
 		return ^k.Version
 	}
@@ -93,7 +93,7 @@ func (k *Kind) needsSurvey(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	p, err := k.Progress(ctx)
-	return err == nil && p.Surveyed != k.surveyMark(), err
+	return err == nil && p.Surveyed != k.surveyedValue(), err
 }
 
 // awaitSurvey runs the survey until s contains all machines in play, including finished machines

@@ -16,7 +16,7 @@ const maxStalled = 5 * time.Minute
 
 // continuous checks whether the continuous backup can restore a recent point in time. Most problems
 // count only as Degraded at first. A server should still be sent players while its first full copy
-// is being stored, or during a short outage of the store.
+// is being stored, or during a short outage of the object store.
 func (v *verdict) continuous() {
 	const retried = "the backup keeps retrying, and writes continue"
 	c := &v.now.Continuous
@@ -52,7 +52,7 @@ func (v *verdict) lease() {
 		if v.now.StrictLease {
 			status, effect = report.Failing, "writes are rejected"
 		}
-		v.add(status, "backup_lease", "%s until the lease is confirmed: %s", effect, cmp.Or(c.LeaseError, "the store has not responded yet: check the store and the network"))
+		v.add(status, "backup_lease", "%s until the lease is confirmed: %s", effect, cmp.Or(c.LeaseError, "the object store has not responded yet: check it and the network"))
 	case "lost":
 		v.add(report.Failing, "backup_lease", "the backup lease was lost: %s: stop this server, and keep its file, which may contain moves that the backup lacks", cmp.Or(c.LeaseError, "another server holds it"))
 	}

@@ -23,7 +23,7 @@ type Counts struct {
 	StrictLease   bool   // writes fail while the lease of the backup is uncertain
 	Unconfigured  string // describes a backup that the file records but that is not configured
 	CacheMachines int    // Options.Cache.Machines
-	Unsure        error  // set if the store is unresponsive and another process may own it by now
+	Unsure        error  // set if the database is unresponsive and another process may own it by now
 
 	RetentionFailing string   // describes why retention keeps failing
 	Unmounted        []string // descriptions of what is stored next to a file that is mounted by itself
@@ -64,7 +64,7 @@ const (
 	minSizes  = 4 // minimum number of samples for estimating a file's growth
 	soon      = 24 * time.Hour
 	hangs     = 10 * time.Second // a commit that takes longer is reported as hanging
-	silent    = 5 * time.Second  // a store that is unresponsive for longer is Failing
+	silent    = 5 * time.Second  // a database that is unresponsive for longer is Failing
 	retry     = 10 * time.Second // how long a failed commit counts; then players may come and try again
 	minErrors = 10               // minimum number of errors that is worth reporting
 )
@@ -154,8 +154,9 @@ func (v *verdict) add(s report.HealthStatus, what, format string, args ...any) {
 	v.Reasons = append(v.Reasons, report.HealthReason{Status: s, What: what, Text: fmt.Sprintf(format, args...)})
 }
 
-// available checks whether the store responds. An outage of a few seconds counts only as Degraded,
-// because calls wait for the store, so there is no need to send players to another server.
+// available checks whether the database responds. An outage of a few seconds counts only as
+// Degraded, because calls wait for the database, so there is no need to send players to another
+// server.
 func (v *verdict) available() {
 	const advice = "calls that need it are waiting, and will continue when it responds: check its server and the network"
 	status := report.Degraded
@@ -164,7 +165,7 @@ func (v *verdict) available() {
 	}
 	switch took := v.now.Unavailable; {
 	case took > 0:
-		v.add(status, "unavailable", "the store has not responded since %s (%v ago): %s", v.at.Add(-took).UTC().Format(time.RFC3339), took.Round(time.Millisecond), advice)
+		v.add(status, "unavailable", "the database has not responded since %s (%v ago): %s", v.at.Add(-took).UTC().Format(time.RFC3339), took.Round(time.Millisecond), advice)
 	case v.now.Unsure != nil:
 		v.add(status, "unavailable", "%v: %s", v.now.Unsure, advice)
 	}
@@ -213,8 +214,9 @@ func (v *verdict) latency() {
 	}
 }
 
-// errors checks for operations that failed because of the store or the application. From minErrors
-// failures on, the status is Degraded if more than about 1% fail, and Failing if more than half do.
+// errors checks for operations that failed because of the database or the application. From
+// minErrors failures on, the status is Degraded if more than about 1% fail, and Failing if more
+// than half do.
 func (v *verdict) errors() {
 	judge := func(what, name, advice string, failed, fine int64) {
 		switch {
@@ -228,7 +230,7 @@ func (v *verdict) errors() {
 	failed, saved := v.now.FailedWrites-v.before.FailedWrites, v.now.Saves-v.before.Saves
 	judge("failed_writes", "writes", "the disk may be full; see the log", failed, saved)
 	if at := v.now.CommitFailed; at != nil && v.at.Sub(*at) < retry && failed >= minErrors && failed > saved {
-		v.add(report.Failing, "failed_commits", "the store is rejecting the writes of all machines: check its free space")
+		v.add(report.Failing, "failed_commits", "the database is rejecting the writes of all machines: check its free space")
 	}
 	advice := "see the log, and the errors that the calls return"
 	switch {

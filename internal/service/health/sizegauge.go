@@ -9,21 +9,21 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// sizeTimeout is how long Read waits for the store.
+// sizeTimeout is how long Read waits for the database.
 const sizeTimeout = 50 * time.Millisecond
 
-// localSizeTimeout replaces sizeTimeout for a store in this process. Such a store answers late only
-// when the processors are busy, so Read waits longer instead of reporting a stale size.
+// localSizeTimeout replaces sizeTimeout for a database in this process. Such a database answers
+// late only when the processors are busy, so Read waits longer instead of reporting a stale size.
 const localSizeTimeout = 5 * time.Second
 
-// A SizeGauge reads the size of a store for monitoring, without blocking on a store that is
-// unreachable. It holds the last known size. At most one call to the store is in flight, however
+// A SizeGauge reads the size of a database for monitoring, without blocking on a database that is
+// unreachable. It holds the last known size. At most one call to the database is in flight, however
 // many goroutines read the SizeGauge.
 type SizeGauge struct {
-	Local bool // the store is in this process; set before the first Read
+	Local bool // the database is in this process; set before the first Read
 
 	mu           sync.Mutex
-	begun, ended int           // number of calls to the store
+	begun, ended int           // number of calls to the database
 	done         chan struct{} // closed when the latest call ends
 	asked        time.Time     // when the latest call began
 	took         time.Duration // duration of the last successful call
@@ -31,11 +31,11 @@ type SizeGauge struct {
 	last         engine.Size
 }
 
-// Read calls size and returns the result, or the last known size if the store does not answer
-// promptly. silent is how long the store has been unresponsive, or 0 if it is responding.
+// Read calls size and returns the result, or the last known size if the database does not answer
+// promptly. silent is how long the database has been unresponsive, or 0 if it is responding.
 //
-// The parameter least is how long a call to size must have been running before the store counts as
-// unresponsive. If the previous call was slow too, the running call must also have lasted three
+// The parameter least is how long a call to size must have been running before the database counts
+// as unresponsive. If the previous call was slow too, the running call must also have lasted three
 // times as long as the previous one.
 func (g *SizeGauge) Read(size func(context.Context) (engine.Size, error), least time.Duration) (s engine.Size, silent time.Duration) {
 	g.mu.Lock()
@@ -54,8 +54,8 @@ func (g *SizeGauge) Read(size func(context.Context) (engine.Size, error), least 
 	return g.last, silent
 }
 
-// refresh tries to update g.last with the result of a new call to the store. It waits at most
-// sizeTimeout, or localSizeTimeout for a local store. It returns immediately if a call in flight
+// refresh tries to update g.last with the result of a new call to the database. It waits at most
+// sizeTimeout, or localSizeTimeout for a local database. It returns immediately if a call in flight
 // has already taken that long. The caller must hold g.mu.
 func (g *SizeGauge) refresh(size func(context.Context) (engine.Size, error)) {
 	timeout := sizeTimeout
@@ -88,8 +88,8 @@ func (g *SizeGauge) refresh(size func(context.Context) (engine.Size, error)) {
 	}
 }
 
-// begin calls the store in a new goroutine, with no timeout, and records the result when the call
-// returns.
+// begin calls the database in a new goroutine, with no timeout, and records the result when the
+// call returns.
 func (g *SizeGauge) begin(size func(context.Context) (engine.Size, error)) {
 	g.begun++
 	g.asked = time.Now()

@@ -23,7 +23,7 @@ func timerProblems(c *Counts) (problems []string) {
 		case t.Stuck > 0:
 			add("the timers of %s of kind %q are being rejected and are up to %v overdue; machine %q: %s: fix Timer or its event", plural.Count(t.Stuck, "machine"), kind, overdue, t.ID, t.Error)
 		case t.Overdue > timersOverdue:
-			add("timers of kind %q are up to %v overdue: they are catching up after downtime, or the store is too slow", kind, overdue)
+			add("timers of kind %q are up to %v overdue: they are catching up after downtime, or the database is too slow", kind, overdue)
 		case t.Stopped > timersStopped && c.RunsTimers:
 			add("kind %q has a Timer, but RunTimers has not been running for %v: call it in a goroutine", kind, t.Stopped.Round(time.Second))
 		}

@@ -62,8 +62,8 @@ var (
 	lastNumber  = notes.Declare[uint32](notes.Spec{Name: record.NoteKinds, What: "the stored counter that assigns numbers to kinds", IfCorrupt: notes.Fail})
 )
 
-// NextNumber returns the number of a new kind. Unless the store is read-only, the counter is stored
-// before it is used, so that no number is used twice, not even by two processes.
+// NextNumber returns the number of a new kind. Unless the database is read-only, the counter is
+// stored before it is used, so that no number is used twice, not even by two processes.
 func NextNumber(ctx context.Context, s notes.Store, readOnly bool) (number uint32, err error) {
 	if readOnly {
 		number, err = lastNumber.Read(ctx, s)

@@ -17,7 +17,7 @@ const (
 )
 
 // sampleStale checks a few machines in each stored phase, so that stale heads are noticed soon even
-// if no machine is loaded. The verification checks the rest later, and reports a failing store.
+// if no machine is loaded. The verification checks the rest later, and reports a failing database.
 func (k *Kind) sampleStale(ctx context.Context) error {
 	p := k.pass(nil, func(ctx context.Context, ids []string) error {
 		for _, id := range ids {

@@ -18,7 +18,7 @@ import (
 )
 
 // Err marks the error of a call that a newer server can serve. Only at the public API does such an
-// error also match ErrUnavailable, which background work would take for an outage of the store.
+// error also match ErrUnavailable, which background work would take for an outage of the database.
 var Err = errors.New("this server is outdated: send the call again, to a server of the newer release")
 
 // Is reports whether err is marked with Err.

@@ -2,7 +2,7 @@
 // floating-point arithmetic differs between them, and so can a replay.
 //
 // The record serves only for messages. Earlier releases do not update it, and servers that share a
-// store may have different architectures at the same time.
+// database may have different architectures at the same time.
 package processor
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// A Point is a place in the history of a database.
+// A Point is a place in the timeline of a database.
 type Point struct {
 	Pos  uint64 `json:"pos"`  // 0 for a record whose original position is unknown
 	Time int64  `json:"time"` // in Unix microseconds
@@ -50,8 +50,8 @@ type History struct {
 	former  string // the architecture that this process has replaced, until Warn has reported it
 }
 
-// Start reads the history, and adds this process's architecture from now on. now is nil if the
-// database is read-only. Once the history is read, further calls do nothing.
+// Start reads the periods, and adds this process's architecture from now on. now is nil if the
+// database is read-only. Once the periods are read, further calls do nothing.
 func (h *History) Start(ctx context.Context, s notes.Store, now *Point) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
-// This file lets one process at a time hold a named lock in a shared store.
+// This file lets one process at a time hold a named lock in a shared database.
 //
 // A lease is a stored value that its holder keeps changing. Another process may take the lease once
 // it has seen the same value for the duration leaseExpiry. A holder that cannot renew the lease gives it
@@ -73,8 +73,8 @@ func (l *Lease) Acquire(ctx context.Context, waiting func()) error {
 }
 
 // Keep renews an acquired lease until ctx is done. If the lease is lost, Keep calls lost and
-// returns. lost is called on time even while a call to the store hangs, and may be called more than
-// once.
+// returns. lost is called on time even while a call to the database hangs, and may be called more
+// than once.
 func (l *Lease) Keep(ctx context.Context, lost func()) {
 	expiry := time.AfterFunc(l.left(), lost)
 	defer expiry.Stop()
@@ -98,13 +98,14 @@ func (l *Lease) Keep(ctx context.Context, lost func()) {
 // Valid reports whether the last renewal is so recent that no other process can hold the lease.
 func (l *Lease) Valid() bool { return l.left() > 0 }
 
-// Verify reads the store, and returns ErrLeaseLost if this contender is not the holder.
+// Verify reads the database, and returns ErrLeaseLost if this contender is not the holder.
 func (l *Lease) Verify(ctx context.Context) error {
 	_, err := l.read(ctx)
 	return err
 }
 
-// Release frees the lease if this contender holds it. If the store fails, the lease just expires.
+// Release frees the lease if this contender holds it. If the database fails, the lease just
+// expires.
 func (l *Lease) Release(ctx context.Context) {
 	l.renewed.Store(nil)
 	if value, err := l.read(ctx); err == nil {

@@ -15,7 +15,7 @@ type Env struct {
 	Notes notes.Store
 	Tasks *task.Group
 	// Position returns the saved position of a projection. One that is corrupt, or belongs to
-	// another history of the database, counts as 0.
+	// another timeline of the database, counts as 0.
 	Position func(ctx context.Context, name string) (uint64, error)
 	// Last returns the position of the latest durable write.
 	Last func(ctx context.Context) (uint64, error)

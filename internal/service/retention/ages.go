@@ -17,9 +17,9 @@ import (
 // This file tells how old the records of a database are, without a wall clock.
 //
 // A [Clock] counts the time for which the database has been open, over all restarts. Each retention
-// pass leaves a mark: the latest position, and the clock's reading. The records up to that position
-// are at least as old as the mark. Jumps of the wall clock and time during which the database is
-// closed do not count, and every inaccuracy makes a record count as younger than it is.
+// pass leaves an age mark: the latest position, and the clock's reading. The records up to that
+// position are at least as old as the mark. Jumps of the wall clock and time during which the
+// database is closed do not count, and every inaccuracy makes a record count as younger than it is.
 
 // clockEnv is what a Clock needs from its database to load and save its note.
 type clockEnv struct {
@@ -36,12 +36,12 @@ type Clock struct {
 	loaded bool
 	before time.Duration // the clock's reading at start
 	saved  time.Duration // from start to the latest Save
-	marks  []mark        // ascending
+	marks  []ageMark     // ascending
 }
 
-// A mark states that the records up to Pos had been stored when the clock read Open. The last mark
-// may repeat the position before it; see [Clock.SinceMark].
-type mark struct {
+// An ageMark states that the records up to Pos had been stored when the clock read Open. The last
+// mark may repeat the position before it; see [Clock.SinceMark].
+type ageMark struct {
 	Pos  uint64
 	Open time.Duration
 }
@@ -49,13 +49,13 @@ type mark struct {
 // note is the stored form of a Clock. Earlier releases discard a note with any other field.
 type note struct {
 	Open  time.Duration
-	Marks []mark
+	Marks []ageMark
 }
 
 var storedNote = notes.Declare[note](notes.Spec{Name: record.NoteAges, What: "the list of record ages for retention", IfCorrupt: notes.Warn,
 	Effect: "the age of every record starts again from zero: nothing is lost, but old records are kept longer"})
 
-// maxMarks is the number of marks beyond which Mark drops one for each that it adds.
+// maxMarks is the number of age marks beyond which Mark drops one for each that it adds.
 const maxMarks = 512
 
 // newClock returns a Clock that counts from now. Load adds the time of earlier processes.
@@ -70,7 +70,7 @@ func (c *Clock) Load(ctx context.Context, env clockEnv) error {
 	if loaded && !env.Shared {
 		return nil
 	}
-	if loaded { // The Clock keeps its marks, so a corrupt note no longer costs anything.
+	if loaded { // The Clock keeps its age marks, so a corrupt note no longer costs anything.
 		env.Notes.Log = slog.New(slog.DiscardHandler)
 	}
 	n, err := storedNote.Read(ctx, env.Notes)
@@ -95,7 +95,7 @@ func (c *Clock) Load(ctx context.Context, env clockEnv) error {
 }
 
 // catchUp adopts the note of another process if its clock is ahead. The two processes have run at
-// the same time, so their times do not add up. Either way, the later marks of the clock that is
+// the same time, so their times do not add up. Either way, the later age marks of the clock that is
 // behind are added to those of the other, and keep their ages.
 func (c *Clock) catchUp(n note) {
 	ahead := n.Open - c.now()
@@ -107,20 +107,20 @@ func (c *Clock) catchUp(n note) {
 	c.before, c.marks = c.before+ahead, appendLater(n.Marks, c.marks, ahead)
 }
 
-// appendLater appends the marks of a clock that is behind by lag, if they have later positions.
-func appendLater(marks, others []mark, lag time.Duration) []mark {
+// appendLater appends the age marks of a clock that is behind by lag, if they have later positions.
+func appendLater(marks, others []ageMark, lag time.Duration) []ageMark {
 	for _, m := range others {
 		if last := lastOf(marks); m.Pos > last.Pos {
-			marks = append(marks, mark{m.Pos, max(last.Open, m.Open+lag)})
+			marks = append(marks, ageMark{m.Pos, max(last.Open, m.Open+lag)})
 		}
 	}
 	return marks
 }
 
-// lastOf returns the last mark, or the zero mark if there is none.
-func lastOf(marks []mark) mark {
+// lastOf returns the last age mark, or the zero value if there is none.
+func lastOf(marks []ageMark) ageMark {
 	if len(marks) == 0 {
-		return mark{}
+		return ageMark{}
 	}
 	return marks[len(marks)-1]
 }
@@ -160,11 +160,11 @@ func (c *Clock) Mark(pos uint64, limits []time.Duration) {
 	if n := len(c.marks); n >= 2 && c.marks[n-1].Pos == c.marks[n-2].Pos {
 		c.marks = c.marks[:n-1]
 	}
-	c.marks = append(c.marks, mark{pos, c.now()})
+	c.marks = append(c.marks, ageMark{pos, c.now()})
 	c.thin(limits)
 }
 
-// thin drops the marks beyond maxMarks.
+// thin drops the age marks beyond maxMarks.
 func (c *Clock) thin(limits []time.Duration) {
 	for len(c.marks) > maxMarks {
 		i := c.leastUseful(limits)
@@ -172,7 +172,7 @@ func (c *Clock) thin(limits []time.Duration) {
 	}
 }
 
-// leastUseful returns the index of the mark to drop, which is never the first or the last.
+// leastUseful returns the index of the age mark to drop, which is never the first or the last.
 //
 // Without a mark, its records count as only as old as the next mark, so they reach a limit late by
 // at most the time between the mark's neighbors. leastUseful minimizes that delay as a fraction of
@@ -180,7 +180,7 @@ func (c *Clock) thin(limits []time.Duration) {
 // limit, and the delay stays under 1% of a limit, or under half a percent for each limit if there
 // are more than two. Beyond the longest limit a few marks remain, in case a limit is raised.
 func (c *Clock) leastUseful(limits []time.Duration) (least int) {
-	const beyond = 32 // A mark beyond all limits is treated as if there were one at this many times its age.
+	const beyond = 32 // An age mark beyond all limits is treated as if there were one at this many times its age.
 	now, lowest := c.now(), math.Inf(1)
 	for i := 1; i < len(c.marks)-1; i++ {
 		age, next := now-c.marks[i+1].Open, math.Inf(1)
@@ -220,7 +220,7 @@ func (c *Clock) UntilSave() time.Duration {
 	return c.saved + interval - time.Since(c.start)
 }
 
-// Save calls Load, and then stores the clock's reading and its marks.
+// Save calls Load, and then stores the clock's reading and its age marks.
 func (c *Clock) Save(ctx context.Context, env clockEnv) error {
 	err := c.Load(ctx, env)
 	c.mu.Lock()

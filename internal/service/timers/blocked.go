@@ -9,9 +9,10 @@ import (
 )
 
 // This file finds the outages of a running server: the periods in which it is blocked, because it
-// cannot store moves. Such an outage begins when the store fails or stalls, and ends when the store
-// next accepts a record or a snapshot. While it lasts, the timers that add DB.Downtime do not come
-// due. If no player moves either, nothing would end it, so a check stores a snapshot to find out.
+// cannot store moves. Such an outage begins when the database fails or stalls, and ends when the
+// database next accepts a record or a snapshot. While it lasts, the timers that add DB.Downtime do
+// not come due. If no player moves either, nothing would end it, so a check stores a snapshot to
+// find out.
 
 // slowCommit is how long a commit may take before the server counts as blocked.
 const slowCommit = time.Second
@@ -23,7 +24,7 @@ func (u *Uptime) Block() {
 	}
 }
 
-// Hold begins an outage that lasts until Release, whatever the store accepts in the meantime.
+// Hold begins an outage that lasts until Release, whatever the database accepts in the meantime.
 func (u *Uptime) Hold() {
 	u.holds.Add(1)
 	u.Block()

@@ -10,12 +10,12 @@ import (
 )
 
 // This file finds the outages in which the host has paused the process, as "docker pause" does.
-// They show as gaps in a heartbeat on the monotonic clock. A change of only the wall clock is no
+// They show as missed heartbeats on the monotonic clock. A change of only the wall clock is no
 // outage; see Jumps.
 
 const (
-	beatInterval = 250 * time.Millisecond
-	longestGap   = time.Second + beatInterval
+	beatInterval   = 250 * time.Millisecond
+	longestSilence = time.Second + beatInterval
 )
 
 // processStart is the origin of heartbeat.last.
@@ -52,7 +52,7 @@ func (u *Uptime) keepBeating(ctx context.Context) {
 // noticePause records a pause that has just ended. After a pause, all goroutines wake up together,
 // so one that needs the outages cannot wait for the next beat.
 func (u *Uptime) noticePause() {
-	if last := u.heart.last.Load(); last != 0 && time.Since(processStart)-time.Duration(last) > longestGap {
+	if last := u.heart.last.Load(); last != 0 && time.Since(processStart)-time.Duration(last) > longestSilence {
 		u.beat()
 	}
 }
@@ -66,9 +66,9 @@ func (u *Uptime) beat() {
 	if last == 0 {
 		return
 	}
-	if gap := now - last; gap > longestGap {
-		u.outages.Paused(gap, u.env.Now)
-		u.env.Notes.Log.Info("the process was paused, which DB.Downtime counts as an outage", "for", gap.Round(time.Millisecond))
+	if silence := now - last; silence > longestSilence {
+		u.outages.Paused(silence, u.env.Now)
+		u.env.Notes.Log.Info("the process was paused, which DB.Downtime counts as an outage", "for", silence.Round(time.Millisecond))
 		u.storeSoon()
 	}
 	h.last.Store(int64(now)) // Until now, other goroutines wait in noticePause.

@@ -18,7 +18,7 @@ import (
 
 const (
 	concurrency = 64          // machines that are examined concurrently
-	longestNap  = time.Second // the longest sleep, because the clock may jump; also the retry delay for the store
+	longestNap  = time.Second // the longest sleep, because the clock may jump; also the retry delay for the database
 	// blockedRecheck is the shortest interval between checks of a timer that an outage is extending.
 	blockedRecheck = 100 * time.Millisecond
 )
@@ -29,9 +29,9 @@ type Machines interface {
 	InMemory() []string
 	// InPlay calls fn with the IDs of the machines that may have a timer, a page at a time.
 	InPlay(ctx context.Context, fn func(ids []string) error) error
-	// Look computes the timer of a machine from the store, bypassing the cache, so that it evicts
-	// no machine that players are using. The timer is zero if there is none. After an error the
-	// machine is passed to Fire.
+	// Look computes the timer of a machine from the database, bypassing the cache, so that it
+	// evicts no machine that players are using. The timer is zero if there is none. After an error
+	// the machine is passed to Fire.
 	Look(ctx context.Context, id string) (Timer, error)
 	// Fire locks a machine and fires its timer if that is due. It returns the number of events.
 	Fire(ctx context.Context, r *Run, c *Check) (events int, err error)
@@ -56,7 +56,7 @@ type Env struct {
 	Log        *slog.Logger
 
 	Yielder  func() *pace.Yielder
-	Remote   bool             // the store is on the network
+	Remote   bool             // the database is on the network
 	Shared   bool             // other processes write to the kind's machines
 	Feed     engine.Feeder    // lists their writes; nil if it cannot
 	Notifier *notify.Notifier // signals their writes
@@ -68,7 +68,7 @@ type Run struct {
 	queue   *Queue
 	jumps   Jumps
 	lines   Lines
-	retryAt atomic.Int64 // when to try the store again, in nanoseconds since began
+	retryAt atomic.Int64 // when to try the database again, in nanoseconds since began
 	began   time.Time
 
 	busy      time.Time // when the last check was due
@@ -181,7 +181,7 @@ func (r *Run) fire(ctx context.Context, c *Check) {
 		case errors.Is(err, engine.ErrUnavailable), errors.Is(err, engine.ErrDiskFull), errors.Is(err, engine.ErrInDoubt), errors.Is(err, engine.ErrNothingStored):
 			r.retryAt.Store(int64(time.Since(r.began) + longestNap))
 			r.queue.Delayed(c, now, 0)
-			r.logFailure("timers are delayed until the store is available", c.ID, err)
+			r.logFailure("timers are delayed until the database is available", c.ID, err)
 		case r.env.Machines.Contended(err):
 			r.queue.Delayed(c, now, longestNap)
 		default:
@@ -216,14 +216,14 @@ func (r *Run) NotDue(c *Check, t Timer, fired bool) {
 	r.queue.Set(c.ID, t)
 }
 
-// retryUnavailable retries fn until the store responds.
+// retryUnavailable retries fn until the database responds.
 func (r *Run) retryUnavailable(ctx context.Context, fn func() error) error {
 	for {
 		err := fn()
 		if !errors.Is(err, engine.ErrUnavailable) {
 			return err
 		}
-		r.logFailure("timers are delayed until the store is available", "", err)
+		r.logFailure("timers are delayed until the database is available", "", err)
 		if err := pace.Rest(ctx, longestNap); err != nil {
 			return err
 		}

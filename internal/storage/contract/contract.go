@@ -23,7 +23,7 @@ type Checked struct {
 // New wraps e in a Checked. Use As to reach its optional interfaces.
 func New(e engine.Engine) *Checked { return &Checked{Engine: e} }
 
-// Begin tells c the last position that the store has assigned so far, so that c can check the
+// Begin tells c the last position that the database has assigned so far, so that c can check the
 // positions of new records. Call it before the first Commit.
 func (c *Checked) Begin(pos uint64) { c.pos = pos }
 

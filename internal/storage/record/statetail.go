@@ -18,15 +18,15 @@ type StateTail struct {
 	Records [][]byte // canonical bytes of the records Seq+1, Seq+2, ...
 }
 
-// stateTailMark is the first byte of a StateTail. msgpack never uses this byte.
-const stateTailMark = 0xc1
+// stateTailPrefix is the first byte of a StateTail. msgpack never uses this byte.
+const stateTailPrefix = 0xc1
 
 // IsStateTail reports whether b, a stored state, is a StateTail.
-func IsStateTail(b []byte) bool { return len(b) > 0 && b[0] == stateTailMark }
+func IsStateTail(b []byte) bool { return len(b) > 0 && b[0] == stateTailPrefix }
 
 // Append appends the encoding of s to dst.
 func (s *StateTail) Append(dst []byte) []byte {
-	b := binary.AppendUvarint(append(dst, stateTailMark), s.Seq)
+	b := binary.AppendUvarint(append(dst, stateTailPrefix), s.Seq)
 	b = binary.AppendUvarint(b, s.Version)
 	b = append(binary.AppendUvarint(b, uint64(len(s.State))), s.State...)
 	for _, r := range s.Records {

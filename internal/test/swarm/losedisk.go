@@ -12,7 +12,7 @@ var urlWarnings = []string{
 	"creating a new database",
 	"the file from the backup", "restoring it from the backup", "waiting for the first full copy",
 	"has taken over the backup's lease", // on a new disk
-	"this file replaces the history",    // after a restore to an earlier point in time
+	"this file replaces the timeline",   // after a restore to an earlier point in time
 }
 
 // url returns the URL of a directory that outlives the disk of the database.

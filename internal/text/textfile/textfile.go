@@ -37,9 +37,9 @@ func (r *reader) Read(p []byte) (int, error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return 0, err
 		}
-		mark := 0
-		r.order, mark = encodingOf(begin)
-		r.in.Discard(mark) // cannot fail after Peek
+		bomLen := 0
+		r.order, bomLen = encodingOf(begin)
+		r.in.Discard(bomLen) // cannot fail after Peek
 	}
 	if r.order == nil {
 		return r.in.Read(p)
@@ -73,9 +73,9 @@ func (r *reader) decode() {
 }
 
 // encodingOf returns the byte order of UTF-16 text, or nil for any other encoding, and the length
-// of the byte order mark. UTF-16 without a mark is recognized by a zero byte in its first
+// of the byte order mark. UTF-16 without one is recognized by a zero byte in its first
 // character, since no text starts with a NUL character.
-func encodingOf(text []byte) (order binary.ByteOrder, mark int) {
+func encodingOf(text []byte) (order binary.ByteOrder, bomLen int) {
 	switch {
 	case bytes.HasPrefix(text, []byte("\uFEFF")):
 		return nil, 3
@@ -120,11 +120,11 @@ func appendUTF16(dst, raw []byte, order binary.ByteOrder) ([]byte, error) {
 // UTF8 converts an entire file as [NewReader] does. If the file is already UTF-8, the result
 // aliases it. UTF8 leaves no other copy of the text in memory.
 func UTF8(file []byte) ([]byte, error) {
-	order, mark := encodingOf(file)
+	order, bomLen := encodingOf(file)
 	if order == nil {
-		return file[mark:], nil
+		return file[bomLen:], nil
 	}
-	text, err := appendUTF16(make([]byte, 0, len(file)/2*3), file[mark:], order)
+	text, err := appendUTF16(make([]byte, 0, len(file)/2*3), file[bomLen:], order)
 	if err != nil {
 		return text, fmt.Errorf("line %d: %w", 1+bytes.Count(text, []byte("\n")), err)
 	}
@@ -134,8 +134,8 @@ func UTF8(file []byte) ([]byte, error) {
 // NextLine returns the bytes to append to file so that it ends with the given line. They are in the
 // file's encoding, and begin with a newline if the file's last line has none.
 func NextLine(file []byte, line string) []byte {
-	order, mark := encodingOf(file)
-	if len(file) > mark && !bytes.HasSuffix(file, encode("\n", order)) {
+	order, bomLen := encodingOf(file)
+	if len(file) > bomLen && !bytes.HasSuffix(file, encode("\n", order)) {
 		line = "\n" + line
 	}
 	return encode(line+"\n", order)

@@ -39,7 +39,7 @@ func damaged(page uint64, format string, args ...any) error {
 // A page has a header (ID 8, flags 2, count 2, overflow 4 bytes), then elements, then keys and
 // values. A branch element has the distance from the element to its key (4 bytes), the key length
 // (4) and the child (8). A leaf element has flags (4), distance (4), key length (4) and value
-// length (4). Numbers are in the host's byte order. There are no gaps between the elements, keys
+// length (4). Numbers are in the host's byte order. There is no padding between the elements, keys
 // and values.
 const (
 	headerSize  = 16

@@ -201,7 +201,7 @@ func (s *Survey) note(pages *bitmap, id, place uint64) {
 }
 
 // soundLeaf reports whether the elements of a leaf page are valid: their keys and values follow one
-// another without gaps, and fit in the page.
+// another without padding, and fit in the page.
 func (s *Survey) soundLeaf(h header) bool {
 	at := int64(headerSize + h.count*elementSize)
 	table := s.Bytes(h.at, at)

@@ -120,7 +120,7 @@ func (c *Check) branch(k kid, h header) error {
 	if h.count == 0 || array > h.length {
 		return damaged(h.id, "invalid count of %d children in a branch page of %d bytes", h.count, h.length)
 	}
-	// The keys follow one another without gaps, so the end of the last one bounds
+	// The keys follow one another without padding, so the end of the last one bounds
 	// the bytes to be read.
 	elements, err := c.part(h, 0, array)
 	if err != nil {

@@ -1,8 +1,8 @@
-// Package witness remembers how much of a store's history an engine has seen, and detects that the
-// store has lost some of it, as after a restore or a failover to an asynchronous standby.
+// Package witness remembers how much of a database's timeline an engine has seen, and detects that
+// the database has lost some of it, as after a restore or a failover to an asynchronous standby.
 //
-// Positions alone cannot show that, because the store assigns them again. The engine must begin a
-// new era (see engine.Era) before it does so.
+// Positions alone cannot show that, because the database assigns them again. The engine must begin
+// a new era (see engine.Era) before it does so.
 //
 // The modules for PostgreSQL and etcd have identical copies of this file, because they are upgraded
 // separately: in a shared package, every name would be permanent.
@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// ErrDiverged means that the store lacks writes that the engine has seen. It matches engine.ErrLost
-// and engine.ErrStopped.
+// ErrDiverged means that the database lacks writes that the engine has seen. It matches
+// engine.ErrLost and engine.ErrStopped.
 var ErrDiverged error = diverged{}
 
 type diverged struct{}
@@ -32,7 +32,7 @@ func (diverged) Is(target error) bool { return target == engine.ErrLost || targe
 // ErrLagging means that a replica has yet to receive writes that the engine has seen.
 var ErrLagging = errors.New("the standby has not yet received writes that this process has already read")
 
-// A Witness holds the history that an engine has seen. It is safe for concurrent use.
+// A Witness holds the timeline that an engine has seen. It is safe for concurrent use.
 type Witness struct {
 	ctx  context.Context
 	stop context.CancelCauseFunc
@@ -84,15 +84,16 @@ func (w *Witness) Mark() Mark {
 	return m
 }
 
-// Seen returns the history that has been seen. The caller must not modify its eras.
+// Seen returns the timeline that has been seen. The caller must not modify its eras.
 func (w *Witness) Seen() engine.History {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.seen
 }
 
-// Advance records a response that gave the store's current era and last position. It returns false
-// unless they simply continue from before; the caller must then pass the full history to Check.
+// Advance records a response that gave the database's current era and last position. It returns
+// false unless they simply continue from before; the caller must then pass the full timeline to
+// Check.
 func (w *Witness) Advance(before Mark, era, pos uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -112,8 +113,8 @@ func (w *Witness) Advance(before Mark, era, pos uint64) bool {
 // assumes that no era has begun that the engine has not seen. Extend corrects that if necessary.
 func (w *Witness) Wrote(before Mark, pos uint64) { w.Advance(before, before.Era, pos) }
 
-// Extend records the history of a store that cannot have assigned any position twice since the last
-// Check. It returns false if h does not fit even so; the caller must then pass h to Check.
+// Extend records the timeline of a database that cannot have assigned any position twice since the
+// last Check. It returns false if h does not fit even so; the caller must then pass h to Check.
 func (w *Witness) Extend(before Mark, h engine.History) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -126,9 +127,9 @@ func (w *Witness) Extend(before Mark, h engine.History) bool {
 	return includes(w.seen, end(h)) && includes(h, Mark{Era: before.Era})
 }
 
-// Check records a response that gave the store's history. If that contradicts what has been seen,
-// Check stops w and returns ErrDiverged. If it comes from a replica and merely ends too early, the
-// error is ErrLagging.
+// Check records a response that gave the database's timeline. If that contradicts what has been
+// seen, Check stops w and returns ErrDiverged. If it comes from a replica and merely ends too
+// early, the error is ErrLagging.
 func (w *Witness) Check(before Mark, h engine.History, replica bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -147,7 +148,8 @@ func (w *Witness) Check(before Mark, h engine.History, replica bool) error {
 	return w.Err()
 }
 
-// Rewrite calls fn, which replaces the store's history on purpose, and forgets what has been seen.
+// Rewrite calls fn, which replaces the database's timeline on purpose, and forgets what has been
+// seen.
 func (w *Witness) Rewrite(fn func() error) error {
 	forget := func() {
 		w.mu.Lock()
@@ -165,7 +167,7 @@ func (w *Witness) rewritten(before Mark) bool {
 	return before.rewrites != w.rewrites || w.rewrites%2 == 1
 }
 
-// Stop records that the store has lost writes.
+// Stop records that the database has lost writes.
 func (w *Witness) Stop() { w.stop(ErrDiverged) }
 
 // Err returns ErrDiverged once w has stopped, and nil until then.
@@ -175,7 +177,7 @@ func (w *Witness) Err() error { return context.Cause(w.ctx) }
 func (w *Witness) AfterStop(fn func()) (cancel func() bool) { return context.AfterFunc(w.ctx, fn) }
 
 // MakeRoom removes an era from a list that has reached its limit. It prefers one that assigned no
-// position, so that a process that opens the store again and again does not invalidate saved
+// position, so that a process that opens the database again and again does not invalidate saved
 // positions. It spares the later half, in which a Witness may still look for its own era.
 func MakeRoom(eras []engine.Era, limit int) []engine.Era {
 	if len(eras) < limit {

@@ -22,8 +22,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/etcd/internal/witness"
 )
 
-// store represents a shard in a cluster, and implements the methods common to owned and shared.
-type store struct {
+// A shardEngine serves one shard of a cluster. It has the methods common to owned and shared.
+type shardEngine struct {
 	client *clientv3.Client
 	opt    Options
 	id     uint64 // identifies this engine as a writer
@@ -56,21 +56,21 @@ type store struct {
 	turn       turn
 }
 
-func (s *store) at(key string) string { return s.opt.Shard + "\x00" + key }
+func (s *shardEngine) at(key string) string { return s.opt.Shard + "\x00" + key }
 
 // allOf returns a read of all keys that start with prefix.
-func (s *store) allOf(prefix string, more ...clientv3.OpOption) clientv3.Op {
+func (s *shardEngine) allOf(prefix string, more ...clientv3.OpOption) clientv3.Op {
 	return s.between(prefix, after(prefix), more...)
 }
 
 // between returns a read of the keys in the range [from, to), in order.
-func (s *store) between(from, to string, more ...clientv3.OpOption) clientv3.Op {
+func (s *shardEngine) between(from, to string, more ...clientv3.OpOption) clientv3.Op {
 	return clientv3.OpGet(s.at(from), append(more, clientv3.WithRange(s.at(to)))...)
 }
 
 // begin starts a call to the engine. It returns a context derived from parent that is also canceled
 // by Close. Call end to release the context.
-func (s *store) begin(parent context.Context) (within context.Context, end func(), err error) {
+func (s *shardEngine) begin(parent context.Context) (within context.Context, end func(), err error) {
 	if s.closing.Err() != nil {
 		return nil, nil, engine.ErrClosed
 	}
@@ -96,13 +96,13 @@ const answerTime = 3 * time.Second
 
 // read runs the reads at a single revision. While the cluster does not respond, it retries for up
 // to Options.Timeout.
-func (s *store) read(ctx context.Context, ops ...clientv3.Op) (*clientv3.TxnResponse, error) {
+func (s *shardEngine) read(ctx context.Context, ops ...clientv3.Op) (*clientv3.TxnResponse, error) {
 	return s.ask(ctx, ops, nil)
 }
 
 // ask is like read, but pads the request in order to probe the cluster's limits. The argument never
 // is the padding. Its operations go into the transaction's Else branch, and are not executed.
-func (s *store) ask(ctx context.Context, ops, never []clientv3.Op) (*clientv3.TxnResponse, error) {
+func (s *shardEngine) ask(ctx context.Context, ops, never []clientv3.Op) (*clientv3.TxnResponse, error) {
 	var p pause
 	limited, cancel := context.WithTimeout(ctx, s.opt.Timeout)
 	defer cancel()
@@ -126,7 +126,7 @@ func (s *store) ask(ctx context.Context, ops, never []clientv3.Op) (*clientv3.Tx
 // connected waits until the client has a connection to the cluster. It is called before a write.
 // Without it, a write that times out would be in doubt even if it was never sent. If connected
 // fails, the write is known not to be stored.
-func (s *store) connected(ctx context.Context) error {
+func (s *shardEngine) connected(ctx context.Context) error {
 	if s.client.ActiveConnection().GetState() == connectivity.Ready {
 		return nil
 	}
