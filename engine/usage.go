@@ -11,7 +11,7 @@ type Bucketer interface {
 	Buckets(ctx context.Context) (Usage, error)
 }
 
-// Usage describes the contents of an engine's store and the space that they occupy.
+// Usage describes the contents of an engine's database and the space that they occupy.
 //
 // If nothing was committed while it was measured, Pages is the sum of FreePages, SystemPages and
 // the Pages of all buckets.

@@ -11,10 +11,10 @@ type Vacuumer interface {
 	// Reads and commits continue in the meantime, except that commits wait briefly at the end. rate
 	// is the maximum number of bytes copied per second; 0 means no limit.
 	//
-	// A crash leaves either the old store or the new one, intact. If Vacuum fails or ctx is done,
-	// the old store remains in use, unless the error matches ErrStopped. That error means that the
-	// engine has switched to the complete new database, but cannot be sure that the switch would
-	// survive a restart. The engine therefore accepts no more writes.
+	// A crash leaves either the old database or the new one, intact. If Vacuum fails or ctx is
+	// done, the old database remains in use, unless the error matches ErrStopped. That error means
+	// that the engine has switched to the complete new database, but cannot be sure that the switch
+	// would survive a restart. The engine therefore accepts no more writes.
 	Vacuum(ctx context.Context, rate int64) (VacuumReport, error)
 }
 

@@ -59,7 +59,7 @@ func (s *shardEngine) checkedTxn(ctx context.Context, expected []clientv3.Cmp, t
 	if err := s.witness.Err(); err != nil {
 		return nil, false, err
 	}
-	before, revision, reads := s.witness.Mark(), s.revision.Load(), &then
+	before, revision, reads := s.witness.Point(), s.revision.Load(), &then
 	if len(expected) > 0 {
 		reads = &otherwise
 	}
@@ -117,7 +117,7 @@ func (s *shardEngine) plainTxn(ctx context.Context, expected []clientv3.Cmp, the
 
 // continues reports whether the responses that checkedTxn added show the same era as before, and no
 // earlier position.
-func (s *shardEngine) continues(before witness.Mark, added []*etcdserverpb.ResponseOp) bool {
+func (s *shardEngine) continues(before witness.Point, added []*etcdserverpb.ResponseOp) bool {
 	if len(added) == 0 {
 		return false
 	}
@@ -136,7 +136,7 @@ func (s *shardEngine) timelineReads() []clientv3.Op {
 
 // checkTimeline compares the responses to timelineReads with what the engine has seen. A corrupt
 // key is left to the calls that need its value.
-func (s *shardEngine) checkTimeline(before witness.Mark, responses []*etcdserverpb.ResponseOp) error {
+func (s *shardEngine) checkTimeline(before witness.Point, responses []*etcdserverpb.ResponseOp) error {
 	lists, states := responses[0].GetResponseRange().Kvs, responses[1].GetResponseRange().Kvs
 	switch len(lists) + len(states) {
 	case 0: // The snapshot is older than the shard.
@@ -155,7 +155,7 @@ func (s *shardEngine) checkTimeline(before witness.Mark, responses []*etcdserver
 
 // learnTimeline reads the timeline with which later responses are compared.
 func (s *shardEngine) learnTimeline(ctx context.Context) error {
-	before := s.witness.Mark()
+	before := s.witness.Point()
 	r, err := s.read(ctx, s.timelineReads()...)
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func (s *shardEngine) pollTimeline(ctx context.Context, advanced func()) {
 	tick := time.NewTicker(pollOften)
 	defer tick.Stop()
 	var waited time.Duration
-	for last := s.witness.Mark(); s.witness.Err() == nil; {
+	for last := s.witness.Point(); s.witness.Err() == nil; {
 		select {
 		case <-ctx.Done():
 			return
@@ -194,7 +194,7 @@ func (s *shardEngine) pollTimeline(ctx context.Context, advanced func()) {
 		}
 		waited = 0
 		_, _ = s.read(ctx) // checkedTxn adds the reads, and the witness keeps the result.
-		if now := s.witness.Mark(); now != last {
+		if now := s.witness.Point(); now != last {
 			last = now
 			advanced()
 		}

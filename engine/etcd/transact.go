@@ -104,7 +104,7 @@ func (s *shardEngine) send(ctx context.Context, t *txn) (stored bool, err error)
 	then = append(then, s.passTurn()...)
 	var p pause
 	doubt := false
-	before := s.witness.Mark()
+	before := s.witness.Point()
 	for {
 		r, copied, err := s.checkedTxn(ctx, expected, then, s.stateReads(machines))
 		doubt = doubt || copied

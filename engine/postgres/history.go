@@ -80,7 +80,7 @@ func (s *shard) checkTimeline(ctx context.Context, c *pgx.Conn) (h engine.Histor
 		return h, err
 	}
 	known, sameServer := s.observed.writes.Load(), s.observed.server.Load()
-	before := s.witness.Mark()
+	before := s.witness.Point()
 	var writes int64
 	var behind [][16]byte // If an era has begun, these are the nodes that count fewer writes than known.
 	var server string
@@ -156,7 +156,7 @@ const progressColumns = "coalesce((SELECT id FROM @.eras ORDER BY n DESC LIMIT 1
 // result, and return check's error. It calls read again if the timeline has changed without a loss.
 func (r *reader) checked(ctx context.Context, c *pgx.Conn, read func(check func(progress) error) error) error {
 	for {
-		known, before := r.shard.observed.writes.Load(), r.shard.witness.Mark()
+		known, before := r.shard.observed.writes.Load(), r.shard.witness.Point()
 		err := read(func(p progress) error {
 			if p.writes < known || !r.shard.witness.Advance(before, uint64(p.era), uint64(p.pos)) {
 				return errTimelineChanged

@@ -190,7 +190,7 @@ func (w *writer) once(ctx context.Context, size int, sent *bool, try attempt) (r
 	if err := w.shard.witness.Err(); err != nil {
 		return receipt{}, err
 	}
-	before := w.shard.witness.Mark()
+	before := w.shard.witness.Point()
 	within, cancel := w.untilSilent(ctx, w.txTimeout+time.Duration(size>>20)*time.Second)
 	defer cancel()
 	defer w.unblock(within)()

@@ -49,22 +49,22 @@ func New() *Witness {
 	return w
 }
 
-// A Mark is the end of what had been seen when a request was sent. Responses can overtake each
+// A Point is the end of what had been seen when a request was sent. Responses can overtake each
 // other, so a response has to include only that much.
-type Mark struct {
+type Point struct {
 	Era, Pos uint64
 	rewrites int
 }
 
-func end(h engine.History) Mark {
+func end(h engine.History) Point {
 	if len(h.Eras) == 0 {
-		return Mark{}
+		return Point{}
 	}
-	return Mark{Era: h.Eras[len(h.Eras)-1].ID, Pos: h.Last}
+	return Point{Era: h.Eras[len(h.Eras)-1].ID, Pos: h.Last}
 }
 
 // includes reports whether h has everything up to m.
-func includes(h engine.History, m Mark) bool {
+func includes(h engine.History, m Point) bool {
 	last := h.Last
 	for _, era := range slices.Backward(h.Eras) {
 		if era.ID == m.Era {
@@ -75,8 +75,8 @@ func includes(h engine.History, m Mark) bool {
 	return m.Era == 0
 }
 
-// Mark returns the end of what has been seen. Call it before each request.
-func (w *Witness) Mark() Mark {
+// Point returns the end of what has been seen. Call it before each request.
+func (w *Witness) Point() Point {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := end(w.seen)
@@ -94,7 +94,7 @@ func (w *Witness) Seen() engine.History {
 // Advance records a response that gave the database's current era and last position. It returns
 // false unless they simply continue from before; the caller must then pass the full timeline to
 // Check.
-func (w *Witness) Advance(before Mark, era, pos uint64) bool {
+func (w *Witness) Advance(before Point, era, pos uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -104,33 +104,33 @@ func (w *Witness) Advance(before Mark, era, pos uint64) bool {
 	case era == end(w.seen).Era:
 		w.seen.Last = max(w.seen.Last, pos)
 	default:
-		return includes(w.seen, Mark{Era: era, Pos: pos})
+		return includes(w.seen, Point{Era: era, Pos: pos})
 	}
 	return true
 }
 
 // Wrote records that the engine has committed a write, after which pos was the last position. It
 // assumes that no era has begun that the engine has not seen. Extend corrects that if necessary.
-func (w *Witness) Wrote(before Mark, pos uint64) { w.Advance(before, before.Era, pos) }
+func (w *Witness) Wrote(before Point, pos uint64) { w.Advance(before, before.Era, pos) }
 
 // Extend records the timeline of a database that cannot have assigned any position twice since the
 // last Check. It returns false if h does not fit even so; the caller must then pass h to Check.
-func (w *Witness) Extend(before Mark, h engine.History) bool {
+func (w *Witness) Extend(before Point, h engine.History) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.rewritten(before) || h.Last < before.Pos {
 		return false
 	}
-	if includes(h, Mark{Era: end(w.seen).Era}) {
+	if includes(h, Point{Era: end(w.seen).Era}) {
 		w.seen = engine.History{Eras: slices.Clone(h.Eras), Last: max(h.Last, w.seen.Last)}
 	}
-	return includes(w.seen, end(h)) && includes(h, Mark{Era: before.Era})
+	return includes(w.seen, end(h)) && includes(h, Point{Era: before.Era})
 }
 
 // Check records a response that gave the database's timeline. If that contradicts what has been
 // seen, Check stops w and returns ErrDiverged. If it comes from a replica and merely ends too
 // early, the error is ErrLagging.
-func (w *Witness) Check(before Mark, h engine.History, replica bool) error {
+func (w *Witness) Check(before Point, h engine.History, replica bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -163,7 +163,7 @@ func (w *Witness) Rewrite(fn func() error) error {
 }
 
 // rewritten reports whether a request overlapped with Rewrite, so that its response proves nothing.
-func (w *Witness) rewritten(before Mark) bool {
+func (w *Witness) rewritten(before Point) bool {
 	return before.rewrites != w.rewrites || w.rewrites%2 == 1
 }
 

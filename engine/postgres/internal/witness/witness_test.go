@@ -27,9 +27,9 @@ func TestCheck(t *testing.T) {
 	} {
 		for replica, want := range map[bool]error{false: c.primary, true: c.replica} {
 			w := New()
-			require.NoError(t, w.Check(w.Mark(), history(7, second), false))
-			w.Wrote(w.Mark(), 10)
-			require.Equal(t, want, w.Check(w.Mark(), c.h, replica), name)
+			require.NoError(t, w.Check(w.Point(), history(7, second), false))
+			w.Wrote(w.Point(), 10)
+			require.Equal(t, want, w.Check(w.Point(), c.h, replica), name)
 			require.Equal(t, want == ErrDiverged, w.Err() != nil, name)
 		}
 	}
@@ -37,8 +37,8 @@ func TestCheck(t *testing.T) {
 
 func TestOvertakenResponse(t *testing.T) {
 	w := New()
-	require.NoError(t, w.Check(w.Mark(), history(3), false))
-	before, latest := w.Mark(), history(9, engine.Era{ID: 2, After: 5})
+	require.NoError(t, w.Check(w.Point(), history(3), false))
+	before, latest := w.Point(), history(9, engine.Era{ID: 2, After: 5})
 	require.NoError(t, w.Check(before, latest, false))
 	require.NoError(t, w.Check(before, history(4), false))
 	w.Wrote(before, 5)
@@ -53,9 +53,9 @@ func TestMakeRoom(t *testing.T) {
 	for i := range uint64(40) {
 		h.Eras = append(MakeRoom(h.Eras, 10), engine.Era{ID: 2 + i, After: h.Last})
 		require.LessOrEqual(t, len(h.Eras), 10)
-		require.NoError(t, w.Check(w.Mark(), h, false))
+		require.NoError(t, w.Check(w.Point(), h, false))
 		if i < 20 {
-			require.True(t, includes(h, Mark{Era: 1, Pos: 5}))
+			require.True(t, includes(h, Point{Era: 1, Pos: 5}))
 		} else {
 			h.Last++
 		}
