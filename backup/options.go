@@ -53,7 +53,8 @@ type Options struct {
 	// object stores charge for each request. The default is less than a second.
 	Delay time.Duration
 	// Directory is an existing directory on another disk or host. The backup is stored in a
-	// subdirectory named after the database file.
+	// subdirectory named after the database file. If you open the file through a symbolic link,
+	// that is the name of the link, so give the link the name of its target.
 	Directory string
 	// Target is where the backup is stored: either your own implementation of [Target], or the
 	// result of [Dir]. It takes precedence over Directory.

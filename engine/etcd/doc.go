@@ -93,6 +93,9 @@
 // to 20 seconds, so that reads do not block. While requests wait for a connection, the engine makes
 // the client try to connect twice a second.
 //
+// Through etcd's gRPC proxy, a client with a password logs in for each renewal of a lease. Use a
+// client certificate there.
+//
 // # Moving a file
 //
 // Package engine/transfer copies a file to a shard and back, as this package's transfer example

@@ -179,8 +179,9 @@
 // Finally, the upgrade adds the unlogged table "savepoint_recovery", which shows that PostgreSQL
 // has recovered from the crash of one of its processes. It gets the owner and the grants of the
 // table "nodes". A role without SELECT on it, or a writer without INSERT, still works but does not
-// notice such a recovery. Drop the table before you use pg_restore --clean with a dump from before
-// the upgrade, because pg_restore cannot drop a schema that has a table unknown to the dump.
+// notice such a recovery, so with Options.Shared and Options.AcceptLoss a projection can skip
+// records. Drop the table before you use pg_restore --clean with a dump from before the upgrade,
+// because pg_restore cannot drop a schema that has a table unknown to the dump.
 //
 // The upgrade needs the role that owns the tables, with the CREATE privilege on the schema. With
 // any other role the shard works as before, and the engine logs a warning to slog.Default.

@@ -80,6 +80,9 @@ const digits = 7 // of the highest score that is ranked correctly
 func markerID(game savepoint.Head) string { return fmt.Sprint(game.ID, "@", game.Created.UnixMicro()) }
 
 // A leaderboard counts the wins in games with the state S. It knows no game's rules.
+//
+// The games' kind must store events, and their IDs must be at least 17 bytes below the limit; see
+// markerID. If you recover a reused ID to its earlier game, that game's win counts again.
 type leaderboard[S any] struct {
 	games   *savepoint.Store[S]
 	final   string          // the phase in which a game can have a winner

@@ -15,7 +15,9 @@ import (
 //
 // A batch consists of consecutive assignments of which none affects where another one leads. It is
 // accepted only if it has stored what was given, and has changed nothing else. Otherwise it is
-// halved, so that every error and every special case is left to a single assignment.
+// halved, so that every error and every special case is left to a single assignment. The state is
+// thus read again for each assignment that depends on an earlier one, or that replaces a pointer in
+// a game of package keep.
 
 // nextBatch locates the first assignments in doc, and returns those that form a batch.
 func nextBatch(doc document, all []*editor) ([]*editor, error) {
