@@ -190,7 +190,7 @@ func (w *writer) once(ctx context.Context, size int, sent *bool, try attempt) (r
 	if err := w.shard.witness.Err(); err != nil {
 		return receipt{}, err
 	}
-	before := w.shard.witness.Mark()
+	before := w.shard.witness.Point()
 	within, cancel := w.untilSilent(ctx, w.txTimeout+time.Duration(size>>20)*time.Second)
 	defer cancel()
 	defer w.unblock(within)()
@@ -272,7 +272,7 @@ func (w *writer) use(ctx context.Context, c *pgx.Conn, sent bool) (stored bool, 
 		w.shard.witness.Stop()
 	}
 	// Even if writes were lost, the caller needs the outcome of the one that it has sent.
-	if _, err := w.shard.checkHistory(ctx, c); err != nil && !errors.Is(err, witness.ErrDiverged) {
+	if _, err := w.shard.checkTimeline(ctx, c); err != nil && !errors.Is(err, witness.ErrDiverged) {
 		return false, r, err
 	}
 	if w.append, err = w.prepareAppend(ctx, c); err != nil {

@@ -1,8 +1,8 @@
-// Package witness remembers how much of a store's history an engine has seen, and detects that the
-// store has lost some of it, as after a restore or a failover to an asynchronous standby.
+// Package witness remembers how much of a database's timeline an engine has seen, and detects that
+// the database has lost some of it, as after a restore or a failover to an asynchronous standby.
 //
-// Positions alone cannot show that, because the store assigns them again. The engine must begin a
-// new era (see engine.Era) before it does so.
+// Positions alone cannot show that, because the database assigns them again. The engine must begin
+// a new era (see engine.Era) before it does so.
 //
 // The modules for PostgreSQL and etcd have identical copies of this file, because they are upgraded
 // separately: in a shared package, every name would be permanent.
@@ -17,8 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// ErrDiverged means that the store lacks writes that the engine has seen. It matches engine.ErrLost
-// and engine.ErrStopped.
+// ErrDiverged means that the database lacks writes that the engine has seen. It matches
+// engine.ErrLost and engine.ErrStopped.
 var ErrDiverged error = diverged{}
 
 type diverged struct{}
@@ -32,7 +32,7 @@ func (diverged) Is(target error) bool { return target == engine.ErrLost || targe
 // ErrLagging means that a replica has yet to receive writes that the engine has seen.
 var ErrLagging = errors.New("the standby has not yet received writes that this process has already read")
 
-// A Witness holds the history that an engine has seen. It is safe for concurrent use.
+// A Witness holds the timeline that an engine has seen. It is safe for concurrent use.
 type Witness struct {
 	ctx  context.Context
 	stop context.CancelCauseFunc
@@ -49,22 +49,22 @@ func New() *Witness {
 	return w
 }
 
-// A Mark is the end of what had been seen when a request was sent. Responses can overtake each
+// A Point is the end of what had been seen when a request was sent. Responses can overtake each
 // other, so a response has to include only that much.
-type Mark struct {
+type Point struct {
 	Era, Pos uint64
 	rewrites int
 }
 
-func end(h engine.History) Mark {
+func end(h engine.History) Point {
 	if len(h.Eras) == 0 {
-		return Mark{}
+		return Point{}
 	}
-	return Mark{Era: h.Eras[len(h.Eras)-1].ID, Pos: h.Last}
+	return Point{Era: h.Eras[len(h.Eras)-1].ID, Pos: h.Last}
 }
 
 // includes reports whether h has everything up to m.
-func includes(h engine.History, m Mark) bool {
+func includes(h engine.History, m Point) bool {
 	last := h.Last
 	for _, era := range slices.Backward(h.Eras) {
 		if era.ID == m.Era {
@@ -75,8 +75,8 @@ func includes(h engine.History, m Mark) bool {
 	return m.Era == 0
 }
 
-// Mark returns the end of what has been seen. Call it before each request.
-func (w *Witness) Mark() Mark {
+// Point returns the end of what has been seen. Call it before each request.
+func (w *Witness) Point() Point {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := end(w.seen)
@@ -84,16 +84,17 @@ func (w *Witness) Mark() Mark {
 	return m
 }
 
-// Seen returns the history that has been seen. The caller must not modify its eras.
+// Seen returns the timeline that has been seen. The caller must not modify its eras.
 func (w *Witness) Seen() engine.History {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.seen
 }
 
-// Advance records a response that gave the store's current era and last position. It returns false
-// unless they simply continue from before; the caller must then pass the full history to Check.
-func (w *Witness) Advance(before Mark, era, pos uint64) bool {
+// Advance records a response that gave the database's current era and last position. It returns
+// false unless they simply continue from before; the caller must then pass the full timeline to
+// Check.
+func (w *Witness) Advance(before Point, era, pos uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -103,33 +104,33 @@ func (w *Witness) Advance(before Mark, era, pos uint64) bool {
 	case era == end(w.seen).Era:
 		w.seen.Last = max(w.seen.Last, pos)
 	default:
-		return includes(w.seen, Mark{Era: era, Pos: pos})
+		return includes(w.seen, Point{Era: era, Pos: pos})
 	}
 	return true
 }
 
 // Wrote records that the engine has committed a write, after which pos was the last position. It
 // assumes that no era has begun that the engine has not seen. Extend corrects that if necessary.
-func (w *Witness) Wrote(before Mark, pos uint64) { w.Advance(before, before.Era, pos) }
+func (w *Witness) Wrote(before Point, pos uint64) { w.Advance(before, before.Era, pos) }
 
-// Extend records the history of a store that cannot have assigned any position twice since the last
-// Check. It returns false if h does not fit even so; the caller must then pass h to Check.
-func (w *Witness) Extend(before Mark, h engine.History) bool {
+// Extend records the timeline of a database that cannot have assigned any position twice since the
+// last Check. It returns false if h does not fit even so; the caller must then pass h to Check.
+func (w *Witness) Extend(before Point, h engine.History) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.rewritten(before) || h.Last < before.Pos {
 		return false
 	}
-	if includes(h, Mark{Era: end(w.seen).Era}) {
+	if includes(h, Point{Era: end(w.seen).Era}) {
 		w.seen = engine.History{Eras: slices.Clone(h.Eras), Last: max(h.Last, w.seen.Last)}
 	}
-	return includes(w.seen, end(h)) && includes(h, Mark{Era: before.Era})
+	return includes(w.seen, end(h)) && includes(h, Point{Era: before.Era})
 }
 
-// Check records a response that gave the store's history. If that contradicts what has been seen,
-// Check stops w and returns ErrDiverged. If it comes from a replica and merely ends too early, the
-// error is ErrLagging.
-func (w *Witness) Check(before Mark, h engine.History, replica bool) error {
+// Check records a response that gave the database's timeline. If that contradicts what has been
+// seen, Check stops w and returns ErrDiverged. If it comes from a replica and merely ends too
+// early, the error is ErrLagging.
+func (w *Witness) Check(before Point, h engine.History, replica bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -147,7 +148,8 @@ func (w *Witness) Check(before Mark, h engine.History, replica bool) error {
 	return w.Err()
 }
 
-// Rewrite calls fn, which replaces the store's history on purpose, and forgets what has been seen.
+// Rewrite calls fn, which replaces the database's timeline on purpose, and forgets what has been
+// seen.
 func (w *Witness) Rewrite(fn func() error) error {
 	forget := func() {
 		w.mu.Lock()
@@ -161,11 +163,11 @@ func (w *Witness) Rewrite(fn func() error) error {
 }
 
 // rewritten reports whether a request overlapped with Rewrite, so that its response proves nothing.
-func (w *Witness) rewritten(before Mark) bool {
+func (w *Witness) rewritten(before Point) bool {
 	return before.rewrites != w.rewrites || w.rewrites%2 == 1
 }
 
-// Stop records that the store has lost writes.
+// Stop records that the database has lost writes.
 func (w *Witness) Stop() { w.stop(ErrDiverged) }
 
 // Err returns ErrDiverged once w has stopped, and nil until then.
@@ -175,7 +177,7 @@ func (w *Witness) Err() error { return context.Cause(w.ctx) }
 func (w *Witness) AfterStop(fn func()) (cancel func() bool) { return context.AfterFunc(w.ctx, fn) }
 
 // MakeRoom removes an era from a list that has reached its limit. It prefers one that assigned no
-// position, so that a process that opens the store again and again does not invalidate saved
+// position, so that a process that opens the database again and again does not invalidate saved
 // positions. It spares the later half, in which a Witness may still look for its own era.
 func MakeRoom(eras []engine.Era, limit int) []engine.Era {
 	if len(eras) < limit {
