@@ -9,20 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// Delete deletes a game, as [savepoint.Store.Delete] does, and keeps it from being stored again:
-// Send then only runs its callback, and Save fails with savepoint.ErrDeleted. The same holds for
-// the copies that were loaded before. You need not hold the game's lock.
-//
-// If messages are waiting for a save, that save still adds their move to the history, followed by
-// another deletion. So does the save of the first Send after Delete, if the game has changed and
-// nothing has happened to the ID since. A handler may therefore delete a room before it announces
-// the winning move.
-//
-// game is the struct that was loaded, saved or passed to Send under id. If the stored game is
-// another one, Delete removes nothing and returns nil. If it has changes that the struct has not
-// seen, the error matches [ErrStale]. To delete whichever game has an ID, call Delete on
-// [Store.Machines].
-func (s *Store[T]) Delete(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) error {
+// delete implements [Store.Delete].
+func (s *store) delete(ctx context.Context, id string, game any, opts ...savepoint.WriteOption) error {
 	if game == nil {
 		return s.errorf("delete", id, errNilGame)
 	}
@@ -110,7 +98,7 @@ type lastMove struct {
 }
 
 // storeLastMoves adds the struct's state to the history, if a lastMove is due.
-func (v *saving[T]) storeLastMoves(m *savepoint.Machine[Document]) error {
+func (v *saving) storeLastMoves(m *savepoint.Machine[Document]) error {
 	if err := v.storeLastMove(m, &v.binding.lastMove); err != nil {
 		return err
 	}
@@ -119,7 +107,7 @@ func (v *saving[T]) storeLastMoves(m *savepoint.Machine[Document]) error {
 
 // storeLastMove adds *field to the history, if it is due and not stored yet. It then restores what
 // it found: the deletion, or the game that has taken the ID since.
-func (v *saving[T]) storeLastMove(m *savepoint.Machine[Document], field **lastMove) (err error) {
+func (v *saving) storeLastMove(m *savepoint.Machine[Document], field **lastMove) (err error) {
 	s, r, b, doc := v.store, v.store.typ.rooms, v.binding, *v.buf
 	late := field == &b.lateMove
 	var move *lastMove

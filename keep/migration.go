@@ -134,7 +134,7 @@ func structConverter(fn reflect.Value, input, output *graph.Codec) docFunc {
 
 // normalize implements bridge.Patched.Normalize. It decodes a migrated document into a T and
 // encodes it again, which fails if the document does not fit T.
-func (g *gameType[T]) normalize(doc []byte) (_ []byte, err error) {
+func (g *gameType) normalize(doc []byte) (_ []byte, err error) {
 	if len(doc) == 1 { // the state before the first save
 		return doc, nil
 	}
@@ -154,7 +154,7 @@ func (g *gameType[T]) normalize(doc []byte) (_ []byte, err error) {
 // losses implements bridge.Patched.Losses. It lists the data that could be lost when games with the
 // stored shapes are decoded, because the target type cannot hold it. The target type is the argument
 // type of the migration between the versions from and to, or T if there is no such migration.
-func (g *gameType[T]) losses(stored []string, from, to uint64) (losses []graph.Loss, err error) {
+func (g *gameType) losses(stored []string, from, to uint64) (losses []graph.Loss, err error) {
 	reader, prefix := g.codec, ""
 	for _, m := range g.migrations {
 		if m.From == savepoint.V(record.SplitVersion(from)) && m.To == savepoint.V(record.SplitVersion(to)) {
@@ -173,7 +173,7 @@ func (g *gameType[T]) losses(stored []string, from, to uint64) (losses []graph.L
 
 // acceptLoss implements bridge.Patched.AcceptLoss. It allows decoding to drop the named data, both
 // for T and for the arguments of the migrations.
-func (g *gameType[T]) acceptLoss(name string) {
+func (g *gameType) acceptLoss(name string) {
 	g.codec.AcceptLoss(name)
 	for _, m := range g.migrations {
 		if m.input != nil {

@@ -12,7 +12,7 @@ import (
 
 // warnIfMissed logs, once for each option, if it does not apply to an unfinished game. d is the
 // game's latest document, from which game and ids have just been decoded.
-func (g *gameType[T]) warnIfMissed(log *slog.Logger, id string, d *Document, game *T, ids *graph.Identities) {
+func (g *gameType) warnIfMissed(log *slog.Logger, id string, d *Document, game any, ids *graph.Identities) {
 	copies := ids.Copies()
 	if g.Deadline == nil && len(copies) == 0 {
 		return
@@ -36,7 +36,7 @@ func (g *gameType[T]) warnIfMissed(log *slog.Logger, id string, d *Document, gam
 }
 
 // examine implements bridge.Patched.WarnIfMissed.
-func (g *gameType[T]) examine(log *slog.Logger, id string, document any) {
+func (g *gameType) examine(log *slog.Logger, id string, document any) {
 	if g.Deadline == nil && len(g.External) == 0 {
 		return
 	}

@@ -111,7 +111,7 @@ func (o *outbox) whenEmpty() <-chan struct{} {
 	return c
 }
 
-// stopFlushing reports whether the goroutine that runs Store.flush must exit, because no send
+// stopFlushing reports whether the goroutine that runs store.flush must exit, because no send
 // function is waiting. If so, it clears o.flushing, so that the next Send starts a new goroutine.
 func (o *outbox) stopFlushing() bool {
 	o.mu.Lock()

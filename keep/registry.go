@@ -17,7 +17,7 @@ import (
 // A registry remembers what each struct of a kind has last loaded or saved. All Stores of the kind
 // share it, also after the database is opened again; see reopen.go.
 type registry struct {
-	structs sync.Map // *bindings by weak.Pointer[T]
+	structs sync.Map // *bindings by structKey
 	unsaved unsaved.List
 
 	mu       sync.Mutex // guards the fields below, and all slots, bindings and outcomes

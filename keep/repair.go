@@ -61,16 +61,16 @@ func (r *rooms) notify(s *slot) {
 }
 
 // callRepaired calls Kind.Repaired.
-func (s *Store[T]) callRepaired(id string) {
+func (s *store) callRepaired(id string) {
 	if err := recovered(func() {
-		s.typ.Repaired(id, func(game *T) error { return s.reloadIfStale(context.Background(), id, game) })
+		s.typ.Repaired(id, func(game any) error { return s.reloadIfStale(context.Background(), id, game) })
 	}); err != nil {
 		s.logError("Kind.Repaired panicked", id, err)
 	}
 }
 
 // reloadIfStale is the function that Kind.Repaired receives.
-func (s *Store[T]) reloadIfStale(ctx context.Context, id string, game *T) error {
+func (s *store) reloadIfStale(ctx context.Context, id string, game any) error {
 	if game == nil {
 		return s.errorf("reload", id, errNilGame)
 	}
@@ -85,7 +85,7 @@ func (s *Store[T]) reloadIfStale(ctx context.Context, id string, game *T) error 
 	switch {
 	case err != nil:
 	case v.situation == changed:
-		_, err = s.Reload(ctx, id, game)
+		_, err = s.reload(ctx, id, game)
 	case refusals[v.situation] != nil:
 		err = s.errorf("reload", id, refusals[v.situation])
 	}

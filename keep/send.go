@@ -13,47 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
-// Send delays a message to your players until the game has been saved, so that no player sees a
-// move that a crash could lose. Call it wherever you would send a message. The last argument, send,
-// is a callback that does the actual sending. If the callback is nil, the game is only saved.
-//
-// Send returns immediately. In the background, the Store saves the game as soon as the game's lock
-// is free, and runs the callback once the save is durable. Because the save waits for the lock, it
-// never stores half a move, even if your rules call Send in the middle of the move. One save may
-// cover several moves. The callbacks of one game run in order. Encode the message before you call
-// Send, and choose the connection, because both may have changed by the time the callback runs.
-// Close a connection in a callback too, or the close overtakes the waiting messages. A panic in a
-// callback is only logged.
-//
-// The lock argument is the lock that guards the game. You may call Send with or without holding it.
-// The Store takes the lock to read the game and to run the callback, so the callback must not take
-// it. The Store does not hold the lock while it waits for the disk.
-//
-// The lock may be nil, for example if a single goroutine owns the game. The game is then not saved
-// in the background, and the callback waits for your next [Store.Save]. So call Save after the
-// game's last Send. With or without a lock, Save runs the waiting callbacks before it returns,
-// unless an earlier callback is still running. It does so under any ID, and logs an error if that
-// is not the ID for which they wait. So save a game before you give its struct another ID.
-//
-// If a save fails, the callbacks keep waiting, and the save is retried. After a few seconds, the
-// game is reported in the log and in the database's health, until it is saved, reloaded or deleted.
-// Waiting callbacks are discarded by Reload and Revert, and when the database is closed or has
-// stopped accepting writes. At most 65,536 can wait for one game; any more are discarded. To
-// deliver them before the process exits, call Save.
-//
-// If the game was deleted, replaced or changed by someone else, Send saves nothing, but the
-// callback still runs; see the package's comment. So a late message from a finished game neither
-// recreates that game nor overwrites its successor.
-//
-// On a nil Store, Send runs the callback immediately, so that the tests of your rules need no
-// database. For a test that reaches other methods, pass savepoint.Memory as the path to [Open].
-func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
-	if s == nil {
-		if send != nil {
-			send()
-		}
-		return
-	}
+// send implements [Store.Send].
+func (s *store) send(id string, game any, lock sync.Locker, send func()) {
 	if game == nil {
 		s.logError("a game cannot be saved, so its message is discarded", id, errNilGame)
 		return
@@ -87,7 +48,7 @@ const maxWaiting = 1 << 16
 // deliver calls the waiting send functions with numbers below end. The caller holds the game's
 // lock. If a function panics, for example because its connection has been closed, deliver logs the
 // panic and continues, so that the other players still get their messages.
-func (s *Store[T]) deliver(id string, o *outbox, end uint64) {
+func (s *store) deliver(id string, o *outbox, end uint64) {
 	if !o.release(end) {
 		return
 	}
@@ -114,7 +75,7 @@ func recovered(fn func()) (err error) {
 // settle empties the outbox when a game is reloaded. It calls the send functions whose save has
 // succeeded, and discards the others, because the reload undoes their moves. The caller holds the
 // game's lock, and has waited for the game's pending writes.
-func (s *Store[T]) settle(id string, o *outbox) {
+func (s *store) settle(id string, o *outbox) {
 	o.mu.Lock()
 	ack, covered := o.ack, o.covered
 	o.mu.Unlock()
@@ -132,7 +93,7 @@ const (
 
 // flush runs in a goroutine that Send starts. It repeatedly saves the game and calls the waiting
 // send functions, until none is left.
-func (s *Store[T]) flush(game *T, lock sync.Locker) {
+func (s *store) flush(game any, lock sync.Locker) {
 	t := s.track(game)
 	pauses := pace.Backoff{First: firstRetry, Max: lastRetry}
 	for !t.outbox.stopFlushing() {
@@ -158,10 +119,10 @@ func (s *Store[T]) flush(game *T, lock sync.Locker) {
 
 // flushOnce saves a game, waits until the save is durable, and calls the send functions that waited
 // for it. It saves the game under the ID that was passed to the latest Send, and returns that ID.
-func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, err error) {
+func (s *store) flushOnce(game any, lock sync.Locker, t *tracked) (id string, err error) {
 	ctx, o := context.Background(), &t.outbox
 	var ack *savepoint.Ack
-	var v *saving[T]
+	var v *saving
 	var end uint64
 	if err := recovered(func() { // Kind.Phase may panic, for example.
 		lock.Lock()
@@ -181,7 +142,7 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 		defer o.mu.Unlock()
 		o.ack, o.covered = ack, end
 	}); err != nil {
-		(&saving[T]{store: s, id: id, tracked: t}).reportFailure(err)
+		(&saving{store: s, id: id, tracked: t}).reportFailure(err)
 		return id, err
 	} else if ack == nil {
 		return id, nil
@@ -205,12 +166,12 @@ func (s *Store[T]) flushOnce(game *T, lock sync.Locker, t *tracked) (id string, 
 	return id, nil
 }
 
-func (s *Store[T]) logChangedID(from, to string) {
+func (s *store) logChangedID(from, to string) {
 	s.logError("a game's ID has changed while messages were waiting, so their move may be missing under the old ID: call Save before you change the ID",
 		from, fmt.Errorf("the new ID is %q", to))
 }
 
-func (s *Store[T]) logError(message, id string, err error) {
+func (s *store) logError(message, id string, err error) {
 	attrs := []any{"kind", s.typ.Name, "id", id}
 	if err != nil {
 		attrs = append(attrs, "error", err)

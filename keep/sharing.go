@@ -18,7 +18,7 @@ func (s *sharing) due(n uint64) bool {
 }
 
 // warnOfSharing logs, once for each field, that a game points to a value of another game.
-func (s *Store[T]) warnOfSharing(id string, game *T) {
+func (s *store) warnOfSharing(id string, game any) {
 	for _, v := range s.typ.sharing.seen.Find(s.typ.codec, id, game) {
 		s.bridge.Logger().Warn("several games point to the same value, but each will be loaded with its own copy, and a repair of one changes all: "+
 			"name the value in Kind.External, unless it has moved from one game to the other or a copy will do",

@@ -2,28 +2,41 @@ package keep
 
 import (
 	"context"
-	"errors"
-	"reflect"
+	"iter"
 	"sync"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/view"
 )
+
+// The code in this file is compiled again for each game type, so it only converts arguments and
+// results. The type store in untyped.go does the work.
 
 // A Store saves and loads the games of one Kind. It is safe for concurrent use.
 type Store[T any] struct {
-	typ          *gameType[T]
-	bridge       bridge.DB
-	machines     *savepoint.Store[Document]
-	watcher      *view.View[Document, Document]
-	maxPatch     int
-	snapshotOnly bool
-	shared       bool
-	opening      opening
+	_       [0]func(*T) // prevents comparison, and conversion to the Store of another type
+	untyped *store
+}
 
-	buffers sync.Pool // of *[]byte
-	tracked *sync.Map // *tracked by weak.Pointer[T]
+// Open is the shortest way to start a server that has one kind of game. It opens or creates the
+// database at path, registers the kind, and returns the games in play (see [Store.Active]) in a map
+// keyed by ID. The map is not nil unless Open fails.
+//
+// Open sets Options.Admin, so that the savepoint command can read the database while the server
+// runs. It takes the other settings from the environment; see [savepoint.FromEnv]. For other
+// options or several kinds, pass the result of FromEnv to [savepoint.Open], and call [Register].
+//
+// Every save is durable, so the database need not be closed; the next start then logs that it was
+// not. To close it, stop your handlers and timers, and call Machines().DB().Close() on the Store.
+//
+// A game whose stored data is corrupt, or whose encryption key is missing, is logged and omitted.
+// If a game cannot be loaded because of your code, such as a failing migration, Open fails instead.
+func Open[T any](path string, k Kind[T]) (_ *Store[T], games map[string]*T, err error) {
+	games = map[string]*T{}
+	s, err := open(path, k.erase(), func(id string, game any) { games[id] = game.(*T) })
+	if err != nil {
+		return nil, nil, err
+	}
+	return &Store[T]{untyped: s}, games, nil
 }
 
 // Register makes a kind known to the database and returns its Store.
@@ -43,81 +56,247 @@ type Store[T any] struct {
 // an unexported function. They too are an error, unless the kind has an Attach function or games
 // are already stored. Then Register logs a warning, and [savepoint.DB.Health] is degraded.
 func Register[T any](db *savepoint.DB, k Kind[T]) (*Store[T], error) {
-	g, err := k.compile()
+	s, err := register(db, k.erase())
 	if err != nil {
 		return nil, err
 	}
-	options := bridge.Of(db).Options().(*savepoint.Options)
-	if options.Now != nil {
-		g.rooms.since = options.Now()
+	return &Store[T]{untyped: s}, nil
+}
+
+// Save stores the changes to a game since its last save, and creates the game if it does not exist.
+// The changes are durable when Save returns. If nothing has changed, nothing is stored. Save only
+// reads the game; hold its lock during the call. A read lock is enough.
+//
+// Always pass the same pointer for a game, because a copy counts as a new game that takes over the
+// ID. Do not pass a request's context, or a player who disconnects cancels the save.
+//
+// The options are the same as for [savepoint.Store.Append]. With [savepoint.IfSeq], the save fails
+// if the game has been written since the given seq. If an earlier save used the same
+// [savepoint.Key], nothing is stored and Head.Repeated is set. In that case call [Store.Reload],
+// because the game in memory still contains the repeated move.
+//
+// If a value cannot be stored, the error names the field. The error matches savepoint.ErrTooLarge
+// if the value exceeds a limit, and savepoint.ErrBadEvent otherwise. The other errors are the same
+// as for Append. After an error the game in memory is ahead of the stored one. Either call Reload,
+// or carry on: the next save that succeeds includes the changes. Until then, a handler that reads
+// the game without saving it can show a move that is not on disk. After savepoint.ErrInDoubt or
+// savepoint.ErrStopped nothing more is saved, so restart the server.
+//
+// Save never overwrites a change that the struct has not seen; the package's comment lists the
+// cases. After [ErrStale], waiting messages keep waiting until Reload discards them. If the game
+// was deleted or replaced, they are sent without a save. Stop using such a struct: Reload would
+// turn it into its successor.
+func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) (savepoint.Head, error) {
+	return s.untyped.save(ctx, id, anyGame(game), opts...)
+}
+
+// Go is like Save, but returns before the changes are on disk. It has finished reading the game by
+// then, so you can release the lock and wait for the Ack afterwards. The Acks of one game resolve
+// in order. If one fails, those that are queued behind it fail too.
+//
+// A server that uses [Store.Send] can call Go at the end of a move, with [savepoint.By] and
+// [savepoint.Because], to name the move in the history. Like Send, Go needs no database: on a nil
+// Store it does nothing, and returns nil.
+//
+// You can ignore the Ack. If the save is refused or fails, and no save or Reload succeeds within a
+// few seconds, the game is reported in the log and in the database's health.
+//
+// In a tick loop, send frames directly and call Go once or twice a second. Use Send only for what
+// must never be lost, such as a result or a purchase. A crash then loses the ticks since the last
+// save. After a load, reset the time of the last tick, or the first tick simulates the entire
+// outage. Freeze players until they have rejoined. Each save adds a record, so limit the history
+// with Kind.Retention.
+func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) *savepoint.Ack {
+	if s == nil {
+		return nil
 	}
-	g.codec.SetMaxBytes(options.MaxState)
-	if !options.ReadOnly {
-		names, err := namesOf(db, options.Engine)
-		if err != nil {
-			return nil, bridge.Of(db).Errorf("register %s: %w", k.Name, err)
+	return s.untyped.goSave(ctx, id, anyGame(game), opts...)
+}
+
+// Send delays a message to your players until the game has been saved, so that no player sees a
+// move that a crash could lose. Call it wherever you would send a message. The last argument, send,
+// is a callback that does the actual sending. If the callback is nil, the game is only saved.
+//
+// Send returns immediately. In the background, the Store saves the game as soon as the game's lock
+// is free, and runs the callback once the save is durable. Because the save waits for the lock, it
+// never stores half a move, even if your rules call Send in the middle of the move. One save may
+// cover several moves. The callbacks of one game run in order. Encode the message before you call
+// Send, and choose the connection, because both may have changed by the time the callback runs.
+// Close a connection in a callback too, or the close overtakes the waiting messages. A panic in a
+// callback is only logged.
+//
+// The lock argument is the lock that guards the game. You may call Send with or without holding it.
+// The Store takes the lock to read the game and to run the callback, so the callback must not take
+// it. The Store does not hold the lock while it waits for the disk.
+//
+// The lock may be nil, for example if a single goroutine owns the game. The game is then not saved
+// in the background, and the callback waits for your next [Store.Save]. So call Save after the
+// game's last Send. With or without a lock, Save runs the waiting callbacks before it returns,
+// unless an earlier callback is still running. It does so under any ID, and logs an error if that
+// is not the ID for which they wait. So save a game before you give its struct another ID.
+//
+// If a save fails, the callbacks keep waiting, and the save is retried. After a few seconds, the
+// game is reported in the log and in the database's health, until it is saved, reloaded or deleted.
+// Waiting callbacks are discarded by Reload and Revert, and when the database is closed or has
+// stopped accepting writes. At most 65,536 can wait for one game; any more are discarded. To
+// deliver them before the process exits, call Save.
+//
+// If the game was deleted, replaced or changed by someone else, Send saves nothing, but the
+// callback still runs; see the package's comment. So a late message from a finished game neither
+// recreates that game nor overwrites its successor.
+//
+// On a nil Store, Send runs the callback immediately, so that the tests of your rules need no
+// database. For a test that reaches other methods, pass savepoint.Memory as the path to [Open].
+func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
+	if s == nil {
+		if send != nil {
+			send()
 		}
-		g.rooms.registry = registryAt(db, names, k.Name, reflect.TypeFor[T]())
+		return
 	}
-	machines, err := savepoint.Register(db, g.machines(k.Attach != nil))
-	if err != nil {
-		return nil, err
-	}
-	s := &Store[T]{
-		typ: g, bridge: bridge.Of(db), machines: machines, maxPatch: options.MaxEvent, snapshotOnly: options.Strategy == savepoint.SnapshotOnly,
-		watcher: view.New(machines, func(d *Document, _ string) Document { return *d }),
-		buffers: sync.Pool{New: func() any { return new([]byte) }},
-		tracked: new(sync.Map), opening: g.rooms.open(db), shared: options.Shared,
-	}
-	g.rooms.unsaved.Open(s.bridge.Logger().With("kind", k.Name))
-	if k.Repaired != nil {
-		g.rooms.locked(func() { g.rooms.repaired = s.callRepaired })
-	}
-	return s, nil
+	s.untyped.send(id, anyGame(game), lock, send)
 }
 
-// Machines returns the underlying store, for the operations that do not need the game's type, such
-// as List, Delete, Purge, Fork, Events, Migrate and Verify.
-func (s *Store[T]) Machines() *savepoint.Store[Document] { return s.machines }
-
-// Skipped returns the fields that are not stored, each with the reason, as in "Player.conn
-// (connection)".
+// Load returns a new copy of a game as it was last saved. It waits until that save is durable.
 //
-// Channels, functions, timers, contexts, loggers and connections are skipped, and so is any
-// pointer, slice, array, set or map of them. A connection is an interface or another module's type
-// with a Close() error method, another module's type named Conn, an interface of package io, or an
-// http.ResponseWriter.
+// If the stored game cannot be decoded into T, the error names the field and matches
+// savepoint.ErrShape. The other errors are the same as for [savepoint.Store.Load].
+func (s *Store[T]) Load(ctx context.Context, id string) (savepoint.State[*T], error) {
+	return typedState[T](s.untyped.load(ctx, id))
+}
+
+// LoadOrCreate is like Load, but if the game does not exist or is deleted, it saves and returns the
+// result of create. Use it where a player can name a game that is not in memory, such as a finished
+// one, which a new struct would replace. Kind.Attach is called only for a loaded game.
 //
-// If such a field is part of the game after all, such as rules behind an interface with a Close
-// method, register its concrete type, name its value in Kind.External, give its type a conversion,
-// or tag it `keep:"name"`. If a slice or map mixes such values with ones that cannot be stored, the
-// latter are loaded as nil in a slice and are omitted from a map; with the tag, they are an error.
-// Reload and Revert leave them in place.
-func (s *Store[T]) Skipped() []string { return s.typ.codec.Skipped() }
-
-func (s *Store[T]) failedAck(err error) *savepoint.Ack {
-	return s.bridge.FailedAck(err).(*savepoint.Ack)
+// If several calls create a game concurrently, one of them succeeds, and the others load a copy of
+// it. The errors are the same as for Load and [Store.Save].
+func (s *Store[T]) LoadOrCreate(ctx context.Context, id string, create func() *T) (savepoint.State[*T], error) {
+	return typedState[T](s.untyped.loadOrCreate(ctx, id, func() any { return anyGame(create()) }))
 }
 
-// unfinished returns the Ack of the write that has returned err, if its caller stopped waiting.
-func (s *Store[T]) unfinished(err error) *savepoint.Ack {
-	return s.bridge.UnfinishedAck(err).(*savepoint.Ack)
+// At returns a new copy of a game as it was at a point, such as [savepoint.AtSeq]. The errors are
+// the same as for Load and [savepoint.Store.At]. For a point before the first save, the error is
+// savepoint.ErrNoPoint. Saving the copy restores that state, unless the game has changed since the
+// call.
+func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepoint.State[*T], error) {
+	return typedState[T](s.untyped.at(ctx, id, p))
 }
 
-func (s *Store[T]) errorf(operation, id string, err error) error {
-	return s.bridge.Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
+// Active loads the games that are neither deleted nor in a phase of Kind.Final, ordered by ID. Call
+// it when your server starts. If a game cannot be loaded, Active yields an error together with a
+// State that holds the game's ID, and continues with the next game. An error that comes without an
+// ID ends the sequence.
+//
+// After a release with a migration, Active waits until all finished games have been examined,
+// unless Kind.FinalAsStored is set. In the start function of package handover, that wait can make
+// the deploy time out.
+func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], error] {
+	return typedStates[T](s.untyped.active(ctx))
 }
 
-var errNilGame = classified{errors.New("the game is nil"), savepoint.ErrBadEvent}
-
-// classified wraps an error so that errors.Is also matches class, a sentinel error such as
-// savepoint.ErrShape. The message does not include the text of class.
-type classified struct {
-	error
-	class error
+// Watch yields a new copy of a game now, and again after each change has become durable. If the
+// caller's loop is slow, Watch skips states, but never the latest.
+//
+// Only durable states are yielded. Under savepoint.SnapshotOnly, the writes of [Store.Go] normally
+// stay in memory until the snapshot interval ends. While a game is watched, the database stores
+// them without that delay, so that Watch can yield them.
+//
+// The errors are the same as for [view.View.Watch].
+func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.State[*T], error] {
+	return typedStates[T](s.untyped.watch(ctx, id))
 }
 
-func (c classified) Unwrap() []error { return []error{c.error, c.class} }
+// Reload resets a game in memory to its last durable state, for example after a save has failed.
+// Hold the game's lock during the call.
+//
+// Reload writes only what differs, and then calls Kind.Attach. The skipped fields of *game (see
+// [Store.Skipped]) keep their values, so the game's lock stays locked. A pointer to a lock keeps
+// its target, and a map of locks loses no entry. A pointer to a struct with skipped fields, such
+// as a player with a connection, stays valid in any case. What else remains depends on the change:
+//
+//   - If the command set has assigned numbers, strings or booleans, or [Store.Redact] has changed
+//     them, every pointer into the game, slice, map, connection and channel remains. A player
+//     whose name was corrected is still the same player.
+//   - An unsaved move is taken back in place. What it has removed or reallocated comes back as a
+//     new value. So does a slice of structs that it has reordered, a converted value that it has
+//     changed, and a struct that it has given to another player.
+//   - After any other change, such as a Revert, the save of another copy or the assignment of an
+//     entire seat, a value remains if it is unchanged and in the same place. Any other is replaced,
+//     so that nothing ends up with another player. Look up your pointers again in Kind.Attach.
+//
+// A struct that the game holds by value, such as an element of a [2]Seat or a []Seat, has no
+// identity. Across an unsaved move it is recognized by fields such as ID, Name or Token, or else by
+// its strings. One in an array or a field also keeps a connection that it was saved with, together
+// with the restored contents, at most 4,096 changes ago. If a seat may now be another player's, its
+// connections and channels are set to nil. Keep each connection in its player's struct: one in a
+// field of the game itself stays where it is, even if the players change places. So does a
+// pointer to an element of an array.
+//
+// The errors are the same as for Load, and leave the game unchanged. After a failed sync
+// (savepoint.ErrInDoubt) the durable state is unknown until the database is opened again.
+func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.Head, error) {
+	return s.untyped.reload(ctx, id, anyGame(game))
+}
+
+// Revert sets a game back to the state that it had at point p. It stores that state, and then
+// updates the game in memory as [Store.Reload] does. Pass [savepoint.BeforeLast] to undo the latest
+// save, and [savepoint.BeforeUndo] to redo it. Hold the game's lock during the call. The undone
+// saves stay in the history; see [savepoint.Machine.RevertTo]. The first save cannot be undone,
+// even if an earlier game had the same ID. Like Save, Revert fails if the game has changes that the
+// struct has not seen.
+//
+// If an older version of the kind saved the state at p, Revert migrates that state. It may then
+// replace structs such as your players with new ones, instead of updating them in place.
+// Kind.Attach must set the skipped fields of the new structs, such as their connections.
+//
+// Revert undoes saves, not moves: [Store.Send] may store several moves in one save, or may not have
+// saved the latest move yet. To undo single moves, call Save after each.
+func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.Point, opts ...savepoint.WriteOption) (savepoint.Head, error) {
+	return s.untyped.revert(ctx, id, anyGame(game), p, opts...)
+}
+
+// Delete deletes a game, as [savepoint.Store.Delete] does, and keeps it from being stored again:
+// Send then only runs its callback, and Save fails with savepoint.ErrDeleted. The same holds for
+// the copies that were loaded before. You need not hold the game's lock.
+//
+// If messages are waiting for a save, that save still adds their move to the history, followed by
+// another deletion. So does the save of the first Send after Delete, if the game has changed and
+// nothing has happened to the ID since. A handler may therefore delete a room before it announces
+// the winning move.
+//
+// game is the struct that was loaded, saved or passed to Send under id. If the stored game is
+// another one, Delete removes nothing and returns nil. If it has changes that the struct has not
+// seen, the error matches [ErrStale]. To delete whichever game has an ID, call Delete on
+// [Store.Machines].
+func (s *Store[T]) Delete(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) error {
+	return s.untyped.delete(ctx, id, anyGame(game), opts...)
+}
+
+// Redact rewrites the history of a game, to remove a player's name, for example. It calls fn once
+// for each record, oldest first. fn gets a copy of the game as it was after the record, and the
+// record's metadata. fn may change anything in the game except its phase. It may also change the
+// metadata, as [savepoint.Store.Redact] describes. Redact then recomputes the stored patches (see
+// [Patch]), so data that fn removes from every state also disappears from the patches.
+//
+// A game in memory is not saved again until it has the redacted state. Set Kind.Repaired, or hold
+// its lock during the call and [Store.Reload] it afterwards. Kind.Attach is not called for the
+// copies.
+//
+// Archived records are first brought back into the log. fn is also called for the snapshot at which
+// a fork or a compacted log starts, and for earlier snapshots. Their metadata has only Kind, ID and
+// Seq. The game is locked during the calls for records, so those must not use the database. A
+// rollback may have stored the game in two versions, and fn is then called for each of them.
+//
+// fn cannot see a field that Kind.Without or a migration has dropped. Its text is removed from the
+// game itself and from the structs in which fn replaces text, and stays in other players' structs.
+// If it is unclear whose it is, Redact changes nothing and names the field in its error; see
+// docs/PRIVACY.md.
+//
+// The errors and limits are the same as for savepoint.Store.Redact.
+func (s *Store[T]) Redact(ctx context.Context, id string, fn func(game *T, meta *savepoint.Meta) error) error {
+	return s.untyped.redact(ctx, id, func(game any, meta *savepoint.Meta) error { return fn(game.(*T), meta) })
+}
 
 // RunTimers calls the function expire for each game whose Kind.Deadline has passed, until ctx is
 // done. Run it in a goroutine of its own, after you have loaded the games.
@@ -141,8 +320,45 @@ func (c classified) Unwrap() []error { return []error{c.error, c.class} }
 //
 // The errors are the same as for [savepoint.Store.RunTimers].
 func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {
-	if s.typ.Deadline == nil || expire == nil {
-		return s.bridge.Errorf("run timers of %s: %w: set Kind.Deadline, and pass a non-nil function to RunTimers", s.typ.Name, savepoint.ErrUnsupported)
+	return s.untyped.runTimers(ctx, expire)
+}
+
+// Machines returns the underlying store, for the operations that do not need the game's type, such
+// as List, Delete, Purge, Fork, Events, Migrate and Verify.
+func (s *Store[T]) Machines() *savepoint.Store[Document] { return s.untyped.machines }
+
+// Skipped returns the fields that are not stored, each with the reason, as in "Player.conn
+// (connection)".
+//
+// Channels, functions, timers, contexts, loggers and connections are skipped, and so is any
+// pointer, slice, array, set or map of them. A connection is an interface or another module's type
+// with a Close() error method, another module's type named Conn, an interface of package io, or an
+// http.ResponseWriter.
+//
+// If such a field is part of the game after all, such as rules behind an interface with a Close
+// method, register its concrete type, name its value in Kind.External, give its type a conversion,
+// or tag it `keep:"name"`. If a slice or map mixes such values with ones that cannot be stored, the
+// latter are loaded as nil in a slice and are omitted from a map; with the tag, they are an error.
+// Reload and Revert leave them in place.
+func (s *Store[T]) Skipped() []string { return s.untyped.typ.codec.Skipped() }
+
+// anyGame converts a game to an interface, which is nil if the pointer is nil.
+func anyGame[T any](game *T) any {
+	if game == nil {
+		return nil
 	}
-	return s.bridge.RunTimers(ctx, s.typ.Name, expire)
+	return game
+}
+
+// typedState converts the results of a load. After an error, the state has no game.
+func typedState[T any](state savepoint.State[any], err error) (savepoint.State[*T], error) {
+	game, _ := state.Value.(*T)
+	return savepoint.State[*T]{Head: state.Head, Value: game}, err
+}
+
+// typedStates applies typedState to a sequence.
+func typedStates[T any](states iter.Seq2[savepoint.State[any], error]) iter.Seq2[savepoint.State[*T], error] {
+	return func(yield func(savepoint.State[*T], error) bool) {
+		states(func(state savepoint.State[any], err error) bool { return yield(typedState[T](state, err)) })
+	}
 }

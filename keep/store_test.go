@@ -370,3 +370,33 @@ func TestSave_Concurrently(t *testing.T) {
 		require.Equal(t, 200, load(t, s, fmt.Sprint(i)).turn.score)
 	}
 }
+
+func TestStore_NilStoreSendsAndSavesNothing(t *testing.T) {
+	var s *keep.Store[den]
+	sent := false
+	s.Send("a", new(den), nil, func() { sent = true })
+	assert.True(t, sent)
+	s.Send("a", nil, nil, nil)
+	assert.Nil(t, s.Go(t.Context(), "a", new(den)))
+}
+
+func TestStore_RejectsANilGame(t *testing.T) {
+	withDens(t, nil, func(t *testing.T, s *dens) {
+		ctx, reloaded := t.Context(), make(chan error, 8)
+		s.onRepair(func(_ string, reload func(*den) error) { reloaded <- reload(nil) })
+		defer runtime.KeepAlive(s.playedDen())
+		repairs["another copy"](s)
+		errorOf := func(_ any, err error) error { return err }
+		for call, err := range map[string]error{
+			"Save":         errorOf(s.Save(ctx, "a", nil)),
+			"Go":           s.Go(ctx, "a", nil).Err(),
+			"Reload":       errorOf(s.Reload(ctx, "a", nil)),
+			"Revert":       errorOf(s.Revert(ctx, "a", nil, savepoint.BeforeLast())),
+			"Delete":       s.Delete(ctx, "a", nil),
+			"LoadOrCreate": errorOf(s.LoadOrCreate(ctx, "b", func() *den { return nil })),
+			"Repaired":     <-reloaded,
+		} {
+			assert.ErrorContains(t, err, "the game is nil", call)
+		}
+	})
+}

@@ -10,7 +10,7 @@ import (
 // This file lets a new struct take the ID of a stored game.
 
 // takeOver stores doc as the first state of a game that replaces the one in m.
-func (v *saving[T]) takeOver(m *savepoint.Machine[Document], doc []byte) error {
+func (v *saving) takeOver(m *savepoint.Machine[Document], doc []byte) error {
 	s := v.store
 	if !s.typ.canReach(m, doc) {
 		if err := s.typ.rooms.delete(m, &v.visit); err != nil {
@@ -32,7 +32,7 @@ func (v *saving[T]) takeOver(m *savepoint.Machine[Document], doc []byte) error {
 
 // warnOfTakeover logs that the game in m is being replaced by doc, if that undoes a repair, or if
 // this process has neither played the game nor seen that it is finished.
-func (v *saving[T]) warnOfTakeover(m *savepoint.Machine[Document], doc []byte) {
+func (v *saving) warnOfTakeover(m *savepoint.Machine[Document], doc []byte) {
 	s, b, head := v.store, v.binding, m.Head()
 	known, finished := !s.shared && head.Updated.After(s.typ.rooms.since), s.typ.finished(m.State().current())
 	var repaired bool
@@ -64,7 +64,7 @@ func (r *rooms) correct(id string) {
 
 // isFork reports whether a struct was loaded from a fork of the game that v visits. A fork copies
 // all fields, so such a struct probably has the wrong ID by accident.
-func (s *Store[T]) isFork(t *tracked, v *visit) (bool, error) {
+func (s *store) isFork(t *tracked, v *visit) (bool, error) {
 	var origins record.Origins
 	var unknown []string // An old or missing stamp does not tell.
 	s.typ.rooms.locked(func() {

@@ -75,8 +75,8 @@ func TestStore_ForgetsCollectedGames(t *testing.T) {
 		s.Send(fmt.Sprint(i), p, &p.mu, sent.Done)
 	}
 	sent.Wait()
-	tracked := privateField(t, s, "tracked").(*sync.Map)
-	rooms := privateField(t, s, "typ", "rooms")
+	tracked := privateField(t, s, "untyped", "tracked").(*sync.Map)
+	rooms := privateField(t, s, "untyped", "typ", "rooms")
 	structs := privateField(t, rooms, "structs").(*sync.Map)
 	mu, slots := privateField(t, rooms, "mu").(*sync.Mutex), privateField(t, rooms, "slots")
 	require.Eventually(t, func() bool {
@@ -99,7 +99,7 @@ func TestRegistry_StaysSmall(t *testing.T) {
 	s, reused := inMemory(t, keep.Kind[poll]{}), new(poll)
 	save(t, s, "room", reused)
 	var bindings any // of reused, which is the only struct so far
-	for _, tracked := range privateField(t, s, "tracked").(*sync.Map).Range {
+	for _, tracked := range privateField(t, s, "untyped", "tracked").(*sync.Map).Range {
 		bindings = privateField(t, tracked, "bindings")
 	}
 	for i := range 3 * maxBindings {

@@ -40,7 +40,7 @@ const (
 var sumSeed = maphash.MakeSeed()
 
 // refuse records that the save stores nothing, and decides whether that is worth a report.
-func (v *saving[T]) refuse() {
+func (v *saving) refuse() {
 	g, doc := v.store.typ, *v.buf
 	was, is := g.finished(v.seen.doc), v.unreadable == nil && g.finished(doc)
 	sum := maphash.Bytes(sumSeed, doc)
@@ -66,12 +66,12 @@ func (v *saving[T]) refuse() {
 }
 
 // finished reports whether the game in a document is in a final phase.
-func (g *gameType[T]) finished(doc []byte) bool {
+func (g *gameType) finished(doc []byte) bool {
 	return slices.Contains(g.Final, (&Document{doc}).storedMeta().Phase)
 }
 
 // started reports a save whose caller does not wait for it. ack is the result of its Update.
-func (v *saving[T]) started(ack *savepoint.Ack) {
+func (v *saving) started(ack *savepoint.Ack) {
 	switch {
 	case v.refused && v.loses:
 		v.reportRefusal(v.playsOn)
@@ -88,7 +88,7 @@ func (v *saving[T]) started(ack *savepoint.Ack) {
 }
 
 // saved ends the report of a game that Save has stored.
-func (v *saving[T]) saved() {
+func (v *saving) saved() {
 	if v.binding != nil {
 		v.binding.status.Load().Saved()
 		v.forgetWrongIDs()
@@ -97,7 +97,7 @@ func (v *saving[T]) saved() {
 
 // forgetWrongIDs ends the reports for other IDs under which the struct has never been stored. The
 // application has evidently corrected the ID.
-func (v *saving[T]) forgetWrongIDs() {
+func (v *saving) forgetWrongIDs() {
 	if !v.tracked.failed.Load() {
 		return
 	}
@@ -112,7 +112,7 @@ func (v *saving[T]) forgetWrongIDs() {
 }
 
 // reportFailure reports a save that has failed before its game was visited.
-func (v *saving[T]) reportFailure(err error) {
+func (v *saving) reportFailure(err error) {
 	s, r := v.store, v.store.typ.rooms
 	if errors.Is(err, savepoint.ErrClosed) || isClosed(s.bridge.Closing()) {
 		return
@@ -125,7 +125,7 @@ func (v *saving[T]) reportFailure(err error) {
 
 // reportRefusal reports a refused save that loses something. It is urgent if no Reload is to be
 // expected, as when the players have been told of the move.
-func (v *saving[T]) reportRefusal(urgent bool) {
+func (v *saving) reportRefusal(urgent bool) {
 	s, b := v.store, v.binding
 	var reloaded, logged bool
 	s.typ.rooms.locked(func() {
@@ -144,7 +144,7 @@ func (v *saving[T]) reportRefusal(urgent bool) {
 }
 
 // status returns b.status, which it creates if necessary.
-func (s *Store[T]) status(b *binding) *unsaved.Game {
+func (s *store) status(b *binding) *unsaved.Game {
 	if b.status.Load() == nil {
 		b.status.CompareAndSwap(nil, s.typ.rooms.unsaved.Game(b.id))
 	}
