@@ -22,8 +22,8 @@ func TestConflict_NotWithOwnCanceledWrite(t *testing.T) {
 			return s.Revert(ctx, "a", d, savepoint.BeforeLast())
 		},
 	} {
-		for _, fails := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, " ", fails), func(t *testing.T) {
+		for result, fails := range map[string]bool{"is stored": false, "fails": true} {
+			t.Run(fmt.Sprint(name, " ", result), func(t *testing.T) {
 				withDens(t, nil, func(t *testing.T, s *dens) {
 					d := s.playedDen()
 					s.slow.Store(true)
@@ -50,14 +50,18 @@ func TestConflict_NotWithARollback(t *testing.T) {
 		Down: func(d *den) (*den, error) { return &den{host: d.host}, nil },
 	}}}
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly} {
-		for n := range 4 {
-			compacts, evicts := n&1 != 0 && strategy != savepoint.SnapshotOnly, n&2 != 0
-			t.Run(fmt.Sprint(strategy, " ", n), func(t *testing.T) {
+		for name, c := range map[string]struct{ compacts, evicts bool }{
+			"cached":                {},
+			"cached and compacted":  {compacts: true},
+			"evicted":               {evicts: true},
+			"evicted and compacted": {compacts: true, evicts: true},
+		} {
+			t.Run(fmt.Sprint(strategy, " ", name), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					ctx, d := t.Context(), &den{phase: "new"}
-					s := register(t, open(t, savepoint.Memory, &savepoint.Options{Strategy: strategy, Cache: savepoint.CacheOptions{Off: evicts}}), kind)
+					s := register(t, open(t, savepoint.Memory, &savepoint.Options{Strategy: strategy, Cache: savepoint.CacheOptions{Off: c.evicts}}), kind)
 					move := func() error {
-						if compacts {
+						if c.compacts && strategy != savepoint.SnapshotOnly { // It has no log.
 							must(s.Machines().Compact(ctx, "a", savepoint.Latest()))
 						}
 						d.host += "+"
@@ -148,9 +152,9 @@ func TestRepaired_ReachesTheSuccessorOfADeletedGame(t *testing.T) {
 }
 
 func TestConflict_WithAnotherServer(t *testing.T) {
-	store := memory.New()
+	eng := memory.New()
 	server := func() *keep.Store[den] {
-		return register(t, open(t, "dens", &savepoint.Options{Engine: store.Share(), Shared: true}), keep.Kind[den]{Name: "den"})
+		return register(t, open(t, "dens", &savepoint.Options{Engine: eng.Share(), Shared: true}), keep.Kind[den]{Name: "den"})
 	}
 	a, b, onA := server(), server(), new(den)
 	save(t, a, "g", onA)

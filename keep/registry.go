@@ -36,7 +36,7 @@ type binding struct {
 	*slot
 	serial  uint64
 	opening opening // in which the struct was loaded or first used
-	seen    trail[version]
+	seen    optimistic[version]
 
 	// ticket is the number that a new struct's game will have, if Send was called before its first
 	// save. New structs thus take an ID in the order of the calls, not of the background saves.
@@ -73,9 +73,9 @@ func (g generation) before(h generation) bool {
 // A slot is what the structs of one ID share. It exists as long as one of them does.
 type slot struct {
 	id      string
-	game    trail[generation] // of the stored game
-	tickets uint64            // the latest that was issued
-	removed uint64            // the value of tickets when the underlying store last deleted the ID
+	game    optimistic[generation] // of the stored game
+	tickets uint64                 // the latest that was issued
+	removed uint64                 // the value of tickets when the underlying store last deleted the ID
 	purges  uint64
 
 	// interrupted holds Stamp.Life of one game before and after its predecessor's lastMove.

@@ -510,9 +510,9 @@ func TestReload_Examples(t *testing.T) {
 
 // A server that has not run the command finds the assigned paths in the log.
 func TestReload_AfterACorrectionOnAnotherServer(t *testing.T) {
-	store := memory.New()
-	other := newParlorHost(t, savepoint.Options{Engine: store.Share(), Shared: true})
-	h := newParlorHost(t, savepoint.Options{Engine: store.Share(), Shared: true})
+	eng := memory.New()
+	other := newParlorHost(t, savepoint.Options{Engine: eng.Share(), Shared: true})
+	h := newParlorHost(t, savepoint.Options{Engine: eng.Share(), Shared: true})
 	h.start(0)
 	before, values := h.held()
 	must(bridge.Of(other.store.Machines().DB()).(repair.Repairer).Repair(t.Context(), repair.Request{Op: repair.Set, Kind: "parlor", ID: "c",

@@ -38,7 +38,7 @@ var homes = struct {
 }{registries: map[home]weak.Pointer[registry]{}}
 
 // namesOf returns the names under which this process may have opened db before, the current one
-// first. A store other than a file is recognized by its eras.
+// first. A database that is not a file is recognized by its eras.
 func namesOf(db *savepoint.DB, e engine.Engine) (names []string, err error) {
 	if id := db.OpenReport().Identity.ID; id != "" {
 		return []string{id + atomicfile.Abs(db.Path())}, nil

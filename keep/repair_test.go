@@ -120,9 +120,9 @@ func TestRepaired_CommandsNeedItForARoomInMemory(t *testing.T) {
 }
 
 func TestSave_AnotherServersMove(t *testing.T) {
-	store := memory.New()
+	eng := memory.New()
 	server := func() *keep.Store[den] {
-		return register(t, open(t, "dens", &savepoint.Options{Engine: store.Share(), Shared: true}), keep.Kind[den]{Name: "den"})
+		return register(t, open(t, "dens", &savepoint.Options{Engine: eng.Share(), Shared: true}), keep.Kind[den]{Name: "den"})
 	}
 	a, b, onA := server(), server(), new(den)
 	save(t, a, "g", onA)

@@ -39,9 +39,9 @@ func (o *outcome) get() result {
 	return o.result
 }
 
-// A trail is a value that the writes to one game change. A change applies as soon as its write is
-// queued, as it does for the stored game, and is withdrawn if the write fails.
-type trail[V any] struct {
+// An optimistic value is updated by the writes to one game. A change applies as soon as its write
+// is queued, as it does for the stored game, and is rolled back if the write fails.
+type optimistic[V any] struct {
 	durable V
 	pending []change[V] // oldest first
 }
@@ -51,47 +51,47 @@ type change[V any] struct {
 	by    *outcome
 }
 
-func (t *trail[V]) add(value V, by *outcome) {
-	t.settle()
-	t.pending = append(t.pending, change[V]{value, by})
+func (o *optimistic[V]) add(value V, by *outcome) {
+	o.settle()
+	o.pending = append(o.pending, change[V]{value, by})
 }
 
 // latest returns the value after the latest write that is not known to have failed.
-func (t *trail[V]) latest() V {
-	t.settle()
-	for _, c := range slices.Backward(t.pending) {
+func (o *optimistic[V]) latest() V {
+	o.settle()
+	for _, c := range slices.Backward(o.pending) {
 		if c.by.get() != failed {
 			return c.value
 		}
 	}
-	return t.durable
+	return o.durable
 }
 
 // earlier returns the values that apply if pending writes turn out to have failed, latest first.
-func (t *trail[V]) earlier() (values []V) {
-	for _, c := range slices.Backward(t.pending) {
+func (o *optimistic[V]) earlier() (values []V) {
+	for _, c := range slices.Backward(o.pending) {
 		if result := c.by.get(); result == stored {
 			return append(values, c.value)[1:]
 		} else if result != failed {
 			values = append(values, c.value)
 		}
 	}
-	return append(values, t.durable)[1:]
+	return append(values, o.durable)[1:]
 }
 
 // settle removes the oldest changes as far as their results are known. A change that is in doubt
 // stays until a later one is stored.
-func (t *trail[V]) settle() {
+func (o *optimistic[V]) settle() {
 	done := 0
-	for i := 0; i < len(t.pending); i++ {
-		c := t.pending[i]
+	for i := 0; i < len(o.pending); i++ {
+		c := o.pending[i]
 		if result := c.by.get(); result == unknown {
 			break
 		} else if result == stored {
-			t.durable, done = c.value, i+1
+			o.durable, done = c.value, i+1
 		} else if result == failed && done == i {
 			done++
 		}
 	}
-	t.pending = slices.Delete(t.pending, 0, done)
+	o.pending = slices.Delete(o.pending, 0, done)
 }
