@@ -65,11 +65,11 @@ type eventSharing struct {
 	bytes     int // their size
 }
 
-// replacements counts the probes of an event type by mark and by class of codec.Growth.
+// replacements counts the probes of an event type by memory mark and by class of codec.Growth.
 type replacements [codec.NumMarks][codec.NumGrowths]atomic.Uint32
 
-// due takes the changes of marks, and returns the marks whose memory was replaced and the subset
-// that needs a probe.
+// due takes the changes of memory marks, and returns the marks whose memory was replaced and the
+// subset that needs a probe.
 func (r *replacements) due(changes []int64) (replaced, due codec.MarkSet) {
 	for i, change := range changes {
 		if change != 0 {
@@ -99,7 +99,7 @@ func (r *replacements) classify(mark int, change int64, replaced, due *codec.Mar
 	}
 }
 
-// count records a probe of the given marks, and returns the change of eventSharing.open.
+// count records a probe of the given memory marks, and returns the change of eventSharing.open.
 func (r *replacements) count(marks codec.MarkSet, changes *codec.Marks) (opened int) {
 	for i := range marks.All {
 		switch class, _ := codec.Growth(changes[i]); r[i][class].Add(1) {
@@ -112,8 +112,8 @@ func (r *replacements) count(marks codec.MarkSet, changes *codec.Marks) (opened 
 	return opened
 }
 
-// walkMarks holds the marks from the latest walk of a state, which saves a walk before the next
-// event. Outdated marks only cause a needless probe.
+// walkMarks holds the memory marks from the latest walk of a state, which saves a walk before the
+// next event. Outdated marks only cause a needless probe.
 type walkMarks struct {
 	state uintptr // the address of the *S; 0 if the marks are unknown
 	marks codec.Marks
@@ -122,7 +122,7 @@ type walkMarks struct {
 // A probe follows one call of Apply.
 type probe struct {
 	outer, nested codec.Marks       // The walk after Apply sets nested, and end turns both into changes.
-	own           *codec.References // of the state before Apply; nil if only marks are compared
+	own           *codec.References // of the state before Apply; nil if only memory marks are compared
 	deep          bool              // the nested marks are compared
 
 	outerDue, nestedDue, nestedReplaced codec.MarkSet
@@ -345,8 +345,8 @@ func (s *sightings) swap(end uintptr, id string) (other string) {
 	return other
 }
 
-// sighted takes the marks whose memory an event has replaced in value, the *S of a machine, and
-// returns those that need a probe because of their addresses.
+// sighted takes the memory marks whose memory an event has replaced in value, the *S of a machine,
+// and returns those that need a probe because of their addresses.
 func (s *eventSharing) sighted(k *kind, id string, value any, marks codec.MarkSet) (due codec.MarkSet) {
 	s.surface.Ends(value, marks, func(mark codec.MarkSet, end uintptr) {
 		if other := s.seen.swap(end, id); other != "" && (s.probeOther(k, other, end) || s.refersToOriginal(value)) {
