@@ -81,8 +81,8 @@ func (r *indexRepair) repairAt(at, last uint64) (covered indexPageKey, err error
 	return covered, nil
 }
 
-// storePage rebuilds the index pages for unindexed positions from the stored events. It returns the
-// range of positions that it has covered, which may be only the start of that range.
+// storePage rebuilds the index pages for a range of unindexed positions from the stored events. It
+// returns the positions that it has covered, which may be only the start of the range.
 func (r *indexRepair) storePage(unindexed indexPageKey) (indexPageKey, error) {
 	if !r.numbers {
 		r.e.opt.logger.Info("an index page is missing; rebuilding the position index, which the feed and queries use, from the stored records", "file", r.e.path, "from", unindexed.first, "to", unindexed.last)

@@ -93,8 +93,8 @@
 // to 20 seconds, so that reads do not block. While requests wait for a connection, the engine makes
 // the client try to connect twice a second.
 //
-// Through etcd's gRPC proxy, a client with a password logs in for each renewal of a lease. Use a
-// client certificate there.
+// Through etcd's gRPC proxy, a client with a password logs in for each renewal of a lease. To
+// avoid that cost, connect to the members directly.
 //
 // # Moving a file
 //

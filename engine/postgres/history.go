@@ -63,7 +63,8 @@ func (e *Engine) rewrite(ctx context.Context, fn func() error) error {
 	return errors.Join(failed, err)
 }
 
-// timeline implements History of engine.Feeder.
+// timeline implements History of engine.Feeder. A shard's timeline consists of its eras, and is not
+// the timeline of PostgreSQL's WAL.
 func (r *reader) timeline(ctx context.Context) (h engine.History, err error) {
 	err = r.read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		h, err = r.shard.checkTimeline(ctx, c)
@@ -211,11 +212,11 @@ func (w *writer) announceEra(b *pgx.Batch, id int64) {
 // place returns a string that identifies this schema on this server. It is different for a copy,
 // after a promotion, and for a database that was restored to an earlier point in time.
 func (s *shard) place(ctx context.Context, c *pgx.Conn) (place string) {
-	for _, timeline := range []string{
+	for _, walTimeline := range []string{
 		"('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int",
 		"(SELECT timeline_id FROM pg_control_checkpoint())", // lags until the first checkpoint after a promotion
 	} {
-		sql := "SELECT concat_ws(' ', s.system_identifier, " + timeline + ", n.oid) FROM pg_control_system() s, pg_namespace n WHERE n.nspname = $1"
+		sql := "SELECT concat_ws(' ', s.system_identifier, " + walTimeline + ", n.oid) FROM pg_control_system() s, pg_namespace n WHERE n.nspname = $1"
 		if c.QueryRow(ctx, sql, s.name).Scan(&place) == nil {
 			return place
 		}

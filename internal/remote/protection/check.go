@@ -105,7 +105,8 @@ func (s *Setup) checkStore(ctx context.Context, st Store, old *Inventory, log *s
 	return fmt.Errorf("%w: the new process cannot reach %v: %w: correct its settings, or deploy when it is reachable again", engine.ErrUnavailable, st, err)
 }
 
-// checkKept returns an error if the new process has neither the Store was nor a replacement for it.
+// checkKept returns an error if the new process neither keeps nor replaces was, an external store
+// of the old process.
 func (s *Setup) checkKept(ctx context.Context, was Store, old, now *Inventory) error {
 	now.inferred = old.inferred // Endpoints cannot be compared then.
 	_, kept := now.find(was)
