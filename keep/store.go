@@ -3,6 +3,7 @@ package keep
 import (
 	"context"
 	"iter"
+	"strings"
 	"sync"
 
 	"github.com/liap-tui/savepoint"
@@ -192,7 +193,7 @@ func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepo
 // unless Kind.FinalAsStored is set. In the start function of package handover, that wait can make
 // the deploy time out.
 func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], error] {
-	return typedStates[T](s.untyped.active(ctx))
+	return func(yield func(savepoint.State[*T], error) bool) { s.untyped.active(ctx)(anyYield(yield)) }
 }
 
 // Watch yields a new copy of a game now, and again after each change has become durable. If the
@@ -204,7 +205,8 @@ func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], er
 //
 // The errors are the same as for [view.View.Watch].
 func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.State[*T], error] {
-	return typedStates[T](s.untyped.watch(ctx, id))
+	id = strings.Clone(id)
+	return func(yield func(savepoint.State[*T], error) bool) { s.untyped.watch(ctx, id)(anyYield(yield)) }
 }
 
 // Reload resets a game in memory to its last durable state, for example after a save has failed.
@@ -325,7 +327,12 @@ func (s *Store[T]) RunTimers(ctx context.Context, expire func(ctx context.Contex
 
 // Machines returns the underlying store, for the operations that do not need the game's type, such
 // as List, Delete, Purge, Fork, Events, Migrate and Verify.
-func (s *Store[T]) Machines() *savepoint.Store[Document] { return s.untyped.machines }
+func (s *Store[T]) Machines() *savepoint.Store[Document] {
+	if s.untyped == nil {
+		return nil
+	}
+	return s.untyped.machines
+}
 
 // Skipped returns the fields that are not stored, each with the reason, as in "Player.conn
 // (connection)".
@@ -356,9 +363,7 @@ func typedState[T any](state savepoint.State[any], err error) (savepoint.State[*
 	return savepoint.State[*T]{Head: state.Head, Value: game}, err
 }
 
-// typedStates applies typedState to a sequence.
-func typedStates[T any](states iter.Seq2[savepoint.State[any], error]) iter.Seq2[savepoint.State[*T], error] {
-	return func(yield func(savepoint.State[*T], error) bool) {
-		states(func(state savepoint.State[any], err error) bool { return yield(typedState[T](state, err)) })
-	}
+// anyYield returns a function that converts the results of a load, and passes them to yield.
+func anyYield[T any](yield func(savepoint.State[*T], error) bool) func(savepoint.State[any], error) bool {
+	return func(state savepoint.State[any], err error) bool { return yield(typedState[T](state, err)) }
 }

@@ -400,3 +400,13 @@ func TestStore_RejectsANilGame(t *testing.T) {
 		}
 	})
 }
+
+func TestStore_ZeroStoreHasNoMachines(t *testing.T) {
+	assert.Nil(t, new(keep.Store[den]).Machines())
+}
+
+func TestStore_SequencesNeedNoStoreUntilTheyRun(t *testing.T) {
+	var s *keep.Store[den]
+	assert.NotPanics(t, func() { s.Active(t.Context()) })
+	assert.NotPanics(t, func() { s.Watch(t.Context(), "a") })
+}
