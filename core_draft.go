@@ -44,7 +44,7 @@ type draft struct {
 	copies *flatCopies // nil until an event needs it
 
 	joint    bool   // Meta.Joint of its records, until settleJoint has run
-	byKeep   bool   // see bridge.KeptWrite
+	byKeep   bool   // see bridge.KeepWrite
 	restored uint64 // the seq of its first restored record, or 0
 
 	key   draftKey

@@ -434,7 +434,7 @@ func mayChangeGame(r *record.Envelope) bool {
 	return restores || !r.IsMaintenance() && r.IsActivity()
 }
 
-// keepWrite implements [bridge.KeptWrite].
+// keepWrite implements [bridge.KeepWrite].
 type keepWrite struct{ *borrowed }
 
 func (b *borrowed) forKeep() keepWrite {

@@ -189,7 +189,7 @@ func (b bridged) Explain(ctx context.Context, kind, id string, from, to bridge.S
 	return ok
 }
 
-func (bridged) KeptWrite(machine any) bridge.KeptWrite {
+func (bridged) KeepWrite(machine any) bridge.KeepWrite {
 	return machine.(interface{ forKeep() keepWrite }).forKeep()
 }
 

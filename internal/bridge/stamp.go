@@ -15,8 +15,8 @@ type Stamp struct {
 // Exists reports whether the machine has records, and is not deleted.
 func (s Stamp) Exists() bool { return s.Seq > 0 && !s.Deleted }
 
-// A KeptWrite is an Update by package keep. It is valid during the Update's callback.
-type KeptWrite interface {
+// A KeepWrite is an Update by package keep. It is valid during the Update's callback.
+type KeepWrite interface {
 	// Stamp returns the machine's stamp, including the records of this write.
 	Stamp() Stamp
 	// OnlyMaintainedSince reports whether only migrations and marks are known to lead from an
