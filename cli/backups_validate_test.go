@@ -20,19 +20,26 @@ func TestValidate_BackupStoppedFollowing(t *testing.T) {
 		t.Chdir(t.TempDir())
 		type counter struct{ N int }
 		url := "file://" + t.TempDir()
-		for want, used := range []string{url, ""} {
-			db, err := savepoint.Open("games.db", &savepoint.Options{Backup: backup.Options{URL: used}, Logger: slog.New(slog.DiscardHandler)})
+		for i, start := range []struct {
+			backupURL string
+			wantCode  int
+			wantErrs  string
+		}{
+			{backupURL: url, wantCode: 0, wantErrs: "^$"},
+			{backupURL: "", wantCode: 1, wantErrs: "stopped following"},
+		} {
+			db, err := savepoint.Open("games.db", &savepoint.Options{Backup: backup.Options{URL: start.backupURL}, Logger: slog.New(slog.DiscardHandler)})
 			require.NoError(t, err)
 			games, err := savepoint.Register(db, savepoint.Kind[counter]{Name: "counter"})
 			require.NoError(t, err)
-			_, err = games.Save(t.Context(), "c", counter{want + 1})
+			_, err = games.Save(t.Context(), "c", counter{i + 1})
 			require.NoError(t, err)
 			code, _, errs := run(t, "backups", "validate", "games.db", "-from", url)
-			assert.Equal(t, want, code, errs)
-			assert.Regexp(t, []string{"^$", "stopped following"}[want], errs)
+			assert.Equal(t, start.wantCode, code, errs)
+			assert.Regexp(t, start.wantErrs, errs)
 			require.NoError(t, db.Close())
 			code, _, errs = run(t, "backups", "validate", "games.db", "-from", url)
-			assert.Equal(t, want, code, "after Close: %s", errs)
+			assert.Equal(t, start.wantCode, code, "after Close: %s", errs)
 		}
 	})
 }
