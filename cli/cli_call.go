@@ -37,9 +37,9 @@ type call struct {
 	keyStore string
 
 	repairer repair.Repairer // makes the repair, once it is confirmed
+	remedies []remedy        // those that the command declares, and those that it adds while it runs
 
-	serverRepairs bool // a running server makes the repair, with its own version of the kind
-	noKeys        bool // ignore the encryption keys in all settings, because their file does not exist yet
+	noKeys bool // ignore the encryption keys in all settings, because their file does not exist yet
 }
 
 func newCall(p *program, stdin io.Reader, stdout, stderr io.Writer) *call {
@@ -85,7 +85,7 @@ func (c *call) run(ctx context.Context, args []string) error {
 }
 
 func (c *call) runCommand(ctx context.Context, v *command, args []string) error {
-	c.command = v
+	c.command, c.remedies = v, v.remedies
 	if err := c.parse(args); err != nil {
 		if errors.Is(err, errHelp) {
 			c.printCommand(c.out, v)

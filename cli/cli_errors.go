@@ -4,14 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"strings"
-	"syscall"
 
-	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/cli/internal/term"
-	"github.com/liap-tui/savepoint/internal/errs"
 )
 
 // The exit statuses.
@@ -41,6 +36,10 @@ func problemsf(format string, args ...any) error {
 	return &exitError{exitProblems, fmt.Errorf(format, args...)}
 }
 
+// withoutPrefix removes the library's name from a message, because the binary prints its own. Each
+// sentinel error begins with that name, so wrapping can put it anywhere in the message.
+func withoutPrefix(message string) string { return strings.ReplaceAll(message, "savepoint: ", "") }
+
 // maxErrorLines is the maximum number of lines printed for an error.
 const maxErrorLines = 10
 
@@ -62,9 +61,7 @@ func (c *call) end(ctx context.Context, err error) int {
 			fmt.Fprintf(c.stderr, "%s and %d more\n", prefix, len(lines)-maxErrorLines)
 			break
 		}
-		line = strings.ReplaceAll(line, "savepoint: ", "") // the prefix of the library's errors
-		line = strings.ReplaceAll(line, errs.ErrSalvage.Error(), errs.Salvage(`"`+c.name+` salvage"`))
-		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(term.Printable(line)))
+		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(term.Printable(withoutPrefix(line))))
 	}
 	code := exitFailed
 	if e, ok := errors.AsType[*exitError](err); ok {
@@ -74,67 +71,4 @@ func (c *call) end(ctx context.Context, err error) int {
 		fmt.Fprintf(c.stderr, "  %s\n", what)
 	}
 	return code
-}
-
-// advice returns what the user can do about an error, or "".
-func (c *call) advice(err error, code int) string {
-	if code == exitUsage {
-		if c.only != nil {
-			return c.name + " -help"
-		}
-		if c.command != nil {
-			return fmt.Sprintf("%s help %s", c.name, c.command.name)
-		}
-		return c.name + " help"
-	}
-	const stop = "stop the server first, or make the change from within the server"
-	if errors.Is(err, savepoint.ErrLocked) && len(c.args) > 0 && hasSocket(c.args[0]) {
-		return stop
-	}
-	if e, ok := errors.AsType[*backup.MomentError](err); ok {
-		if e.Nearest == nil {
-			return ""
-		}
-		return fmt.Sprintf("run \"%s backups ls\" to see what can be restored, or pass -nearest", c.name)
-	}
-	if errors.Is(err, errs.ErrSalvage) { // the error already contains advice
-		return ""
-	}
-	if errors.Is(err, errs.ErrKeyStore) {
-		return "specify the key store's directory or URL with -key-store or KEY_STORE_URL"
-	}
-	if c.command != nil && c.command.name == "recover" && errors.Is(err, savepoint.ErrCorrupt) {
-		return "restore a backup, or discard the corrupt records: preview with -partial -dry-run"
-	}
-	if c.command != nil && (c.command.name == "set" || c.command.name == "log") && errors.Is(err, errNoTypes) {
-		return "start the server with ADMIN_SOCKET=true, or run this command from your own\n  binary: cli.Main(cli.Kind(yourKind))"
-	}
-	if c.command != nil && c.command.name == "expiry" && errors.Is(err, errNoTypes) { // It also needs the types of keep's games.
-		return "run this command from your own binary: pass cli.Kind or cli.KeepKind to cli.Main"
-	}
-	if c.serverRepairs && errors.Is(err, savepoint.ErrNewer) {
-		return "the running server cannot read what a newer release wrote: choose a point that its own release wrote"
-	}
-	for _, a := range []struct {
-		is   error
-		what string
-	}{
-		{savepoint.ErrBadEvent, "run this command from a binary that includes the kind's types"},
-		{errNoTypes, "run this command from your own binary: cli.Main(cli.Kind(yourKind))"},
-		{errLive, stop},
-		{savepoint.ErrLocked, "stop the server that has the file open, or restart it with ADMIN_SOCKET=true"},
-		{savepoint.ErrCorrupt, "restore a backup, or see: " + c.name + " help recover"},
-		{savepoint.ErrForeign, "specify a savepoint database file"},
-		{savepoint.ErrNewer, "use the version of this tool that matches the newer application"},
-		{savepoint.ErrKey, "specify the key file with -keys or ENCRYPTION_KEY_FILE"},
-		{savepoint.ErrDiskFull, "free up disk space"},
-	} {
-		if errors.Is(err, a.is) {
-			return a.what
-		}
-	}
-	if errors.Is(err, fs.ErrPermission) && errors.As(err, new(syscall.Errno)) { // An object store's permission error contains its own advice.
-		return "run the command as the user who owns the file"
-	}
-	return ""
 }

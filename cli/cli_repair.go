@@ -28,6 +28,9 @@ func (d *database) repairer() repair.Repairer {
 	return bridge.Of(d.DB)
 }
 
+// olderServer applies if a running server makes the repair, with its own version of the kind.
+var olderServer = remedy{savepoint.ErrNewer, "the running server cannot read what a newer release wrote: choose a point that its own release wrote"}
+
 // repair is like change, but also works through a running server. It sets q's kind and ID, and
 // calls look, which may complete q. If the user confirms, it executes q and calls done.
 func (c *call) repair(ctx context.Context, q *repair.Request, look func(*database, savepoint.Head) (string, error), done func(repair.Result, error) error) error {
@@ -41,7 +44,7 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 		q.Kind, q.ID = head.Kind, head.ID
 		if d.live != nil {
 			server = d.repairer() // Each call connects again, so it reaches a successor too.
-			c.serverRepairs = true
+			c.remedies = append(c.remedies, olderServer)
 		} else if _, err := c.machines(ctx, d.DB, head.Kind); err != nil {
 			return err
 		} else if q.Op == repair.Set || q.Op == repair.Fork { // A recovery may store nothing, so it warns by itself.

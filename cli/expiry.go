@@ -23,6 +23,7 @@ delete. This is a dry run: it changes nothing, and works while the server runs.
 Use -days to try a value before you set it.
 
 Requires your kind's Go types; those of package document are built in.`,
+		remedies: []remedy{{errNoTypes, "run this command from your own binary: pass cli.Kind or cli.KeepKind to cli.Main"}},
 		flags: func(f *flag.FlagSet) {
 			f.IntVar(&days, "days", 0, "try this `number` of days instead of the configured one")
 		},

@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
@@ -26,6 +25,7 @@ machines and report those that fail.
 
 The recovery fails if a move is made while the command waits for your answer.
 With -yes, a running server also rolls back the moves up to that instant.` + repairHelp,
+		remedies: []remedy{{savepoint.ErrCorrupt, "restore a backup, or discard the corrupt records: preview with -partial -dry-run"}},
 		flags: func(f *flag.FlagSet) {
 			f.Var(&o.to, "to", "roll back to this `point` in time: "+pointHelp)
 			f.BoolVar(&o.beforeError, "before-error", false, "roll back to just before the latest error mark, or before the first record that fails")
@@ -245,7 +245,7 @@ func printRecoverAll(c *call, rep *report.RecoverAll) error {
 					best = a
 				}
 			}
-			fmt.Fprintf(c.out, "%s/%s: intact up to record %d: %s\n", term.Printable(r.Kind), term.Printable(r.ID), best.Good, term.Printable(strings.ReplaceAll(best.Err, "savepoint: ", "")))
+			fmt.Fprintf(c.out, "%s/%s: intact up to record %d: %s\n", term.Printable(r.Kind), term.Printable(r.ID), best.Good, term.Printable(withoutPrefix(best.Err)))
 		}
 		fmt.Fprintf(c.out, "%s rebuilt in %v: %s healthy, %s recovered, %s failed\n", term.Count(rep.Machines, "machine"), term.Round(rep.Took),
 			term.Thousands(rep.Healthy), term.Thousands(rep.Recovered), term.Thousands(len(rep.Failed)))

@@ -52,6 +52,7 @@ it cannot tell apart elements that agree in these and in the old value.
 
 A running server makes the change itself, through its admin socket. Otherwise
 the command requires your Go types; those of package document are built in.`,
+		remedies: []remedy{typesFromServer},
 		flags: func(f *flag.FlagSet) {
 			signatureFlags(f, &s.Request)
 			f.BoolVar(&s.DryRun, "dry-run", false, "show what would change, without writing anything")
