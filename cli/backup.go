@@ -25,7 +25,7 @@ kept.`,
 			var rep engine.BackupReport
 			before := keepBefore(c.args[1])
 			err := c.read(ctx, func(d *database) (err error) {
-				size, err := d.store.Size(ctx)
+				size, err := d.engine.Size(ctx)
 				if err != nil {
 					return err
 				}

@@ -152,7 +152,7 @@ const (
 	// exceeds every Options.Backup.Delay, which the command may not know.
 	followLag = time.Minute
 	// unusedLag applies, in addition to the delay, if the lease file shows that the server has no
-	// backup. An earlier release leaves that mark in place when it resumes the backup.
+	// backup. An earlier release leaves that flag in place when it resumes the backup.
 	unusedLag = 10 * time.Second
 )
 
@@ -217,15 +217,15 @@ func (v *validation) checkLatest(ctx context.Context) error {
 		stop := v.b.read.progress().Show(v.c.stderr)
 		defer stop()
 		return v.b.withLatest(ctx, func(generation string) {
-			v.c.warn("the backup has several histories; keys and archived records are checked only for the one that began last, which you can restore with -generation " + generation)
+			v.c.warn("the backup has several timelines; keys and archived records are checked only for the one that began last, which you can restore with -generation " + generation)
 		}, func(path string, r backup.Restored) error {
 			stop()
 			pos = r.Moment.Pos
-			return readStore(path, v.b.settings, fn)
+			return readEngine(path, v.b.settings, fn)
 		})
 	}
-	err = inLatest(func(store engine.Engine) (err error) {
-		found, err = k.all(ctx, v.c, store)
+	err = inLatest(func(eng engine.Engine) (err error) {
+		found, err = k.all(ctx, v.c, eng)
 		return err
 	})
 	confirm := func(later engine.Engine) error {
@@ -256,7 +256,7 @@ func (v *validation) inFile(ctx context.Context, pos uint64, fn func(engine.Engi
 		if last, err := lastPosition(ctx, d); err != nil || last < pos || v.foreign {
 			return errors.New("the database file does not contain the backup's latest state")
 		}
-		return fn(d.store)
+		return fn(d.engine)
 	})
 }
 

@@ -70,7 +70,7 @@ func TestValidate_DelayThatOnlyTheServerKnows(t *testing.T) {
 	})
 }
 
-// The abandoned history has higher positions than the file.
+// The abandoned timeline has higher positions than the file.
 func TestValidate_BackupStoppedAfterARestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Chdir(t.TempDir())

@@ -83,9 +83,9 @@ func checkExternal(ctx context.Context, c *call, d *database) (x external, _ err
 	if err != nil {
 		return x, err
 	}
-	found, err := k.all(ctx, c, d.store)
+	found, err := k.all(ctx, c, d.engine)
 	if err == nil && d.live != nil {
-		found, err = k.confirm(ctx, d.store, found)
+		found, err = k.confirm(ctx, d.engine, found)
 	}
 	x.add(found)
 	if d.live != nil && o.KeyStore != nil {
@@ -95,12 +95,12 @@ func checkExternal(ctx context.Context, c *call, d *database) (x external, _ err
 }
 
 func runCheck(ctx context.Context, c *call, d *database) (engine.CheckReport, error) {
-	checker, ok := contract.As[engine.Checker](d.store)
+	checker, ok := contract.As[engine.Checker](d.engine)
 	if !ok {
 		return engine.CheckReport{}, fmt.Errorf("%w: the engine does not keep checksums", savepoint.ErrUnsupported)
 	}
 	var read term.Progress
-	if size, err := d.store.Size(ctx); err == nil {
+	if size, err := d.engine.Size(ctx); err == nil {
 		read.Total.Store(size.FileBytes - size.FileFree)
 	}
 	defer read.Show(c.stderr)()

@@ -146,9 +146,9 @@ func (cont *continuous) restore(ctx context.Context, path string, when backup.Mo
 
 // withLatest restores the latest state to a temporary file, and calls fn with the file's path.
 //
-// If the backup has more than one history, withLatest chooses the history that began last. It calls
-// the function several with the generation of that history, and then restores it. If several is
-// nil, such a backup is an error.
+// If the backup has more than one timeline, withLatest chooses the timeline that began last. It
+// calls the function several with the generation of that timeline, and then restores it. If several
+// is nil, such a backup is an error.
 func (cont *continuous) withLatest(ctx context.Context, several func(generation string), fn func(path string, r backup.Restored) error) error {
 	dir, err := os.MkdirTemp("", "savepoint-")
 	if err != nil {

@@ -19,7 +19,8 @@ const (
 const backupStatuses = `
 
 The exit status is 1 if the backup is corrupt or incomplete, 4 if there is no
-backup yet, and 5 if the store is unreachable or its directory is missing.`
+backup yet, and 5 if the object store is unreachable or the backup's directory
+is missing.`
 
 var errFileExists = errors.New("file already exists: move it aside, or choose another name")
 

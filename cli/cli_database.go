@@ -64,7 +64,7 @@ type database struct {
 	*savepoint.DB
 	live    *admin.Client // the server that has the file open, or nil
 	program *program
-	store   engine.Engine // the engine that DB reads
+	engine  engine.Engine // the engine that DB reads
 	texts   *display.Reader
 }
 
@@ -86,13 +86,13 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 		return nil, err
 	}
 	d := &database{program: c.program}
-	store, err := d.dial(ctx, path)
-	if err == nil && store == nil {
-		store, err = openStore(path, o)
+	eng, err := d.dial(ctx, path)
+	if err == nil && eng == nil {
+		eng, err = openEngine(path, o)
 	}
 	if errors.Is(err, savepoint.ErrLocked) { // a server that has just started may have created its socket by now
 		if again, dialed := d.dial(ctx, path); dialed == nil && again != nil {
-			store, err = again, nil
+			eng, err = again, nil
 		} else if hasSocket(path) {
 			err = fmt.Errorf("%w, which does not respond on its admin socket", err)
 		}
@@ -103,14 +103,14 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 	if d.live != nil {
 		o.KeyStore = nil // the server has decrypted everything
 	}
-	d.store = store
+	d.engine = eng
 	// Clear the options that apply to opening the file, which is already open, or that cause
 	// writes. Reads return their errors, so there is no need to log them too.
 	o.Logger = slog.New(slog.DiscardHandler)
-	o.Engine, o.ReadOnly, o.Encryption, o.HideIDs, o.Backup, o.Mirrors, o.VacuumAtOpen = store, true, nil, false, backup.Options{}, nil, 0
+	o.Engine, o.ReadOnly, o.Encryption, o.HideIDs, o.Backup, o.Mirrors, o.VacuumAtOpen = eng, true, nil, false, backup.Options{}, nil, 0
 	c.quiet(o, path)
 	if d.DB, err = savepoint.Open(path, o); err != nil {
-		return nil, errors.Join(err, store.Close())
+		return nil, errors.Join(err, eng.Close())
 	}
 	d.texts = c.program.reader(d.DB)
 	return d, nil
@@ -150,8 +150,8 @@ func (c *call) quiet(o *savepoint.Options, path string) {
 	}
 }
 
-// openStore opens a database file read-only and returns its engine.
-func openStore(path string, o *savepoint.Options) (engine.Engine, error) {
+// openEngine opens a database file read-only and returns its engine.
+func openEngine(path string, o *savepoint.Options) (engine.Engine, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, errMissing(path)
 	}
@@ -171,14 +171,14 @@ func errMissing(path string) error {
 	return cmp.Or(beside.Locate(path).CheckTarget(), fmt.Errorf("%s: %w", path, fs.ErrNotExist))
 }
 
-// readStore opens a database file read-only, calls fn with its engine, and closes it. No server may
-// have the file open.
-func readStore(path string, o *savepoint.Options, fn func(engine.Engine) error) error {
-	store, err := openStore(path, o)
+// readEngine opens a database file read-only, calls fn with its engine, and closes it. No server
+// may have the file open.
+func readEngine(path string, o *savepoint.Options, fn func(engine.Engine) error) error {
+	eng, err := openEngine(path, o)
 	if err != nil {
 		return err
 	}
-	return errors.Join(fn(store), store.Close())
+	return errors.Join(fn(eng), eng.Close())
 }
 
 // write opens the file that the first argument names for writing, calls fn and closes it.
@@ -203,7 +203,7 @@ func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) err
 		return err
 	}
 	c.quiet(o, path)
-	o.VacuumAtOpen, o.Backup = 0, backup.Options{} // the file may be a trial copy, which must not start a new history in the backup
+	o.VacuumAtOpen, o.Backup = 0, backup.Options{} // the file may be a trial copy, which must not start a new timeline in the backup
 	if _, err := os.Stat(path); o.MustExist && errors.Is(err, fs.ErrNotExist) {
 		return errMissing(path)
 	}

@@ -66,13 +66,13 @@ func newExternalCheck(o *savepoint.Options, a archive.Archive) (*externalCheck, 
 	return &externalCheck{keys: o.KeyStore, archive: a, sealed: sealed, done: term.Progress{Noun: "machine"}}, err
 }
 
-// all checks every machine of a store. After an error it returns what it has found so far.
-func (e *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (found []lack, err error) {
+// all checks every machine of a database. After an error it returns what it has found so far.
+func (e *externalCheck) all(ctx context.Context, c *call, eng engine.Engine) (found []lack, err error) {
 	defer e.done.Show(c.stderr)()
 	for after, n := "", headsPage; n == headsPage && err == nil; {
 		var machines []string
 		n = 0
-		err = store.Scan(ctx, "", after, headsPage, func(machine string, head engine.Head) error {
+		err = eng.Scan(ctx, "", after, headsPage, func(machine string, head engine.Head) error {
 			after, n = machine, n+1
 			if h := new(record.Head); head.Err != nil || h.Parse(head.Bytes, machine) != nil || h.Base > 0 {
 				machines = append(machines, machine)
@@ -80,7 +80,7 @@ func (e *externalCheck) all(ctx context.Context, c *call, store engine.Engine) (
 			return nil
 		})
 		if err == nil {
-			err = parallel.Do(ctx, lookups, len(machines), func(i int) (*lack, error) { return e.machine(ctx, store, machines[i]) },
+			err = parallel.Do(ctx, lookups, len(machines), func(i int) (*lack, error) { return e.machine(ctx, eng, machines[i]) },
 				func(_ int, l *lack, err error) error {
 					if l != nil {
 						found = append(found, *l)
@@ -122,8 +122,8 @@ func (e *externalCheck) confirm(ctx context.Context, later engine.Engine, found 
 
 // machine returns what a machine lacks, or nil. It ignores corruption in the file, which other
 // checks report. An error means that the key store or the archive could not be read.
-func (e *externalCheck) machine(ctx context.Context, store engine.Engine, machine string) (*lack, error) {
-	log := machinelog.Log{Source: store, Key: machine}
+func (e *externalCheck) machine(ctx context.Context, eng engine.Engine, machine string) (*lack, error) {
+	log := machinelog.Log{Source: eng, Key: machine}
 	head, err := log.Head(ctx)
 	l := &lack{Part: partKey, number: head.Number}
 	l.Kind, l.ID, _ = record.SplitMachineKey(machine)
@@ -134,7 +134,7 @@ func (e *externalCheck) machine(ctx context.Context, store engine.Engine, machin
 	if err != nil || head.Number == 0 {
 		return nil, unlessCorrupt(err)
 	}
-	keys := erasure.New(store, e.keys, true)
+	keys := erasure.New(eng, e.keys, true)
 	if id, erasable := record.SecretOfHead(head.Bytes); erasable {
 		if e.keys == nil {
 			l.Why, l.unchecked = noKeyStore, true

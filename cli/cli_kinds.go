@@ -153,7 +153,7 @@ func (p *program) machines(ctx context.Context, db *savepoint.DB, kind string) (
 		if k.Name != kind {
 			continue
 		}
-		if version, ok := keptVersion(ctx, db, &k); ok {
+		if version, ok := keepKindVersion(ctx, db, &k); ok {
 			return untypedKeep(kind, version).register(db)
 		}
 		doc := document.Kind(kind)

@@ -45,11 +45,11 @@ func untypedKeep(name string, version savepoint.Version) registrar {
 	return typedKind[keep.Document]{k}
 }
 
-// keptVersion reports whether a stored kind belongs to package keep, and returns the highest
+// keepKindVersion reports whether a stored kind belongs to package keep, and returns the highest
 // version among its games. It ignores deleted games unless there are no others. After a release has
 // been rolled back, deleted games may have a version that the server no longer accepts, so they
 // count as games of the older release.
-func keptVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (latest savepoint.Version, ok bool) {
+func keepKindVersion(ctx context.Context, db *savepoint.DB, k *savepoint.KindInfo) (latest savepoint.Version, ok bool) {
 	note, _, err := kindnote.Read(ctx, bridge.Of(db).Engine(), k.Name)
 	shape := kindnote.ShapeOf(reflect.TypeFor[keep.Document]())
 	if err != nil {

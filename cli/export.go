@@ -123,7 +123,7 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 	}
 	for _, k := range e.c.kinds {
 		names := k.names()
-		note, _, _ := kindnote.Read(ctx, e.d.store, names[0]) // without it the stored name is printed
+		note, _, _ := kindnote.Read(ctx, e.d.engine, names[0]) // without it the stored name is printed
 		if note.StoredAs != "" && !slices.Contains(names, note.StoredAs) {
 			e.renamed[note.StoredAs], names = names[0], append(names, note.StoredAs)
 		}
@@ -147,7 +147,7 @@ const archivedHelp = `if they were archived, run "compact -undo" to bring them b
 // noteReaders prints a warning for each feed reader that has saved its position in the database. An
 // import assigns new positions, so the saved position will be meaningless afterward.
 func (e *exporter) noteReaders(ctx context.Context) {
-	contents, ok := contract.As[engine.Contents](e.d.store)
+	contents, ok := contract.As[engine.Contents](e.d.engine)
 	if !ok {
 		return
 	}

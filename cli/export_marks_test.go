@@ -57,7 +57,7 @@ func join(lines ...[]string) string { return strings.Join(slices.Concat(lines...
 
 var marks = regexp.MustCompile(`,"(export_first|export_lines|continues)":\w+`)
 
-// TestExport_Marks checks that the marks are fields of ordinary records.
+// TestExport_Marks checks that the export marks are fields of ordinary records.
 func TestExport_Marks(t *testing.T) {
 	t.Parallel()
 	type line struct {

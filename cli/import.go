@@ -428,7 +428,7 @@ func (i *importer) kind(ctx context.Context, l *jsonl.Line) (m machines, err err
 		if l.History && l.Version != 0 {
 			doc.Version = savepoint.V(record.SplitVersion(l.Version))
 		}
-		if holdsKeptGame(l) {
+		if holdsKeepState(l) {
 			k, snapshotOnly := untypedKeep(name, doc.Version).keepingRecords(i.strategy)
 			if snapshotOnly {
 				i.snapshotOnly[name] = true

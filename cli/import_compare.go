@@ -128,7 +128,7 @@ func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uin
 		}
 	}
 	head, stored, err := storedAt(ctx, i.db, m.named(), m.id, savepoint.AtSeq(seq))
-	if err != nil || head.Upcast && isKeptGame(other) { // All versions of a keep kind share one Go type, so they cannot be compared.
+	if err != nil || head.Upcast && isKeepState(other) { // All versions of a keep kind share one Go type, so they cannot be compared.
 		return ""
 	}
 	state, err := codec.Document(stored.State)

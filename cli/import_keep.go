@@ -62,13 +62,13 @@ func hasTypedState(ctx context.Context, db *savepoint.DB, kind string) bool {
 	return len(lost) > 0
 }
 
-// holdsKeptGame reports whether a line of an export has the state of a game of package keep.
-func holdsKeptGame(l *jsonl.Line) bool {
-	return l.History && (l.Name == record.Replaced || l.Name == jsonl.SnapshotName) && isKeptGame(l.EventDoc)
+// holdsKeepState reports whether a line of an export has the state of a game of package keep.
+func holdsKeepState(l *jsonl.Line) bool {
+	return l.History && (l.Name == record.Replaced || l.Name == jsonl.SnapshotName) && isKeepState(l.EventDoc)
 }
 
-// isKeptGame reports whether a state is a game of package keep.
-func isKeptGame(state any) bool {
+// isKeepState reports whether a state is a game of package keep.
+func isKeepState(state any) bool {
 	fields, _ := state.(map[string]any)
 	return fields[graph.MetaKey] != nil
 }

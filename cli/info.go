@@ -46,7 +46,7 @@ type fileInfo struct {
 	Bytes    int64           `json:"bytes"`
 	Identity engine.Identity `json:"identity"`
 	Clean    bool            `json:"clean"` // the last process closed the file
-	History  fileHistory     `json:"history"`
+	Timeline fileTimeline    `json:"history"`
 	Machines int64           `json:"machines"`
 	Kinds    []kindInfo      `json:"kinds"`
 	Usage    engine.Usage    `json:"usage"`
@@ -54,7 +54,7 @@ type fileInfo struct {
 	Server   *admin.Status   `json:"server,omitempty"` // the server that has the file open
 }
 
-type fileHistory struct {
+type fileTimeline struct {
 	ID       string `json:"id"` // the ID of the latest era
 	Openings int    `json:"openings"`
 	Position uint64 `json:"position"` // the position of the latest record
@@ -85,14 +85,14 @@ func infoOf(ctx context.Context, c *call, d *database) (*fileInfo, error) {
 	}
 	opened := d.OpenReport()
 	i.Identity, i.Clean = opened.Identity, opened.Clean
-	if f, ok := contract.As[engine.Feeder](d.store); ok {
+	if f, ok := contract.As[engine.Feeder](d.engine); ok {
 		h, err := f.History(ctx)
 		if err != nil {
 			return nil, err
 		}
-		i.History = fileHistory{Openings: len(h.Eras), Position: h.Last}
+		i.Timeline = fileTimeline{Openings: len(h.Eras), Position: h.Last}
 		if n := len(h.Eras); n > 0 {
-			i.History.ID = fmt.Sprintf("%016x", h.Eras[n-1].ID)
+			i.Timeline.ID = fmt.Sprintf("%016x", h.Eras[n-1].ID)
 		}
 	}
 	kinds, err := d.Kinds(ctx)
@@ -180,7 +180,7 @@ func (i *fileInfo) print(c *call) {
 	default:
 		line("opened", "%s; not closed since", exactly(id.Left))
 	}
-	line("history", "%s, %s, latest record at position %s", i.History.ID, term.Count(i.History.Openings, "opening"), term.Thousands(i.History.Position))
+	line("timeline", "%s, %s, latest record at position %s", i.Timeline.ID, term.Count(i.Timeline.Openings, "opening"), term.Thousands(i.Timeline.Position))
 	line("journal", "%s only in the journal", term.Count(u.Journal.Records, "record"))
 	if b := i.Backup; b != nil && b.Copies == 0 {
 		line("backups", "none in %s that can be restored: there is no full copy yet", cmp.Or(b.URL, b.Directory))

@@ -49,7 +49,7 @@ of the packages keep and document do not.`,
 					return err
 				}
 				rules, err := invariant.Learn(ctx, d.DB, kind, from)
-				if err != nil && from.Prefix != "" && d.store.Limits().Unordered {
+				if err != nil && from.Prefix != "" && d.engine.Limits().Unordered {
 					return err // here ErrUnsupported refers to the prefix
 				} else if err != nil {
 					return lackOfTypes(err, kind)

@@ -14,10 +14,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
-// askHistory returns the error for a point in time that exists in several histories of the backup.
-// It lists one history per line.
-func askHistory(several *backup.HistoriesError) error {
-	text := "the backup has several histories of the database, because copies of it were written to; choose one with -generation"
+// askTimeline returns the error for a point in time that exists in several timelines of the backup.
+// It lists one timeline per line.
+func askTimeline(several *backup.HistoriesError) error {
+	text := "the backup has several timelines of the database, because copies of it were written to; choose one with -generation"
 	for _, h := range several.Histories {
 		text += fmt.Sprintf("\n-generation %s: up to position %s, %s; since position %s, it has %s that the others do not have", h.Newest.Generation,
 			term.Thousands(h.Newest.Pos), exactly(h.Newest.Time), term.Thousands(h.Common.Pos), term.Count(h.Records, "record"))
@@ -56,7 +56,7 @@ stops after 30 seconds, and the file is kept whatever it finds.` + backupStatuse
 		flags: func(f *flag.FlagSet) {
 			b.flag(f)
 			f.Var(&to, "to", "restore to this `point` in time (a number is a position): "+pointHelp)
-			f.Func("generation", "restore the history with this `name` (see \"backups ls\"); needed if a copy of the database was also written to", func(name string) error {
+			f.Func("generation", "restore the timeline with this `name` (see \"backups ls\"); needed if a copy of the database was also written to", func(name string) error {
 				generation = name
 				if name == "" {
 					return errors.New("empty value: specify a generation, or omit the flag")
@@ -86,7 +86,7 @@ stops after 30 seconds, and the file is kept whatever it finds.` + backupStatuse
 				return b.errEmpty()
 			}
 			if several, ok := errors.AsType[*backup.HistoriesError](err); ok {
-				return askHistory(several)
+				return askTimeline(several)
 			}
 			if e, ok := errors.AsType[*backup.MomentError](err); ok && nearest && e.Nearest != nil {
 				c.note("%v", err)
@@ -129,8 +129,8 @@ func (cont *continuous) checkRestored(ctx context.Context, c *call, path string)
 	defer cancel()
 	k, err := cont.externalCheck(path)
 	if err == nil {
-		err = readStore(path, cont.settings, func(store engine.Engine) error {
-			found, err := k.all(ctx, c, store)
+		err = readEngine(path, cont.settings, func(eng engine.Engine) error {
+			found, err := k.all(ctx, c, eng)
 			x.add(found)
 			return err
 		})

@@ -17,7 +17,7 @@ import (
 )
 
 // TestRestore_Generation checks that if a copy of the database was also written to, restore lists
-// both histories with the flag for each, and restores the selected one.
+// both timelines with the flag for each, and restores the selected one.
 func TestRestore_Generation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Chdir(t.TempDir())

@@ -25,14 +25,14 @@ is listed with its machine. A running server does this automatically once a day.
 }
 
 func runScrub(ctx context.Context, c *call, d *database) error {
-	s, ok := contract.As[engine.Scrubber](d.store)
+	s, ok := contract.As[engine.Scrubber](d.engine)
 	if d.live != nil {
 		return fmt.Errorf("%w: a running server scrubs its file automatically once a day; run \"info\" to see the result", savepoint.ErrUnsupported)
 	}
 	if !ok {
 		return fmt.Errorf("%w: the engine does not support scrubbing", savepoint.ErrUnsupported)
 	}
-	size, err := d.store.Size(ctx)
+	size, err := d.engine.Size(ctx)
 	if err != nil {
 		return err
 	}

@@ -161,7 +161,7 @@ func (s *setter) checkBuiltIn(ctx context.Context, c *call, d *database) error {
 	if !isDoc || slices.ContainsFunc(c.kinds, func(k registrar) bool { return slices.Contains(k.names(), s.Kind) }) {
 		return nil
 	}
-	note, _, err := kindnote.Read(ctx, d.store, s.Kind)
+	note, _, err := kindnote.Read(ctx, d.engine, s.Kind)
 	if err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ func (o *tailOptions) print(ctx context.Context, c *call, d *database) error {
 
 // lastPosition returns the latest position that has been assigned.
 func lastPosition(ctx context.Context, d *database) (uint64, error) {
-	f, ok := contract.As[engine.Feeder](d.store)
+	f, ok := contract.As[engine.Feeder](d.engine)
 	if !ok {
 		return 0, nil
 	}

@@ -29,7 +29,7 @@ func (r *markerRun) reopenKept() *keep.Store[salon2] {
 	return dbtest.Succeeds[*keep.Store[salon2]](r.T)(keep.Register(r.reopen(), keep.Kind[salon2]{Name: "salon"}))
 }
 
-// setLast saves the kept game with another last speaker.
+// setLast saves the game of keep with another last speaker.
 func (r *markerRun) setLast(s *keep.Store[salon2], who string) {
 	st, err := s.Load(r.Context(), "g")
 	if err != nil {

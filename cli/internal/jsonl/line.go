@@ -2,7 +2,7 @@
 // docs/internals/FORMAT.md specifies their fields.
 //
 // [Lines] parses an input into values of type [Line], within [Limits]. A [Writer] marks the first
-// and last lines of an export, and a [Checker] uses these marks to detect missing lines.
+// and last lines of an export, and a [Checker] uses these export marks to detect missing lines.
 // [ParseDocument] and [ParseForeign] parse a single JSON value.
 //
 // A type tag is a JSON object such as {"$time": "..."}, which stands for a value that JSON lacks.

@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
-// Export adds fields, called marks, to its first and last lines, so that import can detect a
+// Export adds fields, called export marks, to its first and last lines, so that import can detect a
 // truncated export. There is no separate header or trailer line, so every line is still a record.
 const (
 	firstField = "export_first" // true, on the first line
@@ -18,8 +18,8 @@ const (
 	lostField  = "export_lost"  // the number of unreadable records, on the last line, if not 0
 )
 
-// ContinuesField is the name of a mark that is true if the machine's next record may belong to the
-// same write.
+// ContinuesField is the name of an export mark that is true if the machine's next record may belong
+// to the same write.
 const ContinuesField = "continues"
 
 // A Writer writes the lines of an export and marks the first and the last one.
@@ -76,7 +76,7 @@ type exportMarks struct {
 // complete. The input may be several exports in a row, and other lines between them.
 type Checker struct {
 	Partial  bool // the user allows lines to be missing
-	Unmarked bool // set if there were exported lines outside of any marks
+	Unmarked bool // set if there were exported lines outside of any export marks
 
 	began int             // the line on which the current export began; 0 between exports
 	lines uint64          // of the current export so far
@@ -119,8 +119,8 @@ func (c *Checker) see(l *Line) {
 		c.began, c.lines = l.Number, 0
 	}
 	c.lines++
-	// Earlier releases printed no marks. Their lines have a version and, if they are records, a
-	// position.
+	// Earlier releases printed no export marks. Their lines have a version and, if they are
+	// records, a position.
 	exported := l.Version != 0 && (l.placed || l.Snapshot != nil)
 	l.History = c.began != 0 || exported || l.marks != exportMarks{}
 	c.Unmarked = c.Unmarked || l.History && c.began == 0

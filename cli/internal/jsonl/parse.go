@@ -212,7 +212,7 @@ func (r *jsonReader) resolved(v any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return unmark(m.name, content)
+	return untag(m.name, content)
 }
 
 // literal interprets a markedValue as an ordinary object, and returns it as a map. It returns any

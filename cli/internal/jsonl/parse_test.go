@@ -15,8 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
-// TestJSONReader_CountsLikeTheCodec checks that marks do not count against the limit, so that every
-// state that can be stored can be imported, and that nothing else escapes it.
+// TestJSONReader_CountsLikeTheCodec checks that type tags do not count against the limit, so that
+// every state that can be stored can be imported, and that nothing else escapes it.
 func TestJSONReader_CountsLikeTheCodec(t *testing.T) {
 	for text, values := range map[string]int{
 		`[{},{"a":1}]`: 5,

@@ -9,24 +9,24 @@ import (
 	"time"
 )
 
-// unmark returns the value that a type tag stands for. For {"$time": "..."}, mark is "$time" and v
+// untag returns the value that a type tag stands for. For {"$time": "..."}, tag is "$time" and v
 // is the string.
-func unmark(mark string, v any) (any, error) {
+func untag(tag string, v any) (any, error) {
 	text, _ := v.(string)
 	fields, isMap := v.(map[string]any)
 	switch {
-	case mark == "$bytes":
+	case tag == "$bytes":
 		return base64.StdEncoding.DecodeString(text)
-	case mark == "$text":
+	case tag == "$text":
 		b, err := base64.StdEncoding.DecodeString(text)
 		return string(b), err
-	case mark == "$time":
+	case tag == "$time":
 		return parseStamp(text)
-	case mark == "$float":
+	case tag == "$float":
 		return strconv.ParseFloat(text, 64)
-	case mark == "$map" && isMap:
+	case tag == "$map" && isMap:
 		return fields, nil
-	case mark == "$texts" && isMap:
+	case tag == "$texts" && isMap:
 		texts := make(map[string]any, len(fields))
 		for name, e := range fields {
 			key, err := base64.StdEncoding.DecodeString(name)
@@ -36,10 +36,10 @@ func unmark(mark string, v any) (any, error) {
 			texts[string(key)] = e
 		}
 		return texts, nil
-	case mark == "$numbered" && isMap:
+	case tag == "$numbered" && isMap:
 		return numbered(fields)
 	}
-	return nil, fmt.Errorf("unknown type tag %s: a JSON object whose only key starts with $ is read as a typed value, such as a $time; to keep it as an ordinary object, wrap it in {\"$map\": ...}", mark)
+	return nil, fmt.Errorf("unknown type tag %s: a JSON object whose only key starts with $ is read as a typed value, such as a $time; to keep it as an ordinary object, wrap it in {\"$map\": ...}", tag)
 }
 
 // numbered converts the keys of a map to integers.

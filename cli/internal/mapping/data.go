@@ -20,8 +20,8 @@ import (
 // This file builds the data of an event from a row, and converts each value to the Go type of the
 // event's field.
 
-// A gap is a field that the mapping refers to but that is missing from the current row.
-type gap struct {
+// An omission is a field that the mapping refers to but that is missing from the current row.
+type omission struct {
 	name string
 	zero bool // the event would get a zero value that looks like real data
 }
@@ -37,7 +37,7 @@ func (r *row) filled(template any, t reflect.Type, required bool) any {
 	case string:
 		return r.filledText(template, t, required)
 	case map[string]any:
-		doc, gaps := make(map[string]any, len(template)), len(r.gaps)
+		doc, omissions := make(map[string]any, len(template)), len(r.omissions)
 		for _, name := range slices.Sorted(maps.Keys(template)) {
 			member, isField := memberType(t, name)
 			if !isField && !r.omitNulls && r.isNull(template[name]) {
@@ -53,8 +53,8 @@ func (r *row) filled(template any, t reflect.Type, required bool) any {
 		if len(doc) > 0 || len(template) == 0 {
 			return doc
 		}
-		for i := gaps; i < len(r.gaps) && t != nil && canBeNil(t); i++ {
-			r.gaps[i].zero = false
+		for i := omissions; i < len(r.omissions) && t != nil && canBeNil(t); i++ {
+			r.omissions[i].zero = false
 		}
 		return nil
 	case []any:
@@ -89,7 +89,7 @@ func (r *row) setNull(doc map[string]any, key string, template any, t reflect.Ty
 	case t.Kind() == reflect.String:
 		doc[key] = ""
 	case isText:
-		r.gaps = append(r.gaps, gap{name: soleField(text)})
+		r.omissions = append(r.omissions, omission{name: soleField(text)})
 	}
 }
 
@@ -100,7 +100,7 @@ func (r *row) filledText(template string, t reflect.Type, required bool) any {
 		if missing == "" {
 			return text
 		}
-		r.gaps = append(r.gaps, gap{missing, required})
+		r.omissions = append(r.omissions, omission{missing, required})
 		return nil
 	}
 	v, present := r.field(name)
@@ -111,24 +111,24 @@ func (r *row) filledText(template string, t reflect.Type, required bool) any {
 	// if the field can be nil and the input is JSON, because an empty CSV cell may be an accident.
 	isString := zeroOf(t).Kind() == reflect.String
 	if !present || !isString && (required || r.isTable) {
-		r.gaps = append(r.gaps, gap{name, required})
+		r.omissions = append(r.omissions, omission{name, required})
 	}
 	return nil
 }
 
-// reportGaps handles the fields that are missing from the row, except for optional ones. If strict
-// is set and a missing field would leave a zero value in the event, the row fails. Other missing
-// fields are counted for a warning.
-func (r *row) reportGaps(strict bool) {
-	for i, g := range r.gaps {
+// reportOmissions handles the fields that are missing from the row, except for optional ones. If
+// strict is set and a missing field would leave a zero value in the event, the row fails. Other
+// missing fields are counted for a warning.
+func (r *row) reportOmissions(strict bool) {
+	for i, o := range r.omissions {
 		switch {
-		case r.isOptional(g.name):
-		case g.zero && strict:
+		case r.isOptional(o.name):
+		case o.zero && strict:
 			r.fail(fmt.Errorf(`no value for {%s}, so the event %q would get a zero value in that field: correct the line, or, if zero is right, list the field in "optional" in the mapping file`,
-				g.name, r.entry.Event))
-		case !slices.ContainsFunc(r.gaps[:i], func(earlier gap) bool { return earlier.name == g.name }):
-			r.lacking[g.name] = cmp.Or(r.lacking[g.name], &tally{})
-			r.lacking[g.name].add(r.number)
+				o.name, r.entry.Event))
+		case !slices.ContainsFunc(r.omissions[:i], func(earlier omission) bool { return earlier.name == o.name }):
+			r.lacking[o.name] = cmp.Or(r.lacking[o.name], &tally{})
+			r.lacking[o.name].add(r.number)
 		}
 	}
 }
@@ -183,15 +183,15 @@ func (r *row) convertedJSON(name string, text any, t reflect.Type) any {
 	return r.converted(name, doc, t)
 }
 
-// findAbsentMembers records a gap for each field of the struct type t that is missing from a JSON
-// object. These gaps cause only a warning, because many encoders omit zero values.
+// findAbsentMembers records an omission for each field of the struct type t that is missing from a
+// JSON object. These omissions cause only a warning, because many encoders omit zero values.
 func (r *row) findAbsentMembers(name string, object map[string]any, t reflect.Type) {
 	if t == nil || t.Kind() != reflect.Struct || codec.DocumentsOnly[t] {
 		return
 	}
 	for member, t := range codec.FieldTypes(t) {
 		if object[member] == nil && !canBeNil(t) {
-			r.gaps = append(r.gaps, gap{name: name + "." + member})
+			r.omissions = append(r.omissions, omission{name: name + "." + member})
 		}
 	}
 }

@@ -125,7 +125,7 @@ func (r *row) fill(l *jsonl.Line) error {
 		if l.RoughTime || r.partialData {
 			r.partial.add(r.number)
 		}
-		r.reportGaps(!codec.DocumentsOnly[t])
+		r.reportOmissions(!codec.DocumentsOnly[t])
 		return r.err
 	}
 	return errors.New("no entry in the mapping file matches this line: add an entry for it; an entry without \"event\" skips the lines that it matches")
@@ -199,7 +199,7 @@ func (r *row) setTime(l *jsonl.Line) {
 		if r.isTable && !r.isOptional(name) { // such as a row of totals
 			r.fail(fmt.Errorf(`no value for the time {%s}: remove the row if it is not an event, or list the field in "optional" in the mapping file`, name))
 		}
-		r.gaps = append(r.gaps, gap{name: name})
+		r.omissions = append(r.omissions, omission{name: name})
 	}
 	t, err := timeIn(v, r.TimeFormat)
 	partial := isPartialTime(v)

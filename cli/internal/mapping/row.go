@@ -20,9 +20,9 @@ import (
 type row struct {
 	*Mapper
 	object
-	entry *mappedEvent
-	err   error
-	gaps  []gap
+	entry     *mappedEvent
+	err       error
+	omissions []omission
 
 	partialData bool // a time in the record's data is only partly known
 	hasNulls    bool // setNull was called

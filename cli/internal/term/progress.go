@@ -19,15 +19,15 @@ const (
 
 // A Progress tracks how far a command has come. The zero value counts bytes, with an unknown total.
 type Progress struct {
-	Noun  string // the unit; "" means bytes
-	Done  atomic.Int64
-	Total atomic.Int64          // 0 if unknown
-	Poll  func() (int64, int64) // if not nil, polled for Done and Total instead
-	marks []mark                // earlier samples for the rate; used only by Line
+	Noun    string // the unit; "" means bytes
+	Done    atomic.Int64
+	Total   atomic.Int64          // 0 if unknown
+	Poll    func() (int64, int64) // if not nil, polled for Done and Total instead
+	samples []sample              // earlier samples for the rate; used only by Line
 }
 
-// A mark is a sample of the work done after some elapsed time.
-type mark struct {
+// A sample is the work done after some elapsed time.
+type sample struct {
 	took time.Duration
 	done int64
 }
@@ -93,7 +93,7 @@ func (p *Progress) Line(took time.Duration, bar bool) string {
 	if p.Poll != nil && total <= 0 { // the command read before it wrote, so a rate would be meaningless
 		return fmt.Sprintf("%s, %v", p.text(done), took.Round(time.Second))
 	}
-	rate := p.rate(mark{took, done})
+	rate := p.rate(sample{took, done})
 	text := fmt.Sprintf("%s, %s per second", p.text(done), p.text(int64(rate)))
 	if total <= 0 {
 		return text
@@ -111,14 +111,14 @@ func (p *Progress) Line(took time.Duration, bar bool) string {
 }
 
 // rate returns the recent amount of work per second.
-func (p *Progress) rate(now mark) float64 {
-	if len(p.marks) == 0 {
-		p.marks = append(p.marks, mark{})
+func (p *Progress) rate(now sample) float64 {
+	if len(p.samples) == 0 {
+		p.samples = append(p.samples, sample{})
 	}
-	p.marks = append(p.marks, now)
-	for now.took-p.marks[1].took >= rateOver {
-		p.marks = p.marks[1:]
+	p.samples = append(p.samples, now)
+	for now.took-p.samples[1].took >= rateOver {
+		p.samples = p.samples[1:]
 	}
-	from := p.marks[0]
+	from := p.samples[0]
 	return float64(max(now.done-from.done, 0)) / max((now.took-from.took).Seconds(), 0.001)
 }

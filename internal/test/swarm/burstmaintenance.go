@@ -98,8 +98,8 @@ func (b *burst) redactCall(n name, red *redaction) *call {
 		if errors.Is(c.err, sp.ErrCompacted) && b.mayCompact(n) >= red.seqs[0] {
 			return true
 		}
-		// A kept game is redacted up to its latest record. The final state does not tell which one
-		// that was if a compaction has removed it, and Unarchive may bring it back later.
+		// A game of keep is redacted up to its latest record. The final state does not tell which
+		// one that was if a compaction has removed it, and Unarchive may bring it back later.
 		if c.err == nil && red.last != 0 && red.last != w.Model[n].seq() {
 			return false
 		}

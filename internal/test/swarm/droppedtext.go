@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// In version 1 of a kept game, each seat has the player's address. The migration to version 2 drops
-// it, so a later release must redact text that its callback cannot see.
+// In version 1 of a game of keep, each seat has the player's address. The migration to version 2
+// drops it, so a later release must redact text that its callback cannot see.
 
 func (gold[X]) hasMail() {}
 
@@ -31,7 +31,7 @@ func (w *world) mayListMail(n name, who string) bool {
 	return w.hidesMail(n) && !slices.Contains(w.Model[n].last().State.Core.Players, who)
 }
 
-// checkMailRedacted checks that a player's address is nowhere in the log of a kept game.
+// checkMailRedacted checks that a player's address is nowhere in the log of a game of keep.
 func (w *world) checkMailRedacted(n name, who string) {
 	w.walkStored(n, func(seq uint64, b []byte) {
 		if seq >= w.Model[n].Base && bytes.Contains(b, []byte(address(who))) {

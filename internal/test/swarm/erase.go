@@ -42,10 +42,10 @@ type redaction struct {
 	who    string
 	seqs   []uint64 // the records that change
 	result *machine // the game as it was planned, after the change
-	base   uint64   // for a kept game, the base of the log that Redact found
-	last   uint64   // for a kept game, the latest seq that Redact found
+	base   uint64   // for a game of keep, the base of the log that Redact found
+	last   uint64   // for a game of keep, the latest seq that Redact found
 
-	snapshots []uint64 // for a kept game that was rolled back, the seqs of its snapshots
+	snapshots []uint64 // for a game of keep that was rolled back, the seqs of its snapshots
 }
 
 // planRedaction returns nil if the log does not mention the player.
@@ -204,7 +204,7 @@ func (red *redaction) change(e *entry) {
 
 func (red *redaction) String() string { return fmt.Sprintf("Redact %s in %v of", red.who, red.seqs) }
 
-// unarchiveByRedact checks that a redaction of a kept game fetches its archived records. The
+// unarchiveByRedact checks that a redaction of a game of keep fetches its archived records. The
 // callback rejects the redaction, so that a crash leaves only the base unknown.
 func (w *world) unarchiveByRedact(n name) {
 	m := w.Model[n]

@@ -40,7 +40,7 @@ func (w *world) walkStored(n name, fn func(seq uint64, b []byte)) {
 	}
 }
 
-// checkNoOrigin checks that a kept game is stored without originKey.
+// checkNoOrigin checks that a game of keep is stored without originKey.
 func (w *world) checkNoOrigin(n name) {
 	w.walkStored(n, func(seq uint64, b []byte) {
 		if bytes.Contains(b, []byte(originKey)) {
@@ -49,7 +49,7 @@ func (w *world) checkNoOrigin(n name) {
 	})
 }
 
-// checkRedacted checks that a player's name is nowhere in the log of a kept game.
+// checkRedacted checks that a player's name is nowhere in the log of a game of keep.
 func (w *world) checkRedacted(n name, who string) {
 	text := append([]byte{0xa0 + byte(len(who))}, who...) // as msgpack writes it
 	w.walkStored(n, func(seq uint64, b []byte) {
@@ -59,7 +59,7 @@ func (w *world) checkRedacted(n name, who string) {
 	})
 }
 
-// sameDocument compares the document of a kept game, in the form of a version, with record seq.
+// sameDocument compares the document of a game of keep, in the form of a version, with record seq.
 func (w *world) sameDocument(what string, n name, seq uint64, version int, doc map[string]any) {
 	if doc[originKey] != nil {
 		w.fail(what+" shows "+originKey, "%v at %d", n, seq)
@@ -78,7 +78,7 @@ func (w *world) sameDocument(what string, n name, seq uint64, version int, doc m
 	w.same(what, w.Model[n].place(n, seq), want, got)
 }
 
-// opStock uses the command without the types of the kept games. It must show every state in the
+// opStock uses the command without the types of the games of keep. It must show every state in the
 // log, and a write must either be right or be rejected.
 func (w *world) opStock(n name) {
 	n.Kind = w.KeepKind
@@ -103,8 +103,8 @@ func (w *world) opStock(n name) {
 	w.open()
 }
 
-// hidesRollback reports whether all kept games are deleted, one of them by a newer version than the
-// one that runs. The stock command then writes that newer version, as CHANGELOG.md states.
+// hidesRollback reports whether all games of keep are deleted, one of them by a newer version than
+// the one that runs. The stock command then writes that newer version, as CHANGELOG.md states.
 func (w *world) hidesRollback() (newer bool) {
 	for n, m := range w.Model {
 		if !w.keeps(n) {

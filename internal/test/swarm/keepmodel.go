@@ -12,7 +12,7 @@ import (
 // keeps reports whether a game belongs to package keep.
 func (s *setup) keeps(n name) bool { return s.On["keep"] && n.Kind == s.KeepKind }
 
-// blankGame stands for the state of a kept game before its first save, which cannot be loaded.
+// blankGame stands for the state of a game of keep before its first save, which cannot be loaded.
 func blankGame() game { return game{Core: core{Trail: -1}} }
 
 func (g game) blank() bool { return g.Core.Trail < 0 }
@@ -25,7 +25,7 @@ func (s *setup) initial(n name) game {
 	return newGame()
 }
 
-// afterKept returns the state of a kept game after a move. The server does not know the seq, and
+// afterKept returns the state of a game of keep after a move. The server does not know the seq, and
 // applies the rules itself.
 func (g game) afterKept(mv move, at int64) (game, error) {
 	if mv.Name == "sit" { // Kind.Deadline is not told the time of the last activity.
@@ -38,8 +38,8 @@ func (g game) afterKept(mv move, at int64) (game, error) {
 	return after, err
 }
 
-// keptStep returns the step that a kept game makes in place of an Update. It has only one, and by
-// default saves the game unchanged.
+// keptStep returns the step that a game of keep makes in place of an Update. It has only one, and
+// by default saves the game unchanged.
 func keptStep(steps []step) step {
 	for _, s := range steps {
 		if s.what != "delete" && s.what != "refuse" {
@@ -49,8 +49,8 @@ func keptStep(steps []step) step {
 	return step{what: "move", move: move{Name: "idle"}}
 }
 
-// changing replaces a step that leaves a kept game as it is, if the releases differ in their types.
-// Such a save then stores a record, unless the document already has the form of the release.
+// changing replaces a step that leaves a game of keep as it is, if the releases differ in their
+// types. Such a save then stores a record, unless the document already has the form of the release.
 func (w *world) changing(n name, s step) step {
 	unchanged := s.what == "move" && s.move.Name == "idle" || s.what == "save" && s.state.equal(w.draft(n).current())
 	if unchanged && w.Previous > 0 && w.on("newfield") {
@@ -106,7 +106,7 @@ func (d *draft) takeOver(g game) {
 	r.State, r.Undo, r.Redo = g, nil, nil
 }
 
-// outOfReach reports whether the redaction of a kept game removes a name that would remain in a
+// outOfReach reports whether the redaction of a game of keep removes a name that would remain in a
 // snapshot of a newer version before the base.
 func (red *redaction) outOfReach(m *machine, base uint64, version int) bool {
 	var removes, remains bool
@@ -122,7 +122,7 @@ func (red *redaction) outOfReach(m *machine, base uint64, version int) bool {
 	return removes && remains
 }
 
-// afterKeptRedaction returns a kept game after keep.Store.Redact, which rewrites every record in
+// afterKeptRedaction returns a game of keep after keep.Store.Redact, which rewrites every record in
 // its log and every earlier snapshot.
 func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
 	old, who := w.Model[n], red.who

@@ -52,7 +52,7 @@ func (w *world) opRepair(n name) {
 	pick(w.rng, []func(name){w.liveSet, w.liveSetAndMaintain, w.liveSetAndMaintain, w.liveRecover, w.liveFork, w.liveRedact, w.livePurge})(n)
 }
 
-// refusesRepair reports whether a kept game is in memory, where no repair would reach it.
+// refusesRepair reports whether a game of keep is in memory, where no repair would reach it.
 // That depends on the garbage collector, so the model cannot predict it.
 func (w *world) refusesRepair(n name) bool {
 	if !w.keeps(n) || w.on("repaired") {

@@ -75,8 +75,8 @@ func TestShrink_FindsTheCause(t *testing.T) {
 	assert.Equal(t, []string{"migrate", "rollback"}, got.plan.on.sorted())
 }
 
-// TestLinearize_KeptRedaction overlaps a Redact of a kept game with a save by the redacted player.
-// A compaction has removed the saved record, so only the redaction shows which came first.
+// TestLinearize_KeptRedaction overlaps a Redact of a game of keep with a save by the redacted
+// player. A compaction has removed the saved record, so only the redaction shows which came first.
 func TestLinearize_KeptRedaction(t *testing.T) {
 	for last, actor := range map[uint64]string{1: "dee", 2: ""} {
 		w := newWorld(environment{}, newHandover(newSetup(1, featureSet{"keep": true, "hybrid": true}, "")))
@@ -103,8 +103,8 @@ func TestLinearize_KeptRedaction(t *testing.T) {
 	}
 }
 
-// TestKeptRedaction_Tags redacts a kept game whose base a concurrent compaction has moved. Redact
-// removes only the snapshots after the base that it found.
+// TestKeptRedaction_Tags redacts a game of keep whose base a concurrent compaction has moved.
+// Redact removes only the snapshots after the base that it found.
 func TestKeptRedaction_Tags(t *testing.T) {
 	w := newWorld(environment{}, newHandover(newSetup(1, featureSet{"keep": true, "hybrid": true}, "")))
 	n, state := name{w.KeepKind, "a"}, newGame()
