@@ -15,32 +15,8 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 )
-
-// Contains reports whether any object contains the text, also in compressed form.
-func (m *Memory) Contains(t *testing.T, text string) bool {
-	m = m.Copied()
-	var all [][]byte
-	for name, b := range m.Objects {
-		if plain, err := continuous.DecompressSegment(b); err == nil && strings.HasPrefix(name, continuous.ChunksIn) {
-			b = plain
-		}
-		all = append(all, b)
-	}
-	c := continuous.NewClient(m)
-	generations, err := continuous.ListGenerations(t.Context(), c)
-	require.NoError(t, err)
-	for _, g := range generations {
-		for i := range g.Log {
-			_, changes, err := g.ReadSegment(t.Context(), c, &g.Log[i])
-			require.NoError(t, err)
-			for _, change := range changes {
-				all = append(all, change.Bytes)
-			}
-		}
-	}
-	return slices.ContainsFunc(all, func(b []byte) bool { return bytes.Contains(b, []byte(text)) })
-}
 
 func randomChunk() []byte {
 	b := make([]byte, continuous.MinChunk)
@@ -50,7 +26,7 @@ func randomChunk() []byte {
 
 func TestChunk_Stored(t *testing.T) {
 	text, random := bytes.Repeat([]byte("move"), continuous.MinChunk/4), randomChunk()
-	target := &Memory{}
+	target := &fakestore.Memory{}
 	c := copierTo(target)
 	s, stored, err := storeFile(t, c, slices.Concat(text, make([]byte, continuous.MinChunk), random))
 	require.NoError(t, err)
@@ -81,7 +57,7 @@ func TestChunk_Corrupt(t *testing.T) {
 	hash := sha256.Sum256(text)
 	id := continuous.PackedID(hash)
 	read := func(b []byte) ([]byte, error) {
-		return continuous.ReadChunk(t.Context(), continuous.NewClient(&Memory{Objects: map[string][]byte{continuous.ChunkName(id): b}}), id, continuous.MinChunk)
+		return continuous.ReadChunk(t.Context(), continuous.NewClient(&fakestore.Memory{Objects: map[string][]byte{continuous.ChunkName(id): b}}), id, continuous.MinChunk)
 	}
 	for _, codec := range []byte{continuous.CodecDeflate, continuous.CodecSnappy} {
 		packed := continuous.PackChunk(text, codec)
@@ -110,7 +86,7 @@ func TestChunk_Corrupt(t *testing.T) {
 // TestChunk_Format1 continues a copy of format 1. Its chunks are reused, and repaired in the form
 // that it can be restored from.
 func TestChunk_Format1(t *testing.T) {
-	target := &Memory{}
+	target := &fakestore.Memory{}
 	c := copierTo(target)
 	var file []byte
 	var ids [][sha256.Size]byte
@@ -139,7 +115,7 @@ func TestManifest_Newer(t *testing.T) {
 }
 
 func TestReadChunks_Paged(t *testing.T) {
-	target := &Bucket{Memory: Memory{Objects: map[string][]byte{}}}
+	target := &fakestore.Bucket{Memory: fakestore.Memory{Objects: map[string][]byte{}}}
 	for i := range 2500 {
 		target.Objects[fmt.Sprintf("%s00/%064x", continuous.ChunksIn, i)] = nil
 	}

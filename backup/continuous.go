@@ -20,10 +20,6 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// shipEvery is the default of Options.Delay. A change must be backed up within a second, and this
-// interval leaves a quarter of that second for the upload. Tests shorten it.
-var shipEvery = 750 * time.Millisecond
-
 const (
 	longestWait = 30 * time.Second // between two attempts to start a generation that the target rejects
 	perChange   = 32               // bytes of overhead per change
@@ -296,7 +292,7 @@ func (c *Continuous) awaitLog(ctx context.Context, change uint64) error {
 		if !waits {
 			return nil
 		}
-		if pace.Rest(ctx, shipEvery/10) != nil {
+		if pace.Rest(ctx, continuous.DefaultDelay/10) != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -10,38 +10,45 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
-	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt"
 )
 
 // played creates a database in dir with a continuous backup in dir/backup, and makes four moves in
-// a game. It then removes the database file.
+// a game. It then removes the database file. It uses the engine directly, whereas an application
+// only has to set savepoint.Options.Backup.
 func played(dir string) {
 	ctx := context.Background()
 	path := filepath.Join(dir, "games.db")
 	if err := os.Mkdir(filepath.Join(dir, "backup"), 0o700); err != nil {
 		log.Fatal(err)
 	}
-	db, err := savepoint.Open(path, &savepoint.Options{Backup: backup.Options{Directory: filepath.Join(dir, "backup")}})
+	continuous := backup.New(path, backup.Options{Directory: filepath.Join(dir, "backup")}, nil)
+	file, err := bolt.Open(path, &bolt.Options{Subscriber: continuous})
 	if err != nil {
 		log.Fatal(err)
 	}
-	games, err := savepoint.Register(db, document.Kind("games"))
-	if err != nil {
-		log.Fatal(err)
-	}
-	for db.Stats().Continuous.Incomplete { // the first full copy takes a moment
+	var running sync.WaitGroup
+	runCtx, stop := context.WithCancel(ctx)
+	running.Go(func() { continuous.Run(runCtx, file, 0) })
+	for continuous.Stats().Incomplete { // the first full copy takes a moment
 		time.Sleep(time.Millisecond)
 	}
-	for move := 1; move <= 4; move++ {
-		if _, err := games.Append(ctx, "g-1", document.Update{Set: map[string]any{"move": move}}); err != nil {
+	for seq := range uint64(4) {
+		move := engine.Write{Machine: "g-1", Expect: seq, Seq: seq + 1, Events: []engine.Event{{Bytes: []byte("move")}}}
+		results := make([]engine.Result, 1)
+		err := file.Commit(ctx, []engine.Step{{Writes: []engine.Write{move}}}, results)
+		if err = errors.Join(err, results[0].Err); err != nil {
 			log.Fatal(err)
 		}
 	}
-	if err := errors.Join(db.Close(), os.Remove(path)); err != nil {
+	stop()
+	running.Wait()
+	if err := errors.Join(continuous.Close(ctx), file.Close(), os.Remove(path)); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -80,7 +81,7 @@ func (w *world) open(f *worldFile, records int, stored bool) {
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	return &world{t: t, client: continuous.NewClient(&Memory{}), rng: rand.New(rand.NewPCG(seed, 0)), now: continuous.FirstTime, has: map[string][]int{}, from: map[string]int{}, when: map[string]time.Time{}, saved: map[int]bool{}}
+	return &world{t: t, client: continuous.NewClient(&fakestore.Memory{}), rng: rand.New(rand.NewPCG(seed, 0)), now: continuous.FirstTime, has: map[string][]int{}, from: map[string]int{}, when: map[string]time.Time{}, saved: map[int]bool{}}
 }
 
 // restored returns a file as it was after a number of records.
@@ -290,7 +291,7 @@ func TestPrune_Abandoned(t *testing.T) {
 		w.putCopy(older, 2)
 		_, err := Prune(t.Context(), w.client.Target, 1, 0)
 		require.NoError(t, err)
-		assert.Equal(t, 1-want, w.client.Target.(*Memory).Count(name), "after %d days", days)
+		assert.Equal(t, 1-want, w.client.Target.(*fakestore.Memory).Count(name), "after %d days", days)
 	}
 }
 

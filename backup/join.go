@@ -156,7 +156,7 @@ func (j *joiner) join(ctx context.Context, c *continuous.Client, b *batch) error
 		b.joint, b.stored = nil, true
 		// A listing in progress may have missed the joined segment, so it must still find the
 		// parts.
-		if pace.Rest(ctx, 8*shipEvery) != nil {
+		if pace.Rest(ctx, 8*continuous.DefaultDelay) != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -25,9 +25,9 @@ func (w *logWriter) run(ctx context.Context) {
 	c := w.backup
 	interval := c.opt.Delay
 	if interval == 0 {
-		interval = shipEvery
+		interval = continuous.DefaultDelay
 	}
-	pauses := pace.Backoff{First: 2 * shipEvery}
+	pauses := pace.Backoff{First: 2 * continuous.DefaultDelay}
 	for {
 		due := time.After(interval)
 		if err := w.ship(ctx); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -105,7 +106,7 @@ func TestPrune_Random(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, long.Pick(4, 20), 1000)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		c := continuous.NewClient(&Memory{})
+		c := continuous.NewClient(&fakestore.Memory{})
 		putRandomBackup(t, c, rng)
 		before := reachable(t, c)
 		all, err := continuous.ListGenerations(t.Context(), c)
@@ -169,7 +170,7 @@ func TestPrune_Thinning(t *testing.T) {
 		at := func(hour int) time.Time { return continuous.FirstTime.Add(time.Duration(hour) * time.Hour) }
 		g := continuous.Generation{Name: continuous.GenerationName(1, 1)}
 		log := continuous.Segment{First: 1, Last: 101, Pos: 101, From: at(0), To: at(100)}
-		target := &Memory{Objects: map[string][]byte{g.Object(log.Name()): nil}}
+		target := &fakestore.Memory{Objects: map[string][]byte{g.Object(log.Name()): nil}}
 		for _, hour := range test.hours {
 			c := continuous.FullCopy{Change: uint64(hour + 1), Pos: uint64(hour + 1), Time: at(hour)}
 			target.Objects[g.Object(c.Name())] = nil
@@ -210,7 +211,7 @@ func TestPrune_Busy(t *testing.T) {
 // and nothing that is not a part of the backup.
 func TestPrune_Covered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		target := &Bucket{Latency: time.Second}
+		target := &fakestore.Bucket{Latency: time.Second}
 		c, g := continuous.NewClient(target), continuous.Generation{Name: continuous.GenerationName(1, 1)}
 		put := func(first, last uint64) string {
 			var p packed
@@ -275,7 +276,7 @@ func TestCheck_InterruptedPrune(t *testing.T) {
 		{follows: true, copy: 2, useless: 2},
 		{}, // its first copy is still to come
 	}
-	ctx, target := t.Context(), &Memory{}
+	ctx, target := t.Context(), &fakestore.Memory{}
 	put := func(name string, header any, body []byte) {
 		object, err := continuous.EncodeObject(header, body)
 		require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 )
 
 // A tappedTarget calls before ahead of each listing and write. A write proceeds even if canceled.
@@ -56,7 +57,7 @@ func TestPrune_ConcurrentCopy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				dir, target := t.TempDir(), &Memory{}
+				dir, target := t.TempDir(), &fakestore.Memory{}
 				require.NoError(t, target.Put(t.Context(), continuous.ChunkName(sha256.Sum256([]byte(c.unused))), []byte(c.unused)))
 				ctx, cancel := context.WithTimeout(t.Context(), c.limit)
 				defer cancel()
@@ -103,7 +104,7 @@ func (s stuckTarget) Delete(ctx context.Context, name string) error {
 
 func TestPrune_RepeatedDeletesLeaveNoMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		target := &Memory{}
+		target := &fakestore.Memory{}
 		require.NoError(t, target.Put(t.Context(), continuous.ChunkName([sha256.Size]byte{}), []byte("x")))
 		_, err := Prune(t.Context(), stuckTarget{target, time.Now().Add(30 * time.Second)}, 1, 0)
 		require.NoError(t, err)
@@ -113,7 +114,7 @@ func TestPrune_RepeatedDeletesLeaveNoMarker(t *testing.T) {
 
 func TestPrune_SlowTargetThatDeniesMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		target := &Memory{}
+		target := &fakestore.Memory{}
 		for i := range 3000 { // more than fit into deleteFor
 			require.NoError(t, target.Put(t.Context(), continuous.ChunkName([sha256.Size]byte{byte(i), byte(i >> 8)}), []byte("x")))
 		}
@@ -132,7 +133,7 @@ func TestPrune_SlowTargetThatDeniesMarkers(t *testing.T) {
 // A policy may allow listing the whole bucket, but deleting only in the older directories.
 func TestPrune_OthersObjectsAmongMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		target, expired := &Memory{}, pruningName(time.Now().Add(-time.Hour), 1)
+		target, expired := &fakestore.Memory{}, pruningName(time.Now().Add(-time.Hour), 1)
 		for _, name := range []string{expired, continuous.PruningIn + "roses.txt", continuous.ChunkName([sha256.Size]byte{})} {
 			require.NoError(t, target.Put(t.Context(), name, []byte("x")))
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 )
 
 // TestReadAhead_Limits counts the requests while nothing is taken.
@@ -24,7 +25,7 @@ func TestReadAhead_Limits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				bucket, g := &Bucket{}, &continuous.Generation{Name: continuous.GenerationName(1, 1)}
+				bucket, g := &fakestore.Bucket{}, &continuous.Generation{Name: continuous.GenerationName(1, 1)}
 				s := putSegment(t, bucket, g, engine.Change{Number: 1, Time: continuous.FirstTime, Bytes: make([]byte, test.bytes)})
 				plan := make([]continuous.PlacedSegment, 2*continuous.AheadSegments)
 				for i := range plan {
@@ -50,7 +51,7 @@ func TestReadAhead_Limits(t *testing.T) {
 }
 
 func TestDownload_RepeatedChunks(t *testing.T) {
-	target := &Bucket{}
+	target := &fakestore.Bucket{}
 	c := copierTo(target)
 	var want []byte
 	for _, b := range []byte{1, 2, 1, 0, 1, 2} {
@@ -74,7 +75,7 @@ func TestDownload_RepeatedChunks(t *testing.T) {
 // TestFindEdits_Parallel looks for edits in the long log of a rolled-back file.
 func TestFindEdits_Parallel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		bucket, g := &Bucket{}, &continuous.Generation{Name: continuous.GenerationName(1, 1)}
+		bucket, g := &fakestore.Bucket{}, &continuous.Generation{Name: continuous.GenerationName(1, 1)}
 		for n := range uint64(640) {
 			change := engine.Change{Number: n + 1, Pos: 7, Time: continuous.FirstTime, Bytes: []byte{'v'}}
 			if n == 639 {

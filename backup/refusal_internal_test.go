@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 )
 
 // TestClient_TriesAgain checks that each call is retried until it succeeds, its ctx is done, or its
@@ -29,7 +30,7 @@ func TestClient_TriesAgain(t *testing.T) {
 	for name, call := range calls {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				target := &Memory{Objects: map[string][]byte{"a": nil}, Puts: map[string]int{}}
+				target := &fakestore.Memory{Objects: map[string][]byte{"a": nil}, Puts: map[string]int{}}
 				var tries atomic.Int64 // an abandoned call may still be running
 				refuse := func(times int, err error) {
 					tries.Store(0)
@@ -42,16 +43,16 @@ func TestClient_TriesAgain(t *testing.T) {
 				}
 				var told error
 				c := continuous.NewClient(target).OnFailure(func(err error) { told = err })
-				refuse(continuous.ReportAfter, ErrTransient)
+				refuse(continuous.ReportAfter, fakestore.ErrTransient)
 				require.NoError(t, call(t.Context(), c))
 				assert.EqualValues(t, continuous.ReportAfter+1, tries.Load())
-				assert.ErrorIs(t, told, ErrTransient, "a call that keeps failing is reported while it is retried")
+				assert.ErrorIs(t, told, fakestore.ErrTransient, "a call that keeps failing is reported while it is retried")
 
 				refuse(1, fmt.Errorf("403: %w", fs.ErrPermission))
 				assert.ErrorIs(t, call(t.Context(), c), fs.ErrPermission)
 				assert.EqualValues(t, 1, tries.Load())
 
-				refuse(1<<30, ErrTransient)
+				refuse(1<<30, fakestore.ErrTransient)
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
 				defer cancel()
 				err := call(ctx, c)
@@ -59,7 +60,7 @@ func TestClient_TriesAgain(t *testing.T) {
 
 				never := continuous.NewClient(target)
 				never.Doubt = 5 * time.Millisecond
-				assert.ErrorIs(t, call(t.Context(), never), ErrTransient, "it has never worked: the settings may be wrong")
+				assert.ErrorIs(t, call(t.Context(), never), fakestore.ErrTransient, "it has never worked: the settings may be wrong")
 			})
 		})
 	}
@@ -68,7 +69,7 @@ func TestClient_TriesAgain(t *testing.T) {
 // TestStoreChunks_Interrupted checks that an interrupted full copy resumes where it stopped. The
 // next process reads the existing chunks, and stores only the incomplete ones again.
 func TestStoreChunks_Interrupted(t *testing.T) {
-	target := &Memory{}
+	target := &fakestore.Memory{}
 	file := make([]byte, 60*continuous.MinChunk)
 	for i := range file {
 		file[i] = byte(1 + i/continuous.MinChunk)
@@ -132,7 +133,7 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 // single list.
 func TestReadChunks(t *testing.T) {
 	for _, each := range []int{0, 1, continuous.FewChunks + 1} {
-		target := &Memory{Objects: map[string][]byte{"generations/x": nil}, Puts: map[string]int{}}
+		target := &fakestore.Memory{Objects: map[string][]byte{"generations/x": nil}, Puts: map[string]int{}}
 		for i := range each {
 			target.Objects[fmt.Sprintf("%s00/%064x", continuous.ChunksIn, i)] = nil
 			target.Objects[continuous.ChunkName([32]byte{byte(continuous.ChunkDirs - 1 - i)})] = nil
@@ -143,7 +144,7 @@ func TestReadChunks(t *testing.T) {
 			defer target.Unlock()
 			pages[prefix]++
 			if n%20 == 0 {
-				return nil, ErrTransient
+				return nil, fakestore.ErrTransient
 			}
 			return b, nil
 		})

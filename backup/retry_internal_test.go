@@ -16,10 +16,11 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 )
 
 // eachRequest runs a test for each kind of request, on a fake clock. All have worked once.
-func eachRequest(t *testing.T, test func(t *testing.T, b *Bucket, c *continuous.Client, do func() error)) {
+func eachRequest(t *testing.T, test func(t *testing.T, b *fakestore.Bucket, c *continuous.Client, do func() error)) {
 	for name, do := range map[string]func(context.Context, *continuous.Client) error{
 		"put":    func(ctx context.Context, c *continuous.Client) error { return c.Put(ctx, "a", []byte("b")) },
 		"get":    func(ctx context.Context, c *continuous.Client) error { _, err := c.Get(ctx, "a", 1); return err },
@@ -29,7 +30,7 @@ func eachRequest(t *testing.T, test func(t *testing.T, b *Bucket, c *continuous.
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := &Bucket{}
+				b := &fakestore.Bucket{}
 				c := continuous.NewClient(b)
 				if name == "list" {
 					c.Target = struct{ Target }{b}
@@ -43,19 +44,17 @@ func eachRequest(t *testing.T, test func(t *testing.T, b *Bucket, c *continuous.
 }
 
 // hangUntil returns a hook that never answers the requests that begin before a time.
-func hangUntil(end time.Time) Hook {
+func hangUntil(end time.Time) fakestore.Hook {
 	return func(ctx context.Context, _, _ string) error {
 		if time.Now().Before(end) {
-			return Hang(ctx)
+			return fakestore.Hang(ctx)
 		}
 		return nil
 	}
 }
 
-func (u Usage) requests() int { return u.Put + u.Get + u.List + u.Delete }
-
 func TestCall_Hangs(t *testing.T) {
-	eachRequest(t, func(t *testing.T, b *Bucket, c *continuous.Client, do func() error) {
+	eachRequest(t, func(t *testing.T, b *fakestore.Bucket, c *continuous.Client, do func() error) {
 		for _, outage := range []time.Duration{time.Millisecond, time.Minute, 9 * time.Minute, time.Millisecond} {
 			end := time.Now().Add(outage)
 			b.SetHook(hangUntil(end))
@@ -70,10 +69,10 @@ func TestCall_Hangs(t *testing.T) {
 // TestCall_IgnoresContext checks that tries which never return neither block later ones nor pile up
 // at a constant rate.
 func TestCall_IgnoresContext(t *testing.T) {
-	eachRequest(t, func(t *testing.T, b *Bucket, c *continuous.Client, do func() error) {
+	eachRequest(t, func(t *testing.T, b *fakestore.Bucket, c *continuous.Client, do func() error) {
 		never := make(chan struct{})
 		defer close(never)
-		b.SetHook(func(context.Context, string, string) error { <-never; return ErrTransient })
+		b.SetHook(func(context.Context, string, string) error { <-never; return fakestore.ErrTransient })
 		for end := time.Now().Add(24 * time.Hour); time.Now().Before(end); {
 			require.ErrorIs(t, do(), context.DeadlineExceeded)
 		}
@@ -86,22 +85,22 @@ func TestCall_IgnoresContext(t *testing.T) {
 }
 
 func TestCall_Slow(t *testing.T) {
-	eachRequest(t, func(t *testing.T, b *Bucket, _ *continuous.Client, do func() error) {
+	eachRequest(t, func(t *testing.T, b *fakestore.Bucket, _ *continuous.Client, do func() error) {
 		b.Latency = 100 * time.Second
 		for range 8 {
 			require.NoError(t, do())
 		}
-		assert.Equal(t, 1, b.During(func() { require.NoError(t, do()) }).requests(), "the client has adapted")
+		assert.Equal(t, 1, b.During(func() { require.NoError(t, do()) }).Requests(), "the client has adapted")
 		b.Latency = 7 * time.Minute
 		require.NoError(t, do())
 	})
 }
 
 func TestCall_FinalErrors(t *testing.T) {
-	eachRequest(t, func(t *testing.T, b *Bucket, _ *continuous.Client, do func() error) {
+	eachRequest(t, func(t *testing.T, b *fakestore.Bucket, _ *continuous.Client, do func() error) {
 		for _, err := range []error{fs.ErrPermission, fs.ErrInvalid, engine.ErrLost} {
-			b.SetHook(Refuse("", fmt.Errorf("wrapped: %w", err)))
-			assert.Equal(t, 1, b.During(func() { assert.ErrorIs(t, do(), err) }).requests())
+			b.SetHook(fakestore.Refuse("", fmt.Errorf("wrapped: %w", err)))
+			assert.Equal(t, 1, b.During(func() { assert.ErrorIs(t, do(), err) }).Requests())
 		}
 	})
 	_, err := List(t.Context(), nil)
@@ -110,14 +109,14 @@ func TestCall_FinalErrors(t *testing.T) {
 
 func TestPut_LimitGrowsWithSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &Bucket{Rate: 1 << 20}
+		b := &fakestore.Bucket{Rate: 1 << 20}
 		used := b.During(func() { require.NoError(t, continuous.NewClient(b).Put(t.Context(), "a", make([]byte, 8<<20))) })
-		assert.Equal(t, 1, used.requests())
+		assert.Equal(t, 1, used.Requests())
 	})
 }
 
 // tearing is a target whose canceled Put leaves half of the object.
-type tearing struct{ *Bucket }
+type tearing struct{ *fakestore.Bucket }
 
 func (t tearing) Put(ctx context.Context, name string, data []byte) error {
 	err := t.Bucket.Put(ctx, name, data)
@@ -129,15 +128,15 @@ func (t tearing) Put(ctx context.Context, name string, data []byte) error {
 
 func TestPut_CanceledTryTearsObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, data := &Bucket{Latency: 5 * time.Second}, bytes.Repeat([]byte("x"), 100)
+		b, data := &fakestore.Bucket{Latency: 5 * time.Second}, bytes.Repeat([]byte("x"), 100)
 		require.NoError(t, continuous.NewClient(tearing{b}).Put(t.Context(), "a", data))
 		time.Sleep(time.Minute)
 		assert.Equal(t, data, b.Objects["a"])
 	})
 }
 
-func bucketWith(objects int) *Bucket {
-	b := &Bucket{}
+func bucketWith(objects int) *fakestore.Bucket {
+	b := &fakestore.Bucket{}
 	b.Objects = map[string][]byte{}
 	for i := range objects {
 		b.Objects[fmt.Sprint(i)] = nil
@@ -148,14 +147,14 @@ func bucketWith(objects int) *Bucket {
 // TestList_Pages checks that a page that fails or hangs is the only one to be requested again.
 func TestList_Pages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := bucketWith(5*pageSize + 1)
+		b := bucketWith(5*fakestore.PageSize + 1)
 		var requests atomic.Int64
 		b.SetHook(func(ctx context.Context, _, _ string) error {
 			switch requests.Add(1) {
 			case 3:
-				return ErrTransient
+				return fakestore.ErrTransient
 			case 6:
-				return Hang(ctx)
+				return fakestore.Hang(ctx)
 			}
 			return nil
 		})
@@ -168,12 +167,12 @@ func TestList_Pages(t *testing.T) {
 
 func TestList_Long(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := bucketWith(10 * pageSize)
+		b := bucketWith(10 * fakestore.PageSize)
 		for latency, target := range map[time.Duration]Target{100 * time.Second: b, time.Minute: struct{ Target }{b}} {
 			b.Latency = latency
 			names, err := continuous.NewClient(target).List(t.Context(), "")
 			require.NoError(t, err)
-			assert.Len(t, names, 10*pageSize)
+			assert.Len(t, names, 10*fakestore.PageSize)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -30,10 +31,6 @@ const (
 // maxSegments is the number of segments in the log that triggers a full copy, however short the
 // segments are. A log has that many only if its segments cannot be joined.
 var maxSegments = threshold.New("backup.maxSegments", 10_000, 2)
-
-// shortPeriod is a threshold for Options.Every. With a shorter period, full copies are made even if
-// the database is idle. Applications use such periods in tests that wait for the next copy.
-var shortPeriod = time.Second
 
 // maxCopyAge returns the age of the latest full copy at which a new one is due, if the database has
 // changed at all. The age is limited because purged data leaves the backup only after later copies
@@ -65,7 +62,7 @@ func (c *Continuous) runCopies(ctx context.Context, copies *copier) {
 	if c.copyAge() >= c.opt.maxCopyAge() {
 		wait = 0
 	}
-	pauses := pace.Backoff{First: 2 * shipEvery, Max: 10 * longestWait}
+	pauses := pace.Backoff{First: 2 * continuous.DefaultDelay, Max: 10 * longestWait}
 	for due := false; ; {
 		select {
 		case <-time.After(wait):
@@ -134,5 +131,5 @@ func (c *copier) copyDue(f *finder, ways []route) bool {
 	if age < o.maxCopyAge() {
 		return age < 0
 	}
-	return c.latest.changed || c.latest.hidden || o.Every < shortPeriod || keepsEdited(f, ways, o.Keep, c.latest.header.Edited)
+	return c.latest.changed || c.latest.hidden || o.Every < continuous.ShortPeriod || keepsEdited(f, ways, o.Keep, c.latest.header.Edited)
 }

@@ -8,9 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// The tests with a fake clock use 100 ms for an hour.
-func init() { shortPeriod = 100 * time.Millisecond }
-
 func TestMaxCopyAge(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, test := range []struct {

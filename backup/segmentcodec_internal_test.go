@@ -12,15 +12,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
-// ExpandSegment returns the uncompressed changes of a segment. Other objects are returned
-// unchanged.
-func ExpandSegment(object []byte) []byte {
-	if _, changes, err := continuous.DecodeSegment(object); err == nil {
-		return changes
-	}
-	return object
-}
-
 func TestSegment_Formats(t *testing.T) {
 	p := packedOf(1, 2, 3)
 	p.add(&engine.Change{Number: 4, LSN: 14, Pos: 104, Time: continuous.LastTime, Bytes: bytes.Repeat([]byte("move"), 1000)})

@@ -9,12 +9,15 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 concurrent=(
-	. ./admin ./backup ./cli ./engine/memory ./handover ./view
+	. ./admin ./backup ./cli ./engine/memory ./handover ./tests/continuous ./view
 	./internal/run/async ./internal/run/callback ./internal/service/catalog ./internal/service/maintain ./internal/remote/mirrors
 	./internal/pace ./internal/run/parallel ./internal/service/projection ./internal/service/retention ./internal/service/timers
 	./internal/run/queue ./internal/text/sse ./internal/test/swarm ./internal/run/task
 )
-slow=(./tests/*/ ./engine/bolt ./engine/bolt/internal/journal)
+slow=(./engine/bolt ./engine/bolt/internal/journal)
+for dir in ./tests/*; do
+	[[ " ${concurrent[*]} " == *" $dir "* ]] || slow+=("$dir")
+done
 
 # In the slow packages, a test is concurrent if it starts a goroutine or uses synctest, or if it is
 # listed here because a helper function starts its goroutines.

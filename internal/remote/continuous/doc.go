@@ -6,6 +6,6 @@
 //   - A [Generation] is parsed from the names of its objects, and its methods read those objects.
 //   - A [Catalog] lists all generations, and works out how they form timelines.
 //
-// The tests are in package backup, which has the imitation of an object store that they need. The
-// names of this package's thresholds also begin with "backup".
+// The tests are in package backup and in tests/continuous. The names of this package's thresholds
+// begin with "backup".
 package continuous
