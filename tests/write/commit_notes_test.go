@@ -1,6 +1,6 @@
 //go:build linux
 
-package bolt_test
+package write_test
 
 import (
 	"context"
@@ -14,13 +14,9 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/bolt"
+	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
+	"github.com/liap-tui/savepoint/tests/internal/counter"
 )
-
-type tally struct{ N int }
-
-type counted struct{}
-
-func (counted) Apply(s *tally, _ savepoint.Meta) error { s.N++; return nil }
 
 // A note has to wait for a running checkpoint, but commits must not wait with it.
 func TestNote_DoesNotDelayCommits(t *testing.T) {
@@ -30,15 +26,15 @@ func TestNote_DoesNotDelayCommits(t *testing.T) {
 		db, err := savepoint.Open("", &savepoint.Options{Engine: e})
 		require.NoError(t, err)
 		defer db.Close()
-		register := func(name string) (*savepoint.Store[tally], error) {
-			return savepoint.Register(db, savepoint.Kind[tally]{Name: name, Events: savepoint.Events[tally]{"counted": counted{}}})
+		register := func(name string) (*savepoint.Store[counter.State], error) {
+			return savepoint.Register(db, savepoint.Kind[counter.State]{Name: name, Events: savepoint.Events[counter.State]{"counted": counter.Counted{By: 1}}})
 		}
 		store, err := register("first")
 		require.NoError(t, err)
-		_, err = store.Append(t.Context(), "a", counted{})
+		_, err = store.Append(t.Context(), "a", counter.Counted{By: 1})
 		require.NoError(t, err)
 
-		endCheckpoint, noted := bolt.HoldCheckpoint(e), make(chan error, 1)
+		endCheckpoint, noted := boltbridge.HoldCheckpoint(e), make(chan error, 1)
 		go func() {
 			_, err := register("second") // This stores a note.
 			noted <- err
@@ -47,7 +43,7 @@ func TestNote_DoesNotDelayCommits(t *testing.T) {
 		assert.Empty(t, noted)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err = store.Append(ctx, "a", counted{})
+		_, err = store.Append(ctx, "a", counter.Counted{By: 1})
 		assert.NoError(t, err)
 		endCheckpoint()
 		require.NoError(t, <-noted)

@@ -1,4 +1,4 @@
-package bolt_test
+package corruption_test
 
 import (
 	"fmt"
@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -67,7 +67,7 @@ func pursesInPlay(t *testing.T) (path string) {
 // comparing opens a file, and holds the comparison of its heads until proceed is called.
 func comparing(t *testing.T, path string) (s *savepoint.Store[purse], proceed func()) {
 	t.Helper()
-	e, proceed, err := bolt.OpenComparing(path)
+	e, proceed, err := boltbridge.OpenComparing(path)
 	require.NoError(t, err)
 	return openPurses(t, path, savepoint.Options{Engine: e}), proceed
 }
