@@ -1,4 +1,5 @@
-// Package kinds_test tests registration, migrations, rollbacks and rehearsals.
+// Package kinds_test tests registration, migrations and rehearsals, the checks that a live state
+// equals its replay, and the rebuild of one that does not.
 package kinds_test
 
 import (

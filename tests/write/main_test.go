@@ -1,5 +1,6 @@
 // Package write_test tests writes: appends, updates, transactions, keys, conflicts, metadata and
-// the cache.
+// the cache. It also covers the callbacks that they run, the writes of timers, and databases that
+// several servers write to.
 package write_test
 
 import (

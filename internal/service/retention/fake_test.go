@@ -37,7 +37,7 @@ var errGone, errBroken = errors.New("gone"), errors.New("broken")
 // A fake stands in for a database with one kind, and implements Machines. The only final phase is
 // "over".
 type fake struct {
-	Expirer // nil; tests/retention covers PurgeAfter
+	Expirer // nil; tests/removal covers PurgeAfter
 
 	t      *testing.T
 	engine *memory.Engine
