@@ -155,8 +155,10 @@ func (w *world) kill(seed uint64, ops []op) int {
 		w.use("takeover")
 		w.setup = w.previous()
 	}
+	restoring := false
 	for n, states := range possible {
 		for i, m := range states {
+			restoring = restoring || m != nil && m.TakenBack
 			states[i] = w.asRead(w.reinstated(n, m)) // Register cancels a Restore.
 		}
 	}
@@ -184,6 +186,11 @@ func (w *world) kill(seed uint64, ops []op) int {
 	}
 	w.start()
 	w.maybeCheckAll()
+	if restoring {
+		// Unless the kind is written to or migrated, Close repeats the Restore that Register has
+		// canceled. The model leaves that to TestRestart_ToolLeavesTheRollback.
+		w.opMigrate(name{})
+	}
 	return consumed
 }
 
