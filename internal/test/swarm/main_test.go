@@ -9,6 +9,5 @@ import (
 
 func TestMain(m *testing.M) {
 	boltbridge.ReplayCheckpoints = true
-	long.SkipSyncs()
-	m.Run()
+	long.Run(m)
 }
