@@ -69,6 +69,9 @@ var (
 func unknownExported(lines []string, exported map[string]bool) []string {
 	var unknown []string
 	for _, m := range exportedInText.FindAllStringSubmatch(strings.Join(lines, "\n"), -1) {
+		if testInText.FindString(m[1]) == m[1] {
+			continue // unknownNames checks the names of tests and examples.
+		}
 		if slices.ContainsFunc(strings.Split(m[1], "."), func(part string) bool { return !exported[part] }) {
 			unknown = append(unknown, m[1])
 		}
@@ -120,7 +123,7 @@ func TestDocs_Sees(t *testing.T) {
 	}
 	assert.Equal(t, []string{"TestGone", "TestThereToo", "gone.go", "b/there.go", "gone2.go"}, unknownNames(lines, []string{"TestThere"}, []string{"/a/there.go"}))
 	assert.Equal(t, []string{"DB.Gone", "ErrGone", "GoneError"},
-		unknownExported([]string{"`DB.Close()`, `DB.Gone`, `ErrGone`, `*GoneError`, `time.Time`"}, map[string]bool{"DB": true, "Close": true}))
+		unknownExported([]string{"`DB.Close()`, `DB.Gone`, `ErrGone`, `*GoneError`, `ExampleSomeError`, `time.Time`"}, map[string]bool{"DB": true, "Close": true}))
 	file := "a\n\tb\n\tc\nd\n"
 	assert.True(t, isExcerpt("a\nb\n// ...\nd", file))
 	assert.False(t, isExcerpt("a\nc", file))
