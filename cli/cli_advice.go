@@ -51,8 +51,12 @@ func (c *call) advice(err error, code int) string {
 // allRemedies returns the remedies in order of precedence. The exact causes come before the
 // command's own remedies, because those errors also match ErrCorrupt or ErrNewer.
 func (c *call) allRemedies() []remedy {
+	tool := c.name
+	if c.only != nil { // This program has no other commands.
+		tool = "savepoint"
+	}
 	exact := []remedy{
-		{errs.ErrSalvage, "see: " + c.name + " help salvage"},
+		{errs.ErrSalvage, "see: " + tool + " help salvage"},
 		{errs.ErrKeyStore, "specify the key store's directory or URL with -key-store or KEY_STORE_URL"},
 	}
 	general := []remedy{
@@ -60,7 +64,7 @@ func (c *call) allRemedies() []remedy {
 		{errNoTypes, "run this command from your own binary: cli.Main(cli.Kind(yourKind))"},
 		{errLive, stopServer},
 		{savepoint.ErrLocked, "stop the server that has the file open, or restart it with ADMIN_SOCKET=true"},
-		{savepoint.ErrCorrupt, "restore a backup, or see: " + c.name + " help recover"},
+		{savepoint.ErrCorrupt, "restore a backup, or see: " + tool + " help recover"},
 		{savepoint.ErrForeign, "specify a savepoint database file"},
 		{savepoint.ErrNewer, "use the version of this tool that matches the newer application"},
 		{savepoint.ErrKey, "specify the key file with -keys or ENCRYPTION_KEY_FILE"},

@@ -145,3 +145,12 @@ func TestCopies_OlderBackup(t *testing.T) {
 		assert.Contains(t, errs, removal)
 	}
 }
+
+// The advice for a corrupt file must not point to help that this program lacks.
+func TestCopies_CorruptFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "games.db")
+	require.NoError(t, os.WriteFile(path, make([]byte, 1<<20), 0o600))
+	code, _, errs := copies(t, t.TempDir(), path, "test://server", "-shard", "a")
+	assert.Equal(t, 3, code)
+	assert.Contains(t, errs, "see: savepoint help salvage")
+}
