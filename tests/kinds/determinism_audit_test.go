@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -341,7 +343,17 @@ type (
 	ledgerPage struct{ Sheet scoresheet }
 )
 
+// The test runs in a child process, because the first registration changes how all later tests
+// would decode and settle their values.
 func TestRegisteredTypes_AreAudited(t *testing.T) {
+	const child = "SAVEPOINT_AUDIT_CHILD"
+	if os.Getenv(child) == "" {
+		cmd := long.Self("-test.run=^" + t.Name() + "$")
+		cmd.Env = append(os.Environ(), child+"=1")
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return
+	}
 	ctx := t.Context()
 	db, closeAndLog := openLogged(t)
 	s, err := savepoint.Register(db, savepoint.Kind[easel]{Name: "easel", Events: savepoint.Events[easel]{"placed": placedOn{}}})
