@@ -191,7 +191,7 @@ func (c *droppedCase) edit(game *club2) {
 	c.forget(game)
 }
 
-func TestRedact_DroppedFieldsOfKeptGames(t *testing.T) {
+func TestRedact_DroppedFieldsOfKeepGames(t *testing.T) {
 	for how, kind := range keptClubs() {
 		for name, c := range droppedCases() {
 			t.Run(how+"/"+name, func(t *testing.T) {

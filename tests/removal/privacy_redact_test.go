@@ -129,7 +129,7 @@ func TestRedact_ErrorOfALoad(t *testing.T) {
 	})
 }
 
-func TestRedact_ReportOfAKeptGame(t *testing.T) {
+func TestRedact_ReportOfAKeepGame(t *testing.T) {
 	ctx, must := t.Context(), dbtest.Must(t)
 	s, err := keep.Register(dbtest.Open(t, savepoint.Memory, nil), keep.Kind[party]{Name: "party"})
 	require.NoError(t, err)

@@ -81,7 +81,7 @@ func TestRedact_RecordsFromBeforeSnapshotOnly(t *testing.T) {
 	}
 }
 
-func TestRedact_KeptGameWithoutLister(t *testing.T) {
+func TestRedact_KeepGameWithoutLister(t *testing.T) {
 	for first, want := range map[string]error{"ann": nil, marker: savepoint.ErrUnsupported} {
 		r := newSalonRun(t)
 		r.opt.Archive = struct{ archive.Archive }{r.opt.Archive}

@@ -143,7 +143,7 @@ func TestPurgeAfter_TheCurrentCodeNamesANewFinalPhase(t *testing.T) {
 
 type room struct{ Phase string }
 
-func TestPurgeAfter_TheCurrentCodeDecidesForKeptGames(t *testing.T) {
+func TestPurgeAfter_TheCurrentCodeDecidesForKeepGames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, path, o := t.Context(), dbtest.NewPath(t), onRequest
 		o.Retention = afterAnHour

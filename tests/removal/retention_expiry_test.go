@@ -381,7 +381,7 @@ func TestPurgeAfter_BatchesAndOneVacuum(t *testing.T) {
 	})
 }
 
-func TestPurgeAfter_KeptGamesInTheBackground(t *testing.T) {
+func TestPurgeAfter_KeepGamesInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		db := dbtest.Open(t, savepoint.Memory, &savepoint.Options{Retention: afterAnHour})

@@ -163,7 +163,7 @@ func TestRolling_Rollback(t *testing.T) {
 	})
 }
 
-func TestRolling_KeptGame(t *testing.T) {
+func TestRolling_KeepGame(t *testing.T) {
 	type before struct{ Score int }
 	type after struct{ Score, Bonus int }
 	e := memory.New()

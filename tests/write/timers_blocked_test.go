@@ -201,7 +201,7 @@ func TestDowntime_SharedStoreFails(t *testing.T) {
 	})
 }
 
-func TestDowntime_KeptGameOnAFullDisk(t *testing.T) {
+func TestDowntime_KeepGameOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := faulty.New()
 		s := serveTurns(t, f, true)

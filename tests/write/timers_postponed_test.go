@@ -180,7 +180,7 @@ func (s *turnServer) timeLeft() time.Duration {
 }
 
 // A timeout is undone, and two outages interrupt the turn that the player gets for it.
-func TestPostponed_KeptGameKeepsItsCredit(t *testing.T) {
+func TestPostponed_KeepGameKeepsItsExtension(t *testing.T) {
 	for _, outage := range []time.Duration{seconds(10), time.Hour} {
 		for name, before := range map[string]func(*savepoint.DB){"first use": func(*savepoint.DB) {}, "used before": callDowntime} {
 			t.Run(fmt.Sprint(outage, "/", name), func(t *testing.T) {
@@ -203,7 +203,7 @@ func TestPostponed_KeptGameKeepsItsCredit(t *testing.T) {
 	}
 }
 
-func TestPostponed_NotTheNextDeadlineOfAKeptGame(t *testing.T) {
+func TestPostponed_NotTheNextDeadlineOfAKeepGame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := faulty.New(faulty.KeepOpen())
 		s := serveTurns(t, e, false)
@@ -219,7 +219,7 @@ func TestPostponed_NotTheNextDeadlineOfAKeptGame(t *testing.T) {
 
 // One server saves a postponed deadline with an outage added. The next one must still postpone it,
 // although it has not called Downtime yet.
-func TestPostponed_KeptGameCreditedByAnEarlierServer(t *testing.T) {
+func TestPostponed_KeepGameCreditedByAnEarlierServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := faulty.New(faulty.KeepOpen())
 		s := serveTurns(t, e, false)
