@@ -36,8 +36,8 @@ type registrar interface {
 	keepingRecords(fallback savepoint.Strategy) (registrar, bool)
 }
 
-// machines is a [savepoint.Store] without its type parameter.
-type machines interface {
+// storeMethods lists the methods of a [savepoint.Store] that the commands call.
+type storeMethods interface {
 	Verify(ctx context.Context, id string) (*report.Verify, error)
 	Delete(ctx context.Context, id string, opts ...savepoint.WriteOption) (savepoint.Head, error)
 	Mark(ctx context.Context, id string, seq uint64, problem error, opts ...savepoint.WriteOption) (savepoint.Head, error)
@@ -45,6 +45,11 @@ type machines interface {
 	Unarchive(ctx context.Context, id string) (*report.Compact, error)
 	Migrate(ctx context.Context, o savepoint.MigrateOptions) (*savepoint.MigrateReport, error)
 	MigrationStatus(ctx context.Context) (savepoint.MigrationStatus, error)
+}
+
+// machines is a [savepoint.Store] without its type parameter.
+type machines interface {
+	storeMethods
 
 	// named returns the name of the kind.
 	named() string
@@ -79,31 +84,44 @@ func (k typedKind[S]) register(db *savepoint.DB) (machines, error) {
 	if err != nil {
 		return nil, err
 	}
-	return typedMachines[S]{s, k.Kind}, nil
+	m := &registeredKind{storeMethods: s, name: k.Name, state: reflect.TypeFor[S](), types: map[string]reflect.Type{}}
+	for name, like := range k.Events {
+		m.types[name] = reflect.TypeOf(like)
+	}
+	return m, nil
 }
 
-type typedMachines[S any] struct {
-	*savepoint.Store[S]
-	kind savepoint.Kind[S]
+// A registeredKind implements machines. It is not generic, so that it is compiled only once.
+type registeredKind struct {
+	storeMethods
+	name  string
+	state reflect.Type
+	types map[string]reflect.Type // of the events
 }
 
-func (m typedMachines[S]) named() string { return m.kind.Name }
+func (m *registeredKind) named() string { return m.name }
 
-// eventOf decodes a document into an event of the same type as like.
-func eventOf[S any](like savepoint.Event[S], doc any) (savepoint.Event[S], error) {
-	t := reflect.TypeOf(like)
+func (m *registeredKind) events() []string { return slices.Sorted(maps.Keys(m.types)) }
+
+func (m *registeredKind) event(name string, doc any) (any, error) {
+	t := m.types[name]
+	if name == record.Replaced {
+		t = reflect.PointerTo(m.state)
+	} else if t == nil || doc == nil { // a record that the library itself wrote
+		return doc, nil
+	}
 	pointer := t.Kind() == reflect.Pointer
 	if pointer {
 		t = t.Elem()
 	}
-	ev := reflect.New(t)
-	if err := fromDocument(doc, ev.Interface()); err != nil {
+	v := reflect.New(t)
+	if err := fromDocument(doc, v.Interface()); err != nil {
 		return nil, err
 	}
 	if !pointer {
-		ev = ev.Elem()
+		v = v.Elem()
 	}
-	return ev.Interface().(savepoint.Event[S]), nil
+	return codec.Normalize(v.Interface())
 }
 
 // fromDocument decodes a document into *v.
@@ -113,27 +131,6 @@ func fromDocument(doc, v any) error {
 		return err
 	}
 	return codec.Unmarshal(b, v)
-}
-
-func (m typedMachines[S]) events() []string { return slices.Sorted(maps.Keys(m.kind.Events)) }
-
-func (m typedMachines[S]) event(name string, doc any) (any, error) {
-	if name == record.Replaced {
-		var state S
-		if err := fromDocument(doc, &state); err != nil {
-			return nil, err
-		}
-		return codec.Normalize(&state)
-	}
-	like := m.kind.Events[name]
-	if like == nil || doc == nil { // a record that the library itself wrote
-		return doc, nil
-	}
-	ev, err := eventOf(like, doc)
-	if err != nil {
-		return nil, err
-	}
-	return codec.Normalize(ev)
 }
 
 // machines registers the named kind and returns its store. It uses the application's types if it

@@ -105,12 +105,12 @@ func (t typedStore[S]) request(id string, mv move, opts []sp.WriteOption) (_ str
 // acquire calls In. A careless application calls it twice, with different options.
 func (t typedStore[S]) acquire(tx *sp.Tx, id string) (*sp.Machine[S], error) {
 	if t.careless {
-		if _, err := t.In(tx, id, sp.Correlation(carelessRequest)); err != nil {
+		if _, err := t.Store.In(tx, id, sp.Correlation(carelessRequest)); err != nil {
 			return nil, err
 		}
-		return t.In(tx, id, sp.Cause(secondIn))
+		return t.Store.In(tx, id, sp.Cause(secondIn))
 	}
-	return t.In(tx, id)
+	return t.Store.In(tx, id)
 }
 
 // secondIn is the cause of the moves that follow two calls of In.

@@ -16,7 +16,8 @@ import (
 // A keepStore is a small game server on package keep. It holds its tables in memory, changes them
 // under a lock, and saves them. It reloads a table only when the documentation requires that.
 type keepStore[M any] struct {
-	*sp.Store[keep.Document]
+	untypedMethods
+	Store   *sp.Store[keep.Document]
 	tables  *keep.Store[table[M]]
 	program keepProgram[M]
 	w       *world // concurrent calls may use only its clock and notice
@@ -48,7 +49,7 @@ func (p keepProgram[M]) register(w *world, k int) (store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Store, s.tables = tables.Machines(), tables
+	s.untypedMethods, s.Store, s.tables = tables.Machines(), tables.Machines(), tables
 	return s, nil
 }
 
@@ -191,7 +192,7 @@ func (s keepStore[M]) goUpdate(id string, cb *callback, opts ...sp.WriteOption) 
 		})
 	})
 	if err != nil {
-		return s.GoUpdate(ctx, id, func(*sp.Machine[keep.Document]) error { return err })
+		return s.Store.GoUpdate(ctx, id, func(*sp.Machine[keep.Document]) error { return err })
 	}
 	return ack
 }
@@ -209,7 +210,7 @@ func (s keepStore[M]) RunTimers(running context.Context) error {
 
 // in only reads the game: package keep has no transactions.
 func (s keepStore[M]) in(tx *sp.Tx, id string, _ *callback) error {
-	_, err := s.In(tx, id)
+	_, err := s.Store.In(tx, id)
 	return err
 }
 
@@ -297,7 +298,7 @@ func (s keepStore[M]) at(id string, p sp.Point) (sp.State[game], error) {
 // events yields only the metadata, because package keep does not decode records.
 func (s keepStore[M]) events(id string, r sp.EventRange) iter.Seq2[entry, error] {
 	return func(yield func(entry, error) bool) {
-		for rec, err := range s.Events(ctx, id, r) {
+		for rec, err := range s.Store.Events(ctx, id, r) {
 			if full, ok := rec.Event.(*sp.Replaced[keep.Document]); ok {
 				if b, _ := full.State.MarshalMsgpack(); bytes.Contains(b, []byte(originKey)) {
 					s.w.notice("Events shows "+originKey, "%+v", rec.Meta)

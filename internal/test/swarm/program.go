@@ -328,7 +328,7 @@ func (p program[S]) register(db *sp.DB, s setup, k int) (store, error) {
 	if s.on("incremental") {
 		newView = view.NewIncremental[S, game]
 	}
-	return typedStore[S]{st, p, newView(st, see), s.on("careless")}, nil
+	return typedStore[S]{st, st, p, newView(st, see), s.on("careless")}, nil
 }
 
 // replaced returns the state in an event, if it is a full-state record.
