@@ -36,9 +36,12 @@ func problemsf(format string, args ...any) error {
 	return &exitError{exitProblems, fmt.Errorf(format, args...)}
 }
 
+// libraryPrefix begins the errors of the library.
+const libraryPrefix = "savepoint: "
+
 // withoutPrefix removes the library's name from a message, because the binary prints its own. Each
 // sentinel error begins with that name, so wrapping can put it anywhere in the message.
-func withoutPrefix(message string) string { return strings.ReplaceAll(message, "savepoint: ", "") }
+func withoutPrefix(message string) string { return strings.ReplaceAll(message, libraryPrefix, "") }
 
 // maxErrorLines is the maximum number of lines printed for an error.
 const maxErrorLines = 10

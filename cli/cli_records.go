@@ -176,7 +176,7 @@ func (p *recordPrinter) json() {
 // problem prints the error for an unreadable record in that record's place.
 func (p *recordPrinter) problem(r *savepoint.AnyRecord, err error) {
 	p.lost++
-	text := withoutPrefix(err.Error())
+	text := strings.TrimPrefix(err.Error(), libraryPrefix)
 	if gap, ok := errors.AsType[*savepoint.GapError](err); ok {
 		p.lost += int(gap.To - gap.From)
 	}
@@ -201,7 +201,7 @@ func (p *recordPrinter) end() error {
 	if errors.Is(p.unknown, savepoint.ErrNewer) {
 		p.c.note("some saves are shown as stored, not as changes, because a newer release wrote them")
 	} else if p.unknown != nil {
-		p.c.note("some saves are shown as stored, not as changes: %s", term.Printable(withoutPrefix(p.unknown.Error())))
+		p.c.note("some saves are shown as stored, not as changes: %s", term.Printable(strings.TrimPrefix(p.unknown.Error(), libraryPrefix)))
 	}
 	if p.lost > 0 {
 		return problemsf("%s cannot be read", term.Count(p.lost, "record"))

@@ -182,7 +182,7 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 // withoutMachine returns the message of an error without the prefix that names the machine, because
 // the output already names it.
 func withoutMachine(err error, call, kind, id string) string {
-	text := withoutPrefix(err.Error())
+	text := strings.TrimPrefix(err.Error(), libraryPrefix)
 	return strings.TrimPrefix(text, fmt.Sprintf("%s %s %q: ", call, kind, id))
 }
 
