@@ -19,6 +19,11 @@ func (w *world) opExport(name) {
 	if w.wentBack() && slices.ContainsFunc([]string{"newfield", "newmove", "newkind", "newphase", "newfinal", "minor"}, w.on) {
 		return
 	}
+	for _, m := range w.Model { // Nor can a release import a move that its Apply rejects.
+		if w.wentBack() && slices.ContainsFunc(m.Records, func(r record) bool { return r.Move.Name == "dare" }) {
+			return
+		}
+	}
 	renamed := w.storedName(w.KeepKind) != w.kindName(w.KeepKind)
 	w.close()
 	typedExport, typedImport := !w.sometimes("stock", 2), !w.sometimes("stock", 2)
