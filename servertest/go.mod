@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/liap-tui/savepoint v0.0.0-20270101095712-a30d8acbd706
+	github.com/liap-tui/savepoint v0.0.0-20270101105041-263bb507a679
 	github.com/stretchr/testify v1.12.1
 )
 
