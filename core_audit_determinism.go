@@ -71,7 +71,7 @@ func (k *kind) nondeterministicEvents() (names []string) {
 // event, so that the event never has to be replayed. It never rejects the write: if the state
 // cannot be stored, the event is stored without it. before is the result of stateBefore.
 func (d *draft) storeOutcome(before []byte) {
-	k, s := d.m.kind, &d.state
+	k := d.m.kind
 	if k.undecodable(d.value()) != nil {
 		return
 	}
@@ -80,7 +80,7 @@ func (d *draft) storeOutcome(before []byte) {
 	if err != nil || len(enc) > d.db.opt.MaxState {
 		return
 	}
-	s.setEncoded(len(d.made.records), enc)
+	d.setEncoded(enc)
 	if !k.strategy.keepsEvents() || !d.makeRoomForOutcome(len(enc)) { // SnapshotOnly stores it anyway.
 		return
 	}

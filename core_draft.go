@@ -385,7 +385,7 @@ func (d *draft) migrate() error {
 // migrateHere adds a record with the full state in the kind's version to the current step. opts
 // specify who requested the migration and why.
 func (d *draft) migrateHere(opts ...WriteOption) error {
-	k, asked := d.m.kind, d.opt
+	k := d.m.kind
 	if d.back == nil || d.h.Version < d.back.to.pack() { // Otherwise the write ends with a later state of that version.
 		d.keepOlder()
 	}
@@ -393,8 +393,8 @@ func (d *draft) migrateHere(opts ...WriteOption) error {
 	if err != nil {
 		return err
 	}
-	d.opt = newWriteOptions(append(opts, OriginSystem, Cause(fmt.Sprintf(record.CauseMigrated, unpackVersion(d.h.Version), k.version))))
-	defer func() { d.opt = asked }()
+	asked := d.setOptions(newWriteOptions(append(opts, OriginSystem, Cause(fmt.Sprintf(record.CauseMigrated, unpackVersion(d.h.Version), k.version)))))
+	defer d.setOptions(asked)
 	if err := d.replace(reasonMigrated, enc); err != nil {
 		return err
 	}

@@ -80,7 +80,7 @@ func (db *DB) deleteSnapshot(ctx context.Context, k *kind, id string, seq uint64
 				return fmt.Errorf("snapshot %d is the base of the log: the records after it need it", seq)
 			}
 			found = true
-			d.snaps.drop = append(d.snaps.drop, seq)
+			d.dropSnapshots(seq)
 			d.m.snaps = d.m.snaps.Without(seq)
 			if d.h.Snapshot == seq {
 				d.h.Snapshot = d.h.Base
