@@ -76,7 +76,7 @@ type draftState struct {
 	grows       bool   // an event was applied, so the state may be larger than before
 
 	checked   *eventType // the type of the latest event whose Check was called
-	skipsWalk bool       // the state is not normalized after the current event; see normalization
+	skipsWalk bool       // the state is not normalized after the current event; see the type normalization
 
 	appended bool // the application has appended an event since the last full state; see auditResult
 	unsaved  bool // the write may stay in memory, where a replay can happen even under SnapshotOnly
@@ -589,7 +589,7 @@ func (d *draft) addExamined(t *eventType, ev any, env *record.Envelope) (before 
 // apply applies an event to the live state. ev is the value that the application passed, and
 // payload is its encoding. Apply gets a copy decoded from payload, as in a replay, unless ev itself
 // or a plain copy is known to be equivalent. scope selects what to audit in the resulting state;
-// see kindAudit.
+// see core_audit_encoding.go.
 func (d *draft) apply(t *eventType, ev any, payload []byte, scope codec.Scope) error {
 	k := d.m.kind
 	if t.direct {

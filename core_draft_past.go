@@ -9,8 +9,8 @@ import "github.com/liap-tui/savepoint/internal/storage/record"
 // backdate sets the time of the draft's next records and snapshots, in microseconds since 1970.
 func (d *draft) backdate(t int64) { d.now, d.badNow = t, nil }
 
-// setKeySum sets the hash of the write's content, without looking for an earlier write with the
-// same key as begin does.
+// setKeySum sets the hash of the write's content. Unlike begin, it does not look for an earlier
+// write with the same key.
 func (d *draft) setKeySum(sum uint64) { d.key.sum = sum }
 
 // startLogAt makes the machine's log start after record h.Base, at which its head is h.
@@ -61,8 +61,8 @@ func (d *draft) addGap(from, to uint64) {
 	d.h.Gaps = append(d.h.Gaps, record.Gap{From: from, To: to})
 }
 
-// narrowGaps removes the records in (from, to] from the machine's gaps, after a replay has read
-// and applied them.
+// narrowGaps is called after a replay has read and applied the records in (from, to]. If the last
+// of them lies in a gap, it removes them from that gap.
 func (d *draft) narrowGaps(from, to uint64) {
 	var gaps []record.Gap
 	for _, g := range d.h.Gaps {
@@ -121,8 +121,8 @@ func (d *draft) follow(env *record.Envelope) {
 	d.followUnwalked(env)
 }
 
-// followUnwalked keeps the policy's snapshot from normalizing a state that the original did not
-// normalize after the event in env.
+// followUnwalked makes the policy's snapshot optional if the state was not normalized after the
+// event in env. A snapshot would normalize it, and later events could then replay differently.
 func (d *draft) followUnwalked(env *record.Envelope) {
 	d.snaps.optional = env.Unwalked && d.m.kind.strategy.keepsEvents()
 }

@@ -225,7 +225,7 @@ func (d importer) sumKey(name string, content []byte) error {
 }
 
 // keepsUnwalked reports whether an imported event keeps its Unwalked flag, so that the state is not
-// normalized after it, just as in the original database; see normalization.
+// normalized after it, just as in the original database; see the type normalization.
 //
 // An import avoids encoding a state that violates Kind.Normalized. If it could not, for example
 // because it was interrupted there, the flag is dropped so that all replays agree.
