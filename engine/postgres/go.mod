@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20270101105041-263bb507a679
-	github.com/liap-tui/savepoint/servertest v0.0.0-20270101105041-263bb507a679
+	github.com/liap-tui/savepoint v0.0.0-20270101110216-fae67b06d9d1
+	github.com/liap-tui/savepoint/servertest v0.0.0-20270101110216-fae67b06d9d1
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270101105041-263bb507a679
+	github.com/liap-tui/savepoint v0.0.0-20270101110216-fae67b06d9d1
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/grpc v1.83.2
 )
