@@ -21,6 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/beside"
+	"github.com/liap-tui/savepoint/internal/sys/btrfs"
 )
 
 // Restored describes a restored file.
@@ -198,6 +199,7 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 		return err
 	}
 	defer temp.Close()
+	btrfs.Prepare(temp)
 	if err := r.tryRoutes(ctx, routes, temp); err != nil {
 		if errors.As(err, new(*copyError)) {
 			return r.noRouteError(ctx, f, to, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/btrfs"
 )
 
 // backup copies the file in two rounds.
@@ -87,6 +88,7 @@ func (b *backup) run(ctx context.Context) error {
 	if b.opt.Stream != nil {
 		return errors.Join(b.stream(ctx), hidden.Remove())
 	}
+	btrfs.Prepare(b.file)
 	if err = b.fill(ctx, temp); err == nil {
 		err = ctx.Err()
 	}

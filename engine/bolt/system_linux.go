@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -109,18 +110,14 @@ func allocate(f *os.File, from, to int64) error {
 	}
 }
 
-// keepPlaces disables copy-on-write for a new, still empty file on btrfs. Otherwise every overwrite
-// needs a new block, and nothing can be deleted on a full disk. This also disables the file
-// system's checksums, but the file has its own.
-func keepPlaces(f *os.File) {
-	const noCopyOnWrite = 0x00800000 // FS_NOCOW_FL
-	var fs syscall.Statfs_t
-	if syscall.Fstatfs(int(f.Fd()), &fs) != nil || uint32(fs.Type) != unix.BTRFS_SUPER_MAGIC {
-		return
+// nextHole returns the offset of the first hole in f at or after from. Space that is allocated but
+// has never been written may count as a hole too. The result is math.MaxInt64 if it is unknown.
+func nextHole(f *os.File, from int64) int64 {
+	at, err := f.Seek(from, unix.SEEK_HOLE)
+	if err != nil {
+		return math.MaxInt64
 	}
-	if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
-		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite)) // after an error it is an ordinary btrfs file
-	}
+	return at
 }
 
 // keepAccessTime stops reads of f from updating its access time, which would also modify the inode.

@@ -4,6 +4,7 @@ package bolt
 
 import (
 	"errors"
+	"math"
 	"os"
 	"runtime"
 )
@@ -28,8 +29,8 @@ func startWriting(*os.File, int64, int64) {}
 // allocate is not implemented on this system.
 func allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
-// keepPlaces does nothing: it is only needed on btrfs.
-func keepPlaces(*os.File) {}
+// nextHole finds no hole, because allocate could not fill it.
+func nextHole(*os.File, int64) int64 { return math.MaxInt64 }
 
 // keepAccessTime is not implemented on this system.
 func keepAccessTime(*os.File) {}

@@ -34,7 +34,7 @@ var (
 		bbolt:   {"engine/bolt", "cli/internal/diskrate"},
 		msgpack: {"internal/codec"},
 		snappy:  {"internal/storage/format", "internal/remote/continuous"},
-		system:  {"engine/bolt", "internal/sys/fileid", "handover"},
+		system:  {"engine/bolt", "engine/bolt/internal/unwritten", "internal/sys/btrfs", "internal/sys/fileid", "handover"},
 		cgroups: {"internal/run/budget"},
 		testify: nil,
 	}
