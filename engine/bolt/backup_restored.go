@@ -66,6 +66,9 @@ func markRestored(path string, opening, change uint64, taken time.Time) error {
 			time.Sleep(lockPause)
 			err = lockFile(f, true)
 		}
+		if err == nil {
+			err = healUnwritten(f, &o)
+		}
 		if err != nil {
 			return errors.Join(err, f.Close())
 		}
@@ -79,6 +82,11 @@ func markRestored(path string, opening, change uint64, taken time.Time) error {
 			}
 			return retimeFileMark(tx, taken)
 		})
+		if err == nil { // The disk may fill up before the file is opened.
+			r := reserve{file: f, allocate: o.seams.allocate}
+			r.end, _ = h.space()
+			_ = r.fillHoles() // The file is complete without that space, and Open tries again.
+		}
 		return errors.Join(err, h.close())
 	})
 	if err != nil {

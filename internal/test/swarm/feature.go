@@ -115,6 +115,7 @@ var features = []feature{
 	// Restarts and deployments.
 	{"reopen", 70, nil, anywhere},
 	{"processor", 30, []string{"reopen"}, anywhere},
+	{"sparse", 30, []string{"reopen"}, fileOnly},
 	{"rename", 30, []string{"reopen"}, anywhere},
 	{"restrategy", 35, []string{"reopen"}, anywhere},
 	{"migrate", 50, nil, anywhere},

@@ -13,6 +13,7 @@ import (
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/test/sparse"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -304,9 +305,21 @@ func (w *world) opReopen(n name) {
 			w.use("restrategy")
 		}
 	}
+	if w.on("sparse") {
+		w.makeSparse()
+	}
 	w.open()
 	w.use("reopen", "largefile")
 	w.maybeCheckAll()
+}
+
+// makeSparse turns the zeros of the closed file into holes, as a copy has them.
+func (w *world) makeSparse() {
+	w.log("the file becomes sparse")
+	content, err := os.ReadFile(w.path())
+	w.must("read the file", err)
+	w.must("write the file", sparse.WriteFile(w.path(), content))
+	w.use("sparse")
 }
 
 func (w *world) opRekey(name) {

@@ -1,6 +1,7 @@
 package pagecheck
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"io"
@@ -19,6 +20,7 @@ type Meta struct {
 
 	At  int64         // offset in the file
 	Raw [MetaEnd]byte // the page's header and the meta
+	Err error         // why the page could not be read, unless the file is too short
 }
 
 // The layout of a meta page, and the values of its fields.
@@ -39,8 +41,10 @@ const (
 
 func readMeta(r io.ReaderAt, at int64) Meta {
 	m := Meta{At: at}
-	if _, err := r.ReadAt(m.Raw[:], at); err != nil {
+	if _, err := r.ReadAt(m.Raw[:], at); errors.Is(err, io.EOF) {
 		return Meta{At: at}
+	} else if err != nil {
+		return Meta{At: at, Err: err}
 	}
 	b := m.Raw[metaStart:]
 	m.Magic = ne.Uint32(b) == magic

@@ -1,0 +1,44 @@
+package bolt
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+)
+
+// unreadableAt is a file in which reads at one offset fail.
+type unreadableAt struct {
+	io.ReaderAt
+	at int64
+}
+
+func (f unreadableAt) ReadAt(b []byte, at int64) (int, error) {
+	if at == f.at {
+		return 0, syscall.EIO
+	}
+	return f.ReaderAt.ReadAt(b, at)
+}
+
+func TestKnownMeta_FailedRead(t *testing.T) {
+	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{})
+	page := e.handle.pageSize()
+	require.NoError(t, e.Close())
+	content, err := os.ReadFile(e.path)
+	require.NoError(t, err)
+	for _, at := range []int64{0, page} {
+		f := unreadableAt{bytes.NewReader(content), at}
+		metas := pagecheck.ReadMetas(f)
+		err := knownMeta(f, int64(len(content)), &metas)
+		assert.ErrorIs(t, err, syscall.EIO)
+		assert.NotErrorIs(t, err, engine.ErrCorrupt)
+	}
+}

@@ -1,0 +1,65 @@
+package bolt
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"unsafe"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+// dirOnExt4 returns a temporary directory on ext4. The usual one is in memory during quick runs.
+func dirOnExt4(tb testing.TB) string {
+	for _, parent := range []string{os.TempDir(), "/var/tmp"} {
+		var fs unix.Statfs_t
+		if unix.Statfs(parent, &fs) != nil || fs.Type != unix.EXT4_SUPER_MAGIC {
+			continue
+		}
+		if dir, err := os.MkdirTemp(parent, "savepoint-"); err == nil {
+			tb.Cleanup(func() { assert.NoError(tb, os.RemoveAll(dir)) })
+			return dir
+		}
+	}
+	tb.Skip("it needs TMPDIR or /var/tmp on ext4")
+	return ""
+}
+
+// TestOpen_DropsUnwrittenPages checks that each Open for writing removes the pages that have never
+// been written from the page cache, where a failed write may have made them lose all later ones.
+func TestOpen_DropsUnwrittenPages(t *testing.T) {
+	const far, length = 64 << 20, 2 << 20 // beyond what Open reads ahead
+	for name, open := range map[string]func(string, config) (*Engine, error){"start": openWith, "handover": openReleased} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(dirOnExt4(t), "test.db")
+			require.NoError(t, openAt(t, path, config{}).Close())
+			f, err := os.OpenFile(path, os.O_RDWR, 0)
+			require.NoError(t, err)
+			defer f.Close()
+			if allocate(f, far, far+length) != nil {
+				t.Skip("it needs a file system that preallocates")
+			}
+			mapped, err := unix.Mmap(int(f.Fd()), far, length, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE)
+			require.NoError(t, err)
+			defer unix.Munmap(mapped)
+			cached := func() bool {
+				var first byte
+				_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), 1, uintptr(unsafe.Pointer(&first)))
+				require.Zero(t, errno)
+				return first&1 != 0
+			}
+
+			e, err := open(path, config{readOnly: true})
+			require.NoError(t, err)
+			require.NoError(t, e.Close())
+			require.True(t, cached())
+
+			e, err = open(path, config{})
+			require.NoError(t, err)
+			assert.False(t, cached())
+			require.NoError(t, e.Close())
+		})
+	}
+}
