@@ -316,6 +316,9 @@ func (db *DB) load(ctx context.Context, m *machine) error {
 	if err == nil && r.stored.Number != 0 || err != nil && !errors.Is(err, ErrNotFound) {
 		db.metrics.misses.Add(1)
 	}
+	if errors.Is(err, ErrStopped) {
+		db.stopWithFile()
+	}
 	if err != nil {
 		return db.cannotRebuild(m.kind, m.id, err)
 	}

@@ -518,6 +518,9 @@ func (db *DB) commitEnv() commitEnv {
 		}
 		err := db.eng.Commit(ctx, steps, results)
 		db.catalog.Committed(steps, results, err)
+		if errors.Is(err, ErrDiskFull) {
+			db.stopWithFile()
+		}
 		return err
 	}
 	site := db.backup.Site()
@@ -551,6 +554,19 @@ func (db *DB) commitEnv() commitEnv {
 		notify:    db.notifier.Committed,
 		machineOf: db.kinds.machineOf,
 		timeout:   db.timeout,
+	}
+}
+
+// stopWithFile ends all writing if the file must be opened again. No commit may ever show that: after
+// a failed read, moves already fail while their machine is loaded.
+func (db *DB) stopWithFile() {
+	file := db.fileEngine()
+	if file == nil || db.committer.stopped.Load() != nil {
+		return
+	}
+	if err := file.Stopped(); err != nil {
+		db.committer.stop(err)
+		db.notifier.Committed(nil, true)
 	}
 }
 

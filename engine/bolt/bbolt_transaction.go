@@ -225,7 +225,7 @@ func (e *Engine) die(doing string, cause error) error {
 	if err := e.latest.check(e.file); err != nil {
 		cause = fmt.Errorf("%w: %w", err, cause)
 	}
-	err := fmt.Errorf("%w: %w: %s %s: %w: close it and check the file", engine.ErrStopped, engine.ErrCorrupt, doing, e.path, cause)
+	err := fmt.Errorf("%w: %w: %s %s: %w: close it, and check the disk and the file", engine.ErrStopped, engine.ErrCorrupt, doing, e.path, cause)
 	if e.dead.CompareAndSwap(nil, &err) {
 		e.opt.logger.Error("file is corrupt or the disk is failing; all reads and writes have stopped; close the database, then check the disk and the file", "file", e.path, "while", doing, "error", cause)
 	}
@@ -313,7 +313,12 @@ type panicError struct {
 	stack []byte
 }
 
-func (e *panicError) Error() string { return fmt.Sprintf("bbolt panicked: %v", e.value) }
+func (e *panicError) Error() string {
+	if _, fault := e.value.(interface{ Addr() uintptr }); fault {
+		return "a page of the file cannot be read, because of an I/O error or because the file is too short"
+	}
+	return fmt.Sprintf("bbolt panicked: %v", e.value)
+}
 
 // Unwrap returns the panic's value if that is an error.
 func (e *panicError) Unwrap() error {

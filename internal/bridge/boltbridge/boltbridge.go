@@ -17,6 +17,10 @@ type File interface {
 	// that every millisecond of Close counts. Prepare then checkpoints even a small journal, and
 	// releases the file's mapped pages.
 	Prepare(ctx context.Context, leaving bool) error
+	// Stopped returns an error that matches engine.ErrStopped if the file must be opened again
+	// before it accepts writes, and otherwise nil. If the file is read-only because the disk was
+	// full at Open, that is so only once the disk has space, because a restart is of no use earlier.
+	Stopped() error
 	// KeepSpace makes Close leave the journal and the file at their current sizes.
 	KeepSpace()
 	// HeadsSum returns a checksum of the heads in the buckets, which omits the journal. After Close,
