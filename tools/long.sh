@@ -33,5 +33,6 @@ step faults
 step windows
 step crash
 step crash-large
+step disks SAVEPOINT_SEED=new CUTS=8
 step crash-maclike
 printf '%s' "$report"
