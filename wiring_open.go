@@ -192,6 +192,7 @@ func (db *DB) joinOutside(ctx context.Context) (err error) {
 	}
 	db.readClaim()
 	if !db.opt.ReadOnly && db.opt.Engine == nil && !bridge.IsScratch(ctx) {
+		db.warnOfCopy()
 		db.backup.CheckRecorded(db.background, db.notes)
 	}
 	if file, ok := contract.As[interface{ VacuumAtRest(int64, func()) }](db.eng); ok && db.opt.Engine == nil && !db.file.Mounted() {
@@ -231,6 +232,16 @@ func (db *DB) readClaim() {
 		db.log.Warn("cannot record which data in the key store, archive and mirrors belongs to this database, so Purge will not delete the data that is already stored there", "error", err)
 	}
 	db.claimKeys()
+}
+
+// warnOfCopy logs a warning if purges leave data for a database that this one was copied from. A
+// moved disk can count as a copy, and its operator would otherwise find out only from a purge.
+func (db *DB) warnOfCopy() {
+	if db.claim.IsCopy() && !db.opt.OnlyUser {
+		db.log.Warn("this file counts as a copy, so its purges leave the original's keys, archived records and mirrored snapshots: "+
+			"if no other database needs them, as after moving a disk, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and repeat those purges",
+			"file", db.path, "original", db.claim.Other)
+	}
 }
 
 // claimKeys tells the erasure layer, if there is one, which keys belong to this database.

@@ -36,15 +36,19 @@
 //     not matter, except that AWS in China and GovCloud are separate object stores.
 //   - In any other copy, Purge keeps the shared data, and returns an error that lists what it kept.
 //     If no other database needs that data, declare this with Options.OnlyUser
-//     (OUTSIDE_ONLY_USER=true in the environment), and purge again.
+//     (OUTSIDE_ONLY_USER=true in the environment), and purge again. Open warns of such a copy.
+//
+// A disk that is opened on another host and at another path is a copy too, whether it was cloned or
+// moved. A moved disk regains its data through the lease or Options.OnlyUser. It needs OnlyUser if
+// its first Open with the backup's URL did not hold the lease, as during an outage or a handover.
 //
 // Purge also keeps the data of machines stored by savepoint 0.1.0 unless Options.OnlyUser is set,
 // because that version did not record which database the data belongs to.
 //
 // A copy can be mistaken for the original while the original is still in use. This happens to a
-// cloned volume or pod with the same path and host name. It also happens if you move the original
-// and put a copy at its old path. Give such a copy its own key store, archive and mirrors;
-// otherwise a Purge in the copy deletes data that the original needs.
+// cloned volume or pod at the same path on any host, and to a clone that wins the backup's lease.
+// It also happens if you move the original and put a copy at its old path. Give such a copy its own
+// backup, key store, archive and mirrors; otherwise its purges delete data that the original needs.
 package keystore
 
 import (

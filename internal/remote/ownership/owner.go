@@ -52,7 +52,7 @@ func (o *Owner) Load(ctx context.Context, s notes.Store, db Opening) (err error)
 }
 
 // ClaimNewFile records that a vacuum has replaced the database's file. Otherwise the new file would
-// count as a copy after being renamed or moved to another host.
+// count as a copy after being renamed, or opened at the same path on another host.
 func (o *Owner) ClaimNewFile(ctx context.Context, s notes.Store) error {
 	c := o.Claim
 	if c.Place.Path == "" {

@@ -61,9 +61,15 @@ type Claim struct {
 // The tag depends on how the file got there:
 //   - A file at the recorded place keeps the tag. If it is a copy, such as a restored backup, it
 //     has replaced the original.
-//   - A renamed file keeps the tag, unless another file has taken its old name.
+//   - The same file at the same path keeps the tag on any host, because a container's host name
+//     changes with each deploy.
+//   - A file that was renamed on its host keeps the tag, unless another file has its old name.
 //   - Any other file is treated as a copy, and gets a new tag. It shares the existing external data
 //     with the original, which may still be in use.
+//
+// A cloned disk preserves the file's identity, so it cannot be told from a moved one. On another
+// host and at another path, both are copies. A clone still counts as the original at the same path
+// on any host, and if it wins the backup's lease; see [Claim.Inherit].
 func (c *Claim) MoveTo(now Place, taken func(path string) bool) {
 	was := c.Place
 	if c.Tag == ([4]byte{}) {
@@ -71,9 +77,13 @@ func (c *Claim) MoveTo(now Place, taken func(path string) bool) {
 		return
 	}
 	c.Place = now
-	here := now.Host == was.Host && now.Path == was.Path
-	same := now.Number == was.Number && now.Born == was.Born && now.Born != 0
-	if here || same && (now.Path == was.Path || now.Host != was.Host || !taken(was.Path)) {
+	sameHost := now.Host == was.Host
+	samePath := now.Path == was.Path
+	sameFile := now.Number == was.Number && now.Born == was.Born && now.Born != 0
+	if samePath && (sameHost || sameFile) {
+		return
+	}
+	if renamed := sameHost && sameFile; renamed && !taken(was.Path) {
 		return
 	}
 	c.Older = append(c.Older, c.Tag)
@@ -94,9 +104,15 @@ func (c *Claim) Inherit(tag [4]byte, now Place) {
 	c.Place = now
 	if c.Tag != tag {
 		c.Older = append(slices.DeleteFunc(c.Older, func(older [4]byte) bool { return older == tag }), c.Tag)
-		c.Tag, c.Other = tag, "the copy that was written to without its backup"
+		c.Tag, c.Other = tag, writtenWithoutBackup
 	}
 }
+
+// writtenWithoutBackup is the Other of a claim that has inherited its tag. It is stored in files.
+const writtenWithoutBackup = "the copy that was written to without its backup"
+
+// IsCopy reports whether the database was copied from another one, and has not inherited its tag.
+func (c *Claim) IsCopy() bool { return len(c.Older) > 0 && c.Other != writtenWithoutBackup }
 
 func (c *Claim) renew(now Place) {
 	c.Place = now
