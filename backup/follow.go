@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -13,40 +14,49 @@ import (
 
 // followed determines whether a database that has just been opened, as described by o, continues
 // the generation g. If so, it returns the link to the change of g at which it continues. It returns
-// nil if changes may be missing in between.
-func followed(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) *continuous.Link {
-	var l *continuous.Link
+// nil if changes may be missing in between, and an error if a later attempt may find out.
+func followed(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) (l *continuous.Link, err error) {
 	if o.Restored > 0 {
 		l = followedRestore(g, o.Restored)
 	} else {
-		l = followedRestart(ctx, c, g, o)
+		l, err = followedRestart(ctx, c, g, o)
 	}
 	if l != nil && o.Logged {
 		l.Next = o.LSN + l.First
 	}
-	return l
+	return l, err
 }
 
 // followedRestart implements followed for the file that wrote g and has now been reopened. The
 // file's journal must still contain every group after the last one that g has stored; otherwise the
 // result is nil.
-func followedRestart(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) *continuous.Link {
-	change, lsn, ok := lastLogged(ctx, c, g)
-	if !ok || lsn < o.LSN || lsn-o.LSN > o.Repeated {
-		return nil
+func followedRestart(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) (*continuous.Link, error) {
+	end, err := lastLogged(ctx, c, g)
+	if err != nil || end == nil {
+		return nil, unlessUnreadable(err)
 	}
-	return &continuous.Link{Generation: g.Name, Change: change, First: lsn - o.LSN + 1}
+	if end.lsn < o.LSN || end.lsn-o.LSN > o.Repeated {
+		return nil, nil
+	}
+	return &continuous.Link{Generation: g.Name, Change: end.change, First: end.lsn - o.LSN + 1}, nil
 }
 
-// lastLogged returns the last change that g has stored, and the LSN of the latest group at that
-// point. ok is false if g was written without a journal, or cannot be read.
-func lastLogged(ctx context.Context, c *continuous.Client, g *continuous.Generation) (change, lsn uint64, ok bool) {
+// A logEnd is the last change that a generation has stored, and the LSN of the latest group at that
+// point.
+type logEnd struct{ change, lsn uint64 }
+
+// lastLogged returns the end of g, or nil if g was written without a journal.
+func lastLogged(ctx context.Context, c *continuous.Client, g *continuous.Generation) (*logEnd, error) {
 	log := slices.Clone(g.Log)
 	slices.SortFunc(log, func(a, b continuous.Segment) int { return cmp.Compare(b.Last, a.Last) })
 	// If nothing followed the last full copy, the log up to it may have been pruned or dropped.
 	if n := len(g.Copies); n > 0 && (len(log) == 0 || log[0].Last < g.Copies[n-1].Change) {
-		if h, _, err := g.ReadCopy(ctx, c, &g.Copies[n-1]); err == nil && h.LSN > 0 {
-			return h.Change, h.LSN, true
+		h, _, err := g.ReadCopy(ctx, c, &g.Copies[n-1])
+		if continuous.UnlessMissing(err) != nil {
+			return nil, err
+		}
+		if err == nil && h.LSN > 0 {
+			return &logEnd{h.Change, h.LSN}, nil
 		}
 	}
 	var last uint64
@@ -56,10 +66,10 @@ func lastLogged(ctx context.Context, c *continuous.Client, g *continuous.Generat
 			continue
 		}
 		if err != nil {
-			return 0, 0, false
+			return nil, err
 		}
 		if h.LSN > 0 {
-			return h.Last, h.LSN, true
+			return &logEnd{h.Last, h.LSN}, nil
 		}
 		last = h.Last
 		break
@@ -67,9 +77,18 @@ func lastLogged(ctx context.Context, c *continuous.Client, g *continuous.Generat
 	// The process stored no group, or had no journal. Only its start can tell which.
 	s, err := g.ReadStart(ctx, c)
 	if err != nil || s.Follows == nil || s.Follows.Next == 0 {
-		return 0, 0, false
+		return nil, err
 	}
-	return max(last, s.Follows.First-1), s.Follows.Next - 1, true
+	return &logEnd{max(last, s.Follows.First-1), s.Follows.Next - 1}, nil
+}
+
+// unlessUnreadable returns the error with which a start fails after an error of lastLogged. It is
+// nil if a retry cannot help, so that the generation begins with a full copy instead.
+func unlessUnreadable(err error) error {
+	if err == nil || continuous.IsUnreadable(err) {
+		return nil
+	}
+	return fmt.Errorf("cannot read where the previous run's log ends (check the backup's storage; if only this object keeps failing, move it out of the backup): %w", err)
 }
 
 // followedRestore implements followed for a file that was restored to the given change of g. It

@@ -41,7 +41,9 @@ func (w *logWriter) start(ctx context.Context) error {
 		return err
 	}
 	if header.Follows == nil {
-		header.After = stored.writtenBefore(ctx, &origin)
+		if header.After, err = stored.writtenBefore(ctx, &origin); err != nil {
+			return err
+		}
 	}
 	if err := endCopies(ctx, w.backup.client, origin.Before, header.Eras); err != nil {
 		return err
@@ -71,7 +73,10 @@ func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follow
 		if g.Opening != origin.Before {
 			continue
 		}
-		if follows = followed(ctx, f.Client, g, origin); follows != nil {
+		if follows, err = followed(ctx, f.Client, g, origin); err != nil {
+			return nil, time.Time{}, err
+		}
+		if follows != nil {
 			copied, err = f.copied(ctx, g, follows.Change)
 			return follows, copied, err
 		}
@@ -80,22 +85,26 @@ func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follow
 }
 
 // writtenBefore returns the name of the generation that the database with the given origin wrote
-// when it was last open. It returns "" if there is none, or if the file is a copy that lacks
-// changes of that generation.
-func (f *finder) writtenBefore(ctx context.Context, origin *engine.Origin) string {
+// when it was last open. It returns "" if there is none, if the file is a copy that lacks
+// changes of that generation, or if the object that would show this is unreadable.
+func (f *finder) writtenBefore(ctx context.Context, origin *engine.Origin) (string, error) {
 	if origin.Before == 0 || origin.Restored > 0 {
-		return ""
+		return "", nil
 	}
 	for _, g := range slices.Backward(f.All) {
 		if g.Opening != origin.Before {
 			continue
 		}
-		if _, lsn, ok := lastLogged(ctx, f.Client, g); ok && lsn > origin.LSN+origin.Repeated {
-			return ""
+		end, err := lastLogged(ctx, f.Client, g)
+		if err != nil {
+			return "", unlessUnreadable(err)
 		}
-		return g.Name
+		if end != nil && end.lsn > origin.LSN+origin.Repeated {
+			return "", nil
+		}
+		return g.Name, nil
 	}
-	return ""
+	return "", nil
 }
 
 // putStart stores the object that begins generation g.

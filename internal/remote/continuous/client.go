@@ -187,6 +187,11 @@ func UnlessMissing(err error) error {
 	return err
 }
 
+// IsUnreadable reports whether err means that reading an object again is pointless: it is missing,
+// corrupt or in a newer format, or access is denied. Any other error, such as an outage, says
+// nothing about the object, so no decision may be based on it.
+func IsUnreadable(err error) bool { return Permanent(err) || errors.Is(err, engine.ErrNewer) }
+
 // Concurrency is the number of calls that InParallel makes at the same time.
 const Concurrency = 8
 
