@@ -113,8 +113,8 @@ type checker struct {
 // add records the result of reading an object. It returns an error if the check cannot continue.
 func (c *checker) add(ctx context.Context, object string, err error, count *int, bytes int64) error {
 	if errors.Is(err, fs.ErrNotExist) && !strings.HasPrefix(object, continuous.ChunksIn) { // It may have been joined or pruned.
-		if names, err := c.client.List(ctx, object); err == nil && len(names) == 0 {
-			return nil
+		if names, err := c.client.List(ctx, object); err != nil || len(names) == 0 {
+			return err
 		}
 	}
 	c.mu.Lock()

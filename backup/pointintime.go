@@ -411,18 +411,22 @@ func momentAfter(g *continuous.Generation, change uint64) *Moment {
 // none.
 func latestMoment(g *continuous.Generation, upTo uint64) *Moment { return (*Moment)(g.Latest(upTo)) }
 
-// latestIntactMoment is like latestMoment, but ignores corrupt segments at the end of the log.
-func latestIntactMoment(ctx context.Context, c *continuous.Client, g *continuous.Generation) *Moment {
+// latestIntactMoment is like latestMoment, but ignores unreadable segments at the end of the log.
+func latestIntactMoment(ctx context.Context, c *continuous.Client, g *continuous.Generation) (*Moment, error) {
 	intact := *g
 	intact.Log = slices.Clone(g.Log)
 	slices.SortStableFunc(intact.Log, func(a, b continuous.Segment) int { return cmp.Compare(a.Last, b.Last) })
 	for n := len(intact.Log); n > 0; n-- {
-		if _, _, err := g.ReadSegment(ctx, c, &intact.Log[n-1]); err == nil {
+		_, _, err := g.ReadSegment(ctx, c, &intact.Log[n-1])
+		if err == nil {
 			break
+		}
+		if !continuous.IsUnreadable(err) {
+			return nil, err
 		}
 		intact.Log = intact.Log[:n-1]
 	}
-	return latestMoment(&intact, math.MaxUint64)
+	return latestMoment(&intact, math.MaxUint64), nil
 }
 
 // targetAt returns a target for the last change of g that was committed at or before t and whose

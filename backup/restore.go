@@ -265,31 +265,49 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 func (r *restorer) noRouteError(ctx context.Context, f *finder, to target, why error) error {
 	e := &MomentError{Wanted: r.when, Why: why}
 	for _, g := range f.Ancestors(to.g) {
-		if g == to.g || g.Pos() > min(to.pos, f.own(g, to.g)) || !r.hasCopy(ctx, f.routes(target{g: g, change: g.Last()})) {
+		if g == to.g || g.Pos() > min(to.pos, f.own(g, to.g)) {
 			continue
 		}
-		if e.Nearest = latestIntactMoment(ctx, r.client, g); e.Nearest != nil {
+		copied, err := r.hasCopy(ctx, f.routes(target{g: g, change: g.Last()}))
+		if copied {
+			e.Nearest, err = latestIntactMoment(ctx, r.client, g)
+		}
+		if err != nil {
+			return err
+		}
+		if e.Nearest != nil {
 			break
 		}
 	}
 	return r.withFirst(ctx, f, e)
 }
 
-// withFirst returns err. If err is a MomentError that offers no earlier point in time, withFirst
-// first sets its First field to the earliest usable full copy after the requested point.
+// withFirst returns err, unless the target fails. If err is a MomentError that offers no earlier
+// point in time, withFirst first sets its First field to the earliest usable full copy after the
+// requested point.
 func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 	e, ok := errors.AsType[*MomentError](err)
 	if !ok || e.Nearest != nil || errors.As(err, new(*HistoriesError)) {
 		return err
 	}
 	end := f.Named(r.when.Generation)
+	inTimeline := func(g *continuous.Generation, pos uint64) bool {
+		return end == nil || (slices.Contains(f.History(end), g) && pos <= f.own(g, end))
+	}
 	for _, g := range f.All {
 		for _, at := range g.Copies {
 			later := at.Pos >= r.when.Pos
 			if r.when.Pos == 0 {
 				later = !r.when.Time.IsZero() && at.Time.After(r.when.Time)
 			}
-			if later && (end == nil || slices.Contains(f.History(end), g) && at.Pos <= f.own(g, end)) && r.hasCopy(ctx, []route{{g: g, copy: at}}) {
+			if !later || !inTimeline(g, at.Pos) {
+				continue
+			}
+			copied, failed := r.hasCopy(ctx, []route{{g: g, copy: at}})
+			if failed != nil {
+				return failed
+			}
+			if copied {
 				e.First = &Moment{Generation: g.Name, Pos: at.Pos, Time: at.Time}
 				return err
 			}
@@ -299,11 +317,16 @@ func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 }
 
 // hasCopy reports whether one of the routes begins with a full copy that was stored completely.
-func (r *restorer) hasCopy(ctx context.Context, routes []route) bool {
-	return slices.ContainsFunc(routes, func(way route) bool {
-		_, _, err := way.g.ReadCopy(ctx, r.client, &way.copy)
-		return err == nil && !slices.Contains(r.corrupt, way.g.Object(way.copy.Name()))
-	})
+func (r *restorer) hasCopy(ctx context.Context, routes []route) (bool, error) {
+	for _, way := range routes {
+		if slices.Contains(r.corrupt, way.g.Object(way.copy.Name())) {
+			continue
+		}
+		if _, _, err := way.g.ReadCopy(ctx, r.client, &way.copy); !continuous.IsUnreadable(err) {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // copyError means that a full copy is unreadable or does not contain the requested state.

@@ -80,7 +80,10 @@ func (r *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.
 			missing, r.unusable[g.Object(f.Name())] = f.Err, true
 		}
 		plan := r.plan(i, change)
-		if len(plan) == 0 && g.Refresh(ctx, r.client) {
+		if len(plan) == 0 {
+			if err := g.Refresh(ctx, r.client); err != nil {
+				return nil, err
+			}
 			plan = r.plan(i, change)
 		}
 		if len(plan) > 0 {

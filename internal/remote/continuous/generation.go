@@ -200,15 +200,13 @@ func (g *Generation) ReadStart(ctx context.Context, c *Client) (s StartHeader, e
 	return s, err
 }
 
-// Refresh lists the target again to update g.Log, and reports whether it succeeded.
-func (g *Generation) Refresh(ctx context.Context, c *Client) bool {
+// Refresh lists the target again to update g.Log. If g is no longer listed, g.Log is unchanged.
+func (g *Generation) Refresh(ctx context.Context, c *Client) error {
 	all, err := ListGenerations(ctx, c)
-	i := slices.IndexFunc(all, func(now *Generation) bool { return now.Name == g.Name })
-	if err != nil || i < 0 {
-		return false
+	if i := slices.IndexFunc(all, func(now *Generation) bool { return now.Name == g.Name }); i >= 0 {
+		g.Log = all[i].Log
 	}
-	g.Log = all[i].Log
-	return true
+	return err
 }
 
 // ReadFrom returns all changes of the longest segment that contains the given change. If that
@@ -235,10 +233,13 @@ func (g *Generation) ReadFrom(ctx context.Context, c *Client, change uint64) ([]
 // may have been merged into a larger one since the last listing.
 func (g *Generation) ReadCurrent(ctx context.Context, c *Client, change uint64) ([]engine.Change, error) {
 	changes, err := g.ReadFrom(ctx, c, change)
-	if errors.Is(err, fs.ErrNotExist) && g.Refresh(ctx, c) {
-		return g.ReadFrom(ctx, c, change)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return changes, err
 	}
-	return changes, err
+	if err := g.Refresh(ctx, c); err != nil {
+		return nil, err
+	}
+	return g.ReadFrom(ctx, c, change)
 }
 
 // ReadCopy reads the manifest of a full copy.
