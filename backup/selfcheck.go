@@ -217,7 +217,10 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 		own := part.g.Name == c.backup.writer.g.Name
 		seen := func(n uint64) bool { return n > c.checks.unwatched }
 		if !own {
-			unedited := sync.OnceValue(func() continuous.UneditedHeader { return part.g.ReadUnedited(ctx, c.client) })
+			unedited := sync.OnceValue(func() continuous.UneditedHeader {
+				h, _ := part.g.ReadUnedited(ctx, c.client) // A failure only causes extra full copies.
+				return h
+			})
 			seen = func(n uint64) bool { return unedited().First <= n && n <= unedited().Last }
 		}
 		for next := max(part.first, b.read[part.g.Name]+1); next <= part.last; {

@@ -84,7 +84,11 @@ func (c *Catalog) editedElsewhere(ctx context.Context, end *Generation, eras []e
 		if c.Starts[g] == nil || slices.ContainsFunc(eras, func(e engine.Era) bool { return e.ID == g.Opening }) {
 			break
 		}
-		edited, err := g.HasEdits(ctx, c.Client, c.Starts[g].Pos, g.ReadUnedited(ctx, c.Client))
+		unedited, err := g.ReadUnedited(ctx, c.Client)
+		if err != nil {
+			return false, err
+		}
+		edited, err := g.HasEdits(ctx, c.Client, c.Starts[g].Pos, unedited)
 		if err = UnlessMissing(err); edited || err != nil {
 			return edited, err
 		}
@@ -138,14 +142,14 @@ func (g *Generation) LogHasEdits(ctx context.Context, c *Client, change, pos uin
 }
 
 // ReadUnedited returns the range of g's changes that is known to contain no edit. The range is
-// empty if g has no readable "unedited" object.
-func (g *Generation) ReadUnedited(ctx context.Context, c *Client) (h UneditedHeader) {
+// empty after an error, and if g has no readable "unedited" object; see IsUnreadable.
+func (g *Generation) ReadUnedited(ctx context.Context, c *Client) (h UneditedHeader, err error) {
 	b, err := c.Get(ctx, UneditedIn+g.Name, MaxStart)
 	if err == nil {
 		_, err = DecodeObject(b, "unedited", &h)
 	}
-	if err != nil {
-		return UneditedHeader{}
+	if IsUnreadable(err) {
+		return UneditedHeader{}, nil
 	}
-	return h
+	return h, err
 }

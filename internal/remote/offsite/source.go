@@ -73,6 +73,9 @@ func (s *Source) Find(ctx context.Context, kind, id string, to uint64) (c *machi
 		}
 	}
 	generations, err := backup.List(ctx, s.backup.env.Options.Target)
+	if err != nil {
+		return nil, err
+	}
 	var partial *machinelog.Copy
 	for _, at := range timesToTry(generations) {
 		if err = s.restore(ctx, at); err == nil {
