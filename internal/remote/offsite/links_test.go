@@ -84,3 +84,20 @@ func TestArchive_BehindALink_IsUploaded(t *testing.T) {
 		}
 	})
 }
+
+// A seat that stayed would let the replaced server start during an outage.
+func TestSeat_UnreadableIsRemoved(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server().start().play("g", 1)
+		seat := a.path + ".lease"
+		require.NoError(t, os.Remove(seat))
+		require.NoError(t, os.Symlink(seat, seat)) // Reading it fails, even for root.
+		a.link.fail(down)
+		s.server().start()
+		a.link.fail(nil)
+		time.Sleep(time.Minute)
+		require.Equal(t, "lost", a.lease())
+		_, err := os.Lstat(seat)
+		assert.ErrorIs(t, err, os.ErrNotExist)
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -90,15 +91,25 @@ func (s seat) isComplete(path string) bool {
 }
 
 // seatAt returns the seat next to path, if it was written in that directory.
-func seatAt(path string) (was seat) {
-	if b, err := os.ReadFile(path + seatSuffix); err != nil || json.Unmarshal(b, &was) != nil {
-		return seat{}
+func seatAt(path string) seat {
+	was, _ := readSeatAt(path) // Without a seat, a start only requires the backup to be reachable.
+	return was
+}
+
+// readSeatAt is like seatAt, but returns an error if the file may exist and cannot be read.
+func readSeatAt(path string) (was seat, err error) {
+	b, err := os.ReadFile(path + seatSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return seat{}, nil
+	}
+	if err != nil || json.Unmarshal(b, &was) != nil {
+		return seat{}, err
 	}
 	then, now := was.Directory, ownership.PlaceOf(filepath.Dir(path))
 	if then.Host == now.Host && then.Path == now.Path || then.Number == now.Number && then.Born == now.Born && now.Born != 0 {
-		return was
+		return was, nil
 	}
-	return seat{}
+	return seat{}, nil
 }
 
 // LastSeat returns the location of the backup whose lease the file at path held last, and the ID
@@ -161,11 +172,12 @@ func (s *Site) writeSeat(id, database string) {
 }
 
 // removeSeat removes the seat for this location. What happens here says nothing about the lease of
-// another one.
+// another one. A seat that cannot be read may be for this location, so it is removed too.
 func (s *Site) removeSeat() {
 	var err error
 	for _, path := range beside.Locate(s.path).Paths("") {
-		if s.isAt(seatAt(path)) {
+		was, unread := readSeatAt(path)
+		if unread != nil || s.isAt(was) {
 			err = errors.Join(err, atomicfile.Remove(path+seatSuffix))
 		}
 	}
