@@ -32,7 +32,7 @@ func missWritesOnOneMirror() {
 	must(s.play(20, 200))
 	must(s.Close())
 	expect(!logged(advice), "the log still warns after a vacuum")
-	must(sh("btrfs scrub start -B /mnt"))
+	must(sh("sync && btrfs scrub start -B /mnt")) // A scrub sees only what btrfs has committed.
 
 	for _, device := range []string{"/dev/nbd0", "/dev/nbd1"} {
 		unmount()

@@ -2,6 +2,7 @@ package operations_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -75,8 +76,9 @@ func TestProbes_StartOnFullDisk(t *testing.T) {
 			t.Cleanup(func() { assert.NoError(t, syscall.Unmount(dir, 0)) })
 			original := dbtest.NewPath(t)
 			s := openStoppable(t, original)
-			for range 40 {
-				require.NoError(t, s.move(t))
+			for game := range 40 { // They need more space than the file's free pages.
+				_, err := s.games.Append(t.Context(), fmt.Sprint(game), counter.Counted{Note: counter.LongNote})
+				require.NoError(t, err)
 			}
 			path, filler := filepath.Join(dir, "games.db"), filepath.Join(dir, "filler")
 			require.NoError(t, sparse.WriteFile(path, dbfile.Killed(t, original)))
@@ -97,7 +99,7 @@ func TestProbes_StartOnFullDisk(t *testing.T) {
 
 			s = openStoppable(t, path)
 			require.NoError(t, s.move(t))
-			assert.EqualValues(t, 41, dbtest.Load(t, s.games, "game").Seq)
+			assert.EqualValues(t, 41, s.Stats().Machines)
 		})
 	}
 }
