@@ -83,9 +83,8 @@ func markRestored(path string, opening, change uint64, taken time.Time) error {
 			return retimeFileMark(tx, taken)
 		})
 		if err == nil { // The disk may fill up before the file is opened.
-			r := reserve{file: f, allocate: o.seams.allocate}
-			r.end, _ = h.space()
-			_ = r.fillHoles() // The file is complete without that space, and Open tries again.
+			end, _ := h.space()
+			_ = fillHoles(f, end, &o.seams) // The file is complete without that space, and Open tries again.
 		}
 		return errors.Join(err, h.close())
 	})

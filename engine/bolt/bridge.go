@@ -2,8 +2,6 @@ package bolt
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -53,24 +51,7 @@ func (b bridged) KeyChecks() (map[uint32][8]byte, error) {
 	})
 }
 
-func (b bridged) Stopped() error {
-	e := b.e
-	e.open.RLock()
-	defer e.open.RUnlock()
-	if err := e.usable(); err != nil {
-		if errors.Is(err, engine.ErrClosed) {
-			return nil
-		}
-		return err
-	}
-	if e.diskFull != nil && e.stopped.Load() == nil && e.hasSpaceAgain() {
-		e.halt(fmt.Errorf("the disk was full when %s was opened, and has space again: restart the server, or open the file again", e.path))
-	}
-	if stopped := e.stopped.Load(); stopped != nil {
-		return fmt.Errorf("%w: %w", engine.ErrStopped, opaqueError{*stopped})
-	}
-	return nil
-}
+func (b bridged) Stopped() error { return b.e.needsReopen() }
 
 func (b bridged) KeepSpace() { b.e.keepSpace.Store(true) }
 

@@ -34,8 +34,9 @@ func TestKnownMeta_FailedRead(t *testing.T) {
 	require.NoError(t, e.Close())
 	content, err := os.ReadFile(e.path)
 	require.NoError(t, err)
-	for _, at := range []int64{0, page} {
-		f := unreadableAt{bytes.NewReader(content), at}
+	firstCorrupt := bytes.Clone(content)
+	clear(firstCorrupt[:page])
+	for _, f := range []unreadableAt{{bytes.NewReader(content), 0}, {bytes.NewReader(content), page}, {bytes.NewReader(firstCorrupt), page}} {
 		metas := pagecheck.ReadMetas(f)
 		err := knownMeta(f, int64(len(content)), &metas)
 		assert.ErrorIs(t, err, syscall.EIO)

@@ -34,9 +34,7 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 	if err != nil {
 		return err
 	}
-	// On a full disk, a write to a hole in the journal would stop the engine (R6).
-	unbacked := l.full != nil && e.reserve.sparse()
-	if damaged || unbacked {
+	if damaged {
 		return j.commitDirect(steps, out, false)
 	}
 	j.record.build(l, steps, out)

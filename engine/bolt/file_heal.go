@@ -2,9 +2,12 @@ package bolt
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"os"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/unwritten"
 )
@@ -17,11 +20,17 @@ import (
 // the file marked as closed.
 func healUnwritten(f *os.File, o *config) error {
 	r, err := unwritten.Reset(f)
-	if err == nil && r.Rewritten > 0 {
-		err = o.seams.syncFile(f)
+	if err != nil || r.Rewritten > 0 { // After an error, the sync keeps the next Open from getting it again.
+		err = cmp.Or(err, o.seams.syncFile(f))
+	}
+	if fullDisk(err) {
+		err = fmt.Errorf("%w: %w", engine.ErrDiskFull, err)
+	}
+	if errors.Is(err, unwritten.ErrDropped) {
+		return fmt.Errorf("write the file's cached pages to the disk: %w: check the disk; if the file is then corrupt, restore a backup", err)
 	}
 	if err != nil {
-		return fmt.Errorf("write the file's cached pages to the disk: %w: check the disk and try again; copy the file to another disk before you restart the host, because the page cache may hold the only copy of some data", err)
+		return fmt.Errorf("write the file's cached pages to the disk: %w: check the disk and try again; before you unmount it or restart the host, copy the file to another disk, because the page cache may hold the only copy of some data", err)
 	}
 	if r.Rewritten > 0 {
 		o.logger.Warn("an earlier write to the disk failed, and left pages only in the page cache; wrote them again, so they are safe; check the disk", "file", f.Name(), "bytes", r.Rewritten)

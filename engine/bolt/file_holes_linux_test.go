@@ -24,20 +24,20 @@ func sparseFile(t *testing.T, o config) string {
 
 	path := filepath.Join(t.TempDir(), "sparse.db")
 	require.NoError(t, sparse.WriteFile(path, content))
-	if unallocated(t, path) == 0 {
+	if missingBytes(t, path) == 0 {
 		t.Skip("it needs a file system with holes")
 	}
 	return path
 }
 
-// unallocated returns the number of a file's bytes that have no disk space.
-func unallocated(t *testing.T, path string) int64 {
+// missingBytes returns the number of a file's bytes that have no disk space.
+func missingBytes(t *testing.T, path string) int64 {
 	info, err := os.Stat(path)
 	require.NoError(t, err)
 	return max(0, info.Size()-info.Sys().(*syscall.Stat_t).Blocks*512)
 }
 
-func TestReserve_FillsHoles(t *testing.T) {
+func TestOpen_FillsHoles(t *testing.T) {
 	o := config{journalBytes: maxReserve + 1<<20}
 	path := sparseFile(t, o)
 	o.seams.allocate = func(f *os.File, from, to int64) error {
@@ -47,7 +47,7 @@ func TestReserve_FillsHoles(t *testing.T) {
 	if e := openAt(t, path, o); e.reserve.none {
 		t.Skip("it needs a file system that preallocates")
 	}
-	assert.Zero(t, unallocated(t, path))
+	assert.Zero(t, missingBytes(t, path))
 }
 
 // The disk may fill up between a restore and the first Open.
@@ -62,15 +62,15 @@ func TestMarkRestored_FillsHoles(t *testing.T) {
 	content, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.NoError(t, sparse.WriteFile(path, content))
-	before := unallocated(t, path)
+	before := missingBytes(t, path)
 
 	require.NoError(t, MarkRestored(path, 0, 0))
-	assert.Zero(t, unallocated(t, path), "of %d bytes", before)
+	assert.Zero(t, missingBytes(t, path), "of %d bytes", before)
 }
 
 // If the disk is too full to fill the holes, nothing may be written to the journal, where a lack of
 // space would stop the engine.
-func TestReserve_HolesOnFullDisk(t *testing.T) {
+func TestOpen_HolesOnFullDisk(t *testing.T) {
 	o := config{journalBytes: 1 << 20}
 	path := sparseFile(t, o)
 	full := true
@@ -81,11 +81,38 @@ func TestReserve_HolesOnFullDisk(t *testing.T) {
 		return nil
 	}
 	e := openAt(t, path, o)
+	assert.Nil(t, e.journal)
 	require.ErrorIs(t, commitSteps(e, stepOf(writeOf("new", 0, 1))), engine.ErrDiskFull)
 	require.NoError(t, commitSteps(e, removing("m", 3)["tombstone"]))
-	assert.Zero(t, e.memtable.unstored(), "the delete went through the journal")
 
 	full = false
 	commitBolt(t, e, writeOf("new", 0, 1))
-	assert.NotZero(t, e.memtable.unstored(), "the journal is not used again")
+}
+
+// Holes that do not fit must not take the space that moves need.
+func TestOpen_HolesLargerThanFreeSpace(t *testing.T) {
+	dir := t.TempDir()
+	if err := syscall.Mount("none", dir, "tmpfs", 0, "size=4m"); err != nil {
+		t.Skip("root only: mounting a small disk: ", err)
+	}
+	t.Cleanup(func() { assert.NoError(t, syscall.Unmount(dir, 0)) })
+	o := config{journalBytes: 256 << 10}
+	original := openAt(t, sparseFile(t, config{journalBytes: 8 << 20}), o) // The old journal becomes free pages.
+	path := filepath.Join(t.TempDir(), "copy.db")
+	_, err := original.Backup(t.Context(), path, engine.BackupOptions{})
+	require.NoError(t, err)
+	content, err := os.ReadFile(path)
+	require.NoError(t, err)
+	path = filepath.Join(dir, "test.db")
+	require.NoError(t, sparse.WriteFile(path, content))
+	require.Greater(t, missingBytes(t, path), int64(4<<20))
+
+	e := openAt(t, path, o)
+	commitBolt(t, e, writeOf("new", 0, 1))
+	free, _ := diskSpace(e.file)
+	assert.Greater(t, free, int64(2<<20))
+
+	fill(t, filepath.Join(dir, "others"))
+	require.NoError(t, commitSteps(e, stepOf(writeOf("new", 1, 1))), "the journal has its space")
+	require.NoError(t, os.Remove(filepath.Join(dir, "others")))
 }

@@ -245,6 +245,7 @@ type fileState struct {
 	original     bool      // it is not a copy
 	copied       bool      // it is a copy, possibly taken during writes; if both fields are false, the origin is unknown
 	changed      time.Time // the file's change time, before Open wrote anything
+	end          int64     // the offset at which the pages end
 	identity     fileIdentity
 	session      session
 	counters     fileCounters

@@ -114,56 +114,19 @@ func (r *reserve) lacks(u unstored) bool {
 	if r.have >= want {
 		return false
 	}
-	err := r.fillHoles()
+	from, to := max(r.end, r.have), want+size // allocate extra, to avoid a call for every group
+	err := r.allocate(r.file, from, to)
+	if fullDisk(err) {
+		to = want
+		err = r.allocate(r.file, from, to)
+	}
 	if err == nil {
-		err = r.extend(want, size)
+		r.have = to
 	}
 	if r.none = err != nil && !fullDisk(err); r.none {
 		return r.lacksFree(want)
 	}
 	return fullDisk(err)
-}
-
-// fillHoles allocates the space that is missing before the end of the pages. A restore or a copy
-// leaves holes in place of the free pages and the journal. The caller holds mu.
-//
-// It allocates one piece at a time, because xfs needs as much free space as the range is long, even
-// if most of the range is already allocated.
-func (r *reserve) fillHoles() error {
-	for r.have < r.end {
-		r.have = min(nextHole(r.file, r.have), r.end)
-		if r.have == r.end {
-			break
-		}
-		to := min(r.have+maxReserve, r.end)
-		if err := r.allocate(r.file, r.have, to); err != nil {
-			return err
-		}
-		r.have = to
-	}
-	return nil
-}
-
-// extend allocates space up to the offset want. If the disk has room, it allocates extra bytes more,
-// to avoid a call for every group. The caller holds mu.
-func (r *reserve) extend(want, extra int64) error {
-	to := want + extra
-	err := r.allocate(r.file, r.have, to)
-	if fullDisk(err) {
-		to = want
-		err = r.allocate(r.file, r.have, to)
-	}
-	if err == nil {
-		r.have = to
-	}
-	return err
-}
-
-// sparse reports whether the file may have holes that the disk had no space to fill.
-func (r *reserve) sparse() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return !r.none && r.have < r.end
 }
 
 // lacksFree reports whether the disk has too little free space for the pages to grow up to the
@@ -247,26 +210,6 @@ func freesSpace(s *engine.Step) bool {
 		}
 	}
 	return true
-}
-
-// hasSpaceAgain reports whether a new Open could write to a file that this one had no space for. The
-// caller holds Engine.open.
-//
-// It errs on the side of waiting, because a server that restarts too early would do so again and
-// again. The estimate thus ignores the file's free pages, which need new space if a snapshot shares
-// them. The space must also be allocated, because a quota does not show in the disk's free space.
-func (e *Engine) hasSpaceAgain() bool {
-	var end int64
-	if guarded(func() error { end, _ = e.handle.space(); return nil }) != nil {
-		return false
-	}
-	r := reserve{file: e.file, allocate: e.opt.seams.allocate, space: e.opt.seams.unreserved, end: end, page: e.handle.pageSize()}
-	u := e.memtable.unstored()
-	want, _ := r.wants(u)
-	if free, size := diskSpace(e.file); size > 0 && free < want-end {
-		return false
-	}
-	return !r.lacks(u)
 }
 
 // shrinkJournal is called by Close. If the journal has grown and takes up at least a fifth of the

@@ -110,6 +110,21 @@ func allocate(f *os.File, from, to int64) error {
 	}
 }
 
+// unallocated returns the number of bytes by which f is longer than its disk space. It returns 0 on
+// file systems that are not known to allocate space in advance, such as ZFS.
+func unallocated(f *os.File) int64 {
+	var fs unix.Statfs_t
+	var stat unix.Stat_t
+	if unix.Fstatfs(int(f.Fd()), &fs) != nil || unix.Fstat(int(f.Fd()), &stat) != nil {
+		return 0
+	}
+	switch uint32(fs.Type) {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC:
+		return max(0, stat.Size-stat.Blocks*512)
+	}
+	return 0
+}
+
 // nextHole returns the offset of the first hole in f at or after from. Space that is allocated but
 // has never been written may count as a hole too. The result is math.MaxInt64 if it is unknown.
 func nextHole(f *os.File, from int64) int64 {

@@ -29,7 +29,9 @@ func startWriting(*os.File, int64, int64) {}
 // allocate is not implemented on this system.
 func allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
-// nextHole finds no hole, because allocate could not fill it.
+// unallocated and nextHole find no holes, because allocate could not fill them.
+func unallocated(*os.File) int64 { return 0 }
+
 func nextHole(*os.File, int64) int64 { return math.MaxInt64 }
 
 // keepAccessTime is not implemented on this system.

@@ -1,6 +1,7 @@
 package pagecheck
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -95,14 +96,14 @@ func ReadMetas(r io.ReaderAt) (m Metas) {
 		m[1] = readMeta(r, int64(m[0].PageSize))
 		return m
 	}
+	var failed error
 	for size := int64(smallestPage); size <= largestPage; size *= 2 {
 		if m[1] = readMeta(r, size); m[1].Sound {
-			break
+			return m
 		}
+		failed = cmp.Or(failed, m[1].Err)
 	}
-	if !m[1].Sound {
-		m[1] = Meta{}
-	}
+	m[1] = Meta{Err: failed}
 	return m
 }
 

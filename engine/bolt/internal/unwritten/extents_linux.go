@@ -16,6 +16,7 @@ type span struct{ from, to int64 }
 const (
 	ioctlFiemap     = 0xc020660b
 	fiemapSync      = 0x1   // FIEMAP_FLAG_SYNC
+	fiemapCache     = 0x4   // FIEMAP_FLAG_CACHE
 	extentUnwritten = 0x800 // FIEMAP_EXTENT_UNWRITTEN
 )
 
@@ -34,6 +35,34 @@ type fiemapExtent struct {
 	_                         [3]uint32
 }
 
+// ioctl fills m with extents of f.
+func (m *fiemap) ioctl(f *os.File) error {
+	for {
+		_, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), ioctlFiemap, uintptr(unsafe.Pointer(m)))
+		switch errno {
+		case 0:
+			return nil
+		case unix.EINTR:
+		default:
+			return os.NewSyscallError("fiemap", errno)
+		}
+	}
+}
+
+// onExt4 reports whether f is stored on ext4. An overlayfs does not name the file system below it,
+// but xfs and btrfs reject a flag that ext4 accepts. On xfs, zeroing a range would give up its space.
+func onExt4(f *os.File) bool {
+	var fs unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &fs) != nil {
+		return false
+	}
+	if fs.Type == unix.OVERLAYFS_SUPER_MAGIC {
+		m := &fiemap{length: 1, flags: fiemapCache}
+		return !errors.Is(m.ioctl(f), unix.EBADR)
+	}
+	return fs.Type == unix.EXT4_SUPER_MAGIC
+}
+
 // unwrittenExtents returns the unwritten extents of f in ascending order, or none if the system
 // cannot list them. It first waits for pending writes, whose extents are still marked as unwritten.
 func unwrittenExtents(f *os.File) ([]span, error) {
@@ -43,14 +72,10 @@ func unwrittenExtents(f *os.File) ([]span, error) {
 		m.length = math.MaxInt64
 		m.flags = fiemapSync
 		m.room = uint32(len(m.extents))
-		_, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), ioctlFiemap, uintptr(unsafe.Pointer(m)))
-		switch {
-		case errno == unix.EINTR:
-			continue
-		case errno != 0 && unavailable(errno):
+		if err := m.ioctl(f); unavailable(err) {
 			return nil, nil
-		case errno != 0:
-			return nil, os.NewSyscallError("fiemap", errno)
+		} else if err != nil {
+			return nil, err
 		}
 		for _, e := range m.extents[:m.found] {
 			m.start = e.logical + e.length

@@ -6,24 +6,31 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
-// pieceBytes is the number of bytes that Reset handles at a time.
-const pieceBytes = 256 << 10
+const (
+	// pieceBytes is the maximum number of bytes that one system call drops or writes.
+	pieceBytes = 256 << 10
+	// windowBytes is the size of the aligned parts of the file that Reset handles in turn. The kernel
+	// caches pages in aligned groups (folios) of up to 8 MiB, and may drop a whole group in place of a
+	// part of it. No group crosses the end of a window.
+	windowBytes = 16 << 20
+)
 
 // Reset removes the unwritten extents of f from the page cache, even if they are mapped, so that
 // later writes to them reach the disk. The content of f does not change: what the cache held is
 // written again, because it may be the only copy of data that is in use. The caller must then sync
 // f. If that sync fails, the data is still in the cache, and the next Reset finds it.
 //
-// Nothing else may write to f during the call. Reset moves the offset of f. It does nothing on file
-// systems other than ext4 and overlayfs, which may be on top of ext4.
+// Nothing else may write to f during the call. Reset moves the offset of f. It does nothing unless
+// f is on ext4, or on an overlayfs on top of ext4.
 func Reset(f *os.File) (Report, error) {
-	if !mayBeExt4(f) {
+	if !onExt4(f) {
 		return Report{}, nil
 	}
 	extents, err := unwrittenExtents(f)
@@ -38,57 +45,102 @@ func Reset(f *os.File) (Report, error) {
 	return resetAll(f, cached, zeroRange)
 }
 
-func mayBeExt4(f *os.File) bool {
-	var fs unix.Statfs_t
-	if unix.Fstatfs(int(f.Fd()), &fs) != nil {
-		return false
-	}
-	return fs.Type == unix.EXT4_SUPER_MAGIC || fs.Type == unix.OVERLAYFS_SUPER_MAGIC
+// A piece is a part of an unwritten extent that is in the page cache.
+type piece struct {
+	span
+	content []byte // nil if it is all zeros
 }
 
-// resetAll resets the spans piece by piece. zero is zeroRange, except in tests.
+// resetAll resets the spans, which are in ascending order. zero is zeroRange, except in tests.
 func resetAll(f *os.File, spans []span, zero func(*os.File, span) error) (Report, error) {
 	var r Report
 	buf := make([]byte, pieceBytes)
-	for _, s := range spans {
-		for from := s.from; from < s.to; from += pieceBytes {
-			piece := span{from, min(from+pieceBytes, s.to)}
-			if err := r.reset(f, piece, buf, zero); err != nil {
-				return r, fmt.Errorf("bytes %d to %d: %w", piece.from, piece.to, err)
-			}
+	for _, window := range windows(spans) {
+		if err := read(f, window, buf); err != nil {
+			return r, err
+		}
+		if err := r.reset(f, window, zero); err != nil {
+			return r, err
 		}
 	}
 	return r, nil
 }
 
-// reset removes one piece from the page cache, and writes it again unless it contains only zeros.
-//
-// Between those two system calls, only buf has the content. That cannot be avoided: the kernel has
-// no call that corrects a page while it stays cached, and a direct write also drops the page first.
-func (r *Report) reset(f *os.File, piece span, buf []byte, zero func(*os.File, span) error) error {
-	n, err := f.ReadAt(buf[:piece.to-piece.from], piece.from)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return err
+// windows cuts the spans into pieces, and groups those by window.
+func windows(spans []span) [][]piece {
+	var all [][]piece
+	last := int64(-1)
+	for _, s := range spans {
+		for from := s.from; from < s.to; {
+			to := min(s.to, from-from%pieceBytes+pieceBytes)
+			if window := from / windowBytes; window != last {
+				all = append(all, nil)
+				last = window
+			}
+			all[len(all)-1] = append(all[len(all)-1], piece{span: span{from, to}})
+			from = to
+		}
 	}
-	content := buf[:n]
-	blank := bytes.Count(content, []byte{0}) == n
+	return all
+}
 
-	zeroErr := zero(f, piece)
-	if !blank { // A call that failed may have dropped the pages too.
-		if _, err := f.WriteAt(content, piece.from); err != nil {
+// read sets the content of the pieces.
+func read(f *os.File, pieces []piece, buf []byte) error {
+	for i := range pieces {
+		p := &pieces[i]
+		n, err := f.ReadAt(buf[:p.to-p.from], p.from)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+		if bytes.Count(buf[:n], []byte{0}) < n {
+			p.content = bytes.Clone(buf[:n])
+		}
+	}
+	return nil
+}
+
+// write writes the content of the pieces to f. It continues after an error, and then names the bytes
+// that it could not write.
+func write(f *os.File, pieces ...piece) (err error) {
+	for _, p := range pieces {
+		if _, failed := f.WriteAt(p.content, p.from); failed != nil && err == nil {
+			err = fmt.Errorf("from offset %d: %w", p.from, failed)
+		}
+	}
+	return err
+}
+
+// reset removes the pieces of one window from the page cache, and writes their content again.
+//
+// Between those two system calls, only this process has the content. That cannot be avoided: the
+// kernel has no call that corrects a page while it stays cached, and a direct write also drops the
+// page first. So reset drops nothing until it has seen that the disk accepts the same writes.
+func (r *Report) reset(f *os.File, pieces []piece, zero func(*os.File, span) error) error {
+	defer clear(pieces) // to free their content
+	if slices.ContainsFunc(pieces, func(p piece) bool { return p.content != nil }) {
+		if err := write(f, pieces...); err != nil {
+			return err
+		}
+		if err := atomicfile.SyncFile(f); err != nil {
 			return err
 		}
 	}
-	switch {
-	case zeroErr == nil:
-	case blank && (unavailable(zeroErr) || atomicfile.IsFull(zeroErr)):
-		return nil // Reads cache such pages too, so this is no reason to keep a server from starting.
-	default:
-		return zeroErr
-	}
-	r.Dropped += int64(n)
-	if !blank {
-		r.Rewritten += int64(n)
+	for _, p := range pieces {
+		err := zero(f, p.span)
+		if p.content == nil && unavailable(err) {
+			continue // Reads cache such pages too, so this is no reason to keep a server from starting.
+		}
+		if err == nil {
+			err = write(f, p)
+		}
+		if err != nil { // Even a call that has failed may have dropped pages, of any piece.
+			if failed := write(f, pieces...); failed != nil {
+				return fmt.Errorf("%w: %w", ErrDropped, failed)
+			}
+			return err
+		}
+		r.Dropped += p.to - p.from
+		r.Rewritten += int64(len(p.content))
 	}
 	return nil
 }

@@ -121,8 +121,54 @@ func TestResetAll_KeepsTheContent(t *testing.T) {
 	}
 }
 
+// The kernel drops a whole group of pages if another process holds one of them.
+func TestResetAll_KernelDropsMore(t *testing.T) {
+	const group = 2 * mib
+	content := bytes.Repeat([]byte{1}, group)
+	clear(content[:pieceBytes])
+	f := newFile(t)
+	_, err := f.WriteAt(content, windowBytes)
+	require.NoError(t, err)
+
+	dropped := false
+	_, err = resetAll(f, []span{{windowBytes - 4096, windowBytes + group}}, func(f *os.File, s span) error {
+		if s.from >= windowBytes && !dropped {
+			dropped = true
+			s.to = windowBytes + group
+		}
+		return overwrite(nil)(f, s)
+	})
+	require.NoError(t, err)
+	have := make([]byte, group)
+	_, err = f.ReadAt(have, windowBytes)
+	require.NoError(t, err)
+	assert.True(t, bytes.Equal(content, have))
+}
+
+func TestResetAll_WritesFail(t *testing.T) {
+	f := newFile(t)
+	_, err := f.WriteString("the only copy")
+	require.NoError(t, err)
+	spans := []span{{0, 4096}}
+	readOnly, err := os.Open(f.Name())
+	require.NoError(t, err)
+	defer readOnly.Close()
+
+	_, err = resetAll(readOnly, spans, func(*os.File, span) error {
+		t.Error("a page was dropped although nothing can be written")
+		return nil
+	})
+	require.ErrorIs(t, err, unix.EBADF)
+	assert.NotErrorIs(t, err, ErrDropped)
+
+	_, err = resetAll(f, spans, func(*os.File, span) error {
+		return unix.Dup3(int(readOnly.Fd()), int(f.Fd()), unix.O_CLOEXEC) // Writes fail from now on.
+	})
+	assert.ErrorIs(t, err, ErrDropped)
+}
+
 func TestResetAll_BlankPagesCannotBeDropped(t *testing.T) {
-	for zeroErr, want := range map[error]error{unix.ENOSPC: nil, unix.EOPNOTSUPP: nil, unix.EPERM: nil, unix.EIO: unix.EIO} {
+	for zeroErr, want := range map[error]error{unix.EOPNOTSUPP: nil, unix.EPERM: nil, unix.EIO: unix.EIO} {
 		f := newFile(t)
 		require.NoError(t, f.Truncate(pieceBytes))
 		_, err := resetAll(f, []span{{0, pieceBytes}}, overwrite(zeroErr))

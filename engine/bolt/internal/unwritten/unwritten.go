@@ -9,6 +9,11 @@
 // next process must therefore call [Reset] before it writes.
 package unwritten
 
+import "errors"
+
+// ErrDropped means that Reset has removed data from the page cache, and could not write it again.
+var ErrDropped = errors.New("data that was only in the page cache is lost")
+
 // A Report describes what Reset did.
 type Report struct {
 	Dropped   int64 // bytes of unwritten extents that were removed from the page cache

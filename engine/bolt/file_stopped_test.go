@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -54,4 +55,21 @@ func TestStopped_OnceAFullDiskHasSpace(t *testing.T) {
 	items, err := readAll(e, "a")
 	require.NoError(t, err)
 	assert.NotEmpty(t, items, "reads continue")
+}
+
+// Under some quotas, only a write shows that there is no space.
+func TestStopped_NoRestartLoop(t *testing.T) {
+	o := journalConfigs["Small"]
+	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), o)
+	require.NoError(t, err)
+	commitBolt(t, e, writeOf("a", 0, 1))
+	killBolt(e)
+
+	o.seams.commit = diskFull
+	e = openAt(t, e.path, o)
+	require.ErrorIs(t, e.report.ReadOnly, engine.ErrDiskFull)
+	assert.NoError(t, bridged{e}.Stopped(), "nothing has changed since Open")
+
+	e.reopenAfter = e.reopenAfter.Add(-reopenPause - time.Second)
+	assert.ErrorIs(t, bridged{e}.Stopped(), engine.ErrStopped)
 }
