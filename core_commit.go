@@ -201,12 +201,12 @@ func (c *committer) commit() error {
 	start := time.Now()
 	c.since.Store(int64(start.Sub(c.began)) + 1)
 	err := c.env.commit(c.steps, c.results)
-	c.since.Store(0)
-	c.env.timeout.commitEnded(start, c.results, err)
-	c.env.committed(len(c.live), time.Since(start))
 	if err != nil && (!errors.Is(err, engine.ErrNothingStored) || errors.Is(err, engine.ErrStopped)) {
 		c.stop(err)
 	}
+	c.since.Store(0)
+	c.env.timeout.commitEnded(start, c.results, err)
+	c.env.committed(len(c.live), time.Since(start))
 	return err
 }
 
@@ -518,8 +518,10 @@ func (db *DB) commitEnv() commitEnv {
 		}
 		err := db.eng.Commit(ctx, steps, results)
 		db.catalog.Committed(steps, results, err)
-		if errors.Is(err, ErrDiskFull) {
-			db.stopWithFile()
+		if errors.Is(err, ErrDiskFull) && errors.Is(err, engine.ErrNothingStored) {
+			if stopped := db.fileStopped(); stopped != nil { // The disk was full at Open, but is no longer.
+				return fmt.Errorf("%w: %w", engine.ErrNothingStored, stopped)
+			}
 		}
 		return err
 	}
@@ -557,14 +559,20 @@ func (db *DB) commitEnv() commitEnv {
 	}
 }
 
-// stopWithFile ends all writing if the file must be opened again. No commit may ever show that: after
-// a failed read, moves already fail while their machine is loaded.
-func (db *DB) stopWithFile() {
-	file := db.fileEngine()
-	if file == nil || db.committer.stopped.Load() != nil {
-		return
+// fileStopped returns the reason why the database's file must be opened again, or nil.
+func (db *DB) fileStopped() error {
+	if file := db.fileEngine(); file != nil {
+		return file.Stopped()
 	}
-	if err := file.Stopped(); err != nil {
+	return nil
+}
+
+// stopWithFile ends all writing if the file must be opened again. Waiting for a commit to fail is not
+// enough: after a failed read, moves already fail while their machine is loaded.
+func (db *DB) stopWithFile() {
+	err := db.fileStopped()
+	committing := db.committer.since.Load() > 0 // If that commit has failed, its error is more exact.
+	if err != nil && !committing && db.committer.stopped.Load() == nil {
 		db.committer.stop(err)
 		db.notifier.Committed(nil, true)
 	}
