@@ -67,6 +67,7 @@ func (r *request) startsWithPage() bool {
 type switches struct {
 	writes atomic.Int64 // this many writes and flushes fail
 	pages  atomic.Int64 // if positive, the next write of at least this many pages of bbolt fails
+	spared atomic.Int64 // this many writes that match pages succeed first
 	reads  atomic.Bool  // all reads fail
 	clone  atomic.Bool  // the second disk becomes a copy of the first at its next request
 }
@@ -85,11 +86,12 @@ func (s *switches) fails(r *request) bool {
 		return true
 	}
 	least := s.pages.Load()
-	if least > 0 && int64(len(r.data)) >= least*block && r.startsWithPage() {
-		s.pages.Store(0)
-		return true
+	matches := least > 0 && int64(len(r.data)) >= least*block && r.startsWithPage()
+	if !matches || s.spared.Add(-1) >= 0 {
+		return false
 	}
-	return false
+	s.pages.Store(0)
+	return true
 }
 
 // A disk serves a block device from memory, with the kernel's NBD protocol over a socket pair. It

@@ -3,6 +3,8 @@
 package main
 
 import (
+	"strings"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/liap-tui/savepoint"
@@ -39,6 +41,7 @@ func cloneDisk() error {
 func staging() {
 	must(unix.Sethostname([]byte("staging")))
 	s := get(open("/clone/d/games.db", withKeyStore()))
-	must(s.games.Purge(ctx, "g0-0"))
+	err := s.games.Purge(ctx, "g0-0")
+	expect(err != nil && strings.Contains(err.Error(), "this database is a copy"), "the purge returns %v", err)
 	must(s.Close())
 }

@@ -55,9 +55,8 @@ func keepPlaying() {
 func previousReleaseLoses() {
 	runUntilKilled(previous, "fail-checkpoint")
 	must(child(previous, "keep-playing").Run())
-	if allOnDisk() == nil {
-		note("not done: a restart over a page cache that loses writes (this kernel does not have that fault)")
-	}
+	err := allOnDisk()
+	expect(errors.Is(err, savepoint.ErrCorrupt), "this kernel lacks the fault, so the other scenarios prove little; choose one with DISKS_KERNEL: want a corrupt file, got %v", err)
 }
 
 func restartAfterFailedWrite(prepare func()) {
@@ -112,15 +111,21 @@ func playAndDie() {
 }
 
 // upgradeAfterFailedWrite opens a file on which the previous release has kept playing, so that
-// pages in use exist only in the page cache. The first attempt to write them fails too.
+// pages in use exist only in the page cache. Each write that saves them fails once too.
 func upgradeAfterFailedWrite() {
 	runUntilKilled(previous, "fail-checkpoint")
 	must(child(previous, "keep-playing").Run())
-	unix.Sync()
-	faults().writes.Store(1)
-	_, err := open(dbPath, savepoint.Options{})
-	expectDiskError(err)
-	must(start().Close())
+	for spared := int64(0); ; spared++ {
+		faults().spared.Store(spared)
+		faults().pages.Store(1)
+		_, err := open(dbPath, savepoint.Options{})
+		expectDiskError(err)
+		if !strings.Contains(err.Error(), "cached pages") {
+			expect(spared >= 2, "only %d attempts to save the pages have failed", spared)
+			break
+		}
+	}
 	expect(logged("only in the page cache"), "the log does not mention the pages")
+	must(start().Close())
 	must(allOnDisk())
 }
