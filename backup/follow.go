@@ -88,8 +88,10 @@ func unlessUnreadable(err error) error {
 	if err == nil || continuous.IsUnreadable(err) {
 		return nil
 	}
-	return fmt.Errorf("cannot read where the previous run's log ends (check the backup's storage; if only this object keeps failing, move it out of the backup): %w", err)
+	return fmt.Errorf("%w: %w", errLogEnd, err)
 }
+
+var errLogEnd = errors.New("cannot read where the previous run's log ends")
 
 // followedRestore implements followed for a file that was restored to the given change of g. It
 // does not matter if g has later segments, because a restore switches to the new generation at the

@@ -16,6 +16,8 @@ type logWriter struct {
 	linked bool   // the log continues another generation's; guarded by Continuous.mu
 	skip   uint64 // changes up to this one are in that log
 
+	logEndFailed bool // a start has failed with errLogEnd
+
 	next  *packed // the segment that is being stored
 	joins *joiner
 }

@@ -37,13 +37,8 @@ func (w *logWriter) start(ctx context.Context) error {
 	if !stored.BelongsTo(header.Store) {
 		return w.backup.rejectOther()
 	}
-	if header.Follows, header.Copied, err = stored.predecessor(ctx, &origin); err != nil {
+	if err := w.link(ctx, stored, &origin, header); err != nil {
 		return err
-	}
-	if header.Follows == nil {
-		if header.After, err = stored.writtenBefore(ctx, &origin); err != nil {
-			return err
-		}
 	}
 	if err := endCopies(ctx, w.backup.client, origin.Before, header.Eras); err != nil {
 		return err
@@ -57,6 +52,27 @@ func (w *logWriter) start(ctx context.Context) error {
 	}
 	w.adopt(next, header)
 	close(w.backup.started)
+	return nil
+}
+
+// link records in header how the new generation relates to the previous run's.
+//
+// If the end of that run's log cannot be read, link fails, so that the start is retried after the
+// outage. If that happens again although the target has been listed in between, only that object is
+// failing. The generation then claims no relation, and begins with a full copy.
+func (w *logWriter) link(ctx context.Context, stored *finder, origin *engine.Origin, header *continuous.StartHeader) (err error) {
+	header.Follows, header.Copied, err = stored.predecessor(ctx, origin)
+	if err == nil && header.Follows == nil {
+		header.After, err = stored.writtenBefore(ctx, origin)
+	}
+	if !errors.Is(err, errLogEnd) || ctx.Err() != nil {
+		return err
+	}
+	if !w.logEndFailed {
+		w.logEndFailed = true
+		return err
+	}
+	w.backup.log.Warn("an object of the continuous backup keeps failing, so the backup continues with a full copy; check its storage", "file", w.backup.path, "error", err)
 	return nil
 }
 

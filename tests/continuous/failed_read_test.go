@@ -33,7 +33,7 @@ func (s *server) failReads(part string, err error) {
 func (s *server) startDuringOutage() string {
 	s.failReads("/log/", fakestore.ErrTransient)
 	s.Store = openChats(s.t, s.path, s.opt)
-	time.Sleep(25 * time.Minute)
+	time.Sleep(15 * time.Minute)
 	reported := s.DB().Stats().Continuous.Error
 	s.target.SetFault(nil)
 	time.Sleep(time.Minute)
@@ -70,6 +70,24 @@ func TestFollow_DeniedRead(t *testing.T) {
 		f.failReads(f.generation()+"/log/", fs.ErrPermission)
 		assert.False(t, f.boot())
 		f.requireContinues()
+	})
+}
+
+// TestFollow_ObjectKeepsFailing is the same for an error that looks like an outage.
+func TestFollow_ObjectKeepsFailing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t, 0)
+		s.start()
+		s.say("a", 3)
+		s.stop()
+		s.failReads(s.lastSegment(), fakestore.ErrTransient)
+		s.Store = openChats(t, s.path, s.opt)
+		time.Sleep(25 * time.Minute)
+		assert.Positive(t, s.DB().Stats().Continuous.Copies)
+		last := s.say("a", 1)
+		s.stop()
+		s.requireRestores(backup.Moment{}, last)
 	})
 }
 

@@ -188,8 +188,8 @@ func UnlessMissing(err error) error {
 }
 
 // IsUnreadable reports whether err means that reading an object again is pointless: it is missing,
-// corrupt or in a newer format, or access is denied. Any other error, such as an outage, says
-// nothing about the object, so no decision may be based on it.
+// corrupt or in a newer format, or the target refuses the request. Any other error, such as an
+// outage, may pass, so the caller must not act as if the object were missing.
 func IsUnreadable(err error) bool { return Permanent(err) || errors.Is(err, engine.ErrNewer) }
 
 // Concurrency is the number of calls that InParallel makes at the same time.

@@ -84,11 +84,11 @@ func (c *Catalog) editedElsewhere(ctx context.Context, end *Generation, eras []e
 		if c.Starts[g] == nil || slices.ContainsFunc(eras, func(e engine.Era) bool { return e.ID == g.Opening }) {
 			break
 		}
-		unedited, err := g.ReadUnedited(ctx, c.Client)
-		if err != nil {
-			return false, err
-		}
+		unedited, unread := g.ReadUnedited(ctx, c.Client)
 		edited, err := g.HasEdits(ctx, c.Client, c.Starts[g].Pos, unedited)
+		if edited && unread != nil { // The object might have shown that nothing was edited.
+			return false, unread
+		}
 		if err = UnlessMissing(err); edited || err != nil {
 			return edited, err
 		}

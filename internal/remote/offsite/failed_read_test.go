@@ -60,3 +60,19 @@ func TestSource_FailedListing(t *testing.T) {
 	_, err := b.Source(nil, nil).Find(offsite.OnRequest(t.Context()), "game", "g", 1)
 	assert.ErrorIs(t, err, fs.ErrPermission)
 }
+
+// The other server has changed nothing, so its "unedited" object cannot change the answer.
+func TestJoin_FailedReadThatIsNotNeeded(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server().start().play("g", 3)
+		a.stop()
+		s.server().start().play("g", 0).stop()
+		a.link.fail(func(_ context.Context, method, name string) error {
+			if method == "GET" && strings.HasPrefix(name, "unedited/") {
+				return errors.New("500 internal error")
+			}
+			return nil
+		})
+		assert.NoError(t, a.open())
+	})
+}
