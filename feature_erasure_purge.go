@@ -76,8 +76,10 @@ func (db *DB) purgeHeld(ctx context.Context, m *machine, start time.Time) (*Ack,
 	if errors.Is(err, engine.ErrDamaged) {
 		head.Seq, err = db.logAt(m.key).End(ctx)
 	} else if err == nil && head.Number == 0 {
-		// An earlier purge may have left a snapshot under a tag that has been inherited since.
-		err = errors.Join(notFoundError(m), db.mirrors.Forget(ctx, db.committing, m.key))
+		err = notFoundError(m)
+		if len(db.claim.Older) > 0 { // An earlier purge may have left a snapshot under a tag that has been inherited since.
+			err = errors.Join(err, db.mirrors.Forget(ctx, db.committing, m.key))
+		}
 	}
 	if err != nil {
 		return nil, err

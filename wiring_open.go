@@ -199,7 +199,7 @@ func (db *DB) joinOutside(ctx context.Context) (err error) {
 		file.VacuumAtRest(db.opt.BackupRate, db.claimNewFile)
 	}
 	db.mirrors, err = mirrors.Open(db.background, db.opt.Mirrors, mirrors.Env{
-		Notes: db.notes, Claim: &db.claim.Claim, Seal: db.sealSnapshot, Writable: db.writable, ReadOnly: db.opt.ReadOnly,
+		Notes: db.notes, Claim: &db.claim.Claim, Seal: db.sealSnapshot, Writable: db.writable, ReadOnly: db.opt.ReadOnly, OnlyUser: db.opt.OnlyUser,
 	})
 	db.sources = db.openSources()
 	return err
@@ -238,7 +238,7 @@ func (db *DB) readClaim() {
 // moved disk can count as a copy, and its operator would otherwise find out only from a purge.
 func (db *DB) warnOfCopy() {
 	if db.claim.IsCopy() && !db.opt.OnlyUser {
-		db.log.Warn("this file counts as a copy, so its purges leave the original's keys, archived records and mirrored snapshots: "+
+		db.log.Warn("this file counts as a copy, so purges of the original's erasable games fail, and others may leave archived records and mirrored snapshots: "+
 			"if no other database needs them, as after moving a disk, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and repeat those purges",
 			"file", db.path, "original", db.claim.Other)
 	}

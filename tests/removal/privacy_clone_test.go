@@ -1,12 +1,16 @@
 package removal_test
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -17,6 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/ownership"
 	storednotes "github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/keystore"
+	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
@@ -237,4 +242,56 @@ func TestMovedDisk_StartsDuringAnOutage(t *testing.T) {
 	_, err = v.purge()
 	assert.NoError(t, err)
 	assert.Empty(t, v.shared())
+}
+
+// A failingMirror cannot delete while down is set.
+type failingMirror struct {
+	mirror.Mirror
+	down atomic.Bool
+}
+
+func (m *failingMirror) Delete(ctx context.Context, name string) error {
+	if m.down.Load() {
+		return errors.New("the mirror is down")
+	}
+	return m.Mirror.Delete(ctx, name)
+}
+
+func (v *volume) failMirror() *failingMirror {
+	m := &failingMirror{Mirror: v.opt.Mirrors[0]}
+	m.down.Store(true)
+	v.opt.Mirrors = []mirror.Mirror{m}
+	return m
+}
+
+func TestPurge_MissingGamesAreNotOwedToMirrors(t *testing.T) {
+	v := newVolume(t, false, false)
+	v.failMirror()
+	v.use(func(s *savepoint.Store[ledger.State]) {
+		for n := range 1000 {
+			require.ErrorIs(t, s.Purge(t.Context(), fmt.Sprint("missing-", n)), savepoint.ErrNotFound)
+		}
+		assert.NoError(t, s.Purge(t.Context(), "a"))
+	})
+}
+
+// The disk moves while a mirror has yet to remove a purged game.
+func TestMovedDisk_PendingRemoval(t *testing.T) {
+	for _, onlyUser := range []bool{false, true} {
+		v := newVolume(t, false, false)
+		m := v.failMirror()
+		_, err := v.purge()
+		require.NoError(t, err)
+		m.down.Store(false)
+		v.move()
+
+		v.opt.OnlyUser = onlyUser
+		log := v.use(func(*savepoint.Store[ledger.State]) {})
+		if onlyUser {
+			assert.Empty(t, v.stored("mirror"))
+		} else {
+			assert.Regexp(t, "snapshot of a purged machine.*id=a", log)
+			assert.NotEmpty(t, v.stored("mirror"))
+		}
+	}
 }

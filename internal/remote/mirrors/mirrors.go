@@ -30,6 +30,7 @@ type Env struct {
 	Seal     func(ctx context.Context, machine string, snapshot []byte) ([]byte, error)
 	Writable func() error // returns why nothing can be written, or nil
 	ReadOnly bool
+	OnlyUser bool // no other database uses the mirrors
 }
 
 // A Set holds the mirrors of one database. It is nil if there are none, and the exported methods do
@@ -61,11 +62,28 @@ func Open(ctx context.Context, mirrors []mirror.Mirror, env Env) (x *Set, err er
 			env.Notes.Log.Warn("a mirror is failing: the database continues without it and will retry", "mirror", i, "type", fmt.Sprintf("%T", m), "error", err)
 		})
 		for _, key := range x.owed { // A machine recreated since is mirrored again with its next snapshot.
-			_ = q.Remove(x.name(key)) // The note holds fewer keys than a mirror's queue can take.
+			for _, name := range x.owedNames(key) {
+				_ = q.Remove(name) // The note holds fewer keys than a mirror's queue can take.
+			}
 		}
 		x.all = append(x.all, q)
 	}
+	if env.Claim.IsCopy() && !env.OnlyUser {
+		for _, key := range x.owed {
+			kind, id, _ := record.SplitMachineKey(key)
+			env.Notes.Log.Warn("this file counts as a copy, so a mirror may keep the original's snapshot of a purged machine: if no other database needs it, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and repeat the purge", "kind", kind, "id", id)
+		}
+	}
 	return x, nil
+}
+
+// owedNames returns the names under which a pending removal is carried out. The purge may be from
+// before the database got its current tag, but only an only user may remove the earlier names.
+func (s *Set) owedNames(key string) []string {
+	if s.env.OnlyUser {
+		return append([]string{s.name(key)}, s.otherNames(key)...)
+	}
+	return []string{s.name(key)}
 }
 
 // A Source lets a rebuild read a machine from one mirror.
@@ -189,7 +207,10 @@ func (s *Set) Forget(ctx, storing context.Context, key string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	owed := append(s.stillOwed(), key)
+	owed := s.stillOwed()
+	if !slices.Contains(owed, key) {
+		owed = append(owed, key)
+	}
 	if len(owed) > maxOwed {
 		return fmt.Errorf("nothing was removed from the database: a mirror is failing, and the limit of %d purged machines waiting to be removed from that mirror has been reached: repair the mirror, or open the database without it", maxOwed)
 	}
@@ -199,7 +220,7 @@ func (s *Set) Forget(ctx, storing context.Context, key string) error {
 // stillOwed returns the keys of the purged machines that a mirror may still have. s.mu is held.
 func (s *Set) stillOwed() []string {
 	return slices.DeleteFunc(slices.Clone(s.owed), func(key string) bool {
-		return !slices.ContainsFunc(s.all, func(o *Queue) bool { return o.Has(s.name(key)) })
+		return !slices.ContainsFunc(s.all, func(o *Queue) bool { return slices.ContainsFunc(s.owedNames(key), o.Has) })
 	})
 }
 
