@@ -39,16 +39,18 @@
 //     (OUTSIDE_ONLY_USER=true in the environment), and purge again. Open warns of such a copy.
 //
 // A disk that is opened on another host and at another path is a copy too, whether it was cloned or
-// moved. A moved disk regains its data through the lease or Options.OnlyUser. It needs OnlyUser if
-// its first Open with the backup's URL did not hold the lease, as during an outage or a handover.
+// moved. A moved disk regains its data through the lease at the same URL as before, or through
+// Options.OnlyUser. It needs OnlyUser if its first Open with that URL did not hold the lease, as
+// during an outage or a handover, and for what it has stored while it was a copy.
 //
 // Purge also keeps the data of machines stored by savepoint 0.1.0 unless Options.OnlyUser is set,
 // because that version did not record which database the data belongs to.
 //
 // A copy can be mistaken for the original while the original is still in use. This happens to a
-// cloned volume or pod at the same path on any host, and to a clone that wins the backup's lease.
-// It also happens if you move the original and put a copy at its old path. Give such a copy its own
-// backup, key store, archive and mirrors; otherwise its purges delete data that the original needs.
+// cloned volume or pod at the same path on any host, under the same host name if nothing is at the
+// old path, and if it wins the backup's lease. It also happens if you move the original and put a
+// copy at its old path. Give such a copy its own backup, key store, archive and mirrors; otherwise
+// its purges delete data that the original needs.
 package keystore
 
 import (

@@ -69,7 +69,8 @@ type Claim struct {
 //
 // A cloned disk preserves the file's identity, so it cannot be told from a moved one. On another
 // host and at another path, both are copies. A clone still counts as the original at the same path
-// on any host, and if it wins the backup's lease; see [Claim.Inherit].
+// on any host, under the same host name if nothing is at the old path, and if it wins the backup's
+// lease; see [Claim.Inherit].
 func (c *Claim) MoveTo(now Place, taken func(path string) bool) {
 	was := c.Place
 	if c.Tag == ([4]byte{}) {
