@@ -84,7 +84,7 @@ func markRestored(path string, opening, change uint64, taken time.Time) error {
 		})
 		if err == nil { // The disk may fill up before the file is opened.
 			end, _ := h.space()
-			_ = fillHoles(f, end, &o.seams) // The file is complete without that space, and Open tries again.
+			_ = fillHoles(f, &o.seams, [2]int64{0, end}) // The file is complete without that space, and Open tries again.
 		}
 		return errors.Join(err, h.close())
 	})

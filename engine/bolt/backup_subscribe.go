@@ -49,7 +49,7 @@ type lastOpening struct {
 	checkpointed uint64 // the LSN up to which its groups are in the buckets
 	repaired     bool   // this Open has repaired or upgraded the file
 	copied       bool   // the file is a copy, or may have been copied before that opening ended
-	journal      bool   // the file had a journal
+	journal      bool   // that opening used a journal
 
 	restored restoredFrom // set if the file is unchanged since a restore
 }

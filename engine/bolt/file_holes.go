@@ -9,18 +9,38 @@ import (
 // A restore or a copy leaves holes in place of a file's free pages and its journal. Writing to a
 // hole needs new space, so they must be allocated before the disk is full.
 
-// fillHoles allocates the holes of f before the offset end. If that would take most of the disk's
-// free space, which new data needs more, it allocates nothing and returns an error.
-func fillHoles(f *os.File, end int64, s *seams) error {
-	missing := unallocated(f)
-	if missing == 0 || nextHole(f, 0) >= end {
+// fillHoles allocates the holes in some ranges of f. If that would take most of the disk's free
+// space, which new data needs more, it allocates nothing and returns an error.
+func fillHoles(f *os.File, s *seams, ranges ...[2]int64) error {
+	most := unallocated(f)
+	if most == 0 {
 		return nil
 	}
+	var missing int64
+	for _, r := range ranges {
+		missing += holeBytes(f, r[0], r[1])
+	}
+	missing = min(missing, most)
 	needs := missing + min(missing, leastDiskFree)
 	if free, size := diskSpace(f); size > 0 && free < needs {
 		return fmt.Errorf("%w: the holes need %d MB", syscall.ENOSPC, needs>>20+1)
 	}
-	return fillRange(f, 0, end, s)
+	for _, r := range ranges {
+		if err := fillRange(f, r[0], r[1], s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// holeBytes returns the size of the holes of f in the range [from, to).
+func holeBytes(f *os.File, from, to int64) (n int64) {
+	for from = nextHole(f, from); from < to; from = nextHole(f, from) {
+		end := min(max(nextData(f, from), from+1), to)
+		n += end - from
+		from = end
+	}
+	return n
 }
 
 // fillRange allocates the holes of f in the range [from, to). It takes one piece at a time, because
@@ -36,26 +56,17 @@ func fillRange(f *os.File, from, to int64, s *seams) error {
 	return nil
 }
 
-// fillHoles allocates the holes of the file, or records that the disk has no space for that.
+// fillHoles allocates the holes of the file, or else those of its journal. If not even those fit,
+// the journal is not used: a write to a hole would fail on a full disk, and stop the engine (R6).
 func (o *opening) fillHoles() {
 	e := o.e
-	err := fillHoles(e.file, o.found.end, &e.opt.seams)
-	o.sparse = fullDisk(err)
-	if o.sparse {
-		e.opt.logger.Warn("no disk space to allocate the holes of a copied or restored file, so deletes may fail once the disk is full; vacuum the file, or free space on the disk and open it again", "file", e.path, "error", err)
+	err := fillHoles(e.file, &e.opt.seams, [2]int64{0, o.found.end})
+	if !fullDisk(err) {
+		return
 	}
-}
-
-// journalLacksSpace reports whether the journal has holes that cannot be allocated. A write to one
-// would fail on a full disk, and stop the engine (R6).
-func (o *opening) journalLacksSpace() bool {
-	if !o.sparse {
-		return false
+	e.opt.logger.Warn("no disk space to allocate the holes of a copied or restored file, so deletes may fail once the disk is full; vacuum the file, or free space on the disk and open it again", "file", e.path, "error", err)
+	if !e.unjournaled && fullDisk(fillHoles(e.file, &e.opt.seams, o.found.journal.records()...)) {
+		e.opt.logger.Warn(noSpaceForJournal, "file", e.path)
+		e.unjournaled = true
 	}
-	for _, part := range o.found.journal.records() {
-		if fullDisk(fillRange(o.e.file, part[0], part[1], &o.e.opt.seams)) {
-			return true
-		}
-	}
-	return false
 }

@@ -18,6 +18,7 @@ type session struct {
 	time        int64  // in microseconds since 1970
 	recheck     bool   // corruption was found: the next Open for writing checks everything
 	scrub       scrubProgress
+	unjournaled bool // the transaction's process wrote without the journal; a field of its own
 }
 
 // scrubProgress is the partial checksum of the bucket that a scrub is reading. It lets a scrub that
@@ -30,8 +31,9 @@ type scrubProgress struct {
 }
 
 const (
-	fieldSession = 1  // number of the field
-	sessionLen   = 58 // without scrubProgress.upTo
+	fieldSession     = 1  // number of the field
+	fieldUnjournaled = 3  // number of the field that is present if session.unjournaled is set
+	sessionLen       = 58 // without scrubProgress.upTo
 
 	// longestProgressKey is the maximum length of a stored scrubProgress.upTo. It keeps the value
 	// that holds the counters and the session below longestMeta, a limit that all releases enforce.
@@ -67,8 +69,9 @@ func parseSession(counters []byte) session {
 	if err != nil || len(b) < sessionLen || b[25] >= sumLen {
 		return session{}
 	}
+	unjournaled, _ := format.Field(payload[countersLen:], fieldUnjournaled)
 	at := func(i int) uint64 { return binary.BigEndian.Uint64(b[i:]) }
-	return session{transaction: at(0), boot: at(8), time: int64(at(16)), recheck: b[24] != 0, scrub: scrubProgress{
+	return session{unjournaled: len(unjournaled) > 0, transaction: at(0), boot: at(8), time: int64(at(16)), recheck: b[24] != 0, scrub: scrubProgress{
 		bucket: int(b[25]), total: bucketSum{at(26), at(34)}, found: bucketSum{at(42), at(50)}, upTo: bytes.Clone(b[sessionLen:])}}
 }
 
@@ -86,7 +89,15 @@ func (e *Engine) putSession(tx *txn) error {
 	if c := tx.check; c.resumable() && len(c.upTo) <= longestProgressKey {
 		s.scrub = scrubProgress{bucket: c.number, total: tx.sums.of[c.number], found: c.found.plus(tx.checked), upTo: c.upTo}
 	}
-	payload = format.AppendField(slices.Clip(payload[:countersLen]), fieldSession, s.append(nil))
+	fields := []format.Numbered{{Number: fieldSession, Bytes: s.append(nil)}}
+	unjournaled := e.unjournaled
+	if e.opt.copied { // A backup describes its original.
+		unjournaled = e.wasUnjournaled
+	}
+	if unjournaled {
+		fields = append(fields, format.Numbered{Number: fieldUnjournaled, Bytes: []byte{1}})
+	}
+	payload = format.AppendFields(slices.Clip(payload[:countersLen]), fields...)
 	h.Raw = uint32(len(payload))
 	return tx.counters.put(countersLast, format.AppendValue(nil, &h, payload, nil))
 }

@@ -205,7 +205,7 @@ func canResume(o *opening) bool {
 	}
 	deferred := !r.Check.Whole && r.Content.Entries == 0
 	intact := (r.Content.OK() || deferred) && !r.MetaDamaged && r.DamagedHeads == 0 && o.found.lostCounters == nil
-	if !intact || o.found.identity.format != fileFormat || e.opt.journalBytes == 0 || e.handle.pageSize() < journal.Align {
+	if !intact || o.found.identity.format != fileFormat || e.unjournaled || e.handle.pageSize() < journal.Align {
 		return false
 	}
 	bytes := int64(0)

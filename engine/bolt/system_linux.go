@@ -127,8 +127,13 @@ func unallocated(f *os.File) int64 {
 
 // nextHole returns the offset of the first hole in f at or after from. Space that is allocated but
 // has never been written may count as a hole too. The result is math.MaxInt64 if it is unknown.
-func nextHole(f *os.File, from int64) int64 {
-	at, err := f.Seek(from, unix.SEEK_HOLE)
+func nextHole(f *os.File, from int64) int64 { return seek(f, from, unix.SEEK_HOLE) }
+
+// nextData is like nextHole, but returns the end of the hole at from.
+func nextData(f *os.File, from int64) int64 { return seek(f, from, unix.SEEK_DATA) }
+
+func seek(f *os.File, from int64, whence int) int64 {
+	at, err := f.Seek(from, whence)
 	if err != nil {
 		return math.MaxInt64
 	}

@@ -34,6 +34,8 @@ func unallocated(*os.File) int64 { return 0 }
 
 func nextHole(*os.File, int64) int64 { return math.MaxInt64 }
 
+func nextData(_ *os.File, from int64) int64 { return from }
+
 // keepAccessTime is not implemented on this system.
 func keepAccessTime(*os.File) {}
 

@@ -17,7 +17,22 @@ func AppendNoFields(dst []byte) []byte { return append(dst, 0) }
 // AppendField appends a list of extension fields that contains a single field, with the given
 // number and the contents b.
 func AppendField(dst []byte, number uint64, b []byte) []byte {
-	return appendBytes(binary.AppendUvarint(append(dst, 1), number), b)
+	return AppendFields(dst, Numbered{number, b})
+}
+
+// A Numbered is an extension field.
+type Numbered struct {
+	Number uint64
+	Bytes  []byte
+}
+
+// AppendFields appends a list of extension fields.
+func AppendFields(dst []byte, fields ...Numbered) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(fields)))
+	for _, f := range fields {
+		dst = appendBytes(binary.AppendUvarint(dst, f.Number), f.Bytes)
+	}
+	return dst
 }
 
 // SkipFields validates b, the list of extension fields at the end of a value, for a reader that

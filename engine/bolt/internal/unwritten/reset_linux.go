@@ -145,8 +145,8 @@ func (r *Report) reset(f *os.File, pieces []piece, zero func(*os.File, span) err
 	return nil
 }
 
-// zeroRange makes s read as zeros, and leaves its space allocated. On the disk, that changes nothing
-// in an unwritten extent. Unlike POSIX_FADV_DONTNEED, it also drops the pages that are mapped.
+// zeroRange makes s read as zeros, and leaves its space allocated. It marks s as unwritten on the
+// disk, if it is not. Unlike POSIX_FADV_DONTNEED, it also drops the pages that are mapped.
 func zeroRange(f *os.File, s span) error {
 	for {
 		err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, s.from, s.to-s.from)
