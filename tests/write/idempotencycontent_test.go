@@ -188,3 +188,12 @@ func TestKey_OmittedFieldIsCompared(t *testing.T) {
 		})
 	}
 }
+
+// TestKey_OtherEventWithEqualFields checks that the event's name is part of a write's content.
+func TestKey_OtherEventWithEqualFields(t *testing.T) {
+	s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, blitzKind(1))
+	_, err := s.Append(t.Context(), "g", blitzChat{}, savepoint.Key("k"))
+	require.NoError(t, err)
+	_, err = s.Append(t.Context(), "g", blitzMove{}, savepoint.Key("k"))
+	assert.ErrorIs(t, err, savepoint.ErrKeyReused)
+}
