@@ -7,24 +7,26 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/liap-tui/savepoint"
 )
 
-// failRead lets reads fail while a game is loaded, and during Open.
+// failRead lets reads fail while the games are read, and during Open.
 func failRead() {
 	s := start()
 	must(s.play(100, 8000))
 	must(s.Close())
 
 	s = start()
+	time.Sleep(10 * time.Second) // Background work after the start would read the file again.
 	evict(64 << 10)
 	faults().reads.Store(true)
-	_, err := s.games.Load(ctx, "g1-1")
+	err := s.has(readLedger())
 	faults().reads.Store(false)
-	expect(errors.Is(err, savepoint.ErrStopped) && strings.Contains(err.Error(), "I/O error"), "the load returns %v", err)
+	expect(errors.Is(err, savepoint.ErrStopped) && strings.Contains(err.Error(), "I/O error"), "reading the games returns %v", err)
 	expect(s.wantsRestart(), "the liveness probe passes, although every move fails")
 	_ = s.Close() // It may report the same error.
 

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"strings"
@@ -76,16 +77,31 @@ func reopenWhileMapped() {
 	must(allOnDisk())
 }
 
-// failWriteOfOpen lets Open itself fail, which leaves the file marked as closed.
+// failWriteOfOpen fails each write of Open in turn, on a copied file. The first of them leave it
+// marked as closed. Their pages may be free in the end, so the file is compared byte for byte too.
 func failWriteOfOpen() {
-	for _, prepare := range []func(){restore, func() { must(start().Close()) }} {
-		prepare()
+	copyWithBackupFile()
+	o := savepoint.Options{Journal: 6 << 20} // It needs more than the free pages, so Open extends the file.
+	for spared := int64(0); ; spared++ {
+		faults().spared.Store(spared)
 		faults().pages.Store(1)
-		_, err := open(dbPath, savepoint.Options{Journal: 1 << 20})
-		expectDiskError(err)
-		keepPlaying()
-		must(allOnDisk())
+		s, err := open(dbPath, o)
+		if faults().pages.Swap(0) > 0 { // Open has made fewer writes than were spared.
+			must(err)
+			must(s.Close())
+			break
+		}
+		if err == nil { // It can do without some of its writes.
+			_ = s.Close()
+		}
 	}
+	s := get(open(dbPath, o))
+	playOverJournal(s)
+	must(s.Close())
+	cached := get(os.ReadFile(dbPath))
+	remount()
+	expect(bytes.Equal(cached, get(os.ReadFile(dbPath))), "some synced writes have not reached the disk")
+	must(allOnDisk())
 }
 
 // failWriteOfJournal lets a move fail in a journal that has never been written.
