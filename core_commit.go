@@ -201,12 +201,12 @@ func (c *committer) commit() error {
 	start := time.Now()
 	c.since.Store(int64(start.Sub(c.began)) + 1)
 	err := c.env.commit(c.steps, c.results)
+	c.env.timeout.commitEnded(start, c.results, err)
+	c.env.committed(len(c.live), time.Since(start))
 	if err != nil && (!errors.Is(err, engine.ErrNothingStored) || errors.Is(err, engine.ErrStopped)) {
 		c.stop(err)
 	}
-	c.since.Store(0)
-	c.env.timeout.commitEnded(start, c.results, err)
-	c.env.committed(len(c.live), time.Since(start))
+	c.since.Store(0) // only after stop; see DB.stopWithFile
 	return err
 }
 
