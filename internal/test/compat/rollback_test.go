@@ -58,7 +58,7 @@ func rolledBack(k compat.GuildKind) games {
 }
 
 // canceled returns the games of a kind after its rollback was canceled.
-func canceled(k compat.GuildKind) games {
+func (f *rollbackFile) canceled(k compat.GuildKind) games {
 	want := games{
 		"idle":      {Gold: 1},
 		"plain":     {Gold: 22},
@@ -68,13 +68,25 @@ func canceled(k compat.GuildKind) games {
 		"new":       {Gold: 70, Motto: "fresh"},
 	}
 	if !k.Restore {
-		maps.Copy(want, games{ // A move during the rollback loses what Down drops.
-			"played":       {Gold: 88},
-			"renamed":      {Gold: 90},
+		maps.Copy(want, games{
+			"played":       {Gold: 88, Motto: "lost"},
+			"renamed":      {Gold: 90, Motto: "second"},
 			"created late": {Gold: 110},
 		})
 	}
+	if !k.Restore && f.setAside {
+		want["played"] = compat.Guild{Gold: 88}
+		want["renamed"] = compat.Guild{Gold: 90}
+	}
 	return want
+}
+
+// stillOpen returns the games of a kind as the newer release reads them during the rollback.
+func (f *rollbackFile) stillOpen(k compat.GuildKind) games {
+	if k.Restore || f.setAside {
+		return rolledBack(k)
+	}
+	return f.canceled(k)
 }
 
 // A rollbackFile is a copy of a database with open rollbacks, which one release at a time opens.
@@ -83,6 +95,10 @@ type rollbackFile struct {
 	dir   string
 	db    *savepoint.DB
 	kinds []*compat.Guilds
+
+	// setAside is set for the file of 0.5.0. That release kept what Down drops outside the game's
+	// state, and a move during the rollback lost it.
+	setAside bool
 }
 
 // eachRollback runs test on a copy of the file of each release.
@@ -92,8 +108,9 @@ func eachRollback(t *testing.T, test func(f *rollbackFile)) {
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
 	for _, path := range paths {
-		t.Run(filepath.Base(filepath.Dir(filepath.Dir(path))), func(t *testing.T) {
-			f := &rollbackFile{T: t, dir: t.TempDir()}
+		release := filepath.Base(filepath.Dir(filepath.Dir(path)))
+		t.Run(release, func(t *testing.T) {
+			f := &rollbackFile{T: t, dir: t.TempDir(), setAside: release == "v0.5.0"}
 			z, err := zip.OpenReader(path)
 			require.NoError(t, err)
 			defer z.Close()
@@ -240,21 +257,31 @@ func TestReleases_RollbackTakenOver(t *testing.T) {
 		f.startOlder()
 		f.expect(played, "after a restart")
 
-		// The rollback is final, so no game gets its motto back.
+		// A game that the older release has written to has lost its motto. After a rollback by 0.5.0,
+		// all games have.
+		upgraded := func(k compat.GuildKind) games {
+			if k.Restore || f.setAside {
+				return played(k)
+			}
+			want := f.canceled(k)
+			want["upgraded"] = played(k)["upgraded"]
+			want["deleted"] = played(k)["deleted"]
+			return want
+		}
 		f.startNewer()
 		f.cancel()
-		f.expectLasting(played, "after another upgrade")
+		f.expectLasting(upgraded, "after another upgrade")
 	})
 }
 
 func TestReleases_RollbackCanceledByRegister(t *testing.T) {
 	eachRollback(t, func(f *rollbackFile) {
 		f.startNewer()
-		f.expect(canceled, "after Register")
+		f.expect(f.canceled, "after Register")
 		f.startNewer() // Close repeats the rollback, because nothing was written.
-		f.expect(canceled, "after a restart")
+		f.expect(f.canceled, "after a restart")
 		f.cancel()
-		f.expectLasting(canceled, "after Migrate")
+		f.expectLasting(f.canceled, "after Migrate")
 	})
 }
 
@@ -272,7 +299,7 @@ func TestReleases_RollbackCanceledByCommand(t *testing.T) {
 		status := cli.Run(f.Context(), []string{"migrate", f.path(), "-yes"}, strings.NewReader(""), &out, &out, kinds...)
 		require.Zero(f, status, out.String())
 		f.startTool() // A server would cancel the rollback itself.
-		f.expectLasting(canceled, "after the command")
+		f.expectLasting(f.canceled, "after the command")
 	})
 }
 
@@ -289,7 +316,7 @@ func TestReleases_RollbackRepeated(t *testing.T) {
 				older.startOlder()
 				older.expect(rolledBack, "after the second rollback")
 				f.cancel()
-				f.expectLasting(canceled, "after Migrate")
+				f.expectLasting(f.canceled, "after Migrate")
 			})
 		})
 	}
@@ -302,16 +329,16 @@ func TestReleases_RollbackCompacted(t *testing.T) {
 			if !g.HasLog() {
 				continue
 			}
-			for id := range canceled(g.GuildKind) {
+			for id := range f.canceled(g.GuildKind) {
 				_, err := g.Compact(f.Context(), id, savepoint.Latest())
 				require.NoError(f, err, "%s %q", g.Name, id)
 			}
 		}
-		f.expect(rolledBack, "after Compact")
+		f.expect(f.stillOpen, "after Compact")
 		f.startNewer()
-		f.expect(canceled, "after Register")
+		f.expect(f.canceled, "after Register")
 		f.cancel()
-		f.expectLasting(canceled, "after Migrate")
+		f.expectLasting(f.canceled, "after Migrate")
 	})
 }
 
@@ -331,15 +358,15 @@ func (f *rollbackFile) stored(kind, id string) string {
 // TestReleases_RollbackRedacted erases a text that is only in the field that the rollback dropped.
 // It must be gone from the file, and canceling the rollback must bring back its replacement.
 func TestReleases_RollbackRedacted(t *testing.T) {
-	redacted := func(k compat.GuildKind) games {
-		want := canceled(k)
-		want["secret"] = compat.Guild{Gold: 44, Motto: "zz-gone"}
-		if !k.HasLog() {
-			delete(want, "secret")
-		}
-		return want
-	}
 	eachStart(t, func(f *rollbackFile) {
+		redacted := func(k compat.GuildKind) games {
+			want := f.canceled(k)
+			want["secret"] = compat.Guild{Gold: 44, Motto: "zz-gone"}
+			if !k.HasLog() {
+				delete(want, "secret")
+			}
+			return want
+		}
 		for _, g := range f.kinds {
 			require.Contains(f, f.stored(g.Name, "secret"), compat.Secret, g.Name)
 			if !g.HasLog() { // Redact does not support SnapshotOnly.
