@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270101174354-49d8f9f5b6d6
+	github.com/liap-tui/savepoint v0.0.0-20270101175744-5ec50b764b03
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/grpc v1.83.2
 )
