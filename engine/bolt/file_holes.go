@@ -56,7 +56,7 @@ func fillRange(f *os.File, from, to int64, s *seams) error {
 	return nil
 }
 
-// fillHoles allocates the holes of the file, or else those of its journal. If not even those fit,
+// fillHoles allocates the holes of the file, or else only the journal's. If these do not fit either,
 // the journal is not used: a write to a hole would fail on a full disk, and stop the engine (R6).
 func (o *opening) fillHoles() {
 	e := o.e

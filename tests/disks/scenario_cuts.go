@@ -90,7 +90,7 @@ func chooseCuts(requests []request, whole ledger, perPhase int, rng *rand.Rand) 
 }
 
 // afterCut returns what the disk has if the power fails during the last of the requests that are
-// in its cache. It keeps none of their blocks, a random half, or those of random requests. Forced
+// in its cache. It keeps none of their blocks, a random half, or some entire requests. Forced
 // writes that were answered are always kept.
 func afterCut(durable image, cached []request, rng *rand.Rand) image {
 	const none, someBlocks, someRequests = 0, 1, 2

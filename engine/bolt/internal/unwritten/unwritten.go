@@ -17,5 +17,5 @@ var ErrDropped = errors.New("data that was only in the page cache is lost")
 // A Report describes what Reset did.
 type Report struct {
 	Dropped   int64 // bytes of unwritten extents that were removed from the page cache
-	Rewritten int64 // those of them that were written again, because they were not all zeros
+	Rewritten int64 // the part of Dropped that was written again, because it was not all zeros
 }
