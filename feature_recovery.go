@@ -100,6 +100,8 @@ type recoverer struct {
 	opt   RecoverOptions
 	rep   *report.Recover
 	start time.Time
+
+	unloadable bool // the latest state cannot be rebuilt
 }
 
 // run performs the recovery. It holds the machine's lock throughout, and also a queue slot unless
@@ -125,6 +127,9 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *machine) (ack *Ack, err 
 	}
 	if want, have := r.opt.IfSeq, found.stored.Seq; want != 0 && want != have {
 		return nil, &ConflictError{Kind: r.kind.name, ID: r.id, Want: want, Have: have}
+	}
+	if r.rep.Status == report.Partial || len(r.rep.Tried) > 0 || r.unloadable {
+		r.db.logUnconfirmed(ctx, r.kind, r.id, found)
 	}
 	if err := r.db.correctIfPossible(ctx, r.kind, r.id, found); err != nil {
 		return nil, err
@@ -232,7 +237,10 @@ func (r *recoverer) rebuildAt(ctx context.Context, p Point) (state, best *rebuil
 		err = fmt.Errorf("%w: the machine is deleted at the target point (%s)", ErrDeleted, p)
 	}
 	if err != nil {
-		return nil, best, err
+		return nil, best, r.db.explainRejected(ctx, r.kind, r.id, p, err)
+	}
+	if err := r.checkChosen(ctx, state); err != nil {
+		return nil, nil, err
 	}
 	status := report.Restored
 	if p.what == pointLatest && (len(tried) == 0 || state.source != record.SourceReplaced && state.outside() == "") {
@@ -240,6 +248,22 @@ func (r *recoverer) rebuildAt(ctx context.Context, p Point) (state, best *rebuil
 	}
 	r.report(status, state)
 	return state, best, nil
+}
+
+// checkChosen refuses a past state that is not what was played, unless the machine cannot be loaded.
+// Any state is then better than none.
+func (r *recoverer) checkChosen(ctx context.Context, s *rebuiltState) error {
+	if s.applied == 0 || s.seq == s.stored.Seq {
+		return nil
+	}
+	_, err := r.db.rebuildUnchecked(ctx, r.kind, r.id, s.stored.Seq)
+	if r.unloadable = unreadable(err); r.unloadable {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return r.db.checkPast(ctx, r.kind, r.id, s)
 }
 
 // report adds the state that the recovery has found to the report.

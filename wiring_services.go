@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/service/projection"
 	"github.com/liap-tui/savepoint/internal/service/retention"
+	"github.com/liap-tui/savepoint/internal/service/tails"
 	"github.com/liap-tui/savepoint/internal/service/timers"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
@@ -79,6 +80,13 @@ func (db *DB) addToCatalog(k *kind) {
 		Name: k.name, Stored: k.stored, Number: k.number, Version: k.packed, Final: k.final, FinalAsStored: k.asStored, Upcasts: k.upcasts,
 		Phases: k.phases, Labels: k.labels != nil, KeepsEvents: k.strategy.keepsEvents(), Untyped: k.untyped(), IsNew: k.isNew,
 	}, cataloged{db, k})
+}
+
+// addToTails gives a kind its tails.Keeper, if it needs one.
+func (db *DB) addToTails(k *kind) {
+	if db.storesTails(k) && !db.opt.ReadOnly {
+		k.tails = tails.New(tails.Env{Catalog: db.catalog, Kind: k.catalog, OpenedAt: db.lastPos, Machines: closing{db, k}})
+	}
 }
 
 // openMaintainer sets db.maintainer.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/service/rehearsal"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
@@ -193,7 +194,8 @@ func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 	p.step("welcomed")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	warm, err := p.rehearse(ctx, old)
+	var found rehearsal.Report
+	warm, err := p.rehearse(ctx, old, &found)
 	if err != nil {
 		return fmt.Errorf("rehearsal: %w", err)
 	}
@@ -206,7 +208,7 @@ func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 	if err := p.openPrivate(); err != nil {
 		return err
 	}
-	accepted, err := old.call(ctx, message{Type: msgTake, Socket: inherit}, msgAccepted, extractTimeout)
+	accepted, err := old.call(ctx, message{Type: msgTake, Socket: inherit, NewRules: found.NewRules}, msgAccepted, extractTimeout)
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ type offer struct {
 type successor struct {
 	*peer
 	wantsListener bool
+	newRules      bool
 	stopBeating   func()
 }
 
@@ -192,7 +193,7 @@ func (p *process) answerCandidate(c *peer) (err error) {
 			return fmt.Errorf("%w: stop the old process first", errOtherNetwork)
 		case m.Type == msgTake:
 			select {
-			case p.successors <- successor{c, m.Socket, stopBeating}:
+			case p.successors <- successor{c, m.Socket, m.NewRules, stopBeating}:
 				return nil
 			case <-p.retired.Done():
 				return errRetired

@@ -79,6 +79,10 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 		p.step("drained")
 	}
 	leaving := succession.Leaving{
+		NewRules: next.newRules,
+		Canceled: func(why error) { // next then exits, and handOver takes the file back.
+			_ = next.send(message{Type: msgError, Error: why.Error()})
+		},
 		LastCall: func() error {
 			called = true
 			p.step("prepared")
@@ -103,12 +107,15 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 		defer close(done)
 		limit := 2*next.timeout + closeTimeout
 		err := shutdownLeaving(t.db, limit, leaving)
-		if !called { // The application has closed the database itself.
+		if errors.Is(err, succession.ErrUnstored) {
+			refused = err
+		} else if !called { // The application has closed the database itself.
 			err = errors.Join(err, leaving.LastCall())
 		}
 		if errors.Is(err, errCloseHandler) {
 			stop()
-			err = shutdownLeaving(t.db, limit, succession.Leaving{Prepared: true, Released: leaving.Released})
+			leaving.Prepared, leaving.LastCall = true, nil
+			err = shutdownLeaving(t.db, limit, leaving)
 		}
 		if refused != nil {
 			outcome <- refused

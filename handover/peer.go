@@ -62,6 +62,7 @@ type message struct {
 	Proto     string      `json:"proto,omitzero"`     // forward: the client's protocol
 	Target    *target     `json:"target,omitzero"`    // forward: what the client has asked for
 	Header    http.Header `json:"header,omitzero"`    // forward: the client's values of rewrittenHeaders
+	NewRules  bool        `json:"newRules,omitzero"`  // take: the sender needs a snapshot of each game
 	HTTP2     bool        `json:"http2,omitzero"`     // accepted: a forwarded request may use HTTP/2
 
 	Protection *protection.Inventory `json:"protection,omitzero"` // extract, extracted: the sender's

@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/remote/protection"
+	"github.com/liap-tui/savepoint/internal/service/rehearsal"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
@@ -20,8 +21,8 @@ const extractName = "rehearsal.db"
 // rehearse asks the old process for an extract of its database, and checks that this program can
 // register its kinds there and replay the games, and that its settings protect the database as well
 // as the old ones. It returns what it has prepared for a warm start, which receives updates from
-// the old process until ctx is done.
-func (p *process) rehearse(ctx context.Context, old *peer) (any, error) {
+// the old process until ctx is done. It fills in found.
+func (p *process) rehearse(ctx context.Context, old *peer, found *rehearsal.Report) (any, error) {
 	setup, err := protection.SetupOf(p.Path, p.DB)
 	if err != nil {
 		return nil, err
@@ -65,7 +66,7 @@ func (p *process) rehearse(ctx context.Context, old *peer) (any, error) {
 	if err := guard(limited, func() error { _, err := p.register(db); return err }); err != nil {
 		return nil, err
 	}
-	if err = guard(ctx, func() error { return db.Rehearse(ctx) }); err != nil {
+	if err = guard(ctx, func() error { return bridge.Of(db).Rehearse(ctx, found) }); err != nil {
 		if ctx.Err() != nil || p.Accept == nil || !p.Accept(err) {
 			return nil, err
 		}

@@ -5,7 +5,10 @@
 // DB.Shutdown, and the continuous backup's Close.
 package succession
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // Leaving tells DB.Shutdown that another process is waiting for the file. Shutdown then finishes
 // the continuous backup after it has closed the file, does not release the backup's lease, and does
@@ -19,7 +22,16 @@ type Leaving struct {
 	Prepared bool
 	// Released is called after the file has been closed, even if closing it failed.
 	Released func()
+
+	// NewRules is set if the other process changes a rule, and so needs a snapshot of each machine.
+	// If Shutdown cannot store them, it returns ErrUnstored before LastCall, and the database stays
+	// open. If that only shows later, Shutdown passes the error to Canceled, and closes the file.
+	NewRules bool
+	Canceled func(error)
 }
+
+// ErrUnstored cancels a handover to a release with other rules.
+var ErrUnstored = errors.New("the new release changes a rule, but the running one cannot store the snapshots that keep the games as they were played; remove the cause, and deploy again")
 
 type (
 	leavingKey  struct{}

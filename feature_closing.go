@@ -1,0 +1,147 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/service/tails"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// The next release may have other rules, so it must not have to replay the moves of this one. Close
+// therefore stores a snapshot of each machine that has records after its latest one. The rehearsal
+// relies on that, and asks judgeTail which machines get none.
+
+// hasTail reports whether loading a machine with the head h at seq may replay events.
+func hasTail(h *record.Head, seq uint64) bool { return h.Snapshot < seq && !h.Deleted && !h.HandedBack }
+
+// closing implements [tails.Machines], which documents the methods.
+type closing struct {
+	db   *DB
+	kind *kind
+}
+
+// Writes is false until a release with a new schema has made a move. A snapshot would store that
+// schema, and could keep the previous release from starting again.
+func (c closing) Writes() bool {
+	return c.db.writable() == nil && c.db.kinds.unnoted.Encoded(c.kind.number) == nil
+}
+
+func (c closing) MayStore(h *heads.Stored) bool { return c.mayStore(&h.Raw, &h.Head) }
+
+func (c closing) mayStore(stored *engine.Head, h *record.Head) bool {
+	k := c.kind
+	confirmable := h.StateSeq == stored.Seq || c.db.playedHere(k, stored.Pos, h.Version)
+	return hasTail(h, stored.Seq) && k.canSnapshot(h) && !k.dropsFieldsOf(h) && (confirmable || !k.ended(h))
+}
+
+func (c closing) OtherRules(h *heads.Stored) bool {
+	return hasTail(&h.Head, h.Raw.Seq) && !c.kind.sameRules(h.Head.Version)
+}
+
+func (c closing) Judge(ctx context.Context, ids []string) ([]tails.Verdict, error) {
+	verdicts := make([]tails.Verdict, len(ids))
+	for i, id := range ids {
+		var err error
+		if verdicts[i], err = c.judgeTail(ctx, id); err != nil {
+			return nil, err
+		}
+	}
+	return verdicts, nil
+}
+
+// judgeTail decides whether a machine gets a snapshot. It reports a replay that differs from the
+// machine's digest, as a load does.
+func (c closing) judgeTail(ctx context.Context, id string) (v tails.Verdict, err error) {
+	stored, h, err := c.db.logOf(c.kind, id).readHead(ctx)
+	switch {
+	case err != nil, !c.mayStore(&stored, &h):
+	case c.db.playedHere(c.kind, stored.Pos, h.Version):
+		v = tails.Confirmed
+	default:
+		err = parallel.Contain(func() error {
+			return c.db.callbacks.Run(func() (err error) {
+				v, err = c.judgeReplay(ctx, id, stored.Seq)
+				return err
+			})
+		})
+	}
+	switch {
+	case isProgramError(err), errors.Is(err, parallel.ErrEnded):
+		return tails.Foreign, nil
+	case unreadable(err), errors.Is(err, ErrNotFound):
+		return tails.Exempt, nil
+	}
+	return v, err
+}
+
+// judgeReplay is judgeTail for a machine that an earlier run has written up to seq.
+func (c closing) judgeReplay(ctx context.Context, id string, seq uint64) (tails.Verdict, error) {
+	k := c.kind
+	r, err := c.db.reach(ctx, k, id, Latest())
+	if err != nil || r.seq != seq || k.undecodable(k.value(r.st)) != nil {
+		return tails.Exempt, err // A later move has made the machine this run's own.
+	}
+	h, match := &r.latest, sumUnknown
+	if h.StateSeq == seq {
+		match = c.db.logOf(k, id).matchSum(ctx, seq, r.st, h.Version, h.State)
+	}
+	switch {
+	case match == sumEqual || r.applied == 0:
+		return tails.Confirmed, nil
+	case match == sumDiffers || !k.sameRules(h.Version):
+		return tails.Foreign, nil
+	case k.ended(h): // Nobody would notice a wrong result.
+		return tails.Exempt, nil
+	}
+	return tails.Unconfirmed, nil
+}
+
+// Store leaves no machine in the cache that was not there before.
+func (c closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, error) {
+	db, k := c.db, c.kind
+	verdicts, err := c.Judge(ctx, ids)
+	if err != nil {
+		return nil, err
+	}
+	var due []*machine
+	var uncached []string
+	for i, id := range ids {
+		if !verdicts[i].Stores() {
+			continue
+		}
+		due = append(due, newMachine(k, id))
+		if k.machines.find(id) == nil {
+			uncached = append(uncached, id)
+		}
+	}
+	defer db.cache.evictUnwritten(k, uncached)
+	return verdicts, db.writeAll(ctx, due, true, func(m *machine) (*Ack, error) {
+		ack := db.write(ctx, request{k.at(m.id), opFlush, defaultWriteOptions}, func(d *draft) error {
+			if !hasTail(&d.h, d.seq) || !d.canSnapshot() {
+				return nil
+			}
+			return d.closingSnapshot(ctx)
+		})
+		if ack.resolved() && unreadable(ack.err) { // The load has reported it.
+			return nil, nil
+		}
+		return ack, nil
+	})
+}
+
+// storesTailOf reports whether a machine will have no tail once this server has closed.
+func (c closing) storesTailOf(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
+	if !hasTail(h, stored.Seq) || !c.Writes() {
+		return !hasTail(h, stored.Seq), nil
+	}
+	v, err := c.judgeTail(ctx, id)
+	if err != nil || v.Stores() {
+		return v.Stores(), err
+	}
+	now, _, err := c.db.logOf(c.kind, id).readHead(ctx)
+	return now.Token != stored.Token, err // It has just been played, or got its snapshot.
+}

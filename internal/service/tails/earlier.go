@@ -1,0 +1,138 @@
+package tails
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/errs"
+	"github.com/liap-tui/savepoint/internal/service/maintain"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// An earlier run leaves tails if it crashes, runs out of time, or has an older savepoint.
+
+// coveredNote holds the position up to which no machine of a large kind has a tail that is not
+// exempt. Without it, each start would read the heads of all finished machines.
+var coveredNote = notes.Declare[uint64](notes.Spec{Name: record.NoteTails, What: "the position up to which a kind's machines have snapshots", IfCorrupt: notes.Ignore})
+
+// Cover stores the tails of earlier runs, unless that has been done.
+func (k *Keeper) Cover(ctx context.Context) error {
+	if err := k.survey(ctx, noRest); err != nil {
+		return err
+	}
+	return k.cover(ctx, noRest)
+}
+
+func (k *Keeper) cover(ctx context.Context, rest restFunc) error {
+	env := &k.env
+	if k.is(&k.covered) || !env.Machines.Writes() {
+		return nil
+	}
+	var t tally
+	defer t.logUnconfirmed(k)
+	if err := k.earlier(ctx, env.Machines.MayStore, env.Machines.Store, &t, rest); err != nil {
+		return err
+	}
+	k.set(&k.covered)
+	if large, _ := env.Kind.IsLarge(ctx); large && t.machines[Foreign] == 0 { // Otherwise the previous release has to find them.
+		_ = coveredNote.Of(env.Kind.Stored).Write(ctx, env.Catalog.Notes, env.OpenedAt) // A failure costs only time.
+	}
+	return nil
+}
+
+// survey reports the tails that a new release has to replay although they may follow other rules.
+func (k *Keeper) survey(ctx context.Context, rest restFunc) error {
+	if k.is(&k.surveyed) {
+		return nil
+	}
+	var t tally
+	if err := k.earlier(ctx, k.env.Machines.OtherRules, k.env.Machines.Judge, &t, rest); err != nil {
+		return err
+	}
+	if k.set(&k.surveyed) || t.total == 0 {
+		return nil
+	}
+	log := k.env.Catalog.Log.With("kind", k.env.Kind.Name, "machines", t.total)
+	if unchanged := t.machines[Confirmed]; unchanged < t.total {
+		log.Warn("machines lack a snapshot of the previous release's last moves, so a changed rule applies to those moves too: "+errs.RepeatDeploy, "unchanged", unchanged)
+	} else {
+		log.Info("machines lack a snapshot of the previous release's last moves, but this release computes the same states")
+	}
+	return nil
+}
+
+// earlier passes the selected machines of earlier runs to visit, those in play first.
+func (k *Keeper) earlier(ctx context.Context, selects func(*heads.Stored) bool, visit visitFunc, t *tally, rest restFunc) error {
+	env := &k.env
+	after, err := coveredNote.Of(env.Kind.Stored).Read(ctx, env.Catalog.Notes)
+	if err != nil {
+		return err
+	}
+	if after > env.OpenedAt { // It belongs to another history.
+		after = 0
+	}
+	p := k.pass(func(h *heads.Stored) bool { return h.Raw.Pos <= env.OpenedAt && selects(h) }, visit, t, rest)
+	if large, err := env.Kind.IsLarge(ctx); err != nil {
+		return err
+	} else if !large {
+		return p.Sweep(ctx, "", nil)
+	}
+	if err := p.InPlay(ctx); err != nil {
+		return err
+	}
+	return k.written(ctx, p, after, env.OpenedAt)
+}
+
+// written makes p visit the machines that were written to at the positions in (after, upTo]. It
+// reads all heads instead of the feed if that is less work.
+func (k *Keeper) written(ctx context.Context, p *maintain.Pass, after, upTo uint64) error {
+	machines, err := k.env.Kind.Count(ctx)
+	if err != nil {
+		return err
+	}
+	if after == 0 || upTo < after || uint64(machines) <= upTo-after {
+		return p.Sweep(ctx, "", nil)
+	}
+	return p.Written(ctx, after, upTo, nil)
+}
+
+// A visitFunc is Machines.Judge or Machines.Store.
+type visitFunc func(ctx context.Context, ids []string) ([]Verdict, error)
+
+// pass returns a Pass that calls visit with the selected machines, and adds the verdicts to t.
+func (k *Keeper) pass(selects func(*heads.Stored) bool, visit visitFunc, t *tally, rest restFunc) *maintain.Pass {
+	c := k.env.Catalog
+	return &maintain.Pass{Catalog: c, Kind: k.env.Kind, Page: int(c.SweepSize()), Rest: rest,
+		Select: func(h *heads.Stored) bool { return h.Err == nil && selects(h) },
+		Visit: func(ctx context.Context, ids []string) error {
+			for some := range slices.Chunk(ids, batch) {
+				began := time.Now()
+				verdicts, err := visit(ctx, some)
+				if err != nil {
+					return err
+				}
+				t.add(some, verdicts)
+				if err := rest(ctx, began); err != nil {
+					return err
+				}
+			}
+			return nil
+		}}
+}
+
+func (k *Keeper) is(flag *bool) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return *flag
+}
+
+// set sets a flag of k, and reports whether it was set already.
+func (k *Keeper) set(flag *bool) (was bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	was, *flag = *flag, true
+	return was
+}

@@ -1,0 +1,184 @@
+// Package tails makes sure that no machine has a tail when the database closes. A tail is the
+// records after a machine's latest snapshot. The next release would have to replay them, so a changed
+// rule would change the machine.
+//
+// The root stores the tails of the machines in its cache itself. A [Keeper] finds the others: those
+// that have left the cache, and those of earlier runs.
+package tails
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/run/task"
+	"github.com/liap-tui/savepoint/internal/service/catalog"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+var (
+	maxEvicted  = threshold.New("tails.maxEvicted", 1<<16, 1)  // IDs that a Keeper remembers; it finds any others by their heads
+	manyEvicted = threshold.New("tails.manyEvicted", 1<<12, 1) // this many are stored without waiting for the close
+	batch       = threshold.New("tails.batch", 256, 1)         // machines that share a wait for the disk
+)
+
+const (
+	firstRun = time.Minute // the delay of the background work, so that it does not compete with the start
+	runEvery = time.Hour
+)
+
+// A Verdict says whether this release may store the snapshot that ends a tail.
+type Verdict uint8
+
+const (
+	// Exempt means that there is no tail, or that no restart would get it a snapshot.
+	Exempt Verdict = iota
+	// Foreign means that another release has to store the snapshot, because this one computes
+	// another state than the players saw, or may do so.
+	Foreign
+	// Unconfirmed means that nothing stored confirms the replay, but the rules are the same.
+	Unconfirmed
+	// Confirmed means that the replay gives the state that the players saw.
+	Confirmed
+)
+
+// Stores reports whether the machine gets its snapshot.
+func (v Verdict) Stores() bool { return v >= Unconfirmed }
+
+// Machines provides the operations that need the states of a kind's machines.
+type Machines interface {
+	// Writes reports whether this release may store snapshots yet.
+	Writes() bool
+	// MayStore reports whether a head has a tail that is not exempt, as far as the head tells.
+	MayStore(h *heads.Stored) bool
+	// OtherRules reports whether the version in a head declares other rules than this release has.
+	OtherRules(h *heads.Stored) bool
+	// Judge returns a verdict for each machine.
+	Judge(ctx context.Context, ids []string) ([]Verdict, error)
+	// Store is like Judge, and also stores the snapshots that the verdicts allow.
+	Store(ctx context.Context, ids []string) ([]Verdict, error)
+}
+
+// Env is what a Keeper needs from its database.
+type Env struct {
+	Catalog  *catalog.Catalog // also provides the engine, the notes, the tasks and the log
+	Kind     *catalog.Kind
+	OpenedAt uint64 // the last position when the database was opened
+	Machines Machines
+}
+
+// A Keeper finds the tails of one kind that are not in the cache. It is safe for concurrent use.
+type Keeper struct {
+	env Env
+
+	mu        sync.Mutex
+	evicted   map[string]struct{}
+	forgotten int  // counts the IDs for which evicted had no room
+	found     int  // the value of forgotten when the latest complete search for them began
+	covered   bool // the tails of earlier runs are stored
+	surveyed  bool // the tails of other rules have been reported, or need not be
+}
+
+// New returns a Keeper. Call [Keeper.Start] when the kind is ready for use.
+func New(env Env) *Keeper {
+	return &Keeper{env: env, evicted: map[string]struct{}{}, covered: env.Kind.IsNew, surveyed: env.Kind.IsNew || env.Machines.Writes()}
+}
+
+// Start starts the background work, which keeps the work at the close short.
+func (k *Keeper) Start() {
+	tasks := k.env.Catalog.Tasks
+	rest := func(ctx context.Context, began time.Time) error { return tasks.Rest(ctx, task.Steady, began) }
+	if !k.surveyed {
+		tasks.Start(task.Task{Name: "count the missing snapshots", Owner: k, Stage: task.BeforeWrites,
+			Run: func(ctx context.Context) error { return k.survey(ctx, rest) }})
+	}
+	tasks.Start(task.Task{Name: "store missing snapshots", Owner: k, Stage: task.BeforeWrites, After: firstRun, Every: runEvery,
+		Failure: "snapshots of idle machines were not stored; no data is lost, and Close tries again",
+		Run: func(ctx context.Context) error {
+			if err := k.cover(ctx, rest); err != nil || k.Evicted() < manyEvicted {
+				return err
+			}
+			return k.flush(ctx, rest)
+		}})
+}
+
+// A restFunc is called after each piece of work, with the time at which that began.
+type restFunc = func(ctx context.Context, began time.Time) error
+
+func noRest(ctx context.Context, _ time.Time) error { return context.Cause(ctx) }
+
+// Add remembers a machine that has left the cache with a tail.
+func (k *Keeper) Add(id string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if _, known := k.evicted[id]; known {
+		return
+	}
+	if len(k.evicted) >= maxEvicted {
+		k.forgotten++
+		return
+	}
+	k.evicted[strings.Clone(id)] = struct{}{}
+}
+
+// Evicted returns about how many machines Flush would visit.
+func (k *Keeper) Evicted() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.evicted) + k.forgotten - k.found
+}
+
+// Flush stores the tails of the machines that were passed to Add. After an error, it still remembers
+// the remaining ones.
+func (k *Keeper) Flush(ctx context.Context) error { return k.flush(ctx, noRest) }
+
+func (k *Keeper) flush(ctx context.Context, rest restFunc) error {
+	k.mu.Lock()
+	ids, forgotten, found := slices.Sorted(maps.Keys(k.evicted)), k.forgotten, k.found
+	k.mu.Unlock()
+	var t tally
+	defer t.logUnconfirmed(k)
+	for some := range slices.Chunk(ids, batch) {
+		began := time.Now()
+		if err := errors.Join(k.storeEvicted(ctx, some, &t), rest(ctx, began)); err != nil {
+			return err
+		}
+	}
+	if forgotten == found {
+		return nil
+	}
+	last, err := k.env.Catalog.LastPosition(ctx)
+	if err == nil {
+		err = k.written(ctx, k.pass(k.env.Machines.MayStore, k.env.Machines.Store, &t, rest), k.env.OpenedAt, last)
+	}
+	if err == nil {
+		k.mu.Lock()
+		k.found = max(k.found, forgotten)
+		k.mu.Unlock()
+	}
+	return err
+}
+
+// storeEvicted forgets the machines before it stores them, because they may be played and evicted
+// again in the meantime.
+func (k *Keeper) storeEvicted(ctx context.Context, ids []string, t *tally) error {
+	k.mu.Lock()
+	for _, id := range ids {
+		delete(k.evicted, id)
+	}
+	k.mu.Unlock()
+	verdicts, err := k.env.Machines.Store(ctx, ids)
+	if err != nil {
+		for _, id := range ids {
+			k.Add(id)
+		}
+		return err
+	}
+	t.add(ids, verdicts)
+	return nil
+}
