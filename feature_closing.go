@@ -15,9 +15,6 @@ import (
 // therefore stores a snapshot of each machine that has records after its latest one. The rehearsal
 // relies on that, and asks judgeTail which machines get none.
 
-// hasTail reports whether loading a machine with the head h at seq may replay events.
-func hasTail(h *record.Head, seq uint64) bool { return h.Snapshot < seq && !h.Deleted && !h.HandedBack }
-
 // closing implements [tails.Machines], which documents the methods.
 type closing struct {
 	db   *DB
@@ -35,12 +32,10 @@ func (c closing) MayStore(h *heads.Stored) bool { return c.mayStore(&h.Raw, &h.H
 func (c closing) mayStore(stored *engine.Head, h *record.Head) bool {
 	k := c.kind
 	confirmable := h.StateSeq == stored.Seq || c.db.playedHere(k, stored.Pos, h.Version)
-	return hasTail(h, stored.Seq) && k.canSnapshot(h) && !k.dropsFieldsOf(h) && (confirmable || !k.ended(h))
+	return tails.Has(h, stored.Seq) && k.canSnapshot(h) && !k.dropsFieldsOf(h) && (confirmable || !k.ended(h))
 }
 
-func (c closing) OtherRules(h *heads.Stored) bool {
-	return hasTail(&h.Head, h.Raw.Seq) && !c.kind.sameRules(h.Head.Version)
-}
+func (c closing) OtherRules(version uint64) bool { return !c.kind.sameRules(version) }
 
 func (c closing) Judge(ctx context.Context, ids []string) ([]tails.Verdict, error) {
 	verdicts := make([]tails.Verdict, len(ids))
@@ -121,7 +116,7 @@ func (c closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, erro
 	defer db.cache.evictUnwritten(k, uncached)
 	return verdicts, db.writeAll(ctx, due, true, func(m *machine) (*Ack, error) {
 		ack := db.write(ctx, request{k.at(m.id), opFlush, defaultWriteOptions}, func(d *draft) error {
-			if !hasTail(&d.h, d.seq) || !d.canSnapshot() {
+			if !tails.Has(&d.h, d.seq) || !d.canSnapshot() {
 				return nil
 			}
 			return d.closingSnapshot(ctx)
@@ -133,14 +128,22 @@ func (c closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, erro
 	})
 }
 
-// storesTailOf reports whether a machine will have no tail once this server has closed.
-func (c closing) storesTailOf(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
-	if !hasTail(h, stored.Seq) || !c.Writes() {
-		return !hasTail(h, stored.Seq), nil
+// promise reports whether a machine will have no tail once this server has closed, and makes sure of
+// that. stored and h are the machine's head.
+func (c closing) promise(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
+	switch {
+	case !tails.Has(h, stored.Seq), c.db.playedHere(c.kind, stored.Pos, h.Version):
+		return true, nil
+	case !c.Writes():
+		return false, nil
 	}
 	v, err := c.judgeTail(ctx, id)
-	if err != nil || v.Stores() {
-		return v.Stores(), err
+	if err != nil {
+		return false, err
+	}
+	if v.Stores() {
+		c.kind.tails.Add(id) // It may have been exempt in an earlier run.
+		return true, nil
 	}
 	now, _, err := c.db.logOf(c.kind, id).readHead(ctx)
 	return now.Token != stored.Token, err // It has just been played, or got its snapshot.

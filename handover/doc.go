@@ -153,7 +153,9 @@
 //	                 sends the heads for the index of labels until it has closed the file.
 //	new: take        Asks for the database file. If both processes have the same address, it also
 //	                 asks for the listening socket. Otherwise the new process starts listening on
-//	                 its own address before it sends this message.
+//	                 its own address before it sends this message. It also says whether the rehearsal
+//	                 has found a changed rule. If so, and the old process cannot store the snapshots
+//	                 of the games, it sends an error before "released", and serves on.
 //	old: accepted    Carries the listening socket, if "take" asked for it. The old process then
 //	                 waits for the running requests and closes the file.
 //	old: released    The file is closed. The new process opens it, calls the two functions

@@ -2,9 +2,11 @@ package tails
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/service/maintain"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
@@ -33,29 +35,61 @@ func (k *Keeper) cover(ctx context.Context, rest restFunc) error {
 	}
 	var t tally
 	defer t.logUnconfirmed(k)
-	if err := k.earlier(ctx, env.Machines.MayStore, env.Machines.Store, &t, rest); err != nil {
+	if err := k.earlier(ctx, k.pass(k.ofEarlierRuns(env.Machines.MayStore), env.Machines.Store, &t, rest)); err != nil {
 		return err
 	}
-	k.set(&k.covered)
-	if large, _ := env.Kind.IsLarge(ctx); large && t.machines[Foreign] == 0 { // Otherwise the previous release has to find them.
-		_ = coveredNote.Of(env.Kind.Stored).Write(ctx, env.Catalog.Notes, env.OpenedAt) // A failure costs only time.
+	if t.machines[Foreign] > 0 {
+		k.set(&k.waiting)
 	}
+	k.set(&k.covered)
+	k.note(ctx, env.OpenedAt)
 	return nil
+}
+
+// Closed records that the cache has no tails either, and that no more moves follow. It saves the
+// next start some work.
+func (k *Keeper) Closed(ctx context.Context) {
+	if last, err := k.env.Catalog.LastPosition(ctx); err == nil && k.is(&k.covered) {
+		k.note(ctx, last)
+	}
+}
+
+// note advances the coveredNote of a large kind. A failure costs only time.
+func (k *Keeper) note(ctx context.Context, pos uint64) {
+	env := &k.env
+	if large, _ := env.Kind.IsLarge(ctx); !large || k.is(&k.waiting) || env.Catalog.Writable() != nil {
+		return
+	}
+	note := coveredNote.Of(env.Kind.Stored)
+	if stored, err := note.Read(ctx, env.Catalog.Notes); err == nil && stored != pos {
+		_ = note.Write(ctx, env.Catalog.Notes, pos)
+	}
 }
 
 // survey reports the tails that a new release has to replay although they may follow other rules.
 func (k *Keeper) survey(ctx context.Context, rest restFunc) error {
+	env := &k.env
 	if k.is(&k.surveyed) {
 		return nil
 	}
+	versions, err := engine.Versions(ctx, env.Catalog.Engine, env.Kind.Number, 0)
+	if err != nil || !slices.ContainsFunc(slices.Collect(maps.Keys(versions)), env.Machines.OtherRules) {
+		return err
+	}
 	var t tally
-	if err := k.earlier(ctx, k.env.Machines.OtherRules, k.env.Machines.Judge, &t, rest); err != nil {
+	p := k.pass(k.ofEarlierRuns(func(h *heads.Stored) bool {
+		return Has(&h.Head, h.Raw.Seq) && env.Machines.OtherRules(h.Head.Version)
+	}), env.Machines.Judge, &t, rest)
+	if err := p.InPlay(ctx); err != nil { // The note does not wait for those that are exempt.
+		return err
+	}
+	if err := k.earlier(ctx, p); err != nil {
 		return err
 	}
 	if k.set(&k.surveyed) || t.total == 0 {
 		return nil
 	}
-	log := k.env.Catalog.Log.With("kind", k.env.Kind.Name, "machines", t.total)
+	log := env.Catalog.Log.With("kind", env.Kind.Name, "machines", t.total)
 	if unchanged := t.machines[Confirmed]; unchanged < t.total {
 		log.Warn("machines lack a snapshot of the previous release's last moves, so a changed rule applies to those moves too: "+errs.RepeatDeploy, "unchanged", unchanged)
 	} else {
@@ -64,30 +98,24 @@ func (k *Keeper) survey(ctx context.Context, rest restFunc) error {
 	return nil
 }
 
-// earlier passes the selected machines of earlier runs to visit, those in play first.
-func (k *Keeper) earlier(ctx context.Context, selects func(*heads.Stored) bool, visit visitFunc, t *tally, rest restFunc) error {
+// ofEarlierRuns restricts selects to the machines that this run has not written to.
+func (k *Keeper) ofEarlierRuns(selects func(*heads.Stored) bool) func(*heads.Stored) bool {
+	return func(h *heads.Stored) bool { return h.Raw.Pos <= k.env.OpenedAt && selects(h) }
+}
+
+// earlier makes p visit the machines that earlier runs may have left with a tail.
+func (k *Keeper) earlier(ctx context.Context, p *maintain.Pass) error {
 	env := &k.env
 	after, err := coveredNote.Of(env.Kind.Stored).Read(ctx, env.Catalog.Notes)
 	if err != nil {
-		return err
-	}
-	if after > env.OpenedAt { // It belongs to another history.
-		after = 0
-	}
-	p := k.pass(func(h *heads.Stored) bool { return h.Raw.Pos <= env.OpenedAt && selects(h) }, visit, t, rest)
-	if large, err := env.Kind.IsLarge(ctx); err != nil {
-		return err
-	} else if !large {
-		return p.Sweep(ctx, "", nil)
-	}
-	if err := p.InPlay(ctx); err != nil {
 		return err
 	}
 	return k.written(ctx, p, after, env.OpenedAt)
 }
 
 // written makes p visit the machines that were written to at the positions in (after, upTo]. It
-// reads all heads instead of the feed if that is less work.
+// reads all heads instead of the feed if that is less work, or if the positions are unknown or belong
+// to different histories.
 func (k *Keeper) written(ctx context.Context, p *maintain.Pass, after, upTo uint64) error {
 	machines, err := k.env.Kind.Count(ctx)
 	if err != nil {

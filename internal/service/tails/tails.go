@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -31,6 +32,9 @@ const (
 	firstRun = time.Minute // the delay of the background work, so that it does not compete with the start
 	runEvery = time.Hour
 )
+
+// Has reports whether loading a machine with the head h at seq may replay events.
+func Has(h *record.Head, seq uint64) bool { return h.Snapshot < seq && !h.Deleted && !h.HandedBack }
 
 // A Verdict says whether this release may store the snapshot that ends a tail.
 type Verdict uint8
@@ -56,8 +60,8 @@ type Machines interface {
 	Writes() bool
 	// MayStore reports whether a head has a tail that is not exempt, as far as the head tells.
 	MayStore(h *heads.Stored) bool
-	// OtherRules reports whether the version in a head declares other rules than this release has.
-	OtherRules(h *heads.Stored) bool
+	// OtherRules reports whether a version declares other rules than this release has.
+	OtherRules(version uint64) bool
 	// Judge returns a verdict for each machine.
 	Judge(ctx context.Context, ids []string) ([]Verdict, error)
 	// Store is like Judge, and also stores the snapshots that the verdicts allow.
@@ -81,6 +85,7 @@ type Keeper struct {
 	forgotten int  // counts the IDs for which evicted had no room
 	found     int  // the value of forgotten when the latest complete search for them began
 	covered   bool // the tails of earlier runs are stored
+	waiting   bool // except for one that the previous release has to store
 	surveyed  bool // the tails of other rules have been reported, or need not be
 }
 
@@ -112,7 +117,7 @@ type restFunc = func(ctx context.Context, began time.Time) error
 
 func noRest(ctx context.Context, _ time.Time) error { return context.Cause(ctx) }
 
-// Add remembers a machine that has left the cache with a tail.
+// Add remembers a machine whose tail the cache does not know of, because the machine has left it.
 func (k *Keeper) Add(id string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

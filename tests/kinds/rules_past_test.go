@@ -1,0 +1,192 @@
+package kinds_test
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/tests/internal/dbfile"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+	"github.com/liap-tui/savepoint/view"
+)
+
+// playedCourt returns a closed file in which the game "g" has had 1, 3 and 6 points.
+func playedCourt(t *testing.T, changes ...func(*rallyKind)) string {
+	c := openCourt(t, dbtest.NewPath(t), savepoint.Options{}, changes...)
+	c.hit("g", 1, 2, 3)
+	c.stop()
+	return c.DB().Path()
+}
+
+func (c *court) replay(id string, from uint64) (points []int, err error) {
+	v := view.New(c.Store, func(r *rally, _ string) int { return r.Points })
+	for s, err := range v.States(c.t.Context(), id, "", savepoint.AtSeq(from)) {
+		if err != nil {
+			return points, err
+		}
+		points = append(points, s.Value)
+	}
+	return points, nil
+}
+
+// pastReaders return the points that the game "g" had after record 2.
+var pastReaders = map[string]func(c *court) (int, error){
+	"At": func(c *court) (int, error) {
+		s, err := c.At(c.t.Context(), "g", savepoint.AtSeq(2))
+		return s.Value.Points, err
+	},
+	"States": func(c *court) (int, error) {
+		points, err := c.replay("g", 0)
+		if err != nil {
+			assert.Equal(c.t, []int{0}, points, "only the stored state precedes the error")
+			return 0, err
+		}
+		return points[2], nil
+	},
+	"Fork": func(c *court) (int, error) {
+		if _, err := c.Fork(c.t.Context(), "g", savepoint.AtSeq(2), "fork"); err != nil {
+			return 0, err
+		}
+		return c.points("fork"), nil
+	},
+	"undo": func(c *court) (int, error) {
+		err := dbtest.Revert(c.t, c.Store, "g", savepoint.BeforeLast())
+		return c.points("g"), err
+	},
+	"Recover": func(c *court) (int, error) {
+		_, err := c.Recover(c.t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(2)})
+		return c.points("g"), err
+	},
+}
+
+type rallyHitRejected rallyHit
+
+func (rallyHitRejected) Apply(*rally, savepoint.Meta) error { return errors.New("out") }
+
+func TestRules_ThePastIsTrueOrRefused(t *testing.T) {
+	releases := map[string]func(*rallyKind){
+		"declared":      newRule,
+		"undeclared":    hitsTwice,
+		"rejected move": func(k *rallyKind) { newRule(k); k.Events["hit"] = rallyHitRejected{} },
+		"migration":     func(k *rallyKind) { hitsTwice(k); rallyMigration(unchangedDoc)(k) },
+	}
+	for reader, read := range pastReaders {
+		for name, release := range releases {
+			t.Run(reader+"/"+name, func(t *testing.T) {
+				c := openCourt(t, playedCourt(t), savepoint.Options{}, release)
+				_, err := read(c)
+				dbtest.AssertError(t, err, savepoint.ErrNoPoint, "the rules have changed", "Meta.Version")
+				assert.Equal(t, 6, c.points("g"))
+				assert.Empty(t, c.DB().Health().Reasons)
+			})
+		}
+		t.Run(reader+"/branch", func(t *testing.T) {
+			points, err := read(openCourt(t, playedCourt(t), savepoint.Options{}, branchedRule))
+			require.NoError(t, err)
+			assert.Equal(t, 3, points)
+		})
+	}
+}
+
+func TestRules_UndoStopsAtTheChange(t *testing.T) {
+	c := openCourt(t, playedCourt(t), savepoint.Options{}, newRule)
+	c.hit("g", 10)
+	points, err := c.replay("g", 3)
+	require.NoError(t, err)
+	assert.Equal(t, []int{6, 26}, points)
+
+	require.NoError(t, dbtest.Revert(t, c.Store, "g", savepoint.BeforeLast()))
+	refused, ok := errors.AsType[*savepoint.RefusedError](dbtest.Revert(t, c.Store, "g", savepoint.BeforeLast()))
+	require.True(t, ok)
+	assert.EqualError(t, refused.Why, "the game cannot return to that move, because the rules have changed")
+	assert.Equal(t, 6, c.points("g"))
+}
+
+// Once the snapshot at the change is gone, a replay of this release's own moves starts among the old ones.
+func TestRules_APrunedSnapshotDoesNotRevealAFalseState(t *testing.T) {
+	c := openCourt(t, playedCourt(t), savepoint.Options{}, newRule)
+	c.hit("g", 10, 10)
+	dbtest.Must(t)(c.Snapshot(t.Context(), "g"))
+	dbtest.Must(t)(c.DeleteSnapshot(t.Context(), "g", 3))
+	_, err := c.At(t.Context(), "g", savepoint.AtSeq(4))
+	assert.ErrorIs(t, err, savepoint.ErrNoPoint)
+}
+
+func TestRules_EachStoredTraceContradicts(t *testing.T) {
+	eventSourced := func(k *rallyKind) { k.Strategy = savepoint.EventSourced }
+	for name, end := range map[string]func(c *court){
+		"the digest in the head": func(*court) {},
+		"the digest of a deletion": func(c *court) {
+			dbtest.Must(c.t)(c.Delete(c.t.Context(), "g"))
+			c.hit("g", 0)
+		},
+		"the state of an undo": func(c *court) {
+			require.NoError(c.t, dbtest.Revert(c.t, c.Store, "g", savepoint.BeforeLast()))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := openCourt(t, playedCourt(t, eventSourced), savepoint.Options{}, eventSourced)
+			end(c)
+			c.stop()
+			_, err := openCourt(t, c.DB().Path(), savepoint.Options{}, eventSourced, newRule).At(t.Context(), "g", savepoint.AtSeq(1))
+			assert.ErrorIs(t, err, savepoint.ErrNoPoint)
+		})
+	}
+}
+
+func TestRules_RebuildMakesThePastReadable(t *testing.T) {
+	c := openCourt(t, playedCourt(t), savepoint.Options{}, newRule)
+	dbtest.Rebuild(t, c.Store, "g")
+	points, err := c.replay("g", 1)
+	require.NoError(t, err)
+	assert.Equal(t, []int{2, 6, 12, 12}, points)
+}
+
+func TestRules_RecoverTriesTheNextPoint(t *testing.T) {
+	c := openCourt(t, playedCourt(t), savepoint.Options{}, newRule)
+	c.hit("g", 10)
+	rep, err := c.Recover(t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(2), Else: []savepoint.Point{savepoint.AtSeq(3)}})
+	require.NoError(t, err)
+	assert.EqualValues(t, 3, rep.Seq)
+	assert.NotContains(t, c.logged(), "cannot be confirmed")
+}
+
+func TestRules_ARecoveryFromCorruptionIsNeverRefused(t *testing.T) {
+	for name, o := range map[string]savepoint.RecoverOptions{
+		"partial":        {Partial: true},
+		"a chosen point": {To: savepoint.AtSeq(1)},
+	} {
+		for release, warns := range map[string]bool{"new rule": true, "same rules": false} {
+			t.Run(name+"/"+release, func(t *testing.T) {
+				path := playedCourt(t)
+				dbfile.CorruptValues(t, path, "snapshots", "g", 3)
+				dbfile.CorruptValues(t, path, "events", "g", 3)
+				c := openCourt(t, path, savepoint.Options{}, func(k *rallyKind) {
+					if warns {
+						newRule(k)
+					}
+				})
+				_, err := c.Recover(t.Context(), "g", o)
+				require.NoError(t, err)
+				assert.Positive(t, c.points("g"))
+				if warns {
+					assert.Regexp(t, `WARN.*cannot be confirmed: the rules have changed.*id=g`, c.logged())
+				} else {
+					assert.NotContains(t, c.logged(), "cannot be confirmed")
+				}
+			})
+		}
+	}
+	t.Run("a contradicted point", func(t *testing.T) {
+		c := openCourt(t, playedCourt(t), savepoint.Options{}, newRule)
+		c.hit("g", 1, 1)
+		path := dbfile.Copied(t, c.DB().Path())
+		dbfile.CorruptValues(t, path, "events", "g", 4)
+		c = openCourt(t, path, savepoint.Options{}, newRule)
+		dbtest.Must(t)(c.Recover(t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(2)}))
+		assert.Contains(t, c.logged(), "cannot be confirmed")
+	})
+}

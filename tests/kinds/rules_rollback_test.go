@@ -1,0 +1,79 @@
+package kinds_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/savepointtest"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+)
+
+// rollBack runs the command rollback of the first release against c, and stops c.
+func (c *court) rollBack() {
+	c.t.Helper()
+	var out strings.Builder
+	status := cli.Run(c.t.Context(), []string{"rollback", c.DB().Path(), "-yes"}, strings.NewReader(""), &out, &out, cli.Kind(newRallyKind()))
+	require.Zero(c.t, status, out.String())
+	c.stop()
+}
+
+// This is what the log advises if a new rule is deployed right after a crash.
+func TestRules_ARollbackAndASecondDeployRepairTheGames(t *testing.T) {
+	for _, plays := range []bool{false, true} {
+		t.Run(fmt.Sprint("the new release plays: ", plays), func(t *testing.T) {
+			path := crashedCourt(t)
+			c := openCourt(t, path, savepoint.Options{Admin: true}, newRule)
+			require.Equal(t, []int{6, 102}, []int{c.points("playing"), c.points("applauded")})
+			if plays {
+				c.hit("new", 1)
+			}
+			c.rollBack()
+			openCourt(t, path, savepoint.Options{}).stop()
+
+			_, err := rehearsalOf(t, path, newRule)
+			require.NoError(t, err)
+			c = openCourt(t, path, savepoint.Options{}, newRule)
+			for id, want := range map[string]int{"playing": 3, "applauded": 101, "busy playing": 3} {
+				assert.Equal(t, want, c.points(id), id)
+			}
+		})
+	}
+}
+
+// failures collects the errors of a test.
+type failures struct {
+	testing.TB
+	text string
+}
+
+func (f *failures) Errorf(format string, args ...any) { f.text += fmt.Sprintf(format+"\n", args...) }
+
+func replayFailures(t *testing.T, path string, changes ...func(*rallyKind)) string {
+	f := &failures{TB: t}
+	savepointtest.Replay(f, path, newRallyKind(changes...))
+	return f.text
+}
+
+func TestRules_ReplayNoticesADeclaredChange(t *testing.T) {
+	path := playedCourt(t)
+	assert.Contains(t, replayFailures(t, path, newRule), `rally "g"`)
+	assert.Empty(t, replayFailures(t, path, branchedRule))
+}
+
+func TestRules_ReplayNoticesAChangeBeforeARollback(t *testing.T) {
+	c := openCourt(t, dbtest.NewPath(t), savepoint.Options{Admin: true})
+	c.hit("finished", 100)
+	c.hit("handed back", 1, 2)
+	c.rollBack()
+	path := c.DB().Path()
+	assert.Empty(t, replayFailures(t, path))
+	text := replayFailures(t, path, hitsTwice)
+	assert.Contains(t, text, `rally "finished"`)
+	assert.Contains(t, text, `rally "handed back"`)
+}
