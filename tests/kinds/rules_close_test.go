@@ -21,10 +21,10 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
-// crashedCourt returns the file of a server that was killed. The games whose IDs start with "busy"
+// crashedClub returns the file of a server that was killed. The games whose IDs start with "busy"
 // have no digest of their latest state.
-func crashedCourt(t *testing.T) string {
-	c := openCourt(t, dbtest.NewPath(t), savepoint.Options{})
+func crashedClub(t *testing.T) string {
+	c := openClub(t, dbtest.NewPath(t), savepoint.Options{})
 	c.hit("playing", 1, 2)
 	c.hit("applauded", 100, 1)
 	dbtest.OverBudget(c.DB(), "rally")
@@ -35,26 +35,46 @@ func crashedCourt(t *testing.T) string {
 }
 
 func TestRules_AfterACrashThePreviousReleaseRunsFirst(t *testing.T) {
-	path := crashedCourt(t)
-	_, err := rehearsalOf(t, path, newRule)
+	path := crashedClub(t)
+	_, err := rehearseClub(t, path, newRule)
 	dbtest.AssertError(t, err, savepoint.ErrProgram, `"playing"`, "start it and stop it cleanly")
 
-	c := openCourt(t, path, savepoint.Options{})
+	c := openClub(t, path, savepoint.Options{})
 	c.stop()
 	assert.Regexp(t, `WARN.*replays that no digest confirms.* machines=1 first="\[busy playing\]"`, c.logged())
-	_, err = rehearsalOf(t, path, newRule)
+	_, err = rehearseClub(t, path, newRule)
 	require.NoError(t, err)
 
-	c = openCourt(t, path, savepoint.Options{}, newRule)
+	c = openClub(t, path, savepoint.Options{}, newRule)
 	for id, want := range map[string]int{"playing": 3, "applauded": 101, "busy playing": 3} {
 		assert.Equal(t, want, c.points(id), id)
 	}
 	assert.False(t, c.hasSnapshot("busy applauded"), "nothing confirms this result")
 }
 
+// Without a digest, only the other games can show that a rule has changed.
+func TestRules_TheRehearsalReportsMovesThatItCannotCompare(t *testing.T) {
+	for _, witness := range []bool{false, true} {
+		c := openClub(t, dbtest.NewPath(t), savepoint.Options{})
+		if witness {
+			c.hit("witness", 1)
+			dbtest.Must(t)(c.Snapshot(t.Context(), "witness"))
+		}
+		dbtest.OverBudget(c.DB(), "rally")
+		c.hit("busy", 1, 2)
+		rep, err := rehearseClub(t, dbfile.Copied(t, c.DB().Path()), newRule)
+		if !witness {
+			require.NoError(t, err)
+			require.Len(t, rep.Warnings, 1)
+			err = rep.Warnings[0].Err
+		}
+		dbtest.AssertError(t, err, nil, `the last moves of 1 machine, such as "busy"`, "start it and stop it cleanly")
+	}
+}
+
 func TestRules_ANewReleaseReportsWhatACrashHasLeft(t *testing.T) {
-	path := crashedCourt(t)
-	c := openCourt(t, path, savepoint.Options{NoRecoverAll: true}, newRule)
+	path := crashedClub(t)
+	c := openClub(t, path, savepoint.Options{NoRecoverAll: true}, newRule)
 	c.hit("new", 1)
 	c.stop()
 	assert.Regexp(t, `WARN.*machines lack a snapshot.*run rollback.* machines=4 unchanged=0`, c.logged())
@@ -62,41 +82,42 @@ func TestRules_ANewReleaseReportsWhatACrashHasLeft(t *testing.T) {
 		assert.Regexp(t, `ERROR.*id=`+id+` .*run rollback with the previous binary.*deploy this release again`, c.logged())
 	}
 
-	c = openCourt(t, path, savepoint.Options{ReadOnly: true}, newRule)
+	c = openClub(t, path, savepoint.Options{ReadOnly: true}, newRule)
 	for _, id := range []string{"playing", "applauded", "busy playing", "busy applauded"} {
 		assert.False(t, c.hasSnapshot(id), "the new rule was stored in %q", id)
 	}
 }
 
 func TestRules_AnUndeclaredChangeIsNotStored(t *testing.T) {
-	path := crashedCourt(t)
-	openCourt(t, path, savepoint.Options{}, hitsTwice).stop()
-	c := openCourt(t, path, savepoint.Options{})
+	path := crashedClub(t)
+	openClub(t, path, savepoint.Options{}, hitsTwice).stop()
+	c := openClub(t, path, savepoint.Options{})
 	assert.Equal(t, []int{3, 101}, []int{c.points("playing"), c.points("applauded")})
 }
 
 func TestRules_AReleaseThatHasNotWrittenStoresNothing(t *testing.T) {
-	path := crashedCourt(t)
-	c := openCourt(t, path, savepoint.Options{}, branchedRule)
-	_, err := rehearsalOf(t, c.extract(), newRule, func(k *rallyKind) { k.Version = savepoint.V(1, 2, 0) })
+	path := crashedClub(t)
+	c := openClub(t, path, savepoint.Options{}, branchedRule)
+	_, err := rehearseClub(t, c.extract(), newRule, func(k *rallyKind) { k.Version = savepoint.V(1, 2, 0) })
 	dbtest.AssertError(t, err, savepoint.ErrProgram, "will store no snapshot")
 	c.stop()
 
-	c = openCourt(t, path, savepoint.Options{}, branchedRule)
+	c = openClub(t, path, savepoint.Options{}, branchedRule)
 	assert.False(t, c.hasSnapshot("playing"))
 	c.hit("new", 1)
 	c.stop()
-	c = openCourt(t, path, savepoint.Options{ReadOnly: true}, branchedRule)
+	c = openClub(t, path, savepoint.Options{ReadOnly: true}, branchedRule)
 	assert.True(t, c.hasSnapshot("playing"))
 	assert.False(t, c.hasSnapshot("busy playing"), "another version has played it, and nothing confirms the replay")
 }
 
 func TestRules_EarlierRunsAreCoveredInTheBackground(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
-		c := openCourt(t, crashedCourt(t), savepoint.Options{})
+		c := openClub(t, crashedClub(t), savepoint.Options{})
 		c.hit("new", 1)
 		time.Sleep(2 * time.Minute)
-		assert.Equal(t, 1, dbtest.CacheStats(c.DB()).Machines, "the players' games keep the cache")
+		cache := dbtest.CacheStats(c.DB())
+		assert.EqualValues(t, 1, cache.Live+cache.Encoded, "the players' games keep the cache")
 		assert.True(t, c.hasSnapshot("playing"))
 		assert.True(t, c.hasSnapshot("applauded"))
 		assert.False(t, c.hasSnapshot("new"))
@@ -107,8 +128,8 @@ func TestRules_EarlierRunsAreCoveredInTheBackground(t *testing.T) {
 // store.
 func TestRules_ALargeKindFindsWhatAnotherReleaseHasLeft(t *testing.T) {
 	eng := faulty.NewMemory(faulty.KeepOpen())
-	open := func(changes ...func(*rallyKind)) *court {
-		c := &court{t: t, kind: newRallyKind(changes...)}
+	open := func(changes ...func(*rallyKind)) *club {
+		c := &club{t: t, kind: newRallyKind(changes...)}
 		db := dbtest.Open(t, "", &savepoint.Options{Engine: eng, Logger: c.logger()})
 		bridge.Of(db).SetLargeKind(2)
 		c.Store = dbtest.Succeeds[*savepoint.Store[rally]](t)(savepoint.Register(db, c.kind))
@@ -134,14 +155,14 @@ func TestRules_ALargeKindFindsWhatAnotherReleaseHasLeft(t *testing.T) {
 func TestRules_CloseReplacesADeletedSnapshot(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 		path := dbtest.NewPath(t)
-		c := openCourt(t, path, savepoint.Options{})
+		c := openClub(t, path, savepoint.Options{})
 		c.hit("g", 1, 2)
 		c.stop()
-		c = openCourt(t, path, savepoint.Options{})
+		c = openClub(t, path, savepoint.Options{})
 		time.Sleep(2 * time.Minute)
 		dbtest.Must(t)(c.DeleteSnapshot(ctx, "g", 2))
 		c.stop()
-		assert.Equal(t, 3, openCourt(t, path, savepoint.Options{}, newRule).points("g"))
+		assert.Equal(t, 3, openClub(t, path, savepoint.Options{}, newRule).points("g"))
 	})
 }
 
@@ -149,7 +170,7 @@ func TestRules_AFullDiskCancelsOnlyAHandoverWithNewRules(t *testing.T) {
 	for name, cache := range caches {
 		t.Run(name, func(t *testing.T) {
 			eng := faulty.NewMemory(faulty.KeepOpen())
-			c := openCourt(t, "", savepoint.Options{Engine: eng, Cache: cache})
+			c := openClub(t, "", savepoint.Options{Engine: eng, Cache: cache})
 			c.hit("g", 1, 2)
 			full := faulty.RejectAllSteps(savepoint.ErrDiskFull)
 			heal := eng.Inject(full)
@@ -172,7 +193,7 @@ func TestRules_AFullDiskCancelsOnlyAHandoverWithNewRules(t *testing.T) {
 	}
 	t.Run("the same rules", func(t *testing.T) {
 		eng := faulty.NewMemory(faulty.KeepOpen())
-		c := openCourt(t, "", savepoint.Options{Engine: eng, Cache: caches["off"]})
+		c := openClub(t, "", savepoint.Options{Engine: eng, Cache: caches["off"]})
 		c.hit("g", 1, 2)
 		eng.Inject(faulty.RejectAllSteps(savepoint.ErrDiskFull))
 		err := c.DB().Shutdown(succession.WithLeaving(t.Context(), succession.Leaving{}))
@@ -186,7 +207,7 @@ func TestRules_ShutdownLeavesTimeToClose(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 		var closed atomic.Bool
 		eng := faulty.NewMemory(faulty.Fault{Close: func() error { closed.Store(true); return nil }})
-		c := openCourt(t, "", savepoint.Options{Engine: eng, Cache: oneInCache.Cache})
+		c := openClub(t, "", savepoint.Options{Engine: eng, Cache: oneInCache.Cache})
 		for i := range 100 {
 			c.hit(fmt.Sprint("g", i), 1)
 		}
@@ -204,12 +225,12 @@ func TestRules_ShutdownLeavesTimeToClose(t *testing.T) {
 // A move that fails makes the machine load again, after which it no longer knows of the earlier ones.
 func TestRules_AFailedMoveDoesNotCostTheSnapshot(t *testing.T) {
 	eng := faulty.NewMemory(faulty.KeepOpen())
-	c := openCourt(t, "", savepoint.Options{Engine: eng})
+	c := openClub(t, "", savepoint.Options{Engine: eng})
 	c.hit("g", 1, 2)
 	heal := eng.Inject(faulty.RejectAllSteps(savepoint.ErrDiskFull))
 	_, err := c.Append(t.Context(), "g", rallyHit{N: 4})
 	require.True(t, errors.Is(err, savepoint.ErrDiskFull), err)
 	heal()
 	c.stop()
-	assert.Equal(t, 3, openCourt(t, "", savepoint.Options{Engine: eng}, newRule).points("g"))
+	assert.Equal(t, 3, openClub(t, "", savepoint.Options{Engine: eng}, newRule).points("g"))
 }

@@ -13,15 +13,15 @@ import (
 	"github.com/liap-tui/savepoint/view"
 )
 
-// playedCourt returns a closed file in which the game "g" has had 1, 3 and 6 points.
-func playedCourt(t *testing.T, changes ...func(*rallyKind)) string {
-	c := openCourt(t, dbtest.NewPath(t), savepoint.Options{}, changes...)
+// playedClub returns a closed file in which the game "g" has had 1, 3 and 6 points.
+func playedClub(t *testing.T, changes ...func(*rallyKind)) string {
+	c := openClub(t, dbtest.NewPath(t), savepoint.Options{}, changes...)
 	c.hit("g", 1, 2, 3)
 	c.stop()
 	return c.DB().Path()
 }
 
-func (c *court) replay(id string, from uint64) (points []int, err error) {
+func (c *club) replay(id string, from uint64) (points []int, err error) {
 	v := view.New(c.Store, func(r *rally, _ string) int { return r.Points })
 	for s, err := range v.States(c.t.Context(), id, "", savepoint.AtSeq(from)) {
 		if err != nil {
@@ -33,30 +33,30 @@ func (c *court) replay(id string, from uint64) (points []int, err error) {
 }
 
 // pastReaders return the points that the game "g" had after record 2.
-var pastReaders = map[string]func(c *court) (int, error){
-	"At": func(c *court) (int, error) {
+var pastReaders = map[string]func(c *club) (int, error){
+	"At": func(c *club) (int, error) {
 		s, err := c.At(c.t.Context(), "g", savepoint.AtSeq(2))
 		return s.Value.Points, err
 	},
-	"States": func(c *court) (int, error) {
+	"States": func(c *club) (int, error) {
 		points, err := c.replay("g", 0)
 		if err != nil {
-			assert.Equal(c.t, []int{0}, points, "only the stored state precedes the error")
+			assert.Empty(c.t, points)
 			return 0, err
 		}
-		return points[2], nil
+		return points[1], nil
 	},
-	"Fork": func(c *court) (int, error) {
+	"Fork": func(c *club) (int, error) {
 		if _, err := c.Fork(c.t.Context(), "g", savepoint.AtSeq(2), "fork"); err != nil {
 			return 0, err
 		}
 		return c.points("fork"), nil
 	},
-	"undo": func(c *court) (int, error) {
+	"undo": func(c *club) (int, error) {
 		err := dbtest.Revert(c.t, c.Store, "g", savepoint.BeforeLast())
 		return c.points("g"), err
 	},
-	"Recover": func(c *court) (int, error) {
+	"Recover": func(c *club) (int, error) {
 		_, err := c.Recover(c.t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(2)})
 		return c.points("g"), err
 	},
@@ -76,7 +76,7 @@ func TestRules_ThePastIsTrueOrRefused(t *testing.T) {
 	for reader, read := range pastReaders {
 		for name, release := range releases {
 			t.Run(reader+"/"+name, func(t *testing.T) {
-				c := openCourt(t, playedCourt(t), savepoint.Options{}, release)
+				c := openClub(t, playedClub(t), savepoint.Options{}, release)
 				_, err := read(c)
 				dbtest.AssertError(t, err, savepoint.ErrNoPoint, "the rules have changed", "Meta.Version")
 				assert.Equal(t, 6, c.points("g"))
@@ -84,7 +84,7 @@ func TestRules_ThePastIsTrueOrRefused(t *testing.T) {
 			})
 		}
 		t.Run(reader+"/branch", func(t *testing.T) {
-			points, err := read(openCourt(t, playedCourt(t), savepoint.Options{}, branchedRule))
+			points, err := read(openClub(t, playedClub(t), savepoint.Options{}, branchedRule))
 			require.NoError(t, err)
 			assert.Equal(t, 3, points)
 		})
@@ -92,7 +92,7 @@ func TestRules_ThePastIsTrueOrRefused(t *testing.T) {
 }
 
 func TestRules_UndoStopsAtTheChange(t *testing.T) {
-	c := openCourt(t, playedCourt(t), savepoint.Options{}, newRule)
+	c := openClub(t, playedClub(t), savepoint.Options{}, newRule)
 	c.hit("g", 10)
 	points, err := c.replay("g", 3)
 	require.NoError(t, err)
@@ -107,7 +107,7 @@ func TestRules_UndoStopsAtTheChange(t *testing.T) {
 
 // Once the snapshot at the change is gone, a replay of this release's own moves starts among the old ones.
 func TestRules_APrunedSnapshotDoesNotRevealAFalseState(t *testing.T) {
-	c := openCourt(t, playedCourt(t), savepoint.Options{}, newRule)
+	c := openClub(t, playedClub(t), savepoint.Options{}, newRule)
 	c.hit("g", 10, 10)
 	dbtest.Must(t)(c.Snapshot(t.Context(), "g"))
 	dbtest.Must(t)(c.DeleteSnapshot(t.Context(), "g", 3))
@@ -117,28 +117,28 @@ func TestRules_APrunedSnapshotDoesNotRevealAFalseState(t *testing.T) {
 
 func TestRules_EachStoredTraceContradicts(t *testing.T) {
 	eventSourced := func(k *rallyKind) { k.Strategy = savepoint.EventSourced }
-	for name, end := range map[string]func(c *court){
-		"the digest in the head": func(*court) {},
-		"the digest of a deletion": func(c *court) {
+	for name, end := range map[string]func(c *club){
+		"the digest in the head": func(*club) {},
+		"the digest of a deletion": func(c *club) {
 			dbtest.Must(c.t)(c.Delete(c.t.Context(), "g"))
 			c.hit("g", 0)
 		},
-		"the state of an undo": func(c *court) {
+		"the state of an undo": func(c *club) {
 			require.NoError(c.t, dbtest.Revert(c.t, c.Store, "g", savepoint.BeforeLast()))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := openCourt(t, playedCourt(t, eventSourced), savepoint.Options{}, eventSourced)
+			c := openClub(t, playedClub(t, eventSourced), savepoint.Options{}, eventSourced)
 			end(c)
 			c.stop()
-			_, err := openCourt(t, c.DB().Path(), savepoint.Options{}, eventSourced, newRule).At(t.Context(), "g", savepoint.AtSeq(1))
+			_, err := openClub(t, c.DB().Path(), savepoint.Options{}, eventSourced, newRule).At(t.Context(), "g", savepoint.AtSeq(1))
 			assert.ErrorIs(t, err, savepoint.ErrNoPoint)
 		})
 	}
 }
 
 func TestRules_RebuildMakesThePastReadable(t *testing.T) {
-	c := openCourt(t, playedCourt(t), savepoint.Options{}, newRule)
+	c := openClub(t, playedClub(t), savepoint.Options{}, newRule)
 	dbtest.Rebuild(t, c.Store, "g")
 	points, err := c.replay("g", 1)
 	require.NoError(t, err)
@@ -146,7 +146,7 @@ func TestRules_RebuildMakesThePastReadable(t *testing.T) {
 }
 
 func TestRules_RecoverTriesTheNextPoint(t *testing.T) {
-	c := openCourt(t, playedCourt(t), savepoint.Options{}, newRule)
+	c := openClub(t, playedClub(t), savepoint.Options{}, newRule)
 	c.hit("g", 10)
 	rep, err := c.Recover(t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(2), Else: []savepoint.Point{savepoint.AtSeq(3)}})
 	require.NoError(t, err)
@@ -155,16 +155,17 @@ func TestRules_RecoverTriesTheNextPoint(t *testing.T) {
 }
 
 func TestRules_ARecoveryFromCorruptionIsNeverRefused(t *testing.T) {
+	asLedger := func(k *rallyKind) { k.Name = "ledger" } // the kind that package dbfile corrupts
 	for name, o := range map[string]savepoint.RecoverOptions{
 		"partial":        {Partial: true},
 		"a chosen point": {To: savepoint.AtSeq(1)},
 	} {
 		for release, warns := range map[string]bool{"new rule": true, "same rules": false} {
 			t.Run(name+"/"+release, func(t *testing.T) {
-				path := playedCourt(t)
+				path := playedClub(t, asLedger)
 				dbfile.CorruptValues(t, path, "snapshots", "g", 3)
 				dbfile.CorruptValues(t, path, "events", "g", 3)
-				c := openCourt(t, path, savepoint.Options{}, func(k *rallyKind) {
+				c := openClub(t, path, savepoint.Options{}, asLedger, func(k *rallyKind) {
 					if warns {
 						newRule(k)
 					}
@@ -181,11 +182,13 @@ func TestRules_ARecoveryFromCorruptionIsNeverRefused(t *testing.T) {
 		}
 	}
 	t.Run("a contradicted point", func(t *testing.T) {
-		c := openCourt(t, playedCourt(t), savepoint.Options{}, newRule)
+		path := playedClub(t, asLedger)
+		c := openClub(t, path, savepoint.Options{}, asLedger, newRule)
 		c.hit("g", 1, 1)
-		path := dbfile.Copied(t, c.DB().Path())
+		c.stop()
+		dbfile.CorruptValues(t, path, "snapshots", "g", 5)
 		dbfile.CorruptValues(t, path, "events", "g", 4)
-		c = openCourt(t, path, savepoint.Options{}, newRule)
+		c = openClub(t, path, savepoint.Options{}, asLedger, newRule)
 		dbtest.Must(t)(c.Recover(t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(2)}))
 		assert.Contains(t, c.logged(), "cannot be confirmed")
 	})

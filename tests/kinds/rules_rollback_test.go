@@ -15,7 +15,7 @@ import (
 )
 
 // rollBack runs the command rollback of the first release against c, and stops c.
-func (c *court) rollBack() {
+func (c *club) rollBack() {
 	c.t.Helper()
 	var out strings.Builder
 	status := cli.Run(c.t.Context(), []string{"rollback", c.DB().Path(), "-yes"}, strings.NewReader(""), &out, &out, cli.Kind(newRallyKind()))
@@ -27,32 +27,24 @@ func (c *court) rollBack() {
 func TestRules_ARollbackAndASecondDeployRepairTheGames(t *testing.T) {
 	for _, plays := range []bool{false, true} {
 		t.Run(fmt.Sprint("the new release plays: ", plays), func(t *testing.T) {
-			path := crashedCourt(t)
-			c := openCourt(t, path, savepoint.Options{Admin: true}, newRule)
+			path := crashedClub(t)
+			c := openClub(t, path, savepoint.Options{Admin: true}, newRule)
 			require.Equal(t, []int{6, 102}, []int{c.points("playing"), c.points("applauded")})
 			if plays {
 				c.hit("new", 1)
 			}
 			c.rollBack()
-			openCourt(t, path, savepoint.Options{}).stop()
+			openClub(t, path, savepoint.Options{}).stop()
 
-			_, err := rehearsalOf(t, path, newRule)
+			_, err := rehearseClub(t, path, newRule)
 			require.NoError(t, err)
-			c = openCourt(t, path, savepoint.Options{}, newRule)
+			c = openClub(t, path, savepoint.Options{}, newRule)
 			for id, want := range map[string]int{"playing": 3, "applauded": 101, "busy playing": 3} {
 				assert.Equal(t, want, c.points(id), id)
 			}
 		})
 	}
 }
-
-// failures collects the errors of a test.
-type failures struct {
-	testing.TB
-	text string
-}
-
-func (f *failures) Errorf(format string, args ...any) { f.text += fmt.Sprintf(format+"\n", args...) }
 
 func replayFailures(t *testing.T, path string, changes ...func(*rallyKind)) string {
 	f := &failures{TB: t}
@@ -61,13 +53,13 @@ func replayFailures(t *testing.T, path string, changes ...func(*rallyKind)) stri
 }
 
 func TestRules_ReplayNoticesADeclaredChange(t *testing.T) {
-	path := playedCourt(t)
+	path := playedClub(t)
 	assert.Contains(t, replayFailures(t, path, newRule), `rally "g"`)
 	assert.Empty(t, replayFailures(t, path, branchedRule))
 }
 
 func TestRules_ReplayNoticesAChangeBeforeARollback(t *testing.T) {
-	c := openCourt(t, dbtest.NewPath(t), savepoint.Options{Admin: true})
+	c := openClub(t, dbtest.NewPath(t), savepoint.Options{Admin: true})
 	c.hit("finished", 100)
 	c.hit("handed back", 1, 2)
 	c.rollBack()

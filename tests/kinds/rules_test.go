@@ -41,8 +41,8 @@ func branchedRule(k *rallyKind) {
 	k.Version, k.Events["hit"] = savepoint.V(1, 1, 0), rallyHitByVersion{}
 }
 
-// A court is a running release of the kind rally.
-type court struct {
+// A club is a running release of the kind rally.
+type club struct {
 	*savepoint.Store[rally]
 	t    *testing.T
 	kind rallyKind
@@ -51,30 +51,30 @@ type court struct {
 	log strings.Builder
 }
 
-func openCourt(t *testing.T, path string, o savepoint.Options, changes ...func(*rallyKind)) *court {
+func openClub(t *testing.T, path string, o savepoint.Options, changes ...func(*rallyKind)) *club {
 	t.Helper()
-	c := &court{t: t, kind: newRallyKind(changes...)}
+	c := &club{t: t, kind: newRallyKind(changes...)}
 	o.Logger, o.Health.WriteLatency, o.Health.DiskFree = c.logger(), -1, -1
 	c.Store = dbtest.OpenKind(t, path, o, c.kind)
 	return c
 }
 
-func (c *court) logger() *slog.Logger { return slog.New(slog.NewTextHandler(c, nil)) }
+func (c *club) logger() *slog.Logger { return slog.New(slog.NewTextHandler(c, nil)) }
 
-func (c *court) Write(b []byte) (int, error) {
+func (c *club) Write(b []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.log.Write(b)
 }
 
-func (c *court) logged() string {
+func (c *club) logged() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.log.String()
 }
 
 // hit plays one move for each of the points, by the release's own rule.
-func (c *court) hit(id string, points ...int) {
+func (c *club) hit(id string, points ...int) {
 	c.t.Helper()
 	for _, n := range points {
 		var e savepoint.Event[rally] = rallyHit{N: n}
@@ -88,18 +88,18 @@ func (c *court) hit(id string, points ...int) {
 	}
 }
 
-func (c *court) stop() {
+func (c *club) stop() {
 	c.t.Helper()
 	require.NoError(c.t, c.DB().Close())
 }
 
-func (c *court) points(id string) int {
+func (c *club) points(id string) int {
 	c.t.Helper()
 	return dbtest.Load(c.t, c.Store, id).Value.Points
 }
 
 // hasSnapshot reports whether the latest record of a game has a snapshot. It does not load the game.
-func (c *court) hasSnapshot(id string) bool {
+func (c *club) hasSnapshot(id string) bool {
 	c.t.Helper()
 	records := dbtest.Records(c.t, c.Store, id)
 	_, err := c.At(c.t.Context(), id, savepoint.AtSnapshot(records[len(records)-1].Seq))
@@ -107,16 +107,16 @@ func (c *court) hasSnapshot(id string) bool {
 }
 
 // extract returns the copy of the games in play that a new release rehearses on.
-func (c *court) extract() string {
+func (c *club) extract() string {
 	c.t.Helper()
 	path := filepath.Join(c.t.TempDir(), "extract.db")
 	require.NoError(c.t, bridge.Of(c.DB()).Extract(c.t.Context(), path))
 	return path
 }
 
-func rehearsalOf(t *testing.T, path string, changes ...func(*rallyKind)) (rep rehearsal.Report, err error) {
+func rehearseClub(t *testing.T, path string, changes ...func(*rallyKind)) (rep rehearsal.Report, err error) {
 	t.Helper()
-	c := openCourt(t, path, savepoint.Options{ReadOnly: true}, changes...)
+	c := openClub(t, path, savepoint.Options{ReadOnly: true}, changes...)
 	defer c.stop()
 	err = bridge.Of(c.DB()).Rehearse(t.Context(), &rep)
 	return rep, err
@@ -129,7 +129,7 @@ func TestRules_WhatWasPlayedStays(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
 				path := dbtest.NewPath(t)
-				c := openCourt(t, path, savepoint.Options{Cache: cache})
+				c := openClub(t, path, savepoint.Options{Cache: cache})
 				c.hit("finished", 60, 40)
 				c.hit("applauded", 100, 1, 1) // It has moves after its result.
 				c.hit("read again", 1, 2)
@@ -138,7 +138,7 @@ func TestRules_WhatWasPlayedStays(t *testing.T) {
 				c.points("read again")
 				c.stop()
 
-				c = openCourt(t, path, savepoint.Options{}, newRule)
+				c = openClub(t, path, savepoint.Options{}, newRule)
 				c.hit("active", 5)
 				time.Sleep(30 * time.Minute) // for the background verification
 				for id, want := range map[string]int{"finished": 100, "applauded": 102, "read again": 3, "idle": 6, "active": 14} {
@@ -154,7 +154,7 @@ func TestRules_WhatWasPlayedStays(t *testing.T) {
 }
 
 func TestRules_OnlyAMinorVersionDeclaresAChange(t *testing.T) {
-	c := openCourt(t, dbtest.NewPath(t), oneInCache)
+	c := openClub(t, dbtest.NewPath(t), oneInCache)
 	for i := range 5 {
 		c.hit(fmt.Sprint("g", i), i+1, 1)
 	}
@@ -163,7 +163,7 @@ func TestRules_OnlyAMinorVersionDeclaresAChange(t *testing.T) {
 	c.stop()
 	for name, path := range sources {
 		t.Run(name, func(t *testing.T) {
-			rep, err := rehearsalOf(t, path, newRule)
+			rep, err := rehearseClub(t, path, newRule)
 			require.NoError(t, err)
 			assert.True(t, rep.NewRules)
 			require.Len(t, rep.Warnings, 1)
@@ -171,16 +171,16 @@ func TestRules_OnlyAMinorVersionDeclaresAChange(t *testing.T) {
 				`"g0" (record 2: Points: 4 != 2)`, `"g2"`, "Meta.Version")
 			assert.NotContains(t, rep.Warnings[0].Err.Error(), `"g3"`)
 
-			rep, err = rehearsalOf(t, path, branchedRule)
+			rep, err = rehearseClub(t, path, branchedRule)
 			require.NoError(t, err)
 			assert.Empty(t, rep.Warnings)
 			assert.False(t, rep.NewRules)
 
-			_, err = rehearsalOf(t, path, hitsTwice)
+			_, err = rehearseClub(t, path, hitsTwice)
 			dbtest.AssertError(t, err, savepoint.ErrProgram, "5 problems", "raise the minor version")
-			_, err = rehearsalOf(t, path, hitsTwice, func(k *rallyKind) { k.Version = savepoint.V(1, 0, 1) })
+			_, err = rehearseClub(t, path, hitsTwice, func(k *rallyKind) { k.Version = savepoint.V(1, 0, 1) })
 			dbtest.AssertError(t, err, savepoint.ErrProgram, "5 problems")
-			_, err = rehearsalOf(t, path, newRule, func(k *rallyKind) {
+			_, err = rehearseClub(t, path, newRule, func(k *rallyKind) {
 				k.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: k.Version, Up: unchangedDoc}}
 			})
 			dbtest.AssertError(t, err, savepoint.ErrProgram, "5 problems")
@@ -192,14 +192,14 @@ func unchangedDoc(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
 
 func TestRules_TheWarningSeparatesTheVersions(t *testing.T) {
 	path := dbtest.NewPath(t)
-	c := openCourt(t, path, savepoint.Options{})
+	c := openClub(t, path, savepoint.Options{})
 	c.hit("old", 1)
 	c.stop()
-	c = openCourt(t, path, savepoint.Options{}, newRule)
+	c = openClub(t, path, savepoint.Options{}, newRule)
 	c.hit("new", 1)
 	c.stop()
 
-	rep, err := rehearsalOf(t, path, newRule, func(k *rallyKind) { k.Version = savepoint.V(1, 2, 0) })
+	rep, err := rehearseClub(t, path, newRule, func(k *rallyKind) { k.Version = savepoint.V(1, 2, 0) })
 	require.NoError(t, err)
 	require.Len(t, rep.Warnings, 1)
 	assert.ErrorContains(t, rep.Warnings[0].Err, `of version 1.0.0 differently in 1 machine, such as "old"`)
@@ -212,12 +212,12 @@ func TestRules_KindsWithoutSnapshotsAtCloseNeedTheBranch(t *testing.T) {
 		"OnClose: Off": func(k *rallyKind) { k.Snapshot.OnClose = savepoint.Off },
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := openCourt(t, dbtest.NewPath(t), savepoint.Options{}, change)
+			c := openClub(t, dbtest.NewPath(t), savepoint.Options{}, change)
 			c.hit("g", 1, 2)
 			extract := c.extract()
-			_, err := rehearsalOf(t, extract, change, newRule)
+			_, err := rehearseClub(t, extract, change, newRule)
 			dbtest.AssertError(t, err, savepoint.ErrProgram, "EventSourced, OnClose: Off or Options.Shared", "Meta.Version")
-			_, err = rehearsalOf(t, extract, change, branchedRule)
+			_, err = rehearseClub(t, extract, change, branchedRule)
 			assert.NoError(t, err)
 		})
 	}
@@ -225,22 +225,22 @@ func TestRules_KindsWithoutSnapshotsAtCloseNeedTheBranch(t *testing.T) {
 
 // Close stores no snapshot of a game that it has yet to migrate, so the rehearsal cannot count on one.
 func TestRules_TheRehearsalKnowsWhatCloseSkips(t *testing.T) {
-	c := openCourt(t, dbtest.NewPath(t), savepoint.Options{})
+	c := openClub(t, dbtest.NewPath(t), savepoint.Options{})
 	c.hit("unmigrated", 1, 2)
-	c = openCourt(t, dbfile.Copied(t, c.DB().Path()), savepoint.Options{}, rallyMigration(unchangedDoc))
+	c = openClub(t, dbfile.Copied(t, c.DB().Path()), savepoint.Options{}, rallyMigration(unchangedDoc))
 	c.hit("migrated", 1, 2)
 	third := func(k *rallyKind) {
 		rallyMigration(unchangedDoc)(k)
 		hitsTwice(k)
 		k.Version = savepoint.V(2, 1, 0)
 	}
-	_, err := rehearsalOf(t, c.extract(), third)
+	_, err := rehearseClub(t, c.extract(), third)
 	dbtest.AssertError(t, err, savepoint.ErrProgram, "1 problem", `"unmigrated"`, "run migrate")
 
 	dbtest.Must(t)(c.Migrate(t.Context(), savepoint.MigrateOptions{}))
-	_, err = rehearsalOf(t, c.extract(), third)
+	_, err = rehearseClub(t, c.extract(), third)
 	require.NoError(t, err)
 	c.stop()
-	c = openCourt(t, c.DB().Path(), savepoint.Options{}, third)
+	c = openClub(t, c.DB().Path(), savepoint.Options{}, third)
 	assert.Equal(t, []int{3, 3}, []int{c.points("unmigrated"), c.points("migrated")})
 }

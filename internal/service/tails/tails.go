@@ -81,17 +81,18 @@ type Keeper struct {
 	env Env
 
 	mu        sync.Mutex
-	evicted   map[string]struct{}
-	forgotten int  // counts the IDs for which evicted had no room
-	found     int  // the value of forgotten when the latest complete search for them began
-	covered   bool // the tails of earlier runs are stored
-	waiting   bool // except for one that the previous release has to store
-	surveyed  bool // the tails of other rules have been reported, or need not be
+	evicted   map[string]int // by ID, the value of added at its latest eviction
+	added     int            // counts the calls of Add
+	forgotten int            // counts the IDs for which evicted had no room
+	found     int            // the value of forgotten when the latest complete search for them began
+	covered   bool           // the tails of earlier runs are stored
+	waiting   bool           // except for one that the previous release has to store
+	surveyed  bool           // the tails of other rules have been reported, or need not be
 }
 
 // New returns a Keeper. Call [Keeper.Start] when the kind is ready for use.
 func New(env Env) *Keeper {
-	return &Keeper{env: env, evicted: map[string]struct{}{}, covered: env.Kind.IsNew, surveyed: env.Kind.IsNew || env.Machines.Writes()}
+	return &Keeper{env: env, evicted: map[string]int{}, covered: env.Kind.IsNew, surveyed: env.Kind.IsNew || env.Machines.Writes()}
 }
 
 // Start starts the background work, which keeps the work at the close short.
@@ -121,14 +122,12 @@ func noRest(ctx context.Context, _ time.Time) error { return context.Cause(ctx) 
 func (k *Keeper) Add(id string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if _, known := k.evicted[id]; known {
-		return
-	}
-	if len(k.evicted) >= maxEvicted {
+	if _, known := k.evicted[id]; !known && len(k.evicted) >= maxEvicted {
 		k.forgotten++
 		return
 	}
-	k.evicted[strings.Clone(id)] = struct{}{}
+	k.added++
+	k.evicted[strings.Clone(id)] = k.added
 }
 
 // Evicted returns about how many machines Flush would visit.
@@ -169,21 +168,22 @@ func (k *Keeper) flush(ctx context.Context, rest restFunc) error {
 	return err
 }
 
-// storeEvicted forgets the machines before it stores them, because they may be played and evicted
-// again in the meantime.
+// storeEvicted stores the tails of machines, and forgets those that were not evicted again meanwhile.
 func (k *Keeper) storeEvicted(ctx context.Context, ids []string, t *tally) error {
 	k.mu.Lock()
-	for _, id := range ids {
-		delete(k.evicted, id)
-	}
+	before := k.added
 	k.mu.Unlock()
 	verdicts, err := k.env.Machines.Store(ctx, ids)
 	if err != nil {
-		for _, id := range ids {
-			k.Add(id)
-		}
 		return err
 	}
 	t.add(ids, verdicts)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, id := range ids {
+		if k.evicted[id] <= before {
+			delete(k.evicted, id)
+		}
+	}
 	return nil
 }
