@@ -136,11 +136,7 @@ func (b *leaderboard[S]) settle(ctx context.Context, id string) error {
 			began = r.Seq
 		case r.Name == "_deleted":
 			deleted = r.Seq
-			last, err := b.games.At(ctx, id, savepoint.AtSeq(r.Seq-1))
-			if err == nil {
-				err = b.count(ctx, last, began)
-			}
-			if unlessGone(err) != nil {
+			if err := b.countDeleted(ctx, r, began); err != nil {
 				return err
 			}
 		}
@@ -149,6 +145,28 @@ func (b *leaderboard[S]) settle(ctx context.Context, id string) error {
 		return nil
 	}
 	return b.count(ctx, latest, began)
+}
+
+// countDeleted counts the game that r has deleted. After a changed rule, At may refuse its state.
+func (b *leaderboard[S]) countDeleted(ctx context.Context, r savepoint.Record[S], began uint64) error {
+	last, err := b.games.At(ctx, r.ID, savepoint.AtSeq(r.Seq-1))
+	switch {
+	case err == nil:
+		return b.count(ctx, last, began)
+	case !errors.Is(err, savepoint.ErrNoPoint):
+		return unlessGone(err)
+	case r.From == b.final:
+		log.Print("the leaderboard cannot read the result of a deleted game: ", err)
+		return nil
+	}
+	// The game was unfinished. Its head, which comes with ErrDeleted, is enough to revoke a win.
+	for game, err := range b.games.DB().States(ctx, r.Kind, r.ID, savepoint.AtSeq(r.Seq)) {
+		if !errors.Is(err, savepoint.ErrDeleted) {
+			return unlessGone(err)
+		}
+		last.Head = game.Head
+	}
+	return b.count(ctx, last, began)
 }
 
 func unlessGone(err error) error {
@@ -166,7 +184,10 @@ func (b *leaderboard[S]) count(ctx context.Context, game savepoint.State[S], beg
 		if err != nil || m.State().Seq >= game.Seq {
 			return err
 		}
-		from, to := Player{ID: m.State().Winner}, b.winner(&game.Value)
+		from, to := Player{ID: m.State().Winner}, Player{}
+		if game.Phase == b.final { // Otherwise countDeleted may have passed only the head.
+			to = b.winner(&game.Value)
+		}
 		if m.State().Seq < began { // That win was in an earlier game with this ID.
 			from = Player{}
 		}

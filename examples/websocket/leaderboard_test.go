@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log"
+	"log/slog"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -33,6 +35,11 @@ type (
 
 func (e duelWon) Apply(d *duel, _ savepoint.Meta) error { d.Winner = e.Player; return nil }
 
+// duelFoul is duelWon with a changed rule: every move makes eve the winner.
+type duelFoul duelWon
+
+func (duelFoul) Apply(d *duel, _ savepoint.Meta) error { d.Winner = "eve"; return nil }
+
 var duelKind = savepoint.Kind[duel]{
 	Name: "duel", Events: savepoint.Events[duel]{"won": duelWon{}}, Final: []string{"over"},
 	Phase: func(d *duel) string {
@@ -52,10 +59,14 @@ type league struct {
 }
 
 func openLeague(t *testing.T, path string, o *savepoint.Options) league {
+	return openLeagueOf(t, duelKind, path, o)
+}
+
+func openLeagueOf(t *testing.T, k savepoint.Kind[duel], path string, o *savepoint.Options) league {
 	db, err := savepoint.Open(path, o)
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
-	games, err := savepoint.Register(db, duelKind)
+	games, err := savepoint.Register(db, k)
 	require.NoError(t, err)
 	b, err := newLeaderboard(games, "over", func(d *duel) Player { return Player{d.Winner, strings.ToUpper(d.Winner)} })
 	require.NoError(t, err)
@@ -87,6 +98,13 @@ func (l league) play(id, steps string) {
 			l.ok(nil, l.prune(l.ctx))
 		case "erase":
 			l.ok(nil, l.erase(l.ctx, "ann"))
+		case "pass":
+			l.ok(l.games.Append(l.ctx, id, duelWon{}))
+		case "unsnap":
+			for s, err := range l.games.Snapshots(l.ctx, id, savepoint.SnapshotRange{Newest: true, Limit: 1}) {
+				l.ok(nil, err)
+				l.ok(l.games.DeleteSnapshot(l.ctx, id, s.Seq))
+			}
 		default:
 			l.ok(l.games.Append(l.ctx, id, duelWon{step}))
 		}
@@ -95,7 +113,7 @@ func (l league) play(id, steps string) {
 
 // catchUp runs the projection until it has read all records, and returns the board.
 func (l league) catchUp() string {
-	last, err := l.games.Append(l.ctx, "unfinished", duelWon{})
+	last, err := l.games.Save(l.ctx, "unfinished", duel{})
 	require.NoError(l.t, err)
 	ctx, stop := context.WithCancel(l.ctx)
 	ended := make(chan error, 1)
@@ -170,6 +188,48 @@ func TestLeaderboard_Histories(t *testing.T) {
 			assert.Equal(t, want, prompt.board(), "prompt")
 			late.play("g", steps)
 			assert.Equal(t, want, late.catchUp(), "late")
+		})
+	}
+}
+
+// The projection first runs after the rule has changed, so it reads every game again.
+func TestLeaderboard_ChangedRule(t *testing.T) {
+	changed := duelKind
+	changed.Version, changed.Events = savepoint.V(1, 1, 0), savepoint.Events[duel]{"won": duelFoul{}}
+	for steps, want := range map[string]string{
+		"ann":                          "ANN:1",
+		"ann bob":                      "BOB:1",
+		"ann delete":                   "ANN:1",
+		"ann bob delete":               "BOB:1",
+		"ann bob delete cy delete bob": "BOB:2 CY:1",
+		"pass delete ann":              "ANN:1",
+		"ann delete pass delete":       "ANN:1",
+		"ann settle undo pass delete":  "",
+		"ann settle pass delete":       "",
+		"ann unsnap delete":            "ANN:1",
+		"ann delete unsnap":            "",
+		"ann settle delete unsnap":     "ANN:1",
+	} {
+		t.Run(steps, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				path := filepath.Join(t.TempDir(), "games.db")
+				l := openLeague(t, path, nil)
+				l.play("g", steps)
+				require.NoError(t, l.db.Close())
+
+				var logged bytes.Buffer
+				defer log.SetOutput(log.Writer())
+				log.SetOutput(&logged)
+				l = openLeagueOf(t, changed, path, &savepoint.Options{Logger: slog.New(slog.DiscardHandler)})
+				winner := l.winner
+				l.winner = func(d *duel) Player {
+					assert.NotZero(t, *d, "only a finished game has a winner")
+					return winner(d)
+				}
+				assert.Equal(t, want, l.catchUp())
+				resultLost := strings.HasSuffix(steps, "unsnap")
+				assert.Equal(t, resultLost, strings.Contains(logged.String(), "cannot read the result"), &logged)
+			})
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -53,4 +54,33 @@ func TestReplay_RemovedMoves(t *testing.T) {
 	_, err = games.Compact(t.Context(), "t", savepoint.Latest())
 	require.NoError(t, err)
 	assert.Equal(t, 410, call(h, "GET", replayPath, "", "ann").Code, "there is no archive")
+}
+
+// A shortOpened is Opened with the rule of an earlier release, which halved the length of a turn.
+type shortOpened Opened
+
+func (e shortOpened) Apply(g *Game, _ savepoint.Meta) error { g.Seconds = e.Seconds / 2; return nil }
+
+func TestReplay_ChangedRule(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "games.db")
+	db, err := savepoint.Open(path, nil)
+	require.NoError(t, err)
+	earlier := kind(db)
+	earlier.Version, earlier.Events["opened"] = savepoint.V(1, 0, 0), shortOpened{}
+	games, err := savepoint.Register(db, earlier)
+	require.NoError(t, err)
+	for _, move := range []struct {
+		player string
+		event  savepoint.Event[Game]
+	}{{"ann", shortOpened{600}}, {"ann", Joined{"Ann"}}, {"bob", Joined{"Bob"}}, {"ann", Started{}}} {
+		_, err := games.Append(t.Context(), "t", move.event, savepoint.By(idOfSecret(move.player)))
+		require.NoError(t, err)
+	}
+	timeOutGame(t, games, "t")
+	require.NoError(t, db.Close())
+
+	h := routes(t.Context(), openGames(t, path, nil), settingsOf(t, nil))
+	assert.Equal(t, 410, call(h, "GET", replayPath, "", "ann").Code)
+	assert.Len(t, fetchJSON[[]standing](t, h, "GET", "/leaderboard?table=t", "ann"), 1)
+	assert.Equal(t, 200, call(h, "POST", "/tables/t/rematch", "", "ann").Code)
 }
