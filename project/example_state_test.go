@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/project"
@@ -21,11 +22,15 @@ func (e Rolled) Apply(g *Game, m savepoint.Meta) error {
 
 // winnerAt reads the winner of a game after a record, if the record can change it.
 func winnerAt(ctx context.Context, games *savepoint.Store[Game], r savepoint.AnyRecord) (player string, ok bool, err error) {
-	if r.From != "over" && r.To != "over" {
-		return "", false, nil
+	if r.To != "over" {
+		return "", r.From == "over", nil
 	}
 	game, err := games.At(ctx, r.ID, savepoint.AtSeq(r.Seq))
-	if errors.Is(err, savepoint.ErrNotFound) { // A deleted or purged game keeps its result.
+	switch {
+	case errors.Is(err, savepoint.ErrNotFound): // A deleted or purged game keeps its result.
+		return "", false, nil
+	case errors.Is(err, savepoint.ErrNoPoint): // A rule has changed. A later record has the stored result.
+		log.Print("skipping a record: ", err)
 		return "", false, nil
 	}
 	return game.Value.Winner, err == nil, err
@@ -38,7 +43,7 @@ func ExampleRun_winnerFromState() {
 	db := must(savepoint.Open(savepoint.Memory, nil))
 	defer db.Close()
 	games := must(savepoint.Register(db, savepoint.Kind[Game]{
-		Name: "game", Events: savepoint.Events[Game]{"rolled": Rolled{}},
+		Name: "game", Events: savepoint.Events[Game]{"rolled": Rolled{}}, Final: []string{"over"},
 		Phase: func(g *Game) string {
 			if g.Winner == "" {
 				return "playing"
