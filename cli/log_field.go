@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/display"
 )
@@ -35,6 +36,7 @@ type fieldPrinter struct {
 	*historyPrinter
 	field   *display.Field
 	noTypes error // why the kind could not be registered
+	noState error // of the first record that printUncompared has printed
 }
 
 // printField prints the records that changed the value at path. If most is not 0, it stops after
@@ -48,7 +50,11 @@ func (p *historyPrinter) printField(ctx context.Context, records iter.Seq2[savep
 	if err != nil && p.printed+p.lost == 0 { // An empty list would suggest that nothing changed.
 		return err
 	}
-	return errors.Join(err, p.end())
+	err = errors.Join(err, p.end())
+	if f.noState != nil {
+		p.c.note("%s", term.Printable(f.noState.Error()))
+	}
+	return err
 }
 
 func (p *fieldPrinter) printMatches(ctx context.Context, records iter.Seq2[savepoint.AnyRecord, error], most int) error {
@@ -62,6 +68,8 @@ func (p *fieldPrinter) printMatches(ctx context.Context, records iter.Seq2[savep
 			switch {
 			case r.err != nil && r.Seq == 0:
 				return r.err
+			case errors.Is(r.err, savepoint.ErrNoPoint) && !p.c.json:
+				p.printUncompared(&r.AnyRecord, r.err)
 			case r.err != nil:
 				p.problem(&r.AnyRecord, r.err)
 			case len(r.changes) > 0:
@@ -73,6 +81,14 @@ func (p *fieldPrinter) printMatches(ctx context.Context, records iter.Seq2[savep
 		}
 	}
 	return nil
+}
+
+// printUncompared prints a readable record whose states are not available. A row would truncate the
+// reason, so the first one is kept for the end.
+func (p *fieldPrinter) printUncompared(r *savepoint.AnyRecord, err error) {
+	p.print(r, nil)
+	p.problem(r, fmt.Errorf("cannot tell whether record %d changed the field", r.Seq))
+	p.noState = cmp.Or(p.noState, err)
 }
 
 // batches yields records one by one or, if they come latest first, in growing batches.
@@ -106,7 +122,8 @@ func (p *fieldPrinter) compare(ctx context.Context, r *logRow) (err error) {
 	if needsTypes() && p.register(ctx, r.Kind) { // The server does not have the kind.
 		r.changes, err = p.field.Changes(ctx, &r.AnyRecord)
 	}
-	if needsTypes() && p.noTypes != nil {
+	refusedByServer := p.d.live != nil && errors.Is(err, savepoint.ErrNoPoint) // as after a changed rule
+	if needsTypes() && p.noTypes != nil && !refusedByServer {
 		return fmt.Errorf("-field must rebuild the states before and after record %d: %w", r.Seq, p.noTypes)
 	}
 	if err != nil {

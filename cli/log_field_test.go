@@ -86,6 +86,54 @@ func TestLogField_Events(t *testing.T) {
 	assert.Regexp(t, `(?s)must rebuild the states.*ADMIN_SOCKET.*cli\.Kind`, errs)
 }
 
+// doubleTrick is trickWon with a changed rule.
+type doubleTrick trickWon
+
+func (e doubleTrick) Apply(g *rubber, _ savepoint.Meta) error {
+	g.Players[e.Seat].Score += 2
+	return nil
+}
+
+func TestLogField_ChangedRule(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "r.db")
+	play := func(k savepoint.Kind[rubber], events ...savepoint.Event[rubber]) *savepoint.DB {
+		db := openLogged(t, path, true)
+		s, err := savepoint.Register(db, k)
+		require.NoError(t, err)
+		for _, e := range events {
+			_, err := s.Append(t.Context(), "a", e)
+			require.NoError(t, err)
+		}
+		return db
+	}
+	require.NoError(t, play(rubbers, trickWon{0}, trickWon{0}).Close())
+	changed := rubbers
+	changed.Version, changed.Events = savepoint.V(1, 1, 0), savepoint.Events[rubber]{"won": doubleTrick{}}
+	db := play(changed, doubleTrick{0})
+
+	check := func(options ...cli.Option) {
+		code, out := runWith(t, options, "log", path, "a", "-field", "Players[0].Score")
+		assert.Equal(t, 1, code)
+		assert.Regexp(t, `(?s)1 .* won .*"Seat":0.*record 1 changed.*record 2 changed.*Score: 2 → 4`, out)
+		assert.Equal(t, 1, strings.Count(out, "no such point"), out)
+		assert.Contains(t, out, "rules")
+		assert.NotContains(t, out, "0 → 2")
+		assert.Len(t, loggedLines(t, options, "log", path, "a"), 3)
+
+		for _, flag := range []string{"-at", "-diff"} {
+			code, out = runWith(t, options, "show", path, "a", flag, "1")
+			assert.NotZero(t, code)
+			assert.Contains(t, out, "rules")
+			assert.NotContains(t, out, "Score")
+		}
+		assert.Contains(t, loggedLines(t, options, "show", path, "a", "-diff", "2"), "Players[0].Score: 2 → 4")
+	}
+	check() // through the server
+	check(cli.Kind(changed))
+	require.NoError(t, db.Close())
+	check(cli.Kind(changed))
+}
+
 // TestLogField_Batches has more records than -newest reads at once.
 func TestLogField_Batches(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "r.db")
