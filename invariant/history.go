@@ -28,7 +28,8 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 		states := cursor{ctx: ctx, db: db, kind: kind, id: id}
 		defer states.close()
 		var last *state
-		lost := false // no state can be rebuilt until the next stored full state
+		lost := false     // no state can be rebuilt until the next stored full state
+		var resume uint64 // the seq of that state, if it is a snapshot that follows a changed rule
 		for rec, err := range db.Events(ctx, kind, id, r) {
 			if errors.Is(err, savepoint.ErrUnsupported) { // SnapshotOnly
 				if s, err := states.read(savepoint.Latest()); !errors.Is(err, savepoint.ErrDeleted) {
@@ -37,7 +38,8 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 				return
 			}
 			gap, _ := errors.AsType[*savepoint.GapError](err)
-			if gap != nil && gap.Why == nil || err == nil && (rec.Name == record.Deleted || lost && rec.Name != record.Replaced) {
+			unreadable := lost && rec.Name != record.Replaced && rec.Seq != resume
+			if (gap != nil && gap.Why == nil) || (err == nil && (rec.Name == record.Deleted || unreadable)) {
 				states.close()
 				last = nil
 				continue
@@ -45,6 +47,9 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 			var s *state
 			if err == nil {
 				s, err = states.after(rec.Seq)
+			}
+			if errors.Is(err, savepoint.ErrNoPoint) {
+				resume = states.snapshotAfter(rec.Seq)
 			}
 			if lost = err != nil; lost {
 				states.close()
@@ -91,6 +96,16 @@ func (c *cursor) after(seq uint64) (*state, error) {
 		return nil, errNoTypes
 	}
 	return s, err
+}
+
+// snapshotAfter returns the seq of the first readable snapshot after seq, or 0 if there is none.
+func (c *cursor) snapshotAfter(seq uint64) uint64 {
+	for s, err := range c.db.Snapshots(c.ctx, c.kind, c.id, savepoint.SnapshotRange{}) {
+		if err == nil && s.Seq > seq {
+			return s.Seq
+		}
+	}
+	return 0
 }
 
 // read returns the state at p. While the cursor is open, it just continues its replay, so p must be
