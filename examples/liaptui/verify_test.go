@@ -63,6 +63,24 @@ func TestVerify_FindsAnotherApply(t *testing.T) {
 	assert.Contains(t, errs, "an Apply method has changed")
 }
 
+func TestVerify_AcceptsADeclaredRule(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "games.db")
+	db, err := savepoint.Open(path, nil)
+	require.NoError(t, err)
+	earlier := stored.Kind()
+	earlier.Version, earlier.Events["joined"] = savepoint.V(1, 0, 0), renamed{}
+	s, err := savepoint.Register(db, earlier)
+	require.NoError(t, err)
+	for seat, name := range []string{"Ann", "Bob"} {
+		_, err := s.Append(t.Context(), "t0001-g0001", renamed{Seat: seat, Name: name})
+		require.NoError(t, err)
+	}
+	require.NoError(t, db.Close())
+
+	code, out, errs := command(t, "-db", path, "-verify")
+	assert.Zero(t, code, out+errs)
+}
+
 func TestVerify_AsksTheRules(t *testing.T) {
 	path := by(t, savepoint.Events[game.Game]{"declared": cut{}}, func(s *savepoint.Store[game.Game]) {
 		ctx, id := t.Context(), "t0001-g0001"
