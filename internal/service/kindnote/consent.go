@@ -19,7 +19,7 @@ type Consent struct {
 	Events []string `json:"events,omitempty"`
 	Phases []string `json:"phases,omitempty"`
 	// AnyPhase extends Phases until the previous release has written, because a newer one without
-	// Kind.Legal can lead games into further phases until then.
+	// Kind.Legal can lead games into further phases until then. So it also marks a pending rollback.
 	AnyPhase bool `json:"any_phase,omitempty"`
 
 	Kind bool `json:"kind,omitempty"` // the release lacks the entire kind
