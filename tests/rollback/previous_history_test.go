@@ -129,3 +129,41 @@ func TestHistory_GameStillHasTheRolledBackVersion(t *testing.T) {
 	k.Migrations[0].From = sp.V(1, 1, 0)
 	assert.Equal(t, 3, must(must(sp.Register(db, k)).Load(t.Context(), "g")).Value.Coins)
 }
+
+// Version 1.1 keeps a copy of each remark.
+type (
+	chat       struct{ Last string }
+	echoChat   struct{ Last, Echo string }
+	remark     struct{ Text string }
+	echoRemark struct{ Text, Echo string }
+)
+
+func (e remark) Apply(c *chat, _ sp.Meta) error { c.Last = e.Text; return nil }
+
+func (e echoRemark) Apply(c *echoChat, _ sp.Meta) error {
+	c.Last, c.Echo = e.Text, e.Echo
+	return nil
+}
+
+// The fields that only the rolled-back version has are not shown, so they must not keep the text.
+func TestHistory_RedactReachesTheRolledBackFields(t *testing.T) {
+	const secret = "my address"
+	path, previous := shortPath(t), sp.Kind[chat]{Name: "chat", Events: sp.Events[chat]{"said": remark{}}}
+	finish(t, served(t, path, previous), "g", remark{"hello"})
+	newer := sp.Kind[echoChat]{Name: "chat", Version: sp.V(1, 1, 0), Events: sp.Events[echoChat]{"said": echoRemark{}}}
+	finish(t, served(t, path, newer), "g", echoRemark{secret, secret})
+	rollBack(t, path, cli.Kind(previous))
+	finish(t, served(t, path, previous), "g", remark{"bye"})
+
+	next := previous
+	next.Version, next.Migrations = v2, []sp.Migration{{From: v1, To: v2, Up: unchanged}}
+	games := served(t, path, next)
+	require.NoError(t, games.Redact(t.Context(), "g", []uint64{2}, func(r *sp.Record[chat]) error {
+		r.Event = remark{"removed"}
+		return nil
+	}))
+	require.NoError(t, games.DB().Close())
+	out := command(t, 0, []string{"export", path})
+	assert.Contains(t, out, `"Echo":"removed"`)
+	assert.NotContains(t, out, secret)
+}
