@@ -119,6 +119,11 @@ func (c closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, erro
 			if !tails.Has(&d.h, d.seq) || !d.canSnapshot() {
 				return nil
 			}
+			if err := k.undecodable(d.value()); err != nil {
+				db.log.Warn("a machine gets no snapshot, because its state could not be loaded from one: a changed rule would also apply to its last moves",
+					"kind", k.name, "id", m.id, "error", err)
+				return nil
+			}
 			return d.closingSnapshot(ctx)
 		})
 		if ack.resolved() && unreadable(ack.err) { // The load has reported it.
