@@ -44,6 +44,12 @@ type Record struct {
 	// Unknown is non-nil while the application cannot compute the machine's state, and gives the
 	// reason. Put updates the field, and the caller must copy it to the machine's next Record.
 	Unknown error
+	// Confirmed is the latest seq whose state the input has supplied, or that the machine had before
+	// the import. Put has computed any later snapshots.
+	Confirmed uint64
+	// Put sets OtherRules if the record's version may have had other rules than the kind has now. It
+	// sets Differs if it finds a changed rule that no version declares.
+	OtherRules, Differs bool
 }
 
 // Import copies the records of another database verbatim, for the import command.
