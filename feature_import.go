@@ -21,6 +21,19 @@ func (db *DB) put(ctx context.Context, kind, id string, r *bridge.Record) (*Ack,
 	}
 	k := kinds[0]
 	db.imported.Do(func() { db.projections.RecordImport(ctx) })
+	seed, computed := r.Seed, r.Unknown == nil
+	ack, err := db.putOnce(ctx, k, id, r)
+	if err != nil && computed && isRejectedMove(r.Unknown) { // Now it is stored without being applied.
+		r.Seed = seed
+		ack, err = db.putOnce(ctx, k, id, r)
+	}
+	if err == nil && r.Differs {
+		err = db.declareImportedRules(ctx, k, r.Time)
+	}
+	return ack, err
+}
+
+func (db *DB) putOnce(ctx context.Context, k *kind, id string, r *bridge.Record) (*Ack, error) {
 	ack, err := db.draftAndQueue(ctx, request{k.at(id), opAppend, defaultWriteOptions}, func(d *draft) error {
 		fill := func() error { return importer{d, r}.fill(ctx) }
 		if r.History { // Only the latest state of an export must fit, and the caller knows which that is.
@@ -67,9 +80,10 @@ func (d importer) fill(ctx context.Context) error {
 	case r.Seq > d.seq+1:
 		d.skipTo(r.Seq, d.detached()) // One of the missing records may have recreated the machine.
 	}
-	if d.detached() {
+	if d.detached() && r.AfterGap {
 		r.Unknown = errNoStateAfterGap
 	}
+	r.OtherRules = r.History && !k.sameRules(version)
 	env := d.envelope(r.Name)
 	env.Version, env.Reason, env.Mark, env.Error, env.Report, env.Payload = version, r.Reason, r.Mark, r.Error, r.Report, r.Payload
 	env.Joint, env.Postponed, env.KeyActor, env.Assigned = r.Joint, r.Postponed, r.KeyActor, r.Assigned
@@ -84,7 +98,7 @@ func (d importer) fill(ctx context.Context) error {
 		return err
 	}
 	if r.To != "" && r.To != d.h.Phase && r.To != env.To {
-		return fmt.Errorf("record %d should end in phase %q, but applying it results in %q: correct the phase or omit it", d.seq, r.To, d.h.Phase)
+		return d.reject(d.seq, fmt.Errorf("record %d should end in phase %q, but applying it results in %q: correct the phase or omit it", d.seq, r.To, d.h.Phase))
 	}
 	if !d.verbatim(version) || d.snaps.current {
 		return nil
@@ -108,9 +122,11 @@ func (d importer) verbatim(version uint64) bool {
 	return k.upcasts(version) || d.r.History && version != k.packed || d.detached()
 }
 
-// detached reports whether the record or snapshot follows missing records, and so cannot be derived
-// from the state in memory.
-func (d importer) detached() bool { return d.r.AfterGap && d.r.Name != replacedName }
+// detached reports whether the record or snapshot follows missing records or a rejected move, and so
+// cannot be derived from the state in memory.
+func (d importer) detached() bool {
+	return (d.r.AfterGap || isRejectedMove(d.r.Unknown)) && d.r.Name != replacedName
+}
 
 var errNoStateAfterGap = errors.New("the machine cannot be replayed: some of its records are missing, and no state follows them")
 
@@ -209,8 +225,12 @@ func (d importer) importEvent(env *record.Envelope) error {
 		return err
 	}
 	env.Seed, env.Unwalked = r.Seed, d.keepsUnwalked()
+	seq := d.seq + 1
 	err = d.appendPast(t, ev, env, r.History)
 	r.Seed = env.Seed
+	if errors.Is(err, ErrRefused) {
+		return d.reject(seq, err)
+	}
 	return err
 }
 
@@ -238,7 +258,11 @@ func (d importer) keepsUnwalked() bool {
 func (d importer) importOther(env *record.Envelope) error {
 	env.Seed, env.Unwalked = d.r.Seed, d.keepsUnwalked()
 	if d.r.Unknown == nil {
-		if err := d.tolerate(env.Version, d.replayEvent(env)); err != nil {
+		err := d.replayEvent(env)
+		if errors.As(err, new(programFault)) && d.m.kind.types[env.Name] != nil {
+			return d.reject(d.seq+1, err)
+		}
+		if err := d.tolerate(env.Version, err); err != nil {
 			return err
 		}
 	}
@@ -410,7 +434,7 @@ func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 func (d importer) importSnapshot(ctx context.Context, s *record.Snapshot) error {
 	m, k := d.m, d.m.kind
 	d.backdate(s.Time)
-	if s.State == nil && d.detached() {
+	if s.State == nil && d.r.AfterGap {
 		return errors.New("a snapshot after missing records must include its state")
 	}
 	if s.State == nil && !d.verbatim(d.h.Version) {
@@ -427,12 +451,12 @@ func (d importer) importSnapshot(ctx context.Context, s *record.Snapshot) error 
 		s.Version, s.State = d.h.Version, encodedStateTail(t)
 	}
 	s.Version = cmp.Or(s.Version, k.packed)
-	if d.detached() || d.verbatim(s.Version) && s.Version == d.h.Version { // A load would start from it.
-		st, enc, err := d.stateOf(d.seq, s.Version, s.State)
-		if err != nil {
+	ofRecord := d.verbatim(s.Version) && s.Version == d.h.Version
+	readable := k.replaysApply() && s.Version <= k.packed
+	if d.detached() || ofRecord || readable {
+		if err := d.continueFrom(ctx, s); err != nil {
 			return err
 		}
-		d.setSnapshotState(st, enc)
 	}
 	d.stateSnapshot(s.Version, s.State, s.Reason, s.Tags)
 	return nil

@@ -65,7 +65,7 @@ func TestHiddenIDs(t *testing.T) {
 		prints("check games.db", ": 0 corrupt", 1)
 		prints("verify games.db", "verified "+all, 1)
 		prints("learn games.db -yes", all, 1)
-		prints("export games.db", `"id":"game-`, 2*machines)
+		prints("export games.db", `"event":"won"`, 2*machines)
 		prints("keys ls games.db", "game-", 0)
 		prints("backup games.db copy.db", all, 1)
 		prints("ls copy.db", "game-", machines)
@@ -83,7 +83,7 @@ func TestHiddenIDs(t *testing.T) {
 	require.NoError(t, db.Close())
 	reads()
 
-	lines := prints("export games.db", "\n", 2*machines)
+	lines := prints("export games.db", `"event":"won"`, 2*machines)
 	require.NoError(t, os.WriteFile("games.jsonl", []byte(lines), 0o600))
 	for _, line := range []string{
 		"scrub games.db", "import new.db games.jsonl", "migrate games.db -dry-run", "migrate games.db -yes",

@@ -41,12 +41,13 @@ SnapshotOnly have no records, and are exported with the state that they have
 when they are read.
 
 If a log does not begin with record 1, the states kept from before its start are
-printed as _replaced events with the reason "base". Tagged snapshots, and
-snapshots from other versions of the kind, are printed as _snapshot events.
+printed as _replaced events with the reason "base". Later snapshots are printed
+as _snapshot events, so that a changed rule does not change what was played.
 Corrupt records are omitted and reported. So are records lost in a salvage; the
 snapshot that follows them is printed, so that the imported machine has the same
 latest state, but not the idempotency keys of the lost records. If no snapshot
-follows, the exit status is 1: run "recover -partial" first.
+follows, the exit status is 1: run "recover -partial" first. It is also 1 if a
+rollback was begun and machines would lose values: run "migrate" first.
 
 The first line also has the field export_first and the last one export_lines, so
 that "import" can detect a truncated export.`,
@@ -70,6 +71,9 @@ that "import" can detect a truncated export.`,
 				if n := e.begun.Load(); err == nil && n > 0 {
 					c.note("the first records of %s are no longer in the database, and were not exported: %s", term.Count(n, "machine"), archivedHelp)
 				}
+				if n := e.rolledBack.Load(); err == nil && n > 0 {
+					c.note(`the export lacks the values that a rollback has dropped from %s: to keep them, run "migrate" with the newer release, and export again`, term.Count(n, "machine"))
+				}
 				if err == nil {
 					e.noteReaders(ctx)
 				}
@@ -90,11 +94,16 @@ type exporter struct {
 	lost    atomic.Int64
 	begun   atomic.Int64 // machines whose log does not begin with the first record
 
+	// These count the machines with values that a rollback has dropped; see countNewer.
+	unmigrated atomic.Int64 // the importing release has their fields
+	rolledBack atomic.Int64 // it lacks them
+
 	mu   sync.Mutex
 	gaps []string // what is missing from the logs, as notes for the user
 
 	last     uint64            // the last position to print
 	versions map[string]uint64 // by kind: the version that is likely to import its machines
+	keeps    map[string]bool   // the kinds of package keep, whose patches do not depend on rules
 	renamed  map[string]string // the application's names for kinds whose stored names it no longer lists
 }
 
@@ -116,7 +125,9 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 		return err
 	}
 	e.versions, e.renamed = map[string]uint64{}, map[string]string{}
+	e.keeps = map[string]bool{}
 	for _, k := range kinds {
+		_, e.keeps[k.Name] = keepKindVersion(ctx, e.d.DB, &k)
 		for v := range k.Versions {
 			e.versions[k.Name] = max(e.versions[k.Name], jsonl.PackVersion(v))
 		}
@@ -203,6 +214,9 @@ func (e *exporter) run(ctx context.Context) error {
 	}
 	if err := <-listed; failed == nil {
 		failed = err
+	}
+	if n := e.unmigrated.Load(); failed == nil && n > 0 {
+		failed = problemsf(`the export is incomplete, because it lacks the values that a rollback has set aside in %s: run "migrate" and export again, or export with the older release to drop them`, term.Count(n, "machine"))
 	}
 	return cmp.Or(failed, out.End(failed == nil, e.lost.Load()))
 }
@@ -315,7 +329,9 @@ func (p *printer) machine(h *savepoint.Head) error {
 	}
 	var first []lineField
 	var initial map[string]any
+	var newer *record.Newer
 	for ; len(snaps) > 0 && snaps[0].Seq <= head.Base; snaps = snaps[1:] {
+		newer = snaps[0].Newer
 		if s := snaps[0]; s.Seq > 0 {
 			err, initial = p.state(h, s, initial), nil
 		} else if doc, unread := codec.Document(s.State); unread != nil {
@@ -330,7 +346,7 @@ func (p *printer) machine(h *savepoint.Head) error {
 		}
 	}
 
-	log := logPrinter{printer: p, h: h, head: head, snaps: snaps, first: first}
+	log := logPrinter{printer: p, h: h, head: head, snaps: snaps, first: first, newer: newer}
 	return log.print()
 }
 
@@ -411,9 +427,9 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[strin
 }
 
 // snapshot prints a line for the snapshot that follows a record, if an import needs one. The
-// argument other is true if the snapshot's version may differ from the version of the importing
-// application. In that case, the line includes the state. If other is false, the import can compute
-// the state, so a line is printed only if the snapshot has tags.
+// argument other is true if the importing application may have another version or other rules. In
+// that case, the line includes the state. If other is false, the import can compute the state, so a
+// line is printed only if the snapshot has tags.
 func (p *printer) snapshot(h *savepoint.Head, s *record.Snapshot, other bool) error {
 	if !other && len(s.Tags) == 0 {
 		return nil

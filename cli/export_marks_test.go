@@ -57,7 +57,7 @@ func join(lines ...[]string) string { return strings.Join(slices.Concat(lines...
 
 var marks = regexp.MustCompile(`,"(export_first|export_lines|continues)":\w+`)
 
-// TestExport_Marks checks that the export marks are fields of ordinary records.
+// TestExport_Marks checks that the export marks are fields of ordinary lines.
 func TestExport_Marks(t *testing.T) {
 	t.Parallel()
 	type line struct {
@@ -75,14 +75,14 @@ func TestExport_Marks(t *testing.T) {
 	}
 	assert.Equal(t, []line{
 		{"a", "paid", 1, true, 0, true}, {"a", "paid", 2, false, 0, false},
-		{"a", "paid", 3, false, 0, true}, {"a", "paid", 4, false, 0, false},
-		{"b", "paid", 1, false, 0, false}, {"b", "paid", 2, false, 6, false},
+		{"a", "paid", 3, false, 0, true}, {"a", "paid", 4, false, 0, false}, {"a", "_snapshot", 4, false, 0, false},
+		{"b", "paid", 1, false, 0, false}, {"b", "paid", 2, false, 0, false}, {"b", "_snapshot", 2, false, 8, false},
 	}, have)
 
 	path := filepath.Join(t.TempDir(), "small.db")
 	within(t, path, purses, func(*savepoint.Store[purse]) {})
 	assert.Empty(t, exportOf(t, path))
-	within(t, path, purses, func(s *savepoint.Store[purse]) { must(s.Append(t.Context(), "a", paid{})) })
+	within(t, path, purses, func(s *savepoint.Store[purse]) { must(s.Save(t.Context(), "a", purse{})) })
 	only := exportOf(t, path)
 	assert.Contains(t, only, `,"export_first":true,"export_lines":1}`+"\n")
 	code, _, errs := withPurses(t, only, "import", filepath.Join(t.TempDir(), "new.db"))
@@ -152,7 +152,7 @@ func TestImport_Pieces(t *testing.T) {
 			code, _, errs := withPurses(t, part, append([]string{"import", path}, strings.Fields(c.flag)...)...)
 			assert.Zero(t, code, "%s: %s", name, errs)
 		}
-		assert.Equal(t, c.records, strings.Count(exportOf(t, path), "\n"), name)
+		assert.Equal(t, c.records, strings.Count(recordsOf(t, path), "\n"), name)
 	}
 	code, _, errs := withPurses(t, join(ab), "import", savepoint.Memory)
 	assert.Zero(t, code, errs)
@@ -254,9 +254,9 @@ func TestImport_ContinuousBackup(t *testing.T) {
 		serve()
 		from := filepath.Join(backups, "games.db")
 		good(t, "restore", path+".before", "-from", from, "-to", before, "-nearest")
-		assert.Equal(t, 1, strings.Count(exportOf(t, path+".before"), "\n"))
+		assert.Equal(t, 1, strings.Count(recordsOf(t, path+".before"), "\n"))
 		good(t, "restore", path+".after", "-from", from)
-		assert.Equal(t, exportOf(t, path), exportOf(t, path+".after"))
+		assert.Equal(t, recordsOf(t, path), recordsOf(t, path+".after"))
 	})
 }
 

@@ -40,7 +40,8 @@ in part. The import works on a copy of the file, which needs that much disk
 space. An export that lacks lines is rejected; pass -partial for one that you
 have filtered or split. Check is not called, because the records were accepted
 before. Several exports may be concatenated. With -partial, it is up to you to
-keep the machines of a transaction together.
+keep the machines of a transaction together. The exported states are kept, even
+if this binary's rules would lead to others.
 
 All other lines are new events, and must pass Check. Their import stops at the
 first line that cannot be stored, and reports it. The lines before it are
@@ -168,6 +169,9 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 			i.print()
 		}
 		i.warnUnchecked()
+		if err == nil {
+			i.warnOfRules()
+		}
 		if err == nil && exports.Unmarked && !partial {
 			c.note("the export's first and last lines are not marked, so missing lines cannot be detected: was it filtered, or written by release 0.2.0 or earlier?")
 		}
@@ -241,6 +245,10 @@ type importedMachine struct {
 	unknown  error // why the application cannot compute its state; see bridge.Record
 	deleted  bool  // its latest line deletes it
 	exported bool  // a line of an export has changed it
+
+	confirmed  uint64 // see bridge.Record
+	otherRules bool   // moves of another minor version follow that record
+	differs    bool   // see bridge.Record
 
 	page []existingRecord // a cached page of its existing records
 }
@@ -330,7 +338,8 @@ func (i *importer) unreadable() error {
 	for _, m := range i.seen {
 		newer := errors.Is(m.unknown, savepoint.ErrNewer)
 		switch {
-		case m.unknown == nil, m.deleted && newer:
+		case m.unknown == nil:
+		case m.deleted && (newer || errors.Is(m.unknown, savepoint.ErrProgram)):
 		case !m.typed && (newer || errors.Is(m.unknown, savepoint.ErrNoMigration)): // only the kind's own application knows its versions
 		case first == nil || m.last < first.last:
 			first = m
@@ -411,6 +420,7 @@ func (i *importer) machine(ctx context.Context, l *jsonl.Line) (*importedMachine
 		return nil, err
 	}
 	m.had, m.latest, m.base = head.Seq, head.Seq, base
+	m.confirmed = head.Seq
 	m.created, m.updated = head.Created.UnixMicro(), head.Updated.UnixMicro()
 	i.seen[name], i.names[name] = m, true
 	return m, nil
@@ -456,6 +466,8 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 	}
 	l.Mark = l.MarkAt(m.at)
 	l.After, l.Seq, l.Unknown = m.latest, m.at, m.unknown
+	l.Confirmed = m.confirmed
+	hasState := l.Payload != nil && (l.Name == record.Replaced || l.Name == jsonl.SnapshotName)
 	l.Prunable = i.snapshotOnly[m.named()]
 	drew := l.Seed != nil || l.Version == 0 // a line without a version is not from an export
 	ack, err := bridge.Of(i.db).Put(ctx, m.named(), l.ID, &l.Record)
@@ -467,6 +479,12 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 	}
 	m.latest, m.unknown, i.changed = m.at, l.Unknown, true
 	m.exported = m.exported || l.History
+	m.differs = m.differs || l.Differs
+	if hasState {
+		m.confirmed, m.otherRules = m.at, false
+	} else if l.OtherRules && l.Name[0] != '_' {
+		m.otherRules = true
+	}
 	if l.Name != jsonl.SnapshotName {
 		m.deleted = l.Name == record.Deleted || l.Snapshot != nil && l.Snapshot.Deleted
 	}

@@ -65,7 +65,7 @@ func importMapped(t *testing.T, mapping, input string) (result mappedImport) {
 	}
 	out.Reset()
 	require.Zero(t, cli.Run(t.Context(), []string{"export", path}, nil, &out, &errs, kind), "%s", &errs)
-	for line := range bytes.Lines(out.Bytes()) {
+	for line := range bytes.Lines(untagged.ReplaceAll(out.Bytes(), nil)) {
 		var r mappedRecord
 		require.NoError(t, json.Unmarshal(line, &r))
 		result.records = append(result.records, r)
@@ -360,7 +360,7 @@ func TestImport_CSVExample(t *testing.T) {
 		require.NoError(t, os.WriteFile(file, saved, 0o600))
 		again := filepath.Join(t.TempDir(), "again.db")
 		good(t, "import", again, file, "-map", mappings+"liaptui.json")
-		assert.Equal(t, exportOf(t, path), exportOf(t, again))
+		assert.Equal(t, recordsOf(t, path), recordsOf(t, again))
 	}
 	scores := filepath.Join(dir, "scores.db")
 	good(t, "import", scores, mappings+"scores.csv", "-map", mappings+"scores.json")
@@ -416,7 +416,7 @@ func TestImport_SQLiteRecipe(t *testing.T) {
 
 	want := filepath.Join(dir, "want.db")
 	good(t, "import", want, mappings+"rooms.jsonl", "-map", mapPath)
-	assert.Equal(t, exportOf(t, want), exportOf(t, path))
+	assert.Equal(t, recordsOf(t, want), recordsOf(t, path))
 }
 
 func TestImport_UnmappedInput(t *testing.T) {

@@ -62,6 +62,17 @@ func withPurses(t *testing.T, stdin string, args ...string) (code int, stdout, s
 
 var positions = regexp.MustCompile(`"pos":[0-9]+,`)
 
+// untagged matches the line of a snapshot without tags. Where those are depends on when a file was closed.
+var untagged = regexp.MustCompile(`(?m)^.*"event":"_snapshot","version":"[0-9.]+","reason":"[a-z ]+","data".*\n`)
+
+var lineCount = regexp.MustCompile(`,"export_lines":[0-9]+`)
+
+// recordsOf is like exportOf, but omits the untagged snapshots.
+func recordsOf(t *testing.T, path string) string {
+	t.Helper()
+	return lineCount.ReplaceAllString(untagged.ReplaceAllString(exportOf(t, path), ""), "")
+}
+
 // exportOf returns the export of a file.
 func exportOf(t *testing.T, path string) string {
 	t.Helper()
@@ -141,7 +152,7 @@ func TestImport_EndsAtTheBadLine(t *testing.T) {
 		}
 		code, _, errs = withPurses(t, strings.Join(lines, "\n"), "import", path)
 		require.Zero(t, code, errs)
-		require.Equal(t, exportOf(t, good), exportOf(t, path))
+		require.Equal(t, recordsOf(t, good), recordsOf(t, path))
 	}
 }
 
@@ -193,7 +204,7 @@ func TestImport_Parts(t *testing.T) {
 		code, _, errs := withPurses(t, strings.Join(c.from, "\n"), "import", c.path)
 		require.Equal(t, c.code, code, errs)
 	}
-	assert.Equal(t, exportOf(t, whole), exportOf(t, parts))
+	assert.Equal(t, recordsOf(t, whole), recordsOf(t, parts))
 }
 
 // TestImport_Encodings imports the same lines and mapping in each encoding that Windows uses.
@@ -401,7 +412,7 @@ func TestImport_NextPart(t *testing.T) {
 		require.Zero(t, code, errs)
 		require.Equal(t, c.wantText+"\n", out, "%d to %d", c.from, c.to)
 	}
-	assert.Equal(t, exportOf(t, whole), exportOf(t, parts))
+	assert.Equal(t, recordsOf(t, whole), recordsOf(t, parts))
 
 	path := filepath.Join(dir, "timeless.db")
 	for _, c := range []struct {

@@ -22,7 +22,7 @@ var notThere = regexp.MustCompile(`savepoint: .* (not|no longer) in the database
 
 // TestExport_EqualDatabase exports the databases that random operations produce, imports them into
 // new ones, and compares the two. The operations then continue on the imported database, and reuse
-// the keys of earlier writes. A second export must have the same lines.
+// the keys of earlier writes. A second export must have the same records.
 func TestExport_EqualDatabase(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Seeds(t, long.N(t, long.Pick(1, 2), 200)) {
@@ -38,7 +38,7 @@ func TestExport_EqualDatabase(t *testing.T) {
 		path = filepath.Join(dir, "second.db")
 		w.command(bytes.NewReader(lines), "import", path)
 		require.Contains(t, string(w.command(bytes.NewReader(lines), "import", path)), "0 records of")
-		require.Equal(t, withoutPositions(lines), withoutPositions(w.command(nil, "export", path)))
+		require.Equal(t, lasting(lines), lasting(w.command(nil, "export", path)))
 		w.edited(path, lines)
 		for _, machines := range w.model {
 			for _, p := range machines {
@@ -55,7 +55,19 @@ func TestExport_EqualDatabase(t *testing.T) {
 
 var positions = regexp.MustCompile(`,"pos":[0-9]+`)
 
-func withoutPositions(lines []byte) string { return positions.ReplaceAllString(string(lines), "") }
+// An import takes further snapshots, and prunes others. Only those with tags must stay.
+var (
+	untagged  = regexp.MustCompile(`(?m)^.*"event":"_snapshot","version":"[0-9.]+","reason":"[^"]+","data".*\n`)
+	lineCount = regexp.MustCompile(`,"export_lines":[0-9]+`)
+)
+
+// lasting returns the parts of an export that an import does not change.
+func lasting(lines []byte) string {
+	for _, varying := range []*regexp.Regexp{positions, untagged, lineCount} {
+		lines = varying.ReplaceAll(lines, nil)
+	}
+	return string(lines)
+}
 
 // TestExport_GivenUp exports a log with a corrupt record and no later state, which import rejects.
 // After a recovery has discarded the record, the log is imported with its gap.
@@ -93,7 +105,7 @@ func TestExport_GivenUp(t *testing.T) {
 		require.Zero(t, code, errs)
 	}
 	_, again, _ := command(nil, "export", path)
-	require.Equal(t, withoutPositions(lines), withoutPositions(again))
+	require.Equal(t, lasting(lines), lasting(again))
 	db, s = ledger.Reopen(t, path, k, nil)
 	defer db.Close()
 	require.Equal(t, want, ledger.History(t, s, "a", savepoint.EventRange{}))

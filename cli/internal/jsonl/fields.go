@@ -26,7 +26,8 @@ const TailField = "tail"
 
 // AfterGapField is the name of a field that is true on the lines whose state an import cannot
 // compute by replay. These are the lines that follow a range of missing records, up to the next
-// snapshot, and the lines of a nondeterministic event and its snapshot. See bridge.Record.AfterGap.
+// snapshot, the line of a nondeterministic event, and each snapshot that depends on Apply. See
+// bridge.Record.AfterGap.
 const AfterGapField = "after_gap"
 
 // Origins lists the values of the field "origin".
