@@ -86,6 +86,18 @@ func TestRules_ImportOfMovesAfterAChange(t *testing.T) {
 	})
 }
 
+// TestRules_ImportOfALaterSnapshot has a snapshot that a later version has taken of an older record.
+func TestRules_ImportOfALaterSnapshot(t *testing.T) {
+	t.Parallel()
+	from, third := playedDarts(t, firstDarts, 3), dartsKind(2, tenfoldThrow{})
+	serveDarts(t, from, dartsKind(1, throw{}), nil, func(s *savepoint.Store[darts]) { dbtest.Must(t)(s.Snapshot(t.Context(), "idle")) })
+	serveDarts(t, from, third, nil, func(s *savepoint.Store[darts]) {
+		dbtest.AppendAll(t, s, "idle", tenfoldThrow{})
+		path, _ := importDarts(t, exportDarts(t, from), third)
+		serveDarts(t, path, third, nil, func(s *savepoint.Store[darts]) { assert.Equal(t, 13, dbtest.Load(t, s, "idle").Value.Score) })
+	})
+}
+
 // TestRules_ImportOfARejectedMove has no state after a move that the importing release rejects.
 func TestRules_ImportOfARejectedMove(t *testing.T) {
 	t.Parallel()
