@@ -204,6 +204,10 @@ func TestRules_TheWarningSeparatesTheVersions(t *testing.T) {
 	require.Len(t, rep.Warnings, 1)
 	assert.ErrorContains(t, rep.Warnings[0].Err, `of version 1.0.0 differently in 1 machine, such as "old"`)
 	assert.False(t, rep.NewRules, "the running release has the same rule")
+
+	rep, err = rehearseClub(t, path, newRule)
+	require.NoError(t, err)
+	assert.Empty(t, rep.Warnings, "the version is not new")
 }
 
 func TestRules_KindsWithoutSnapshotsAtCloseNeedTheBranch(t *testing.T) {

@@ -93,15 +93,49 @@ func TestRules_PartialCompaction(t *testing.T) {
 	}
 }
 
-// TestRules_CompactionOfAVanishedDifference has a rule whose effect no stored state shows.
-func TestRules_CompactionOfAVanishedDifference(t *testing.T) {
+// TestRules_AHarmlessVersionDoesNotDelayRetention has a game whose snapshots are pruned before they
+// are due for removal.
+func TestRules_AHarmlessVersionDoesNotDelayRetention(t *testing.T) {
 	t.Parallel()
-	path := dartsPath(t)
-	serveDarts(t, path, firstDarts, nil, func(s *savepoint.Store[darts]) { throwDarts(t, s, "g", 4, throw{NewLeg: true}) })
-	serveDarts(t, path, dartsKind(1, legThrow{}), nil, func(s *savepoint.Store[darts]) {
-		assert.Zero(t, compactDarts(t, s, "g", 3))
-		assert.Equal(t, 4, compactDarts(t, s, "g", 4))
+	path, first := dartsPath(t), firstDarts
+	first.Snapshot = savepoint.SnapshotPolicy{Events: 10, Keep: 2, OnClose: savepoint.Off}
+	serveDarts(t, path, first, nil, func(s *savepoint.Store[darts]) { throwDarts(t, s, "g", 15, throw{}) })
+	next := first
+	next.Version, next.Retention.MaxRecords = savepoint.V(1, 1, 0), 50
+	serveDarts(t, path, next, dbtest.NewShelf(), func(s *savepoint.Store[darts]) {
+		throwDarts(t, s, "g", 100, throw{})
+		rep, err := s.DB().Retain(t.Context())
+		require.NoError(t, err)
+		assert.GreaterOrEqual(t, rep.Records, 65)
 	})
+}
+
+// TestRules_ReplaysOfArchivedGamesKeepHealthGood reads first and unarchives afterwards, as the
+// WebSocket example does.
+func TestRules_ReplaysOfArchivedGamesKeepHealthGood(t *testing.T) {
+	t.Parallel()
+	serveDarts(t, playedDarts(t, firstDarts, 3), firstDarts, dbtest.NewShelf(), func(s *savepoint.Store[darts]) {
+		compactDarts(t, s, "over", 3)
+		for range 100 {
+			_, err := s.At(t.Context(), "over", savepoint.AtSeq(1))
+			require.ErrorIs(t, err, savepoint.ErrCompacted)
+		}
+		for _, r := range s.DB().Health().Reasons {
+			assert.NotEqual(t, "failed_reads", r.What)
+		}
+	})
+}
+
+// With no server running, the command migrate is itself a start of the newer release.
+func TestRules_ARollbackThatIsAbandonedOfflineDeclaresNothing(t *testing.T) {
+	t.Parallel()
+	path := playedDarts(t, firstDarts, 3)
+	for _, command := range []string{"rollback", "migrate"} {
+		status, _, notes := dartsCommand(t, "", []string{command, path, "-yes"}, firstDarts)
+		require.Zero(t, status, notes)
+	}
+	status, out, _ := dartsCommand(t, "", []string{"rehearse", path}, dartsKind(0, tenfoldThrow{}))
+	assert.Equal(t, 1, status, out)
 }
 
 // TestRules_CompactionWithoutANearSnapshot checks that a minor version does not stop compaction if
