@@ -197,11 +197,13 @@ func (b *burst) player() *call {
 }
 
 // steps returns random steps whose results the model can predict afterwards. That excludes RevertTo
-// to a seq, which depends on the snapshots that exist at the time. It also excludes an undo
-// concurrent with a Redact, which would have to list the undo's record before it exists.
+// to a seq, which depends on the snapshots that exist at the time, as does an undo of moves with
+// other rules. It also excludes an undo concurrent with a Redact, which would have to list the
+// undo's record before it exists.
 func (b *burst) steps(n name) []step {
+	noUndo := b.redacts || b.w.mayRefusePast(b.before[n])
 	return slices.DeleteFunc(b.w.randomSteps(n), func(s step) bool {
-		return s.what == "revert" || b.redacts && (s.what == "undo" || s.what == "redo")
+		return s.what == "revert" || noUndo && (s.what == "undo" || s.what == "redo")
 	})
 }
 

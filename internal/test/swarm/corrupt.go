@@ -24,13 +24,13 @@ import (
 // The model does not describe corrupt games, so the operation ends by purging them or by putting
 // the intact file back.
 func (w *world) opCorrupt(n name) {
-	if w.needsSnapshots() || w.wentBack() && w.on("newfield") { // A repair may drop that field.
+	if w.wentBack() && w.on("newfield") { // A repair may drop that field.
 		return
 	}
 	// With hidden IDs, there is no telling which values belong to which game.
 	hit := func(id string) bool { return id == n.ID || w.on("hideids") }
 	victims := slices.DeleteFunc(w.Model.names(), func(v name) bool { return !hit(v.ID) })
-	if len(victims) == 0 {
+	if len(victims) == 0 || slices.ContainsFunc(victims, w.needsSnapshot) {
 		return
 	}
 	fresh, records, repair := w.chance(2), !w.chance(3), w.chance(2)

@@ -43,7 +43,15 @@
 // a kill, and "closed" runs the command without a server.
 //
 // What a record shows then depends on the release that reads it (reading.go). Where the contract
-// leaves a value open, as in a past state that the previous rules replay, the model accepts any.
+// leaves a value open, the model accepts any.
+//
+// # Changed rules
+//
+// With "newrule", the update changes the score of a move that both releases make (rules.go). It is
+// deployed by a restart or a handover, also after a kill, and "minor" declares the change. The model
+// keeps the scores that were played, so every comparison checks that they stay. A past state may be
+// refused. Its score is left open only where nothing stored can contradict a replay. If a game goes
+// back to such a state, the model adopts the score that the next load shows.
 //
 // # Size
 //

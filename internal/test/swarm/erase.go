@@ -54,6 +54,12 @@ func (w *world) planRedaction(n name, who string) *redaction {
 	if old == nil || !w.predictsRedaction(n) || w.mayListMail(n, who) {
 		return nil
 	}
+	// The states that other rules have left are not computed again. Redact replaces the text in them,
+	// also where a compacted move has put it, and cannot carry any other change into them.
+	textOnly := old.hasForeign()
+	if textOnly && old.Base > 0 && old.mentions(who, old.Base+1) {
+		return nil
+	}
 	if w.keeps(n) {
 		red := &redaction{who: who, seqs: []uint64{old.Base + 1}} // and all later ones
 		if old.hasNewer(w.Version, old.First) {
@@ -72,7 +78,7 @@ func (w *world) planRedaction(n name, who string) *redaction {
 		}
 		if r.Actor == who {
 			r.Actor, r.Key = "", ""
-			if r.Move.Name == "arm" {
+			if r.Move.Name == "arm" && !textOnly {
 				r.Move.N /= 100
 			}
 		}
@@ -103,11 +109,18 @@ func (w *world) planRedaction(n name, who string) *redaction {
 	return red
 }
 
+// mentions reports whether a player is in one of the states before record seq.
+func (m *machine) mentions(who string, seq uint64) bool {
+	return slices.ContainsFunc(m.Records[:seq-m.First], func(r record) bool {
+		return slices.Contains(r.State.Core.Players, who)
+	})
+}
+
 // predictsRedaction reports whether the model knows the result of redacting a game that exists.
 func (w *world) predictsRedaction(n name) bool {
 	m := w.Model[n]
 	// After a rollback of the closed file, a redaction may store the loss of a field by itself.
-	if !w.keeps(n) && (m.hasForeign() || w.needsSnapshots() && w.wentBack() && w.on("newfield")) {
+	if !w.keeps(n) && w.on("closed") && w.wentBack() && w.on("newfield") {
 		return false
 	}
 	// Records before the base may prevent it, and the model does not know which remain.
@@ -140,7 +153,7 @@ func (m *machine) replay(seq uint64) {
 	extra := r.State.Extra // No redaction changes it.
 	switch {
 	case r.Name == "move":
-		r.State, _ = before.State.after(r.Move, seq, r.Time) // it succeeded the first time
+		r.State, _ = before.State.after(r.Move, seq, r.Time, r.ByUpdate) // it succeeded the first time
 	case r.Repair:
 		assigned := r.State.Core
 		r.State = before.State
@@ -168,10 +181,11 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 		return nil, sp.ErrNoPoint
 	case old.record(old.Base).Version > w.Version:
 		return nil, sp.ErrNewer
-	case old.hasNewer(w.Version, old.Base+1), w.hasNewerMinor(old, old.Base+1):
+	case old.hasNewer(w.Version, old.Base+1):
 		return nil, sp.ErrUnsupported
-	case w.cannotReplay(old, old.Base+1):
-		return nil, sp.ErrNewer
+	}
+	if err := w.redactionObstacle(old); err != nil {
+		return nil, err
 	}
 	m := old.clone()
 	if m.Records[0].Time == red.result.Records[0].Time {
@@ -184,6 +198,23 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 	m.dropKeys(old, m.Base)
 	m.untag(func(seq uint64) bool { return seq >= red.seqs[0] })
 	return m, nil
+}
+
+// redactionObstacle returns the error of redacting a game with records of the update that the
+// previous release cannot rewrite or replay.
+func (s *setup) redactionObstacle(m *machine) error {
+	if s.lacksNewerMinor(m, m.Base+1) {
+		return sp.ErrUnsupported
+	}
+	for _, r := range m.Records[m.Base+1-m.First:] {
+		if s.lacks(&r) {
+			return sp.ErrNewer
+		}
+		if s.rejects(r.Move) {
+			return sp.ErrUnsupported
+		}
+	}
+	return nil
 }
 
 // change rewrites a record of an event kind.

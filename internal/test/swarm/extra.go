@@ -24,8 +24,7 @@ func (x extras) equal(other extras) bool {
 	return true
 }
 
-// after returns the values after a move. revised selects the rules of the update, which differ only
-// for moves that the previous release never makes.
+// after returns the values after a move. revised selects the rules of the update.
 func (x extras) after(mv move, revised bool) (extras, error) {
 	points := int64(1)
 	switch {

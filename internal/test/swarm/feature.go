@@ -134,14 +134,14 @@ var features = []feature{
 
 	// The command rollback, and the changes that it takes back; see release.
 	{"command", 40, nil, replacing},
-	{"newrule", 40, []string{"command"}, replacing},
+	{"newrule", 60, []string{"command"}, replacing},
 	{"laxrule", 30, []string{"command"}, replacing},
 	{"newfield", 40, []string{"command"}, replacing},
 	{"newmove", 40, []string{"command"}, replacing},
 	{"newphase", 30, []string{"command"}, replacing},
 	{"newfinal", 30, []string{"command"}, replacing},
 	{"newkind", 30, []string{"command"}, replacing},
-	{"minor", 40, []string{"command"}, replacing},
+	{"minor", 55, []string{"command"}, replacing},
 	{"major", 70, []string{"command", "migrate"}, replacing},
 	{"closed", 50, []string{"command"}, replacing},
 	{"withdraw", 60, []string{"command"}, replacing},

@@ -52,7 +52,7 @@ func newGame() game { return game{Gold: 1} }
 
 // A move is an event of any version.
 type move struct {
-	Name string // join, stage, roll, arm, sit, timeout, pad, stamp, fail, spoil, add, idle; see newMoves
+	Name string // join, stage, roll, arm, sit, timeout, pad, stamp, fail, spoil, add, idle, double; see newMoves
 	N    int64
 	Who  string
 }
@@ -103,8 +103,8 @@ func (mv move) play(c *core, seq uint64, at int64) error {
 	return nil
 }
 
-// after returns the state after a move, without changing g.
-func (g game) after(mv move, seq uint64, at int64) (game, error) {
+// after returns the state after a move, without changing g. revised selects the rules of the update.
+func (g game) after(mv move, seq uint64, at int64, revised bool) (game, error) {
 	switch mv.Name {
 	case "idle":
 		return g, nil
@@ -112,7 +112,7 @@ func (g game) after(mv move, seq uint64, at int64) (game, error) {
 		g.Gold += mv.N
 	}
 	g.Core.Counts = maps.Clone(g.Core.Counts)
-	g.Extra, _ = g.Extra.after(mv, true) // Only the update makes the moves whose rules differ.
+	g.Extra, _ = g.Extra.after(mv, revised) // Only the update makes the move that may fail.
 	err := mv.play(&g.Core, seq, at)
 	return g, err
 }

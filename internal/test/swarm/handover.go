@@ -19,15 +19,25 @@ import (
 
 var errCalledOff = errors.New("the handover is called off")
 
-// opHandover closes and opens the file as package handover does. A game moves after Shutdown has
-// done its slow work, and the next Open overlaps with the end of the backup. Sometimes the handover
-// is canceled instead.
 func (w *world) opHandover(n name) {
+	if w.handOver(n, w.release) {
+		w.maybeCheckAll()
+	}
+}
+
+// handOver closes the file and opens it with the next release, as package handover does. A game
+// moves after Shutdown has done its slow work, and the next Open overlaps with the end of the
+// backup. Sometimes the handover is canceled instead, and the result is false.
+func (w *world) handOver(n name, next release) bool {
 	w.log("a handover begins")
+	updates := next != w.release
+	if updates {
+		w.snapshotTails()
+	}
 	w.flush()
 	w.settle()
 	w.checkDeploys()
-	warm, stop := w.warmUp(n)
+	warm, stop := w.warmUp(n, next)
 	defer stop()
 	prepared, released, finished := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	verdict := make(chan error)
@@ -53,7 +63,10 @@ func (w *world) opHandover(n name) {
 		verdict <- errCalledOff
 		<-finished
 		w.expect("Shutdown", errCalledOff, err)
-		return
+		return false
+	}
+	if updates {
+		w.snapshotTails()
 	}
 	w.stopObservers()
 	w.awaitRetention()
@@ -63,12 +76,15 @@ func (w *world) opHandover(n name) {
 	<-released
 	w.awaitAcks()
 	w.forgetReplacedLogs()
+	if updates {
+		w.switchTo(next)
+	}
 	w.connect(succession.WithArriving(succession.WithWarmStart(ctx, warm), finished), w.path(), w.options())
 	<-finished
 	w.must("Shutdown", err)
 	w.start()
 	w.use("handover")
-	w.maybeCheckAll()
+	return true
 }
 
 // checkDeploys checks that a successor is refused if it lacks one of the running server's
@@ -105,9 +121,9 @@ func (w *world) checkDeploys() {
 	w.must("a deploy with the same settings", check(func(*sp.Options) {}))
 }
 
-// warmUp usually prepares a warm start, as the new process does after its rehearsal, and then
-// changes a game. The caller must call stop.
-func (w *world) warmUp(n name) (warm any, stop func()) {
+// warmUp usually rehearses the next release and prepares a warm start, as the new process does, and
+// then changes a game. The caller must call stop.
+func (w *world) warmUp(n name, next release) (warm any, stop func()) {
 	if w.chance(4) {
 		return nil, func() {}
 	}
@@ -116,7 +132,15 @@ func (w *world) warmUp(n name) (warm any, stop func()) {
 	sending, cancel := context.WithCancel(ctx)
 	from, to := io.Pipe()
 	go func() { to.CloseWithError(old.SendIndexes(sending, to)) }()
-	w.inCopy(path, w.options(warnErased), func() { warm = bridge.Of(w.db).WarmUp(ctx, from, true) })
+	running := w.release
+	w.release = next
+	w.inCopy(path, w.options(warnErased), func() {
+		if next != running {
+			w.rehearse()
+		}
+		warm = bridge.Of(w.db).WarmUp(ctx, from, true)
+	})
+	w.release = running
 	w.must("remove the extract", os.Remove(path))
 	w.opAppend(n)
 	w.flush()

@@ -158,7 +158,7 @@ func (w *world) checkStockWrite(game string, n name, seq uint64) {
 		o.Mirrors = nil
 		w.inCopy(path, o, func() {
 			st, err := w.stores[n.Kind].load(id)
-			w.must("Load after a write of the stock command", errors.Join(err, verify(w.stores[n.Kind], id)))
+			w.must("Load after a write of the stock command", errors.Join(err, verify(w.stores[n.Kind], id, false)))
 			w.sameGame("a write of the stock command", n, m.record(seq).State, st.Value)
 			w.same("a write of the stock command: phase", n, w.phase(w.Version, st.Value.Core.Stage), st.Phase)
 		})

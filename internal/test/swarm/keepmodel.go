@@ -26,12 +26,12 @@ func (s *setup) initial(n name) game {
 }
 
 // afterKept returns the state of a game of keep after a move. The server does not know the seq, and
-// applies the rules itself.
+// applies the rules itself. They are the same in every release, because no load replays them.
 func (g game) afterKept(mv move, at int64) (game, error) {
 	if mv.Name == "sit" { // Kind.Deadline is not told the time of the last activity.
 		mv.Name = "arm"
 	}
-	after, err := g.after(mv, 0, at)
+	after, err := g.after(mv, 0, at, true)
 	if err == nil && (mv.check(&g.Core) != nil || after.Gold < 0) {
 		err = errRule
 	}
@@ -138,7 +138,7 @@ func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
 		return nil, sp.ErrNoPoint
 	case old.record(base).Version > w.Version:
 		return nil, sp.ErrNewer
-	case old.hasNewer(w.Version, base+1), w.hasNewerMinor(old, base+1):
+	case old.hasNewer(w.Version, base+1), w.lacksNewerMinor(old, base+1):
 		return nil, sp.ErrUnsupported
 	}
 	if red.outOfReach(old, base, w.Version) {

@@ -133,6 +133,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 	}))
 	w.log("kill -9")
 	w.use("kill")
+	w.KilledAt = w.Tick
 	w.prepareDir()
 	if loseDisk {
 		w.loseDiskAfterKill()
@@ -153,7 +154,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 	if handedBack = w.sometimes("takeover", 1) && handedBack && !w.chance(4); handedBack {
 		w.log("the previous release starts")
 		w.use("takeover")
-		w.setup = w.previous()
+		w.setup, w.RolledBackAt = w.previous(), w.Tick
 	}
 	restoring := false
 	for n, states := range possible {
@@ -190,6 +191,9 @@ func (w *world) kill(seed uint64, ops []op) int {
 		// Unless the kind is written to or migrated, Close repeats the Restore that Register has
 		// canceled. The model leaves that to TestRestart_ToolLeavesTheRollback.
 		w.opMigrate(name{})
+	}
+	if w.sometimes("newrule", 2) && !w.Updated { // Close must store the games of the killed process.
+		w.deployUpdate(w.randomGame())
 	}
 	return consumed
 }

@@ -80,7 +80,7 @@ type record struct {
 	Lossy      bool   // Down has dropped the score, which only version NamedBy and later ones read
 	ByUpdate   bool   // the update wrote it
 	HandsBack  bool   // it has the state for the previous release
-	Foreign    bool   // the previous release has met it, and has other rules for its move
+	Foreign    bool   // a release with other rules for its move has met it
 	Reinstated bool   // a canceled rollback wrote it
 	Repair     bool   // the command set stored its state, with a new padding and stage
 	Timer      bool   // a timer appended it

@@ -106,6 +106,7 @@ func (w *world) do(o op) {
 	w.settle()
 	operation.run(w, o.Game)
 	w.settle()
+	w.learnScores()
 	if w.chance(2) {
 		w.awaitWatchers()
 	}

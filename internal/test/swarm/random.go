@@ -37,6 +37,9 @@ func (w *world) randomGame() name {
 func (w *world) randomMove() move {
 	n, who, unique := w.rng.Int64N(1000), pick(w.rng, players), w.rng.Int64()
 	r := w.rng.IntN(20)
+	if n%4 == 0 && w.on("newrule") {
+		return move{Name: "double"}
+	}
 	if added := newMoves[unique%int64(len(newMoves))]; n%3 > 0 && w.has(added.feature) {
 		return added.move
 	}

@@ -12,7 +12,7 @@ import (
 // deploys an update, and from then on alternates between that and the previous release. The update
 // has each of these changes whose feature is on:
 //
-//   - "newrule": the move "double" scores twice.
+//   - "newrule": the move "double", which both releases make, scores twice; see rules.go.
 //   - "laxrule": the move "dare" is allowed, which the previous Apply rejects.
 //   - "newfield": the move "badge" sets a new field, and "medal" stores a new registered type. They
 //     share a feature because each combination of types is slow to compile.
@@ -32,7 +32,6 @@ var newMoves = []struct {
 	feature string
 	move    move
 }{
-	{"newrule", move{Name: "double"}},
 	{"laxrule", move{Name: "dare"}},
 	{"newfield", move{Name: "badge", N: 7}},
 	{"newfield", move{Name: "medal", N: 9}},

@@ -103,7 +103,7 @@ func (w *world) liveSetAndMaintain(n name) {
 
 func (w *world) liveRecover(n name) {
 	seq := w.randomSeq(n)
-	want := w.reach(n, seq)
+	want := w.reachPlayed(n, seq)
 	var m *machine
 	if want == nil {
 		d := w.draft(n)

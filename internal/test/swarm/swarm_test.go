@@ -152,7 +152,7 @@ func TestLinearize(t *testing.T) {
 				}
 				calls = append(calls, &call{start: r.start, end: r.end, effects: []func() bool{effect}})
 				var err error
-				final, err = final.after(add, uint64(i+1), w.Clock)
+				final, err = final.after(add, uint64(i+1), w.Clock, false)
 				require.NoError(t, err)
 			}
 			final.Gold = test.gold

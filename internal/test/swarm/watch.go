@@ -172,7 +172,11 @@ func (w *world) checkReplay(s server, n name) {
 	m := w.Model[n]
 	next := max(m.Base, 1)
 	visible := func(seq uint64) bool { return !m.record(seq).Deleted && m.record(seq).Life == m.last().Life }
-	for st, err := range s.replayAs(n.ID, spectator, sp.AtSeq(next)) {
+	viewer := spectator
+	if m.hasForeign() { // A spectator does not see the score.
+		viewer = "anybody"
+	}
+	for st, err := range s.replayAs(n.ID, viewer, sp.AtSeq(next)) {
 		if m.last().Deleted {
 			w.expect("View.States", sp.ErrDeleted, err)
 			return
@@ -191,7 +195,7 @@ func (w *world) checkReplay(s server, n name) {
 		if st.Seq < next || !visible(st.Seq) {
 			w.fail("View.States shows too much", "%v: record %d", n, st.Seq)
 		}
-		w.sameGame("View.States", n, m.record(st.Seq).State.seenBy(spectator), st.Value)
+		w.sameGame("View.States", n, m.record(st.Seq).State.seenBy(viewer), st.Value)
 		next++
 	}
 	w.same("View.States: end", n, m.seq()+1, next)

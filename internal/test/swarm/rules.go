@@ -1,0 +1,224 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// With the feature "newrule", both releases make the move "double", which scores once in the
+// previous release and twice in the update. The model keeps the score that was played. All the
+// differences that a release finds in a replay have the same sign, so they never cancel out.
+// A run checks that:
+//
+//  1. No deploy, rollback, retention, export or redaction changes the score of a game.
+//  2. A past state has the score that was played, or is refused with ErrNoPoint.
+//  3. If a minor version or a rollback has declared the change, nothing reports a fault.
+//  4. Otherwise the rehearsal refuses the update, and retention still archives finished games.
+
+// These are parts of the warnings that a changed rule causes.
+const (
+	warnChangedRules = "their states stay as they were played"
+	warnCannotTell   = "cannot tell whether this release changes" // if Close stores no snapshot
+	warnUnconfirmed  = "replays that no digest confirms"          // after a kill or a restore
+	warnNotRetained  = "retention failed for a machine"           // only if the change is not declared
+)
+
+// followsNewRule reports whether the releases have different rules for a move.
+func (mv move) followsNewRule() bool { return mv.Name == "double" || mv.Name == "dare" }
+
+// rescores reports whether the release gives the move in a record another score than it had.
+func (s *setup) rescores(r *record) bool {
+	return r.Move.Name == "double" && r.ByUpdate != s.Updated
+}
+
+// hasForeign reports whether a release has met moves of a game that follow the rules of the other.
+func (m *machine) hasForeign() bool {
+	return m != nil && slices.ContainsFunc(m.Records, func(r record) bool { return r.Foreign })
+}
+
+// hidesChange reports whether the release has a changed rule that its version does not declare.
+func (s *setup) hidesChange() bool { return s.has("newrule") && !s.on("minor") }
+
+// mayDiverge reports whether the library may report that a replay of a game differs.
+func (s *setup) mayDiverge(m *machine) bool {
+	return m != nil && s.hidesChange() && slices.ContainsFunc(m.Records, func(r record) bool { return s.rescores(&r) })
+}
+
+// mayStayInLog is like mayDiverge, for retention and Compact, which accept a game that has ended.
+func (s *setup) mayStayInLog(m *machine) bool {
+	return s.mayDiverge(m) && !m.last().Deleted && !s.finished(m.last().State)
+}
+
+// isDivergence reports whether err says that a replay differs from what is stored.
+func isDivergence(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "a replay differs from")
+}
+
+// reportsChange reports whether an undeclared change explains a reason of DB.Health.
+func (w *world) reportsChange(r report.HealthReason) bool {
+	return w.hidesChange() && (isRetention(r) || r.What == "divergence")
+}
+
+// retentionError joins the errors of a pass of retention, except those that an undeclared change
+// explains.
+func (w *world) retentionError(failed []error, err error) error {
+	for _, n := range w.Model.names() {
+		prefix := fmt.Sprintf("%s %q:", w.kindName(n.Kind), n.ID)
+		failed = slices.DeleteFunc(slices.Clone(failed), func(err error) bool {
+			return w.mayStayInLog(w.Model[n]) && strings.HasPrefix(err.Error(), prefix) && isDivergence(err)
+		})
+	}
+	return errors.Join(append(failed, err)...)
+}
+
+// forgetUnconfirmed makes those scores of a game unknown that the release replays differently
+// without anything stored to contradict it. docs/LIMITS.md lists these cases.
+func (s *setup) forgetUnconfirmed(m *machine) {
+	var rescored []*record // since the last full state
+	for i := range m.Records {
+		r := &m.Records[i]
+		if r.Unlogged && m.Leftover > 0 { // No replay leads from the earlier records to its snapshot.
+			forgetScores(rescored)
+		}
+		if r.Name == "_replaced" {
+			if !s.confirms(m, m.First+uint64(i)) {
+				forgetScores(rescored)
+			}
+			rescored = nil
+			continue
+		}
+		if rescored != nil || s.rescores(r) {
+			rescored = append(rescored, r)
+		}
+		// Without a new minor version, the migrations answer for the moves of an older version.
+		if r.Deleted || r.Version < s.Version && s.hidesChange() && r != m.last() {
+			forgetScores(rescored)
+		}
+	}
+}
+
+// confirms reports whether the full state in record seq shows the score of the record before it.
+func (s *setup) confirms(m *machine, seq uint64) bool {
+	r := m.record(seq)
+	copies := r.Reason == "migrated" && !r.WentBack && !r.Lossy && r.Version == s.Version
+	// The snapshot from before a migration may consist of events, and outlasts their records.
+	return copies && (seq > m.MaxBase+1 || m.record(seq-1).Version == r.Version)
+}
+
+func forgetScores(records []*record) {
+	for _, r := range records {
+		r.State.Extra.Score, r.Written.Score = unknown, unknown
+	}
+}
+
+// learnScores loads the games that have gone back to a state with an unknown score. Whatever that
+// score is, it must stay from then on.
+func (w *world) learnScores() {
+	for _, n := range w.Model.names() {
+		m := w.Model[n]
+		if m.missing() != nil || m.last().State.Extra.Score != unknown || !m.hasForeign() {
+			continue
+		}
+		st, err := w.stores[n.Kind].load(n.ID)
+		w.must("Load", err)
+		if st.Seq != m.seq() { // A timer has fired.
+			continue
+		}
+		w.log("  the score of %v is %d", n, st.Value.Extra.Score)
+		m = m.clone()
+		m.last().State.Extra.Score, m.last().Written.Score = st.Value.Extra.Score, st.Value.Extra.Score
+		w.Model[n] = m
+	}
+}
+
+// mayRefusePast reports whether the release may replay some records of a game differently.
+func (s *setup) mayRefusePast(m *machine) bool {
+	return m.hasForeign() || m != nil && s.cannotReplay(m, m.First)
+}
+
+// refusesPast reports whether the state after record seq is refused, because the release replays the
+// records around it differently. That depends on the snapshots, so it is tried. The latest state
+// and one that is stored in full are never refused.
+func (w *world) refusesPast(n name, seq uint64) bool {
+	m := w.Model[n]
+	if !w.mayRefusePast(m) || seq == m.seq() || m.record(seq).Name == "_replaced" || m.tagged(seq) {
+		return false
+	}
+	_, err := w.stores[n.Kind].at(n.ID, sp.AtSeq(seq))
+	return errors.Is(err, sp.ErrNoPoint)
+}
+
+// closeStores reports whether Close promises a snapshot of the latest state of a game.
+func (w *world) closeStores(n name) bool {
+	r := w.Model[n].last()
+	byPolicy := w.Strategies[n.Kind] != sp.EventSourced && w.Snapshots.OnClose != sp.Off
+	// Close does not store a result that no digest confirms.
+	unconfirmed := w.finished(r.State) && r.Tick <= max(w.KilledAt, w.Replaced)
+	return byPolicy && r.Version == w.Version && !unconfirmed
+}
+
+// snapshotTails stores a snapshot of the games whose last moves the other release might replay
+// wrongly, unless Close does that.
+func (w *world) snapshotTails() {
+	for _, n := range w.Model.names() {
+		m := w.Model[n]
+		if m.missing() != nil || w.closeStores(n) || w.Updated && m.last().Version > w.Previous {
+			continue
+		}
+		// The update's rehearsal cannot tell which moves its rule affects.
+		anyMove := !w.Updated && w.on("newrule") && !w.keeps(n)
+		if m.replays(m.seq(), func(mv move) bool { return anyMove || mv.followsNewRule() || mv.isNew() }) {
+			w.snapshot(n, false)
+		}
+	}
+}
+
+// needsSnapshot reports whether a game may depend on a snapshot, because the moves before it were
+// played under other rules or by a release with other types.
+func (w *world) needsSnapshot(n name) bool {
+	return w.Model[n].hasForeign() || w.Previous > 0 && w.on("closed")
+}
+
+// showsChange reports whether the rehearsal of an undeclared change has to find it in a game: the
+// game is in play, and its latest state is stored and follows from a move of the other rule.
+func (w *world) showsChange(n name) bool {
+	m := w.Model[n]
+	if !w.mayStayInLog(m) || w.snapshotOnly(n) || m.BaseUnknown {
+		return false
+	}
+	// A rollback or an import declares the records up to its time.
+	declared := max(w.RolledBackAt, w.Imported)
+	if declared > 0 && w.on("clockback") {
+		return false
+	}
+	for seq := m.seq(); seq > m.Base && m.record(seq).Name != "_replaced"; seq-- {
+		if r := m.record(seq); w.rescores(r) && r.Version == w.Version && r.Tick > declared {
+			return true
+		}
+	}
+	return false
+}
+
+// rehearse checks that the release passes its rehearsal, unless it has an undeclared change.
+func (w *world) rehearse() {
+	err := w.db.Rehearse(ctx)
+	explained := slices.ContainsFunc(w.Model.names(), func(n name) bool { return w.mayDiverge(w.Model[n]) })
+	if !explained || !isDivergence(err) {
+		w.must("Rehearse", err)
+	}
+}
+
+// rehearseUpdate is like rehearse, for an update that has just started. It also checks that an
+// undeclared change is refused.
+func (w *world) rehearseUpdate() {
+	if !slices.ContainsFunc(w.Model.names(), w.showsChange) || w.on("background") {
+		w.rehearse()
+	} else if err := w.db.Rehearse(ctx); !isDivergence(err) {
+		w.fail("Rehearse accepts an undeclared change", "%v", err)
+	}
+}
