@@ -1,6 +1,7 @@
 package savepoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -27,25 +28,32 @@ func (c closing) Writes() bool {
 	return c.db.writable() == nil && c.db.kinds.unnoted.Encoded(c.kind.number) == nil
 }
 
-func (c closing) MayStore(h *heads.Stored) bool { return c.mayStore(&h.Raw, &h.Head) }
+// MayStore selects a head that an outage has kept from being read, so that the search fails.
+func (c closing) MayStore(h *heads.Stored) bool {
+	if h.Err != nil {
+		return isOutage(h.Err)
+	}
+	return c.mayStore(&h.Raw, &h.Head)
+}
 
 func (c closing) mayStore(stored *engine.Head, h *record.Head) bool {
 	k := c.kind
-	confirmable := h.StateSeq == stored.Seq || c.db.playedHere(k, stored.Pos, h.Version)
+	confirmable := h.StateSeq == stored.Seq || c.ownMove(stored)
 	return tails.Has(h, stored.Seq) && k.canSnapshot(h) && !k.dropsFieldsOf(h) && (confirmable || !k.ended(h))
 }
 
+// ownMove reports whether this process has played or imported a machine's latest record.
+func (c closing) ownMove(stored *engine.Head) bool { return stored.Pos > c.db.lastPos }
+
 func (c closing) OtherRules(version uint64) bool { return !c.kind.sameRules(version) }
 
-func (c closing) Judge(ctx context.Context, ids []string) ([]tails.Verdict, error) {
-	verdicts := make([]tails.Verdict, len(ids))
-	for i, id := range ids {
-		var err error
-		if verdicts[i], err = c.judgeTail(ctx, id); err != nil {
-			return nil, err
-		}
+func (c closing) Judge(ctx context.Context, ids []string) (verdicts []tails.Verdict, first error) {
+	verdicts = make([]tails.Verdict, len(ids))
+	for i := 0; i < len(ids) && ctx.Err() == nil; i++ {
+		v, err := c.judgeTail(ctx, ids[i])
+		verdicts[i], first = v, cmp.Or(first, err)
 	}
-	return verdicts, nil
+	return verdicts, cmp.Or(first, context.Cause(ctx))
 }
 
 // judgeTail decides whether a machine gets a snapshot. It reports a replay that differs from the
@@ -54,7 +62,7 @@ func (c closing) judgeTail(ctx context.Context, id string) (v tails.Verdict, err
 	stored, h, err := c.db.logOf(c.kind, id).readHead(ctx)
 	switch {
 	case err != nil, !c.mayStore(&stored, &h):
-	case c.db.playedHere(c.kind, stored.Pos, h.Version):
+	case c.ownMove(&stored):
 		v = tails.Confirmed
 	default:
 		err = parallel.Contain(func() error {
@@ -65,6 +73,7 @@ func (c closing) judgeTail(ctx context.Context, id string) (v tails.Verdict, err
 		})
 	}
 	switch {
+	case isOutage(err):
 	case isProgramError(err), errors.Is(err, parallel.ErrEnded):
 		return tails.Foreign, nil
 	case unreadable(err), errors.Is(err, ErrNotFound):
@@ -98,10 +107,7 @@ func (c closing) judgeReplay(ctx context.Context, id string, seq uint64) (tails.
 // Store leaves no machine in the cache that was not there before.
 func (c closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, error) {
 	db, k := c.db, c.kind
-	verdicts, err := c.Judge(ctx, ids)
-	if err != nil {
-		return nil, err
-	}
+	verdicts, unjudged := c.Judge(ctx, ids)
 	var due []*machine
 	var uncached []string
 	for i, id := range ids {
@@ -114,7 +120,7 @@ func (c closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, erro
 		}
 	}
 	defer db.cache.evictUnwritten(k, uncached)
-	return verdicts, db.writeAll(ctx, due, true, func(m *machine) (*Ack, error) {
+	err := db.writeAll(ctx, due, true, func(m *machine) (*Ack, error) {
 		ack := db.write(ctx, request{k.at(m.id), opFlush, defaultWriteOptions}, func(d *draft) error {
 			if !tails.Has(&d.h, d.seq) || !d.canSnapshot() {
 				return nil
@@ -126,18 +132,19 @@ func (c closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, erro
 			}
 			return d.closingSnapshot(ctx)
 		})
-		if ack.resolved() && unreadable(ack.err) { // The load has reported it.
+		if ack.resolved() && unreadable(ack.err) && !isOutage(ack.err) { // The load has reported it.
 			return nil, nil
 		}
 		return ack, nil
 	})
+	return verdicts, cmp.Or(unjudged, err)
 }
 
 // promise reports whether a machine will have no tail once this server has closed, and makes sure of
 // that. stored and h are the machine's head.
 func (c closing) promise(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
 	switch {
-	case !tails.Has(h, stored.Seq), c.db.playedHere(c.kind, stored.Pos, h.Version):
+	case !tails.Has(h, stored.Seq), c.ownMove(stored) && c.mayStore(stored, h):
 		return true, nil
 	case !c.Writes():
 		return false, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -233,4 +234,93 @@ func TestRules_AFailedMoveDoesNotCostTheSnapshot(t *testing.T) {
 	heal()
 	c.stop()
 	assert.Equal(t, 3, openClub(t, "", savepoint.Options{Engine: eng}, newRule).points("g"))
+}
+
+// fickleKeys is a key store that can be down.
+type fickleKeys struct {
+	keystore.Store
+	down atomic.Bool
+}
+
+func (k *fickleKeys) Get(ctx context.Context, name string) ([]byte, error) {
+	if k.down.Load() {
+		return nil, errors.New("the key store is down")
+	}
+	return k.Store.Get(ctx, name)
+}
+
+func erasable(k *rallyKind) { k.Erasable = true }
+
+// The outage ends long before Close.
+func TestRules_AKeyStoreOutageDuringTheCoverIsRetried(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
+		keys := &fickleKeys{Store: keystore.Dir(t.TempDir())}
+		o := savepoint.Options{KeyStore: keys, Engine: faulty.NewMemory(faulty.KeepOpen())}
+		c := openClub(t, "", o, erasable, func(k *rallyKind) { k.Snapshot.OnClose = savepoint.Off })
+		c.hit("g", 100, 1)
+		c.stop()
+		keys.down.Store(true)
+		c = openClub(t, "", o, erasable)
+		time.Sleep(70 * time.Second)
+		keys.down.Store(false)
+		time.Sleep(3 * time.Hour)
+		c.stop()
+		assert.Equal(t, 101, openClub(t, "", o, erasable, newRule).points("g"))
+	})
+}
+
+func TestRules_ADeletedSnapshotIsReplacedWhateverTheSize(t *testing.T) {
+	for _, large := range []bool{false, true} {
+		t.Run(fmt.Sprint("large=", large), func(t *testing.T) {
+			path := dbtest.NewPath(t)
+			open := func(path string, changes ...func(*rallyKind)) *club {
+				c := &club{t: t, kind: newRallyKind(changes...)}
+				db := dbtest.Open(t, path, &savepoint.Options{Logger: c.logger()})
+				if large {
+					bridge.Of(db).SetLargeKind(2)
+				}
+				c.Store = dbtest.Succeeds[*savepoint.Store[rally]](t)(savepoint.Register(db, c.kind))
+				return c
+			}
+			c := open(path)
+			c.hit("g", 1, 2)
+			for i := range 20 {
+				c.hit(fmt.Sprint("finished", i), 100)
+			}
+			c.stop()
+			open(path).stop()
+			c = open(path)
+			dbtest.Must(t)(c.DeleteSnapshot(t.Context(), "g", 2))
+			crashed := dbfile.Copied(t, path)
+			c.stop()
+			open(crashed).stop()
+			assert.Equal(t, 3, open(crashed, newRule).points("g"))
+		})
+	}
+}
+
+func TestRules_AnImportedGameGetsItsSnapshot(t *testing.T) {
+	path := dbtest.Reimport(t, crashedClub(t), newRallyKind(minorVersion(1)))
+	c := openClub(t, path, savepoint.Options{}, minorVersion(1))
+	c.hit("new", 1)
+	require.Equal(t, []int{3, 101}, []int{c.points("playing"), c.points("applauded")})
+	c.stop()
+	c = openClub(t, path, savepoint.Options{}, newRule, minorVersion(2))
+	assert.Equal(t, []int{3, 101}, []int{c.points("playing"), c.points("applauded")})
+	c.stop()
+}
+
+// No later release can confirm what a crash of an older one has left, so the operator has to decide.
+func TestRules_ASnapshotByHandAcceptsAnOlderCrash(t *testing.T) {
+	path := crashedClub(t)
+	c := openClub(t, path, savepoint.Options{}, minorVersion(1))
+	c.hit("new", 1)
+	c.stop()
+	_, err := rehearseClub(t, path, newRule, minorVersion(2))
+	dbtest.AssertError(t, err, savepoint.ErrProgram, `"busy playing"`, "call Store.Snapshot")
+	c = openClub(t, path, savepoint.Options{}, minorVersion(1))
+	dbtest.Must(t)(c.Snapshot(t.Context(), "busy playing"))
+	c.stop()
+	_, err = rehearseClub(t, path, newRule, minorVersion(2))
+	assert.NoError(t, err)
 }

@@ -2,7 +2,9 @@ package kinds_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -191,5 +193,180 @@ func TestRules_ARecoveryFromCorruptionIsNeverRefused(t *testing.T) {
 		c = openClub(t, path, savepoint.Options{}, asLedger, newRule)
 		dbtest.Must(t)(c.Recover(t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(2)}))
 		assert.Contains(t, c.logged(), "cannot be confirmed")
+	})
+}
+
+func TestRules_ARebuildSurvivesTheNextMinorVersion(t *testing.T) {
+	for name, fixed := range map[string]func(*rallyKind){"fixed in 1.0": hitsTwice, "fixed in 1.1": newRule} {
+		t.Run(name, func(t *testing.T) {
+			path := playedClub(t)
+			c := openClub(t, path, savepoint.Options{}, fixed)
+			dbtest.Rebuild(t, c.Store, "g")
+			before, err := c.replay("g", 1)
+			require.NoError(t, err)
+			c.stop()
+
+			c = openClub(t, path, savepoint.Options{}, fixed, minorVersion(2)) // No rule has changed.
+			after, err := c.replay("g", 1)
+			assert.NoError(t, err)
+			assert.Equal(t, before, after)
+			dbtest.Rebuild(t, c.Store, "g")
+			assert.NoError(t, dbtest.Revert(t, c.Store, "g", savepoint.BeforeLast()), "after another Rebuild")
+		})
+	}
+}
+
+type narrowRally struct {
+	Points int
+	Speed  float32
+}
+
+type wideRally struct {
+	Points int
+	Speed  float64
+}
+
+type (
+	narrowHit struct{ N int }
+	wideHit   struct{ N int }
+	wideTwice struct{ N int }
+)
+
+func (e narrowHit) Apply(s *narrowRally, _ savepoint.Meta) error {
+	s.Points, s.Speed = s.Points+e.N, s.Speed+0.1
+	return nil
+}
+
+func (e wideHit) Apply(s *wideRally, _ savepoint.Meta) error {
+	s.Points, s.Speed = s.Points+e.N, s.Speed+0.1
+	return nil
+}
+
+func (e wideTwice) Apply(s *wideRally, m savepoint.Meta) error {
+	return wideHit{2 * e.N}.Apply(s, m)
+}
+
+func kindOfHits[S any](minor uint16, hit savepoint.Event[S]) savepoint.Kind[S] {
+	return savepoint.Kind[S]{Name: "rally", Version: savepoint.V(1, minor, 0), Events: savepoint.Events[S]{"hit": hit}}
+}
+
+func narrowFile(t *testing.T, undo bool) string {
+	path := dbtest.NewPath(t)
+	dbtest.WithKind(t, path, savepoint.Options{}, kindOfHits[narrowRally](0, narrowHit{}), func(s *savepoint.Store[narrowRally]) {
+		dbtest.AppendAll[narrowRally](t, s, "g", narrowHit{1}, narrowHit{2}, narrowHit{3})
+		if undo {
+			require.NoError(t, dbtest.Revert(t, s, "g", savepoint.BeforeLast()))
+		}
+	})
+	return path
+}
+
+func TestRules_AWiderFloatDoesNotHideAChangedRule(t *testing.T) {
+	s := dbtest.OpenKind(t, narrowFile(t, false), savepoint.Options{}, kindOfHits[wideRally](1, wideTwice{}))
+	require.Equal(t, 6, dbtest.Load(t, s, "g").Value.Points)
+	_, err := s.At(t.Context(), "g", savepoint.AtSeq(2))
+	assert.ErrorIs(t, err, savepoint.ErrNoPoint)
+}
+
+func TestRules_AWiderFloatKeepsThePastOfAGameWithAnUndo(t *testing.T) {
+	for _, undo := range []bool{false, true} {
+		s := dbtest.OpenKind(t, narrowFile(t, undo), savepoint.Options{}, kindOfHits[wideRally](0, wideHit{}))
+		_, err := s.At(t.Context(), "g", savepoint.AtSeq(1))
+		assert.NoError(t, err, "undo: %v", undo)
+	}
+}
+
+func TestRules_ARemovedResumeKeepsThePastReadable(t *testing.T) {
+	clock := dbtest.NewClock()
+	resume := func(k *rallyKind) { k.Resume = func(s *rally, paused time.Duration) { s.Note = paused.String() } }
+	c := openClub(t, dbtest.NewPath(t), savepoint.Options{Now: clock.Now}, resume)
+	c.hit("g", 1, 2, 3)
+	clock.Turn(time.Minute)
+	require.NoError(t, dbtest.Revert(t, c.Store, "g", savepoint.BeforeLast()))
+	c.stop()
+	c = openClub(t, c.DB().Path(), savepoint.Options{Now: clock.Now}, minorVersion(1)) // the same Apply
+	points, err := c.replay("g", 1)
+	assert.NoError(t, err)
+	assert.Equal(t, []int{1, 3, 6, 3}, points)
+}
+
+// The last snapshot of the old version must keep its version, or it would be pruned.
+func TestRules_ASnapshotByHandKeepsTheNewMovesReadable(t *testing.T) {
+	for _, byHand := range []bool{false, true} {
+		c := openClub(t, playedClub(t), savepoint.Options{}, newRule, func(k *rallyKind) { k.Snapshot.Events = 2 })
+		if byHand {
+			dbtest.Must(t)(c.Snapshot(t.Context(), "g"))
+		}
+		for range 30 {
+			c.hit("g", 1)
+		}
+		_, err := c.replay("g", 4)
+		assert.NoError(t, err, "by hand: %v", byHand)
+	}
+}
+
+// 1.1 changes the rule and 1.2 does not. Redact rewrites the last snapshot of 1.1.
+func TestRules_RedactKeepsThePastTrue(t *testing.T) {
+	for _, byHand := range []bool{false, true} {
+		t.Run(fmt.Sprint("by hand=", byHand), func(t *testing.T) {
+			path := playedClub(t)
+			c := openClub(t, path, savepoint.Options{}, newRule)
+			if byHand {
+				dbtest.Must(t)(c.Snapshot(t.Context(), "g"))
+			}
+			dbtest.AppendAll[rally](t, c.Store, "g", rallyHitTwice{1, "a"}, rallyHitTwice{1, "secret"})
+			c.stop()
+			c = openClub(t, path, savepoint.Options{}, newRule, minorVersion(2))
+			c.hit("g", 1, 1)
+			dbtest.Must(t)(c.Snapshot(t.Context(), "g"))
+			require.NoError(t, c.Redact(t.Context(), "g", []uint64{5}, func(r *savepoint.Record[rally]) error {
+				r.Event = rallyHitTwice{1, "x"}
+				return nil
+			}))
+			for i, want := range []int{1, 3, 6, 8, 10, 12, 14} {
+				if s, err := c.At(t.Context(), "g", savepoint.AtSeq(uint64(i+1))); err == nil {
+					assert.Equal(t, want, s.Value.Points, "record %d", i+1)
+				}
+			}
+			c.stop()
+			assert.Equal(t, 14, openClub(t, path, savepoint.Options{}, newRule, minorVersion(2)).points("g"), "load")
+		})
+	}
+}
+
+func TestRules_ARebuildDoesNotExcuseALaterChange(t *testing.T) {
+	path := playedClub(t)
+	c := openClub(t, path, savepoint.Options{}, newRule)
+	dbtest.Rebuild(t, c.Store, "g")
+	c.stop()
+	_, err := openClub(t, path, savepoint.Options{}, minorVersion(2)).replay("g", 1)
+	assert.ErrorIs(t, err, savepoint.ErrNoPoint)
+}
+
+func TestRules_AChosenPointIsCheckedAtTheLatestRecordToo(t *testing.T) {
+	c := openClub(t, crashedClub(t), savepoint.Options{}, newRule)
+	_, err := c.Fork(t.Context(), "playing", savepoint.AtSeq(2), "fork")
+	assert.ErrorIs(t, err, savepoint.ErrNoPoint)
+	s, err := c.At(t.Context(), "playing", savepoint.Latest())
+	require.NoError(t, err)
+	assert.Equal(t, c.points("playing"), s.Value.Points)
+}
+
+func TestRules_ThePastIsCheckedAcrossOtherChanges(t *testing.T) {
+	t.Run("a migration of a game without a snapshot", func(t *testing.T) {
+		path := playedClub(t, func(k *rallyKind) { k.Snapshot.OnClose = savepoint.Off })
+		c := openClub(t, path, savepoint.Options{}, rallyMigration(unchangedDoc))
+		c.hit("g", 1)
+		c.stop()
+		c = openClub(t, path, savepoint.Options{}, rallyMigration(unchangedDoc), hitsTwice, func(k *rallyKind) { k.Version.Minor++ })
+		for seq := range uint64(3) {
+			_, err := c.At(t.Context(), "g", savepoint.AtSeq(seq+1))
+			assert.ErrorIs(t, err, savepoint.ErrNoPoint, "record %d", seq+1)
+		}
+	})
+	t.Run("SnapshotOnly", func(t *testing.T) {
+		c := openClub(t, playedClub(t), savepoint.Options{}, newRule, func(k *rallyKind) { k.Strategy = savepoint.SnapshotOnly })
+		_, err := c.At(t.Context(), "g", savepoint.AtSeq(2))
+		assert.ErrorIs(t, err, savepoint.ErrNoPoint)
 	})
 }

@@ -248,3 +248,7 @@ func TestRules_TheRehearsalKnowsWhatCloseSkips(t *testing.T) {
 	c = openClub(t, c.DB().Path(), savepoint.Options{}, third)
 	assert.Equal(t, []int{3, 3}, []int{c.points("unmigrated"), c.points("migrated")})
 }
+
+func minorVersion(n uint16) func(*rallyKind) {
+	return func(k *rallyKind) { k.Version = savepoint.V(1, n, 0) }
+}

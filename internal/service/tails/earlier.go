@@ -1,6 +1,7 @@
 package tails
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -35,7 +36,8 @@ func (k *Keeper) cover(ctx context.Context, rest restFunc) error {
 	}
 	var t tally
 	defer t.logUnconfirmed(k)
-	if err := k.earlier(ctx, k.pass(k.ofEarlierRuns(env.Machines.MayStore), env.Machines.Store, &t, rest)); err != nil {
+	err := k.earlier(ctx, k.pass(k.ofEarlierRuns(env.Machines.MayStore), env.Machines.Store, &t, rest))
+	if err = cmp.Or(t.failed, err); err != nil {
 		return err
 	}
 	if t.machines[Foreign] > 0 {
@@ -54,10 +56,11 @@ func (k *Keeper) Closed(ctx context.Context) {
 	}
 }
 
-// note advances the coveredNote of a large kind. A failure costs only time.
+// note sets the coveredNote of a large kind, but does not advance it past a machine that waits for
+// the previous release. A failure costs only time.
 func (k *Keeper) note(ctx context.Context, pos uint64) {
 	env := &k.env
-	if large, _ := env.Kind.IsLarge(ctx); !large || k.is(&k.waiting) || env.Catalog.Writable() != nil {
+	if large, _ := env.Kind.IsLarge(ctx); !large || pos > 0 && k.is(&k.waiting) || env.Catalog.Writable() != nil {
 		return
 	}
 	note := coveredNote.Of(env.Kind.Stored)
@@ -78,7 +81,7 @@ func (k *Keeper) survey(ctx context.Context, rest restFunc) error {
 	}
 	var t tally
 	p := k.pass(k.ofEarlierRuns(func(h *heads.Stored) bool {
-		return Has(&h.Head, h.Raw.Seq) && env.Machines.OtherRules(h.Head.Version)
+		return h.Err == nil && Has(&h.Head, h.Raw.Seq) && env.Machines.OtherRules(h.Head.Version)
 	}), env.Machines.Judge, &t, rest)
 	if err := p.InPlay(ctx); err != nil { // The note does not wait for those that are exempt.
 		return err
@@ -103,28 +106,22 @@ func (k *Keeper) ofEarlierRuns(selects func(*heads.Stored) bool) func(*heads.Sto
 	return func(h *heads.Stored) bool { return h.Raw.Pos <= k.env.OpenedAt && selects(h) }
 }
 
-// earlier makes p visit the machines that earlier runs may have left with a tail.
+// earlier makes p visit the machines that earlier runs may have left with a tail. It reads all heads
+// instead of the feed if that is less work, or if the note is missing or belongs to another history.
 func (k *Keeper) earlier(ctx context.Context, p *maintain.Pass) error {
 	env := &k.env
 	after, err := coveredNote.Of(env.Kind.Stored).Read(ctx, env.Catalog.Notes)
 	if err != nil {
 		return err
 	}
-	return k.written(ctx, p, after, env.OpenedAt)
-}
-
-// written makes p visit the machines that were written to at the positions in (after, upTo]. It
-// reads all heads instead of the feed if that is less work, or if the positions are unknown or belong
-// to different histories.
-func (k *Keeper) written(ctx context.Context, p *maintain.Pass, after, upTo uint64) error {
-	machines, err := k.env.Kind.Count(ctx)
+	machines, err := env.Kind.Count(ctx)
 	if err != nil {
 		return err
 	}
-	if after == 0 || upTo < after || uint64(machines) <= upTo-after {
+	if after == 0 || env.OpenedAt < after || uint64(machines) <= env.OpenedAt-after {
 		return p.Sweep(ctx, "", nil)
 	}
-	return p.Written(ctx, after, upTo, nil)
+	return p.Written(ctx, after, env.OpenedAt, nil)
 }
 
 // A visitFunc is Machines.Judge or Machines.Store.
@@ -133,16 +130,12 @@ type visitFunc func(ctx context.Context, ids []string) ([]Verdict, error)
 // pass returns a Pass that calls visit with the selected machines, and adds the verdicts to t.
 func (k *Keeper) pass(selects func(*heads.Stored) bool, visit visitFunc, t *tally, rest restFunc) *maintain.Pass {
 	c := k.env.Catalog
-	return &maintain.Pass{Catalog: c, Kind: k.env.Kind, Page: int(c.SweepSize()), Rest: rest,
-		Select: func(h *heads.Stored) bool { return h.Err == nil && selects(h) },
+	return &maintain.Pass{Catalog: c, Kind: k.env.Kind, Page: int(c.SweepSize()), Rest: rest, Select: selects,
 		Visit: func(ctx context.Context, ids []string) error {
 			for some := range slices.Chunk(ids, batch) {
 				began := time.Now()
 				verdicts, err := visit(ctx, some)
-				if err != nil {
-					return err
-				}
-				t.add(some, verdicts)
+				t.add(some, verdicts, err)
 				if err := rest(ctx, began); err != nil {
 					return err
 				}

@@ -7,8 +7,8 @@
 package tails
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -58,11 +58,11 @@ func (v Verdict) Stores() bool { return v >= Unconfirmed }
 type Machines interface {
 	// Writes reports whether this release may store snapshots yet.
 	Writes() bool
-	// MayStore reports whether a head has a tail that is not exempt, as far as the head tells.
+	// MayStore reports whether a head, which may be unreadable, can have a tail that is not exempt.
 	MayStore(h *heads.Stored) bool
 	// OtherRules reports whether a version declares other rules than this release has.
 	OtherRules(version uint64) bool
-	// Judge returns a verdict for each machine.
+	// Judge returns a verdict for each machine. It continues after an error, and returns the first.
 	Judge(ctx context.Context, ids []string) ([]Verdict, error)
 	// Store is like Judge, and also stores the snapshots that the verdicts allow.
 	Store(ctx context.Context, ids []string) ([]Verdict, error)
@@ -130,6 +130,13 @@ func (k *Keeper) Add(id string) {
 	k.evicted[strings.Clone(id)] = k.added
 }
 
+// Reopen is like Add for a machine whose latest snapshot has been removed. That adds no
+// position, so the next start has to read all heads.
+func (k *Keeper) Reopen(ctx context.Context, id string) {
+	k.Add(id)
+	k.note(ctx, 0)
+}
+
 // Evicted returns about how many machines Flush would visit.
 func (k *Keeper) Evicted() int {
 	k.mu.Lock()
@@ -137,8 +144,8 @@ func (k *Keeper) Evicted() int {
 	return len(k.evicted) + k.forgotten - k.found
 }
 
-// Flush stores the tails of the machines that were passed to Add. After an error, it still remembers
-// the remaining ones.
+// Flush stores the tails of the machines that were passed to Add. It continues after an error, and
+// still remembers the machines that it may have missed.
 func (k *Keeper) Flush(ctx context.Context) error { return k.flush(ctx, noRest) }
 
 func (k *Keeper) flush(ctx context.Context, rest restFunc) error {
@@ -149,18 +156,16 @@ func (k *Keeper) flush(ctx context.Context, rest restFunc) error {
 	defer t.logUnconfirmed(k)
 	for some := range slices.Chunk(ids, batch) {
 		began := time.Now()
-		if err := errors.Join(k.storeEvicted(ctx, some, &t), rest(ctx, began)); err != nil {
-			return err
+		k.storeEvicted(ctx, some, &t)
+		if err := rest(ctx, began); err != nil {
+			return cmp.Or(t.failed, err)
 		}
 	}
 	if forgotten == found {
-		return nil
+		return t.failed
 	}
-	last, err := k.env.Catalog.LastPosition(ctx)
-	if err == nil {
-		err = k.written(ctx, k.pass(k.env.Machines.MayStore, k.env.Machines.Store, &t, rest), k.env.OpenedAt, last)
-	}
-	if err == nil {
+	err := k.pass(k.env.Machines.MayStore, k.env.Machines.Store, &t, rest).Sweep(ctx, "", nil)
+	if err = cmp.Or(t.failed, err); err == nil {
 		k.mu.Lock()
 		k.found = max(k.found, forgotten)
 		k.mu.Unlock()
@@ -169,15 +174,14 @@ func (k *Keeper) flush(ctx context.Context, rest restFunc) error {
 }
 
 // storeEvicted stores the tails of machines, and forgets those that were not evicted again meanwhile.
-func (k *Keeper) storeEvicted(ctx context.Context, ids []string, t *tally) error {
+func (k *Keeper) storeEvicted(ctx context.Context, ids []string, t *tally) {
 	k.mu.Lock()
 	before := k.added
 	k.mu.Unlock()
 	verdicts, err := k.env.Machines.Store(ctx, ids)
-	if err != nil {
-		return err
+	if t.add(ids, verdicts, err); err != nil {
+		return
 	}
-	t.add(ids, verdicts)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, id := range ids {
@@ -185,5 +189,4 @@ func (k *Keeper) storeEvicted(ctx context.Context, ids []string, t *tally) error
 			delete(k.evicted, id)
 		}
 	}
-	return nil
 }

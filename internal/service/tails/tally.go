@@ -1,5 +1,7 @@
 package tails
 
+import "cmp"
+
 // maxNamed is how many machines a line of the log names.
 const maxNamed = 10
 
@@ -7,11 +9,12 @@ const maxNamed = 10
 type tally struct {
 	total       int
 	machines    [Confirmed + 1]int // by verdict
+	failed      error              // the first error
 	unconfirmed []string           // the first few
 }
 
-func (t *tally) add(ids []string, verdicts []Verdict) {
-	t.total += len(ids)
+func (t *tally) add(ids []string, verdicts []Verdict, err error) {
+	t.total, t.failed = t.total+len(ids), cmp.Or(t.failed, err)
 	for i, v := range verdicts {
 		t.machines[v]++
 		if v == Unconfirmed && len(t.unconfirmed) < maxNamed {
