@@ -27,9 +27,6 @@ func (db *DB) put(ctx context.Context, kind, id string, r *bridge.Record) (*Ack,
 		r.Seed = seed
 		ack, err = db.putOnce(ctx, k, id, r)
 	}
-	if err == nil && r.Differs {
-		err = db.declareImportedRules(ctx, k, r.Time)
-	}
 	return ack, err
 }
 
@@ -93,6 +90,9 @@ func (d importer) fill(ctx context.Context) error {
 	}
 	if r.From != "" && r.From != env.From {
 		return fmt.Errorf("record %d starts in phase %q, but the machine is in %q: correct the phase or omit it", d.seq+1, r.From, env.From)
+	}
+	if err := d.dropComputedSnapshots(ctx, version); err != nil {
+		return err
 	}
 	if err := d.importRecord(&env); err != nil {
 		return err
@@ -209,14 +209,10 @@ func (d importer) tolerate(version uint64, err error) error {
 
 // importEvent adds an event of this version.
 func (d importer) importEvent(env *record.Envelope) error {
-	k, r := d.m.kind, d.r
-	t := k.types[env.Name]
-	if t == nil {
-		return fmt.Errorf("%w: kind %q has no event %q", ErrBadEvent, k.name, env.Name)
-	}
-	ev, err := t.decode(env.Payload)
+	r := d.r
+	t, ev, err := d.eventOf(env)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrBadEvent, err)
+		return err
 	}
 	if env.Payload, err = d.encodeEvent(t, ev); err != nil {
 		return err
@@ -232,6 +228,20 @@ func (d importer) importEvent(env *record.Envelope) error {
 		return d.reject(seq, err)
 	}
 	return err
+}
+
+// eventOf decodes an event of this version.
+func (d importer) eventOf(env *record.Envelope) (*eventType, any, error) {
+	k := d.m.kind
+	t := k.types[env.Name]
+	if t == nil {
+		return nil, nil, fmt.Errorf("%w: kind %q has no event %q", ErrBadEvent, k.name, env.Name)
+	}
+	ev, err := t.decode(env.Payload)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrBadEvent, err)
+	}
+	return t, ev, nil
 }
 
 // sumKey computes the hash of the record's content if it has an idempotency key but no hash.
@@ -254,12 +264,17 @@ func (d importer) keepsUnwalked() bool {
 	return d.r.History && d.r.Unwalked && (!encoded || d.m.walked || d.m.checkSkipped())
 }
 
-// importOther adds an event that another version of the kind has stored.
+// importOther adds an event that another version of the kind has stored, or that is detached.
 func (d importer) importOther(env *record.Envelope) error {
 	env.Seed, env.Unwalked = d.r.Seed, d.keepsUnwalked()
+	if isRejectedMove(d.r.Unknown) && env.Version == d.m.kind.packed {
+		if _, _, err := d.eventOf(env); err != nil {
+			return err
+		}
+	}
 	if d.r.Unknown == nil {
 		err := d.replayEvent(env)
-		if errors.As(err, new(programFault)) && d.m.kind.types[env.Name] != nil {
+		if errors.As(err, new(programFault)) && d.m.kind.types[env.Name] != nil && d.rulesMayDiffer() {
 			return d.reject(d.seq+1, err)
 		}
 		if err := d.tolerate(env.Version, err); err != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -20,21 +19,20 @@ func (m rejectedMove) Unwrap() []error { return []error{m.error, ErrProgram} }
 
 func isRejectedMove(err error) bool { return errors.As(err, new(rejectedMove)) }
 
+// rulesMayDiffer reports whether the record comes from an export, and its kind has rules in Apply.
+func (d importer) rulesMayDiffer() bool { return d.r.History && d.m.kind.replaysApply() }
+
 // reject returns err, the failure of record seq. If that is an exported move, reject notes it in
 // Record.Unknown, so that the next attempt stores the record as it is.
 func (d importer) reject(seq uint64, err error) error {
-	if r := d.r; r.History && r.Name != replacedName && d.m.kind.replaysApply() {
-		r.Unknown = rejectedMove{fmt.Errorf("no stored state follows record %d: %w; if a rule has changed, keep the old one in a branch on Meta.Version", seq, err)}
-		r.Differs = d.sharesRules(r.Version)
+	if r := d.r; d.rulesMayDiffer() && r.Name != replacedName {
+		r.Unknown = rejectedMove{fmt.Errorf("no stored state follows record %d: %w; %s", seq, err, keepRuleAdvice)}
+		r.Differs = true
 	}
 	return err
 }
 
-// sharesRules reports whether verification expects the kind's Apply to reproduce the states of a version.
-func (d importer) sharesRules(version uint64) bool {
-	k := d.m.kind
-	return version == 0 || k.sameRules(version) && !k.upcasts(version)
-}
+const keepRuleAdvice = "if a rule has changed, keep the old one in a branch on Meta.Version"
 
 // continueFrom makes the state in s the machine's state, because a load would start from it. If the
 // replay has reached another one, the snapshots that were computed on the way are false, and removed.
@@ -48,8 +46,8 @@ func (d importer) continueFrom(ctx context.Context, s *record.Snapshot) error {
 	readable := r.Unknown == nil
 	differs := replayed && readable && k.replaysApply() && !k.hasValues(d.m.live, enc)
 	if differs || rejected {
-		r.Differs = differs && d.sharesRules(d.h.Version)
-		if err := d.dropSnapshotsAfter(ctx, r.Confirmed); err != nil {
+		r.Differs, r.OtherRules = differs, !k.sameRules(d.h.Version) || k.upcasts(d.h.Version)
+		if err := d.dropSnapshotsBetween(ctx, r.Confirmed, d.seq); err != nil {
 			return err
 		}
 	}
@@ -57,16 +55,37 @@ func (d importer) continueFrom(ctx context.Context, s *record.Snapshot) error {
 	if !readable {
 		return nil
 	}
+	if differs || rejected {
+		if err := d.checkStoredPhase(); err != nil {
+			return err
+		}
+	}
 	return d.sumHead(enc)
 }
 
-// declareImportedRules declares that the kind's records up to now, or up to the given time if that is
-// later, may follow other rules. An export does not say whether a rollback has declared that.
-func (db *DB) declareImportedRules(ctx context.Context, k *kind, upTo int64) error {
-	return kindnote.RollbackTime.Of(k.stored).Update(ctx, db.notes, func(declared *int64) error {
-		if *declared < upTo {
-			*declared = max(upTo, micros(db.opt.Now()))
-		}
+// checkStoredPhase sets Record.Unknown if the state is not in the phase of the head, so that the
+// import fails unless a later state is. Another version may have its own names for the phases.
+func (d importer) checkStoredPhase() error {
+	k := d.m.kind
+	if d.h.Version != k.packed || d.h.Deleted {
 		return nil
-	})
+	}
+	phase, err := k.phaseOf(d.value())
+	if err == nil && phase != d.h.Phase {
+		d.r.Unknown = rejectedMove{fmt.Errorf("record %d ends in phase %q, but its stored state is in phase %q: import the unchanged export with the release that wrote it, and rename phases in a state migration",
+			d.seq, d.h.Phase, phase)}
+	}
+	return err
+}
+
+// dropComputedSnapshots removes the snapshots that the import has computed before an exported record
+// with a full state. That state may be a copy of an earlier one, as in an undo or a rollback. Reads of
+// the past compare the two, but only if no snapshot lies between, and they trust every snapshot.
+func (d importer) dropComputedSnapshots(ctx context.Context, version uint64) error {
+	r := d.r
+	upgrades := r.Reason == reasonMigrated && version > d.h.Version // A rollback needs the snapshot before it.
+	if r.Name != replacedName || !d.rulesMayDiffer() || d.h.Snapshot <= r.Confirmed || upgrades {
+		return nil
+	}
+	return d.dropSnapshotsBetween(ctx, r.Confirmed, d.seq+1)
 }

@@ -41,7 +41,8 @@ space. An export that lacks lines is rejected; pass -partial for one that you
 have filtered or split. Check is not called, because the records were accepted
 before. Several exports may be concatenated. With -partial, it is up to you to
 keep the machines of a transaction together. The exported states are kept, even
-if this binary's rules would lead to others.
+if this binary's rules would lead to others. Unless a new minor version declares
+those rules, that is possible only if the file has no machines of the kind yet.
 
 All other lines are new events, and must pass Check. Their import stops at the
 first line that cannot be stored, and reports it. The lines before it are
@@ -113,6 +114,9 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	o, err := c.settings()
 	if err != nil {
 		return err
+	}
+	if i.now = o.Now; i.now == nil {
+		i.now = time.Now
 	}
 	for n, k := range c.kinds {
 		c.kinds[n] = k.importing()
@@ -201,6 +205,9 @@ type importer struct {
 	db    *savepoint.DB
 	kinds map[string]machines
 	read  term.Progress
+	now   func() time.Time
+
+	populated map[string]bool // by kind: it had machines before the current run
 
 	snapshotOnly map[string]bool    // SnapshotOnly kinds that were registered with a strategy that keeps records
 	strategy     savepoint.Strategy // Options.Strategy during the import of an export
@@ -248,7 +255,10 @@ type importedMachine struct {
 
 	confirmed  uint64 // see bridge.Record
 	otherRules bool   // moves of another minor version follow that record
-	differs    bool   // see bridge.Record
+	undeclared bool   // its moves replay differently, although their minor version is the kind's
+	overridden bool   // its moves of another minor version replay differently
+	skipped    bool   // a snapshot of an existing record has another state than the database
+	unverified bool   // Validate may not have seen its latest state
 
 	page []existingRecord // a cached page of its existing records
 }
@@ -303,7 +313,7 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 // line that comes from an export.
 func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) error {
 	i.db, i.kinds, i.seen = db, map[string]machines{}, map[machineName]*importedMachine{}
-	i.paged, i.changed = nil, false
+	i.paged, i.changed, i.populated = nil, false, map[string]bool{}
 	for ; i.line != nil && !(untilExport && i.line.History); i.advance() {
 		l, err := i.line, i.lineErr
 		if err == nil {
@@ -327,6 +337,9 @@ func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) 
 		return err
 	}
 	if err := cmp.Or(i.unreadable(), i.unsure()); err != nil {
+		return err
+	}
+	if err := i.checkLatestStates(ctx); err != nil {
 		return err
 	}
 	return i.checkGames(ctx)
@@ -381,6 +394,7 @@ func (i *importer) add(ctx context.Context, l *jsonl.Line) error {
 		return fmt.Errorf("%w %q (if the kind was renamed, list this name in Kind.FormerNames)", errNoTypes, l.Kind)
 	}
 	if l.IsAuxiliary() && (l.Seq != m.line || m.at <= m.had) { // its record already existed
+		i.compareSnapshot(ctx, m, l)
 		return nil
 	}
 	if l.Seq > 0 && l.Seq <= m.line && (l.Name != jsonl.SnapshotName || l.Seq < m.line) {
@@ -450,10 +464,11 @@ func (i *importer) kind(ctx context.Context, l *jsonl.Line) (m machines, err err
 			m, err = typedKind[savepoint.Doc]{doc}.register(i.db)
 		}
 	}
-	if err == nil {
-		i.kinds[name] = m
+	if err != nil {
+		return nil, err
 	}
-	return m, err
+	i.kinds[name] = m
+	return m, i.notePopulated(ctx, m.named())
 }
 
 // put appends the record of a line.
@@ -479,7 +494,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 	}
 	m.latest, m.unknown, i.changed = m.at, l.Unknown, true
 	m.exported = m.exported || l.History
-	m.differs = m.differs || l.Differs
+	m.unverified = l.History && (m.unverified || l.Differs || l.OtherRules)
 	if hasState {
 		m.confirmed, m.otherRules = m.at, false
 	} else if l.OtherRules && l.Name[0] != '_' {
@@ -489,7 +504,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 		m.deleted = l.Name == record.Deleted || l.Snapshot != nil && l.Snapshot.Deleted
 	}
 	i.waiting = append(i.waiting, waitingLine{ack.(*savepoint.Ack), &jsonl.Line{Number: l.Number}, !l.IsAuxiliary()})
-	return nil
+	return i.noteDifference(ctx, m, l)
 }
 
 // explained rewrites an error that matches ErrBadEvent if the usual advice for that error would

@@ -48,7 +48,8 @@ type Record struct {
 	// the import. Put has computed any later snapshots.
 	Confirmed uint64
 	// Put sets OtherRules if the record's version may have had other rules than the kind has now. It
-	// sets Differs if it finds a changed rule that no version declares.
+	// sets Differs if it rejects an exported move, or if a snapshot overrides the replayed state. So
+	// Differs without OtherRules is a changed rule that no version declares.
 	OtherRules, Differs bool
 }
 

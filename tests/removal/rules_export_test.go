@@ -50,7 +50,7 @@ func TestRules_ImportKeepsWhatWasPlayed(t *testing.T) {
 				if minor == 0 {
 					assert.Contains(t, notes, "replays the moves of 2 machines (darts/idle, darts/over) differently")
 				} else {
-					assert.Empty(t, notes)
+					assert.Contains(t, notes, "the exported states of 2 machines (darts/idle, darts/over) were kept")
 				}
 				serveDarts(t, path, next, nil, func(s *savepoint.Store[darts]) {
 					assert.Len(t, dbtest.ListIDs(t, s, savepoint.ListOptions{Label: "score 7"}), 2)
@@ -76,7 +76,7 @@ func TestRules_ImportOfMovesAfterAChange(t *testing.T) {
 		dbtest.AppendAll(t, s, "idle", tenfoldThrow{}, tenfoldThrow{})
 		lines := exportDarts(t, from)
 		path, notes := importDarts(t, lines, next)
-		assert.Empty(t, notes)
+		assert.NotContains(t, notes, "no stored state follows")
 		serveDarts(t, path, next, nil, func(s *savepoint.Store[darts]) {
 			assert.Equal(t, 23, dbtest.Load(t, s, "idle").Value.Score)
 			assertNoFault(t, s, "idle")
