@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -158,4 +160,27 @@ func TestRules_ImportOfALaterExport(t *testing.T) {
 		assert.Empty(t, notesOf(dartsKind(minor, throw{})))
 		assert.Contains(t, notesOf(dartsKind(minor, tenfoldThrow{})), "other states than the database for existing records of 1 machine (darts/g)")
 	}
+}
+
+// TestRules_ImportOfAFaultyPatch has a patch of another version that fails, and a full state after it.
+func TestRules_ImportOfAFaultyPatch(t *testing.T) {
+	t.Parallel()
+	ctx, from, k := t.Context(), dartsPath(t), keep.Kind[darts]{Name: "darts"}
+	db := dbtest.Open(t, from, nil)
+	s, err := keep.Register(db, k)
+	require.NoError(t, err)
+	g := &darts{}
+	for _, g.Score = range []int{1, 2, 77} {
+		dbtest.Must(t)(s.Save(ctx, "g", g))
+	}
+	_, err = s.Revert(ctx, "g", g, savepoint.BeforeLast())
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+	lines := exportDarts(t, from)
+	faulty := strings.Replace(lines, `"Score":77`, `"Score":{"$map":{"$unwrap":[]}}`, 1)
+	require.NotEqual(t, lines, faulty)
+
+	k.Version = savepoint.V(1, 1, 0)
+	var out strings.Builder
+	assert.Zero(t, cli.Run(ctx, []string{"import", dartsPath(t)}, strings.NewReader(faulty), &out, &out, cli.KeepKind(k)), "%s", &out)
 }
