@@ -9,26 +9,42 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// A stored message loses the redacted name and nothing else, however the current rules word it.
+// A stored message loses the redacted name and nothing else, or is refused.
 func TestInto_Reworded(t *testing.T) {
-	doc := func(text string) []byte {
-		b, err := codec.Marshal([]any{text, "Ann Lee"})
+	doc := func(v any) []byte {
+		b, err := codec.Marshal([]any{v, "Bob"})
 		require.NoError(t, err)
 		return b
 	}
-	for _, c := range []struct{ stored, before, after, want string }{
-		{"Ann scored 3", "30 for Ann", "30 for X", "X scored 3"},
-		{"Ann beat Anna, go Ann", "Ann: won, Ann!", "X: won, X!", "X beat Anna, go X"},
-		{"ANN moved", "Ann has moved", "X has moved", "X moved"},
-		{"Zoë moved", "by Zoë", "by Zoé", "Zoé moved"},
-		{"Zoë moved", "Zoë has moved", " has moved", " moved"},
-		{"Bob won", "Ann wins", "X wins", "Bob won"},
-		{"Ann Lee", "Ann", "X", "Ann Lee"},
+	var refused any
+	for _, c := range []struct {
+		name                        string
+		stored, before, after, want any
+	}{
+		{"Ann", "Ann scored 3", "30 for Ann", "30 for X", "X scored 3"},
+		{"Zoë", "Zoë moved", "by Zoë", "by X", "X moved"},
+		{"Player1", "Player Player1 moved", "Player Player1 has moved", "Player X has moved", "Player X moved"},
+		{"Ann", "Bob won", "Ann wins", "X wins", "Bob won"},
+		{"Ann", "Bob", "Ann", "X", "Bob"},
+		{"Ann", "Ann Lee has 3", "Ann Lee has 30", "Ann Lee has 30", "Ann Lee has 3"},
+		{"Ann", "Ann beat Ann Lee", "Ann Lee is out", "Ann Lee is out", refused},
+		{"Ann", "Ann Lee lost", "Ann beat Ann Lee", "X beat Ann Lee", refused},
+		{"Ann", "Ann won, go Ann", "Ann won", "X won", refused},
+		{"Ann", "ANN moved", "Ann has moved", "X has moved", refused},
+		{"Ann", "Anns Zug", "Zug von Ann", "Zug von X", refused},
+		{"Annabel", "Anna. moved", "moved", "moved", refused},
+		{"田中太郎", "田中さんは3点", "3点", "3点", refused},
+		{"3", "Bob has 3", "3 has 30", "X has 30", refused},
+		{"Ann", []any{"start", "ANN moved"}, []any{"Ann moved"}, []any{"X moved"}, refused},
+		{"Ann", map[string]any{"ANN": 3}, map[string]any{"Ann": 3}, map[string]any{"X": 3}, refused},
 	} {
 		var changes Changes
-		require.NoError(t, changes.Learn(doc("Ann"), doc("X")))
-		got, err := changes.Into(doc(c.stored), doc(c.before), doc(c.after))
-		require.NoError(t, err, c.stored)
-		assert.Equal(t, string(doc(c.want)), string(got))
+		require.NoError(t, changes.Learn(doc(c.name), doc("X")))
+		got, err := changes.Into(doc(c.stored), doc(c.before), doc(c.after), true)
+		if c.want == refused {
+			assert.Error(t, err, c.stored)
+		} else if assert.NoError(t, err, c.stored) {
+			assert.Equal(t, string(doc(c.want)), string(got))
+		}
 	}
 }
