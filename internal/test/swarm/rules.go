@@ -157,6 +157,9 @@ func (w *world) refusesPast(n name, seq uint64) bool {
 func (w *world) closeStores(n name) bool {
 	r := w.Model[n].last()
 	byPolicy := w.Strategies[n.Kind] != sp.EventSourced && w.Snapshots.OnClose != sp.Off
+	if w.snapshotOnly(n) && !r.Unlogged { // An earlier strategy has left the move.
+		return false
+	}
 	// Close does not store a result that no digest confirms.
 	unconfirmed := w.finished(r.State) && r.Tick <= max(w.KilledAt, w.Replaced)
 	return byPolicy && r.Version == w.Version && !unconfirmed
