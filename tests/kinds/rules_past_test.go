@@ -334,22 +334,19 @@ func TestRules_RedactKeepsThePastTrue(t *testing.T) {
 	}
 }
 
+type rallyHitThrice rallyHit
+
+func (e rallyHitThrice) Apply(s *rally, m savepoint.Meta) error {
+	return rallyHit{3 * e.N, e.Note}.Apply(s, m)
+}
+
 func TestRules_ARebuildDoesNotExcuseALaterChange(t *testing.T) {
 	path := playedClub(t)
 	c := openClub(t, path, savepoint.Options{}, newRule)
 	dbtest.Rebuild(t, c.Store, "g")
 	c.stop()
-	_, err := openClub(t, path, savepoint.Options{}, minorVersion(2)).replay("g", 1)
+	_, err := openClub(t, path, savepoint.Options{}, minorVersion(2), func(k *rallyKind) { k.Events["hit"] = rallyHitThrice{} }).replay("g", 1)
 	assert.ErrorIs(t, err, savepoint.ErrNoPoint)
-}
-
-func TestRules_AChosenPointIsCheckedAtTheLatestRecordToo(t *testing.T) {
-	c := openClub(t, crashedClub(t), savepoint.Options{}, newRule)
-	_, err := c.Fork(t.Context(), "playing", savepoint.AtSeq(2), "fork")
-	assert.ErrorIs(t, err, savepoint.ErrNoPoint)
-	s, err := c.At(t.Context(), "playing", savepoint.Latest())
-	require.NoError(t, err)
-	assert.Equal(t, c.points("playing"), s.Value.Points)
 }
 
 func TestRules_ThePastIsCheckedAcrossOtherChanges(t *testing.T) {

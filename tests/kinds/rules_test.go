@@ -67,7 +67,9 @@ func (c *club) Write(b []byte) (int, error) {
 	return c.log.Write(b)
 }
 
+// logged stops the release, because the log is written in the background, and returns its log.
 func (c *club) logged() string {
+	c.stop()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.log.String()
