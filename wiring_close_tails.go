@@ -41,7 +41,7 @@ func (db *DB) evictedTails() (n int) {
 // reportUnstored reports that machines may lack their snapshot at Close, for the given reason, which
 // may be nil. It returns an error if that has to cancel a handover. leaving may be nil.
 func (db *DB) reportUnstored(why error, leaving *succession.Leaving) error {
-	if why == nil {
+	if why == nil || len(db.allTails()) == 0 {
 		return nil
 	}
 	if leaving != nil && leaving.NewRules {
