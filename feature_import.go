@@ -305,7 +305,7 @@ func (d importer) importState(env *record.Envelope) error {
 		d.keepOlder() // does nothing if the export had that snapshot
 	}
 	stored := env.Payload
-	if !d.verbatim(env.Version) && !record.IsStateTail(stored) {
+	if !d.verbatim(env.Version) && !record.IsStateTail(stored) && !d.copiesFewerFields(env, enc) {
 		env.Payload, env.Assigned = enc, edit.Surviving(env.Assigned, stored, enc)
 	}
 	env.Revision, env.RevisionName = r.Revision, r.RevisionName

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -88,4 +89,61 @@ func (d importer) dropComputedSnapshots(ctx context.Context, version uint64) err
 		return nil
 	}
 	return d.dropSnapshotsBetween(ctx, r.Confirmed, d.seq+1)
+}
+
+// copiesFewerFields reports whether env is a copy of an earlier state that was made by a release with
+// fewer fields. enc is its state with all fields. Such a record keeps its payload, because an export
+// has no shapes, and so nothing else shows that the copy may differ in those fields.
+func (d importer) copiesFewerFields(env *record.Envelope, enc []byte) bool {
+	if _, _, copied := copiedFrom(d.seq+1, env); !copied || !d.rulesMayDiffer() {
+		return false
+	}
+	stored, errStored := codec.Document(env.Payload)
+	full, errFull := codec.Document(enc)
+	return errStored == nil && errFull == nil && dropLacked(stored, full, nil)
+}
+
+// sameInStoredFields reports whether replayed equals decoded, the state in payload, except in fields
+// that payload lacks. Both are a *State[S].
+func (k *kind) sameInStoredFields(payload []byte, decoded, replayed any) bool {
+	stored, errStored := codec.Document(payload)
+	full, errFull := codec.Document(encodeOrNil(k, decoded))
+	other, errOther := codec.Document(encodeOrNil(k, replayed))
+	return errors.Join(errStored, errFull, errOther) == nil && dropLacked(stored, full, other) && codec.Equal(full, other)
+}
+
+// dropLacked removes the fields that stored lacks from the documents full and other, and reports
+// whether there were any. full is stored after it was decoded and encoded again, so it has gained
+// only the fields of structs, and no entries of maps.
+func dropLacked(stored, full, other any) (dropped bool) {
+	switch full := full.(type) {
+	case map[string]any:
+		stored, isMap := stored.(map[string]any)
+		other, _ := other.(map[string]any)
+		onlyAdds := isMap // Otherwise a field that seems to be lacking may have been renamed.
+		for name := range stored {
+			_, kept := full[name]
+			onlyAdds = onlyAdds && kept
+		}
+		for name, value := range full {
+			if was, has := stored[name]; has {
+				dropped = dropLacked(was, value, other[name]) || dropped
+			} else if onlyAdds {
+				delete(full, name)
+				delete(other, name)
+				dropped = true
+			}
+		}
+	case []any:
+		stored, _ := stored.([]any)
+		other, _ := other.([]any)
+		for i := range min(len(stored), len(full)) {
+			var element any
+			if i < len(other) {
+				element = other[i]
+			}
+			dropped = dropLacked(stored[i], full[i], element) || dropped
+		}
+	}
+	return dropped
 }

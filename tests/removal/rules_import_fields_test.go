@@ -1,0 +1,43 @@
+package removal_test
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+)
+
+// After a rollback, an undo copies a state without the fields that the previous release lacks. In an
+// imported game that is no sign of a changed rule, but a difference in another field still is.
+func TestRules_ImportOfAnUndoThatLacksAField(t *testing.T) {
+	t.Parallel()
+	from := dartsPath(t)
+	dbtest.WithKind(t, from, savepoint.Options{Logger: slog.New(slog.DiscardHandler)}, firstDarts, func(s *savepoint.Store[darts]) {
+		throwDarts(t, s, "g", 3, throw{})
+		_, err := s.Recover(t.Context(), "g", savepoint.RecoverOptions{To: savepoint.BeforeLast()})
+		require.NoError(t, err)
+	})
+	lines := exportDarts(t, from, firstDarts)
+	require.Contains(t, lines, `"Leg":2,`)
+	lines = strings.ReplaceAll(lines, `"Leg":2,`, "")
+
+	path, _ := importDarts(t, lines, firstDarts)
+	serveDarts(t, path, firstDarts, nil, func(s *savepoint.Store[darts]) {
+		st, err := s.At(t.Context(), "g", savepoint.AtSeq(2))
+		require.NoError(t, err)
+		assert.Equal(t, darts{Score: 2, Leg: 2, Status: "Annabel has 2"}, st.Value)
+		assertNoFault(t, s, "g")
+	})
+
+	changed := dartsKind(1, tenfoldThrow{})
+	path, _ = importDarts(t, lines, changed)
+	serveDarts(t, path, changed, nil, func(s *savepoint.Store[darts]) {
+		_, err := s.At(t.Context(), "g", savepoint.AtSeq(2))
+		assert.ErrorIs(t, err, savepoint.ErrNoPoint)
+	})
+}
