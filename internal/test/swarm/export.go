@@ -31,7 +31,7 @@ func (w *world) opExport(name) {
 		typedExport, typedImport = true, true
 	}
 	w.log("export and import; with the types of package keep: %t and %t", typedExport, typedImport)
-	exported := w.command(nil, typedExport, "export", w.path())
+	exported := w.export(typedExport)
 	w.Dir += "i"
 	w.prepareDir()
 	w.command(exported, typedImport, "import", w.path())
@@ -66,6 +66,35 @@ func (w *world) opExport(name) {
 	w.use("export")
 	w.open()
 	w.checkAll()
+}
+
+// export returns an export of the closed file. If that is refused because it would lack a score
+// that a rollback has set aside, export follows the advice to migrate first.
+func (w *world) export(typed bool) []byte {
+	var mayRefuse, mustRefuse bool
+	for _, m := range w.Model {
+		if r := m.last(); r.Lossy && r.NamedBy <= w.Version {
+			score := r.State.Extra.Score
+			mayRefuse, mustRefuse = true, mustRefuse || typed && !r.Deleted && score != 0 && score != unknown
+		}
+	}
+	if mayRefuse {
+		out, err := w.runCommand(w.commandOptions(), nil, typed, "export", w.path())
+		if err == nil && mustRefuse {
+			w.fail("an export drops the values that a rollback has set aside", "%.2000s", out)
+		}
+		if err != nil && strings.Contains(err.Error(), `run "migrate" and export again`) {
+			w.log("the export is refused")
+			w.open()
+			if w.on("live") {
+				w.migrateByCommand()
+			} else {
+				w.opMigrate(name{})
+			}
+			w.close()
+		}
+	}
+	return w.command(nil, typed, "export", w.path())
 }
 
 // importTypo checks that an import cannot give a game of package keep a field that its type lacks.
