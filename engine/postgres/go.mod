@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20270101183915-48c8546d3f1a
-	github.com/liap-tui/savepoint/servertest v0.0.0-20270101183915-48c8546d3f1a
+	github.com/liap-tui/savepoint v0.0.0-20270101211843-09a63fe06cdd
+	github.com/liap-tui/savepoint/servertest v0.0.0-20270101211843-09a63fe06cdd
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -8,8 +8,8 @@ replace github.com/liap-tui/savepoint/s3 => ../../s3
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270101183915-48c8546d3f1a
-	github.com/liap-tui/savepoint/s3 v0.0.0-20270101183915-48c8546d3f1a
+	github.com/liap-tui/savepoint v0.0.0-20270101211843-09a63fe06cdd
+	github.com/liap-tui/savepoint/s3 v0.0.0-20270101211843-09a63fe06cdd
 	github.com/stretchr/testify v1.12.1
 )
 
