@@ -31,7 +31,6 @@ type (
 		NewLeg, Last bool
 	}
 	tenfoldThrow throw // scores ten points, and has another message
-	legThrow     throw // counts twice in its leg, which leaves no trace in the next one
 	strictThrow  throw // rejects the third throw
 	earlyThrow   throw // ends the game at two points
 )
@@ -50,11 +49,6 @@ func (e throw) Apply(g *darts, _ savepoint.Meta) error { return e.score(g, 1, "%
 
 func (e tenfoldThrow) Apply(g *darts, _ savepoint.Meta) error {
 	return throw(e).score(g, 10, "%[2]d points for %[1]s")
-}
-
-func (e legThrow) Apply(g *darts, m savepoint.Meta) error {
-	g.Leg++
-	return throw(e).Apply(g, m)
 }
 
 func (e strictThrow) Apply(g *darts, m savepoint.Meta) error {
