@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/liap-tui/savepoint v0.0.0-20270101211843-09a63fe06cdd
+	github.com/liap-tui/savepoint v0.0.0-20270101214636-827b496c6ad9
 	github.com/stretchr/testify v1.12.1
 )
 
