@@ -101,13 +101,13 @@ func TestImport_Incomplete(t *testing.T) {
 		{join(ab[:5]) + ab[5][:20], "line 6: unexpected end of JSON: the export that began on line 1 is truncated", ""},
 		{join(ab[1:]), "line 1: this is record 2 of purse/a, but the database has 0 of its records: the start of the export", ""},
 		{join(ab[:2], ab[3:]), "line 3: record 4 of purse/a follows record 2: lines of the export are missing", ""},
-		{join(ab[4:]), "line 2: an export ends here, but its first line is missing", ""},
-		{join(ab[:2], ab[4:]), "line 4: the export that ends here had 6 lines, but the input has 4", ""},
+		{join(ab[4:]), "line 4: an export ends here, but its first line is missing", ""},
+		{join(ab[:2], ab[4:]), "line 6: the export that ends here had 8 lines, but the input has 6", ""},
 		{join(ab[:4], cd), "line 5: another export begins here, and the one that began on line 1 is truncated", ""},
-		{join(cd, ab[:4]), "line 10: the export that began on line 7 is truncated", ""},
+		{join(cd, ab[:4]), "line 12: the export that began on line 9 is truncated", ""},
 		{join(ab[:5], bad), `line 6: kind "purse" has no event "payed"`, ""},
 		{marks.ReplaceAllString(join(ab[:5], bad), ""), "nothing from line 1 on was imported", ""},
-		{strings.Replace(join(ab), `"export_lines":6`, `"export_lines":6,"export_lost":1`, 1), "lacks 1 record that could not be read", ""},
+		{strings.Replace(join(ab), `"export_lines":8`, `"export_lines":8,"export_lost":1`, 1), "lacks 1 record that could not be read", ""},
 		{join(ab[:3]), "the records of purse/a end on line 3, in the middle of a write", "-partial"},
 	}
 	for n := 1; n < len(ab); n++ {
