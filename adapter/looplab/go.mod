@@ -5,7 +5,7 @@ go 1.26
 replace github.com/liap-tui/savepoint => ../..
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270101214636-827b496c6ad9
+	github.com/liap-tui/savepoint v0.0.0-20270101221305-49f63dc3b0f2
 	github.com/looplab/fsm v1.0.3
 	github.com/stretchr/testify v1.12.1
 )

@@ -8,8 +8,8 @@ replace github.com/liap-tui/savepoint/s3 => ../../s3
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270101214636-827b496c6ad9
-	github.com/liap-tui/savepoint/s3 v0.0.0-20270101214636-827b496c6ad9
+	github.com/liap-tui/savepoint v0.0.0-20270101221305-49f63dc3b0f2
+	github.com/liap-tui/savepoint/s3 v0.0.0-20270101221305-49f63dc3b0f2
 	github.com/stretchr/testify v1.12.1
 )
 

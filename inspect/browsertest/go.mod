@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270101214636-827b496c6ad9
+	github.com/liap-tui/savepoint v0.0.0-20270101221305-49f63dc3b0f2
 	github.com/stretchr/testify v1.12.1
 )
 
