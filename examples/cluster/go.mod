@@ -11,8 +11,8 @@ replace (
 require (
 	github.com/coder/websocket v1.8.16
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20270101221305-49f63dc3b0f2
-	github.com/liap-tui/savepoint/engine/postgres v0.0.0-20270101221305-49f63dc3b0f2
+	github.com/liap-tui/savepoint v0.0.0-20270101222140-a027084d294c
+	github.com/liap-tui/savepoint/engine/postgres v0.0.0-20270101222140-a027084d294c
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270101221305-49f63dc3b0f2
+	github.com/liap-tui/savepoint v0.0.0-20270101222140-a027084d294c
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/grpc v1.83.2
 )

@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270101221305-49f63dc3b0f2
+	github.com/liap-tui/savepoint v0.0.0-20270101222140-a027084d294c
 	github.com/stretchr/testify v1.12.1
 )
 
