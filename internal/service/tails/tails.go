@@ -2,8 +2,8 @@
 // records after a machine's latest snapshot. The next release would have to replay them, so a changed
 // rule would change the machine.
 //
-// The root stores the tails of the machines in its cache itself. A [Keeper] finds the others: those
-// that have left the cache, and those of earlier runs.
+// The root stores the tails of the machines in its cache itself. A [Keeper] finds the machines that
+// have left the cache, and the ones that earlier runs wrote.
 package tails
 
 import (
@@ -173,7 +173,7 @@ func (k *Keeper) flush(ctx context.Context, rest restFunc) error {
 	return err
 }
 
-// storeEvicted stores the tails of machines, and forgets those that were not evicted again meanwhile.
+// storeEvicted stores the tails of machines, and forgets each one that has not been evicted again.
 func (k *Keeper) storeEvicted(ctx context.Context, ids []string, t *tally) {
 	k.mu.Lock()
 	before := k.added
