@@ -359,6 +359,8 @@ func TestRules_ThePastIsCheckedAcrossOtherChanges(t *testing.T) {
 		for seq := range uint64(3) {
 			_, err := c.At(t.Context(), "g", savepoint.AtSeq(seq+1))
 			assert.ErrorIs(t, err, savepoint.ErrNoPoint, "record %d", seq+1)
+			_, err = c.Recover(t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(seq + 1)})
+			assert.ErrorIs(t, err, savepoint.ErrNoPoint, "Recover to record %d", seq+1)
 		}
 	})
 	t.Run("SnapshotOnly", func(t *testing.T) {
