@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
@@ -32,10 +31,7 @@ The fields of a saved state begin with "State.", such as State.Players.0. For
 archived records, run "compact -undo" first. The old bytes remain in backups,
 and in the file's free space until you run "vacuum".` + repairHelp,
 		flags: func(f *flag.FlagSet) {
-			f.Func("clear", "clear this event `field`, such as Text or Players.2.Name; may be repeated", func(path string) error {
-				r.Fields = append(r.Fields, strings.Split(path, "."))
-				return nil
-			})
+			r.defineClear(f)
 			f.BoolVar(&r.Actor, "actor", false, "clear the actor, reason, cause, correlation ID, key, tags and error message")
 		},
 		run: func(ctx context.Context, c *call) error {
