@@ -142,3 +142,47 @@ func BenchmarkSave(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkReload measures the CPU time of taking back a small move, with Reload if it is unsaved
+// and with Revert if it is saved.
+func BenchmarkReload(b *testing.B) {
+	for _, undo := range []string{"Reload", "Revert"} {
+		for _, shape := range []string{"values", "pointers", "any", "map"} {
+			b.Run(undo+"/"+shape, func(b *testing.B) {
+				armies := inMemory(b, keep.Kind[army]{})
+				a, _ := newArmy(shape, 10_000)
+				save(b, armies, "a", a)
+				var spent time.Duration
+				for b.Loop() {
+					a.Tick++
+					a.last().HP--
+					if undo == "Revert" {
+						save(b, armies, "a", a)
+					}
+					start := cpuTime(b)
+					if undo == "Revert" {
+						must(armies.Revert(b.Context(), "a", a, savepoint.BeforeLast()))
+					} else {
+						must(armies.Reload(b.Context(), "a", a))
+					}
+					spent += cpuTime(b) - start
+				}
+				b.ReportMetric(0, "ns/op")
+				b.ReportMetric(float64(spent.Microseconds())/float64(b.N), "cpu-µs/op")
+			})
+		}
+	}
+}
+
+// last returns one of the army's units.
+func (a *army) last() *unit {
+	switch {
+	case a.Values != nil:
+		return &a.Values[len(a.Values)-1]
+	case a.Pointers != nil:
+		return a.Pointers[len(a.Pointers)-1]
+	case a.Any != nil:
+		return a.Any[len(a.Any)-1].(*unit)
+	}
+	return a.ByName[fmt.Sprint("unit-", len(a.ByName)-1)]
+}

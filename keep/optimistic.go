@@ -57,14 +57,17 @@ func (o *optimistic[V]) add(value V, by *outcome) {
 }
 
 // latest returns the value after the latest write that is not known to have failed.
-func (o *optimistic[V]) latest() V {
+func (o *optimistic[V]) latest() V { return *o.last() }
+
+// last is like latest, but returns a pointer, which is valid until the next call of a method.
+func (o *optimistic[V]) last() *V {
 	o.settle()
-	for _, c := range slices.Backward(o.pending) {
+	for i, c := range slices.Backward(o.pending) {
 		if c.by.get() != failed {
-			return c.value
+			return &o.pending[i].value
 		}
 	}
-	return o.durable
+	return &o.durable
 }
 
 // earlier returns the values that apply if pending writes turn out to have failed, latest first.

@@ -60,6 +60,7 @@ type version struct {
 	doc    []byte // with the struct's IDs; immutable, and usually shared with the cache; nil if unknown
 	game   generation
 	purges uint64
+	read   uint64 // tracked.reads at the latest save or reload that had this result; any later save has failed
 }
 
 // A generation orders the games that this process has stored under one ID. It is not needed to

@@ -5,6 +5,7 @@ package keep_test
 import (
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"reflect"
@@ -52,6 +53,9 @@ type parlor struct {
 	lobby    sync.Map
 	colors   map[string]stool
 	chairs   [2]numberedSeat
+	prices   []int     // shared with other games
+	tariffs  [][]int   // likewise
+	members  []*patron // shared with the rest of the server
 }
 
 type (
@@ -78,6 +82,10 @@ type (
 		player string
 		out    chan string
 	}
+	patron struct {
+		name  string
+		coins int
+	}
 	waitingLine struct{ waiting []*visitor } // It has a conversion.
 	houseRules  struct{ limits map[string]int }
 )
@@ -96,14 +104,21 @@ type parlorHost struct {
 	path   string
 	names  int
 	owners map[chan string]string
+
+	log     *warnings
+	reloads chan func(*parlor) error // from Kind.Repaired
+	shared  struct {
+		prices  []int
+		tariffs [][]int
+	}
 }
 
 func newParlorHost(t *testing.T, o savepoint.Options) *parlorHost {
-	o.Admin = true
-	h := &parlorHost{T: t, path: tempFile(t), owners: map[chan string]string{}}
+	h := &parlorHost{T: t, path: tempFile(t), owners: map[chan string]string{}, log: newWarnings(), reloads: make(chan func(*parlor) error, 1)}
+	o.Admin, o.Logger = true, slog.New(h.log)
 	line := keep.Convert(func(l *waitingLine) ([]*visitor, error) { return slices.Clone(l.waiting), nil },
 		func(waiting []*visitor) (*waitingLine, error) { return &waitingLine{slices.Clone(waiting)}, nil })
-	k := keep.Kind[parlor]{Name: "parlor", Conversions: []keep.Conversion{line}, Repaired: func(string, func(*parlor) error) {}}
+	k := keep.Kind[parlor]{Name: "parlor", Conversions: []keep.Conversion{line}, Repaired: keepLatest(h.reloads)}
 	h.store = register(t, open(t, h.path, &o), k)
 	return h
 }
@@ -136,6 +151,9 @@ func (h *parlorHost) start(seed uint64) {
 		h.nameless, h.points[h.pointers[i]] = append(h.nameless, stool{out: make(chan string)}), 0
 		h.queue.waiting = append(h.queue.waiting, h.visitor())
 	}
+	h.shared.prices, h.shared.tariffs = []int{5, 6, 7}, [][]int{{8}, {9}}
+	h.prices, h.tariffs = h.shared.prices, h.shared.tariffs
+	h.members = []*patron{{name: h.name()}, {name: h.name()}, {name: h.name()}}
 	h.turn = h.pointers[1]
 	h.save()
 }
@@ -146,10 +164,11 @@ func (h *parlorHost) set(assignments ...string) {
 	command(h.T, slices.Concat([]string{"set", h.path, "c"}, assignments, []string{"-yes", "-force"})...)
 }
 
-// reload also checks that the parlor then equals the stored one.
+// reload also checks that the parlor then equals the stored one, and that the shared slices are intact.
 func (h *parlorHost) reload() {
 	h.Helper()
 	head := must(h.store.Reload(h.Context(), "c", h.parlor))
+	require.Equal(h.T, "{[5 6 7] [[8] [9]]}", fmt.Sprint(h.shared))
 	require.Equal(h.T, head.Seq, h.save().Seq, "the reloaded parlor differs from the stored one")
 }
 
@@ -190,25 +209,24 @@ func (c *parlor) players() (visitors map[string]*visitor, regulars map[string]re
 	return visitors, regulars
 }
 
-// held returns the addresses of everything that a server might hold. The values keep them in use.
+// held returns the addresses of everything that a server might hold, except for slices of numbers.
+// The values keep them in use.
 func (c *parlor) held() (addresses map[string]uintptr, values []any) {
 	addresses = map[string]uintptr{}
 	hold := func(path string, v any) { addresses[path], values = reflect.ValueOf(v).Pointer(), append(values, v) }
 	visitors, regulars := c.players()
 	for path, v := range visitors {
 		hold(path, v)
-		hold(path+".hand", v.hand)
 	}
 	for path, r := range regulars {
 		hold(path+".out", r.out)
-		hold(path+".hand", r.hand)
 	}
 	for i, s := range c.nameless {
 		hold(fmt.Sprint("nameless", i), s.out)
 	}
 	for path, v := range map[string]any{"pointers": c.pointers, "byName": c.byName, "points": c.points, "queue": c.queue, "waiting": c.queue.waiting,
 		"linked": c.linked, "linked[0]": c.linked[0], "slice": c.slice, "values": c.values, "boxed": c.boxed, "nameless": c.nameless,
-		"scores": c.scores, "counts": c.counts, "rules": c.rules, "limits": c.rules.limits} {
+		"members": c.members, "members[0]": c.members[0], "counts": c.counts, "rules": c.rules, "limits": c.rules.limits} {
 		hold(path, v)
 	}
 	return addresses, values
@@ -223,25 +241,40 @@ func (h *parlorHost) correction() string {
 		fmt.Sprintf("%s.score=%d", player, n), fmt.Sprintf("%s.name=%s", player, h.name()), fmt.Sprintf("%s.mood=m%d", player, n),
 		fmt.Sprintf("%s.ready=%t", player, n == 0), fmt.Sprintf("%s.hand[1]=%d", player, n), fmt.Sprintf("nameless[%d].score=%d", i, n),
 		[]string{fmt.Sprintf("scores[%d]=%d", i, n), fmt.Sprintf("counts[k%d]=%d", h.IntN(5), n), fmt.Sprintf("points[%d][1]=%d", i, n)}[h.IntN(3)],
+		[]string{fmt.Sprintf("prices[%d]=%d", i, n), fmt.Sprintf("tariffs[1][0]=%d", n), fmt.Sprintf("members[%d].coins=%d", i, n)}[h.IntN(3)],
 	}
 	return all[h.IntN(len(all))]
 }
 
-// move makes a move that leaves all players in their seats.
-func (h *parlorHost) move() {
+// move makes a move that leaves all players in their seats, or only exchanges two pointers. It
+// returns a function that makes the same move in another parlor.
+func (h *parlorHost) move() (again func(*parlor)) {
 	i := h.IntN(3)
 	key := fmt.Sprint("k", i)
-	moves := []func(){
-		func() { h.pointers[i].score++; h.byName[key].mood += "!" },
-		func() { h.plain[i].score++; h.plain[i].mood += "!"; h.queue.waiting[i].score++ },
-		func() { h.array[i].score++; h.slice[i].mood += "!"; h.linked[i].score++ },
-		func() { r := h.values[key]; r.score++; h.values[key] = r },
-		func() { r := h.boxed[1].(regular); r.score++; h.boxed[1] = r; h.boxed[0].(*visitor).ready = true },
-		func() { h.scores[i]++; h.counts[key]++; h.counts["new"]++; h.points[h.turn]++; h.slice[i].hand[0]++ },
-		func() { h.turn = h.pointers[i] },
-		func() { h.pointers[0], h.pointers[i] = h.pointers[i], h.pointers[0] },
+	moves := []func(c *parlor){
+		func(c *parlor) { c.pointers[i].score++; c.byName[key].mood += "!" },
+		func(c *parlor) { c.plain[i].score++; c.plain[i].mood += "!"; c.queue.waiting[i].score++ },
+		func(c *parlor) { c.array[i].score++; c.slice[i].mood += "!"; c.linked[i].score++ },
+		func(c *parlor) { r := c.values[key]; r.score++; c.values[key] = r },
+		func(c *parlor) {
+			r := c.boxed[1].(regular)
+			r.score++
+			c.boxed[1], c.boxed[0].(*visitor).ready = r, true
+		},
+		func(c *parlor) {
+			c.scores[i]++
+			c.counts[key]++
+			c.counts["new"]++
+			c.points[c.turn]++
+			c.slice[i].hand[0]++
+		},
+		func(c *parlor) { c.rules.limits["bet"]++ },
+		func(c *parlor) { c.turn = c.pointers[i] },
+		func(c *parlor) { c.pointers[0], c.pointers[i] = c.pointers[i], c.pointers[0] },
 	}
-	moves[h.IntN(len(moves))]()
+	again = moves[h.IntN(len(moves))]
+	again(h.parlor)
+	return again
 }
 
 // After set has assigned numbers, strings and booleans, all that a server holds is still part of
@@ -332,6 +365,7 @@ func TestReload_NothingEndsUpWithAnotherPlayer(t *testing.T) {
 		h.start(seed)
 		for step := range 6 {
 			h.reseat(h.parlor)
+			h.members[0].coins++ // The save has something to undo.
 			h.save()
 			how := h.IntN(5)
 			switch how {
@@ -353,10 +387,7 @@ func TestReload_NothingEndsUpWithAnotherPlayer(t *testing.T) {
 				names[v] = v.name
 			}
 			if how == 4 {
-				_, err := h.store.Revert(t.Context(), "c", h.parlor, savepoint.BeforeLast())
-				if step > 0 || err == nil {
-					require.NoError(t, err)
-				}
+				must(h.store.Revert(t.Context(), "c", h.parlor, savepoint.BeforeLast()))
 			}
 			h.reload()
 			where := fmt.Sprintf("seed %d, step %d, case %d", seed, step, how)
@@ -460,7 +491,7 @@ func TestReload_Examples(t *testing.T) {
 		h.save()
 		h.colors["white"], h.colors["black"], h.colors["red"] = black, white, stool{1, red.out}
 		h.reload()
-		assert.Equal(t, map[string]stool{"white": {score: 1}, "black": {score: 2}, "red": red}, h.colors)
+		assert.Equal(t, map[string]stool{"white": {score: 1}, "black": {score: 2}, "red": {}}, h.colors)
 	})
 	run("a redaction that moves players", func(t *testing.T) {
 		require.NoError(t, h.store.Redact(t.Context(), "c", func(c *parlor, _ *savepoint.Meta) error {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
 )
 
 // rooms connects the structs of a kind with one open database. All its Stores of the kind share it.
@@ -74,9 +75,10 @@ func (s *store) reloadIfStale(ctx context.Context, id string, game any) error {
 	if game == nil {
 		return s.errorf("reload", id, errNilGame)
 	}
+	t := s.track(game)
 	var v visit
 	_, err := s.machines.Update(ctx, id, func(m *savepoint.Machine[Document]) (err error) {
-		v, err = s.visit(m, s.track(game))
+		v, err = s.visit(m, t)
 		if v.situation == current || v.situation == changed { // It must hear of the next change too.
 			s.typ.rooms.locked(func() { v.binding.room = v.binding.serial })
 		}
@@ -85,7 +87,9 @@ func (s *store) reloadIfStale(ctx context.Context, id string, game any) error {
 	switch {
 	case err != nil:
 	case v.situation == changed:
-		_, err = s.reload(ctx, id, game)
+		// A move whose message waits, or whose save has failed, must not survive without its message.
+		spares := t.outbox.idle() && v.seen.read == t.reads.Load()
+		_, err = s.restore(ctx, id, game, graph.Reload{Saved: v.seen.doc, Spares: spares})
 	case refusals[v.situation] != nil:
 		err = s.errorf("reload", id, refusals[v.situation])
 	}

@@ -32,6 +32,8 @@ type decoder struct {
 	lists  bool      // filled is wanted
 	filled []*object // in this pass
 
+	lacks map[*field]bool // the fields that a stored struct lacks; nil unless they are wanted
+
 	reversals []*reversal           // of this pass, in the order in which they were completed
 	shared    map[*object]*reversal // those of converted types that can be nil
 	lockers   []reflect.Value       // the fields of this pass that are a sync.Locker or a *sync.Cond
@@ -289,7 +291,7 @@ func reviveAll(p *plan, a address) {
 
 func (d *decoder) opaque(p *plan, a address, i int) int {
 	next := codec.Skip(d.b, i, 1)
-	if d.update != nil && holds(p, a, d.b[i:next]) {
+	if d.update != nil && (d.leavesAtomic(i) || holds(p, a, d.b[i:next])) {
 		return next
 	}
 	var err error
@@ -352,6 +354,9 @@ func (d *decoder) fields(p *plan, a address, start int) int {
 	for j := 0; j < len(p.fields) && found < len(p.fields); j++ {
 		if _, ok := codec.Lookup(d.b, start, p.fields[j].name); !ok {
 			d.reset(p.fields[j].plan, a.add(p.fields[j].offset))
+			if d.lacks != nil {
+				d.lacks[&p.fields[j]] = true
+			}
 		}
 	}
 	reviveAll(p, a)

@@ -1,9 +1,10 @@
 package graph
 
 import (
+	"bytes"
 	"reflect"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 )
@@ -29,15 +30,28 @@ type spot struct {
 func spotOf(k nodeKey, offset int) spot { return spot{offset, k.plan, min(k.len, 0)} }
 
 func (c *Codec) imageOf(b []byte) (*image, error) {
-	im := &image{root: reflect.New(c.root.typ).Interface(), ids: new(Identities), spots: map[spot]*object{}}
-	im.decoder = &decoder{Codec: c, b: b, lists: true}
+	im := &image{root: reflect.New(c.root.typ).Interface(), ids: new(Identities)}
+	im.decoder = &decoder{Codec: c, b: b, lists: true, lacks: map[*field]bool{}}
 	if err := im.decode(im.root, im.ids); err != nil {
 		return nil, err
 	}
+	im.spots = make(map[spot]*object, len(im.filled))
 	for _, o := range im.filled {
 		im.spots[spotOf(o.nodeKey, o.offset)] = o
 	}
 	return im, nil
+}
+
+// unnumbered returns the types whose resources have no IDs in the document. Such a type has gained
+// its first skipped field since the document was stored.
+func (im *image) unnumbered() map[*plan]bool {
+	plans := map[*plan]bool{}
+	for _, o := range im.filled {
+		if o.id == 0 && o.isResource() {
+			plans[o.plan] = true
+		}
+	}
+	return plans
 }
 
 // bytes returns the encoding of the value at i.
@@ -97,14 +111,56 @@ func (im *image) pairs(i int) (keys, values []int) {
 // fieldOffsets returns the offset of each field in p.fields, for the struct at i.
 func (im *image) fieldOffsets(p *plan, i int) []int {
 	offsets := slices.Repeat([]int{nowhere}, len(p.fields))
-	keys, values := im.pairs(i)
-	for k, key := range keys {
-		name, _, _ := codec.ReadString(im.b, key)
-		if f, ok := p.byName[string(name)]; ok {
-			offsets[f] = values[k]
+	n, i, _ := codec.ReadMap(im.b, i)
+	for f := 0; n > 0; n-- {
+		name, value, _ := codec.ReadString(im.b, i)
+		k, ok := f, f < len(p.fields) && p.fields[f].name == string(name)
+		if !ok {
+			k, ok = p.byName[string(name)]
+		}
+		if ok {
+			offsets[k], f = value, k+1
+		}
+		if n > 1 {
+			i = codec.Skip(im.b, value, 1)
 		}
 	}
 	return offsets
+}
+
+// isZero reports whether the value at i contains nothing but nil, false, 0, "" and the zero time.
+func (im *image) isZero(i int) bool {
+	differs := func(i int) bool { return !im.isZero(i) }
+	switch codec.ClassOf(im.b[i]) {
+	case codec.Array:
+		return !slices.ContainsFunc(im.items(i), differs)
+	case codec.Map:
+		_, values := im.pairs(i)
+		return !slices.ContainsFunc(values, differs)
+	case codec.String, codec.Binary:
+		b, _, _ := codec.ReadBytes(im.b, i)
+		return len(bytes.Trim(b, "\x00")) == 0
+	}
+	v, _ := codec.Document(im.bytes(i))
+	if t, ok := v.(time.Time); ok {
+		return t.IsZero()
+	}
+	return v == nil || reflect.ValueOf(v).IsZero()
+}
+
+// encodedAgain returns the document as the current type would store it, which may have gained or
+// lost fields. It returns nil if that fails.
+func (im *image) encodedAgain() []byte {
+	doc, _ := im.Encode(nil, im.root, metaOf(im.b), im.ids)
+	return doc
+}
+
+// metaOf returns the value of MetaKey in a document.
+func metaOf(doc []byte) []byte {
+	if i, ok := codec.Lookup(doc, 0, MetaKey); ok {
+		return doc[i:codec.Skip(doc, i, 1)]
+	}
+	return codec.AppendMap(nil, 0)
 }
 
 // boxed returns the plan and the offset of the value in the interface at i. The plan is nil unless
@@ -128,57 +184,4 @@ func (im *image) keyText(i int) string {
 		return "\xc1" + string(im.bytes(id)) // No encoding starts with that byte.
 	}
 	return string(im.bytes(i))
-}
-
-// nameFields are the names, in lower case, of the fields that presumably say who a player is.
-var nameFields = []string{"account", "accountid", "displayname", "email", "id", "login", "name", "nick", "nickname", "occupant",
-	"player", "playerid", "playername", "secret", "token", "uid", "user", "userid", "username"}
-
-// names returns the values of the nameFields of the value at i, or "" if all are zero. Those of a
-// nested struct count if it has skipped fields, or if the outer one has no names.
-func (im *image) names(p *plan, i int) string {
-	return im.collect(p, i, func(f *field) bool { return slices.Contains(nameFields, strings.ToLower(f.goName)) })
-}
-
-// label is like names, but falls back on all strings.
-func (im *image) label(p *plan, i int) string {
-	if names := im.names(p, i); names != "" {
-		return names
-	}
-	return im.collect(p, i, func(f *field) bool { return f.plan.op == opString })
-}
-
-func (im *image) collect(p *plan, i int, counts func(*field) bool) string {
-	if p != nil && i != nowhere && p.op == opInterface {
-		p, i = im.boxed(i)
-	}
-	var own, nested, seats strings.Builder
-	switch {
-	case p == nil || i == nowhere:
-	case p.op == opArray && !p.packed:
-		for k, item := range im.items(i) {
-			if text := im.collect(p.elem, item, counts); text != "" {
-				own.Write(codec.AppendString(codec.AppendInt(nil, int64(k)), text))
-			}
-		}
-	case p.op == opStruct:
-		for k, at := range im.fieldOffsets(p, i) {
-			switch f := &p.fields[k]; {
-			case at == nowhere:
-			case counts(f) && !f.plan.refs && !f.plan.resource:
-				if b := im.bytes(at); len(b) > 1 || b[0] != 0 && b[0] != 0xa0 { // 0 and ""
-					own.Write(f.key)
-					own.Write(b)
-				}
-			case f.plan.resource:
-				seats.WriteString(im.collect(f.plan, at, counts))
-			default:
-				nested.WriteString(im.collect(f.plan, at, counts))
-			}
-		}
-	}
-	if own.Len() == 0 {
-		return nested.String() + seats.String()
-	}
-	return own.String() + seats.String()
 }

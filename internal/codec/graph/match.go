@@ -15,23 +15,27 @@ import (
 //
 //  1. it is a resource with the same ID;
 //  2. it had the same address when the document was stored, and has the same names;
-//  3. it is in the same place, and differs only by Past.Assigned or by a redaction; or
-//  4. it is a struct with names in the same place, and differs only behind its references.
+//  3. it is in the same place, and differs only by Past.Assigned or by a redaction;
+//  4. it is a pointer target with the same names, which no other one has (see names.go); or
+//  5. it is a slice of structs in the same place, with the same names in the same order.
+//
+// A slice of numbers or strings is the same only if it is unchanged, because games often share one.
 
-// A verdict says how two values differ. It is 0 if the one may be updated to the other.
+// A verdict says how two values differ. It is 0 if the one may be updated to the other, and
+// remains the same player.
 type verdict uint8
 
 const (
-	inValue     verdict = 1 << iota // in the value's own memory
-	behind                          // behind one of its references
-	unexplained                     // in a way that no assignment or redaction accounts for
+	changed     verdict = 1 << iota
+	unexplained         // in a way that no assignment or redaction accounts for
 
-	different = inValue | unexplained
+	different = changed | unexplained
 )
 
 // A match is what a matcher has found for an object of the new document.
 type match struct {
 	partner *object // its counterpart in the graph's own document
+	byID    bool    // it is a resource, whose ID says which memory it has
 	owns    bool    // the layout shows that it had the partner's memory
 	visited bool
 	verdict verdict
@@ -40,15 +44,22 @@ type match struct {
 }
 
 type matcher struct {
-	from, to  *image
+	from, to   *image
+	assigned   map[int]bool // offsets in to; see Past
+	redacted   bool
+	unnumbered map[*plan]bool // the types of resources that were stored without IDs; see image.unnumbered
+
+	// These are the results.
 	matches   map[*object]*match // by object of to
-	taken     map[*object]bool   // the objects of from that are partners
 	same      map[int]bool       // the offsets in to of the values that are the same as before
-	assigned  map[int]bool       // offsets in to; see Past
-	redacted  bool
-	labels    map[string]bool // of the structs in from, if redacted is set
-	rewinding bool            // to is the document that the graph had before an unsaved move
-	depth     int
+	steady    map[int]bool       // the offsets in to of the atomic values that are unchanged
+	ambiguous *plan              // of a pointer target that is replaced only because its names are not unique
+	order     *order             // nil unless it is wanted
+
+	taken                map[*object]bool // the objects of from that are partners
+	labels               map[string]bool  // of the structs in from, if redacted is set
+	fromRoster, toRoster roster           // nil until they are needed
+	depth                int
 }
 
 // maxMatchDepth limits the recursion through references. Deeper objects are compared later.
@@ -60,19 +71,20 @@ func (m *matcher) run(origins map[*object]*object) {
 		m.labels = map[string]bool{}
 		m.run(origins)
 	}
-	m.matches, m.taken, m.same = map[*object]*match{}, map[*object]bool{m.from.objects[0]: true}, map[int]bool{}
-	for id, o := range m.to.objects {
-		if o.hasLastingID() {
-			m.matches[o] = new(match)
-			m.pair(o, m.from.objects[id])
-		}
-	}
-	for _, o := range m.from.objects {
-		m.taken[o] = m.taken[o] || o.hasLastingID()
-	}
+	m.matches, m.taken = make(map[*object]*match, len(m.to.filled)), make(map[*object]bool, len(m.from.filled))
+	m.same, m.steady, m.ambiguous = map[int]bool{}, map[int]bool{}, nil
+	m.taken[m.from.objects[0]] = true
+	m.pairResources()
 	for _, o := range m.to.filled {
 		if m.matches[o] == nil && m.pair(o, origins[o]) {
 			m.matches[o].owns = true
+		}
+	}
+	if len(m.assigned) == 0 { // An assignment moves nobody, and may exchange two names.
+		for _, o := range m.to.filled {
+			if m.matches[o] == nil && o.len == pointerNode {
+				m.pair(o, m.namesake(o, m.names(m.to, o.plan, o.offset)))
+			}
 		}
 	}
 	for id, o := range m.to.objects {
@@ -85,6 +97,21 @@ func (m *matcher) run(origins map[*object]*object) {
 		if m.matches[o] != nil {
 			m.visit(o)
 		}
+	}
+}
+
+// pairResources pairs the resources by their IDs. One that is in only one document gets no partner,
+// unless the IDs of its type are new.
+func (m *matcher) pairResources() {
+	for id, o := range m.to.objects {
+		if o.hasLastingID() && (m.from.objects[id] != nil || !m.unnumbered[o.plan]) {
+			m.matches[o] = new(match)
+			m.pair(o, m.from.objects[id])
+			m.matches[o].byID = true
+		}
+	}
+	for _, o := range m.from.objects {
+		m.taken[o] = m.taken[o] || o.hasLastingID() && !m.unnumbered[o.plan]
 	}
 }
 
@@ -112,6 +139,8 @@ func (m *matcher) value(p *plan, i, j int) (v verdict) {
 		v = m.reference(p, i, j)
 	case p.op == opInterface:
 		v = m.dynamic(i, j)
+	case p.op == opAtomic:
+		v, m.steady[j] = m.scalar(i, j), m.identical(i, j)
 	case p.op < opStruct || p.packed || m.from.b[i] == codec.Nil || m.to.b[j] == codec.Nil:
 		v = m.scalar(i, j)
 	case p.op == opStruct:
@@ -126,11 +155,14 @@ func (m *matcher) value(p *plan, i, j int) (v verdict) {
 			v = 0
 		}
 	}
-	if v == 0 {
+	if v == 0 && p.op >= opStruct { // The decoder asks about a simpler value only in a map.
 		m.same[j] = true
 	}
 	return v
 }
+
+// identical reports whether the values at i in m.from and at j in m.to have the same encoding.
+func (m *matcher) identical(i, j int) bool { return bytes.Equal(m.from.bytes(i), m.to.bytes(j)) }
 
 // isPlain reports whether assigning a value leaves the struct around it the same player.
 func (m *matcher) isPlain(p *plan, i, j int) bool {
@@ -148,7 +180,7 @@ func (m *matcher) isPlain(p *plan, i, j int) bool {
 }
 
 func (m *matcher) scalar(i, j int) verdict {
-	if m.redacted || m.assigned[j] && codec.ClassOf(m.to.b[j]) == codec.Binary || bytes.Equal(m.from.bytes(i), m.to.bytes(j)) {
+	if m.redacted || m.assigned[j] && codec.ClassOf(m.to.b[j]) == codec.Binary || m.identical(i, j) {
 		return 0
 	}
 	return different
@@ -168,19 +200,22 @@ func (m *matcher) dynamic(i, j int) verdict {
 
 func (m *matcher) fields(p *plan, i, j int) (v verdict) {
 	if m.redacted {
-		was, label := m.from.label(p, i), m.to.label(p, j)
+		was, label := m.label(m.from, p, i), m.label(m.to, p, j)
 		if m.labels[was] = true; label != "" && label != was && m.labels[label] { // The player has moved.
 			m.redacted = false
 			defer func() { m.redacted = true }()
 		}
 	}
-	old := m.from.fieldOffsets(p, i)
-	for k, at := range m.to.fieldOffsets(p, j) {
+	old, now := m.from.fieldOffsets(p, i), m.to.fieldOffsets(p, j)
+	for k, at := range now {
 		if at != nowhere {
 			v |= m.value(p.fields[k].plan, old[k], at)
-		} else if !m.rewinding { // Otherwise the type has gained the field since.
+		} else if !m.redacted && old[k] != nowhere && !m.from.isZero(old[k]) { // The type has gained the field since.
 			v |= different
 		}
+	}
+	if v != 0 && p.resource {
+		m.vouchForFields(p, old, now)
 	}
 	return v
 }
@@ -189,7 +224,7 @@ func (m *matcher) reference(p *plan, i, j int) verdict {
 	old, o := m.from.target(p, i), m.to.target(p, j)
 	switch {
 	case o == nil:
-		if bytes.Equal(m.from.bytes(i), m.to.bytes(j)) || m.redacted && m.to.b[j] == codec.Nil {
+		if m.identical(i, j) || m.redacted && m.to.b[j] == codec.Nil {
 			return 0
 		}
 	case o == m.to.objects[0]:
@@ -204,7 +239,7 @@ func (m *matcher) reference(p *plan, i, j int) verdict {
 			return m.matches[o].verdict
 		}
 	}
-	return behind | unexplained
+	return different
 }
 
 // visit compares an object with its partner, unless that has been done or is under way.
@@ -223,11 +258,8 @@ func (m *matcher) visit(o *object) {
 	}
 	switch {
 	case o.len == pointerNode:
-		v = m.value(o.plan, i, j)
-		if mt.keep = v == 0 || o.hasLastingID(); !mt.keep {
-			names := m.to.names(o.plan, j)
-			mt.keep = (mt.owns || names != "" && v&inValue == 0) && names == m.from.names(o.plan, i)
-		}
+		m.visitTarget(o, mt)
+		return
 	case o.len == convertedNode:
 		v = m.value(o.plan.elem, i, j)
 		mt.keep = v == 0
@@ -236,44 +268,108 @@ func (m *matcher) visit(o *object) {
 		mt.keep = v == 0 || mt.owns
 	case codec.ClassOf(m.to.b[j]) != codec.Array || codec.ClassOf(m.from.b[i]) != codec.Array: // bytes
 		v = m.scalar(i, j)
-		mt.keep = v == 0 && o.len == mt.partner.len || mt.owns
+		mt.keep = m.identical(i, j)
 	default:
 		v, mt.sources = m.elements(o.plan, i, j, o.plan.op == opStruct)
-		mt.keep = v == 0 && o.len == mt.partner.len || mt.owns && m.inOrder(o.plan, i, j)
+		switch {
+		case isScalars(o.plan):
+			mt.keep = v == 0 && m.identical(i, j)
+		case mt.owns:
+			mt.keep = v == 0 && o.len == mt.partner.len || m.inOrder(o.plan, i, j)
+		default:
+			mt.keep = v == 0 && o.len == mt.partner.len || m.hasSamePlayers(o.plan, i, j)
+		}
 	}
 	if m.assigned[j] {
 		v &^= unexplained
 	}
-	// A player is still the same after something in a list of theirs has been assigned.
-	if isList := o.len >= 0 || o.len == mapNode; !mt.keep && (!isList || v&unexplained != 0) {
-		mt.verdict = behind | v&unexplained
+	// A player is still the same after something in a list of theirs has been assigned. After any
+	// other change the list may be another player's hand, even if it is updated in place.
+	if v&unexplained != 0 || o.len == convertedNode && !mt.keep {
+		mt.verdict = changed | v&unexplained
 	}
 }
 
+// visitTarget is the part of visit for a pointer target.
+func (m *matcher) visitTarget(o *object, mt *match) {
+	i, j := mt.partner.offset, o.offset
+	if m.order != nil && m.names(m.to, o.plan, j) != "" {
+		defer m.order.enterPlayer()()
+	}
+	v := m.value(o.plan, i, j)
+	if mt.keep = v == 0 || mt.byID; mt.keep {
+		return
+	}
+	names := m.names(m.to, o.plan, j)
+	if names == m.names(m.from, o.plan, i) {
+		mt.keep = mt.owns || m.namesake(o, names) == mt.partner
+		if names != "" && !mt.keep {
+			m.ambiguous = o.plan
+		}
+	}
+	if !mt.keep || names == "" { // Without names, it may be another player's hand.
+		mt.verdict = changed | v&unexplained
+	}
+}
+
+// isScalars reports whether a value consists of numbers or strings, in arrays and slices.
+func isScalars(p *plan) bool {
+	for range maxDepth {
+		if p.op != opArray && p.op != opSlice {
+			break
+		}
+		p = p.elem
+	}
+	return p.op < opStruct && p.op != opAtomic && p.op != opOnce
+}
+
 // inOrder reports whether a pointer to an element of the slice at i would still lead to the same
-// player if the slice were overwritten with the one at j.
+// player if the slice were overwritten with the one at j, which has had the same memory.
 func (m *matcher) inOrder(elem *plan, i, j int) bool {
 	if elem.op != opStruct {
 		return true
 	}
 	old, items := m.from.items(i), m.to.items(j)
 	for k := range min(len(old), len(items)) {
-		label := m.to.label(elem, items[k])
-		if label != m.from.label(elem, old[k]) || label == "" && len(old) < len(items) && !m.same[items[k]] {
+		if m.identical(old[k], items[k]) && m.same[items[k]] {
+			continue
+		}
+		label := m.label(m.to, elem, items[k])
+		if label != m.label(m.from, elem, old[k]) || label == "" && len(old) < len(items) && !m.same[items[k]] {
 			return false
 		}
 	}
 	return true
 }
 
+// hasSamePlayers is like inOrder, for a slice that may have had other memory. Only names can show
+// that it is the same slice, and nothing shows that the memory beyond its length is free.
+func (m *matcher) hasSamePlayers(elem *plan, i, j int) bool {
+	if elem.op != opStruct {
+		return false
+	}
+	old, items := m.from.items(i), m.to.items(j)
+	if len(items) > len(old) {
+		return false
+	}
+	named := m.namesakes(elem, old, items)
+	for k, item := range items {
+		source, known := named[k]
+		if known && source != k || !known && !m.same[item] {
+			return false
+		}
+	}
+	return len(named) > 0
+}
+
 // elements compares two lists; see match.sources for the second result. If movable is set, an
 // element may have been at another index.
 func (m *matcher) elements(elem *plan, i, j int, movable bool) (v verdict, sources []int) {
-	if elem.op < opStruct && bytes.Equal(m.from.bytes(i), m.to.bytes(j)) {
+	if elem.op < opStruct && elem.op != opAtomic && m.identical(i, j) {
 		return 0, nil
 	}
 	old, items := m.from.items(i), m.to.items(j)
-	named := m.namesakes(elem, old, items)
+	named := m.namedSeats(elem, old, items)
 	redacted := m.redacted
 	if len(old) > len(items) {
 		v = different
@@ -281,7 +377,7 @@ func (m *matcher) elements(elem *plan, i, j int, movable bool) (v verdict, sourc
 	sources, m.redacted = make([]int, len(items)), redacted && len(old) == len(items)
 	for k, item := range items {
 		source, known := named[k]
-		if known && source != k && movable {
+		if known && source != k && movable && len(m.assigned) == 0 { // See run.
 			v |= different
 		} else {
 			source, known = k, known && source == k
@@ -298,48 +394,23 @@ func (m *matcher) elements(elem *plan, i, j int, movable bool) (v verdict, sourc
 			sources[k] = source
 		}
 	}
+	if v != 0 && m.order != nil {
+		m.checkOrder(elem, old, items, func(source, k int) bool { return source == k })
+	}
 	if m.redacted = redacted; redacted {
 		v &^= unexplained
 	}
 	return v, sources
 }
 
-// namesakes returns, for the indexes of items, the index in old of the value with the same label,
-// if no other value in either list has that label. That identifies a struct without an address of
-// its own across an unsaved move, but is not trusted any further.
-func (m *matcher) namesakes(elem *plan, old, items []int) map[int]int {
-	if !m.rewinding || !elem.resource && elem.op != opInterface {
-		return nil
-	}
-	index := func(im *image, offsets []int) map[string]int {
-		indexes := map[string]int{"": nowhere}
-		for k, i := range offsets {
-			label := im.label(elem, i)
-			if _, twice := indexes[label]; twice {
-				k = nowhere
-			}
-			indexes[label] = k
-		}
-		return indexes
-	}
-	before, named := index(m.from, old), map[int]int{}
-	for label, k := range index(m.to, items) {
-		if source, ok := before[label]; ok && source != nowhere && k != nowhere {
-			named[k] = source
-		}
-	}
-	return named
-}
-
 // entries compares two maps of the type p.
 func (m *matcher) entries(p *plan, i, j int) (v verdict) {
 	oldKeys, old := m.from.pairs(i)
 	keys, values := m.to.pairs(j)
-	indexes, named := map[string]int{}, m.namesakes(p.elem, old, values)
+	indexes, named := make(map[string]int, len(oldKeys)), m.namedSeats(p.elem, old, values)
 	for k, key := range oldKeys {
 		indexes[m.from.keyText(key)] = k
 	}
-	var nameless [][2]int // the offsets of the changed values that only their keys identify
 	for k, value := range values {
 		text := m.to.keyText(keys[k])
 		source, found := indexes[text]
@@ -351,32 +422,20 @@ func (m *matcher) entries(p *plan, i, j int) (v verdict) {
 		if p.key.refs {
 			v |= m.value(p.key, oldKeys[source], keys[k])
 		}
-		v |= m.value(p.elem, old[source], value)
-		if namesake, ok := named[k]; ok && namesake == source {
+		entry := m.value(p.elem, old[source], value)
+		v |= entry
+		if namesake, ok := named[k]; entry == 0 || ok && namesake == source {
 			m.same[value] = true
-		} else if m.rewinding && !m.same[value] && p.key.op == opString && m.to.label(p.elem, value) == "" && m.from.label(p.elem, old[source]) == "" {
-			nameless = append(nameless, [2]int{old[source], value})
 		}
 	}
-	m.trustKeys(nameless)
 	if len(indexes) > 0 {
 		v |= different
+	}
+	if v != 0 && m.order != nil {
+		m.checkOrder(p.elem, old, values, func(source, k int) bool { return m.from.keyText(oldKeys[source]) == m.to.keyText(keys[k]) })
 	}
 	if m.redacted {
 		v &^= unexplained
 	}
 	return v
-}
-
-// trustKeys takes pairs of offsets in m.from and m.to, of values without names that have the same
-// key. The key presumably is their name, unless they have changed places with other such values.
-func (m *matcher) trustKeys(pairs [][2]int) {
-	from, to := map[string]bool{}, map[string]bool{}
-	for _, p := range pairs {
-		from[string(m.from.bytes(p[0]))], to[string(m.to.bytes(p[1]))] = true, true
-	}
-	for _, p := range pairs {
-		was, is := m.from.bytes(p[0]), m.to.bytes(p[1])
-		m.same[p[1]] = bytes.Equal(was, is) || !to[string(was)] || !from[string(is)]
-	}
 }

@@ -110,6 +110,7 @@ type field struct {
 	link     bool     // it points to its own struct type, as in a linked list
 	private  bool     // it is an unexported field of another module
 	embedded bool
+	names    bool // it presumably says who a player is; see names.go
 	forced   bool // only its tag keeps it from being skipped
 	offset   uintptr
 	typ      reflect.Type
@@ -289,6 +290,7 @@ func (c *Codec) planStruct(p *plan, where string) {
 			continue
 		}
 		f := field{name: sf.Name, goName: sf.Name, offset: sf.Offset, typ: sf.Type, embedded: sf.Anonymous, private: c.rules.other(sf.PkgPath)}
+		f.names = isNameField(sf.Name)
 		name, tag := p.name+"."+sf.Name, sf.Tag.Get("keep")
 		p.pkg, f.reason = cmp.Or(sf.PkgPath, p.pkg), c.rules.transient(sf.Type)
 		if token.IsIdentifier(tag) {

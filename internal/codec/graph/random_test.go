@@ -409,7 +409,8 @@ func TestRandomGraphs(t *testing.T) {
 				patched, err := patch.Apply(previous, patch.Diff(previous, doc))
 				require.NoError(t, err, where)
 				require.True(t, bytes.Equal(doc, patched), where)
-				require.NoError(t, c.Restore(previous, got, gotIDs, nil), where)
+				_, err = c.Restore(previous, got, gotIDs, Reload{})
+				require.NoError(t, err, where)
 				require.NoError(t, sameGraph(earlier, got, true), where)
 			}
 			previous, earlier = doc, new(world)
@@ -442,7 +443,8 @@ func takeBack(t *testing.T, c *Codec, doc []byte, want *world, seed uint64, wher
 	for range 1 + m.IntN(12) {
 		m.mutate()
 	}
-	require.NoError(t, c.Restore(doc, m.w, ids, past), where)
+	_, err := c.Restore(doc, m.w, ids, Reload{Past: past})
+	require.NoError(t, err, where)
 	require.NoError(t, sameGraph(want, m.w, true), where)
 }
 

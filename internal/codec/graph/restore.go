@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"reflect"
 	"slices"
-
-	"github.com/liap-tui/savepoint/internal/codec"
 )
 
 // A Past tells Restore how the document to restore has come about.
@@ -23,38 +21,143 @@ type Past struct {
 // Whatever lies between Start and End has been replaced along with it.
 type Assignment struct{ Start, End int }
 
+// A Reload holds what the caller of Restore knows and wants. Each field may be zero.
+type Reload struct {
+	Past *Past
+	// Saved is the document that the graph has last saved or loaded. If it is set, Restore reports
+	// the unsaved changes that it takes back.
+	Saved []byte
+	// Spares leaves the unsaved changes in the graph if they can be combined with Past; see
+	// unsaved.go. Saved must then equal Past.Doc.
+	Spares bool
+}
+
+// Losses is what Restore has to report.
+type Losses struct {
+	Fields []string // of the root, with unsaved changes that were taken back
+	// Namesakes is the type of a pointer target that was replaced only because another one has the
+	// same names, or "".
+	Namesakes string
+}
+
 // Restore is like Decode, but overwrites a graph that is in use, and writes only what differs. ids
-// must be the Identities of the graph's latest encoding or decoding. past may be nil.
+// must be the Identities of the graph's latest encoding or decoding.
 //
 // The skipped fields of *root keep their values. An object that is known to be the same is updated
 // in place, and keeps its skipped fields too; see match.go. Any other is replaced by a new one, and
 // is left as it is. For structs that are held by value, see seats.go. After an error the graph is
 // unchanged.
-func (c *Codec) Restore(b []byte, root any, ids *Identities, past *Past) error {
+func (c *Codec) Restore(b []byte, root any, ids *Identities, how Reload) (Losses, error) {
 	to, err := c.imageOf(b)
 	if err != nil {
-		return err
+		return Losses{}, err
 	}
 	ids.mu.Lock()
 	defer ids.mu.Unlock()
-	if past == nil {
-		return c.restore(&matcher{to: to}, c.survey(root, ids, b), nil)
+	r := &restoration{Codec: c, Past: how.Past, to: to}
+	if r.Past == nil {
+		r.now = c.survey(root, ids, b)
+	} else {
+		r.now, r.layout = c.survey(root, ids, r.Doc), ids.layoutOf(r.Version)
 	}
-	now, l := c.survey(root, ids, past.Doc), ids.layoutOf(past.Version)
-	if bytes.Equal(past.Doc, b) {
-		return c.restore(&matcher{to: to}, now, l)
+	var u *unsaved
+	if how.Saved != nil {
+		u = c.findUnsaved(how.Saved, r.now)
 	}
-	if !bytes.Equal(past.Doc, now.doc) { // The changes apply to the graph without its unsaved move.
-		saved, err := c.imageOf(past.Doc)
-		if err != nil {
-			return c.restore(&matcher{to: to}, now, nil)
+	if u != nil {
+		if how.Spares && r.Past != nil {
+			if done, err := r.repairOnly(u); done {
+				return r.losses, err
+			}
 		}
-		if err := c.restore(&matcher{to: saved}, now, l); err != nil {
-			return err
-		}
-		now = c.survey(root, ids, b)
+		r.losses.Fields = u.keys
 	}
-	return c.restore(&matcher{to: to, assigned: outermost(past.Assigned), redacted: past.Redacted}, now, nil)
+	err = r.fully()
+	return r.losses, err
+}
+
+// A restoration is one call of Restore.
+type restoration struct {
+	*Codec
+	*Past
+	to     *image
+	now    *survey
+	layout *layout // that the graph had for Past.Doc, or nil
+	losses Losses
+}
+
+// fully makes the graph equal to the document.
+func (r *restoration) fully() error {
+	switch {
+	case r.Past == nil || bytes.Equal(r.Doc, r.to.b):
+		return r.restore(&matcher{to: r.to, unnumbered: r.to.unnumbered()}, r.layout)
+	case bytes.Equal(r.Doc, r.now.doc):
+		return r.restore(r.repairTo(r.to, outermost(r.Assigned), nil), nil)
+	}
+	// The changes apply to the graph without its unsaved move.
+	saved, err := r.imageOf(r.Doc)
+	if err != nil {
+		return r.restore(&matcher{to: r.to}, nil)
+	}
+	unnumbered := saved.unnumbered()
+	if err := r.restore(&matcher{to: saved, unnumbered: unnumbered}, r.layout); err != nil {
+		return err
+	}
+	r.now = r.survey(r.now.root, r.now.ids, r.to.b)
+	return r.restore(r.repairTo(r.to, outermost(r.Assigned), unnumbered), nil)
+}
+
+// repairTo returns the matcher for a document that differs only by the changes of r.Past.
+func (r *restoration) repairTo(to *image, assigned map[int]bool, unnumbered map[*plan]bool) *matcher {
+	return &matcher{to: to, assigned: assigned, redacted: r.Redacted, unnumbered: unnumbered}
+}
+
+// repairOnly writes the changes of r.Past to the graph, and leaves its unsaved changes. If the two
+// cannot be combined, it does nothing and returns false.
+func (r *restoration) repairOnly(u *unsaved) (done bool, err error) {
+	if u.saved == nil || r.now.image(r.Codec) == nil || r.reorders(u.saved) {
+		return false, nil
+	}
+	x := r.combine(u, r.to, r.Past)
+	if x == nil {
+		return false, nil
+	}
+	both, err := r.imageOf(x.doc)
+	if err != nil { // One side refers to an object that the other has removed, for example.
+		return false, nil
+	}
+	stored := r.layoutAfterRepair(u.saved)
+	err = r.restore(r.repairTo(both, x.assigned, u.saved.unnumbered()), nil)
+	r.now.ids.layout = stored
+	return true, err
+}
+
+// reorders reports whether players have changed places since the graph was saved; see order.go.
+func (r *restoration) reorders(saved *image) bool {
+	m := &matcher{from: r.now.image(r.Codec), to: saved, unnumbered: saved.unnumbered(), order: new(order)}
+	_, origins := r.now.locate(m.from, saved, r.layout)
+	m.run(origins)
+	return m.order.changed
+}
+
+// layoutAfterRepair returns the layout of the repaired document, with which a later Restore can
+// still take the unsaved changes back in place.
+func (r *restoration) layoutAfterRepair(saved *image) layout {
+	var starts map[*object]uintptr
+	if r.layout != nil {
+		starts = saved.locate(r.layout)
+	}
+	m := r.repairTo(r.to, outermost(r.Assigned), saved.unnumbered())
+	m.from = saved
+	m.run(nil)
+	l := r.to.layout()
+	for i, o := range r.to.filled {
+		l.decoded[i].start = 0
+		if mt := m.matches[o]; mt != nil && mt.keep {
+			l.decoded[i].start = starts[mt.partner]
+		}
+	}
+	return l
 }
 
 // outermost returns the starts of the assignments that no other one contains.
@@ -69,50 +172,10 @@ func outermost(list []Assignment) map[int]bool {
 	return starts
 }
 
-// A survey describes a graph in use.
-type survey struct {
-	root   any
-	ids    *Identities
-	doc    []byte // nil if the graph cannot be encoded
-	layout layout
-	nodes  map[liveKey]liveNode
-}
-
-type liveKey struct {
-	start uintptr
-	spot
-}
-
-func liveKeyOf(k nodeKey, start uintptr) liveKey { return liveKey{start, spotOf(k, 0)} }
-
-type liveNode struct {
-	at  address
-	cap int // of a slice
-}
-
-// survey encodes a graph, with the same meta entry as like.
-func (c *Codec) survey(root any, ids *Identities, like []byte) *survey {
-	s, meta := &survey{root: root, ids: ids, nodes: map[liveKey]liveNode{}}, codec.AppendMap(nil, 0)
-	if i, ok := codec.Lookup(like, 0, MetaKey); ok {
-		meta = like[i:codec.Skip(like, i, 1)]
-	}
-	doc, sightings, err := c.encode(nil, root, meta, ids, func(n *node) {
-		key, size := liveKeyOf(n.nodeKey, n.start), n.len
-		if n.len >= 0 && n.via != nil {
-			size = at[sliceHeader](n.home).cap
-		}
-		s.nodes[key] = liveNode{n.at, max(size, s.nodes[key].cap)}
-	})
-	if err == nil {
-		s.doc, s.layout = doc, ids.layout
-		c.rememberSeats(ids, sightings)
-	}
-	return s
-}
-
 // restore overwrites a graph with the document m.to. l is the layout that the graph had for that
 // document, or nil.
-func (c *Codec) restore(m *matcher, now *survey, l *layout) error {
+func (r *restoration) restore(m *matcher, l *layout) error {
+	c, now := r.Codec, r.now
 	ids, u := now.ids, &update{resources: map[uint32]identity{}, vouched: map[seatAt]bool{}, unconverted: map[address]bool{},
 		syncMaps: map[address]map[any]any{}}
 	for _, i := range ids.known {
@@ -120,11 +183,11 @@ func (c *Codec) restore(m *matcher, now *survey, l *layout) error {
 			u.resources[i.id] = i
 		}
 	}
-	if now.doc != nil {
-		m.from, _ = c.imageOf(now.doc) // Without it, only resources are recognized.
-	}
-	if m.from != nil {
+	if m.from = now.image(c); m.from != nil { // Without it, only resources are recognized.
 		u.choose(m, now, l)
+	}
+	if m.ambiguous != nil {
+		r.losses.Namesakes = m.ambiguous.typ.String()
 	}
 	ids.known = nil
 	d := &decoder{Codec: c, b: m.to.b, update: u, lists: true}
@@ -145,18 +208,7 @@ func (c *Codec) restore(m *matcher, now *survey, l *layout) error {
 
 // choose runs m, and turns its matches into u.placements.
 func (u *update) choose(m *matcher, now *survey, l *layout) {
-	live, byAddress := map[*object]liveNode{}, map[liveKey]*object{}
-	for o, start := range m.from.locate(&now.layout) {
-		if key := liveKeyOf(o.nodeKey, start); !o.isConverted() && !now.nodes[key].at.isNil() {
-			live[o], byAddress[key] = now.nodes[key], o
-		}
-	}
-	origins := map[*object]*object{}
-	if m.rewinding = l != nil; m.rewinding {
-		for o, start := range m.to.locate(l) {
-			origins[o] = byAddress[liveKeyOf(o.nodeKey, start)]
-		}
-	}
+	live, origins := now.locate(m.from, m.to, l)
 	m.run(origins)
 
 	// A slice that grows, or a resource that returns, may overlap another object.
@@ -170,11 +222,14 @@ func (u *update) choose(m *matcher, now *survey, l *layout) {
 			extents = append(extents, extent{r.nodeKey, nil})
 		}
 	}
-	u.placements, u.same = map[spot]*placement{}, m.same
+	u.placements, u.same, u.steady = make(map[spot]*placement, len(m.to.filled)), m.same, m.steady
 	for _, o := range m.to.filled {
 		mt := m.matches[o]
-		if mt == nil || !mt.visited || o.hasLastingID() || live[mt.partner].at.isNil() {
+		if mt == nil || !mt.visited || mt.byID || live[mt.partner].at.isNil() {
 			continue
+		}
+		if mt.keep && o.hasLastingID() { // The resource has another ID from now on.
+			delete(u.resources, mt.partner.id)
 		}
 		n := live[mt.partner]
 		p := &placement{old: n.at, keep: mt.keep && (o.len < 0 || 0 < o.len && o.len <= n.cap), sources: mt.sources}
@@ -192,6 +247,12 @@ func (u *update) choose(m *matcher, now *survey, l *layout) {
 			previous.keep, previous = false, e
 		case e.placement != nil:
 			e.keep = false
+		}
+	}
+	if len(m.steady) > 0 {
+		u.kept = map[uintptr]bool{}
+		for _, e := range extents {
+			u.kept[e.start] = e.len != mapNode && (e.placement == nil || e.keep)
 		}
 	}
 }

@@ -19,6 +19,8 @@ type update struct {
 	resources   map[uint32]identity // those that have not been reused yet
 	placements  map[spot]*placement
 	same        map[int]bool            // see matcher
+	steady      map[int]bool            // likewise
+	kept        map[uintptr]bool        // the starts of the objects that are updated in place, if steady has any
 	vouched     map[seatAt]bool         // the seats that are the same as before
 	unconverted map[address]bool        // the converted values that have been kept
 	syncMaps    map[address]map[any]any // see formerEntries
@@ -165,6 +167,12 @@ func (d *decoder) formerEntries(a address) reflect.Value {
 		d.syncMaps[a] = maps.Collect(at[sync.Map](a).Range)
 	}
 	return reflect.ValueOf(d.syncMaps[a])
+}
+
+// leavesAtomic reports whether the value at d.b[i] is an atomic one that was right when Restore
+// began. Another goroutine may have changed it since, and must not lose that change.
+func (d *decoder) leavesAtomic(i int) bool {
+	return d.steady[i] && d.kept[d.place.container] && d.copy == nil && !d.place.standIn
 }
 
 // holds reports whether the time or leaf at a already has the given encoding.

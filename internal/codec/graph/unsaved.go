@@ -1,0 +1,212 @@
+package graph
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// This file finds the unsaved changes of a graph, and combines them with a repair. They need not be
+// a move: the graph may point to an account, which the rest of the server changes at any time.
+//
+// The unit of a change is a field of the root or, if that is a list, one of its elements. Going
+// deeper could give a correction to a player who has since taken the place.
+
+// A piece locates a value in a document. The zero piece stands for a missing value.
+type piece struct {
+	doc        []byte
+	start, end int
+}
+
+func pieceAt(doc []byte, i int) piece { return piece{doc, i, codec.Skip(doc, i, 1)} }
+
+func (s piece) bytes() []byte      { return s.doc[s.start:s.end] }
+func (s piece) equal(t piece) bool { return bytes.Equal(s.bytes(), t.bytes()) }
+
+// rootFields returns the entries of a document by their keys.
+func rootFields(doc []byte) map[string]piece {
+	fields := map[string]piece{}
+	n, i, _ := codec.ReadMap(doc, 0)
+	for range n {
+		key, value, _ := codec.ReadString(doc, i)
+		s := pieceAt(doc, value)
+		fields[string(key)], i = s, s.end
+	}
+	return fields
+}
+
+// parts splits a list into what precedes its elements, and the elements. It returns nil for any
+// other value.
+func (s piece) parts() []piece {
+	if s.doc == nil {
+		return nil
+	}
+	i := s.start
+	if value, wrapped := codec.Lookup(s.doc, i, valueKey); wrapped {
+		i = value
+	}
+	n, i, isList := codec.ReadArray(s.doc, i)
+	if !isList {
+		return nil
+	}
+	parts := []piece{{s.doc, s.start, i}}
+	for range n {
+		parts = append(parts, pieceAt(s.doc, parts[len(parts)-1].end))
+	}
+	return parts
+}
+
+// unsaved describes how a graph differs from the document that it has last saved or loaded.
+type unsaved struct {
+	saved      *image
+	base, mine map[string]piece // the fields of that document in the current type, and of the graph
+	keys       []string         // of the fields that differ, in order
+}
+
+// findUnsaved returns the unsaved changes of a graph, or nil if there are none. If the graph cannot
+// be encoded, any field may have changed.
+func (c *Codec) findUnsaved(saved []byte, now *survey) *unsaved {
+	u := &unsaved{base: rootFields(saved), mine: map[string]piece{}}
+	if now.doc != nil {
+		u.mine = rootFields(now.doc)
+	}
+	if len(u.differingKeys()) == 0 {
+		return nil
+	}
+	if u.saved, _ = c.imageOf(saved); u.saved != nil {
+		if doc := u.saved.encodedAgain(); doc != nil {
+			u.base = rootFields(doc)
+		}
+	}
+	if u.keys = u.differingKeys(); len(u.keys) == 0 {
+		return nil
+	}
+	return u
+}
+
+func (u *unsaved) differingKeys() []string {
+	return slices.DeleteFunc(keysOf(u.base, u.mine), func(key string) bool { return key == MetaKey || u.base[key].equal(u.mine[key]) })
+}
+
+// keysOf returns the keys that either of two documents has, in the order of a document.
+func keysOf(a, b map[string]piece) []string {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// A combination is a document with both a repair and the unsaved changes.
+type combination struct {
+	doc      []byte
+	repair   map[int]bool // the starts of the assignments in the repaired document
+	assigned map[int]bool // the same in doc
+	own      []piece      // the parts that come from the graph
+}
+
+// combine returns the repaired document with the unsaved changes, or nil if they must be taken back.
+func (c *Codec) combine(u *unsaved, repaired *image, past *Past) *combination {
+	doc := repaired.encodedAgain()
+	if doc == nil || len(past.Assigned) > 0 && !bytes.Equal(doc, repaired.b) { // The offsets would be wrong.
+		return nil
+	}
+	theirs := rootFields(doc)
+	x := &combination{repair: outermost(past.Assigned), assigned: map[int]bool{}}
+	keys := slices.DeleteFunc(keysOf(u.mine, theirs), func(key string) bool {
+		isOwn := slices.Contains(u.keys, key)
+		return !isOwn && theirs[key].doc == nil || isOwn && u.mine[key].doc == nil && u.base[key].equal(theirs[key])
+	})
+	x.doc = codec.AppendMap(nil, len(keys))
+	for _, key := range keys {
+		x.doc = codec.AppendString(x.doc, key)
+		if !slices.Contains(u.keys, key) {
+			x.addRepaired(theirs[key])
+		} else if !x.add(u.base[key], u.mine[key], theirs[key]) && !(c.isList(key) && x.addList(u.base[key], u.mine[key], theirs[key])) {
+			return nil
+		}
+	}
+	if past.Redacted && hasOtherText(x.own, doc) {
+		return nil
+	}
+	return x
+}
+
+// isList reports whether a field of the root is a slice or an array.
+func (c *Codec) isList(key string) bool {
+	k, ok := c.root.byName[key]
+	return ok && (c.root.fields[k].plan.op == opSlice || c.root.fields[k].plan.op == opArray)
+}
+
+// add appends a unit as the graph or the repair has changed it. It returns false if both have.
+func (x *combination) add(base, mine, theirs piece) bool {
+	switch {
+	case base.equal(mine):
+		x.addRepaired(theirs)
+	case base.equal(theirs):
+		x.doc, x.own = append(x.doc, mine.bytes()...), append(x.own, mine)
+	default:
+		return false
+	}
+	return true
+}
+
+func (x *combination) addRepaired(s piece) {
+	for at := range x.repair {
+		if s.start <= at && at < s.end {
+			x.assigned[at-s.start+len(x.doc)] = true
+		}
+	}
+	x.doc = append(x.doc, s.bytes()...)
+}
+
+// addList is like add, for a list whose elements are the units. Neither side may have changed its
+// length, and the repair may not have assigned it as a whole.
+func (x *combination) addList(base, mine, theirs piece) bool {
+	was, own, repaired := base.parts(), mine.parts(), theirs.parts()
+	if was == nil || len(own) != len(was) || len(repaired) != len(was) {
+		return false
+	}
+	for at := range x.repair {
+		if repaired[0].start <= at && at < repaired[0].end {
+			return false
+		}
+	}
+	for k := range was {
+		if !x.add(was[k], own[k], repaired[k]) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasOtherText reports whether the values have a string, a key or bytes that doc lacks. After a
+// redaction, any such text may mention what was removed. A time with a zone is no text.
+func hasOtherText(values []piece, doc []byte) bool {
+	other := map[string]bool{}
+	for _, v := range values {
+		eachText(v, func(text []byte) { other[string(text)] = true })
+	}
+	eachText(piece{doc, 0, len(doc)}, func(text []byte) { delete(other, string(text)) })
+	for text := range other {
+		if _, err := parseTime(text); err != nil && text != "" {
+			return true
+		}
+	}
+	return false
+}
+
+func eachText(s piece, fn func(text []byte)) {
+	for i := s.start; i < s.end; {
+		if _, first, ok := codec.ReadMap(s.doc, i); ok {
+			i = first
+		} else if _, first, ok := codec.ReadArray(s.doc, i); ok {
+			i = first
+		} else if text, next, ok := codec.ReadBytes(s.doc, i); ok {
+			fn(text)
+			i = next
+		} else {
+			i = codec.Skip(s.doc, i, 1)
+		}
+	}
+}
