@@ -56,7 +56,8 @@ func (s keepStore[M]) playCopy(n name) {
 	}
 }
 
-// playSet corrects a string in a room with the command set. All of the room's memory must remain.
+// playSet corrects a string in a room with the command set. All of the room's memory must remain,
+// and so must a change that the rest of the server has made to it.
 func (s keepStore[M]) playSet(n name) {
 	w := s.w
 	if w.flush(); w.Model[n].missing() != nil || w.rolledBackTo != 0 || w.Model[n].last().Version != w.Version {
@@ -73,11 +74,45 @@ func (s keepStore[M]) playSet(n name) {
 		}))
 		return all
 	}
-	before := memory()
+	before, restore := memory(), func() {}
+	if w.chance(2) {
+		restore = s.changeFromOutside(n)
+	}
 	w.liveSet(n)
+	restore()
 	s.checkRoom(n)
 	w.same("set keeps the memory of a room", n, before, memory())
 	w.settle()
+}
+
+// changeFromOutside changes a map of a room without a save. The function that it returns waits for
+// the room to have the stored padding, checks that the change is still there, and takes it back.
+func (s keepStore[M]) changeFromOutside(n name) (restore func()) {
+	const key = "outside"
+	w, r := s.w, s.rooms[n.ID]
+	var counts map[string]int64
+	w.must("load the table", s.withTable(n.ID, func(r *room[M]) error {
+		if counts = r.table.counts; counts != nil {
+			counts[key] = 1
+		}
+		return nil
+	}))
+	if counts == nil {
+		return func() {}
+	}
+	w.log("the server changes a map of %v", n)
+	return func() {
+		w.eventually("Kind.Repaired does not reload a room", func() error {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			if want := w.Model[n].last().State.Core.Padding; r.table.padding != want {
+				return fmt.Errorf("%v: want %q, got %q", n, want, r.table.padding)
+			}
+			w.same("set leaves an unsaved change", n, int64(1), counts[key])
+			delete(counts, key)
+			return nil
+		})
+	}
 }
 
 // playFork forks a game, and uses the fork's table under the ID of the original, as a server does
