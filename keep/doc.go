@@ -41,10 +41,11 @@
 //
 // # Shared memory
 //
-// Memory that a game shares with anything outside it, such as a package-level variable, is loaded
-// as a copy unless Kind.External names it. Pointers to values of size zero have no identity. A save
-// fails for the few overlaps that cannot be restored, such as a pointer into a skipped field or
-// into a type with encoding methods.
+// Memory that a game shares with anything outside it, such as a package-level variable, is part of
+// the game unless Kind.External names it. It is loaded as a copy, and [Store.Reload] and
+// [Store.Revert] reset it. Pointers to values of size zero have no identity. A save fails for the
+// few overlaps that cannot be restored, such as a pointer into a skipped field or into a type with
+// encoding methods.
 //
 // # Locks
 //

@@ -212,28 +212,35 @@ func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.Sta
 // Reload resets a game in memory to its last durable state, for example after a save has failed.
 // Hold the game's lock during the call.
 //
-// Reload writes only what differs, and then calls Kind.Attach. The skipped fields of *game (see
-// [Store.Skipped]) keep their values, so the game's lock stays locked. A pointer to a lock keeps
-// its target, and a map of locks loses no entry. A pointer to a struct with skipped fields, such
-// as a player with a connection, stays valid in any case. What else remains depends on the change:
+// Reload writes only what differs, and then calls Kind.Attach. It resets whatever the game points
+// to, even if the rest of the server uses that too, unless Kind.External names it or it is skipped.
+// The skipped fields of *game (see [Store.Skipped]) keep their values, so the game's lock stays
+// locked. A pointer to a lock keeps its target, and a map of locks loses no entry. A pointer to a
+// struct with skipped fields, such as a player with a connection, stays valid in any case.
+//
+// A player is recognized by their names, which are the values of fields such as ID, Name, Token,
+// UserID, AccountID or Email, in any case. A pointer to a struct with the same names stays valid,
+// and so does a pointer into a slice of such structs if their order is the same. Names that two
+// structs of a type share identify neither, and the log warns if that costs a pointer. A slice of
+// numbers or strings is replaced if it changes, because games often share their defaults. What else
+// remains depends on the change:
 //
 //   - If the command set has assigned numbers, strings or booleans, or [Store.Redact] has changed
-//     them, every pointer into the game, slice, map, connection and channel remains. A player
-//     whose name was corrected is still the same player.
+//     them, every other pointer, slice, map, connection and channel remains. A player whose name
+//     was corrected is still the same player.
 //   - An unsaved move is taken back in place. What it has removed or reallocated comes back as a
 //     new value. So does a slice of structs that it has reordered, a converted value that it has
 //     changed, and a struct that it has given to another player.
 //   - After any other change, such as a Revert, the save of another copy or the assignment of an
-//     entire seat, a value remains if it is unchanged and in the same place. Any other is replaced,
-//     so that nothing ends up with another player. Look up your pointers again in Kind.Attach.
+//     entire seat, a value without names remains if it is unchanged and in the same place. Any
+//     other is replaced. Look up your pointers to such values again in Kind.Attach.
 //
-// A struct that the game holds by value, such as an element of a [2]Seat or a []Seat, has no
-// identity. Across an unsaved move it is recognized by fields such as ID, Name or Token, or else by
-// its strings. One in an array or a field also keeps a connection that it was saved with, together
-// with the restored contents, at most 4,096 changes ago. If a seat may now be another player's, its
-// connections and channels are set to nil. Keep each connection in its player's struct: one in a
-// field of the game itself stays where it is, even if the players change places. So does a
-// pointer to an element of an array.
+// A seat that the game holds by value, such as an element of a [2]Seat or a []Seat, keeps its
+// connections and channels if it is unchanged or has the same names. One in an array or a field
+// also keeps a connection that it was saved with, together with the restored contents, at most
+// 4,096 changes ago. Otherwise they are set to nil, because the seat may now have another player's
+// hand. Keep each connection in its player's struct: one in a field of the game itself stays where
+// it is, even if the players change places. So does a pointer to an element of an array.
 //
 // The errors are the same as for Load, and leave the game unchanged. After a failed sync
 // (savepoint.ErrInDoubt) the durable state is unknown until the database is opened again.
@@ -246,7 +253,7 @@ func (s *Store[T]) Reload(ctx context.Context, id string, game *T) (savepoint.He
 // save, and [savepoint.BeforeUndo] to redo it. Hold the game's lock during the call. The undone
 // saves stay in the history; see [savepoint.Machine.RevertTo]. The first save cannot be undone,
 // even if an earlier game had the same ID. Like Save, Revert fails if the game has changes that the
-// struct has not seen.
+// struct has not seen. Unsaved changes are taken back too, and the log names their fields.
 //
 // If an older version of the kind saved the state at p, Revert migrates that state. It may then
 // replace structs such as your players with new ones, instead of updating them in place.

@@ -43,10 +43,14 @@ type Room struct {
 
 type Player struct {
 	token     string
+	accountID string
+	account   *Account `keep:"-"`
 	connected bool
 	conn      net.Conn
 	send      chan []byte
 }
+
+type Account struct{ Coins int }
 
 type Rules struct{ rounds int }
 
@@ -66,7 +70,7 @@ func openRooms(path string) (err error) {
 	savepoint.RegisterType("joker", &Joker{})
 	rooms, hub.rooms, err = keep.Open(path, keep.Kind[Room]{
 		Name:     "room",
-		Attach:   func(id string, r *Room) { r.id = id }, // A fork has its original's fields.
+		Attach:   attach,
 		Repaired: hub.repaired,
 		External: map[string]any{"hub": hub, "classic": classicRules},
 		Skip:     []string{"Player.connected", "Room.cache"},
@@ -76,6 +80,21 @@ func openRooms(path string) (err error) {
 		go r.run()
 	}
 	return err
+}
+
+// attach runs after each load, repair and undo.
+func attach(id string, r *Room) {
+	r.id = id // A fork has its original's fields.
+	for _, p := range r.players {
+		p.account = findAccount(p.accountID)
+	}
+}
+
+var accounts sync.Map
+
+func findAccount(id string) *Account {
+	account, _ := accounts.LoadOrStore(id, new(Account))
+	return account.(*Account)
 }
 
 func (r *Room) run() {
