@@ -186,6 +186,7 @@ func Example_restart() {
 	fmt.Println(r.rejoin("wrong", nil) == nil, r.rejoin("secret", nil).connected)
 	// Output:
 	// Hub.mu (lock)
+	// Player.account (tagged keep:"-")
 	// Player.conn (connection)
 	// Player.connected (listed in Skip)
 	// Player.send (channel)
