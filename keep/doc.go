@@ -101,6 +101,9 @@
 // Send has run a callback without its save. A game that has ended may change a few times without a
 // report, as its players leave.
 //
+// If you read the error from the Ack of a Go, handling it is up to you, as it is with Save. The
+// game is then reported only for the messages of a Send.
+//
 // # Concurrency
 //
 // A Store is safe for concurrent use, but it does not lock your games. Hold a game's lock during

@@ -42,11 +42,8 @@ type attempt struct {
 // the stored game has not reached.
 func (a *attempt) failed() bool {
 	if a.ack != nil {
-		select {
-		case <-a.ack.Done():
-			return a.ack.Err() != nil
-		default:
-		}
+		_, err := bridge.PeekAck(a.ack)
+		return err != nil
 	}
 	return a.err != nil
 }

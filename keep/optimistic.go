@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // An outcome is the result of one write. It is guarded by registry.mu.
@@ -33,8 +34,11 @@ func resultOf(err error) result {
 }
 
 func (o *outcome) get() result {
-	if o.ack != nil && isClosed(o.ack.Done()) {
-		o.ack, o.result = nil, resultOf(o.ack.Err())
+	if o.ack == nil {
+		return o.result
+	}
+	if done, err := bridge.PeekAck(o.ack); done {
+		o.ack, o.result = nil, resultOf(err)
 	}
 	return o.result
 }

@@ -142,7 +142,7 @@ func (s *store) flushOnce(game any, lock sync.Locker, t *tracked) (id string, er
 		defer o.mu.Unlock()
 		o.ack, o.covered = ack, end
 	}); err != nil {
-		(&saving{store: s, id: id, tracked: t}).reportFailure(err)
+		(&saving{store: s, id: id, tracked: t}).reportFailure(nil, err)
 		return id, err
 	} else if ack == nil {
 		return id, nil
@@ -160,7 +160,7 @@ func (s *store) flushOnce(game any, lock sync.Locker, t *tracked) (id string, er
 	lock.Lock()
 	defer lock.Unlock()
 	if v.refused && v.loses {
-		v.reportRefusal(true)
+		v.reportRefusal(nil, true)
 	}
 	s.deliver(id, o, end)
 	return id, nil

@@ -70,21 +70,31 @@ func (g *gameType) finished(doc []byte) bool {
 	return slices.Contains(g.Final, (&Document{doc}).storedMeta().Phase)
 }
 
-// started reports a save whose caller does not wait for it. ack is the result of its Update.
-func (v *saving) started(ack *savepoint.Ack) {
+// started reports a save whose caller does not wait for it. ack is the result of its Update, and
+// answer is the Ack that the caller gets.
+func (v *saving) started(ack, answer *savepoint.Ack) {
 	switch {
 	case v.refused && v.loses:
-		v.reportRefusal(v.playsOn)
+		v.reportRefusal(v.watch(answer), v.playsOn)
 	case v.binding == nil: // The write has failed early, or repeats an idempotency key.
-		if _, err := v.store.bridge.PeekAck(ack); err != nil {
-			v.reportFailure(err)
+		if _, err := bridge.PeekAck(ack); err != nil {
+			v.reportFailure(v.watch(ack), err)
 		}
 	case !v.refused, v.outcome != nil:
-		v.store.status(v.binding).Saving(watchedWrite{v.store.bridge, ack})
+		v.store.status(v.binding).Saving(v.watch(ack))
 		v.forgetWrongIDs()
 	default: // The game has ended, and nothing is left to save.
 		v.binding.status.Load().Dropped()
 	}
+}
+
+// watch returns the write of an Ack. As with Save, an error that the caller reads needs no report,
+// unless messages are waiting for the save.
+func (v *saving) watch(ack *savepoint.Ack) unsaved.Write {
+	if v.background || v.tracked.outbox.waitsFor(v.id) {
+		return watchedWrite{ack}
+	}
+	return watchedCall{watchedWrite{ack}}
 }
 
 // saved ends the report of a game that Save has stored.
@@ -111,8 +121,8 @@ func (v *saving) forgetWrongIDs() {
 	})
 }
 
-// reportFailure reports a save that has failed before its game was visited.
-func (v *saving) reportFailure(err error) {
+// reportFailure reports a save that has failed before its game was visited. w may be nil.
+func (v *saving) reportFailure(w unsaved.Write, err error) {
 	s, r := v.store, v.store.typ.rooms
 	if errors.Is(err, savepoint.ErrClosed) || isClosed(s.bridge.Closing()) {
 		return
@@ -120,12 +130,12 @@ func (v *saving) reportFailure(err error) {
 	var b *binding
 	r.locked(func() { b = r.bind(v.tracked.bindings, v.id, s.opening) })
 	v.tracked.failed.Store(true)
-	s.status(b).Failed(withRemedy(err), false)
+	s.status(b).Failed(w, withRemedy(err), false)
 }
 
 // reportRefusal reports a refused save that loses something. It is urgent if no Reload is to be
-// expected, as when the players have been told of the move.
-func (v *saving) reportRefusal(urgent bool) {
+// expected, as when the players have been told of the move. w may be nil.
+func (v *saving) reportRefusal(w unsaved.Write, urgent bool) {
 	s, b := v.store, v.binding
 	var reloaded, logged bool
 	s.typ.rooms.locked(func() {
@@ -139,7 +149,7 @@ func (v *saving) reportRefusal(urgent bool) {
 		s.logError("a game is no longer saved, so its messages are discarded", v.id, refusals[outdated])
 	default:
 		v.tracked.failed.Store(true)
-		s.status(b).Failed(refusals[v.situation], urgent)
+		s.status(b).Failed(w, refusals[v.situation], urgent)
 	}
 }
 
@@ -152,15 +162,17 @@ func (s *store) status(b *binding) *unsaved.Game {
 }
 
 // A watchedWrite implements unsaved.Write.
-type watchedWrite struct {
-	db  bridge.DB
-	ack *savepoint.Ack
-}
+type watchedWrite struct{ ack *savepoint.Ack }
 
 func (w watchedWrite) Result() (done bool, err error) {
-	done, err = w.db.PeekAck(w.ack)
+	done, err = bridge.PeekAck(w.ack)
 	return done, withRemedy(err)
 }
+
+// A watchedCall implements unsaved.Call.
+type watchedCall struct{ watchedWrite }
+
+func (c watchedCall) Told() bool { return bridge.AckTold(c.ack) }
 
 // withRemedy adds to the error of a save what the application has to do. It returns nil for nil.
 func withRemedy(err error) error {

@@ -53,6 +53,15 @@ var unwaited = map[string]func(s *dens, d *den){
 
 func (s *dens) reports() int { return strings.Count(s.logged(), "no longer saved") }
 
+// giveUp takes back the unsaved moves of d, so that the database closes without an error.
+func (s *dens) giveUp(d *den) {
+	s.full.Store(false)
+	time.Sleep(time.Minute)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	must(s.Reload(s.t.Context(), "a", d))
+}
+
 func TestUnsaved_IsReportedUntilItEnds(t *testing.T) {
 	for name, obstruct := range obstacles {
 		for call, write := range unwaited {
@@ -214,6 +223,80 @@ func TestUnsaved_NotForAFailedSaveOrLeavingPlayers(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 		assert.Empty(t, s.logged())
+	})
+}
+
+// Each request has its own copy of the room, and handles the error of its Go.
+func TestUnsaved_NotForAGoWhoseErrorWasRead(t *testing.T) {
+	for name, obstruct := range obstacles {
+		t.Run(name, func(t *testing.T) {
+			withDens(t, map[string][]string{"": {"over"}}, func(t *testing.T, s *dens) {
+				d := s.playedDen()
+				obstruct(s, d)
+				for n := range 20 {
+					d.host = fmt.Sprint(n)
+					require.Error(t, s.Go(t.Context(), "a", d).Err())
+				}
+				first, second := s.Go(t.Context(), "a", d), s.Go(t.Context(), "a", d)
+				require.Error(t, first.Err())
+				require.Error(t, second.Err())
+				time.Sleep(time.Minute)
+				assert.Zero(t, s.reports(), s.logged())
+				assert.Empty(t, s.unsaved())
+
+				ack := s.Go(t.Context(), "a", d)
+				time.Sleep(time.Minute)
+				assert.Equal(t, 1, s.reports(), "nobody has read this error")
+				assert.NotEmpty(t, s.unsaved())
+				require.Error(t, ack.Err())
+				assert.Empty(t, s.unsaved(), "it has been read now")
+				s.giveUp(d)
+			})
+		})
+	}
+}
+
+// A Go tells its caller nothing about the messages of a Send.
+func TestUnsaved_ReadingAnErrorHidesNoSend(t *testing.T) {
+	for name, obstruct := range obstacles {
+		for _, locks := range []bool{true, false} {
+			t.Run(fmt.Sprint(name, " ", locks), func(t *testing.T) {
+				withDens(t, map[string][]string{"": {"over"}}, func(t *testing.T, s *dens) {
+					d := s.playedDen()
+					obstruct(s, d)
+					if d.host = "bob"; locks {
+						unwaited["Send"](s, d)
+					} else {
+						s.Send("a", d, nil, nil)
+					}
+					time.Sleep(time.Minute)
+					d.mu.Lock()
+					ack := s.Go(t.Context(), "a", d)
+					d.mu.Unlock()
+					require.Error(t, ack.Err())
+					time.Sleep(time.Minute)
+					assert.Equal(t, 1, s.reports())
+					assert.NotEmpty(t, s.unsaved())
+					s.giveUp(d)
+				})
+			})
+		}
+	}
+}
+
+// The package looks at the Ack for its own purposes, which must not count as the caller's reading.
+func TestUnsaved_OnlyTheCallerReadsAnError(t *testing.T) {
+	withDens(t, map[string][]string{"": {"over"}}, func(t *testing.T, s *dens) {
+		d := s.playedDen()
+		obstacles["disk"](s, d)
+		d.host = "bob"
+		s.Go(t.Context(), "a", d)
+		time.Sleep(time.Minute)
+		d.phase = "unknown"
+		_, err := s.Save(t.Context(), "a", d)
+		require.ErrorIs(t, err, savepoint.ErrIllegal)
+		assert.NotEmpty(t, s.unsaved())
+		s.giveUp(d)
 	})
 }
 

@@ -2,7 +2,8 @@
 // cannot return an error, and the Ack of Store.Go is usually ignored, so nothing else would.
 //
 // A problem is logged once, and is part of the database's health from then on, until the game is
-// saved, reloaded, deleted or garbage collected.
+// saved, reloaded, deleted or garbage collected. A problem that consists only of [Call]s also ends
+// when the application reads the error of the latest one.
 package unsaved
 
 import (
@@ -28,6 +29,13 @@ const interval = 500 * time.Millisecond
 type Write interface {
 	// Result does not wait. err is nil unless done is true.
 	Result() (done bool, err error)
+}
+
+// A Call is a Write on which nothing depends but its caller, who can read the result.
+type Call interface {
+	Write
+	// Told reports whether the caller has read an error.
+	Told() bool
 }
 
 // A List holds the games of one kind whose latest save is not known to be stored. It may outlast
@@ -57,6 +65,7 @@ type entry struct {
 	oldest, latest Write
 
 	problem error // nil if there is none
+	call    Call  // the latest that has failed, if nothing but Calls have; otherwise nil
 	since   time.Time
 	logged  bool
 }
@@ -90,14 +99,17 @@ func (g *Game) Saving(w Write) {
 	g.list.watch(g.entry)
 }
 
-// Failed records that the game's current state is not stored. The error should name the remedy. If
-// urgent is set, there is no grace period.
-func (g *Game) Failed(err error, urgent bool) {
+// Failed records that the game's current state is not stored. The error should name the remedy. w
+// is the write that has failed, or nil. If urgent is set, there is no grace period, unless w is a
+// Call that begins a problem: its caller has had no chance to read the error.
+func (g *Game) Failed(w Write, err error, urgent bool) {
 	g.list.mu.Lock()
 	defer g.list.mu.Unlock()
 	g.settle()
 	g.oldest, g.latest = nil, nil
-	if g.record(err); urgent {
+	begins := g.problem == nil
+	g.record(w, err)
+	if urgent && (!begins || g.call == nil) {
 		g.list.report(g.entry)
 	}
 	g.list.watch(g.entry)
@@ -109,7 +121,7 @@ func (g *Game) Saved() {
 		g.list.mu.Lock()
 		defer g.list.mu.Unlock()
 		g.oldest, g.latest = nil, nil
-		g.record(nil)
+		g.record(nil, nil)
 	}
 }
 
@@ -121,28 +133,40 @@ func (g *Game) Dropped() {
 		defer g.list.mu.Unlock()
 		g.settle()
 		g.list.report(g.entry)
-		g.record(nil)
+		g.record(nil, nil)
 	}
 }
 
-// settle takes the results of the writes that have finished.
+// settle takes the results of the writes that have finished, and ends a problem that the
+// application has been told of.
 func (e *entry) settle() {
-	for e.oldest != nil {
-		done, err := e.oldest.Result()
+	for {
+		if e.call != nil && e.call.Told() {
+			e.record(nil, nil)
+		}
+		w := e.oldest
+		if w == nil {
+			return
+		}
+		done, err := w.Result()
 		if !done {
 			return
 		}
 		e.oldest, e.latest = e.latest, nil
-		e.record(err)
+		e.record(w, err)
 	}
 }
 
-// record sets the result of the latest save that has one.
-func (e *entry) record(err error) {
-	if err == nil {
-		e.logged = false
-	} else if e.problem == nil {
+// record sets the result of w, the latest save that has one. w may be nil.
+func (e *entry) record(w Write, err error) {
+	switch {
+	case err == nil:
+		e.logged, e.call = false, nil
+	case e.problem == nil:
 		e.since = time.Now()
+		e.call, _ = w.(Call)
+	case e.call != nil:
+		e.call, _ = w.(Call)
 	}
 	e.problem = err
 }

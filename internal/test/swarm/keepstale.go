@@ -222,10 +222,11 @@ func (s keepStore[M]) expectRefusal(n name, t *table[M], want error) {
 		_, err = s.tables.Save(ctx, n.ID, t)
 	case "Go":
 		w.allowUnsaved(n.ID)
-		_, err = s.tables.Go(ctx, n.ID, t).Wait(ctx)
+		ack := s.tables.Go(ctx, n.ID, t)
 		if want == keep.ErrStale && unsaved.Grace == 0 && !w.on("repaired") {
-			w.expectUnsaved(n.ID, true)
+			w.expectUnsaved(n.ID, true) // Reading the error ends the report.
 		}
+		_, err = ack.Wait(ctx)
 	case "Revert":
 		_, err = s.tables.Revert(ctx, n.ID, t, sp.BeforeLast())
 	case "Delete":
