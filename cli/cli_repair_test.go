@@ -243,7 +243,7 @@ func TestRepair_RunningServer(t *testing.T) {
 	require.NoError(t, err)
 	repaired(t, "redact", path, "g", "2", "-actor", "-yes")
 	assert.NotContains(t, repaired(t, "log", path, "g"), "mallory")
-	notRepaired(t, "use State.Players", "redact", path, "g", "1", "-clear", "Players.0.Name", "-yes")
+	notRepaired(t, "has no field Players.0.Nick", "redact", path, "g", "1", "-clear", "Players.0.Nick", "-yes")
 	repaired(t, "redact", path, "g", "1", "-clear", "State.Players.0.Name", "-yes")
 	assert.Empty(t, load().Value.Players[0].Name)
 

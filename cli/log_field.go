@@ -12,12 +12,13 @@ import (
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/display"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // A pathFlag is a flag whose value is a path in a state.
 type pathFlag struct {
 	text string
-	path display.Path
+	path fieldpath.Path
 }
 
 func (f *pathFlag) String() string { return f.text }
@@ -27,7 +28,7 @@ func (f *pathFlag) Set(text string) (err error) {
 		return errors.New("only one path can be given")
 	}
 	f.text = text
-	f.path, err = display.ParsePath(text)
+	f.path, err = fieldpath.Parse(text)
 	return err
 }
 

@@ -27,7 +27,8 @@ data, including saved states; "log -wide" shows them. Later states, and the
 copies that undos, migrations and "set" have stored, follow the redacted
 records. If "set" has assigned the data itself, redact its record first.
 
-The fields of a saved state begin with "State.", such as State.Players.0. For
+Name a field by the path that "log" prints, such as 'Players[1].Name', or with
+dots, as in Players.1.Name. In a saved state, "State." may come first. For
 archived records, run "compact -undo" first. The old bytes remain in backups,
 and in the file's free space until you run "vacuum".` + repairHelp,
 		flags: func(f *flag.FlagSet) {
@@ -43,12 +44,14 @@ and in the file's free space until you run "vacuum".` + repairHelp,
 				}
 				seqs = append(seqs, seq)
 			}
-			if len(r.Fields) == 0 && !r.Actor {
+			if len(r.paths) == 0 && !r.Actor {
 				return usageErrorf("redact: specify what to erase with -clear or -actor")
 			}
-			q := repair.Request{Op: repair.Redact, Seqs: seqs, Redaction: r.Redaction}
+			q := repair.Request{Op: repair.Redact, Seqs: seqs}
 			return c.repair(ctx, &q, func(d *database, head savepoint.Head) (string, error) {
-				return r.look(ctx, d, head, seqs)
+				what, err := r.look(ctx, d, head, seqs)
+				q.Redaction = r.Redaction // look has located the fields.
+				return what, err
 			}, func(_ repair.Result, err error) error {
 				if err != nil {
 					return err
@@ -64,7 +67,10 @@ and in the file's free space until you run "vacuum".` + repairHelp,
 }
 
 // A redaction specifies what to remove from records.
-type redaction struct{ repair.Redaction }
+type redaction struct {
+	repair.Redaction
+	paths []string // of the fields to clear, as they were typed; see locate
+}
 
 // look returns a description of the redaction, for the user to confirm. It returns an error if a
 // record lacks one of the fields to clear, because the field's name is probably mistyped and the
@@ -80,7 +86,9 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 					rec.Event = map[string]any{"State": rec.Event}
 				}
 				what += fmt.Sprintf("  %d %s %s: %s\n", seq, display.EventName(&rec.Meta), rec.Actor, display.JSON{}.Append(nil, rec.Event))
-				err = r.Clear(rec.Name, rec.Event)
+				var remarks string
+				remarks, err = r.locate(&rec)
+				what += remarks
 			}
 			if err != nil {
 				return "", fmt.Errorf("record %d: %w", seq, err)

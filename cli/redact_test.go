@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// TestRedact_Advice checks that the errors for an archived record and for a field of a full state
+// TestRedact_Advice checks that the errors for an archived record and for a missing field
 // explain what to do.
 func TestRedact_Advice(t *testing.T) {
 	t.Parallel()
@@ -22,7 +22,7 @@ func TestRedact_Advice(t *testing.T) {
 	})
 	for _, c := range []struct{ seq, field, wantText string }{
 		{"1", "Note", `"compact -undo"`},
-		{"2", "Rolls.0", "use State.Rolls.0"},
+		{"2", "Rolls[0", "has no field Rolls[0: the path is malformed"},
 		{"2", "Nothing", "has no field Nothing\n"},
 		{"3", "Note", "has no record 3"},
 	} {

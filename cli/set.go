@@ -25,6 +25,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 func setCommand() *command {
@@ -106,9 +107,18 @@ func loginName() string {
 	return strconv.Itoa(os.Getuid())
 }
 
+// parseAssignment parses an argument such as `Scores["a=b"]=3`. The path keeps its spelling.
 func parseAssignment(text string) (a edit.Assignment, err error) {
-	if a.Path, text, err = edit.Cut(text); err != nil || text == absentValue {
+	_, rest, err := fieldpath.CutAssignment(text)
+	if err != nil {
 		return a, err
+	}
+	if rest == "" {
+		return a, errors.New("= and a value must follow the path")
+	}
+	a.Path = strings.TrimSpace(strings.TrimSuffix(text, rest))
+	if text = strings.TrimSpace(rest[1:]); text == absentValue {
+		return a, nil
 	}
 	if text == "" { // probably an unset variable in a script
 		return a, errors.New(`the value is missing (write "" for an empty string)`)
@@ -136,7 +146,8 @@ func (s *setter) look(ctx context.Context, c *call, d *database) (string, error)
 	var lines string
 	for i, change := range r.Changes {
 		s.Assignments[i].Seen = change.Seen
-		lines += fmt.Sprintf("  %s: %s → %s\n", change.Path, valueForPeople(change.Old, change.Duration), valueForPeople(change.New, change.Duration))
+		path, _, _ := fieldpath.CutAssignment(change.Path) // It has been parsed before.
+		lines += fmt.Sprintf("  %s: %s → %s\n", path, valueForPeople(change.Old, change.Duration), valueForPeople(change.New, change.Duration))
 	}
 	if r.From != r.To {
 		lines += fmt.Sprintf("The phase will change from %q to %q.\n", r.From, r.To)

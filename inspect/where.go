@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/display"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // Limits on a field search.
@@ -31,8 +32,8 @@ const changed = ""
 
 type condition struct {
 	name   string
-	path   display.Path
-	dotted display.Path // name read with its brackets as parts of keys; nil if it has none
+	path   fieldpath.Path
+	dotted fieldpath.Path // name read with its brackets as parts of keys; nil if it has none
 	op     string
 	text   string // in lower case
 	number any    // text parsed as a number, or nil
@@ -54,18 +55,18 @@ func parseWhere(text string) (w where, err error) {
 		return nil, wrongf("where is %d bytes long: use at most %d", len(text), mostWhereBytes)
 	}
 	for text = strings.TrimSpace(text); text != ""; {
-		path, rest, err := display.CutPath(text)
+		path, rest, err := fieldpath.CutCondition(text)
 		m := term.FindStringSubmatch(rest)
 		if name := bareName.FindString(text); name != "" && (err != nil || m == nil) {
-			path, rest, err = display.DottedPath(name), text[len(name):], nil
+			path, rest, err = fieldpath.Dotted(name), text[len(name):], nil
 			m = term.FindStringSubmatch(rest)
 		}
 		if err != nil || m == nil {
 			return nil, wrongf(`where: %.40q is not a condition: write Round=3, Players[0].Score>=10 or Name="Bot 1"`, text)
 		}
 		c := &condition{name: strings.Trim(strings.TrimSuffix(text, rest), `"`), path: path, op: m[1], text: m[2] + m[3]}
-		if slices.ContainsFunc(path, func(s display.Step) bool { return s.Bracketed }) {
-			c.dotted = display.DottedPath(c.name)
+		if slices.ContainsFunc(path, func(s fieldpath.Step) bool { return s.Bracketed }) {
+			c.dotted = fieldpath.Dotted(c.name)
 		}
 		if c.op == "==" || m[3] != "" {
 			c.op = "="
@@ -146,7 +147,7 @@ func (c *condition) values(state map[string]any, visit func([]step, any)) {
 	isExact := len(c.path) == 0 || c.dotted != nil
 	// A name alone asks whether a pointer has changed, and not its target.
 	if isExact || len(c.path) > 1 || c.op != changed {
-		if v, ok := c.path.Find(state); ok {
+		if v, ok := display.Find(state, c.path); ok {
 			if visit(nil, v); isExact {
 				return
 			}
@@ -193,10 +194,10 @@ func walk(v any, path []step, visit func([]step, any)) {
 //
 // A condition that is only an index matches nothing. Such a condition is the remainder of an
 // unquoted value, like the 1 in Name=Bot 1.
-func endsWith(path []step, want display.Path) bool {
+func endsWith(path []step, want fieldpath.Path) bool {
 	left := len(want)
 	for i := len(path) - 1; i >= 0 && left > 0; i-- {
-		if want[left-1].Matches(path[i].name) && (left > 1 || !path[i].index) {
+		if display.Matches(want[left-1], path[i].name) && (left > 1 || !path[i].index) {
 			left--
 		} else if !path[i].index || left == len(want) || want[left].Bracketed {
 			return false

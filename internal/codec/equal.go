@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // Equal reports whether two documents are equal. Times are compared by instant, and int64 and
@@ -154,7 +156,7 @@ func (d *differ) compare(path string, a, b any) {
 	switch x := a.(type) {
 	case map[string]any:
 		if y, ok := b.(map[string]any); ok {
-			compareMaps(d, path, x, y, fieldPath)
+			compareMaps(d, path, x, y, fieldpath.Join)
 			return
 		}
 	case map[int64]any:
@@ -227,21 +229,6 @@ func compareMaps[K cmp.Ordered](d *differ, path string, a, b map[K]any, sub func
 			return
 		}
 	}
-}
-
-func fieldPath(path, key string) string {
-	for i, r := range key {
-		if !(r == '_' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || i > 0 && r >= '0' && r <= '9') {
-			return fmt.Sprintf("%s[%q]", path, key)
-		}
-	}
-	if key == "" {
-		return path + `[""]`
-	}
-	if path == "" {
-		return key
-	}
-	return path + "." + key
 }
 
 // brief formats a value in at most about 80 bytes.

@@ -10,12 +10,13 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // A Field follows the value at one path through the history of a machine.
 type Field struct {
 	history *History
-	path    Path
+	path    fieldpath.Path
 
 	found   bool  // some state had the path
 	reached []any // the longest start of the path that a state had
@@ -23,7 +24,9 @@ type Field struct {
 }
 
 // Field returns the Field for a path.
-func (h *History) Field(p Path) *Field { return &Field{history: h, path: p, nearest: absent{}} }
+func (h *History) Field(p fieldpath.Path) *Field {
+	return &Field{history: h, path: p, nearest: absent{}}
+}
 
 // Changes returns what a record of any type changed at or below the path. Records in ascending
 // order all cost one replay.
@@ -56,8 +59,9 @@ func (h *History) stateAfter(ctx context.Context, seq uint64) (Document, error) 
 func (f *Field) compare(before, after Document) []Change {
 	c := f.history.comparer
 	c.start(before, after)
-	a, oldKeys := f.valueIn(&c.old)
-	b, keys := f.valueIn(&c.now)
+	was, oldKeys := f.valueIn(&c.old)
+	now, keys := f.valueIn(&c.now)
+	a, b := was.v, now.v
 	if b == (absent{}) {
 		keys = oldKeys
 	}
@@ -66,7 +70,7 @@ func (f *Field) compare(before, after Document) []Change {
 		a, b = c.old.target(a), c.now.target(b)
 	}
 	a, b = c.old.withTargets(c.old.content(a), true), c.now.withTargets(c.now.content(b), true)
-	if !slices.ContainsFunc(keys, func(key any) bool { _, ok := key.(span); return ok }) {
+	if !slices.ContainsFunc(keys, isSpan) {
 		c.compare(keys, a, b)
 	} else if !same(a, b) { // Indexes within a range would be misleading.
 		c.add(keys, a, b)
@@ -122,16 +126,16 @@ func (s *side) partTarget(v any, pointers bool) any {
 	return v
 }
 
-func (f *Field) valueIn(s *side) (any, []any) {
-	v, keys, ok := s.lookup(f.path, false)
+func (f *Field) valueIn(s *side) (place, []any) {
+	at, keys, ok := s.lookup(f.path, false)
 	if ok {
 		f.found = true
-		return v, keys
+		return at, keys
 	}
-	if v != (absent{}) && len(keys) >= len(f.reached) {
-		f.reached, f.nearest = keys, v
+	if at.v != (absent{}) && len(keys) >= len(f.reached) {
+		f.reached, f.nearest = keys, at.v
 	}
-	return absent{}, nil
+	return place{v: absent{}}, nil
 }
 
 // Missing describes where the path ends, if Changes has seen states and none of them had the path.

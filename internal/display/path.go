@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // A schema is what paths need to know about a kind.
@@ -52,9 +53,6 @@ func (r *Reader) FieldNames(ctx context.Context, kind string) []string {
 	return slices.Sorted(maps.Keys(r.schema(ctx, kind).fields))
 }
 
-// wholeState is the text of the empty path.
-const wholeState = "(state)"
-
 var identifier = regexp.MustCompile(`^[\pL_][\pL\p{Nd}_]*$`)
 
 // path formats keys and indexes in the syntax of the set command.
@@ -73,7 +71,7 @@ func (s schema) path(steps []any) string {
 		}
 	}
 	if b.Len() == 0 {
-		return wholeState
+		return fieldpath.Whole
 	}
 	return strings.TrimPrefix(b.String(), ".")
 }

@@ -2,55 +2,81 @@ package display
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // Find returns the value at p in a state, following pointers and interfaces. If no key is spelled
-// like a step, it takes the first that the step [Step.Matches].
-func (p Path) Find(state map[string]any) (any, bool) {
+// like a step, it takes the first that the step [Matches].
+func Find(state map[string]any, p fieldpath.Path) (any, bool) {
 	s := side{schema: schema{kept: has(state, patch.MetaKey)}, root: state, homes: homes{}}
-	v, _, ok := s.lookup(p, true)
+	at, _, ok := s.lookup(p, true)
 	if inner, wrapped := state[""]; !ok && wrapped && len(state) == 1 { // a state without named fields
 		s.root = inner
-		v, _, ok = s.lookup(p, true)
+		at, _, ok = s.lookup(p, true)
 	}
 	if !ok {
 		return nil, false
 	}
-	return s.unwrap(v, ""), true
+	return s.unwrap(at, "").v, true
 }
 
-// lookup returns the value at p and the keys that lead to it. If there is none, it returns the last
-// value on the way instead.
-func (s *side) lookup(p Path, ignoreCase bool) (v any, keys []any, ok bool) {
-	v = s.root
+// A place is a value of a document, and where it is stored.
+type place struct {
+	v      any
+	stored []any // the keys from the top of the document, including those of wrappers
+}
+
+// child returns the place that keys select in p.
+func (p place) child(keys ...any) place {
+	for _, key := range keys {
+		p.v = child(p.v, key)
+		if i, isIndex := key.(int); isIndex && len(p.stored) > 0 {
+			if r, inSpan := p.stored[len(p.stored)-1].(span); inSpan {
+				p.stored, key = p.stored[:len(p.stored)-1], r.first+i
+			}
+		}
+		p.stored = append(slices.Clip(p.stored), key)
+	}
+	return p
+}
+
+// lookup returns the place of p, and the keys that its steps stand for. If there is none, it returns
+// the last place on the way instead.
+func (s *side) lookup(p fieldpath.Path, ignoreCase bool) (at place, keys []any, ok bool) {
+	at.v = s.root
 	// The inspector shows a state without named fields under the empty key, and set allows a
 	// leading dot.
 	if len(p) > 0 && p[0].Name == "" {
-		if _, named := v.(map[string]any); !named || !p[0].Quoted && !has(v, "") {
+		if _, named := at.v.(map[string]any); !named || !p[0].Quoted && !has(at.v, "") {
 			p = p[1:]
 		}
 	}
 	for _, step := range p {
-		v = s.unwrap(v, step.Name)
-		if b, ok := v.([]byte); ok {
-			v = byteList(b)
+		at = s.unwrap(at, step.Name)
+		if b, ok := at.v.([]byte); ok {
+			at.v = byteList(b)
 		}
-		key := s.keyOf(v, step, ignoreCase)
-		if !has(v, key) {
-			return v, keys, false
+		key := s.keyOf(at.v, step, ignoreCase)
+		next := at.child(key)
+		if edits, ok := at.v.(map[int64]any); ok && s.isPatch {
+			next = at.child(editOf(edits, key)...)
 		}
-		v, keys = child(v, key), append(keys, key)
+		if next.v == (absent{}) {
+			return at, keys, false
+		}
+		at, keys = next, append(keys, key)
 	}
-	return v, keys, v != absent{}
+	return at, keys, at.v != absent{}
 }
 
 // keyOf returns the key or index of v that step stands for, or nil.
-func (s *side) keyOf(v any, step Step, ignoreCase bool) any {
+func (s *side) keyOf(v any, step fieldpath.Step, ignoreCase bool) any {
 	switch v := v.(type) {
 	case []any:
 		if i, err := strconv.Atoi(step.Name); err == nil && i >= 0 {
@@ -75,7 +101,7 @@ func (s *side) keyOf(v any, step Step, ignoreCase bool) any {
 		}
 		var first any
 		for key := range v {
-			if step.Matches(key) && (ignoreCase || step.Quoted || step.Name == withoutNumber(key)) && (first == nil || key < first.(string)) {
+			if Matches(step, key) && (ignoreCase || step.Quoted || step.Name == withoutNumber(key)) && (first == nil || key < first.(string)) {
 				first = key
 			}
 		}
@@ -86,47 +112,58 @@ func (s *side) keyOf(v any, step Step, ignoreCase bool) any {
 
 // unwrap follows references and enters wrappers. It stops at one that has the given key, such as
 // $type.
-func (s *side) unwrap(v any, key string) any {
+func (s *side) unwrap(at place, key string) place {
 	for range codec.MaxDepth { // References may form a cycle.
-		switch {
+		switch v := at.v; {
 		case has(v, key):
-			return v
+			return at
 		case has(v, codec.ValueKey) && (s.kept || has(v, codec.TypeKey)):
-			v = child(v, codec.ValueKey)
+			at = at.child(codec.ValueKey)
+		case s.isPatch: // It lacks the objects that have not changed, so references cannot be followed.
+			keys := operandOf(v)
+			if keys == nil {
+				return at
+			}
+			at = at.child(keys...)
 		case s.kept && has(v, refKey):
-			v = s.target(v)
+			at = s.follow(at)
 		default:
-			return v
+			return at
 		}
 	}
-	return v
+	return at
 }
 
 // target returns what v refers to, or v itself if it is not a reference.
-func (s *side) target(v any) any {
-	id, ok := child(v, refKey).(int64)
+func (s *side) target(v any) any { return s.follow(place{v: v}).v }
+
+// follow is like target, for places.
+func (s *side) follow(ref place) (to place) {
+	id, ok := child(ref.v, refKey).(int64)
 	if !ok || !s.kept {
-		return v
+		return ref
 	}
-	to, _ := s.homes.find(s.root, id)
-	steps, _ := child(v, atKey).([]any)
-	length, isSlice := child(v, lenKey).(int64)
+	to.v, to.stored = s.homes.find(s.root, id)
+	steps, _ := child(ref.v, atKey).([]any)
+	length, isSlice := child(ref.v, lenKey).(int64)
 	if isSlice && length == 0 {
-		return []any{}
+		return place{[]any{}, ref.stored}
 	}
 	if isSlice && len(steps) == 0 {
 		steps = []any{0}
 	}
 	for i, step := range steps {
-		to = s.content(to)
-		if b, ok := to.([]byte); ok {
-			to = byteList(b)
+		for s.isWrapper(to.v) {
+			to = to.child(codec.ValueKey)
 		}
-		key := s.keyOf(to, Step{Name: fmt.Sprint(step)}, false)
+		if b, ok := to.v.([]byte); ok {
+			to.v = byteList(b)
+		}
+		key := s.keyOf(to.v, fieldpath.Step{Name: fmt.Sprint(step)}, false)
 		if first, ok := key.(int); ok && isSlice && i == len(steps)-1 {
 			key = span{first, first + int(length) - 1}
 		}
-		to = child(to, key)
+		to = to.child(key)
 	}
 	return to
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // TestPath_Printed checks that each path in a list of differences selects its own difference.
@@ -32,7 +33,7 @@ func TestPath_Printed(t *testing.T) {
 		for i, state := range states(1) {
 			a, b := document(state), document(states(2)[i])
 			selected := func(text string) []Change {
-				p, err := ParsePath(text)
+				p, err := fieldpath.Parse(text)
 				require.NoError(t, err, text)
 				return (&History{comparer: newComparer(s)}).Field(p).compare(a, b)
 			}
@@ -45,12 +46,5 @@ func TestPath_Printed(t *testing.T) {
 				assert.Len(t, selected(strings.TrimSuffix(line, ": 1 != 2")), 1, line)
 			}
 		}
-	}
-}
-
-func TestPath_Malformed(t *testing.T) {
-	for _, text := range []string{"", "A[", "A[]", "A[0]B", `A["b]`, `A["b"`, `A["\q"]`, "A=1", "A B", `"A`} {
-		_, err := ParsePath(text)
-		assert.ErrorContains(t, err, "malformed", text)
 	}
 }

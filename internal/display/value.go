@@ -15,16 +15,22 @@ import (
 // A side is one of the two states of a comparison.
 type side struct {
 	schema
-	root  any
-	homes homes
+	root    any
+	homes   homes
+	isPatch bool // root is not a state, but a patch of package keep
 }
 
 // content returns v without the wrappers of objects and pointers.
 func (s *side) content(v any) any {
-	for s.kept && has(v, codec.ValueKey) && !has(v, codec.TypeKey) {
+	for s.isWrapper(v) {
 		v = child(v, codec.ValueKey)
 	}
 	return v
+}
+
+// isWrapper reports whether v wraps an object or the target of a pointer.
+func (s schema) isWrapper(v any) bool {
+	return s.kept && has(v, codec.ValueKey) && !has(v, codec.TypeKey)
 }
 
 // isHidden reports whether a key belongs to the library and not to the game.

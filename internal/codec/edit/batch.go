@@ -39,7 +39,7 @@ func nextBatch(doc document, all []*editor) ([]*editor, error) {
 
 // isLocal reports whether the assignment can affect only paths that end inside its own value.
 func (e *editor) isLocal() bool {
-	if e.Old == nil && e.value == nil || strings.HasPrefix(e.steps[len(e.steps)-1].name, "$") {
+	if e.Old == nil && e.value == nil || strings.HasPrefix(e.steps[len(e.steps)-1].Name, "$") {
 		return false
 	}
 	for _, key := range []string{patch.IDKey, refKey} {

@@ -11,11 +11,13 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // An Assignment gives a path a value.
@@ -95,7 +97,7 @@ func (t Type) Apply(state []byte, list []Assignment, force bool) ([]byte, []Chan
 	}
 	all := make([]*editor, len(list))
 	for i, a := range list {
-		all[i] = &editor{Type: t, Change: Change{Path: a.Path}, force: force, value: a.Value}
+		all[i] = &editor{Type: t, Change: Change{Path: doc.ownPath(a.Path)}, force: force, value: a.Value}
 		if err := all[i].parse(); err != nil {
 			return nil, nil, all[i].errorOf(err)
 		}
@@ -125,6 +127,18 @@ func (t Type) Apply(state []byte, list []Assignment, force bool) ([]byte, []Chan
 	return doc.b, changes, nil
 }
 
+// ownPath returns path without the empty key under which the inspector shows a state that has no
+// named fields.
+func (d document) ownPath(path string) string {
+	if !strings.HasPrefix(path, `[""][`) {
+		return path
+	}
+	if _, named := decode(d.b).(map[string]any); named {
+		return path
+	}
+	return strings.TrimPrefix(path, `[""]`)
+}
+
 // Checksum returns a short hash of game, of the values in state that list would replace, and of the
 // identity of the objects that contain them.
 func (t Type) Checksum(game string, state []byte, list []Assignment) (string, error) {
@@ -135,7 +149,7 @@ func (t Type) Checksum(game string, state []byte, list []Assignment) (string, er
 	sum := sha256.New()
 	codec.SumDocument(sum, game)
 	for _, a := range list {
-		steps, _, err := parse(a.Path)
+		steps, _, err := fieldpath.CutAssignment(a.Path)
 		if err = cmp.Or(t.canceled(), err); err != nil {
 			return "", err
 		}
@@ -162,7 +176,7 @@ type editor struct {
 	force bool
 	value []byte // see Assignment
 	given any    // the document of value
-	steps []step
+	steps fieldpath.Path
 	enter bool // see document.find
 
 	// These are set by locate.
@@ -187,7 +201,7 @@ func (e *editor) parse() (err error) {
 		}
 	}
 	e.enter = isContent(e.given)
-	e.steps, _, err = parse(e.Path)
+	e.steps, _, err = fieldpath.CutAssignment(e.Path)
 	return err
 }
 
@@ -208,7 +222,7 @@ func (e *editor) locate(doc document) (err error) {
 	case e.Graph && e.isTime():
 		v, err = e.zoned()
 	case !e.force:
-		err = e.checkUnits(e.Path, v, e.place.typ)
+		err = e.checkUnits(e.steps, v, e.place.typ)
 	}
 	if b, ok := old.([]byte); ok && !IsText(b) && v != nil && codec.ClassOf(v[0]) == codec.String {
 		return errors.New(`it is stored as bytes: write the value as {"$bytes": "<base64>"}, or as a list of numbers`)
@@ -314,19 +328,17 @@ func (e *editor) emptied(after document) (steps int) {
 // setUndo sets the assignment that restores the old value in the state after.
 func (e *editor) setUndo(after document) {
 	if n := e.emptied(after); n > 0 {
-		e.Undo = Assignment{Path: e.steps[n].from, Value: bytes.Clone(e.doc.value(e.visited[n-1]))}
-		e.UndoForce = e.checkUnits("", e.Undo.Value, e.visited[n-1].typ) != nil
+		e.Undo = Assignment{Path: e.steps[:n].String(), Value: bytes.Clone(e.doc.value(e.visited[n-1]))}
+		e.UndoForce = e.checkUnits(nil, e.Undo.Value, e.visited[n-1].typ) != nil
 		return
 	}
-	path, last := e.Path, e.steps[len(e.steps)-1]
+	path := slices.Clone(e.steps)
+	last := &path[len(path)-1]
 	hasStringKey := e.place.entry < e.place.start && e.doc.class(e.place.entry) == codec.String
-	if _, err := strconv.ParseInt(last.name, 10, 64); err == nil && hasStringKey {
-		// In an empty map, only the quotes would tell this key from an integer.
-		if path = fmt.Sprintf("[%q]", last.name); len(e.steps) > 1 {
-			path = last.from + path
-		}
+	if _, err := strconv.ParseInt(last.Name, 10, 64); err == nil && hasStringKey {
+		last.Quoted = true // In an empty map, only the quotes would tell this key from an integer.
 	}
-	e.Undo, e.UndoForce = Assignment{Path: path, Value: e.Old}, e.checkUnits("", e.Old, e.place.typ) != nil
+	e.Undo, e.UndoForce = Assignment{Path: path.String(), Value: e.Old}, e.checkUnits(nil, e.Old, e.place.typ) != nil
 	switch old := decode(e.Old).(type) {
 	case int64:
 		if e.Duration && lacksUnit(old) {
@@ -364,7 +376,7 @@ func (e *editor) checkOthers(after document, assigned map[int]bool) error {
 // checkNew returns an error unless the value may be put in a place that has none.
 func (e *editor) checkNew() error {
 	v := e.readings[0]
-	missing := e.doc.missing(e.place.parent, e.steps[len(e.steps)-1])
+	missing := e.doc.missing(e.place.parent, e.steps)
 	_, stored, err := e.try([]byte{codec.Nil})
 	omitted := err == nil && stored == nil // a field with the option omitempty
 	if err != nil && v != nil {            // A type that decodes itself may reject nil.

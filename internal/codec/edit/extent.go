@@ -3,6 +3,7 @@ package edit
 import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // Extents calls fn with the offsets in after of the values that have been assigned to the paths.
@@ -12,7 +13,7 @@ import (
 func Extents(before, after []byte, paths []string, fn func(start, end int)) {
 	was, now := newDocument(before, true, nil), newDocument(after, true, nil)
 	for _, path := range paths {
-		steps, _, err := parse(path)
+		steps, _, err := fieldpath.CutAssignment(path)
 		if err != nil {
 			continue
 		}

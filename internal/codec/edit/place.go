@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // These belong to the documents of package keep; see docs/internals/FORMAT.md.
@@ -174,40 +175,41 @@ func (d document) content(p place) (_ place, w window, _ error) {
 
 // find returns the place of a path, whose last step may be absent. If the path ends at a reference
 // or a wrapper, enter selects its content.
-func (d document) find(steps []step, enter bool) (place, error) {
+func (d document) find(steps fieldpath.Path, enter bool) (place, error) {
 	return d.follow(steps, enter, func(place) {})
 }
 
 // follow is like find, and calls visit with the place of each step that it gets to.
-func (d document) follow(steps []step, enter bool, visit func(place)) (place, error) {
+func (d document) follow(steps fieldpath.Path, enter bool, visit func(place)) (place, error) {
 	if d.index == nil { // It serves only this path.
 		d = newDocument(d.b, d.graph, d.typ)
 	}
 	p := place{end: len(d.b), typ: storedType(d.typ)}
 	for n, s := range steps {
-		if d.graph && slices.Contains([]string{patch.MetaKey, patch.IDKey, refKey}, s.name) {
-			return p, fmt.Errorf("the library maintains %s: set the game's own fields", s.name)
-		}
 		if d.class(p.parent) == codec.Binary {
-			return p, fmt.Errorf("%s is an integer, which has no fields or elements", s.from)
+			return p, fmt.Errorf("%s is an integer, which has no fields or elements", parentOf(steps[:n+1]))
 		}
 		outer, w, err := p, window{}, error(nil)
-		if s.name != patch.ValueKey || !d.has(p.start, s.name) {
+		if s.Name != patch.ValueKey || !d.has(p.start, s.Name) {
 			outer, w, err = d.content(p)
 		}
+		isReserved := d.graph && slices.Contains([]string{patch.MetaKey, patch.IDKey, refKey}, s.Name)
+		if isReserved && !d.has(outer.start, "$"+s.Name) { // A map key of that name is stored with $$.
+			return p, fmt.Errorf("the library maintains %s: set the game's own fields", s.Name)
+		}
 		if err == nil {
-			p, err = d.step(outer.start, w, s)
+			p, err = d.step(outer.start, w, steps[:n+1])
 		}
 		if err != nil {
 			return p, err
 		}
-		p.typ = d.childType(outer, s.name)
-		if s.name == patch.ValueKey && d.has(outer.start, s.name) {
+		p.typ = d.childType(outer, s.Name)
+		if s.Name == patch.ValueKey && d.has(outer.start, s.Name) {
 			p.typ = d.wrappedType(outer)
 		}
 		visit(p)
 		if p.owners = outer.owners; p.start == p.end && n < len(steps)-1 {
-			return p, d.missing(p.parent, s)
+			return p, d.missing(p.parent, steps[:n+1])
 		}
 		p.owners = append(p.owners, d.identity(p)...)
 	}
@@ -221,63 +223,73 @@ func (d document) follow(steps []step, enter bool, visit func(place)) (place, er
 	return p, err
 }
 
-// step returns the place that s selects in the value at i.
-func (d document) step(i int, w window, s step) (place, error) {
+// step returns the place that the last step of path selects in the value at i.
+func (d document) step(i int, w window, path fieldpath.Path) (place, error) {
+	s := path[len(path)-1]
 	n, first := d.header(i)
 	end := d.container(i).end
 	absent := place{parent: i, entry: end, start: end, end: end}
 	switch class := d.class(i); {
 	case class == codec.Array || class == codec.Binary:
-		index, err := strconv.Atoi(s.name)
+		index, err := strconv.Atoi(s.Name)
 		if err == nil && w.partial && index >= w.len {
-			return absent, fmt.Errorf("%s has no element %d: its length is %d", s.from, index, w.len)
+			return absent, fmt.Errorf("%s has no element %d: its length is %d", parentOf(path), index, w.len)
 		}
 		if err != nil || index < 0 || index > n+max(0, d.resized[i]) || index == n && class == codec.Binary {
-			return absent, d.missing(i, s)
+			return absent, d.missing(i, path)
 		}
 		if index += w.from; class == codec.Binary {
 			return place{parent: i, entry: first + index, start: first + index, end: first + index + 1}, nil
 		}
-		s.name, absent.index = strconv.Itoa(index), index
+		s.Name, absent.index = strconv.Itoa(index), index
 	case class == codec.Map || d.b[i] == codec.Nil:
-		if d.graph && strings.HasPrefix(s.name, "$") && (d.has(i, "$"+s.name) || !d.has(i, s.name)) {
-			s.name = "$" + s.name
+		if d.graph && strings.HasPrefix(s.Name, "$") && (d.has(i, "$"+s.Name) || !d.has(i, s.Name)) {
+			s.Name = "$" + s.Name
 		}
-		absent.key = codec.AppendString(nil, s.name)
-		if key, err := strconv.ParseInt(s.name, 10, 64); err == nil && (n == 0 && !s.quoted || n > 0 && d.class(first) == codec.Integer) {
-			absent.key, s.name = codec.AppendInt(nil, key), strconv.FormatInt(key, 10)
+		absent.key = codec.AppendString(nil, s.Name)
+		if key, err := strconv.ParseInt(s.Name, 10, 64); err == nil && (n == 0 && !s.Quoted || n > 0 && d.class(first) == codec.Integer) {
+			absent.key, s.Name = codec.AppendInt(nil, key), strconv.FormatInt(key, 10)
 		}
 	default:
-		return absent, fmt.Errorf("%s is %s, which has no fields or elements", s.from, typeName(decode(d.b[i:end])))
+		return absent, fmt.Errorf("%s is %s, which has no fields or elements", parentOf(path), typeName(decode(d.b[i:end])))
 	}
-	if p, ok := d.child(i, s.name); ok {
+	if p, ok := d.child(i, s.Name); ok {
 		return p, nil
 	}
 	return absent, nil
 }
 
-// missing returns the error for a step that selects nothing in the value at i.
-func (d document) missing(i int, s step) error {
+// parentOf names the value in which the last step of path selects, for messages.
+func parentOf(path fieldpath.Path) string {
+	if len(path) == 1 {
+		return "the state"
+	}
+	return path[:len(path)-1].String()
+}
+
+// missing returns the error for a path whose last step selects nothing in the value at i.
+func (d document) missing(i int, path fieldpath.Path) error {
+	s := path[len(path)-1]
 	n, _ := d.header(i)
 	if c := d.class(i); c == codec.Array || c == codec.Binary {
-		return fmt.Errorf("%s has no element %s: its length is %d", s.from, s.name, n)
+		return fmt.Errorf("%s has no element %s: its length is %d", parentOf(path), s.Name, n)
 	}
 	var names []string
 	for name := range d.children(i) {
-		if strings.EqualFold(name, strings.ReplaceAll(s.name, "_", "")) {
-			return fmt.Errorf("%s has no field or key %q (did you mean %s?)", s.from, s.name, name)
+		if strings.EqualFold(name, strings.ReplaceAll(s.Name, "_", "")) {
+			return fmt.Errorf("%s has no field or key %q (did you mean %s?)", parentOf(path), s.Name, name)
 		}
 		if !strings.HasPrefix(name, "$") {
 			names = append(names, name)
 		}
 	}
 	if names == nil {
-		return fmt.Errorf("%s has no field or key %q (it is empty)", s.from, s.name)
+		return fmt.Errorf("%s has no field or key %q (it is empty)", parentOf(path), s.Name)
 	}
 	if most := 20; len(names) > most {
 		names = append(names[:most], "...")
 	}
-	return fmt.Errorf("%s has no field or key %q (it has %s)", s.from, s.name, strings.Join(names, ", "))
+	return fmt.Errorf("%s has no field or key %q (it has %s)", parentOf(path), s.Name, strings.Join(names, ", "))
 }
 
 // value returns the encoded value at p, or nil if it is absent.

@@ -2,17 +2,17 @@ package edit
 
 import (
 	"fmt"
-	"go/token"
 	"reflect"
 	"slices"
-	"strings"
+
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // Renamed returns what a path in the state was has become in now, where map keys may have been
 // replaced. The result is empty if now lacks its place. If ok is false as well, that place may have
 // got a key that cannot be determined. Steps that was itself lacks remain as they are.
 func Renamed(path string, was, now []byte) (renamed string, ok bool) {
-	old, _, err := parse(path)
+	old, _, err := fieldpath.CutAssignment(path)
 	if err != nil {
 		return "", true
 	}
@@ -29,24 +29,13 @@ func Renamed(path string, was, now []byte) (renamed string, ok bool) {
 		if len(added) != 1 || len(before) != len(after) {
 			return "", len(added) == 0
 		}
-		steps[n].name = fmt.Sprint(added[0])
-		_, steps[n].quoted = added[0].(string)
+		_, isString := added[0].(string)
+		steps[n] = fieldpath.Step{Name: fmt.Sprint(added[0]), Bracketed: true, Quoted: isString}
 	}
 	if slices.Equal(steps, old) {
 		return path, true
 	}
-	var b strings.Builder
-	for _, s := range steps {
-		switch {
-		case !s.quoted && token.IsIdentifier(s.name):
-			b.WriteString("." + s.name)
-		case s.quoted || strings.ContainsAny(s.name, `]"`):
-			fmt.Fprintf(&b, "[%q]", s.name)
-		default:
-			fmt.Fprintf(&b, "[%s]", s.name)
-		}
-	}
-	return strings.TrimPrefix(b.String(), "."), true
+	return steps.String(), true
 }
 
 // Surviving returns a copy of paths, in which those are empty that have a value in stored but not
@@ -72,10 +61,7 @@ func keysOf(b []byte) (keys []any) {
 }
 
 // Names returns the field names, keys and indexes in a path.
-func Names(path string) (names []string) {
-	steps, _, _ := parse(path)
-	for _, s := range steps {
-		names = append(names, s.name)
-	}
-	return names
+func Names(path string) []string {
+	steps, _, _ := fieldpath.CutAssignment(path)
+	return steps.Names()
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // This file repeats the assignments of an earlier repair in another state. It does not support
@@ -22,7 +23,8 @@ func (t Type) Repeat(paths []string, repaired, state []byte) (result []byte, dou
 	result = state
 	note := func(path string, err error) {
 		if doubt == nil && err != nil {
-			doubt = fmt.Errorf("%s: %w", path, err)
+			steps, _, _ := fieldpath.CutAssignment(path)
+			doubt = fmt.Errorf("%s: %w", steps, err)
 		}
 	}
 	if slices.Contains(paths, "") {
@@ -49,7 +51,7 @@ func (t Type) Repeat(paths []string, repaired, state []byte) (result []byte, dou
 		}
 	}
 	for _, path := range paths {
-		steps, _, _ := parse(path)
+		steps, _, _ := fieldpath.CutAssignment(path)
 		want, got := lookup(repaired, steps, false), lookup(result, steps, false)
 		// If the repair has overwritten what identifies an element, only the others can tell.
 		old := lookup(state, steps, false)
@@ -71,15 +73,15 @@ var errGone = errors.New("the state has no such place for the value")
 
 // Outermost returns the valid paths that do not lead into the value of another, each of them once.
 func Outermost(paths []string) (outer []string) {
-	parsed := make([][]step, len(paths))
+	parsed := make([]fieldpath.Path, len(paths))
 	for i, path := range paths {
-		parsed[i], _, _ = parse(path)
+		parsed[i], _, _ = fieldpath.CutAssignment(path)
 	}
 	for i, steps := range parsed {
 		covered := steps == nil
 		for j, other := range parsed {
 			covered = covered || other != nil && (len(other) < len(steps) || len(other) == len(steps) && j < i) &&
-				slices.EqualFunc(other, steps[:len(other)], func(a, b step) bool { return a.name == b.name })
+				slices.EqualFunc(other, steps[:len(other)], func(a, b fieldpath.Step) bool { return a.Name == b.Name })
 		}
 		if !covered {
 			outer = append(outer, paths[i])
@@ -90,7 +92,7 @@ func Outermost(paths []string) (outer []string) {
 
 // Value returns the encoded value at a path, or nil if the state has none.
 func Value(state []byte, path string) []byte {
-	steps, _, err := parse(path)
+	steps, _, err := fieldpath.CutAssignment(path)
 	if err != nil {
 		return nil
 	}
@@ -103,7 +105,7 @@ type located struct {
 	owners string // identifies the elements that the path leads through
 }
 
-func lookup(state []byte, steps []step, enter bool) located {
+func lookup(state []byte, steps fieldpath.Path, enter bool) located {
 	doc := newDocument(state, false, nil)
 	p, err := doc.find(steps, enter)
 	if err != nil {
@@ -113,25 +115,25 @@ func lookup(state []byte, steps []step, enter bool) located {
 }
 
 // isLastElement reports whether a path leads to the last element of a list.
-func isLastElement(state []byte, steps []step) bool {
+func isLastElement(state []byte, steps fieldpath.Path) bool {
 	n := len(steps) - 1
 	list, ok := decode(lookup(state, steps[:n], true).value).([]any)
-	return ok && steps[n].name == strconv.Itoa(len(list)-1)
+	return ok && steps[n].Name == strconv.Itoa(len(list)-1)
 }
 
 // sameSeats reports whether the lists on a path seem to have the same order in two states, judging
 // by their strings and by the lists next to them, as Names is next to Scores. If all is set, every
 // element must also have the same identity.
-func sameSeats(a, b []byte, steps []step, all bool) bool {
+func sameSeats(a, b []byte, steps fieldpath.Path, all bool) bool {
 	for n, s := range steps {
 		x, isList := decode(lookup(a, steps[:n], true).value).([]any)
 		y, _ := decode(lookup(b, steps[:n], true).value).([]any)
-		index, err := strconv.Atoi(s.name)
+		index, err := strconv.Atoi(s.Name)
 		if !isList || err != nil {
 			continue
 		}
 		for i := range x {
-			element := append(slices.Clip(steps[:n]), step{name: strconv.Itoa(i)})
+			element := append(slices.Clip(steps[:n]), fieldpath.Step{Name: strconv.Itoa(i)})
 			if text, ok := x[i].(string); ok && (i >= len(y) || y[i] != any(text)) ||
 				all && lookup(a, element, false).owners != lookup(b, element, false).owners {
 				return false

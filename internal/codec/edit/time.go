@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // This file interprets the values that are given for durations and times.
@@ -47,18 +49,19 @@ func (e *editor) duration() ([]byte, error) {
 }
 
 // checkUnits returns an error if a duration inside v, a value for the place at path, lacks a unit.
-func (e *editor) checkUnits(path string, v []byte, t reflect.Type) error {
+func (e *editor) checkUnits(path fieldpath.Path, v []byte, t reflect.Type) error {
 	if v == nil || t == nil {
 		return nil
 	}
 	d := newDocument(v, e.Graph, t)
 	for name, c := range d.children(0) {
 		typ := d.childType(place{typ: t}, name)
+		inner := append(slices.Clip(path), fieldpath.Step{Name: name})
 		if n, _, ok := codec.ReadInt(v, c.start); ok && typ == durationType && lacksUnit(n) {
-			return fmt.Errorf("%s is a duration, and %d would mean nanoseconds: set it by itself, as in %s.%[1]s=%[2]ds, or pass -force", name, n, path)
+			return fmt.Errorf("%s is a duration, and %d would mean nanoseconds: set it by itself, as in %s=%[2]ds, or pass -force", name, n, inner)
 		}
 		if class := d.class(c.start); class == codec.Map || class == codec.Array {
-			if err := e.checkUnits(path+"."+name, d.value(c), typ); err != nil {
+			if err := e.checkUnits(inner, d.value(c), typ); err != nil {
 				return err
 			}
 		}

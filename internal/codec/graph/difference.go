@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
 // Contents is what is stored of a graph, including which values are shared, in a form that is the
@@ -94,8 +95,8 @@ func (d *differ) entriesDiffer(path string, x, y reflect.Value) bool {
 			}
 			d.path, d.a, d.b = path, x.Interface(), y.Interface()
 			return true
-		case name != "":
-			inner = path + "." + name
+		case key.Kind() == reflect.String:
+			inner = fieldpath.Join(path, name)
 		}
 		if d.differ(inner, entryOf(x, key), entryOf(y, key)) {
 			return true

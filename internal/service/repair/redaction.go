@@ -4,60 +4,66 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-
-	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // A Redaction specifies what to remove from records.
 type Redaction struct {
-	Fields [][]string // paths within each event
+	Fields [][]string // the stored keys of each field, from the top of the event
 	Actor  bool       // remove the actor, and the other metadata that the application has supplied
 }
 
 // Clear clears r.Fields in doc, the document of the named event. It fails if one is missing.
 func (r *Redaction) Clear(event string, doc any) error {
 	for _, path := range r.Fields {
-		if clearField(doc, path) {
-			continue
+		if !ClearField(doc, path) {
+			return fmt.Errorf("event %s has no field %s", event, strings.Join(path, "."))
 		}
-		name := strings.Join(path, ".")
-		if event == record.Replaced && clearField(doc, append([]string{"State"}, path...)) {
-			return fmt.Errorf("event %s has no field %s: it contains a full state, so use State.%[2]s", event, name)
-		}
-		return fmt.Errorf("event %s has no field %s", event, name)
 	}
 	return nil
 }
 
-// clearField sets the value at path in a document to its zero value, and reports whether the path
-// exists.
-func clearField(doc any, path []string) bool {
-	last := len(path) == 1
+// ClearField sets the value under the given keys of a document to its zero value, and reports
+// whether that value exists.
+func ClearField(doc any, keys []string) bool {
+	if len(keys) == 0 {
+		return false
+	}
+	n, err := strconv.ParseInt(keys[0], 10, 64)
 	switch in := doc.(type) {
 	case map[string]any:
-		v, ok := in[path[0]]
-		if ok && last {
-			in[path[0]] = empty(v)
-		}
-		return ok && (last || clearField(v, path[1:]))
+		return clearEntry(in, keys[0], keys[1:])
 	case map[int64]any:
-		n, err := strconv.ParseInt(path[0], 10, 64)
-		v, ok := in[n]
-		if ok = ok && err == nil; ok && last {
-			in[n] = empty(v)
-		}
-		return ok && (last || clearField(v, path[1:]))
+		return err == nil && clearEntry(in, n, keys[1:])
+	case map[uint64]any:
+		n, err := strconv.ParseUint(keys[0], 10, 64)
+		return err == nil && clearEntry(in, n, keys[1:])
 	case []any:
-		i, err := strconv.Atoi(path[0])
-		if err != nil || i < 0 || i >= len(in) {
+		if err != nil || n < 0 || n >= int64(len(in)) {
 			return false
 		}
-		if last {
-			in[i] = empty(in[i])
+		if len(keys) > 1 {
+			return ClearField(in[n], keys[1:])
 		}
-		return last || clearField(in[i], path[1:])
+		in[n] = empty(in[n])
+		return true
+	case []byte:
+		if err != nil || n < 0 || n >= int64(len(in)) || len(keys) > 1 {
+			return false
+		}
+		in[n] = 0
+		return true
 	}
 	return false
+}
+
+// clearEntry is ClearField for the entry of m under key, and the keys below it.
+func clearEntry[K comparable](m map[K]any, key K, below []string) bool {
+	v, ok := m[key]
+	if !ok || len(below) > 0 {
+		return ClearField(v, below)
+	}
+	m[key] = empty(v)
+	return true
 }
 
 // empty returns the zero value for the type of v.
