@@ -29,8 +29,9 @@ record that holds the full state. -json prints the stored record instead.
 -field 'Players[1].Score' prints only the records that changed that value or a
 part of it, with the old and new values. -n counts these records, and -json adds
 "changes" to each. The path follows pointers and interfaces, but a pointer field
-within the selected value changes only when it leads elsewhere. Rebuilding the
-states from events requires a running server or your kind's Go types.`,
+within the selected value changes only when it leads elsewhere; a note names the
+first such pointer. Rebuilding the states from events requires a running server
+or your kind's Go types.`,
 		remedies: []remedy{typesFromServer},
 		flags: func(f *flag.FlagSet) {
 			f.Uint64Var(&r.After, "after", 0, "show only records after this `seq`")

@@ -55,6 +55,9 @@ func (p *historyPrinter) printField(ctx context.Context, records iter.Seq2[savep
 	if f.noState != nil {
 		p.c.note("%s", term.Printable(f.noState.Error()))
 	}
+	if inner := f.field.Unfollowed(); inner != "" {
+		p.c.note("changes behind %s are not shown, because it is a pointer or a shared map whose content is stored outside %s: to see them, pass that path to -field, and do the same for any other such pointer", inner, path)
+	}
 	return err
 }
 

@@ -271,3 +271,37 @@ func TestLogField_SharedSlice(t *testing.T) {
 		assert.Equal(t, []string{"2 changed Seats[0].Hand[1]: 3 → 9"}, lines[1:], field)
 	}
 }
+
+func TestLogField_NotesAnUnfollowedPointer(t *testing.T) {
+	type seat struct {
+		Pawn, Spare *pawn
+		Bids        map[string]int
+	}
+	type game struct {
+		All   []*pawn
+		Bids  map[string]int
+		Own   seat
+		Seats []seat
+	}
+	p, own, bids := &pawn{}, &pawn{}, map[string]int{"ann": 1}
+	path := savedMoves(t, &game{[]*pawn{p}, bids, seat{Pawn: own, Spare: own}, []seat{{Pawn: p}, {Bids: bids}}},
+		func(g *game) { g.All[0].Steps, g.Bids["ann"] = 5, 5 })
+	for field, want := range map[string]string{
+		"Seats":    "Seats[0].Pawn",
+		"Seats[1]": "Seats[1].Bids",
+		"Own":      "", // Both of its pointers lead to a pawn that it stores itself.
+		"All":      "",
+		"(state)":  "",
+	} {
+		code, _, errs := run(t, "log", path, "a", "-field", field, "-json")
+		assert.Zero(t, code)
+		if want == "" {
+			assert.Empty(t, errs, field)
+			continue
+		}
+		assert.Contains(t, errs, "changes behind "+want+" are not shown")
+		_, out, errs := run(t, "log", path, "a", "-field", want)
+		assert.Contains(t, out, " → 5")
+		assert.Empty(t, errs, want)
+	}
+}

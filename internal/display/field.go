@@ -21,6 +21,8 @@ type Field struct {
 	found   bool  // some state had the path
 	reached []any // the longest start of the path that a state had
 	nearest any   // the value there
+
+	unfollowed string // see Unfollowed
 }
 
 // Field returns the Field for a path.
@@ -70,6 +72,9 @@ func (f *Field) compare(before, after Document) []Change {
 		a, b = c.old.target(a), c.now.target(b)
 	}
 	a, b = c.old.withTargets(c.old.content(a), true), c.now.withTargets(c.now.content(b), true)
+	if c.kept && f.unfollowed == "" && !c.isLink(b) {
+		f.unfollowed = c.now.firstUnfollowed(c.now.follow(now), keys, b)
+	}
 	if !slices.ContainsFunc(keys, isSpan) {
 		c.compare(keys, a, b)
 	} else if !same(a, b) { // Indexes within a range would be misleading.
