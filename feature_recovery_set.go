@@ -63,8 +63,13 @@ func (d *draft) setFields(ctx context.Context, q *repair.Request, r *repair.Resu
 	}
 	before = k.shown(before)
 	after, err := k.assign(ctx, before, q, r)
-	if err != nil || !slices.ContainsFunc(r.Changes, func(c edit.Change) bool { return !bytes.Equal(c.Old, c.New) }) {
+	if err != nil {
 		return err
+	}
+	// The states also differ if the type has gained a field, and assignments may cancel each other.
+	anyChange := slices.ContainsFunc(r.Changes, func(c edit.Change) bool { return !bytes.Equal(c.Old, c.New) })
+	if !anyChange || bytes.Equal(before, after) {
+		return nil
 	}
 	own := *d.opt
 	for _, c := range r.Changes {

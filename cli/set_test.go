@@ -136,3 +136,16 @@ func TestSet_OnlyNamedFields(t *testing.T) {
 	notRepaired(t, `would also change "Stake"`, "set", path, "r", "Bet.Limit=3", "-yes")
 	repaired(t, "set", path, "r", "Bet.Stake=3", "Bet.Limit=3", "-yes")
 }
+
+func TestSet_NoNetChange(t *testing.T) {
+	eachSalonSite(t, func(t *testing.T, s *salonSite) {
+		s.play("g", &salon{Seats: map[int]string{1: "ann"}})
+		want, _ := s.state("g")
+		for _, args := range [][]string{{"Round=2", "Round=0"}, {"Seats[2]=bob", "Seats.2=(absent)", "-force"}, {"Round=0"}} {
+			assert.Contains(t, s.run("set", "g", append(args, "-yes")...), "Nothing was changed.", args)
+			got, seq := s.state("g")
+			assert.Equal(t, want, got)
+			assert.EqualValues(t, 1, seq)
+		}
+	})
+}
