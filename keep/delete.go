@@ -121,6 +121,11 @@ func (v *saving) storeLastMove(m *savepoint.Machine[Document], field **lastMove)
 			move, allowed, first = last, !late && last.ticket < b.game.latest().ticket, last.save == nil
 		}
 	})
+	// A player has left a game whose result is stored. Another save would look like a second game.
+	if first && late && s.typ.finished(v.seen.doc) && s.typ.finished(doc) {
+		r.locked(func() { *field = nil })
+		return nil
+	}
 	if first && v.seen.doc != nil && s.typ.sameGame(v.seen.doc, doc) { // An earlier release may have encoded it.
 		v.seen.doc = doc
 		r.locked(func() { *field = nil })

@@ -89,7 +89,8 @@
 //  1. That is a repair, a redaction, or a save by another copy or another server.
 //  2. When Send skips the save, it still runs its callback. With Kind.Repaired, the messages of a
 //     changed game first wait a few seconds for the reload, which discards them.
-//  3. The first Send still adds its change to the history; see [Store.Delete].
+//  3. The first Send still adds its change to the history, unless the game had already finished;
+//     see [Store.Delete].
 //  4. The history shows a new game, and undo stops there. Replacing a game that was just repaired,
 //     or that this process has not played, logs a warning; see [Store.LoadOrCreate].
 //

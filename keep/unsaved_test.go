@@ -378,6 +378,37 @@ func TestDelete_StoresTheFirstSendAfterIt(t *testing.T) {
 	}
 }
 
+func TestDelete_LeavingAddsNoSecondGame(t *testing.T) {
+	for name, c := range map[string]struct {
+		waits bool   // the winning move is not saved before Delete
+		phase string // after Delete
+		want  []string
+	}{
+		"a saved result":   {phase: "over", want: []string{"ann", "ann+", "winner"}},
+		"a waiting result": {waits: true, phase: "over", want: []string{"ann", "ann+", "winner"}},
+		"a rematch":        {phase: "playing", want: []string{"ann", "ann+", "winner", "next"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDens(t, nil, func(t *testing.T, s *dens) {
+				d := s.playedDen()
+				d.phase, d.host = "over", "winner"
+				if s.Send("a", d, nil, nil); !c.waits {
+					save(t, s.Store, "a", d)
+				}
+				require.NoError(t, s.Delete(t.Context(), "a", d))
+				_, err := s.Save(t.Context(), "a", d)
+				require.ErrorIs(t, err, savepoint.ErrDeleted)
+
+				d.phase, d.host = c.phase, "next"
+				s.send(d)
+				time.Sleep(time.Minute)
+				assert.Equal(t, c.want, s.hosts())
+				assert.Empty(t, s.logged())
+			})
+		})
+	}
+}
+
 func TestFork_NeverTakesOverItsOriginal(t *testing.T) {
 	for name, meanwhile := range map[string]func(s *dens, original *den){
 		"nothing":   func(*dens, *den) {},

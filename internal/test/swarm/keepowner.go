@@ -127,7 +127,7 @@ func (w *world) opLoadOrCreate(n name) {
 
 // opDiscard deletes a game with keep.Store.Delete. A move that still waits for its save must reach
 // the history, and change neither the deletion nor a game that has taken the ID since. So must the
-// move of the first Send after Delete, if the ID is still free.
+// move of the first Send after Delete, if the ID is still free, unless the game was and is finished.
 func (w *world) opDiscard(n name) {
 	n.Kind = w.KeepKind
 	s, p := w.stores[n.Kind].(owner), w.predict(w.newDelete(n))
@@ -151,7 +151,7 @@ func (w *world) opDiscard(n name) {
 				d.takeOver(g)
 				d.takeOver(newGame())
 			})
-		} else {
+		} else if leaves := late && w.finished(p.saw) && w.finished(g); !leaves {
 			then(func(d *draft) {
 				d.addSaved(g)
 				w.must("the model", d.delete())
