@@ -213,24 +213,18 @@ func (p *expiredPurge) confirm(ctx context.Context, m *machine) (engine.Head, er
 }
 
 // currentPhase returns what the application's Phase function says of a replayed state. A document
-// of package keep contains the phase that it was saved with, so it has to be encoded again.
-func (p *expiredPurge) currentPhase(st *any) (string, error) {
+// of package keep contains the phase that it was saved with, so its game has to be decoded.
+func (p *expiredPurge) currentPhase(st *any) (_ string, err error) {
 	k := p.kind
 	if k.patched == nil || !k.phases {
 		return p.db.phaseOfRebuilt(k, p.machine.ID, st)
 	}
-	doc, err := k.encode(k.value(*st))
-	if err == nil {
-		doc, err = k.patched.Normalize(k.shown(doc))
-	}
+	defer guard("Phase", &err)
+	game, err := k.patched.Game(k.value(*st))
 	if err != nil {
 		return "", err
 	}
-	current, err := k.decode(doc)
-	if err != nil {
-		return "", err
-	}
-	return k.phaseOf(k.value(current))
+	return k.patched.Phase(game), nil
 }
 
 // finish implements retention.Purge.Finish. It does not call kind.removing: a new struct of package

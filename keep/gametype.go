@@ -112,6 +112,7 @@ func (g *gameType) machines(repairs bool) savepoint.Kind[Document] {
 	k := documentKind(g.Name, &bridge.Patched{
 		Type:  reflect.PointerTo(g.goType),
 		Game:  func(d any) (any, error) { return g.decode(d.(*Document).current(), new(graph.Identities)) },
+		Phase: g.Phase,
 		Shape: g.codec.Shape(), Losses: g.losses, AcceptLoss: g.acceptLoss, Normalize: g.normalize, Same: g.sameGame,
 		Codec: g.codec, Doubts: g.codec.Doubts(), Repairs: repairs, Registered: g.registered, WarnIfMissed: g.examine,
 		Rooms: g.rooms, Removing: g.rooms.removing, Purged: g.rooms.purged, Changed: g.rooms.changed,
