@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/liap-tui/savepoint/internal/codec/edit"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -48,10 +46,11 @@ type correction struct {
 	// set when a stored state differs from the replay's state, and cleared when the replay reaches
 	// the record of a Rebuild, which has replaced the wrong state.
 	stale bool
-	// uncorrected lists the repairs on which the replay's state depends, and that could not be
-	// repeated. uncorrectedAt holds that list for the entries of states.
+	// uncorrected lists the repairs on which the replay's state depends, and that may have kept a
+	// mistake. uncorrectedAt holds that list for the entries of states.
 	uncorrected   []uncorrectedRepair
 	uncorrectedAt map[uint64][]uncorrectedRepair
+	repairs       []replayedRepair // oldest first
 	// trusted supplies the stored states after nondeterministic events, which a replay cannot
 	// reproduce. If it is nil, those events are applied again like any others.
 	trusted *outcomes
@@ -224,7 +223,7 @@ func (c *correction) next(ctx context.Context, e *machinelog.Entry) error {
 		return c.replay.pass(e)
 	default:
 		if c.deleted && env.Name == replacedName && env.Reason != reasonMigrated { // A new game has taken the ID.
-			c.uncorrected = nil
+			c.uncorrected, c.repairs = nil, nil
 		}
 		return c.replay.next(e)
 	}
@@ -298,60 +297,4 @@ func (c *correction) keptFor(version, seq uint64) []byte {
 		return h.enc
 	}
 	return c.states[seq]
-}
-
-// An uncorrectedRepair is a record of the command set whose state a correction has had to use as it
-// was stored, with any mistakes of the earlier code.
-type uncorrectedRepair struct {
-	seq uint64
-	why error
-}
-
-// nextRepair applies a record of the command set, by repeating its assignments in the corrected
-// state. If that might lose the repair or give it to another player, it uses the stored state.
-func (c *correction) nextRepair(e *machinelog.Entry) error {
-	k, env := c.kind, e.Record
-	c.replay.continueAs(0)
-	corrected := c.replay.st
-	if err := c.replay.next(e); err != nil {
-		return err
-	}
-	stored, err := k.encode(k.value(c.replay.st))
-	if err != nil {
-		return err
-	}
-	if env.State.Shape == c.lacking {
-		if corrected, err = k.narrowed(corrected, env.State.Shape); err != nil {
-			return corrupt(k, c.id, "event", e.Seq, err)
-		}
-	}
-	state, err := k.encode(k.value(corrected))
-	if err != nil {
-		return err
-	}
-	state, why := k.repeatRepair(edit.Surviving(env.Assigned, env.Payload, stored), stored, state)
-	switch {
-	case state != nil && len(k.stateDifferences(state, stored)) == 0: // There is nothing to correct.
-		return nil
-	case len(env.Assigned) == 0:
-		why = errors.New("it does not list the paths that were assigned")
-	case why == nil && k.upcasts(env.Version):
-		why = fmt.Errorf("its paths belong to version %s, and a migration may have given the values other places", unpackVersion(env.Version))
-	case why == nil:
-		if corrected, why = k.decode(state); why == nil {
-			why = k.valid(k.value(corrected))
-		}
-	}
-	if why != nil {
-		c.uncorrected = append(slices.Clip(c.uncorrected), uncorrectedRepair{e.Seq, why})
-		return nil
-	}
-	c.replay.st, c.stale = corrected, true
-	return nil
-}
-
-// repeatRepair is edit.Type.Repeat for the kind's states.
-func (k *kind) repeatRepair(paths []string, repaired, state []byte) (_ []byte, err error) {
-	defer guard("a method of the state", &err)
-	return edit.Type{Normalize: k.reencode}.Repeat(paths, repaired, state)
 }

@@ -3,6 +3,7 @@ package savepoint
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -164,7 +165,7 @@ func (r *rebuilder) addRebuilt(d *draft, faulty *rebuiltState, enc []byte) (err 
 	return d.addResumed(&env, resumed)
 }
 
-// reportUncorrected names the repairs that have kept the replay from correcting the latest state.
+// reportUncorrected names the repairs that may have kept the replay from correcting the latest state.
 func (r *rebuilder) reportUncorrected() {
 	var seqs []uint64
 	for _, u := range r.uncorrected {
@@ -172,7 +173,7 @@ func (r *rebuilder) reportUncorrected() {
 		r.rep.Uncorrected = append(r.rep.Uncorrected, fmt.Sprintf("record %d: %v", u.seq, u.why))
 	}
 	if seqs != nil { // The reasons are not logged, because a path may contain a name.
-		r.db.log.Warn("Rebuild could not correct a machine, because a repair by the command set cannot be repeated in the corrected state: mistakes from before that repair remain, so check the machine and correct it with set",
-			"kind", r.kind.name, "id", r.id, "records", seqs)
+		r.db.log.Warn("Rebuild could not correct a machine, because a repair by the command set cannot be repeated in the corrected state, or may undo another repair: mistakes from before it may remain, so check the machine and correct it with set",
+			"kind", r.kind.name, "id", r.id, "records", slices.Compact(seqs))
 	}
 }

@@ -14,6 +14,7 @@ type Rebuild struct {
 	Differences []string
 	// Uncorrected lists the repairs by the command set that could not be repeated in the corrected
 	// state, each with its record and the reason. The state keeps any mistakes from before them.
+	// It also lists the repairs that may undo an earlier one, and so override a corrected value.
 	Uncorrected []string
 	Rebuilt     uint64        // seq of the record that stores the new state; 0 if none
 	Snapshots   int           // snapshots removed

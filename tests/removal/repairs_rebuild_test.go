@@ -139,6 +139,49 @@ func TestRebuild_NamesWhatItCannotCorrect(t *testing.T) {
 	}
 }
 
+// Ann has 10 points, and 20 under the corrected rules. The first repair is record 5.
+func TestRebuild_UndoneRepair(t *testing.T) {
+	const move = ""
+	for name, c := range map[string]struct {
+		steps  []string
+		prize  int
+		points int
+		listed string
+	}{
+		"undone":            {[]string{"Points[0]=25", "Points[0]=10"}, 20, 10, "record 6: Points[0]: it may undo the repair in record 5"},
+		"the correct value": {[]string{"Points[0]=20", "Points[0]=10"}, 20, 10, "record 6: Points[0]:"},
+		"two attempts":      {[]string{"Points[0]=25", "Points[0]=26", "Points[0]=10"}, 20, 10, "record 7: Points[0]: it may undo the repair in record 5"},
+		"the entire list":   {[]string{"Points[0]=25", "Points=[10,10]"}, 20, 10, "record 6: Points:"},
+		"another between":   {[]string{"Points[0]=25", "Note=x", "Points[0]=10"}, 20, 10, "record 7: Points[0]:"},
+		"a move after it":   {[]string{"Points[0]=25", "Points[0]=10", move}, 20, 30, "record 6: Points[0]:"},
+		"no mistake":        {[]string{"Points[0]=25", "Points[0]=10"}, 10, 10, ""},
+		"another value":     {[]string{"Points[0]=25", "Note=x", `Note=""`}, 20, 25, ""},
+		"a move between":    {[]string{"Points[0]=25", move, "Points[0]=10"}, 20, 10, ""},
+		"corrected since":   {[]string{"Points[0]=25", "Points[0]=10", "Points[0]=20"}, 20, 20, ""},
+		"and after a move":  {[]string{"Points[0]=25", "Points[0]=10", move, "Points[0]=40"}, 20, 40, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t)
+			s.play(won{annsName}, won{"Bob"})
+			for _, step := range c.steps {
+				if step == move {
+					s.play(won{annsName})
+				} else {
+					s.set(step)
+				}
+			}
+			rep := s.rebuild(rules{prize: c.prize})
+			assert.Equal(t, c.listed != "", strings.Contains(s.log.String(), "could not correct"))
+			assert.Equal(t, c.points, s.load().Points[0])
+			if c.listed == "" {
+				assert.Empty(t, rep.Uncorrected)
+			} else if assert.Len(t, rep.Uncorrected, 1) {
+				assert.Contains(t, rep.Uncorrected[0], c.listed)
+			}
+		})
+	}
+}
+
 // A bug has lost Cyd, and the operator has added a player in what should have been her place.
 func TestRebuild_AddedElement(t *testing.T) {
 	for assignment, named := range map[string]bool{

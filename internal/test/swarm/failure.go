@@ -146,7 +146,8 @@ func (h warningHandler) Handle(_ context.Context, r slog.Record) error {
 		text += " " + a.String()
 		return true
 	})
-	if !slices.ContainsFunc(h.expected, func(s string) bool { return strings.Contains(text, s) }) && !h.w.toleratesUnsaved(r) {
+	expected := slices.ContainsFunc(h.expected, func(s string) bool { return strings.Contains(text, s) })
+	if !expected && !h.w.toleratesUnsaved(r) && !h.w.toleratesUncorrected(r.Message) {
 		h.w.notice("log: "+r.Message, "%s", text)
 	}
 	return nil
