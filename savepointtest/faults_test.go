@@ -1,6 +1,8 @@
 package savepointtest_test
 
 import (
+	"context"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,10 +11,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt"
+	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/project"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
-func scores(t *testing.T, f *savepointtest.Faults) (*savepoint.DB, *savepoint.Store[score]) {
+func scores(t *testing.T, f engine.Engine) (*savepoint.DB, *savepoint.Store[score]) {
 	t.Helper()
 	db, err := savepoint.Open("faults", &savepoint.Options{Engine: f})
 	require.NoError(t, err)
@@ -77,4 +84,58 @@ func TestFaults_Slow(t *testing.T) {
 		f.Heal()
 		require.NoError(t, db.Close())
 	})
+}
+
+func TestFaults_ProjectionsAndQueries(t *testing.T) {
+	type embedding struct{ *savepointtest.Faults }
+	for name, wrap := range map[string]func(*savepointtest.Faults) engine.Engine{
+		"direct":   func(f *savepointtest.Faults) engine.Engine { return f },
+		"embedded": func(f *savepointtest.Faults) engine.Engine { return embedding{f} },
+		"nested":   func(f *savepointtest.Faults) engine.Engine { return savepointtest.NewFaults(f) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, f := t.Context(), &savepointtest.Faults{Engine: memory.New()}
+				db, s := scores(t, wrap(f))
+				defer db.Close()
+				var projected, queried []any
+				go project.Run(ctx, db, "points", func(_ context.Context, records []savepoint.AnyRecord) error {
+					for _, r := range records {
+						projected = append(projected, r.Event)
+					}
+					return nil
+				}, nil)
+
+				f.Inject(savepointtest.DiskFull(2, 1))
+				for n := 1; n <= 3; n++ {
+					_, err := s.Append(ctx, "g", scored{n})
+					require.Equal(t, n == 2, err != nil, "the projection must use up no fault: %v", err)
+					synctest.Wait()
+				}
+				page, err := db.Query(ctx, savepoint.Query{})
+				require.NoError(t, err)
+				for _, r := range page.Records {
+					queried = append(queried, r.Event)
+				}
+				want := []any{scored{1}, scored{3}}
+				assert.Equal(t, want, projected)
+				assert.Equal(t, want, queried)
+			})
+		})
+	}
+}
+
+func TestFaults_OffersNothingElse(t *testing.T) {
+	file, err := bolt.Open(filepath.Join(t.TempDir(), "scores.db"), nil)
+	require.NoError(t, err)
+	defer file.Close()
+	db, _ := scores(t, savepointtest.NewFaults(file))
+	defer db.Close()
+	_, err = db.Vacuum(t.Context())
+	assert.ErrorIs(t, err, savepoint.ErrUnsupported, "a vacuum would write without faults")
+
+	plain, _ := scores(t, savepointtest.NewFaults(faulty.New()))
+	defer plain.Close()
+	_, err = plain.Query(t.Context(), savepoint.Query{})
+	assert.ErrorContains(t, err, "does not support queries")
 }

@@ -49,10 +49,9 @@ func As[T any](e engine.Engine) (ability T, ok bool) {
 	}
 	c, checked := e.(*Checked)
 	if !checked {
-		ability, ok = e.(T)
-		return ability, ok
+		return offered[T](e)
 	}
-	if ability, ok = c.Engine.(T); !ok {
+	if ability, ok = offered[T](c.Engine); !ok {
 		return ability, false
 	}
 	var of any = ability
@@ -65,6 +64,21 @@ func As[T any](e engine.Engine) (ability T, ok bool) {
 		of = headReader{of.(engine.HeadReader)}
 	}
 	return of.(T), true
+}
+
+// Delegate returns the engine that implements an optional interface on behalf of e, or nil. The
+// type of want identifies the interface, as in Layer.Around. Package savepointtest sets Delegate
+// for its Faults, whose public type would otherwise need the methods of a Layer.
+var Delegate = func(e engine.Engine, want any) engine.Engine { return nil }
+
+// offered returns e or its delegate as the optional interface T.
+func offered[T any](e engine.Engine) (ability T, ok bool) {
+	for ; e != nil; e = Delegate(e, (*T)(nil)) {
+		if ability, ok = e.(T); ok {
+			break
+		}
+	}
+	return ability, ok
 }
 
 func broken(format string, args ...any) error {
