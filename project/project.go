@@ -132,7 +132,8 @@ const maxBatch = 100_000
 // Run calls the handler fn with batches of records in the order in which they were stored, and then
 // with new records as they arrive. It always returns an error: context.Cause(ctx), ErrClosed, or
 // the reason why it cannot continue. Start it in a goroutine and check the result. The error
-// matches [savepoint.ErrBusy] if a projection with this name is already running on db.
+// matches [savepoint.ErrBusy] if a projection with this name is already running on db. Run also
+// logs why it cannot start or continue, for example on an engine that has no feed.
 //
 // After each batch, Run saves its position in the database under name. A new name starts with the
 // oldest record. Delivery is at least once: the last batch may come again after a crash. For
@@ -189,23 +190,32 @@ func start(ctx context.Context, db *savepoint.DB, name string, fn func(context.C
 	if o != nil {
 		r.Options = *o
 	}
-	if r.Batch < 0 || r.Batch > maxBatch || r.Tries < 0 {
-		return fmt.Errorf("Options.Batch is %d and Tries is %d: neither may be negative, and Batch may be at most %d", r.Batch, r.Tries, maxBatch)
-	}
-	if fn == nil {
-		return errors.New("the handler is nil")
-	}
-	r.Kinds, r.Batch, r.Tries = slices.Clone(r.Kinds), cmp.Or(r.Batch, 256), cmp.Or(r.Tries, 10)
 	r.Logger = cmp.Or(r.Logger, slog.Default()).With("name", name)
 	key := running{db, name}
 	if _, busy := runs.LoadOrStore(key, true); busy {
 		return fmt.Errorf("%w: a projection with this name is already running", savepoint.ErrBusy)
 	}
 	defer runs.Delete(key)
-	source, err := bridge.Of(db).OpenProjection(name)
+	if err := r.open(); err != nil {
+		r.Logger.Error("a projection cannot start, so its results are not updated", "error", err)
+		return err
+	}
+	return r.untilStopped(ctx)
+}
+
+// open checks the arguments of Run, applies the defaults, and sets r.source.
+func (r *run) open() error {
+	if r.Batch < 0 || r.Batch > maxBatch || r.Tries < 0 {
+		return fmt.Errorf("Options.Batch is %d and Tries is %d: neither may be negative, and Batch may be at most %d", r.Batch, r.Tries, maxBatch)
+	}
+	if r.fn == nil {
+		return errors.New("the handler is nil")
+	}
+	r.Kinds, r.Batch, r.Tries = slices.Clone(r.Kinds), cmp.Or(r.Batch, 256), cmp.Or(r.Tries, 10)
+	source, err := bridge.Of(r.db).OpenProjection(r.name)
 	if err != nil {
 		return err
 	}
 	r.source = source.(projection.Source[savepoint.AnyRecord])
-	return r.untilStopped(ctx)
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/project"
 )
 
@@ -211,4 +213,26 @@ func TestRun_Refused(t *testing.T) {
 	defer db.Close()
 	err = project.Run(t.Context(), db, "x", func(context.Context, []savepoint.AnyRecord) error { return errors.New("not to be called") }, nil)
 	require.ErrorIs(t, err, savepoint.ErrReadOnly)
+}
+
+func TestRun_LogsWhyItCannotStart(t *testing.T) {
+	run := func(db *savepoint.DB, o project.Options) (log string, err error) {
+		var b strings.Builder
+		o.Logger = slog.New(slog.NewTextHandler(&b, nil))
+		err = project.Run(t.Context(), db, "wins", func(context.Context, []savepoint.AnyRecord) error { return nil }, &o)
+		return b.String(), err
+	}
+	db := openWith(t, "scores", savepoint.Options{Engine: faulty.New()})
+	log, err := run(db, project.Options{})
+	require.ErrorIs(t, err, savepoint.ErrUnsupported)
+	require.Regexp(t, `ERROR.*cannot start.*name=wins.*the engine does not order records`, log)
+
+	log, _ = run(db, project.Options{Batch: -1})
+	require.Regexp(t, `ERROR.*cannot start.*Options.Batch is -1`, log)
+
+	db = openWith(t, savepoint.Memory, savepoint.Options{})
+	require.NoError(t, db.Close())
+	log, err = run(db, project.Options{})
+	require.ErrorIs(t, err, savepoint.ErrClosed)
+	require.Empty(t, log)
 }
