@@ -23,7 +23,7 @@ import (
 
 type (
 	salon struct {
-		Host   *salonGuest // Package keep stores the guest here, and a reference in Guests.
+		Host   *salonGuest // Package keep stores a reference to one of Guests.
 		Guests []*salonGuest
 		Notes  map[string]map[string]string
 		Seats  map[int]string
@@ -236,6 +236,16 @@ func TestPaths_TypedByHand(t *testing.T) {
 		assert.Contains(t, s.run("set", "g", typed+"=y", "-yes", "-json"), typed)
 		assert.Contains(t, s.run("log", "g", "-wide", "-field", typed), printed+`: "x" → "y"`)
 	})
+}
+
+func TestPaths_KeyThatKeepReserves(t *testing.T) {
+	s := &salonSite{t: t, path: filepath.Join(t.TempDir(), "s.db"), kept: true}
+	s.play("g", &salon{Notes: map[string]map[string]string{"$ref": {"$id": "x"}}})
+	s.run("set", "g", `Notes["$ref"]["$id"]=y`, "-yes")
+	got, _ := s.state("g")
+	assert.Contains(t, got, `{"$ref":{"$id":"y"}}`)
+	_, _, errs := s.try("set", "g", `Notes["$id"]={}`, "-yes", "-force")
+	assert.Contains(t, errs, "the library maintains $id")
 }
 
 func TestPaths_StateThatIsAList(t *testing.T) {

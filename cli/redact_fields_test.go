@@ -92,3 +92,19 @@ func TestRedact_PathsInAPatch(t *testing.T) {
 	assert.Contains(t, errs, "for each of them by itself")
 	assert.Contains(t, s.run("log", "g", "-wide"), `"ann" → "bob"`)
 }
+
+// TestRedact_PathsThroughReferences checks that a value is erased where it is stored.
+func TestRedact_PathsThroughReferences(t *testing.T) {
+	type game struct {
+		Host        *salonGuest
+		Guests      []*salonGuest
+		Words, Last []string
+	}
+	bob, words := &salonGuest{"bob"}, []string{"one", "two", "three"}
+	path := savedMoves(t, &game{bob, []*salonGuest{{"ann"}, bob}, words, words[1:]})
+	repaired(t, "redact", path, "a", "1", "-clear", "Host.Name", "-clear", "Last[1]", "-yes")
+	state := repaired(t, "show", path, "a", "-json")
+	assert.Contains(t, state, `"ann"`)
+	assert.NotContains(t, state, `"bob"`)
+	assert.Contains(t, state, `["one","two",""]`)
+}
