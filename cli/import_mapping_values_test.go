@@ -140,10 +140,10 @@ func TestMapping_TypedValues(t *testing.T) {
 	})
 }
 
-func TestMapping_NotFinite(t *testing.T) {
+func TestMapping_NoNumber(t *testing.T) {
 	t.Parallel()
 	float := typedData(`{"Float":"{v}"}`)
-	for _, v := range []string{"NaN", "-Infinity", "inf"} {
+	for _, v := range []string{"NaN", "-Infinity", "inf", "NA", "n/a", "N.A.", "#N/A", "Null", "None", "nil", "-", "--", "?", "."} {
 		setting := `"null": ["","NULL","\\N","` + v + `"]`
 		checkMapped(t, dataOf, []mappedCase{
 			{mapping: untypedData, input: column(v, "0.5"), err: setting},
@@ -157,6 +157,11 @@ func TestMapping_NotFinite(t *testing.T) {
 			{mapping: untypedData, input: `{"v":[1, ` + v + `]}`, err: "write null instead"},
 		})
 	}
+	checkMapped(t, dataOf, []mappedCase{
+		{mapping: typedData(`{"Int":"{v}"}`), input: column("null"), err: `"null": ["","NULL","\\N","null"]`},
+		{mapping: untypedData, input: column("1", "Nadia"), err: `list the field as "text"`},
+		{mapping: untypedData, input: `{"v":[1 null]}`, err: "invalid character"},
+	})
 }
 
 func TestMapping_UntypedValues(t *testing.T) {

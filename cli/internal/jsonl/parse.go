@@ -105,7 +105,7 @@ func (r *jsonReader) parse(text []byte) (any, error) {
 		return nil, ErrIncomplete
 	}
 	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
-		if m := notFinite.FindSubmatch(text[r.dec.InputOffset():]); m != nil {
+		if m := nextNoNumber.FindSubmatch(text[r.dec.InputOffset():]); m != nil && string(m[1]) != "null" {
 			return nil, fmt.Errorf("%s is not valid JSON: if it means no value, write null instead", m[1])
 		}
 	}
@@ -118,8 +118,12 @@ func (r *jsonReader) parse(text []byte) (any, error) {
 	return v, checkSurrogates(text)
 }
 
-// notFinite matches a NaN or an infinity as the next value. Python writes them by default.
-var notFinite = regexp.MustCompile(`(?i)^[\s:,]*([+-]?(?:nan|inf|infinity))\s*[,\]}]`)
+// NoNumber is a regular expression for the ways in which programs write a number that is missing
+// or not finite.
+const NoNumber = `(?i:[+-]?(?:nan|inf|infinity)|#?n[/.]?a\.?|null|\(null\)|none|nil|undefined|missing|-+|[.?–—])`
+
+// nextNoNumber matches a NoNumber as the next value. Python writes NaN by default.
+var nextNoNumber = regexp.MustCompile(`^[\s:,]*(` + NoNumber + `)\s*[,\]}]`)
 
 // ErrIncomplete means that the input ends in the middle of a JSON value.
 var ErrIncomplete = errors.New("unexpected end of JSON")

@@ -192,13 +192,12 @@ func identifierOf(v any) (string, error) {
 	return text, nil
 }
 
-// notFinite matches the ways in which programs write NaN and infinity.
-var notFinite = regexp.MustCompile(`(?i)^[+-]?(nan|inf|infinity)$`)
+var noNumber = regexp.MustCompile(`^` + jsonl.NoNumber + `$`)
 
-// nullHelp returns the remedy for a value that is NaN or infinite, and "" for any other.
+// nullHelp returns the remedy for a value such as NaN or NA, and "" for any other.
 func (r *row) nullHelp(v any) string {
 	text := strings.TrimSpace(textOf(v))
-	if !notFinite.MatchString(text) {
+	if v == nil || !noNumber.MatchString(text) {
 		return ""
 	}
 	if _, ok := v.(cell); !ok { // The mapping's "null" applies only to CSV cells.
