@@ -99,8 +99,9 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 // [savepoint.Because], to name the move in the history. Like Send, Go needs no database: on a nil
 // Store it does nothing, and returns nil.
 //
-// You can ignore the Ack. If the save is refused or fails, and no save or Reload succeeds within a
-// few seconds, the game is reported in the log and in the database's health.
+// You can ignore the Ack. If the save is refused or fails, you do not read the Ack's error, and no
+// save or Reload succeeds within a few seconds, the game is reported in the log and in the
+// database's health.
 //
 // In a tick loop, send frames directly and call Go once or twice a second. Use Send only for what
 // must never be lost, such as a result or a purchase. A crash then loses the ticks since the last
@@ -272,7 +273,8 @@ func (s *Store[T]) Revert(ctx context.Context, id string, game *T, p savepoint.P
 // If messages are waiting for a save, that save still adds their move to the history, followed by
 // another deletion. So does the save of the first Send after Delete, if the game has changed and
 // nothing has happened to the ID since. A handler may therefore delete a room before it announces
-// the winning move.
+// the winning move. That Send stores nothing if the game had already finished, as when a player
+// leaves.
 //
 // game is the struct that was loaded, saved or passed to Send under id. If the stored game is
 // another one, Delete removes nothing and returns nil. If it has changes that the struct has not
