@@ -15,18 +15,22 @@ func (s *store) reload(ctx context.Context, id string, game any) (savepoint.Head
 	if game == nil {
 		return savepoint.Head{}, s.errorf("reload", id, errNilGame)
 	}
-	return s.restore(ctx, id, game, graph.Reload{})
+	return s.restore(ctx, id, game, version{}, false)
 }
 
-// restore gives a struct the stored game. It sets how.Past.
-func (s *store) restore(ctx context.Context, id string, game any, how graph.Reload) (savepoint.Head, error) {
+// restore gives a struct the stored game, and logs the changes since saved that it takes back,
+// unless saved is zero. For keepUnsaved, see graph.Reload.
+func (s *store) restore(ctx context.Context, id string, game any, saved version, keepUnsaved bool) (savepoint.Head, error) {
 	state, b, err := s.document(ctx, id)
 	if err != nil {
 		return savepoint.Head{}, err
 	}
 	t := s.track(game)
 	doc, now := state.Value.current(), b.seen.durable.stamp
-	how.Past = s.past(ctx, id, t, now, doc)
+	how := graph.Reload{Past: s.past(ctx, id, t, now, doc), Saved: saved.doc, KeepUnsaved: keepUnsaved}
+	if saved.doc == nil && saved.stamp.Seq > 0 { // A later save released it, and then failed. Any difference may be unsaved.
+		how.Saved, how.KeepUnsaved = doc, false
+	}
 	losses, err := s.typ.codec.Restore(doc, game, &t.ids, how)
 	if err != nil {
 		return savepoint.Head{}, s.misfit(id, err)
@@ -129,7 +133,7 @@ func (s *store) revert(ctx context.Context, id string, game any, p savepoint.Poi
 		err = classified{err, savepoint.ErrNoPoint}
 	}
 	if err == nil { // It is stored, so the game in memory must follow even if ctx is canceled now.
-		_, err = s.restore(context.WithoutCancel(ctx), id, game, graph.Reload{Saved: v.seen.doc})
+		_, err = s.restore(context.WithoutCancel(ctx), id, game, v.seen, false)
 	}
 	return head, err
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/codec/graph"
 )
 
 // rooms connects the structs of a kind with one open database. All its Stores of the kind share it.
@@ -88,8 +87,8 @@ func (s *store) reloadIfStale(ctx context.Context, id string, game any) error {
 	case err != nil:
 	case v.situation == changed:
 		// A move whose message waits, or whose save has failed, must not survive without its message.
-		spares := t.outbox.idle() && v.seen.read == t.reads.Load()
-		_, err = s.restore(ctx, id, game, graph.Reload{Saved: v.seen.doc, Spares: spares})
+		keepUnsaved := t.outbox.idle() && v.seen.read == t.reads.Load()
+		_, err = s.restore(ctx, id, game, v.seen, keepUnsaved)
 	case refusals[v.situation] != nil:
 		err = s.errorf("reload", id, refusals[v.situation])
 	}

@@ -221,10 +221,10 @@ func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.Sta
 //
 // A player is recognized by their names, which are the values of fields such as ID, Name, Token,
 // UserID, AccountID or Email, in any case. A pointer to a struct with the same names stays valid,
-// and so does a pointer into a slice of such structs if their order is the same. Names that two
-// structs of a type share identify neither, and the log warns if that costs a pointer. A slice of
-// numbers or strings is replaced if it changes, because games often share their defaults. What else
-// remains depends on the change:
+// and so does a pointer into a slice of such structs if each keeps its index and the slice has the
+// capacity. Names that two structs of a type share identify neither, and the log warns if that
+// costs a pointer. A slice of numbers or strings is replaced if it changes, because games often
+// share their defaults. What else remains depends on the change:
 //
 //   - If the command set has assigned numbers, strings or booleans, or [Store.Redact] has changed
 //     them, every other pointer, slice, map, connection and channel remains. A player whose name

@@ -33,6 +33,7 @@ type decoder struct {
 	filled []*object // in this pass
 
 	lacks map[*field]bool // the fields that a stored struct lacks; nil unless they are wanted
+	texts map[string]bool // see text.go; likewise
 
 	reversals []*reversal           // of this pass, in the order in which they were completed
 	shared    map[*object]*reversal // those of converted types that can be nil
@@ -194,6 +195,9 @@ func (d *decoder) value(p *plan, a address, i int) (next int) {
 		}
 		return i + 1
 	}
+	if d.texts != nil {
+		d.noteText(p, i)
+	}
 	ok := true
 	switch p.op {
 	case opConverted, opOptional:
@@ -245,10 +249,7 @@ func (d *decoder) value(p *plan, a address, i int) (next int) {
 	case opPointer, opSlice, opMap:
 		return d.reference(p, a, i)
 	case opSyncMap:
-		m, old := at[sync.Map](a), d.formerEntries(a)
-		m.Clear()
-		defer d.leave(d.enter(p, a))
-		return d.entries(p, i, old, func(k, v reflect.Value) { m.Store(k.Interface(), v.Interface()) })
+		return d.syncMap(p, a, i)
 	case opInterface:
 		return d.dynamic(p, a, i)
 	default:
@@ -291,7 +292,7 @@ func reviveAll(p *plan, a address) {
 
 func (d *decoder) opaque(p *plan, a address, i int) int {
 	next := codec.Skip(d.b, i, 1)
-	if d.update != nil && (d.leavesAtomic(i) || holds(p, a, d.b[i:next])) {
+	if d.isSteady(i) || d.update != nil && holds(p, a, d.b[i:next]) {
 		return next
 	}
 	var err error
@@ -388,6 +389,9 @@ func (d *decoder) elements(p *plan, data address, size, i int) int {
 		d.reset(p.elem, data.element(p.elem, j))
 	}
 	if raw, next, ok := codec.ReadBytes(d.b, i); ok {
+		if d.texts != nil {
+			d.texts[string(raw)] = true
+		}
 		if !bytes.Equal(data.bytes(n), raw) {
 			copy(data.bytes(n), raw)
 		}
@@ -411,6 +415,20 @@ func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
 		m.SetMapIndex(k, v)
 		if m.Len() == before && (d.pass > 1 || !p.key.refs) {
 			d.failf("has stored keys that are equal once they are loaded as a %v, so an entry would be lost", p.key.typ)
+		}
+	})
+}
+
+// syncMap sets the sync.Map at a to the entries at d.b[i].
+func (d *decoder) syncMap(p *plan, a address, i int) int {
+	m, old, steady := at[sync.Map](a), d.formerEntries(a), d.isSteady(i)
+	if !steady {
+		m.Clear()
+	}
+	defer d.leave(d.enter(p, a))
+	return d.entries(p, i, old, func(k, v reflect.Value) {
+		if !steady || d.hasCompleteReferences(v) { // What they lead to may have been replaced.
+			m.Store(k.Interface(), v.Interface())
 		}
 	})
 }

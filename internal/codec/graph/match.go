@@ -17,7 +17,7 @@ import (
 //  2. it had the same address when the document was stored, and has the same names;
 //  3. it is in the same place, and differs only by Past.Assigned or by a redaction;
 //  4. it is a pointer target with the same names, which no other one has (see names.go); or
-//  5. it is a slice of structs in the same place, with the same names in the same order.
+//  5. it is a slice of structs in the same place, in which each player keeps their index.
 //
 // A slice of numbers or strings is the same only if it is unchanged, because games often share one.
 
@@ -26,8 +26,11 @@ import (
 type verdict uint8
 
 const (
-	changed     verdict = 1 << iota
-	unexplained         // in a way that no assignment or redaction accounts for
+	changed     verdict = 1 << iota // its memory must be written, or something behind it replaced
+	unexplained                     // no assignment or redaction accounts for that
+	// altered means that something without names is updated in place behind its references. That
+	// may now be another player's hand, so a seat without names loses its connection.
+	altered
 
 	different = changed | unexplained
 )
@@ -52,12 +55,12 @@ type matcher struct {
 	// These are the results.
 	matches   map[*object]*match // by object of to
 	same      map[int]bool       // the offsets in to of the values that are the same as before
-	steady    map[int]bool       // the offsets in to of the atomic values that are unchanged
-	ambiguous *plan              // of a pointer target that is replaced only because its names are not unique
+	steady    map[int]bool       // the offsets in to of the atomic values and sync.Maps that are unchanged
+	ambiguous *plan              // of a struct that is replaced only because its names are not unique
 	order     *order             // nil unless it is wanted
 
 	taken                map[*object]bool // the objects of from that are partners
-	labels               map[string]bool  // of the structs in from, if redacted is set
+	lost, gained         map[string]bool  // the labels that a redaction has changed
 	fromRoster, toRoster roster           // nil until they are needed
 	depth                int
 }
@@ -67,8 +70,8 @@ const maxMatchDepth = 200
 
 // run compares the documents. origins holds the partners that the layout has revealed.
 func (m *matcher) run(origins map[*object]*object) {
-	if m.redacted && m.labels == nil { // A first run collects the labels.
-		m.labels = map[string]bool{}
+	if m.redacted && m.lost == nil { // A first run collects the labels.
+		m.lost, m.gained = map[string]bool{}, map[string]bool{}
 		m.run(origins)
 	}
 	m.matches, m.taken = make(map[*object]*match, len(m.to.filled)), make(map[*object]bool, len(m.from.filled))
@@ -80,11 +83,12 @@ func (m *matcher) run(origins map[*object]*object) {
 			m.matches[o].owns = true
 		}
 	}
-	if len(m.assigned) == 0 { // An assignment moves nobody, and may exchange two names.
-		for _, o := range m.to.filled {
-			if m.matches[o] == nil && o.len == pointerNode {
-				m.pair(o, m.namesake(o, m.names(m.to, o.plan, o.offset)))
-			}
+	for _, o := range m.to.filled {
+		if m.matches[o] != nil || o.len != pointerNode {
+			continue
+		}
+		if names := m.names(m.to, o.plan, o.offset); m.mayMove(names) {
+			m.pair(o, m.namesake(o, names))
 		}
 	}
 	for id, o := range m.to.objects {
@@ -148,7 +152,9 @@ func (m *matcher) value(p *plan, i, j int) (v verdict) {
 	case p.op == opArray:
 		v, _ = m.elements(p.elem, i, j, false)
 	default:
-		v = m.entries(p, i, j)
+		if v = m.entries(p, i, j); p.op == opSyncMap {
+			m.steady[j] = v == 0 && m.identical(i, j)
+		}
 	}
 	if v != 0 && m.assigned[j] {
 		if v &^= unexplained; m.isPlain(p, i, j) {
@@ -199,12 +205,9 @@ func (m *matcher) dynamic(i, j int) verdict {
 }
 
 func (m *matcher) fields(p *plan, i, j int) (v verdict) {
-	if m.redacted {
-		was, label := m.label(m.from, p, i), m.label(m.to, p, j)
-		if m.labels[was] = true; label != "" && label != was && m.labels[label] { // The player has moved.
-			m.redacted = false
-			defer func() { m.redacted = true }()
-		}
+	if m.redacted && m.redactionMoves(p, i, j) {
+		m.redacted = false
+		defer func() { m.redacted = true }()
 	}
 	old, now := m.from.fieldOffsets(p, i), m.to.fieldOffsets(p, j)
 	for k, at := range now {
@@ -238,6 +241,7 @@ func (m *matcher) reference(p *plan, i, j int) verdict {
 		if old != nil && m.matches[o].partner == old {
 			return m.matches[o].verdict
 		}
+		m.order.exchange(m.matches[o].partner, old)
 	}
 	return different
 }
@@ -262,53 +266,59 @@ func (m *matcher) visit(o *object) {
 		return
 	case o.len == convertedNode:
 		v = m.value(o.plan.elem, i, j)
-		mt.keep = v == 0
+		mt.keep = v&changed == 0
 	case o.len == mapNode:
 		v = m.entries(o.plan, i, j)
-		mt.keep = v == 0 || mt.owns
+		mt.keep = v&changed == 0 || mt.owns
 	case codec.ClassOf(m.to.b[j]) != codec.Array || codec.ClassOf(m.from.b[i]) != codec.Array: // bytes
 		v = m.scalar(i, j)
 		mt.keep = m.identical(i, j)
 	default:
 		v, mt.sources = m.elements(o.plan, i, j, o.plan.op == opStruct)
-		switch {
-		case isScalars(o.plan):
+		if isScalars(o.plan) {
 			mt.keep = v == 0 && m.identical(i, j)
-		case mt.owns:
-			mt.keep = v == 0 && o.len == mt.partner.len || m.inOrder(o.plan, i, j)
-		default:
-			mt.keep = v == 0 && o.len == mt.partner.len || m.hasSamePlayers(o.plan, i, j)
+		} else {
+			mt.keep = v&changed == 0 && o.len == mt.partner.len || mt.owns && m.inOrder(o.plan, i, j) || m.hasSamePlayers(o.plan, i, j)
 		}
 	}
 	if m.assigned[j] {
 		v &^= unexplained
 	}
-	// A player is still the same after something in a list of theirs has been assigned. After any
-	// other change the list may be another player's hand, even if it is updated in place.
-	if v&unexplained != 0 || o.len == convertedNode && !mt.keep {
-		mt.verdict = changed | v&unexplained
+	// A player is still the same after something in a list of theirs has been assigned.
+	if mt.keep || o.len != convertedNode && v&unexplained == 0 {
+		mt.verdict = v.inPlace()
+	} else {
+		mt.verdict = changed | v
 	}
+}
+
+// inPlace returns the verdict for a reference to a value without names that is updated in place.
+func (v verdict) inPlace() verdict {
+	if v&(unexplained|altered) != 0 {
+		return altered
+	}
+	return 0
 }
 
 // visitTarget is the part of visit for a pointer target.
 func (m *matcher) visitTarget(o *object, mt *match) {
 	i, j := mt.partner.offset, o.offset
-	if m.order != nil && m.names(m.to, o.plan, j) != "" {
-		defer m.order.enterPlayer()()
-	}
 	v := m.value(o.plan, i, j)
-	if mt.keep = v == 0 || mt.byID; mt.keep {
+	if mt.keep = v&changed == 0 || mt.byID; v == 0 {
 		return
 	}
 	names := m.names(m.to, o.plan, j)
-	if names == m.names(m.from, o.plan, i) {
+	if !mt.keep && names == m.names(m.from, o.plan, i) {
 		mt.keep = mt.owns || m.namesake(o, names) == mt.partner
 		if names != "" && !mt.keep {
 			m.ambiguous = o.plan
 		}
 	}
-	if !mt.keep || names == "" { // Without names, it may be another player's hand.
-		mt.verdict = changed | v&unexplained
+	switch {
+	case !mt.keep:
+		mt.verdict = v
+	case names == "":
+		mt.verdict = v.inPlace()
 	}
 }
 
@@ -342,24 +352,33 @@ func (m *matcher) inOrder(elem *plan, i, j int) bool {
 	return true
 }
 
-// hasSamePlayers is like inOrder, for a slice that may have had other memory. Only names can show
-// that it is the same slice, and nothing shows that the memory beyond its length is free.
+// hasSamePlayers is like inOrder, but goes by names, so the slice may have had other memory. A
+// player may take or leave a free seat.
 func (m *matcher) hasSamePlayers(elem *plan, i, j int) bool {
 	if elem.op != opStruct {
 		return false
 	}
 	old, items := m.from.items(i), m.to.items(j)
-	if len(items) > len(old) {
-		return false
-	}
-	named := m.namesakes(elem, old, items)
-	for k, item := range items {
-		source, known := named[k]
-		if known && source != k || !known && !m.same[item] {
+	named, ambiguous := m.namesakes(elem, old, items), false
+	for k, source := range named {
+		if source != k {
 			return false
 		}
 	}
-	return len(named) > 0
+	for k := range min(len(old), len(items)) {
+		if _, known := named[k]; known || m.same[items[k]] {
+			continue
+		}
+		was, is := m.names(m.from, elem, old[k]), m.names(m.to, elem, items[k])
+		if was != "" && is != "" && was != is {
+			return false
+		}
+		ambiguous = ambiguous || was != "" && was == is
+	}
+	if ambiguous {
+		m.ambiguous = elem
+	}
+	return len(named) > 0 && !ambiguous
 }
 
 // elements compares two lists; see match.sources for the second result. If movable is set, an
@@ -377,7 +396,7 @@ func (m *matcher) elements(elem *plan, i, j int, movable bool) (v verdict, sourc
 	sources, m.redacted = make([]int, len(items)), redacted && len(old) == len(items)
 	for k, item := range items {
 		source, known := named[k]
-		if known && source != k && movable && len(m.assigned) == 0 { // See run.
+		if known && source != k && movable && m.mayMove(m.names(m.to, elem, item)) {
 			v |= different
 		} else {
 			source, known = k, known && source == k

@@ -35,7 +35,7 @@ func (im *image) collect(p *plan, i int, counts func(*field) bool) string {
 	if p != nil && i != nowhere && p.op == opInterface {
 		p, i = im.boxed(i)
 	}
-	var own, nested, seats strings.Builder
+	var own, embedded, nested, seats strings.Builder
 	switch {
 	case p == nil || i == nowhere:
 	case p.op == opArray && !p.packed:
@@ -55,15 +55,43 @@ func (im *image) collect(p *plan, i int, counts func(*field) bool) string {
 				}
 			case f.plan.resource:
 				seats.WriteString(im.collect(f.plan, at, counts))
+			case f.embedded:
+				embedded.WriteString(im.collect(f.plan, at, counts))
 			default:
 				nested.WriteString(im.collect(f.plan, at, counts))
 			}
 		}
 	}
-	if own.Len() == 0 {
-		return nested.String() + seats.String()
+	switch {
+	case own.Len() > 0:
+		return own.String() + seats.String()
+	case embedded.Len() > 0:
+		return embedded.String() + nested.String() + seats.String()
+	case nested.Len() > 0:
+		return borrowed + nested.String() + seats.String()
 	}
-	return own.String() + seats.String()
+	return seats.String()
+}
+
+// borrowed marks the names that come from a nested struct. No encoding starts with that byte.
+const borrowed = "\xc1"
+
+// mayMove reports whether a value with these names may have had another place.
+// An assignment moves nobody, but may exchange two names. Borrowed names may be a card's, which
+// passes from one player to another.
+func (m *matcher) mayMove(names string) bool {
+	return len(m.assigned) == 0 && !strings.HasPrefix(names, borrowed)
+}
+
+// redactionMoves reports whether a redaction has given the struct at j another player's label, or
+// its label to another player. Several players may get the same new label, such as "erased".
+func (m *matcher) redactionMoves(p *plan, i, j int) bool {
+	was, is := m.label(m.from, p, i), m.label(m.to, p, j)
+	if was == is {
+		return false
+	}
+	m.lost[was], m.gained[is] = was != "", is != ""
+	return m.lost[is] || is != "" && m.gained[was]
 }
 
 // A bearer stands for the pointer targets that have one type and the same names.

@@ -1,27 +1,33 @@
 package graph
 
-// This file notices that players have changed places in a list or a map. A repair may refer to a
-// player by position, as in Scores[0] or Turn, so it cannot be combined with such a move.
+// This file notices that players have changed places. A repair may refer to a player by position,
+// as in Scores[0] or Turn, so it cannot be combined with such a move.
 
 // An order is what a matcher has found out about that.
 type order struct {
-	changed bool
-	players int // how many pointer targets with names the matcher is inside of
+	changed       bool
+	left, entered map[*object]bool // the pointer targets of matcher.from that have done so at some place
 }
 
-// enterPlayer makes checkOrder ignore lists until leave is called. What a player or an account
-// holds, such as an inventory, is no list of the game's players.
-func (o *order) enterPlayer() (leave func()) {
-	o.players++
-	return func() { o.players-- }
-}
+func newOrder() *order { return &order{left: map[*object]bool{}, entered: map[*object]bool{}} }
 
-// checkOrder looks for a player who has moved. old and items are the offsets of a list's values in
-// m.from and m.to, which have been compared. stays reports whether an index of each is the same place.
-func (m *matcher) checkOrder(elem *plan, old, items []int, stays func(source, k int) bool) {
-	if m.order.players > 0 {
+// exchange records that a reference has led to was, and now leads to is. Both may be nil, and so may
+// o. That alone moves nobody, as when the turn passes.
+func (o *order) exchange(was, is *object) {
+	if o == nil {
 		return
 	}
+	if was != nil && was.len == pointerNode {
+		o.left[was] = true
+	}
+	o.entered[is] = true
+	o.changed = o.changed || o.entered[was] && o.left[was] || o.left[is]
+}
+
+// checkOrder looks for a player who has moved within a list or a map. old and items are the offsets
+// of its values in m.from and m.to, which have been compared. stays reports whether an index of
+// each is the same place.
+func (m *matcher) checkOrder(elem *plan, old, items []int, stays func(source, k int) bool) {
 	sources := m.namesakes(elem, old, items)
 	indexes := map[*object]int{}
 	for k, i := range old {

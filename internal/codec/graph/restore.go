@@ -27,15 +27,15 @@ type Reload struct {
 	// Saved is the document that the graph has last saved or loaded. If it is set, Restore reports
 	// the unsaved changes that it takes back.
 	Saved []byte
-	// Spares leaves the unsaved changes in the graph if they can be combined with Past; see
+	// KeepUnsaved leaves the unsaved changes in the graph if they can be combined with Past; see
 	// unsaved.go. Saved must then equal Past.Doc.
-	Spares bool
+	KeepUnsaved bool
 }
 
 // Losses is what Restore has to report.
 type Losses struct {
 	Fields []string // of the root, with unsaved changes that were taken back
-	// Namesakes is the type of a pointer target that was replaced only because another one has the
+	// Namesakes is the type of a struct that was replaced only because another one has the
 	// same names, or "".
 	Namesakes string
 }
@@ -65,14 +65,14 @@ func (c *Codec) Restore(b []byte, root any, ids *Identities, how Reload) (Losses
 		u = c.findUnsaved(how.Saved, r.now)
 	}
 	if u != nil {
-		if how.Spares && r.Past != nil {
+		if how.KeepUnsaved && r.Past != nil {
 			if done, err := r.repairOnly(u); done {
 				return r.losses, err
 			}
 		}
-		r.losses.Fields = u.keys
+		r.losses.Fields = u.fields()
 	}
-	err = r.fully()
+	err = r.overwrite()
 	return r.losses, err
 }
 
@@ -86,8 +86,8 @@ type restoration struct {
 	losses Losses
 }
 
-// fully makes the graph equal to the document.
-func (r *restoration) fully() error {
+// overwrite makes the graph equal to the document.
+func (r *restoration) overwrite() error {
 	switch {
 	case r.Past == nil || bytes.Equal(r.Doc, r.to.b):
 		return r.restore(&matcher{to: r.to, unnumbered: r.to.unnumbered()}, r.layout)
@@ -126,6 +126,9 @@ func (r *restoration) repairOnly(u *unsaved) (done bool, err error) {
 	if err != nil { // One side refers to an object that the other has removed, for example.
 		return false, nil
 	}
+	if r.Redacted && r.hasOtherText(x.doc, r.to.b) { // It may mention what was removed.
+		return false, nil
+	}
 	stored := r.layoutAfterRepair(u.saved)
 	err = r.restore(r.repairTo(both, x.assigned, u.saved.unnumbered()), nil)
 	r.now.ids.layout = stored
@@ -134,7 +137,7 @@ func (r *restoration) repairOnly(u *unsaved) (done bool, err error) {
 
 // reorders reports whether players have changed places since the graph was saved; see order.go.
 func (r *restoration) reorders(saved *image) bool {
-	m := &matcher{from: r.now.image(r.Codec), to: saved, unnumbered: saved.unnumbered(), order: new(order)}
+	m := &matcher{from: r.now.image(r.Codec), to: saved, unnumbered: saved.unnumbered(), order: newOrder()}
 	_, origins := r.now.locate(m.from, saved, r.layout)
 	m.run(origins)
 	return m.order.changed
@@ -250,9 +253,9 @@ func (u *update) choose(m *matcher, now *survey, l *layout) {
 		}
 	}
 	if len(m.steady) > 0 {
-		u.kept = map[uintptr]bool{}
+		u.inPlace = map[uintptr]bool{}
 		for _, e := range extents {
-			u.kept[e.start] = e.len != mapNode && (e.placement == nil || e.keep)
+			u.inPlace[e.start] = e.len != mapNode && (e.placement == nil || e.keep)
 		}
 	}
 }

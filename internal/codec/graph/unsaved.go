@@ -37,23 +37,26 @@ func rootFields(doc []byte) map[string]piece {
 	return fields
 }
 
-// parts splits a list into what precedes its elements, and the elements. It returns nil for any
-// other value.
-func (s piece) parts() []piece {
+// parts splits a list into what precedes its elements, and the elements. The elements of the table
+// of objects are its entries. It returns nil for a missing or nil list.
+func (s piece) parts(isTable bool) []piece {
 	if s.doc == nil {
 		return nil
 	}
-	i := s.start
-	if value, wrapped := codec.Lookup(s.doc, i, valueKey); wrapped {
+	i, size, read := s.start, 1, codec.ReadArray
+	if isTable {
+		size, read = 2, codec.ReadMap
+	} else if value, wrapped := codec.Lookup(s.doc, i, valueKey); wrapped {
 		i = value
 	}
-	n, i, isList := codec.ReadArray(s.doc, i)
-	if !isList {
+	n, i, ok := read(s.doc, i)
+	if !ok {
 		return nil
 	}
 	parts := []piece{{s.doc, s.start, i}}
 	for range n {
-		parts = append(parts, pieceAt(s.doc, parts[len(parts)-1].end))
+		next := codec.Skip(s.doc, i, size)
+		parts, i = append(parts, piece{s.doc, i, next}), next
 	}
 	return parts
 }
@@ -80,10 +83,30 @@ func (c *Codec) findUnsaved(saved []byte, now *survey) *unsaved {
 			u.base = rootFields(doc)
 		}
 	}
-	if u.keys = u.differingKeys(); len(u.keys) == 0 {
+	if u.keys = u.differingKeys(); len(u.keys) == 0 || u.saved != nil && differOnlyByNewIDs(u.saved, now.image(c)) {
 		return nil
 	}
 	return u
+}
+
+// differOnlyByNewIDs reports whether the graph has only given IDs to resources that were stored
+// without them. now may be nil.
+func differOnlyByNewIDs(saved, now *image) bool {
+	if now == nil || len(saved.unnumbered()) == 0 {
+		return false
+	}
+	was, err := saved.Encode(nil, saved.root, nil, &Identities{Anonymous: true})
+	is, _ := now.Encode(nil, now.root, nil, &Identities{Anonymous: true})
+	return err == nil && bytes.Equal(was, is)
+}
+
+// fields returns the fields that differ, for a person to read.
+func (u *unsaved) fields() []string {
+	fields := slices.Clone(u.keys)
+	if i := slices.Index(fields, objectsKey); i >= 0 {
+		fields[i] = "(linked or deeply nested values)"
+	}
+	return fields
 }
 
 func (u *unsaved) differingKeys() []string {
@@ -102,7 +125,6 @@ type combination struct {
 	doc      []byte
 	repair   map[int]bool // the starts of the assignments in the repaired document
 	assigned map[int]bool // the same in doc
-	own      []piece      // the parts that come from the graph
 }
 
 // combine returns the repaired document with the unsaved changes, or nil if they must be taken back.
@@ -120,14 +142,14 @@ func (c *Codec) combine(u *unsaved, repaired *image, past *Past) *combination {
 	x.doc = codec.AppendMap(nil, len(keys))
 	for _, key := range keys {
 		x.doc = codec.AppendString(x.doc, key)
-		if !slices.Contains(u.keys, key) {
+		base, mine, isTable := u.base[key], u.mine[key], key == objectsKey
+		switch {
+		case !slices.Contains(u.keys, key):
 			x.addRepaired(theirs[key])
-		} else if !x.add(u.base[key], u.mine[key], theirs[key]) && !(c.isList(key) && x.addList(u.base[key], u.mine[key], theirs[key])) {
+		case x.add(base, mine, theirs[key]):
+		case !isTable && !c.isList(key), !x.addList(base.parts(isTable), mine.parts(isTable), theirs[key].parts(isTable)):
 			return nil
 		}
-	}
-	if past.Redacted && hasOtherText(x.own, doc) {
-		return nil
 	}
 	return x
 }
@@ -144,7 +166,7 @@ func (x *combination) add(base, mine, theirs piece) bool {
 	case base.equal(mine):
 		x.addRepaired(theirs)
 	case base.equal(theirs):
-		x.doc, x.own = append(x.doc, mine.bytes()...), append(x.own, mine)
+		x.doc = append(x.doc, mine.bytes()...)
 	default:
 		return false
 	}
@@ -160,10 +182,9 @@ func (x *combination) addRepaired(s piece) {
 	x.doc = append(x.doc, s.bytes()...)
 }
 
-// addList is like add, for a list whose elements are the units. Neither side may have changed its
-// length, and the repair may not have assigned it as a whole.
-func (x *combination) addList(base, mine, theirs piece) bool {
-	was, own, repaired := base.parts(), mine.parts(), theirs.parts()
+// addList is like add, for the parts of a list. Neither side may have changed its length, and the
+// repair may not have assigned it as a whole.
+func (x *combination) addList(was, own, repaired []piece) bool {
 	if was == nil || len(own) != len(was) || len(repaired) != len(was) {
 		return false
 	}
@@ -178,35 +199,4 @@ func (x *combination) addList(base, mine, theirs piece) bool {
 		}
 	}
 	return true
-}
-
-// hasOtherText reports whether the values have a string, a key or bytes that doc lacks. After a
-// redaction, any such text may mention what was removed. A time with a zone is no text.
-func hasOtherText(values []piece, doc []byte) bool {
-	other := map[string]bool{}
-	for _, v := range values {
-		eachText(v, func(text []byte) { other[string(text)] = true })
-	}
-	eachText(piece{doc, 0, len(doc)}, func(text []byte) { delete(other, string(text)) })
-	for text := range other {
-		if _, err := parseTime(text); err != nil && text != "" {
-			return true
-		}
-	}
-	return false
-}
-
-func eachText(s piece, fn func(text []byte)) {
-	for i := s.start; i < s.end; {
-		if _, first, ok := codec.ReadMap(s.doc, i); ok {
-			i = first
-		} else if _, first, ok := codec.ReadArray(s.doc, i); ok {
-			i = first
-		} else if text, next, ok := codec.ReadBytes(s.doc, i); ok {
-			fn(text)
-			i = next
-		} else {
-			i = codec.Skip(s.doc, i, 1)
-		}
-	}
 }

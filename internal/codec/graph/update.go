@@ -20,7 +20,7 @@ type update struct {
 	placements  map[spot]*placement
 	same        map[int]bool            // see matcher
 	steady      map[int]bool            // likewise
-	kept        map[uintptr]bool        // the starts of the objects that are updated in place, if steady has any
+	inPlace     map[uintptr]bool        // the starts of the objects that are updated in place, if steady has any
 	vouched     map[seatAt]bool         // the seats that are the same as before
 	unconverted map[address]bool        // the converted values that have been kept
 	syncMaps    map[address]map[any]any // see formerEntries
@@ -169,10 +169,19 @@ func (d *decoder) formerEntries(a address) reflect.Value {
 	return reflect.ValueOf(d.syncMaps[a])
 }
 
-// leavesAtomic reports whether the value at d.b[i] is an atomic one that was right when Restore
-// began. Another goroutine may have changed it since, and must not lose that change.
-func (d *decoder) leavesAtomic(i int) bool {
-	return d.steady[i] && d.kept[d.place.container] && d.copy == nil && !d.place.standIn
+// isSteady reports whether the value at d.b[i] is an atomic one or a sync.Map that was right when
+// Restore began. Another goroutine may be using it without the game's lock, and must lose nothing.
+func (d *decoder) isSteady(i int) bool {
+	return d.update != nil && d.steady[i] && d.inPlace[d.place.container] && d.copy == nil && !d.place.standIn
+}
+
+// hasCompleteReferences reports whether the interface v holds references, and this pass has set them.
+func (d *decoder) hasCompleteReferences(v reflect.Value) bool {
+	if v.IsNil() || d.again && d.pass < maxPasses {
+		return false
+	}
+	ct := d.concrete[v.Elem().Type()]
+	return ct != nil && ct.plan.refs
 }
 
 // holds reports whether the time or leaf at a already has the given encoding.
