@@ -46,6 +46,19 @@ func (db *DB) fitsRestore(w *engine.Write) error {
 	return db.fits(w, bytesOf(w))
 }
 
+// unarchive implements [Store.Unarchive].
+func (db *DB) unarchive(ctx context.Context, k *kind, id string) (*report.Compact, error) {
+	start := time.Now()
+	rep := &report.Compact{Kind: k.name, ID: id}
+	u := unarchiver{db: db, kind: k, id: id, rep: rep}
+	err := u.run(ctx)
+	rep.Took = time.Since(start)
+	if err != nil {
+		return rep, outwardf("unarchive %s %.60q: %w", k.name, id, err)
+	}
+	return rep, nil
+}
+
 // An unarchiver restores the archived segments of one machine.
 type unarchiver struct {
 	db   *DB

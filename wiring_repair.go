@@ -33,6 +33,10 @@ func (b bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result,
 	if k == nil {
 		return r, fmt.Errorf("%w: the server has not registered kind %.60q: try again if it is starting, and otherwise stop it first", ErrUnsupported, q.Kind)
 	}
+	if q.Op == repair.Unarchive { // The state stays the same, so a game in memory is no obstacle.
+		r.Unarchived, err = b.db.unarchive(ctx, k, q.ID)
+		return r, err
+	}
 	r, err = b.db.repairMachine(ctx, k, &q)
 	r.Conflict = errors.Is(err, edit.ErrChanged) || q.IfSeq != 0 && errors.Is(err, ErrConflict)
 	return r, err

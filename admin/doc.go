@@ -7,8 +7,9 @@
 // [Client.Migrate]. It can also make the server write a new file: either a backup, or a copy of the
 // machines in play (see [Client.Extract]).
 //
-// The tool also has the server make its repairs: set, recover, fork, redact and purge. The server
-// accepts those only from a process that has opened the database file for writing.
+// The tool also has the server make its repairs: set, recover, fork, redact, purge and
+// "compact -undo". The server accepts those only from a process that has opened the database file
+// for writing.
 //
 // The socket is named after the file, with ".admin" appended. Only the user who runs the server may
 // connect. Server and client must use the same protocol version. If the file's path is a symbolic

@@ -50,7 +50,7 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 		} else if q.Op == repair.Set || q.Op == repair.Fork { // A recovery may store nothing, so it warns by itself.
 			c.warnOfUpgrade(head)
 		}
-		if what, err = look(d, head); err == nil && what != "" {
+		if what, err = look(d, head); err == nil && what != "" && q.Op != repair.Unarchive { // It changes no state.
 			var r repair.Result
 			r, err = d.repairer().Repair(ctx, repair.Request{Op: repair.Check, Kind: q.Kind, ID: q.Target()})
 			if q.Seen = head.Seq; q.Op == repair.Purge || q.Op == repair.Redact {

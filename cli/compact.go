@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
+	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -18,37 +19,51 @@ func compactCommand() *command {
 Move a machine's records, or only those up to a point in time, from the file to
 the archive. The archive is the directory <file.db>.archive, a location under
 BACKUP_URL, or the one that the application configures. The machine and its
-latest state do not change. Use -undo to move the records back. The server must
-be stopped.
+latest state do not change. The server must be stopped, except for -undo.
 
-A kind with its own events requires your Go types; games of the packages keep
-and document do not.`,
+-undo moves the records back. A running server does that itself, through its
+admin socket, and does not archive them again for a day or until it restarts.
+
+Without a server, a kind with its own events requires your Go types; games of
+the packages keep and document do not.`,
 		flags: func(f *flag.FlagSet) {
 			f.Var(&to, "to", "archive only records up to this `point` in time: "+pointHelp)
 			f.BoolVar(&undo, "undo", false, "move the records back from the archive")
 		},
 		run: func(ctx context.Context, c *call) error {
+			if undo {
+				return unarchive(ctx, c)
+			}
 			return c.change(ctx, func(_ *database, head savepoint.Head, _ machines) (string, error) {
-				if undo {
-					return fmt.Sprintf("The records of %s/%s will be moved back from the archive.", head.Kind, head.ID), nil
-				}
 				return fmt.Sprintf("Records of %s/%s will be moved to the archive.", head.Kind, head.ID), nil
 			}, func(head savepoint.Head, m machines) error {
-				call := func() (*report.Compact, error) { return m.Compact(ctx, head.ID, to.point()) }
-				if undo {
-					call = func() (*report.Compact, error) { return m.Unarchive(ctx, head.ID) }
+				rep, err := m.Compact(ctx, head.ID, to.point())
+				if err == nil {
+					printMoved(c, rep)
 				}
-				rep, err := call()
-				if err != nil {
-					return err
-				}
-				if c.json {
-					c.printJSON(rep)
-				} else {
-					fmt.Fprintf(c.out, "%s moved, %s; the log of %s/%s begins after record %d\n", term.Count(rep.Records, "record"), term.Size(rep.Bytes),
-						term.Printable(rep.Kind), term.Printable(rep.ID), rep.Base)
-				}
-				return nil
+				return err
 			})
 		}}
+}
+
+// unarchive moves a machine's records back from the archive.
+func unarchive(ctx context.Context, c *call) error {
+	q := repair.Request{Op: repair.Unarchive}
+	return c.repair(ctx, &q, func(_ *database, head savepoint.Head) (string, error) {
+		return fmt.Sprintf("The records of %s/%s will be moved back from the archive.", head.Kind, head.ID), nil
+	}, func(r repair.Result, err error) error {
+		if err == nil {
+			printMoved(c, r.Unarchived)
+		}
+		return err
+	})
+}
+
+func printMoved(c *call, rep *report.Compact) {
+	if c.json {
+		c.printJSON(rep)
+		return
+	}
+	fmt.Fprintf(c.out, "%s moved, %s; the log of %s/%s begins after record %d\n", term.Count(rep.Records, "record"), term.Size(rep.Bytes),
+		term.Printable(rep.Kind), term.Printable(rep.ID), rep.Base)
 }

@@ -32,6 +32,7 @@ const (
 	Fork       Op = "fork"
 	Redact     Op = "redact"
 	Purge      Op = "purge"
+	Unarchive  Op = "unarchive"
 	RollBack   Op = "roll back"
 	NextNotes  Op = "next notes" // changes nothing
 	Check      Op = "check"      // changes nothing, and fails if the machine cannot be repaired now
@@ -104,6 +105,8 @@ type Result struct {
 	Seq      uint64 // of the record that Set has appended; 0 if none
 	UndoIf   string // the Request.If for undoing Changes, in reverse order
 	OneWay   bool   // Kind.Legal does not allow the way back to From
+
+	Unarchived *report.Compact
 
 	Prepared []Prepared
 	// Notes holds, by the kind's stored name, the notes that the server will store before it next
