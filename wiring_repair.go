@@ -26,6 +26,9 @@ func (b bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result,
 	case repair.RollBack:
 		r.Prepared, err = b.db.handBack(ctx, &q)
 		return r, err
+	case repair.Segment:
+		r.Segment, err = b.db.lookUpSegment(ctx, &q)
+		return r, err
 	case repair.NextNotes:
 		return repair.Result{Notes: b.db.kinds.nextNotes(), Pending: b.db.pendingRollbacks(ctx)}, nil
 	}
@@ -33,7 +36,11 @@ func (b bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result,
 	if k == nil {
 		return r, fmt.Errorf("%w: the server has not registered kind %.60q: try again if it is starting, and otherwise stop it first", ErrUnsupported, q.Kind)
 	}
-	if q.Op == repair.Unarchive { // The state stays the same, so a game in memory is no obstacle.
+	switch q.Op {
+	case repair.Labeled:
+		r.Labeled, err = b.db.lookUpLabel(ctx, k, q.Label)
+		return r, err
+	case repair.Unarchive: // The state stays the same, so a game in memory is no obstacle.
 		r.Unarchived, err = b.db.unarchive(ctx, k, q.ID)
 		return r, err
 	}

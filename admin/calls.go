@@ -67,7 +67,7 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 		if s.db.Migrate != nil {
 			return s.db.Migrate(ctx, q.Migration)
 		}
-	case "repair":
+	case "repair", "look up":
 		if unexported.Get(s.db.repairSlot) != nil {
 			return s.repair(ctx, q, w)
 		}

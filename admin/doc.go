@@ -3,9 +3,9 @@
 //
 // Enable it with savepoint.Options.Admin. The tool's read-only commands and its backup command then
 // work while the game server has the file open. The tool sends its reads to the server's engine,
-// and the server rebuilds states using its own types. A Client can change the database only with
-// [Client.Migrate]. It can also make the server write a new file: either a backup, or a copy of the
-// machines in play (see [Client.Extract]).
+// and the server rebuilds states using its own types, and reads its archive. A Client can change
+// the database only with [Client.Migrate]. It can also make the server write a new file: either a
+// backup, or a copy of the machines in play (see [Client.Extract]).
 //
 // The tool also has the server make its repairs: set, recover, fork, redact, purge and
 // "compact -undo". The server accepts those only from a process that has opened the database file

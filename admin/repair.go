@@ -17,7 +17,7 @@ import (
 // repairSlot gives the root package and the command-line tool access to the call "repair".
 type repairSlot = unexported.Slot[repair.Repairer]
 
-// repair executes the call "repair".
+// repair executes the calls "repair" and "look up".
 func (s *Server) repair(ctx context.Context, q *request, w *frameWriter) (any, error) {
 	// Access to the socket is not enough: it survives a read-only mount of its directory.
 	allowed := !q.Repair.Writes() || canWrite(q.proof, s.file)
@@ -45,6 +45,10 @@ type remoteRepairer struct {
 // Repair implements repair.Repairer.
 func (r remoteRepairer) Repair(ctx context.Context, asked repair.Request) (_ repair.Result, err error) {
 	q := &request{Protocol: protocol, Call: "repair", Repair: asked}
+	unknown := repair.ErrOldServer
+	if asked.IsLookup() { // An earlier release would take it for a repair that needs write access.
+		q.Call, unknown = "look up", repair.ErrNoLookups
+	}
 	var encoded bytes.Buffer
 	if err := gob.NewEncoder(&encoded).Encode(q); err != nil {
 		return repair.Result{}, err
@@ -71,7 +75,7 @@ func (r remoteRepairer) Repair(ctx context.Context, asked repair.Request) (_ rep
 	switch {
 	case answered:
 	case errors.Is(err, engine.ErrUnsupported):
-		err = repair.ErrOldServer
+		err = unknown
 	case err == nil:
 		err = fmt.Errorf("%w: repair returned %T", engine.ErrContract, v)
 	case asked.Writes() && (begun || !errors.Is(err, fs.ErrNotExist)):

@@ -175,7 +175,7 @@ func unlessCorrupt(err error) error {
 // it returns nil.
 func (e *externalCheck) segments(ctx context.Context, keys *erasure.Engine, l *lack, base *record.Snapshot) (*lack, error) {
 	machine := record.MachineKey(l.Kind, l.ID)
-	for base.Removed == record.Archived || base.Removed == record.Unmarked && base.OwnReason() == record.SnapshotCompacted {
+	for base.MayFollowArchived() {
 		to := base.Seq
 		var s *archive.Segment
 		err := archive.ErrNotFound

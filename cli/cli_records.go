@@ -47,6 +47,8 @@ type recordPrinter struct {
 	wide  bool // untruncated lines, with the phases
 	lines bool // JSON lines
 
+	failed bool // the search has failed, so an empty result proves nothing
+
 	table term.Table
 	list  jsonList
 	buf   []byte
@@ -195,7 +197,7 @@ func (p *recordPrinter) end() error {
 	if p.c.json && !p.lines {
 		p.list.end()
 	}
-	if p.day == "" && p.lost == 0 && !p.c.json && !p.lines {
+	if empty := p.day == "" && p.lost == 0; empty && !p.failed && !p.c.json && !p.lines {
 		p.c.note("no matching records")
 	}
 	if errors.Is(p.unknown, savepoint.ErrNewer) {

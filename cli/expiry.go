@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/cli/internal/term"
-	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -50,14 +49,7 @@ Requires your kind's Go types; those of package document are built in.`,
 
 // prepareExpiry gives d the server's archive, and registers the kinds whose types are known.
 func (c *call) prepareExpiry(ctx context.Context, d *database) error {
-	o, err := c.settings()
-	if err != nil {
-		return err
-	}
-	if o.Archive, err = archiveOf(o, c.args[0]); err != nil {
-		return err
-	}
-	if err := bridge.Of(d.DB).ReadArchive(o); err != nil {
+	if err := c.connectOwnArchive(d); err != nil {
 		return err
 	}
 	kinds, err := d.Kinds(ctx)

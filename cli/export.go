@@ -152,9 +152,6 @@ func (e *exporter) noteGap(h *savepoint.Head, format string, args ...any) {
 	e.gaps = append(e.gaps, term.Printable(h.Kind+"/"+h.ID)+": "+fmt.Sprintf(format, args...))
 }
 
-// archivedHelp is the advice about records that precede the start of a log.
-const archivedHelp = `if they were archived, run "compact -undo" to bring them back`
-
 // noteReaders prints a warning for each feed reader that has saved its position in the database. An
 // import assigns new positions, so the saved position will be meaningless afterward.
 func (e *exporter) noteReaders(ctx context.Context) {

@@ -54,6 +54,7 @@ of the packages keep and document do not.`,
 				} else if err != nil {
 					return lackOfTypes(err, kind)
 				}
+				defer c.noteArchived(ctx, d, kind, "used", undoHelp)
 				return writeRules(c, path, rules)
 			})
 		}}
@@ -161,6 +162,7 @@ func checkRules(ctx context.Context, c *call, path string) error {
 		if rules.Kind, err = withStates(ctx, d, rules.Kind); err != nil {
 			return err
 		}
+		defer c.noteArchived(ctx, d, rules.Kind, "checked", undoHelp)
 		return printViolations(ctx, c, d, rules)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"iter"
+	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
@@ -66,7 +67,6 @@ or your kind's Go types.`,
 				}
 				_, base, baseErr := headOf(ctx, d.DB, head.Kind, head.ID)
 				gone := fmt.Sprintf("the records up to %s are no longer in the database: %s", term.Thousands(base), archivedHelp)
-				fromStart := !r.Newest && since.IsZero()
 				switch {
 				case !byField:
 					err = p.printRecords(ctx, records, most)
@@ -74,17 +74,26 @@ or your kind's Go types.`,
 					err = errors.New("-field has no states to compare: either the kind keeps no records, or " + gone)
 				default:
 					err = p.printField(ctx, records, &field, most)
-					fromStart = !r.Newest || most == 0 || p.printed < most
 				}
-				if err != nil || !fromStart {
+				if cutShort := r.Newest && most > 0 && p.printed >= most; err != nil || cutShort {
 					return err
 				}
-				if base > r.After {
+				if base > r.After && d.mayHaveRemovedSince(ctx, head, base, since.Time) {
 					c.note("%s", gone)
 				}
 				return baseErr
 			})
 		}}
+}
+
+// mayHaveRemovedSince reports whether a record up to base, where the log starts, may have been
+// written at or after a time.
+func (d *database) mayHaveRemovedSince(ctx context.Context, h savepoint.Head, base uint64, since time.Time) bool {
+	if since.IsZero() {
+		return true
+	}
+	s := d.snapshot(ctx, d.keyOf(ctx, h.Kind, h.ID), base)
+	return s == nil || !timeOf(s.Updated).Before(since)
 }
 
 // printRecords prints records, up to most if that is not 0.

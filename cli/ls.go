@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/heap"
 	"context"
+	"errors"
 	"flag"
 	"slices"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/display"
+	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
 func lsCommand() *command {
@@ -19,11 +21,16 @@ func lsCommand() *command {
 		text: `
 List the machines in a file, or those of one kind, sorted by name. Each line
 shows the machine's phase, and the seq and time of its latest record. If the
-file hides IDs (HideIDs), the order is unspecified and -prefix is not supported.`,
+file hides IDs (HideIDs), the order is unspecified and -prefix is not supported.
+
+-label lists the machines whose latest state has a label (see Kind.Labels), even
+if their records are archived. It requires a running server or your Go types.`,
+		remedies: []remedy{typesFromServer},
 		flags: func(f *flag.FlagSet) {
 			f.IntVar(&o.recent, "recent", 0, "list the `n` most recently written machines, latest first")
 			f.StringVar(&o.Prefix, "prefix", "", "list only machines whose ID starts with `prefix`; requires a kind")
 			f.StringVar(&o.Phase, "phase", "", "list only machines in this `phase`")
+			f.StringVar(&o.label, "label", "", "list only machines with this `label`; requires a kind")
 			f.Var(&since, "since", "list only machines written since this `time` or age (such as 10m)")
 			f.Var(&until, "until", "list only machines not written after this `time` or age (such as 10m)")
 			f.BoolVar(&o.Deleted, "deleted", false, "include deleted machines")
@@ -33,17 +40,25 @@ file hides IDs (HideIDs), the order is unspecified and -prefix is not supported.
 			if o.Prefix != "" && c.arg(1) == "" {
 				return usageErrorf("-prefix requires a kind: %s ls %s <kind>", c.name, c.args[0])
 			}
+			if o.label != "" && c.arg(1) == "" {
+				return usageErrorf("-label requires a kind: %s ls %s <kind>", c.name, c.args[0])
+			}
 			return c.read(ctx, func(d *database) error { return o.list(ctx, c, d) })
 		}}
 }
 
 type lsOptions struct {
 	savepoint.ListOptions
-	recent int // if positive, list only this many machines, most recently written first
+	label  string // unlike ListOptions.Label, it works without the kind's types if a server has them
+	recent int    // if positive, list only this many machines, most recently written first
 }
 
 func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 	if err := checkKind(ctx, d, c.arg(1)); err != nil {
+		return err
+	}
+	labeled, err := o.labeled(ctx, d, c.arg(1))
+	if err != nil {
 		return err
 	}
 	p := headPrinter{c: c, table: c.table("llr"), list: jsonList{c: c}}
@@ -52,11 +67,16 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 	}
 	latest := recentHeads{most: o.recent}
 	corrupt := 0
-	err := d.heads(ctx, c.arg(1), o.ListOptions, func(h savepoint.Head, err error) error {
+	err = d.heads(ctx, c.arg(1), o.ListOptions, func(h savepoint.Head, err error) error {
+		problem, hasLabel := labeled[h.ID]
+		if err == nil && problem != "" {
+			err = errors.New(problem)
+		}
 		switch {
 		case err != nil:
 			corrupt++
 			p.print(&h, err)
+		case o.label != "" && !hasLabel:
 		case o.recent > 0:
 			latest.add(h)
 		default:
@@ -72,6 +92,21 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 		err = problemsf("%s cannot be read", term.Count(corrupt, "machine"))
 	}
 	return err
+}
+
+// labeled returns repair.Result.Labeled for o.label. The labels in the heads would not do, because
+// those that an earlier version has stored must be computed again.
+func (o *lsOptions) labeled(ctx context.Context, d *database, kind string) (map[string]string, error) {
+	if o.label == "" {
+		return nil, nil
+	}
+	if d.live == nil {
+		if _, err := d.program.machines(ctx, d.DB, kind); err != nil {
+			return nil, err
+		}
+	}
+	r, err := d.repairer().Repair(ctx, repair.Request{Op: repair.Labeled, Kind: kind, Label: o.label})
+	return r.Labeled, err
 }
 
 // headPrinter prints heads as a table or as a JSON array.

@@ -15,12 +15,16 @@ import (
 func queryCommand() *command {
 	var q savepoint.Query
 	since, until := timeFlag{}, timeFlag{ahead: true}
-	var wide bool
+	var wide, archived bool
 	return &command{name: "query", args: "<file.db>", group: groupInspect, summary: "search the records of all machines", opens: true,
 		text: `
 Search the records of all machines, and print those that match all of the given
 flags, in the order in which they were written. With -json, the output is an
-array of records.`,
+array of records.
+
+-archived also searches the archive, and prints one machine after another. It
+reads every machine and every archived record, so it can take long; -kind limits
+that. Without a running server, it needs the server's settings.`,
 		flags: func(f *flag.FlagSet) {
 			f.StringVar(&q.Kind, "kind", "", "match machines of this `kind`")
 			f.StringVar(&q.Name, "event", "", "match events with this `name`")
@@ -40,12 +44,16 @@ array of records.`,
 			})
 			f.Var(&since, "since", "match records since this `time` or age (such as 10m)")
 			f.Var(&until, "until", "match records up to this `time` or age (such as 10m)")
+			f.BoolVar(&archived, "archived", false, "also search archived records")
 			f.BoolVar(&q.Newest, "newest", false, "show the latest records first")
 			f.IntVar(&q.Limit, "n", 100, "show at most `n` records, or all if 0")
 			f.BoolVar(&wide, "wide", false, "show phases, and do not truncate lines")
 		},
 		run: func(ctx context.Context, c *call) error {
 			q.Since, q.Until = since.Time, until.Time
+			if archived && q.Newest {
+				return usageErrorf("query: -archived prints one machine after another, so it cannot be combined with -newest")
+			}
 			return c.read(ctx, func(d *database) error {
 				if err := checkKind(ctx, d, q.Kind); err != nil {
 					return err
@@ -54,12 +62,20 @@ array of records.`,
 				if err != nil {
 					return err
 				}
-				more, err := p.query(ctx, d, q)
+				search := p.query
+				if archived {
+					search = p.queryWithArchived
+				}
+				more, err := search(ctx, d, q)
+				p.failed = err != nil
 				if ended := p.end(); err == nil {
 					err = ended
 				}
-				if more && !c.json {
+				if more && (archived || !c.json) {
 					c.note("more records may match; use -n 0 to show all")
+				}
+				if !archived {
+					c.noteArchived(ctx, d, q.Kind, "searched", "use -archived to include them")
 				}
 				return err
 			})

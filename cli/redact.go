@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -9,11 +8,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
-	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/display"
-	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/repair"
-	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -28,9 +24,11 @@ copies that undos, migrations and "set" have stored, follow the redacted
 records. If "set" has assigned the data itself, redact its record first.
 
 Name a field by the path that "log" prints, such as 'Players[1].Name', or with
-dots, as in Players.1.Name. In a saved state, "State." may come first. For
-archived records, run "compact -undo" first. The old bytes remain in backups,
-and in the file's free space until you run "vacuum".` + repairHelp,
+dots, as in Players.1.Name. In a saved state, "State." may come first.
+
+For archived records, run "compact -undo" first; the redaction then deletes
+their copies in the archive. The old bytes remain in backups, and in the file's
+free space until you run "vacuum".` + repairHelp,
 		flags: func(f *flag.FlagSet) {
 			r.defineClear(f)
 			f.BoolVar(&r.Actor, "actor", false, "clear the actor, reason, cause, correlation ID, key, tags and error message")
@@ -105,14 +103,15 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 			return "", fmt.Errorf("%w: %s/%s has no record %d", savepoint.ErrNotFound, head.Kind, head.ID, seq)
 		}
 	}
+	if to := d.archivedUpTo(ctx, head); to > 0 {
+		what += fmt.Sprintf(`The records up to %d are archived, and may contain the data too: run "compact -undo" to see and redact them.`, to)
+	}
 	return what, nil
 }
 
 // neverLogged reports whether a machine's log starts at base because of a fork, an import or the
 // SnapshotOnly strategy, and not because of a compaction.
 func neverLogged(ctx context.Context, d *database, head savepoint.Head, base uint64) bool {
-	eng := bridge.Of(d.DB).Engine()
-	note, _, _ := kindnote.Read(ctx, eng, head.Kind) // Only the advice depends on these reads.
-	s, _ := machinelog.Log{Source: eng, Key: record.MachineKey(cmp.Or(note.StoredAs, head.Kind), head.ID)}.Snapshot(ctx, base)
+	s := d.snapshot(ctx, d.keyOf(ctx, head.Kind, head.ID), base) // Only the advice depends on it.
 	return s != nil && s.Removed == record.Unmarked && s.OwnReason() != record.SnapshotCompacted
 }

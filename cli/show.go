@@ -152,7 +152,9 @@ func printDifferences(ctx context.Context, c *call, d *database, a, b *shown) er
 		fmt.Fprintf(c.out, "  and %s more\n", term.Thousands(len(lines)-len(shown)))
 	}
 	if a.Seq != b.Seq {
-		printReasons(ctx, c, d, &b.Head, savepoint.EventRange{After: min(a.Seq, b.Seq), To: max(a.Seq, b.Seq)})
+		between := savepoint.EventRange{After: min(a.Seq, b.Seq), To: max(a.Seq, b.Seq)}
+		printReasons(ctx, c, d, &b.Head, between)
+		c.noteArchivedOf(ctx, d, b.Head, between.After, "searched for reasons")
 	}
 	return nil
 }

@@ -42,6 +42,11 @@ of all machines, and show the time between consecutive records.`,
 				if err != nil {
 					return err
 				}
+				if c.arg(1) == "" {
+					defer c.noteArchived(ctx, d, "", "counted", undoHelp)
+				} else {
+					defer c.noteArchivedOf(ctx, d, savepoint.Head{Kind: reports[0].Kind, ID: reports[0].ID}, 0, "counted")
+				}
 				if c.json {
 					c.printJSON(reports)
 					return nil

@@ -31,6 +31,7 @@ and document do not.`,
 			return c.read(ctx, func(d *database) error {
 				v := verification{c: c, d: d, list: jsonList{c: c}, looked: term.Progress{Noun: "machine"}}
 				if c.arg(1) == "" {
+					defer c.noteArchived(ctx, d, "", "replayed", undoHelp)
 					return v.all(ctx)
 				}
 				head, err := d.find(ctx, c.arg(1))
@@ -44,6 +45,7 @@ and document do not.`,
 				if err := v.machine(ctx, m, head); err != nil {
 					return err
 				}
+				defer c.noteArchivedOf(ctx, d, head, 0, "replayed")
 				return v.end()
 			})
 		}}

@@ -9,7 +9,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/internal/codec/edit"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -61,11 +63,16 @@ type Request struct {
 	If          string // if set, the edit.Type.Checksum that Assignments must have
 
 	Previous []PreviousKind // for RollBack
+
+	Digest record.Digest // for Segment
+	Label  string        // for Labeled
 }
 
 // Writes reports whether q may change the database.
 func (q *Request) Writes() bool {
-	return q.Op != Check && q.Op != NextNotes && !(q.DryRun && (q.Op == Set || q.Op == Recover || q.Op == RecoverAll || q.Op == RollBack))
+	reads := q.Op == Check || q.Op == NextNotes || q.IsLookup()
+	previews := q.DryRun && (q.Op == Set || q.Op == Recover || q.Op == RecoverAll || q.Op == RollBack)
+	return !reads && !previews
 }
 
 // Target returns the ID of the machine that q changes.
@@ -107,6 +114,10 @@ type Result struct {
 	OneWay   bool   // Kind.Legal does not allow the way back to From
 
 	Unarchived *report.Compact
+	Segment    *archive.Segment
+	// Labeled maps the ID of each machine that has the label to "", and the ID of each machine whose
+	// labels cannot be read to the reason.
+	Labeled map[string]string
 
 	Prepared []Prepared
 	// Notes holds, by the kind's stored name, the notes that the server will store before it next
