@@ -49,7 +49,7 @@ func (w *world) opRepair(n name) {
 	if w.Model[n] == nil {
 		return
 	}
-	pick(w.rng, []func(name){w.liveSet, w.liveSetAndMaintain, w.liveSetAndMaintain, w.liveRecover, w.liveFork, w.liveRedact, w.livePurge})(n)
+	pick(w.rng, []func(name){w.liveSet, w.liveSetAndMaintain, w.liveSetAndMaintain, w.liveRecover, w.liveFork, w.liveRedact, w.liveErase, w.livePurge})(n)
 }
 
 // refusesRepair reports whether a game of keep is in memory, where no repair would reach it.
@@ -122,17 +122,23 @@ func (w *world) liveFork(n name) {
 }
 
 // liveRedact removes the actor from the latest record.
-func (w *world) liveRedact(n name) {
+func (w *world) liveRedact(n name) { w.liveRedactActor(n, w.Model[n].seq()) }
+
+// liveRedactActor removes the actor from record seq, and reports whether it has done so.
+func (w *world) liveRedactActor(n name, seq uint64) bool {
 	old := w.Model[n]
-	if w.keeps(n) || !w.predictsRedaction(n) || old.seq() == old.Base || old.BaseUnknown || old.last().Key != "" || old.last().Actor == "" || old.last().Name == "_marked" {
-		return
+	if w.keeps(n) || !w.predictsRedaction(n) || seq <= old.Base || old.BaseUnknown {
+		return false
 	}
-	red := &redaction{seqs: []uint64{old.seq()}, result: old.clone()}
-	red.result.last().Actor = ""
+	if r := old.record(seq); r.Key != "" || r.Actor == "" || r.Name == "_marked" {
+		return false
+	}
+	red := &redaction{seqs: []uint64{seq}, result: old.clone()}
+	red.result.record(seq).Actor = ""
 	m, want := w.afterRedaction(n, red)
 	w.redacted = append(w.redacted, n)
 	w.tell(note{Redacted: &n})
-	w.repair(n, n, m, want, "redact", fmt.Sprint(old.seq()), "-actor", "-yes")
+	return w.repair(n, n, m, want, "redact", fmt.Sprint(seq), "-actor", "-yes")
 }
 
 func (w *world) livePurge(n name) {
