@@ -49,7 +49,7 @@ func (w *world) opRepair(n name) {
 	if w.Model[n] == nil {
 		return
 	}
-	pick(w.rng, []func(name){w.liveSet, w.liveSetAndMaintain, w.liveSetAndMaintain, w.liveRecover, w.liveFork, w.liveRedact, w.liveErase, w.livePurge})(n)
+	pick(w.rng, []func(name){w.liveSet, w.liveSetAndMaintain, w.liveSetAndMaintain, w.liveRecover, w.liveFork, w.liveRedact, w.liveErase, w.liveErase, w.livePurge})(n)
 }
 
 // refusesRepair reports whether a game of keep is in memory, where no repair would reach it.

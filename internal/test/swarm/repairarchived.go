@@ -26,7 +26,6 @@ func (w *world) liveErase(n name) {
 	}
 	n = names[i]
 	m := w.Model[n]
-	seq := m.Floor + 1 + w.rng.Uint64N(m.Base-m.Floor)
 	w.checkSearch(n)
 
 	w.log("the stock command unarchives %v", n)
@@ -40,9 +39,15 @@ func (w *world) liveErase(n name) {
 	w.readBase(n, m.Floor, m.Floor)
 	w.use("live", "archive")
 
-	if w.on("redact") && w.liveRedactActor(n, seq) {
-		w.checkSearch(n)
-		w.checkSegmentsDeleted(n, seq)
+	if !w.on("redact") {
+		return
+	}
+	for _, i := range w.rng.Perm(int(m.Base - m.Floor)) { // Many records have no actor.
+		if seq := m.Floor + 1 + uint64(i); w.liveRedactActor(n, seq) {
+			w.checkSearch(n)
+			w.checkSegmentsDeleted(n, seq)
+			return
+		}
 	}
 }
 
