@@ -43,7 +43,7 @@ const (
 	partArchive = "archive"
 
 	noKeyStore = "erasable, and not checked because no key store was given (-key-store or KEY_STORE_URL)"
-	noArchive  = "archived, and not checked because there is no archive (BACKUP_URL, or the directory <file.db>.archive)"
+	noArchive  = "archived, and not checked because this command knows of no archive (give it the server's BACKUP_URL, or the directory <file.db>.archive)"
 	notMarked  = "compacted by a release that did not record whether it archived the records, and no archive has them"
 
 	lookups   = 32   // concurrent requests to the archive and the key store

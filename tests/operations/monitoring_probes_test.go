@@ -27,6 +27,19 @@ func passes(h http.Handler) bool {
 	return w.Code == http.StatusOK
 }
 
+// A visitor can name any ID, and must not make the server unready that way.
+func TestProbes_InvalidIDs(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		db, s := tally.OpenFaulty(t, faulty.New(), savepoint.Options{}, tally.Kind("tally", savepoint.Hybrid, tally.NoPolicy))
+		defer db.Close()
+		for range 20 {
+			_, err := s.Load(ctx, "")
+			require.ErrorIs(t, err, savepoint.ErrBadID)
+		}
+		assert.Empty(t, db.Health().Reasons)
+	})
+}
+
 func TestProbes_FullDisk(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 		f := faulty.New()
