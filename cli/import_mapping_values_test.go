@@ -143,7 +143,7 @@ func TestMapping_TypedValues(t *testing.T) {
 func TestMapping_NoNumber(t *testing.T) {
 	t.Parallel()
 	float := typedData(`{"Float":"{v}"}`)
-	for _, v := range []string{"NaN", "-Infinity", "inf", "NA", "n/a", "N.A.", "#N/A", "Null", "None", "nil", "-", "--", "?", "."} {
+	for _, v := range []string{"NaN", "-Infinity", "inf", "NA", "n/a", "N.A.", "#N/A", "<NA>", "Null", "None", "nil", "-", "--", "?", "."} {
 		setting := `"null": ["","NULL","\\N","` + v + `"]`
 		checkMapped(t, dataOf, []mappedCase{
 			{mapping: untypedData, input: column(v, "0.5"), err: setting},

@@ -120,7 +120,7 @@ func (r *jsonReader) parse(text []byte) (any, error) {
 
 // NoNumber is a regular expression for the ways in which programs write a number that is missing
 // or not finite.
-const NoNumber = `(?i:[+-]?(?:nan|inf|infinity)|#?n[/.]?a\.?|null|\(null\)|none|nil|undefined|missing|-+|[.?–—])`
+const NoNumber = `(?i:[+-]?(?:nan|inf|infinity)|#?n[/.]?a\.?|<na>|null|\(null\)|none|nil|undefined|missing|-+|[.?–—])`
 
 // nextNoNumber matches a NoNumber as the next value. Python writes NaN by default.
 var nextNoNumber = regexp.MustCompile(`^[\s:,]*(` + NoNumber + `)\s*[,\]}]`)

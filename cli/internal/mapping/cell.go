@@ -203,6 +203,9 @@ func (r *row) nullHelp(v any) string {
 	if _, ok := v.(cell); !ok { // The mapping's "null" applies only to CSV cells.
 		return "if it means no value, write null instead"
 	}
-	list, _ := json.Marshal(append(slices.Clone(r.Null), text)) // cannot fail for strings
-	return fmt.Sprintf(`if %s means no value, set "null": %s in the mapping file`, text, list)
+	var list strings.Builder
+	enc := json.NewEncoder(&list)
+	enc.SetEscapeHTML(false)                           // for <NA>
+	_ = enc.Encode(append(slices.Clone(r.Null), text)) // cannot fail for strings
+	return fmt.Sprintf(`if %s means no value, set "null": %s in the mapping file`, text, strings.TrimSpace(list.String()))
 }
