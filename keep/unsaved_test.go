@@ -544,3 +544,31 @@ func TestSharing_IsLoggedOnceForEachField(t *testing.T) {
 		})
 	}
 }
+
+// A call that writes nothing waits for the game's pending write, and returns its error.
+func TestUnsaved_OnlyItsOwnAckTellsOfAGo(t *testing.T) {
+	for name, call := range map[string]func(s *dens, older *den, ack *savepoint.Ack){
+		"Flush": func(s *dens, _ *den, _ *savepoint.Ack) { _ = s.Machines().DB().Flush(s.t.Context()) },
+		"Load":  func(s *dens, _ *den, _ *savepoint.Ack) { _, _ = s.Machines().Load(s.t.Context(), "a") },
+		"Done":  func(_ *dens, _ *den, ack *savepoint.Ack) { <-ack.Done() },
+		"Head":  func(_ *dens, _ *den, ack *savepoint.Ack) { ack.Head() },
+		"Update": func(s *dens, _ *den, _ *savepoint.Ack) {
+			_, _ = s.Machines().Update(s.t.Context(), "a", func(*savepoint.Machine[keep.Document]) error { return nil })
+		},
+		"another copy's Save": func(s *dens, older *den, _ *savepoint.Ack) { _, _ = s.Save(s.t.Context(), "a", older) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDens(t, nil, func(t *testing.T, s *dens) {
+				older := s.playedDen()
+				d := load(t, s.Store, "a")
+				s.full.Store(true)
+				d.host = "bob"
+				call(s, older, s.Go(t.Context(), "a", d))
+				time.Sleep(time.Minute)
+				assert.Equal(t, 1, s.reports())
+				assert.NotEmpty(t, s.unsaved())
+				s.giveUp(d)
+			})
+		})
+	}
+}
