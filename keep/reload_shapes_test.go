@@ -4,6 +4,7 @@ package keep_test
 
 import (
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -414,6 +415,71 @@ func TestRepaired_MaintenanceBetweenSaveAndRepair(t *testing.T) {
 			}
 			assert.Empty(t, h.repaired())
 			assert.Same(t, ann, h.room.Players[0])
+		})
+	}
+}
+
+func TestRevert_APlayerWithoutNamesBesideANamedOne(t *testing.T) {
+	type player struct{ Name, Color string }
+	type room struct{ Players []player }
+	h := hostOf(t, &room{[]player{{"ann", "white"}, {"", "red"}, {"", "blue"}}})
+	slices.Reverse(h.room.Players[1:])
+	h.save()
+	blue := &h.room.Players[1]
+	h.undo()
+	assert.Equal(t, "blue", blue.Color, "the pointer leads to the other player")
+}
+
+type stalker struct {
+	Score int
+	Foe   *stalker
+	Seen  sync.Map
+}
+
+func TestRevert_ASyncMapWhoseKeyIsReplaced(t *testing.T) {
+	savepoint.RegisterType("stalker", new(stalker))
+	type room struct{ First *stalker }
+	first := &stalker{Foe: new(stalker)}
+	first.Foe.Seen.Store(first, true)
+	h := hostOf(t, &room{first})
+	first.Score++
+	h.save()
+	h.undo()
+	first = h.room.First
+	keys := maps.Collect(first.Foe.Seen.Range)
+	assert.Len(t, keys, 1)
+	assert.NotNil(t, keys[first])
+}
+
+func TestRepaired_RedactedTextDoesNotReturnInAnyShape(t *testing.T) {
+	type room struct {
+		Guest   string
+		Keys    map[string]int
+		Any     any
+		Bytes   []byte
+		Array   [3]byte
+		List    []string
+		Pointer *string
+		Synced  sync.Map
+		Account *wallet
+		Boxed   any
+	}
+	name, account := "bob", &wallet{Name: "bob"}
+	for shape, copyName := range map[string]func(*room){
+		"key":            func(r *room) { r.Keys = map[string]int{name: 1} },
+		"interface":      func(r *room) { r.Any = name },
+		"bytes":          func(r *room) { r.Bytes = []byte(name) },
+		"array":          func(r *room) { r.Array = [3]byte([]byte(name)) },
+		"list":           func(r *room) { r.List = []string{name} },
+		"pointer":        func(r *room) { r.Pointer = new(name) },
+		"sync.Map":       func(r *room) { r.Synced.Store(name, 1) },
+		"external":       func(r *room) { r.Account = account },
+		"boxed external": func(r *room) { r.Boxed = account },
+	} {
+		t.Run(shape, func(t *testing.T) {
+			h := hostAt(t, tempFile(t), &room{Guest: name}, keep.Kind[room]{External: map[string]any{name: account}})
+			copyName(h.room)
+			assert.Contains(t, h.redact(func(r *room) { r.Guest = "erased" }), "fields=", "the copy is not taken back")
 		})
 	}
 }

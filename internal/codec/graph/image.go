@@ -176,6 +176,16 @@ func (im *image) boxed(i int) (*plan, int) {
 	return nil, i
 }
 
+// hasReferenceKey reports whether a key of the sync.Map at i holds a reference. Such a key changes
+// if its target is replaced.
+func (im *image) hasReferenceKey(i int) bool {
+	keys, _ := im.pairs(i)
+	return slices.ContainsFunc(keys, func(key int) bool {
+		p, _ := im.boxed(key)
+		return p != nil && p.refs
+	})
+}
+
 // keyText returns a text that is the same for a map key in two documents.
 func (im *image) keyText(i int) string {
 	_, value := im.boxed(i)

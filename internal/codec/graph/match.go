@@ -153,7 +153,7 @@ func (m *matcher) value(p *plan, i, j int) (v verdict) {
 		v, _ = m.elements(p.elem, i, j, false)
 	default:
 		if v = m.entries(p, i, j); p.op == opSyncMap {
-			m.steady[j] = v == 0 && m.identical(i, j)
+			m.steady[j] = v == 0 && m.identical(i, j) && !m.to.hasReferenceKey(j)
 		}
 	}
 	if v != 0 && m.assigned[j] {
@@ -369,11 +369,13 @@ func (m *matcher) hasSamePlayers(elem *plan, i, j int) bool {
 		if _, known := named[k]; known || m.same[items[k]] {
 			continue
 		}
-		was, is := m.names(m.from, elem, old[k]), m.names(m.to, elem, items[k])
-		if was != "" && is != "" && was != is {
+		switch was, is := m.names(m.from, elem, old[k]), m.names(m.to, elem, items[k]); {
+		case (was == "") != (is == ""): // The seat is free on one side.
+		case was == is && is != "":
+			ambiguous = true
+		default:
 			return false
 		}
-		ambiguous = ambiguous || was != "" && was == is
 	}
 	if ambiguous {
 		m.ambiguous = elem

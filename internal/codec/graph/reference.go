@@ -123,6 +123,9 @@ func (d *decoder) externalRef(p *plan, a address, i int) bool {
 	if d.watched != nil {
 		d.named = append(d.named, string(name))
 	}
+	if d.texts != nil {
+		d.texts[string(name)] = true
+	}
 	v, ok := d.external[string(name)]
 	if !ok {
 		v, ok = d.externalLocks[string(name)]

@@ -6,8 +6,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// This file finds the text in a document: its strings, the keys of its maps, its bytes, and what
-// encoding methods have written. The names of fields and types are not text, and neither is a time.
+// This file finds the text in a document: its strings, the keys of its maps, its bytes, the names
+// of its external values, and what encoding methods have written. The names of fields and types are
+// not text, and neither is a time.
 
 // hasOtherText reports whether doc has text that stored lacks.
 func (c *Codec) hasOtherText(doc, stored []byte) bool {
