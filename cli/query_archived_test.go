@@ -232,6 +232,68 @@ func TestErasure_Keep(t *testing.T) {
 	good(t, "verify", path)
 }
 
+type duo struct{ Host, Guest string }
+
+var duos = keep.Kind[duo]{Name: "duo", Repaired: func(string, func(*duo) error) {},
+	Labels: func(d *duo) []string { return []string{"player:" + d.Host, "player:" + d.Guest} }}
+
+// openDuos opens a file with the admin socket, and registers k.
+func openDuos(t *testing.T, path string, k keep.Kind[duo]) (*savepoint.DB, *keep.Store[duo]) {
+	long.SkipOnWindows(t, "the admin socket")
+	db := must(savepoint.Open(path, &savepoint.Options{Admin: true}))
+	t.Cleanup(func() { _ = db.Close() })
+	return db, must(keep.Register(db, k))
+}
+
+func TestErasure_KeepLabelsOfAnEarlierVersion(t *testing.T) {
+	t.Parallel()
+	path, game := filepath.Join(t.TempDir(), "games.db"), &duo{Host: "leaver", Guest: "zoe"}
+	db, s := openDuos(t, path, duos)
+	must(s.Save(t.Context(), "d", game))
+	game.Guest = "ann"
+	must(s.Save(t.Context(), "d", game))
+	require.NoError(t, db.Close())
+
+	next := duos
+	next.Version = savepoint.V(1, 1, 0)
+	_, s = openDuos(t, path, next)
+	game = must(s.Load(t.Context(), "d")).Value
+	game.Guest = "sue"
+	must(s.Save(t.Context(), "d", game))
+	good(t, "redact", path, "d", "1", "-clear", "Host", "-yes")
+	assert.NotContains(t, good(t, "export", path), "leaver")
+	assert.Equal(t, []string{"d 3"}, recordsIn(t, good(t, "ls", path, "duo", "-label", "player:sue", "-json")))
+	good(t, "verify", path)
+}
+
+// TestErasure_KeepLabelsOfAFork checks the snapshot with which the log of a fork starts.
+func TestErasure_KeepLabelsOfAFork(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "games.db")
+	db, s := openDuos(t, path, duos)
+	must(s.Save(t.Context(), "d", &duo{Host: "leaver", Guest: "zoe"}))
+	good(t, "fork", path, "d", "fork")
+	good(t, "purge", path, "d", "-yes")
+	good(t, "redact", path, "fork", "2", "-clear", "Host", "-yes")
+	assert.NotContains(t, good(t, "show", path, "fork", "-at", "1", "-json")+good(t, "export", path), "leaver")
+	good(t, "verify", path)
+	must(db.Vacuum(t.Context()))
+	require.NoError(t, db.Close())
+	assert.False(t, bytes.Contains(must(os.ReadFile(path)), []byte("leaver")))
+}
+
+// TestErasure_LabelsOfADeletedGame checks that the other players of a redacted game can still be found.
+func TestErasure_LabelsOfADeletedGame(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "games.db")
+	s := openClubs(t, path, clubs, savepoint.Options{})
+	enroll(t, s, "c", "leaver", "ann")
+	must(s.Delete(t.Context(), "c"))
+	good(t, "redact", path, "c", "1", "-clear", "Name", "-yes")
+	assert.Empty(t, recordsIn(t, good(t, "ls", path, "club", "-label", "member:leaver", "-deleted", "-json")))
+	assert.Equal(t, []string{"c 3"}, recordsIn(t, good(t, "ls", path, "club", "-label", "member:ann", "-deleted", "-json")))
+}
+
 func TestQueryArchived_Limit(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "games.db")
