@@ -15,8 +15,9 @@ import (
 // findWithArchived implements bridge.Inspection.QueryWithArchived. It starts again if the log is
 // rewritten, because records that move between the file and the archive could be missed in both.
 func (db *DB) findWithArchived(ctx context.Context, q Query) (page Page[AnyRecord], err error) {
-	q.Limit, q.Newest, q.Cursor = math.MaxInt32, false, ""
 	log := db.logOf(db.kinds.any(q.Kind), q.ID)
+	q.Kind = log.kind.name // The caller may have listed the machine under a former name of its kind.
+	q.Limit, q.Newest, q.Cursor = math.MaxInt32, false, ""
 	err = retryRewritten(ctx, func() error {
 		c := pageCollector{db: db, q: &q, decode: db.decodeRecord}
 		head, h, err := log.readHead(ctx)

@@ -294,6 +294,28 @@ func TestErasure_LabelsOfADeletedGame(t *testing.T) {
 	assert.Equal(t, []string{"c 3"}, recordsIn(t, good(t, "ls", path, "club", "-label", "member:ann", "-deleted", "-json")))
 }
 
+// TestQueryArchived_RenamedKind prints a save as its changes, for which the command registers the
+// kind under its new name in the middle of the search.
+func TestQueryArchived_RenamedKind(t *testing.T) {
+	t.Parallel()
+	path, o := filepath.Join(t.TempDir(), "games.db"), savepoint.Options{Archive: archive.Dir(t.TempDir())}
+	s := openClubs(t, path, clubs, o)
+	const games = 70 // more than one batch
+	for i := range games {
+		enroll(t, s, fmt.Sprint(i), "ann")
+	}
+	must(s.Save(t.Context(), "0", club{}, savepoint.By("id-ann")))
+	require.NoError(t, s.DB().Close())
+	renamed := clubs
+	renamed.Name, renamed.FormerNames = "team", []string{"club"}
+	require.NoError(t, openClubs(t, path, renamed, o).DB().Close())
+
+	var out, errs strings.Builder
+	args := []string{"query", path, "-archived", "-actor", "id-ann", "-n", "0"}
+	require.Zero(t, cli.Run(t.Context(), args, nil, &out, &errs, cli.Kind(renamed), cli.Options(&o)), &errs)
+	assert.Equal(t, games+1, strings.Count(out.String(), "id-ann"))
+}
+
 func TestQueryArchived_Limit(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "games.db")
