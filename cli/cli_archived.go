@@ -22,7 +22,7 @@ const (
 	undoHelp     = `run "compact -undo" to bring back those of a machine`
 )
 
-// noteArchived reads at most this many heads, and this many snapshots at which logs start.
+// probeArchived reads at most this many heads, and this many snapshots at which logs start.
 const (
 	maxHeadsProbed = 2000
 	maxBasesProbed = 100
@@ -31,9 +31,31 @@ const (
 // noteArchived prints that archived records were omitted, unless the machines of a kind have none.
 // An empty kind means all kinds. verb says what the command does with records.
 //
-// Nothing counts archived records, and a quick command must not read every head of a large
-// database. So if there are too many machines to tell, the note is printed.
+// Nothing counts archived records, so it may read every head.
 func (c *call) noteArchived(ctx context.Context, d *database, kind, verb, advice string) {
+	found, next := d.probeArchived(ctx, kind, "")
+	for !found && next != "" {
+		found, next = d.probeArchived(ctx, kind, next)
+	}
+	if found {
+		c.note("archived records were not %s: %s", verb, advice)
+	}
+}
+
+// noteArchivedQuickly is noteArchived for a command that must not read every head of a large
+// database. If there are too many machines to tell, it prints the note.
+func (c *call) noteArchivedQuickly(ctx context.Context, d *database, kind, verb, advice string) {
+	switch found, next := d.probeArchived(ctx, kind, ""); {
+	case found:
+		c.note("archived records were not %s: %s", verb, advice)
+	case next != "":
+		c.note("archived records, if there are any, were not %s: %s", verb, advice)
+	}
+}
+
+// probeArchived reports whether one of the first machines after a key has archived records. If more
+// machines follow, next is the key of the last one that it has examined.
+func (d *database) probeArchived(ctx context.Context, kind, after string) (found bool, next string) {
 	prefix := ""
 	if kind != "" {
 		prefix = d.keyOf(ctx, kind, "")
@@ -43,23 +65,19 @@ func (c *call) noteArchived(ctx context.Context, d *database, kind, verb, advice
 		base uint64
 	}
 	var starts []logStart
-	heads, tooMany := 0, false
-	_ = bridge.Of(d.DB).Engine().Scan(ctx, prefix, "", maxHeadsProbed+1, func(key string, head engine.Head) error {
-		heads++
-		if tooMany = heads > maxHeadsProbed || len(starts) == maxBasesProbed; tooMany {
+	heads, last := 0, ""
+	_ = bridge.Of(d.DB).Engine().Scan(ctx, prefix, after, maxHeadsProbed+1, func(key string, head engine.Head) error {
+		if heads == maxHeadsProbed || len(starts) == maxBasesProbed {
+			next = last
 			return engine.Stop
 		}
+		heads, last = heads+1, key
 		if h := new(record.Head); h.Parse(head.Bytes, key) == nil && h.Base > 0 {
 			starts = append(starts, logStart{key, h.Base})
 		}
 		return nil
 	})
-	switch {
-	case slices.ContainsFunc(starts, func(s logStart) bool { return d.followsArchived(ctx, s.key, s.base) }):
-		c.note("archived records were not %s: %s", verb, advice)
-	case tooMany:
-		c.note("archived records, if there are any, were not %s: %s", verb, advice)
-	}
+	return slices.ContainsFunc(starts, func(s logStart) bool { return d.followsArchived(ctx, s.key, s.base) }), next
 }
 
 // noteArchivedOf is like noteArchived, for the records of one machine after a seq.

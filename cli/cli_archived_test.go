@@ -97,3 +97,21 @@ func TestArchived_NoteInALargeDatabase(t *testing.T) {
 	_, errs := printed(t, "", "query", path, "-actor", "id-leaver")
 	assert.Contains(t, errs, "were not searched: use -archived")
 }
+
+// TestArchived_NoGuessAfterAFullPass has more logs that start at a snapshot than a quick command examines.
+func TestArchived_NoGuessAfterAFullPass(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "games.db")
+	s := openClubs(t, path, clubs, savepoint.Options{Archive: archive.Dir(t.TempDir())})
+	enroll(t, s, "z", "ann")
+	for i := range 210 {
+		must(s.Fork(t.Context(), "z", savepoint.Latest(), fmt.Sprint(i)))
+	}
+	for _, command := range []string{"verify", "stats"} {
+		_, errs := printed(t, "", command, path)
+		assert.NotContains(t, errs, "archived")
+	}
+	must(s.Compact(t.Context(), "z", savepoint.Latest()))
+	_, errs := printed(t, "", "verify", path)
+	assert.Contains(t, errs, "archived records were not replayed")
+}

@@ -75,7 +75,7 @@ that. Without a running server, it needs the server's settings.`,
 					c.note("more records may match; use -n 0 to show all")
 				}
 				if !archived {
-					c.noteArchived(ctx, d, q.Kind, "searched", "use -archived to include them")
+					c.noteArchivedQuickly(ctx, d, q.Kind, "searched", "use -archived to include them")
 				}
 				return err
 			})

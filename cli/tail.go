@@ -71,7 +71,7 @@ func (o *tailOptions) print(ctx context.Context, c *call, d *database) error {
 		// If they have the last n positions, no later record is anywhere else.
 		if complete := len(page.Records) == o.n && from-page.Records[0].Pos < uint64(o.n); !complete {
 			p.table.Flush()
-			c.noteArchived(ctx, d, o.kind, "shown", `use "query -archived" to find them`)
+			c.noteArchivedQuickly(ctx, d, o.kind, "shown", `use "query -archived" to find them`)
 		}
 	}
 	if o.follow {
