@@ -53,7 +53,14 @@ func clearPath(rec *savepoint.AnyRecord, text string) (keys []string, remark str
 	if len(readings) > 1 {
 		remark = fmt.Sprintf("    In %s, State is the entire state. For the state's own field State, write State.%s\n", text, path)
 	}
-	for _, keys := range slices.Insert(readings, 0, fieldpath.Dotted(text).Names()) {
+	dotted := fieldpath.Dotted(text).Names()
+	if repair.ClearField(rec.Event, dotted) {
+		if rec.Name == record.Changed && len(readings) > 0 && !slices.Equal(readings[0], dotted) {
+			remark = fmt.Sprintf("    %s is read as the record stores it, with the indexes from before the save. For those that \"log\" prints, use brackets\n", text)
+		}
+		return dotted, remark, nil
+	}
+	for _, keys := range readings {
 		if repair.ClearField(rec.Event, keys) {
 			return keys, remark, nil
 		}

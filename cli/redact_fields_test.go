@@ -93,6 +93,22 @@ func TestRedact_PathsInAPatch(t *testing.T) {
 	assert.Contains(t, s.run("log", "g", "-wide"), `"ann" → "bob"`)
 }
 
+// TestRedact_DottedIndexInAPatch checks the remark for a save that has moved the elements of a list,
+// where the index after a dot is the one from before the save.
+func TestRedact_DottedIndexInAPatch(t *testing.T) {
+	s := &salonSite{t: t, path: t.TempDir() + "/s.db", kept: true}
+	s.play("g", &salon{Guests: []*salonGuest{{"ann"}, {"bob"}, {"cat"}, {"dan"}}}, func(g *salon) {
+		g.Guests = g.Guests[1:]
+		g.Guests[1].Name, g.Guests[2].Name = "eve", "secret"
+	})
+	_, _, errs := s.try("redact", "g", "2", "-clear", "Guests[2].Name")
+	assert.NotContains(t, errs, "as the record stores it")
+	_, _, errs = s.try("redact", "g", "2", "-clear", "Guests.2.Name", "-yes")
+	assert.Contains(t, errs, "as the record stores it")
+	got, _ := s.state("g")
+	assert.Contains(t, got, `[{"Name":"bob"},{"Name":""},{"Name":"secret"}]`)
+}
+
 // TestRedact_PathsThroughReferences checks that a value is erased where it is stored.
 func TestRedact_PathsThroughReferences(t *testing.T) {
 	type game struct {
