@@ -132,8 +132,8 @@ const maxBatch = 100_000
 // Run calls the handler fn with batches of records in the order in which they were stored, and then
 // with new records as they arrive. It always returns an error: context.Cause(ctx), ErrClosed, or
 // the reason why it cannot continue. Start it in a goroutine and check the result. The error
-// matches [savepoint.ErrBusy] if a projection with this name is already running on db. Run also
-// logs why it cannot start or continue, for example on an engine that has no feed.
+// matches [savepoint.ErrBusy] if a projection with this name is already running on db. Run logs
+// any other reason why it cannot start or continue, such as an engine that has no feed.
 //
 // After each batch, Run saves its position in the database under name. A new name starts with the
 // oldest record. Delivery is at least once: the last batch may come again after a crash. For
