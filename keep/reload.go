@@ -57,7 +57,7 @@ func (s *store) logLosses(id string, t *tracked, losses graph.Losses) {
 			"kind", s.typ.Name, "id", id, "fields", losses.Fields)
 	}
 	if losses.Namesakes != "" && !t.warnedOfNamesakes.Swap(true) {
-		s.bridge.Logger().Warn("a reload has replaced a struct because another one has the same names, so a pointer to it no longer leads into the game: "+
+		s.bridge.Logger().Warn("a reload has replaced a struct because it has no names or the same names as another one, so a pointer to it no longer leads into the game: "+
 			"if it is a player, give each a unique ID or Token, or look the pointer up again in Kind.Attach",
 			"kind", s.typ.Name, "id", id, "type", losses.Namesakes)
 	}

@@ -244,10 +244,10 @@ func TestRepaired_LeavesAnAccount(t *testing.T) {
 			h := newArcadeHost(t)
 			ann, bob, now := h.users[0], h.users[1], time.Date(2030, 1, 2, 3, 4, 5, 0, time.FixedZone("here", 3600))
 			ann.coins, ann.seen = 510, now
-			ann.items = append(ann.items, trophy{"cup"})
+			ann.items = ann.items[1:]
 			repair(h)
 			assert.Empty(t, h.repaired())
-			assert.Equal(t, []any{510, now, 3}, []any{ann.coins, ann.seen, len(ann.items)})
+			assert.Equal(t, []any{510, now, 1}, []any{ann.coins, ann.seen, len(ann.items)})
 			assert.True(t, h.users[0] == ann && h.users[1] == bob)
 			assert.True(t, h.round == 2 || bob.coins == 2 || bob.name == "erased")
 			h.save()

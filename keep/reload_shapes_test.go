@@ -483,3 +483,11 @@ func TestRepaired_RedactedTextDoesNotReturnInAnyShape(t *testing.T) {
 		})
 	}
 }
+
+func TestRevert_APlayerWithoutNamesInASliceIsReported(t *testing.T) {
+	type room struct{ Players []entrant }
+	h := hostOf(t, &room{[]entrant{{"ann", 1}, {"", 2}}})
+	h.room.Players[1].Score++
+	h.save()
+	assert.Equal(t, "type=keep_test.entrant", h.undo(), "all pointers into the slice are lost")
+}

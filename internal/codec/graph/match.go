@@ -303,6 +303,10 @@ func (v verdict) inPlace() verdict {
 // visitTarget is the part of visit for a pointer target.
 func (m *matcher) visitTarget(o *object, mt *match) {
 	i, j := mt.partner.offset, o.offset
+	if m.order != nil && m.names(m.to, o.plan, j) != "" {
+		m.order.owners++
+		defer func() { m.order.owners-- }()
+	}
 	v := m.value(o.plan, i, j)
 	if mt.keep = v&changed == 0 || mt.byID; v == 0 {
 		return
@@ -371,8 +375,8 @@ func (m *matcher) hasSamePlayers(elem *plan, i, j int) bool {
 		}
 		switch was, is := m.names(m.from, elem, old[k]), m.names(m.to, elem, items[k]); {
 		case (was == "") != (is == ""): // The seat is free on one side.
-		case was == is && is != "":
-			ambiguous = true
+		case was == is:
+			ambiguous = ambiguous || is != "" || len(named) > 0 // Otherwise the slice need not hold players.
 		default:
 			return false
 		}

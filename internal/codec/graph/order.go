@@ -7,6 +7,7 @@ package graph
 type order struct {
 	changed       bool
 	left, entered map[*object]bool // the pointer targets of matcher.from that have done so at some place
+	owners        int              // how many pointer targets with names the matcher is inside of
 }
 
 func newOrder() *order { return &order{left: map[*object]bool{}, entered: map[*object]bool{}} }
@@ -28,6 +29,9 @@ func (o *order) exchange(was, is *object) {
 // of its values in m.from and m.to, which have been compared. stays reports whether an index of
 // each is the same place.
 func (m *matcher) checkOrder(elem *plan, old, items []int, stays func(source, k int) bool) {
+	if m.order.owners > 0 && elem.op == opStruct && !elem.resource { // presumably an inventory
+		return
+	}
 	sources := m.namesakes(elem, old, items)
 	indexes := map[*object]int{}
 	for k, i := range old {
