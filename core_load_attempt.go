@@ -180,7 +180,7 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 	a.snap = *e.Snapshot
 	a.out.enc, a.snap.State = append([]byte(nil), a.snap.State...), nil
 	a.out.seq, a.out.head, a.out.newer = e.Seq, headOf(&a.snap), a.snap.Newer
-	a.out.shape, a.out.fromTail = a.snap.Shape, record.IsStateTail(a.out.enc)
+	a.out.shape, a.out.tailEnd = a.snap.Shape, record.StateTailEnd(a.out.enc)
 	reason := a.snap.OwnReason()
 	a.out.migrated = reason == reasonMigrated || reason == record.SnapshotBeforeMigration
 	a.replay.chainFrom(e.Seq, a.snap.Digest)
@@ -255,7 +255,7 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	}
 	out.seq, out.pos, out.migrated, out.newer = e.Seq, e.Pos, env.Reason == reasonMigrated, env.Newer
 	if env.Name == replacedName {
-		out.fromTail = record.IsStateTail(env.Payload)
+		out.tailEnd = record.StateTailEnd(env.Payload)
 	}
 	a.updateHead(e.Seq, env, e.Bytes)
 	if a.prefix != nil && e.Seq >= fullSeq {

@@ -253,7 +253,7 @@ func (r *recoverer) rebuildAt(ctx context.Context, p Point) (state, best *rebuil
 // checkChosen refuses a past state that is not what was played, unless the machine cannot be loaded.
 // Any state is then better than none.
 func (r *recoverer) checkChosen(ctx context.Context, s *rebuiltState) error {
-	if s.applied == 0 && !s.fromTail || s.seq == s.stored.Seq {
+	if s.applied == 0 && s.tailEnd == 0 || s.seq == s.stored.Seq {
 		return nil
 	}
 	_, err := r.db.rebuildUnchecked(ctx, r.kind, r.id, s.stored.Seq)

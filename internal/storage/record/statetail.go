@@ -24,6 +24,15 @@ const stateTailPrefix = 0xc1
 // IsStateTail reports whether b, a stored state, is a StateTail.
 func IsStateTail(b []byte) bool { return len(b) > 0 && b[0] == stateTailPrefix }
 
+// StateTailEnd returns the seq of the last record in b, a stored state, or 0 if b is no StateTail.
+func StateTailEnd(b []byte) uint64 {
+	var s StateTail
+	if !IsStateTail(b) || s.Parse(b) != nil {
+		return 0
+	}
+	return s.Seq + uint64(len(s.Records))
+}
+
 // Append appends the encoding of s to dst.
 func (s *StateTail) Append(dst []byte) []byte {
 	b := binary.AppendUvarint(append(dst, stateTailPrefix), s.Seq)

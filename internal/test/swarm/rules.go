@@ -146,7 +146,10 @@ func (s *setup) mayRefusePast(m *machine) bool {
 // and one that is stored in full are never refused.
 func (w *world) refusesPast(n name, seq uint64) bool {
 	m := w.Model[n]
-	if !w.mayRefusePast(m) || seq == m.seq() || m.record(seq).Name == "_replaced" || m.tagged(seq) {
+	if !w.mayRefusePast(m) || seq == m.seq() || m.tagged(seq) {
+		return false
+	}
+	if r := m.record(seq); r.Name == "_replaced" && !r.WentBack { // A rollback may store events instead.
 		return false
 	}
 	_, err := w.stores[n.Kind].at(n.ID, sp.AtSeq(seq))
