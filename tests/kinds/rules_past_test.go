@@ -366,8 +366,9 @@ func TestRules_ThePastIsCheckedAcrossOtherChanges(t *testing.T) {
 	t.Run("a rollback that has stored the older version's events", func(t *testing.T) {
 		path := playedClub(t, func(k *rallyKind) { k.Snapshot.OnClose = savepoint.Off })
 		c := openClub(t, path, savepoint.Options{}, rallyMigration(unchangedDoc))
-		c.hit("g", 1)
-		_, err := c.Migrate(t.Context(), savepoint.MigrateOptions{To: savepoint.V(1, 0, 0), Restore: true, TakeBack: true})
+		_, err := c.Migrate(t.Context(), savepoint.MigrateOptions{})
+		require.NoError(t, err)
+		_, err = c.Migrate(t.Context(), savepoint.MigrateOptions{To: savepoint.V(1, 0, 0), Restore: true, TakeBack: true})
 		require.NoError(t, err)
 		rolledBack := dbtest.Load(t, c.Store, "g").Seq
 		c.stop()
@@ -377,8 +378,9 @@ func TestRules_ThePastIsCheckedAcrossOtherChanges(t *testing.T) {
 		c = openClub(t, path, savepoint.Options{}, rallyMigration(unchangedDoc), hitsTwice, func(k *rallyKind) { k.Version.Minor++ })
 		_, err = c.At(t.Context(), "g", savepoint.AtSeq(rolledBack))
 		assert.ErrorIs(t, err, savepoint.ErrNoPoint)
-		_, err = c.replay("g", rolledBack-1)
+		points, err := c.replay("g", rolledBack-1)
 		assert.ErrorIs(t, err, savepoint.ErrNoPoint)
+		assert.LessOrEqual(t, len(points), 1, "the replay ends before the rollback")
 	})
 	t.Run("SnapshotOnly", func(t *testing.T) {
 		c := openClub(t, playedClub(t), savepoint.Options{}, newRule, func(k *rallyKind) { k.Strategy = savepoint.SnapshotOnly })
