@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../../
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270102010520-a4d9f2ba0060
+	github.com/liap-tui/savepoint v0.0.0-20270102013838-b72ebf9b4706
 	github.com/stretchr/testify v1.12.1
 )
 

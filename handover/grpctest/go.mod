@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270102010520-a4d9f2ba0060
+	github.com/liap-tui/savepoint v0.0.0-20270102013838-b72ebf9b4706
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/grpc v1.83.2
 )
