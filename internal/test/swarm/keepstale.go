@@ -14,6 +14,9 @@ import (
 // operations. The model knows whether it has missed a change. With "repaired", the kind has
 // Kind.Repaired.
 
+// warnTakenBack is a part of the warning about a reload that takes back unsaved changes.
+const warnTakenBack = "has taken back unsaved changes"
+
 // A spare is a second copy of a room's table.
 type spare[M any] struct {
 	*table[M]
