@@ -12,7 +12,7 @@ require (
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
 	github.com/hashicorp/raft-wal v0.4.0
-	github.com/liap-tui/savepoint v0.0.0-20270102013838-b72ebf9b4706
+	github.com/liap-tui/savepoint v0.0.0-20270102015558-32cb9331e870
 	github.com/mattn/go-sqlite3 v1.14.53
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
