@@ -24,7 +24,7 @@ import (
 const (
 	warnChangedRules = "their states stay as they were played"
 	warnCannotTell   = "cannot tell whether this release changes" // if Close stores no snapshot
-	warnUnconfirmed  = "replays that no digest confirms"          // after a kill or a restore
+	warnUnconfirmed  = "replays that no digest confirms"          // after a kill or a restore, or see dropsDigests
 	warnNotRetained  = "retention failed for a machine"           // only if the change is not declared
 )
 

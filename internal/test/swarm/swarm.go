@@ -222,10 +222,11 @@ func (s *swarm) reportFailures(t *testing.T) {
 		o := g.first
 		slices.Sort(g.seeds)
 		trace := append(o.trace[:1:1], o.trace[max(1, len(o.trace)-*traceFlag):]...)
-		t.Errorf("%s\n%d of %d seeds: %v\nseed %d: %s\nfeatures: %v\n%s  %s\nrepeat it with: %s",
+		// The detail follows the trace, so that even the last lines of a log say what went wrong.
+		t.Errorf("%s\n%d of %d seeds: %v\nfeatures: %v\n%s  %s\nseed %d: %s\nrepeat it with: %s",
 			kind, len(g.seeds), s.played, g.seeds[:min(len(g.seeds), 12)],
-			o.plan.seed, o.failure.Detail, o.plan.on.sorted(), o.plan.describeThresholds(),
-			strings.Join(trace, "\n  "), s.command(o.plan.seed))
+			o.plan.on.sorted(), o.plan.describeThresholds(), strings.Join(trace, "\n  "),
+			o.plan.seed, o.failure.Detail, s.command(o.plan.seed))
 	}
 }
 

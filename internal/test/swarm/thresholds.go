@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/threshold"
@@ -50,6 +51,12 @@ func drawThresholds(seed uint64) threshold.Values {
 		lowered["bolt.fewestMachines"], lowered["bolt.firstDue"] = 2, 1
 	}
 	return lowered
+}
+
+// dropsDigests reports whether this process keeps so few digests of evicted games that it may drop
+// some. A later run then finds replays that nothing confirms, although there was no crash.
+func dropsDigests() bool {
+	return strings.Contains(os.Getenv(threshold.Variable), "savepoint.maxLate=")
 }
 
 // describeThresholds returns a line for the report of a failure, or "" if none are lowered.
