@@ -59,7 +59,8 @@ func TestConfig_Documented(t *testing.T) {
 	require.NotEmpty(t, examples)
 	for _, m := range examples {
 		path := t.TempDir() + "/savepoint.json"
-		require.NoError(t, os.WriteFile(path, []byte(strings.Replace(m[1], "/mnt/backup", filepath.ToSlash(t.TempDir()), 1)), 0o600))
+		text := regexp.MustCompile(`/mnt/[a-z/]+`).ReplaceAllStringFunc(m[1], func(string) string { return filepath.ToSlash(t.TempDir()) })
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 		o, err := FromFile(path, nil)
 		require.NoError(t, err)
 		assert.Contains(t, o.Sources(), path)

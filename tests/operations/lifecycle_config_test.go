@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/table"
@@ -171,10 +173,53 @@ func TestFromFile_Precedence(t *testing.T) {
 		"RecoverPartial true " + path + ", line 7",
 		"Now set program",
 		"ReadOnly false default",
+		"Health.HitRate 0.8 default",
+		"Health.ProjectionLag 1m0s default",
 	} {
 		assert.Contains(t, "\n"+table, "\n"+line+"\n")
 	}
 	assert.Contains(t, (*savepoint.Options)(nil).Sources(), "hybrid")
+}
+
+func TestSources_BackupDefaults(t *testing.T) {
+	sources := func(o backup.Options) string {
+		return regexp.MustCompile(` +`).ReplaceAllString((&savepoint.Options{Backup: o}).Sources(), " ")
+	}
+	withURL := sources(backup.Options{URL: "file:///mnt/backup", Keep: 5})
+	for _, line := range []string{"Lease 30s default", "Every 1h0m0s default", "KeepFor 168h0m0s default", "Keep 5 program", "Delay " + continuous.DefaultDelay.String()} {
+		assert.Contains(t, withURL, "\nBackup."+line)
+	}
+	withDirectory := sources(backup.Options{Directory: "/mnt/backup"})
+	for _, line := range []string{"Lease - default", "Target - default", "Keep 3 default"} {
+		assert.Contains(t, withDirectory, "\nBackup."+line)
+	}
+}
+
+// Only "before_error" changes what a recovery does.
+func TestFromFile_RecoveryStrategies(t *testing.T) {
+	for list, partial := range map[string]bool{
+		`["snapshot", "event_sourced", "hybrid"]`: false,
+		`["HYBRID", "latest"]`:                    false,
+		`["event_sourced", "before_error"]`:       true,
+	} {
+		path := dbtest.WriteConfig(t, `{"recovery": {"strategies": `+list+`}}`)
+		o, err := savepoint.FromFile(path, &savepoint.Options{RecoverPartial: !partial})
+		require.NoError(t, err, list)
+		assert.Equal(t, partial, o.RecoverPartial, list)
+	}
+}
+
+// One error gives the advice for both settings, and following it is enough.
+func TestFromFile_StoresAsObjects(t *testing.T) {
+	const mirrors = `"stores": ["/mnt/other/games"]`
+	for _, stores := range []string{`[{"type": "memory"}, {"type": "filesystem", "path": "./states"}]`, `{"type": "memory"}`} {
+		path := dbtest.WriteConfig(t, `{"snapshot": {"stores": `+stores+"},\n"+`"event_sourcing": {"stores": `+stores+`}}`)
+		_, err := savepoint.FromFile(path, nil)
+		dbtest.AssertError(t, err, nil, "line 1: snapshot.stores", "write "+mirrors, "line 2: event_sourcing.stores", `remove "stores" from "event_sourcing"`)
+	}
+	o, err := savepoint.FromFile(dbtest.WriteConfig(t, `{"snapshot": {`+mirrors+`}, "event_sourcing": {}}`), nil)
+	require.NoError(t, err)
+	assert.Len(t, o.Mirrors, 1)
 }
 
 // TestPreset uses each preset alone and in a settings file, where the other settings override it.
@@ -207,6 +252,9 @@ func TestFromFile_BadFiles(t *testing.T) {
 		"{\n\"snapshots\": {\"interval\": 3}}": {"line 2", "snapshots.interval", "did you mean snapshot.interval?"},
 		`{"colour": 1}`:                        {"line 1", "use one of", "strategy"},
 		"{\"strategy\": \"hybrid\",\n\"cache\": {\"size\": \"big\"}}":           {"line 2", "cache.size", `"big"`, "integer"},
+		`{"cache": {"size": [{}]}}`:                                             {"cache.size", "single value"},
+		`{"recovery": {"strategies": [{}]}}`:                                    {"use a list"},
+		`{"recovery": {"strategies": ["before_error", "hybrid"]}}`:              {`move "hybrid" before it`},
 		`{"cache": {"size": [1]}}`:                                              {"single value"},
 		`{"snapshot": {"stores": ["memory", "filesystem"]}}`:                    {"snapshot.stores", "memory", "not a directory path"},
 		`{"event_sourcing": {"stores": "filesystem"}}`:                          {"event_sourcing.stores", "filesystem"},
@@ -215,8 +263,8 @@ func TestFromFile_BadFiles(t *testing.T) {
 		`{"event_sourcing": {"enabled": "perhaps"}}`:                            {"true or false"},
 		`{"recovery": {"strategies": ["before_error", "latest"]}}`:              {"the order is always"},
 		`{"recovery": {"strategies": ["point_in_time"]}}`:                       {"Store.Recover"},
-		`{"preset": "fast"}`:            {"high_performance"},
-		"{\n\"cache\": {\"size\": 3,}}": {"line 2", "JSON"},
+		`{"preset": "fast"}`:                                                    {"high_performance"},
+		"{\n\"cache\": {\"size\": 3,}}":                                         {"line 2", "JSON"},
 	} {
 		path := dbtest.WriteConfig(t, text)
 		o, err := savepoint.FromFile(path, nil)

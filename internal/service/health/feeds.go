@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -12,7 +11,7 @@ import (
 // feeds checks for projections that have stopped, lag behind or have missed records. These problems
 // count as Degraded, never as Failing, because writes still succeed.
 func (v *verdict) feeds() {
-	limit := cmp.Or(v.limits.ProjectionLag, time.Minute)
+	limit := v.limits.ProjectionLag
 	for _, name := range slices.Sorted(maps.Keys(v.now.Feeds)) {
 		now, before := v.now.Feeds[name], v.before.Feeds[name]
 		switch {

@@ -69,16 +69,22 @@ const (
 	minErrors = 10               // minimum number of errors that is worth reporting
 )
 
-// New returns a Judge for a database that was opened at now.
-func New(limits report.HealthLimits, now time.Time) *Judge {
+// WithDefaults returns limits with its zero fields set to their defaults.
+func WithDefaults(limits report.HealthLimits) report.HealthLimits {
 	limits.WriteLatency = cmp.Or(limits.WriteLatency, 100*time.Millisecond)
 	limits.FailedSnapshots = cmp.Or(limits.FailedSnapshots, 0.05)
 	limits.FailedRecoveries = cmp.Or(limits.FailedRecoveries, 0.01)
 	limits.HitRate = cmp.Or(limits.HitRate, 0.8)
 	limits.DiskFree = cmp.Or(limits.DiskFree, 0.05)
 	limits.Queue = cmp.Or(limits.Queue, 0.8)
+	limits.ProjectionLag = cmp.Or(limits.ProjectionLag, time.Minute)
+	return limits
+}
+
+// New returns a Judge for a database that was opened at now.
+func New(limits report.HealthLimits, now time.Time) *Judge {
 	opened := sample{now, &Counts{}}
-	return &Judge{limits: limits, last: opened, latest: opened, sockets: map[string]string{}}
+	return &Judge{limits: WithDefaults(limits), last: opened, latest: opened, sockets: map[string]string{}}
 }
 
 // Health evaluates the current counts, comparing them with those from an earlier call.

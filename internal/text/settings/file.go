@@ -28,8 +28,9 @@ type Type int
 // The types of a value.
 const (
 	Scalar Type = iota // a string, a number or a boolean
-	List
+	List               // of scalars
 	Null
+	Nested // a list with an object, a list or null in it, which no setting takes
 )
 
 // The maximum size in bytes and the maximum number of keys of a settings file. They bound the cost
@@ -43,8 +44,8 @@ const (
 // ReadFile returns the content of a settings file, or an error if it is too large to be one.
 func ReadFile(path string) ([]byte, error) { return textfile.ReadFile(path, maxFile) }
 
-// Parse returns the settings in file, in order. Objects may be nested, and lists may contain only
-// scalars. Errors include the line number.
+// Parse returns the settings in file, in order. Objects may be nested. Errors include the line
+// number.
 func Parse(file []byte) ([]Setting, error) {
 	file, err := textfile.UTF8(file)
 	if err == nil {
@@ -155,8 +156,7 @@ func (p *parser) object(around string) error {
 			}
 			continue
 		case json.Delim('['):
-			s.Is = List
-			if s.List, err = p.list(key); err != nil {
+			if s.Is, s.List, err = p.list(); err != nil {
 				return err
 			}
 		case nil:
@@ -168,16 +168,27 @@ func (p *parser) object(around string) error {
 	}
 }
 
-func (p *parser) list(key string) ([]string, error) {
-	list := []string{}
-	for {
+// list reads the rest of a list, and returns its type. The elements of a Nested list are omitted.
+func (p *parser) list() (Type, []string, error) {
+	is, list := List, []string{}
+	for depth := 1; depth > 0; {
 		t, err := p.next()
-		if err != nil || t == json.Delim(']') {
-			return list, err
+		switch {
+		case err != nil:
+			return is, nil, err
+		case t == json.Delim(']'), t == json.Delim('}'):
+			depth--
+		case t == json.Delim('['), t == json.Delim('{'):
+			depth++
+			is = Nested
+		case t == nil:
+			is = Nested
+		default:
+			list = append(list, fmt.Sprint(t))
 		}
-		if _, nested := t.(json.Delim); nested || t == nil {
-			return nil, p.errorf("%s has %v in its list, which is not allowed: use quoted strings", key, t)
-		}
-		list = append(list, fmt.Sprint(t))
 	}
+	if is == Nested {
+		list = nil
+	}
+	return is, list, nil
 }

@@ -29,6 +29,18 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// The caller rejects a nested list, because only it can say what the setting takes.
+func TestParse_NestedLists(t *testing.T) {
+	got, err := Parse([]byte(`{"a": [1, {"b": [[]]}], "c": [null], "d": [[]], "e": []}`))
+	require.NoError(t, err)
+	assert.Equal(t, []Setting{
+		{Key: "a", Line: 1, Is: Nested},
+		{Key: "c", Line: 1, Is: Nested},
+		{Key: "d", Line: 1, Is: Nested},
+		{Key: "e", Line: 1, Is: List, List: []string{}},
+	}, got)
+}
+
 func TestParse_BadFiles(t *testing.T) {
 	for file, says := range map[string]string{
 		"":                                  "line 1: unexpected end of file",
@@ -40,7 +52,7 @@ func TestParse_BadFiles(t *testing.T) {
 		"{\n\"a\": 1\n":                     "line 2: unexpected end of file",
 		"{\n\"a\": 1,\n\"a\": 2}":           "line 3: a is set twice, first on line 2",
 		"{\"a\": {\"b\": 1}, \"a\": {}}":    "line 1: a is set twice",
-		"{\"a\": [1,\n{}]}":                 "line 2: a has { in its list",
+		"{\"a\": [1,\n{]}":                  "line 2: the file is not valid JSON",
 		"{} {}":                             "line 1: unexpected text after the closing }",
 		"{} x":                              "after the closing }",
 		"\xFF\xFE{\x00}":                    "an incomplete character",
