@@ -102,6 +102,13 @@ func (d *database) followsArchived(ctx context.Context, key string, base uint64)
 	return s == nil || s.MayFollowArchived()
 }
 
+// neverLogged reports whether a machine's log starts at base because of a fork, an import or the
+// SnapshotOnly strategy, and not because of a compaction.
+func (d *database) neverLogged(ctx context.Context, h savepoint.Head, base uint64) bool {
+	s := d.snapshot(ctx, d.keyOf(ctx, h.Kind, h.ID), base) // Only the advice depends on it.
+	return s != nil && !s.FollowsRemoved()
+}
+
 // snapshot returns the snapshot of a machine at record seq, or nil if there is no readable one.
 func (d *database) snapshot(ctx context.Context, key string, seq uint64) *record.Snapshot {
 	s, _ := machinelog.Log{Source: bridge.Of(d.DB).Engine(), Key: key}.Snapshot(ctx, seq)

@@ -68,7 +68,7 @@ that "import" can detect a truncated export.`,
 				for _, gap := range e.gaps {
 					c.note("%s", gap)
 				}
-				if n := e.begun.Load(); err == nil && n > 0 {
+				if n := e.compacted.Load(); err == nil && n > 0 {
 					c.note("the first records of %s are no longer in the database, and were not exported: %s", term.Count(n, "machine"), archivedHelp)
 				}
 				if n := e.rolledBack.Load(); err == nil && n > 0 {
@@ -87,12 +87,12 @@ that "import" can detect a truncated export.`,
 
 // An exporter prints machines. It reads several concurrently, and prints them in order.
 type exporter struct {
-	c       *call
-	d       *database
-	kind    string
-	records term.Progress
-	lost    atomic.Int64
-	begun   atomic.Int64 // machines whose log does not begin with the first record
+	c         *call
+	d         *database
+	kind      string
+	records   term.Progress
+	lost      atomic.Int64
+	compacted atomic.Int64 // machines whose first records have been removed
 
 	// These count the machines with values that a rollback has dropped; see countNewer.
 	unmigrated atomic.Int64 // the importing release has their fields
@@ -321,8 +321,9 @@ func (p *printer) machine(h *savepoint.Head) error {
 	if err != nil {
 		return err
 	}
-	if head.Base > 0 {
-		p.begun.Add(1)
+	neverLogged := func(s *record.Snapshot) bool { return s.Seq == head.Base && s.Version != 0 && !s.FollowsRemoved() }
+	if head.Base > 0 && !slices.ContainsFunc(snaps, neverLogged) {
+		p.compacted.Add(1)
 	}
 	var first []lineField
 	var initial map[string]any

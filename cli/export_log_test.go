@@ -129,3 +129,38 @@ func TestExport_GapWithoutState(t *testing.T) {
 		assert.Contains(t, errs, "lacks 10 records")
 	}
 }
+
+// Only a compaction removes records. Other logs that begin after record 1 never had the earlier ones.
+func TestExport_NotesOnlyRemovedRecords(t *testing.T) {
+	t.Parallel()
+	const removed = "no longer in the database"
+	for name, c := range map[string]struct {
+		strategy savepoint.Strategy
+		compact  bool
+	}{
+		"no history": {strategy: savepoint.SnapshotOnly},
+		"forked":     {},
+		"compacted":  {compact: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path, kind := filepath.Join(t.TempDir(), "games.db"), purses
+			kind.Strategy = c.strategy
+			within(t, path, kind, func(s *savepoint.Store[purse]) {
+				for range 3 {
+					must(s.Save(t.Context(), "a", purse{}))
+				}
+				must(s.Fork(t.Context(), "a", savepoint.Latest(), "b"))
+				if c.compact {
+					must(s.Compact(t.Context(), "a", savepoint.AtSeq(2)))
+				}
+			})
+			_, _, said := withPurses(t, "", "export", path)
+			assert.Equal(t, c.compact, strings.Contains(said, "of 1 machine are "+removed), said)
+			assert.Equal(t, c.compact, strings.Contains(said, removed), said)
+			_, _, said = withPurses(t, "", "log", path, "a")
+			assert.Equal(t, c.compact, strings.Contains(said, removed), said)
+			_, _, said = withPurses(t, "", "log", path, "b")
+			assert.NotContains(t, said, removed)
+		})
+	}
+}

@@ -67,11 +67,14 @@ or your kind's Go types.`,
 				}
 				_, base, baseErr := headOf(ctx, d.DB, head.Kind, head.ID)
 				gone := fmt.Sprintf("the records up to %s are no longer in the database: %s", term.Thousands(base), archivedHelp)
+				if base > 0 && d.neverLogged(ctx, head, base) {
+					gone = fmt.Sprintf("the log starts after record %s, because the machine was forked or imported there, or its kind keeps no records", term.Thousands(base))
+				}
 				switch {
 				case !byField:
 					err = p.printRecords(ctx, records, most)
 				case base > r.After && (base >= head.Seq || r.To > 0 && base >= r.To):
-					err = errors.New("-field has no states to compare: either the kind keeps no records, or " + gone)
+					err = errors.New("-field has no states to compare: " + gone)
 				default:
 					err = p.printField(ctx, records, &field, most)
 				}

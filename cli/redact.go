@@ -95,7 +95,7 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 		if !found {
 			if _, base, err := headOf(ctx, d.DB, head.Kind, head.ID); err != nil {
 				return "", err
-			} else if seq <= base && neverLogged(ctx, d, head, base) {
+			} else if seq <= base && d.neverLogged(ctx, head, base) {
 				return "", fmt.Errorf("%w: %s/%s has no records up to %d, because it was forked or imported there, or the SnapshotOnly strategy kept none: instead, save a state without the data to be erased, and delete the snapshots before it", savepoint.ErrUnsupported, head.Kind, head.ID, base)
 			} else if seq <= base {
 				return "", fmt.Errorf("%w: the records of %s/%s up to %d are no longer in the database: %s", savepoint.ErrCompacted, head.Kind, head.ID, base, archivedHelp)
@@ -107,11 +107,4 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 		what += fmt.Sprintf(`The records up to %d are archived, and may contain the data too: run "compact -undo" to see and redact them.`, to)
 	}
 	return what, nil
-}
-
-// neverLogged reports whether a machine's log starts at base because of a fork, an import or the
-// SnapshotOnly strategy, and not because of a compaction.
-func neverLogged(ctx context.Context, d *database, head savepoint.Head, base uint64) bool {
-	s := d.snapshot(ctx, d.keyOf(ctx, head.Kind, head.ID), base) // Only the advice depends on it.
-	return s != nil && s.Removed == record.Unmarked && s.OwnReason() != record.SnapshotCompacted
 }
