@@ -301,19 +301,27 @@ func ExampleStore_Rebuild() {
 	// g-2 [Gold: 15 != 30] record 4
 }
 
-// A snapshot keeps a state under a name.
+// A snapshot keeps a state under a name, and a game can return to it.
 func ExampleStore_Snapshot() {
 	ctx := context.Background()
 	db, games := openGames()
 	defer db.Close()
 	playGame(games, "g-1", "7H", "9H")
-	_, err := games.Snapshot(ctx, "g-1", savepoint.Tag("half time"))
+	half, err := games.Snapshot(ctx, "g-1", savepoint.Tag("half time"))
 	must(err)
+	playGame(games, "g-1", "TH")
 	for info, err := range games.Snapshots(ctx, "g-1", savepoint.SnapshotRange{Tag: "half time"}) {
 		must(err)
 		fmt.Println(info.Seq, info.Phase)
 	}
-	// Output: 2 turn
+	_, err = games.Recover(ctx, "g-1", savepoint.RecoverOptions{To: savepoint.AtSnapshot(half.Seq)})
+	must(err)
+	st, err := games.Load(ctx, "g-1")
+	must(err)
+	fmt.Println(st.Value.Table)
+	// Output:
+	// 2 turn
+	// [7H 9H]
 }
 
 // A game is rolled back to the point before a mistake. The later records stay in its history.

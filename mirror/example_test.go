@@ -19,7 +19,8 @@ func ExampleDir() {
 		log.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Mirrors: []mirror.Mirror{mirror.Dir(dir)}})
+	opts := &savepoint.Options{Mirrors: []mirror.Mirror{mirror.Dir(dir)}}
+	db, err := savepoint.Open(savepoint.Memory, opts)
 	if err != nil {
 		log.Fatal(err)
 	}
