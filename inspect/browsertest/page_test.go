@@ -87,6 +87,26 @@ func TestPage_Machines(t *testing.T) {
 	b.reads(".machines .id", "table-1", "table-2")
 }
 
+// A server's scores are a kind of their own, and nobody is playing.
+func TestPage_QuietOverviewOfTwoKinds(t *testing.T) {
+	b, c := newTab(t), newClub(t)
+	scores, err := savepoint.Register(c.db, savepoint.Kind[struct{ Wins int }]{Name: "score", Strategy: savepoint.SnapshotOnly})
+	require.NoError(t, err)
+	c.play("table-1", move(3))
+	_, err = scores.Save(t.Context(), strings.Repeat("a-long-id-", 8), struct{ Wins int }{1})
+	require.NoError(t, err)
+
+	b.open(c.page(inspect.Options{}))
+	b.reads(".machines .id small", "score", "liaptui")
+	b.until(`(kind => kind.getBoundingClientRect().right <= kind.closest('td').getBoundingClientRect().right)(document.querySelector('.machines .id small'))`)
+	b.sees(".quiet", "Plots appear")
+	b.until(`document.querySelector('.activity').hidden`)
+	b.review("page-quiet")
+
+	b.plots(c)
+	b.review("page-busy")
+}
+
 func TestPage_Game(t *testing.T) {
 	const id = "table-7"
 	b, c := newTab(t), newClub(t)

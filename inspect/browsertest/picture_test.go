@@ -110,9 +110,9 @@ func TestPicture_ClosedFile(t *testing.T) {
 	b.open(address + gamePath("t"))
 	assert.Equal(t, web.Picture(&g), value[string](b, shownSVG))
 	b.open(address)
-	b.sees(".figure .reason", "no running server is attached")
+	b.sees(".quiet", "no running server is attached")
 
 	c.open()
-	b.plots()
+	b.plots(c)
 	kill()
 }

@@ -32,11 +32,16 @@ func behindNginx(t *testing.T, h http.Handler, settings string) string {
 	return byName(startNginx(t, fmt.Sprintf("location /games/ { proxy_pass %s; %s }", serve(t, h), settings)).url) + "games/"
 }
 
-// plots waits until the overview plots data.
-func (b *tab) plots() {
+// plots makes moves in c until the overview plots them. The first ones may precede its first sample.
+func (b *tab) plots(c *club) {
 	b.t.Helper()
-	b.until(`document.querySelectorAll('.plot .line0[d]').length === 2`)
-	b.reads(".figure .reason")
+	const plotted = `document.querySelectorAll('.activity:not([hidden]) .line0[d]').length === 2`
+	for i := 0; i < 100 && !value[bool](b, plotted); i++ {
+		c.play(fmt.Sprint("plotted-", i), move(1))
+		time.Sleep(200 * time.Millisecond)
+	}
+	b.until(plotted)
+	b.until(`document.querySelector('.quiet').hidden`)
 }
 
 // With a bare proxy_pass, everything can be viewed, and a write fails with an error that names the
@@ -117,7 +122,7 @@ func TestProxy_NoStreaming(t *testing.T) {
 			table.sees(".south .name", "Bot 1")
 			c.play("t", move(2))
 			table.sees(".west .name", "Bot 2")
-			overview.plots()
+			overview.plots(c)
 			overview.reads(".notice")
 		})
 	}

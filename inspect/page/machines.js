@@ -6,7 +6,7 @@ import { whereField, noField } from './finder.js';
 export function row(m, phases, kinds) {
 	const to = address('machine', { kind: m.kind, id: m.id });
 	return el('tr', {},
-		el('td', { class: 'id' }, el('a', { href: to }, m.id), kinds && el('small', {}, m.kind)),
+		el('td', { class: 'id' }, el('div', {}, el('a', { href: to }, m.id), kinds && el('small', {}, m.kind))),
 		el('td', {}, m.problem ? el('span', { class: 'bad' }, m.problem) : m.phase && [dot(phases.indexOf(m.phase)), m.phase]),
 		el('td', { class: 'n' }, m.seq === undefined ? '' : number(m.seq)),
 		el('td', { class: 'n', title: m.updated && date(m.updated) + ' ' + clock(m.updated) }, m.updated && ago(m.updated)));

@@ -12,14 +12,15 @@ export function overview(main, _, { name, condition, about }) {
 	const writes = figure('Writes a second'), latency = figure('Until on disk', 'p50', 'p99');
 	const kinds = el('div', {}), facts = el('dl', { class: 'facts' }), health = el('div', { class: 'reasons' }), latest = el('tbody', {});
 	const backup = el('button', { name: 'backup', hidden: true, onclick: () => act() }, 'Back up now …');
+	const plots = el('section', { class: 'activity', hidden: true }, writes.element, latency.element);
+	const quiet = el('p', { class: 'quiet' });
 	about.then(o => { backup.hidden = !o.actions; });
 	put(main, el('h1', { class: 'unseen' }, 'Overview'),
-		el('section', { class: 'figures' }, writes.element, latency.element),
 		el('div', { class: 'columns' },
 			el('div', {},
 				el('section', {}, el('h2', {}, 'Machines by phase'), kinds),
 				el('section', {}, el('h2', {}, 'Latest', el('a', { href: address('machines') }, 'All machines')), el('table', { class: 'machines' }, head(), latest))),
-			el('aside', {}, health, facts, backup)));
+			el('aside', {}, health, facts, backup, quiet, plots))); // The plots come last, so that nothing moves when they appear.
 
 	const show = o => {
 		condition(o);
@@ -32,9 +33,10 @@ export function overview(main, _, { name, condition, about }) {
 	};
 	const draw = () => {
 		const last = samples.at(-1);
-		const why = readOnly ? 'Nothing to plot: the database is open read-only, and no running server is attached.' : samples.length < 2 ? 'Collecting the first samples …' : '';
-		for (const f of [writes, latency]) f.explain(why);
-		if (!last || readOnly) return;
+		plots.hidden = readOnly || samples.length < 2 || !samples.some(s => s.writes > 0);
+		quiet.hidden = !plots.hidden;
+		put(quiet, readOnly ? 'The database is open read-only, and no running server is attached.' : 'Plots appear here with the next writes.');
+		if (plots.hidden) return;
 		writes.show([samples.map(s => s.writes)], [number(last.writes)], number);
 		latency.show([samples.map(s => s.p99), samples.map(s => s.p50)], [last.writes ? span(last.p50 / 1000) : '–', last.writes ? span(last.p99 / 1000) : '–'], v => span(v / 1000));
 	};
@@ -44,7 +46,7 @@ export function overview(main, _, { name, condition, about }) {
 	draw();
 	return { end: listen(() => address('live'), {
 		overview: o => { remember(o); renew(() => show(o)); },
-		latest: list => renew(() => put(latest, list.map(m => row(m, places(m.kind))))),
+		latest: list => renew(() => put(latest, list.map(m => row(m, places(m.kind), Object.keys(known).length > 1)))),
 		sample: s => { if (s.time !== samples.at(-1)?.time) samples = samples.slice(-179).concat(s); draw(); },
 	}) };
 }
@@ -60,11 +62,9 @@ function renew(draw) {
 
 // figure is a plot with the latest values above it.
 function figure(title, ...names) {
-	const p = plot(title, names.length ? 0.1 : undefined), values = el('div', { class: 'values' }), reason = el('p', { class: 'reason' });
+	const p = plot(title, names.length ? 0.1 : undefined), values = el('div', { class: 'values' });
 	return {
-		element: el('div', { class: names.length ? 'figure two' : 'figure' }, el('h2', {}, title), values, p.element, reason),
-		/** @param {string} why there is no data, or '' if there is */
-		explain(why) { put(reason, why || null); },
+		element: el('div', { class: names.length ? 'figure two' : 'figure' }, el('h2', {}, title), values, p.element),
 		show(series, now, write) {
 			put(values, now.map((v, i) => el('span', { class: names[i] ? 'value ' + names[i] : 'value' }, v, names[i] && el('small', {}, names[i]))));
 			p.draw(series, write);
@@ -78,8 +78,8 @@ function kind(k) {
 	const to = phase => address('machines', { kind: k.name, phase });
 	return el('div', { class: 'kind' },
 		el('h3', {}, el('a', { href: to() }, k.name), el('span', {}, number(k.machines)), !k.registered && el('em', {}, 'not registered: only stored states can be shown')),
-		el('div', { class: 'bar', 'aria-hidden': 'true' }, there.map(p => el('i', { style: { 'flex-grow': Math.max(p.machines, k.machines / 250), background: colour(p.place) } }))),
-		el('ul', {}, there.map(p => el('li', {}, el('a', { href: to(p.name) }, dot(p.place), p.name || 'no phase', el('b', {}, number(p.machines)))))));
+		there.length > 0 && el('div', { class: 'bar', 'aria-hidden': 'true' }, there.map(p => el('i', { style: { 'flex-grow': Math.max(p.machines, k.machines / 250), background: colour(p.place) } }))),
+		there.length > 0 && el('ul', {}, there.map(p => el('li', {}, el('a', { href: to(p.name) }, dot(p.place), p.name || 'no phase', el('b', {}, number(p.machines)))))));
 }
 
 function factsOf(o) {
