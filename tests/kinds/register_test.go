@@ -285,3 +285,30 @@ func TestRegister_AllReasons(t *testing.T) {
 	_, err = savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), k)
 	dbtest.AssertError(t, err, nil, `"_x"`, "Options.Archive")
 }
+
+// TestRegister_Mismatch checks that a KindError tells a kind that does not fit the file from one
+// that no file would accept.
+func TestRegister_Mismatch(t *testing.T) {
+	type stored struct{ Coins int }
+	type renamed struct{ Gold int }
+	type invalid struct{ coins int }
+	path := filepath.Join(t.TempDir(), "game.db")
+	db, err := savepoint.Open(path, nil)
+	require.NoError(t, err)
+	s, err := savepoint.Register(db, savepoint.Kind[stored]{Name: "purse"})
+	require.NoError(t, err)
+	_, err = s.Save(t.Context(), "p", stored{1})
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+
+	db, err = savepoint.Open(path, nil)
+	require.NoError(t, err)
+	defer db.Close()
+	var rejected *savepoint.KindError
+	_, err = savepoint.Register(db, savepoint.Kind[renamed]{Name: "purse"})
+	require.ErrorAs(t, err, &rejected)
+	assert.True(t, rejected.Mismatch, err)
+	_, err = savepoint.Register(db, savepoint.Kind[invalid]{Name: "purse"})
+	require.ErrorAs(t, err, &rejected)
+	assert.False(t, rejected.Mismatch, err)
+}
