@@ -10,6 +10,10 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
+// gameName names the kind, the database file and the cookie. Use lowercase letters and digits, and
+// do not change it after your first release.
+const gameName = "dice"
+
 const (
 	maxSeats = 6
 	diceEach = 5
@@ -56,7 +60,7 @@ type (
 
 func kind(db *savepoint.DB) savepoint.Kind[Game] {
 	return savepoint.Kind[Game]{
-		Name:    "dice",
+		Name:    gameName,
 		Version: savepoint.V(1, 1, 0),
 		Events: savepoint.Events[Game]{
 			"opened": Opened{}, "joined": Joined{}, "started": Started{},

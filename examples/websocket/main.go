@@ -1,5 +1,5 @@
-// Websocket serves Liar's Dice to browsers at ADDR (default localhost:8080). Players keep their
-// moves and their turns through crashes, deploys and rollbacks. Start it twice to see a handover.
+// Websocket serves a game to browsers at ADDR (default localhost:8080). Players keep their moves
+// and their turns through crashes, deploys and rollbacks. Start it twice to see a handover.
 //
 // README.md lists the settings, and the files to replace for a game of your own.
 package main
@@ -19,11 +19,12 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/handover"
-	_ "github.com/liap-tui/savepoint/s3" // for BACKUP_URL=s3://...
 )
 
+const databaseFile = gameName + ".db"
+
 func main() {
-	if len(os.Args) > 1 { // For example, "websocket ls dice.db".
+	if len(os.Args) > 1 { // For example, "server help".
 		cli.Main(append(commandKinds, cli.Kind(kind(nil)))...)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -38,13 +39,13 @@ func main() {
 		log.Fatal(err)
 	}
 	if err := s.serve(ctx, database); err != nil {
-		log.Fatal(err)
+		log.Fatal(s.advise(err, database))
 	}
 }
 
 func (s settings) serve(ctx context.Context, database *savepoint.Options) error {
 	options := handover.Options{
-		Path: "dice.db", DB: database, Addr: s.addr, PrivateAddr: s.privateAddr,
+		Path: databaseFile, DB: database, Addr: s.addr, PrivateAddr: s.privateAddr,
 		Server: func() *http.Server { // The timeouts do not apply to an open WebSocket.
 			return &http.Server{
 				ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute,

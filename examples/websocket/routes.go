@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"embed"
 	"encoding/hex"
 	"errors"
 	"log"
@@ -15,9 +14,6 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/view"
 )
-
-//go:embed page
-var page embed.FS
 
 const idLength = 12 // of a table
 
@@ -38,10 +34,11 @@ func routes(ctx context.Context, games *savepoint.Store[Game], s settings) http.
 	}
 	admitTable := s.limitTables()
 	mux := http.NewServeMux()
-	mux.Handle("GET /page/", http.FileServerFS(page))
+	page := s.page()
+	mux.Handle("GET /page/", http.StripPrefix("/page", page))
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 		login(w, r)
-		http.ServeFileFS(w, r, page, "page/index.html")
+		page.ServeHTTP(w, r)
 	})
 	mux.HandleFunc("GET /tables", func(w http.ResponseWriter, r *http.Request) {
 		list.serve(w, r, playerOf(r))
@@ -78,7 +75,7 @@ func routes(ctx context.Context, games *savepoint.Store[Game], s settings) http.
 func login(w http.ResponseWriter, r *http.Request) {
 	if playerOf(r) == "" {
 		http.SetCookie(w, &http.Cookie{
-			Name: "dice", Value: rand.Text(), MaxAge: 365 * 24 * 60 * 60,
+			Name: gameName, Value: rand.Text(), MaxAge: 365 * 24 * 60 * 60,
 			HttpOnly: true, SameSite: http.SameSiteLaxMode,
 			Secure: r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https",
 		})
@@ -88,7 +85,7 @@ func login(w http.ResponseWriter, r *http.Request) {
 // playerOf returns the ID of the player who sent a request, or "" if there is none. The ID is a
 // hash, so that the database does not contain the secret.
 func playerOf(r *http.Request) string {
-	cookie, err := r.Cookie("dice")
+	cookie, err := r.Cookie(gameName)
 	if err != nil {
 		return ""
 	}

@@ -12,6 +12,7 @@ import (
 type settings struct {
 	addr, privateAddr string
 	privateMayMove    bool // privateAddr is only a default
+	goRun             bool // see gorun.go
 	inspectPassword   string
 	proxies           proxies
 	connections       limit // open WebSockets
@@ -25,6 +26,7 @@ func readSettings(getenv func(string) string) (settings, error) {
 		addr:            "localhost:8080",
 		privateAddr:     "localhost:8081",
 		privateMayMove:  getenv("PRIVATE_ADDR") == "",
+		goRun:           startedByGoRun(),
 		inspectPassword: getenv("INSPECT_PASSWORD"),
 		connections:     limit{total: 5000, perClient: 100},
 		tables:          limit{total: 600, perClient: 20},
