@@ -1,9 +1,12 @@
 package main
 
 import (
+	"compress/gzip"
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -37,6 +40,27 @@ func timeOutGame(t *testing.T, games *savepoint.Store[Game], id string) {
 		h, err = games.Append(t.Context(), id, TimedOut{})
 		require.NoError(t, err)
 	}
+}
+
+// These games are in the file of fileOfVersion10.
+const (
+	finishedIn10 = "NTULJAPIJBRZ"
+	inPlayIn10   = "I4ZH222XM435"
+)
+
+// fileOfVersion10 returns the path of a file that the example of savepoint 0.5.0 has written. Its
+// games have version 1.0, which lacked Began.
+func fileOfVersion10(t *testing.T) string {
+	file, err := os.Open("testdata/version-1.0.gz")
+	require.NoError(t, err)
+	defer file.Close()
+	packed, err := gzip.NewReader(file)
+	require.NoError(t, err)
+	data, err := io.ReadAll(packed)
+	require.NoError(t, err)
+	path := filepath.Join(t.TempDir(), databaseFile)
+	require.NoError(t, os.WriteFile(path, data, 0o600))
+	return path
 }
 
 func fetchJSON[T any](t *testing.T, h http.Handler, method, target, secret string) (result T) {

@@ -25,7 +25,7 @@ type Game struct {
 	Seconds int    // the length of a turn
 	Seats   []Seat
 	Turn    int       // counts the turns, so that a delayed move is not played in a later one
-	Began   time.Time // the start of the turn; zero if version 1.0 began it
+	Began   time.Time // the start of the turn
 	Next    int       // the seat that is to move, or the winner
 	Bidder  int
 	Bid     Bid
@@ -107,7 +107,7 @@ func deadline(db *savepoint.DB, h savepoint.Head, began time.Time, seconds int) 
 	if h.Phase != "playing" {
 		return time.Time{}
 	}
-	if began.IsZero() {
+	if began.IsZero() { // A stored game may lack it.
 		began = h.Updated
 	}
 	return began.Add(time.Duration(seconds)*time.Second + db.Downtime(began))
@@ -117,10 +117,6 @@ func deadline(db *savepoint.DB, h savepoint.Head, began time.Time, seconds int) 
 func (g *Game) nextTurn(m savepoint.Meta) {
 	g.Turn++
 	g.Began = m.Time
-	// Version 1.0 lacked Began, and its moves must still give the states that it has stored.
-	if m.Version.Compare(savepoint.V(1, 1, 0)) < 0 {
-		g.Began = time.Time{}
-	}
 }
 
 func (e Opened) Check(*Game, savepoint.Meta) error {

@@ -112,13 +112,14 @@ func TestGame_Clock(t *testing.T) {
 	})
 }
 
-// After a rollback and another deploy, moves of version 1.0 follow those of version 1.1.
-func TestGame_ClockOfFirstVersion(t *testing.T) {
+// Version 1.0 did not store Began.
+func TestGame_ClockWithoutBegan(t *testing.T) {
 	now := time.Now()
-	s := savepoint.State[Game]{Head: savepoint.Head{Phase: "playing", Updated: now}, Value: Game{Seconds: 60, Began: now.Add(-time.Hour)}}
-	s.Value.nextTurn(savepoint.Meta{Version: savepoint.V(1, 0, 0), Time: now})
+	s := savepoint.State[Game]{Head: savepoint.Head{Phase: "playing", Updated: now}, Value: Game{Seconds: 60}}
 	kind(nil).Resume(&s.Value, time.Hour)
-	assert.Zero(t, s.Value.Began, "a replay must agree with the states that version 1.0 has stored")
 	due, _ := kind(nil).Timer(&s)
 	assert.Equal(t, now.Add(time.Minute), due)
+
+	s.Value.nextTurn(savepoint.Meta{Time: now})
+	assert.Equal(t, now, s.Value.Began, "whatever the version of the move")
 }

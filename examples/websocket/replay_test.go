@@ -56,6 +56,13 @@ func TestReplay_RemovedMoves(t *testing.T) {
 	assert.Equal(t, 410, call(h, "GET", replayPath, "", "ann").Code, "there is no archive")
 }
 
+// The moves of version 1.0 now set Began, but no state that the version has stored contradicts that.
+func TestReplay_Version10(t *testing.T) {
+	h := routes(t.Context(), openGames(t, fileOfVersion10(t), nil), settingsOf(t, nil))
+	frames := fetchJSON[[]Table](t, h, "GET", "/tables/"+finishedIn10+"/replay", "ann")
+	assert.Len(t, frames, 18)
+}
+
 // A shortOpened is Opened with the rule of an earlier release, which halved the length of a turn.
 type shortOpened Opened
 
