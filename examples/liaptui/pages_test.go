@@ -22,7 +22,7 @@ import (
 // test that covers it.
 var notRun = []struct{ command, why string }{
 	{`^(mkdir cards |go get |go install |go run \.$)`, "needs a module proxy: make installable installs the same from one"},
-	{`^(go mod edit -replace \S+=DIR|go mod tidy -go=\S+|go get)$`, "changes the go.mod of the reader's own module"},
+	{`^(go mod edit -replace \S+=DIR|go mod tidy( -go=\S+)?|go get)$`, "changes the go.mod of the reader's own module"},
 	{`^go test( \./\.\.\.)?$`, "is the first step of CI"},
 	{`^make `, "is a step of CI, a longer form of one, or changes the tree; TestDocs_Names finds the target"},
 	{`^((SAVEPOINT|CRASHLOAD)_\w+=\S+ )+go test `, "is a long test, which CI runs at a smaller size; only make long runs the one for etcd"},
@@ -32,6 +32,7 @@ var notRun = []struct{ command, why string }{
 	{`^savepoint (page \S+|tail \S+ -f)$`, "serves or follows until it is stopped: TestPage and TestLive_Tail of package cli"},
 	{`^(docker run |go build -o cluster |\./cluster )`, "needs PostgreSQL: TestCluster_Kill of examples/cluster"},
 	{`^go run \. ls dice\.db$`, "belongs to the module examples/websocket, whose TestDeploy runs that binary's commands"},
+	{`^SAVEPOINT_UPDATE=1 go test$`, "belongs to the module examples/websocket, and rewrites the golden files of its TestKind_Golden"},
 	{`GOARCH=\w+ go build -o server \.$`, "belongs to the module examples/websocket: make drill runs the same line of its Dockerfile"},
 	{`^(ln -f|mv) server\b|\./server(\.\w+)? `, "needs two releases of the reader's server: TestDeploy of examples/websocket deploys and rolls back its own"},
 	{`^(deploy/install\.sh$|dicectl )`, "needs systemd: make drill runs it"},
