@@ -38,5 +38,5 @@
 //   - That an application's type can embed one of ours without a name conflict, because types may
 //     gain methods.
 //   - Human-readable text: error messages, logs, help, and command output without -json.
-//   - The packages in internal, examples and tests, and the bench module.
+//   - The packages in internal, examples, tests and bench.
 package api_test

@@ -70,21 +70,19 @@ func (l *load) p99(fn func()) float64 {
 	return l.took[len(l.took)*99/100]
 }
 
-// BenchmarkBackupFile alternates between db.BackupFile and a plain, synced copy of the file, both
-// with and without concurrent appends. The file size is 50 MB, or BACKUP_MB. It reports median
-// times, and the median p99 append latency during a copy, during a backup, and during one second
-// with neither.
+// BenchmarkBackupFile alternates between db.BackupFile and a plain, synced copy of the file, while
+// 64 goroutines append. The file size is 50 MB, or BACKUP_MB. It reports median times, and the
+// median p99 append latency during a copy, during a backup, and during one second with neither.
 func BenchmarkBackupFile(b *testing.B) {
 	for _, c := range []struct {
-		name    string
-		writers int
-		rate    int64
-	}{{"idle", 0, 0}, {"writers", 64, 0}, {"writers/rate=200MB", 64, 200 << 20}} {
-		b.Run(c.name, func(b *testing.B) { benchmarkBackupFile(b, c.writers, c.rate) })
+		name string
+		rate int64
+	}{{"writers", 0}, {"writers/rate=200MB", 200 << 20}} {
+		b.Run(c.name, func(b *testing.B) { benchmarkBackupFile(b, c.rate) })
 	}
 }
 
-func benchmarkBackupFile(b *testing.B, writers int, rate int64) {
+func benchmarkBackupFile(b *testing.B, rate int64) {
 	size, err := strconv.ParseInt(cmp.Or(os.Getenv("BACKUP_MB"), "50"), 10, 64)
 	require.NoError(b, err)
 	dir := b.TempDir()
@@ -95,7 +93,7 @@ func benchmarkBackupFile(b *testing.B, writers int, rate int64) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	fill()
-	defer l.write(b, writers)()
+	defer l.write(b, 64)()
 	var times, p99 [3][]float64
 	for b.Loop() {
 		for i, fn := range []func(){
@@ -113,9 +111,7 @@ func benchmarkBackupFile(b *testing.B, writers int, rate int64) {
 	}
 	b.ReportMetric(median(times[1]), "copy-s")
 	b.ReportMetric(median(times[2]), "backup-s")
-	if writers > 0 {
-		b.ReportMetric(median(p99[0]), "p99-alone-ms")
-		b.ReportMetric(median(p99[1]), "p99-copy-ms")
-		b.ReportMetric(median(p99[2]), "p99-backup-ms")
-	}
+	b.ReportMetric(median(p99[0]), "p99-alone-ms")
+	b.ReportMetric(median(p99[1]), "p99-copy-ms")
+	b.ReportMetric(median(p99[2]), "p99-backup-ms")
 }

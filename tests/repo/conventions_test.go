@@ -31,7 +31,7 @@ func eachFunc(files []source.Parsed, fn func(f source.Parsed, recv string, d *as
 // called only by package machinelog, by engines and by their wrappers.
 func TestHouse_OneReader(t *testing.T) {
 	inRoot(t)
-	engines := []string{"engine/", "admin/", "bench/", "internal/storage/contract/", "internal/storage/erasure/", "internal/test/faulty/"}
+	engines := []string{"engine/", "admin/", "internal/storage/contract/", "internal/storage/erasure/", "internal/test/faulty/"}
 	inReader := 0
 	eachFunc(source.Parse(t), func(f source.Parsed, recv string, d *ast.FuncDecl) {
 		wraps := d.Name.Name == "Load" && d.Type.Params.NumFields() == 4

@@ -54,28 +54,3 @@ func benchmarkGo(b *testing.B, o *savepoint.Options, byRef bool) {
 	require.NoError(b, last.Err())
 	b.ReportMetric(float64(dbtest.ProcessorTime(b)-start)/float64(b.N), "cpu-ns/event")
 }
-
-// BenchmarkLoadFromFile measures the CPU time of a Load that rebuilds a machine from its initial
-// state and 60 records, because nothing is cached.
-func BenchmarkLoadFromFile(b *testing.B) {
-	ctx := b.Context()
-	db := dbtest.Open(b, filepath.Join(b.TempDir(), "game.db"), &savepoint.Options{Cache: savepoint.CacheOptions{Off: true}})
-	s := counter.Register(b, db)
-	ids := make([]string, 50)
-	for i := range ids {
-		ids[i] = fmt.Sprintf("g-%05d", i)
-		for range 60 {
-			s.Go(ctx, ids[i], counter.Counted{By: 1, Card: "7H", Note: counter.LongNote})
-		}
-	}
-	require.NoError(b, db.Flush(ctx))
-	b.ReportAllocs()
-	b.ResetTimer()
-	start := dbtest.ProcessorTime(b)
-	for i := range b.N {
-		if _, err := s.Load(ctx, ids[i%len(ids)]); err != nil {
-			b.Fatal(err)
-		}
-	}
-	b.ReportMetric(float64(dbtest.ProcessorTime(b)-start)/float64(b.N), "cpu-ns/load")
-}

@@ -1,0 +1,95 @@
+package peer
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"path/filepath"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/bench/extended/workload"
+)
+
+// apiStore is savepoint as a game server uses it: typed events are checked, encoded, applied and
+// stored. It uses the default settings, except that Close stores no snapshots, and that the cache
+// holds all machines if it is given a size.
+type apiStore struct {
+	db    *savepoint.DB
+	typed workload.Typed
+	byRef bool // appends use a Ref of the machine, not its id
+}
+
+// Journal is the size of savepoint's journal in bytes, in every cell; 0 means its
+// default. It is set before the first cell.
+var Journal int64
+
+// Cache is Cache.Bytes of the peer APIDefault; 0 means its default. It is set before the first
+// cell.
+var Cache int64
+
+// Sizes of the cache.
+const (
+	cacheDefault = 0
+	cacheOfAll   = math.MaxInt64 / 4
+)
+
+// typedAPI returns a peer with the default snapshot policy, except that Close stores no snapshots.
+func typedAPI(name string, cache int64, byRef bool) Peer {
+	p := Peer{Name: name, Ours: true, Typed: true}
+	p.withPolicy = func(policy savepoint.SnapshotPolicy) opener { return openAPI(cache, byRef, policy) }
+	return WithPolicy(p, savepoint.SnapshotPolicy{OnClose: savepoint.Off})
+}
+
+// openAPI returns a function that opens a database with a cache of the given size in bytes (0 = the
+// default).
+func openAPI(cache int64, byRef bool, policy savepoint.SnapshotPolicy) opener {
+	return func(dir string, load *workload.Load) (Store, error) {
+		o := savepoint.Options{NoRecoverAll: true, Journal: Journal, Cache: savepoint.CacheOptions{Bytes: cmp.Or(cache, Cache)}}
+		db, err := savepoint.Open(filepath.Join(dir, "game.db"), &o)
+		if err != nil {
+			return nil, err
+		}
+		s := &apiStore{db, load.Typed(), byRef}
+		return s, s.typed.Register(db, policy)
+	}
+}
+
+// Typed returns the database's machines.
+func (s *apiStore) Typed() workload.Typed { return s.typed }
+
+// OpenReport returns the report of the database.
+func (s *apiStore) OpenReport() savepoint.OpenReport { return s.db.OpenReport() }
+
+// apiAck adapts an Ack to the Pending interface.
+type apiAck savepoint.Ack
+
+func (a *apiAck) Wait() error { return (*savepoint.Ack)(a).Err() }
+
+func (s *apiStore) Start(a *Append) (Pending, error) {
+	switch {
+	case a.Request != nil && s.byRef:
+		return done{}, s.typed.AppendRef(a.Request, a.Number, a.Seq)
+	case a.Request != nil:
+		return done{}, s.typed.Append(a.Request, a.Number, a.Seq)
+	case s.byRef:
+		return (*apiAck)(s.typed.GoRef(context.Background(), a.Number, a.Seq)), nil
+	}
+	return (*apiAck)(s.typed.Go(context.Background(), a.Number, a.Seq)), nil
+}
+
+func (s *apiStore) Batch(as []*Append) error {
+	acks := make([]Pending, len(as))
+	for i, a := range as {
+		acks[i], _ = s.Start(a)
+	}
+	for i, a := range as {
+		a.Err = acks[i].Wait()
+	}
+	return nil
+}
+
+func (s *apiStore) Count() (int64, error) {
+	return s.typed.Count(context.Background())
+}
+
+func (s *apiStore) Close() error { return s.db.Close() }
