@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/service/projection"
+	"github.com/liap-tui/savepoint/project/internal/fault"
 )
 
 // failure records the recent failures of the handler, which determine how Run retries the records.
@@ -98,9 +99,9 @@ func (r *run) deliver(ctx context.Context, records []savepoint.AnyRecord) error 
 	f, n, last := &r.failure, len(records), records[len(records)-1].Meta // fn may change records
 	err := r.call(ctx, records)
 	switch {
-	case err == nil, ctx.Err() != nil, r.overtime, fatal(err):
+	case err == nil, ctx.Err() != nil, r.overtime, fault.Fatal(err):
 		return err
-	case transient(err):
+	case fault.Transient(err):
 		f.batchEnd = last.Pos
 		if errors.Is(err, context.DeadlineExceeded) { // the batch may be too large
 			f.singly = max(f.singly, last.Pos)
@@ -141,7 +142,7 @@ func (r *run) reject(ctx context.Context, it *item) error {
 			return nil
 		}
 	case projection.Unreadable:
-		if transient(why) || fatal(why) { // such as a key store that is unreachable
+		if fault.Transient(why) || fault.Fatal(why) { // such as a key store that is unreachable
 			return why
 		}
 	case projection.Unregistered:

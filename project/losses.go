@@ -7,6 +7,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/service/projection"
+	"github.com/liap-tui/savepoint/project/internal/fault"
 )
 
 type machine struct{ kind, id string }
@@ -44,7 +45,7 @@ func (r *run) forgetPassed(items []item) {
 // them. first is the earliest of those records, and one report covers them all.
 func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) error {
 	head, base, err := bridge.Of(r.db).DurableHead(ctx, first.Kind, first.ID)
-	if err != nil && (ctx.Err() != nil || transient(err) || fatal(err)) { // otherwise base is 0, and each record is reported
+	if err != nil && (ctx.Err() != nil || fault.Transient(err) || fault.Fatal(err)) { // otherwise base is 0, and each record is reported
 		return err
 	}
 	removed := removal{max(base, first.Seq), head.(savepoint.Head).Pos}

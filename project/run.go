@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/service/projection"
+	"github.com/liap-tui/savepoint/project/internal/fault"
 )
 
 const (
@@ -183,7 +184,7 @@ func (r *run) step(ctx context.Context) error {
 func (r *run) retry(ctx context.Context, try func() error) error {
 	for ctx.Err() == nil {
 		err := try()
-		if _, again := err.(retryable); err == nil || outdated.Is(err) || ctx.Err() == nil && !again && !transient(err) {
+		if _, again := err.(retryable); err == nil || outdated.Is(err) || ctx.Err() == nil && !again && !fault.Transient(err) {
 			return err
 		}
 		if ctx.Err() == nil {

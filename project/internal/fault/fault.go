@@ -1,4 +1,5 @@
-package project
+// Package fault classifies the errors that a projection meets.
+package fault
 
 import (
 	"context"
@@ -34,16 +35,16 @@ type sqlError interface {
 	SQLState() string
 }
 
-// fatal reports whether err must end Run: the database is closed, has stopped, or has a different
-// timeline. Neither retrying nor skipping a record would help.
-func fatal(err error) bool {
+// Fatal reports whether err must end a projection: the database is closed, has stopped, or has
+// a different timeline. Neither retrying nor skipping a record would help.
+func Fatal(err error) bool {
 	_, otherTimeline := errors.AsType[*savepoint.HistoryError](err)
 	return otherTimeline || errors.Is(err, savepoint.ErrClosed) || errors.Is(err, savepoint.ErrStopped)
 }
 
-// transient reports whether err is likely to go away by itself, and is not the fault of a record.
-func transient(err error) bool {
-	if fatal(err) {
+// Transient reports whether err is likely to go away by itself, and is not the fault of a record.
+func Transient(err error) bool {
+	if Fatal(err) {
 		return false
 	}
 	if atomicfile.IsFull(err) || slices.ContainsFunc(transientErrors, func(target error) bool { return errors.Is(err, target) }) {
@@ -57,7 +58,7 @@ func transient(err error) bool {
 	case nil, syscall.Errno:
 		return false
 	case *url.Error:
-		return errors.Is(e, io.EOF) || errors.Is(e, io.ErrUnexpectedEOF) || transient(e.Err)
+		return errors.Is(e, io.EOF) || errors.Is(e, io.ErrUnexpectedEOF) || Transient(e.Err)
 	}
 	return true
 }
