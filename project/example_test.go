@@ -32,7 +32,7 @@ func winnerAfter(r savepoint.AnyRecord) (player string, ok bool) {
 }
 
 // Prizes is the result of the projection. This machine stands in for a table in another database.
-// For results that can stay with the games, see the leaderboard in docs/PROJECTIONS.md.
+// For results that can stay with the games, see package leaderboard.
 type Prizes struct {
 	Position string            // the position of the last record included
 	Winners  map[string]string // by game

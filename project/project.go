@@ -2,9 +2,10 @@
 // machines, such as a leaderboard, prize payouts or the messages of a chat bot. [Run] passes each
 // record of the database to a handler, and resumes where it left off after a restart.
 //
-//	err := project.Run(ctx, db, "leaderboard", handle, &project.Options{Kinds: []string{"game"}})
+//	err := project.Run(ctx, db, "prizes", handle, &project.Options{Kinds: []string{"game"}})
 //
-// docs/PROJECTIONS.md shows how to get exactly-once results and how to handle an undo.
+// docs/PROJECTIONS.md shows how to get exactly-once results and how to handle an undo. To count
+// wins, use package [github.com/liap-tui/savepoint/project/leaderboard].
 //
 // # What a projection sees
 //

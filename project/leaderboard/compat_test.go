@@ -1,0 +1,63 @@
+package leaderboard
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/project/leaderboard/testdata/release060"
+)
+
+// The example of release 0.6.0 and this package take turns on one file. Each counts every game
+// again, so a marker that it does not find or misreads changes a score.
+func TestKinds_AlternateWithTheExampleOfRelease060(t *testing.T) {
+	turns := []struct {
+		plays map[string]string
+		want  string
+	}{
+		{map[string]string{"a": "ann", "b": "bob", "c": "ann delete", "d": "cy"}, "[{ANN 2 false} {BOB 1 true} {CY 1 false}]"},
+		{map[string]string{"b": "undo ann", "c": "bob", "e": "bob delete compact"}, "[{ANN 3 false} {BOB 2 true} {CY 1 false}]"},
+		{map[string]string{"b": "undo cy", "c": "delete cy", "e": "cy"}, "[{CY 4 false} {ANN 2 false} {BOB 2 true}]"},
+		{map[string]string{"a": "erase", "e": "undo"}, "[{CY 3 false} {BOB 2 true}]"},
+		{map[string]string{"f": "ann"}, "[{CY 3 false} {BOB 2 true}]"},
+	}
+	path := tempFile(t)
+	for i, turn := range turns {
+		l := setup{}.openGames(t, path)
+		settle, top := openRelease(&l, i%2 == 0)
+		for id, steps := range turn.plays {
+			l.play(id, steps)
+		}
+		for _, id := range []string{"a", "b", "c", "d", "e", "f"} {
+			require.NoError(t, settle(id))
+		}
+		assert.Equal(t, turn.want, top(), "turn %d", i)
+		assert.NotRegexp(t, "level=(WARN|ERROR)", l.logged.String(), "turn %d", i)
+		l.close()
+	}
+
+	l := openLeague(t, path)
+	l.play("", "sweep")
+	assert.Equal(t, []string{"a", "b", "c", "d", "e", "f"}, l.markedGames())
+	assert.Equal(t, Names{Scores: "score", Markers: "marker", Projection: "leaderboard"}, l.names)
+}
+
+// openRelease opens the leaderboard of the old example, or else sets l.Board. top returns what bob
+// sees.
+func openRelease(l *league, old bool) (settle func(id string) error, top func() string) {
+	show := func(best any, err error) string {
+		require.NoError(l.t, err)
+		return fmt.Sprint(best)
+	}
+	if old {
+		settle, top, err := release060.Open(l.duels, func(d *duel) release060.Player { return release060.Player(duelWinner(d)) })
+		require.NoError(l.t, err)
+		return func(id string) error { return settle(l.ctx, id) }, func() string { return show(top(l.ctx, 10, "bob")) }
+	}
+	var err error
+	l.Board, err = New(l.duels, duelWinner, nil)
+	require.NoError(l.t, err)
+	return func(id string) error { return l.settle(l.ctx, id) }, func() string { return show(l.Top(l.ctx, 10, "bob")) }
+}

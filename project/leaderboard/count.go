@@ -1,0 +1,175 @@
+package leaderboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
+)
+
+// Count makes sure that the scores include a finished game. [Board.Run] is a moment behind, so
+// without it, a player who has just won may see the old score.
+//
+// The ID may come from a visitor. It is not an error if the ID is empty or malformed, or if the game
+// is unknown, unfinished or already counted, and repeating the call causes no further write.
+func (b *Board) Count(ctx context.Context, game string) error {
+	if b.inner.CheckID(game) != nil {
+		return nil
+	}
+	head, err := b.headOf(ctx, game)
+	if err == nil && head.Seq > 0 && b.mayBeFinal(head.Phase, head.Upcast) {
+		err = b.settle(ctx, game)
+	}
+	if err != nil {
+		return b.wrap(fmt.Errorf("count %s %.60q: %w", b.games.Kind(), game, err))
+	}
+	return nil
+}
+
+// headOf returns the zero Head if the game does not exist.
+func (b *Board) headOf(ctx context.Context, id string) (savepoint.Head, error) {
+	head, _, err := b.inner.Head(ctx, b.games.Kind(), id)
+	return head.(savepoint.Head), err
+}
+
+// errChanged means that a game was compacted, unarchived or purged while it was being counted.
+var errChanged = errors.New("the log of the game has changed")
+
+// settle brings the scores up to date with all the games that have been played under an ID. It can
+// be called at any time, repeatedly and concurrently.
+func (b *Board) settle(ctx context.Context, id string) error {
+	for {
+		if err := b.settleOnce(ctx, id); !errors.Is(err, errChanged) {
+			return err
+		}
+	}
+}
+
+func (b *Board) settleOnce(ctx context.Context, id string) error {
+	head, err := b.headOf(ctx, id)
+	if err != nil || head.Seq == 0 {
+		return err
+	}
+	markerID := b.markerID(id, head.Created)
+	marker, err := b.markers.Load(ctx, markerID)
+	if unlessGone(err) != nil {
+		return err
+	}
+	counted := marker.Value.Seq
+	if counted >= head.Seq {
+		return nil
+	}
+	lives, err := b.livesFrom(ctx, id, counted)
+	if err != nil {
+		return unlessGone(err)
+	}
+	if !lives.Created.Equal(head.Created) {
+		return errChanged
+	}
+	for i, life := range lives.All {
+		if life.Last <= counted {
+			continue
+		}
+		winner, err := b.winnerOf(ctx, id, lives.Created, life)
+		if err != nil && b.hasChanged(ctx, id, lives) {
+			return errChanged
+		}
+		if latest := i == len(lives.All)-1; err != nil && !latest && isFaultOfGame(ctx, err) {
+			b.skip(id, fmt.Errorf("the game that was deleted in record %d: %w", life.Deletion, err))
+			continue
+		}
+		if err == nil {
+			err = b.moveWin(ctx, markerID, &lives, life, winner)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// livesFrom returns the games under an ID, starting with the one that has record seq. It first
+// brings back archived records that Run has not read, if they may contain earlier games.
+func (b *Board) livesFrom(ctx context.Context, id string, seq uint64) (bridge.Lives, error) {
+	lives, err := b.inner.Lives(ctx, b.games.Kind(), id, seq)
+	if err != nil || lives.RemovedBefore == 0 {
+		return lives, err
+	}
+	if read := b.position(ctx); read >= lives.RemovedBefore {
+		return lives, nil
+	}
+	_, err = b.games.Unarchive(ctx, id)
+	switch {
+	case err == nil:
+	case errors.Is(err, savepoint.ErrUnsupported), errors.Is(err, savepoint.ErrNotFound):
+		// The records were deleted. project.Run reports their loss.
+	case isFaultOfGame(ctx, err):
+		b.skip(id, fmt.Errorf("the earlier games with this ID: %w", err))
+	default:
+		return lives, err
+	}
+	return b.inner.Lives(ctx, b.games.Kind(), id, seq)
+}
+
+// hasChanged reports whether a game's log no longer starts where it did when lives was read.
+func (b *Board) hasChanged(ctx context.Context, id string, lives bridge.Lives) bool {
+	head, base, err := b.inner.Head(ctx, b.games.Kind(), id)
+	return err == nil && (base != lives.Base || !head.(savepoint.Head).Created.Equal(lives.Created))
+}
+
+// moveWin moves the win of a game from the player in its marker to its winner, in one transaction.
+// life is one of lives.
+func (b *Board) moveWin(ctx context.Context, markerID string, lives *bridge.Lives, life bridge.Life, winner Player) error {
+	to := b.scoreID(winner.ID)
+	return b.db.Update(ctx, func(tx *savepoint.Tx) error {
+		m, err := b.markers.In(tx, markerID)
+		if err != nil || m.State().Seq >= life.Last {
+			return err
+		}
+		marker := *m.State()
+		from := marker.Winner
+		earlierGame := marker.Seq < life.First
+		// If the records that would tell are gone, neither take a win away nor repeat it.
+		mayBeEarlierGame := lives.RemovedBefore > 0 && marker.Seq < lives.Base
+		if earlierGame || (mayBeEarlierGame && from != to) {
+			from = ""
+		}
+		if from != to {
+			if err := b.addWins(tx, from, "", -1); err != nil {
+				return err
+			}
+			if err := b.addWins(tx, to, winner.Name, +1); err != nil {
+				return err
+			}
+		}
+		return m.Save(Marker{Seq: life.Last, Winner: to})
+	})
+}
+
+// addWins changes the score with an ID, unless the ID is empty. An empty name keeps the stored one.
+func (b *Board) addWins(tx *savepoint.Tx, id, name string, wins int) error {
+	if id == "" {
+		return nil
+	}
+	m, err := b.scores.In(tx, id)
+	if err != nil {
+		return err
+	}
+	score := *m.State()
+	if score.Erased || (wins < 0 && score.Wins <= 0) { // The score may have been purged or reset.
+		return nil
+	}
+	score.Name = cmp.Or(name, score.Name)
+	score.Wins += wins
+	return m.Save(score)
+}
+
+func unlessGone(err error) error {
+	if errors.Is(err, savepoint.ErrNotFound) {
+		return nil
+	}
+	return err
+}

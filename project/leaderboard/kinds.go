@@ -1,0 +1,86 @@
+package leaderboard
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// This file defines what a leaderboard stores. Servers with a copy of the leaderboard of the
+// WebSocket example 0.6.0 use the same machines, so no field, label or ID may change.
+
+// A Score is the stored total of one player. Its machine has the player's ID. If no machine can
+// have that ID, it has "sha256:" and the hash of the ID in hexadecimal.
+type Score struct {
+	Name   string
+	Wins   int
+	Erased bool // see [Board.Erase]
+}
+
+// A Marker records whose score includes a game.
+type Marker struct {
+	Seq    uint64 // the game has been counted as of this record
+	Winner string // the ID of the score, or ""
+}
+
+// Kinds returns the kinds that [New] registers for the same names. Pass them to cli.Kind, and
+// register them in a rehearsal that does not call New. Neither kind keeps a history or expires.
+func Kinds(names *Names) (scores savepoint.Kind[Score], markers savepoint.Kind[Marker]) {
+	n := names.withDefaults()
+	return resultKind(n.Scores, scoreLabels), resultKind[Marker](n.Markers, nil)
+}
+
+// resultKind returns a kind whose machines are always in a final phase, so that a release without
+// the kind can take over.
+func resultKind[S any](name string, labels func(*S) []string) savepoint.Kind[S] {
+	const phase = "counted"
+	return savepoint.Kind[S]{
+		Name:          name,
+		Labels:        labels,
+		Phase:         func(*S) string { return phase },
+		Final:         []string{phase},
+		FinalAsStored: true,
+		Strategy:      savepoint.SnapshotOnly,
+		Snapshot:      savepoint.SnapshotPolicy{Keep: 1},
+		Retention:     savepoint.RetentionPolicy{PurgeAfter: -1},
+	}
+}
+
+const (
+	labelDigits = 7
+	maxLabeled  = 9_999_999 // higher scores have the same labels
+)
+
+// scoreLabels returns each prefix of the padded number of wins, so that Top can search by digit.
+func scoreLabels(s *Score) (labels []string) {
+	if s.Wins <= 0 {
+		return nil
+	}
+	padded := fmt.Sprintf("%0*d", labelDigits, min(s.Wins, maxLabeled))
+	for i := range labelDigits {
+		labels = append(labels, padded[:i+1])
+	}
+	return labels
+}
+
+// scoreID returns the ID of a player's score, or "" for no player.
+func (b *Board) scoreID(player string) string {
+	if player == "" || b.inner.CheckID(player) == nil {
+		return player
+	}
+	return hashed(player)
+}
+
+// markerID returns the ID of a game's marker. It includes the time of creation, because a purged
+// game's ID can be used again.
+func (b *Board) markerID(game string, created time.Time) string {
+	suffix := fmt.Sprint("@", created.UnixMicro())
+	if b.inner.CheckID(game+suffix) != nil { // It is too long.
+		game = hashed(game)
+	}
+	return game + suffix
+}
+
+func hashed(id string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(id))) }

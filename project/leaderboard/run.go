@@ -1,0 +1,87 @@
+package leaderboard
+
+import (
+	"context"
+	"sync"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/projection"
+	"github.com/liap-tui/savepoint/project"
+	"github.com/liap-tui/savepoint/project/internal/fault"
+)
+
+// Run counts the games as they finish, until ctx is done or the database is closed. When it starts,
+// and once a day, it also removes the markers of purged games. Start it in a goroutine, in each
+// process that shares the database.
+//
+// Run always returns an error, as [project.Run] does. If it cannot continue, it reports that in the
+// database's log and in DB.Health.
+func (b *Board) Run(ctx context.Context) error {
+	var sweeps sync.WaitGroup
+	defer sweeps.Wait()
+	sweeping, stop := context.WithCancel(ctx)
+	defer stop()
+	sweeps.Go(func() { b.sweepDaily(sweeping) })
+
+	return project.Run(ctx, b.db, b.names.Projection, b.handle, &project.Options{
+		Kinds:  []string{b.games.Kind()},
+		Logger: b.log,
+		Aside: func(r savepoint.AnyRecord, _ error) error {
+			if r.ID == "" { // A purge, a restore or an import leaves the scores correct.
+				return nil
+			}
+			return b.settleOrSkip(ctx, r.ID) // The result may be readable without the record.
+		},
+	})
+}
+
+// handle settles each game whose result the records may have changed.
+func (b *Board) handle(ctx context.Context, records []savepoint.AnyRecord) error {
+	settled := map[string]bool{}
+	for _, r := range records {
+		matters := b.mayBeFinal(r.From, r.Upcast) || b.mayBeFinal(r.To, r.Upcast)
+		if !matters || settled[r.ID] {
+			continue
+		}
+		if err := b.settleOrSkip(ctx, r.ID); err != nil {
+			return err
+		}
+		settled[r.ID] = true
+	}
+	return nil
+}
+
+// settleOrSkip is like settle, but reports a game that cannot be counted instead of failing.
+func (b *Board) settleOrSkip(ctx context.Context, id string) error {
+	err := b.settle(ctx, id)
+	if err != nil && isFaultOfGame(ctx, err) {
+		b.skip(id, err)
+		return nil
+	}
+	return err
+}
+
+// isFaultOfGame reports whether err concerns one game, so that it is better to continue with the
+// others than to wait.
+func isFaultOfGame(ctx context.Context, err error) bool {
+	return ctx.Err() == nil && !fault.Transient(err) && !fault.Fatal(err)
+}
+
+// skip reports a game that cannot be counted, in the log and in DB.Health.
+func (b *Board) skip(id string, why error) {
+	b.log.Error("a leaderboard cannot count a game, so its scores omit that result; it continues with the other games",
+		"name", b.names.Projection, "kind", b.games.Kind(), "id", id, "error", why)
+	if source, err := b.inner.OpenProjection(b.names.Projection); err == nil {
+		source.(projection.Source[savepoint.AnyRecord]).Report(func(s *projection.Status) { s.SetAside++ })
+	}
+}
+
+// position returns the position up to which Run has read the records, or 0 if that is unknown.
+// project.Run reports the reason.
+func (b *Board) position(ctx context.Context) uint64 {
+	pos, err := b.db.FeedPos(ctx, b.names.Projection)
+	if err != nil {
+		return 0
+	}
+	return pos
+}

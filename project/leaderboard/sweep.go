@@ -1,0 +1,105 @@
+package leaderboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+const sweepEvery = 24 * time.Hour
+
+// purgeBatch is the number of markers whose purges share a commit. Moves wait during a purge.
+var purgeBatch = threshold.New("leaderboard.purgeBatch", 256, 1)
+
+// sweepDaily calls sweep until ctx is done.
+func (b *Board) sweepDaily(ctx context.Context) {
+	for {
+		err := b.sweep(ctx)
+		if err != nil && ctx.Err() == nil && !errors.Is(err, savepoint.ErrClosed) {
+			b.log.Warn("a leaderboard cannot compare its markers with the games; it tries again in a day",
+				"name", b.names.Projection, "error", err)
+		}
+		if pace.Rest(ctx, sweepEvery) != nil {
+			return
+		}
+	}
+}
+
+// sweep compares the markers with the games. It counts the games that the projection has passed
+// without counting them, and removes the markers of purged games. A deleted game needs its marker,
+// because it can be recovered.
+func (b *Board) sweep(ctx context.Context) error {
+	read := b.position(ctx)
+	// The markers are listed first, so that a new game is not mistaken for a purged one.
+	unused, err := b.listMarkers(ctx)
+	if err != nil {
+		return err
+	}
+	var missed []string
+	unreadable := map[string]bool{}
+	for game, err := range b.games.List(ctx, savepoint.ListOptions{Deleted: true}) {
+		if err != nil && game.ID == "" {
+			return err
+		}
+		if err != nil { // Its time of creation is unknown, so all markers for its ID stay.
+			unreadable[game.ID] = true
+			unreadable[hashed(game.ID)] = true
+			continue
+		}
+		id := b.markerID(game.ID, game.Created)
+		counted, marked := unused[id]
+		delete(unused, id)
+		uncounted := !marked && b.mayBeFinal(game.Phase, game.Upcast)
+		mayBeStale := marked && b.final[game.Phase] && !counted.After(game.Updated)
+		if game.Pos <= read && (uncounted || mayBeStale) {
+			missed = append(missed, game.ID)
+		}
+	}
+	for _, id := range missed {
+		if err := b.settleOrSkip(ctx, id); err != nil {
+			return err
+		}
+	}
+	maps.DeleteFunc(unused, func(id string, _ time.Time) bool {
+		game := id[:max(0, strings.LastIndex(id, "@"))]
+		return unreadable[game]
+	})
+	return b.purgeMarkers(ctx, slices.Sorted(maps.Keys(unused)))
+}
+
+// listMarkers returns the time of each marker's last change, by ID. That of an unreadable marker is
+// zero.
+func (b *Board) listMarkers(ctx context.Context) (map[string]time.Time, error) {
+	updated := map[string]time.Time{}
+	for marker, err := range b.markers.List(ctx, savepoint.ListOptions{}) {
+		if err != nil && marker.ID == "" {
+			return nil, err
+		}
+		updated[marker.ID] = marker.Updated
+	}
+	return updated, nil
+}
+
+func (b *Board) purgeMarkers(ctx context.Context, ids []string) error {
+	for batch := range slices.Chunk(ids, purgeBatch) {
+		var purges sync.WaitGroup
+		errs := make([]error, len(batch))
+		for i, id := range batch {
+			purges.Go(func() { errs[i] = unlessGone(b.markers.Purge(ctx, id)) })
+		}
+		purges.Wait()
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,114 @@
+package leaderboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// A Standing is one row of a leaderboard. It has no player ID, so you can send it to any visitor.
+type Standing struct {
+	Name string
+	Wins int
+	You  bool // the row belongs to the viewer
+}
+
+// Top returns the n players with the most wins, best first. The result is empty, but not nil, if
+// nobody has won yet. viewer is the ID of the player who will see it, or "". To be certain that it
+// includes a game that has just finished, call [Board.Count] first.
+//
+// Players with equal wins are in the order of Store.List. A corrupt score is omitted, and the
+// database reports it like any corrupt machine. Top loads only the best scores, however many
+// players there are.
+func (b *Board) Top(ctx context.Context, n int, viewer string) ([]Standing, error) {
+	if n < 0 {
+		return nil, b.wrap(fmt.Errorf("Top was asked for %d players: pass 0 or more", n))
+	}
+	r := ranking{Board: b, n: n, viewer: b.scoreID(viewer), best: []Standing{}, seen: map[string]bool{}}
+	if err := r.search(ctx, ""); err != nil {
+		return nil, b.wrap(err)
+	}
+	// The highest scores share their labels, and any score can change during the search.
+	slices.SortStableFunc(r.best, func(x, y Standing) int { return cmp.Compare(y.Wins, x.Wins) })
+	return r.best[:min(n, len(r.best))], nil
+}
+
+// A ranking holds the state of one call of Top.
+type ranking struct {
+	*Board
+	n      int
+	viewer string
+	best   []Standing
+	seen   map[string]bool // the IDs of the scores in best
+}
+
+// search adds the best scores whose padded number of wins starts with prefix; see scoreLabels.
+func (r *ranking) search(ctx context.Context, prefix string) error {
+	if len(r.best) >= r.n {
+		return nil
+	}
+	if len(prefix) == labelDigits {
+		return r.collect(ctx, prefix)
+	}
+	for _, err := range r.labeled(ctx, prefix, 1) { // One score shows that there are any.
+		for digit := 9; digit >= 0 && err == nil; digit-- {
+			err = r.search(ctx, prefix+strconv.Itoa(digit))
+		}
+		return err
+	}
+	return nil
+}
+
+// collect adds the scores with a label of full length, until there are enough.
+func (r *ranking) collect(ctx context.Context, label string) error {
+	tied := label != strconv.Itoa(maxLabeled)
+	for id, err := range r.labeled(ctx, label, r.n-len(r.best)) {
+		if err != nil {
+			return err
+		}
+		score, err := r.scores.Load(ctx, id)
+		if unlessGone(err) != nil && !isCorrupt(err) {
+			return err
+		}
+		if score.Value.Wins > 0 && !r.seen[id] {
+			r.seen[id] = true
+			r.best = append(r.best, Standing{Name: score.Value.Name, Wins: score.Value.Wins, You: id == r.viewer})
+		}
+		if tied && len(r.best) >= r.n {
+			break
+		}
+	}
+	return nil
+}
+
+// labeled returns the IDs of the scores with a label, which it lists in pages of the given size.
+func (b *Board) labeled(ctx context.Context, label string, page int) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for o := (savepoint.ListOptions{Label: label, Limit: page}); ; {
+			listed, after := 0, o.After
+			for head, err := range b.scores.List(ctx, o) {
+				listed++
+				o.After = head.ID
+				if head.ID != "" && isCorrupt(err) {
+					continue
+				}
+				if !yield(head.ID, err) || err != nil {
+					return
+				}
+			}
+			if listed < page || o.After == after {
+				return
+			}
+		}
+	}
+}
+
+func isCorrupt(err error) bool {
+	return errors.Is(err, savepoint.ErrCorrupt) || errors.Is(err, savepoint.ErrQuarantined)
+}

@@ -1,0 +1,58 @@
+package leaderboard
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+)
+
+func TestTop_MatchesASort(t *testing.T) {
+	l := openLeague(t, savepoint.Memory)
+	empty, err := l.Top(l.ctx, 10, "")
+	require.NoError(t, err)
+	assert.Equal(t, []Standing{}, empty)
+
+	random := rand.New(rand.NewPCG(1, 2))
+	var want []Standing
+	for i := range 80 {
+		id := fmt.Sprintf("%02d", i)
+		limit := []int{3, 12, 1000, 2 * maxLabeled, 1 << 30}[i%5]
+		wins := 1 + random.IntN(limit)
+		l.ok(l.scores.Save(l.ctx, id, Score{Name: "player " + id, Wins: wins}))
+		want = append(want, Standing{Name: "player " + id, Wins: wins, You: id == "07"})
+	}
+	slices.SortStableFunc(want, func(x, y Standing) int { return cmp.Compare(y.Wins, x.Wins) })
+	for _, n := range []int{0, 1, 10, 40, 75, 80, 1000} {
+		best, err := l.Top(l.ctx, n, "07")
+		require.NoError(t, err)
+		assert.Equal(t, want[:min(n, len(want))], best, "the best %d", n)
+	}
+	_, err = l.Top(l.ctx, -1, "")
+	assert.ErrorContains(t, err, "pass 0 or more")
+}
+
+func TestTop_LoadsOnlyTheBest(t *testing.T) {
+	path := tempFile(t)
+	l := openLeague(t, path)
+	for i, wins := range append([]int{99, 100, 0, -1}, slices.Repeat([]int{1}, 20)...) {
+		name := string(rune('a' + i))
+		l.ok(l.scores.Save(l.ctx, name, Score{Name: name, Wins: wins}))
+	}
+	l.close()
+
+	var loaded sync.Map
+	quiet := setup{options: savepoint.Options{NoVerify: true, NoRecoverAll: true}}
+	l = openWithScores(t, quiet, path, func(s *Score) { loaded.Store(s.Name, true) })
+	loaded.Clear()
+	assert.Equal(t, "b:100 a:99 e:1", l.best())
+	assert.Len(t, maps.Collect(loaded.Range), 3)
+}
