@@ -88,6 +88,6 @@ func TestReplay_ChangedRule(t *testing.T) {
 
 	h := routes(t.Context(), openGames(t, path, nil), settingsOf(t, nil))
 	assert.Equal(t, 410, call(h, "GET", replayPath, "", "ann").Code)
-	assert.Len(t, fetchJSON[[]standing](t, h, "GET", "/leaderboard?table=t", "ann"), 1)
+	assert.Len(t, fetchJSON[[]any](t, h, "GET", "/leaderboard?table=t", "ann"), 1)
 	assert.Equal(t, 200, call(h, "POST", "/tables/t/rematch", "", "ann").Code)
 }
