@@ -98,7 +98,7 @@ func (b *Board) livesFrom(ctx context.Context, id string, seq uint64) (bridge.Li
 	if err != nil || lives.RemovedBefore == 0 {
 		return lives, err
 	}
-	if read := b.position(ctx); read >= lives.RemovedBefore {
+	if b.position(ctx) >= lives.RemovedBefore {
 		return lives, nil
 	}
 	_, err = b.games.Unarchive(ctx, id)

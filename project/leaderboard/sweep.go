@@ -34,17 +34,16 @@ func (b *Board) sweepDaily(ctx context.Context) {
 	}
 }
 
-// sweep compares the markers with the games. It counts the games that the projection has passed
-// without counting them, and removes the markers of purged games. A deleted game needs its marker,
-// because it can be recovered.
+// sweep compares the markers with the games. It counts the games that the projection has missed,
+// because they were broken or have no records, as after SnapshotOnly. It also removes the markers
+// of purged games. A deleted game needs its marker, because it can be recovered.
 func (b *Board) sweep(ctx context.Context) error {
-	read := b.position(ctx)
 	// The markers are listed first, so that a new game is not mistaken for a purged one.
 	unused, err := b.listMarkers(ctx)
 	if err != nil {
 		return err
 	}
-	var missed []string
+	var missed []savepoint.Head
 	unreadable := map[string]bool{}
 	for game, err := range b.games.List(ctx, savepoint.ListOptions{Deleted: true}) {
 		if err != nil && game.ID == "" {
@@ -60,12 +59,14 @@ func (b *Board) sweep(ctx context.Context) error {
 		delete(unused, id)
 		uncounted := !marked && b.mayBeFinal(game.Phase, game.Upcast)
 		mayBeStale := marked && b.final[game.Phase] && !counted.After(game.Updated)
-		if game.Pos <= read && (uncounted || mayBeStale) {
-			missed = append(missed, game.ID)
+		if uncounted || mayBeStale {
+			missed = append(missed, game)
 		}
 	}
-	for _, id := range missed {
-		if err := b.settleOrSkip(ctx, id); err != nil {
+	// Oldest first, so that a score ends with the player's latest name.
+	slices.SortFunc(missed, func(x, y savepoint.Head) int { return x.Updated.Compare(y.Updated) })
+	for _, game := range missed {
+		if err := b.settleOrSkip(ctx, game.ID); err != nil {
 			return err
 		}
 	}

@@ -39,6 +39,25 @@ func TestRun_ArchiveAndExpiry(t *testing.T) {
 	})
 }
 
+func TestRun_CountsGamesWithoutRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		eventless := duelKind
+		eventless.Strategy = savepoint.SnapshotOnly
+		path := tempFile(t)
+		l := setup{kind: &eventless}.openGames(t, path)
+		l.play("b", "annie")
+		time.Sleep(time.Second)
+		l.play("a", "ann")
+		l.close()
+
+		onePlayer := func(d *duel) Player { return Player{ID: "1", Name: d.Winner} }
+		l = setup{winner: onePlayer}.open(t, path)
+		go l.Run(l.ctx)
+		synctest.Wait()
+		assert.Equal(t, "ann:2", l.best())
+	})
+}
+
 func TestSweep_SeveralBatches(t *testing.T) {
 	defer func(n int) { purgeBatch = n }(purgeBatch)
 	purgeBatch = 2
