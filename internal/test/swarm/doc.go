@@ -28,7 +28,8 @@
 // knows the microsecond at which each timer is due (timers.go). Projections write books, which must
 // account for every record (projection.go, book.go); the feature "lag" blocks their handlers, so
 // that records are removed before they are read. Watchers and streams of View.Serve must reach the
-// model's current state (watch.go).
+// model's current state (watch.go). With "leaderboard", a run ends by counting the wins in all that
+// has happened, and playing on (leaderboard.go).
 //
 // # Releases and rollbacks
 //

@@ -93,6 +93,7 @@ var features = []feature{
 	{"tally", 50, []string{"project"}, anywhere},
 	{"lag", 60, []string{"project"}, anywhere},
 	{"outage", 30, []string{"project"}, anywhere},
+	{"leaderboard", 40, nil, anywhere},
 	{"readers", 20, nil, anywhere},
 	{"careless", 50, nil, anywhere},
 	{"meddle", 40, []string{"careless"}, anywhere},
