@@ -59,12 +59,11 @@ func (w *world) checkLeaderboards(ops []op) {
 	// The other projections would have to know the kinds of the leaderboards.
 	w.On = maps.Clone(w.On)
 	delete(w.On, "project")
-	// Few games reach the last stage, so most runs make every phase final, where no timer fires.
+	featureSet(w.On).prune()
+	// Few games reach the last stage, so most runs make every phase final.
 	if sourceFor(w.Seed, "final phases").IntN(4) > 0 && !w.on("retention") {
 		w.On[allFinal] = true
-		delete(w.On, "timers")
 	}
-	featureSet(w.On).prune()
 	warnings := []string{"lost records", "set a record aside", "timeline was replaced", "a new kind was registered"}
 	if w.mayBeUnreadable() {
 		warnings = append(warnings, "cannot count a game")
@@ -75,10 +74,10 @@ func (w *world) checkLeaderboards(ops []op) {
 	boards := w.startBoards(running)
 	w.awaitBoards(boards)
 
-	// The model does not know when retention stops waiting for a leaderboard, and the server of
-	// package keep does not play on in a final phase.
-	keepEnded := w.on("keep") && w.On[allFinal]
-	if len(boards) > 0 && !w.on("retention") && !keepEnded {
+	// The model does not know when retention stops waiting for a leaderboard. It also expects timers
+	// and the server of package keep to go on in the phases that have become final.
+	stopped := w.On[allFinal] && (w.on("keep") || w.on("timers"))
+	if len(boards) > 0 && !w.on("retention") && !stopped {
 		w.findUnarchived()
 		for _, o := range ops[:len(ops)/2] {
 			if slices.Contains(rankedOps, o.What) {
@@ -160,7 +159,7 @@ func (w *world) findUnarchived() {
 	}
 }
 
-// awaitBoards waits until each leaderboard has read all records, and then compares it with the model.
+// awaitBoards waits until each leaderboard has read all records and matches the model.
 func (w *world) awaitBoards(boards []*board) {
 	for _, b := range boards {
 		probe, err := w.stores[b.kind].(eventStore).save("probe", newGame())
