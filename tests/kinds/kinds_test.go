@@ -249,6 +249,7 @@ func TestKind_FormerNames_Refused(t *testing.T) {
 	var ke *savepoint.KindError
 	require.ErrorAs(t, err, &ke)
 	dbtest.AssertError(t, err, nil, `1 under "lobby", 2 under "table"`, "purge")
+	assert.True(t, ke.Mismatch)
 	s := table.Register(t, db)
 	lobby.Name = "hall"
 	_, err = savepoint.Register(db, lobby)
