@@ -321,7 +321,10 @@ func (p *printer) machine(h *savepoint.Head) error {
 	if err != nil {
 		return err
 	}
-	neverLogged := func(s *record.Snapshot) bool { return s.Seq == head.Base && s.Version != 0 && !s.FollowsRemoved() }
+	neverLogged := func(s *record.Snapshot) bool {
+		readable := s.Version != 0
+		return s.Seq == head.Base && readable && !s.FollowsRemoved()
+	}
 	if head.Base > 0 && !slices.ContainsFunc(snaps, neverLogged) {
 		p.compacted.Add(1)
 	}

@@ -137,10 +137,12 @@ func TestExport_NotesOnlyRemovedRecords(t *testing.T) {
 	for name, c := range map[string]struct {
 		strategy savepoint.Strategy
 		compact  bool
+		replace  bool // the snapshot that the compaction has stored
 	}{
 		"no history": {strategy: savepoint.SnapshotOnly},
 		"forked":     {},
 		"compacted":  {compact: true},
+		"replaced":   {compact: true, replace: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path, kind := filepath.Join(t.TempDir(), "games.db"), purses
@@ -149,10 +151,13 @@ func TestExport_NotesOnlyRemovedRecords(t *testing.T) {
 				for range 3 {
 					must(s.Save(t.Context(), "a", purse{}))
 				}
-				must(s.Fork(t.Context(), "a", savepoint.Latest(), "b"))
 				if c.compact {
-					must(s.Compact(t.Context(), "a", savepoint.AtSeq(2)))
+					must(s.Compact(t.Context(), "a", savepoint.Latest()))
 				}
+				if c.replace {
+					must(s.Snapshot(t.Context(), "a"))
+				}
+				must(s.Fork(t.Context(), "a", savepoint.Latest(), "b"))
 			})
 			_, _, said := withPurses(t, "", "export", path)
 			assert.Equal(t, c.compact, strings.Contains(said, "of 1 machine are "+removed), said)
