@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
+	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/keystore"
@@ -36,6 +38,10 @@ func (s settings) page() http.Handler {
 		return http.FileServerFS(files)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.URL.Path, "/.") || strings.Contains(r.URL.Path, "/_") {
+			http.Error(w, "a built binary omits names that begin with . or _", http.StatusNotFound)
+			return
+		}
 		root, err := os.OpenRoot("page") // Not even a symbolic link leads out of it.
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -53,11 +59,17 @@ func (s settings) advise(err error, database *savepoint.Options) error {
 	rejected, _ := errors.AsType[*savepoint.KindError](err)
 	edited := isAny(err, savepoint.ErrProgram, savepoint.ErrNewer) || (rejected != nil && rejected.Mismatch)
 	unreadable := isAny(err, savepoint.ErrCorrupt, savepoint.ErrKey, keystore.ErrNoKey)
-	b := database.Backup
-	backedUp := b.URL != "" || b.Directory != "" || b.Target != nil
-	if !s.goRun || !edited || unreadable || backedUp {
+	if !s.goRun || !edited || unreadable || hasBackup(database) {
 		return err
 	}
+	aside := databaseFile + time.Now().Format(".20060102-150405")
 	return fmt.Errorf("%w\nBefore your first release, you can start without the stored games: "+
-		"stop any other server, and move the file aside with: mv %s %[2]s.old", err, databaseFile)
+		"stop any other server, and move the file aside with: mv %s %s", err, databaseFile, aside)
+}
+
+// hasBackup reports whether a backup is configured, or an earlier start had one with a lease.
+func hasBackup(database *savepoint.Options) bool {
+	_, err := os.Stat(databaseFile + ".lease")
+	b := database.Backup
+	return err == nil || b.URL != "" || b.Directory != "" || b.Target != nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -68,6 +69,10 @@ func TestGoRun_Page(t *testing.T) {
 	if runtime.GOOS != "windows" {
 		require.NoError(t, os.Symlink("../gorun.go", "page/link"))
 	}
+	for _, name := range []string{"page/.env", "page/_cards.js"} {
+		write(name, "a built binary lacks it")
+		assert.Equal(t, 404, call(h, "GET", "/"+name, "", "ann").Code, name)
+	}
 	for _, path := range []string{"/gorun.go", "/page/../gorun.go", "/page/%2e%2e/gorun.go", "/page/..%2fgorun.go", "/page/link"} {
 		assert.NotEqual(t, 200, call(h, "GET", path, "", "ann").Code, path)
 	}
@@ -82,15 +87,16 @@ type (
 func (retypedOpened) Apply(*Game, savepoint.Meta) error      { return nil }
 func (e hiddenOpened) Apply(g *Game, _ savepoint.Meta) error { g.Seconds = e.seconds; return nil }
 
-const advice = "stop any other server, and move the file aside with: mv dice.db dice.db.old"
+// advice is a pattern. The time in the new name keeps the command from replacing an earlier file.
+const advice = `stop any other server, and move the file aside with: mv dice\.db dice\.db\.\d{8}-\d{6}`
 
 func TestGoRun_Advice(t *testing.T) {
-	path := filepath.Join(t.TempDir(), databaseFile)
-	games := openGames(t, path, nil)
+	t.Chdir(t.TempDir())
+	games := openGames(t, databaseFile, nil)
 	startGame(t, games, "t", "ann", "bob")
 	require.NoError(t, games.DB().Close())
 	try := func(edit func(*savepoint.Kind[Game])) error {
-		db, err := savepoint.Open(path, &savepoint.Options{ReadOnly: true})
+		db, err := savepoint.Open(databaseFile, &savepoint.Options{ReadOnly: true})
 		require.NoError(t, err)
 		defer db.Close()
 		k := kind(db)
@@ -102,7 +108,7 @@ func TestGoRun_Advice(t *testing.T) {
 		return err
 	}
 	advised := func(s settings, err error, o savepoint.Options) bool {
-		return strings.HasSuffix(s.advise(err, &o).Error(), advice)
+		return regexp.MustCompile(advice + "$").MatchString(s.advise(err, &o).Error())
 	}
 	goRun, plain := settings{goRun: true}, savepoint.Options{}
 
@@ -132,4 +138,10 @@ func TestGoRun_Advice(t *testing.T) {
 	} {
 		assert.False(t, advised(goRun, err, plain), "%s: %v", name, err)
 	}
+
+	url := "file:///" + strings.TrimPrefix(filepath.ToSlash(t.TempDir()), "/")
+	games = openGames(t, databaseFile, &savepoint.Options{Backup: backup.Options{URL: url}})
+	require.NoError(t, games.DB().Close())
+	err := try(func(k *savepoint.Kind[Game]) { delete(k.Events, "joined") })
+	assert.False(t, advised(goRun, err, plain), "the file has a backup, but BACKUP_URL was forgotten")
 }

@@ -53,6 +53,8 @@ func TestREADME_RenamesDeploy(t *testing.T) {
 	require.NoError(t, err)
 	copyExample(t)
 	require.NoError(t, os.WriteFile("deploy/indices", []byte("indices diced dice/dice/dice\n"), 0o600))
+	const binary = "\x00 dice \x00"
+	require.NoError(t, os.WriteFile("deploy/server", []byte(binary), 0o600))
 	for _, args := range [][]string{{}, {""}, {"my-game"}, {"Chess"}, {"a/b"}, {"1st"}, {"two", "words"}} {
 		out, err := exec.Command("deploy/rename.sh", args...).CombinedOutput()
 		require.Error(t, err, "%q", args)
@@ -61,6 +63,7 @@ func TestREADME_RenamesDeploy(t *testing.T) {
 
 	runFromREADME(t, "sh deploy/rename.sh")
 	assert.Equal(t, "indices diced chess/chess/chess\n", readText(t, "deploy/indices"))
+	assert.Equal(t, binary, readText(t, "deploy/server"))
 	files, err := os.ReadDir(original)
 	require.NoError(t, err)
 	for _, file := range files {
@@ -98,6 +101,6 @@ func TestREADME_GoRun(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), "go", "run", "-exec", `sh -c 'cd "$GAMES" && exec "$0"'`, ".")
 		cmd.Env = append(os.Environ(), "GAMES="+dir, "ADDR=127.0.0.1:0", "BACKUP_URL=", "BACKUP_DIRECTORY=")
 		out, _ := cmd.CombinedOutput()
-		assert.Contains(t, string(out), advice+"\nexit status 1\n")
+		assert.Regexp(t, advice+"\nexit status 1\n", string(out))
 	}
 }

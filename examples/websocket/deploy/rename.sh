@@ -1,5 +1,5 @@
 #!/bin/sh
-# Replaces the name "dice" in the names and contents of the other files in this directory.
+# Replaces the name "dice" in the names and contents of the other text files in this directory.
 #
 # usage: rename.sh NAME
 set -eu
@@ -24,7 +24,7 @@ word="s/(^|[^A-Za-z0-9])dice(ctl)?([^A-Za-z0-9]|\$)/\\1$name\\2\\3/g"
 rename() { sed -E -e "$word" -e "$word"; }
 
 for file in *; do
-	if [ -f "$file" ] && [ "$file" != rename.sh ]; then
+	if [ -f "$file" ] && [ "$file" != rename.sh ] && grep -Iq dice "./$file"; then
 		text=$(rename <"$file")
 		printf '%s\n' "$text" >"$file"
 		renamed=$(echo "$file" | rename)
