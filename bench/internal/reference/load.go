@@ -62,10 +62,9 @@ var Shapes = map[string]func(part float64) float64{
 
 // Result describes a run of the load.
 type Result struct {
-	Wanted, Done int64
-	Latencies    [operations]latency.Histogram
-	StateBytes   int64 // the encoded size of a state
-	LogBytes     int64 // the encoded size of a game's events when the load began
+	Latencies  [operations]latency.Histogram
+	StateBytes int64 // the encoded size of a state
+	LogBytes   int64 // the encoded size of a game's events when the load began
 
 	// Disk holds the latencies of synced 4 KiB writes to a separate file, 100 per second, also
 	// measured from when they were due. It shows the latency that any application would have seen
@@ -119,8 +118,6 @@ func Run(dir string, games int, shape string, duration time.Duration) (r Result,
 			err := w.work()
 			mu.Lock()
 			defer mu.Unlock()
-			r.Wanted += w.r.Wanted
-			r.Done += w.r.Done
 			for i := range r.Latencies {
 				r.Latencies[i].Merge(&w.r.Latencies[i])
 			}
@@ -213,10 +210,6 @@ func (h *worker) work() error {
 	apart := float64(time.Second) * float64(workers) / float64(2*h.games)
 	at := time.Duration(h.random.Float64() * apart)
 	for ; at < h.duration; at += time.Duration(apart / max(h.rate(at.Seconds()/h.duration.Seconds()), 0.05)) {
-		h.r.Wanted++
-		if time.Since(h.start) > h.duration+h.duration/2 {
-			continue // too late: not executed
-		}
 		due := h.start.Add(at)
 		time.Sleep(time.Until(due))
 		op, err := h.one(due)
@@ -224,7 +217,6 @@ func (h *worker) work() error {
 			return err
 		}
 		h.r.Latencies[op].Add(time.Since(due))
-		h.r.Done++
 	}
 	return nil
 }

@@ -45,8 +45,7 @@ func TestRun_Reference(t *testing.T) {
 	err := run(context.Background(), []string{"-dir", dir, "-machines", "20", "-rounds", "1", "-sustained", "300ms", "-wait", "0s", "-quick", "-only", "reference"}, &stdout, &stderr)
 	require.NoError(t, err, stderr.String())
 	for _, shape := range []string{"steady", "burst", "wave"} {
-		require.Regexp(t, `(?m)^\| `+shape+` +\| +save \|.* 50ms \| `, stdout.String())
-		require.Regexp(t, shape+`: [1-9]\d* of [1-9]\d* operations done`, stdout.String())
+		require.Regexp(t, `(?m)^\| `+shape+` +\| +save \| +[1-9].* 50ms \| `, stdout.String())
 	}
 }
 

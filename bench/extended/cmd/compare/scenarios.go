@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -271,8 +270,8 @@ func (s *session) referenceLoad() error {
 			p99 := l.Quantile(0.99)
 			sheet.Add(shape, reference.Operation(op), l.Count(), micros(float64(l.Quantile(0.5))), micros(float64(p99)), target, p99 < target)
 		}
-		sheet.Notes = append(sheet.Notes, fmt.Sprintf("%s: %d of %d operations done (%s %%). States of %s, events of a game %s at the start. A synced write of 4 KiB into another file had a p99 of %s in the same seconds, and other processes used %.0f %% of the processors.",
-			shape, r.Done, r.Wanted, report.Number(100*float64(r.Done)/math.Max(float64(r.Wanted), 1)), report.Bytes(float64(r.StateBytes)), report.Bytes(float64(r.LogBytes)), r.Disk.Quantile(0.99), 100*r.Others))
+		sheet.Notes = append(sheet.Notes, fmt.Sprintf("%s: states of %s, events of a game %s at the start. A synced write of 4 KiB into another file had a p99 of %s in the same seconds, and other processes used %.0f %% of the processors.",
+			shape, report.Bytes(float64(r.StateBytes)), report.Bytes(float64(r.LogBytes)), r.Disk.Quantile(0.99), 100*r.Others))
 	}
 	s.say("%s", sheet)
 	return nil
