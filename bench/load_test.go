@@ -45,7 +45,7 @@ func BenchmarkLoad(b *testing.B) {
 		migrates       bool
 	}{
 		{"snapshot", reference.Kind(), reference.Kind(), 100, 0, false},
-		{"snapshot+50_events", reference.Kind(), reference.Kind(), 150, 50, false},
+		{"snapshot_and_50_events", reference.Kind(), reference.Kind(), 150, 50, false},
 		{"100_events", eventSourced, eventSourced, 100, 100, false},
 		{"older_version", reference.Kind(), nextVersion(), 150, 50, true},
 	} {
