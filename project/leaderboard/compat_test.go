@@ -2,11 +2,14 @@ package leaderboard
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/project/leaderboard/testdata/release060"
 )
 
@@ -42,6 +45,33 @@ func TestKinds_AlternateWithTheExampleOfRelease060(t *testing.T) {
 	l.play("", "sweep")
 	assert.Equal(t, []string{"a", "b", "c", "d", "e", "f"}, l.markedGames())
 	assert.Equal(t, Names{Scores: "score", Markers: "marker", Projection: "leaderboard"}, l.names)
+}
+
+// The two take turns after every step, so each meets the other's markers of unfinished and deleted
+// games.
+func TestKinds_AlternateWithinAGame(t *testing.T) {
+	for steps, want := range map[string]string{
+		"pass ann undo pass bob":       "[{BOB 1 true}]",
+		"ann delete pass ann":          "[{ANN 2 false}]",
+		"ann delete compact ann":       "[{ANN 2 false}]",
+		"ann delete recover pass bob":  "[{BOB 1 true}]",
+		"ann delete pass delete bob":   "[{ANN 1 false} {BOB 1 true}]",
+		"ann delete bob undo pass ann": "[{ANN 2 false}]",
+	} {
+		for first := range 2 {
+			engine := keptEngine{memory.New()}
+			var got string
+			for i, step := range strings.Fields(steps) {
+				l := setup{options: savepoint.Options{Engine: engine}}.openGames(t, "")
+				settle, top := openRelease(&l, i%2 == first)
+				l.play("g", step)
+				require.NoError(t, settle("g"))
+				got = top()
+				l.close()
+			}
+			assert.Equal(t, want, got, "%s, with the example at step %d", steps, first)
+		}
+	}
 }
 
 // openRelease opens the leaderboard of the old example, or else sets l.Board. top returns what bob

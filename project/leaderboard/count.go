@@ -62,7 +62,7 @@ func (b *Board) settleOnce(ctx context.Context, id string) error {
 	if counted >= head.Seq {
 		return nil
 	}
-	lives, err := b.livesFrom(ctx, id, counted)
+	lives, lost, err := b.livesFrom(ctx, id, counted)
 	if err != nil {
 		return unlessGone(err)
 	}
@@ -77,14 +77,21 @@ func (b *Board) settleOnce(ctx context.Context, id string) error {
 		if err != nil && b.hasChanged(ctx, id, lives) {
 			return errChanged
 		}
-		if latest := i == len(lives.All)-1; err != nil && !latest && isFaultOfGame(ctx, err) {
-			b.skip(id, fmt.Errorf("the game that was deleted in record %d: %w", life.Deletion, err))
+		latest := i == len(lives.All)-1
+		if err != nil && !latest && isFaultOfGame(ctx, err) {
+			lost = append(lost, fmt.Errorf("the game that was deleted in record %d: %w", life.Deletion, err))
 			continue
 		}
-		if err == nil {
-			err = b.moveWin(ctx, markerID, &lives, life, winner)
-		}
 		if err != nil {
+			return err
+		}
+		// Earlier games are lost only once the marker passes them. Reporting them before would let a
+		// visitor fill the log.
+		for _, why := range lost {
+			b.skip(id, why)
+		}
+		lost = nil
+		if err := b.moveWin(ctx, markerID, &lives, life, winner); err != nil {
 			return err
 		}
 	}
@@ -92,14 +99,12 @@ func (b *Board) settleOnce(ctx context.Context, id string) error {
 }
 
 // livesFrom returns the games under an ID, starting with the one that has record seq. It first
-// brings back archived records that Run has not read, if they may contain earlier games.
-func (b *Board) livesFrom(ctx context.Context, id string, seq uint64) (bridge.Lives, error) {
-	lives, err := b.inner.Lives(ctx, b.games.Kind(), id, seq)
-	if err != nil || lives.RemovedBefore == 0 {
-		return lives, err
-	}
-	if b.position(ctx) >= lives.RemovedBefore {
-		return lives, nil
+// brings back archived records that Run has not read, if they may contain earlier games. If the
+// archive is faulty, lost gives the reason.
+func (b *Board) livesFrom(ctx context.Context, id string, seq uint64) (lives bridge.Lives, lost []error, err error) {
+	lives, err = b.inner.Lives(ctx, b.games.Kind(), id, seq)
+	if err != nil || lives.RemovedBefore == 0 || b.position(ctx) >= lives.RemovedBefore {
+		return lives, nil, err
 	}
 	_, err = b.games.Unarchive(ctx, id)
 	switch {
@@ -107,11 +112,12 @@ func (b *Board) livesFrom(ctx context.Context, id string, seq uint64) (bridge.Li
 	case errors.Is(err, savepoint.ErrUnsupported), errors.Is(err, savepoint.ErrNotFound):
 		// The records were deleted. project.Run reports their loss.
 	case isFaultOfGame(ctx, err):
-		b.skip(id, fmt.Errorf("the earlier games with this ID: %w", err))
+		lost = append(lost, fmt.Errorf("the earlier games with this ID: %w", err))
 	default:
-		return lives, err
+		return lives, nil, err
 	}
-	return b.inner.Lives(ctx, b.games.Kind(), id, seq)
+	lives, err = b.inner.Lives(ctx, b.games.Kind(), id, seq)
+	return lives, lost, err
 }
 
 // hasChanged reports whether a game's log no longer starts where it did when lives was read.

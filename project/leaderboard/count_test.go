@@ -289,7 +289,7 @@ func TestRun_Crash(t *testing.T) {
 func openWithScores(t *testing.T, s setup, path string, see func(*Score)) league {
 	l := s.openGames(t, path)
 	var err error
-	l.Board, err = New(l.duels, duelWinner, &Names{Scores: "unused"})
+	l.Board, err = New(l.duels, duelWinner, &Names{Scores: "unused", Markers: "marker", Projection: "leaderboard"})
 	require.NoError(t, err)
 	scores, _ := Kinds(nil)
 	scores.Validate = func(s *Score) error {
@@ -323,4 +323,29 @@ func TestRun_RestoreAndImport(t *testing.T) {
 	l = openLeague(t, "imported.db")
 	l.play("compacted", "sweep settle")
 	assert.Equal(t, "ANN:4 BOB:2", l.catchUp())
+}
+
+func TestCount_VisitorsCannotFillTheLog(t *testing.T) {
+	l := setup{winner: func(*duel) Player { panic("no such seat") }}.open(t, savepoint.Memory)
+	l.play("g", "ann delete bob")
+	for range 3 {
+		assert.ErrorContains(t, l.Count(l.ctx, "g"), "no such seat")
+	}
+	assert.Empty(t, l.db.Health().Reasons)
+	assert.False(t, l.skipped(), "%s", l.logged)
+}
+
+func TestCount_RefusedReadsLeaveTheDatabaseHealthy(t *testing.T) {
+	path := tempFile(t)
+	l := openLeague(t, path)
+	for i := range 30 {
+		l.play(fmt.Sprint(i), []string{"ann delete", "ann delete compact"}[i%2])
+	}
+	l.close()
+	l = setup{kind: changedRule()}.open(t, path)
+	for i := range 30 {
+		require.NoError(t, l.Count(l.ctx, fmt.Sprint(i)))
+	}
+	assert.Equal(t, "ANN:30", l.best())
+	assert.Empty(t, l.db.Health().Reasons)
 }

@@ -187,8 +187,12 @@ func (l league) markedGames() (ids []string) {
 	return ids
 }
 
-// skipped reports whether the leaderboard has logged a game that it cannot count.
-func (l league) skipped() bool { return strings.Contains(l.logged.String(), "cannot count a game") }
+// skipped reports whether the leaderboard has logged a game that it cannot count. It closes the
+// database, which writes its log in the background.
+func (l league) skipped() bool {
+	l.close()
+	return strings.Contains(l.logged.String(), "cannot count a game")
+}
 
 func (l league) command(args ...string) []byte {
 	scores, markers := Kinds(nil)
