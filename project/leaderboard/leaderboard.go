@@ -21,7 +21,9 @@
 //   - A fork is another game, and so is a new game under a deleted or purged ID. Recovering such an
 //     ID to a state of its earlier game changes the result of the new one.
 //   - After a changed rule or a rollback, a game counts with the result that its players saw.
-//     A deleted game that was not counted in time fails if that result can no longer be read.
+//     If a deleted game has not been counted and that result can no longer be read, it is a failure.
+//   - A change to Kind.Final or to the winner function may leave the games that have already been
+//     counted as they are. To count them anew, choose other [Names].
 //
 // # Failures
 //
@@ -31,8 +33,9 @@
 //
 // The log and DB.Health also warn of records that were compacted before Run had read them, as at the
 // first start on a database with archived games. The latest game under each ID still counts. To
-// count earlier ones, Run calls Store.Unarchive. Without an archive those are lost, and the winner
-// of the latest game gains no win if that player was the last one to be counted under the ID.
+// count earlier ones, the leaderboard calls Store.Unarchive. Without an archive they are lost, and
+// it cannot tell a new game from one that it has counted under the same ID. It then takes no win
+// away, and adds one only if the winner is another player.
 package leaderboard
 
 import (
@@ -122,7 +125,8 @@ func (b *Board) register() (err error) {
 }
 
 // Erase removes the name and the wins of the player with the given ID, and keeps the player's games
-// from adding them again. The ID remains, in the score and in the markers of the games won.
+// from adding them again, including future ones. The ID remains, in the score and in the markers of
+// the games won. Other leaderboards are not affected.
 func (b *Board) Erase(ctx context.Context, player string) error {
 	if player == "" {
 		return b.wrap(fmt.Errorf("%w: the ID of the player to erase is empty", savepoint.ErrBadID))

@@ -42,13 +42,13 @@ func TestNew_TwoLeaderboards(t *testing.T) {
 			return duelWinner(&duel{map[string]string{"ann": "bob", "bob": "ann"}[d.Winner]})
 		}
 		for names, problem := range map[Names]string{
-			{}:                                `the name "score": set Names.Scores`,
-			{Scores: "loss"}:                  `the name "marker": set Names.Markers`,
-			{Scores: "loss", Markers: "lost"}: `the name "leaderboard": set Names.Projection`,
-			{"loss", "loss", "losers"}:        `are both "loss"`,
-			{"marker", "lost", "losers"}:      "already registered",
-			{"loss", "duel", "losers"}:        "already registered",
-			{"loss", "line\nbreak", "losers"}: "Names.Markers",
+			{}:                                  `the name "score": set Names.Scores`,
+			{Scores: "loss", Markers: "marker"}: `the name "marker": set Names.Markers`,
+			{Scores: "loss", Projection: "leaderboard"}: `the name "leaderboard": set Names.Projection`,
+			{"loss", "loss", "losers"}:                  `are both "loss"`,
+			{"marker", "lost", "losers"}:                "already registered",
+			{"loss", "duel", "losers"}:                  "already registered",
+			{"loss", "line\nbreak", "losers"}:           "Names.Markers",
 		} {
 			_, err := New(wins.duels, loser, &names)
 			assert.ErrorContains(t, err, problem, "%+v", names)
@@ -56,7 +56,7 @@ func TestNew_TwoLeaderboards(t *testing.T) {
 
 		losses := wins
 		var err error
-		losses.Board, err = New(wins.duels, loser, &Names{Scores: "loss", Markers: "lost", Projection: "losers"})
+		losses.Board, err = New(wins.duels, loser, &Names{Scores: "loss"})
 		require.NoError(t, err)
 		go wins.Run(t.Context())
 		go losses.Run(t.Context())
@@ -70,19 +70,29 @@ func TestNew_TwoLeaderboards(t *testing.T) {
 	})
 }
 
-func TestNew_OtherKindsCountAnew(t *testing.T) {
-	path := tempFile(t)
-	l := openLeague(t, path)
-	l.play("g", "ann erase")
-	require.Empty(t, l.catchUp())
-	l.close()
+func TestNew_OtherScoresCountAnew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := tempFile(t)
+		l := openLeague(t, path)
+		l.play("erased", "ann erase")
+		l.play("reused", "bob delete pass")
+		l.play("redacted", "eve")
+		l.play("redacted and deleted", "eve delete")
+		require.Equal(t, "EVE:2 BOB:1", l.run())
+		for _, id := range []string{"redacted", "redacted and deleted"} {
+			l.ok(nil, l.duels.Redact(l.ctx, id, []uint64{1}, func(r *savepoint.Record[duel]) error {
+				r.Event = duelWon{"nobody"}
+				return nil
+			}))
+		}
+		l.close()
 
-	l = setup{}.openGames(t, path)
-	var err error
-	l.Board, err = New(l.duels, duelWinner, &Names{Scores: "score2", Markers: "marker2"})
-	require.NoError(t, err)
-	l.play("", "sweep")
-	assert.Equal(t, "ANN:1", l.best())
+		l = setup{}.openGames(t, path)
+		var err error
+		l.Board, err = New(l.duels, duelWinner, &Names{Scores: "score2"})
+		require.NoError(t, err)
+		assert.Equal(t, "NOBODY:2 ANN:1 BOB:1", l.run())
+	})
 }
 
 func TestErase_LeavesNoHistory(t *testing.T) {

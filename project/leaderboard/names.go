@@ -10,23 +10,39 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// Names are the names under which a leaderboard is stored. An empty field selects its default. Each
-// leaderboard of a database needs three names of its own. To count all stored games anew, change
-// Scores and Markers together.
+// Names are the names under which a leaderboard is stored. Each leaderboard of a database needs three
+// names of its own, so it is easiest to set only Scores, from which the other two then follow.
+//
+// A new name for Scores starts a new leaderboard, which counts all the games that are still stored.
+// That includes the games of erased players, so erase them again. If you have set the other names,
+// change them too: old markers would keep games out of new scores, and new markers would add games
+// to old scores a second time.
 type Names struct {
-	Scores     string // the kind of the scores; default "score"
-	Markers    string // the kind of the markers; default "marker"
-	Projection string // the name for project.Run; default "leaderboard"
+	// Scores is the kind of the scores. Default "score".
+	Scores string
+	// Markers is the kind of the markers. Default "marker" if Scores is "score", and otherwise Scores
+	// followed by "-marker".
+	Markers string
+	// Projection is the name for project.Run. Default "leaderboard" if Scores is "score", and
+	// otherwise Scores followed by "-leaderboard".
+	Projection string
 }
+
+const defaultScores = "score"
 
 func (n *Names) withDefaults() Names {
 	if n == nil {
 		n = new(Names)
 	}
+	scores := cmp.Or(n.Scores, defaultScores)
+	prefix := ""
+	if scores != defaultScores {
+		prefix = scores + "-"
+	}
 	return Names{
-		Scores:     cmp.Or(n.Scores, "score"),
-		Markers:    cmp.Or(n.Markers, "marker"),
-		Projection: cmp.Or(n.Projection, "leaderboard"),
+		Scores:     scores,
+		Markers:    cmp.Or(n.Markers, prefix+"marker"),
+		Projection: cmp.Or(n.Projection, prefix+"leaderboard"),
 	}
 }
 
