@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -44,8 +45,36 @@ func (b *Board) sweep(ctx context.Context) error {
 		return err
 	}
 	var missed []savepoint.Head
+	err = b.matchMarkers(b.games.List(ctx, everyGame), unused, func(game savepoint.Head, counted time.Time, marked bool) {
+		uncounted := !marked && b.mayBeFinal(game.Phase, game.Upcast)
+		mayBeStale := marked && b.final[game.Phase] && !counted.After(game.Updated)
+		if uncounted || mayBeStale {
+			missed = append(missed, game)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	// Oldest first, so that a score ends with the player's latest name.
+	slices.SortFunc(missed, func(x, y savepoint.Head) int { return x.Updated.Compare(y.Updated) })
+	for _, game := range missed {
+		if err := b.settleOrSkip(ctx, game.ID); err != nil {
+			return err
+		}
+	}
+	if err := b.spareUnregistered(ctx, unused); err != nil {
+		return err
+	}
+	return b.purgeMarkers(ctx, slices.Sorted(maps.Keys(unused)))
+}
+
+var everyGame = savepoint.ListOptions{Deleted: true}
+
+// matchMarkers removes the markers of the given games from unused. It calls visit for each readable
+// game, with the time of its marker's last change, if it has one.
+func (b *Board) matchMarkers(games iter.Seq2[savepoint.Head, error], unused map[string]time.Time, visit func(game savepoint.Head, counted time.Time, marked bool)) error {
 	unreadable := map[string]bool{}
-	for game, err := range b.games.List(ctx, savepoint.ListOptions{Deleted: true}) {
+	for game, err := range games {
 		if err != nil && game.ID == "" {
 			return err
 		}
@@ -57,24 +86,36 @@ func (b *Board) sweep(ctx context.Context) error {
 		id := b.markerID(game.ID, game.Created)
 		counted, marked := unused[id]
 		delete(unused, id)
-		uncounted := !marked && b.mayBeFinal(game.Phase, game.Upcast)
-		mayBeStale := marked && b.final[game.Phase] && !counted.After(game.Updated)
-		if uncounted || mayBeStale {
-			missed = append(missed, game)
-		}
-	}
-	// Oldest first, so that a score ends with the player's latest name.
-	slices.SortFunc(missed, func(x, y savepoint.Head) int { return x.Updated.Compare(y.Updated) })
-	for _, game := range missed {
-		if err := b.settleOrSkip(ctx, game.ID); err != nil {
-			return err
-		}
+		visit(game, counted, marked)
 	}
 	maps.DeleteFunc(unused, func(id string, _ time.Time) bool {
 		game := id[:max(0, strings.LastIndex(id, "@"))]
 		return unreadable[game]
 	})
-	return b.purgeMarkers(ctx, slices.Sorted(maps.Keys(unused)))
+	return nil
+}
+
+// spareUnregistered removes the markers of the games of unregistered kinds from unused. A release that
+// misspells the kind, or renames it without Kind.FormerNames, does not see the earlier games. Without
+// their markers, the corrected release would count them again.
+func (b *Board) spareUnregistered(ctx context.Context, unused map[string]time.Time) error {
+	if len(unused) == 0 {
+		return nil
+	}
+	kinds, err := b.db.Kinds(ctx)
+	if err != nil {
+		return err
+	}
+	for _, kind := range kinds {
+		if kind.Registered {
+			continue
+		}
+		err := b.matchMarkers(b.db.List(ctx, kind.Name, everyGame), unused, func(savepoint.Head, time.Time, bool) {})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // listMarkers returns the time of each marker's last change, by ID. That of an unreadable marker is
