@@ -64,7 +64,8 @@ type lifeWalk struct {
 
 // startAt starts the walk at the base of the log, and returns the number of earlier lives.
 func (w *lifeWalk) startAt(base *record.Snapshot) (earlier uint64) {
-	w.current = bridge.Life{Last: base.Seq, Phase: base.Phase, Upcast: w.kind.upcasts(base.Version)}
+	// The base may be at the record of a rollback; see mayHaveOtherPhase.
+	w.current = bridge.Life{Last: base.Seq, Phase: base.Phase, Unsure: true}
 	if !base.Deleted {
 		return base.Life
 	}
@@ -89,8 +90,15 @@ func (w *lifeWalk) follow(e *machinelog.Entry) {
 		life.Last = e.Seq
 		life.Deletion = 0
 		life.Phase = e.Record.To
-		life.Upcast = w.kind.upcasts(e.Record.Version)
+		life.Unsure = w.kind.mayHaveOtherPhase(e.Record)
 	}
+}
+
+// mayHaveOtherPhase reports whether the kind may compute another phase than the one that r ends in.
+func (k *kind) mayHaveOtherPhase(r *record.Envelope) bool {
+	newer := unpackVersion(r.Version).Major > k.version.Major
+	converted := r.Reason == reasonMigrated // A rollback stores the phase of the newer version.
+	return newer || converted || k.upcasts(r.Version)
 }
 
 // snapshotState implements [bridge.Results.SnapshotState].
@@ -100,7 +108,6 @@ func (db *DB) snapshotState(ctx context.Context, k *kind, id string, seq uint64)
 		return nil, err
 	}
 	h := publicHead(k, id, r.seq, &r.head)
-	db.renamePhase(k, &h, &r.st)
 	k.setHead(r.st, &h)
 	return r.st, nil
 }

@@ -11,13 +11,16 @@ type Results interface {
 	CheckID(id string) error
 	// FinalPhases returns Kind.Final as a set, which the caller must not modify.
 	FinalPhases(kind string) map[string]bool
+	// PhaseOf calls Kind.Phase on a *savepoint.State[S].
+	PhaseOf(kind string, state any) (string, error)
 	// KeepsEvents reports whether the strategy of a kind stores records.
 	KeepsEvents(kind string) bool
 	// Lives returns the lives of a machine, starting with the one that record from belongs to. It
 	// runs none of the application's code.
 	Lives(ctx context.Context, kind, id string, from uint64) (Lives, error)
 	// SnapshotState returns the *savepoint.State[S] in the snapshot at record seq. Unlike Store.At,
-	// it also does so for a deleted machine, whose snapshot has the state before the deletion.
+	// it also does so for a deleted machine, whose snapshot has the state before the deletion. The
+	// phase is as stored.
 	SnapshotState(ctx context.Context, kind, id string, seq uint64) (any, error)
 }
 
@@ -38,5 +41,5 @@ type Life struct {
 	Last     uint64 // the seq of its last state, or Lives.Base if that is greater
 	Deletion uint64 // the seq at which it has ended, or 0
 	Phase    string // as stored at Last
-	Upcast   bool   // migrations convert the state at Last, and may change its phase
+	Unsure   bool   // Phase may come from a version with other phases, so only the state can tell
 }

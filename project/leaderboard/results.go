@@ -55,16 +55,18 @@ func (r results[S]) judge(game *savepoint.State[S]) (res result, err error) {
 		}
 	}()
 	res.created = game.Created
-	if r.final[game.Phase] {
+	// game.Phase may be the name that a rolled-back release gave it.
+	phase, err := bridge.Of(r.games.DB()).PhaseOf(r.games.Kind(), game)
+	if err == nil && r.final[phase] {
 		res.winner = r.winner(&game.Value)
 	}
-	return res, nil
+	return res, err
 }
 
 // winnerOf returns the winner of one life of the machine that was created at the given time. The
 // error matches ErrNotFound if that machine has been purged.
 func (b *Board) winnerOf(ctx context.Context, id string, created time.Time, life bridge.Life) (Player, error) {
-	if !b.mayBeFinal(life.Phase, life.Upcast) { // The state is not needed, and may not be readable.
+	if !b.mayBeFinal(life.Phase, life.Unsure) { // The state is not needed, and may not be readable.
 		return Player{}, nil
 	}
 	res, err := b.resultAt(ctx, id, life.Last)
@@ -81,6 +83,6 @@ func (b *Board) winnerOf(ctx context.Context, id string, created time.Time, life
 	return res.winner, err
 }
 
-// mayBeFinal reports whether a game that was stored in a phase may be finished. A migration can
-// rename that phase.
-func (b *Board) mayBeFinal(phase string, upcast bool) bool { return b.final[phase] || upcast }
+// mayBeFinal reports whether a game that was stored in a phase may be finished. unsure means
+// that another version stored it, which may have had other phases.
+func (b *Board) mayBeFinal(phase string, unsure bool) bool { return b.final[phase] || unsure }

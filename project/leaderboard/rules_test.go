@@ -83,7 +83,7 @@ func TestRun_ChangedRule(t *testing.T) {
 			l = s.open(t, "")
 			l.play("g", after)
 			assert.Equal(t, want, l.catchUp())
-			assert.Equal(t, isLost, l.skipped(), l.logged)
+			assert.Equal(t, isLost, l.skipped(), "%s", l.logged)
 		})
 	}
 }
@@ -139,7 +139,7 @@ func TestRun_Rollback(t *testing.T) {
 			s.kind = nil
 			l = s.open(t, path)
 			assert.Equal(t, fmt.Sprintf("EVE:%d ANN:%d", wins["eve"], wins["ann"]), l.catchUp())
-			assert.Equal(t, newer == major, l.skipped(), l.logged)
+			assert.Equal(t, newer == major, l.skipped(), "%s", l.logged)
 		})
 	}
 }
@@ -153,12 +153,7 @@ func TestRun_RenamedFinalPhase(t *testing.T) {
 	l.play("reused", "bob delete bob delete pass")
 	l.close()
 
-	k := duelKind
-	k.Version = savepoint.V(2, 0, 0)
-	k.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: k.Version, Up: unchanged}}
-	k.Final = []string{"finished"}
-	k.Phase = func(d *duel) string { return strings.Replace(duelKind.Phase(d), "over", "finished", 1) }
-	l = setup{kind: &k}.open(t, path)
+	l = setup{kind: renamedPhase()}.open(t, path)
 	require.NoError(t, l.Count(l.ctx, "kept"))
 	assert.Equal(t, "ANN:1", l.best())
 	assert.Equal(t, "BOB:2 ANN:1", l.catchUp())

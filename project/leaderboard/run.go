@@ -39,8 +39,7 @@ func (b *Board) Run(ctx context.Context) error {
 func (b *Board) handle(ctx context.Context, records []savepoint.AnyRecord) error {
 	settled := map[string]bool{}
 	for _, r := range records {
-		matters := b.mayBeFinal(r.From, r.Upcast) || b.mayBeFinal(r.To, r.Upcast)
-		if !matters || settled[r.ID] {
+		if settled[r.ID] || !b.mayChangeResult(&r.Meta) {
 			continue
 		}
 		if err := b.settleOrSkip(ctx, r.ID); err != nil {
@@ -49,6 +48,12 @@ func (b *Board) handle(ctx context.Context, records []savepoint.AnyRecord) error
 		settled[r.ID] = true
 	}
 	return nil
+}
+
+// mayChangeResult reports whether a record may finish a game, or change a finished one.
+func (b *Board) mayChangeResult(r *savepoint.Meta) bool {
+	unsure := r.Upcast || r.Reason == "migrated" // A migration or a rollback has another version's phases.
+	return b.mayBeFinal(r.From, unsure) || b.mayBeFinal(r.To, unsure)
 }
 
 // settleOrSkip is like settle, but reports a game that cannot be counted instead of failing.
