@@ -73,6 +73,8 @@ func TestRun_RollbackOfARenamedPhase(t *testing.T) {
 		"ann settle | delete compact":     "ANN:1",
 		"ann settle | delete bob":         "ANN:1 BOB:1",
 		"ann settle delete compact | bob": "ANN:1 BOB:1",
+		"ann delete | bob":                "ANN:1 BOB:1",
+		"ann delete bob |":                "BOB:1 (reported)", // Down converts only the latest game.
 		"pass |":                          "",
 	} {
 		t.Run(steps, func(t *testing.T) {
@@ -89,7 +91,11 @@ func TestRun_RollbackOfARenamedPhase(t *testing.T) {
 			l.play("g", after)
 			l.catchUp()
 			l.play("g", "sweep")
+			want, lost := strings.CutSuffix(want, " (reported)")
 			assert.Equal(t, want, l.best())
+			if lost {
+				assert.True(t, l.skipped())
+			}
 		})
 	}
 }
