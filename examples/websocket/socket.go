@@ -173,6 +173,9 @@ func (s *sockets[S, V]) move(ctx context.Context, id, player string, req request
 		return "", err
 	}
 	log.Printf("a move in %q: %v", id, err) // The text may reveal hidden state.
+	if p, ok := errors.AsType[*savepoint.PanicError](err); ok {
+		log.Printf("%s", p.Stack)
+	}
 	return "the server cannot confirm this move", nil
 }
 

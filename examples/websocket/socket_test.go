@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"log"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -127,6 +129,37 @@ func TestSocket_Panic(t *testing.T) {
 	}))
 	defer server.Close()
 	assert.Equal(t, websocket.StatusServiceRestart, ask(t, server.URL, "ann", "1", join))
+}
+
+// A panic in a rule refuses the move, and the log says where it happened.
+func TestSocket_PanicInARule(t *testing.T) {
+	db, err := savepoint.Open(savepoint.Memory, nil)
+	require.NoError(t, err)
+	defer db.Close()
+	k := kind(db)
+	k.Validate = func(g *Game) error {
+		if len(g.Seats) > 0 {
+			panic("a bug")
+		}
+		return nil
+	}
+	games, err := savepoint.Register(db, k)
+	require.NoError(t, err)
+	_, err = games.Append(t.Context(), "t", Opened{3600})
+	require.NoError(t, err)
+
+	logged, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	require.NoError(t, err)
+	defer logged.Close()
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(logged)
+	s := &sockets[Game, Table]{games: games, parse: parseMove}
+	refused, err := s.move(t.Context(), "t", "ann", request{"1", json.RawMessage(join)})
+	require.NoError(t, err)
+	assert.Equal(t, "the server cannot confirm this move", refused)
+	text, err := os.ReadFile(logged.Name())
+	require.NoError(t, err)
+	assert.Contains(t, string(text), "socket_test.go:")
 }
 
 func TestSocket_Heartbeat(t *testing.T) {
