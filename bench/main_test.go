@@ -13,6 +13,7 @@ import (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if flag.Lookup("test.bench").Value.String() != "" {
+		fmt.Println("docs/BENCHMARKS.md explains the rows, and has the targets of the reference load.")
 		describeDisk()
 	}
 	m.Run()
