@@ -114,7 +114,8 @@ func TestRules_AReleaseThatHasNotWrittenStoresNothing(t *testing.T) {
 
 func TestRules_EarlierRunsAreCoveredInTheBackground(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
-		c := openClub(t, crashedClub(t), savepoint.Options{})
+		// The background check starts at the same time, and a game that it is reading is not evicted.
+		c := openClub(t, crashedClub(t), savepoint.Options{NoVerify: true})
 		c.hit("new", 1)
 		time.Sleep(2 * time.Minute)
 		cache := dbtest.CacheStats(c.DB())
