@@ -36,7 +36,11 @@ func (w *world) opCorrupt(n name) {
 	fresh, records, repair := w.chance(2), !w.chance(3), w.chance(2)
 	if fresh {
 		for _, v := range victims {
+			_, seq, refused := w.afterSnapshot(v, false)
 			w.snapshot(v, false)
+			if refused == nil && seq < w.Model[v].seq() { // During a rollback, a record follows the snapshot.
+				fresh = false
+			}
 		}
 	}
 	w.close()
