@@ -71,12 +71,13 @@ func cannotListen(err error, addr string) bool {
 }
 
 func register(db *savepoint.DB) (*savepoint.Store[Game], error) {
+	games, err := savepoint.Register(db, kind(db))
 	for _, register := range featureKinds {
-		if err := register(db); err != nil {
-			return nil, err
+		if err == nil {
+			err = register(db)
 		}
 	}
-	return savepoint.Register(db, kind(db))
+	return games, err
 }
 
 func (s settings) start(ctx context.Context, games *savepoint.Store[Game]) http.Handler {
