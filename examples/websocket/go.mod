@@ -8,8 +8,8 @@ replace github.com/liap-tui/savepoint/s3 => ../../s3
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270102035418-9ea3771e4aca
-	github.com/liap-tui/savepoint/s3 v0.0.0-20270102035418-9ea3771e4aca
+	github.com/liap-tui/savepoint v0.0.0-20270102044957-2fb1faa7433a
+	github.com/liap-tui/savepoint/s3 v0.0.0-20270102044957-2fb1faa7433a
 	github.com/stretchr/testify v1.12.1
 )
 

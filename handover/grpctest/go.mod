@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270102035418-9ea3771e4aca
+	github.com/liap-tui/savepoint v0.0.0-20270102044957-2fb1faa7433a
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/grpc v1.83.2
 )
