@@ -23,7 +23,7 @@
 //   - After a changed rule or a rollback, a game counts with the result that its players saw.
 //     If a deleted game has not been counted and that result can no longer be read, it is a failure.
 //   - A change to Kind.Final or to the winner function may leave the games that have already been
-//     counted as they are. To count them anew, choose other [Names].
+//     counted as they are. To count them again, choose other [Names].
 //
 // # Failures
 //

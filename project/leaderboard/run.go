@@ -6,6 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/projection"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/project"
 	"github.com/liap-tui/savepoint/project/internal/fault"
 )
@@ -52,7 +53,7 @@ func (b *Board) handle(ctx context.Context, records []savepoint.AnyRecord) error
 
 // mayChangeResult reports whether a record may finish a game, or change a finished one.
 func (b *Board) mayChangeResult(r *savepoint.Meta) bool {
-	unsure := r.Upcast || r.Reason == "migrated" // A migration or a rollback has another version's phases.
+	unsure := r.Upcast || r.Reason == record.Migrated // A migration or a rollback has another version's phases.
 	return b.mayBeFinal(r.From, unsure) || b.mayBeFinal(r.To, unsure)
 }
 

@@ -118,8 +118,8 @@ func (b *Board) spareUnregistered(ctx context.Context, unused map[string]time.Ti
 	return nil
 }
 
-// listMarkers returns the time of each marker's last change, by ID. That of an unreadable marker is
-// zero.
+// listMarkers returns the time of each marker's last change, by ID. The time is zero if the marker
+// is unreadable.
 func (b *Board) listMarkers(ctx context.Context) (map[string]time.Time, error) {
 	updated := map[string]time.Time{}
 	for marker, err := range b.markers.List(ctx, savepoint.ListOptions{}) {
