@@ -72,12 +72,15 @@ func cannotListen(err error, addr string) bool {
 
 func register(db *savepoint.DB) (*savepoint.Store[Game], error) {
 	games, err := savepoint.Register(db, kind(db))
+	if err != nil {
+		return nil, err
+	}
 	for _, register := range featureKinds {
-		if err == nil {
-			err = register(db)
+		if err := register(db); err != nil {
+			return nil, err
 		}
 	}
-	return games, err
+	return games, nil
 }
 
 func (s settings) start(ctx context.Context, games *savepoint.Store[Game]) http.Handler {
