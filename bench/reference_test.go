@@ -12,7 +12,7 @@ import (
 )
 
 // BenchmarkReferenceLoad runs the reference load in each shape, and reports the 99th percentile of
-// each operation's latency. The figure for the disk is that of synced writes to another file during
+// each operation's latency. The figure for the disk measures synced writes to another file during
 // the same run.
 func BenchmarkReferenceLoad(b *testing.B) {
 	games, duration := reference.Games, 10*time.Second

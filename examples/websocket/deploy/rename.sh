@@ -11,7 +11,7 @@ fail() {
 	exit 1
 }
 
-# The name also becomes that of a user, a variable of nginx and objects of Kubernetes.
+# The name must also be valid for a user, an nginx variable and Kubernetes objects.
 case $#/${1:-} in
 1/*[!a-z0-9]*) fail "\"$1\" cannot be the name: use only lowercase letters and digits" ;;
 1/[a-z]*) name=$1 ;;
