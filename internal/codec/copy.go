@@ -219,6 +219,11 @@ func (c *Copier) mapping(to, from slot, depth int) bool {
 	v := c.value(from)
 	m, s := reflect.MakeMapWithSize(c.typ, v.Len()), slab{needed: v.Len()}
 	c.value(to).Set(m)
+	if c.elem.op == opPointer && depth > 0 {
+		if ok, known := c.pointerEntries(to, from, depth-1); known {
+			return ok
+		}
+	}
 	in, out := c.pair(), c.pair()
 	defer in.release(c.plan)
 	defer out.release(c.plan)

@@ -1,7 +1,9 @@
 package codec_test
 
 import (
+	"fmt"
 	"reflect"
+	"runtime"
 	"testing"
 	"time"
 
@@ -102,5 +104,50 @@ func TestCopier_Cycles(t *testing.T) {
 	r.Next, m["m"], list[0] = r, m, list
 	for _, v := range []any{r, &m, &list} {
 		assert.False(t, copies(t, 0, func() reflect.Value { return reflect.ValueOf(v) }), "%T", v)
+	}
+}
+
+// The Copier fills a map of pointers as if it had another type. The runtime must then be able to
+// search, grow and collect it as a map of its real type.
+func TestCopier_MapsOfPointers(t *testing.T) {
+	type number int
+	type name string
+	mapsOfPointers(t, func(i int) int { return -i })
+	mapsOfPointers(t, func(i int) number { return number(i) })
+	mapsOfPointers(t, func(i int) int32 { return int32(i) })
+	mapsOfPointers(t, func(i int) int64 { return int64(i) << 33 })
+	mapsOfPointers(t, func(i int) uint32 { return uint32(i) })
+	mapsOfPointers(t, func(i int) uint64 { return uint64(i) << 33 })
+	mapsOfPointers(t, func(i int) uint16 { return uint16(i) })
+	mapsOfPointers(t, func(i int) string { return fmt.Sprint("ship ", i) })
+	mapsOfPointers(t, func(i int) name { return name(fmt.Sprint(i)) })
+}
+
+func mapsOfPointers[K comparable](t *testing.T, key func(int) K) {
+	type ship struct{ Cargo []int }
+	build := func(from, to int, m map[K]*ship) map[K]*ship {
+		for i := from; i < to; i++ {
+			m[key(i)] = nil
+			if i%7 != 3 {
+				m[key(i)] = &ship{Cargo: []int{i}}
+			}
+		}
+		return m
+	}
+	copier := codec.CopierOf(reflect.TypeFor[map[K]*ship]())
+	sizes := []int{0, 1, 8, 9, 2000} // A map has one group, one table or several.
+	copied := make([]map[K]*ship, len(sizes))
+	for i, n := range sizes {
+		original := build(0, n, map[K]*ship{})
+		require.True(t, copier.Copy(&copied[i], &original))
+		wipe(reflect.ValueOf(&original))
+	}
+	runtime.GC()
+	for i, n := range sizes {
+		want := build(0, 2*n, map[K]*ship{}) // It would reuse memory that was freed by mistake.
+		got := build(n, 2*n, copied[i])
+		delete(want, key(0))
+		delete(got, key(0))
+		require.True(t, reflect.DeepEqual(want, got), "%d entries in a %T", n, got)
 	}
 }

@@ -102,3 +102,43 @@ const flattens = true
 
 // plus returns the offset of a field of a struct that is skip bytes after at.
 func (at offset) plus(field offset, skip uintptr) offset { return at + field + offset(skip) }
+
+// pointerEntries copies the entries of a map of pointers, the usual shape of a real-time game,
+// without reflection. known is false, and nothing is copied, if the key type is an uncommon one.
+func (c *Copier) pointerEntries(to, from slot, depth int) (ok, known bool) {
+	switch c.typ.Key().Kind() {
+	case reflect.Int:
+		return copyPointers[int](c.elem, to, from, depth), true
+	case reflect.Int32:
+		return copyPointers[int32](c.elem, to, from, depth), true
+	case reflect.Int64:
+		return copyPointers[int64](c.elem, to, from, depth), true
+	case reflect.Uint32:
+		return copyPointers[uint32](c.elem, to, from, depth), true
+	case reflect.Uint64:
+		return copyPointers[uint64](c.elem, to, from, depth), true
+	case reflect.String:
+		return copyPointers[string](c.elem, to, from, depth), true
+	}
+	return false, false
+}
+
+// copyPointers copies the entries of the map at from to the empty one at to. Their keys have the
+// underlying type K, and c is the Copier of their elements.
+//
+// It assumes that the representation of a map depends neither on the name of its key type nor on
+// what its elements point to. TestCopier_MapsOfPointers checks that.
+func copyPointers[K comparable](c *Copier, to, from slot, depth int) bool {
+	originals := *at[map[K]unsafe.Pointer](from)
+	copies := *at[map[K]unsafe.Pointer](to)
+	s := slab{needed: len(originals)}
+	var original, copied unsafe.Pointer
+	for key, p := range originals {
+		original, copied = p, nil
+		if !c.pointer(slot{unsafe.Pointer(&copied)}, slot{unsafe.Pointer(&original)}, depth, &s) {
+			return false
+		}
+		copies[key] = copied
+	}
+	return true
+}

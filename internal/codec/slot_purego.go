@@ -93,3 +93,5 @@ func (x slot) cloneNumbers(y slot, _ uintptr) {
 const flattens = false
 
 func (at offset) plus(offset, uintptr) offset { return at }
+
+func (*Copier) pointerEntries(slot, slot, int) (ok, known bool) { return false, false }
