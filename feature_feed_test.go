@@ -206,10 +206,38 @@ func TestReplica_WalksOncePerEvent(t *testing.T) {
 		if before := countedWalks.Load(); r.State != nil && latest.Advance(&r) {
 			walks = append(walks, countedWalks.Load()-before)
 		} else {
-			r, err = latest.Copy()
+			r, err = latest.Copy(1)
 			require.NoError(t, err)
 		}
 		require.EqualValues(t, i+1, r.State.(*State[walkedRoom]).Value.Ticks)
 	}
 	require.Contains(t, walks, int64(1)) // Probes and sampled comparisons add to some counts.
+}
+
+// Each call of Copy gets a state of its own. The last one gets the original, and a call beyond the
+// announced number gets none.
+func TestReplica_LastWatcherTakesTheOriginal(t *testing.T) {
+	db, err := Open(Memory, nil)
+	require.NoError(t, err)
+	defer db.Close()
+	rooms, err := Register(db, Kind[[]int]{Name: "room"})
+	require.NoError(t, err)
+	encoded, err := rooms.kind.encode(&[]int{7})
+	require.NoError(t, err)
+	original := &State[[]int]{Value: []int{7}}
+	for _, s := range []*replicaSource{{kind: rooms.kind, state: original}, {kind: rooms.kind, encoded: encoded}} {
+		const watchers = 3
+		for i := 1; i <= watchers; i++ {
+			held := s.state
+			r, err := s.copy(watchers)
+			require.NoError(t, err)
+			st := r.State.(*State[[]int])
+			require.Equal(t, []int{7}, st.Value)
+			require.Equal(t, i == watchers, held == r.State)
+			st.Value[0] = i
+		}
+		r, err := s.copy(watchers)
+		require.NoError(t, err)
+		require.Nil(t, r.State)
+	}
 }

@@ -37,9 +37,10 @@ func NewIncremental[S, V any](games *savepoint.Store[S], see func(state *S, view
 // keepsReplicas reports whether a watcher may use a state again after see has had it.
 func (v *View[S, V]) keepsReplicas() bool { return v.incremental.Load() && !v.reader.Caught.Load() }
 
-// showLatest returns what a viewer may see of the latest state, and updates or clears mine, the
+// showLatest returns what a viewer may see of the state in r, and updates or clears mine, the
 // watcher's replica. If ok is false and err is nil, the watcher needs a read that includes a copy.
-func (v *View[S, V]) showLatest(id, viewer string, mine *bridge.Replica, latest bridge.Latest) (seen V, ok bool, err error) {
+func (v *View[S, V]) showLatest(id, viewer string, mine *bridge.Replica, r *read[S, V]) (seen V, ok bool, err error) {
+	latest := &r.latest
 	if mine.State != nil && v.keepsReplicas() && latest.Advance != nil && latest.Advance(mine) {
 		// If see is caught now, it may have modified the replica in earlier calls too.
 		if seen := v.showReplica(id, viewer, mine); !v.reader.Caught.Load() {
@@ -49,7 +50,7 @@ func (v *View[S, V]) showLatest(id, viewer string, mine *bridge.Replica, latest 
 	if *mine = (bridge.Replica{}); latest.Copy == nil {
 		return seen, false, nil
 	}
-	if *mine, err = latest.Copy(); err != nil {
+	if *mine, err = latest.Copy(r.watchers); err != nil || mine.State == nil {
 		return seen, false, err
 	}
 	return v.showReplica(id, viewer, mine), true, nil

@@ -14,12 +14,13 @@ import (
 // watcher that needs a newer state reads it on behalf of all that are waiting, so the table needs
 // no goroutine of its own.
 //
-// Each watcher makes its own copy of a state that no application code can reach. Sharing a copy
-// is unsafe even if see leaves its value unchanged: append writes to the spare capacity of a slice.
+// Each watcher makes its own copy of a state that no application code can reach, and the last one
+// takes that state. Sharing a copy is unsafe even if see leaves its value unchanged: append writes
+// to the spare capacity of a slice.
 type table[S, V any] struct {
 	view     *View[S, V]
 	id       string
-	watchers int // guarded by View.mu
+	watchers atomic.Int64 // changed only under View.mu
 
 	needsCopy atomic.Bool // a watcher has no replica, so records are not enough in the next read
 	seq       uint64      // from the last successful read; only the read in progress uses it
@@ -36,6 +37,10 @@ type read[S, V any] struct {
 	number int
 	sub    bridge.Subscription // from before the read
 
+	// watchers is the number of watchers when the read began. Only they use it, and each at most
+	// once.
+	watchers int
+
 	done   chan struct{} // closed at the end of the read, which sets the fields below
 	void   bool          // the watcher that was reading has left
 	head   savepoint.Head
@@ -51,14 +56,14 @@ func (v *View[S, V]) enter(id string) *table[S, V] {
 		t = &table[S, V]{view: v, id: id}
 		v.watched[id] = t
 	}
-	t.watchers++
+	t.watchers.Add(1)
 	return t
 }
 
 func (v *View[S, V]) leave(id string, t *table[S, V]) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if t.watchers--; t.watchers > 0 {
+	if t.watchers.Add(-1) > 0 {
 		return
 	}
 	delete(v.watched, id)
@@ -121,7 +126,7 @@ func (t *table[S, V]) next(number int) (r *read[S, V], mine bool) {
 		}
 		t.sub = bridge.Of(t.view.games.DB()).Subscribe(t.view.games.Kind(), t.id)
 	}
-	t.latest = &read[S, V]{number: begun + 1, done: make(chan struct{}), void: true, sub: t.sub}
+	t.latest = &read[S, V]{number: begun + 1, done: make(chan struct{}), void: true, sub: t.sub, watchers: int(t.watchers.Load())}
 	return t.latest, true
 }
 
@@ -147,7 +152,9 @@ func (t *table[S, V]) read(ctx context.Context, r *read[S, V]) {
 	if err != nil {
 		return
 	}
-	r.head, r.latest = latest.Head.(savepoint.Head), latest
+	r.head = latest.Head.(savepoint.Head)
+	latest.Head = nil // The read stays in memory until the next move.
+	r.latest = latest
 	t.seq, t.origin = r.head.Seq, latest.Origin
 }
 

@@ -13,7 +13,7 @@ import (
 // If the caller's loop is slow, Watch skips states, but never the latest; [View.States] returns
 // those in between. The caller owns each value that is yielded.
 //
-// The state is read once for all who watch the same machine. Each Watch loop then makes its own
+// The state is read once for all who watch the same machine. Each Watch loop then gets its own
 // copy and passes it to the see function of [New], so the cost of a move grows with the size of the
 // state times the number of watchers; [NewIncremental] avoids that. Writes do not wait for
 // watchers: on a host that cannot keep up, watchers skip states.
@@ -44,43 +44,85 @@ import (
 func (v *View[S, V]) Watch(ctx context.Context, id, viewer string) iter.Seq2[savepoint.State[V], error] {
 	id, viewer = strings.Clone(id), strings.Clone(viewer)
 	return func(yield func(savepoint.State[V], error) bool) {
-		if nested := bridge.Of(v.games.DB()).MayWait(); nested != nil { // others could wait for what the callback has locked
-			if st, err := v.Load(ctx, id, viewer); yield(st, err) && err == nil {
-				yield(savepoint.State[V]{}, nested)
-			}
+		if !v.mayWait(ctx, id, viewer, yield) {
 			return
 		}
 		t := v.enter(id)
 		defer v.leave(id, t)
-		var last *revision
-		var mine bridge.Replica
-		for seen := t.reads(); ; {
-			if mine.State == nil {
-				t.needsCopy.Store(true)
-			}
-			r, err := t.after(ctx, seen)
-			if err != nil {
-				yield(savepoint.State[V]{}, err)
+		w := &watcher[S, V]{table: t, viewer: viewer, yield: yield, seen: t.reads()}
+		for {
+			r := w.showNext(ctx)
+			if r == nil {
 				return
 			}
-			seen = r.number
-			if now := (revision{r.head.Pos, r.latest.Digest}); last == nil || !now.same(*last) {
-				value, ok, err := v.showLatest(id, viewer, &mine, r.latest)
-				if !ok && err == nil {
-					continue
-				}
-				if !yield(savepoint.State[V]{Head: r.head, Value: value}, err) || err != nil {
-					return
-				}
-				last = &now
-			}
 			if err := t.await(ctx, r); err != nil {
-				yield(savepoint.State[V]{}, err)
+				w.fail(err)
 				return
 			}
 		}
 	}
 }
+
+// mayWait reports whether a Watch loop may wait for changes. Inside a callback it may not, because
+// other watchers could wait for what the callback has locked. mayWait then yields the current state
+// and ErrNested.
+func (v *View[S, V]) mayWait(ctx context.Context, id, viewer string, yield func(savepoint.State[V], error) bool) bool {
+	nested := bridge.Of(v.games.DB()).MayWait()
+	if nested == nil {
+		return true
+	}
+	if st, err := v.Load(ctx, id, viewer); yield(st, err) && err == nil {
+		yield(savepoint.State[V]{}, nested)
+	}
+	return false
+}
+
+// A watcher is one Watch loop. It spends most of its time in table.await, so the functions that
+// hold states return before that, and the garbage collector can shrink the goroutine's stack.
+type watcher[S, V any] struct {
+	table  *table[S, V]
+	viewer string
+	yield  func(savepoint.State[V], error) bool
+
+	seen    int       // the number of the latest read that the watcher has used or must not use
+	last    *revision // of the latest state that was yielded; nil before the first
+	replica bridge.Replica
+}
+
+// showNext gets a newer read, and yields its state unless that was yielded before. It returns the
+// read, or nil if the sequence has ended.
+func (w *watcher[S, V]) showNext(ctx context.Context) *read[S, V] {
+	t := w.table
+	for {
+		if w.replica.State == nil {
+			t.needsCopy.Store(true)
+		}
+		r, err := t.after(ctx, w.seen)
+		if err != nil {
+			w.fail(err)
+			return nil
+		}
+		w.seen = r.number
+		now := revision{r.head.Pos, r.latest.Digest}
+		if w.last != nil && now.same(*w.last) {
+			return r
+		}
+		value, ok, err := t.view.showLatest(t.id, w.viewer, &w.replica, r)
+		if !ok && err == nil {
+			continue
+		}
+		if !w.yield(savepoint.State[V]{Head: r.head, Value: value}, err) || err != nil {
+			return nil
+		}
+		w.last = &now
+		return r
+	}
+}
+
+// fail yields an error.
+//
+//go:noinline
+func (w *watcher[S, V]) fail(err error) { w.yield(savepoint.State[V]{}, err) }
 
 // A revision identifies a state that Watch has yielded, so that Watch does not yield it twice.
 // digest covers the records, and changes with each new record and each redaction. pos distinguishes

@@ -22,8 +22,10 @@ type Latest struct {
 	Digest [16]byte // of the records; a redaction changes it although it adds no record
 	Origin uint32   // changes whenever the machine is loaded from the engine
 
-	// Copy returns a new copy of the state. It may be nil if only Changes were requested.
-	Copy func() (Replica, error)
+	// Copy returns a copy of the state that no other call returns. It may be nil if only Changes
+	// were requested. watchers is the greatest number of calls, and is the same in each. The last
+	// call gets the state from which the others have copied; any further one gets a nil State.
+	Copy func(watchers int) (Replica, error)
 	// Advance brings an earlier copy up to date by applying records to it. If it returns false, the
 	// copy must be discarded. Advance is nil unless Changes were requested and are available.
 	Advance func(*Replica) bool
