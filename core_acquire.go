@@ -388,8 +388,8 @@ func (db *DB) release(m *machine) {
 	if drop {
 		m.gone = true
 	}
-	ended := m.justEnded
-	m.justEnded = false
+	justEnded, foundEnded := m.justEnded, m.foundEnded
+	m.justEnded, m.foundEnded = false, false
 	m.release()
 	switch {
 	case drop:
@@ -397,8 +397,8 @@ func (db *DB) release(m *machine) {
 	case resized || db.cache.opt.Off:
 		db.cache.resize(m, size)
 	}
-	if ended {
-		db.cache.addEnded(m)
+	if justEnded || foundEnded {
+		db.cache.addEnded(m, justEnded)
 	}
 }
 

@@ -268,6 +268,10 @@ type firing struct {
 // Fire appends the event of a timer if it is due in the machine's current state. Otherwise it
 // schedules the next check.
 func (t timed) Fire(ctx context.Context, r *timers.Run, c *timers.Check) (events int, err error) {
+	if c.Cleared && t.endedAndEvicted(ctx, c.ID) {
+		t.kind.timers.Allow(c.ID, -1)
+		return 0, nil
+	}
 	f := firing{timed: t, run: r, queue: &t.kind.timers, Check: c}
 	if t.expire != nil {
 		t.kind.expiring.Store(c.ID, &f)
@@ -284,6 +288,18 @@ func (t timed) Fire(ctx context.Context, r *timers.Run, c *timers.Check) (events
 		return 0, fmt.Errorf("%w: %v", ErrAborted, err)
 	}
 	return f.events, err
+}
+
+// endedAndEvicted reports whether a machine is not in memory, and its stored head shows that it has
+// no timer. The last check of a finished game then need not load it again. A write that puts the
+// machine back in play schedules a check of its own.
+func (t timed) endedAndEvicted(ctx context.Context, id string) bool {
+	k := t.kind
+	if k.machines.find(id) != nil {
+		return false
+	}
+	h, _, err := t.db.durableHead(ctx, k, id)
+	return err == nil && h.Version == k.version && !k.hasTimer(&h)
 }
 
 func (timed) Contended(err error) bool {

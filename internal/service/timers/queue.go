@@ -53,6 +53,7 @@ type Timer struct {
 type Check struct {
 	ID string
 	Timer
+	Cleared bool // Queue.Clear was called for the machine, so it probably has no timer
 
 	index  int  // in Queue.future; -1 in the backlog, and while the machine is held
 	purged bool // the machine was purged while the check was running
@@ -146,6 +147,7 @@ func (q *Queue) Clear(id string) {
 	delete(q.trouble, id)
 	if c := q.checks[id]; c != nil {
 		c.Written = math.MinInt64
+		c.Cleared = true
 		if q.cleared == nil {
 			q.cleared = map[string]bool{}
 			q.signal()

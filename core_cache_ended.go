@@ -1,0 +1,123 @@
+package savepoint
+
+import (
+	"container/list"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// This file evicts finished and deleted machines long before the cache's limits would. They stay
+// for a moment, for players who retry the last move, look at the result or start a rematch.
+
+var (
+	// endedTTL is how long an ended machine may stay cached without being used.
+	endedTTL = time.Duration(threshold.New("savepoint.endedMillis", 10_000, 2)) * time.Millisecond
+
+	// keptEnded is how many of the machines that this process has ended stay cached. It bounds
+	// their memory on a server that ends thousands within endedTTL.
+	keptEnded = threshold.New("savepoint.keptEnded", 128, 1)
+)
+
+// ended reports whether h is the head of a finished or deleted machine.
+func (k *kind) ended(h *record.Head) bool { return h.Deleted || k.final[h.Phase] }
+
+// An endedSet holds the cached machines that were finished or deleted, either by this process or
+// before it loaded them. Some may be in play again.
+type endedSet struct {
+	all     map[*machine]*list.Element // the machine's element in recent, or nil
+	recent  list.List                  // the machines that this process has ended, in that order
+	sweeper *time.Timer                // runs sweepEnded; may be nil while all is empty
+}
+
+// add adds m to the set. If this process has just ended m, it becomes the most recent one.
+func (s *endedSet) add(m *machine, justEnded bool) {
+	if s.all == nil {
+		s.all = map[*machine]*list.Element{}
+	}
+	e := s.all[m]
+	switch {
+	case justEnded && e == nil:
+		e = s.recent.PushBack(m)
+	case justEnded:
+		s.recent.MoveToBack(e)
+	}
+	s.all[m] = e
+}
+
+func (s *endedSet) remove(m *machine) {
+	if e := s.all[m]; e != nil {
+		s.recent.Remove(e)
+	}
+	delete(s.all, m)
+}
+
+// addEnded records that m has ended, and evicts the machines that ended longest ago. justEnded is
+// false if m had already ended when it was loaded.
+func (c *cache) addEnded(m *machine, justEnded bool) {
+	c.mu.Lock()
+	defer c.unlock(false)
+	if m.slot.level == nil {
+		return // It has been evicted in the meantime.
+	}
+	c.ended.add(m, justEnded)
+	if justEnded {
+		c.trimEnded()
+		c.trimLater()
+	}
+	c.sweepEndedLater()
+}
+
+// trimEnded reduces c.ended.recent to its last keptEnded machines. Busy machines are left to the
+// next call. c.mu is held.
+func (c *cache) trimEnded() {
+	next := c.ended.recent.Front()
+	for busy := 0; busy < maxBusy && c.ended.recent.Len()-busy > keptEnded; {
+		m := next.Value.(*machine)
+		next = next.Next()
+		if !c.removeEnded(m) {
+			busy++
+		}
+	}
+}
+
+// sweepEndedLater schedules sweepEnded, if it may have something to do. c.mu is held.
+func (c *cache) sweepEndedLater() {
+	expires := c.opt.TTL > 0 && len(c.ended.all) > 0
+	if expires && c.ended.sweeper == nil && !c.closed {
+		c.ended.sweeper = time.AfterFunc(endedTTL/4, c.sweepEnded)
+	}
+}
+
+// sweepEnded evicts the ended machines that have been unused for longer than endedTTL.
+func (c *cache) sweepEnded() {
+	c.mu.Lock()
+	defer c.unlock(false)
+	c.ended.sweeper = nil
+	if c.closed {
+		return
+	}
+	old := c.at(time.Now().Add(-endedTTL))
+	for m := range c.ended.all {
+		if m.slot.used.Load() < old {
+			c.removeEnded(m)
+		}
+	}
+	c.sweepEndedLater()
+}
+
+// removeEnded removes m from c.ended, and evicts it unless it is in play again. It returns false,
+// and does neither, if m is busy. c.mu is held.
+func (c *cache) removeEnded(m *machine) bool {
+	if !m.tryAcquire() {
+		return false
+	}
+	defer m.release()
+	inPlay := m.known && !m.kind.ended(&m.h)
+	if inPlay || m.doubt.Load() { // A doubt can last, so the other limits apply.
+		c.ended.remove(m)
+		return true
+	}
+	return c.evictLocked(m)
+}
