@@ -44,6 +44,7 @@ type run struct {
 	pauses  pace.Backoff // between retries
 	offered uint64       // other processes have had their chance at the records up to here; see mayYield
 
+	gather    gatherer
 	failure   failure
 	compacted map[machine]removal // reported losses whose records are still ahead
 	eventless map[string]bool     // kinds without events that have been reported
@@ -152,6 +153,7 @@ func (r *run) begin(ctx context.Context) error {
 	}
 	r.saved, r.done, r.read = from, from, from
 	r.failure = failure{}
+	r.gather = gatherer{}
 	clear(r.compacted)
 	return nil
 }
@@ -173,7 +175,25 @@ func (r *run) step(ctx context.Context) error {
 	if err := r.reportEventless(ctx); err != nil {
 		return err
 	}
-	err := r.source.Next(ctx, r.read, r.Batch, func(p page) error { return r.handle(ctx, p) })
+	read := func() {}
+	if r.gather.pause > 0 {
+		read = r.source.Gather(ctx, r.gather.pause)
+		defer read()
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+	err := r.source.Next(ctx, r.read, r.Batch, func(p page) error {
+		read()
+		if err := r.handle(ctx, p); err != nil {
+			return err
+		}
+		r.gather.handled(p)
+		return nil
+	})
+	if err != nil { // The projection is behind.
+		r.gather = gatherer{}
+	}
 	if errors.Is(err, errReread) {
 		return nil
 	}
@@ -217,7 +237,9 @@ func (r *run) save(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
+	began := time.Now()
 	err := r.source.Save(ctx, r.done)
+	r.gather.saving += time.Since(began)
 	if err == nil {
 		r.saved = r.done
 	}

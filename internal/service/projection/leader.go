@@ -26,7 +26,9 @@ type Leader struct {
 	lease    *Lease // nil without Env.Shared
 	saved    []byte // the position as SavePosition last stored it under the current lease
 
-	reached atomic.Uint64 // see Reached
+	reached atomic.Uint64         // see Reached
+	pause   atomic.Pointer[pause] // see Gather
+	hurried atomic.Bool           // see Registry.Hurry
 }
 
 // Leader returns a Leader for the named projection.
