@@ -20,6 +20,7 @@ import (
 type warmStart struct {
 	kinds   map[string]*kind  // as registered in the extract, with their prepared states
 	indexes *catalog.Transfer // nil if the old process sends none
+	advised []string          // see catalog.Catalog.MarkAdvised
 }
 
 // preloadAfter is how long after Register the unused prepared states move to the cache, which
@@ -29,7 +30,7 @@ const preloadAfter = 5 * time.Second
 // warmUp returns the warmStart of db, which is an extract. indexes delivers what the old process's
 // catalog sends, and may be nil. States are prepared only if the rehearsal has passed.
 func (db *DB) warmUp(ctx context.Context, indexes io.Reader, passed bool) *warmStart {
-	w := &warmStart{kinds: map[string]*kind{}}
+	w := &warmStart{kinds: map[string]*kind{}, advised: db.catalog.Advised()}
 	if m, _ := rehearsal.ReadManifest(ctx, db.eng); m != nil && passed && !db.opt.Cache.Off {
 		room := db.cache.room() / 2
 		kinds, _ := db.kinds.named(nil) // named fails only for an unknown name.
@@ -100,6 +101,7 @@ func (db *DB) inherit(ctx context.Context) {
 		return
 	}
 	db.kinds.warm, w.kinds = w.kinds, nil
+	db.catalog.MarkAdvised(w.advised...)
 	if w.indexes != nil && db.report.Clean && db.catalog.Inherit(ctx, w.indexes, db.headsSum()) {
 		db.fileEngine().TrustHeads()
 	}

@@ -54,11 +54,16 @@ func bookmarkOf(m *heads.Stored) bookmark { return bookmark{m.Raw.Number, m.Head
 
 var finishedNote = notes.Declare[finishedCheck](notes.Spec{Name: record.NoteFinished, What: "the progress of the check of finished machines", IfCorrupt: notes.Ignore})
 
+// mayBeFinished reports whether c counts machines of the kind whose stored phase may be final.
+func (k *Kind) mayBeFinished(c engine.Count) bool {
+	return c.Kind == k.Number && !c.Deleted && (k.Final[c.Phase] || c.Phase == engine.OtherPhases)
+}
+
 // olderFinished returns how many of the counted machines an older version has stored as finished,
 // and how many of those need a migration.
 func (k *Kind) olderFinished(counts []engine.Count) (older, unmigrated int64) {
 	for _, c := range counts {
-		if c.Kind == k.Number && !c.Deleted && c.Schema < k.Version && (k.Final[c.Phase] || c.Phase == engine.OtherPhases) {
+		if k.mayBeFinished(c) && c.Schema < k.Version {
 			older += c.Machines
 			if k.Upcasts(c.Schema) {
 				unmigrated += c.Machines
@@ -192,7 +197,7 @@ func (k *Kind) LongWait(counts []engine.Count) int64 {
 	hasRun := slices.ContainsFunc(counts, func(c engine.Count) bool {
 		return c.Kind == k.Number && c.Schema == k.Version && !c.Deleted && c.Machines > 0
 	})
-	if k.FinalAsStored || len(k.Final) == 0 || hasRun || n < 10*k.catalog.largeKind() {
+	if k.FinalAsStored || len(k.Final) == 0 || hasRun || n < k.catalog.manyFinished() {
 		return 0
 	}
 	return n
