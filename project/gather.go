@@ -1,12 +1,18 @@
 package project
 
-import "time"
+import (
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
 
 const (
-	maxGather  = 100 * time.Millisecond // the longest pause
-	saveShare  = 1000                   // a pause is at most this many times as long as the save before it
-	gatherDebt = 10 * maxGather         // the pauses that a projection may skip in a burst of records
+	maxGather = 100 * time.Millisecond // the longest pause
+	saveShare = 1000                   // a pause is at most this many times as long as the save before it
 )
+
+// gatherDebt is the total length of the pauses that a projection may skip in a burst of records.
+var gatherDebt = maxGather * time.Duration(threshold.New("project.skippedPauses", 10, 0))
 
 // A gatherer decides when a projection lets records gather before it reads them.
 //
