@@ -97,7 +97,7 @@ type failingLog struct{ gameLog }
 
 var errAppend = errors.New("append failed")
 
-func (failingLog) append(string, uint64, []byte, []byte) error { return errAppend }
+func (failingLog) append(logRow) error { return errAppend }
 
 func TestByHand_FailedMoveChangesNothing(t *testing.T) {
 	load, err := workload.New("games", 1, 10, "")

@@ -10,7 +10,8 @@ import (
 )
 
 // pebbleLog is a gameLog on pebble, which groups concurrent commits itself. It writes one key per
-// event. A game's snapshot is a single key whose value is the seq followed by the state.
+// event. A game's snapshot is a single key whose value is the seq followed by the state. Each
+// game in the list of games in play has a key without a value.
 type pebbleLog struct{ pebbleDB }
 
 func openPebbleLog(dir string) (gameLog, error) {
@@ -20,16 +21,28 @@ func openPebbleLog(dir string) (gameLog, error) {
 
 func snapshotKey(to []byte, id string) []byte { return append(append(to, 's'), id...) }
 
-func (l pebbleLog) append(id string, seq uint64, event, state []byte) error {
+func activeKey(to []byte, id string) []byte { return append(append(to, 'a'), id...) }
+
+func (l pebbleLog) append(r logRow) error {
 	b := l.db.NewBatch()
 	defer b.Close()
 	var key [64]byte
-	if err := b.Set(eventKey(key[:0], 'e', id, seq), event, nil); err != nil {
+	if err := b.Set(eventKey(key[:0], 'e', r.id, r.seq), r.event, nil); err != nil {
 		return err
 	}
-	if state != nil {
-		value := append(binary.BigEndian.AppendUint64(nil, seq), state...)
-		if err := b.Set(snapshotKey(key[:0], id), value, nil); err != nil {
+	if r.state != nil {
+		value := append(binary.BigEndian.AppendUint64(nil, r.seq), r.state...)
+		if err := b.Set(snapshotKey(key[:0], r.id), value, nil); err != nil {
+			return err
+		}
+	}
+	if r.list {
+		if err := b.Set(activeKey(key[:0], r.id), nil, nil); err != nil {
+			return err
+		}
+	}
+	if r.unlist {
+		if err := b.Delete(activeKey(key[:0], r.id), nil); err != nil {
 			return err
 		}
 	}
@@ -58,6 +71,18 @@ func (l pebbleLog) events(id string, seq uint64, fn func([]byte) error) error {
 	}
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		err = fn(it.Value())
+	}
+	return errors.Join(err, it.Close())
+}
+
+func (l pebbleLog) replay(fn func(string, []byte) error) error {
+	it, err := l.db.NewIter(&pebble.IterOptions{LowerBound: []byte("a"), UpperBound: []byte("b")})
+	if err != nil {
+		return err
+	}
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		id := string(it.Key()[1:])
+		err = l.events(id, 0, func(event []byte) error { return fn(id, event) })
 	}
 	return errors.Join(err, it.Close())
 }

@@ -23,16 +23,27 @@ type handServer struct {
 
 // A gameLog stores the events and the latest snapshot of each game. It is safe for concurrent use.
 type gameLog interface {
-	// append atomically stores event seq of a game and, unless it is nil, the state after it. It
-	// returns when both are durable, and retains neither.
-	append(id string, seq uint64, event, state []byte) error
+	// append stores a row atomically. It returns when the row is durable, and does not retain it.
+	append(r logRow) error
 	// snapshot returns the latest snapshot of a game. seq is 0 if there is none.
 	snapshot(id string) (seq uint64, state []byte, err error)
 	// events calls fn for each event of a game after seq, in order.
 	events(id string, seq uint64, fn func(event []byte) error) error
+	// replay calls fn for each event of the games that are listed as in play, game by game.
+	replay(fn func(id string, event []byte) error) error
 	Counter
 	settler
 	Close() error
+}
+
+// A logRow is an event of a game, and what is stored together with it.
+type logRow struct {
+	id     string
+	seq    uint64
+	event  []byte
+	state  []byte // the snapshot after the event; nil = none
+	list   bool   // add the game to the list of games in play
+	unlist bool   // remove it from that list
 }
 
 // handGame is a game in memory.
@@ -104,14 +115,16 @@ func (s *handServer) store(g *handGame, event any) error {
 	if err := s.rules.Apply(g.state, event); err != nil {
 		return err
 	}
-	seq, n := g.seq+1, e.out.Len()
-	if seq%s.every != 0 {
-		return s.log.append(g.id, seq, e.out.Bytes(), nil)
+	row := logRow{id: g.id, seq: g.seq + 1, event: e.out.Bytes()}
+	if row.seq%s.every != 0 {
+		return s.log.append(row)
 	}
+	n := e.out.Len()
 	if err := e.Encode(g.state); err != nil {
 		return err
 	}
-	return s.log.append(g.id, seq, e.out.Bytes()[:n], e.out.Bytes()[n:])
+	row.event, row.state = e.out.Bytes()[:n], e.out.Bytes()[n:]
+	return s.log.append(row)
 }
 
 // load rebuilds a game from its latest snapshot and the events after it.

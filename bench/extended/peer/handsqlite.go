@@ -15,24 +15,23 @@ type sqliteLog struct {
 	connMu sync.Mutex // held while the connection is in use
 	sqliteDB
 	putEvent, putSnapshot, getEvents, getSnapshot *sql.Stmt
+	list, unlist, getActive                       *sql.Stmt
 }
 
 // sqliteGroup is the appends of one transaction.
 type sqliteGroup struct {
-	rows []sqliteRow
+	rows []logRow
 	err  error
 	done sync.WaitGroup
 }
 
-type sqliteRow struct {
-	id           string
-	seq          uint64
-	event, state []byte
-}
-
 const sqliteLogSchema = `
 CREATE TABLE IF NOT EXISTS events (game TEXT, seq INTEGER, data BLOB, PRIMARY KEY (game, seq)) WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS snapshots (game TEXT PRIMARY KEY, seq INTEGER, state BLOB);`
+CREATE TABLE IF NOT EXISTS snapshots (game TEXT PRIMARY KEY, seq INTEGER, state BLOB);
+CREATE TABLE IF NOT EXISTS active (game TEXT PRIMARY KEY) WITHOUT ROWID;`
+
+const sqliteActiveEvents = `
+SELECT a.game, data FROM active a CROSS JOIN events e ON e.game = a.game ORDER BY a.game, seq`
 
 func openSQLiteLog(dir string) (gameLog, error) {
 	l := new(sqliteLog)
@@ -41,10 +40,13 @@ func openSQLiteLog(dir string) (gameLog, error) {
 		"INSERT OR REPLACE INTO snapshots VALUES (?, ?, ?)":               &l.putSnapshot,
 		"SELECT data FROM events WHERE game = ? AND seq > ? ORDER BY seq": &l.getEvents,
 		"SELECT seq, state FROM snapshots WHERE game = ?":                 &l.getSnapshot,
+		"INSERT INTO active VALUES (?)":                                   &l.list,
+		"DELETE FROM active WHERE game = ?":                               &l.unlist,
+		sqliteActiveEvents:                                                &l.getActive,
 	})
 }
 
-func (l *sqliteLog) append(id string, seq uint64, event, state []byte) error {
+func (l *sqliteLog) append(r logRow) error {
 	l.mu.Lock()
 	first := l.next == nil
 	if first {
@@ -52,7 +54,7 @@ func (l *sqliteLog) append(id string, seq uint64, event, state []byte) error {
 		l.next.done.Add(1)
 	}
 	g := l.next
-	g.rows = append(g.rows, sqliteRow{id, seq, event, state})
+	g.rows = append(g.rows, r)
 	l.mu.Unlock()
 	if first {
 		l.commitNext()
@@ -70,17 +72,25 @@ func (l *sqliteLog) commitNext() {
 	l.next = nil
 	l.mu.Unlock()
 	defer g.done.Done()
-	if len(g.rows) == 1 && g.rows[0].state == nil { // a single statement is its own transaction
-		g.err = l.put(g.rows[0])
+	first := g.rows[0]
+	onlyEvent := first.state == nil && !first.list && !first.unlist
+	if len(g.rows) == 1 && onlyEvent { // a single statement is its own transaction
+		g.err = l.put(first)
 		return
 	}
 	g.err = inTransaction(&l.sqliteDB, g.rows, l.put)
 }
 
-func (l *sqliteLog) put(r sqliteRow) error {
+func (l *sqliteLog) put(r logRow) error {
 	_, err := l.putEvent.Exec(r.id, r.seq, r.event)
 	if err == nil && r.state != nil {
 		_, err = l.putSnapshot.Exec(r.id, r.seq, r.state)
+	}
+	if err == nil && r.list {
+		_, err = l.list.Exec(r.id)
+	}
+	if err == nil && r.unlist {
+		_, err = l.unlist.Exec(r.id)
 	}
 	return err
 }
@@ -98,4 +108,32 @@ func (l *sqliteLog) events(id string, seq uint64, fn func([]byte) error) error {
 	l.connMu.Lock()
 	defer l.connMu.Unlock()
 	return eachBlob(l.getEvents, fn, id, seq)
+}
+
+func (l *sqliteLog) replay(fn func(string, []byte) error) error {
+	l.connMu.Lock()
+	defer l.connMu.Unlock()
+	rows, err := l.getActive.Query()
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	var id string
+	var event sql.RawBytes
+	for rows.Next() {
+		if err := rows.Scan(&id, &event); err != nil {
+			return err
+		}
+		if err := fn(id, event); err != nil {
+			return err
+		}
+	}
+	return rows.Err()
+}
+
+// settle waits for the connection, because a checkpoint fails inside a transaction.
+func (l *sqliteLog) settle() error {
+	l.connMu.Lock()
+	defer l.connMu.Unlock()
+	return l.sqliteDB.settle()
 }

@@ -72,6 +72,10 @@ type Peer struct {
 	Volatile bool // it cannot be reopened
 	Open     opener
 
+	// Serve opens a server of card games in dir. restart is set if dir already has its games. The
+	// peers of Servers have Serve instead of Open.
+	Serve func(dir string, restart bool) (Server, error)
+
 	// withPolicy returns an Open that follows the given snapshot policy. It is set if Typed is.
 	withPolicy func(savepoint.SnapshotPolicy) opener
 }
@@ -93,6 +97,12 @@ const (
 	APIDefault = "savepoint-api-default"
 )
 
+// Names of the hand-written servers.
+const (
+	pebbleByHand = "pebble-by-hand"
+	sqliteByHand = "sqlite-by-hand"
+)
+
 // All returns all peers, savepoint's first.
 func All() []Peer {
 	return []Peer{
@@ -100,8 +110,8 @@ func All() []Peer {
 		typedAPI(API, cacheOfAll, false),
 		typedAPI(Ref, cacheOfAll, true),
 		typedAPI(APIDefault, cacheDefault, false),
-		byHand("pebble-by-hand", openPebbleLog),
-		byHand("sqlite-by-hand", openSQLiteLog),
+		byHand(pebbleByHand, openPebbleLog),
+		byHand(sqliteByHand, openSQLiteLog),
 		{Name: "bbolt-update", Open: single(openBolt), Blocking: true},
 		{Name: "pebble", Open: openPebble},
 		{Name: "pebble-grouped", Open: grouped(openPebble)},
