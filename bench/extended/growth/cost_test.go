@@ -1,13 +1,10 @@
 package growth
 
 import (
-	"fmt"
-	"os"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
+	"github.com/liap-tui/savepoint/bench/internal/host"
 )
 
 // cost is what all goroutines of the process have used.
@@ -38,11 +35,9 @@ func reportCost(b *testing.B, name string, c cost) {
 // ioCounters returns the bytes that the process has read and written so far.
 func ioCounters(b *testing.B) (read, written int64) {
 	b.Helper()
-	text, err := os.ReadFile("/proc/self/io")
+	read, written, err := host.IO()
 	if err != nil {
 		b.Skipf("the system does not count the I/O of a process: %v", err)
 	}
-	_, err = fmt.Fscanf(strings.NewReader(string(text)), "rchar: %d\nwchar: %d", &read, &written)
-	require.NoError(b, err)
 	return read, written
 }
