@@ -46,9 +46,10 @@ type config struct {
 }
 
 // scenarios lists the scenarios in the order in which they run.
-var scenarios = []string{"typed", "durable", "sustained", "async", "hybrid", "load", "space", "open", "growth", "reference", "tail", "memory", "steady"}
+var scenarios = []string{"typed", "durable", "sustained", "async", "hybrid", "load", "space", "open", "growth", "reference", "tail", "memory", "steady", "ordinary"}
 
 func main() {
+	measure.ServeIfChild()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:], os.Stdout, os.Stderr); err != nil {
@@ -115,7 +116,7 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 	f.StringVar(&machines, "machines", "1,100,10000", "comma-separated numbers of machines")
 	f.IntVar(&c.rounds, "rounds", 7, "number of rounds; use at least seven for figures that you publish")
 	f.DurationVar(&c.duration, "duration", 2*time.Second, "duration of each cell")
-	f.DurationVar(&c.sustained, "sustained", 10*time.Second, "duration of each sustained cell, and of each shape of the reference load")
+	f.DurationVar(&c.sustained, "sustained", 10*time.Second, "duration of each sustained and ordinary cell, and of each shape of the reference load")
 	f.DurationVar(&c.wait, "wait", 5*time.Second, "how long to wait for the disk to be idle before each cell")
 	f.Uint64Var(&c.seed, "seed", 1, "random seed for the order of the peers in each round")
 	f.StringVar(&c.recorded, "recorded", workload.RecordedPath(), "file that contains the recorded games; SAVEPOINT_RECORDED sets the default")

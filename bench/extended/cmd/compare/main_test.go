@@ -6,25 +6,38 @@ import (
 	"encoding/xml"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint/bench/extended/measure"
 	"github.com/liap-tui/savepoint/bench/internal/host"
 )
+
+func TestMain(m *testing.M) {
+	measure.ServeIfChild()
+	os.Exit(m.Run())
+}
+
+// diskDir returns a temporary directory next to the code, because TMPDIR may be in memory.
+func diskDir(t *testing.T) string {
+	dir, err := os.MkdirTemp(".", ".data-test-")
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	if _, memory := host.Device(dir); memory {
+		t.Skip("the module lies in memory")
+	}
+	return dir
+}
 
 // A run with a few machines prints a table and a RATIO line for each scenario, and writes its
 // files.
 func TestRun(t *testing.T) {
-	dir, err := os.MkdirTemp(".", ".data-test-") // next to the code, because TMPDIR may be in memory
-	require.NoError(t, err)
-	defer os.RemoveAll(dir)
-	if _, memory := host.Device(dir); memory {
-		t.Skip("the module lies in memory")
-	}
+	dir := diskDir(t)
 	out := filepath.Join(dir, "results")
 	var stdout, stderr bytes.Buffer
-	err = run(context.Background(), []string{"-dir", dir, "-out", out, "-peers", "pebble,limit", "-machines", "20", "-writers", "1,30",
+	err := run(context.Background(), []string{"-dir", dir, "-out", out, "-peers", "pebble,limit", "-machines", "20", "-writers", "1,30",
 		"-rounds", "1", "-duration", "20ms", "-sustained", "20ms", "-wait", "0s", "-only", "typed,durable,sustained,async,hybrid,load,open,memory,steady"}, &stdout, &stderr)
 	require.NoError(t, err, stderr.String())
 	for _, want := range []string{"RATIO durable-engine-20 1 pebble ", "RATIO durable-api-20 30 limit ", "RATIO sustained-20 30 pebble ",
@@ -62,6 +75,23 @@ func TestRun_Tail(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, xml.Unmarshal(svg, new(struct{})))
 		require.Contains(t, string(svg), "savepoint-engine")
+	}
+}
+
+// Each server plays in a child process, is killed and starts again, and gets a row of figures.
+func TestRun_Ordinary(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux reports all figures")
+	}
+	var stdout, stderr bytes.Buffer
+	err := run(context.Background(), []string{"-dir", diskDir(t), "-machines", "5", "-rounds", "1", "-sustained", "50ms", "-wait", "0s", "-only", "ordinary"}, &stdout, &stderr)
+	require.NoError(t, err, stderr.String())
+	require.Contains(t, stdout.String(), "5 games in play, 3 finished")
+	// Such short CPU times may be rounded to zero, and the device may have no counters. The seven
+	// figures between them must be positive.
+	const row = ` +\| +[\d.]+k? \|( +[\d.]*[1-9][\d.]*k? \|){7}( +\S+ \|){2}$`
+	for _, name := range []string{"savepoint", "savepoint-projection", "sqlite-by-hand", "pebble-by-hand"} {
+		require.Regexp(t, `(?m)^\| `+name+row, stdout.String())
 	}
 }
 

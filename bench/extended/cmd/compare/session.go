@@ -88,6 +88,8 @@ func (s *session) all() error {
 			err = s.memory()
 		case "steady":
 			err = s.steady()
+		case "ordinary":
+			err = s.ordinary()
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
