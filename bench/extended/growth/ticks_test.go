@@ -58,14 +58,15 @@ const (
 )
 
 // BenchmarkTicks runs 200 rooms of 30 KB at 20 ticks per second in real time, and reports how many
-// CPU cores this takes. The run is long enough to include snapshots and a checkpoint. It is shorter if
-// watchers copy a map, which outweighs those. If the host cannot keep up, the figure is the CPU
-// time per 20 ticks.
+// CPU cores this takes, and the CPU time for one tick of one room. The run is long enough to include
+// snapshots and a checkpoint. It is shorter if watchers copy a map, which outweighs those. If the
+// host cannot keep up, the number of cores is the CPU time per 20 ticks.
 func BenchmarkTicks(b *testing.B) {
 	for _, load := range []tickLoad{
 		{name: "unwatched"},
 		{name: "structs", watchers: roomWatchers, structs: true},
 		{name: "pointers", watchers: roomWatchers},
+		{name: "single", watchers: 1},
 		{name: "incremental", watchers: roomWatchers, incremental: true},
 	} {
 		for _, normalized := range []bool{true, false} {
@@ -166,5 +167,6 @@ func benchmarkTicks(b *testing.B, load tickLoad, normalized bool) {
 	require.Zero(b, failed.Load(), "each watcher must see each tick")
 	played := float64(ticks) / ticksPerSec
 	b.ReportMetric(used.cpu.Seconds()/played, "cores")
+	b.ReportMetric(used.cpu.Seconds()*1e6/float64(ticks*rooms), "cpu-µs/tick")
 	b.ReportMetric(float64(used.written)/1e6/played, "written-MB/s")
 }
