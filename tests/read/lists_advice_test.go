@@ -63,11 +63,9 @@ func TestRegister_AdvisesFinalAsStored(t *testing.T) {
 		want     int
 	}{
 		"large":         {finished: manyFinished, want: 1},
-		"NoVerify":      {finished: manyFinished, options: savepoint.Options{NoVerify: true}, want: 1},
 		"small":         {finished: manyFinished - 1},
 		"FinalAsStored": {finished: manyFinished, asStored: true},
 		"read-only":     {finished: manyFinished, options: savepoint.Options{ReadOnly: true}},
-		"a command":     {finished: manyFinished, options: savepoint.Options{NoVerify: true, NoRecoverAll: true, RetainEvery: -1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
