@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -65,4 +66,42 @@ func TestWatch_CopiesStayPrivate(t *testing.T) {
 			all.Wait()
 		})
 	}
+}
+
+// A game whose watchers are all waiting holds no copy of its state for them.
+func TestWatch_IdleHoldsNoCopy(t *testing.T) {
+	const size = 16 << 20
+	heap := func() int64 {
+		runtime.GC()
+		runtime.GC() // The second collection empties the pools.
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		db, err := savepoint.Open(savepoint.Memory, nil)
+		require.NoError(t, err)
+		defer db.Close()
+		games, _ := register(t, db)
+		_, err = games.Save(t.Context(), "g", game{Hands: map[string][]int{"ann": make([]int, size/8)}})
+		require.NoError(t, err)
+		move := func() {
+			_, err := games.Append(t.Context(), "g", drawn{"bob", 1})
+			require.NoError(t, err)
+			synctest.Wait()
+		}
+		move()
+		before := heap()
+		counts := view.New(games, func(g *game, _ string) int { return len(g.Hands) })
+		for range 3 {
+			go func() {
+				for range counts.Watch(t.Context(), "g", "") {
+				}
+			}()
+			synctest.Wait()
+			assert.Less(t, heap()-before, int64(size/2), "after a watcher has joined")
+		}
+		move()
+		assert.Less(t, heap()-before, int64(size/2), "after a move")
+	})
 }

@@ -29,6 +29,7 @@ type table[S, V any] struct {
 	mu     sync.Mutex
 	latest *read[S, V] // may be in progress; nil before the first one
 	sub    bridge.Subscription
+	idle   int // watchers that are waiting for sub.Changed
 }
 
 // A read is one attempt to read a machine's latest state. All watchers of the machine share its
@@ -125,6 +126,7 @@ func (t *table[S, V]) next(number int) (r *read[S, V], mine bool) {
 			t.sub.Stop()
 		}
 		t.sub = bridge.Of(t.view.games.DB()).Subscribe(t.view.games.Kind(), t.id)
+		t.idle = 0
 	}
 	t.latest = &read[S, V]{number: begun + 1, done: make(chan struct{}), void: true, sub: t.sub, watchers: int(t.watchers.Load())}
 	return t.latest, true
@@ -152,9 +154,7 @@ func (t *table[S, V]) read(ctx context.Context, r *read[S, V]) {
 	if err != nil {
 		return
 	}
-	r.head = latest.Head.(savepoint.Head)
-	latest.Head = nil // The read stays in memory until the next move.
-	r.latest = latest
+	r.head, r.latest = latest.Head.(savepoint.Head), latest
 	t.seq, t.origin = r.head.Seq, latest.Origin
 }
 
@@ -163,6 +163,8 @@ func (t *table[S, V]) await(ctx context.Context, r *read[S, V]) error {
 	if r.sub.Ended != nil {
 		return r.sub.Ended
 	}
+	t.countIdle(r, +1)
+	defer t.countIdle(r, -1)
 	select {
 	case <-r.sub.Changed:
 		return nil
@@ -170,6 +172,21 @@ func (t *table[S, V]) await(ctx context.Context, r *read[S, V]) error {
 		return t.ended(ctx)
 	case <-r.sub.Closed:
 		return savepoint.ErrClosed
+	}
+}
+
+// countIdle records that a watcher begins or ceases to wait after the read r. Once all are waiting,
+// nobody needs the state of the latest read. It is still there if some watchers did not copy it, as
+// when another one has joined a game in which nothing has changed.
+func (t *table[S, V]) countIdle(r *read[S, V], delta int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r.sub.Changed != t.sub.Changed {
+		return
+	}
+	t.idle += delta
+	if int64(t.idle) == t.watchers.Load() {
+		t.latest.latest = bridge.Latest{}
 	}
 }
 
