@@ -23,7 +23,6 @@ import (
 
 // purgeCompletely implements Purge. If game is not zero, it fails if another game has the ID.
 func (db *DB) purgeCompletely(ctx context.Context, k *kind, id string, game repair.Game) error {
-	db.projections.Hurry(ctx)
 	start := time.Now()
 	before := db.historyOf(ctx, k, id)
 	left, err := db.purge(ctx, k, id, game, start)

@@ -71,10 +71,6 @@ type otherTimeline struct {
 func (e otherTimeline) Error() string { return e.text }
 func (e otherTimeline) Unwrap() error { return e.err }
 
-func (s *projectionSource) Save(ctx context.Context, pos uint64) error {
-	return s.db.saveFeedPos(ctx, s.name, pos, s.SavePosition)
-}
-
 func (s *projectionSource) Next(ctx context.Context, after uint64, limit int, fn func(projection.Page[AnyRecord]) error) error {
 	return s.reader.next(ctx, after, limit, func(page *recordPage, upTo uint64) error {
 		// Purge records a loss before it removes the machine, so this must follow the read of page.

@@ -139,6 +139,7 @@ func (db *DB) openProjections() {
 			}
 			return pos, err
 		},
+		SavePosition: db.saveFeedPos,
 		Last: func(ctx context.Context) (uint64, error) {
 			reader, err := db.newFeedReader()
 			if err != nil {

@@ -23,13 +23,21 @@ type failure struct {
 }
 
 // handle processes one page of the feed. It passes the records to the handler in batches, or to
-// Options.Aside if they cannot be processed, and saves the position after each batch.
+// Options.Aside if they cannot be processed, and advances the position after each batch.
 func (r *run) handle(ctx context.Context, p page) error {
 	if len(p.Items) > 0 {
 		r.busy()
 	}
+	if r.unsaved+len(p.Items) > r.Batch { // A crash must not repeat more than Batch records.
+		if err := r.save(ctx); err != nil {
+			return err
+		}
+	}
 	for items := p.Items; len(items) > 0; {
 		n, records := r.nextBatch(items)
+		if n == 0 {
+			r.nextSave = time.Time{} // A report of a skipped record should not be repeated.
+		}
 		var err error
 		switch {
 		case n == 0 && items[0].Record.Pos > r.offered && r.mayYield(&items[0]):

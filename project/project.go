@@ -30,10 +30,9 @@
 // A retention policy postpones the removal of records that a projection has not read, even if the
 // projection is stopped or runs in another process. It waits for at most
 // savepoint.Options.RetainUnread, and does not wait for a name that has never run. Store.Compact
-// and Store.Purge do not wait for a projection that is behind, but first let one in the same process
-// read the batch that it is gathering (see [Run]). [Options.Aside] describes how Run reports a loss.
-// Retention does not keep records that a projection has already read, so one that goes back to an
-// earlier position, or starts under a new name, may find them gone.
+// and Store.Purge never wait. [Options.Aside] describes how Run reports the loss. Retention does
+// not keep records that a projection has already read, so one that goes back to an earlier
+// position, or starts under a new name, may find them gone.
 //
 // If unread records were archived from a file, Run stops before the first of them, so you can call
 // Store.Unarchive and then Run again. On PostgreSQL and etcd, Run may already have passed some.
@@ -137,16 +136,12 @@ const maxBatch = 100_000
 // matches [savepoint.ErrBusy] if a projection with this name is already running on db. Run logs
 // any other reason why it cannot start or continue, such as an engine that has no feed.
 //
-// After each batch, Run saves its position in the database under name. A new name starts with the
-// oldest record. Delivery is at least once: the last batch may come again after a crash. For
+// Run saves its position in the database under name: after each batch on a quiet server, about ten
+// times a second on a busy one, and when it stops. A new name starts with the oldest record.
+// Delivery is at least once: after a crash, up to [Options.Batch] records may come again. For
 // exactly-once results, store [savepoint.DB.PositionText] of the last record in the same
 // transaction as the results, skip records up to that position, and set [Options.Resume]. Do not
 // store a bare Pos: after a restore or an import, the same numbers belong to other records.
-//
-// On a quiet server, fn receives each record as soon as it is durable. While records keep arriving
-// at more than about ten a second, Run lets them gather for up to 100 ms, so that it saves its
-// position less often. It does not pause while it is behind, and stopping does not wait for a
-// pause: the next Run delivers the records that have gathered.
 //
 // fn may modify the records, and may call the database. If it returns an error or panics, the
 // records are read again and retried one at a time, with pauses that grow from 100 ms to a minute.

@@ -19,6 +19,9 @@ const (
 	maxPause    = time.Minute
 	yieldPause  = time.Second // for another process to take a released lease
 	saveTimeout = 10 * time.Second
+
+	// saveEvery is the least time between two saves of the position, unless Batch requires one.
+	saveEvery = 100 * time.Millisecond
 )
 
 type (
@@ -41,10 +44,12 @@ type run struct {
 	done  uint64 // the position of the last finished record; ahead of saved until a save succeeds
 	read  uint64 // where the next read starts: done, or later if no records lie in between
 
+	unsaved  int       // the number of records between saved and done
+	nextSave time.Time // until when a save may be deferred; zero if it may not
+
 	pauses  pace.Backoff // between retries
 	offered uint64       // other processes have had their chance at the records up to here; see mayYield
 
-	gather    gatherer
 	failure   failure
 	compacted map[machine]removal // reported losses whose records are still ahead
 	eventless map[string]bool     // kinds without events that have been reported
@@ -103,6 +108,7 @@ func (r *run) finish(ctx context.Context) {
 		for err == nil {
 			err = r.step(ctx)
 		}
+		_ = r.save(ctx) // as in lead
 		return err
 	})
 	if ctx.Err() == nil && !r.source.Closed() {
@@ -117,7 +123,7 @@ func (r *run) lead(ctx context.Context) error {
 	}
 	for {
 		if err := r.retry(ctx, func() error { return r.step(ctx) }); err != nil {
-			_ = r.save(ctx) // a last attempt, in case an earlier save failed
+			_ = r.save(ctx) // An earlier save may have been deferred, or have failed.
 			return err
 		}
 	}
@@ -152,8 +158,8 @@ func (r *run) begin(ctx context.Context) error {
 		return err
 	}
 	r.saved, r.done, r.read = from, from, from
+	r.unsaved, r.nextSave = 0, time.Time{}
 	r.failure = failure{}
-	r.gather = gatherer{}
 	clear(r.compacted)
 	return nil
 }
@@ -169,33 +175,31 @@ func (r *run) resume(ctx context.Context) (pos uint64, err error) {
 
 // step handles one page of the feed, or waits for a write.
 func (r *run) step(ctx context.Context) error {
-	if err := r.save(ctx); err != nil {
-		return err
+	if !r.mayDefer() {
+		if err := r.save(ctx); err != nil {
+			return err
+		}
 	}
 	if err := r.reportEventless(ctx); err != nil {
 		return err
 	}
-	read := func() {}
-	if r.gather.pause > 0 {
-		read = r.source.Gather(ctx, r.gather.pause)
-		defer read()
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
+	// A deferred save ends the wait for a write. It must not interrupt the reading or the handler.
+	waiting, stopWaiting := context.WithCancel(ctx)
+	defer stopWaiting()
+	var saver *time.Timer
+	err := r.source.Next(waiting, r.read, r.Batch, func(p page) error {
+		err := r.handle(ctx, p)
+		if err == nil && r.done != r.saved {
+			saver = time.AfterFunc(time.Until(r.nextSave), stopWaiting)
 		}
-	}
-	err := r.source.Next(ctx, r.read, r.Batch, func(p page) error {
-		read()
-		if err := r.handle(ctx, p); err != nil {
-			return err
-		}
-		r.gather.handled(p)
-		return nil
+		return err
 	})
-	if err != nil { // The projection is behind.
-		r.gather = gatherer{}
-	}
-	if errors.Is(err, errReread) {
+	saveIsDue := saver != nil && !saver.Stop()
+	if saveIsDue || errors.Is(err, errReread) {
 		return nil
+	}
+	if err != nil {
+		_ = r.save(ctx) // A pause may follow. The next step tries again.
 	}
 	return err
 }
@@ -217,17 +221,24 @@ func (r *run) retry(ctx context.Context, try func() error) error {
 	return context.Cause(ctx)
 }
 
-// advance marks the items as processed, and saves the position of the last one.
+// advance marks the items as processed, and saves the position of the last one now or soon.
 func (r *run) advance(ctx context.Context, items []item) error {
 	r.forgetPassed(items)
 	r.done = items[len(items)-1].Record.Pos
 	r.read = r.done
-	if err := r.save(ctx); err != nil {
-		return err
+	r.unsaved += len(items)
+	deferred := r.mayDefer() && r.source.SaveLater(r.done)
+	if !deferred {
+		if err := r.save(ctx); err != nil {
+			return err
+		}
 	}
 	r.progressed()
 	return nil
 }
+
+// mayDefer reports whether saving the position can wait.
+func (r *run) mayDefer() bool { return r.unsaved < r.Batch && time.Now().Before(r.nextSave) }
 
 // save stores the projection's position in the database. It does so even if ctx is canceled, so
 // that no record is delivered again after a clean stop.
@@ -237,13 +248,14 @@ func (r *run) save(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
-	began := time.Now()
-	err := r.source.Save(ctx, r.done)
-	r.gather.saving += time.Since(began)
-	if err == nil {
-		r.saved = r.done
+	if err := r.source.Save(ctx, r.done); err != nil {
+		r.nextSave = time.Time{}
+		return err
 	}
-	return err
+	r.saved = r.done
+	r.unsaved = 0
+	r.nextSave = time.Now().Add(saveEvery)
+	return nil
 }
 
 // mayDeliver returns an error if the handler and Options.Aside must no longer be called, because

@@ -19,21 +19,23 @@ var leaseNote = notes.Declare[[]byte](notes.Spec{Name: record.NoteLease, What: "
 const handoverWait = 2 * time.Second
 
 // A Leader makes sure that only one process at a time runs a projection, and saves its position.
-// Its methods are called from one goroutine.
+// Its methods are called from one goroutine, but the Registry may save a deferred position.
 type Leader struct {
 	registry *Registry
 	name     string
 	lease    *Lease // nil without Env.Shared
-	saved    []byte // the position as SavePosition last stored it under the current lease
 
-	reached atomic.Uint64         // see Reached
-	pause   atomic.Pointer[pause] // see Gather
-	hurried atomic.Bool           // see Registry.Hurry
+	// saving is a lock that guards the following fields. It is held during a save.
+	saving   chan struct{}
+	saved    []byte // the position as savePosition last stored it under the current lease
+	deferred uint64 // the position that SaveLater has left unsaved; 0 if there is none
+
+	reached atomic.Uint64 // see Reached
 }
 
 // Leader returns a Leader for the named projection.
 func (r *Registry) Leader(name string) *Leader {
-	l := &Leader{registry: r, name: name}
+	l := &Leader{registry: r, name: name, saving: make(chan struct{}, 1)}
 	if note, store := leaseNote.Of(name), r.env.Notes; r.env.Shared {
 		l.lease = newLease(leaseCell{
 			Read: func(ctx context.Context) ([]byte, error) { return note.Read(ctx, store) },
@@ -47,6 +49,7 @@ func (r *Registry) Leader(name string) *Leader {
 func (l *Leader) Lead(ctx context.Context, waiting func(), fn func(context.Context) error) error {
 	ctx, cancel := l.registry.env.Tasks.Bind(context.WithValue(ctx, handlerKey{}, true))
 	defer cancel(nil)
+	defer l.forgetPosition()
 	if l.lease == nil {
 		return fn(ctx)
 	}
@@ -73,7 +76,6 @@ func (l *Leader) Lead(ctx context.Context, waiting func(), fn func(context.Conte
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	l.saved = nil
 	renewing.Go(func() { l.lease.Keep(held, func() { cancel(ErrLeaseLost) }) })
 	return fn(ctx)
 }
@@ -102,32 +104,3 @@ func (l *Leader) Shared() bool { return l.lease != nil }
 
 // Report is [Source.Report].
 func (l *Leader) Report(change func(*Status)) { l.registry.Report(l.name, change) }
-
-// SavePosition stores the projection's encoded position without ever overwriting the progress of a
-// process that has taken over the lease. It uses compare-and-swap. The expected value is either the
-// position that this process last saved, or one that it read before verifying that it still holds
-// the lease.
-func (l *Leader) SavePosition(ctx context.Context, position []byte) (err error) {
-	note, store := PositionNote.Of(l.name), l.registry.env.Notes
-	if l.lease == nil {
-		return note.Write(ctx, store, position)
-	}
-	for old := l.saved; ; old = nil {
-		if old == nil {
-			if old, err = note.Read(ctx, store); err != nil {
-				return err
-			}
-			if err := l.lease.Verify(ctx); err != nil {
-				return err
-			}
-		}
-		swapped, err := note.Swap(ctx, store, old, position)
-		if err != nil {
-			return err
-		}
-		if swapped {
-			l.saved = position
-			return nil
-		}
-	}
-}

@@ -60,13 +60,13 @@ func TestLeader_NeverOverwritesItsSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, e := t.Context(), memory.New()
 		p := start(t, e, 0)
-		require.NoError(t, p.SavePosition(ctx, []byte("1")))
+		require.NoError(t, p.savePosition(ctx, []byte("1")))
 		require.NoError(t, e.SetNote(ctx, "feed/a", []byte("set by hand")))
-		require.NoError(t, p.SavePosition(ctx, []byte("2")))
+		require.NoError(t, p.savePosition(ctx, []byte("2")))
 
 		require.NoError(t, e.SetNote(ctx, "lease/a", []byte("successor")))
 		require.NoError(t, e.SetNote(ctx, "feed/a", []byte("9")))
-		assert.ErrorIs(t, p.SavePosition(ctx, []byte("3")), ErrLeaseLost)
+		assert.ErrorIs(t, p.savePosition(ctx, []byte("3")), ErrLeaseLost)
 		b, err := e.Note(ctx, "feed/a")
 		require.NoError(t, err)
 		assert.Equal(t, "9", string(b))
@@ -81,7 +81,7 @@ func TestLeader_ReplacesEmptyNotes(t *testing.T) {
 		require.NoError(t, e.SetNote(ctx, "feed/a", []byte{}))
 		p := start(t, e, 0)
 		require.True(t, p.Leading())
-		assert.NoError(t, p.SavePosition(ctx, []byte("1")))
+		assert.NoError(t, p.savePosition(ctx, []byte("1")))
 	})
 }
 

@@ -17,6 +17,8 @@ type Env struct {
 	// Position returns the saved position of a projection. One that is corrupt, or belongs to
 	// another timeline of the database, counts as 0.
 	Position func(ctx context.Context, name string) (uint64, error)
+	// SavePosition checks and encodes the position of a projection, and calls store to write it.
+	SavePosition func(ctx context.Context, name string, pos uint64, store func(context.Context, []byte) error) error
 	// Last returns the position of the latest durable write.
 	Last func(ctx context.Context) (uint64, error)
 	// RollingBack reports whether a kind has been rolled back for an older release.
@@ -77,6 +79,7 @@ func (r *Registry) Enroll(ctx context.Context, name string) error {
 
 // positions returns the saved position of each enrolled projection.
 func (r *Registry) positions(ctx context.Context) (map[string]uint64, error) {
+	r.SaveDeferred(ctx)
 	all, err := enrolledNote.Read(ctx, r.env.Notes)
 	if err != nil {
 		return nil, err

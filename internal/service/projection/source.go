@@ -6,10 +6,7 @@
 // [Source], which the root package builds from a Registry and its feed.
 package projection
 
-import (
-	"context"
-	"time"
-)
+import "context"
 
 // A Source is the database as one projection sees it. R is savepoint.AnyRecord. Its methods are
 // called from one goroutine.
@@ -39,13 +36,13 @@ type Source[R any] interface {
 	// Save stores the position up to which the projection has processed the feed. If another
 	// process has taken the projection over, Save stores nothing and returns ErrLeaseLost.
 	Save(ctx context.Context, pos uint64) error
+	// SaveLater notes that the projection has processed the feed up to pos. The database then saves
+	// that position before it closes or removes records, and the caller must still call Save soon.
+	// If SaveLater returns false, the caller must call Save now.
+	SaveLater(pos uint64) bool
 	// Next reads and decodes about limit records after a position, and calls fn with them. If there
 	// are none, it calls fn with an empty page and then waits for a write.
 	Next(ctx context.Context, after uint64, limit int, fn func(Page[R]) error) error
-	// Gather waits for d, so that the next page holds more records. It returns early if ctx is done
-	// or records are about to be removed, and does not wait during a rollback. The caller must call
-	// read as soon as it has the next page, or has failed to get it. Further calls do nothing.
-	Gather(ctx context.Context, d time.Duration) (read func())
 	// Kinds returns the names of the registered kinds, each with whether it keeps events.
 	Kinds() map[string]bool
 	// Registered reports whether a kind is registered under a current or former name.

@@ -18,7 +18,7 @@ import (
 
 // A run has up to three projections, which are named after their features:
 //
-//   - "project" has no Resume, so it may get its last batch again after a kill, and relies on Aside
+//   - "project" has no Resume, so it may get up to a batch again after a kill, and relies on Aside
 //     to hear of a restore or an import. Its book is in the model.
 //   - "ledger" follows the exactly-once pattern for an outside store. Its book is in the model too,
 //     where it outlives kills, restores and imports.
@@ -193,7 +193,8 @@ func (p *projector) enter(running context.Context, rows []row) error {
 	return err
 }
 
-// allowRepeats lets the projection "project" receive its last batch again, after a kill.
+// allowRepeats lets the projection "project" receive its last batch again after a kill, and the
+// records before it for which it had deferred the save.
 func (w *world) allowRepeats() {
 	b := w.Books["project"]
 	if b.LastBatch == 0 {
@@ -205,6 +206,11 @@ func (w *world) allowRepeats() {
 		// The batch may have begun with compacted records that an earlier report covered. They have
 		// no rows, and the next Run reports them again.
 		saved = min(saved, b.Rows[first-1].Pos)
+	}
+	if stored, err := w.db.FeedPos(ctx, "project"); err == nil {
+		const defaultBatch = 256
+		oldest := b.Rows[max(0, len(b.Rows)-defaultBatch)].Pos
+		saved = min(saved, max(stored, oldest-1))
 	}
 	w.post("project", posting{Position: w.db.PositionText(saved)})
 }
