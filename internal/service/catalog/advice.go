@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/run/task"
 )
 
@@ -26,7 +27,7 @@ func (k *Kind) adviseAsStored(ctx context.Context) error {
 	}
 	var n int64
 	for _, c := range counts {
-		if k.mayBeFinished(c) {
+		if k.mayBeFinished(c) && c.Phase != engine.OtherPhases {
 			n += c.Machines
 		}
 	}
