@@ -101,6 +101,10 @@ func TestWatch_IdleHoldsNoCopy(t *testing.T) {
 			synctest.Wait()
 			assert.Less(t, heap()-before, int64(size/2), "after a watcher has joined")
 		}
+		for range counts.Watch(t.Context(), "g", "") {
+			break
+		}
+		assert.Less(t, heap()-before, int64(size/2), "after a visit")
 		move()
 		assert.Less(t, heap()-before, int64(size/2), "after a move")
 	})

@@ -65,6 +65,9 @@ func (v *View[S, V]) leave(id string, t *table[S, V]) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if t.watchers.Add(-1) > 0 {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.dropIfIdle()
 		return
 	}
 	delete(v.watched, id)
@@ -175,16 +178,20 @@ func (t *table[S, V]) await(ctx context.Context, r *read[S, V]) error {
 	}
 }
 
-// countIdle records that a watcher begins or ceases to wait after the read r. Once all are waiting,
-// nobody needs the state of the latest read. It is still there if some watchers did not copy it, as
-// when another one has joined a game in which nothing has changed.
+// countIdle records that a watcher begins or ceases to wait after the read r.
 func (t *table[S, V]) countIdle(r *read[S, V], delta int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if r.sub.Changed != t.sub.Changed {
-		return
+	if r.sub.Changed == t.sub.Changed {
+		t.idle += delta
+		t.dropIfIdle()
 	}
-	t.idle += delta
+}
+
+// dropIfIdle drops the state of the latest read if all watchers are waiting for a change. It is
+// still there if some did not copy it, as when another one has joined a game in which nothing has
+// changed. t.mu is held.
+func (t *table[S, V]) dropIfIdle() {
 	if int64(t.idle) == t.watchers.Load() {
 		t.latest.latest = bridge.Latest{}
 	}
