@@ -76,7 +76,7 @@ func (c *cache) trimEnded() {
 	for busy := 0; busy < maxBusy && c.ended.recent.Len()-busy > keptEnded; {
 		m := next.Value.(*machine)
 		next = next.Next()
-		if !c.removeEnded(m) {
+		if !c.removeEnded(m, false) {
 			busy++
 		}
 	}
@@ -101,23 +101,30 @@ func (c *cache) sweepEnded() {
 	old := c.at(time.Now().Add(-endedTTL))
 	for m := range c.ended.all {
 		if m.slot.used.Load() < old {
-			c.removeEnded(m)
+			c.removeEnded(m, true)
 		}
 	}
 	c.sweepEndedLater()
 }
 
-// removeEnded removes m from c.ended, and evicts it unless it is in play again. It returns false,
-// and does neither, if m is busy. c.mu is held.
-func (c *cache) removeEnded(m *machine) bool {
+// removeEnded removes m from c.ended, and evicts it unless it has a reason to stay. The cache's other
+// limits then apply. unused is set if m has outlived endedTTL, and not if others have displaced it.
+// If m is busy, removeEnded does nothing and returns false. c.mu is held.
+func (c *cache) removeEnded(m *machine, unused bool) bool {
 	if !m.tryAcquire() {
 		return false
 	}
 	defer m.release()
 	inPlay := m.known && !m.kind.ended(&m.h)
-	if inPlay || m.doubt.Load() { // A doubt can last, so the other limits apply.
+	unstored := m.failed.Load() || m.doubt.Load()                          // Flush and Close have to report that.
+	needsClose := m.kind.tails == nil && m.exists() && m.snapshotAtClose() // Close would not find it again.
+	if inPlay || unstored || (unused && needsClose) {
 		c.ended.remove(m)
 		return true
 	}
-	return c.evictLocked(m)
+	if !c.evictLocked(m) {
+		return false
+	}
+	c.expired++ // A larger cache would not have kept it.
+	return true
 }

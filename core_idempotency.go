@@ -20,7 +20,7 @@ type knownKey struct {
 	// may belong to an earlier write; see shareAcks.
 	ack    *Ack
 	pos    uint64 // of the write's last record, if shared is set
-	acks   uint32 // in the last key: the number of different Acks in all keys
+	acks   uint32 // in the last key: about how many Acks all keys hold
 	shared bool   // the write is durable, and resultWith(ack) is its result
 
 	unsorted bool // this key or an earlier one may have an Actor but no Player; see claimKeys

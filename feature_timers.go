@@ -183,11 +183,15 @@ func (d *draft) timerOf() (due time.Time, ev any, err error) {
 }
 
 // timerAt returns the timer queue's entry for a timer that is due at the given time, in the state
-// whose head is h. The entry identifies the state by the digest of its records, not by its seq,
-// because after a purge or a redaction the same seq can have a different state.
+// whose head is h.
 func timerAt(due time.Time, h *record.Head) timers.Timer {
-	state := max(1, binary.BigEndian.Uint64(h.Digest[:])) // The digest is zero after an import without records.
-	return timers.Timer{At: timers.Micros(due), Since: h.Active(), Written: h.Active(), State: state}
+	return timers.Timer{At: timers.Micros(due), Since: h.Active(), Written: h.Active(), State: stateOf(h)}
+}
+
+// stateOf returns the Timer.State for the head h. It uses the digest of the records, not the seq,
+// because after a purge or a redaction the same seq can have a different state.
+func stateOf(h *record.Head) uint64 {
+	return max(1, binary.BigEndian.Uint64(h.Digest[:])) // The digest is zero after an import without records.
 }
 
 // nextTimer returns the timer of the draft's new state.
@@ -207,7 +211,7 @@ func (d *draft) nextTimer() draftTimer {
 		}
 	}
 	if due.IsZero() {
-		return draftTimer{outcome: timerNone}
+		return draftTimer{timers.Timer{State: stateOf(&d.h)}, timerNone}
 	}
 	t := timerAt(due, &d.h)
 	if d.opt == timerOptions { // A machine that is catching up is overdue, although it is being written.
@@ -268,7 +272,7 @@ type firing struct {
 // Fire appends the event of a timer if it is due in the machine's current state. Otherwise it
 // schedules the next check.
 func (t timed) Fire(ctx context.Context, r *timers.Run, c *timers.Check) (events int, err error) {
-	if c.Cleared && t.endedAndEvicted(ctx, c.ID) {
+	if c.Untimed != 0 && t.evictedIn(ctx, c.ID, c.Untimed) {
 		t.kind.timers.Allow(c.ID, -1)
 		return 0, nil
 	}
@@ -290,16 +294,15 @@ func (t timed) Fire(ctx context.Context, r *timers.Run, c *timers.Check) (events
 	return f.events, err
 }
 
-// endedAndEvicted reports whether a machine is not in memory, and its stored head shows that it has
-// no timer. The last check of a finished game then need not load it again. A write that puts the
-// machine back in play schedules a check of its own.
-func (t timed) endedAndEvicted(ctx context.Context, id string) bool {
-	k := t.kind
-	if k.machines.find(id) != nil {
+// evictedIn reports whether a machine is not in memory, and is stored in the given state. If that
+// has no timer, the last check of a finished game need not load it again. A later write schedules a
+// check of its own.
+func (t timed) evictedIn(ctx context.Context, id string, state uint64) bool {
+	if t.kind.machines.find(id) != nil {
 		return false
 	}
-	h, _, err := t.db.durableHead(ctx, k, id)
-	return err == nil && h.Version == k.version && !k.hasTimer(&h)
+	_, h, err := t.db.logOf(t.kind, id).readHead(ctx)
+	return err == nil && stateOf(&h) == state
 }
 
 func (timed) Contended(err error) bool {

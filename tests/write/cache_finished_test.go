@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
@@ -156,13 +155,7 @@ func TestCache_FinishedMachinesWithoutTTL(t *testing.T) {
 func TestCache_TimersDoNotLoadFinishedMachines(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 		var failing atomic.Bool
-		e := faulty.WrapMemory(memory.New(), faulty.Fault{Commit: func(c faulty.Commit) error {
-			if failing.Load() {
-				return engine.ErrNothingStored
-			}
-			return c.Run()
-		}})
-		o := savepoint.Options{Engine: e, Cache: savepoint.CacheOptions{Machines: 10}}
+		o := savepoint.Options{Engine: failingWhile(memory.New(), &failing), Cache: savepoint.CacheOptions{Machines: 10}}
 		s := dbtest.OpenKind(t, "games", o, lobby.Expiring(time.Minute))
 		dbtest.StartTimers(t, s)
 		time.Sleep(time.Second)

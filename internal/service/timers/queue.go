@@ -53,7 +53,7 @@ type Timer struct {
 type Check struct {
 	ID string
 	Timer
-	Cleared bool // Queue.Clear was called for the machine, so it probably has no timer
+	Untimed uint64 // identifies a state of the machine that has no timer, as Timer.State does; or 0
 
 	index  int  // in Queue.future; -1 in the backlog, and while the machine is held
 	purged bool // the machine was purged while the check was running
@@ -137,8 +137,9 @@ func (q *Queue) Set(id string, t Timer) {
 
 // Clear records that a machine no longer has a timer. Its check cannot be dropped, because the
 // write may fail, or the caller may have read an outdated state. Instead the check is brought
-// forward, so that a finished game leaves the queue soon, however distant its timer was.
-func (q *Queue) Clear(id string) {
+// forward, so that a finished game leaves the queue soon, however distant its timer was. state
+// identifies the state that has no timer, or is 0.
+func (q *Queue) Clear(id string, state uint64) {
 	if !q.running.Load() {
 		return
 	}
@@ -147,7 +148,7 @@ func (q *Queue) Clear(id string) {
 	delete(q.trouble, id)
 	if c := q.checks[id]; c != nil {
 		c.Written = math.MinInt64
-		c.Cleared = true
+		c.Untimed = state
 		if q.cleared == nil {
 			q.cleared = map[string]bool{}
 			q.signal()
@@ -165,7 +166,7 @@ func (q *Queue) Purged(id string) {
 		c.purged = c.purged || c.ID == id
 	}
 	q.mu.Unlock()
-	q.Clear(id)
+	q.Clear(id, 0)
 }
 
 func (q *Queue) set(id string, t Timer) {

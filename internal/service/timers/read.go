@@ -58,7 +58,7 @@ func (r *Run) look(ctx context.Context, ids []string) error {
 			switch {
 			case err != nil:
 			case t == Timer{}:
-				r.queue.Clear(ids[i])
+				r.queue.Clear(ids[i], 0)
 			default:
 				r.queue.Set(ids[i], t)
 			}
