@@ -204,10 +204,26 @@ func (w *world) showsChange(n name) bool {
 	}
 	for seq := m.seq(); seq > m.Base && m.record(seq).Name != "_replaced"; seq-- {
 		if r := m.record(seq); w.rescores(r) && r.Version == w.Version && r.Tick > declared {
-			return true
+			// One declared record excuses all that are replayed together with it.
+			return declared == 0 || m.record(w.replayStart(n, seq)+1).Tick > declared
 		}
 	}
 	return false
+}
+
+// replayStart returns the seq of the latest stored state before record seq.
+func (w *world) replayStart(n name, seq uint64) uint64 {
+	m := w.Model[n]
+	start := seq - 1
+	for start > m.Base && m.record(start).Name != "_replaced" {
+		start--
+	}
+	for _, info := range w.snapshots(n) {
+		if info.Seq < seq {
+			start = max(start, info.Seq)
+		}
+	}
+	return start
 }
 
 // rehearse checks that the release passes its rehearsal, unless it has an undeclared change.
