@@ -75,7 +75,8 @@
 //     fills up.
 //   - --quota-backend-bytes: DB.Stats reports the remaining quota as free disk space, and DB.Health
 //     warns when it runs low. Before etcd 3.6, the cluster does not report its quota, so set
-//     Options.QuotaBackendBytes to the same value.
+//     Options.QuotaBackendBytes to the same value. etcd 3.5.28 to 3.5.31 and 3.6.0 to 3.6.11 reveal
+//     the size only to root. With another user, upgrade and reopen the shard, or monitor etcd itself.
 //   - --max-txn-ops is 128 by default. For servers with hundreds of concurrent writes, set it to
 //     1024, and set Options.MaxTxnOps to the same value.
 //   - --max-request-bytes is 1.5 MiB by default. If you raise it, set Options.MaxRequestBytes to
@@ -93,8 +94,9 @@
 // to 20 seconds, so that reads do not block. While requests wait for a connection, the engine makes
 // the client try to connect twice a second.
 //
-// Through etcd's gRPC proxy, a client with a password logs in for each renewal of a lease. To
-// avoid that cost, connect to the members directly.
+// While a shard is open, a client with a password logs in once a minute, or more often if its JWT
+// would otherwise expire. Through etcd's gRPC proxy, such a client also logs in for each renewal
+// of a lease. To avoid that cost, connect to the members directly.
 //
 // # Moving a file
 //

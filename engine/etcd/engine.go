@@ -19,6 +19,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/etcd/internal/hedge"
+	"github.com/liap-tui/savepoint/engine/etcd/internal/login"
 	"github.com/liap-tui/savepoint/engine/etcd/internal/witness"
 )
 
@@ -36,6 +37,8 @@ type shardEngine struct {
 
 	reads, writes hedge.Hedger // see request.go
 	reconnected   atomic.Pointer[time.Time]
+	login         *login.Keeper // nil without a password
+	fullest       fullestMember // see size.go
 
 	closed  atomic.Bool
 	closing context.Context // canceled by Close

@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/etcd/internal/login"
 	"github.com/liap-tui/savepoint/engine/etcd/internal/witness"
 )
 
@@ -50,6 +51,7 @@ func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Eng
 	}
 	s := &shardEngine{client: client, opt: opt, id: newWriterID(), witness: witness.New(), mu: make(mutex, 1), turn: turn{moved: make(chan struct{}, 1)}}
 	s.closing, s.end = context.WithCancel(context.Background())
+	s.login = login.Keep(ctx, client)
 	err := s.open(ctx)
 	if err == nil {
 		err = s.learnTimeline(ctx)
@@ -57,6 +59,7 @@ func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Eng
 	if err != nil {
 		s.end()
 		s.withdraw()
+		s.login.Release()
 		return nil, fmt.Errorf("etcd: open shard %q: %w", opt.Shard, err)
 	}
 	if opt.Shared {
@@ -258,6 +261,7 @@ func (s *shardEngine) Close() error {
 	if s.closed.Swap(true) {
 		return nil
 	}
+	defer s.login.Release()
 	s.end()
 	s.mu.Lock() // Wait for the write in progress, which may start a sweep.
 	owns := s.lease != nil && !s.lease.isLost()

@@ -84,6 +84,11 @@ func (s *shardEngine) keepAliveOnce(ctx context.Context, id clientv3.LeaseID) er
 	return err
 }
 
+// forWatch returns the context for a new watch, which ends if its member loses the leader.
+func (s *shardEngine) forWatch(ctx context.Context) context.Context {
+	return s.login.ForWatch(clientv3.WithRequireLeader(ctx))
+}
+
 // revoke tries to end an etcd lease, which otherwise expires.
 func (s *shardEngine) revoke(ctx context.Context, id clientv3.LeaseID) {
 	_, _, _ = request(ctx, s, &s.writes, func(ctx context.Context) (*clientv3.LeaseRevokeResponse, error) {

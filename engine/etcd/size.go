@@ -3,9 +3,13 @@ package etcd
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
+	"io/fs"
+	"sync"
+	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
 
 	"github.com/liap-tui/savepoint/engine"
 )
@@ -28,8 +32,9 @@ func (s *shardEngine) Counts(ctx context.Context) ([]engine.Count, error) {
 	return all.list(), nil
 }
 
-// Size implements engine.Engine. FileBytes, FileFree and the disk figures describe one member, and
-// include everything that the cluster holds. The size of the disk is the member's quota.
+// Size implements engine.Engine. FileBytes, FileFree and the disk figures describe the fullest
+// member that has responded recently, and include everything that the cluster holds. The size of
+// the disk is the member's quota. These figures are 0 if no member has revealed them.
 func (s *shardEngine) Size(ctx context.Context) (size engine.Size, err error) {
 	counts, err := s.Counts(ctx)
 	if err != nil {
@@ -38,9 +43,9 @@ func (s *shardEngine) Size(ctx context.Context) (size engine.Size, err error) {
 	for i := range counts {
 		size.Machines += counts[i].Machines
 	}
-	status, err := s.status(ctx)
-	if err != nil {
-		return size, err
+	status := s.status(ctx)
+	if status == nil { // Counts has shown that the cluster responds.
+		return size, nil
 	}
 	size.FileBytes, size.FileFree = status.DbSize, max(0, status.DbSize-status.DbSizeInUse)
 	if quota := cmp.Or(status.DbSizeQuota, s.opt.QuotaBackendBytes); quota > 0 {
@@ -49,17 +54,45 @@ func (s *shardEngine) Size(ctx context.Context) (size engine.Size, err error) {
 	return size, nil
 }
 
-// status returns the status of the first member that responds.
-func (s *shardEngine) status(ctx context.Context) (r *clientv3.StatusResponse, err error) {
-	limited, cancel := context.WithTimeout(ctx, s.opt.Timeout)
-	defer cancel()
-	for _, endpoint := range s.client.Endpoints() {
-		within, cancel := context.WithTimeout(limited, min(answerTime, s.opt.Timeout/2))
-		r, err = s.client.Status(within, endpoint)
-		cancel()
-		if err == nil || ctx.Err() != nil {
-			return r, err
-		}
+const (
+	statusTimeout = time.Second     // for a request, which a probe may be waiting for
+	statusAge     = 5 * time.Minute // after which any member's status replaces that of the fullest
+)
+
+// fullestMember holds the status of the member with the largest file. The members take turns to
+// respond, and DB.Health would mistake the differences between them for growth.
+type fullestMember struct {
+	mu     sync.Mutex
+	status *etcdserverpb.StatusResponse // nil before the first response
+	at     time.Time
+	denied bool // some releases of etcd tell only root, and the client logs each refusal
+}
+
+// status asks any member for its status. It returns that of the fullest member, or nil.
+func (s *shardEngine) status(ctx context.Context) *etcdserverpb.StatusResponse {
+	f := &s.fullest
+	f.mu.Lock()
+	denied := f.denied
+	f.mu.Unlock()
+	if denied {
+		return nil
 	}
-	return nil, fmt.Errorf("%w: no cluster member is responding: %w", engine.ErrUnavailable, err)
+	ctx, cancel := context.WithTimeout(ctx, min(statusTimeout, s.opt.Timeout))
+	defer cancel()
+	members := etcdserverpb.NewMaintenanceClient(s.client.ActiveConnection())
+	r, _, err := request(ctx, s, &s.reads, func(ctx context.Context) (*etcdserverpb.StatusResponse, error) {
+		return members.Status(ctx, &etcdserverpb.StatusRequest{}, grpc.WaitForReady(true))
+	})
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err != nil {
+		f.denied = f.denied || errors.Is(refusal(err), fs.ErrPermission)
+		return f.status
+	}
+	sameMember := r.GetHeader().GetMemberId() == f.status.GetHeader().GetMemberId()
+	if sameMember || r.DbSize >= f.status.GetDbSize() || time.Since(f.at) > statusAge {
+		f.status = r
+		f.at = time.Now()
+	}
+	return f.status
 }

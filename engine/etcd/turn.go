@@ -122,7 +122,7 @@ func (s *shardEngine) unlock() {
 // watchTurns wakes awaitTurn whenever the queue advances, until ctx is done.
 func (s *shardEngine) watchTurns(ctx context.Context) {
 	for p := (pause{}); ctx.Err() == nil; _ = p.wait(ctx) {
-		for range s.client.Watch(clientv3.WithRequireLeader(ctx), s.at(ticketKey), clientv3.WithPrefix(), clientv3.WithFilterPut()) {
+		for range s.client.Watch(s.forWatch(ctx), s.at(ticketKey), clientv3.WithPrefix(), clientv3.WithFilterPut()) {
 			select {
 			case s.turn.moved <- struct{}{}:
 			default:

@@ -21,7 +21,7 @@ type cluster struct {
 	dir, addr string
 }
 
-func startCluster(quota int64) (*cluster, error) {
+func startCluster(quota int64, changes ...func(*embed.Config)) (*cluster, error) {
 	dir, err := os.MkdirTemp("", "etcd")
 	if err != nil {
 		return nil, err
@@ -29,6 +29,9 @@ func startCluster(quota int64) (*cluster, error) {
 	cfg := memberConfig("single", dir, freeURL(), freeURL())
 	cfg.UnsafeNoFsync, cfg.QuotaBackendBytes = true, quota
 	cfg.InitialCluster = cfg.Name + "=" + cfg.ListenPeerUrls[0].String()
+	for _, change := range changes {
+		change(cfg)
+	}
 	e, err := embed.StartEtcd(cfg)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,140 @@
+package etcdtest
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/embed"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/etcd"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// tokenTime is how long the tokens of startGuarded last.
+const tokenTime = 8 * time.Second
+
+// startGuarded starts a cluster whose tokens are JWTs. It returns the settings of a user who is not
+// root, and may use only the shards of openNewShard.
+func startGuarded(t *testing.T) clientv3.Config {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	require.NoError(t, err)
+	encoded, err := x509.MarshalECPrivateKey(key)
+	require.NoError(t, err)
+	file := filepath.Join(t.TempDir(), "key.pem")
+	require.NoError(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: encoded}), 0o600))
+	c, err := startCluster(0, func(cfg *embed.Config) {
+		cfg.AuthToken = fmt.Sprintf("jwt,sign-method=ES256,ttl=%v,priv-key=%s", tokenTime, file)
+		cfg.BcryptCost = 4
+	})
+	require.NoError(t, err)
+	t.Cleanup(c.end)
+
+	ctx, admin := t.Context(), connect(t, c.addr)
+	must := func(_ any, err error) { require.NoError(t, err) }
+	for _, name := range []string{"root", "game"} {
+		must(admin.RoleAdd(ctx, name))
+		must(admin.UserAdd(ctx, name, "example"))
+		must(admin.UserGrantRole(ctx, name, name))
+	}
+	must(admin.RoleGrantPermission(ctx, "game", "shard ", clientv3.GetPrefixRangeEnd("shard "), clientv3.PermissionType(clientv3.PermReadWrite)))
+	must(admin.AuthEnable(ctx))
+	return clientv3.Config{Endpoints: []string{c.addr}, Username: "game", Password: "example"}
+}
+
+// Play goes on for longer than a token lasts. No request is refused, the shards share their logins,
+// and a watch that starts afterwards gets its notifications.
+func TestPassword_PlayOutlastsToken(t *testing.T) {
+	t.Parallel()
+	var logins, refused atomic.Int64
+	client := clientThrough(t, startGuarded(t), func(_ context.Context, c unaryCall) error {
+		if strings.HasSuffix(c.method, "/Authenticate") {
+			logins.Add(1)
+		}
+		err := c.send()
+		if errors.Is(rpctypes.Error(err), rpctypes.ErrInvalidAuthToken) {
+			refused.Add(1)
+		}
+		return err
+	})
+	var engines []engine.Engine
+	for i := range 8 {
+		engines = append(engines, openNewShard(t, client, etcd.Options{Shared: i == 0}))
+	}
+	began, before := time.Now(), logins.Load()
+	seq := uint64(0)
+	for ; time.Since(began) < tokenTime+time.Second; seq++ {
+		for _, e := range engines {
+			require.NoError(t, store(t.Context(), e, "a", seq))
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	assert.Zero(t, refused.Load())
+	assert.LessOrEqual(t, logins.Load()-before, int64(time.Since(began)/time.Second)+1)
+
+	// The first shard has had another watch since it was opened.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	ended := make(chan error)
+	var heard atomic.Bool
+	go func() {
+		ended <- engines[0].(engine.Listener).Listen(ctx, func(machine string) {
+			if machine == "a" {
+				heard.Store(true)
+			}
+		})
+	}()
+	for ; !heard.Load(); seq++ {
+		require.NoError(t, store(ctx, engines[0], "a", seq), "no notification")
+		time.Sleep(50 * time.Millisecond)
+	}
+	cancel()
+	<-ended
+
+	for _, e := range engines {
+		require.NoError(t, e.Close())
+	}
+	before = logins.Load()
+	time.Sleep(tokenTime / 3)
+	assert.Equal(t, before, logins.Load(), "after Close")
+}
+
+// Some releases of etcd give a member's status only to root.
+func TestPassword_HealthyWithoutStatus(t *testing.T) {
+	t.Parallel()
+	var asked atomic.Int64
+	client := clientThrough(t, startGuarded(t), func(_ context.Context, c unaryCall) error {
+		if strings.HasSuffix(c.method, "/Status") {
+			asked.Add(1)
+			return rpctypes.ErrGRPCPermissionDenied
+		}
+		return c.send()
+	})
+	e := openNewShard(t, client, etcd.Options{QuotaBackendBytes: 1 << 30})
+	db, _ := openRooms(t, e)
+	defer db.Close()
+	require.Eventually(t, func() bool { return db.Health().Status == report.Good && db.Health().Unavailable == 0 }, time.Minute, time.Millisecond)
+	before := asked.Load()
+	for range 3 {
+		size, err := e.Size(t.Context())
+		require.NoError(t, err)
+		assert.Zero(t, size.DiskBytes)
+	}
+	assert.Equal(t, before, asked.Load(), "the client logs each refusal")
+}
