@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs tests as Windows programs under Wine: the short tests of the root package, the tests of
-# engine/bolt that match PATTERN or are specific to Windows, the kill loop of tools/crash.sh, and the
+# engine/bolt that match PATTERN, those that are specific to Windows, the kill loop of tools/crash.sh, and the
 # README's two programs, one of which is killed and resumes.
 #
 # usage: tools/windows.sh PATTERN [KILLS]
@@ -57,6 +57,7 @@ export GOOS=windows CGO_ENABLED=0
 tests() { "$go" test -overlay "$out/overlay.json" -exec "$wine" -short -vet=off -json "$@" | bin/testlog; }
 tests -run '^Test' .
 tests -run "$1|^Test(Windows_|Journal_Default|Reserve_FreeSpace|Fault_FullAtRemap)" ./engine/bolt
+tests -run '^TestWindows_' ./internal/sys/atomicfile
 
 "$go" build -C tools/crashimg -overlay "$out/overlay.json" -o "$temp/" .
 "$go" build -overlay "$out/overlay.json" -o "$temp/" ./tests/crashload

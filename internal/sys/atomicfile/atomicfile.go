@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/sys/nosync"
@@ -17,15 +16,12 @@ import (
 // replace it.
 var Sync = SyncFile
 
-// SyncFile syncs a file, or the entries of a directory. Windows cannot sync a directory, so on
-// Windows SyncFile succeeds for a directory without syncing it, and relies on the file system's own
-// journal.
+// SyncFile syncs a file, or the entries of a directory that InDirWith has opened. On Windows it
+// succeeds for a directory that cannot be synced; see cannotSyncDir.
 func SyncFile(f *os.File) error {
 	err := nosync.Sync(f)
-	if err != nil && runtime.GOOS == "windows" {
-		if info, err := f.Stat(); err == nil && info.IsDir() {
-			return nil
-		}
+	if err != nil && cannotSyncDir(f, err) {
+		return nil
 	}
 	return err
 }
@@ -149,7 +145,7 @@ func InDir(dir string, change func() error) error { return InDirWith(dir, Sync, 
 
 // InDirWith is like InDir, but syncs the directory by calling sync.
 func InDirWith(dir string, sync func(*os.File) error, change func() error) error {
-	f, err := os.Open(dir)
+	f, err := openDir(dir)
 	if err != nil {
 		return err
 	}
