@@ -49,7 +49,8 @@ type Options struct {
 	// AcceptLoss lets Open accept a PostgreSQL server that has fsync or synchronous_commit off.
 	// Such a server may lose acknowledged writes when its host fails. By default, Open rejects such
 	// a server, and the engine's connections keep synchronous_commit on even if it is later turned
-	// off on the server.
+	// off on the server. Some hosted services need AcceptLoss although they lose nothing, because
+	// they replace fsync with storage of their own. Check that synchronous_commit is on there.
 	AcceptLoss bool
 	// Password supplies the password for each new connection, in place of the one in the URL.
 	// Connections that several engines share use the source of the engine that was opened last and

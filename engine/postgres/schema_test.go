@@ -76,6 +76,7 @@ func TestOpen_Fsync(t *testing.T) {
 	defer set("ALTER SYSTEM RESET fsync", "on")
 	_, err := postgres.Open(t.Context(), server(t).url(""), postgres.Options{Shard: newShard()})
 	require.ErrorContains(t, err, "fsync = off")
+	require.ErrorContains(t, err, "hosted services")
 }
 
 // TestOpen_Role uses a role with minimal privileges: it can create a schema, but no temporary

@@ -115,14 +115,12 @@ func (w *writer) begin(ctx context.Context, c *pgx.Conn, first bool) error {
 			return err
 		}
 		fsync, commit := found[0], found[1]
-		off := ""
 		if fsync == "off" {
-			off = "fsync"
-		} else if first && commit == "off" {
-			off = "synchronous_commit"
+			return errors.New("the server has fsync = off, so it can lose acknowledged writes if its host fails: set it to on, or set Options.AcceptLoss; " +
+				"some hosted services, such as Neon, need AcceptLoss because they make commits durable without fsync")
 		}
-		if off != "" {
-			return fmt.Errorf("the server has %s = off, so it can lose acknowledged writes if its host fails: set it to on, or set Options.AcceptLoss", off)
+		if first && commit == "off" {
+			return errors.New("the server has synchronous_commit = off, so it can lose acknowledged writes if its host fails: set it to on, or set Options.AcceptLoss")
 		}
 		if commit == "off" {
 			commit = "on"
