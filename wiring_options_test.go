@@ -59,7 +59,13 @@ func TestConfig_Documented(t *testing.T) {
 	require.NotEmpty(t, examples)
 	for _, m := range examples {
 		path := t.TempDir() + "/savepoint.json"
-		text := regexp.MustCompile(`/mnt/[a-z/]+`).ReplaceAllStringFunc(m[1], func(string) string { return filepath.ToSlash(t.TempDir()) })
+		text := regexp.MustCompile(`/mnt/[a-z/]+`).ReplaceAllStringFunc(m[1], func(old string) string {
+			dir := filepath.ToSlash(t.TempDir())
+			if isURL := strings.Contains(m[1], "file://"+old); isURL && filepath.VolumeName(dir) != "" {
+				return "/" + dir
+			}
+			return dir
+		})
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 		o, err := FromFile(path, nil)
 		require.NoError(t, err)
