@@ -108,7 +108,8 @@ func (c *cache) sweepEnded() {
 }
 
 // removeEnded removes m from c.ended, and evicts it unless it has a reason to stay. The cache's other
-// limits then apply. unused is set if m has outlived endedTTL, and not if others have displaced it.
+// limits then apply. unused is set if m has outlived endedTTL. Otherwise others have displaced it,
+// and bounding their memory matters more than its snapshot at Close.
 // If m is busy, removeEnded does nothing and returns false. c.mu is held.
 func (c *cache) removeEnded(m *machine, unused bool) bool {
 	if !m.tryAcquire() {

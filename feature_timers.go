@@ -294,9 +294,9 @@ func (t timed) Fire(ctx context.Context, r *timers.Run, c *timers.Check) (events
 	return f.events, err
 }
 
-// evictedIn reports whether a machine is not in memory, and is stored in the given state. If that
-// has no timer, the last check of a finished game need not load it again. A later write schedules a
-// check of its own.
+// evictedIn reports whether a machine is not in memory, and is stored in the given state. Fire
+// passes a state without a timer, so that the last check of a finished game need not load it again.
+// A later write schedules a check of its own.
 func (t timed) evictedIn(ctx context.Context, id string, state uint64) bool {
 	if t.kind.machines.find(id) != nil {
 		return false

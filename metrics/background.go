@@ -6,7 +6,7 @@ import "github.com/liap-tui/savepoint/report"
 // projections.
 func (c *collection) feeds(all map[string]report.FeedStats) {
 	add := adder(c, "reader", all)
-	add("savepoint_feed_behind_records", "Upper bound on the number of records after a feed reader's saved position.", Gauge,
+	add("savepoint_feed_behind_records", "Upper bound on the number of records after a feed reader's position.", Gauge,
 		func(f report.FeedStats) float64 { return float64(f.Behind) })
 	add("savepoint_projection_lag_seconds", "How long a projection has been behind.", Gauge,
 		func(f report.FeedStats) float64 { return f.Lag.Seconds() })

@@ -224,7 +224,6 @@ func TestSave_IsNotDeferredBeyond(t *testing.T) {
 	calls := map[string]func(context.Context, *busyServer, *probe){
 		"cancel":  func(_ context.Context, _ *busyServer, p *probe) { p.stop() },
 		"Close":   func(_ context.Context, s *busyServer, _ *probe) { s.db.Close() },
-		"FeedPos": func(ctx context.Context, s *busyServer, _ *probe) { must(s.db.FeedPos(ctx, "p")) },
 		"Retain":  func(ctx context.Context, s *busyServer, _ *probe) { must(s.db.Retain(ctx)) },
 		"Purge":   func(ctx context.Context, s *busyServer, _ *probe) { must(0, s.removals()["purge"](ctx)) },
 		"Compact": func(ctx context.Context, s *busyServer, _ *probe) { must(0, s.removals()["compact"](ctx)) },

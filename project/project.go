@@ -65,7 +65,8 @@ type Options struct {
 	// be registered, and returns an error if that takes more than 30 seconds. Set Kinds if the
 	// database contains records of a kind that you no longer register. Default: all kinds.
 	Kinds []string
-	// Batch is the maximum number of records in one call of the handler. Default 256, at most
+	// Batch is the maximum number of records in one call of the handler. It also limits how many
+	// records may come again after a crash, so 1 saves the position after each. Default 256, at most
 	// 100,000.
 	Batch int
 	// Tries is how many times the handler may fail on the same record before Run gives up and

@@ -40,8 +40,8 @@ type run struct {
 	fn     func(context.Context, []savepoint.AnyRecord) error
 	source projection.Source[savepoint.AnyRecord]
 
-	saved uint64 // the position that is saved in the database
-	done  uint64 // the position of the last finished record; ahead of saved until a save succeeds
+	saved uint64 // the position that Run last saved; the database may have saved a deferred one
+	done  uint64 // the position of the last finished record; ahead of saved while a save is deferred or fails
 	read  uint64 // where the next read starts: done, or later if no records lie in between
 
 	unsaved  int       // the number of records between saved and done
@@ -151,7 +151,7 @@ func (r *run) begin(ctx context.Context) error {
 		if from, err = r.resume(ctx); err != nil {
 			return fmt.Errorf("Options.Resume: %w", err)
 		}
-	} else if saved == r.saved {
+	} else if r.saved <= saved && saved <= r.done {
 		from = r.done // keep the progress that could not be saved before the lease expired
 	}
 	if err := r.source.Save(ctx, from); err != nil {
@@ -175,7 +175,8 @@ func (r *run) resume(ctx context.Context) (pos uint64, err error) {
 
 // step handles one page of the feed, or waits for a write.
 func (r *run) step(ctx context.Context) error {
-	if !r.mayDefer() {
+	if r.done != r.saved && !r.mayDefer() {
+		r.busy() // The save may hang.
 		if err := r.save(ctx); err != nil {
 			return err
 		}

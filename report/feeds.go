@@ -6,7 +6,7 @@ import "time"
 // projection. The fields other than Pos and Behind are set only for a projection that project.Run
 // has started in this process since Open.
 type FeedStats struct {
-	Pos    uint64 // the last saved position, or the one that a busy projection is about to save
+	Pos    uint64 // the last saved position, or a later one that a busy projection has yet to save
 	Behind uint64 // an upper bound on the number of records after Pos
 
 	// Lag is how long the projection has been working or failing without catching up. It is 0 while

@@ -85,6 +85,7 @@ func (r *Registry) running() map[string]uint64 {
 // CatchUp waits until the running projections have processed all records that are durable now. If
 // they make no progress, or if ctx is done, it returns the names of those that are behind.
 func (r *Registry) CatchUp(ctx context.Context) []string {
+	defer r.SaveDeferred(ctx)
 	last, err := r.env.Last(ctx)
 	if err != nil {
 		return slices.Sorted(maps.Keys(r.running()))

@@ -21,7 +21,6 @@ type Hold struct {
 func (r *Registry) BeginHold(ctx context.Context, now time.Duration) (h Hold, err error) {
 	h.ReadUpTo = engine.All
 	if r.env.RetainUnread < 0 {
-		r.SaveDeferred(ctx) // positions does that otherwise.
 		return h, nil
 	}
 	if h.positions, err = r.positions(ctx); err != nil || len(h.positions) == 0 {

@@ -27,8 +27,10 @@ type Leader struct {
 
 	// saving is a lock that guards the following fields. It is held during a save.
 	saving   chan struct{}
-	saved    []byte // the position as savePosition last stored it under the current lease
-	deferred uint64 // the position that SaveLater has left unsaved; 0 if there is none
+	saved    []byte        // the position as savePosition last stored it under the current lease
+	deferred atomic.Uint64 // the position that SaveLater has left unsaved, or 0; read without the lock
+
+	sawRemoval atomic.Bool // see Registry.BeforeRemoval
 
 	reached atomic.Uint64 // see Reached
 }

@@ -32,6 +32,7 @@ const maxPurges = 1000
 // is harmless: Purged ignores it as long as the record exists. last describes the machine's last
 // record, and is called only if there are projections.
 func (r *Registry) LogPurge(ctx context.Context, last func() (Purge, error)) error {
+	r.BeforeRemoval(ctx)
 	positions, err := r.positions(ctx)
 	if err != nil || len(positions) == 0 {
 		return err

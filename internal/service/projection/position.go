@@ -3,8 +3,8 @@ package projection
 import "context"
 
 // Saving a position costs more than a move, so a busy projection defers it. A crash then repeats
-// some records. A removal must not come in between, or the projection would report records as lost
-// that it has processed. So whatever removes records or reads a position calls SaveDeferred first.
+// some records. If they have been removed, the projection reports as lost what it has processed, so
+// each removal calls BeforeRemoval.
 
 // Save is [Source.Save].
 func (l *Leader) Save(ctx context.Context, pos uint64) error {
@@ -23,18 +23,37 @@ func (l *Leader) SaveLater(pos uint64) bool {
 	default:
 		return false
 	}
-	if l.registry.env.Tasks.Stopping() { // Close may have called SaveDeferred already.
+	closing := l.registry.env.Tasks.Stopping() // Close may have called SaveDeferred already.
+	if l.sawRemoval.Swap(false) || closing {
 		return false
 	}
-	l.deferred = pos
+	l.deferred.Store(pos)
 	l.registry.ReportPosition(l.name, pos)
 	return true
 }
 
-// SaveDeferred saves the positions that the projections of this process have deferred. A failure is
-// left to the projection, which saves its position again.
-//
-// If ctx is done first, the saves continue, and keep the engine open for at most handoverWait.
+// Deferred returns the position that the named projection of this process has yet to save, or 0.
+func (r *Registry) Deferred(name string) uint64 {
+	for key := range r.leaders.Range {
+		if l := key.(*Leader); l.name == name {
+			return l.deferred.Load()
+		}
+	}
+	return 0
+}
+
+// BeforeRemoval calls SaveDeferred, and keeps the projections from deferring the batch that they are
+// processing. A removal goes ahead even if a save fails, because it may be needed on a full disk.
+func (r *Registry) BeforeRemoval(ctx context.Context) {
+	for key := range r.leaders.Range {
+		key.(*Leader).sawRemoval.Store(true)
+	}
+	r.SaveDeferred(ctx)
+}
+
+// SaveDeferred tries to save the positions that the projections of this process have deferred. A
+// failure is left to the projection, which saves its position again. If ctx is done first, the
+// saves continue in the background, each with a timeout of handoverWait.
 func (r *Registry) SaveDeferred(ctx context.Context) {
 	for key := range r.leaders.Range {
 		_ = r.env.Tasks.Await(ctx, "save the position of a projection", key.(*Leader).saveDeferred)
@@ -48,10 +67,10 @@ func (l *Leader) saveDeferred(ctx context.Context) error {
 		return err
 	}
 	defer l.unlock()
-	if l.deferred == 0 {
-		return nil
+	if pos := l.deferred.Load(); pos != 0 {
+		return l.save(ctx, pos)
 	}
-	return l.save(ctx, l.deferred)
+	return nil
 }
 
 // forgetPosition is called when this process no longer runs the projection.
@@ -59,7 +78,7 @@ func (l *Leader) forgetPosition() {
 	_ = l.lock(context.Background())
 	defer l.unlock()
 	l.saved = nil
-	l.deferred = 0
+	l.deferred.Store(0)
 }
 
 func (l *Leader) lock(ctx context.Context) error {
@@ -77,7 +96,7 @@ func (l *Leader) unlock() { <-l.saving }
 func (l *Leader) save(ctx context.Context, pos uint64) error {
 	err := l.registry.env.SavePosition(ctx, l.name, pos, l.savePosition)
 	if err == nil {
-		l.deferred = 0
+		l.deferred.Store(0)
 	}
 	return err
 }

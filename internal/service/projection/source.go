@@ -36,9 +36,9 @@ type Source[R any] interface {
 	// Save stores the position up to which the projection has processed the feed. If another
 	// process has taken the projection over, Save stores nothing and returns ErrLeaseLost.
 	Save(ctx context.Context, pos uint64) error
-	// SaveLater notes that the projection has processed the feed up to pos. The database then saves
-	// that position before it closes or removes records, and the caller must still call Save soon.
-	// If SaveLater returns false, the caller must call Save now.
+	// SaveLater notes that the projection has processed the feed up to pos. The database then tries
+	// to save that position before it closes or removes records, and the caller must still call Save
+	// soon. If SaveLater returns false, the caller must call Save now.
 	SaveLater(pos uint64) bool
 	// Next reads and decodes about limit records after a position, and calls fn with them. If there
 	// are none, it calls fn with an empty page and then waits for a write.
