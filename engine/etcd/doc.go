@@ -75,8 +75,8 @@
 //     fills up.
 //   - --quota-backend-bytes: DB.Stats reports the remaining quota as free disk space, and DB.Health
 //     warns when it runs low. Before etcd 3.6, the cluster does not report its quota, so set
-//     Options.QuotaBackendBytes to the same value. etcd 3.5.28 to 3.5.31 and 3.6.0 to 3.6.11 reveal
-//     the size only to root. With another user, upgrade and reopen the shard, or monitor etcd itself.
+//     Options.QuotaBackendBytes to the same value. etcd 3.4 from 3.4.42, 3.5.28 to 3.5.31, and
+//     3.6.0 to 3.6.11 reveal the size only to root. With another user, monitor etcd itself.
 //   - --max-txn-ops is 128 by default. For servers with hundreds of concurrent writes, set it to
 //     1024, and set Options.MaxTxnOps to the same value.
 //   - --max-request-bytes is 1.5 MiB by default. If you raise it, set Options.MaxRequestBytes to

@@ -42,13 +42,8 @@ func (e shared) Listen(ctx context.Context, heard func(machine string)) error {
 // changes. It first calls heard(""), which means that any machine may have changed before the watch
 // began. It returns when the watch ends, for example because a member has lost its leader.
 func (e shared) watch(ctx context.Context, heard func(machine string)) {
-	watching, cancel := context.WithCancel(e.forWatch(ctx))
-	defer cancel()
 	prefix := e.at(headKey)
-	for r := range e.client.Watch(watching, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify()) {
-		if r.Err() != nil {
-			return
-		}
+	e.watchPrefix(ctx, prefix, clientv3.WithCreatedNotify(), func(r *clientv3.WatchResponse) {
 		if r.Created {
 			heard("")
 		}
@@ -59,7 +54,7 @@ func (e shared) watch(ctx context.Context, heard func(machine string)) {
 				heard(machine)
 			}
 		}
-	}
+	})
 }
 
 var _ engine.Listener = shared{}

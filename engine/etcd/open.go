@@ -49,9 +49,11 @@ func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Eng
 	if err := opt.complete(); err != nil {
 		return nil, fmt.Errorf("etcd: open: %w", err)
 	}
+	if client.ActiveConnection() == nil && !opt.ReadOnly {
+		return nil, errors.New("etcd: open: the client has no network connection, as that of package v3client: create it with clientv3.New")
+	}
 	s := &shardEngine{client: client, opt: opt, id: newWriterID(), witness: witness.New(), mu: make(mutex, 1), turn: turn{moved: make(chan struct{}, 1)}}
 	s.closing, s.end = context.WithCancel(context.Background())
-	s.login = login.Keep(ctx, client)
 	err := s.open(ctx)
 	if err == nil {
 		err = s.learnTimeline(ctx)
@@ -59,20 +61,23 @@ func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Eng
 	if err != nil {
 		s.end()
 		s.withdraw()
-		s.login.Release()
 		return nil, fmt.Errorf("etcd: open shard %q: %w", opt.Shard, err)
 	}
 	if opt.Shared {
 		s.background.Go(func() { s.stayPresent(s.closing) })
 		s.background.Go(func() { s.watchTurns(s.closing) })
 	}
-	if s.lease == nil {
-		return shared{s}, nil
+	var e engine.Engine = shared{s}
+	if s.lease != nil {
+		s.background.Go(func() { s.keep(s.closing) })
+		s.background.Go(func() { s.pollTimeline(s.closing, func() {}) })
+		s.witness.AfterStop(s.lease.end)
+		e = owned{s}
 	}
-	s.background.Go(func() { s.keep(s.closing) })
-	s.background.Go(func() { s.pollTimeline(s.closing, func() {}) })
-	s.witness.AfterStop(s.lease.end)
-	return owned{s}, nil
+	within, cancel := context.WithTimeout(ctx, min(answerTime, opt.Timeout))
+	defer cancel()
+	s.login = login.Keep(within, client)
+	return e, nil
 }
 
 // OwnerOf returns the Options.Addr of the process that owns a shard, so that a gateway can route

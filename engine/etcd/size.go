@@ -65,16 +65,19 @@ type fullestMember struct {
 	mu     sync.Mutex
 	status *etcdserverpb.StatusResponse // nil before the first response
 	at     time.Time
-	denied bool // some releases of etcd tell only root, and the client logs each refusal
+
+	// denied is when a member last refused, as some releases of etcd do for users other than root.
+	// The client logs each refusal, so a cluster without a status is asked less often.
+	denied time.Time
 }
 
 // status asks any member for its status. It returns that of the fullest member, or nil.
 func (s *shardEngine) status(ctx context.Context) *etcdserverpb.StatusResponse {
 	f := &s.fullest
 	f.mu.Lock()
-	denied := f.denied
+	denied := f.status == nil && time.Since(f.denied) < time.Minute
 	f.mu.Unlock()
-	if denied {
+	if denied || s.client.ActiveConnection() == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(statusTimeout, s.opt.Timeout))
@@ -86,7 +89,12 @@ func (s *shardEngine) status(ctx context.Context) *etcdserverpb.StatusResponse {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err != nil {
-		f.denied = f.denied || errors.Is(refusal(err), fs.ErrPermission)
+		if errors.Is(refusal(err), fs.ErrPermission) {
+			f.denied = time.Now()
+		}
+		if time.Since(f.at) > statusAge {
+			f.status = nil
+		}
 		return f.status
 	}
 	sameMember := r.GetHeader().GetMemberId() == f.status.GetHeader().GetMemberId()

@@ -122,11 +122,11 @@ func (s *shardEngine) unlock() {
 // watchTurns wakes awaitTurn whenever the queue advances, until ctx is done.
 func (s *shardEngine) watchTurns(ctx context.Context) {
 	for p := (pause{}); ctx.Err() == nil; _ = p.wait(ctx) {
-		for range s.client.Watch(s.forWatch(ctx), s.at(ticketKey), clientv3.WithPrefix(), clientv3.WithFilterPut()) {
+		s.watchPrefix(ctx, s.at(ticketKey), clientv3.WithFilterPut(), func(*clientv3.WatchResponse) {
 			select {
 			case s.turn.moved <- struct{}{}:
 			default:
 			}
-		}
+		})
 	}
 }

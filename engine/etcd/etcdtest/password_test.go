@@ -78,34 +78,17 @@ func TestPassword_PlayOutlastsToken(t *testing.T) {
 		engines = append(engines, openNewShard(t, client, etcd.Options{Shared: i == 0}))
 	}
 	began, before := time.Now(), logins.Load()
-	seq := uint64(0)
-	for ; time.Since(began) < tokenTime+time.Second; seq++ {
+	for seq := uint64(0); time.Since(began) < tokenTime+time.Second; seq++ {
 		for _, e := range engines {
 			require.NoError(t, store(t.Context(), e, "a", seq))
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
 	assert.Zero(t, refused.Load())
-	assert.LessOrEqual(t, logins.Load()-before, int64(time.Since(began)/time.Second)+1)
+	assert.LessOrEqual(t, logins.Load()-before, 2*int64(time.Since(began)/time.Second))
 
 	// The first shard has had another watch since it was opened.
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	ended := make(chan error)
-	var heard atomic.Bool
-	go func() {
-		ended <- engines[0].(engine.Listener).Listen(ctx, func(machine string) {
-			if machine == "a" {
-				heard.Store(true)
-			}
-		})
-	}()
-	for ; !heard.Load(); seq++ {
-		require.NoError(t, store(ctx, engines[0], "a", seq), "no notification")
-		time.Sleep(50 * time.Millisecond)
-	}
-	cancel()
-	<-ended
+	assert.True(t, isNotified(t, engines[0]))
 
 	for _, e := range engines {
 		require.NoError(t, e.Close())

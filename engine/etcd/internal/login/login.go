@@ -9,13 +9,15 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"strconv"
+	"errors"
 	"strings"
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/metadata"
+
+	"github.com/liap-tui/savepoint/engine/etcd/internal/hedge"
 )
 
 // The bounds on the time between two logins. etcd's tokens last five minutes by default.
@@ -32,10 +34,9 @@ type Keeper struct {
 	client *clientv3.Client
 	users  int // guarded by mu
 
-	ready  chan struct{} // closed once the following fields are set
-	began  time.Time
-	period time.Duration
+	hedger hedge.Hedger
 
+	ready   chan struct{} // closed after the first attempt to log in
 	stop    context.CancelFunc
 	stopped chan struct{}
 }
@@ -84,19 +85,6 @@ func (k *Keeper) Release() {
 	}
 }
 
-// ForWatch returns the context for a new watch. The client's watches share a stream if their
-// contexts have the same metadata. A stream keeps the token that it was opened with, and etcd
-// refuses new watches once that has expired. So the watches of each period get another stream.
-func (k *Keeper) ForWatch(ctx context.Context) context.Context {
-	if k == nil {
-		return ctx
-	}
-	<-k.ready
-	periods := int64(time.Since(k.began) / k.period)
-	stream := strconv.FormatInt(k.began.UnixNano(), 10) + "." + strconv.FormatInt(periods, 10)
-	return metadata.AppendToOutgoingContext(ctx, "savepoint-stream", stream)
-}
-
 func start(client *clientv3.Client) *Keeper {
 	ctx, stop := context.WithCancel(client.Ctx())
 	k := &Keeper{client: client, ready: make(chan struct{}), stop: stop, stopped: make(chan struct{})}
@@ -108,39 +96,66 @@ func start(client *clientv3.Client) *Keeper {
 }
 
 func (k *Keeper) run(ctx context.Context) {
-	k.began = time.Now()
 	k.logIn(ctx) // The client's token may be about to expire.
-	k.period = periodFor(k.newToken(ctx), time.Now())
+	token, err := k.newToken(ctx)
 	close(k.ready)
-	ticker := time.NewTicker(k.period)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
+	// Until the lifetime of a token is known, assume that it is short.
+	for wait := shortestPeriod; err != nil; wait = min(2*wait, longestPeriod) {
+		if !sleep(ctx, wait) {
 			return
-		case <-ticker.C:
-			k.logIn(ctx)
 		}
+		k.logIn(ctx)
+		token, err = k.newToken(ctx)
+	}
+	period := periodFor(token, time.Now())
+	for sleep(ctx, period) {
+		k.logIn(ctx)
+	}
+}
+
+// sleep waits for d, and returns false if ctx is done first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
 	}
 }
 
 // logIn gives the client a new token. The client has no method for that, but logs in before it opens
 // the stream that renews a lease. A failure is ignored, because the token outlasts several periods.
 func (k *Keeper) logIn(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	_, _ = k.client.KeepAliveOnce(ctx, clientv3.NoLease)
+	_, _ = k.request(ctx, func(ctx context.Context) (string, error) {
+		_, err := k.client.KeepAliveOnce(ctx, clientv3.NoLease)
+		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
+			err = nil
+		}
+		return "", err
+	})
 }
 
-// newToken returns a token like the client's own, which it does not reveal, or "" if that fails.
-func (k *Keeper) newToken(ctx context.Context) string {
+// newToken returns a token like the client's own, which it does not reveal. The token is empty if
+// the cluster has no authentication.
+func (k *Keeper) newToken(ctx context.Context) (string, error) {
+	return k.request(ctx, func(ctx context.Context) (string, error) {
+		r, err := k.client.Authenticate(ctx, k.client.Username, k.client.Password)
+		if errors.Is(err, rpctypes.ErrAuthNotEnabled) {
+			return "", nil
+		}
+		if err != nil {
+			return "", err
+		}
+		return r.Token, nil
+	})
+}
+
+// request calls send, and calls it again while it has no response, in case a member is silent.
+func (k *Keeper) request(ctx context.Context, send func(context.Context) (string, error)) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r, err := k.client.Authenticate(ctx, k.client.Username, k.client.Password)
-	if err != nil {
-		return ""
-	}
-	return r.Token
+	text, _, err := hedge.Do(ctx, &k.hedger, hedge.Request[string]{Send: send, Refused: func(error) bool { return false }, Late: func() {}})
+	return text, err
 }
 
 // periodFor returns a quarter of the lifetime of a token that was issued now, within the bounds.
