@@ -14,14 +14,15 @@ const (
 	errInvalidParameter = syscall.Errno(87)
 )
 
-// openDir opens a directory, so that it can be synced. FlushFileBuffers needs write access. A user
-// may lack that and still be allowed to make the change, so openDir then opens it for reading.
+// openDir opens a directory, so that it can be synced. FlushFileBuffers needs write access. If the
+// permissions or another program prevent that, the change may still be possible, so openDir opens
+// the directory for reading.
 func openDir(dir string) (*os.File, error) {
 	f, err := os.OpenFile(dir, os.O_RDWR|syscall.FILE_FLAG_BACKUP_SEMANTICS, 0)
-	if errors.Is(err, fs.ErrPermission) {
+	if err != nil {
 		return os.Open(dir)
 	}
-	return f, err
+	return f, nil
 }
 
 // cannotSyncDir reports whether err means that f is a directory that the system is unable to sync.
