@@ -1,10 +1,12 @@
 package etcdtest
 
 import (
+	"bytes"
 	"fmt"
 	"runtime"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -44,5 +46,7 @@ func TestToken_NothingRemains(t *testing.T) {
 		require.Error(t, err)
 	}
 	stacks := make([]byte, 1<<22)
-	assert.NotContains(t, string(stacks[:runtime.Stack(stacks, true)]), "internal/login")
+	assert.Eventually(t, func() bool { // The copy of a request ends a moment after its cancellation.
+		return !bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("internal/login"))
+	}, time.Minute, 10*time.Millisecond)
 }
