@@ -5,7 +5,7 @@ go 1.26
 replace github.com/liap-tui/savepoint => ../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270102073448-c6a17e1b0756
+	github.com/liap-tui/savepoint v0.0.0-20270102082427-dc4475fb705f
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/protobuf v1.36.8
 )
