@@ -266,3 +266,25 @@ func TestDeferred_StopOnFile(t *testing.T) {
 		})
 	}
 }
+
+// During an outage each attempt takes its whole timeout, so a further one would delay the stop.
+func TestDeferred_FailedSaveIsRepeatedOnceAtStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openFaulty(t, savepoint.Options{}, scoreKind())
+		p := launch(t, s.db, project.Options{}, nil)
+		pass(time.Second)
+		var saves atomic.Int64
+		s.inject(func(ctx context.Context, call string) error {
+			if call != "write feed/p" {
+				return nil
+			}
+			saves.Add(1)
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		s.play(t, "m")
+		p.stop()
+		assert.Error(t, p.wait())
+		assert.EqualValues(t, 2, saves.Load())
+	})
+}

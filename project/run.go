@@ -44,8 +44,9 @@ type run struct {
 	done  uint64 // the position of the last finished record; ahead of saved while a save is deferred or fails
 	read  uint64 // where the next read starts: done, or later if no records lie in between
 
-	unsaved  int       // the number of records between saved and done
-	nextSave time.Time // until when a save may be deferred; zero if it may not
+	unsaved    int       // the number of records between saved and done
+	nextSave   time.Time // until when a save may be deferred; zero if it may not
+	saveFailed bool      // the latest save has failed
 
 	pauses  pace.Backoff // between retries
 	offered uint64       // other processes have had their chance at the records up to here; see mayYield
@@ -108,7 +109,6 @@ func (r *run) finish(ctx context.Context) {
 		for err == nil {
 			err = r.step(ctx)
 		}
-		_ = r.save(ctx) // as in lead
 		return err
 	})
 	if ctx.Err() == nil && !r.source.Closed() {
@@ -123,7 +123,7 @@ func (r *run) lead(ctx context.Context) error {
 	}
 	for {
 		if err := r.retry(ctx, func() error { return r.step(ctx) }); err != nil {
-			_ = r.save(ctx) // An earlier save may have been deferred, or have failed.
+			_ = r.save(ctx) // a last attempt, in case an earlier save was deferred or failed
 			return err
 		}
 	}
@@ -158,7 +158,9 @@ func (r *run) begin(ctx context.Context) error {
 		return err
 	}
 	r.saved, r.done, r.read = from, from, from
-	r.unsaved, r.nextSave = 0, time.Time{}
+	r.unsaved = 0
+	r.nextSave = time.Time{}
+	r.saveFailed = false
 	r.failure = failure{}
 	clear(r.compacted)
 	return nil
@@ -199,8 +201,8 @@ func (r *run) step(ctx context.Context) error {
 	if saveIsDue || errors.Is(err, errReread) {
 		return nil
 	}
-	if err != nil {
-		_ = r.save(ctx) // A pause may follow. The next step tries again.
+	if err != nil && !r.saveFailed {
+		_ = r.save(ctx) // A deferred save must not wait for the pause before a retry.
 	}
 	return err
 }
@@ -249,7 +251,9 @@ func (r *run) save(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
-	if err := r.source.Save(ctx, r.done); err != nil {
+	err := r.source.Save(ctx, r.done)
+	r.saveFailed = err != nil
+	if err != nil {
 		r.nextSave = time.Time{}
 		return err
 	}
