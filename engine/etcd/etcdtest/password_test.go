@@ -2,15 +2,7 @@ package etcdtest
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/etcd"
@@ -30,32 +21,12 @@ import (
 // tokenTime is how long the tokens of startGuarded last.
 const tokenTime = 8 * time.Second
 
-// startGuarded starts a cluster whose tokens are JWTs. It returns the settings of a user who is not
-// root, and may use only the shards of openNewShard.
+// startGuarded starts a cluster whose tokens are JWTs, and returns the settings of a user who is
+// not root.
 func startGuarded(t *testing.T) clientv3.Config {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	require.NoError(t, err)
-	encoded, err := x509.MarshalECPrivateKey(key)
-	require.NoError(t, err)
-	file := filepath.Join(t.TempDir(), "key.pem")
-	require.NoError(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: encoded}), 0o600))
-	c, err := startCluster(0, func(cfg *embed.Config) {
-		cfg.AuthToken = fmt.Sprintf("jwt,sign-method=ES256,ttl=%v,priv-key=%s", tokenTime, file)
-		cfg.BcryptCost = 4
-	})
-	require.NoError(t, err)
-	t.Cleanup(c.end)
-
-	ctx, admin := t.Context(), connect(t, c.addr)
-	must := func(_ any, err error) { require.NoError(t, err) }
-	for _, name := range []string{"root", "game"} {
-		must(admin.RoleAdd(ctx, name))
-		must(admin.UserAdd(ctx, name, "example"))
-		must(admin.UserGrantRole(ctx, name, name))
-	}
-	must(admin.RoleGrantPermission(ctx, "game", "shard ", clientv3.GetPrefixRangeEnd("shard "), clientv3.PermissionType(clientv3.PermReadWrite)))
-	must(admin.AuthEnable(ctx))
-	return clientv3.Config{Endpoints: []string{c.addr}, Username: "game", Password: "example"}
+	config := startWithTokens(t, jwtFor(t, tokenTime.String()))
+	config.Username = "game"
+	return config
 }
 
 // Play goes on for longer than a token lasts. No request is refused, the shards share their logins,

@@ -125,17 +125,8 @@ func TestRequest_ReconnectsDespiteBackoff(t *testing.T) {
 // Renewals need no login, even if every other one gets no response.
 func TestRequest_RenewalsDoNotLogIn(t *testing.T) {
 	t.Parallel()
-	c, err := startCluster(0)
-	require.NoError(t, err)
-	t.Cleanup(c.end)
-	ctx, admin := t.Context(), connect(t, c.addr)
-	must := func(_ any, err error) { require.NoError(t, err) }
-	must(admin.UserAdd(ctx, "root", "example"))
-	must(admin.UserGrantRole(ctx, "root", "root"))
-	must(admin.AuthEnable(ctx))
-
 	var logins, renewals atomic.Int64
-	client := clientThrough(t, clientv3.Config{Endpoints: []string{c.addr}, Username: "root", Password: "example"}, func(ctx context.Context, c unaryCall) error {
+	client := clientThrough(t, startWithTokens(t), func(ctx context.Context, c unaryCall) error {
 		if strings.HasSuffix(c.method, "/Authenticate") {
 			logins.Add(1)
 		} else if strings.HasSuffix(c.method, "/LeaseKeepAlive") && renewals.Add(1)%2 == 1 {

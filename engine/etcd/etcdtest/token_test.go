@@ -24,15 +24,20 @@ import (
 
 func passOn(_ context.Context, c unaryCall) error { return c.send() }
 
-// startWithTokens starts a cluster with authentication, and returns the settings of root.
-func startWithTokens(t *testing.T, change func(*embed.Config)) clientv3.Config {
-	c, err := startCluster(0, change, func(cfg *embed.Config) { cfg.BcryptCost = 4 })
+// startWithTokens starts a cluster with authentication, and returns the settings of root. The user
+// "game" has the same password, and may use only the shards of openNewShard.
+func startWithTokens(t *testing.T, changes ...func(*embed.Config)) clientv3.Config {
+	c, err := startCluster(0, append(changes, func(cfg *embed.Config) { cfg.BcryptCost = 4 })...)
 	require.NoError(t, err)
 	t.Cleanup(c.end)
 	ctx, admin := t.Context(), connect(t, c.addr)
 	must := func(_ any, err error) { require.NoError(t, err) }
-	must(admin.UserAdd(ctx, "root", "example"))
-	must(admin.UserGrantRole(ctx, "root", "root"))
+	for _, name := range []string{"root", "game"} {
+		must(admin.RoleAdd(ctx, name))
+		must(admin.UserAdd(ctx, name, "example"))
+		must(admin.UserGrantRole(ctx, name, name))
+	}
+	must(admin.RoleGrantPermission(ctx, "game", "shard ", clientv3.GetPrefixRangeEnd("shard "), clientv3.PermissionType(clientv3.PermReadWrite)))
 	must(admin.AuthEnable(ctx))
 	return clientv3.Config{Endpoints: []string{c.addr}, Username: "root", Password: "example"}
 }
