@@ -50,7 +50,7 @@ func Open(ctx context.Context, client *clientv3.Client, opt Options) (engine.Eng
 		return nil, fmt.Errorf("etcd: open: %w", err)
 	}
 	if client.ActiveConnection() == nil && !opt.ReadOnly {
-		return nil, errors.New("etcd: open: the client has no network connection, as that of package v3client: create it with clientv3.New")
+		return nil, errors.New("etcd: open: a client without a network connection, such as one from package v3client, cannot write: create it with clientv3.New")
 	}
 	s := &shardEngine{client: client, opt: opt, id: newWriterID(), witness: witness.New(), mu: make(mutex, 1), turn: turn{moved: make(chan struct{}, 1)}}
 	s.closing, s.end = context.WithCancel(context.Background())

@@ -3,8 +3,6 @@ package etcd
 import (
 	"context"
 	"errors"
-	"strconv"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -13,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/liap-tui/savepoint/engine/etcd/internal/hedge"
@@ -88,29 +85,6 @@ func (s *shardEngine) keepAliveOnce(ctx context.Context, id clientv3.LeaseID) er
 		_, err = s.client.KeepAliveOnce(ctx, id)
 	}
 	return err
-}
-
-// refusedWatches counts the watches of this process that etcd has refused. A client's watches share
-// a stream if their contexts have the same metadata. That stream keeps the token that it was opened
-// with, and etcd refuses new watches on it once the token is no longer valid.
-var refusedWatches atomic.Uint64
-
-// watchPrefix calls fn with the responses of a watch until that ends, as it does if its member loses
-// the leader. After a refusal, the next watch gets a new stream.
-func (s *shardEngine) watchPrefix(ctx context.Context, prefix string, option clientv3.OpOption, fn func(*clientv3.WatchResponse)) {
-	stream := strconv.FormatUint(refusedWatches.Load(), 10)
-	ctx = metadata.AppendToOutgoingContext(clientv3.WithRequireLeader(ctx), "savepoint-stream", stream)
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for r := range s.client.Watch(ctx, prefix, clientv3.WithPrefix(), option) {
-		if err := r.Err(); err != nil {
-			if !errors.Is(err, rpctypes.ErrNoLeader) && !errors.Is(err, rpctypes.ErrCompacted) {
-				refusedWatches.Add(1)
-			}
-			return
-		}
-		fn(&r)
-	}
 }
 
 // revoke tries to end an etcd lease, which otherwise expires.

@@ -56,7 +56,7 @@ func (s *shardEngine) Size(ctx context.Context) (size engine.Size, err error) {
 
 const (
 	statusTimeout = time.Second     // for a request, which a probe may be waiting for
-	statusAge     = 5 * time.Minute // after which any member's status replaces that of the fullest
+	statusAge     = 5 * time.Minute // after which the fullest member's status is outdated
 )
 
 // fullestMember holds the status of the member with the largest file. The members take turns to
@@ -71,7 +71,7 @@ type fullestMember struct {
 	denied time.Time
 }
 
-// status asks any member for its status. It returns that of the fullest member, or nil.
+// status asks any member for its status. It returns the fullest member's status, or nil.
 func (s *shardEngine) status(ctx context.Context) *etcdserverpb.StatusResponse {
 	f := &s.fullest
 	f.mu.Lock()

@@ -135,8 +135,8 @@ func (k *Keeper) logIn(ctx context.Context) {
 	})
 }
 
-// newToken returns a token like the client's own, which it does not reveal. The token is empty if
-// the cluster has no authentication.
+// newToken logs in separately and returns the token, because the client does not reveal its own.
+// The token is empty if the cluster has no authentication.
 func (k *Keeper) newToken(ctx context.Context) (string, error) {
 	return k.request(ctx, func(ctx context.Context) (string, error) {
 		r, err := k.client.Authenticate(ctx, k.client.Username, k.client.Password)
