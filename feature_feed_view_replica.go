@@ -147,7 +147,7 @@ func (s *replicaSource) advance(r *bridge.Replica) bool {
 }
 
 // confirms compares an advanced replica with the state, and reports a difference. Unlike a check
-// around one call of see, this finds a modification that happened only once, as that of a sort does.
+// around one call of see, this finds a modification that happened only once, such as a sort.
 func (s *replicaSource) confirms(r *bridge.Replica) bool {
 	want := s.encodedOriginal()
 	if want == nil || !s.kind.replaysExactly() {

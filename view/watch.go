@@ -119,7 +119,7 @@ func (w *watcher[S, V]) showNext(ctx context.Context) *read[S, V] {
 	}
 }
 
-// fail yields an error.
+// fail yields an error. It is not inlined, so that its State is not on the stack of a waiting watcher.
 //
 //go:noinline
 func (w *watcher[S, V]) fail(err error) { w.yield(savepoint.State[V]{}, err) }

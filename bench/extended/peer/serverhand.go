@@ -24,7 +24,7 @@ type roomServer struct {
 
 	mu    sync.Mutex // is locked after a room's
 	rooms map[string]*room
-	lists map[string][]string // the IDs of each player's games, and under "" those of the open games
+	lists map[string][]string // the IDs of each player's games, and of the open games under ""
 }
 
 // A room is a game in play.
