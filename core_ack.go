@@ -122,7 +122,7 @@ func (a *Ack) repeat() *Ack { return &Ack{of: a, repeated: true} }
 
 // retry reports whether the write failed because another process changed the machine first, and so
 // may be retried. The Ack must be resolved.
-func (a *Ack) retry() bool { return a.again || a.of != nil && a.of.again }
+func (a *Ack) retry() bool { return a.again || (a.of != nil && a.of.again) }
 
 // decidedAgain reports whether the library itself retries the failed write because another process
 // wrote first. Retrying Go and GoUpdate is left to the caller.

@@ -313,7 +313,7 @@ func (db *DB) load(ctx context.Context, m *machine) error {
 		r, _, tried, err = db.rebuild(ctx, m.kind, m.id, engine.All, 0)
 		db.timeout.readEnded(ctx, start, err)
 	}
-	if err == nil && r.stored.Number != 0 || err != nil && !errors.Is(err, ErrNotFound) {
+	if (err == nil && r.stored.Number != 0) || (err != nil && !errors.Is(err, ErrNotFound)) {
 		db.metrics.misses.Add(1)
 	}
 	if errors.Is(err, ErrStopped) {

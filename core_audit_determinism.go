@@ -139,7 +139,7 @@ func (d *draft) makeRoomForOutcome(size int) bool {
 		return d.made.size+int64(size) <= bytes && (limits.MaxItems == 0 || items+2 < limits.MaxItems)
 	}
 	if n := len(d.snaps.made); n > 0 && d.snaps.made[n-1].Seq > d.m.seq &&
-		(!fits(most) || limits.MaxItems > 0 && n > limits.MaxItems/8) {
+		(!fits(most) || (limits.MaxItems > 0 && n > limits.MaxItems/8)) {
 		last := d.snaps.made[n-1]
 		d.snaps.made, d.made.size = d.snaps.made[:n-1], d.made.size-int64(len(last.Bytes))
 		d.h.Snapshot = d.m.h.Snapshot
@@ -322,7 +322,7 @@ func (d *draft) stateBefore(t *eventType) []byte {
 		if !k.strategy.keepsEvents() {
 			return nil
 		}
-	} else if t.again.made.Load() >= sampling.SecondRuns || !k.strategy.keepsEvents() && !d.state.unsaved ||
+	} else if t.again.made.Load() >= sampling.SecondRuns || (!k.strategy.keepsEvents() && !d.state.unsaved) ||
 		len(d.m.encoded.state) > sampling.MaxSecondRun || !sampling.SecondRunAttempts.First(&t.again.tried) {
 		return nil
 	}

@@ -149,7 +149,7 @@ func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, 
 	normalized := m.checkSkipped()
 	enc, err := m.encodeLive()
 	// Package keep compares the result of each patch itself, and its states are immutable.
-	if err != nil || k.patched != nil || normalized && !m.unproven && !k.mutations.due(rate, &k.mutations.states) {
+	if err != nil || k.patched != nil || (normalized && !m.unproven && !k.mutations.due(rate, &k.mutations.states)) {
 		return enc, err
 	}
 	m.unproven = false
@@ -363,7 +363,7 @@ func (d *draft) reclaimFromCallback() {
 // sampling.TimedViews.
 func (db *DB) lendToView(m *machine, timed bool) *loan {
 	s := &m.kind.mutations
-	compare := sampling.Views.First(&s.views) || s.found.Load() || timed && sampling.Views.For(len(m.encoded.state)).Draw()
+	compare := sampling.Views.First(&s.views) || s.found.Load() || (timed && sampling.Views.For(len(m.encoded.state)).Draw())
 	return db.lend(m.kind, m.id, &m.live, compare)
 }
 

@@ -211,7 +211,7 @@ func (p *probe) detach(k *kind, id string, t *eventType, value any) {
 		return s.surface.DetachParts(value, p.outerDue|p.sighted, wanted)
 	}
 	s.mu.Lock()
-	if s.always || p.outerDue|p.nestedDue|p.sighted == 0 && p.own == nil { // There is nothing to learn.
+	if s.always || (p.outerDue|p.nestedDue|p.sighted == 0 && p.own == nil) { // There is nothing to learn.
 		s.mu.Unlock()
 		detach(nil)
 		return

@@ -26,7 +26,7 @@ func TestLevel_LeastRecentlyUsed(t *testing.T) {
 		for range 6000 {
 			now += rng.Int64N(3)
 			switch op := rng.IntN(10); {
-			case op < 2 || len(l.all) == 0 || op < 4 && seed%2 == 0 && len(l.all) < 900:
+			case op < 2 || len(l.all) == 0 || (op < 4 && seed%2 == 0 && len(l.all) < 900):
 				m := &machine{id: fmt.Sprint(n)}
 				m.use(now - rng.Int64N(100)) // like a machine moved from the other level
 				l.add(m)

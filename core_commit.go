@@ -284,7 +284,7 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 		conflict, raced = nil, false
 	}
 	for _, p := range s.parts {
-		raced = raced || err == errEarlierFailed && p.machine.raced.Load()
+		raced = raced || (err == errEarlierFailed && p.machine.raced.Load())
 	}
 	s.ack.again = raced
 	for _, p := range s.parts {
@@ -384,11 +384,11 @@ func (db *DB) flushMachines(ctx context.Context, machines []*machine) error {
 // did not wait for the disk, since its caller may rely on that. Shutdown returns it only if it is
 // news. Under package keep it always is, because keep itself reads the Acks of background saves.
 func (db *DB) reported(m *machine, latest *Ack) bool {
-	if m.doubt.Load() || db.committer.stopped.Load() != nil || !latest.told.Load() && latest.op != opFlush {
+	if m.doubt.Load() || db.committer.stopped.Load() != nil || (!latest.told.Load() && latest.op != opFlush) {
 		return false
 	}
 	dropped := m.dropped.Load()
-	return dropped == nil || dropped.told.Load() && db.closed.Load() && m.kind.patched == nil
+	return dropped == nil || (dropped.told.Load() && db.closed.Load() && m.kind.patched == nil)
 }
 
 // writeAll calls write for each machine, concurrently, and waits for the Acks that it returns. It

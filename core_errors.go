@@ -36,7 +36,7 @@ func refusal(kind, id, event string, why, err error) error {
 //     returned;
 //   - the cause of ctx, once ctx is done.
 func answer(ctx context.Context, kind, id string, err, failed error) error {
-	if failed != nil && errors.Is(err, failed) || ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
+	if (failed != nil && errors.Is(err, failed)) || (ctx.Err() != nil && errors.Is(err, context.Cause(ctx))) {
 		return err
 	}
 	return refusal(kind, id, "", err, err)

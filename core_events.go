@@ -179,7 +179,7 @@ func flat(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Bool, reflect.String, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
 		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Float64: // Decoding a float32 changes a signaling NaN.
-		return t.PkgPath() == "" || t.NumMethod() == 0 && reflect.PointerTo(t).NumMethod() == 0
+		return t.PkgPath() == "" || (t.NumMethod() == 0 && reflect.PointerTo(t).NumMethod() == 0)
 	case reflect.Array:
 		return !customCoding(t) && flat(t.Elem())
 	case reflect.Struct:

@@ -68,7 +68,7 @@ func withFirst(migration *engine.Write, events []engine.Event) []engine.Event {
 // resolved queues the calls of the Committed or Refused hooks for a write that has finished with
 // err.
 func (x *hooks) resolved(a *Ack, err error, now time.Time) {
-	if x == nil || a.hookArgs == nil || err != nil && a.decidedAgain() {
+	if x == nil || a.hookArgs == nil || (err != nil && a.decidedAgain()) {
 		return
 	}
 	for _, w := range *a.hookArgs {

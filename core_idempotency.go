@@ -176,7 +176,7 @@ func (k *draftKey) stamp(env *record.Envelope) {
 // sum. life is the number of times that the machine has been deleted. A deletion makes all earlier
 // keys obsolete, except that a repeated Delete still matches the key of an earlier Delete.
 func (k *knownKey) counts(sum, life uint64) bool {
-	return k.Life == life || sum == deletionSum && k.Sum == deletionSum
+	return k.Life == life || (sum == deletionSum && k.Sum == deletionSum)
 }
 
 // keySum hashes a write's event name and content, independently of the order in which maps were
@@ -229,7 +229,7 @@ func appendKey(keys []knownKey, k knownKey) []knownKey {
 			keys = keys[:n-1] // each record of a write carries the write's key
 		}
 	}
-	k.unsorted = k.unsorted || k.Actor != 0 && k.Player == 0
+	k.unsorted = k.unsorted || (k.Actor != 0 && k.Player == 0)
 	if n := len(keys); n == cap(keys) { // append would double the array, and most games have few keys.
 		keys = append(slices.Grow([]knownKey(nil), n+n/4+4), keys...)
 	}

@@ -273,7 +273,7 @@ func (k *kind) adopt(enc []byte) ([]byte, error) {
 // checkCurrent fails if the kind's version has not saved the encoded game.
 func (k *kind) checkCurrent(enc []byte) error {
 	enc, origin := patch.SplitOrigin(enc)
-	if version, _ := savedBy(enc); origin != nil || version != k.version.String() && !bytes.Equal(enc, patch.Empty) {
+	if version, _ := savedBy(enc); origin != nil || (version != k.version.String() && !bytes.Equal(enc, patch.Empty)) {
 		return fmt.Errorf("%w: the state was not saved by version %s of kind %q, and converting it needs the game's types: run this command from your own binary, with cli.KeepKind", ErrUnsupported, k.version, k.name)
 	}
 	return nil
@@ -419,7 +419,7 @@ func (db *DB) assignedBetween(ctx context.Context, k *kind, id string, from, to 
 	}
 	digest := record.Digest(from.Digest)
 	_, err := db.logOf(k, id).Walk(ctx, machinelog.Records(from.Seq, to.Seq), func(e *machinelog.Entry) error {
-		if e.Err != nil || len(e.Record.Assigned) == 0 && mayChangeGame(e.Record) || slices.Contains(e.Record.Assigned, "") {
+		if e.Err != nil || (len(e.Record.Assigned) == 0 && mayChangeGame(e.Record)) || slices.Contains(e.Record.Assigned, "") {
 			return engine.Stop
 		}
 		paths, digest = append(paths, e.Record.Assigned...), digest.Next(e.Bytes)
@@ -431,7 +431,7 @@ func (db *DB) assignedBetween(ctx context.Context, k *kind, id string, from, to 
 // mayChangeGame reports whether a record is a move, or returns to an earlier state.
 func mayChangeGame(r *record.Envelope) bool {
 	_, restores := restoredSeq(r)
-	return restores || !r.IsMaintenance() && r.IsActivity()
+	return restores || (!r.IsMaintenance() && r.IsActivity())
 }
 
 // keepWrite implements [bridge.KeepWrite].

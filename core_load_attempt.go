@@ -316,7 +316,7 @@ func (a *attempt) shortenTail() error {
 		return err
 	}
 	value := a.kind.value(a.out.st)
-	if a.out.unwalked && !a.kind.checkDeclaration(a.id, nil, value) || a.kind.undecodable(value) != nil {
+	if (a.out.unwalked && !a.kind.checkDeclaration(a.id, nil, value)) || a.kind.undecodable(value) != nil {
 		return nil
 	}
 	enc, err := a.kind.encode(value)
@@ -366,7 +366,7 @@ func (a *attempt) deletedByNewer(failed error) bool {
 		return false
 	}
 	_, err := a.kind.path(unpackVersion(h.Version))
-	return errors.Is(err, ErrNewer) || isProgramError(failed) && !a.kind.upcasts(h.Version)
+	return errors.Is(err, ErrNewer) || (isProgramError(failed) && !a.kind.upcasts(h.Version))
 }
 
 // deleted returns the result for a deleted machine without reading its stored state, and uses the
@@ -487,7 +487,7 @@ func (a *attempt) result() (*rebuiltState, error) {
 		return out, nil
 	}
 	out.branch, out.applied = a.replay.olderBranch, a.replay.applied
-	if out.branch.converted != nil || a.kind.lacksFields() && out.encSeq == out.seq { // The state may differ from its stored form.
+	if out.branch.converted != nil || (a.kind.lacksFields() && out.encSeq == out.seq) { // The state may differ from its stored form.
 		enc, err := a.kind.encode(a.kind.value(out.st))
 		if err != nil {
 			return nil, a.corrupt("state", out.seq, programFault{err})
@@ -750,7 +750,7 @@ type validPrefix struct {
 // note calls Validate on the attempt's state after record seq, and remembers seq if the state is
 // valid. It does nothing if p is nil, which means that no valid prefix is being searched for.
 func (p *validPrefix) note(a *attempt, seq uint64) {
-	if p == nil || p.found && p.seq >= seq || a.replay.name == deletedName {
+	if p == nil || (p.found && p.seq >= seq) || a.replay.name == deletedName {
 		return
 	}
 	if a.db.validRebuilt(a.kind, a.id, &a.replay.st) == nil {

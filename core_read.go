@@ -103,7 +103,7 @@ func (db *DB) durableHead(ctx context.Context, k *kind, id string) (out Head, ba
 	}
 	key := k.keyOf(id)
 	head, err := db.logAt(key).Head(ctx)
-	if err == nil && head.Number == 0 || err != nil && !errors.Is(err, engine.ErrDamaged) {
+	if (err == nil && head.Number == 0) || (err != nil && !errors.Is(err, engine.ErrDamaged)) {
 		return out, 0, wrapEngineError(k, id, err)
 	}
 	var h record.Head

@@ -45,7 +45,7 @@ type suspendedRollback struct {
 
 // goesBack reports whether the draft's rollback applies to its records.
 func (d *draft) goesBack() bool {
-	return d.seq > d.m.seq && (d.h.Version > d.back.to.pack() || d.back.previous && !d.wentBack) && d.m.live != nil
+	return d.seq > d.m.seq && (d.h.Version > d.back.to.pack() || (d.back.previous && !d.wentBack)) && d.m.live != nil
 }
 
 // checkReinstated rejects a write to a machine that a canceled rollback has yet to reinstate.
@@ -238,7 +238,7 @@ func (k *kind) lacksFields() bool {
 // fields that the kind drops.
 func (k *kind) dropsFieldsOf(h *record.Head) bool {
 	return k.lacksFields() &&
-		(h.HandedBack || k.fields.Lossy && (h.Version > k.packed || h.StateSeq > 0 && h.State.Shape != k.shape))
+		(h.HandedBack || (k.fields.Lossy && (h.Version > k.packed || (h.StateSeq > 0 && h.State.Shape != k.shape))))
 }
 
 // restates reports whether the next write to such a machine begins with the full state. That stores

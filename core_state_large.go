@@ -201,7 +201,7 @@ func (d *draft) noteElements(bound int64) {
 	if m := d.m; bound > max(m.liveBytes, 4*minGrown) { // A small event may have made a small state large.
 		m.grown = max(m.grown, minGrown)
 	}
-	if bound > codec.MaxElements/2 || d.m.spaced != nil && d.m.spaced.bound > 0 {
+	if bound > codec.MaxElements/2 || (d.m.spaced != nil && d.m.spaced.bound > 0) {
 		s := d.m.spacing()
 		s.bound, s.room = bound, s.room-max(0, bound-s.bound)
 	}

@@ -98,7 +98,7 @@ func (b *borrowed) usable() error {
 
 var errMachineEnded = errors.New("the Machine was used after its callback returned")
 
-func (b *borrowed) over() bool { return b.draft == nil || b.tx != nil && b.tx.ended }
+func (b *borrowed) over() bool { return b.draft == nil || (b.tx != nil && b.tx.ended) }
 
 // fail makes the entire Update fail, whatever its callback returns.
 func (b *borrowed) fail(err error) error {
@@ -242,7 +242,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	for _, d := range tx.drafts {
 		d.reclaimFromCallback()
 		d.snaps.step = load
-		if d.empty() && (d.seq == 0 || d.m.idle() && (!tx.db.opt.Shared || len(tx.drafts) == 1)) { // fn only read the machine, and what it read is durable.
+		if d.empty() && (d.seq == 0 || (d.m.idle() && (!tx.db.opt.Shared || len(tx.drafts) == 1))) { // fn only read the machine, and what it read is durable.
 			if d.seq == 0 && tx.db.sharesEngine() {
 				absent = append(absent, absence(d.m.key))
 			}

@@ -293,11 +293,11 @@ var errNoArchive = errors.New("a purged machine may still have records in an arc
 // left its key store behind or a newer release is needed.
 func (db *DB) checkReach(ctx context.Context, k *kind, id string) (left, err error) {
 	moved, err := db.cameFromFile(ctx)
-	if err != nil || db.opt.Archive != nil && !moved {
+	if err != nil || (db.opt.Archive != nil && !moved) {
 		return nil, err
 	}
 	defer func() {
-		if errors.Is(err, ErrNotFound) || unreadable(err) && !(moved && errors.Is(err, ErrNewer)) {
+		if errors.Is(err, ErrNotFound) || (unreadable(err) && !(moved && errors.Is(err, ErrNewer))) {
 			err = nil
 		}
 	}()
@@ -319,7 +319,7 @@ func (db *DB) checkReach(ctx context.Context, k *kind, id string) (left, err err
 		}
 		return left, nil
 	}
-	archived = archived || moved && base.Removed == record.Unmarked
+	archived = archived || (moved && base.Removed == record.Unmarked)
 	if !archived && versionOf(&stored, &h).rewrites > 0 {
 		archived, err = ownership.MayBeArchived(ctx, db.notes, h.Created)
 	}

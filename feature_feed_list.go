@@ -39,7 +39,7 @@ func (db *DB) currentHeads(ctx context.Context, k *kind, f catalog.Filter) iter.
 
 // othersWrite reports whether other processes may write to the database.
 func (db *DB) othersWrite() bool {
-	return db.opt.Shared || db.opt.ReadOnly && db.opt.Engine != nil
+	return db.opt.Shared || (db.opt.ReadOnly && db.opt.Engine != nil)
 }
 
 // cataloged implements [catalog.Machines], which documents the methods.
@@ -67,7 +67,7 @@ func (c cataloged) Derive(ctx context.Context, id string) (out catalog.Derivatio
 	if labelsErr != nil {
 		k.catalog.WarnUnlabeled(id, labelsErr)
 	}
-	if !k.catalog.PhaseKnown(&r.latest) || k.labels != nil && !k.catalog.LabelsKnown(&r.latest) {
+	if !k.catalog.PhaseKnown(&r.latest) || (k.labels != nil && !k.catalog.LabelsKnown(&r.latest)) {
 		k.catalog.Remember(id, &r.latest, d)
 	}
 	out.Phase, out.Labels = d.Phase, d.Labels
@@ -106,7 +106,7 @@ func (db *DB) checkDerived(k *kind, id string, h *record.Head, st *any) {
 	}
 	d, err := db.deriveFrom(k, id, h, st)
 	samePhase := k.catalog.PhaseKnown(h) || d.Phase == stored.Phase
-	if err != nil || samePhase && (d.Labels == nil || stored.Labels == nil || slices.Equal(d.Labels, stored.Labels)) {
+	if err != nil || (samePhase && (d.Labels == nil || stored.Labels == nil || slices.Equal(d.Labels, stored.Labels))) {
 		return
 	}
 	k.catalog.Remember(id, h, d)

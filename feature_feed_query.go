@@ -316,7 +316,7 @@ func (c *cursor) text(db *DB) string {
 
 func (c *cursor) parse(ctx context.Context, db *DB, text string, query uint32) error {
 	b, err := base64.RawURLEncoding.DecodeString(text)
-	if err != nil || len(b) < 8 || b[0] != cursorShape && b[0] != cursorShapeOld {
+	if err != nil || len(b) < 8 || (b[0] != cursorShape && b[0] != cursorShapeOld) {
 		return fmt.Errorf("%w: %.40q: pass Page.Next unchanged", ErrBadCursor, text)
 	}
 	old := b[0] == cursorShapeOld

@@ -36,7 +36,7 @@ func (db *DB) subscribeView(k *kind, id string) bridge.Subscription {
 func (db *DB) readThroughOutage(ctx context.Context, at address, changes *bridge.Changes) (bridge.Latest, error) {
 	for {
 		latest, err := db.readForView(ctx, at, changes)
-		outage := errors.Is(err, ErrUnavailable) && !outdated.Is(err) || errors.Is(err, ErrInDoubt)
+		outage := (errors.Is(err, ErrUnavailable) && !outdated.Is(err)) || errors.Is(err, ErrInDoubt)
 		if db.timeout == nil || !outage || db.committer.stopped.Load() != nil {
 			return latest, err
 		}

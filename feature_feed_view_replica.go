@@ -47,7 +47,7 @@ func (db *DB) latestForView(m *machine, changes *bridge.Changes) (latest bridge.
 				s.records.add(m.encoded.tail.record(i))
 			}
 		}
-		if rate := changes.See.Rate(); changes.Copy && rate.First(&changes.See.Comparisons) || rate.Draw() {
+		if rate := changes.See.Rate(); (changes.Copy && rate.First(&changes.See.Comparisons)) || rate.Draw() {
 			s.suspect = changes.See
 		} else if !changes.Copy && changes.Origin == m.origin && changes.After >= m.encoded.seq {
 			return latest, nil

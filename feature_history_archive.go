@@ -25,7 +25,7 @@ func (l storedLog) compacted(ctx context.Context, base uint64) error {
 func (l storedLog) unarchiveAdvice(ctx context.Context, base uint64) string {
 	const remedy = `bring them back with Store.Unarchive or the command "compact -undo"`
 	switch s, err := l.Snapshot(ctx, base); {
-	case err != nil || s == nil || s.Removed == record.Unmarked && s.OwnReason() == record.SnapshotCompacted:
+	case err != nil || s == nil || (s.Removed == record.Unmarked && s.OwnReason() == record.SnapshotCompacted):
 		return "; if earlier records are archived, " + remedy
 	case s.Removed == record.Archived:
 		return "; earlier records are archived: " + remedy
@@ -220,7 +220,7 @@ func checkSegment(ctx context.Context, log storedLog, s *archive.Segment, base *
 	if n := len(s.Records); n > 0 {
 		end = s.Records[n-1].Seq
 	}
-	if s.Digest != fmt.Sprintf("%x", base.Digest) || end != s.To || r.chained && r.chain.At() != base.Digest {
+	if s.Digest != fmt.Sprintf("%x", base.Digest) || end != s.To || (r.chained && r.chain.At() != base.Digest) {
 		return fmt.Errorf("the segment's records end at %d with digest %x, but should end at %d with digest %x", end, r.chain.At(), s.To, base.Digest)
 	}
 	return nil

@@ -85,7 +85,7 @@ func (db *DB) correct(ctx context.Context, k *kind, id string, s *rebuiltState) 
 		return log.explainHeld(ctx, s.version(), wrapEngineError(k, id, err))
 	}
 	// A compaction may have removed the records from which the Rebuild computed this state.
-	if c.states[s.seq] == nil || c.head.Base > 0 && c.stale {
+	if c.states[s.seq] == nil || (c.head.Base > 0 && c.stale) {
 		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, so it may contain mistakes that Store.Rebuild corrected, and the records needed to recompute it have been removed%s", ErrCompacted, s.seq, rebuilt, log.unarchiveAdvice(ctx, c.head.Base))
 	}
 	st, err := k.decode(c.states[s.seq])

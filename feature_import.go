@@ -66,7 +66,7 @@ func (d importer) fill(ctx context.Context) error {
 		return d.startAt(r.Seq, r.Snapshot)
 	}
 	version := cmp.Or(r.Version, k.packed)
-	if r.First != nil || d.seq == 0 && (k.upcasts(version) || k.patched != nil && d.verbatim(version)) {
+	if r.First != nil || (d.seq == 0 && (k.upcasts(version) || (k.patched != nil && d.verbatim(version)))) {
 		if err := d.startFrom(version); err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func (d importer) fill(ctx context.Context) error {
 // rollback.
 func (d importer) verbatim(version uint64) bool {
 	k := d.m.kind
-	return k.upcasts(version) || d.r.History && version != k.packed || d.detached()
+	return k.upcasts(version) || (d.r.History && version != k.packed) || d.detached()
 }
 
 // detached reports whether the record or snapshot follows missing records or a rejected move, and so
@@ -143,7 +143,7 @@ func (d importer) importRecord(env *record.Envelope) error {
 		return d.add(env)
 	case d.verbatim(env.Version), k.untyped() && d.r.History && k.upcasts(d.h.Version): // A minor version may have no migration.
 		return d.importOther(env)
-	case d.seq > 0 && (k.upcasts(d.h.Version) || env.Version != k.packed && env.Version != d.h.Version):
+	case d.seq > 0 && (k.upcasts(d.h.Version) || (env.Version != k.packed && env.Version != d.h.Version)):
 		return fmt.Errorf("%w: the machine is at version %s: migrate it to the kind's current version before importing this event", ErrConflict, unpackVersion(d.h.Version))
 	}
 	return d.importEvent(env)
@@ -155,8 +155,8 @@ func (d importer) importRecord(env *record.Envelope) error {
 func (d importer) add(env *record.Envelope) error {
 	r := d.r
 	d.follow(env)
-	asWritten := d.verbatim(env.Version) && (r.History || r.To != "") ||
-		r.History && (env.Reason == reasonMigrated || env.Name != replacedName || d.m.kind.untyped())
+	asWritten := (d.verbatim(env.Version) && (r.History || r.To != "")) ||
+		(r.History && (env.Reason == reasonMigrated || env.Name != replacedName || d.m.kind.untyped()))
 	tail := record.IsStateTail(env.Payload)
 	if !asWritten && !tail {
 		return d.addRecord(env, false)
@@ -185,7 +185,7 @@ func (d importer) ownPhase() error {
 	k, version := d.m.kind, d.h.Version
 	mayBeNewer := d.h.Phase != "" && (d.r.Reason == reasonMigrated || d.r.Name == markedName || d.r.Snapshot != nil)
 	readAsOwn := version < k.packed && !k.upcasts(version) && d.r.Unknown == nil && !d.detached()
-	if (mayBeNewer && readAsOwn || !d.verbatim(version)) && !d.h.Deleted && !k.untyped() {
+	if ((mayBeNewer && readAsOwn) || !d.verbatim(version)) && !d.h.Deleted && !k.untyped() {
 		phase, err := k.phaseOf(d.value())
 		d.setPhase(phase)
 		return err

@@ -45,7 +45,7 @@ func (m *migrator) reinstate(ctx context.Context, d *draft, r *kindnote.Rollback
 	case n != nil && n.TakenBack == 0 && n.Differs && !m.starting && k.upcasts(d.h.Version):
 		return played, d.migrateHere(By(m.opt.Actor), Because(m.opt.Reason)) // Otherwise the older release could still drop it.
 	}
-	return played || r.Restore && !d.h.Deleted && d.h.Created <= r.Time && d.h.Active() > r.Time, nil
+	return played || (r.Restore && !d.h.Deleted && d.h.Created <= r.Time && d.h.Active() > r.Time), nil
 }
 
 // restoreNewer adds the record that makes n the machine's state again.
@@ -187,7 +187,7 @@ func (db *DB) noteRelease(k *kind) {
 	if k.untyped() || db.writable() != nil {
 		return
 	}
-	if k.isNew || len(k.migrations.starts) == 0 && !k.rolledBack {
+	if k.isNew || (len(k.migrations.starts) == 0 && !k.rolledBack) {
 		// No other version has written a machine, but one may have been rolled back before it did.
 		if releases, err := kindnote.ReadReleases(db.background, db.notes, k.stored); err == nil && releases.Rollback == nil {
 			return

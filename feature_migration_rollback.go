@@ -31,7 +31,7 @@ func (db *DB) setRollback(k *kind, r *rollback) (before *rollback) {
 	return before
 }
 
-func (r *rollback) blocks() bool { return r != nil && (r.noDown || r.canceling && r.begun.Restore) }
+func (r *rollback) blocks() bool { return r != nil && (r.noDown || (r.canceling && r.begun.Restore)) }
 
 // tryAll is the dry run that precedes a rollback. It returns an error if any machine fails.
 func (m *migrator) tryAll(ctx context.Context) error {
@@ -129,7 +129,7 @@ func (d *draft) goBack(ctx context.Context) error {
 		}
 		return nil
 	}
-	if r.noDown || d.m.newer != nil && d.m.newer.TakenBack == r.begun.ID() {
+	if r.noDown || (d.m.newer != nil && d.m.newer.TakenBack == r.begun.ID()) {
 		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: retry the write in the older release", ErrUnavailable, r.to)
 	}
 	if err := d.encodeState(); err != nil {
@@ -181,7 +181,7 @@ func (db *DB) finishRollbacks(ctx context.Context) {
 		}
 		written = false
 		for _, r := range all {
-			written = r.writes.Swap(0) > 0 && ctx.Err() == nil || written
+			written = (r.writes.Swap(0) > 0 && ctx.Err() == nil) || written
 		}
 	}
 }
@@ -270,7 +270,7 @@ func (d *draft) newerState(r *rollback, now []byte, up any, takesBack bool) *rec
 		return d.newer
 	}
 	n := &record.Newer{Version: k.packed, State: k.shown(now), Differs: takesBack || !k.hasValues(up, now)}
-	if d.h.Deleted || !n.Differs && (k.patched == nil || !k.upcasts(r.to.pack())) {
+	if d.h.Deleted || (!n.Differs && (k.patched == nil || !k.upcasts(r.to.pack()))) {
 		return nil
 	}
 	if r.restore && n.Differs {
@@ -352,7 +352,7 @@ func (m *migrator) tryBack(ctx context.Context, u *upcaster, r *rebuiltState) (*
 		return c, err
 	}
 	newer := 0 // See newerState.
-	if lossy := !r.head.Deleted && !k.hasValues(st, now); lossy || c.TakenBack > 0 || k.patched != nil && k.upcasts(old.version) {
+	if lossy := !r.head.Deleted && !k.hasValues(st, now); lossy || c.TakenBack > 0 || (k.patched != nil && k.upcasts(old.version)) {
 		if newer = len(k.shown(now)); lossy {
 			m.lossy.Add(1)
 		}
@@ -473,7 +473,7 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 				p.head.FollowTime(env)
 			}
 			return engine.Stop
-		case env.Reason != reasonMigrated && env.Name != markedName && env.Name != deletedName || reinstates(env):
+		case (env.Reason != reasonMigrated && env.Name != markedName && env.Name != deletedName) || reinstates(env):
 			p.later++
 		}
 		return nil
@@ -491,7 +491,7 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 	if !k.strategy.keepsEvents() {
 		unread = head.Seq // An earlier strategy may have left records after the base.
 	}
-	p.uncertain = p.uncertain || unread > p.seq && h.Active() != p.head.Active()
+	p.uncertain = p.uncertain || (unread > p.seq && h.Active() != p.head.Active())
 	if unread > p.seq {
 		p.later += max(0, int(unread-p.seq)-migrated)
 	}
@@ -528,7 +528,7 @@ func (m *migrator) olderPhase(ctx context.Context, u *upcaster, old *olderPoint,
 	}
 	// An earlier rollback may have stored the name of yet another version.
 	env, pos, err := m.db.logOf(k, u.id).Record(ctx, last.seq)
-	if err != nil || env.Reason == reasonMigrated || pos == 0 && last.byMigration {
+	if err != nil || env.Reason == reasonMigrated || (pos == 0 && last.byMigration) {
 		return ""
 	}
 	then := replay{kind: k, id: u.id}
@@ -634,7 +634,7 @@ func (m *migrator) refusal() error {
 // Kind.Without, or be a minor version that this database has skipped. The command rollback lists
 // all such fields for the operator instead, whose consent then covers them.
 func (m *migrator) warnOfExtraField(id string, state []byte) {
-	if m.warned.Load() || m.previous != nil && (!m.opt.DryRun || m.opt.To.Major == m.kind.version.Major) {
+	if m.warned.Load() || (m.previous != nil && (!m.opt.DryRun || m.opt.To.Major == m.kind.version.Major)) {
 		return
 	}
 	var extra []string

@@ -243,7 +243,7 @@ func (r *recoverer) rebuildAt(ctx context.Context, p Point) (state, best *rebuil
 		return nil, nil, err
 	}
 	status := report.Restored
-	if p.what == pointLatest && (len(tried) == 0 || state.source != record.SourceReplaced && state.outside() == "") {
+	if p.what == pointLatest && (len(tried) == 0 || (state.source != record.SourceReplaced && state.outside() == "")) {
 		status = report.Healthy // An older snapshot gives the same state, so it also counts.
 	}
 	r.report(status, state)
@@ -253,7 +253,7 @@ func (r *recoverer) rebuildAt(ctx context.Context, p Point) (state, best *rebuil
 // checkChosen refuses a past state that is not what was played, unless the machine cannot be loaded.
 // Any state is then better than none.
 func (r *recoverer) checkChosen(ctx context.Context, s *rebuiltState) error {
-	if s.applied == 0 && s.tailEnd == 0 || s.seq == s.stored.Seq {
+	if (s.applied == 0 && s.tailEnd == 0) || s.seq == s.stored.Seq {
 		return nil
 	}
 	_, err := r.db.rebuildUnchecked(ctx, r.kind, r.id, s.stored.Seq)
@@ -440,7 +440,7 @@ func (r *allRecoverer) machines(ctx context.Context, kinds []*kind) (out []machi
 				return nil, err
 			}
 			at := stored(h.Head.Updated)
-			if h.Err != nil || (since.IsZero() || !at.Before(since)) && (until.IsZero() || !at.After(until)) {
+			if h.Err != nil || ((since.IsZero() || !at.Before(since)) && (until.IsZero() || !at.After(until))) {
 				out = append(out, machineID{k, h.ID})
 			}
 		}

@@ -441,7 +441,7 @@ func (r retained) ExpireSegments(ctx context.Context, id string, old retention.C
 		if err != nil {
 			return res, log.explain(ctx, seen, err)
 		}
-		overlap = overlap || cut > 0 && s.After != cut
+		overlap = overlap || (cut > 0 && s.After != cut)
 		pos, time := lastRecordIn(s)
 		if res.Next == engine.All && old.Covers(pos, min(time, h.Updated)) {
 			expired, cut = append(expired, listed), s.To

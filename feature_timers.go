@@ -150,7 +150,7 @@ func (k *kind) hasTimer(h *Head) bool { return h.Seq > 0 && !h.Deleted && !k.fin
 // extended it since. It does not apply to a deadline that a later move has set.
 func (db *DB) postponed(k *kind, st *any, h Head, t record.Timing, due time.Time) time.Time {
 	at := timers.Micros(due)
-	if due.IsZero() || t.Postponed == 0 || at > t.Resumed && !db.extended(k, st, h, at, t.Resumed) {
+	if due.IsZero() || t.Postponed == 0 || (at > t.Resumed && !db.extended(k, st, h, at, t.Resumed)) {
 		return due
 	}
 	return stored(at + t.Postponed)
@@ -513,7 +513,7 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 	if r.enc, err = k.encode(k.value(s.st)); err == nil {
 		r.enc, err = k.adopt(r.enc)
 	}
-	if err != nil || k.timer == nil && k.resume == nil {
+	if err != nil || (k.timer == nil && k.resume == nil) {
 		return r, err
 	}
 	resumed := &rebuiltState{seq: s.seq, head: s.head}
@@ -579,7 +579,7 @@ func (d *draft) lostExtension(s *rebuiltState, r resumption, since, due int64) t
 // the next record that counts as activity (see Head.Updated), or the draft's time if there is no
 // such record. If the log cannot tell, endOf returns the time at which s became current.
 func (d *draft) endOf(ctx context.Context, id string, s *rebuiltState) (int64, error) {
-	if s.stored.Number == 0 || s.seq >= s.stored.Seq && (id != d.m.id || s.seq >= d.m.seq) {
+	if s.stored.Number == 0 || (s.seq >= s.stored.Seq && (id != d.m.id || s.seq >= d.m.seq)) {
 		return d.now, nil
 	}
 	ended, next := s.head.Active(), s.seq+1

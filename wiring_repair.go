@@ -45,7 +45,7 @@ func (b bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result,
 		return r, err
 	}
 	r, err = b.db.repairMachine(ctx, k, &q)
-	r.Conflict = errors.Is(err, edit.ErrChanged) || q.IfSeq != 0 && errors.Is(err, ErrConflict)
+	r.Conflict = errors.Is(err, edit.ErrChanged) || (q.IfSeq != 0 && errors.Is(err, ErrConflict))
 	return r, err
 }
 
@@ -94,7 +94,7 @@ func (db *DB) takenOver(ctx context.Context, k *kind, id string, seq uint64) (ta
 		return false
 	}
 	_, _ = db.logOf(k, id).Walk(ctx, machinelog.Records(seq, engine.All), func(e *machinelog.Entry) error {
-		taken = taken || e.Record != nil && slices.Contains(e.Record.Tags, record.TagNewGame)
+		taken = taken || (e.Record != nil && slices.Contains(e.Record.Tags, record.TagNewGame))
 		return nil
 	})
 	return taken

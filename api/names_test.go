@@ -75,7 +75,7 @@ func goList(t *testing.T, dir string, args ...string) (packages []listedPackage)
 func isPublic(path string) bool {
 	rest, ours := strings.CutPrefix(path, module)
 	parts := strings.Split(rest, "/")
-	return ours && !slices.Contains(parts, "internal") && (len(parts) < 2 || parts[1] != "examples" && parts[1] != "tests")
+	return ours && !slices.Contains(parts, "internal") && (len(parts) < 2 || (parts[1] != "examples" && parts[1] != "tests"))
 }
 
 // A lister lists the public API of packages, one feature per line. It ignores parameter names, and
@@ -122,7 +122,7 @@ func aliased(o types.Object) *types.Named {
 
 // reachable reports whether applications can name a type in the package that declares it.
 func reachable(o types.Object) bool {
-	return o.Pkg() == nil || o.Exported() && !slices.Contains(strings.Split(o.Pkg().Path(), "/"), "internal")
+	return o.Pkg() == nil || (o.Exported() && !slices.Contains(strings.Split(o.Pkg().Path(), "/"), "internal"))
 }
 
 // place returns the path of a package, abbreviated if the package is ours.

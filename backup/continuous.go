@@ -284,7 +284,7 @@ func (c *Continuous) awaitLog(ctx context.Context, change uint64) error {
 	for {
 		c.mu.Lock()
 		queued := len(c.queue) > 0 && c.queue[0].header.First <= change
-		waits := queued || c.packed > 0 && c.packed <= change
+		waits := queued || (c.packed > 0 && c.packed <= change)
 		if queued {
 			signal(c.flush)
 		}
@@ -307,7 +307,7 @@ func (c *Continuous) Stats() report.ContinuousStats {
 	if !c.oldest.IsZero() {
 		s.Behind = max(time.Since(c.oldest), 0)
 	}
-	s.Incomplete = s.Copies == 0 && !c.writer.linked || c.broken > c.copied
+	s.Incomplete = (s.Copies == 0 && !c.writer.linked) || c.broken > c.copied
 	s.Stalled = c.stall.duration(&s)
 	// If nothing can be stored at all, report that now rather than after a minute.
 	if c.writer.g.Name == "" && s.CopyError == "" {

@@ -75,7 +75,7 @@ func (d dir) Swap(_ context.Context, name, version string, data []byte) (string,
 		last = slices.Max(numbers)
 	}
 	_, plain := os.Stat(parent[:len(parent)-len(versionsSuffix)])
-	if version == "" && (last > 0 || plain == nil) || version != "" && (last == 0 || version != strconv.FormatUint(last, 10)) {
+	if (version == "" && (last > 0 || plain == nil)) || (version != "" && (last == 0 || version != strconv.FormatUint(last, 10))) {
 		return "", ErrChanged
 	}
 	next := strconv.FormatUint(last+1, 10)

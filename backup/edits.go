@@ -31,7 +31,7 @@ type tailSwitch struct {
 func (t *tails) add(c *engine.Change, repeated uint64) {
 	advanced := c.Pos > t.pos
 	t.last, t.pos, t.lsn = c.Number, c.Pos, c.LSN
-	if c.Number <= repeated+1 || !advanced && !c.Edit {
+	if c.Number <= repeated+1 || (!advanced && !c.Edit) {
 		return
 	}
 	now := continuous.TailRecord

@@ -98,7 +98,7 @@ var errLogEnd = errors.New("cannot read where the previous run's log ends")
 // link. But if g has a later full copy, the result is nil. The server that writes g is then
 // probably still running, and may prune the older copy that the link depends on.
 func followedRestore(g *continuous.Generation, change uint64) *continuous.Link {
-	if n := len(g.Copies); change > g.Last() || n > 0 && g.Copies[n-1].Change > change {
+	if n := len(g.Copies); change > g.Last() || (n > 0 && g.Copies[n-1].Change > change) {
 		return nil
 	}
 	return &continuous.Link{Generation: g.Name, Change: change, First: 1}

@@ -239,7 +239,7 @@ func (f *finder) neededGaps() map[*continuous.Generation][]Gap {
 		if before == nil || before.Number >= g.Number {
 			continue
 		}
-		if linked[before] || len(before.Copies) > 0 && before.Copies[0].Change <= s.Follows.Change {
+		if linked[before] || (len(before.Copies) > 0 && before.Copies[0].Change <= s.Follows.Change) {
 			linked[g], left[before] = true, max(left[before], s.Follows.Change)
 		}
 	}

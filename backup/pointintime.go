@@ -155,7 +155,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 		one, err := f.findIn(ctx, end, when)
 		if e, ok := errors.AsType[*MomentError](err); ok {
 			refused = cmp.Or(refused, err)
-			if e.Why != errNoMoment || when.Pos > 0 && when.Pos <= end.Pos() {
+			if e.Why != errNoMoment || (when.Pos > 0 && when.Pos <= end.Pos()) {
 				lacking = append(lacking, end)
 			}
 			continue
@@ -186,7 +186,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 
 // same reports whether two targets are the same state.
 func (f *finder) same(a, b target) bool {
-	return a == b || a.until > 0 && a.until == b.until && f.Common(a.g, b.g) >= a.until
+	return a == b || (a.until > 0 && a.until == b.until && f.Common(a.g, b.g) >= a.until)
 }
 
 // findIn is like find, but searches only the timeline that ends with the generation end.
@@ -254,14 +254,14 @@ func (f *finder) findPos(end *continuous.Generation, when Moment) (to target, _ 
 // later than the time. If all of them are later, it selects the first.
 func (f *finder) findBoth(ctx context.Context, end *continuous.Generation, when Moment) (target, error) {
 	for _, g := range f.Ancestors(end) {
-		if s := f.Starts[g]; s != nil && s.Pos > when.Pos || min(g.Pos(), f.own(g, end)) < when.Pos {
+		if s := f.Starts[g]; (s != nil && s.Pos > when.Pos) || min(g.Pos(), f.own(g, end)) < when.Pos {
 			continue
 		}
 		if change := changeNamed(g, when); change > 0 {
 			return f.withoutLate(target{g: g, change: change, pos: when.Pos}, end), nil
 		}
 		one, err := targetAt(ctx, f.Client, g, when, when.Time, when.Pos)
-		if err != nil || one.change > 0 && one.pos == when.Pos {
+		if err != nil || (one.change > 0 && one.pos == when.Pos) {
 			return f.withoutLate(one, end), err
 		}
 	}
@@ -290,7 +290,7 @@ func changeNamed(g *continuous.Generation, when Moment) (change uint64) {
 // fewer records comes from an outdated copy of the file that was opened but only read.
 func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when Moment, t time.Time) (to target, _ error) {
 	better := func(pos uint64) bool {
-		return to.g == nil || pos > to.pos || pos == to.pos && to.parted && len(f.routes(to)) == 0
+		return to.g == nil || pos > to.pos || (pos == to.pos && to.parted && len(f.routes(to)) == 0)
 	}
 	parted := false
 	for _, g := range f.Ancestors(end) {
@@ -308,7 +308,7 @@ func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when 
 			return to, err
 		}
 		if one.change > 0 && better(one.pos) {
-			parted = one.parted || parted && one.pos == to.pos
+			parted = one.parted || (parted && one.pos == to.pos)
 			to = f.withoutLate(one, end)
 		}
 	}

@@ -154,7 +154,7 @@ func (p *pruner) copies(ctx context.Context) error {
 	for i := 0; i < len(copies)-p.keep && (p.most == 0 || p.removed.Copies < p.most); i++ {
 		old := copies[i]
 		needed := min(age(i), age(i+1)) <= p.keepFor // A copy is also needed to restore the time until the next one.
-		if stays[old.g.Object(old.Name())] || needed && !(age(i) > thinAfter && old.redundant(before, &copies[i+1])) {
+		if stays[old.g.Object(old.Name())] || (needed && !(age(i) > thinAfter && old.redundant(before, &copies[i+1]))) {
 			before = &copies[i]
 			continue
 		}
@@ -225,7 +225,7 @@ func (f *finder) uselessLogs(busy []string) map[*continuous.Generation]uint64 {
 	reached := map[string]bool{} // generations whose log has a full copy before its end
 	for i, g := range f.All {
 		s := f.Starts[g]
-		if s == nil && g.Started || slices.Contains(busy, busyName(g.Opening)) { // Its start object is unreadable, or its first copy may be in progress.
+		if (s == nil && g.Started) || slices.Contains(busy, busyName(g.Opening)) { // Its start object is unreadable, or its first copy may be in progress.
 			reached[g.Name] = true
 			continue
 		}
@@ -276,7 +276,7 @@ func (p *pruner) unedited(ctx context.Context) error {
 	return p.remove(ctx, slices.DeleteFunc(names, func(name string) bool {
 		dir, ok := strings.CutPrefix(name, continuous.UneditedIn)
 		g := p.Named(dir)
-		return !ok || continuous.ParseGeneration(dir) == nil || g != nil && len(g.Log) > 0
+		return !ok || continuous.ParseGeneration(dir) == nil || (g != nil && len(g.Log) > 0)
 	}), new(int))
 }
 

@@ -36,7 +36,7 @@ func (c *Continuous) edited(first, last uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	within := func(s tailSwitch) bool { return s.tail == continuous.TailEdit && first <= s.change && s.change <= last }
-	return first <= last && c.tails.after(first) == continuous.TailEdit || slices.ContainsFunc(c.tails.switches, within)
+	return (first <= last && c.tails.after(first) == continuous.TailEdit) || slices.ContainsFunc(c.tails.switches, within)
 }
 
 // lastEdited returns the value of h.Edited for the new full copy h. That is the copy's own time if
@@ -44,7 +44,7 @@ func (c *Continuous) edited(first, last uint64) bool {
 // reports whether h is the first full copy in the backup.
 func (c *copier) lastEdited(h *continuous.CopyHeader, first bool) time.Time {
 	b := &c.latest
-	if !first && (b.hidden || !b.watched) || c.backup.edited(b.unedited+1, h.Change) || b.header.Edited.After(h.Time) {
+	if (!first && (b.hidden || !b.watched)) || c.backup.edited(b.unedited+1, h.Change) || b.header.Edited.After(h.Time) {
 		return h.Time
 	}
 	return b.header.Edited

@@ -47,7 +47,7 @@ func (r *routeReader) plan(i int, next uint64) (plan []continuous.PlacedSegment)
 			if next > part.last || s.First > next {
 				break
 			}
-			if s.Last < next || len(r.unusable) > 0 && r.unusable[part.g.Object(s.Name())] {
+			if s.Last < next || (len(r.unusable) > 0 && r.unusable[part.g.Object(s.Name())]) {
 				continue
 			}
 			plan, next = append(plan, continuous.PlacedSegment{Generation: part.g, Segment: s}), s.Last+1

@@ -235,8 +235,8 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 				}
 				group := len(change.Bytes) > 0 && change.Bytes[0] == continuous.GroupChange
 				rekeyed := !group && len(change.Bytes) <= 1 // A change without updates means that the file was re-encrypted.
-				b.hidden = b.hidden || rekeyed || group && !seen(next)
-				b.changed = b.changed || b.hidden || change.Pos > way.copy.Pos || group && own && c.backup.edited(next, next)
+				b.hidden = b.hidden || rekeyed || (group && !seen(next))
+				b.changed = b.changed || b.hidden || change.Pos > way.copy.Pos || (group && own && c.backup.edited(next, next))
 				if own && !b.changed {
 					b.unedited = next
 				}
@@ -244,7 +244,7 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 				b.read[part.g.Name] = next
 				next++
 			}
-			if b.segments++; b.segments >= maxSegments || b.changed && b.bytes >= limit || b.bytes >= max(limit, maxIdleLog) {
+			if b.segments++; b.segments >= maxSegments || (b.changed && b.bytes >= limit) || b.bytes >= max(limit, maxIdleLog) {
 				b.hidden = b.hidden || !own || !seen(next)
 				return true, nil
 			}

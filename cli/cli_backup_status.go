@@ -48,7 +48,7 @@ func isBroken(err error) bool {
 	if ok && (errors.Is(err, backup.ErrEmpty) || errors.As(err, new(*backup.HistoriesError))) {
 		return false
 	}
-	return errors.Is(err, savepoint.ErrCorrupt) || ok && (errors.Is(err, fs.ErrNotExist) || e.Wanted.Pos == 0 && e.Wanted.Time.IsZero() && e.Wanted.Generation == "")
+	return errors.Is(err, savepoint.ErrCorrupt) || (ok && (errors.Is(err, fs.ErrNotExist) || (e.Wanted.Pos == 0 && e.Wanted.Time.IsZero() && e.Wanted.Generation == "")))
 }
 
 // withBackupStatus wraps a command's function so that a script can tell its errors apart, by the

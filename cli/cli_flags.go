@@ -66,7 +66,7 @@ func (c *call) parse(args []string) error {
 		return err
 	}
 	least, most := c.command.arity()
-	if n := len(c.args); n < least || most >= 0 && n > most {
+	if n := len(c.args); n < least || (most >= 0 && n > most) {
 		problem := "too many arguments"
 		if n < least {
 			problem = "missing argument"

@@ -101,7 +101,7 @@ func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...disp
 	}
 	data := display.Join(changes)
 	var below []display.Change
-	if n := utf8.RuneCountInString(r.Because + data); !p.wide && (n > maxInline || p.named && n > term.MinEvent) {
+	if n := utf8.RuneCountInString(r.Because + data); !p.wide && (n > maxInline || (p.named && n > term.MinEvent)) {
 		data, below = "", changes
 	}
 	if r.Event != nil && changes == nil {
@@ -153,7 +153,7 @@ func (p *recordPrinter) shown(r *savepoint.AnyRecord) any {
 	}
 	said := make(map[string]any, len(fields))
 	for name, v := range fields {
-		if name != graph.MetaKey && (v != nil && v != "" || r.Name == record.Changed) {
+		if name != graph.MetaKey && ((v != nil && v != "") || r.Name == record.Changed) {
 			said[name] = v
 		}
 	}

@@ -35,7 +35,7 @@ type logRow struct {
 
 func (p *historyPrinter) add(ctx context.Context, r *savepoint.AnyRecord, err error) {
 	p.held = append(p.held, logRow{AnyRecord: *r, err: err})
-	if !p.newest || p.c.json || len(p.held) >= p.printed+firstBatch || len(p.held) == 1 && !p.history.IsSave(&r.Meta) {
+	if !p.newest || p.c.json || len(p.held) >= p.printed+firstBatch || (len(p.held) == 1 && !p.history.IsSave(&r.Meta)) {
 		p.flush(ctx)
 	}
 }

@@ -211,7 +211,7 @@ func TestSlips_ImportTwice(t *testing.T) {
 	for _, log := range logs {
 		for _, between := range []string{"nothing", "play", "compact", "play and compact", "redact", "snapshots", "snapshots and play"} {
 			t.Run(log.name+"/"+between, func(t *testing.T) {
-				long.Sample(t, between == "snapshots" || between == "play" && log.name == "future")
+				long.Sample(t, between == "snapshots" || (between == "play" && log.name == "future"))
 				t.Parallel()
 				dir := t.TempDir()
 				path, mapping := filepath.Join(dir, "a.db"), filepath.Join(dir, "map.json")

@@ -78,7 +78,7 @@ func bashScript(c *call) string {
 
 // letter replaces a character that is not valid in a shell function name with an underscore.
 func letter(r rune) rune {
-	if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
+	if (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9') {
 		return r
 	}
 	return '_'

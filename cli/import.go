@@ -501,7 +501,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 		m.otherRules = true
 	}
 	if l.Name != jsonl.SnapshotName {
-		m.deleted = l.Name == record.Deleted || l.Snapshot != nil && l.Snapshot.Deleted
+		m.deleted = l.Name == record.Deleted || (l.Snapshot != nil && l.Snapshot.Deleted)
 	}
 	i.waiting = append(i.waiting, waitingLine{ack.(*savepoint.Ack), &jsonl.Line{Number: l.Number}, !l.IsAuxiliary()})
 	return i.noteDifference(ctx, m, l)

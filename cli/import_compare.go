@@ -71,7 +71,7 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 			return i.c.reader(i.db).Stored(ctx, m.named(), r.Name, savepoint.V(record.SplitVersion(r.Version)), doc)
 		}
 		what = m.difference(l, r, text)
-		if what == "" && (l.RoughTime && l.Time != r.Time || l.WithoutNulls != nil && m.dataDifference(l.EventDoc, r, text) != "") {
+		if what == "" && ((l.RoughTime && l.Time != r.Time) || (l.WithoutNulls != nil && m.dataDifference(l.EventDoc, r, text) != "")) {
 			i.inexact++
 		}
 		return what, true, nil
@@ -94,7 +94,7 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *jsonl.Line, seq uint6
 		if err != nil {
 			return "", false, err
 		}
-		if s.Seq != seq || s.Err != nil || tagged && len(s.Tags) == 0 {
+		if s.Seq != seq || s.Err != nil || (tagged && len(s.Tags) == 0) {
 			continue
 		}
 		at, reason := s.Updated, l.Reason
@@ -128,7 +128,7 @@ func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uin
 		}
 	}
 	head, stored, err := storedAt(ctx, i.db, m.named(), m.id, savepoint.AtSeq(seq))
-	if err != nil || head.Upcast && isKeepState(other) { // All versions of a keep kind share one Go type, so they cannot be compared.
+	if err != nil || (head.Upcast && isKeepState(other)) { // All versions of a keep kind share one Go type, so they cannot be compared.
 		return ""
 	}
 	state, err := codec.Document(stored.State)

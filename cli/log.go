@@ -59,7 +59,7 @@ or your kind's Go types.`,
 				}
 				records := func(yield func(savepoint.AnyRecord, error) bool) {
 					for r, err := range d.records(ctx, head, r) {
-						outside := !since.IsZero() && r.Time.Before(since.Time) || !until.IsZero() && r.Time.After(until.Time)
+						outside := (!since.IsZero() && r.Time.Before(since.Time)) || (!until.IsZero() && r.Time.After(until.Time))
 						if (err != nil || !outside) && !yield(r, err) {
 							return
 						}
@@ -73,7 +73,7 @@ or your kind's Go types.`,
 				switch {
 				case !byField:
 					err = p.printRecords(ctx, records, most)
-				case base > r.After && (base >= head.Seq || r.To > 0 && base >= r.To):
+				case base > r.After && (base >= head.Seq || (r.To > 0 && base >= r.To)):
 					err = errors.New("-field has no states to compare: " + gone)
 				default:
 					err = p.printField(ctx, records, &field, most)

@@ -91,7 +91,7 @@ func (f *recoverFlags) one(ctx context.Context, c *call) error {
 		if d.live == nil && rep.Status != report.Healthy {
 			c.warnOfUpgrade(head)
 		}
-		if rep.Status == report.Healthy || f.dryRun && c.json {
+		if rep.Status == report.Healthy || (f.dryRun && c.json) {
 			return "", printRecover(c, rep)
 		}
 		what := fmt.Sprintf("%s/%s, now at record %d, will be recovered to its state after record %d.", head.Kind, head.ID, rep.Head, rep.Seq)

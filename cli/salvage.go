@@ -88,7 +88,7 @@ func printSalvage(c *call, r *engine.SalvageReport) {
 		if m.Head {
 			fmt.Fprint(c.out, " its head was rebuilt;")
 		}
-		if m.Seq == 0 || len(m.Lost) == 1 && m.Lost[0].From == 1 && m.Lost[0].To == m.Seq && !m.Newest {
+		if m.Seq == 0 || (len(m.Lost) == 1 && m.Lost[0].From == 1 && m.Lost[0].To == m.Seq && !m.Newest) {
 			fmt.Fprintln(c.out, " nothing could be salvaged")
 		} else if m.Newest {
 			fmt.Fprintln(c.out, " its latest state is intact")

@@ -166,7 +166,7 @@ const maxReasons = 10
 func printReasons(ctx context.Context, c *call, d *database, h *savepoint.Head, between savepoint.EventRange) {
 	printed := 0
 	for r, err := range d.Events(ctx, h.Kind, h.ID, between) {
-		if err != nil || r.Because == "" && !display.IsNewGame(&r.Meta) { // Both states are exact anyway.
+		if err != nil || (r.Because == "" && !display.IsNewGame(&r.Meta)) { // Both states are exact anyway.
 			continue
 		}
 		if printed++; printed > maxReasons {

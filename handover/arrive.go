@@ -285,7 +285,7 @@ func (p *process) follow(old *peer, finish func()) {
 
 // adopt takes over the connection that m carries, if any.
 func (p *process) adopt(m message) {
-	if m.Type != msgConnection && m.Type != msgPrivate || m.file == nil {
+	if (m.Type != msgConnection && m.Type != msgPrivate) || m.file == nil {
 		return
 	}
 	defer m.file.Close()

@@ -130,7 +130,7 @@ func (c *plainConn) Read(b []byte) (n int, err error) {
 		n = copy(b, c.unread)
 		c.unread = c.unread[n:]
 	} else {
-		n, err = c.readOrMove(b, !c.used || c.waiting && c.deadlines < 2 && len(b) == c.bufferSize)
+		n, err = c.readOrMove(b, !c.used || (c.waiting && c.deadlines < 2 && len(b) == c.bufferSize))
 	}
 	if n > 0 {
 		c.used, c.waiting = true, false

@@ -28,7 +28,7 @@ func (p *process) canReach(old *peer, welcome message) bool {
 		return *welcome.Reachable
 	}
 	// Listen may return a socket from another network on purpose, as in socket activation.
-	return p.Listen != nil && old.pid != 0 || !absentHere(welcome.Local)
+	return (p.Listen != nil && old.pid != 0) || !absentHere(welcome.Local)
 }
 
 // awaitStop waits until the old process, which is in another network, stops serving. This process

@@ -206,7 +206,7 @@ func (c *relayedConn) restore(w http.ResponseWriter, r *http.Request) {
 	}
 	proto := c.proto
 	// An older release relays everything as HTTP/1.1, and does not name the client's protocol.
-	if proto == "" && (c.tls != nil && c.tls.NegotiatedProtocol == "h2" || isGRPC(r.Header)) {
+	if proto == "" && ((c.tls != nil && c.tls.NegotiatedProtocol == "h2") || isGRPC(r.Header)) {
 		proto = "HTTP/2.0"
 		r.Header.Del("Connection")
 		r.TransferEncoding = nil

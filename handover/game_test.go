@@ -219,7 +219,7 @@ func (l *stepLogger) Handle(_ context.Context, r slog.Record) error {
 	line, pause := fmt.Sprint(r.Time.Format("05.000 "), r.Level, " ", r.Message, " "), false
 	for a := range r.Attrs {
 		line += fmt.Sprintf("[%v]", a)
-		pause = pause || a.Key == "step" && a.Value.String() == l.pauseAt
+		pause = pause || (a.Key == "step" && a.Value.String() == l.pauseAt)
 	}
 	_, err := fmt.Fprintln(l.out, line)
 	if pause && !l.paused.Swap(true) {

@@ -96,7 +96,7 @@ func (port *privatePort) isAt(addr string) bool {
 	if err != nil || a.Port != own.Port || a.Zone != own.Zone {
 		return false
 	}
-	return a.IP.Equal(own.IP) || own.IP.IsUnspecified() && (a.IP == nil || a.IP.IsUnspecified())
+	return a.IP.Equal(own.IP) || (own.IP.IsUnspecified() && (a.IP == nil || a.IP.IsUnspecified()))
 }
 
 // acceptPrivate starts accepting private connections, unless an earlier term has done so.

@@ -238,7 +238,7 @@ func (q *request) Flush() { _ = q.FlushError() } // The next write reports the e
 
 func (q *request) FlushError() error {
 	// The forwarder flushes every response of unknown length.
-	stream := !q.forwarded && (q.safe || q.grpc && q.hasBody.Load())
+	stream := !q.forwarded && (q.safe || (q.grpc && q.hasBody.Load()))
 	if !q.respond(stream || strings.HasPrefix(q.Header().Get("Content-Type"), "text/event-stream")) {
 		return errAbandoned
 	}

@@ -57,7 +57,7 @@ func (h *handler) days(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	c := counts{Kind: q.Get("kind"), Days: []counted{}, Events: []counted{}, Paths: []counted{}, Actors: []counted{}}
-	i := slices.IndexFunc(kinds, func(k savepoint.KindInfo) bool { return k.Name == c.Kind || c.Kind == "" && k.Machines+k.Deleted > 0 })
+	i := slices.IndexFunc(kinds, func(k savepoint.KindInfo) bool { return k.Name == c.Kind || (c.Kind == "" && k.Machines+k.Deleted > 0) })
 	if i < 0 && c.Kind != "" {
 		return refusef(http.StatusNotFound, "unknown kind %.60q: the overview lists all kinds", c.Kind)
 	} else if i < 0 {

@@ -138,7 +138,7 @@ func (s *search) run() (next string, err error) {
 	heads, err := s.handler.heads.get(s.ctx, s.handler.db)
 	if err == nil && heads == nil {
 		next, err := s.fromRecords("")
-		if errors.Is(err, savepoint.ErrUnsupported) || err == nil && next == "" && len(s.found) == 0 { // the engine cannot query, or the kinds keep no records
+		if errors.Is(err, savepoint.ErrUnsupported) || (err == nil && next == "" && len(s.found) == 0) { // the engine cannot query, or the kinds keep no records
 			return s.list()
 		}
 		return next, err
@@ -206,7 +206,7 @@ func (s *search) fromHeads(heads []listed) (next string) {
 	before, err := strconv.ParseUint(strings.TrimPrefix(s.next, byPosition), 10, 64)
 	for i := range heads {
 		h := &heads[i]
-		if err == nil && h.Pos >= before || s.kind != "" && h.Kind != s.kind || h.problem == nil && !s.matches(&h.Head) {
+		if (err == nil && h.Pos >= before) || (s.kind != "" && h.Kind != s.kind) || (h.problem == nil && !s.matches(&h.Head)) {
 			continue
 		}
 		if len(s.found) >= s.most && h.Pos > 0 {
@@ -271,7 +271,7 @@ func (s *search) list() (next string, err error) {
 	fromKind, after, _ := strings.Cut(strings.TrimPrefix(s.next, byID), "\x00")
 	for i := range kinds {
 		name := kinds[i].Name
-		if s.kind != "" && name != s.kind || name < fromKind {
+		if (s.kind != "" && name != s.kind) || name < fromKind {
 			continue
 		}
 		if name != fromKind {

@@ -154,7 +154,7 @@ func (c *condition) values(state map[string]any, visit func([]step, any)) {
 		}
 	}
 	walk(state, make([]step, 0, 8), func(path []step, v any) {
-		if endsWith(path, c.path) || c.dotted != nil && endsWith(path, c.dotted) {
+		if endsWith(path, c.path) || (c.dotted != nil && endsWith(path, c.dotted)) {
 			visit(path, v)
 		}
 	})

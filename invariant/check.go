@@ -134,7 +134,7 @@ func (r *Rules) Check(ctx context.Context, db *savepoint.DB, o savepoint.ListOpt
 		}
 		run := checking{checker: c, db: db, frames: framer{terms: c.terms}, unseen: slices.Clone(c.optional), yield: yield}
 		for h, err := range db.List(ctx, c.kind, o) {
-			if err != nil && !run.fail(ctx, h.ID, err) || err == nil && !run.machine(ctx, h.ID) {
+			if (err != nil && !run.fail(ctx, h.ID, err)) || (err == nil && !run.machine(ctx, h.ID)) {
 				return
 			}
 		}

@@ -104,7 +104,7 @@ func reaches(own, other map[string]string, from, to string, ahead int, takes boo
 	case "B":
 		ok = diagonal
 	case "P":
-		ok = takes && diagonal && dy == ahead || !takes && dx == 0 && (dy == ahead || dy == 2*ahead)
+		ok = (takes && diagonal && dy == ahead) || (!takes && dx == 0 && (dy == ahead || dy == 2*ahead))
 	}
 	for i := 1; ok && i < steps; i++ {
 		square := []byte{from[0] + byte(i*dx/steps), from[1] + byte(i*dy/steps)}

@@ -263,7 +263,7 @@ type condition struct {
 
 func (w *condition) covers(c cell) bool {
 	name, ok := c.on(w.axis)
-	return w.axis == always || ok && slices.Contains(w.names, name) != w.except
+	return w.axis == always || (ok && slices.Contains(w.names, name) != w.except)
 }
 
 // A claim is the internal form of a rule. It states that the numbers that a probe measures stay

@@ -185,7 +185,7 @@ func (l *learner) study(ctx context.Context, i int, fn func(*state, *frame) erro
 	err := l.read(ctx, i, func(s *state) error {
 		f := frames.frame(s)
 		for j, t := range l.terms.all {
-			optional[j] = optional[j] || t.op == opField && f.column(t).lacks != nil
+			optional[j] = optional[j] || (t.op == opField && f.column(t).lacks != nil)
 		}
 		states++
 		return fn(s, f)
@@ -355,7 +355,7 @@ func (t *trial) see(claims []*learned, s *state, f *frame) {
 				e.breakers, e.breaker = 1, t.machine
 			}
 		}
-		if (covered && miss == 0 && (c.form == formRange || c.form == formCount) || !covered && miss > 0 && c.terms[0].op != opPhase) && near.before(e.nearest) {
+		if ((covered && miss == 0 && (c.form == formRange || c.form == formCount)) || (!covered && miss > 0 && c.terms[0].op != opPhase)) && near.before(e.nearest) {
 			near.text = fmt.Sprintf("%s, %s at %d: %s", near.text, brief(s.head.ID), s.head.Seq, c.found(f, r))
 			e.nearest = near
 		}

@@ -47,7 +47,7 @@ func propose(s *schema, states []sampled) *proposer {
 	}
 	p.states = all
 	for _, t := range s.all {
-		if t.op == opField && t.single() && p.each(func(f *frame) bool { v := f.items(t)[0].v; return v == f.phase || v == nil && f.phase == "" }) {
+		if t.op == opField && t.single() && p.each(func(f *frame) bool { v := f.items(t)[0].v; return v == f.phase || (v == nil && f.phase == "") }) {
 			delete(s.class, t) // this field is the phase, which has its own rules
 		}
 		p.plain(t)
@@ -125,7 +125,7 @@ func (p *proposer) plain(t *term) {
 	if container && p.class[p.byKey[termKey{t, opEach, ""}]] == classObject && !p.varies(t.length) {
 		return // rules about the fields of its elements are more precise
 	}
-	if container || t.op == opField && class != classObject {
+	if container || (t.op == opField && class != classObject) {
 		p.add(about(formChanged, t), anything)
 	}
 	if container {
@@ -230,7 +230,7 @@ func (p *proposer) equations(numbers []*term) {
 	for i, a := range numbers {
 		var found []claim
 		for _, b := range numbers[:i] {
-			if computed(a) && computed(b) || a.under(b.parent) && b.op != opField || b.under(a.parent) && a.op != opField {
+			if (computed(a) && computed(b)) || (a.under(b.parent) && b.op != opField) || (b.under(a.parent) && a.op != opField) {
 				continue // sums of equal things, or a list and its own elements
 			}
 			c, ok := p.equation(a, b)

@@ -66,7 +66,7 @@ func (c *learned) sameProbe(d *learned) bool {
 func (f facts) imply(c *learned) bool {
 	for _, at := range c.cells {
 		now := known(slices.DeleteFunc(slices.Clone(f[at]), func(d *learned) bool { return d == c }))
-		if c.form < formChanged && !now.implies(c) || c.form >= formChanged && !now.impliesStep(c, f.inPhase(at.from)) {
+		if (c.form < formChanged && !now.implies(c)) || (c.form >= formChanged && !now.impliesStep(c, f.inPhase(at.from))) {
 			return false
 		}
 	}
@@ -188,11 +188,11 @@ func (k known) implies(c *learned) bool {
 	switch c.form {
 	case formEqual:
 		_, tied := k.lines(t)[c.terms[1]]
-		return tied || k.bounds(t).exact() && k.bounds(c.terms[1]).exact()
+		return tied || (k.bounds(t).exact() && k.bounds(c.terms[1]).exact())
 	case formAmong:
 		return k.among(t, c.terms[1])
 	case formSum:
-		return k.has(formSum, func(d *learned) bool { return k.addends(d) == k.addends(c) }) || len(c.terms) == 1 && k.counted(t)
+		return k.has(formSum, func(d *learned) bool { return k.addends(d) == k.addends(c) }) || (len(c.terms) == 1 && k.counted(t))
 	case formDistinct:
 		return k.has(formDistinct, func(d *learned) bool { return subset(c.terms, d.terms) })
 	case formCount:
@@ -207,10 +207,10 @@ func (k known) implies(c *learned) bool {
 		return s.within(c.span)
 	case formSet:
 		numbers := classOf(c.values[0]) == classWhole
-		return numbers && (k.bounds(t).exact() || k.has(formSet, func(d *learned) bool {
+		return (numbers && (k.bounds(t).exact() || k.has(formSet, func(d *learned) bool {
 			_, tied := k.lines(t)[d.terms[0]]
 			return tied && len(d.ids) <= len(c.ids)
-		})) || k.has(formSet, func(d *learned) bool { return subset(d.ids, c.ids) && k.among(t, d.terms[0]) })
+		}))) || k.has(formSet, func(d *learned) bool { return subset(d.ids, c.ids) && k.among(t, d.terms[0]) })
 	}
 	return k.bounds(t).within(c.span)
 }
@@ -261,7 +261,7 @@ func (k known) impliesStep(c *learned, before known) bool {
 	still := func(t *term) bool {
 		return k.has(formChanged, func(d *learned) bool { return d.span == zero && t.under(d.terms[0]) })
 	}
-	fixed := k.bounds(t).exact() && (c.form == formDelta && c.span.exact() || before.bounds(t).exact() && (c.form == formDelta || t.single())) // the term is set to a fixed value
+	fixed := k.bounds(t).exact() && ((c.form == formDelta && c.span.exact()) || (before.bounds(t).exact() && (c.form == formDelta || t.single()))) // the term is set to a fixed value
 	if fixed || still(t) || k.has(formSet, func(d *learned) bool {
 		return d.terms[0] == t && len(d.ids) == 1 && d.when.axis == always && t.single()
 	}) {

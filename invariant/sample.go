@@ -45,7 +45,7 @@ func (s *sample) add(machine int, st *state) {
 	have := s.cells[st.cell]
 	lot := mix(mix(uint64(machine)) + st.head.Seq)
 	i, _ := slices.BinarySearchFunc(have, lot, func(e sampled, lot uint64) int { return cmp.Compare(e.lot, lot) })
-	if i >= s.quota || s.quota == 1 && s.full() {
+	if i >= s.quota || (s.quota == 1 && s.full()) {
 		return
 	}
 	e := sampled{frame{cell: st.cell, doc: st.doc}, machine, st.head.Seq, lot, codec.MemoryOf(&st.doc) + 32*elements(st.doc)}
@@ -245,7 +245,7 @@ func (s *schema) isMap(objects []occurrence, fields map[string][]occurrence) boo
 	if len(types) > 1 {
 		return most(rare) && rare > maxValues
 	}
-	return most(rare) || most(named) || most(passing) && passing > 8
+	return most(rare) || most(named) || (most(passing) && passing > 8)
 }
 
 func machinesOf(values []occurrence) (n int) {

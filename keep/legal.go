@@ -57,7 +57,7 @@ func (g *gameType) checkMove(m *savepoint.Machine[Document], w bridge.KeepWrite,
 	}
 	from, to := m.Head().Phase, (&Document{doc}).storedMeta().Phase
 	allows := func(from string) bool { return from == to || slices.Contains(g.Legal[from], to) }
-	if allows(from) || w.LeavesNewerPhase(from, to) || previous != nil && previous.id == m.ID() && previous.failed() && allows(previous.phase) {
+	if allows(from) || w.LeavesNewerPhase(from, to) || (previous != nil && previous.id == m.ID() && previous.failed() && allows(previous.phase)) {
 		return nil
 	}
 	var remedy string

@@ -171,7 +171,7 @@ func TestOwner_DeletedGameStaysDeleted(t *testing.T) {
 					assert.Empty(t, s.host())
 
 					_, err := s.Save(t.Context(), "a", d)
-					if name == "Delete" || name == "Purge" && stored {
+					if name == "Delete" || (name == "Purge" && stored) {
 						assert.ErrorIs(t, err, savepoint.ErrDeleted)
 					} else {
 						assert.Equal(t, "ann", s.host())

@@ -68,7 +68,7 @@ type version struct {
 type generation struct{ ticket, deletes uint64 }
 
 func (g generation) before(h generation) bool {
-	return g.ticket < h.ticket || g.ticket == h.ticket && g.deletes < h.deletes
+	return g.ticket < h.ticket || (g.ticket == h.ticket && g.deletes < h.deletes)
 }
 
 // A slot is what the structs of one ID share. It exists as long as one of them does.
@@ -162,7 +162,7 @@ func (r *registry) read(id string, at opening, stamp bridge.Stamp, doc []byte, p
 	b.seen.durable = version{stamp: stamp, doc: doc, game: b.game.latest(), purges: b.purges}
 	b.loaded, b.origins = true, stamp.Origins
 	if play {
-		if b.room == 0 || b.loadedIn < at && b.savedIn < at {
+		if b.room == 0 || (b.loadedIn < at && b.savedIn < at) {
 			b.room = b.serial
 		}
 		b.loadedIn = max(b.loadedIn, at)

@@ -14,7 +14,7 @@ type sharing struct {
 // due reports whether to examine a struct's nth save. Only a few saves of each struct count as the
 // first calls, so that one game does not use them all up.
 func (s *sharing) due(n uint64) bool {
-	return n&(n-1) == 0 && sampling.KeepSaves.First(&s.samples) || sampling.KeepSaves.Draw()
+	return (n&(n-1) == 0 && sampling.KeepSaves.First(&s.samples)) || sampling.KeepSaves.Draw()
 }
 
 // warnOfSharing logs, once for each field, that a game points to a value of another game.

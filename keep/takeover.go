@@ -38,7 +38,7 @@ func (v *saving) warnOfTakeover(m *savepoint.Machine[Document], doc []byte) {
 	var repaired bool
 	s.typ.rooms.locked(func() {
 		repaired = s.typ.rooms.corrected[v.id]
-		known = known || b.warned || b.savedIn == s.opening || b.loadedIn == s.opening && finished
+		known = known || b.warned || b.savedIn == s.opening || (b.loadedIn == s.opening && finished)
 		b.warned = true
 	})
 	switch {

@@ -56,7 +56,7 @@ func (v *saving) refuse() {
 			skips.sum, skips.changes = sum, skips.changes+1
 		}
 		allowed := 0
-		if was && is || !was && !is && v.situation == deleted && b.deleting && b.lastMove == nil {
+		if (was && is) || (!was && !is && v.situation == deleted && b.deleting && b.lastMove == nil) {
 			allowed = lateChanges
 		}
 		v.loses = skips.changes > allowed || v.situation == changed || v.situation == outdated || v.unreadable != nil

@@ -68,7 +68,7 @@ func TestUnsaved_IsReportedUntilItEnds(t *testing.T) {
 			for _, end := range []string{"save", "Reload", "Delete"} {
 				for _, wait := range []time.Duration{1500 * time.Millisecond, time.Minute} {
 					// Only Reload helps a stale room, and this disk takes a second for each attempt.
-					if name == "stale" && end != "Reload" || name == "disk" && call != "Go" && wait < time.Minute {
+					if (name == "stale" && end != "Reload") || (name == "disk" && call != "Go" && wait < time.Minute) {
 						continue
 					}
 					t.Run(fmt.Sprint(name, " ", call, " ", end, " ", wait), func(t *testing.T) {

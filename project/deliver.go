@@ -81,8 +81,8 @@ func (r *run) nextBatch(items []item) (n int, records []savepoint.AnyRecord) {
 			continue
 		}
 		pos := it.Record.Pos
-		usable := it.State == projection.Decoded || it.State == projection.Unregistered && r.takesDocuments()
-		if !usable || pos == f.pos && f.tries >= r.Tries {
+		usable := it.State == projection.Decoded || (it.State == projection.Unregistered && r.takesDocuments())
+		if !usable || (pos == f.pos && f.tries >= r.Tries) {
 			break
 		}
 		records = append(records, it.Record)

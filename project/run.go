@@ -90,7 +90,7 @@ func (r *run) untilStopped(ctx context.Context) error {
 	if ctx.Err() != nil {
 		r.source.Overtime(ctx, r.finish)
 	}
-	if ctx.Err() != nil || errors.Is(err, savepoint.ErrClosed) && r.source.Closed() {
+	if ctx.Err() != nil || (errors.Is(err, savepoint.ErrClosed) && r.source.Closed()) {
 		r.source.Report(func(s *projection.Status) { s.Error, s.BusySince = "", time.Time{} })
 		return err
 	}
@@ -211,7 +211,7 @@ func (r *run) step(ctx context.Context) error {
 func (r *run) retry(ctx context.Context, try func() error) error {
 	for ctx.Err() == nil {
 		err := try()
-		if _, again := err.(retryable); err == nil || outdated.Is(err) || ctx.Err() == nil && !again && !fault.Transient(err) {
+		if _, again := err.(retryable); err == nil || outdated.Is(err) || (ctx.Err() == nil && !again && !fault.Transient(err)) {
 			return err
 		}
 		if ctx.Err() == nil {

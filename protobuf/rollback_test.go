@@ -29,7 +29,7 @@ func asOlder(t *testing.T, fn func()) {
 	source := protodesc.ToFileDescriptorProto(testpb.File_game_proto)
 	for _, m := range source.MessageType {
 		m.Field = slices.DeleteFunc(m.Field, func(f *descriptorpb.FieldDescriptorProto) bool {
-			return f.GetName() == "say" || m.GetName() == "Card" && f.GetName() == "suit"
+			return f.GetName() == "say" || (m.GetName() == "Card" && f.GetName() == "suit")
 		})
 	}
 	file, err := protodesc.NewFile(source, protoregistry.GlobalFiles)

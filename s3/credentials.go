@@ -50,7 +50,7 @@ func credentialsFromVariables(prefix string) (aws.CredentialsProvider, error) {
 	switch {
 	case c.HasKeys():
 		return &fixedCredentials{c}, nil
-	case !variableName.MatchString(prefix) || len(prefix) >= 15 && !strings.Contains(prefix, "_"):
+	case !variableName.MatchString(prefix) || (len(prefix) >= 15 && !strings.Contains(prefix, "_")):
 		// The value may be a credential itself, so it is not quoted.
 		return nil, failf(fs.ErrInvalid, "credentials= in the URL must be the prefix of environment "+
 			"variables, not a credential: for example, use credentials=KEYS and set %s", keyVariables("KEYS"))
@@ -133,7 +133,7 @@ func (ex *exchange) credentialsUnavailable(err error) error {
 		reason = network.Err.Error()
 	case errors.Is(err, context.DeadlineExceeded):
 		reason = "the service that issues them does not respond"
-	case metadata && (strings.Contains(reason, "access disabled") || status/100 == 4 && !busy(status)):
+	case metadata && (strings.Contains(reason, "access disabled") || (status/100 == 4 && !busy(status))):
 		kind, reason = fs.ErrPermission, "none are configured, and the host has no role"
 	case status >= http.StatusBadRequest:
 		reason = fmt.Sprint("the service that issues them responded ", status)

@@ -19,7 +19,7 @@ func (b *bucket) Endpoint() string {
 	}
 	// The resolver sends no request.
 	e, err := o.EndpointResolverV2.ResolveEndpoint(context.Background(), awss3.EndpointParameters{Region: &o.Region})
-	if err != nil || strings.HasSuffix(e.URI.Host, ".amazonaws.com") && !strings.HasPrefix(o.Region, "us-gov-") {
+	if err != nil || (strings.HasSuffix(e.URI.Host, ".amazonaws.com") && !strings.HasPrefix(o.Region, "us-gov-")) {
 		return ""
 	}
 	return e.URI.String()

@@ -54,7 +54,7 @@ func (b *bucket) ListPage(ctx context.Context, prefix, token string) (names []st
 		return names, "", nil
 	}
 	next = aws.ToString(page.NextContinuationToken)
-	if next == "" && page.IsTruncated != nil || next != "" && next == token {
+	if (next == "" && page.IsTruncated != nil) || (next != "" && next == token) {
 		return nil, "", b.badList("is incomplete and cannot be continued")
 	}
 	return names, next, nil

@@ -34,7 +34,7 @@ func open(address string) (backup.Target, error) {
 		if l.endpoint != "" {
 			o.BaseEndpoint = &l.endpoint
 		}
-		o.UsePathStyle = l.style == "path" || l.style == "" && o.BaseEndpoint != nil
+		o.UsePathStyle = l.style == "path" || (l.style == "" && o.BaseEndpoint != nil)
 		o.HTTPClient = newHTTPClient(cfg)
 		o.APIOptions = nil // limitCredentialFetch is not meant for transfers
 	})

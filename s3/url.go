@@ -26,7 +26,7 @@ var (
 // secret anywhere.
 func parseURL(address string) (location, error) {
 	u, err := url.Parse(address)
-	if err == nil && u.User != nil || err != nil && strings.Contains(address, "@") {
+	if (err == nil && u.User != nil) || (err != nil && strings.Contains(address, "@")) {
 		return location{}, credentialInURL()
 	}
 	if err != nil || u.Host == "" || strings.Contains(address, "#") {
@@ -81,7 +81,7 @@ func checkEndpoint(endpoint string) error {
 		return credentialInURL()
 	}
 	u, err := url.Parse(endpoint)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" ||
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" ||
 		strings.ContainsAny(endpoint, "?#") {
 		return failf(fs.ErrInvalid, "the endpoint is not valid: "+
 			"set %s to an address such as https://store.example", endpointSetting)

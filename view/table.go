@@ -119,7 +119,7 @@ func (t *table[S, V]) next(number int) (r *read[S, V], mine bool) {
 	defer t.mu.Unlock()
 	begun := 0
 	if r := t.latest; r != nil {
-		if !closed(r.done) || r.number > number && r.err == nil && !r.void && !closed(r.sub.Changed) {
+		if !closed(r.done) || (r.number > number && r.err == nil && !r.void && !closed(r.sub.Changed)) {
 			return r, false
 		}
 		begun = r.number

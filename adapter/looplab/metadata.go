@@ -34,7 +34,7 @@ func (f *FSM) metadata() (map[string]any, error) {
 
 // sameValue reports whether two metadata values are equal. NaN equals itself. A value that was
 // written through the Store may be a slice or a map, for which == would panic.
-func sameValue(a, b any) bool { return reflect.DeepEqual(a, b) || isNaN(a) && isNaN(b) }
+func sameValue(a, b any) bool { return reflect.DeepEqual(a, b) || (isNaN(a) && isNaN(b)) }
 
 func isNaN(v any) bool {
 	f, ok := v.(float64)

@@ -263,7 +263,7 @@ func (b *backup) copyConsistent(ctx context.Context, w *writtenPages, before pag
 		}
 		release()
 		for at := uint64(0); at < pages.End; {
-			at, err = b.copyChunk(at, pages, func(id uint64) bool { return w.has(id) || pages.Free(id) && !before.Free(id) })
+			at, err = b.copyChunk(at, pages, func(id uint64) bool { return w.has(id) || (pages.Free(id) && !before.Free(id)) })
 			if err := errors.Join(ctx.Err(), err); err != nil {
 				return err
 			}

@@ -176,7 +176,7 @@ func (v *storedValue) apply(tx *txn) error {
 	switch {
 	case v.bucket == sumHistory:
 		t, prefix = &tx.history, nil
-	case v.bucket != sumMeta || v.op != opClear && !bytes.HasPrefix(v.key, prefix):
+	case v.bucket != sumMeta || (v.op != opClear && !bytes.HasPrefix(v.key, prefix)):
 		return fmt.Errorf("%w: cannot apply an unknown change to bucket %d, key %q", engine.ErrNewer, v.bucket, v.key)
 	}
 	switch v.op {

@@ -190,7 +190,7 @@ func (h *copyHold) keep(t heldTree, last uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.findJournal(&t)
-	if n := len(h.trees); h.watch == nil || n > 0 && h.trees[n-1].id == t.id {
+	if n := len(h.trees); h.watch == nil || (n > 0 && h.trees[n-1].id == t.id) {
 		if n > 0 {
 			h.trees[n-1].wanted = t.wanted
 		}
@@ -474,7 +474,7 @@ func (o copyOpening) describe() error {
 // explain adds advice to an error from opening a corrupt copy.
 func (o copyOpening) explain(err error) error {
 	_, ofJournal := errors.AsType[*journal.CorruptError](err)
-	if !o.e.opt.adoptCopy && (!o.found.copied || ofJournal) || !errors.Is(err, engine.ErrCorrupt) {
+	if (!o.e.opt.adoptCopy && (!o.found.copied || ofJournal)) || !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
 	return fmt.Errorf("%w (the file is a copy, and is inconsistent because the original changed while it was being copied; copy the original again, with `savepoint backup` if it is in use)", err)

@@ -194,7 +194,7 @@ func TestBackup_Faults(t *testing.T) {
 		fault := func() error {
 			mu.Lock()
 			defer mu.Unlock()
-			if calls++; fails >= 0 && (calls-1 == fails || forever && calls > fails) {
+			if calls++; fails >= 0 && (calls-1 == fails || (forever && calls > fails)) {
 				return syscall.ENOSPC
 			}
 			return nil

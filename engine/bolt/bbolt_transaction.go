@@ -294,7 +294,7 @@ func fullAtWrite(err error) bool {
 	if path := (*fs.PathError)(nil); errors.As(err, &path) {
 		return (path.Op == "write" || path.Op == "truncate") && fullDisk(path.Err)
 	}
-	return fullAtMap(err) || strings.HasPrefix(err.Error(), "file resize error: ") && atomicfile.EndsFull(err.Error())
+	return fullAtMap(err) || (strings.HasPrefix(err.Error(), "file resize error: ") && atomicfile.EndsFull(err.Error()))
 }
 
 // fullAtMap reports whether err means that the disk had no space for a file as long as its new map,

@@ -290,7 +290,7 @@ func says(t *testing.T, path string, o config, run *recordedRun, from, to int) b
 	}
 	defer e.Close()
 	have, reported := factsOf(e, featureNotes...)
-	if len(append(reported, openReported(e.report)...)) > 0 || e.report.Copy != nil && !e.report.Copy.Complete {
+	if len(append(reported, openReported(e.report)...)) > 0 || (e.report.Copy != nil && !e.report.Copy.Complete) {
 		return false
 	}
 	if !run.had(have, from, to) {

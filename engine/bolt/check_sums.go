@@ -232,7 +232,7 @@ func (c *bucketCheck) differs(want bucketSum) bool {
 	for _, by := range c.repairedKeys {
 		together += by
 	}
-	return c.found.entries != want.entries || together != lacking && !slices.Contains(c.repairedKeys, lacking)
+	return c.found.entries != want.entries || (together != lacking && !slices.Contains(c.repairedKeys, lacking))
 }
 
 // addTo adds the results for the named bucket to r.

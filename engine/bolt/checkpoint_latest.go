@@ -62,7 +62,7 @@ func (p *checkpointParts) takeLatest(tx *txn, firstGroup []byte) bool {
 			if m.lost || m.rejection != nil || w.Parse(gen.ref(first).write) != nil || stored.follows(w, &m.head) != nil {
 				return false
 			}
-			if !p.takeSnapshots(m, gen, last) || last != first && w.Parse(gen.ref(last).write) != nil {
+			if !p.takeSnapshots(m, gen, last) || (last != first && w.Parse(gen.ref(last).write) != nil) {
 				return false
 			}
 			b.ledger.skipTo(w, m)

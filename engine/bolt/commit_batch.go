@@ -150,7 +150,7 @@ func (b *batch) planTrim(m *machineState) error {
 	m.head.trims++
 	k, v := cur.seek(appendValueAfter(b.buckets.key[:0], number, first))
 	next, nextSeq, _, _ := splitValueKey(k)
-	if m.before.seq <= to || next == number && nextSeq == to+1 && confirmed(k, v) {
+	if m.before.seq <= to || (next == number && nextSeq == to+1 && confirmed(k, v)) {
 		return nil // the block ends at to
 	}
 	block, err := b.trimmed.readOwned(tx, number, first)

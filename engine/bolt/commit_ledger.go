@@ -108,7 +108,7 @@ func (l *ledger) take(s *engine.Step) error {
 	for i := range s.Writes {
 		w := &s.Writes[i]
 		m := l.owners[i]
-		l.edit = l.edit || w.Purge || w.TrimTo > 0 || len(w.Restore) > 0 || len(w.Drop) > 0 && len(w.Snapshots) == 0
+		l.edit = l.edit || w.Purge || w.TrimTo > 0 || len(w.Restore) > 0 || (len(w.Drop) > 0 && len(w.Snapshots) == 0)
 		if w.Purge {
 			l.purge(m)
 		} else {
@@ -297,7 +297,7 @@ func (l *ledger) apply(w *engine.Write, m *machineState) {
 // substitutes the head that the journaled write w expects to find. This is safe because the head
 // was valid when w was accepted, and w replaces it anyway.
 func (l *ledger) adoptHead(m *machineState, w *format.StepWrite) {
-	damaged := m.rejection == nil && m.lost || m.rejection != nil && !errors.Is(m.rejection, format.ErrNewer)
+	damaged := (m.rejection == nil && m.lost) || (m.rejection != nil && !errors.Is(m.rejection, format.ErrNewer))
 	if !damaged || w.Expect == 0 {
 		return
 	}
@@ -317,7 +317,7 @@ func (l *ledger) countChanges() headCounts {
 		l.change[h.group()] += by
 	}
 	for _, m := range l.touched {
-		if !m.changed || m.stored && m.exists && m.before.group() == m.head.group() {
+		if !m.changed || (m.stored && m.exists && m.before.group() == m.head.group()) {
 			continue
 		}
 		if m.stored {
@@ -369,7 +369,7 @@ func (c *changes) newEntries() iter.Seq2[format.IndexEntry, error] {
 				}
 				return w.Err()
 			})
-			if errors.Is(err, errWritesEnd) || err != nil && !yield(format.IndexEntry{}, err) {
+			if errors.Is(err, errWritesEnd) || (err != nil && !yield(format.IndexEntry{}, err)) {
 				return
 			}
 		}

@@ -38,7 +38,7 @@ func (c *headCache) known(memo *engine.Memo) *memtableMachine {
 		return nil
 	}
 	m, _ := memo.Known.(*memtableMachine)
-	if m == nil || m.cache != c || m.group != c.group && !c.has(m) {
+	if m == nil || m.cache != c || (m.group != c.group && !c.has(m)) {
 		return nil
 	}
 	return m

@@ -76,7 +76,7 @@ func (c headCounts) addGroup(g engine.Count, n int64) {
 	_, crowded := c[others]
 	have, counted := c[g]
 	switch {
-	case g == others || len(g.Phase) > longestPhase || !counted && (crowded || c.full(g)):
+	case g == others || len(g.Phase) > longestPhase || (!counted && (crowded || c.full(g))):
 		if c[others] += n; c[others] == 0 {
 			delete(c, others)
 			maps.DeleteFunc(c, func(o engine.Count, n int64) bool { return n == 0 && othersOf(o) == others })

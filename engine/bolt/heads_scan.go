@@ -106,11 +106,11 @@ func (s *headScan) round(ctx context.Context, limit int, fn func(machine string,
 // next returns the machine with the lowest key in either source. ok is false at the end of the
 // round.
 func (s *headScan) next() (machine string, h engine.Head, ok bool, err error) {
-	if s.file.cutOff() || s.mem.cutOff() || s.file.end() && s.mem.end() {
+	if s.file.cutOff() || s.mem.cutOff() || (s.file.end() && s.mem.end()) {
 		return "", engine.Head{}, false, nil
 	}
-	inFile := !s.mem.has() || s.file.has() && string(s.file.key()) <= s.mem.key()
-	inMem := !s.file.has() || s.mem.has() && s.mem.key() <= string(s.file.key())
+	inFile := !s.mem.has() || (s.file.has() && string(s.file.key()) <= s.mem.key())
+	inMem := !s.file.has() || (s.mem.has() && s.mem.key() <= string(s.file.key()))
 	if inFile {
 		machine, h = s.file.take(&s.e.opt)
 	} else {

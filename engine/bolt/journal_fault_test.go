@@ -87,7 +87,7 @@ func TestJournal_Faults(t *testing.T) {
 					continue
 				}
 				for n := int64(1); n <= 24; n += 1 + n/long.Pick[int64](2, 8) {
-					bad := func(op int64) bool { return op == n || !once && op > n }
+					bad := func(op int64) bool { return op == n || (!once && op > n) }
 					journal, commit := bad, never
 					o := journalConfigs["TwoTiny"]
 					if where != "journal" {

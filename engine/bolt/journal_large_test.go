@@ -56,7 +56,7 @@ func TestLargeGroup_LeftoverPieces(t *testing.T) {
 	o.seams.commit = func(tx *txn) error {
 		root, there := tx.journalRoot()
 		s := tx.tx.Bucket(bucketSpare)
-		if s != nil && s.Bucket(bucketJournal).Bucket([]byte("04")) != nil || there && root == 0 && tx.tx.Size() > 4<<20 {
+		if (s != nil && s.Bucket(bucketJournal).Bucket([]byte("04")) != nil) || (there && root == 0 && tx.tx.Size() > 4<<20) {
 			return diskFull(tx)
 		}
 		return tx.commit()

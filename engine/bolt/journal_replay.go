@@ -263,7 +263,7 @@ func readBacklog(o *opening, continued bool) (_ *backlog, err error) {
 // continues from that head. If w creates the machine, its machine number must be higher than the
 // last one that c records.
 func (c fileCounters) follows(w *format.StepWrite, before *storedHead) error {
-	if before.number == w.Number && before.seq == w.Expect || before.number == 0 && w.Expect == 0 && w.Number > c.number {
+	if (before.number == w.Number && before.seq == w.Expect) || (before.number == 0 && w.Expect == 0 && w.Number > c.number) {
 		return nil
 	}
 	return fmt.Errorf("%w: machine %q has number %d and is at seq %d, but the journal expects number %d and seq %d", errJournalDiffers, w.Machine, before.number, before.seq, w.Number, w.Expect)

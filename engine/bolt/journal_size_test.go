@@ -205,7 +205,7 @@ func TestJournal_GrowthFails(t *testing.T) {
 			var g growth
 			o := journalConfigs["Growing"]
 			o.seams.commit = func(tx *txn) error {
-				if puts, uses := g.step(tx); at == "put" && puts || at == "use" && uses {
+				if puts, uses := g.step(tx); (at == "put" && puts) || (at == "use" && uses) {
 					return failing(errJournalDisk, after)(tx)
 				}
 				return tx.commit()
@@ -226,7 +226,7 @@ func TestJournal_GrowthFails(t *testing.T) {
 			e = openAt(t, path, journalConfigs["Growing"])
 			items, err := readAll(e, "a")
 			require.NoError(t, err)
-			require.True(t, len(items) == int(acked)+1 || doubt && len(items) == int(acked)+2, "%s after=%t: %d of %d", at, after, len(items), acked)
+			require.True(t, len(items) == int(acked)+1 || (doubt && len(items) == int(acked)+2), "%s after=%t: %d of %d", at, after, len(items), acked)
 			busy(t, e, uint64(len(items))-1, 30)
 		}
 	}

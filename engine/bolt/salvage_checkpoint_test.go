@@ -166,7 +166,7 @@ func TestCheckpointParts_NewMachines(t *testing.T) {
 			t.Error(err)
 			continue
 		}
-		if e.report.CountersRebuilt || e.counts.last.Load() != 2 || !o.readOnly && !e.report.Replay.Resumed {
+		if e.report.CountersRebuilt || e.counts.last.Load() != 2 || (!o.readOnly && !e.report.Replay.Resumed) {
 			t.Errorf("rebuilt %v, last position %d, resumed %v", e.report.CountersRebuilt, e.counts.last.Load(), e.report.Replay.Resumed)
 		}
 		require.NoError(t, e.Close())

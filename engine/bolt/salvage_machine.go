@@ -76,8 +76,8 @@ func (m *salvagedMachine) put(values []foundValue) error {
 	for i := range values {
 		f := &values[i]
 		counts, encrypted := s.isLive(f), f.flags&isEncrypted != 0
-		live = live || counts && f.flags&isCorrupt == 0
-		locked = locked || counts && encrypted
+		live = live || (counts && f.flags&isCorrupt == 0)
+		locked = locked || (counts && encrypted)
 		m.opaque = m.opaque || encrypted
 	}
 	if m.opaque && live && !locked && s.opt.keys != nil { // values encrypted with retired keys remain only in free pages
@@ -110,7 +110,7 @@ func (m *salvagedMachine) put(values []foundValue) error {
 	if err := m.findKey(); err != nil {
 		return err
 	}
-	if s.older[m.number] || !live && !s.mayExist(m.number, m.key) {
+	if s.older[m.number] || (!live && !s.mayExist(m.number, m.key)) {
 		s.report.Purged++
 		return nil
 	}
@@ -340,7 +340,7 @@ func (m *salvagedMachine) carry() error {
 		live := slices.ContainsFunc(part.all, func(v foundVersion) bool { return v.live })
 		for i := range part.all {
 			v := &part.all[i]
-			if i > 0 && part.all[i-1].seq == v.seq || live && !v.live {
+			if (i > 0 && part.all[i-1].seq == v.seq) || (live && !v.live) {
 				continue
 			}
 			if err := s.putVersion(part.of, v, m.number, v.seq); err != nil {
@@ -368,7 +368,7 @@ func (m *salvagedMachine) carry() error {
 	for _, l := range m.lost {
 		after = l.To
 	}
-	m.report(after == 0 && len(kept[foundBlock])+len(m.keep) > 0 || slices.ContainsFunc(m.keep, func(v *foundVersion) bool { return v.seq >= after }))
+	m.report((after == 0 && len(kept[foundBlock])+len(m.keep) > 0) || slices.ContainsFunc(m.keep, func(v *foundVersion) bool { return v.seq >= after }))
 	return m.storeHead(b)
 }
 

@@ -34,7 +34,7 @@ func (scan *salvageScan) bucket(page uint64, name []byte, root uint64) {
 // entry records an entry of a leaf page, and reports whether its value is intact. at is the value's
 // offset in the file.
 func (scan *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
-	if !bytes.HasPrefix(value, format.Magic()) && (len(value) < format.HeaderLen || len(key) != valueKeyLen && len(key) != pieceKeyLen) {
+	if !bytes.HasPrefix(value, format.Magic()) && (len(value) < format.HeaderLen || (len(key) != valueKeyLen && len(key) != pieceKeyLen)) {
 		return false
 	}
 	if len(value) < format.HeaderLen || format.Checksum(value) != binary.BigEndian.Uint32(value[format.HeaderLen-4:]) {
@@ -134,7 +134,7 @@ func (scan *salvageScan) looseValue(at int64) int64 {
 // headers determine their keys.
 func keyBefore(value, before []byte) []byte {
 	h := format.PeekHeader(value)
-	if h.Type != format.TypeHead && h.Type != format.TypeNote || len(value) < format.HeaderLen+4 {
+	if (h.Type != format.TypeHead && h.Type != format.TypeNote) || len(value) < format.HeaderLen+4 {
 		return nil
 	}
 	sum := binary.BigEndian.Uint32(value[format.HeaderLen:])
@@ -232,7 +232,7 @@ func (scan *salvageScan) other(f *foundValue, h *format.Header, key, payload, va
 	switch h.Type {
 	case format.TypeNote:
 		name, ok := bytes.CutPrefix(key, []byte(metaNote))
-		if ok && (h.Flags&format.FlagEncrypted != 0 || len(payload) >= 4 && keySum(name) == binary.BigEndian.Uint32(payload)) {
+		if ok && (h.Flags&format.FlagEncrypted != 0 || (len(payload) >= 4 && keySum(name) == binary.BigEndian.Uint32(payload))) {
 			scan.named(key, f)
 		}
 	case format.TypeFile:

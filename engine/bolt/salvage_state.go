@@ -75,7 +75,7 @@ func (m *salvagedMachine) finishHead() error {
 			m.events = slices.DeleteFunc(m.events, func(sp eventSpan) bool { return !sp.block.live })
 		}
 	}
-	if n := len(m.events); n > 0 && m.events[n-1].to > m.head.seq || slices.ContainsFunc(m.snapshots, func(v foundVersion) bool { return v.live && v.seq > m.head.seq }) {
+	if n := len(m.events); (n > 0 && m.events[n-1].to > m.head.seq) || slices.ContainsFunc(m.snapshots, func(v foundVersion) bool { return v.live && v.seq > m.head.seq }) {
 		m.made = true // a checkpoint had stored later events or snapshots, but not yet their head
 	}
 	if m.made {
@@ -210,7 +210,7 @@ func (m *salvagedMachine) chooseSnapshots() error {
 		after = l.To
 	}
 	for i, v := range slices.Backward(others) {
-		wanted := v.seq == m.record.Base || spared && i+enough >= len(others) || after > 0 && v.seq >= after && !has(after, m.head.seq)
+		wanted := v.seq == m.record.Base || (spared && i+enough >= len(others)) || (after > 0 && v.seq >= after && !has(after, m.head.seq))
 		if wanted {
 			m.keep = append(m.keep, v)
 		}
@@ -252,7 +252,7 @@ func (m *salvagedMachine) latest() (bool, error) {
 	for _, l := range m.lost {
 		after = l.To
 	}
-	if slices.ContainsFunc(m.keep, func(v *foundVersion) bool { return v.seq >= after }) || after == 0 && m.record.Base == 0 {
+	if slices.ContainsFunc(m.keep, func(v *foundVersion) bool { return v.seq >= after }) || (after == 0 && m.record.Base == 0) {
 		return true, nil
 	}
 	found := errors.New("found")

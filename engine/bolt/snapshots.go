@@ -34,7 +34,7 @@ func (b *batch) storeSnapshots(all []pendingSnapshot) error {
 // has the same seq. all is sorted by machine number and seq.
 func superseded(all []pendingSnapshot, i int) bool {
 	s := &all[i]
-	return s.number != s.m.head.number || i+1 < len(all) && all[i+1].number == s.number && all[i+1].seq == s.seq
+	return s.number != s.m.head.number || (i+1 < len(all) && all[i+1].number == s.number && all[i+1].seq == s.seq)
 }
 
 // storeSnapshot stores or removes one snapshot, replacing any snapshot at the same seq. d is the
@@ -46,7 +46,7 @@ func (b *batch) storeSnapshot(s *pendingSnapshot, d *format.Dictionary) error {
 		if err != nil {
 			return err
 		}
-		if removed > 0 || !s.drop && s.seq <= s.m.before.seq {
+		if removed > 0 || (!s.drop && s.seq <= s.m.before.seq) {
 			s.m.head.edits++
 		}
 		if removed > 0 || s.drop || s.seq <= s.m.before.seq {

@@ -321,7 +321,7 @@ func (v *vacuum) spaceLeft() error {
 func (v *vacuum) copyChanged(ctx context.Context, also func(tx *txn) error) error {
 	keys, err := v.changed.take()
 	keys = slices.DeleteFunc(keys, func(key string) bool { return holdsDictionaries(int(key[0])) })
-	for first := true; err == nil && (len(keys) > 0 || first && also != nil); first = false {
+	for first := true; err == nil && (len(keys) > 0 || (first && also != nil)); first = false {
 		if err = ctx.Err(); err != nil {
 			break
 		}

@@ -61,7 +61,7 @@ func (m *model) take(step engine.Step, checkLimits func(*engine.Step) error, r e
 	}
 	conflict := false
 	for _, w := range step.Writes {
-		conflict = conflict || w.Expect != m.seq(w.Machine) || w.Was != [16]byte{} && w.Was != m.token(w.Machine)
+		conflict = conflict || w.Expect != m.seq(w.Machine) || (w.Was != [16]byte{} && w.Was != m.token(w.Machine))
 	}
 	if conflict {
 		return m.conflict(step, r)
@@ -102,7 +102,7 @@ func broken(step engine.Step) bool {
 	machines := map[string]int{}
 	for _, w := range step.Writes {
 		machines[w.Machine]++
-		if w.Machine == "" || machines[w.Machine] > 1 || w.Expect == 0 && w.Was != [16]byte{} {
+		if w.Machine == "" || machines[w.Machine] > 1 || (w.Expect == 0 && w.Was != [16]byte{}) {
 			return true
 		}
 		if w.Purge {
@@ -117,7 +117,7 @@ func broken(step engine.Step) bool {
 			}
 		}
 		for i, o := range w.Restore {
-			if w.TrimTo > 0 || o.Seq == 0 || o.Seq > w.Expect || o.Pos == 0 || i > 0 && (o.Seq <= w.Restore[i-1].Seq || o.Pos <= w.Restore[i-1].Pos) {
+			if w.TrimTo > 0 || o.Seq == 0 || o.Seq > w.Expect || o.Pos == 0 || (i > 0 && (o.Seq <= w.Restore[i-1].Seq || o.Pos <= w.Restore[i-1].Pos)) {
 				return true
 			}
 		}

@@ -64,6 +64,6 @@ func storedBytes(s *subject) (bytes int64) {
 	require.Equal(s.t, u.Pages, pages, "used, free and the file's own pages must add up to the total")
 	require.Equal(s.t, u.PageBytes == 0, u.Pages == 0)
 	require.GreaterOrEqual(s.t, u.FileBytes, u.Pages*u.PageBytes)
-	require.False(s.t, u.Journal.Records < 0 || u.Journal.Bytes < 0 || u.Journal.Bytes == 0 && u.Journal.Records > 0, "%+v", u.Journal)
+	require.False(s.t, u.Journal.Records < 0 || u.Journal.Bytes < 0 || (u.Journal.Bytes == 0 && u.Journal.Records > 0), "%+v", u.Journal)
 	return bytes + u.Journal.Bytes
 }

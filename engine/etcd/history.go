@@ -68,7 +68,7 @@ func (s *shardEngine) checkedTxn(ctx context.Context, expected []clientv3.Cmp, t
 		*reads = append(slices.Clip(*reads), clientv3.OpGet(s.at(erasKey), clientv3.WithKeysOnly()), clientv3.OpGet(s.at(stateKey)))
 	}
 	r, doubt, err = s.plainTxn(ctx, expected, then, otherwise)
-	if err != nil || len(expected) > 0 && r.Succeeded {
+	if err != nil || (len(expected) > 0 && r.Succeeded) {
 		return r, doubt, err
 	}
 	added := r.Responses[n:]

@@ -119,7 +119,7 @@ func (s *shardEngine) look(ctx context.Context, machines []string) error {
 		var missing []string
 		seen := map[string]bool{}
 		for _, machine := range machines {
-			if h, found := s.known.heads.get(machine); (!found || h != nil && h.Err != nil) && !seen[machine] && len(machine) <= maxKey {
+			if h, found := s.known.heads.get(machine); (!found || (h != nil && h.Err != nil)) && !seen[machine] && len(machine) <= maxKey {
 				seen[machine] = true
 				missing = append(missing, machine)
 			}

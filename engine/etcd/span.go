@@ -81,7 +81,7 @@ func decodeSpan(last uint64, value []byte) *span {
 
 // within reports whether the span may contain events in the given time range.
 func (s *span) within(from, to int64) bool {
-	return from == 0 && to == 0 || s.damage != nil || s.latest >= from && s.oldest <= to
+	return (from == 0 && to == 0) || s.damage != nil || (s.latest >= from && s.oldest <= to)
 }
 
 // decodeSpans decodes the spans in the response to a read.

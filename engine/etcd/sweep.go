@@ -42,7 +42,7 @@ func (s *shardEngine) sweep(ctx context.Context, before garbage) {
 	for p := (pause{}); w.high > w.low; {
 		began := time.Now()
 		left, stored, err := s.sweepSome(ctx, &w, lost)
-		if ctx.Err() != nil || s.lease != nil && s.lease.isLost() {
+		if ctx.Err() != nil || (s.lease != nil && s.lease.isLost()) {
 			return
 		}
 		if err != nil || !stored {

@@ -103,7 +103,7 @@ func (s *shard) checkTimeline(ctx context.Context, c *pgx.Conn) (h engine.Histor
 			lost = true
 		}
 	}
-	if lost || writes < known && !standby {
+	if lost || (writes < known && !standby) {
 		s.witness.Stop()
 	}
 	// An earlier release begins eras without announceEra, which must not look like a loss.
@@ -129,7 +129,7 @@ var errTimelineChanged = errors.New("the shard's timeline has changed")
 // that the engine has seen.
 func (r *reader) sendChecked(ctx context.Context, c *pgx.Conn, b *pgx.Batch) error {
 	// A transaction only continues a read that has been checked, and its snapshot may be old.
-	if r.writer != nil && r.writer.lease != nil || c.PgConn().TxStatus() != 'I' {
+	if (r.writer != nil && r.writer.lease != nil) || c.PgConn().TxStatus() != 'I' {
 		return c.SendBatch(ctx, b).Close()
 	}
 	return r.checked(ctx, c, func(check func(progress) error) error {

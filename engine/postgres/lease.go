@@ -197,7 +197,7 @@ func (s *sighting) gone(h holding) bool {
 		s.seen, s.since = h, time.Now()
 	}
 	still := time.Since(s.since)
-	return h.owner == nil || still > h.lease || h.left < 0 && still > h.lease/3
+	return h.owner == nil || still > h.lease || (h.left < 0 && still > h.lease/3)
 }
 
 // alone reports whether no process with Options.Shared, of any release, is using a shard that has

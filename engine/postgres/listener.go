@@ -115,7 +115,7 @@ func (l *listener) publish(ctx context.Context, listening map[string]bool) (want
 		wanted[channel] = true
 		for _, s := range all {
 			// A new subscription waits for its LISTEN, unless there is no connection.
-			if is := listening[channel]; is != s.inbox.listening || !s.known && listening == nil {
+			if is := listening[channel]; is != s.inbox.listening || (!s.known && listening == nil) {
 				s.known, s.inbox.listening, s.inbox.missed = true, is, true
 				s.wake()
 			}

@@ -105,7 +105,7 @@ func (l *loading) page(ctx context.Context, c *pgx.Conn, inTransaction bool) (mo
 	case !l.inEvents: // There are more snapshots, so no events were delivered.
 		return true, nil
 	}
-	return full || l.want.Events && !events && l.floor < l.ceiling, nil
+	return full || (l.want.Events && !events && l.floor < l.ceiling), nil
 }
 
 // left returns how many items to read next: the page size, or fewer if the Load's limit is closer.
@@ -135,7 +135,7 @@ func (l *loading) queueHead(b *pgx.Batch) {
 			if h.check(l.machine) == nil {
 				l.ceiling = min(l.ceiling, h.seq)
 			}
-		} else if h.number != l.row.number || cuts != l.cuts || !l.inEvents && drops != l.drops {
+		} else if h.number != l.row.number || cuts != l.cuts || (!l.inEvents && drops != l.drops) {
 			l.ended = engine.ErrChanged
 		}
 		return nil

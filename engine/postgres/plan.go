@@ -175,7 +175,7 @@ func (p *plan) add(w *engine.Write) place {
 		return place{}
 	}
 	c := e.change
-	if c == nil || len(w.Restore) > 0 || c.restore != nil && w.TrimTo > 0 {
+	if c == nil || len(w.Restore) > 0 || (c.restore != nil && w.TrimTo > 0) {
 		c = p.change(e, w.Machine)
 	}
 	if !e.exists {

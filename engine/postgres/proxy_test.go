@@ -162,7 +162,7 @@ func (l *link) pass(to io.Writer, from io.Reader, what int32) {
 			return
 		}
 		odds := l.odds.Load()
-		if l.lose.CompareAndSwap(what, nothing) || what == answer && odds > 0 && l.draw(odds) == 0 {
+		if l.lose.CompareAndSwap(what, nothing) || (what == answer && odds > 0 && l.draw(odds) == 0) {
 			l.cuts.Add(1)
 			return
 		}

@@ -167,7 +167,7 @@ func (e *Engine) upgrade(ctx context.Context) {
 			err = fmt.Errorf("this role may not alter the shard's tables: open the shard with the role that owns its tables and may create tables in its schema, and keep it open until any missing indexes are built: %w", err)
 		}
 		pause := pauses.Next()
-		if forbidden || pause == pauses.Max && !warned && !errors.Is(err, errUpgradeBusy) {
+		if forbidden || (pause == pauses.Max && !warned && !errors.Is(err, errUpgradeBusy)) {
 			slog.Warn("postgres: cannot upgrade the shard's tables; no data is affected, but queries by time and Store.List may be slow, purges may fail if the tables are in a publication, and with AcceptLoss a projection may skip records after a PostgreSQL process has crashed", "shard", e.shard.name, "error", err)
 			warned = true
 		}

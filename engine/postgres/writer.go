@@ -121,7 +121,7 @@ func (w *writer) transact(ctx context.Context, size int, try attempt) (receipt, 
 		if errors.Is(err, context.Canceled) && within.Err() == nil {
 			err = errSilent // Only this attempt was canceled, and not by the caller.
 		}
-		retry := temporary(err) || codeOf(err) == codeOwner && w.lease == nil && w.reclaim(within)
+		retry := temporary(err) || (codeOf(err) == codeOwner && w.lease == nil && w.reclaim(within))
 		if within.Err() != nil && ctx.Err() == nil && codeOf(err) == "" {
 			err = failure // The caller's context has not expired, so the error must not say so.
 			select {

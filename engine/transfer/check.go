@@ -75,7 +75,7 @@ func (c *copying) checkWithoutReceipt(ctx context.Context) error {
 		if err := errors.Join(errFrom, errTo); err != nil {
 			return fmt.Errorf("note %q: %w", name, err)
 		}
-		if want == nil || reader && readerPosition(have) > readerPosition(want) {
+		if want == nil || (reader && readerPosition(have) > readerPosition(want)) {
 			return c.notCopy(fmt.Sprintf("its metadata %q is newer than the source's", name))
 		}
 	}
@@ -115,7 +115,7 @@ func (c *copying) checkContents(ctx context.Context) error {
 	}
 	for machine, have := range c.current {
 		h, there := c.heads[machine]
-		if machine == filler || there && (same(h.Head, have.Head) || incomplete(have.Head)) {
+		if machine == filler || (there && (same(h.Head, have.Head) || incomplete(have.Head))) {
 			continue
 		}
 		if !there || h.Seq < have.Seq || incomplete(h.Head) {

@@ -39,7 +39,7 @@ func (m *content) copy(ctx context.Context) (err error) {
 		if it.Err != nil {
 			return it.Err
 		}
-		if m.size+len(it.Bytes) > m.most || m.limits.MaxItems > 0 && m.write.Items() >= m.limits.MaxItems-2 {
+		if m.size+len(it.Bytes) > m.most || (m.limits.MaxItems > 0 && m.write.Items() >= m.limits.MaxItems-2) {
 			if err := m.send(ctx); err != nil {
 				return err
 			}

@@ -167,7 +167,7 @@ type rewinder interface {
 // if the machine is missing, or must be purged because the source has removed or recreated it.
 func (c *copying) kept(machine string) engine.Head {
 	h, have := c.heads[machine], c.current[machine]
-	if !c.restart && (have.Seq < h.Seq && have.Pos < h.Pos || have.Seq == h.Seq && have.Pos == h.Pos) {
+	if !c.restart && ((have.Seq < h.Seq && have.Pos < h.Pos) || (have.Seq == h.Seq && have.Pos == h.Pos)) {
 		return have.Head
 	}
 	return engine.Head{}

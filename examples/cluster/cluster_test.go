@@ -99,7 +99,7 @@ func awaitOwners(t *testing.T, db *pgxpool.Pool, servers int) {
 		owners := map[string]int{}
 		for n := range shards {
 			owner, until, err := postgres.OwnerOf(t.Context(), db, schema(n))
-			if err != nil || owner != "" && time.Now().After(until) {
+			if err != nil || (owner != "" && time.Now().After(until)) {
 				return false
 			}
 			owners[owner]++

@@ -113,7 +113,7 @@ func pageCommands(page string) []pageCommand {
 					blocks[len(blocks)-1].output += line
 				}
 			}
-		case language == "sh" || language == "" && !strings.HasSuffix(parts[i-1], "-->\n"):
+		case language == "sh" || (language == "" && !strings.HasSuffix(parts[i-1], "-->\n")):
 			for line := range strings.Lines(code) {
 				if line = strings.TrimSpace(line); line != "" {
 					blocks = append(blocks, pageCommand{line: line})

@@ -101,7 +101,7 @@ func TestGame_Killed(t *testing.T) {
 	post("/g1/play?as=ann&card=" + strconv.Itoa(hands["ann"][0]))
 	kills, rng := 0, rand.New(rand.NewPCG(long.Seed(t), 0))
 	for won := 0; won < 13; {
-		if kills == 0 || kills < 5 && rng.IntN(4) == 0 {
+		if kills == 0 || (kills < 5 && rng.IntN(4) == 0) {
 			kill()
 			start("50ms")
 			kills++

@@ -98,7 +98,7 @@ func (b *bot) choose(t Table) Move {
 		return Move{Type: "start"}
 	case t.Phase != "playing" || t.You != t.Next:
 		return Move{}
-	case t.Bid.Count == dice || t.Bid.Count > 0 && b.goal.Load() == finish:
+	case t.Bid.Count == dice || (t.Bid.Count > 0 && b.goal.Load() == finish):
 		return Move{Type: "call", Turn: t.Turn}
 	}
 	return Move{Type: "raise", Turn: t.Turn, Count: max(1, t.Bid.Count+t.Bid.Face/6), Face: t.Bid.Face%6 + 1}

@@ -177,7 +177,7 @@ func (e Raised) Check(g *Game, m savepoint.Meta) error {
 	switch {
 	case e.Count < 1 || e.Count > total || e.Face < 1 || e.Face > 6:
 		return errors.New("the dice cannot show that")
-	case e.Count < g.Bid.Count || e.Count == g.Bid.Count && e.Face <= g.Bid.Face:
+	case e.Count < g.Bid.Count || (e.Count == g.Bid.Count && e.Face <= g.Bid.Face):
 		return errors.New("bid more dice, or as many of a higher face")
 	}
 	return nil

@@ -33,7 +33,7 @@ func newQuota(setting string, l limit) *quota {
 func (q *quota) take(client string, factor int) (release func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.all/factor >= q.total || client != "" && q.used[client]/factor >= q.perClient {
+	if q.all/factor >= q.total || (client != "" && q.used[client]/factor >= q.perClient) {
 		if time.Since(q.warned) > time.Minute {
 			q.warned = time.Now()
 			go log.Printf("%s or %[1]s_PER_CLIENT is reached: client %q uses %d of %d", q.setting, client, q.used[client], q.all)

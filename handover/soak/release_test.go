@@ -162,7 +162,7 @@ func registerKinds(db *savepoint.DB) (s stores, err error) {
 	for from := 1; from < running.Schema; from++ {
 		up := func(d savepoint.Doc) (savepoint.Doc, error) {
 			total, ok := d["Total"].(int64)
-			if !ok || running.Fault == failingMigration && from+1 == running.Schema && total > 0 {
+			if !ok || (running.Fault == failingMigration && from+1 == running.Schema && total > 0) {
 				return nil, errors.New("the total cannot be converted")
 			}
 			d["Total"] = total / int64(from) * int64(from+1)

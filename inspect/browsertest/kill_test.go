@@ -55,7 +55,7 @@ func next(people []*tab, done ...string) (b *tab, s sight) {
 	people[0].t.Helper()
 	people[0].repeat("to find who is to move", func() bool {
 		for _, b = range people {
-			if s = b.sight(); s.Mine && !slices.Contains(done, s.Step) || s.Phase == game.GameOver {
+			if s = b.sight(); (s.Mine && !slices.Contains(done, s.Step)) || s.Phase == game.GameOver {
 				return true
 			}
 		}

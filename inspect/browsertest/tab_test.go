@@ -56,7 +56,7 @@ func openTab(t testing.TB, parent context.Context, opts ...chromedp.ContextOptio
 			if err != nil || strings.HasPrefix(m.Text, "The Cross-Origin-Opener-Policy header has been ignored") { // over plain HTTP
 				continue
 			}
-			if m.IsException() || m.Type == "error" && m.Source != "network" {
+			if m.IsException() || (m.Type == "error" && m.Source != "network") {
 				t.Errorf("the console has: %s (%s:%d)", m.Text, m.URL, m.Line+1)
 			}
 		}

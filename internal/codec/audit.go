@@ -62,7 +62,7 @@ func (a *Auditor) Scope() (s Scope) {
 	if a.omissions {
 		s |= Omissions
 	}
-	if a.selfCoded != nil || a.interfaces && a.registeredSelfCoded() {
+	if a.selfCoded != nil || (a.interfaces && a.registeredSelfCoded()) {
 		s |= Methods
 	}
 	return s
@@ -220,7 +220,7 @@ func omitted(v reflect.Value) bool {
 // holdsData reports whether v, an omitted value, differs from the zero value that is loaded
 // in its place.
 func holdsData(v reflect.Value) bool {
-	if k := v.Kind(); v.IsZero() || (k == reflect.Slice || k == reflect.Map) && v.Len() == 0 {
+	if k := v.Kind(); v.IsZero() || ((k == reflect.Slice || k == reflect.Map) && v.Len() == 0) {
 		return false
 	}
 	c := comparer{documents: true}
@@ -267,7 +267,7 @@ func (w *auditing) dynamic(v reflect.Value) {
 // roundTrip encodes and decodes v, whose type has its own encoding methods. It adds a finding if
 // that fails or produces a different value.
 func (w *auditing) roundTrip(p *auditPlan, v reflect.Value) {
-	if w.scope&Methods == 0 || v.Kind() == reflect.Pointer && v.IsNil() {
+	if w.scope&Methods == 0 || (v.Kind() == reflect.Pointer && v.IsNil()) {
 		return
 	}
 	back, err := p.roundTrip(accessible(v))

@@ -92,7 +92,7 @@ func knownCause(t reflect.Type) (why cause, ok bool) {
 		return why, false
 	case isProtobufMessage(t):
 		return protobufMessage, true
-	case pkg == "sync/atomic" || pkg == "sync" && name == "Map":
+	case pkg == "sync/atomic" || (pkg == "sync" && name == "Map"):
 		return concurrentValue, true
 	case pkg == "sync":
 		return lock, true
@@ -102,8 +102,8 @@ func knownCause(t reflect.Type) (why cause, ok bool) {
 		return timer, true
 	case pkg == "container/list" || pkg == "container/ring":
 		return linkedList, true
-	case pkg == "context" || pkg == "io" || pkg == "os" && name == "File" ||
-		isForeign(pkg) && (strings.HasSuffix(name, "Conn") || strings.HasSuffix(name, "Listener")):
+	case pkg == "context" || pkg == "io" || (pkg == "os" && name == "File") ||
+		(isForeign(pkg) && (strings.HasSuffix(name, "Conn") || strings.HasSuffix(name, "Listener"))):
 		return connection, true
 	}
 	return why, false

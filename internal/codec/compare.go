@@ -135,7 +135,7 @@ func (c *comparer) sameStructure(r *compareRule, a, b reflect.Value) bool {
 		return c.sameElements(r, a, b)
 	case reflect.Interface:
 		if a.IsNil() || b.IsNil() {
-			return a.IsNil() == b.IsNil() || !a.IsNil() && ruleOf(a.Elem().Type()).ignored
+			return a.IsNil() == b.IsNil() || (!a.IsNil() && ruleOf(a.Elem().Type()).ignored)
 		}
 		x, y := accessible(a).Elem(), accessible(b).Elem()
 		if x.Type() != y.Type() {
@@ -147,7 +147,7 @@ func (c *comparer) sameStructure(r *compareRule, a, b reflect.Value) bool {
 	return c.sameReferences(r, a, b)
 }
 
-func sameFloat(x, y float64) bool { return x == y || math.IsNaN(x) && math.IsNaN(y) }
+func sameFloat(x, y float64) bool { return x == y || (math.IsNaN(x) && math.IsNaN(y)) }
 
 func (c *comparer) sameFields(r *compareRule, a, b reflect.Value) bool {
 	for i := range r.fields {

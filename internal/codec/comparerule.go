@@ -202,7 +202,7 @@ func compares(m reflect.Method, t reflect.Type, result reflect.Kind) bool {
 		return false
 	}
 	in := m.Type.In(1)
-	return in == t || in == reflect.PointerTo(t) || in == anyType && !hasEmbedded(t)
+	return in == t || in == reflect.PointerTo(t) || (in == anyType && !hasEmbedded(t))
 }
 
 func hasEmbedded(t reflect.Type) bool {

@@ -53,7 +53,7 @@ func (p *plan) copyable() bool {
 		return p.elem.op != opPointer && p.elem.op != opAny
 	}
 	for _, f := range p.fields { // omitempty may call an IsZero method of the application.
-		if q := f.plan; f.omit && (q.op == opAny || q.zeroer && q.typ != timeType && q.typ != timePointer) {
+		if q := f.plan; f.omit && (q.op == opAny || (q.zeroer && q.typ != timeType && q.typ != timePointer)) {
 			return false
 		}
 	}
@@ -66,7 +66,7 @@ func (all copiers) of(p *plan) *Copier {
 	if c := all[p]; c != nil {
 		return c
 	}
-	c := &Copier{plan: p, assign: p.op >= opBool && p.op <= opText || p.op == opByteArray}
+	c := &Copier{plan: p, assign: (p.op >= opBool && p.op <= opText) || p.op == opByteArray}
 	all[p] = c
 	if p.elem != nil {
 		c.elem = all.of(p.elem)

@@ -101,7 +101,7 @@ func (w *detaching) walk(v reflect.Value) (found bool) {
 		return false
 	}
 	p := referencePlanOf(t)
-	if k := t.Kind(); !p.refers || k != reflect.Struct && k != reflect.Array && v.IsNil() {
+	if k := t.Kind(); !p.refers || (k != reflect.Struct && k != reflect.Array && v.IsNil()) {
 		return false
 	}
 	v = accessible(v)
@@ -158,7 +158,7 @@ func (w *detaching) mapping(p *referencePlan, v reflect.Value) {
 		if p.elements && w.walk(elem) {
 			w.Path = keyStep(entries.Key()) + w.Path
 		}
-		if copied || w.copies && len(w.met) > n {
+		if copied || (w.copies && len(w.met) > n) {
 			v.SetMapIndex(entries.Key(), elem)
 		}
 	}
@@ -191,7 +191,7 @@ func copyTarget(v reflect.Value) {
 // sealed reports whether only the methods of t know how to copy the memory that it refers to.
 func sealed(t reflect.Type) bool {
 	switch k := t.Kind(); {
-	case t == timeType || k != reflect.Struct && k != reflect.Array || isFlat(t):
+	case t == timeType || (k != reflect.Struct && k != reflect.Array) || isFlat(t):
 		return false
 	case k == reflect.Struct && planOf(t).marshalMsg && len(storedFields(t)) < t.NumField():
 		return true

@@ -195,7 +195,7 @@ func (p *parser) text(n int) (string, error) {
 	return string(s), nil
 }
 
-func isText(c byte) bool { return c >= 0xa0 && c < 0xc0 || c >= 0xd9 && c <= 0xdb }
+func isText(c byte) bool { return (c >= 0xa0 && c < 0xc0) || (c >= 0xd9 && c <= 0xdb) }
 
 func (p *parser) array(n int) (any, error) {
 	if err := p.enter(n); err != nil {
@@ -475,7 +475,7 @@ func checkKeys(b []byte, i int) (end int, err error) {
 		if pairs {
 			kind := keyKindOf(b[i:])
 			kinds |= kind
-			if kind == noKey || kinds&textKey != 0 && kinds != textKey || kinds&(negativeKey|largeKey) == negativeKey|largeKey {
+			if kind == noKey || (kinds&textKey != 0 && kinds != textKey) || kinds&(negativeKey|largeKey) == negativeKey|largeKey {
 				return i, fmt.Errorf("byte %d: a map in an any (interface{}) value must have only string keys or only int64 keys: %s", i, useDocumentKeys)
 			}
 			if i, err = checkKeys(b, i); err != nil {
@@ -507,9 +507,9 @@ func keyKindOf(b []byte) keyKind {
 		return textKey
 	case c == 0xcf && b[1] >= 0x80:
 		return largeKey
-	case c >= 0xe0 || c >= 0xd0 && c <= 0xd3 && b[1] >= 0x80:
+	case c >= 0xe0 || (c >= 0xd0 && c <= 0xd3 && b[1] >= 0x80):
 		return negativeKey
-	case c < 0x80 || c >= 0xcc && c <= 0xd3:
+	case c < 0x80 || (c >= 0xcc && c <= 0xd3):
 		return intKey
 	}
 	return noKey

@@ -45,7 +45,7 @@ func Equal(a, b any) bool {
 		}
 	case float64:
 		if b, ok := b.(float64); ok {
-			return a == b || math.IsNaN(a) && math.IsNaN(b)
+			return a == b || (math.IsNaN(a) && math.IsNaN(b))
 		}
 	case string:
 		if b, ok := b.(string); ok {
@@ -149,7 +149,7 @@ type differ struct {
 type absent struct{}
 
 func (d *differ) compare(path string, a, b any) {
-	if len(d.lines) >= d.limit || a != (absent{}) && b != (absent{}) && Equal(a, b) {
+	if len(d.lines) >= d.limit || (a != (absent{}) && b != (absent{}) && Equal(a, b)) {
 		return
 	}
 	a, b = normal(a), normal(b)

@@ -106,7 +106,7 @@ func (g *grower) typ(depth int) reflect.Type {
 }
 
 func isKey(t reflect.Type) bool {
-	return t.Kind() == reflect.String || t.Kind() >= reflect.Int && t.Kind() <= reflect.Uint64
+	return t.Kind() == reflect.String || (t.Kind() >= reflect.Int && t.Kind() <= reflect.Uint64)
 }
 
 func (g *grower) structure(depth int) reflect.Type {

@@ -52,7 +52,7 @@ const (
 // isPlainKey reports whether keys of type t are stored as they are: as strings or integers.
 func isPlainKey(t reflect.Type) bool {
 	op := simple[t.Kind()]
-	return (op == opText || op >= opInt && op <= opUint64) && !encodesItself(t) && decodedBy(t) == byShape
+	return (op == opText || (op >= opInt && op <= opUint64)) && !encodesItself(t) && decodedBy(t) == byShape
 }
 
 // keyPlanOf returns the plan for map keys of type t. It returns nil if such keys need no conversion
@@ -308,7 +308,7 @@ func (in *keyParser) structure(k *keyPlan, v reflect.Value) error {
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(k.fields, func(f keyField) bool { return f.name == name || f.alias == name && name != "" })
+		i := slices.IndexFunc(k.fields, func(f keyField) bool { return f.name == name || (f.alias == name && name != "") })
 		switch {
 		case i < 0:
 			return fmt.Errorf("%v has no field %.40q", k.typ, name)

@@ -35,8 +35,8 @@ func model(b []byte, v reflect.Value) (path string, ok bool) {
 		return "", dec.DecodeValue(v) == nil
 	}
 	isMap, isArray, isBytes := c&0xf0 == 0x80 || c|1 == 0xdf, c&0xf0 == 0x90 || c|1 == 0xdd, c >= 0xc4 && c <= 0xc6
-	isText := c >= 0xa0 && c < 0xc0 || c >= 0xd9 && c <= 0xdb
-	isTime := c >= 0xc7 && c <= 0xc9 || c >= 0xd4 && c <= 0xd8
+	isText := (c >= 0xa0 && c < 0xc0) || (c >= 0xd9 && c <= 0xdb)
+	isTime := (c >= 0xc7 && c <= 0xc9) || (c >= 0xd4 && c <= 0xd8)
 	switch k := t.Kind(); {
 	case t == reflect.TypeFor[time.Time]():
 		at, err := dec.DecodeTime()
@@ -256,7 +256,7 @@ func modelFields(v reflect.Value) (fields []reflect.Value, names [][]string, tup
 		if f.Name == "_msgpack" {
 			tuple = slices.Contains(tag, "as_array")
 		}
-		if tag[0] == "-" || !f.IsExported() && !f.Anonymous {
+		if tag[0] == "-" || (!f.IsExported() && !f.Anonymous) {
 			continue
 		}
 		if f.Anonymous && f.Type.Kind() == reflect.Struct && !slices.Contains(tag, "noinline") {
@@ -368,7 +368,7 @@ func compareWithModel(t *testing.T, b []byte, typ reflect.Type) {
 	want := reflect.New(typ)
 	path, ok := model(b, want.Elem())
 	path = strings.TrimPrefix(path, ".")
-	if ok != (err == nil) || !ok && !samePath(shape.Path, path) {
+	if ok != (err == nil) || (!ok && !samePath(shape.Path, path)) {
 		t.Fatalf("%v:\n%x\ngives %v, and the model %v at %q", typ, b, err, ok, path)
 	}
 	if !ok {
@@ -388,7 +388,7 @@ func samePath(got, model string) bool {
 	parts := strings.Split(model, "[*]")
 	for i, part := range parts {
 		at := strings.Index(got, part)
-		if at < 0 || i == 0 && at > 0 || i == len(parts)-1 && !strings.HasSuffix(got, part) {
+		if at < 0 || (i == 0 && at > 0) || (i == len(parts)-1 && !strings.HasSuffix(got, part)) {
 			return false
 		}
 		got = got[at+len(part):]

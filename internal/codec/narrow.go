@@ -120,7 +120,7 @@ func (s *shape) extendField(f shapeField, seen map[[2]*shape]bool) {
 	for i, own := range s.fields {
 		if own.name == f.name || own.alias == f.name {
 			own.shape.extend(f.shape, seen)
-			if heir < 0 || own.alias == f.name && !own.gone {
+			if heir < 0 || (own.alias == f.name && !own.gone) {
 				heir = i
 			}
 		}
@@ -162,7 +162,7 @@ func (n narrowing) omit(v any, f *shapeField) {
 
 // isZeroField reports whether v is known to be the zero value of f, or an empty list or map.
 func isZeroField(v any, f *shapeField) bool {
-	if v == nil || f != nil && f.shape.kind == '*' {
+	if v == nil || (f != nil && f.shape.kind == '*') {
 		return v == nil
 	}
 	if t, ok := v.(time.Time); ok {
@@ -177,7 +177,7 @@ func isZeroField(v any, f *shapeField) bool {
 		return true
 	}
 	r := reflect.ValueOf(v)
-	return r.IsZero() || (r.Kind() == reflect.Slice || r.Kind() == reflect.Map) && r.Len() == 0
+	return r.IsZero() || ((r.Kind() == reflect.Slice || r.Kind() == reflect.Map) && r.Len() == 0)
 }
 
 // narrow implements Narrow for a document, which it may modify.

@@ -148,7 +148,7 @@ func (o *Opaque) NeverRestored() (name string) {
 		return ""
 	}
 	fields := slices.DeleteFunc(slices.Collect(o.typ.Fields()), func(f reflect.StructField) bool {
-		behavior := f.Type.Kind() == reflect.Func || f.Type.Kind() == reflect.Interface && f.Type.NumMethod() > 0
+		behavior := f.Type.Kind() == reflect.Func || (f.Type.Kind() == reflect.Interface && f.Type.NumMethod() > 0)
 		return f.IsExported() || !behavior || f.Type == reflect.TypeFor[error]()
 	})
 	if len(fields) == 0 {

@@ -239,7 +239,7 @@ func (r *random) few(depth int) int {
 
 // keep remembers v, so that later values can share its memory.
 func (r *random) keep(v reflect.Value) {
-	if r.wild || v.Kind() == reflect.Slice && !refers(v.Type().Elem()) {
+	if r.wild || (v.Kind() == reflect.Slice && !refers(v.Type().Elem())) {
 		r.old[v.Type()] = append(r.old[v.Type()], reflect.ValueOf(v.Interface()))
 	}
 }

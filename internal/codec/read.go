@@ -170,7 +170,7 @@ func (r *reader) float32(i int, x slot) (ok bool, next int) {
 func (r *reader) document(p *plan, i int, x slot) (int, *ShapeError) {
 	end := skip(r.b, i)
 	in := parser{b: r.b[i:end]}
-	if c := r.b[i]; c&0xe0 == 0x80 || c >= 0xdc && c <= 0xdf { // a map or an array
+	if c := r.b[i]; c&0xe0 == 0x80 || (c >= 0xdc && c <= 0xdf) { // a map or an array
 		in = newParser(in.b)
 		in.typed, in.object, in.armed, in.drop = r.typed, p.op == opObject, r.exts.armed, r.drop
 	}

@@ -128,7 +128,7 @@ func variantsOf(iface reflect.Type) (list []variant) {
 	types := RegisteredTypes()
 	for _, name := range slices.Sorted(maps.Keys(types)) {
 		t := types[name]
-		if isAny(iface) && (typeInAny(name) == nil || len(problemsInAny(t)) > 0) || !t.Implements(iface) {
+		if (isAny(iface) && (typeInAny(name) == nil || len(problemsInAny(t)) > 0)) || !t.Implements(iface) {
 			continue
 		}
 		list = append(list, variant{name, t})

@@ -249,7 +249,7 @@ type extensions struct {
 // note records an extension that a scan has found. at is the index of its first byte, and c is that
 // byte. kind is the extension's type.
 func (e *extensions) note(at int, c, kind byte, body []byte) {
-	isTime := int8(kind) == timeExtension && (c == 0xd6 || c == 0xd7 || c == 0xc7 && len(body) == 12 && body[0] < 0x80)
+	isTime := int8(kind) == timeExtension && (c == 0xd6 || c == 0xd7 || (c == 0xc7 && len(body) == 12 && body[0] < 0x80))
 	switch {
 	case isTime:
 		e.armed = e.armed || likeMap(body[0])
@@ -274,7 +274,7 @@ func (e *extensions) err(b []byte) error {
 
 // likeMap reports whether package msgpack would take c for the first byte of a map, or for a nil
 // map.
-func likeMap(c byte) bool { return c >= 0x80 && c < 0x90 || c == 0xc0 || c|1 == 0xdf }
+func likeMap(c byte) bool { return (c >= 0x80 && c < 0x90) || c == 0xc0 || c|1 == 0xdf }
 
 // defused returns a copy of b that is safe to pass to package msgpack; see extensions. Each time
 // whose body starts like a map is rewritten in the 12-byte form, which never starts like a map. b

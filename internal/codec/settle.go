@@ -178,7 +178,7 @@ func (w *settling) reset() {
 // set, as it is for Settler.Unsettled, and otherwise nil. During the second walk it always returns
 // nil, because that walk must continue to collect all memory regions.
 func (w *settling) wouldChange(format string, args ...any) error {
-	if !w.strict || w.collection != nil && w.repair == nil {
+	if !w.strict || (w.collection != nil && w.repair == nil) {
 		return nil
 	}
 	return w.fail(format, args...)
@@ -274,7 +274,7 @@ func (w *settling) leaves(p *settlePlan, x slot) error {
 		var err error
 		switch w.depth, w.field = depth+l.depth, l.field; {
 		case l.slice && w.plainSlice(l.part, field):
-		case l.part.lost || l.part.omit != nil && l.part.omit.isEmpty(field):
+		case l.part.lost || (l.part.omit != nil && l.part.omit.isEmpty(field)):
 			err = w.omit(l.part, field)
 		case l.part.plan != nil:
 			err = w.walk(l.part.plan, field)
@@ -302,7 +302,7 @@ func (w *settling) structure(p *settlePlan, x slot) error {
 		var err error
 		w.push(step{name: f.path})
 		switch {
-		case f.lost || f.omit != nil && f.omit.isEmpty(field):
+		case f.lost || (f.omit != nil && f.omit.isEmpty(field)):
 			err = w.omit(f, field)
 		case f.plan != nil:
 			err = w.walk(f.plan, field)

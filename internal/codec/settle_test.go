@@ -105,7 +105,7 @@ func reloaded(t *testing.T, v reflect.Value) reflect.Value {
 // comparison of documents, it distinguishes nil from empty, times in different zones, and numbers
 // of different types. NaN equals NaN.
 func unequal(a, b reflect.Value, path string) string {
-	if a.Kind() != b.Kind() || a.IsValid() && a.Type() != b.Type() {
+	if a.Kind() != b.Kind() || (a.IsValid() && a.Type() != b.Type()) {
 		return fmt.Sprintf("%s is %v, and %v comes back", path, a, b)
 	}
 	switch a.Kind() {
@@ -125,7 +125,7 @@ func unequal(a, b reflect.Value, path string) string {
 		}
 		return unequal(a.Elem(), b.Elem(), path)
 	case reflect.Slice, reflect.Array:
-		if a.Kind() == reflect.Slice && a.IsNil() != b.IsNil() || a.Len() != b.Len() {
+		if (a.Kind() == reflect.Slice && a.IsNil() != b.IsNil()) || a.Len() != b.Len() {
 			return fmt.Sprintf("%s is %#v, and %#v comes back", path, a, b)
 		}
 		for i := range a.Len() {

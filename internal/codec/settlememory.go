@@ -148,7 +148,7 @@ func (w *repair) look(r region) error {
 	if w.count++; w.count > maxElements {
 		return w.fail("has more than %d elements, or contains itself: split the data over several machines, or replace the pointer that forms a cycle with an index", maxElements)
 	}
-	if w.fatal == nil || r != w.fatal[0] && r != w.fatal[1] {
+	if w.fatal == nil || (r != w.fatal[0] && r != w.fatal[1]) {
 		return nil
 	}
 	if w.first == (region{}) {

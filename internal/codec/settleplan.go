@@ -330,7 +330,7 @@ func (s *sites) add(t reflect.Type, many bool, open map[reflect.Type]bool) {
 // opaque reports whether Settle must not look inside a value of type t, because the type's own
 // encoding methods are responsible for its contents.
 func opaque(t reflect.Type) bool {
-	return t == timeType || t.Kind() != reflect.Pointer && encodesItself(t)
+	return t == timeType || (t.Kind() != reflect.Pointer && encodesItself(t))
 }
 
 // documentTypes lists the slice and map types of documents. Any interface may hold them, and their
@@ -375,7 +375,7 @@ func overlap(t, u reflect.Type) bool {
 	if t.Kind() == reflect.Map || u.Kind() == reflect.Map {
 		return t.Kind() == u.Kind() && t.Key() == u.Key() && t.Elem() == u.Elem()
 	}
-	return within(t, u.Elem()) || within(u, t.Elem()) || t.Kind() == reflect.Slice && u.Kind() == reflect.Slice && t.Elem() == u.Elem()
+	return within(t, u.Elem()) || within(u, t.Elem()) || (t.Kind() == reflect.Slice && u.Kind() == reflect.Slice && t.Elem() == u.Elem())
 }
 
 // within reports whether a value of the pointer or slice type t can point into a value of type u:
@@ -389,7 +389,7 @@ func within(t, u reflect.Type) bool {
 	}
 	switch u.Kind() {
 	case reflect.Array:
-		return t.Kind() == reflect.Slice && t.Elem() == u.Elem() || within(t, u.Elem())
+		return (t.Kind() == reflect.Slice && t.Elem() == u.Elem()) || within(t, u.Elem())
 	case reflect.Struct:
 		for f := range u.Fields() {
 			if within(t, f.Type) {
@@ -403,5 +403,5 @@ func within(t, u reflect.Type) bool {
 // alike reports whether the type *t can be converted to *u, so that pointers of both types can
 // refer to the same memory.
 func alike(t, u reflect.Type) bool {
-	return t == u || t.Kind() == u.Kind() && reflect.PointerTo(t).ConvertibleTo(reflect.PointerTo(u))
+	return t == u || (t.Kind() == u.Kind() && reflect.PointerTo(t).ConvertibleTo(reflect.PointerTo(u)))
 }

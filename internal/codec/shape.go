@@ -372,7 +372,7 @@ var numbers = map[string]struct {
 // widens reports whether the primitive type b can hold every value of the primitive type a.
 func widens(a, b *shape) bool {
 	if a.name == b.name {
-		return a.name != "bytes" || b.len < 0 || a.len >= 0 && a.len <= b.len
+		return a.name != "bytes" || b.len < 0 || (a.len >= 0 && a.len <= b.len)
 	}
 	m, ok := numbers[a.name]
 	n, found := numbers[b.name]
@@ -562,7 +562,7 @@ func (p *shapeParser) fields(s *shape, end byte) error {
 		}
 		f := shapeField{name: name}
 		f.name, f.alias, _ = strings.Cut(name, "|")
-		if s.field(f.name) != nil || f.alias != "" && s.field(f.alias) != nil {
+		if s.field(f.name) != nil || (f.alias != "" && s.field(f.alias) != nil) {
 			return fmt.Errorf("two fields have the name %.40q", name)
 		}
 		var err error

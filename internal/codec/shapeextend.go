@@ -32,7 +32,7 @@ func (s *shape) extends(old *shape, seen map[[2]*shape]bool) bool {
 	}
 	for i, was := range old.fields {
 		f := s.field(was.name)
-		if f == nil || s.kind == '(' && (i >= len(s.fields) || f != &s.fields[i]) || !f.shape.extends(was.shape, seen) {
+		if f == nil || (s.kind == '(' && (i >= len(s.fields) || f != &s.fields[i])) || !f.shape.extends(was.shape, seen) {
 			return false
 		}
 	}

@@ -34,7 +34,7 @@ func SurfaceOf(t reflect.Type) *Surface {
 // find returns the parts of the field of outer that has the given index and the type t.
 func (s *Surface) find(outer, t reflect.Type, index []int, path string, open map[reflect.Type]bool) (parts []surfacePart) {
 	switch k := t.Kind(); {
-	case !refers(t) || k == reflect.Interface || k == reflect.Array && t.Len() != 1:
+	case !refers(t) || k == reflect.Interface || (k == reflect.Array && t.Len() != 1):
 		return nil
 	case k == reflect.Struct:
 		for _, f := range storedFields(t) {

@@ -33,7 +33,7 @@ const Nil = 0xc0
 // ClassOf returns the class of a value that starts with the byte c.
 func ClassOf(c byte) Class {
 	switch {
-	case c < 0x80 || c >= 0xe0 || c >= 0xcc && c <= 0xd3:
+	case c < 0x80 || c >= 0xe0 || (c >= 0xcc && c <= 0xd3):
 		return Integer
 	case c < 0x90 || c >= 0xde:
 		return Map

@@ -142,7 +142,7 @@ func (w *writer) any(b []byte, v any) []byte {
 		return w.variant(b, name, v)
 	}
 	p := planOf(reflect.TypeOf(v))
-	if p.op == opLibrary || p.op >= opPointer && !(p.op == opSlice && p.elem.op == opAny) {
+	if p.op == opLibrary || (p.op >= opPointer && !(p.op == opSlice && p.elem.op == opAny)) {
 		if problems := problemsInAny(p.typ); len(problems) > 0 && w.err == nil {
 			w.err = fmt.Errorf("a value of type any holds a %v, which cannot be stored: %s", p.typ, problems[0])
 		}
@@ -256,7 +256,7 @@ func (p *plan) isEmpty(x slot) bool {
 		}
 	}
 	if p.zeroer {
-		return v.Kind() == reflect.Pointer && v.IsNil() || v.Interface().(zeroer).IsZero()
+		return (v.Kind() == reflect.Pointer && v.IsNil()) || v.Interface().(zeroer).IsZero()
 	}
 	switch v.Kind() {
 	case reflect.Array, reflect.Map, reflect.Slice, reflect.String:

@@ -34,7 +34,7 @@ func (h *History) Field(p fieldpath.Path) *Field {
 // order all cost one replay.
 func (f *Field) Changes(ctx context.Context, r *savepoint.AnyRecord) (_ []Change, err error) {
 	h, before := f.history, noState
-	if r.Seq > 1 || !h.comparer.kept && r.Name != record.Replaced { // A first event changes the initial state.
+	if r.Seq > 1 || (!h.comparer.kept && r.Name != record.Replaced) { // A first event changes the initial state.
 		if before, err = h.stateAfter(ctx, r.Seq-1); err != nil {
 			return nil, err
 		}

@@ -17,7 +17,7 @@ func (s *side) firstUnfollowed(selected place, keys []any, v any) string {
 		if id, isRef := child(v, refKey).(int64); isRef {
 			_, isInside := inside[id]
 			to := texts(s.follow(place{v: v}).stored)
-			if isInside || len(to) >= len(home) && slices.Equal(to[:len(home)], home) {
+			if isInside || (len(to) >= len(home) && slices.Equal(to[:len(home)], home)) {
 				return ""
 			}
 			return s.path(steps)

@@ -56,7 +56,7 @@ func (h *History) IsSave(m *savepoint.Meta) bool {
 // Changes returns what a save changed, as [Reader.Changes] does. For the first save of a game, it
 // returns the game's fields.
 func (h *History) Changes(ctx context.Context, r *savepoint.AnyRecord) ([]Change, error) {
-	isFirst := r.Seq == 1 || h.comparer.kept && IsNewGame(&r.Meta)
+	isFirst := r.Seq == 1 || (h.comparer.kept && IsNewGame(&r.Meta))
 	if !isFirst {
 		err := h.seek(ctx, r.Seq-1)
 		if isFirst = errors.Is(err, savepoint.ErrDeleted); err != nil && !isFirst {
@@ -97,7 +97,7 @@ func (h *History) applyPatch(r *savepoint.AnyRecord) bool {
 
 // seek makes h.state the state after record seq.
 func (h *History) seek(ctx context.Context, seq uint64) error {
-	if seq > 0 && h.head.Seq == seq || h.next != nil && h.head.Seq+1 == seq && h.read(ctx, seq) == nil {
+	if (seq > 0 && h.head.Seq == seq) || (h.next != nil && h.head.Seq+1 == seq && h.read(ctx, seq) == nil) {
 		return nil
 	}
 	h.Release()

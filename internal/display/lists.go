@@ -19,14 +19,14 @@ func sharedStart(a, b []any) int {
 func (c *comparer) pairs(a, b []any) []pair {
 	start := sharedStart(a, b)
 	byPosition := appendPairs(nil, a[start:], b[start:], start, start)
-	if len(byPosition) < 2 || len(a) == len(b) && 2*len(byPosition) <= len(a) { // as on a board
+	if len(byPosition) < 2 || (len(a) == len(b) && 2*len(byPosition) <= len(a)) { // as on a board
 		return byPosition
 	}
 	var aligned []pair
 	for i, j := start, start; i < len(a) || j < len(b); {
 		p, q := c.untilMatch(a[i:], b[j:])
 		aligned = appendPairs(aligned, a[i:i+p], b[j:j+q], i, j)
-		if i, j = i+p, j+q; len(aligned) > len(byPosition) || len(aligned) == len(byPosition) && len(a) == len(b) {
+		if i, j = i+p, j+q; len(aligned) > len(byPosition) || (len(aligned) == len(byPosition) && len(a) == len(b)) {
 			return byPosition
 		}
 	}

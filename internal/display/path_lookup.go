@@ -53,7 +53,7 @@ func (s *side) lookup(p fieldpath.Path, ignoreCase bool) (at place, keys []any, 
 	// The inspector shows a state without named fields under the empty key, and set allows a
 	// leading dot.
 	if len(p) > 0 && p[0].Name == "" {
-		if _, named := at.v.(map[string]any); !named || !p[0].Quoted && !has(at.v, "") {
+		if _, named := at.v.(map[string]any); !named || (!p[0].Quoted && !has(at.v, "")) {
 			p = p[1:]
 		}
 	}

@@ -141,7 +141,7 @@ type storedChess struct {
 // not explain. Store the text of such a game instead.
 func Chess(notation chess.Notation) keep.Conversion {
 	to := func(g *chess.Game) (storedChess, error) {
-		if hasComments(g) || g.Method() == chess.NoMethod && g.Outcome() != chess.NoOutcome {
+		if hasComments(g) || (g.Method() == chess.NoMethod && g.Outcome() != chess.NoOutcome) {
 			return storedChess{}, errors.New("it has comments or a result that only PGN can set: store its text instead")
 		}
 		positions := g.Positions()

@@ -48,7 +48,7 @@ type library[L any] struct {
 type ranking = btree.BTreeG[*Player]
 
 func byScore(a, b *Player) bool {
-	return a.score < b.score || a.score == b.score && a.name < b.name
+	return a.score < b.score || (a.score == b.score && a.name < b.name)
 }
 
 var btreeLibrary = library[ranking]{

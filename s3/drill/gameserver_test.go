@@ -52,7 +52,7 @@ func serve(name, path string) {
 		err := s.handle(r, path, &answer)
 		answer.Err, answer.Took, answer.CPU = failureOf(err), time.Since(began), cpuTime()
 		s.send(message{Reply: &answer})
-		if r.Do == "close" || r.Do == "open" && err != nil {
+		if r.Do == "close" || (r.Do == "open" && err != nil) {
 			return
 		}
 	}

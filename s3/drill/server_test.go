@@ -82,7 +82,7 @@ func (s *server) listen(stdout io.Reader) {
 		}
 		s.mu.Lock()
 		s.ledger.add(m)
-		if m.Reply != nil || m.Move != nil && m.Move.Err != nil {
+		if m.Reply != nil || (m.Move != nil && m.Move.Err != nil) {
 			s.output.Write(line)
 		}
 		s.mu.Unlock()

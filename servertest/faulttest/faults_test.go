@@ -243,7 +243,7 @@ func (r *run) await(what string, ok func() bool) {
 func (r *run) awaitOpen() (open []*server) {
 	r.await("a server to open the shard, and former owners to stop", func() bool {
 		open = r.serversThat(func(s *server) bool { return s.open })
-		return len(open) == 1 || r.shared && len(open) > 0
+		return len(open) == 1 || (r.shared && len(open) > 0)
 	})
 	return open
 }
@@ -291,7 +291,7 @@ func (r *run) settle() {
 		current := r.serversThat(func(s *server) bool {
 			return s.open && !slices.ContainsFunc(gameIDs, func(id string) bool { return s.views[id].N < games[id].N })
 		})
-		return len(current) == len(r.servers) || !r.shared && len(current) > 0
+		return len(current) == len(r.servers) || (!r.shared && len(current) > 0)
 	})
 	r.await("all calls to return", answered)
 }

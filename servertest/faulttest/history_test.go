@@ -78,7 +78,7 @@ func (h history) check() []string {
 		if c.Op == opTrade {
 			k.byGame[c.Other] = append(k.byGame[c.Other], c)
 		}
-		if c.Outcome == unknown || c.Outcome == succeeded && !c.Repeated {
+		if c.Outcome == unknown || (c.Outcome == succeeded && !c.Repeated) {
 			k.byMove[c.Move.Name] = append(k.byMove[c.Move.Name], c)
 		}
 	}
@@ -152,7 +152,7 @@ func (k *checker) checkList(c call) {
 	for id := range k.logs {
 		if _, listed := c.Games[id]; !listed {
 			n := k.atLeast(id, c)
-			k.expect(!matches(n) || !matches(n+1) && k.possible(id, n+1, c), "a list omits a game", id, c)
+			k.expect(!matches(n) || (!matches(n+1) && k.possible(id, n+1, c)), "a list omits a game", id, c)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func (r *run) send(q request) answer {
 // serves reports whether s may get q. With Shared, earlier releases decide refusals and absences
 // on stale states, which no newer server can prevent.
 func (r *run) serves(s *server, q request) bool {
-	return !r.shared || s.program != *released || q.Op != opClaim && q.Move.Turn == 0
+	return !r.shared || s.program != *released || (q.Op != opClaim && q.Move.Turn == 0)
 }
 
 func (r *run) newMove(id string) request {

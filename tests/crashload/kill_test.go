@@ -158,7 +158,7 @@ func TestKill(t *testing.T) {
 
 	var p promises
 	start, acks, rounds := time.Now(), 0, 0
-	for ; rounds < kills || kills == 0 && (rounds < least || time.Since(start) < enough); rounds++ {
+	for ; rounds < kills || (kills == 0 && (rounds < least || time.Since(start) < enough)); rounds++ {
 		life := time.Duration(20+rnd.Intn(281)) * time.Millisecond
 		var out ackWatcher
 		var complaints bytes.Buffer

@@ -252,7 +252,7 @@ func checkRecord(rec *savepoint.Record[game], name string, revision uint64) erro
 	}
 	if saves(name, rec.Seq) {
 		wantName = "_replaced"
-		if rec.Reason != "saved" || rec.Kind == versioned && rec.Revision != revision {
+		if rec.Reason != "saved" || (rec.Kind == versioned && rec.Revision != revision) {
 			return fmt.Errorf("was saved because %q, as revision %d", rec.Reason, rec.Revision)
 		}
 	}
@@ -359,7 +359,7 @@ func (l *reading) points(s *savepoint.Store[game], id, name string, m *seen) err
 		if err != nil {
 			return fmt.Errorf("snapshot %d: %w", info.Seq, err)
 		}
-		if info.Seq > head || info.Phase != phaseAt(info.Seq) || info.Base != (m.records != nil && info.Seq == 0 || m.records == nil && info.Seq == head) {
+		if info.Seq > head || info.Phase != phaseAt(info.Seq) || info.Base != ((m.records != nil && info.Seq == 0) || (m.records == nil && info.Seq == head)) {
 			return fmt.Errorf("snapshot %+v", info)
 		}
 		if err := at(savepoint.AtSnapshot(info.Seq), info.Seq); err != nil {

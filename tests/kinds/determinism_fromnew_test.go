@@ -44,7 +44,7 @@ func harmedBase(t *testing.T, rng *rand.Rand, k savepoint.Kind[tally.State], n i
 	require.NoError(t, db.Close())
 	var harmed []byte
 	f.Inject(faulty.ChangeItems(func(_ string, it *engine.Item) bool {
-		if it.Part != engine.PartSnapshot || it.Seq != 0 || harmed != nil && !bytes.Equal(harmed, it.Bytes) {
+		if it.Part != engine.PartSnapshot || it.Seq != 0 || (harmed != nil && !bytes.Equal(harmed, it.Bytes)) {
 			return false
 		}
 		harmed = bytes.Clone(it.Bytes)

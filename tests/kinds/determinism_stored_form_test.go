@@ -228,7 +228,7 @@ func TestLiveState_IsTheStoredOne(t *testing.T) {
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly, savepoint.Versioned} {
 		for place, events := range map[string]int{"memory": long.N(t, 25, 4000), "journal": long.N(t, 5, 500)} {
 			t.Run(fmt.Sprint(st, " ", place), func(t *testing.T) {
-				long.Sample(t, place == "memory" && st == savepoint.EventSourced || place == "journal" && st == savepoint.Hybrid)
+				long.Sample(t, (place == "memory" && st == savepoint.EventSourced) || (place == "journal" && st == savepoint.Hybrid))
 				seed := long.Seed(t)
 				r := rand.New(rand.NewPCG(seed, 0))
 				shakeBoth[cardTable](t, r, st, place, events)

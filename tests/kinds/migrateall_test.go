@@ -254,7 +254,7 @@ func TestMigrate_DryRunOfTheNewestState(t *testing.T) {
 							"Men.Coins: (absent) != int64", "Men.Gold: int64 != (absent)", "Odds: float64 != string"}
 					}
 					assert.ElementsMatch(t, want, c.Differences)
-					assert.Equal(t, st == savepoint.EventSourced || crash && st != savepoint.SnapshotOnly, c.FieldsOnly)
+					assert.Equal(t, st == savepoint.EventSourced || (crash && st != savepoint.SnapshotOnly), c.FieldsOnly)
 					c.Differences, c.FieldsOnly = nil, false
 					assert.Equal(t, savepoint.MachineChange{ID: "a", Seq: 5, From: v1, To: v2}, c)
 				})

@@ -178,7 +178,7 @@ func checkBothWays(t *testing.T, state any, list []savepoint.Migration) {
 // recovered reports whether room is the longest one, which recoverAcross recovers.
 func recovered(cut map[string]uint64, room string) bool {
 	for other, n := range cut {
-		if n > cut[room] || n == cut[room] && other < room {
+		if n > cut[room] || (n == cut[room] && other < room) {
 			return false
 		}
 	}

@@ -243,7 +243,7 @@ func TestBackup_MendsAtEachStage(t *testing.T) {
 	for stage, refused := range stages {
 		for _, before := range []string{"gap", "continued", "gap and copy", "continued and copy"} {
 			t.Run(stage+", "+before, func(t *testing.T) {
-				long.Sample(t, before == "gap and copy" || before == "continued" && stage == "start")
+				long.Sample(t, before == "gap and copy" || (before == "continued" && stage == "start"))
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					k := ledger.Kind(10)

@@ -43,7 +43,7 @@ func (o *briefOutage) load(c faulty.Load) (engine.Head, error) {
 // corruptFrom makes the event with the given seq corrupt, and the snapshots from there on.
 func corruptFrom(seq uint64) faulty.Fault {
 	return faulty.ChangeItems(func(machine string, it *engine.Item) bool {
-		if it.Part == engine.PartSnapshot && it.Seq >= seq || it.Part != engine.PartSnapshot && it.Seq == seq {
+		if (it.Part == engine.PartSnapshot && it.Seq >= seq) || (it.Part != engine.PartSnapshot && it.Seq == seq) {
 			it.Bytes, it.Err = nil, &engine.Damage{Machine: machine, Part: "value", Seq: it.Seq, Why: errors.New("a bit has flipped")}
 		}
 		return false

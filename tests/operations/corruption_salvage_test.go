@@ -112,7 +112,7 @@ func salvageFile(t testing.TB, clean bool) []byte {
 	for i := 1; i <= pageEvents; i++ {
 		for _, id := range ids {
 			e := ledger.Entry(i)
-			if id == "again" && i <= pageEvents/2 || id == "gone" {
+			if (id == "again" && i <= pageEvents/2) || id == "gone" {
 				e.N += 1000
 			}
 			if id != "gone" || i <= pageEvents/2 {

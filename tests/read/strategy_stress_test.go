@@ -141,7 +141,7 @@ func stress(t *testing.T, file bool, o savepoint.Options) {
 				case 15:
 					// A machine that is purged and rewritten between two loads may appear corrupt,
 					// but one that only grows must not.
-					if rep, err := s.Verify(ctx, "c"); errors.Is(err, savepoint.ErrCorrupt) || err == nil && len(rep.Divergences) > 0 {
+					if rep, err := s.Verify(ctx, "c"); errors.Is(err, savepoint.ErrCorrupt) || (err == nil && len(rep.Divergences) > 0) {
 						t.Errorf("verify: %v %v", rep, err)
 					}
 				case 16:

@@ -136,7 +136,7 @@ func comeAndGo(t *testing.T, ctx context.Context, s *savepoint.Store[counter.Sta
 	began := time.Now()
 	for n := 0; ctx.Err() == nil; n++ {
 		night := time.Since(began)%day > day/2
-		if len(games) > 250 || night && len(games) > 25 {
+		if len(games) > 250 || (night && len(games) > 25) {
 			assert.NoError(t, s.Purge(context.Background(), games[0]))
 			games = games[1:]
 			continue

@@ -47,7 +47,7 @@ var (
 // matches reports whether a path is pattern, or lies below a pattern that ends in "/*".
 func matches(pattern, p string) bool {
 	dir, below := strings.CutSuffix(pattern, "/*")
-	return p == pattern || below && strings.HasPrefix(p, dir+"/")
+	return p == pattern || (below && strings.HasPrefix(p, dir+"/"))
 }
 
 func matchesAny(patterns []string, p string) bool {

@@ -65,7 +65,7 @@ func (c *layerCheck) checkWrites(t *testing.T) {
 		}
 		c.eachWrite(d, func(target ast.Expr, assigned bool) {
 			g, ok := c.ownerOf(target, owners)
-			if ok && (!g.wired || assigned && d.level < c.level("wiring")) {
+			if ok && (!g.wired || (assigned && d.level < c.level("wiring"))) {
 				c.report(target, "only the core changes a %s: add a method there for %s", g.name, types.ExprString(target))
 			}
 		})

@@ -29,7 +29,7 @@ func TestHouse_Seeds(t *testing.T) {
 	files := 0
 	for _, f := range source.Files(t) {
 		helper := strings.HasPrefix(f.Path, "internal/test/") || strings.HasPrefix(f.Path, "tests/")
-		if !f.Test() && !helper || f.Dir() == "internal/test/long" || f.Path == "tests/repo/seeds_test.go" {
+		if (!f.Test() && !helper) || f.Dir() == "internal/test/long" || f.Path == "tests/repo/seeds_test.go" {
 			continue
 		}
 		files++

@@ -94,7 +94,7 @@ func TestCommit_Failure_NothingAcknowledgedIsLost(t *testing.T) {
 				for n := long.Pick(first, 0); n < 12; n += long.Pick(len(dbtest.Strategies), 1) {
 					for _, once := range []bool{true, false} {
 						closeTells := name != "another process" // the other process has already written what Close would add
-						failsAt(t, strategy, fault, closeTells, func(commit int) bool { return commit == n || !once && commit > n })
+						failsAt(t, strategy, fault, closeTells, func(commit int) bool { return commit == n || (!once && commit > n) })
 					}
 				}
 			}

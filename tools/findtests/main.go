@@ -166,6 +166,6 @@ func selected(decls []declaration, re *regexp.Regexp, direct bool) []string {
 		}
 	}
 	return slices.DeleteFunc(slices.Collect(maps.Keys(found)), func(name string) bool {
-		return name == "TestMain" || !strings.HasPrefix(name, "Test") && !strings.HasPrefix(name, "Fuzz")
+		return name == "TestMain" || (!strings.HasPrefix(name, "Test") && !strings.HasPrefix(name, "Fuzz"))
 	})
 }

@@ -138,7 +138,7 @@ func change(root, name, module string) (map[string]string, error) {
 		return nil, err
 	}
 	onMac, err := builds("darwin", path)
-	if err != nil || !onLinux && !onMac {
+	if err != nil || (!onLinux && !onMac) {
 		return nil, err
 	}
 	if !onMac {

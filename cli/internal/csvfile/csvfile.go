@@ -58,7 +58,7 @@ func (r *Reader) Read() (map[string]string, error) {
 			return nil, err
 		}
 		used := withoutTrailingBlanks(cells)
-		if len(used) == 0 || r.isHeader(used) || len(cells) == 1 && psqlDecoration.MatchString(cells[0]) {
+		if len(used) == 0 || r.isHeader(used) || (len(cells) == 1 && psqlDecoration.MatchString(cells[0])) {
 			continue
 		}
 		switch {

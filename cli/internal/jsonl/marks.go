@@ -123,7 +123,7 @@ func (c *Checker) see(l *Line) {
 	// records, a position.
 	exported := l.Version != 0 && (l.placed || l.Snapshot != nil)
 	l.History = c.began != 0 || exported || l.marks != exportMarks{}
-	c.Unmarked = c.Unmarked || l.History && c.began == 0
+	c.Unmarked = c.Unmarked || (l.History && c.began == 0)
 	name := machine{l.Kind, l.ID}
 	l.Separate = c.open[name] == 0 && (c.began != 0 || !l.History) // An unmarked export does not tell.
 	if l.marks.continues {

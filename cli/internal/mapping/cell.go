@@ -55,7 +55,7 @@ func (s numberStyle) plain(text string) (string, error) {
 			return "", errors.New("is ambiguous, because its comma or point may be a decimal mark or a thousands separator: " + decimalHelp)
 		}
 		mark = "."
-		if strings.Count(text, ".") > 1 || strings.Count(text, ",") == 1 && strings.Index(text, ",") > strings.Index(text, ".") {
+		if strings.Count(text, ".") > 1 || (strings.Count(text, ",") == 1 && strings.Index(text, ",") > strings.Index(text, ".")) {
 			mark = ","
 		}
 	}

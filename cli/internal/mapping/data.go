@@ -110,7 +110,7 @@ func (r *row) filledText(template string, t reflect.Type, required bool) any {
 	// A null is acceptable for a string, where it means "". For other types, it is acceptable only
 	// if the field can be nil and the input is JSON, because an empty CSV cell may be an accident.
 	isString := zeroOf(t).Kind() == reflect.String
-	if !present || !isString && (required || r.isTable) {
+	if !present || (!isString && (required || r.isTable)) {
 		r.omissions = append(r.omissions, omission{name, required})
 	}
 	return nil

@@ -143,7 +143,7 @@ func (r *row) eventType() reflect.Type {
 func (r *row) matches() bool {
 	for _, name := range r.entry.conditions {
 		have, _ := r.field(name)
-		if want := r.entry.If[name].any; have == nil || want != "*" && !r.equal(have, want) {
+		if want := r.entry.If[name].any; have == nil || (want != "*" && !r.equal(have, want)) {
 			return false
 		}
 	}
@@ -212,7 +212,7 @@ func (r *row) setTime(l *jsonl.Line) {
 		r.unusable.add(r.number)
 	case err != nil:
 		r.fail(fmt.Errorf(`%s is not a time with a known year: write it like 1949.??.??, or, to store the time of the import, list the field of %s in "optional" in the mapping file`, jsonl.ShortValue(textOf(v)), r.Time))
-	case t.IsZero() && (partial || r.Form == "pgn" && name == "time") && !r.timeIsOptional():
+	case t.IsZero() && (partial || (r.Form == "pgn" && name == "time")) && !r.timeIsOptional():
 		r.undated.add(r.number)
 	}
 }

@@ -127,7 +127,7 @@ func (r *row) lookup(name string) (v any, present bool, err error) {
 		if v == nil || v == (nullCell{}) {
 			return nil, present && path == name, nil
 		}
-		if r.Types[path] == "json" || r.containers[path] && r.Types[path] != "text" && startsLikeJSON(v) {
+		if r.Types[path] == "json" || (r.containers[path] && r.Types[path] != "text" && startsLikeJSON(v)) {
 			if v, err = r.decode(path, v); v == nil {
 				return nil, path == name, err
 			}

@@ -44,7 +44,7 @@ func memberType(t reflect.Type, name string) (member reflect.Type, isField bool)
 // a mapping entry, does not set. It omits fields that can be nil.
 func unmappedFields(template any, t reflect.Type) (paths []string) {
 	object, isObject := template.(map[string]any)
-	if t = shapeOf(t); !isObject && template != nil || zeroOf(t).Kind() != reflect.Struct || codec.DocumentsOnly[t] {
+	if t = shapeOf(t); (!isObject && template != nil) || zeroOf(t).Kind() != reflect.Struct || codec.DocumentsOnly[t] {
 		return nil
 	}
 	for name, field := range codec.FieldTypes(t) {

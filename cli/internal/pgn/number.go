@@ -29,7 +29,7 @@ func (c *numbers) check(number string, periods int, move string) error {
 	}
 	second := c.next%2 == 1
 	n, err := strconv.ParseInt(number, 10, 32)
-	if number == "" && c.plain || number != "" && (err != nil || n != c.next/2) || dotted && !second {
+	if (number == "" && c.plain) || (number != "" && (err != nil || n != c.next/2)) || (dotted && !second) {
 		want := strconv.FormatInt(c.next/2, 10) + "."
 		if second {
 			want += ".."

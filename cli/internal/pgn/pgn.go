@@ -42,7 +42,7 @@ func Objects(in io.Reader) iter.Seq2[Object, error] {
 			if err == nil {
 				err = r.take(t)
 			}
-			if errors.Is(err, errEnough) || err == nil && t.kind == end {
+			if errors.Is(err, errEnough) || (err == nil && t.kind == end) {
 				return
 			}
 			if err != nil {

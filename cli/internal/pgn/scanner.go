@@ -164,7 +164,7 @@ func (s *scanner) until(last byte, line int) (string, error) {
 			seen = len(text)
 		}
 		switch {
-		case errors.Is(err, io.EOF) && last == '\n' || err == nil && b == last:
+		case (errors.Is(err, io.EOF) && last == '\n') || (err == nil && b == last):
 			return utf8Text(text), nil
 		case errors.Is(err, io.EOF):
 			return "", fmt.Errorf("the file ends inside a comment: missing %q", last)
@@ -204,7 +204,7 @@ func (s *scanner) annotation(b byte) string {
 	text := []byte{b}
 	for len(text) < 20 {
 		next := s.peek(0)
-		if b == '$' && (next < '0' || next > '9') || b != '$' && (len(text) > 1 || next != '!' && next != '?') {
+		if (b == '$' && (next < '0' || next > '9')) || (b != '$' && (len(text) > 1 || (next != '!' && next != '?'))) {
 			break
 		}
 		s.byte() // cannot fail after peek
@@ -268,7 +268,7 @@ func (s *scanner) tag(t *token) error {
 			}
 			t.text = utf8Text(text)
 			return nil
-		case b == '\\' && (s.peek(0) == '\\' || s.peek(0) == '"' && !(s.closes(1) && s.lineEnds(1))):
+		case b == '\\' && (s.peek(0) == '\\' || (s.peek(0) == '"' && !(s.closes(1) && s.lineEnds(1)))):
 			b, _ = s.byte()
 		}
 		text = append(text, b)

@@ -64,7 +64,7 @@ func BenchmarkPauses(b *testing.B) {
 }
 
 func openServers(b *testing.B, members []*member, shared bool) (servers []*savepoint.Store[rally]) {
-	for len(servers) == 0 || shared && len(servers) < 3 {
+	for len(servers) == 0 || (shared && len(servers) < 3) {
 		e, err := etcd.Open(b.Context(), connect(b, addrsOf(members)...), etcd.Options{Shared: shared})
 		require.NoError(b, err)
 		db, err := savepoint.Open("shard", &savepoint.Options{Engine: e, Logger: slog.New(slog.DiscardHandler)})

@@ -138,7 +138,7 @@ func TestRequest_RenewalsDoNotLogIn(t *testing.T) {
 	e := openNewShard(t, client, etcd.Options{Lease: 2 * time.Second})
 	before := logins.Load()
 	require.Eventually(t, func() bool {
-		return renewals.Load() > 10 && e.(engine.Owner).Held() == nil || logins.Load() > before
+		return (renewals.Load() > 10 && e.(engine.Owner).Held() == nil) || logins.Load() > before
 	}, time.Minute, 10*time.Millisecond)
 	require.Equal(t, before, logins.Load())
 }

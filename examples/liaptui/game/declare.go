@@ -90,7 +90,7 @@ func (g *Game) Allowed(seat int) []int {
 	total, n := g.declared()
 	var allowed []int
 	for piles := range HandSize + 1 {
-		if piles == 0 && g.Players[seat].Zeros >= MaxZeros || n == Seats-1 && total+piles == HandSize {
+		if (piles == 0 && g.Players[seat].Zeros >= MaxZeros) || (n == Seats-1 && total+piles == HandSize) {
 			continue
 		}
 		allowed = append(allowed, piles)

@@ -146,7 +146,7 @@ func Winner(plays [][]Piece) int {
 	best, set := -1, Set{}
 	for i, pieces := range plays {
 		s := Recognise(pieces)
-		if i == 0 || s.Type != Invalid && s.Type == set.Type && s.Points > set.Points {
+		if i == 0 || (s.Type != Invalid && s.Type == set.Type && s.Points > set.Points) {
 			best, set = i, s
 		}
 	}

@@ -49,7 +49,7 @@ func (g *Game) validNumbers() error {
 	if g.Redealer != NoSeat && g.Starter != g.Redealer {
 		return fmt.Errorf("seat %d starts after a redeal for seat %d", g.Starter, g.Redealer)
 	}
-	if open := g.Phase == Waiting || g.Phase == Preparation && g.Round == 1 && !g.dealt() && g.Redealer == NoSeat; (g.Starter == NoSeat) != open {
+	if open := g.Phase == Waiting || (g.Phase == Preparation && g.Round == 1 && !g.dealt() && g.Redealer == NoSeat); (g.Starter == NoSeat) != open {
 		return fmt.Errorf("seat %d cannot be the starter", g.Starter)
 	}
 	if led := g.leading(); (g.Turn > 0) != led || (g.Leader != NoSeat) != led || g.Turn > HandSize {
@@ -107,7 +107,7 @@ func (g *Game) validPieces() error {
 	if piles > HandSize {
 		return fmt.Errorf("%d piles taken: a round has %d", piles, HandSize)
 	}
-	if g.Phase == Waiting || g.Phase == Preparation && held == 0 {
+	if g.Phase == Waiting || (g.Phase == Preparation && held == 0) {
 		if held+taken+table != 0 {
 			return errors.New("pieces are in play before the deal")
 		}
@@ -173,7 +173,7 @@ func (g *Game) validDeclarations() error {
 		if p.Declared < Undeclared || p.Declared > HandSize {
 			return fmt.Errorf("seat %d declared %d", i, p.Declared)
 		}
-		if p.Zeros < 0 || p.Zeros > MaxZeros || p.Zeros > g.Round || p.Declared == 0 && p.Zeros == 0 || p.Declared > 0 && p.Zeros > 0 {
+		if p.Zeros < 0 || p.Zeros > MaxZeros || p.Zeros > g.Round || (p.Declared == 0 && p.Zeros == 0) || (p.Declared > 0 && p.Zeros > 0) {
 			return fmt.Errorf("seat %d declared %d with %d zeros in a row", i, p.Declared, p.Zeros)
 		}
 	}
@@ -211,7 +211,7 @@ func (g *Game) validScores() error {
 	} else if slices.Max(scores[:]) >= GoalScore {
 		return fmt.Errorf("the game continues with scores %v", scores)
 	}
-	if !slices.Equal(g.Winners, want) || g.Phase == GameOver && len(want) == 0 {
+	if !slices.Equal(g.Winners, want) || (g.Phase == GameOver && len(want) == 0) {
 		return fmt.Errorf("seats %v win with scores %v", g.Winners, scores)
 	}
 	return nil

@@ -137,7 +137,7 @@ func (c *Changes) Left() (left []Leftover) {
 	d := &c.dropped
 	for _, t := range d.staying {
 		others := slices.ContainsFunc(t.names, func(name string) bool { return d.names[name] })
-		if (!others && !t.harmless || d.mentionsCleared(t.text)) && !slices.Contains(left, t.Leftover) {
+		if ((!others && !t.harmless) || d.mentionsCleared(t.text)) && !slices.Contains(left, t.Leftover) {
 			left = append(left, t.Leftover)
 		}
 	}
@@ -340,7 +340,7 @@ func (s *survey) prune(f *field) {
 		rest := maps.Clone(v)
 		maps.DeleteFunc(rest, func(key string, v any) bool {
 			_, had := was[key]
-			return known && !had || gone(key) || gone(v)
+			return (known && !had) || gone(key) || gone(v)
 		})
 		pruned = rest
 	default:

@@ -76,13 +76,13 @@ func (s *survey) read(was any) {
 		}
 	}
 	for _, o := range s.structs {
-		s.several = s.several || !o.changed && len(ways[o.typeName()]) > 0
+		s.several = s.several || (!o.changed && len(ways[o.typeName()]) > 0)
 	}
 	for _, o := range s.structs {
 		s.own(o, len(ways[o.typeName()]) == 1)
 	}
 	for _, f := range s.fields {
-		f.owned = f.in.wholly || f.in.owned && entries(unwrap(f.in.fields[f.name])) == nil
+		f.owned = f.in.wholly || (f.in.owned && entries(unwrap(f.in.fields[f.name])) == nil)
 	}
 }
 
@@ -97,7 +97,7 @@ func (s *survey) own(o *object, alike bool) {
 	case o.erased && !o.keeps:
 		o.owned, o.wholly = true, true
 	default:
-		o.owned = len(o.replaced) > 0 && alike || p.owned && !o.listed && !o.keeps
+		o.owned = (len(o.replaced) > 0 && alike) || (p.owned && !o.listed && !o.keeps)
 	}
 }
 
@@ -161,7 +161,7 @@ func (s *survey) visit(now, was any, in *object, at position) (e effect) {
 		}
 		e.merge(s.visit(all[key], before, in, at))
 	}
-	s.several = s.several || e.erased && e.keeps && len(old) > 1
+	s.several = s.several || (e.erased && e.keeps && len(old) > 1)
 	return e
 }
 

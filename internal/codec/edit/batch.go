@@ -39,7 +39,7 @@ func nextBatch(doc document, all []*editor) ([]*editor, error) {
 
 // isLocal reports whether the assignment can affect only paths that end inside its own value.
 func (e *editor) isLocal() bool {
-	if e.Old == nil && e.value == nil || strings.HasPrefix(e.steps[len(e.steps)-1].Name, "$") {
+	if (e.Old == nil && e.value == nil) || strings.HasPrefix(e.steps[len(e.steps)-1].Name, "$") {
 		return false
 	}
 	for _, key := range []string{patch.IDKey, refKey} {
@@ -53,7 +53,7 @@ func (e *editor) isLocal() bool {
 // resize records that v is about to be put at p. It reports false if that would change a list's
 // length other than at its end, or in both directions.
 func (d document) resize(p place, v []byte) bool {
-	if d.class(p.parent) != codec.Array || p.start < p.end && v != nil {
+	if d.class(p.parent) != codec.Array || (p.start < p.end && v != nil) {
 		return true
 	}
 	n, _ := d.header(p.parent)

@@ -235,7 +235,7 @@ func (e *editor) locate(doc document) (err error) {
 		preferForm(e.readings, codec.AppendFloat(nil, 0))
 	case e.place.typ == timeType:
 		preferForm(e.readings, codec.AppendTime(nil, time.Time{}))
-	case !e.force || e.place.typ != nil && !e.place.is(reflect.Interface): // The type stays the same.
+	case !e.force || (e.place.typ != nil && !e.place.is(reflect.Interface)): // The type stays the same.
 		preferForm(e.readings, e.Old)
 	}
 	return err
@@ -300,11 +300,11 @@ func (e *editor) typeName(v any) string {
 // rightForm returns the end of an error that shows how the value has to be written, or "".
 func (e *editor) rightForm() string {
 	old := decode(e.Old)
-	if e.isTime() || isTime(old) && e.place.is(reflect.Interface) {
+	if e.isTime() || (isTime(old) && e.place.is(reflect.Interface)) {
 		return "; write a time as 2030-01-05T18:00:00Z, or with its offset, as 2030-01-05T18:00:00+01:00"
 	}
 	b, isBytes := old.([]byte)
-	if _, isString := old.(string); isString || e.place.is(reflect.String) || isBytes && len(b) > 0 && IsText(b) {
+	if _, isString := old.(string); isString || e.place.is(reflect.String) || (isBytes && len(b) > 0 && IsText(b)) {
 		switch e.given.(type) {
 		case bool, int64, uint64, float64:
 			return fmt.Sprintf(`; write text in double quotes, and protect them from the shell, as in '%s="%v"'`, e.Path, e.given)
@@ -365,7 +365,7 @@ func (e *editor) checkOthers(after document, assigned map[int]bool) error {
 		}
 		// The encoding of a shared object depends on what refers to it.
 		class := e.doc.class(c.start)
-		if e.Graph && (strings.HasPrefix(name, "$") || now != nil && (class == codec.Map || class == codec.Array || codec.ClassOf(now[0]) == codec.Map)) {
+		if e.Graph && (strings.HasPrefix(name, "$") || (now != nil && (class == codec.Map || class == codec.Array || codec.ClassOf(now[0]) == codec.Map))) {
 			continue
 		}
 		return fmt.Errorf("the game's type would also change %q: set that first, or set the entire value that contains both", name)

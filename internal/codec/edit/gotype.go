@@ -44,7 +44,7 @@ func (d document) childType(p place, name string) reflect.Type {
 		return storedType(codec.FieldTypes(t)[name])
 	default:
 		for f := range t.Fields() {
-			if tag := f.Tag.Get("keep"); tag == name || f.Name == name && !token.IsIdentifier(tag) {
+			if tag := f.Tag.Get("keep"); tag == name || (f.Name == name && !token.IsIdentifier(tag)) {
 				return storedType(f.Type)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 // could never be repaired.
 func (d document) identity(p place) []string {
 	inList := d.class(p.parent) == codec.Array
-	if p.start == p.end || d.class(p.parent) == codec.Binary || !inList && !(d.graph && d.has(p.start, refKey)) {
+	if p.start == p.end || d.class(p.parent) == codec.Binary || (!inList && !(d.graph && d.has(p.start, refKey))) {
 		return nil
 	}
 	object, _, err := d.content(p)

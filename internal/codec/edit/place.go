@@ -235,7 +235,7 @@ func (d document) step(i int, w window, path fieldpath.Path) (place, error) {
 		if err == nil && w.partial && index >= w.len {
 			return absent, fmt.Errorf("%s has no element %d: its length is %d", parentOf(path), index, w.len)
 		}
-		if err != nil || index < 0 || index > n+max(0, d.resized[i]) || index == n && class == codec.Binary {
+		if err != nil || index < 0 || index > n+max(0, d.resized[i]) || (index == n && class == codec.Binary) {
 			return absent, d.missing(i, path)
 		}
 		if index += w.from; class == codec.Binary {
@@ -247,7 +247,7 @@ func (d document) step(i int, w window, path fieldpath.Path) (place, error) {
 			s.Name = "$" + s.Name
 		}
 		absent.key = codec.AppendString(nil, s.Name)
-		if key, err := strconv.ParseInt(s.Name, 10, 64); err == nil && (n == 0 && !s.Quoted || n > 0 && d.class(first) == codec.Integer) {
+		if key, err := strconv.ParseInt(s.Name, 10, 64); err == nil && ((n == 0 && !s.Quoted) || (n > 0 && d.class(first) == codec.Integer)) {
 			absent.key, s.Name = codec.AppendInt(nil, key), strconv.FormatInt(key, 10)
 		}
 	default:

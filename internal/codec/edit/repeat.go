@@ -62,7 +62,7 @@ func (t Type) Repeat(paths []string, repaired, state []byte) (result []byte, dou
 			note(path, errGone)
 		case got.owners != want.owners || !sameSeats(result, repaired, steps, renamed):
 			note(path, errors.New("it may now belong to another player"))
-		case old.value != nil && (renamed || isText && decode(want.value) != any(text)) && isLastElement(repaired, steps):
+		case old.value != nil && (renamed || (isText && decode(want.value) != any(text))) && isLastElement(repaired, steps):
 			note(path, errors.New("the repair may have added it, and the state now has another element there"))
 		}
 	}
@@ -80,8 +80,8 @@ func Outermost(paths []string) (outer []string) {
 	for i, steps := range parsed {
 		covered := steps == nil
 		for j, other := range parsed {
-			covered = covered || other != nil && (len(other) < len(steps) || len(other) == len(steps) && j < i) &&
-				slices.EqualFunc(other, steps[:len(other)], func(a, b fieldpath.Step) bool { return a.Name == b.Name })
+			covered = covered || (other != nil && (len(other) < len(steps) || (len(other) == len(steps) && j < i)) &&
+				slices.EqualFunc(other, steps[:len(other)], func(a, b fieldpath.Step) bool { return a.Name == b.Name }))
 		}
 		if !covered {
 			outer = append(outer, paths[i])
@@ -134,8 +134,8 @@ func sameSeats(a, b []byte, steps fieldpath.Path, all bool) bool {
 		}
 		for i := range x {
 			element := append(slices.Clip(steps[:n]), fieldpath.Step{Name: strconv.Itoa(i)})
-			if text, ok := x[i].(string); ok && (i >= len(y) || y[i] != any(text)) ||
-				all && lookup(a, element, false).owners != lookup(b, element, false).owners {
+			if text, ok := x[i].(string); (ok && (i >= len(y) || y[i] != any(text))) ||
+				(all && lookup(a, element, false).owners != lookup(b, element, false).owners) {
 				return false
 			}
 		}

@@ -21,7 +21,7 @@ func (e *editor) isDuration() bool {
 
 // isTime reports whether the place holds a time.
 func (e *editor) isTime() bool {
-	return e.place.typ == timeType || e.place.typ == nil && isTime(decode(e.Old))
+	return e.place.typ == timeType || (e.place.typ == nil && isTime(decode(e.Old)))
 }
 
 // lacksUnit reports whether a number of nanoseconds was probably meant in another unit. Larger

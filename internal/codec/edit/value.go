@@ -116,7 +116,7 @@ func isWrongType(old, given any) bool {
 // isEmpty reports whether v is nil, or a collection without elements.
 func isEmpty(v any) bool {
 	r := reflect.ValueOf(v)
-	return v == nil || (r.Kind() == reflect.Slice || r.Kind() == reflect.Map) && r.Len() == 0
+	return v == nil || ((r.Kind() == reflect.Slice || r.Kind() == reflect.Map) && r.Len() == 0)
 }
 
 // isContent reports whether v is meant for the inside of a wrapper or the target of a reference,

@@ -20,7 +20,7 @@ type contents struct {
 func (c *Codec) WatchExternal(name string) {
 	v := c.external[name]
 	p := c.plans[v.Type()]
-	if p == nil || p.conv != nil || p.op == opMap && v.Len() == 0 || p.op != opMap && p.op != opPointer {
+	if p == nil || p.conv != nil || (p.op == opMap && v.Len() == 0) || (p.op != opMap && p.op != opPointer) {
 		return
 	}
 	if c.watched == nil {
@@ -78,7 +78,7 @@ var fingerprintSeed = maphash.MakeSeed()
 // given depth. It does not read guarded structs, so those are recognized by their type alone.
 func fingerprint(p *plan, a address, depth int) (sum uint64) {
 	mix := func(a, b uint64) uint64 { return maphash.Comparable(fingerprintSeed, [2]uint64{a, b}) }
-	if p.conv != nil || p.op >= opSlice && depth == 0 {
+	if p.conv != nil || (p.op >= opSlice && depth == 0) {
 		return 0
 	}
 	switch p.op {

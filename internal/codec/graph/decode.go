@@ -292,7 +292,7 @@ func reviveAll(p *plan, a address) {
 
 func (d *decoder) opaque(p *plan, a address, i int) int {
 	next := codec.Skip(d.b, i, 1)
-	if d.isSteady(i) || d.update != nil && holds(p, a, d.b[i:next]) {
+	if d.isSteady(i) || (d.update != nil && holds(p, a, d.b[i:next])) {
 		return next
 	}
 	var err error

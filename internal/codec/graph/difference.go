@@ -72,7 +72,7 @@ func (d *differ) differ(path string, a, b any) bool {
 		}
 		return false
 	}
-	if reflect.DeepEqual(a, b) || isNaN(a) && isNaN(b) || d.closeInTime(a, b) {
+	if reflect.DeepEqual(a, b) || (isNaN(a) && isNaN(b)) || d.closeInTime(a, b) {
 		return false
 	}
 	d.path, d.a, d.b = path, a, b

@@ -202,7 +202,7 @@ func (e *encoder) failTooDeep(a address) {
 func (e *encoder) failUnregistered(a address, t reflect.Type) {
 	const register = "call savepoint.RegisterType for it before keep.Register"
 	remedy := register + ", or list the field in Kind.Skip"
-	if e.Codec.rules.other(t.PkgPath()) || t.Kind() == reflect.Pointer && e.Codec.rules.other(t.Elem().PkgPath()) {
+	if e.Codec.rules.other(t.PkgPath()) || (t.Kind() == reflect.Pointer && e.Codec.rules.other(t.Elem().PkgPath())) {
 		remedy = "convert it to a plain type with keep.Convert in Kind.Conversions, or " + register
 	}
 	e.fail(a, fmt.Errorf("holds a %v, which is not registered: %s", t, remedy))
@@ -385,13 +385,13 @@ func (e *encoder) reference(b []byte, p *plan, a address, depth int) []byte {
 	}
 	n, _ := e.nodes.find(k)
 	switch {
-	case n == nil || !n.visited && n.within == nil:
+	case n == nil || (!n.visited && n.within == nil):
 		e.fail(a, errors.New("changed during the save: hold the game's lock while you save it"))
 	case n.within != nil:
 		return e.appendInnerRef(b, n)
 	case n.home != a:
 		return e.appendRef(b, n.id)
-	case n.detached || depth >= detachDepth && p.op != opSyncMap:
+	case n.detached || (depth >= detachDepth && p.op != opSyncMap):
 		e.assignID(n)
 		n.detached, e.detached = true, append(e.detached, n)
 		return e.appendRef(b, n.id)
@@ -429,7 +429,7 @@ func (e *encoder) target(b []byte, p *plan, a address, id uint32, depth int) []b
 		return e.fields(b, p, a, depth+1)
 	case id != 0:
 		b, depth = e.appendWrapper(b, id), depth+1
-	case p.op >= opSlice || p.op == opLeaf && p.typ.Kind() == reflect.Slice:
+	case p.op >= opSlice || (p.op == opLeaf && p.typ.Kind() == reflect.Slice):
 		// The target may be nil or a reference, which must not be mistaken for the pointer.
 		e.enter(b, a, 2, depth)
 		b, depth = codec.AppendString(codec.AppendMap(b, 1), valueKey), depth+1

@@ -112,7 +112,7 @@ func (e *encoder) claim(c *claim) {
 	}
 	n.visited, n.home, n.via, n.place = true, c.slot, c.via, c.place
 	// A linked list is stored in the table, where an insertion does not move the other elements.
-	n.detached = c.link || n.known != nil && n.known.detached
+	n.detached = c.link || (n.known != nil && n.known.detached)
 	e.hosts[hostIndex(c.place, c.via)] = true
 	e.queue = append(e.queue, n)
 }

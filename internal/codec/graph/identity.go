@@ -109,7 +109,7 @@ func (e *encoder) recall() {
 	}
 	for j := range e.ids.known {
 		i := &e.ids.known[j]
-		if i.plan == nil || i.isResource() && !e.ids.Deterministic && i.object.strong().isNil() {
+		if i.plan == nil || (i.isResource() && !e.ids.Deterministic && i.object.strong().isNil()) {
 			continue
 		}
 		if n := e.nodes.get(i.nodeKey); n != e.root {

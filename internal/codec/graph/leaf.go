@@ -103,7 +103,7 @@ func appendTime(b []byte, t time.Time) ([]byte, error) {
 		return codec.AppendTime(b, t), nil
 	}
 	abbreviation, offset := t.Zone()
-	if year := t.Year(); year < 0 || year > 9999 || max(offset, -offset) >= 24*3600 || -60 < offset && offset < 0 {
+	if year := t.Year(); year < 0 || year > 9999 || max(offset, -offset) >= 24*3600 || (-60 < offset && offset < 0) {
 		return nil, errors.New("is a time outside the years 0 to 9999, or with an offset that RFC 3339 cannot express: convert it to UTC")
 	}
 	layout := timeLayout

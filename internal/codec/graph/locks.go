@@ -212,7 +212,7 @@ func (d *decoder) adoptLock(p *plan, a address, o *object) (bound bool) {
 	switch {
 	case p.op == opMap && !d.keepsEntries(p):
 		return false
-	case existing.isNil() || d.bound[a] || p.op == opSlice && at[sliceHeader](a).cap < o.len:
+	case existing.isNil() || d.bound[a] || (p.op == opSlice && at[sliceHeader](a).cap < o.len):
 		d.bound[a] = true
 		return false
 	case o.at != existing:

@@ -115,7 +115,7 @@ func (m *matcher) pairResources() {
 		}
 	}
 	for _, o := range m.from.objects {
-		m.taken[o] = m.taken[o] || o.hasLastingID() && !m.unnumbered[o.plan]
+		m.taken[o] = m.taken[o] || (o.hasLastingID() && !m.unnumbered[o.plan])
 	}
 }
 
@@ -186,7 +186,7 @@ func (m *matcher) isPlain(p *plan, i, j int) bool {
 }
 
 func (m *matcher) scalar(i, j int) verdict {
-	if m.redacted || m.assigned[j] && codec.ClassOf(m.to.b[j]) == codec.Binary || m.identical(i, j) {
+	if m.redacted || (m.assigned[j] && codec.ClassOf(m.to.b[j]) == codec.Binary) || m.identical(i, j) {
 		return 0
 	}
 	return different
@@ -227,7 +227,7 @@ func (m *matcher) reference(p *plan, i, j int) verdict {
 	old, o := m.from.target(p, i), m.to.target(p, j)
 	switch {
 	case o == nil:
-		if m.identical(i, j) || m.redacted && m.to.b[j] == codec.Nil {
+		if m.identical(i, j) || (m.redacted && m.to.b[j] == codec.Nil) {
 			return 0
 		}
 	case o == m.to.objects[0]:
@@ -278,14 +278,14 @@ func (m *matcher) visit(o *object) {
 		if isScalars(o.plan) {
 			mt.keep = v == 0 && m.identical(i, j)
 		} else {
-			mt.keep = v&changed == 0 && o.len == mt.partner.len || mt.owns && m.inOrder(o.plan, i, j) || m.hasSamePlayers(o.plan, i, j)
+			mt.keep = (v&changed == 0 && o.len == mt.partner.len) || (mt.owns && m.inOrder(o.plan, i, j)) || m.hasSamePlayers(o.plan, i, j)
 		}
 	}
 	if m.assigned[j] {
 		v &^= unexplained
 	}
 	// A player is still the same after something in a list of theirs has been assigned.
-	if mt.keep || o.len != convertedNode && v&unexplained == 0 {
+	if mt.keep || (o.len != convertedNode && v&unexplained == 0) {
 		mt.verdict = v.inPlace()
 	} else {
 		mt.verdict = changed | v
@@ -349,7 +349,7 @@ func (m *matcher) inOrder(elem *plan, i, j int) bool {
 			continue
 		}
 		label := m.label(m.to, elem, items[k])
-		if label != m.label(m.from, elem, old[k]) || label == "" && len(old) < len(items) && !m.same[items[k]] {
+		if label != m.label(m.from, elem, old[k]) || (label == "" && len(old) < len(items) && !m.same[items[k]]) {
 			return false
 		}
 	}
@@ -449,7 +449,7 @@ func (m *matcher) entries(p *plan, i, j int) (v verdict) {
 		}
 		entry := m.value(p.elem, old[source], value)
 		v |= entry
-		if namesake, ok := named[k]; entry == 0 || ok && namesake == source {
+		if namesake, ok := named[k]; entry == 0 || (ok && namesake == source) {
 			m.same[value] = true
 		}
 	}

@@ -49,7 +49,7 @@ func (im *image) collect(p *plan, i int, counts func(*field) bool) string {
 			switch f := &p.fields[k]; {
 			case at == nowhere:
 			case counts(f) && !f.plan.refs && !f.plan.resource:
-				if b := im.bytes(at); len(b) > 1 || b[0] != 0 && b[0] != 0xa0 { // 0 and ""
+				if b := im.bytes(at); len(b) > 1 || (b[0] != 0 && b[0] != 0xa0) { // 0 and ""
 					own.Write(f.key)
 					own.Write(b)
 				}
@@ -91,7 +91,7 @@ func (m *matcher) redactionMoves(p *plan, i, j int) bool {
 		return false
 	}
 	m.lost[was], m.gained[is] = was != "", is != ""
-	return m.lost[is] || is != "" && m.gained[was]
+	return m.lost[is] || (is != "" && m.gained[was])
 }
 
 // A bearer stands for the pointer targets that have one type and the same names.

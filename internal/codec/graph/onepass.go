@@ -28,7 +28,7 @@ func (e *encoder) onePass(dst, meta []byte) (b []byte, ok bool) {
 	if e.converts { // A stand-in has new memory in each encoding, so nothing in it can be assumed.
 		return nil, false
 	}
-	if ids.hosts == nil || ids.misses > maxMisses && ids.misses%maxMisses != 0 {
+	if ids.hosts == nil || (ids.misses > maxMisses && ids.misses%maxMisses != 0) {
 		ids.misses++
 		return nil, false
 	}
@@ -67,7 +67,7 @@ func (e *encoder) occupy(k nodeKey) {
 	if k.len != mapNode {
 		end = k.end()
 	}
-	if e.occupied.mark(k.start, end) || k.plan.games != "" && k.len == pointerNode {
+	if e.occupied.mark(k.start, end) || (k.plan.games != "" && k.len == pointerNode) {
 		panic(abandoned{})
 	}
 }
@@ -84,7 +84,7 @@ func (e *encoder) assumedReference(b []byte, p *plan, a address, k nodeKey, targ
 			return e.rememberedReference(b, p, a, n, target, depth)
 		}
 	}
-	if depth >= detachDepth || k.isResource() || e.place.local && e.place.field.link { // It needs an ID.
+	if depth >= detachDepth || k.isResource() || (e.place.local && e.place.field.link) { // It needs an ID.
 		panic(abandoned{})
 	}
 	if p.op != opSyncMap { // A sync.Map lies within the memory of its container.
@@ -111,7 +111,7 @@ func (e *encoder) rememberedReference(b []byte, p *plan, a address, n *node, tar
 		return e.appendInnerRef(b, n)
 	case n != e.root && n.known == nil:
 		panic(abandoned{})
-	case n.visited || !n.known.detached && !n.known.home.is(e.place):
+	case n.visited || (!n.known.detached && !n.known.home.is(e.place)):
 		n.shared = true
 		return e.appendRef(b, n.id)
 	}

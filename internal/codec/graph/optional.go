@@ -21,7 +21,7 @@ func (r rules) mayHoldState(t reflect.Type) bool {
 			return false
 		}
 		if isSynchronizing(t) || slices.ContainsFunc(r.named, func(named reflect.Type) bool {
-			return named == t || t.Kind() == reflect.Interface && named.Implements(t)
+			return named == t || (t.Kind() == reflect.Interface && named.Implements(t))
 		}) {
 			return true
 		}
@@ -79,7 +79,7 @@ func (e *encoder) stateAt(p *plan, a address) address {
 		return s.at
 	}
 	if !p.filtered { // A load allocates what is nil, which must not count as a difference.
-		if k := p.typ.Kind(); k != reflect.Pointer && k != reflect.Map || !at[address](a).isNil() {
+		if k := p.typ.Kind(); (k != reflect.Pointer && k != reflect.Map) || !at[address](a).isNil() {
 			return a
 		}
 		s := standIn{at: allocate(p), slot: a}
@@ -166,7 +166,7 @@ func (c *Codec) stateInElements(p *plan, v reflect.Value) (state reflect.Value, 
 		}
 	}
 	// A slice of conditions that are created on first use keeps its length.
-	return state, found || p.locks && !changed, changed
+	return state, found || (p.locks && !changed), changed
 }
 
 // shallowCopy returns a copy of a slice or array.
@@ -237,7 +237,7 @@ type mixedField struct {
 // stored means that the document has a value for the field, which determines its length.
 func (d *decoder) keepOthers(p *plan, a address, stored bool) {
 	op, key, v := p.elem.op, mixedField{a, p}, a.value(p.typ)
-	if d.update == nil || p.locks || op != opSlice && op != opArray && op != opMap {
+	if d.update == nil || p.locks || (op != opSlice && op != opArray && op != opMap) {
 		return
 	}
 	if d.mixed[key] || v.IsZero() { // A later pass finds what an earlier one has decoded.
@@ -253,7 +253,7 @@ func (d *decoder) keepOthers(p *plan, a address, stored bool) {
 	d.returns = append(d.returns, func() {
 		if op == opMap {
 			for k, x := range old.Seq2() {
-				if !v.MapIndex(k).IsValid() && (isSet(p.typ) && isOther(p.elem.key, k) || !isSet(p.typ) && isOther(p.elem.elem, x)) {
+				if !v.MapIndex(k).IsValid() && ((isSet(p.typ) && isOther(p.elem.key, k)) || (!isSet(p.typ) && isOther(p.elem.elem, x))) {
 					v.SetMapIndex(k, x)
 				}
 			}

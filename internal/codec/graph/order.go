@@ -22,7 +22,7 @@ func (o *order) exchange(was, is *object) {
 		o.left[was] = true
 	}
 	o.entered[is] = true
-	o.changed = o.changed || o.entered[was] && o.left[was] || o.left[is]
+	o.changed = o.changed || (o.entered[was] && o.left[was]) || o.left[is]
 }
 
 // checkOrder looks for a player who has moved within a list or a map. old and items are the offsets

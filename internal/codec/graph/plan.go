@@ -414,7 +414,7 @@ func (p *plan) deriveInline() {
 // Such a map is stored as a msgpack map. Any other map is stored as an array of key-value pairs.
 func (p *plan) plainKeys() bool {
 	k := p.key
-	return k.op == opString || k.op == opInt || k.op == opUint || k.op == opLeaf && k.leaf.IsText()
+	return k.op == opString || k.op == opInt || k.op == opUint || (k.op == opLeaf && k.leaf.IsText())
 }
 
 // implementations returns the concrete types that the interface type p may hold, sorted by name.

@@ -41,7 +41,7 @@ func (c *Codec) walk(start *plan, visit func(s site, p *plan) bool) {
 			return
 		}
 		seen[p] = true
-		if named := p.typ; s.typ == nil && (c.rules.other(named.PkgPath()) || named.Kind() == reflect.Pointer && c.rules.other(named.Elem().PkgPath())) && p.conv == nil {
+		if named := p.typ; s.typ == nil && (c.rules.other(named.PkgPath()) || (named.Kind() == reflect.Pointer && c.rules.other(named.Elem().PkgPath()))) && p.conv == nil {
 			s.typ = named
 		}
 		if !visit(s, p) {
@@ -120,7 +120,7 @@ func (c *Codec) problemOf(s site, p *plan) (problem string, descend bool) {
 	switch {
 	case p.external, p.op == opOptional, p.op == opInterface && p.typ.NumMethod() == 0:
 		return "", false // Whether the values of these can be stored shows only when they are saved.
-	case p.problem == protobufProblem || p.op == opInvalid && isProtobuf(p.typ):
+	case p.problem == protobufProblem || (p.op == opInvalid && isProtobuf(p.typ)):
 		return protobufProblem, false
 	case p.op == opMap && !s.forced && c.rules.transient(p.typ.Key()) != "":
 		return fmt.Sprintf("is a map with a %s as its key, so its values cannot be restored: list %q in Kind.Skip and refill it in Kind.Attach, or use a different key", c.rules.transient(p.typ.Key()), s.own), false

@@ -269,7 +269,7 @@ func sameGraph(a, b any, restored bool) error {
 func (s isomorphism) pair(x, y variable, path string) (known bool, err error) {
 	to, known := s.forth[x]
 	from, taken := s.back[y]
-	if known && to != y || taken && from != x {
+	if (known && to != y) || (taken && from != x) {
 		return true, fmt.Errorf("%s is shared in only one of the graphs", path)
 	}
 	s.forth[x], s.back[y] = y, x

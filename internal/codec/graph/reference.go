@@ -305,7 +305,7 @@ func (d *decoder) bind(p *plan, a address, o *object) {
 			*old = o.at
 		}
 	case p.op == opSlice && o.len >= 0 && o.plan == p.elem:
-		if old := at[sliceHeader](a); old.len != o.len || old.data != o.at && (old.data.isNil() || o.len > 0 && p.elem.size > 0) {
+		if old := at[sliceHeader](a); old.len != o.len || (old.data != o.at && (old.data.isNil() || (o.len > 0 && p.elem.size > 0))) {
 			*old = sliceHeader{o.at, o.len, o.len}
 		}
 	default:

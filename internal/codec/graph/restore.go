@@ -235,7 +235,7 @@ func (u *update) choose(m *matcher, now *survey, l *layout) {
 			delete(u.resources, mt.partner.id)
 		}
 		n := live[mt.partner]
-		p := &placement{old: n.at, keep: mt.keep && (o.len < 0 || 0 < o.len && o.len <= n.cap), sources: mt.sources}
+		p := &placement{old: n.at, keep: mt.keep && (o.len < 0 || (0 < o.len && o.len <= n.cap)), sources: mt.sources}
 		if u.placements[spotOf(o.nodeKey, o.offset)] = p; p.keep && o.hasMemory() {
 			extents = append(extents, extent{nodeKey{n.at.number(), o.plan, o.len}, p})
 		}

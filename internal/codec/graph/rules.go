@@ -139,7 +139,7 @@ const protobufProblem = `is part of a protobuf message; add the import _ "github
 func (r rules) encodesItself(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Struct, reflect.Array, reflect.Slice:
-		return codec.AdapterOf(t) != nil || (r.foreign(t.PkgPath()) || t.PkgPath() == "math/rand/v2") && codec.OpaqueOf(t) != nil
+		return codec.AdapterOf(t) != nil || ((r.foreign(t.PkgPath()) || t.PkgPath() == "math/rand/v2") && codec.OpaqueOf(t) != nil)
 	}
 	return false
 }
@@ -189,7 +189,7 @@ func isSet(t reflect.Type) bool {
 // tag. For all other types it returns "".
 func (r rules) transient(t reflect.Type) string {
 	for t := range partsOf(t) {
-		if r.conversionOf(t) != nil || t.Kind() == reflect.Pointer && r.conversions[t.Elem()] != nil {
+		if r.conversionOf(t) != nil || (t.Kind() == reflect.Pointer && r.conversions[t.Elem()] != nil) {
 			break
 		}
 		if what := r.transientValue(t); what != "" {
@@ -218,7 +218,7 @@ func (r rules) transientValue(t reflect.Type) string {
 	case !r.foreign(pkg):
 	case strings.HasSuffix(name, "Logger"), logs(t):
 		return reasonLogger
-	case name == "Conn" || pkg == "io" && t.Kind() == reflect.Interface || pkg == "net/http" && (name == "ResponseWriter" || name == "Flusher"),
+	case name == "Conn" || (pkg == "io" && t.Kind() == reflect.Interface) || (pkg == "net/http" && (name == "ResponseWriter" || name == "Flusher")),
 		implements(reflect.TypeFor[io.Closer]()):
 		return reasonConnection
 	}

@@ -130,7 +130,7 @@ func members(types []*schemaType, name string) (found []*schemaType) {
 func (f *fitting) value(declared []*schemaType, i int) {
 	b, types := f.d.b, targets(declared)
 	if b[i] == codec.Nil || ofKind(types, "opaque", "invalid") != nil ||
-		ofKind(declared, "pointer", "slice", "map", "interface") != nil && f.reference(declared, i) {
+		(ofKind(declared, "pointer", "slice", "map", "interface") != nil && f.reference(declared, i)) {
 		return
 	}
 	class := codec.ClassOf(b[i])
@@ -144,7 +144,7 @@ func (f *fitting) value(declared []*schemaType, i int) {
 		f.dynamic(t, i)
 	} else if !slices.ContainsFunc(types, func(t *schemaType) bool { return t.holds(b, i) }) {
 		t := types[len(types)-1]
-		wider := (class == codec.Integer || isFloat(b[i])) && widens(t.Kind, "float64") || class == codec.Binary && t.Kind == "array"
+		wider := ((class == codec.Integer || isFloat(b[i])) && widens(t.Kind, "float64")) || (class == codec.Binary && t.Kind == "array")
 		if key, _, _ := f.d.firstKey(i); slices.Contains([]string{idKey, refKey, atKey, externalKey}, string(key)) {
 			wider = true // A value may have become a pointer, and an array a slice.
 		}

@@ -321,7 +321,7 @@ func (c *comparison) compareWritten(index int, p *plan, where string) {
 	case old.Kind == "map" && kind == "map":
 		c.compare(old.Key, p.key, where)
 		c.compare(old.Elem, p.elem, where)
-	case old.Kind == kind && (kind == "pointer" || kind == "slice"), old.Kind == "array" && (kind == "slice" || kind == "array" && old.Len <= p.len):
+	case old.Kind == kind && (kind == "pointer" || kind == "slice"), old.Kind == "array" && (kind == "slice" || (kind == "array" && old.Len <= p.len)):
 		c.compare(old.Elem, p.elem, where)
 	case kind == "pointer" && p.elem.op < opSlice:
 		c.compare(index, p.elem, where)

@@ -83,7 +83,7 @@ func (c *Codec) findUnsaved(saved []byte, now *survey) *unsaved {
 			u.base = rootFields(doc)
 		}
 	}
-	if u.keys = u.differingKeys(); len(u.keys) == 0 || u.saved != nil && differOnlyByNewIDs(u.saved, now.image(c)) {
+	if u.keys = u.differingKeys(); len(u.keys) == 0 || (u.saved != nil && differOnlyByNewIDs(u.saved, now.image(c))) {
 		return nil
 	}
 	return u
@@ -130,14 +130,14 @@ type combination struct {
 // combine returns the repaired document with the unsaved changes, or nil if they must be taken back.
 func (c *Codec) combine(u *unsaved, repaired *image, past *Past) *combination {
 	doc := repaired.encodedAgain()
-	if doc == nil || len(past.Assigned) > 0 && !bytes.Equal(doc, repaired.b) { // The offsets would be wrong.
+	if doc == nil || (len(past.Assigned) > 0 && !bytes.Equal(doc, repaired.b)) { // The offsets would be wrong.
 		return nil
 	}
 	theirs := rootFields(doc)
 	x := &combination{repair: outermost(past.Assigned), assigned: map[int]bool{}}
 	keys := slices.DeleteFunc(keysOf(u.mine, theirs), func(key string) bool {
 		isOwn := slices.Contains(u.keys, key)
-		return !isOwn && theirs[key].doc == nil || isOwn && u.mine[key].doc == nil && u.base[key].equal(theirs[key])
+		return (!isOwn && theirs[key].doc == nil) || (isOwn && u.mine[key].doc == nil && u.base[key].equal(theirs[key]))
 	})
 	x.doc = codec.AppendMap(nil, len(keys))
 	for _, key := range keys {

@@ -37,7 +37,7 @@ type placement struct {
 // placementOf returns the placement of o, or nil. p is the plan of a reference to it. The slices
 // and maps of a stand-in may be the private memory of the converted value, so they have none.
 func (d *decoder) placementOf(p *plan, o *object) *placement {
-	if d.update == nil || p.locks || d.place.standIn && o.len != pointerNode {
+	if d.update == nil || p.locks || (d.place.standIn && o.len != pointerNode) {
 		return nil
 	}
 	return d.placements[spotOf(o.nodeKey, o.offset)]
@@ -53,7 +53,7 @@ func (pl *placement) memory(p *plan, o *object) address {
 	default:
 		pl.at = allocateFor(p, o)
 	}
-	if o.len < 0 || !o.plan.resource && o.plan.op != opInterface {
+	if o.len < 0 || (!o.plan.resource && o.plan.op != opInterface) {
 		return pl.at
 	}
 	zero := allocate(o.plan)
@@ -93,8 +93,8 @@ func containsLock(t reflect.Type) bool {
 	for t.Kind() == reflect.Array {
 		t = t.Elem()
 	}
-	return isLock(t) || t.Kind() == reflect.Struct &&
-		slices.ContainsFunc(slices.Collect(t.Fields()), func(f reflect.StructField) bool { return containsLock(f.Type) })
+	return isLock(t) || (t.Kind() == reflect.Struct &&
+		slices.ContainsFunc(slices.Collect(t.Fields()), func(f reflect.StructField) bool { return containsLock(f.Type) }))
 }
 
 // write copies the value of type t at from, unless the memory at to is identical.
@@ -177,7 +177,7 @@ func (d *decoder) isSteady(i int) bool {
 
 // hasCompleteReferences reports whether the interface v holds references, and this pass has set them.
 func (d *decoder) hasCompleteReferences(v reflect.Value) bool {
-	if v.IsNil() || d.again && d.pass < maxPasses {
+	if v.IsNil() || (d.again && d.pass < maxPasses) {
 		return false
 	}
 	ct := d.concrete[v.Elem().Type()]
@@ -207,7 +207,7 @@ func (d *decoder) existing(r *reversal) address {
 	for _, s := range r.slots {
 		v, plain := s.at.value(p.typ), allocate(p.elem)
 		referent, _ := referentOf(v)
-		if v.IsZero() || d.unconverted[referent] || p.external && d.externalName(p.typ, referent) != "" {
+		if v.IsZero() || d.unconverted[referent] || (p.external && d.externalName(p.typ, referent) != "") {
 			continue
 		}
 		if p.conv.To(v.Addr().Interface(), plain.pointer(p.conv.Plain).Interface()) == nil && d.equal(p.elem, plain, r.plain) {

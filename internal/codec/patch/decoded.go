@@ -85,7 +85,7 @@ func editElements[E any](old []E, edits map[int64]any) ([]E, bool) {
 			insert, remove = []any{v}, 1
 		}
 		added, ok := insert.([]E)
-		if !ok && (insert != nil || !isSplice) || i < done || remove < 0 || remove > n-i {
+		if (!ok && (insert != nil || !isSplice)) || i < done || remove < 0 || remove > n-i {
 			return nil, false
 		}
 		if i == n && len(edits) == 1 {

@@ -237,7 +237,7 @@ func (c *Catalog) History(end *Generation) (all []*Generation) {
 		if s := c.Starts[g]; s != nil {
 			began = min(began, s.Pos) // It is lower if Open repeated changes.
 		}
-		if g == end || began <= c.Common(g, end) && c.SameStore(g, end) {
+		if g == end || (began <= c.Common(g, end) && c.SameStore(g, end)) {
 			all = append(all, g)
 		}
 	}

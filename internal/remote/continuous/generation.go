@@ -192,7 +192,7 @@ func (g *Generation) ReadStart(ctx context.Context, c *Client) (s StartHeader, e
 		if s.Eras, err = parseEras(b); err != nil {
 			return err
 		}
-		if s.Opening != g.Opening || s.Follows != nil && s.Follows.First == 0 {
+		if s.Opening != g.Opening || (s.Follows != nil && s.Follows.First == 0) {
 			return fmt.Errorf("%w: the object's name and its content identify different generations of the backup", engine.ErrCorrupt)
 		}
 		return nil

@@ -78,7 +78,7 @@ func (a *ReadAhead) run(ctx context.Context, c *Client, plan []PlacedSegment) {
 	hasRoom := func() bool {
 		requests := len(window) - len(sizes) + 1
 		return len(window) == 0 ||
-			requests <= segmentRequests && len(window) < AheadSegments && held+requests*estimate <= limit
+			(requests <= segmentRequests && len(window) < AheadSegments && held+requests*estimate <= limit)
 	}
 	for len(plan)+len(window) > 0 {
 		for ; len(plan) > 0 && hasRoom(); plan = plan[1:] {

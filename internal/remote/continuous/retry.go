@@ -140,7 +140,7 @@ func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 			t.drop(t.first)
 			limit *= 2
 		}
-		if Permanent(err) || (t.first == nil || expired) && time.Since(began)+pause > t.client.retryLimit(t.r.Method) {
+		if Permanent(err) || ((t.first == nil || expired) && time.Since(began)+pause > t.client.retryLimit(t.r.Method)) {
 			return none, err
 		}
 		if t.count >= ReportAfter && t.client.failing != nil {

@@ -136,7 +136,7 @@ func (s *Set) Stored(writes []engine.Write) {
 // be one of those removed.
 func (s *Set) wrote(w *engine.Write) {
 	i := slices.IndexFunc(w.Snapshots, func(snap engine.Snapshot) bool { return snap.Seq == w.Seq })
-	gone := w.Deleted || len(w.Drop) > 0 && len(w.Snapshots) == 0
+	gone := w.Deleted || (len(w.Drop) > 0 && len(w.Snapshots) == 0)
 	if i < 0 && !gone {
 		return
 	}

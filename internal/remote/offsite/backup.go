@@ -113,7 +113,7 @@ func (b *Backup) KeepsSeat() bool { return b.site != nil && b.site.lease != nil 
 // nil if none is configured.
 func (b *Backup) Subscriber() engine.Subscriber {
 	o := b.env.Options
-	if b.env.ReadOnly || o.Target == nil && o.Directory == "" {
+	if b.env.ReadOnly || (o.Target == nil && o.Directory == "") {
 		return nil
 	}
 	*o = o.WithDefaults(b.env.Path)
@@ -169,7 +169,7 @@ func (b *Backup) awaitTurn(ctx context.Context) bool {
 // which later changes could not be restored. If that fails, it calls abort, which must close the
 // database, and removes the file if it has just been created.
 func (b *Backup) AwaitFirstCopy(ctx context.Context, file *engine.OpenReport, abort func()) error {
-	if b.site == nil || !b.site.Created() && !file.Identity.Backup || file.ReadOnly != nil {
+	if b.site == nil || (!b.site.Created() && !file.Identity.Backup) || file.ReadOnly != nil {
 		return nil
 	}
 	err := b.site.AwaitFirstCopy(ctx, b.continuous.Stats)

@@ -36,7 +36,7 @@ func (b *Backup) Join(ctx context.Context, s notes.Store, f File) error {
 		f.Chosen = at
 	}
 	was := recordedLocation(ctx, s)
-	f.Misdirected = b.env.Predecessor != nil || was != "" && was != b.site.Location()
+	f.Misdirected = b.env.Predecessor != nil || (was != "" && was != b.site.Location())
 	return b.withURL(b.site.Join(ctx, f, b.env.Predecessor))
 }
 

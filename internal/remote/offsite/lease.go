@@ -134,7 +134,7 @@ func (l *lease) holder(r *leaseRecord) startup.Holder {
 		return startup.Self
 	case r.Seat != l.mine.Seat:
 		return startup.Stranger
-	case l.handedOver || r.Host == l.mine.Host && r.Host != "":
+	case l.handedOver || (r.Host == l.mine.Host && r.Host != ""):
 		return startup.Predecessor
 	}
 	return startup.SameSeat

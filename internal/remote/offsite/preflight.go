@@ -28,7 +28,7 @@ func Required(path string, o backup.Options, database string) bool {
 		return true
 	}
 	defer s.cancel()
-	return o.Strict || s.lease != nil && s.validSeat(database).ID == ""
+	return o.Strict || (s.lease != nil && s.validSeat(database).ID == "")
 }
 
 // Preflight returns an error unless the file at an absolute path could continue the backup right
@@ -59,7 +59,7 @@ func Preflight(ctx context.Context, path string, o backup.Options, f File, moved
 	if err := compareOpen(ctx, s.target, f, moved); err != nil {
 		return err
 	}
-	if r.version != "" && (!r.Free || seat != "" && s.lease != nil) {
+	if r.version != "" && (!r.Free || (seat != "" && s.lease != nil)) {
 		return fmt.Errorf("%w: its lease was taken on %q, and the running process cannot pass it on: correct the URL, or stop the running process first", engine.ErrLocked, r.Host)
 	}
 	return s.probeAccess(ctx)

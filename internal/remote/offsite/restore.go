@@ -26,7 +26,7 @@ import (
 func (s *Site) missing() bool {
 	file := beside.Locate(s.path)
 	info, err := os.Lstat(file.Real)
-	return errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0 && !file.Mounted()
+	return errors.Is(err, fs.ErrNotExist) || (err == nil && info.Mode().IsRegular() && info.Size() == 0 && !file.Mounted())
 }
 
 // Restore restores a missing database file from the backup, and does nothing if the file exists. It
@@ -59,7 +59,7 @@ func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 		return failed
 	}
 	switch err := a.run(ctx); {
-	case errors.Is(err, errAppeared) || err == nil && !s.missing():
+	case errors.Is(err, errAppeared) || (err == nil && !s.missing()):
 		return nil // Join compares that file.
 	case err != nil && errors.Is(err, failed):
 		return err

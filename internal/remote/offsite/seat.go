@@ -106,7 +106,7 @@ func readSeatAt(path string) (was seat, err error) {
 		return seat{}, err
 	}
 	then, now := was.Directory, ownership.PlaceOf(filepath.Dir(path))
-	if then.Host == now.Host && then.Path == now.Path || then.Number == now.Number && then.Born == now.Born && now.Born != 0 {
+	if (then.Host == now.Host && then.Path == now.Path) || (then.Number == now.Number && then.Born == now.Born && now.Born != 0) {
 		return was, nil
 	}
 	return seat{}, nil

@@ -77,7 +77,7 @@ func (s *Setup) checkStore(ctx context.Context, st Store, old *Inventory, log *s
 	was, kept := old.find(st)
 	unknown := old.inferred && len(old.ofKind(st.Kind)) == 0
 	required := st.Kind == kindBackup && offsite.Required(s.Path, s.Backup, old.Database)
-	mayBeDown := !required && (unknown || kept && (old.inferred || was.URL == st.URL && was.Failing))
+	mayBeDown := !required && (unknown || (kept && (old.inferred || (was.URL == st.URL && was.Failing))))
 	limit := longLimit
 	if mayBeDown {
 		limit = briefLimit

@@ -57,7 +57,7 @@ func Describe(ctx context.Context, db *Running, next *Inventory) (_ *Inventory, 
 		_, kept := next.find(*st)
 		holdsData := st.Kind == kindKeyStore || st.Kind == kindArchive
 		sealed := st.Kind == kindArchive || st.Kind == kindMirror
-		needsSamples = needsSamples || holdsData && (!kept || st.Opaque) || sealed && next.Rotated
+		needsSamples = needsSamples || (holdsData && (!kept || st.Opaque)) || (sealed && next.Rotated)
 	}
 	if err := db.listKeys(ctx, inv); err != nil {
 		return nil, err
@@ -159,7 +159,7 @@ func (r *Running) sample(ctx context.Context, inv *Inventory) error {
 	}
 	for i := range inv.Stores {
 		st := &inv.Stores[i]
-		used := err != nil || len(erasable) > 0 || st.Kind == kindArchive && len(compacted) > 0
+		used := err != nil || len(erasable) > 0 || (st.Kind == kindArchive && len(compacted) > 0)
 		st.Unread = st.Failing && used
 	}
 	needs := func(user string, value []byte) {

@@ -215,7 +215,7 @@ func (w *world) start(d *disk, c startup.Config, handover bool) *process {
 		}
 		was := p.machine.Serving()
 		p.machine.Silence()
-		w.check(was || !p.machine.Serving() || c.Optional && !p.answered, "5: moves are accepted although the store has answered")
+		w.check(was || !p.machine.Serving() || (c.Optional && !p.answered), "5: moves are accepted although the store has answered")
 		for !p.dead {
 			if !p.closing && (p.joined || p.machine.Serving()) {
 				d.file = &move{d.file}
@@ -364,7 +364,7 @@ func (p *process) verify() startup.Result {
 			listed++
 		}
 	})
-	if !answered || p.slow && !p.sleep(p.upTo(2*lasts)) {
+	if !answered || (p.slow && !p.sleep(p.upTo(2*lasts))) {
 		return startup.Unreachable
 	}
 	if p.read.free && listed < p.read.end {

@@ -145,7 +145,7 @@ func (m *Machine) Serving() bool { return m.serving && m.step != Refuse }
 
 // Silence reports that players should not wait any longer for the object store's first answer. That
 // is the case after a few seconds, and at once after a handover.
-func (m *Machine) Silence() { m.serving = m.serving || m.config.Optional && !m.answered }
+func (m *Machine) Silence() { m.serving = m.serving || (m.config.Optional && !m.answered) }
 
 // Read reports the result of the step Read.
 func (m *Machine) Read(now time.Duration, l Lease) {
@@ -228,7 +228,7 @@ func (m *Machine) Done(now time.Duration, r Result) {
 // fail handles a step that the object store has made impossible. A server that accepts moves tries
 // again for as long as it runs.
 func (m *Machine) fail(r Result, why Reason) {
-	m.serving = m.serving || r == Unreachable && m.config.Optional && !m.doubted
+	m.serving = m.serving || (r == Unreachable && m.config.Optional && !m.doubted)
 	if m.step, m.reason = Pause, why; !m.serving {
 		m.refuse(why)
 	}

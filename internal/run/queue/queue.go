@@ -155,7 +155,7 @@ func (q *Queue[T]) Push(item T, bytes int64) *Round {
 	}
 	q.items = append(q.items, item)
 	q.bytes += bytes
-	if len(q.items) == 1 && !q.running || len(q.items) == q.target {
+	if (len(q.items) == 1 && !q.running) || len(q.items) == q.target {
 		q.work.Signal()
 	}
 	return q.round

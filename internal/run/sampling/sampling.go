@@ -46,7 +46,7 @@ func (r Rate) Draw() bool { return r.oneIn > 0 && rand.Uint32N(r.oneIn) == 0 }
 // Periodic is like Due, but counts every call, and selects the later ones at equal distances.
 func (r Rate) Periodic(calls *Counter) bool {
 	n := calls.Add(1)
-	return n <= r.first || r.oneIn > 0 && n%r.oneIn == 0
+	return n <= r.first || (r.oneIn > 0 && n%r.oneIn == 0)
 }
 
 // FuncCounters holds a Counter for each function, by the address of its code. The closures of one

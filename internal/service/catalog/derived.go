@@ -25,13 +25,13 @@ var (
 // PhaseKnown reports whether lists use the stored h.Phase. They normally do not if the machine has
 // yet to be migrated, because a migration may rename the phase.
 func (k *Kind) PhaseKnown(h *record.Head) bool {
-	return !k.Upcasts(h.Version) || h.Deleted || k.Untyped || !k.Phases && h.Phase == "" || k.asStored(h.Phase)
+	return !k.Upcasts(h.Version) || h.Deleted || k.Untyped || (!k.Phases && h.Phase == "") || k.asStored(h.Phase)
 }
 
 // LabelsKnown reports whether lists use the stored h.Labels. They normally do only if this version
 // of the kind has computed them.
 func (k *Kind) LabelsKnown(h *record.Head) bool {
-	return h.Labels != nil && (h.Version == k.Version || k.TrustsOlder(h)) || h.Deleted
+	return (h.Labels != nil && (h.Version == k.Version || k.TrustsOlder(h))) || h.Deleted
 }
 
 // headValues is what is known about a machine's phase and labels without rebuilding its state.

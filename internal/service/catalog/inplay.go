@@ -118,7 +118,7 @@ func (s *playSet) skips(m *heads.Stored) bool {
 // admit implements scope, and updates s.members. A machine whose head is unreadable is a member.
 func (s *playSet) admit(m *heads.Stored, v headValues) bool {
 	k := s.kind
-	if m.Missing() || m.Err == nil && (m.Head.Deleted || !v.noPhase && k.Final[v.phase]) {
+	if m.Missing() || (m.Err == nil && (m.Head.Deleted || (!v.noPhase && k.Final[v.phase]))) {
 		delete(s.members, m.ID)
 		return false
 	}
@@ -146,7 +146,7 @@ func (k *Kind) playSetOf(ctx context.Context) (*playSet, error) {
 		return s, nil
 	}
 	if k.machines == nil || k.Untyped || p.tooMany.Load() ||
-		k.catalog.OthersWrite && (!k.Feeds() || k.catalog.Engine.Limits().Unordered) {
+		(k.catalog.OthersWrite && (!k.Feeds() || k.catalog.Engine.Limits().Unordered)) {
 		return nil, nil
 	}
 	if err := p.reading.Acquire(ctx, k.catalog.Callbacks, callback.Call); err != nil {
@@ -197,13 +197,13 @@ func (k *Kind) loadPlaySet(ctx context.Context) (*playSet, error) {
 	for _, c := range counts {
 		switch {
 		case c.Kind != k.Number:
-		case c.Deleted || k.Final[c.Phase] || len(k.Final) > 0 && k.renames(phaseGroup{c.Schema, c.Phase}):
+		case c.Deleted || k.Final[c.Phase] || (len(k.Final) > 0 && k.renames(phaseGroup{c.Schema, c.Phase})):
 			finished += c.Machines
 		default:
 			unfinished += c.Machines
 		}
 	}
-	if finished == 0 || finished < k.catalog.largeKind() && !k.play.needed.Load() || unfinished > maxInPlay {
+	if finished == 0 || (finished < k.catalog.largeKind() && !k.play.needed.Load()) || unfinished > maxInPlay {
 		return nil, nil
 	}
 	purges := k.play.purges.Load()
@@ -347,7 +347,7 @@ func (k *Kind) InPlayIDs(ctx context.Context, load, reopened bool) (ids []string
 			return nil, false, err
 		}
 	}
-	if s == nil || !s.ready.Load() || !load && k.catalog.OthersWrite || reopened && s.isPartial() {
+	if s == nil || !s.ready.Load() || (!load && k.catalog.OthersWrite) || (reopened && s.isPartial()) {
 		return nil, false, nil
 	}
 	return slices.Sorted(slices.Values(s.ids())), true, nil

@@ -108,7 +108,7 @@ func (l *listing) has(e *Entry) bool { return l.o.has(e) && !(l.o.InPlay && l.ki
 
 // onlyInPlay reports whether the filter excludes all finished machines.
 func (l *listing) onlyInPlay() bool {
-	return l.o.InPlay || l.o.Phase != "" && !l.kind.Final[l.o.Phase] && !l.o.Deleted
+	return l.o.InPlay || (l.o.Phase != "" && !l.kind.Final[l.o.Phase] && !l.o.Deleted)
 }
 
 // run yields the machines. It returns an error that ends the list.
@@ -164,7 +164,7 @@ func (l *listing) run(ctx context.Context, yield func(*Entry) bool) error {
 
 // omits reports whether a machine of the page, which is not pending, is left out of the list.
 func (l *listing) omits(ctx context.Context, m *listed) bool {
-	return m.without || m.BadHead && l.onlyInPlay() && l.unreadable.finished(ctx, l.kind, m.ID)
+	return m.without || (m.BadHead && l.onlyInPlay() && l.unreadable.finished(ctx, l.kind, m.ID))
 }
 
 func (l *listing) begin(ctx context.Context) (err error) {
@@ -173,7 +173,7 @@ func (l *listing) begin(ctx context.Context) (err error) {
 		l.size = min(l.size, o.Limit)
 	}
 	k := l.kind
-	if o.InPlay || l.onlyInPlay() && !k.all.inUse() {
+	if o.InPlay || (l.onlyInPlay() && !k.all.inUse()) {
 		l.index, err = l.playIndex(ctx)
 		if l.index != nil {
 			k.all.release()
@@ -275,7 +275,7 @@ func (l *listing) add(s *heads.Stored) {
 	if !m.upcast && !l.kind.PhaseKnown(&s.Head) {
 		l.learnPhase(&m.Entry)
 	}
-	if !anyPhase.has(&m.Entry) || !m.upcast && !l.has(&m.Entry) {
+	if !anyPhase.has(&m.Entry) || (!m.upcast && !l.has(&m.Entry)) {
 		return
 	}
 	if l.o.Label != "" {

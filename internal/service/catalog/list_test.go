@@ -191,10 +191,10 @@ func (r *randomRun) compare(f Filter) error {
 	}); err != nil {
 		return err
 	}
-	onlyInPlay := f.InPlay || f.Phase != "" && f.Phase != "over" && !f.Deleted
+	onlyInPlay := f.InPlay || (f.Phase != "" && f.Phase != "over" && !f.Deleted)
 	ignored := func(id string) bool {
 		g := r.games[id]
-		return r.touched[id] || onlyInPlay && g.corrupt && g.phase == "over"
+		return r.touched[id] || (onlyInPlay && g.corrupt && g.phase == "over")
 	}
 	ids := slices.Sorted(maps.Keys(r.games))
 	if f.Newest { // Unreadable machines come in any place.
@@ -202,7 +202,7 @@ func (r *randomRun) compare(f Filter) error {
 			g := r.games[id]
 			listed := slices.ContainsFunc(entries, func(e Entry) bool { return e.ID == id && e.BadHead })
 			require.True(r.t, ignored(id) || listed == (g.corrupt && strings.HasPrefix(id, f.Prefix)), id)
-			return g.corrupt || id <= f.After && g.updated == f.Until.UnixMicro()
+			return g.corrupt || (id <= f.After && g.updated == f.Until.UnixMicro())
 		})
 		slices.SortStableFunc(ids, func(a, b string) int { return int(r.games[b].updated - r.games[a].updated) })
 		entries = slices.DeleteFunc(entries, func(e Entry) bool { return e.BadHead })
@@ -215,7 +215,7 @@ func (r *randomRun) compare(f Filter) error {
 	}
 	for _, id := range ids {
 		switch g := r.games[id]; {
-		case ignored(id) || !strings.HasPrefix(id, f.Prefix) || !f.Newest && id <= f.After || f.Limit > 0 && len(want) == f.Limit:
+		case ignored(id) || !strings.HasPrefix(id, f.Prefix) || (!f.Newest && id <= f.After) || (f.Limit > 0 && len(want) == f.Limit):
 		case g.corrupt:
 			want = append(want, fmt.Sprintf("%s %d ", id, g.seq))
 		case g.matches(f):
@@ -229,5 +229,5 @@ func (r *randomRun) compare(f Filter) error {
 func (g *game) matches(f Filter) bool {
 	return (f.Deleted || !g.deleted) && (!f.InPlay || g.phase != "over") &&
 		(f.Phase == "" || f.Phase == g.phase) && (f.Label == "" || f.Label == g.label) &&
-		(f.Since.IsZero() || f.Since.UnixMicro() <= g.updated && g.updated <= f.Until.UnixMicro())
+		(f.Since.IsZero() || (f.Since.UnixMicro() <= g.updated && g.updated <= f.Until.UnixMicro()))
 }

@@ -103,7 +103,7 @@ func CrashSweep(p *Progress) *Sweep { return &p.Crash }
 // ID does not remain in the progress note. The caller must hold k.noting.
 func (k *Kind) moveSweepsPast(ctx context.Context, id string) error {
 	p, err := k.Progress(ctx)
-	if err != nil || p.Verify.Next != id && p.Crash.Next != id && p.Retain.Next != id {
+	if err != nil || (p.Verify.Next != id && p.Crash.Next != id && p.Retain.Next != id) {
 		return err
 	}
 	next, err := k.nextID(ctx, id)

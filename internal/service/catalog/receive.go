@@ -127,7 +127,7 @@ func (k *Kind) adopt() {
 		return
 	}
 	if s := &x.kind.Schema; s.Version != k.Version || s.Labels != k.Labels || s.Phases != k.Phases || s.Untyped != k.Untyped ||
-		s.FinalAsStored != k.FinalAsStored || k.FinalAsStored && !maps.Equal(s.Final, k.Final) {
+		s.FinalAsStored != k.FinalAsStored || (k.FinalAsStored && !maps.Equal(s.Final, k.Final)) {
 		return
 	}
 	k.all.needed.Store(x.kind.all.needed.Load())

@@ -86,7 +86,7 @@ func (k *Kind) needsSurvey(ctx context.Context) (bool, error) {
 			older += c.Machines
 		}
 	}
-	if k.survey.distrust.Load() || older > 0 && k.play.set.Load().isPartial() {
+	if k.survey.distrust.Load() || (older > 0 && k.play.set.Load().isPartial()) {
 		return true, nil
 	}
 	if older < k.catalog.largeKind() {
@@ -119,7 +119,7 @@ func (k *Kind) surveyPage(ctx context.Context, workers int, y *pace.Yielder) (do
 	}
 	defer v.stepping.Release()
 	set, again := k.play.set.Load(), v.distrust.Load()
-	if again != v.again || set.isPartial() && (set != v.set || v.done) {
+	if again != v.again || (set.isPartial() && (set != v.set || v.done)) {
 		v.set, v.again, v.after, v.done = set, again, "", false
 	}
 	if v.done {
@@ -164,7 +164,7 @@ func (k *Kind) surveyNext(ctx context.Context, set *playSet, workers int, y *pac
 		}
 		h := &m.Head
 		v := k.valuesOf(m.ID, h)
-		derive := v.noPhase || v.noLabel || k.survey.again && k.DerivedIn(h) != nil
+		derive := v.noPhase || v.noLabel || (k.survey.again && k.DerivedIn(h) != nil)
 		page = append(page, surveyed{m.ID, v.phase, derive, !k.PhaseKnown(h), k.Final[h.Phase]})
 	}
 	err = parallel.Do(ctx, workers, len(page), func(i int) (d Derivation, err error) {

@@ -97,7 +97,7 @@ func (w *Waiver) LacksFields() bool { return w != nil && len(w.Needed.Fields) > 
 // Remaining returns the consent that stays in the note when the release writes, or nil. older means
 // that the kind has had a newer version.
 func (w *Waiver) Remaining(older bool) *Consent {
-	if w == nil || !older && len(w.Needed.Fields)+len(w.Needed.Events)+len(w.Needed.Phases) == 0 {
+	if w == nil || (!older && len(w.Needed.Fields)+len(w.Needed.Events)+len(w.Needed.Phases) == 0) {
 		return nil
 	}
 	return &w.Needed

@@ -35,7 +35,7 @@ func (n *Note) LostFields(reads Reads, without map[string]bool) (lost []LostFiel
 			}
 			for _, c := range changes {
 				f := LostField{event: event, Change: c, older: n.shape(s.Event, text) >= 0 && n.shape(s.Event, text) < i}
-				if c.What == codec.Added || c.What == codec.Gone && without[f.String()] || seen[f.String()] {
+				if c.What == codec.Added || (c.What == codec.Gone && without[f.String()]) || seen[f.String()] {
 					continue
 				}
 				seen[f.String()] = true
@@ -221,7 +221,7 @@ func (f *Fields) MayLose(event, path string, before any) bool {
 	if codec.IsMessagePath(path) {
 		return f.Without[path]
 	}
-	return f.Without[fieldName(event, path)] || f.Old && hasField(before, strings.Split(path, "."))
+	return f.Without[fieldName(event, path)] || (f.Old && hasField(before, strings.Split(path, ".")))
 }
 
 // hasField reports whether a document contains the field at path. Where the path crosses a slice or

@@ -139,7 +139,7 @@ func (p *Pending) StoreConsent(ctx context.Context, eng engine.Engine, store not
 // store replaces the note's previous value. It also succeeds if the note has the new value already.
 func (n namedNote) store(ctx context.Context, eng notes.Engine) error {
 	swapped, err := eng.SwapNote(ctx, n.name, n.old, n.value)
-	if err == nil && !swapped || errors.Is(err, engine.ErrInDoubt) {
+	if (err == nil && !swapped) || errors.Is(err, engine.ErrInDoubt) {
 		have, readErr := eng.Note(ctx, n.name)
 		switch {
 		case readErr != nil:

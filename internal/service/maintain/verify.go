@@ -107,7 +107,7 @@ func (k *Kind) verifyNext(ctx context.Context, p *Pass) error {
 	}
 	// Without events, a write matters only because it can repair a stale head. Finding the written
 	// machines then takes all heads, so a large kind leaves them to its sweep.
-	if k.KeepsEvents || k.HasStale() && !c.stored {
+	if k.KeepsEvents || (k.HasStale() && !c.stored) {
 		if err := p.Written(ctx, c.Verified, last, func(pos uint64) error {
 			return c.update(ctx, func(p *catalog.Progress) { p.Verified = max(p.Verified, pos) })
 		}); err != nil {

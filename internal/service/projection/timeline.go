@@ -76,7 +76,7 @@ func (r *Registry) Announce(ctx context.Context, name string, saved uint64, repo
 		if start.Imported {
 			what = "received an import"
 		}
-		if at := time.UnixMicro(start.Time).UTC(); saved > 0 && !start.Imported || saved == 0 && time.Since(at) < newProjectionWindow {
+		if at := time.UnixMicro(start.Time).UTC(); (saved > 0 && !start.Imported) || (saved == 0 && time.Since(at) < newProjectionWindow) {
 			if err := report(fmt.Sprintf("the database %s at %s, so results that are kept elsewhere may be ahead of it: "+
 				"discard what was built from records after position %d, or set Options.Resume", what, at.Format(time.RFC3339), saved)); err != nil {
 				return err

@@ -74,7 +74,9 @@ type Cutoff struct {
 func byPosition(pos uint64) Cutoff { return Cutoff{pos, math.MinInt64} }
 
 // Covers reports whether a record with the given position and time in microseconds is old.
-func (c Cutoff) Covers(pos uint64, time int64) bool { return pos > 0 && pos <= c.pos || time < c.time }
+func (c Cutoff) Covers(pos uint64, time int64) bool {
+	return (pos > 0 && pos <= c.pos) || time < c.time
+}
 
 // ErrArchive marks the error of an archive that cannot list or delete segments.
 var ErrArchive = errors.New("the archive has failed")
@@ -93,7 +95,7 @@ func (p *pass) candidate(k *kind, s *heads.Stored) Candidate {
 	}
 	m.Base, m.maintained, m.active = h.Base, h.Timing.Idle != 0, h.Active()
 	final := h.Deleted || k.Final[h.Phase]
-	m.ended = final || p.settled && h.Version != k.Version && len(k.Final) > 0
+	m.ended = final || (p.settled && h.Version != k.Version && len(k.Final) > 0)
 	age := p.catalog.Now().UnixMicro() - h.Created
 	m.recent = final && age >= 0 && age < k.policy.PurgeAfter.Microseconds()
 	return m
@@ -101,7 +103,7 @@ func (p *pass) candidate(k *kind, s *heads.Stored) Candidate {
 
 // selectExpiring adds a machine to p.expiring if something of it may have expired.
 func (p *pass) selectExpiring(k *kind, s *heads.Stored) bool {
-	if k.policy.PurgeAfter <= 0 || s.Err != nil && !k.expiry.wasPurging(s.Raw) {
+	if k.policy.PurgeAfter <= 0 || (s.Err != nil && !k.expiry.wasPurging(s.Raw)) {
 		return false
 	}
 	m := p.candidate(k, s)
@@ -112,8 +114,8 @@ func (p *pass) selectExpiring(k *kind, s *heads.Stored) bool {
 	if !m.Interrupted && !s.Head.Deleted && p.fresh[s.Head.Phase] {
 		return false
 	}
-	due := m.Interrupted || m.ended && n.activity <= p.old.pos && p.old.pos > 0 ||
-		m.Base > 0 && !m.recent && min(max(1, n.segments), n.snapshots) <= p.old.pos
+	due := m.Interrupted || (m.ended && n.activity <= p.old.pos && p.old.pos > 0) ||
+		(m.Base > 0 && !m.recent && min(max(1, n.segments), n.snapshots) <= p.old.pos)
 	if due = due && !p.IsSpared(s.Key); due {
 		p.expiring = append(p.expiring, m)
 	}
@@ -167,7 +169,7 @@ func (p *pass) expireOne(k *kind, m *Candidate, n *memo, old Cutoff) (e expired,
 			return e, err
 		}
 	}
-	if m.Interrupted || m.ended && old.Covers(n.activity, m.active) {
+	if m.Interrupted || (m.ended && old.Covers(n.activity, m.active)) {
 		if m.maintained && !p.dryRun && m.Pos > p.ages.Older(k.policy.grace()) {
 			return e, nil // A faulty migration or rebuild may have ended it.
 		}
@@ -250,7 +252,7 @@ func (p *pass) expireSnapshots(k *kind, m *Candidate, n *memo, old Cutoff) (int,
 		s, superseded := e.Snapshot, successor
 		successor = s.Updated
 		outcome := len(s.Tags) == 1 && s.Tags[0] == record.TagNondeterministic
-		if e.Seq == m.Base || len(s.Tags) > 0 && !outcome {
+		if e.Seq == m.Base || (len(s.Tags) > 0 && !outcome) {
 			return nil
 		}
 		seen := n.earliest(sighting{m.Number, e.Seq, s.Time, later})

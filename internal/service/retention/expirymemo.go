@@ -81,7 +81,7 @@ func (x *expiryState) recall(m *Candidate, archives bool) (n memo) {
 }
 
 func (x *expiryState) remember(m *Candidate, n memo) {
-	if size := len(x.memos); x.memos[m.Number] != nil || size < maxMemos || len(n.sightings) > 0 && size < maxSighted {
+	if size := len(x.memos); x.memos[m.Number] != nil || size < maxMemos || (len(n.sightings) > 0 && size < maxSighted) {
 		x.memos[m.Number] = &n
 	}
 }

@@ -45,7 +45,7 @@ func (p *pass) examine(k *kind, id string, h *record.Head, eh engine.Head) overd
 	if most := uint64(max(0, r.MaxRecords)); most > 0 && eh.Seq-h.Base >= most+r.batch() {
 		d.to = eh.Seq - most
 	}
-	if r.MaxBytes > 0 && h.Bytes > uint64(r.MaxBytes)/4*5 || r.MaxAge > 0 && p.ages.Older(r.MaxAge) > 0 {
+	if (r.MaxBytes > 0 && h.Bytes > uint64(r.MaxBytes)/4*5) || (r.MaxAge > 0 && p.ages.Older(r.MaxAge) > 0) {
 		d.to = engine.All
 	}
 	return d

@@ -58,7 +58,7 @@ func (p *pass) needsMigration(k *kind, h *record.Head, eh *engine.Head) bool {
 	overdue := func(limit time.Duration) bool {
 		return limit > 0 && eh.Pos <= p.pastGrace(limit)
 	}
-	return overdue(k.policy.MaxAge) || (h.Deleted || k.Final[h.Phase]) && overdue(k.policy.ArchiveAfter)
+	return overdue(k.policy.MaxAge) || ((h.Deleted || k.Final[h.Phase]) && overdue(k.policy.ArchiveAfter))
 }
 
 // migrate migrates a machine. Its records are left to the next pass, by which time the projections

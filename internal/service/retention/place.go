@@ -15,7 +15,7 @@ func unfinishedPass(ctx context.Context, kinds []*kind) (left []*kind, from stri
 	for i, k := range kinds {
 		p, err := k.Progress(ctx)
 		// A sweep with laps is one of release 0.3.0, which is independent of its passes.
-		if err != nil || p.Retain.Next != "" && p.Retain.Laps == 0 {
+		if err != nil || (p.Retain.Next != "" && p.Retain.Laps == 0) {
 			return kinds[i:], p.Retain.Next, err
 		}
 	}

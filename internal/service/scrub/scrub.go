@@ -211,7 +211,7 @@ func (s *Scrub) Forget(ctx context.Context, db Store) error {
 // saveEvery.
 func (s *Scrub) save(ctx context.Context, db Store, now bool) {
 	s.mu.Lock()
-	if db.ReadOnly || !s.unsaved || !now && time.Since(s.saved) < saveEvery {
+	if db.ReadOnly || !s.unsaved || (!now && time.Since(s.saved) < saveEvery) {
 		s.mu.Unlock()
 		return
 	}

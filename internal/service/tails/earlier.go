@@ -60,7 +60,7 @@ func (k *Keeper) Closed(ctx context.Context) {
 // the previous release. A failure costs only time.
 func (k *Keeper) note(ctx context.Context, pos uint64) {
 	env := &k.env
-	if large, _ := env.Kind.IsLarge(ctx); !large || pos > 0 && k.is(&k.waiting) || env.Catalog.Writable() != nil {
+	if large, _ := env.Kind.IsLarge(ctx); !large || (pos > 0 && k.is(&k.waiting)) || env.Catalog.Writable() != nil {
 		return
 	}
 	note := coveredNote.Of(env.Kind.Stored)

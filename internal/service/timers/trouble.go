@@ -150,7 +150,7 @@ func (q *Queue) Stats(now, opened time.Time) report.TimerStats {
 			continue
 		}
 		s.Stuck++
-		if t.since < oldestStuck || t.since == oldestStuck && id < s.ID {
+		if t.since < oldestStuck || (t.since == oldestStuck && id < s.ID) {
 			oldestStuck, s.ID, s.Error = t.since, id, t.err.Error()
 		}
 	}

@@ -223,7 +223,7 @@ func (c *Checked) Scan(ctx context.Context, prefix, after string, limit int, fn 
 	var wrong error
 	err := c.Engine.Scan(ctx, prefix, after, limit, func(machine string, h engine.Head) error {
 		switch n++; {
-		case machine == last || ordered && machine < last:
+		case machine == last || (ordered && machine < last):
 			wrong = broken("machine %q comes after %q", machine, last)
 		case !strings.HasPrefix(machine, prefix):
 			wrong = broken("machine %q does not start with %q", machine, prefix)
@@ -315,7 +315,7 @@ type positions struct {
 func (o *positions) next(pos uint64) error {
 	o.n++
 	switch {
-	case pos <= o.after || o.before > 0 && pos >= o.before:
+	case pos <= o.after || (o.before > 0 && pos >= o.before):
 		o.wrong = broken("record at position %d is outside the requested range after %d", pos, o.after)
 	case o.n > 1 && (pos > o.last) == o.newest, pos == o.last:
 		o.wrong = broken("a record at position %d comes after one at %d", pos, o.last)

@@ -501,7 +501,7 @@ func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn f
 		if errors.Is(err, engine.Stop) {
 			return nil
 		}
-		if err != nil || len(heads) < most || limit > 0 && passed == limit {
+		if err != nil || len(heads) < most || (limit > 0 && passed == limit) {
 			return err
 		}
 		after, limit = heads[len(heads)-1].machine, max(limit-passed, 0)

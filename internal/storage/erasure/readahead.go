@@ -55,7 +55,7 @@ func (a *readAhead) read(ctx context.Context, first keyRef) {
 	listed := map[keyRef]bool{}
 	for _, ref := range a.refs {
 		_, tried := a.tried[ref]
-		if !listed[ref] && (ref == first || len(due) > 0 && !tried && a.keys.matching(ref.machine, ref.id) == nil) {
+		if !listed[ref] && (ref == first || (len(due) > 0 && !tried && a.keys.matching(ref.machine, ref.id) == nil)) {
 			due, listed[ref] = append(due, ref), true
 		}
 	}

@@ -72,7 +72,7 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 			return after, err
 		}
 		after = read
-		if len(records) < most || limit > 0 && passed == limit {
+		if len(records) < most || (limit > 0 && passed == limit) {
 			return after, nil
 		}
 		limit = max(limit-passed, 0)
@@ -111,7 +111,7 @@ func (f querier) Query(ctx context.Context, q engine.Query, fn func(engine.Recor
 				q.After = r.Pos
 			}
 		}
-		if err != nil || len(records) < q.Limit || limit > 0 && passed == limit {
+		if err != nil || len(records) < q.Limit || (limit > 0 && passed == limit) {
 			return err
 		}
 		limit = max(limit-passed, 0)

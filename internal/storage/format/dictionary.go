@@ -151,7 +151,7 @@ func (d *Dictionary) appendElements(dst, text []byte) []byte {
 		if from >= 0 {
 			n = matchLen(text, from, at)
 		}
-		if n < 4 || n < shortestFarMatch && at-from >= nearOffset {
+		if n < 4 || (n < shortestFarMatch && at-from >= nearOffset) {
 			at++
 			continue
 		}

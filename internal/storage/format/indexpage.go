@@ -161,7 +161,7 @@ func ParsePage(b []byte, first uint64, dst []IndexEntry) ([]IndexEntry, error) {
 		step := r.Uvarint()
 		p.Pos, p.Number, p.Seq = pos+step, r.Uvarint(), r.Uvarint()
 		p.Time = time + r.Varint()
-		if i > 0 && step == 0 || p.Pos < pos {
+		if (i > 0 && step == 0) || p.Pos < pos {
 			r.Fail()
 		}
 		pos, time = p.Pos, p.Time
@@ -218,7 +218,7 @@ func (s *PageSummary) Parse(b []byte) error {
 	actor := uint64(0)
 	for i := uint64(0); i < actors && !r.Bad; i++ {
 		step := r.Uvarint()
-		if actor += step; i > 0 && step == 0 || actor > math.MaxUint16 {
+		if actor += step; (i > 0 && step == 0) || actor > math.MaxUint16 {
 			r.Fail()
 		}
 		s.Actors = append(s.Actors, uint16(actor))

@@ -71,7 +71,7 @@ func FuzzPack(f *testing.F) {
 	const limit = 1 << 20
 	f.Fuzz(func(t *testing.T, b []byte) {
 		group, err := UnpackGroup(b, limit)
-		if err != nil || len(b) > 0 && b[0] != packedShape {
+		if err != nil || (len(b) > 0 && b[0] != packedShape) {
 			return
 		}
 		if len(group) > limit {

@@ -25,8 +25,8 @@ func (m *known) matches(q *Query) bool {
 	if !strings.HasPrefix(m.ID, q.Prefix) {
 		return false
 	}
-	return m.unsure || (q.Label == "" || m.Unasked || slices.Contains(m.Labels, q.Label)) && (q.Phase == "" || m.Phase == q.Phase) &&
-		(q.Deleted || !m.Deleted) && q.Since <= m.Updated && m.Updated <= q.Until
+	return m.unsure || ((q.Label == "" || m.Unasked || slices.Contains(m.Labels, q.Label)) && (q.Phase == "" || m.Phase == q.Phase) &&
+		(q.Deleted || !m.Deleted) && q.Since <= m.Updated && m.Updated <= q.Until)
 }
 
 // machines generates random heads and queries. Their times are multiples of the unit of a stamp, so

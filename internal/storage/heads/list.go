@@ -45,7 +45,7 @@ func (p *piece) include(s stamp) {
 func (p *piece) set(i int, s stamp) {
 	old := p.stamps[i]
 	p.stamps[i] = s
-	if old.time == p.low && s.time > old.time || old.phase != s.phase {
+	if (old.time == p.low && s.time > old.time) || old.phase != s.phase {
 		p.summarize()
 	} else {
 		p.include(s)

@@ -27,7 +27,7 @@ func (h *Head) Active() int64 { return h.Updated - h.Timing.Idle }
 // FollowTime updates Updated and Timing to account for e, the machine's next record.
 func (h *Head) FollowTime(e *Envelope) {
 	switch {
-	case e.Name == "" || e.Name[0] != '_' || h.Updated == 0 && e.Postponed == 0:
+	case e.Name == "" || e.Name[0] != '_' || (h.Updated == 0 && e.Postponed == 0):
 		h.Timing.Idle = 0
 	case e.Postponed != 0:
 		h.Timing = Timing{Resumed: e.Time, Postponed: e.Postponed}
@@ -43,7 +43,7 @@ func (h *Head) FollowTime(e *Envelope) {
 
 // IsMaintenance reports whether e is an error mark, a migration or a rebuild.
 func (e *Envelope) IsMaintenance() bool {
-	return e.Name == Marked || e.Name == Replaced && (e.Reason == Migrated || e.Reason == Rebuilt)
+	return e.Name == Marked || (e.Name == Replaced && (e.Reason == Migrated || e.Reason == Rebuilt))
 }
 
 // IsActivity reports whether e counts as activity, which restarts the clock for its machine's

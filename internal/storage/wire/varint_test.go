@@ -21,7 +21,7 @@ func TestReader_Varints(t *testing.T) {
 		unsigned, n := binary.Uvarint(b)
 		signed, _ := binary.Varint(b)
 		u, s := Reader{B: b}, Reader{B: b}
-		if got := u.Uvarint(); got != unsigned || u.Bad != (n <= 0) || n > 0 && len(u.B) != len(b)-n {
+		if got := u.Uvarint(); got != unsigned || u.Bad != (n <= 0) || (n > 0 && len(u.B) != len(b)-n) {
 			t.Fatalf("Uvarint of %x = %d, leaving %+v; want %d in %d bytes", b, got, u, unsigned, n)
 		}
 		if got := s.Varint(); got != signed || s.Bad != u.Bad || len(s.B) != len(u.B) {

@@ -83,7 +83,7 @@ func (w *world) audit(b book, exact bool) error {
 	for _, r := range b.Rows {
 		n, m := r.game(), w.Model[r.game()]
 		lost[n] = lost[n] || r.Fate == compacted
-		lostOnReread[n] = lostOnReread[n] || r.Fate == compacted && r.Pos <= b.Reread
+		lostOnReread[n] = lostOnReread[n] || (r.Fate == compacted && r.Pos <= b.Reread)
 		if r.Fate == compacted || r.Fate == purged {
 			continue
 		}
@@ -104,11 +104,11 @@ func (w *world) audit(b book, exact bool) error {
 		for seq := m.First + 1; seq <= m.seq(); seq++ {
 			r, found := rows[m.place(n, seq)]
 			// After an import, retention may run before the projections have started.
-			reported := lost[n] && (seq <= m.MaxBase || w.on("background") && w.Imported > 0 && m.record(seq).Tick <= w.Imported)
+			reported := lost[n] && (seq <= m.MaxBase || (w.on("background") && w.Imported > 0 && m.record(seq).Tick <= w.Imported))
 			// HistoryError.Common may be before the saved position, up to which retention does not wait.
-			reported = reported || lostOnReread[n] && w.on("background") && m.record(seq).Tick <= w.Replaced
+			reported = reported || (lostOnReread[n] && w.on("background") && m.record(seq).Tick <= w.Replaced)
 			// A restore may bring back records that were purged before the projection had read them.
-			reported = reported || w.Restored && m.record(seq).Tick <= w.Replaced && slices.Contains(w.Purged, n)
+			reported = reported || (w.Restored && m.record(seq).Tick <= w.Replaced && slices.Contains(w.Purged, n))
 			if !found && !reported && !m.record(seq).Unlogged {
 				return fmt.Errorf("it lacks record %d of %v", seq, n)
 			}
@@ -124,8 +124,8 @@ func (w *world) audit(b book, exact bool) error {
 	for _, last := range w.projections.purgedUnread {
 		if !slices.ContainsFunc(b.Rows, func(r row) bool {
 			reported := r.Fate == purged && r.Kind == last.name.Kind && r.Seq == last.seq
-			return reported || r.game() == last.name && r.Seq == last.seq || // Run had read it already.
-				r.game() == last.name && r.Fate == compacted
+			return reported || (r.game() == last.name && r.Seq == last.seq) || // Run had read it already.
+				(r.game() == last.name && r.Fate == compacted)
 		}) {
 			return fmt.Errorf("it was not told about the purge of %v", last.name)
 		}

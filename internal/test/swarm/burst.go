@@ -203,7 +203,7 @@ func (b *burst) player() *call {
 func (b *burst) steps(n name) []step {
 	noUndo := b.redacts || b.w.mayRefusePast(b.before[n])
 	return slices.DeleteFunc(b.w.randomSteps(n), func(s step) bool {
-		return s.what == "revert" || noUndo && (s.what == "undo" || s.what == "redo")
+		return s.what == "revert" || (noUndo && (s.what == "undo" || s.what == "redo"))
 	})
 }
 
@@ -291,7 +291,7 @@ func (b *burst) load(n name) *call {
 	c.effects = append(c.effects, func() bool {
 		m := w.Model[n]
 		return sameError(m.missing(), c.err) &&
-			(c.err != nil || st.Seq == m.seq() && st.Value.equal(m.last().State))
+			(c.err != nil || (st.Seq == m.seq() && st.Value.equal(m.last().State)))
 	})
 	return c
 }

@@ -81,7 +81,7 @@ func (w *world) optionsForCorruption() *sp.Options {
 func (w *world) checkCorrupt(n name, mirrored bool) {
 	m, s := w.Model[n], w.stores[n.Kind]
 	st, err := s.load(n.ID)
-	if mirrored && m.missing() == nil || !isAny(err, sp.ErrQuarantined, sp.ErrCorrupt) {
+	if (mirrored && m.missing() == nil) || !isAny(err, sp.ErrQuarantined, sp.ErrCorrupt) {
 		w.expect("Load of a corrupt game", m.missing(), err)
 	}
 	if err == nil {

@@ -50,7 +50,7 @@ func (w *world) opExport(name) {
 	for n, m := range w.Model {
 		m = m.clone()
 		m.Floor, m.FloorUnknown = m.Base, m.BaseUnknown // the new database has an empty archive
-		for seq := m.First; seq <= m.Base || m.BaseUnknown && seq <= m.seq(); seq++ {
+		for seq := m.First; seq <= m.Base || (m.BaseUnknown && seq <= m.seq()); seq++ {
 			m.record(seq).Unlogged = true
 		}
 		m.exported()
@@ -75,7 +75,7 @@ func (w *world) export(typed bool) []byte {
 	for _, m := range w.Model {
 		if r := m.last(); r.Lossy && r.NamedBy <= w.Version {
 			score := r.State.Extra.Score
-			mayRefuse, mustRefuse = true, mustRefuse || typed && !r.Deleted && score != 0 && score != unknown
+			mayRefuse, mustRefuse = true, mustRefuse || (typed && !r.Deleted && score != 0 && score != unknown)
 		}
 	}
 	if mayRefuse {
@@ -106,7 +106,7 @@ func (w *world) importTypo(typed bool) {
 			first = n
 		}
 	}
-	if first.ID == "" || !typed && w.on("migrate") { // The import has not stored the schemas of other versions.
+	if first.ID == "" || (!typed && w.on("migrate")) { // The import has not stored the schemas of other versions.
 		return
 	}
 	line := fmt.Appendf(nil, `{"kind":%q,"id":%q,"seq":%d,"event":"changed","data":{"typo":1}}`, w.kindName(first.Kind), first.ID, w.Model[first].seq()+1)

@@ -52,7 +52,7 @@ func keptStep(steps []step) step {
 // changing replaces a step that leaves a game of keep as it is, if the releases differ in their
 // types. Such a save then stores a record, unless the document already has the form of the release.
 func (w *world) changing(n name, s step) step {
-	unchanged := s.what == "move" && s.move.Name == "idle" || s.what == "save" && s.state.equal(w.draft(n).current())
+	unchanged := (s.what == "move" && s.move.Name == "idle") || (s.what == "save" && s.state.equal(w.draft(n).current()))
 	if unchanged && w.Previous > 0 && w.on("newfield") {
 		return step{what: "move", move: move{Name: "add"}}
 	}

@@ -75,7 +75,7 @@ func (w *world) mayBeUnsaved(id string) (may bool) {
 // toleratesUnsaved reports whether a log record is a report that allowUnsaved has allowed.
 func (w *world) toleratesUnsaved(r slog.Record) (tolerated bool) {
 	r.Attrs(func(a slog.Attr) bool {
-		tolerated = tolerated || a.Key == "id" && strings.Contains(r.Message, warnUnsaved) && w.mayBeUnsaved(a.Value.String())
+		tolerated = tolerated || (a.Key == "id" && strings.Contains(r.Message, warnUnsaved) && w.mayBeUnsaved(a.Value.String()))
 		return true
 	})
 	return tolerated

@@ -159,7 +159,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 	restoring := false
 	for n, states := range possible {
 		for i, m := range states {
-			restoring = restoring || m != nil && m.TakenBack
+			restoring = restoring || (m != nil && m.TakenBack)
 			states[i] = w.asRead(w.reinstated(n, m)) // Register cancels a Restore.
 		}
 	}

@@ -53,7 +53,7 @@ func (w *world) awaitBackup() {
 	flushed := time.Now()
 	w.eventually("the continuous backup stays behind", func() error {
 		waited := time.Since(flushed)
-		if s := w.db.Stats().Continuous; s.Incomplete || s.Waiting > 0 && s.Behind >= waited {
+		if s := w.db.Stats().Continuous; s.Incomplete || (s.Waiting > 0 && s.Behind >= waited) {
 			return fmt.Errorf("%+v", s)
 		}
 		return nil

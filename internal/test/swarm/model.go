@@ -178,10 +178,10 @@ func (m *machine) keyed(key, actor, content string) (uint64, error) {
 	for seq := m.seq(); seq > m.First; seq-- {
 		r := m.record(seq)
 		retriesDelete := content == deleteContent && r.Content == deleteContent
-		if r.Key != key || r.KeyLife != m.last().Life && !retriesDelete {
+		if r.Key != key || (r.KeyLife != m.last().Life && !retriesDelete) {
 			continue
 		}
-		if first := m.actorOfKey(seq); r.Content != content || first != "" && actor != "" && first != actor {
+		if first := m.actorOfKey(seq); r.Content != content || (first != "" && actor != "" && first != actor) {
 			return 0, sp.ErrKeyReused
 		}
 		if seq < m.seq() && m.record(seq+1).EndsWrite {

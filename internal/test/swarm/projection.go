@@ -49,7 +49,7 @@ type projector struct {
 // child process runs none, because its parent would have to wait ten seconds for their leases.
 func (w *world) projecting() []string {
 	return slices.DeleteFunc(slices.Clone(projectionNames), func(name string) bool {
-		return !w.on(name) || w.on("shared") && w.notes != nil
+		return !w.on(name) || (w.on("shared") && w.notes != nil)
 	})
 }
 

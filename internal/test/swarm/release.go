@@ -152,5 +152,5 @@ func (s *setup) final() []string {
 
 // finished reports whether the release counts a game as finished.
 func (s *setup) finished(g game) bool {
-	return g.Core.Stage == stageOver || g.Core.Stage == stageForfeit && s.Updated
+	return g.Core.Stage == stageOver || (g.Core.Stage == stageForfeit && s.Updated)
 }

@@ -96,7 +96,7 @@ func (s *setup) forgetUnconfirmed(m *machine) {
 			rescored = append(rescored, r)
 		}
 		// Without a new minor version, the migrations answer for the moves of an older version.
-		if r.Deleted || r.Version < s.Version && s.hidesChange() && r != m.last() {
+		if r.Deleted || (r.Version < s.Version && s.hidesChange() && r != m.last()) {
 			forgetScores(rescored)
 		}
 	}
@@ -138,7 +138,7 @@ func (w *world) learnScores() {
 
 // mayRefusePast reports whether the release may replay some records of a game differently.
 func (s *setup) mayRefusePast(m *machine) bool {
-	return m.hasForeign() || m != nil && s.cannotReplay(m, m.First)
+	return m.hasForeign() || (m != nil && s.cannotReplay(m, m.First))
 }
 
 // refusesPast reports whether the state after record seq is refused, because the release replays the
@@ -173,7 +173,7 @@ func (w *world) closeStores(n name) bool {
 func (w *world) snapshotTails() {
 	for _, n := range w.Model.names() {
 		m := w.Model[n]
-		if m.missing() != nil || w.closeStores(n) || w.Updated && m.last().Version > w.Previous {
+		if m.missing() != nil || w.closeStores(n) || (w.Updated && m.last().Version > w.Previous) {
 			continue
 		}
 		// The update's rehearsal cannot tell which moves its rule affects.
@@ -187,7 +187,7 @@ func (w *world) snapshotTails() {
 // needsSnapshot reports whether a game may depend on a snapshot, because the moves before it were
 // played under other rules or by a release with other types.
 func (w *world) needsSnapshot(n name) bool {
-	return w.Model[n].hasForeign() || w.Previous > 0 && w.on("closed")
+	return w.Model[n].hasForeign() || (w.Previous > 0 && w.on("closed"))
 }
 
 // showsChange reports whether the rehearsal of an undeclared change has to find it in a game: the

@@ -107,6 +107,6 @@ func (s sighting) shows(m *machine) bool {
 		}
 		r := m.record(e.Seq)
 		return e.Actor != r.Actor || e.Key != r.storedKey() || e.Joint != r.Joint ||
-			e.move != nil && *e.move != r.Move || e.state != nil && !e.state.equal(r.State) && !e.state.equal(m.payload(r))
+			(e.move != nil && *e.move != r.Move) || (e.state != nil && !e.state.equal(r.State) && !e.state.equal(m.payload(r)))
 	})
 }

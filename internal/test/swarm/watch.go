@@ -160,7 +160,7 @@ func (w *world) spectatorLags(n name) error {
 	if m := w.Model[n]; m.missing() == nil {
 		want = new(m.last().State.seenBy(spectator))
 	}
-	if got := w.observers.served[n]; (got == nil) != (want == nil) || got != nil && !got.equal(*want) {
+	if got := w.observers.served[n]; (got == nil) != (want == nil) || (got != nil && !got.equal(*want)) {
 		return fmt.Errorf("%v: want %v, got %v", n, want, got)
 	}
 	return nil

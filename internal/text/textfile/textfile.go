@@ -233,7 +233,7 @@ func Lines(in io.Reader, most func(begin []byte) int) iter.Seq2[Line, error] {
 				yield(Line{Number: n}, err)
 				return
 			}
-			if len(bytes.TrimSpace(text)) > 0 && !yield(Line{n, text}, nil) || ended {
+			if (len(bytes.TrimSpace(text)) > 0 && !yield(Line{n, text}, nil)) || ended {
 				return
 			}
 		}

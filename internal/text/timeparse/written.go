@@ -67,12 +67,12 @@ func readWritten(text string) (*written, error) {
 	rest, half := cutHalf(text)
 	for _, form := range forms {
 		part := form.FindStringSubmatch(rest)
-		if part == nil || part[1] == "" && part[4] == "" {
+		if part == nil || (part[1] == "" && part[4] == "") {
 			continue
 		}
 		w := &written{text: text, date: part[1] != "", clock: part[4] != ""}
 		// A date with an offset but no clock is a fragment of something else.
-		if !w.set(part[1:8]) || !w.clock && part[8] != "" && part[8][0] < 'A' {
+		if !w.set(part[1:8]) || (!w.clock && part[8] != "" && part[8][0] < 'A') {
 			break
 		}
 		if half != "" && (halfOfDay.MatchString(rest) || !w.setHalf(half)) {
@@ -145,7 +145,7 @@ func zoneOf(offset, name string) (*time.Location, error) {
 	seconds := 0
 	for i, unit := range []int{3600, 60, 1} {
 		n, _ := strconv.Atoi(digits[2*i : 2*i+2])
-		if n >= 60 || i == 0 && n > 18 {
+		if n >= 60 || (i == 0 && n > 18) {
 			return nil, fmt.Errorf("%s is not a valid time zone offset", offset)
 		}
 		seconds += n * unit

@@ -332,7 +332,7 @@ func (m *Model) Images(max int, rnd *rand.Rand, yield func(Image) bool) {
 			mask, how = func(s int64) bool { return (uint64(s+1)*0x9E3779B97F4A7C15^uint64(seed))>>33&1 == 0 }, fmt.Sprintf("torn: number %d random sectors", t)
 		}
 		p := rnd.Intn(3)
-		keep := set(func(i int) bool { return p == 0 || p == 1 && rnd.Intn(2) == 0 || p == 2 && i < t })
+		keep := set(func(i int) bool { return p == 0 || (p == 1 && rnd.Intn(2) == 0) || (p == 2 && i < t) })
 		if !emit(keep, t, mask, how) {
 			return
 		}

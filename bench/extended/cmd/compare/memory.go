@@ -56,6 +56,6 @@ func (s *session) memory() error {
 // one with the default cache.
 func (s *session) remembering() []peer.Peer {
 	return slices.DeleteFunc(slices.Clone(s.peers), func(p peer.Peer) bool {
-		return p.Typed && p.Name != peer.APIDefault || p.Volatile
+		return (p.Typed && p.Name != peer.APIDefault) || p.Volatile
 	})
 }

@@ -224,7 +224,7 @@ func (s *session) finish() error {
 	for _, title := range s.order {
 		name := strings.Map(func(r rune) rune {
 			switch {
-			case r >= 'a' && r <= 'z' || r >= '0' && r <= '9':
+			case (r >= 'a' && r <= 'z') || (r >= '0' && r <= '9'):
 				return r
 			}
 			return '-'

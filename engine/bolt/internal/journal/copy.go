@@ -162,11 +162,11 @@ func stillFree(r *ring, b []byte, place, before, last uint64) bool {
 		return false
 	}
 	if lsn != last+1 || !ok {
-		return ok && p.LSN > last || lsn == last+1 // record last+1 has bypassed the ring, or was still being written
+		return (ok && p.LSN > last) || lsn == last+1 // record last+1 has bypassed the ring, or was still being written
 	}
 	for at := Align; at < int(Span(p.Length)); at += Align { // check whether a later write has overwritten part of the record
 		later, own := binary.BigEndian.Uint64(b[at:]), binary.BigEndian.Uint64(b[at+8:]) == place+uint64(at/Align)
-		if later > lsn || later == lsn && !own {
+		if later > lsn || (later == lsn && !own) {
 			return false
 		}
 	}

@@ -128,7 +128,7 @@ func (d *disk) picture(rng *rand.Rand) []byte {
 	for _, c := range slices.Concat(d.unsure, d.dirty) {
 		how := rng.IntN(4)
 		for i := 0; i < len(c.b); i += sector {
-			if how == 0 || how == 1 && rng.IntN(2) == 0 || how == 2 && i < len(c.b)/2 {
+			if how == 0 || (how == 1 && rng.IntN(2) == 0) || (how == 2 && i < len(c.b)/2) {
 				copy(img[c.off+int64(i):], c.b[i:i+sector])
 			}
 		}

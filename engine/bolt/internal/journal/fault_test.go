@@ -24,7 +24,7 @@ func TestFault_EachWriteAndSync(t *testing.T) {
 		for _, dsync := range []bool{true, false} {
 			for n := 1; n <= 60; n += every {
 				w := newWorld(t, uint64(n), dsync)
-				w.disk.fault = func(op int, _ string) bool { return op == n || !once && op > n }
+				w.disk.fault = func(op int, _ string) bool { return op == n || (!once && op > n) }
 				var err error
 				for range 200 {
 					if err = w.step(); err != nil {

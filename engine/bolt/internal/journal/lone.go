@@ -71,7 +71,7 @@ func lonePlain(bytes func(n int64) []byte) (rec Record, span int64, ok bool) {
 // record, or a later block of the same record as the preceding block. before holds the first bytes
 // of the preceding block.
 func IsBlock(b, before []byte) bool {
-	return len(b) >= headerSize && binary.BigEndian.Uint32(b[16:]) == recordMagic || continues(b, before)
+	return (len(b) >= headerSize && binary.BigEndian.Uint32(b[16:]) == recordMagic) || continues(b, before)
 }
 
 // continues reports whether two blocks are consecutive blocks of one record, judging by their

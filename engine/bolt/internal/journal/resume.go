@@ -61,7 +61,7 @@ func (s *Scanned) NextSalt() Salt {
 // checkpointed, all with the same salt, and space to append the latest one again.
 func (s *Scanned) CanResume() bool {
 	r, n := &s.ring, len(s.intact)
-	if n == 0 || !r.Writable() || r.until > s.checkpointed && r.older != r.seed {
+	if n == 0 || !r.Writable() || (r.until > s.checkpointed && r.older != r.seed) {
 		return false
 	}
 	latest := s.intact[n-1]

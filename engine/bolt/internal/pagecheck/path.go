@@ -100,7 +100,7 @@ func (p *Prover) edge(l Leaf, by int) error {
 // page checks page l unless it is already known to be valid. It returns the page's header, and the
 // part of p.Map that starts with the page.
 func (p *Prover) page(l Leaf) (h header, b []byte, err error) {
-	if l.ID >= p.Pages || !p.Leaves.Has(l.ID) && !p.Branches.Has(l.ID) {
+	if l.ID >= p.Pages || (!p.Leaves.Has(l.ID) && !p.Branches.Has(l.ID)) {
 		if int64(len(p.first)) != p.Page {
 			p.first = make([]byte, p.Page)
 		}
@@ -182,7 +182,7 @@ func (f File) checkLength(h header, end int64) error {
 func (p *Prover) checkLeaf(h header, l Leaf) error {
 	f := p.File
 	array := int64(headerSize + h.count*elementSize)
-	if h.flags != flagLeaf || h.count == 0 && l.Lo != nil || array > h.length {
+	if h.flags != flagLeaf || (h.count == 0 && l.Lo != nil) || array > h.length {
 		return damaged(l.ID, "invalid leaf: flags %#x and %s in a page of %d bytes", h.flags, plural.Count(h.count, "key"), h.length)
 	}
 	b := p.first

@@ -149,7 +149,7 @@ func (s *Survey) Run(ctx context.Context) error {
 			return ctx.Err()
 		}
 		end := min(at+s.page, s.size)
-		if end <= s.used || at >= s.used && s.tree(at) {
+		if end <= s.used || (at >= s.used && s.tree(at)) {
 			continue
 		}
 		s.used = max(s.used, s.see.Loose(max(at, s.used), end))

@@ -207,7 +207,7 @@ func (c *Check) skipLeaves(f *frame) error {
 // inOrder returns an error if key, which is key i of page id, is outside the page's key range [lo,
 // hi). Only the first key is compared with lo.
 func inOrder(id uint64, i int, key, lo, hi []byte) error {
-	if i == 0 && lo != nil && bytes.Compare(key, lo) < 0 || hi != nil && bytes.Compare(key, hi) >= 0 {
+	if (i == 0 && lo != nil && bytes.Compare(key, lo) < 0) || (hi != nil && bytes.Compare(key, hi) >= 0) {
 		return damaged(id, "key %d belongs in another page", i)
 	}
 	return nil

@@ -58,7 +58,7 @@ func TestMeasure_FromAnyKey(t *testing.T) {
 	want := Usage{Pages: whole.Pages}
 	for i := len(keys) - 1; i >= 0; i-- { // the entries from each key on, and from just before and just after it
 		for from, n := range map[string]int64{string(keys[i][:len(keys[i])-1]) + "\x00": -1, string(keys[i]): 1, string(keys[i]) + "\x00": 0} {
-			if i%29 != 0 || n < 0 && i > 0 && string(keys[i-1]) >= from {
+			if i%29 != 0 || (n < 0 && i > 0 && string(keys[i-1]) >= from) {
 				continue
 			}
 			var got Usage
