@@ -59,7 +59,8 @@ func (db *DB) acquireLive(a address, now time.Time) *machine {
 		m = a.last.Load()
 	}
 	if m == nil {
-		if m = a.kind.machines.find(a.id); m == nil {
+		m = a.kind.machines.find(a.id)
+		if m == nil {
 			return nil
 		}
 		if a.last != nil {

@@ -365,7 +365,8 @@ func applyAgain(db *DB, k *kind, a *appliedEvent) (same bool) {
 			if err != nil {
 				return err
 			}
-			if fails = r.applyTail(1, func(int) []byte { return a.record }); fails == nil {
+			fails = r.applyTail(1, func(int) []byte { return a.record })
+			if fails == nil {
 				again, err = k.encode(k.value(r.st))
 			}
 			return err

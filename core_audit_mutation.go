@@ -112,7 +112,8 @@ func (d *draft) revertMutations() {
 	if m.live == nil || !m.known {
 		return
 	}
-	if m.unproven = !d.comparesRejected(); m.unproven {
+	m.unproven = !d.comparesRejected()
+	if m.unproven {
 		return
 	}
 	m.checkSkipped() // The encoding may become the start of later replays.

@@ -93,7 +93,8 @@ func (r *replacements) advance(last, now *codec.Marks) (replaced, due codec.Mark
 
 func (r *replacements) classify(mark int, change int64, replaced, due *codec.MarkSet) {
 	if class, ok := codec.Growth(change); ok {
-		if *replaced |= 1 << mark; r[mark][class].Load() < probes {
+		*replaced |= 1 << mark
+		if r[mark][class].Load() < probes {
 			*due |= 1 << mark
 		}
 	}
@@ -143,7 +144,8 @@ func (p *probe) begin(k *kind, t *eventType, value any, last *walkMarks, unwalke
 	if k.settler == nil {
 		return
 	}
-	if p.deep = !unwalked || s.sharedNested.Load() != 0; !p.deep {
+	p.deep = !unwalked || s.sharedNested.Load() != 0
+	if !p.deep {
 		last.state = 0
 	} else if state := reflect.ValueOf(value).Pointer(); last.state != state {
 		last.state = state
@@ -234,7 +236,8 @@ func (p *probe) detach(k *kind, id string, t *eventType, value any) {
 		}
 	}
 	s.keep(d)
-	if s.events++; s.events == probes {
+	s.events++
+	if s.events == probes {
 		s.trusted.Store(true)
 	}
 	s.open += s.outer.count(p.outerDue, &p.outer) + s.nested.count(p.nestedDue, &p.nested)
@@ -246,7 +249,8 @@ func (p *probe) detach(k *kind, id string, t *eventType, value any) {
 // keep adds to the originals. The caller holds s.mu.
 func (s *eventSharing) keep(d codec.Detached) {
 	if len(d.Originals) > 0 {
-		if s.bytes += d.Bytes; s.bytes > maxOriginals {
+		s.bytes += d.Bytes
+		if s.bytes > maxOriginals {
 			s.originals, s.bytes = nil, d.Bytes
 		}
 		s.originals = append(s.originals, d.Originals)

@@ -263,7 +263,8 @@ func trimKeys(keys []knownKey) []knownKey {
 		if !stays {
 			continue
 		}
-		if start--; start != i {
+		start--
+		if start != i {
 			keys[start] = *k
 		}
 	}

@@ -85,7 +85,8 @@ func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 		if err != nil {
 			return err
 		}
-		if _, doc = patch.SplitOrigin(enc); doc == nil && r.kind.untyped() { // It may be a minor version without a migration.
+		_, doc = patch.SplitOrigin(enc)
+		if doc == nil && r.kind.untyped() { // It may be a minor version without a migration.
 			doc = enc
 		} else if doc == nil {
 			return fmt.Errorf("the record holds changes saved by version %s, but the state that they apply to has a different version", unpackVersion(e.Version))
@@ -354,7 +355,8 @@ func (k *kind) misfits(enc []byte) (misfits []graph.Misfit) {
 	var failure error
 	if !k.untyped() {
 		st, err := k.decode(enc)
-		if failure = err; err == nil {
+		failure = err
+		if err == nil {
 			_, failure = k.patched.Game(k.value(st))
 		}
 		if failure == nil {
@@ -506,7 +508,8 @@ func (d *draft) onlyMaintainedSince(ctx context.Context, then bridge.Stamp) (boo
 // locked machine. repair means that it was not maintenance or a deletion.
 func (k *kind) changedOutsideKeep(id string, repair bool) {
 	if k.patched != nil && k.patched.Changed != nil {
-		if k.patched.Changed(id); repair {
+		k.patched.Changed(id)
+		if repair {
 			k.patched.Corrected(id)
 		}
 	}

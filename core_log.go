@@ -337,7 +337,8 @@ func (p *logPages) add(out []logEntry, it *machinelog.Entry) []logEntry {
 		p.next = from - 1
 	}
 	if it.Missing() {
-		if from = max(from, p.low+1); from > last { // They are before the base.
+		from = max(from, p.low+1)
+		if from > last { // They are before the base.
 			return out
 		}
 	}

@@ -38,7 +38,8 @@ func (m *machine) copyLatest() (st any, enc []byte, err error) {
 	if m.encoded.current(m.seq) { // The live state may have a mutation that no sample has found.
 		return nil, m.encoded.state, nil
 	}
-	if st = m.kind.clone(m.live); st != nil {
+	st = m.kind.clone(m.live)
+	if st != nil {
 		return st, nil, nil
 	}
 	enc, err = m.kind.encode(m.kind.value(m.live))

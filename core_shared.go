@@ -129,7 +129,8 @@ func (db *DB) markOutdated(ctx context.Context, k *kind, id string, latest bool,
 	switch _, migration := errors.AsType[*MigrationError](why); {
 	case errors.Is(why, ErrNewer):
 		still = func(ctx context.Context) (bool, error) { return db.hasNewerVersion(ctx, k, kept) }
-		if newer = latest; !newer { // Records of a newer version outlast its rollback.
+		newer = latest
+		if !newer { // Records of a newer version outlast its rollback.
 			newer, err = still(ctx)
 		}
 	case !migration && (errors.Is(why, ErrProgram) || errors.Is(why, ErrBadEvent)):

@@ -63,7 +63,8 @@ func (k *kind) stateDifferences(a, b []byte) []string {
 // compareStates reports whether a and b, each a *State[S], would be stored as equal values. If not,
 // how lists where they differ.
 func (k *kind) compareStates(a, b any) (same bool, how []string) {
-	if same, how = sameDocuments(k.value(a), k.value(b)); same || !k.selfCoded() {
+	same, how = sameDocuments(k.value(a), k.value(b))
+	if same || !k.selfCoded() {
 		return same, how
 	}
 	if x, y := encodeOrNil(k, a), encodeOrNil(k, b); x != nil && k.sameStates(x, y) {

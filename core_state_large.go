@@ -319,7 +319,8 @@ func similar(a, b []byte) bool {
 			return from < to && bytes.Contains(a[from:to], b[at:at+length])
 		}
 		if !near(at) && !near(at+len(a)-len(b)) {
-			if missing++; missing > mayDiffer {
+			missing++
+			if missing > mayDiffer {
 				return false
 			}
 		}

@@ -238,7 +238,8 @@ func (db *DB) appendPosition(b []byte, pos uint64) []byte {
 		if era.After >= end {
 			continue
 		}
-		if gave++; gave&(gave-1) == 0 {
+		gave++
+		if gave&(gave-1) == 0 {
 			list(era, end)
 		}
 		oldest, oldestEnd, end = era, end, era.After

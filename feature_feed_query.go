@@ -320,7 +320,8 @@ func (c *cursor) parse(ctx context.Context, db *DB, text string, query uint32) e
 		return fmt.Errorf("%w: %.40q: pass Page.Next unchanged", ErrBadCursor, text)
 	}
 	old := b[0] == cursorShapeOld
-	if c.query = binary.BigEndian.Uint32(b[1:]); c.query != query {
+	c.query = binary.BigEndian.Uint32(b[1:])
+	if c.query != query {
 		return fmt.Errorf("%w: the cursor belongs to another query: only Limit may change between two pages", ErrBadCursor)
 	}
 	b = b[5:]

@@ -161,14 +161,16 @@ func (db *DB) rebuiltInLife(ctx context.Context, k *kind, id string, p Point) (H
 func (l storedLog) startOfLife(ctx context.Context, latest *record.Head, seq uint64) (uint64, error) {
 	to := uint64(engine.All)
 	if latest.Life == 0 { // Only the first record can be the start.
-		if to = latest.Base + 1; seq >= to {
+		to = latest.Base + 1
+		if seq >= to {
 			return 0, nil
 		}
 	}
 	var begin uint64 // the next full state, unless it would continue a deleted life
 	found, err := l.Last(ctx, machinelog.Records(max(seq, 1)-1, to), func(e *machinelog.Entry) bool {
 		if e.Record.Name == replacedName {
-			if begin = e.Seq; e.Record.Undeletes() {
+			begin = e.Seq
+			if e.Record.Undeletes() {
 				begin = 0
 			}
 		}
@@ -195,7 +197,8 @@ type writeEnds struct {
 
 // hold is called with the state after each record.
 func (w *writeEnds) hold(head *Head, st any) (err error) {
-	if w.enc = nil; head.Seq > 0 && !w.log.Deleted {
+	w.enc = nil
+	if head.Seq > 0 && !w.log.Deleted {
 		w.head = *head
 		w.enc, err = w.kind.encode(w.kind.value(st))
 	}
@@ -210,7 +213,8 @@ func (w *writeEnds) before(e *logEntry) error {
 		}
 	}
 	w.log.Updated = e.env.Time
-	if w.log.FollowLife(&e.env); !w.log.Deleted && w.log.Life != w.life {
+	w.log.FollowLife(&e.env)
+	if !w.log.Deleted && w.log.Life != w.life {
 		return ErrDeleted
 	}
 	return nil
@@ -226,7 +230,8 @@ func (w *writeEnds) finish() error {
 
 func (w *writeEnds) release() error {
 	enc := w.enc
-	if w.enc = nil; enc != nil && !w.yield(w.head, enc) {
+	w.enc = nil
+	if enc != nil && !w.yield(w.head, enc) {
 		w.stopped = true
 		return engine.Stop
 	}

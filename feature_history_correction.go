@@ -176,7 +176,8 @@ func (c *correction) next(ctx context.Context, e *machinelog.Entry) error {
 	_, restores := restoredSeq(env)
 	converts := env.Reason == reasonMigrated && !restores
 	omitted := c.omitted
-	if c.omitted = nil; converts && env.Version < c.version && env.Newer == nil {
+	c.omitted = nil
+	if converts && env.Version < c.version && env.Newer == nil {
 		c.omitted = append(omitted, c.replay.st)
 	}
 	switch rep, restored := restoredBy(e); {
@@ -233,7 +234,8 @@ func (c *correction) next(ctx context.Context, e *machinelog.Entry) error {
 
 // dropLacked clears the fields and registered types that the release which wrote e did not have.
 func (c *correction) dropLacked(e *record.Envelope) (err error) {
-	if c.replay.continueAs(e.Version); !e.HandsBack() {
+	c.replay.continueAs(e.Version)
+	if !e.HandsBack() {
 		c.replay.st, err = c.kind.narrowed(c.replay.st, e.State.Shape)
 	}
 	return err

@@ -60,7 +60,8 @@ func (c *correction) nextRepair(e *machinelog.Entry) error {
 	case why == nil && k.upcasts(env.Version):
 		why = fmt.Errorf("its paths belong to version %s, and a migration may have given the values other places", unpackVersion(env.Version))
 	case why == nil:
-		if corrected, why = k.decode(state); why == nil {
+		corrected, why = k.decode(state)
+		if why == nil {
 			why = k.valid(k.value(corrected))
 		}
 	}

@@ -25,7 +25,8 @@ func (db *DB) setRollback(k *kind, r *rollback) (before *rollback) {
 	if r.blocks() {
 		db.uptime.Hold()
 	}
-	if before = k.rollback.Swap(r); before.blocks() {
+	before = k.rollback.Swap(r)
+	if before.blocks() {
 		db.uptime.Release()
 	}
 	return before
@@ -353,7 +354,8 @@ func (m *migrator) tryBack(ctx context.Context, u *upcaster, r *rebuiltState) (*
 	}
 	newer := 0 // See newerState.
 	if lossy := !r.head.Deleted && !k.hasValues(st, now); lossy || c.TakenBack > 0 || (k.patched != nil && k.upcasts(old.version)) {
-		if newer = len(k.shown(now)); lossy {
+		newer = len(k.shown(now))
+		if lossy {
 			m.lossy.Add(1)
 		}
 	}

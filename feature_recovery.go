@@ -257,7 +257,8 @@ func (r *recoverer) checkChosen(ctx context.Context, s *rebuiltState) error {
 		return nil
 	}
 	_, err := r.db.rebuildUnchecked(ctx, r.kind, r.id, s.stored.Seq)
-	if r.unloadable = unreadable(err); r.unloadable {
+	r.unloadable = unreadable(err)
+	if r.unloadable {
 		return nil
 	}
 	if err != nil {

@@ -116,7 +116,8 @@ func (r *rebuilder) store(ctx context.Context, m *machine, latest *rebuiltState,
 		if !changed && m.kind.lacksFields() && s.Shape != m.kind.shape { // It would lose the fields.
 			continue
 		}
-		if s.State = r.states[s.Seq]; s.State != nil && (changed || s.Seq != d.seq) {
+		s.State = r.states[s.Seq]
+		if s.State != nil && (changed || s.Seq != d.seq) {
 			s.Shape = m.kind.shape
 			d.addSnapshot(&s)
 		}

@@ -403,7 +403,8 @@ func (r retained) ArchivedActivity(ctx context.Context, c *retention.Candidate) 
 				return pos, nil
 			}
 			var e record.Envelope
-			if pos = cmp.Or(rec.Pos, pos); e.Parse(rec.Bytes, nil) != nil || e.IsActivity() {
+			pos = cmp.Or(rec.Pos, pos)
+			if e.Parse(rec.Bytes, nil) != nil || e.IsActivity() {
 				return pos, nil
 			}
 		}

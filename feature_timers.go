@@ -530,7 +530,8 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 		if then := d.dueAsOf(resumed, ended); since < ended && ended < then {
 			since, due = ended, then
 		}
-		if r.paused = microsBetween(since, d.now); r.paused > 0 {
+		r.paused = microsBetween(since, d.now)
+		if r.paused > 0 {
 			r.paused += d.lostExtension(s, r, since, due)
 			if err = k.resume(k.value(resumed.st), r.paused); err == nil {
 				r.enc, err = d.encodeAudited(k.value(resumed.st))

@@ -103,7 +103,8 @@ func (db *DB) statesForAdmin(ctx context.Context, kind, id string, m admin.Momen
 	pass := func(st State[Doc], _ error) bool {
 		h := &st.Head
 		sent := admin.State{Seq: h.Seq, Pos: h.Pos, Behind: h.Behind, Phase: h.Phase, Version: h.Version.String(), Created: h.Created, Updated: h.Updated, Encoded: stored.State}
-		if sent.Head, failed = json.Marshal(h); failed == nil {
+		sent.Head, failed = json.Marshal(h)
+		if failed == nil {
 			failed = fn(sent)
 		}
 		return failed == nil

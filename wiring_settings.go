@@ -279,7 +279,8 @@ func checkPath(path string) error {
 		return fmt.Errorf("%q has leading or trailing white space, or a control character: remove it", path)
 	}
 	if before, after, ok := strings.Cut(path, ","); ok && before != "" {
-		if after = strings.TrimSpace(after); after != "" && (strings.ContainsAny(after[:1], `/\~.`) || filepath.VolumeName(after) != "") {
+		after = strings.TrimSpace(after)
+		if after != "" && (strings.ContainsAny(after[:1], `/\~.`) || filepath.VolumeName(after) != "") {
 			return fmt.Errorf("%q is a comma-separated list of paths: separate them with %q, or use a list in a file", path, string(filepath.ListSeparator))
 		}
 	}

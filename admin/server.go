@@ -143,7 +143,8 @@ func (s *Server) serve(conn *net.UnixConn) {
 	var q request
 	in := &proofConn{conn: conn}
 	err := gob.NewDecoder(io.LimitReader(in, requestBytes)).Decode(&q)
-	if q.proof = in.proof; q.proof != nil {
+	q.proof = in.proof
+	if q.proof != nil {
 		defer q.proof.Close()
 	}
 	if err != nil {

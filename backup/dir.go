@@ -107,7 +107,8 @@ func (d dir) List(ctx context.Context, prefix string) (names []string, err error
 			return nil
 		}
 		name, err := filepath.Rel(string(d), path)
-		if name = filepath.ToSlash(name); strings.HasPrefix(name, prefix) {
+		name = filepath.ToSlash(name)
+		if strings.HasPrefix(name, prefix) {
 			names = append(names, name)
 		}
 		return err

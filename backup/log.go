@@ -59,7 +59,8 @@ func (w *logWriter) ship(ctx context.Context) error {
 	err := w.start(ctx)
 	for last := w.backup.beginRound(); err == nil; {
 		if w.next == nil {
-			if w.next = w.backup.take(last); w.next == nil {
+			w.next = w.backup.take(last)
+			if w.next == nil {
 				w.backup.stored(0)
 				return nil
 			}

@@ -359,7 +359,8 @@ func (p *pruner) chunks(ctx context.Context) error {
 // tell. It skips the manifests in read, and adds the others.
 func (p *pruner) dropUsed(ctx context.Context, unused, read map[string]bool) error {
 	busy, err := copiesInProgress(ctx, p.Client)
-	if p.removed.Busy = len(busy) > 0; err != nil || p.removed.Busy {
+	p.removed.Busy = len(busy) > 0
+	if err != nil || p.removed.Busy {
 		return err
 	}
 	all, err := continuous.ListGenerations(ctx, p.Client)
@@ -378,7 +379,8 @@ func (p *pruner) dropUsed(ctx context.Context, unused, read map[string]bool) err
 		}
 		return err
 	})
-	if p.removed.Busy = err != nil; p.removed.Busy {
+	p.removed.Busy = err != nil
+	if p.removed.Busy {
 		return ctx.Err()
 	}
 	return nil

@@ -56,7 +56,8 @@ func (c *copier) lastEdited(h *continuous.CopyHeader, first bool) time.Time {
 func (f *finder) rolledBack(g, earlier *continuous.Generation) bool {
 	for g != earlier {
 		link := f.Starts[g].Follows
-		if g = f.Named(link.Generation); link.Change < g.Last() {
+		g = f.Named(link.Generation)
+		if link.Change < g.Last() {
 			return true
 		}
 	}

@@ -132,7 +132,8 @@ func (r *restorer) run(ctx context.Context) error {
 			return err
 		}
 		var failed error
-		if f, failed = newFinder(ctx, r.client); failed != nil {
+		f, failed = newFinder(ctx, r.client)
+		if failed != nil {
 			return failed
 		}
 		now := f.copyNames()

@@ -244,7 +244,8 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 				b.read[part.g.Name] = next
 				next++
 			}
-			if b.segments++; b.segments >= maxSegments || (b.changed && b.bytes >= limit) || b.bytes >= max(limit, maxIdleLog) {
+			b.segments++
+			if b.segments >= maxSegments || (b.changed && b.bytes >= limit) || b.bytes >= max(limit, maxIdleLog) {
 				b.hidden = b.hidden || !own || !seen(next)
 				return true, nil
 			}

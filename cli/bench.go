@@ -107,7 +107,8 @@ func appends(ctx context.Context, path string, writers int, took time.Duration) 
 	for w := range writers {
 		all.Go(func() {
 			for errs[w] == nil && time.Since(began) < took && ctx.Err() == nil {
-				if _, errs[w] = s.Append(ctx, fmt.Sprint(w), event); errs[w] == nil {
+				_, errs[w] = s.Append(ctx, fmt.Sprint(w), event)
+				if errs[w] == nil {
 					n.Add(1)
 				}
 			}

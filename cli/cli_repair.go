@@ -53,7 +53,8 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 		if what, err = look(d, head); err == nil && what != "" && q.Op != repair.Unarchive { // It changes no state.
 			var r repair.Result
 			r, err = d.repairer().Repair(ctx, repair.Request{Op: repair.Check, Kind: q.Kind, ID: q.Target()})
-			if q.Seen = head.Seq; q.Op == repair.Purge || q.Op == repair.Redact {
+			q.Seen = head.Seq
+			if q.Op == repair.Purge || q.Op == repair.Redact {
 				q.Game = r.Game
 			}
 		}

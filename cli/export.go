@@ -301,7 +301,8 @@ func (p *printer) line(r *savepoint.AnyRecord, more ...lineField) error {
 	for _, f := range more {
 		p.lines = exact.Append(exact.Key(append(p.lines, ','), f.name), f.value)
 	}
-	if p.lines = append(p.lines, "}\n"...); len(p.lines) < pieceBytes {
+	p.lines = append(p.lines, "}\n"...)
+	if len(p.lines) < pieceBytes {
 		return nil
 	}
 	return p.send()

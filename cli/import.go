@@ -115,7 +115,8 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	if err != nil {
 		return err
 	}
-	if i.now = o.Now; i.now == nil {
+	i.now = o.Now
+	if i.now == nil {
 		i.now = time.Now
 	}
 	for n, k := range c.kinds {
@@ -189,7 +190,8 @@ func (p *program) mappedTypes(kind string) mapping.Types {
 	types := mapping.Types{Of: typedKind[savepoint.Doc]{document.Kind(kind)}.typeOf}
 	var names []string
 	for _, k := range p.kinds {
-		if names = append(names, k.names()...); slices.Contains(k.names(), kind) {
+		names = append(names, k.names()...)
+		if slices.Contains(k.names(), kind) {
 			types.Of = k.typeOf
 		}
 	}
@@ -443,7 +445,8 @@ func (i *importer) machine(ctx context.Context, l *jsonl.Line) (*importedMachine
 // kind returns the store for a line's kind, and registers the kind on first use.
 func (i *importer) kind(ctx context.Context, l *jsonl.Line) (m machines, err error) {
 	name := l.Kind
-	if m = i.kinds[name]; m != nil {
+	m = i.kinds[name]
+	if m != nil {
 		return m, nil
 	}
 	m, err = i.c.machines(ctx, i.db, name)

@@ -58,7 +58,8 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 		}
 		return what, known, err
 	case l.FirstDoc != nil:
-		if what = i.stateDiffers(ctx, m, 0, l.FirstDoc); what != "" {
+		what = i.stateDiffers(ctx, m, 0, l.FirstDoc)
+		if what != "" {
 			return "starts from a different state, which " + what, true, nil
 		}
 	}
@@ -168,7 +169,8 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 	}
 	m.page = m.page[:0]
 	if !slices.Contains(i.paged, m) {
-		if i.paged = append(i.paged, m); len(i.paged) > pagedMachines {
+		i.paged = append(i.paged, m)
+		if len(i.paged) > pagedMachines {
 			i.paged[0].page = nil
 			i.paged = i.paged[1:]
 		}

@@ -35,7 +35,8 @@ func (i *importer) checkGames(ctx context.Context) error {
 				return fmt.Errorf("%s: correct the input, or run this command with the types that wrote it (cli.KeepKind)", problem)
 			}
 			if n == 0 {
-				if doubtful++; doubtful == 1 {
+				doubtful++
+				if doubtful == 1 {
 					first = problem
 				}
 			}

@@ -107,7 +107,8 @@ func (p *historyPrinter) printRecords(ctx context.Context, records iter.Seq2[sav
 			return errors.Join(p.finish(ctx), err)
 		}
 		p.add(ctx, &r, err)
-		if added++; added == most {
+		added++
+		if added == most {
 			break
 		}
 	}

@@ -78,7 +78,8 @@ func (p *fieldPrinter) printMatches(ctx context.Context, records iter.Seq2[savep
 				p.problem(&r.AnyRecord, r.err)
 			case len(r.changes) > 0:
 				p.print(&r.AnyRecord, nil, r.changes...)
-				if p.printed++; p.printed == most {
+				p.printed++
+				if p.printed == most {
 					return nil
 				}
 			}
@@ -101,7 +102,8 @@ func (p *fieldPrinter) batches(records iter.Seq2[savepoint.AnyRecord, error]) it
 		var rows []logRow
 		done := 0
 		for r, err := range records {
-			if rows = append(rows, logRow{AnyRecord: r, err: err}); p.newest && len(rows) < done+firstBatch {
+			rows = append(rows, logRow{AnyRecord: r, err: err})
+			if p.newest && len(rows) < done+firstBatch {
 				continue
 			}
 			if !yield(rows) {

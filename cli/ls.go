@@ -132,7 +132,8 @@ func (p *headPrinter) print(h *savepoint.Head, err error) {
 		}
 		p.table.StyledRow(look, h.Kind, h.ID, strconv.FormatUint(h.Seq, 10), phase, stamp(h.Updated))
 	}
-	if p.printed++; p.printed == term.MaxHeldRows {
+	p.printed++
+	if p.printed == term.MaxHeldRows {
 		p.c.out.Flush() // show the first rows early, since the list may be long; a write error is sticky
 	}
 }

@@ -206,7 +206,8 @@ func (in *inspector) register(db *database) {
 func (in *inspector) end() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.requests--; in.requests == 0 {
+	in.requests--
+	if in.requests == 0 {
 		idle := idleTime
 		if in.served {
 			idle = servedIdleTime

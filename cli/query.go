@@ -103,7 +103,8 @@ func (p *recordPrinter) query(ctx context.Context, d *database, q savepoint.Quer
 		p.printAll(ctx, d, page.Records...)
 		q.Cursor = page.Next
 		if left > 0 {
-			if left -= len(page.Records); left == 0 {
+			left -= len(page.Records)
+			if left == 0 {
 				return page.Next != "", nil
 			}
 		}

@@ -35,7 +35,8 @@ func (p *recordPrinter) queryWithArchived(ctx context.Context, d *database, q sa
 			for _, err := range page.Damaged {
 				p.print(&savepoint.AnyRecord{}, err)
 			}
-			if more = q.Limit > 0 && printed+len(page.Records) > q.Limit; more {
+			more = q.Limit > 0 && printed+len(page.Records) > q.Limit
+			if more {
 				p.printAll(ctx, d, page.Records[:q.Limit-printed]...)
 				return engine.Stop
 			}
@@ -49,7 +50,8 @@ func (p *recordPrinter) queryWithArchived(ctx context.Context, d *database, q sa
 			p.print(&savepoint.AnyRecord{}, err)
 			return nil
 		}
-		if batch = append(batch, h); len(batch) < searchBatch {
+		batch = append(batch, h)
+		if len(batch) < searchBatch {
 			return nil
 		}
 		return flush()

@@ -117,7 +117,8 @@ func parseAssignment(text string) (a edit.Assignment, err error) {
 		return a, errors.New("= and a value must follow the path")
 	}
 	a.Path = strings.TrimSpace(strings.TrimSuffix(text, rest))
-	if text = strings.TrimSpace(rest[1:]); text == absentValue {
+	text = strings.TrimSpace(rest[1:])
+	if text == absentValue {
 		return a, nil
 	}
 	if text == "" { // probably an unset variable in a script

@@ -169,7 +169,8 @@ func printReasons(ctx context.Context, c *call, d *database, h *savepoint.Head, 
 		if err != nil || (r.Because == "" && !display.IsNewGame(&r.Meta)) { // Both states are exact anyway.
 			continue
 		}
-		if printed++; printed > maxReasons {
+		printed++
+		if printed > maxReasons {
 			fmt.Fprintf(c.out, "for more reasons, use log -after %d -to %d\n", r.Seq-1, between.To)
 			return
 		}

@@ -63,7 +63,8 @@ func (f keyFile) find(none string, better func(have, id uint32) bool) (found Key
 	}
 	seen := map[uint32]bool{}
 	for i, line := range bytes.Split(text, []byte("\n")) {
-		if line = bytes.TrimSpace(line); len(line) == 0 || line[0] == '#' {
+		line = bytes.TrimSpace(line)
+		if len(line) == 0 || line[0] == '#' {
 			continue
 		}
 		k, err := parseLine(line)

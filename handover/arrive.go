@@ -44,7 +44,8 @@ func (p *process) begin(ctx context.Context) error {
 				}
 				continue
 			}
-			if attempts++; !errors.Is(err, errGone) || attempts == maxAttempts {
+			attempts++
+			if !errors.Is(err, errGone) || attempts == maxAttempts {
 				return fmt.Errorf("take over %s: %w", p.Path, err)
 			}
 			p.Logger.Warn("handover: the old process exited during the handover; this process is retrying its startup", "pid", old.pid)

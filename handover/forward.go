@@ -200,7 +200,8 @@ func (c *relayedConn) restore(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	for name, values := range c.header {
-		if r.Header[name] = values; values == nil {
+		r.Header[name] = values
+		if values == nil {
 			delete(r.Header, name)
 		}
 	}

@@ -86,7 +86,8 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 		LastCall: func() error {
 			called = true
 			p.step("prepared")
-			if paused, refused = p.drain(next); refused != nil {
+			paused, refused = p.drain(next)
+			if refused != nil {
 				return refused
 			}
 			if _, ok := t.handler.(io.Closer); ok {

@@ -61,7 +61,8 @@ func (q *request) serve(h http.Handler, r *http.Request) (repeat bool) {
 	}
 	defer func() {
 		r.MultipartForm = inner.MultipartForm // The server removes its temporary files.
-		if repeat = q.finish(); repeat {
+		repeat = q.finish()
+		if repeat {
 			_ = recover() // A handler may abort when its writes fail.
 			clear(q.Header())
 		}

@@ -96,7 +96,8 @@ func (p *process) runWatched(ctx context.Context) error {
 	feeding, done := context.WithCancel(p.ended)
 	go func() {
 		err := p.feedWatchdog(feeding, socket)
-		if why <- err; err != nil {
+		why <- err
+		if err != nil {
 			stop()
 		}
 	}()

@@ -63,7 +63,8 @@ func (p *process) newTerm(ctx context.Context, db *savepoint.DB) (*term, error) 
 			return cmp.Or(err, context.Cause(ctx))
 		}
 		p.step("registered")
-		if t.handler = start(background); t.handler == nil {
+		t.handler = start(background)
+		if t.handler == nil {
 			return errors.New("start returned a nil handler: the start function passed to Serve must return an http.Handler")
 		}
 		return nil

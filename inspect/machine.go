@@ -124,7 +124,8 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 			}
 		}
 		drawing += st.picture.took
-		if given++; given == n || len(b) > statesBytes || drawing > maxDrawingTime {
+		given++
+		if given == n || len(b) > statesBytes || drawing > maxDrawingTime {
 			break
 		}
 	}

@@ -254,7 +254,8 @@ func (s *search) fromRecords(cursor string) (next string, err error) {
 		for i := range heads {
 			s.found = append(s.found, display.AppendHead(nil, &heads[i], nil))
 		}
-		if cursor = page.Next; cursor == "" {
+		cursor = page.Next
+		if cursor == "" {
 			return "", nil
 		}
 	}

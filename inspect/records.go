@@ -85,7 +85,8 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 	for i := range list {
 		rec := &page.Records[i]
 		showEvent(r.Context(), texts, rec, nil)
-		if list[i] = (display.JSON{}).Record(nil, rec); len(list[i]) > listedBytes {
+		list[i] = (display.JSON{}).Record(nil, rec)
+		if len(list[i]) > listedBytes {
 			rec.Event = nil
 			b := display.JSON{}.Record(nil, rec)
 			list[i] = append(b[:len(b)-1], `,"large":true}`...)

@@ -94,7 +94,8 @@ func (h *handler) timeline(w http.ResponseWriter, r *http.Request) error {
 	for _, p := range h.phaseOrder(ctx, head.Kind) {
 		index(&t.Phases, t.names["phase"], p)
 	}
-	if t.Base = h.base(ctx, &head); head.Seq-t.Base > mostRecords && h.outline(ctx, t, &head) {
+	t.Base = h.base(ctx, &head)
+	if head.Seq-t.Base > mostRecords && h.outline(ctx, t, &head) {
 		if !q.Has("after") {
 			after = head.Seq - mostRecords
 		}

@@ -77,7 +77,8 @@ func parseWhere(text string) (w where, err error) {
 			}
 		}
 		c.number, c.text = numberOf(c.text), strings.ToLower(c.text)
-		if w, text = append(w, c), rest[len(m[0]):]; len(w) > mostConditions {
+		w, text = append(w, c), rest[len(m[0]):]
+		if len(w) > mostConditions {
 			return nil, wrongf("where has too many conditions: use at most %d", mostConditions)
 		}
 	}
@@ -148,7 +149,8 @@ func (c *condition) values(state map[string]any, visit func([]step, any)) {
 	// A name alone asks whether a pointer has changed, and not its target.
 	if isExact || len(c.path) > 1 || c.op != changed {
 		if v, ok := display.Find(state, c.path); ok {
-			if visit(nil, v); isExact {
+			visit(nil, v)
+			if isExact {
 				return
 			}
 		}

@@ -192,7 +192,8 @@ func (f *fitter) grouped(i int, a axis, spanOf func(string, extent) (span, bool)
 	for _, name := range f.names[a] {
 		e := f.extents[setting{a, name}][i]
 		if s, ok := spanOf(name, e); ok && e.machines >= minSupport {
-			if groups[s] = append(groups[s], name); len(groups[s]) == 1 {
+			groups[s] = append(groups[s], name)
+			if len(groups[s]) == 1 {
 				order = append(order, s)
 			}
 		}

@@ -51,7 +51,8 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 			if errors.Is(err, savepoint.ErrNoPoint) {
 				resume = states.snapshotAfter(rec.Seq)
 			}
-			if lost = err != nil; lost {
+			lost = err != nil
+			if lost {
 				states.close()
 			} else if last != nil && isMove(&rec.Meta) {
 				s.from, s.event = last.phase, rec.Name

@@ -146,7 +146,8 @@ func (l *learner) list(ctx context.Context, o savepoint.ListOptions) error {
 		if err != nil && (h.ID == "" || fatal(ctx, err)) { // an error for one machine recurs when that machine is read
 			return err
 		}
-		if n, l.machines = n+1, append(l.machines, machine{h.ID, h.Seq, identity(h.ID)}); len(l.machines) == 2*maxMachines {
+		n, l.machines = n+1, append(l.machines, machine{h.ID, h.Seq, identity(h.ID)})
+		if len(l.machines) == 2*maxMachines {
 			draw()
 		}
 	}

@@ -80,7 +80,8 @@ func (p *proposer) add(pr probe, want span) *candidate {
 	c := p.byText[text]
 	if c == nil {
 		c = &candidate{probe: pr, want: want}
-		if p.full = len(p.found) == maxCandidates; !p.full {
+		p.full = len(p.found) == maxCandidates
+		if !p.full {
 			p.found, p.byText[text] = append(p.found, c), c
 		}
 	}

@@ -156,7 +156,8 @@ type parser struct {
 func parseSentence(ts *terms, text string) ([]*claim, error) {
 	p := &parser{terms: ts, words: token.FindAllString(text, -1)}
 	var c claim
-	if c.when = p.condition(p.take("except")); c.when.axis != always && !p.take(",") {
+	c.when = p.condition(p.take("except"))
+	if c.when.axis != always && !p.take(",") {
 		p.want("a comma")
 	}
 	subjects := []*term{p.term()}

@@ -98,7 +98,8 @@ func (w *Watcher) committed(write report.Write) {
 	case !waits:
 		w.queue, r.After = append(w.queue, write.ID), write.Seq-n
 	}
-	if r.After, r.To = min(r.After, write.Seq-n), write.Seq; r.To-r.After > maxBehind {
+	r.After, r.To = min(r.After, write.Seq-n), write.Seq
+	if r.To-r.After > maxBehind {
 		w.stats.Skipped += int64(r.To - r.After - maxBehind)
 		r.After = r.To - maxBehind
 	}
@@ -153,7 +154,8 @@ type pacer struct {
 }
 
 func (p *pacer) rest(ctx context.Context) {
-	if p.worked += time.Since(p.since); p.worked >= slice {
+	p.worked += time.Since(p.since)
+	if p.worked >= slice {
 		// Any time beyond a second for one state was spent waiting for the database. The caller
 		// checks ctx.
 		_ = pace.Rest(ctx, pace.Share(min(p.worked, time.Second), share))

@@ -13,7 +13,8 @@ import (
 // reachable returns the transitive closure of legal: for each phase, all phases that a series of
 // legal changes can reach.
 func reachable(legal map[string][]string) map[string][]string {
-	if legal = maps.Clone(legal); legal != nil && legal[""] == nil { // "" is the phase before the first save.
+	legal = maps.Clone(legal)
+	if legal != nil && legal[""] == nil { // "" is the phase before the first save.
 		legal[""] = slices.Sorted(maps.Keys(legal))
 	}
 	all := maps.Clone(legal)

@@ -55,7 +55,8 @@ func (o *outbox) waitsFor(id string) bool {
 func (o *outbox) release(end uint64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.due = max(o.due, end); o.calling || o.done >= o.due {
+	o.due = max(o.due, end)
+	if o.calling || o.done >= o.due {
 		return false
 	}
 	o.calling = true
@@ -72,7 +73,8 @@ func (o *outbox) next() (send func(), ok bool) {
 		return nil, false
 	}
 	send, o.waiting[0] = o.waiting[0], nil
-	if o.done, o.waiting = o.done+1, o.waiting[1:]; len(o.waiting) == 0 {
+	o.done, o.waiting = o.done+1, o.waiting[1:]
+	if len(o.waiting) == 0 {
 		o.reset()
 	}
 	return send, true

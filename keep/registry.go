@@ -182,7 +182,8 @@ func (r *registry) sending(all *bindings, id string, at opening) {
 		b.lateMove.due = true
 	}
 	if seen := b.seen.latest(); b.ticket == 0 && b.seen.durable.stamp.Seq == 0 {
-		if b.ticket = seen.game.ticket; b.ticket == 0 {
+		b.ticket = seen.game.ticket
+		if b.ticket == 0 {
 			b.tickets++
 			b.ticket = b.tickets
 		}
@@ -195,7 +196,8 @@ func (r *registry) finish(o *outcome, ack *savepoint.Ack, err error) {
 		return
 	}
 	r.locked(func() {
-		if o.ack = ack; ack == nil {
+		o.ack = ack
+		if ack == nil {
 			o.result = resultOf(err)
 		}
 	})

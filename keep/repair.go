@@ -46,7 +46,8 @@ func (r *rooms) notify(s *slot) {
 	if repaired == nil || s.room == 0 {
 		return
 	}
-	if s.repairs = min(s.repairs+1, 2); s.repairs > 1 {
+	s.repairs = min(s.repairs+1, 2)
+	if s.repairs > 1 {
 		return
 	}
 	go func() {

@@ -25,7 +25,8 @@ func (s *store) send(id string, game any, lock sync.Locker, send func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.waiting) >= maxWaiting {
-		if o.overflow++; o.overflow == 1 {
+		o.overflow++
+		if o.overflow == 1 {
 			s.logError("too many messages are waiting for a save, so further ones are discarded", id, nil)
 		}
 		return
@@ -131,7 +132,8 @@ func (s *store) flushOnce(game any, lock sync.Locker, t *tracked) (id string, er
 		if o.idle() { // Save or Reload came first.
 			return
 		}
-		if v, ack = s.start(ctx, id, game, true); v.refused {
+		v, ack = s.start(ctx, id, game, true)
+		if v.refused {
 			if v.situation == outdated {
 				o.discard() // Once the lock is free, the game may be reloaded and send again.
 				ack = nil

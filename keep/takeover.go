@@ -69,7 +69,8 @@ func (s *store) isFork(t *tracked, v *visit) (bool, error) {
 	var unknown []string // An old or missing stamp does not tell.
 	s.typ.rooms.locked(func() {
 		for _, b := range *t.bindings {
-			if origins |= b.origins; b.loaded && b.origins == 0 {
+			origins |= b.origins
+			if b.loaded && b.origins == 0 {
 				unknown = append(unknown, b.id)
 			}
 		}

@@ -124,7 +124,8 @@ func (r *run) deliver(ctx context.Context, records []savepoint.AnyRecord) error 
 		f.pos, f.tries = last.Pos, 0
 	}
 	f.singly, f.err = max(f.singly, last.Pos), err
-	if f.tries++; f.tries >= r.Tries {
+	f.tries++
+	if f.tries >= r.Tries {
 		return errReread
 	}
 	return retryable{describe(&last, err)}
@@ -155,7 +156,8 @@ func (r *run) reject(ctx context.Context, it *item) error {
 		}
 	case projection.Unregistered:
 		if !r.takesDocuments() {
-			if why = r.awaitKind(ctx, it.Record.Kind); !errors.Is(why, errUnregistered) {
+			why = r.awaitKind(ctx, it.Record.Kind)
+			if !errors.Is(why, errUnregistered) {
 				return why
 			}
 			break

@@ -106,7 +106,8 @@ func entries[K comparable](e *encoder, fd protoreflect.FieldDescriptor, m protor
 
 // value converts a singular field, a list element or a map value to its form in a document.
 func (e *encoder) value(fd protoreflect.FieldDescriptor, v protoreflect.Value, depth int) (any, error) {
-	if e.values++; e.values > maxValues {
+	e.values++
+	if e.values > maxValues {
 		return nil, errTooLarge
 	}
 	switch fd.Kind() {

@@ -54,7 +54,8 @@ func newBucket(client *awss3.Client, name, prefix, variables string) (backup.Tar
 		return nil, failf(fs.ErrInvalid, "the bucket name is not valid: "+
 			"use letters, digits, dots and hyphens, as in s3://bucket/prefix")
 	}
-	if prefix = strings.Trim(prefix, "/"); prefix != "" {
+	prefix = strings.Trim(prefix, "/")
+	if prefix != "" {
 		// Stores and proxies normalize other paths in different ways.
 		if prefix == "." || !fs.ValidPath(prefix) || strings.ContainsFunc(prefix, unicode.IsControl) {
 			return nil, failf(fs.ErrInvalid, `the prefix is not valid: `+

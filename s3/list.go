@@ -20,7 +20,8 @@ func (b *bucket) List(ctx context.Context, prefix string) ([]string, error) {
 			return nil, err
 		}
 		all = append(all, names...)
-		if token = next; token == "" {
+		token = next
+		if token == "" {
 			return all, nil
 		}
 	}

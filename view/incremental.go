@@ -47,7 +47,8 @@ func (v *View[S, V]) showLatest(id, viewer string, mine *bridge.Replica, r *read
 			return seen, true, nil
 		}
 	}
-	if *mine = (bridge.Replica{}); latest.Copy == nil {
+	*mine = (bridge.Replica{})
+	if latest.Copy == nil {
 		return seen, false, nil
 	}
 	if *mine, err = latest.Copy(r.watchers); err != nil || mine.State == nil {

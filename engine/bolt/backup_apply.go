@@ -134,7 +134,8 @@ func (a *applier) flush() error {
 	err := e.update(func(tx *txn) error {
 		b.begin(tx, e.counters)
 		err := b.replay(a.entries)
-		if a.ended = errors.Is(err, errUntil); err != nil && !a.ended {
+		a.ended = errors.Is(err, errUntil)
+		if err != nil && !a.ended {
 			return err
 		}
 		if b.ledger.dirty {

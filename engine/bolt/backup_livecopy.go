@@ -338,7 +338,8 @@ func (h *copyHold) expire() {
 // abandon releases the n oldest trees even though a program may still be copying them. The caller
 // must hold mu.
 func (h *copyHold) abandon(n int, why string) {
-	if n = min(n, len(h.trees)); n == 0 {
+	n = min(n, len(h.trees))
+	if n == 0 {
 		return
 	}
 	h.giveUp(n, why)

@@ -177,7 +177,8 @@ func (img *image) ReadAt(p []byte, off int64) (n int, err error) {
 		} else if err = img.readFile(p[n:n+length], at); err == nil {
 			// If a page was saved to the overlay during the read, the file's page may have been
 			// overwritten, so read it again from the overlay.
-			if length, inOverlay = img.run(at, length); inOverlay {
+			length, inOverlay = img.run(at, length)
+			if inOverlay {
 				length = 0
 			}
 		}

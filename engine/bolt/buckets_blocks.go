@@ -99,7 +99,8 @@ func (w *blockWriter) byMachine(events []pendingEvent) {
 		if ev.number != ev.m.head.number {
 			continue
 		}
-		if ev.m.events++; ev.m.events == 1 {
+		ev.m.events++
+		if ev.m.events == 1 {
 			w.busy = append(w.busy, ev.m)
 		}
 	}

@@ -160,7 +160,8 @@ func (w *bucketWriter) removeMachine(number uint64) error {
 // reserve ensures that n more bytes can be appended to the arena without reallocating it. If the
 // arena is full, it starts a new one; the values in the old one stay where they are.
 func (w *bucketWriter) reserve(n int) {
-	if w.stored++; w.stored%yieldEvery == 0 {
+	w.stored++
+	if w.stored%yieldEvery == 0 {
 		runtime.Gosched()
 	}
 	if cap(w.values)-len(w.values) < n {

@@ -18,7 +18,8 @@ func (p *checkpointParts) take(tx *txn, groups []journalEntry) error {
 		b.changes.groups = groups
 	}
 	var want map[string]string
-	if restart(); boltbridge.ReplayCheckpoints {
+	restart()
+	if boltbridge.ReplayCheckpoints {
 		if err := p.j.replay(tx, groups); err != nil {
 			return err
 		}

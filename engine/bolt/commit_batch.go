@@ -80,7 +80,8 @@ func (b *batch) takeAll(steps []engine.Step, out []engine.Result) (taken bool) {
 	b.ledger.full = b.reserve.full(u)
 	b.record.begin(&b.ledger)
 	for i := range steps {
-		if out[i].Err = b.take(&steps[i]); out[i].Err == nil {
+		out[i].Err = b.take(&steps[i])
+		if out[i].Err == nil {
 			out[i].Pos = b.ledger.positions(&steps[i])
 			b.record.add(&b.ledger, &steps[i])
 			taken = taken || len(steps[i].Writes) > 0

@@ -165,7 +165,8 @@ func (j *journalWriter) machineOf(w *engine.Write) (m *machineState, found bool,
 		return mem.state, true, nil
 	}
 	m = l.newMachine(key)
-	if found = mem != nil; !found {
+	found = mem != nil
+	if !found {
 		l.machines[key] = m
 		mem = &memtableMachine{cache: &j.heads}
 		if mem.head, found, err = j.memtableHead(key); err != nil {
@@ -338,7 +339,8 @@ func (r *journalRecord) build(l *ledger, steps []engine.Step, out []engine.Resul
 	r.begin(l)
 	for i := range steps {
 		s := &steps[i]
-		if out[i].Err = l.take(s); out[i].Err != nil {
+		out[i].Err = l.take(s)
+		if out[i].Err != nil {
 			continue
 		}
 		out[i].Pos = l.positions(s)

@@ -321,7 +321,8 @@ func keyUse(ctx context.Context, e *Engine) ([]engine.KeyUse, error) {
 		last := new(engine.KeyUse) // of the value whose pieces are being read
 		err := eachValue(ctx, e, bucket, func(_, v []byte) {
 			if id, ok := format.KeyID(v); ok {
-				if last = use[id]; last == nil {
+				last = use[id]
+				if last == nil {
 					last = &engine.KeyUse{Key: id}
 					use[id] = last
 				}

@@ -226,7 +226,8 @@ func (w *indexWriter) putPages(first, last uint64, entries []format.IndexEntry) 
 		if err := w.putSummary(indexPageKey{first, end}); err != nil {
 			return err
 		}
-		if entries = entries[len(part):]; len(entries) == 0 && end == last {
+		entries = entries[len(part):]
+		if len(entries) == 0 && end == last {
 			return nil
 		}
 		first = end + 1

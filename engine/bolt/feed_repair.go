@@ -63,7 +63,8 @@ func (r *indexRepair) repairAt(at, last uint64) (covered indexPageKey, err error
 	var there bool
 	summarized := true
 	err = r.e.view(func(tx *txn) error {
-		if covered, there = tx.indexPageAt(at, last); there && covered.size() >= minSummarized {
+		covered, there = tx.indexPageAt(at, last)
+		if there && covered.size() >= minSummarized {
 			k, _ := tx.indexes.cursor().seek(appendValueKey(nil, covered.first, covered.last))
 			have, ok := parseIndexPageKey(k)
 			summarized = ok && have == covered

@@ -123,7 +123,8 @@ func (r *reserve) lacks(u unstored) bool {
 	if err == nil {
 		r.have = to
 	}
-	if r.none = err != nil && !fullDisk(err); r.none {
+	r.none = err != nil && !fullDisk(err)
+	if r.none {
 		return r.lacksFree(want)
 	}
 	return fullDisk(err)

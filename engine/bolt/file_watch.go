@@ -119,7 +119,8 @@ func (p *latestPage) follow(f *os.File) {
 	defer p.mu.Unlock()
 	if p.compare(f) == nil {
 		metas := pagecheck.ReadMetas(f)
-		if p.meta = metas.Newest(); p.meta != nil {
+		p.meta = metas.Newest()
+		if p.meta != nil {
 			p.tx.Store(p.meta.Tx)
 		}
 	}

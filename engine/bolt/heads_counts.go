@@ -77,7 +77,8 @@ func (c headCounts) addGroup(g engine.Count, n int64) {
 	have, counted := c[g]
 	switch {
 	case g == others || len(g.Phase) > longestPhase || (!counted && (crowded || c.full(g))):
-		if c[others] += n; c[others] == 0 {
+		c[others] += n
+		if c[others] == 0 {
 			delete(c, others)
 			maps.DeleteFunc(c, func(o engine.Count, n int64) bool { return n == 0 && othersOf(o) == others })
 		}
@@ -241,7 +242,8 @@ func (l *liveCounts) all() []engine.Count {
 	defer l.mu.Unlock()
 	out := make([]engine.Count, 0, len(l.counts))
 	for _, g := range slices.SortedFunc(maps.Keys(l.counts), engine.Count.Compare) {
-		if g.Machines = l.counts[g]; g.Machines > 0 {
+		g.Machines = l.counts[g]
+		if g.Machines > 0 {
 			out = append(out, g)
 		}
 	}

@@ -50,7 +50,8 @@ func (a *arena) copy(b []byte) []byte {
 		return own
 	}
 	if len(b) > len(a.left) {
-		if a.left = a.kept.take(); a.left == nil {
+		a.left = a.kept.take()
+		if a.left == nil {
 			return bytes.Clone(b)
 		}
 		a.pieces, a.ready = append(a.pieces, a.left), 0

@@ -41,7 +41,8 @@ func (scan *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
 		scan.neighbour.page = 0
 		number, seq, piece, ok := splitValueKey(key)
 		if h := (format.Header{}); ok && len(value) >= format.HeaderLen {
-			if h = format.PeekHeader(value); h.Type == format.TypeBlock || h.Number != number {
+			h = format.PeekHeader(value)
+			if h.Type == format.TypeBlock || h.Number != number {
 				scan.add(&foundValue{number: number, part: foundBlock, seq: seq, piece: piece, page: page, at: at, flags: isCorrupt})
 			}
 		}
@@ -71,7 +72,8 @@ func (scan *salvageScan) loose(from, to int64) int64 {
 			break
 		}
 		if value >= 0 && (record < 0 || value < record) {
-			if at += int64(value); at >= to {
+			at += int64(value)
+			if at >= to {
 				break
 			}
 			if n := scan.looseValue(at); n > 0 {
@@ -219,7 +221,8 @@ func (scan *salvageScan) head(f *foundValue, key, payload []byte, encrypted bool
 		edits = payload[format.OpenHeadLen-8:]
 	}
 	f.last = uint64(binary.BigEndian.Uint32(edits))<<32 | uint64(binary.BigEndian.Uint32(edits[4:]))
-	if key = keyWithSum(key, binary.BigEndian.Uint32(payload)); len(key) > 0 && keySum(key) == binary.BigEndian.Uint32(payload) {
+	key = keyWithSum(key, binary.BigEndian.Uint32(payload))
+	if len(key) > 0 && keySum(key) == binary.BigEndian.Uint32(payload) {
 		f.key = key
 		scan.key(key, f)
 	}

@@ -315,10 +315,12 @@ func (s *samples) sample(all []pendingSnapshot, kind uint32, each int) {
 		if snap.kind != kind || !snap.representative() {
 			continue
 		}
-		if s.seen++; superseded(all, i) {
+		s.seen++
+		if superseded(all, i) {
 			continue
 		}
-		if n++; n%each != 0 {
+		n++
+		if n%each != 0 {
 			continue
 		}
 		at := slices.IndexFunc(s.of, func(have machineSample) bool { return have.number == snap.number })

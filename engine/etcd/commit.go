@@ -122,7 +122,8 @@ func (s *shardEngine) commitSome(ctx context.Context, steps []engine.Step, out [
 		}
 		stored, err := s.transact(ctx, t)
 		if errors.Is(err, engine.ErrTooLarge) {
-			if n = s.refused(t, out[:n], err); n == 0 {
+			n = s.refused(t, out[:n], err)
+			if n == 0 {
 				continue
 			}
 			return n, nil

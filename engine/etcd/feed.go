@@ -134,7 +134,8 @@ func (s *shardEngine) Feed(ctx context.Context, after uint64, limit int, fn func
 			if err != nil {
 				return after, nil
 			}
-			if limit--; limit == 0 {
+			limit--
+			if limit == 0 {
 				return after, nil
 			}
 		}
@@ -353,7 +354,8 @@ func (s *shardEngine) Query(ctx context.Context, q engine.Query, fn func(engine.
 		if err := fn(r); err != nil {
 			return err
 		}
-		if q.Limit--; q.Limit == 0 {
+		q.Limit--
+		if q.Limit == 0 {
 			return engine.Stop
 		}
 		return nil
@@ -437,7 +439,8 @@ func (s *shardEngine) spansBelow(ctx context.Context, w *window) ([]*span, error
 				return nil, err
 			}
 			spans = decodeSpans(r.Responses[0])
-			if more = len(spans) == mostBlocks && spans[mostBlocks-1].last+1 < w.high; more {
+			more = len(spans) == mostBlocks && spans[mostBlocks-1].last+1 < w.high
+			if more {
 				from = spans[mostBlocks-1].last + 1 // The latest spans are in a later page.
 			}
 		}

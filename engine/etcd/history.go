@@ -189,7 +189,8 @@ func (s *shardEngine) pollTimeline(ctx context.Context, advanced func()) {
 			return
 		case <-tick.C:
 		}
-		if waited += pollOften; waited < pollEvery && !s.memberSilent() {
+		waited += pollOften
+		if waited < pollEvery && !s.memberSilent() {
 			continue
 		}
 		waited = 0

@@ -27,10 +27,12 @@ type heads struct{ young, old map[string]*head }
 const maxYoung = 1 << 15
 
 func (c *heads) get(machine string) (h *head, found bool) {
-	if h, found = c.young[machine]; found {
+	h, found = c.young[machine]
+	if found {
 		return h, true
 	}
-	if h, found = c.old[machine]; found {
+	h, found = c.old[machine]
+	if found {
 		c.put(machine, h)
 	}
 	return h, found

@@ -114,7 +114,8 @@ func (l *loading) deliver(ctx context.Context, it engine.Item) error {
 	if err := l.fn(it); err != nil {
 		return err
 	}
-	if l.want.Limit--; l.want.Limit == 0 {
+	l.want.Limit--
+	if l.want.Limit == 0 {
 		return engine.Stop
 	}
 	return nil
@@ -134,7 +135,8 @@ func (l *loading) items(ctx context.Context) error {
 	var first *page
 	for len(seqs) > 0 {
 		some := seqs[:min(snapshotBatch, len(seqs))]
-		if seqs = seqs[len(some):]; events && len(seqs) == 0 && !l.want.Newest {
+		seqs = seqs[len(some):]
+		if events && len(seqs) == 0 && !l.want.Newest {
 			first = l.firstPage()
 		}
 		r, err := l.read(ctx, func(at clientv3.OpOption) (ops []clientv3.Op) {
@@ -289,7 +291,8 @@ func (l *loading) ascend(ctx context.Context, first *page) error {
 		if uint64(len(p.kvs)) < p.limit {
 			return nil
 		}
-		if p = p.next(); p.from > l.want.To {
+		p = p.next()
+		if p.from > l.want.To {
 			return nil
 		}
 	}
@@ -312,7 +315,8 @@ func (l *loading) descend(ctx context.Context) error {
 				return err
 			}
 			n := uint64(len(p.kvs))
-			if more = n == p.limit && lastNumber(string(p.kvs[n-1].Key)) < high; more {
+			more = n == p.limit && lastNumber(string(p.kvs[n-1].Key)) < high
+			if more {
 				p.from = lastNumber(string(p.kvs[n-1].Key)) + 1 // The latest events are in a later page.
 			}
 		}
@@ -401,7 +405,8 @@ func (s *shardEngine) Scan(ctx context.Context, prefix, after string, limit int,
 				return err
 			}
 		}
-		if limit -= len(kvs); limit == 0 || len(kvs) < most {
+		limit -= len(kvs)
+		if limit == 0 || len(kvs) < most {
 			return nil
 		}
 	}

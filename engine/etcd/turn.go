@@ -78,7 +78,8 @@ func (s *shardEngine) awaitTurn(ctx context.Context, machines []string) error {
 			}
 			return nil
 		}
-		if change = nil; queue[0].CreateRevision != front {
+		change = nil
+		if queue[0].CreateRevision != front {
 			front, since = queue[0].CreateRevision, time.Now()
 		}
 		asked, _ := time.ParseDuration(string(queue[0].Value)) // A corrupt ticket gets turnTime.

@@ -73,7 +73,8 @@ func (t *txn) head(machine string) *head {
 // rejected, add stores the error in out instead. fits is false if the step must wait for the next
 // transaction.
 func (t *txn) add(ctx context.Context, step *engine.Step, out *engine.Result) (fits bool, err error) {
-	if out.Err = t.refuse(step); out.Err != nil {
+	out.Err = t.refuse(step)
+	if out.Err != nil {
 		return true, nil
 	}
 	var total cost
@@ -286,7 +287,8 @@ func (t *txn) count(c engine.Count, by int64) engine.Count {
 	i := tallyOf(c)
 	if !t.counted[i] {
 		t.counted[i] = true
-		if t.tallies[i] = maps.Clone(t.tallies[i]); t.tallies[i] == nil {
+		t.tallies[i] = maps.Clone(t.tallies[i])
+		if t.tallies[i] == nil {
 			t.tallies[i] = tally{}
 		}
 	}
@@ -294,7 +296,8 @@ func (t *txn) count(c engine.Count, by int64) engine.Count {
 	if by > 0 {
 		c = some.counted(c)
 	}
-	if some[c] += by; some[c] <= 0 {
+	some[c] += by
+	if some[c] <= 0 {
 		delete(some, c)
 	}
 	return c

@@ -64,11 +64,13 @@ func (o *recording) take(rows pgx.Rows) error {
 		case crc != checksum(rec.Machine, rec.Seq, bytes):
 			rec.Bytes, rec.Err = nil, damage(rec.Machine, "event", rec.Seq)
 		}
-		if o.ended = o.fn(rec); o.ended != nil && !errors.Is(o.ended, engine.Stop) {
+		o.ended = o.fn(rec)
+		if o.ended != nil && !errors.Is(o.ended, engine.Stop) {
 			continue
 		}
 		o.last = rec.Pos
-		if o.left--; o.left == 0 {
+		o.left--
+		if o.left == 0 {
 			o.ended = engine.Stop
 		}
 	}

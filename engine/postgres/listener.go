@@ -204,7 +204,8 @@ func (l *listener) deliver(ctx context.Context, c *pgx.Conn) error {
 		}
 		l.mu.Lock()
 		for _, s := range l.byChannel[n.Channel] {
-			if s.inbox.payloads = append(s.inbox.payloads, n.Payload); len(s.inbox.payloads) > maxPayloads {
+			s.inbox.payloads = append(s.inbox.payloads, n.Payload)
+			if len(s.inbox.payloads) > maxPayloads {
 				s.inbox.payloads, s.inbox.missed = nil, true
 			}
 			s.wake()

@@ -224,7 +224,8 @@ func (l *loading) deliver(it engine.Item, part string, crc int32) {
 		it.Bytes, it.Pos, it.Err = nil, 0, damage(l.machine, part, it.Seq)
 	}
 	l.ended = l.fn(it)
-	if l.given++; l.ended == nil && l.given == l.want.Limit {
+	l.given++
+	if l.ended == nil && l.given == l.want.Limit {
 		l.ended = engine.Stop
 	}
 }

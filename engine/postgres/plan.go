@@ -95,7 +95,8 @@ func newPlan(steps []engine.Step, out []engine.Result, limits engine.Limits, hea
 		if out[i].Err != nil {
 			continue
 		}
-		if out[i].Err = p.refuse(s, heads, given); out[i].Err != nil {
+		out[i].Err = p.refuse(s, heads, given)
+		if out[i].Err != nil {
 			p.uncertain = true
 			continue
 		}

@@ -133,7 +133,8 @@ func (r *reader) note(ctx context.Context, name string) (value []byte, err error
 	var found bool
 	err = r.read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		return r.queryChecked(ctx, c, "SELECT value, crc FROM @.notes WHERE name = $1", []any{[]byte(name)}, func(rows pgx.Rows) error {
-			if found = rows.Next(); found {
+			found = rows.Next()
+			if found {
 				return rows.Scan(&value, &crc)
 			}
 			return rows.Err()
@@ -256,7 +257,8 @@ func (r *reader) scan(ctx context.Context, prefix, after string, limit int, fn f
 		} else if err != nil {
 			return err
 		}
-		if limit -= len(page); len(page) < want || limit == 0 {
+		limit -= len(page)
+		if len(page) < want || limit == 0 {
 			return nil
 		}
 		after = page[len(page)-1].machine
@@ -316,7 +318,8 @@ func (r *reader) headRows(ctx context.Context, where string, args ...any) (page 
 					return err
 				}
 				at := heading{machine: string(key), head: h.head()}
-				if at.head.Err = h.check(at.machine); at.head.Err != nil {
+				at.head.Err = h.check(at.machine)
+				if at.head.Err != nil {
 					at.head = engine.Head{Number: at.head.Number, Err: at.head.Err}
 				}
 				page = append(page, at)

@@ -177,7 +177,8 @@ func (c *comparer) sameReferences(r *compareRule, a, b reflect.Value) (same bool
 	if pair.a == pair.b || c.visited[pair] || slices.Contains(c.outer[:min(c.depth, shallowDepth)], pair) {
 		return true
 	}
-	if c.depth++; c.depth <= shallowDepth {
+	c.depth++
+	if c.depth <= shallowDepth {
 		c.outer[c.depth-1] = pair
 	} else {
 		if c.visited == nil {

@@ -55,7 +55,8 @@ func (all ruleBuilder) of(t reflect.Type) *compareRule {
 	}
 	r := &compareRule{ignored: holdsNoData(t), equal: opaqueEqual(t)}
 	all[t] = r
-	if r.opaque = r.equal != nil; r.opaque || r.ignored {
+	r.opaque = r.equal != nil
+	if r.opaque || r.ignored {
 		return r
 	}
 	r.equal = equalMethod(t)

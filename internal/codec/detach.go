@@ -97,7 +97,8 @@ func (w *detaching) parts(parts []surfacePart, in slot, marks MarkSet) {
 // which case the caller prepends its step to w.Path.
 func (w *detaching) walk(v reflect.Value) (found bool) {
 	t, before := v.Type(), w.Found
-	if w.cycle = w.cycle || w.depth > 4*maxDepth; w.cycle {
+	w.cycle = w.cycle || w.depth > 4*maxDepth
+	if w.cycle {
 		return false
 	}
 	p := referencePlanOf(t)
@@ -116,7 +117,8 @@ func (w *detaching) walk(v reflect.Value) (found bool) {
 	case reflect.Interface:
 		if refers(v.Elem().Type()) {
 			held, n := accessible(v.Elem()), len(w.met)
-			if w.walk(held); w.copies && len(w.met) > n {
+			w.walk(held)
+			if w.copies && len(w.met) > n {
 				v.Set(held)
 			}
 		}

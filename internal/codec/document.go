@@ -216,7 +216,8 @@ func (p *parser) array(n int) (any, error) {
 // enter starts a map or array of n values. It fails if the nesting is too deep, or if fewer than n
 // bytes remain, since each value occupies at least one byte.
 func (p *parser) enter(n int) error {
-	if p.depth++; p.depth > maxDepth {
+	p.depth++
+	if p.depth > maxDepth {
 		return fmt.Errorf("byte %d: nested deeper than %d levels of maps and arrays", p.i-1, maxDepth)
 	}
 	if n > len(p.b)-p.i {

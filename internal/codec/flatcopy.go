@@ -98,7 +98,8 @@ func (r *RecentStrings) copy(p *plan, to, from slot) {
 			return
 		}
 		v := p.value(to)
-		if v.SetZero(); n == 0 {
+		v.SetZero()
+		if n == 0 {
 			v.Set(p.empty)
 		} else if n > 0 {
 			v.Grow(n)

@@ -90,7 +90,8 @@ func keyPartOf(t reflect.Type) *keyPlan {
 	case kind == reflect.Array && t.Elem().Kind() == reflect.Uint8:
 		k.form, k.exact = keyBytes, true
 	case kind == reflect.Array:
-		if k.elem = keyPartOf(t.Elem()); k.elem == nil {
+		k.elem = keyPartOf(t.Elem())
+		if k.elem == nil {
 			return nil
 		}
 		k.form, k.exact = keyArray, k.elem.exact

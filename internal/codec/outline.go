@@ -246,7 +246,8 @@ func replaceElements[S ~[]E, E any](list S, replace func(i int) (E, bool)) any {
 func replaceValues[K comparable](m map[K]any, child func(K) *Outline, fn func(*Leaf, []byte) any) any {
 	var out map[K]any
 	for k, v := range m {
-		if v = child(k).replace(v, fn); v != nil {
+		v = child(k).replace(v, fn)
+		if v != nil {
 			if out == nil {
 				out = maps.Clone(m)
 			}

@@ -85,7 +85,8 @@ func (e *ElementsError) Error() string {
 func Elements(b []byte) int {
 	n := -1 // The outermost value is not an element.
 	for i := 0; i < len(b); n++ {
-		if i++; leads[b[i-1]].class != whole {
+		i++
+		if leads[b[i-1]].class != whole {
 			i, _, _, _ = scanRest(b, i, new(extensions))
 		}
 	}

@@ -47,7 +47,8 @@ func SettlerOf(t reflect.Type) *Settler {
 func settlePlansOf(t reflect.Type) *settlePlans {
 	table := registry.Load()
 	all := &settlePlanner{keys: []string{"msgpack"}, made: map[reflect.Type]*settlePlan{}, open: map[reflect.Type]bool{}}
-	if all.generated = reflect.PointerTo(t).Implements(msgMarshalerType); all.generated {
+	all.generated = reflect.PointerTo(t).Implements(msgMarshalerType)
+	if all.generated {
 		all.keys = []string{"msg", "msgpack"}
 	}
 	typed := table != nil && !all.generated && !DocumentsOnly[t]
@@ -240,7 +241,8 @@ func (w *settling) walk(p *settlePlan, x slot) error {
 // below is the number of further levels inside the value that the walk skips. enter fails if the
 // total exceeds maxDepth.
 func (w *settling) enter(below int) error {
-	if w.depth++; w.depth+below > maxDepth {
+	w.depth++
+	if w.depth+below > maxDepth {
 		return w.fail("is %v", errTooDeep)
 	}
 	return nil
@@ -263,7 +265,8 @@ func (w *settling) leaves(p *settlePlan, x slot) error {
 		if l.plain {
 			n, capacity := field.lengths()
 			start, size := field.address(), uintptr(capacity)*l.size
-			if w.counted += int64(n) * l.weight; depth+l.depth > 1 {
+			w.counted += int64(n) * l.weight
+			if depth+l.depth > 1 {
 				w.marks[uint(l.field+5*(depth+l.depth))%NumMarks] += markOf(start+size, n)
 			}
 			if size > 0 && !w.spans.add(start, start+size) {
@@ -392,7 +395,8 @@ func storedAsNil(v reflect.Value) bool {
 					return false
 				}
 			}
-			if v = v.Elem(); !encodesItself(v.Type()) {
+			v = v.Elem()
+			if !encodesItself(v.Type()) {
 				continue
 			}
 		case reflect.Slice, reflect.Map:

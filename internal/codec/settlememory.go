@@ -145,7 +145,8 @@ type repair struct {
 
 // look returns an error if r and an earlier region share memory and cannot be separated.
 func (w *repair) look(r region) error {
-	if w.count++; w.count > maxElements {
+	w.count++
+	if w.count > maxElements {
 		return w.fail("has more than %d elements, or contains itself: split the data over several machines, or replace the pointer that forms a cycle with an index", maxElements)
 	}
 	if w.fatal == nil || (r != w.fatal[0] && r != w.fatal[1]) {

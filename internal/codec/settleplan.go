@@ -50,7 +50,8 @@ func (p *settlePlan) flatten() {
 		}
 		if !flattens || f.omit != nil || inner == nil || len(inner.leaves) == 0 || n*len(inner.leaves) > maxLeaves {
 			l := settleLeaf{at: f.at, depth: 1, field: i + 1, part: f, slice: f.slice}
-			if l.plain = f.slice && f.omit == nil && f.plan.op == settleSlice && f.plan.elem == nil && isFlat(f.typ.Elem()); l.plain {
+			l.plain = f.slice && f.omit == nil && f.plan.op == settleSlice && f.plan.elem == nil && isFlat(f.typ.Elem())
+			if l.plain {
 				l.size, l.weight = f.typ.Elem().Size(), weightOf(f.typ)
 			}
 			p.leaves = append(p.leaves, l)
@@ -181,7 +182,8 @@ func (all *settlePlanner) fill(p *settlePlan) {
 		if own {
 			return
 		}
-		if p.elem = all.of(t.Elem()); p.elem == nil {
+		p.elem = all.of(t.Elem())
+		if p.elem == nil {
 			p.below = heightOf(t.Elem())
 		}
 	}

@@ -26,7 +26,8 @@ func (all *settlePlanner) variants() map[reflect.Type]*settleVariant {
 		v := &settleVariant{weight: 4 + inlineElements(t), name: name, err: checkVariant(t)}
 		v.copies.New = func() any { return reflect.New(t).Interface() }
 		if v.err == nil {
-			if v.plan = all.of(t); v.plan == nil {
+			v.plan = all.of(t)
+			if v.plan == nil {
 				v.below = heightOf(t)
 			}
 		}
@@ -77,7 +78,8 @@ func (w *settling) variant(v *settleVariant, x any) (settled any, changed bool, 
 			return nil, false, err
 		}
 		w.pop()
-		if changed, w.changed = w.changed, outer; changed {
+		changed, w.changed = w.changed, outer
+		if changed {
 			x = c.Elem().Interface()
 		}
 		c.Elem().SetZero()

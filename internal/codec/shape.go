@@ -264,7 +264,8 @@ type comparison struct {
 }
 
 func (c *comparison) compare(a, b *shape, path string) {
-	if c.steps -= 10 + len(c.open) + len(path); c.steps <= 0 {
+	c.steps -= 10 + len(c.open) + len(path)
+	if c.steps <= 0 {
 		return
 	}
 	retyped := func() { c.report(path, Retyped, a.text, b.text) }
@@ -480,7 +481,8 @@ type shapeParser struct {
 
 func (p *shapeParser) shape() (s *shape, err error) {
 	start := p.i
-	if p.depth++; p.depth > 200 {
+	p.depth++
+	if p.depth > 200 {
 		return nil, errors.New("nested too deeply")
 	}
 	defer func() { p.depth-- }()

@@ -249,7 +249,8 @@ func (p *plan) isEmpty(x slot) bool {
 		if v.IsNil() {
 			return true
 		}
-		if v = v.Elem(); v.Kind() != reflect.Interface {
+		v = v.Elem()
+		if v.Kind() != reflect.Interface {
 			c := reflect.New(v.Type())
 			c.Elem().Set(v)
 			return planOf(v.Type()).isEmpty(target(c))

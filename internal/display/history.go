@@ -59,7 +59,8 @@ func (h *History) Changes(ctx context.Context, r *savepoint.AnyRecord) ([]Change
 	isFirst := r.Seq == 1 || (h.comparer.kept && IsNewGame(&r.Meta))
 	if !isFirst {
 		err := h.seek(ctx, r.Seq-1)
-		if isFirst = errors.Is(err, savepoint.ErrDeleted); err != nil && !isFirst {
+		isFirst = errors.Is(err, savepoint.ErrDeleted)
+		if err != nil && !isFirst {
 			return nil, err
 		}
 	}

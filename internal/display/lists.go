@@ -26,7 +26,8 @@ func (c *comparer) pairs(a, b []any) []pair {
 	for i, j := start, start; i < len(a) || j < len(b); {
 		p, q := c.untilMatch(a[i:], b[j:])
 		aligned = appendPairs(aligned, a[i:i+p], b[j:j+q], i, j)
-		if i, j = i+p, j+q; len(aligned) > len(byPosition) || (len(aligned) == len(byPosition) && len(a) == len(b)) {
+		i, j = i+p, j+q
+		if len(aligned) > len(byPosition) || (len(aligned) == len(byPosition) && len(a) == len(b)) {
 			return byPosition
 		}
 	}
@@ -51,7 +52,8 @@ func (c *comparer) untilMatch(a, b []any) (p, q int) {
 				}
 			}
 		}
-		if p, q = max(0, len(a)-len(b)), max(0, len(b)-len(a)); matches(p, q) {
+		p, q = max(0, len(a)-len(b)), max(0, len(b)-len(a))
+		if matches(p, q) {
 			return p, q
 		}
 	}

@@ -97,7 +97,8 @@ func textByMethod(t reflect.Type, b []byte) (s string, ok bool) {
 // hasHugeDecimal reports whether v wraps a shopspring decimal with an exponent so large that its
 // String method, which writes out every zero, could take minutes and gigabytes.
 func hasHugeDecimal(v reflect.Value, depth int) bool {
-	if v = reflect.Indirect(v); v.Kind() != reflect.Struct || depth > 4 {
+	v = reflect.Indirect(v)
+	if v.Kind() != reflect.Struct || depth > 4 {
 		return false
 	}
 	for i := range v.NumField() {

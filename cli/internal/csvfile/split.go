@@ -100,7 +100,8 @@ func (s *splitter) scan() error {
 				state = atQuote
 			}
 		case c == s.separator:
-			if column++; column > maxColumns {
+			column++
+			if column > maxColumns {
 				return fmt.Errorf("the row has more than %d cells", maxColumns)
 			}
 			state, start = atStart, len(s.row)+1

@@ -133,7 +133,8 @@ func (r *jsonReader) value(depth int) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.left--; r.left < r.floor {
+	r.left--
+	if r.left < r.floor {
 		return nil, fmt.Errorf("%w: more values than a record can store", savepoint.ErrTooLarge)
 	}
 	if depth > MaxDepth {

@@ -182,7 +182,8 @@ func identifierOf(v any) (string, error) {
 			return "", errors.New("is too large for a floating-point number to be exact: export it as text or as an integer")
 		}
 	case cell:
-		if text = strings.TrimSpace(text); floatedInteger.MatchString(text) {
+		text = strings.TrimSpace(text)
+		if floatedInteger.MatchString(text) {
 			return strings.TrimSuffix(text, ".0"), nil
 		}
 	}

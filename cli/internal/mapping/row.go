@@ -111,14 +111,16 @@ func (r *row) lookup(name string) (v any, present bool, err error) {
 		step := path[from:]
 		switch in := v.(type) {
 		case nil:
-			if v, present = r.fields[path]; !present {
+			v, present = r.fields[path]
+			if !present {
 				continue
 			}
 		case map[string]any:
 			v, present = in[step]
 		case []any:
 			n, err := strconv.Atoi(step)
-			if v, present = nil, err == nil && n >= 0 && n < len(in); present {
+			v, present = nil, err == nil && n >= 0 && n < len(in)
+			if present {
 				v = in[n]
 			}
 		default:
@@ -155,7 +157,8 @@ func (r *row) decode(name string, v any) (doc any, err error) {
 	if !isText(v) {
 		return v, nil
 	}
-	if doc = r.decoded[name]; doc == nil {
+	doc = r.decoded[name]
+	if doc == nil {
 		doc, err = r.parse(name, textOf(v))
 		if r.decoded == nil {
 			r.decoded = map[string]any{}

@@ -22,7 +22,8 @@ func pointedTo(t reflect.Type) reflect.Type {
 // shapeOf is like pointedTo, but returns nil for a type with a custom encoding, because the
 // structure of such a type does not show how it is stored.
 func shapeOf(t reflect.Type) reflect.Type {
-	if t = pointedTo(t); t == nil || codec.HasOwnEncoding(t) {
+	t = pointedTo(t)
+	if t == nil || codec.HasOwnEncoding(t) {
 		return nil
 	}
 	return t
@@ -44,7 +45,8 @@ func memberType(t reflect.Type, name string) (member reflect.Type, isField bool)
 // a mapping entry, does not set. It omits fields that can be nil.
 func unmappedFields(template any, t reflect.Type) (paths []string) {
 	object, isObject := template.(map[string]any)
-	if t = shapeOf(t); (!isObject && template != nil) || zeroOf(t).Kind() != reflect.Struct || codec.DocumentsOnly[t] {
+	t = shapeOf(t)
+	if (!isObject && template != nil) || zeroOf(t).Kind() != reflect.Struct || codec.DocumentsOnly[t] {
 		return nil
 	}
 	for name, field := range codec.FieldTypes(t) {
@@ -63,7 +65,8 @@ func unmappedFields(template any, t reflect.Type) (paths []string) {
 
 // elementType returns the type of the elements of a slice or an array.
 func elementType(t reflect.Type) reflect.Type {
-	if t = shapeOf(t); t != nil && (t.Kind() == reflect.Slice || t.Kind() == reflect.Array) {
+	t = shapeOf(t)
+	if t != nil && (t.Kind() == reflect.Slice || t.Kind() == reflect.Array) {
 		return t.Elem()
 	}
 	return nil

@@ -35,7 +35,8 @@ func nameOf(tags map[string]any) string {
 	_, black := tags["Black"]
 	who := or(tags, "White") + " - " + or(tags, "Black")
 	if !white && !black {
-		if who = known(tags, "Event"); who == "" {
+		who = known(tags, "Event")
+		if who == "" {
 			return ""
 		}
 	}

@@ -144,7 +144,8 @@ func (r *reader) take(t token) error {
 }
 
 func (o *object) grow(text string) error {
-	if o.size += len(text) + 16; o.size > longest {
+	o.size += len(text) + 16
+	if o.size > longest {
 		return fmt.Errorf("one move has more than %d MiB of comments and variations", longest>>20)
 	}
 	return nil

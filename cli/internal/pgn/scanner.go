@@ -67,7 +67,8 @@ func (s *scanner) byte() (byte, error) {
 		}
 		b = '\n'
 	}
-	if s.first = b == '\n'; s.first {
+	s.first = b == '\n'
+	if s.first {
 		s.line++
 	}
 	if s.keeps {
@@ -231,7 +232,8 @@ func (s *scanner) word(b byte, line int) (string, error) {
 	if text[len(text)-1] == 'e' && s.peek(0) == '.' && s.peek(1) == 'p' { // e.p., alone or right after the move
 		s.byte()
 		s.byte()
-		if text = text[:len(text)-1]; len(text) == 0 {
+		text = text[:len(text)-1]
+		if len(text) == 0 {
 			text = []byte(enPassant)
 		}
 	}
@@ -250,7 +252,8 @@ func (s *scanner) tag(t *token) error {
 		s.byte() // cannot fail after peek
 		name = append(name, b)
 	}
-	if t.name = strings.TrimSpace(utf8Text(name)); s.peek(0) != '"' || !tagName.MatchString(t.name) {
+	t.name = strings.TrimSpace(utf8Text(name))
+	if s.peek(0) != '"' || !tagName.MatchString(t.name) {
 		return errors.New(`invalid tag: [ must begin a tag such as [White "Ann"]`)
 	}
 	s.byte()
@@ -308,7 +311,8 @@ func utf8Text(text []byte) string {
 	for len(text) > 0 {
 		c, size := utf8.DecodeRune(text)
 		if c == utf8.RuneError && size == 1 {
-			if c = rune(text[0]); c < 0xA0 {
+			c = rune(text[0])
+			if c < 0xA0 {
 				c = windows1252[c-0x80]
 			}
 		}

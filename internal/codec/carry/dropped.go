@@ -97,7 +97,8 @@ func (c *Changes) ClearDropped(d Older) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.noteNames("", was); len(d.Unseen(d.Redacted)) == 0 {
+	c.noteNames("", was)
+	if len(d.Unseen(d.Redacted)) == 0 {
 		return d.Redacted, nil
 	}
 	seen, err := codec.Document(d.Seen)
@@ -118,7 +119,8 @@ func (c *Changes) ClearDropped(d Older) ([]byte, error) {
 		}
 	}
 	for _, f := range dropped {
-		if s.prune(f); d.All {
+		s.prune(f)
+		if d.All {
 			s.removeIfGames(f)
 		}
 	}
@@ -293,7 +295,8 @@ func (s *survey) removeIfGames(f *field) {
 		}
 	}
 	texts := f.texts
-	if f.texts = nil; s.apply(f, omit) {
+	f.texts = nil
+	if s.apply(f, omit) {
 		s.games = append(s.games, texts...)
 	} else {
 		f.texts = texts

@@ -112,7 +112,8 @@ func (o *object) names() (names []string) {
 		if o.parent != nil && o.parent.owned && o.parent.parent != nil {
 			return nil // It is a part of the player.
 		}
-		if names = append(names, o.kept...); o.key != "" {
+		names = append(names, o.kept...)
+		if o.key != "" {
 			names = append(names, o.key)
 		}
 	}
@@ -137,7 +138,8 @@ func (s *survey) visit(now, was any, in *object, at position) (e effect) {
 	if all == nil {
 		text, _ := now.(string)
 		before, _ := was.(string)
-		if e.changed = !equal(now, was); e.changed {
+		e.changed = !equal(now, was)
+		if e.changed {
 			e.erased = before != "" || len(old) > 0
 		} else {
 			e.keeps = text != "" && s.seen[text] && text != s.phase()
@@ -150,7 +152,8 @@ func (s *survey) visit(now, was any, in *object, at position) (e effect) {
 		at := position{field: at.field, listed: true, key: at.key, fresh: at.fresh}
 		before, had := old[key]
 		if isList && len(all) != len(old) {
-			if had = slices.ContainsFunc(list, func(v any) bool { return equal(v, all[key]) }); had {
+			had = slices.ContainsFunc(list, func(v any) bool { return equal(v, all[key]) })
+			if had {
 				before = all[key]
 			}
 		}

@@ -124,7 +124,8 @@ func (t Type) assignTogether(doc document, batch []*editor) (after document, ok 
 	var values, probes []splice
 	var absent []*editor
 	for _, e := range batch {
-		if values = append(values, splice{e.place, e.readings[0]}); e.Old == nil && !e.force {
+		values = append(values, splice{e.place, e.readings[0]})
+		if e.Old == nil && !e.force {
 			probes, absent = append(probes, splice{e.place, []byte{codec.Nil}}), append(absent, e)
 		}
 	}
@@ -147,7 +148,8 @@ func (t Type) assignTogether(doc document, batch []*editor) (after document, ok 
 	checked := map[int]bool{} // the containers whose other values have been compared
 	for _, e := range batch {
 		v := e.readings[0]
-		if e.New = e.storedIn(after); !isStoredAsGiven(v, e.New) || e.check(v, after) != nil || e.emptied(after) > 0 {
+		e.New = e.storedIn(after)
+		if !isStoredAsGiven(v, e.New) || e.check(v, after) != nil || e.emptied(after) > 0 {
 			return after, false
 		}
 		if !checked[e.place.parent] && e.checkOthers(after, assigned) != nil {

@@ -111,7 +111,8 @@ func (t Type) Apply(state []byte, list []Assignment, force bool) ([]byte, []Chan
 		}
 		for i, e := range batch {
 			want := list[done+i].Seen
-			if e.Seen = doc.seen(e.place); want != nil && !bytes.Equal(want, e.Seen) {
+			e.Seen = doc.seen(e.place)
+			if want != nil && !bytes.Equal(want, e.Seen) {
 				return nil, nil, e.errorOf(ErrChanged)
 			}
 		}
@@ -318,7 +319,8 @@ func (e *editor) rightForm() string {
 func (e *editor) emptied(after document) (steps int) {
 	n := 0
 	_, _ = after.follow(e.steps[:len(e.steps)-1], false, func(p place) { // The path ends at such a container.
-		if n++; steps == 0 && (p.start == p.end || after.b[p.start] == codec.Nil) {
+		n++
+		if steps == 0 && (p.start == p.end || after.b[p.start] == codec.Nil) {
 			steps = n
 		}
 	})

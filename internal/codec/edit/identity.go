@@ -46,11 +46,13 @@ const maxTraitBytes = 1 << 10
 
 func (d document) traitsOf(i int) (m traits) {
 	for name, c := range d.children(i) {
-		if name = fieldName(name); strings.EqualFold(name, "id") || strings.EqualFold(name, "name") {
+		name = fieldName(name)
+		if strings.EqualFold(name, "id") || strings.EqualFold(name, "name") {
 			m.texts = append(m.texts, name+string(d.value(c)))
 		}
 	}
-	if m.named = m.texts != nil; !m.named {
+	m.named = m.texts != nil
+	if !m.named {
 		m.texts = d.labels(i)
 	}
 	slices.Sort(m.texts)

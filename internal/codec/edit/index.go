@@ -68,7 +68,8 @@ func (d document) addObjects(p place) int {
 		}
 		at = d.addObjects(c)
 	}
-	if p.end = at; hasID {
+	p.end = at
+	if hasID {
 		d.byID[id] = p
 	}
 	return at

@@ -81,7 +81,8 @@ func (d document) children(i int) iter.Seq2[string, place] {
 				name = fmt.Sprint(decode(d.b[at:p.start]))
 			}
 			p.end = codec.Skip(d.b, p.start, 1)
-			if at = p.end; !yield(name, p) {
+			at = p.end
+			if !yield(name, p) {
 				return
 			}
 		}
@@ -148,7 +149,8 @@ func (d document) target(i int, id int64) (p place, w window, ok bool) {
 func (d document) content(p place) (_ place, w window, _ error) {
 	owners, typ := p.owners, p.typ
 	for range codec.MaxDepth {
-		if p.owners, p.typ = owners, typ; d.class(p.parent) == codec.Binary || d.class(p.start) != codec.Map {
+		p.owners, p.typ = owners, typ
+		if d.class(p.parent) == codec.Binary || d.class(p.start) != codec.Map {
 			return p, w, nil
 		}
 		if id, _ := d.number(p.start, patch.IDKey); d.graph && id >= minLastingID {
@@ -160,7 +162,8 @@ func (d document) content(p place) (_ place, w window, _ error) {
 		case wrapped && (d.graph || d.has(p.start, codec.TypeKey)):
 			p, typ = inner, d.wrappedType(p)
 		case d.graph && isRef:
-			if p, w, isRef = d.target(p.start, id); !isRef {
+			p, w, isRef = d.target(p.start, id)
+			if !isRef {
 				return p, w, errors.New("the path leads through a reference that cannot be followed: name the place where the value is stored")
 			}
 		case d.graph && d.has(p.start, externalKey):
@@ -208,7 +211,8 @@ func (d document) follow(steps fieldpath.Path, enter bool, visit func(place)) (p
 			p.typ = d.wrappedType(outer)
 		}
 		visit(p)
-		if p.owners = outer.owners; p.start == p.end && n < len(steps)-1 {
+		p.owners = outer.owners
+		if p.start == p.end && n < len(steps)-1 {
 			return p, d.missing(p.parent, steps[:n+1])
 		}
 		p.owners = append(p.owners, d.identity(p)...)
@@ -238,7 +242,8 @@ func (d document) step(i int, w window, path fieldpath.Path) (place, error) {
 		if err != nil || index < 0 || index > n+max(0, d.resized[i]) || (index == n && class == codec.Binary) {
 			return absent, d.missing(i, path)
 		}
-		if index += w.from; class == codec.Binary {
+		index += w.from
+		if class == codec.Binary {
 			return place{parent: i, entry: first + index, start: first + index, end: first + index + 1}, nil
 		}
 		s.Name, absent.index = strconv.Itoa(index), index

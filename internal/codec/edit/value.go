@@ -38,7 +38,8 @@ func readings(value []byte, old any) [][]byte {
 		}
 	case string:
 		if t, err := time.Parse(time.RFC3339Nano, v); err == nil {
-			if all = append(all, codec.AppendTime(nil, t)); isTime(old) {
+			all = append(all, codec.AppendTime(nil, t))
+			if isTime(old) {
 				slices.Reverse(all)
 			}
 		}

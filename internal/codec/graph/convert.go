@@ -303,7 +303,8 @@ func (d *decoder) reverse(r *reversal) {
 	} else if err := p.conv.From(result.Interface(), r.plain.pointer(p.conv.Plain).Interface()); err != nil {
 		d.failf("cannot be converted back to a %v: %w", p.typ, err)
 	}
-	if r.done = true; r.object != nil {
+	r.done = true
+	if r.object != nil {
 		r.object.at, _ = referentOf(result.Elem())
 	}
 	for _, s := range r.slots {

@@ -556,7 +556,8 @@ func (d *decoder) deferredDynamic(ct *concreteType, v reflect.Value, inner addre
 	var old address
 	if !v.IsNil() && v.Elem().Type() == ct.typ {
 		old = allocate(ct.plan)
-		if old.value(ct.typ).Set(v.Elem()); same {
+		old.value(ct.typ).Set(v.Elem())
+		if same {
 			write(ct.typ, inner, old)
 		}
 	}

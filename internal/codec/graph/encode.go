@@ -178,7 +178,8 @@ func (e *encoder) document(b, meta []byte) []byte {
 // the encoding if the document has too many values, is too deep or is too long. a is the address of
 // the value, for the error.
 func (e *encoder) enter(b []byte, a address, n, depth int) {
-	if e.values += int64(n); e.values > codec.MaxElements || depth >= maxDepth || len(b) > e.limit {
+	e.values += int64(n)
+	if e.values > codec.MaxElements || depth >= maxDepth || len(b) > e.limit {
 		e.failLimit(b, a, depth)
 	}
 }
@@ -254,7 +255,8 @@ func (e *encoder) value(b []byte, p *plan, a address, depth int) []byte {
 }
 
 func (e *encoder) string(b []byte, a address) []byte {
-	if b = codec.AppendString(b, *at[string](a)); len(b) > e.limit {
+	b = codec.AppendString(b, *at[string](a))
+	if len(b) > e.limit {
 		e.failLimit(b, a, 0)
 	}
 	return b

@@ -152,12 +152,14 @@ func (m *matcher) value(p *plan, i, j int) (v verdict) {
 	case p.op == opArray:
 		v, _ = m.elements(p.elem, i, j, false)
 	default:
-		if v = m.entries(p, i, j); p.op == opSyncMap {
+		v = m.entries(p, i, j)
+		if p.op == opSyncMap {
 			m.steady[j] = v == 0 && m.identical(i, j) && !m.to.hasReferenceKey(j)
 		}
 	}
 	if v != 0 && m.assigned[j] {
-		if v &^= unexplained; m.isPlain(p, i, j) {
+		v &^= unexplained
+		if m.isPlain(p, i, j) {
 			v = 0
 		}
 	}
@@ -308,7 +310,8 @@ func (m *matcher) visitTarget(o *object, mt *match) {
 		defer func() { m.order.owners-- }()
 	}
 	v := m.value(o.plan, i, j)
-	if mt.keep = v&changed == 0 || mt.byID; v == 0 {
+	mt.keep = v&changed == 0 || mt.byID
+	if v == 0 {
 		return
 	}
 	names := m.names(m.to, o.plan, j)
@@ -415,14 +418,16 @@ func (m *matcher) elements(elem *plan, i, j int, movable bool) (v verdict, sourc
 		if known {
 			m.same[item] = true
 		}
-		if sources[k] = nowhere; m.same[item] && was != nowhere {
+		sources[k] = nowhere
+		if m.same[item] && was != nowhere {
 			sources[k] = source
 		}
 	}
 	if v != 0 && m.order != nil {
 		m.checkOrder(elem, old, items, func(source, k int) bool { return source == k })
 	}
-	if m.redacted = redacted; redacted {
+	m.redacted = redacted
+	if redacted {
 		v &^= unexplained
 	}
 	return v, sources

@@ -161,7 +161,8 @@ func (c *Codec) stateInElements(p *plan, v reflect.Value) (state reflect.Value, 
 		if differs && !changed { // Copy only now, because the elements may be conditions in use.
 			state, changed = shallowCopy(v), true
 		}
-		if found = found || has; differs {
+		found = found || has
+		if differs {
 			state.Index(i).Set(element)
 		}
 	}

@@ -275,7 +275,8 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 		return d.plain(d.reversalOf(o), i)
 	case pointerNode:
 		if p.elem.op == opPointer { // A pointer type that contains only itself would never end.
-			if d.path = append(d.path, pathStep{}); len(d.path) > 4*maxDepth {
+			d.path = append(d.path, pathStep{})
+			if len(d.path) > 4*maxDepth {
 				d.mismatch(p, i)
 			}
 			defer func() { d.path = d.path[:len(d.path)-1] }()

@@ -186,7 +186,8 @@ func (r *restoration) restore(m *matcher, l *layout) error {
 			u.resources[i.id] = i
 		}
 	}
-	if m.from = now.image(c); m.from != nil { // Without it, only resources are recognized.
+	m.from = now.image(c)
+	if m.from != nil { // Without it, only resources are recognized.
 		u.choose(m, now, l)
 	}
 	if m.ambiguous != nil {
@@ -236,7 +237,8 @@ func (u *update) choose(m *matcher, now *survey, l *layout) {
 		}
 		n := live[mt.partner]
 		p := &placement{old: n.at, keep: mt.keep && (o.len < 0 || (0 < o.len && o.len <= n.cap)), sources: mt.sources}
-		if u.placements[spotOf(o.nodeKey, o.offset)] = p; p.keep && o.hasMemory() {
+		u.placements[spotOf(o.nodeKey, o.offset)] = p
+		if p.keep && o.hasMemory() {
 			extents = append(extents, extent{nodeKey{n.at.number(), o.plan, o.len}, p})
 		}
 	}

@@ -74,7 +74,8 @@ func (e *encoder) scanNode(n *node) {
 // count adds n to the number of values found so far, and fails the encoding if the graph has too
 // many. where is the address to report in the error.
 func (e *encoder) count(n int, where address) {
-	if e.values += int64(n); e.values > codec.MaxElements {
+	e.values += int64(n)
+	if e.values > codec.MaxElements {
 		e.failTooMany(where)
 	}
 }

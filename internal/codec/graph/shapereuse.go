@@ -18,7 +18,8 @@ func (c *Codec) ReusedFields(earlier, previous string) (names []string, err erro
 	seen := map[visit]bool{}
 	var walk func(i, j int, p *plan)
 	walk = func(i, j int, p *plan) {
-		if p = p.written(); p == nil || seen[visit{i, j, p}] {
+		p = p.written()
+		if p == nil || seen[visit{i, j, p}] {
 			return
 		}
 		seen[visit{i, j, p}] = true

@@ -69,7 +69,8 @@ func (s *Sharing) Find(c *Codec, name string, root any) (shared []SharedValue) {
 			outside[n.start] = true
 		case n.via == nil, n.within != nil, n.len != pointerNode && n.via.op != opMap:
 		case known && (o.plain == n.at || o.value.strong() == n.at) && o.root != self.root && o.name != name:
-			if outside[n.start] = true; !s.found[n.place.field.number] {
+			outside[n.start] = true
+			if !s.found[n.place.field.number] {
 				s.found[n.place.field.number] = true
 				shared = append(shared, SharedValue{e.pathTo(n.home), o.name})
 			}

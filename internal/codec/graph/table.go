@@ -31,7 +31,8 @@ type entry struct {
 func (e *encoder) tableOf(n *node) *table {
 	p := n.via
 	if n.table == nil {
-		if e.copyEntries(n); e.unconverted { // Sorting may convert the keys.
+		e.copyEntries(n)
+		if e.unconverted { // Sorting may convert the keys.
 			return n.table
 		}
 	} else {
@@ -181,7 +182,8 @@ func (e *encoder) appendOrder(b []byte, p *plan, a address, assignIDs, follow bo
 // appendPlainOrder is appendOrder for a stand-in, or for a part of one. It ignores what is nested
 // deeply, because a slice may contain itself.
 func (e *encoder) appendPlainOrder(b []byte, p *plan, a address, assignIDs, follow bool) []byte {
-	if e.ordering++; e.ordering <= 4 {
+	e.ordering++
+	if e.ordering <= 4 {
 		b = e.appendOrder(b, p, a, assignIDs, follow)
 	}
 	e.ordering--

@@ -78,12 +78,14 @@ func (c *Codec) findUnsaved(saved []byte, now *survey) *unsaved {
 	if len(u.differingKeys()) == 0 {
 		return nil
 	}
-	if u.saved, _ = c.imageOf(saved); u.saved != nil {
+	u.saved, _ = c.imageOf(saved)
+	if u.saved != nil {
 		if doc := u.saved.encodedAgain(); doc != nil {
 			u.base = rootFields(doc)
 		}
 	}
-	if u.keys = u.differingKeys(); len(u.keys) == 0 || (u.saved != nil && differOnlyByNewIDs(u.saved, now.image(c))) {
+	u.keys = u.differingKeys()
+	if len(u.keys) == 0 || (u.saved != nil && differOnlyByNewIDs(u.saved, now.image(c))) {
 		return nil
 	}
 	return u

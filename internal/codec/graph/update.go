@@ -151,7 +151,8 @@ func (d *decoder) updateMap(p *plan, m, old reflect.Value, i int) int {
 			m.SetMapIndex(k, v)
 		}
 		stored.SetMapIndex(k, v)
-		if count--; count == 0 {
+		count--
+		if count == 0 {
 			prune()
 		}
 	})

@@ -106,7 +106,8 @@ func starts(b []byte, i, n int) (at [nearby + 1]int) {
 func search(b []byte, i, n int, other []byte) (element, at int, ok bool) {
 	want := other[:min(len(other), max(probe, codec.Skip(other, 0, 1)))]
 	for element = 1; element < n; element++ {
-		if i = codec.Skip(b, i, 1); bytes.HasPrefix(b[i:], want) {
+		i = codec.Skip(b, i, 1)
+		if bytes.HasPrefix(b[i:], want) {
 			return element, i, true
 		}
 	}

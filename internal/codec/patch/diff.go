@@ -147,7 +147,8 @@ func (d *differ) skipEqual(i, j, n, width int) (nextA, nextB, skipped int) {
 		next := codec.Skip(d.a, i, width)
 		if next > equal { // Compare ahead, but not much further than the container can reach.
 			to := min(next+min(n-skipped-1, 64)*(next-i), len(d.a))
-			if equal += commonPrefix(d.a[equal:to], d.b[equal+shift:]); next > equal {
+			equal += commonPrefix(d.a[equal:to], d.b[equal+shift:])
+			if next > equal {
 				break
 			}
 		}
@@ -218,7 +219,8 @@ func (d *differ) elements(i, j int) (endA, endB int) {
 	for stride := 1; ; {
 		var n int
 		i, j, n = d.skipEqual(i, j, min(na, nb), 1)
-		if na, nb = na-n, nb-n; na == 0 && nb == 0 {
+		na, nb = na-n, nb-n
+		if na == 0 && nb == 0 {
 			break
 		}
 		// The next p old elements become the next q new ones.

@@ -210,7 +210,8 @@ func (c *Catalog) EndsOf(all []*Generation) (ends []*Generation) {
 				return false
 			}
 			common := c.Common(g, end)
-			if part = g.Pos() <= common; part && g.Pos() == end.Pos() && c.edited[g] {
+			part = g.Pos() <= common
+			if part && g.Pos() == end.Pos() && c.edited[g] {
 				edited[end] = true
 			}
 			return !part && end.Pos() <= common && !edited[end]

@@ -144,7 +144,8 @@ func (c *Client) listPages(ctx context.Context, to pageLister, prefix string) (n
 		if err != nil {
 			return nil, err
 		}
-		if names, token = append(names, p.names...), p.next; token == "" {
+		names, token = append(names, p.names...), p.next
+		if token == "" {
 			return names, nil
 		}
 	}

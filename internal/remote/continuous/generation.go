@@ -117,7 +117,8 @@ func ListGenerations(ctx context.Context, c *Client) ([]*Generation, error) {
 		}
 		g := found[dir]
 		if g == nil {
-			if g = ParseGeneration(dir); g == nil {
+			g = ParseGeneration(dir)
+			if g == nil {
 				continue
 			}
 			found[dir] = g

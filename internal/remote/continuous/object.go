@@ -226,7 +226,8 @@ var FirstTime, LastTime = time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 0, 0, 0
 // StoredTime returns t as the backup stores it: in UTC, truncated to microseconds, and limited to
 // the range from FirstTime to LastTime.
 func StoredTime(t time.Time) time.Time {
-	if t = t.UTC().Truncate(time.Microsecond); t.Before(FirstTime) {
+	t = t.UTC().Truncate(time.Microsecond)
+	if t.Before(FirstTime) {
 		return FirstTime
 	} else if t.After(LastTime) {
 		return LastTime

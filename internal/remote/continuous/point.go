@@ -23,7 +23,8 @@ func PointOf(name string) Point {
 	rest, ok := strings.CutPrefix(name, GenerationsIn)
 	dir, object, _ := strings.Cut(rest, "/")
 	if g := ParseGeneration(dir); ok && g != nil {
-		if g.Add(object); g.Last() > 0 {
+		g.Add(object)
+		if g.Last() > 0 {
 			return Point{Generation: g.Number, Change: g.Last(), Pos: g.Pos()}
 		}
 	}

@@ -72,7 +72,8 @@ func CutChange(b []byte) (c engine.Change, rest []byte, err error) {
 	c.Time, b = time.UnixMicro(at).UTC(), b[n:]
 	var length uint64
 	for _, v := range []*uint64{&c.LSN, &c.Pos, &length} {
-		if *v, n = binary.Uvarint(b); n <= 0 {
+		*v, n = binary.Uvarint(b)
+		if n <= 0 {
 			return c, nil, errChange
 		}
 		b = b[n:]

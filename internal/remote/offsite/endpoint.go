@@ -59,7 +59,8 @@ func canonicalEndpoint(endpoint string) string {
 	if strings.EqualFold(scheme, "http") {
 		port = ":80"
 	}
-	if host = strings.TrimSuffix(strings.ToLower(host), port); amazon.MatchString(host) && !strings.Contains(host, "us-gov-") {
+	host = strings.TrimSuffix(strings.ToLower(host), port)
+	if amazon.MatchString(host) && !strings.Contains(host, "us-gov-") {
 		return ""
 	}
 	return strings.TrimSuffix(host+"/"+path, "/")

@@ -173,7 +173,8 @@ func (l *lease) confirm(ctx context.Context) error {
 // release lets the next server take the lease without waiting. end is the furthest point of the log
 // that this process has stored.
 func (l *lease) release(ctx context.Context, end continuous.Point) error {
-	if l.mine.Free = true; end != (continuous.Point{}) {
+	l.mine.Free = true
+	if end != (continuous.Point{}) {
 		l.mine.End = end
 	}
 	return l.confirm(ctx)

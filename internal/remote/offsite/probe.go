@@ -80,7 +80,8 @@ func probeChange(ctx context.Context, target backup.Swapper) error {
 			return nil
 		case bytes.Equal(current.data, before.data):
 			// Once can be a conflict with another request.
-			if rejections++; rejections == 2 {
+			rejections++
+			if rejections == 2 {
 				return fmt.Errorf("%w: the object store rejects a conditional write whose condition holds", errors.ErrUnsupported)
 			}
 		}

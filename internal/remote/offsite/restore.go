@@ -70,7 +70,8 @@ func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 		return err
 	}
 	s.admit()
-	if s.created = restored == nil; s.created {
+	s.created = restored == nil
+	if s.created {
 		return nil
 	}
 	if err := atomicfile.InDir(dir, func() error { return atomicfile.Rename(temp, file.Real) }); err != nil {

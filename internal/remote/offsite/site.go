@@ -107,7 +107,8 @@ func (s *Site) holding() bool {
 // admit records that the file has been through the steps of package startup, and begins to keep the
 // lease.
 func (s *Site) admit() {
-	if s.admitted = true; s.lease != nil {
+	s.admitted = true
+	if s.lease != nil {
 		s.running.Go(s.keepLease)
 	}
 }

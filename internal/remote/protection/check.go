@@ -143,7 +143,8 @@ func findMost[T any](ctx context.Context, was Store, samples []T, find func(cont
 		missing := 0
 		for _, sample := range samples {
 			if err := find(ctx, sample); err != nil {
-				if missing++; 2*missing > len(samples) {
+				missing++
+				if 2*missing > len(samples) {
 					return fmt.Errorf("the replacement of %v lacks this database's data; to move it, copy the data first (%w)", was, err)
 				}
 			}

@@ -131,7 +131,8 @@ type sampled struct {
 
 func (s *sample) add(m sampled) {
 	i, _ := slices.BinarySearchFunc(*s, m, func(a, b sampled) int { return cmp.Compare(a.number, b.number) })
-	if *s = slices.Insert(*s, i, m); len(*s) > 2*perEnd {
+	*s = slices.Insert(*s, i, m)
+	if len(*s) > 2*perEnd {
 		*s = slices.Delete(*s, perEnd, perEnd+1)
 	}
 }

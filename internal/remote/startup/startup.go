@@ -203,7 +203,8 @@ func (m *Machine) Done(now time.Duration, r Result) {
 		if !m.lagging {
 			m.lagging, m.lagSince = true, now
 		}
-		if m.step = Pause; now-m.lagSince > maxListingLag {
+		m.step = Pause
+		if now-m.lagSince > maxListingLag {
 			m.fail(Denied, Failed)
 		}
 	case r == Changed:
@@ -213,7 +214,8 @@ func (m *Machine) Done(now time.Duration, r Result) {
 		m.probed, m.step = true, Read
 	case m.step == Verify:
 		// Take or another Read shows whether the lease has changed in the meantime.
-		if m.verified, m.lagging, m.step = true, false, Read; m.needsWrite() {
+		m.verified, m.lagging, m.step = true, false, Read
+		if m.needsWrite() {
 			m.step = Take
 		}
 	case m.step == Take:
@@ -229,7 +231,8 @@ func (m *Machine) Done(now time.Duration, r Result) {
 // again for as long as it runs.
 func (m *Machine) fail(r Result, why Reason) {
 	m.serving = m.serving || (r == Unreachable && m.config.Optional && !m.doubted)
-	if m.step, m.reason = Pause, why; !m.serving {
+	m.step, m.reason = Pause, why
+	if !m.serving {
 		m.refuse(why)
 	}
 }

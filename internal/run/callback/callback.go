@@ -54,7 +54,8 @@ func NewMarks(maxWaiting int) *Marks {
 	m.turns.New = newTurn
 	numbers.mu.Lock()
 	defer numbers.mu.Unlock()
-	if m.number = slices.Index(numbers.used, false); m.number < 0 {
+	m.number = slices.Index(numbers.used, false)
+	if m.number < 0 {
 		m.number, numbers.used = len(numbers.used), append(numbers.used, false)
 	}
 	numbers.used[m.number] = true
@@ -202,13 +203,15 @@ func findNested(stack []string, number, own int) error {
 			if function == "" || of != number {
 				continue
 			}
-			if own--; own >= 0 {
+			own--
+			if own >= 0 {
 				continue
 			}
 			return fmt.Errorf("%w: %s was called from %s, a callback which %s is running; the call would deadlock, so move it out of the callback",
 				ErrNested, call, function, outermost(stack[i+1:]))
 		case strings.HasPrefix(name, module+"."):
-			if found = function != ""; !found {
+			found = function != ""
+			if !found {
 				call = method(name)
 			}
 		case !isBetween(name) && !found:

@@ -109,7 +109,8 @@ func (h *Histogram) Summary() Summary {
 	at := func(percent uint64) time.Duration {
 		rank, seen := rankOf(percent, n), uint64(0)
 		for i, c := range counts {
-			if seen += c; seen >= rank {
+			seen += c
+			if seen >= rank {
 				return min(bucketTop(i), l.Max)
 			}
 		}
@@ -158,7 +159,8 @@ func (t *Small) Summary() Summary {
 	at := func(percent uint64) time.Duration {
 		rank, seen := rankOf(percent, uint64(l.Count)), uint64(0)
 		for i, c := range counts {
-			if seen += c; seen >= rank {
+			seen += c
+			if seen >= rank {
 				return time.Duration(uint64(1)<<i) * time.Microsecond
 			}
 		}

@@ -39,7 +39,8 @@ func Do[R any](ctx context.Context, workers, n int, do func(i int) (R, error), r
 			}
 		}()
 		for {
-			if i = int(next.Add(1)) - 1; i >= n {
+			i = int(next.Add(1)) - 1
+			if i >= n {
 				return
 			}
 			var r R

@@ -233,7 +233,8 @@ func (q *Queue[T]) loop() {
 	for {
 		q.mu.Lock()
 		target := 0
-		if rest = max(0, rest-1); rest == 0 && round != nil && previous+len(q.items) > 1 {
+		rest = max(0, rest-1)
+		if rest == 0 && round != nil && previous+len(q.items) > 1 {
 			target = previous + len(q.items)
 			q.awaitWoken(round, target)
 		}

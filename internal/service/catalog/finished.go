@@ -126,7 +126,8 @@ func (k *Kind) findBookmark(ctx context.Context, b bookmark) (key string, err er
 			if err != nil {
 				return "", err
 			}
-			if key, n = m.Key, n+1; m.Err == nil && bookmarkOf(m) == b {
+			key, n = m.Key, n+1
+			if m.Err == nil && bookmarkOf(m) == b {
 				return key, nil
 			}
 		}
@@ -150,10 +151,12 @@ func (k *Kind) checkPage(ctx context.Context, after string) (p checkedPage, err 
 		if err != nil {
 			return p, err
 		}
-		if p.last, p.heads = m.Key, p.heads+1; m.Err != nil {
+		p.last, p.heads = m.Key, p.heads+1
+		if m.Err != nil {
 			continue
 		}
-		if p.bookmark = bookmarkOf(m); k.TrustsOlder(&m.Head) {
+		p.bookmark = bookmarkOf(m)
+		if k.TrustsOlder(&m.Head) {
 			trusted = append(trusted, Entry{ID: m.ID, Seq: m.Raw.Seq, Head: m.Head})
 		}
 	}

@@ -124,7 +124,8 @@ func (s *playSet) admit(m *heads.Stored, v headValues) bool {
 	}
 	old, known := s.members[m.ID]
 	member := old
-	if member.unreadable = m.Err != nil; !member.unreadable {
+	member.unreadable = m.Err != nil
+	if !member.unreadable {
 		member.phaseGroup = phaseGroup{m.Head.Version, m.Head.Phase}
 	}
 	if !known || member != old {

@@ -151,7 +151,8 @@ func (l *listing) run(ctx context.Context, yield func(*Entry) bool) error {
 			if l.omits(ctx, m) {
 				continue
 			}
-			if n++; !yield(&m.Entry) || n == l.o.Limit {
+			n++
+			if !yield(&m.Entry) || n == l.o.Limit {
 				return nil
 			}
 		}
@@ -279,7 +280,8 @@ func (l *listing) add(s *heads.Stored) {
 		return
 	}
 	if l.o.Label != "" {
-		if m.unasked = values.noLabel; !m.unasked && !slices.Contains(values.labels, l.o.Label) {
+		m.unasked = values.noLabel
+		if !m.unasked && !slices.Contains(values.labels, l.o.Label) {
 			return
 		}
 	}

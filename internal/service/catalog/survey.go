@@ -130,7 +130,8 @@ func (k *Kind) surveyPage(ctx context.Context, workers int, y *pace.Yielder) (do
 	if err != nil {
 		return false, err
 	}
-	if v.after, v.done = last, n < listPage; v.done {
+	v.after, v.done = last, n < listPage
+	if v.done {
 		if set == v.set {
 			set.setPartial(false)
 		}

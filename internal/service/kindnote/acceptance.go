@@ -52,13 +52,15 @@ func (a Acceptance) WithEnv() (Acceptance, error) {
 	entry := ""
 	for part := range strings.SplitSeq(os.Getenv(AcceptNamedVariable), ",") {
 		// The name of a kind or of a generic type may contain commas.
-		if entry += part; strings.Contains(entry, ":") && strings.Count(entry, "[") <= strings.Count(entry, "]") {
+		entry += part
+		if strings.Contains(entry, ":") && strings.Count(entry, "[") <= strings.Count(entry, "]") {
 			a.Named, entry = append(a.Named, strings.TrimSpace(entry)), ""
 		} else if entry != "" {
 			entry += ","
 		}
 	}
-	if entry = strings.Trim(entry, ", "); entry != "" {
+	entry = strings.Trim(entry, ", ")
+	if entry != "" {
 		a.Named = append(a.Named, entry)
 	}
 	for _, entry := range a.Named {

@@ -263,7 +263,8 @@ func (f *Fields) ignore(kind, field string) {
 	if slices.Contains(f.ignored, field) {
 		return
 	}
-	if f.ignored = append(f.ignored, field); len(f.ignored) == 1 {
+	f.ignored = append(f.ignored, field)
+	if len(f.ignored) == 1 {
 		f.Log.Warn("ignoring fields of old records: they were written in file format 1, and the application's types no longer have those fields", "kind", kind, "first", field)
 	}
 }

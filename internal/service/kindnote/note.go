@@ -192,7 +192,8 @@ func (n *Note) addShape(event, text, schema string, version uint64) (number uint
 		n.Shapes = append(n.Shapes, Shape{Event: event, Text: text, Schema: schema})
 	}
 	s := &n.Shapes[i]
-	if changed = !slices.Contains(s.Versions, version); changed {
+	changed = !slices.Contains(s.Versions, version)
+	if changed {
 		s.Versions = append(s.Versions, version)
 	}
 	return uint32(i) + 1, changed

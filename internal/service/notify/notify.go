@@ -51,7 +51,8 @@ func (n *Notifier) Subscribe(machine string) *Subscription {
 func (n *Notifier) Unsubscribe(machine string, s *Subscription) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if s.waiters--; s.waiters == 0 && n.subscriptions[machine] == s {
+	s.waiters--
+	if s.waiters == 0 && n.subscriptions[machine] == s {
 		n.drop(machine)
 	}
 }

@@ -83,7 +83,8 @@ func (t *Tracker) watch(ctx context.Context, kind string) {
 			if newer, err := still(ctx); newer || err != nil {
 				break
 			}
-			if id, still = t.next(kind, id); still == nil {
+			id, still = t.next(kind, id)
+			if still == nil {
 				t.log.Info("this server is no longer outdated", "kind", kind)
 				return
 			}

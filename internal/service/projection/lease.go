@@ -136,7 +136,8 @@ func (l *Lease) read(ctx context.Context) ([]byte, error) {
 func (l *Lease) write(ctx context.Context, old []byte) (bool, error) {
 	began := time.Now()
 	swapped, err := l.cell.Swap(ctx, old, append(bytes.Clone(l.holder), rand.Text()...))
-	if swapped = swapped && err == nil; swapped {
+	swapped = swapped && err == nil
+	if swapped {
 		l.renewed.Store(&began)
 	}
 	return swapped, err

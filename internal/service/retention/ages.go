@@ -154,7 +154,8 @@ func (c *Clock) SinceMark() time.Duration {
 func (c *Clock) Mark(pos uint64, limits []time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if pos = max(pos, lastOf(c.marks).Pos); pos == 0 {
+	pos = max(pos, lastOf(c.marks).Pos)
+	if pos == 0 {
 		return
 	}
 	if n := len(c.marks); n >= 2 && c.marks[n-1].Pos == c.marks[n-2].Pos {

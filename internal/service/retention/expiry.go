@@ -90,7 +90,8 @@ const maxArchiveErrors = 3
 func (p *pass) candidate(k *kind, s *heads.Stored) Candidate {
 	h := &s.Head
 	m := Candidate{ID: s.ID, Number: s.Raw.Number, Seq: s.Raw.Seq, Pos: s.Raw.Pos, NewlyFinal: p.fresh}
-	if m.Interrupted = s.Err != nil; m.Interrupted {
+	m.Interrupted = s.Err != nil
+	if m.Interrupted {
 		return m
 	}
 	m.Base, m.maintained, m.active = h.Base, h.Timing.Idle != 0, h.Active()
@@ -116,7 +117,8 @@ func (p *pass) selectExpiring(k *kind, s *heads.Stored) bool {
 	}
 	due := m.Interrupted || (m.ended && n.activity <= p.old.pos && p.old.pos > 0) ||
 		(m.Base > 0 && !m.recent && min(max(1, n.segments), n.snapshots) <= p.old.pos)
-	if due = due && !p.IsSpared(s.Key); due {
+	due = due && !p.IsSpared(s.Key)
+	if due {
 		p.expiring = append(p.expiring, m)
 	}
 	return due
@@ -195,7 +197,8 @@ func (p *pass) expireOne(k *kind, m *Candidate, n *memo, old Cutoff) (e expired,
 	}
 	if p.dryRun || max(1, n.segments) <= old.pos {
 		s, err := k.machines.ExpireSegments(p.ctx, m.ID, old, p.dryRun)
-		if e.segments = s.Deleted; err != nil {
+		e.segments = s.Deleted
+		if err != nil {
 			return e, err
 		}
 		n.segments, n.floor = s.Next, s.Floor
@@ -215,7 +218,8 @@ func (p *pass) activityBound(k *kind, m *Candidate) (uint64, error) {
 		if e.Err == nil {
 			bound = e.Pos
 		}
-		if found = e.Err != nil || e.Record.IsActivity(); found {
+		found = e.Err != nil || e.Record.IsActivity()
+		if found {
 			return engine.Stop
 		}
 		return nil

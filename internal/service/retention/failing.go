@@ -38,7 +38,8 @@ type failures struct {
 
 func (f *failures) add(err error) {
 	_, lasting := errors.AsType[lastingError](err)
-	if f.count++; f.example == nil || (lasting && !f.lasting) {
+	f.count++
+	if f.example == nil || (lasting && !f.lasting) {
 		f.example, f.lasting = err, lasting
 	}
 }

@@ -30,7 +30,8 @@ func (p *pass) examine(k *kind, id string, h *record.Head, eh engine.Head) overd
 	if eh.Seq == h.Base {
 		return d
 	}
-	if d.unmigrated = p.needsMigration(k, h, &eh); d.unmigrated {
+	d.unmigrated = p.needsMigration(k, h, &eh)
+	if d.unmigrated {
 		return d
 	}
 	if r.ArchiveAfter > 0 && (h.Deleted || k.Final[h.Phase]) && !p.awaitsGrace(k, h, &eh) {
@@ -142,7 +143,8 @@ func (p *pass) lastOver(k *kind, id string) (to uint64, expired bool, err error)
 	if r.MaxBytes > 0 && h.Bytes > uint64(r.MaxBytes)/4*5 {
 		kept := int64(0)
 		_, err = log.Walk(p.ctx, machinelog.Records(max(to, h.Base), engine.All).Backward(true).Raw(), func(it *machinelog.Entry) error {
-			if kept += int64(len(it.Bytes)); kept > r.MaxBytes {
+			kept += int64(len(it.Bytes))
+			if kept > r.MaxBytes {
 				to = max(to, it.Seq)
 				return engine.Stop
 			}

@@ -179,7 +179,8 @@ func (k *Keeper) storeEvicted(ctx context.Context, ids []string, t *tally) {
 	before := k.added
 	k.mu.Unlock()
 	verdicts, err := k.env.Machines.Store(ctx, ids)
-	if t.add(ids, verdicts, err); err != nil {
+	t.add(ids, verdicts, err)
+	if err != nil {
 		return
 	}
 	k.mu.Lock()

@@ -23,7 +23,8 @@ func (l *Lines) Pass() (pass bool, dropped int) {
 	if l.since.IsZero() || time.Since(l.since) >= time.Minute {
 		l.since, l.n = time.Now(), 0
 	}
-	if l.n++; l.n > linesAMinute {
+	l.n++
+	if l.n > linesAMinute {
 		l.dropped++
 		return false, 0
 	}

@@ -34,7 +34,8 @@ type heartbeat struct {
 func (u *Uptime) keepBeating(ctx context.Context) {
 	h := &u.heart
 	h.mu.Lock()
-	if h.runs++; h.runs == 1 {
+	h.runs++
+	if h.runs == 1 {
 		h.last.Store(int64(time.Since(processStart)))
 	}
 	h.mu.Unlock()
@@ -44,7 +45,8 @@ func (u *Uptime) keepBeating(ctx context.Context) {
 	u.beat()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.runs--; h.runs == 0 {
+	h.runs--
+	if h.runs == 0 {
 		h.last.Store(0)
 	}
 }

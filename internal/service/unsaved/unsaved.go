@@ -91,7 +91,8 @@ func (l *List) Game(id string) *Game {
 func (g *Game) Saving(w Write) {
 	g.list.mu.Lock()
 	defer g.list.mu.Unlock()
-	if g.settle(); g.oldest == nil {
+	g.settle()
+	if g.oldest == nil {
 		g.oldest = w
 	} else {
 		g.latest = w
@@ -195,7 +196,8 @@ func (l *List) watch(e *entry) {
 func (l *List) tick() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.timer = nil; l.look(Grace) {
+	l.timer = nil
+	if l.look(Grace) {
 		l.timer = time.AfterFunc(interval, l.tick)
 	}
 }
@@ -204,7 +206,8 @@ func (l *List) tick() {
 // reports whether another look is needed.
 func (l *List) look(grace time.Duration) (again bool) {
 	for e := range l.entries {
-		if e.settle(); e.problem != nil && time.Since(e.since) >= grace {
+		e.settle()
+		if e.problem != nil && time.Since(e.since) >= grace {
 			l.report(e)
 		}
 		switch {
@@ -222,7 +225,8 @@ func (l *List) look(grace time.Duration) (again bool) {
 func (l *List) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.look(0); l.timer != nil {
+	l.look(0)
+	if l.timer != nil {
 		l.timer.Stop()
 		l.timer = nil
 	}
@@ -237,7 +241,8 @@ func (l *List) Summary(kind string) string {
 	n := 0
 	for e := range l.entries {
 		if e.logged && e.game.Value() != nil {
-			if n++; first == nil || e.number < first.number {
+			n++
+			if first == nil || e.number < first.number {
 				first = e
 			}
 		}

@@ -148,7 +148,8 @@ func checkRejection(s *engine.Step, r *engine.Result) error {
 func (c *Checked) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	o := items{want: want}
 	head, err := c.Engine.Load(ctx, machine, want, func(it engine.Item) error {
-		if o.wrong = o.next(&it); o.wrong != nil {
+		o.wrong = o.next(&it)
+		if o.wrong != nil {
 			return o.wrong
 		}
 		return fn(it)

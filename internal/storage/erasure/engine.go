@@ -123,7 +123,8 @@ func (e *Engine) secretInLog(ctx context.Context, machine string) (id record.Sec
 		if it.Err != nil {
 			return nil
 		}
-		if id, encrypted = secretOf(&it); encrypted {
+		id, encrypted = secretOf(&it)
+		if encrypted {
 			return engine.Stop
 		}
 		return nil
@@ -331,7 +332,8 @@ func (e *Engine) open(ctx context.Context, get getter, machine string, id record
 	s := e.keys.matching(machine, id) // Another process may have purged and recreated the machine.
 	if s == nil {
 		if s, err = get(ctx, machine, id); err != nil {
-			if s = e.keys.ofPurging(machine); s == nil || s.ID() != id {
+			s = e.keys.ofPurging(machine)
+			if s == nil || s.ID() != id {
 				return nil, err
 			}
 		}
@@ -412,7 +414,8 @@ func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange
 	// once it has passed on an item, so it fetches that key. A failure is reported as errOtherKey.
 	meet := func(id record.SecretID, encrypted bool) {
 		if s == nil && encrypted {
-			if s = e.keys.matching(machine, id); s == nil {
+			s = e.keys.matching(machine, id)
+			if s == nil {
 				s, _, _ = e.keys.find(ctx, machine, id)
 				e.keys.forgetPlain(machine)
 			}

@@ -127,7 +127,8 @@ func (k *Keyring) beginRead(machine string) (end func(*record.Secret)) {
 	return func(s *record.Secret) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if all.running--; all.running == 0 {
+		all.running--
+		if all.running == 0 {
 			delete(k.reading, machine)
 		}
 		if s != nil && all.changes == before {

@@ -42,7 +42,8 @@ func (a *readAhead) get(ctx context.Context, machine string, id record.SecretID)
 		return s, nil
 	}
 	s, err := a.keys.get(ctx, machine, id) // The read failed, or the secret was evicted or purged.
-	if a.tried[ref] = err; err != nil && !aboutKey(err) {
+	a.tried[ref] = err
+	if err != nil && !aboutKey(err) {
 		a.works = false
 	}
 	return s, err

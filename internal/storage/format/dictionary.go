@@ -87,7 +87,8 @@ func (d *Dictionary) Encode(scratch, payload []byte) (encoded []byte, codec Code
 	copy(scratch, d.bytes)
 	copy(scratch[len(d.bytes):], payload)
 	out := binary.BigEndian.AppendUint32(scratch[text:text:text+most], d.id)
-	if out = d.appendElements(out, scratch[:text]); len(out) >= n {
+	out = d.appendElements(out, scratch[:text])
+	if len(out) >= n {
 		return payload, Raw, scratch
 	}
 	again, _, err := d.Decode(scratch[text+most:], out, uint32(n))

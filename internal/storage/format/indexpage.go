@@ -218,7 +218,8 @@ func (s *PageSummary) Parse(b []byte) error {
 	actor := uint64(0)
 	for i := uint64(0); i < actors && !r.Bad; i++ {
 		step := r.Uvarint()
-		if actor += step; (i > 0 && step == 0) || actor > math.MaxUint16 {
+		actor += step
+		if (i > 0 && step == 0) || actor > math.MaxUint16 {
 			r.Fail()
 		}
 		s.Actors = append(s.Actors, uint16(actor))

@@ -20,7 +20,8 @@ func uvarintAt(b []byte, at int) (v uint64, next int) {
 		if shift == 63 && c > 1 {
 			break
 		}
-		if at++; c < 0x80 {
+		at++
+		if c < 0x80 {
 			return v | uint64(c)<<(shift&63), at
 		}
 		v |= uint64(c&0x7f) << (shift & 63)

@@ -201,7 +201,8 @@ func (s *Sealer) seal(dst []byte, h *Header, fill func(dst []byte) []byte, bound
 	s.bound = appendBound(s.bound[:0], h, bound)
 	b = s.aead.Seal(b[:at], s.nonce[encryption.PrefixLen:], b[at:], s.bound)
 	for i := len(s.nonce) - 1; i >= encryption.PrefixLen; i-- {
-		if s.nonce[i]++; s.nonce[i] != 0 {
+		s.nonce[i]++
+		if s.nonce[i] != 0 {
 			break
 		}
 	}

@@ -157,7 +157,8 @@ func (x *Index) set(labels []string, unasked bool) []*list {
 	}
 	set := make([]*list, len(labels))
 	for i, label := range labels {
-		if set[i] = x.labels[label]; set[i] == nil {
+		set[i] = x.labels[label]
+		if set[i] == nil {
 			label = strings.Clone(label)
 			set[i] = &list{label: label}
 			x.labels[label] = set[i]

@@ -187,7 +187,8 @@ func (l *list) search(f *filter, ids []string, from place, n int) (_ []string, n
 			if !strings.HasPrefix(id, from.prefix) {
 				return ids, from, false
 			}
-			if ids = append(ids, id); len(ids) == n {
+			ids = append(ids, id)
+			if len(ids) == n {
 				return ids, from, false
 			}
 		}

@@ -32,7 +32,8 @@ func (x *Index) Newest(q *Query, n int) (ids []string, floor int64) {
 		ids = append(ids, m.id)
 	}
 	slices.Sort(ids)
-	if floor = math.MinInt64; top.floor > 0 {
+	floor = math.MinInt64
+	if top.floor > 0 {
 		floor = (int64(top.floor) - 1<<31 + x.begun) << unit
 	}
 	return slices.Compact(ids), floor
@@ -58,7 +59,8 @@ func (x *Index) offer(top *latest, of func() *list, f *filter) {
 			at--
 			top.add(&l.pieces[at], len(l.pieces[at].ids), f)
 		}
-		if more = at > 0; more {
+		more = at > 0
+		if more {
 			before = l.pieces[at].ids[0]
 		}
 		x.mu.RUnlock()
@@ -89,7 +91,8 @@ func (t *latest) add(p *piece, n int, f *filter) {
 		if s.time < t.floor || !f.matches(s) || !strings.HasPrefix(p.ids[i], t.prefix) {
 			continue
 		}
-		if t.found = append(t.found, timed{p.ids[i], s.time}); len(t.found)/2 >= t.kept {
+		t.found = append(t.found, timed{p.ids[i], s.time})
+		if len(t.found)/2 >= t.kept {
 			t.trim()
 		}
 	}

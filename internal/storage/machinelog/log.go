@@ -214,11 +214,13 @@ func (w *walk) take(it *engine.Item) (err error) {
 		e.Bytes = nil
 	case w.raw:
 	case isSnapshot:
-		if e.Err = w.parseSnapshot(it); e.Err == nil {
+		e.Err = w.parseSnapshot(it)
+		if e.Err == nil {
 			e.Snapshot = &w.snapshot
 		}
 	default:
-		if e.Err = w.envelope.Parse(it.Bytes, &w.envelope); e.Err == nil {
+		e.Err = w.envelope.Parse(it.Bytes, &w.envelope)
+		if e.Err == nil {
 			e.Record = &w.envelope
 		}
 	}

@@ -67,7 +67,8 @@ func (h *Head) FollowLife(e *Envelope) {
 		if h.Deleted && e.Undeletes() && h.Life > 0 {
 			h.Life--
 		}
-		if h.Deleted = false; e.Reason == Forked && h.Origins == 0 {
+		h.Deleted = false
+		if e.Reason == Forked && h.Origins == 0 {
 			h.Origins = UnknownOrigins
 		}
 	}
@@ -107,7 +108,8 @@ func (h *Head) Append(dst []byte, owner string) []byte {
 	if h.Labels != nil {
 		list = list.add(fieldLabels, appendStrings(nil, h.Labels))
 	}
-	if list = h.Derived.appendField(h.Timing.appendField(list)); h.HandedBack {
+	list = h.Derived.appendField(h.Timing.appendField(list))
+	if h.HandedBack {
 		list = list.add(fieldHandedBack, nil)
 	}
 	return seal(h.Origins.appendField(list).b, from, owner)

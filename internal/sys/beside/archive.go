@@ -108,7 +108,8 @@ func (a Archive) Connect(create bool) error {
 		}
 		// A relative link survives a move of the whole tree, so imitate the file's link.
 		target, err := os.Readlink(f.Given)
-		if target += archiveSuffix; err != nil || !sameFile(filepath.Join(filepath.Dir(f.Link()), target), a.Dir()) {
+		target += archiveSuffix
+		if err != nil || !sameFile(filepath.Join(filepath.Dir(f.Link()), target), a.Dir()) {
 			target = a.Dir()
 		}
 		return symlink(target, given)

@@ -138,7 +138,8 @@ func (p *parser) object(around string) error {
 		if err != nil || t == json.Delim('}') {
 			return err
 		}
-		if p.keys++; p.keys > maxKeys {
+		p.keys++
+		if p.keys > maxKeys {
 			return p.errorf("the file has more than %d keys: is it the right file?", maxKeys)
 		}
 		key, line := around+t.(string), p.line()

@@ -104,7 +104,8 @@ func appendUTF16(dst, raw []byte, order binary.ByteOrder) ([]byte, error) {
 			if len(raw) < 4 {
 				return dst, errHalf
 			}
-			if c = utf16.DecodeRune(c, rune(order.Uint16(raw[2:]))); c == utf8.RuneError {
+			c = utf16.DecodeRune(c, rune(order.Uint16(raw[2:])))
+			if c == utf8.RuneError {
 				return dst, errHalf
 			}
 			raw = raw[2:]

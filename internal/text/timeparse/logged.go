@@ -98,7 +98,8 @@ func counted(integer, fraction, format string, micros float64) (time.Time, error
 // fraction may only follow the seconds.
 func shortForm(integer, fraction string) (string, bool) {
 	part := digitDate.FindStringSubmatch(integer)
-	if fraction = strings.TrimRight(fraction, "0"); part == nil || (fraction != "" && part[3] == "") {
+	fraction = strings.TrimRight(fraction, "0")
+	if part == nil || (fraction != "" && part[3] == "") {
 		return "", false
 	}
 	clock := (part[2] + part[3] + "000000")[:6]

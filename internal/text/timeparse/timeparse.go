@@ -149,7 +149,8 @@ func Duration(text string) (time.Duration, error) {
 	if rest != "" || text == "" {
 		short, err = time.ParseDuration(rest)
 	}
-	if days += 7 * weeks; err != nil || strings.ContainsAny(rest, "+-") || time.Duration(days) > (math.MaxInt64-short)/day {
+	days += 7 * weeks
+	if err != nil || strings.ContainsAny(rest, "+-") || time.Duration(days) > (math.MaxInt64-short)/day {
 		return 0, fmt.Errorf("%q is not a duration: use a value such as 10m, 24h or 7d", text)
 	}
 	return time.Duration(days)*day + short, nil

@@ -177,7 +177,8 @@ func FindID(b []byte) (ID, bool) {
 		if i < 0 || len(b)-i < HeadSize {
 			return ID{}, false
 		}
-		if b = b[i:]; crc32.Checksum(b[:60], castagnoli) == binary.BigEndian.Uint32(b[60:]) {
+		b = b[i:]
+		if crc32.Checksum(b[:60], castagnoli) == binary.BigEndian.Uint32(b[60:]) {
 			return ID(b[40:56]), true
 		}
 		b = b[1:]

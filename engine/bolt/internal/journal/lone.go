@@ -34,7 +34,8 @@ func Lone(bytes func(n int64) []byte, before []byte) (rec Record, span int64, ok
 	}
 	seed := seedBefore(binary.BigEndian.Uint32(b[44:]), b[:44])
 	end := int64(laid(int(length)))
-	if b = bytes(end); b == nil {
+	b = bytes(end)
+	if b == nil {
 		return rec, 0, false
 	}
 	if crc32.Update(crc32.Update(seed, castagnoli, b[:40]), castagnoli, b[headerSize:]) != binary.BigEndian.Uint32(b[40:]) {
@@ -57,7 +58,8 @@ func lonePlain(bytes func(n int64) []byte) (rec Record, span int64, ok bool) {
 	if length > MaxSegment {
 		return rec, 0, false
 	}
-	if b = bytes(plainHeaderSize + length); b == nil {
+	b = bytes(plainHeaderSize + length)
+	if b == nil {
 		return rec, 0, false
 	}
 	if crc32.Update(crc32.Update(seed, castagnoli, b[:16]), castagnoli, b[plainHeaderSize:]) != binary.BigEndian.Uint32(b[16:]) {

@@ -98,7 +98,8 @@ func ReadMetas(r io.ReaderAt) (m Metas) {
 	}
 	var failed error
 	for size := int64(smallestPage); size <= largestPage; size *= 2 {
-		if m[1] = readMeta(r, size); m[1].Sound {
+		m[1] = readMeta(r, size)
+		if m[1].Sound {
 			return m
 		}
 		failed = cmp.Or(failed, m[1].Err)

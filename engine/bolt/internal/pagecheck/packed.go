@@ -125,7 +125,8 @@ func (p *packing) buffer(n int64) []byte {
 // abandoned.
 func (p *packing) move(id uint64) (at uint64, ok bool) {
 	c := p.c
-	if p.depth++; p.depth > deepest || id < firstPage || id >= c.pages {
+	p.depth++
+	if p.depth > deepest || id < firstPage || id >= c.pages {
 		return 0, false
 	}
 	defer func() { p.depth-- }()
@@ -175,7 +176,8 @@ func (p *packing) move(id uint64) (at uint64, ok bool) {
 	if !ok {
 		at, ok = p.place(n, c.pages)
 	}
-	if p.left -= int64(n) * c.page; p.left < 0 {
+	p.left -= int64(n) * c.page
+	if p.left < 0 {
 		return 0, false
 	}
 	if int64(len(b)) < int64(n)*c.page { // a child of an overflowing page that was to stay has moved; bbolt creates no such bucket pages

@@ -154,7 +154,8 @@ func (f File) checkBranch(h header, lo, hi []byte) error {
 	var end int64
 	for i := range h.count {
 		at := headerSize + i*elementSize
-		if end = int64(at) + int64(ne.Uint32(b[at:])) + int64(ne.Uint32(b[at+4:])); end > h.length {
+		end = int64(at) + int64(ne.Uint32(b[at:])) + int64(ne.Uint32(b[at+4:]))
+		if end > h.length {
 			return damaged(h.id, "the key of child %d is outside the page", i)
 		}
 		if err := inOrder(h.id, i, branchKey(b, i), lo, hi); err != nil {

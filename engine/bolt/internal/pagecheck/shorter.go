@@ -33,7 +33,8 @@ func NewShorter(c *Check, least int64) *Shorter {
 	n := (length + uint64(c.page) - 1) / uint64(c.page)
 	at, found := freeRun(c, n, firstPage, end)
 	if !found { // all pages after the last used one are free, except for the current list
-		if at, found = freeRun(c, n, end, c.pages); !found {
+		at, found = freeRun(c, n, end, c.pages)
+		if !found {
 			return nil
 		}
 		end = at + n

@@ -106,7 +106,8 @@ func (c *Check) pop() {
 // hold adds the memory that f uses to c.held. It reports page id as corrupt if the total exceeds
 // heldBytes.
 func (c *Check) hold(id uint64, f *frame) error {
-	if c.held += f.bytes(); c.held > heldBytes {
+	c.held += f.bytes()
+	if c.held > heldBytes {
 		return damaged(id, "the page and its ancestors are too large: %d bytes", c.held)
 	}
 	return nil

@@ -65,7 +65,8 @@ func (h *Hedger) ceiling() time.Duration {
 func (h *Hedger) answered(took time.Duration, overtook bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.typical = took; overtook {
+	h.typical = took
+	if overtook {
 		h.overtaken = time.Now()
 	}
 }
