@@ -415,7 +415,9 @@ func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails err
 	}
 	l.mu.Lock()
 	l.again.Count++
-	l.again.Kind, l.again.Event, l.again.Field = k.name, a.typ.name, field
+	l.again.Kind = k.name
+	l.again.Event = a.typ.name
+	l.again.Field = field
 	l.mu.Unlock()
 	if fails != nil {
 		db.log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so the full state is stored with each such event: make Apply depend only on the state, the event and its Meta", k.name, a.typ.name),

@@ -94,7 +94,9 @@ func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {
 // rejections, and in the first rejections that involve a given Check method or Update callback.
 // Rejections with small states count toward those too.
 func (d *draft) comparesRejected() bool {
-	k, s, size := d.m.kind, &d.state, len(d.m.encoded.state)
+	k := d.m.kind
+	s := &d.state
+	size := len(d.m.encoded.state)
 	sampled := k.mutations.due(sampling.Rejections.For(size), &k.mutations.rejected)
 	newCheck := s.checked != nil && sampling.NewFunctions.First(&s.checked.rejected)
 	newCallback := s.asked && sampling.NewFunctions.FirstOf(&k.mutations.rejecting, s.callback)

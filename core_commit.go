@@ -140,7 +140,9 @@ func (c *committer) commitGroup(group []*step, release func()) {
 	clear(c.live)
 	clear(c.steps)
 	clear(c.results)
-	c.live, c.steps, c.results = c.live[:0], c.steps[:0], c.results[:0]
+	c.live = c.live[:0]
+	c.steps = c.steps[:0]
+	c.results = c.results[:0]
 	for _, s := range group {
 		s.free()
 	}

@@ -30,12 +30,12 @@ func refusal(kind, id, event string, why, err error) error {
 	return &RefusedError{Kind: kind, ID: id, Event: event, Why: why, err: err}
 }
 
-// answer converts err, the error that an Update's callback returned, to a refusal. It returns err
-// unchanged if the callback merely passed on one of these errors:
+// refusalOfCallback converts err, the error that an Update's callback returned, to a refusal. It
+// returns err unchanged if the callback merely passed on one of these errors:
 //   - the argument failed, which is the first error that a method of the callback's Machines
 //     returned;
 //   - the cause of ctx, once ctx is done.
-func answer(ctx context.Context, kind, id string, err, failed error) error {
+func refusalOfCallback(ctx context.Context, kind, id string, err, failed error) error {
 	if (failed != nil && errors.Is(err, failed)) || (ctx.Err() != nil && errors.Is(err, context.Cause(ctx))) {
 		return err
 	}

@@ -208,7 +208,9 @@ func metaOf(k *kind, id string, seq, pos uint64, e *record.Envelope) Meta {
 // kind does not have to be registered. It does not set Meta.Upcast.
 func metaStored(kind, id string, seq, pos uint64, e *record.Envelope) (m Meta) {
 	m.set(kind, id, seq, e)
-	m.Pos, m.Drew, m.Joint = pos, len(e.Seed) > 0, e.Joint
+	m.Pos = pos
+	m.Drew = len(e.Seed) > 0
+	m.Joint = e.Joint
 	return m
 }
 
@@ -244,7 +246,9 @@ func (m *Meta) set(kind, id string, seq uint64, e *record.Envelope) {
 		m.Tags = e.Tags
 	}
 	m.Seq, m.Time, m.Version = seq, stored(e.Time), unpackVersion(e.Version)
-	m.Origin, m.Revision, m.Marked = Origin(e.Origin), e.Revision, e.Mark
+	m.Origin = Origin(e.Origin)
+	m.Revision = e.Revision
+	m.Marked = e.Mark
 }
 
 var errNoDraws = errors.New("Apply calls Meta.Rand, but did not when the event was appended, so the record has no random seed")

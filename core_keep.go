@@ -96,7 +96,9 @@ func (r *replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 	if err != nil {
 		return err
 	}
-	o.doc, o.seq, o.version = doc, seq, e.Version
+	o.doc = doc
+	o.seq = seq
+	o.version = e.Version
 	if o.deferred {
 		return nil
 	}

@@ -253,7 +253,10 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	if err != nil {
 		return a.corrupt("event", e.Seq, err)
 	}
-	out.seq, out.pos, out.migrated, out.newer = e.Seq, e.Pos, env.Reason == reasonMigrated, env.Newer
+	out.seq = e.Seq
+	out.pos = e.Pos
+	out.migrated = env.Reason == reasonMigrated
+	out.newer = env.Newer
 	if env.Name == replacedName {
 		out.tailEnd = record.StateTailEnd(env.Payload)
 	}
@@ -323,7 +326,9 @@ func (a *attempt) shortenTail() error {
 	if err != nil {
 		return a.corrupt("state", a.out.seq, programFault{err})
 	}
-	a.out.enc, a.out.encSeq, a.out.tail = enc, a.out.seq, tail{}
+	a.out.enc = enc
+	a.out.encSeq = a.out.seq
+	a.out.tail = tail{}
 	a.tail.reset()
 	return nil
 }
@@ -379,8 +384,13 @@ func (a *attempt) deleted(ctx context.Context) (*rebuiltState, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.head, r.tail, r.standIn = r.latest, tail{}, true
-	r.seq, r.encSeq, r.pos, r.replayed = a.stored.Seq, a.stored.Seq, a.stored.Pos, 0
+	r.head = r.latest
+	r.tail = tail{}
+	r.standIn = true
+	r.seq = a.stored.Seq
+	r.encSeq = a.stored.Seq
+	r.pos = a.stored.Pos
+	r.replayed = 0
 	return r, nil
 }
 
@@ -415,7 +425,9 @@ func (a *attempt) absent() (*rebuiltState, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.out.source, a.out.enc, a.out.st = record.SourceNew, enc, a.replay.st
+	a.out.source = record.SourceNew
+	a.out.enc = enc
+	a.out.st = a.replay.st
 	a.out.head = record.Head{Phase: phase, Version: a.kind.packed}
 	return a.out, nil
 }
@@ -462,7 +474,10 @@ func (a *attempt) result() (*rebuiltState, error) {
 	end := a.lastSeq()
 	if out.seq+1 == end && a.lacksTombstone() {
 		life := out.head.Life
-		out.seq, out.encSeq, out.pos, out.head = end, end, a.stored.Pos, out.latest
+		out.seq = end
+		out.encSeq = end
+		out.pos = a.stored.Pos
+		out.head = out.latest
 		out.head.Life = life
 		return out, nil
 	}
@@ -492,7 +507,9 @@ func (a *attempt) result() (*rebuiltState, error) {
 		if err != nil {
 			return nil, a.corrupt("state", out.seq, programFault{err})
 		}
-		out.enc, out.encSeq, out.tail = enc, out.seq, tail{}
+		out.enc = enc
+		out.encSeq = out.seq
+		out.tail = tail{}
 	}
 	upcast, err := a.kind.upcasts(out.head.Version), a.db.validRebuilt(a.kind, a.id, &out.st)
 	if err != nil {

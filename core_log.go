@@ -254,8 +254,12 @@ func (p *logPages) page(ctx context.Context) (out []logEntry, more bool, err err
 	if !p.want.GivenUp {
 		want = want.Gaps(p.head.Gaps)
 	}
-	n, size, first := 0, 0, p.previous == nil
-	next, previous, returned := p.next, p.previous, p.returned
+	n := 0
+	size := 0
+	first := p.previous == nil
+	next := p.next
+	previous := p.previous
+	returned := p.returned
 	head, err := p.Walk(ctx, want.Limit(eventsPage+1).Complete().DespiteHead(), func(e *machinelog.Entry) error {
 		if n >= eventsPage || size >= eventsBytes || p.full() {
 			more = !p.full()
@@ -271,7 +275,9 @@ func (p *logPages) page(ctx context.Context) (out []logEntry, more bool, err err
 	var h record.Head
 	switch {
 	case errors.Is(err, engine.ErrChanged): // Without a head, nothing tells which log the entries are from.
-		p.next, p.previous, p.returned = next, previous, returned
+		p.next = next
+		p.previous = previous
+		p.returned = returned
 		return nil, false, errRewritten
 	case err != nil || head.Err != nil || p.damage != nil:
 	case head.Number != p.version.number:

@@ -145,7 +145,9 @@ func (db *DB) pushHead(m *machine, h *record.Head, w engine.Write, ack *Ack) *Ac
 	w.Machine, w.Kind, w.Schema, w.Head = m.key, m.kind.number, h.Version, h.Append(nil, m.key)
 	w.Phase, w.Deleted = h.Phase, h.Deleted
 	if m.known {
-		m.h, m.snaps, m.unindexed = *h, nil, true
+		m.h = *h
+		m.snaps = nil
+		m.unindexed = true
 		m.token.Set(w.Token, h.Digest)
 	}
 	m.latest.Store(ack)

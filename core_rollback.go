@@ -142,7 +142,9 @@ func (d *draft) keepStored(reason string) {
 		return
 	}
 	s := newSnapshot(m, m.seq, m.h.Version, &m.h, enc)
-	s.Time, s.Reason, s.Newer = d.now, reason, m.newer
+	s.Time = d.now
+	s.Reason = reason
+	s.Newer = m.newer
 	for i := range m.keys {
 		s.Keys = append(s.Keys, m.keys[i].Key)
 	}

@@ -149,13 +149,18 @@ func (d *draft) noteFullState(size int) {
 		d.addReplayCost(0, d.m.spacing().budget(size))
 	}
 	if s := d.m.spaced; s != nil {
-		s.measureAt, s.bound, s.room, s.slack = 0, 0, 0, 0
+		s.measureAt = 0
+		s.bound = 0
+		s.room = 0
+		s.slack = 0
 	}
 }
 
 // dueByEvents returns the reason for a snapshot under SnapshotPolicy.Events, or "" if none is due.
 func (d *draft) dueByEvents() string {
-	m, size, n := d.m, d.stateSize(), d.seq-d.h.Snapshot
+	m := d.m
+	size := d.stateSize()
+	n := d.seq - d.h.Snapshot
 	if events := m.kind.policy.Events; events > 0 && n >= uint64(events) {
 		// With the default policy, the snapshot of a large state waits until the next state digest
 		// is due, so that one encoding serves both. The first write after a load does not wait: the
@@ -233,7 +238,9 @@ func (d *draft) planSizeCheck(enc []byte) {
 		elements = codec.Elements(enc)
 	}
 	s, before := d.m.spacing(), &d.m.encoded
-	s.measureAt, s.room, s.slack = d.seq, int64(codec.MaxElements-elements), size-elements
+	s.measureAt = d.seq
+	s.room = int64(codec.MaxElements - elements)
+	s.slack = size - elements
 	if limit := d.db.opt.MaxState; size > sampling.SmallState && size <= limit/2 {
 		room, grown := min(size, (limit-size)/2, int(s.room)/2), max(1, size-len(before.state))
 		s.measureAt += (d.seq - before.seq) * uint64(room) / uint64(grown)

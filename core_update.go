@@ -287,7 +287,7 @@ func (tx *Tx) call(fn func(*Tx) error) (err error) {
 	defer guard("the callback", &err)
 	tx.callback = fn
 	if err := fn(tx); err != nil {
-		return answer(tx.ctx, "", "", err, tx.failed)
+		return refusalOfCallback(tx.ctx, "", "", err, tx.failed)
 	}
 	return nil
 }
@@ -345,7 +345,9 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 	actor := cmp.Or(tx.opt.actor, o.actor)
 	ack, found, err := m.findKey(o.key, actor, 0)
 	if found && err == nil {
-		tx.before, tx.keyed, err = ack, m, errDone
+		tx.before = ack
+		tx.keyed = m
+		err = errDone
 	}
 	if err != nil {
 		return nil, err
@@ -448,6 +450,8 @@ func (d *draft) setJoint(joint bool) error {
 			snaps[0].Bytes = s.Append(nil, d.m.key)
 		}
 	}
-	d.h.Digest, d.h.Bytes, d.made.size = digest, d.h.Bytes+grown, d.made.size+int64(grown)
+	d.h.Digest = digest
+	d.h.Bytes = d.h.Bytes + grown
+	d.made.size = d.made.size + int64(grown)
 	return nil
 }

@@ -181,7 +181,9 @@ func (p *recordPage) full() bool {
 
 func (p *recordPage) reset(limit int) {
 	clear(p.records)
-	p.records, p.bytes, p.limit = p.records[:0], 0, limit
+	p.records = p.records[:0]
+	p.bytes = 0
+	p.limit = limit
 }
 
 // parseFeedRecord parses the envelope of a record from the engine's feed. It also returns an
@@ -242,7 +244,9 @@ func (db *DB) appendPosition(b []byte, pos uint64) []byte {
 		if gave&(gave-1) == 0 {
 			list(era, end)
 		}
-		oldest, oldestEnd, end = era, end, era.After
+		oldest = era
+		oldestEnd = end
+		end = era.After
 	}
 	if gave&(gave-1) != 0 {
 		list(oldest, oldestEnd)
@@ -412,7 +416,9 @@ func (w *watcher) read(ctx context.Context, yield func(AnyRecord, error) bool) (
 		return false, nil
 	}
 	if err == nil {
-		w.number, w.after, w.previous = log.version.number, max(w.after, log.top), log.previous
+		w.number = log.version.number
+		w.after = max(w.after, log.top)
+		w.previous = log.previous
 	}
 	return seen, err
 }

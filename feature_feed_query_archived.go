@@ -17,7 +17,9 @@ import (
 func (db *DB) findWithArchived(ctx context.Context, q Query) (page Page[AnyRecord], err error) {
 	log := db.logOf(db.kinds.any(q.Kind), q.ID)
 	q.Kind = log.kind.name // The caller may have listed the machine under a former name of its kind.
-	q.Limit, q.Newest, q.Cursor = math.MaxInt32, false, ""
+	q.Limit = math.MaxInt32
+	q.Newest = false
+	q.Cursor = ""
 	err = retryRewritten(ctx, func() error {
 		c := pageCollector{db: db, q: &q, decode: db.decodeRecord}
 		head, h, err := log.readHead(ctx)

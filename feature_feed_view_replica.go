@@ -83,7 +83,9 @@ func (s *replicaSource) copy(watchers int) (r bridge.Replica, err error) {
 	if r.State == nil && encoded != nil {
 		r.State, err = s.kind.decode(encoded)
 	}
-	r.Seq, r.Digest, r.Origin = s.seq, s.digest, s.origin
+	r.Seq = s.seq
+	r.Digest = s.digest
+	r.Origin = s.origin
 	return r, outward(err)
 }
 
@@ -142,7 +144,10 @@ func (s *replicaSource) advance(r *bridge.Replica) bool {
 		return false
 	}
 	*marks, r.Marks = p.marks, marks
-	r.State, r.Seq, r.Digest, r.Unwalked = p.st, s.seq, digest, p.unwalked
+	r.State = p.st
+	r.Seq = s.seq
+	r.Digest = digest
+	r.Unwalked = p.unwalked
 	return s.suspect == nil || s.confirms(r)
 }
 

@@ -161,7 +161,9 @@ func (u *unarchiver) get(ctx context.Context, base *record.Snapshot) (s *archive
 // putBack stores the records of segment s in the log again, in front of the current base. The log
 // then starts where the segment starts.
 func (u *unarchiver) putBack(ctx context.Context, seen logVersion, base *record.Snapshot, s *archive.Segment) error {
-	log, ack, size := u.db.logOf(u.kind, u.id), newAck(opUnarchive, time.Now()), int64(0)
+	log := u.db.logOf(u.kind, u.id)
+	ack := newAck(opUnarchive, time.Now())
+	size := int64(0)
 	queue := func(ctx context.Context, m *machine) (*Ack, error) {
 		head, h, err := log.readHead(ctx)
 		if err != nil {

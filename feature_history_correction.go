@@ -148,7 +148,9 @@ func (c *correction) readLog(ctx context.Context, log storedLog) error {
 
 // replayTo replays the records from the base up to the given one.
 func (c *correction) replayTo(ctx context.Context, log storedLog, to uint64) error {
-	c.replay, c.version, c.deleted = replay{kind: c.kind, id: c.id}, c.base.Version, c.base.Deleted
+	c.replay = replay{kind: c.kind, id: c.id}
+	c.version = c.base.Version
+	c.deleted = c.base.Deleted
 	if err := c.replay.start(&c.base); err != nil {
 		return err
 	}

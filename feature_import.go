@@ -82,8 +82,16 @@ func (d importer) fill(ctx context.Context) error {
 	}
 	r.OtherRules = r.History && !k.sameRules(version)
 	env := d.envelope(r.Name)
-	env.Version, env.Reason, env.Mark, env.Error, env.Report, env.Payload = version, r.Reason, r.Mark, r.Error, r.Report, r.Payload
-	env.Joint, env.Postponed, env.KeyActor, env.Assigned = r.Joint, r.Postponed, r.KeyActor, r.Assigned
+	env.Version = version
+	env.Reason = r.Reason
+	env.Mark = r.Mark
+	env.Error = r.Error
+	env.Report = r.Report
+	env.Payload = r.Payload
+	env.Joint = r.Joint
+	env.Postponed = r.Postponed
+	env.KeyActor = r.KeyActor
+	env.Assigned = r.Assigned
 	env.Separate = env.Separate && r.Separate
 	if r.History { // Versions may have different names for the same phase.
 		env.From = cmp.Or(r.From, env.From)

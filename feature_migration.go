@@ -350,7 +350,9 @@ func (m *migrator) tryUp(ctx context.Context, u *upcaster, r *rebuiltState) (*Ma
 		down, err := u.downcast(r.seq, c.From, now)
 		c.FieldsOnly = err != nil
 		if err == nil {
-			seq, version, old = r.seq, r.head.Version, down
+			seq = r.seq
+			version = r.head.Version
+			old = down
 		}
 	}
 	up, err := u.state(seq, version, old)

@@ -60,9 +60,13 @@ func (m *migrator) restoreNewer(d *draft, n *record.Newer) error {
 	}
 	cause := fmt.Sprintf(record.CauseMigrated, unpackVersion(d.h.Version), k.version) + record.CauseCanceled + record.CauseRestored + strconv.FormatUint(n.Seq, 10)
 	d.setOptions(m.writeOptions(cause))
-	env, then, resumed := d.envelope(replacedName), d.h, resumption{enc: k.shown(enc)}
+	env := d.envelope(replacedName)
+	then := d.h
+	resumed := resumption{enc: k.shown(enc)}
 	env.Reason = reasonMigrated
-	then.Deleted, then.Updated, then.Timing = false, n.Active+n.Timing.Idle, n.Timing
+	then.Deleted = false
+	then.Updated = n.Active + n.Timing.Idle
+	then.Timing = n.Timing
 	if then.Phase, err = k.phaseOf(k.value(st)); err != nil {
 		return err
 	}

@@ -224,7 +224,10 @@ func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, e
 	d.beginOlder(m.olderPhase(ctx, u, &old, st))
 	deleted := d.h.Deleted
 	env := d.envelope(replacedName)
-	env.Version, env.Reason, env.Payload, env.Newer = old.version, reasonMigrated, old.state, newer
+	env.Version = old.version
+	env.Reason = reasonMigrated
+	env.Payload = old.state
+	env.Newer = newer
 	if c.TakenBack > 0 { // Kind.Resume cannot change the state of an older version.
 		env.Postponed = d.restartClock(&rebuiltState{seq: old.seq, head: old.head, st: st})
 	}
@@ -312,7 +315,9 @@ func (m *migrator) olderState(ctx context.Context, u *upcaster, c *MachineChange
 			p.later = 1
 		}
 	}
-	c.Restored, c.TakenBack, c.Deleted = p.seq, p.later, p.state == nil
+	c.Restored = p.seq
+	c.TakenBack = p.later
+	c.Deleted = p.state == nil
 	why := fmt.Errorf("the records were written by version %s", m.kind.version)
 	if c.Deleted {
 		why = fmt.Errorf("no state of version %s is kept, so the machine would be deleted", m.opt.To)
@@ -468,7 +473,11 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 				migrated++
 			}
 		case env.Version <= version:
-			found, deleted, p.seq, p.version, p.state = true, env.Name == deletedName, e.Seq, env.Version, nil
+			found = true
+			deleted = env.Name == deletedName
+			p.seq = e.Seq
+			p.version = env.Version
+			p.state = nil
 			p.phase, p.uncertain = env.To, env.Newer != nil
 			if p.head.Snapshot != e.Seq {
 				p.head = record.Head{Created: p.head.Created, Phase: env.To, Version: env.Version}

@@ -102,7 +102,9 @@ func (k *kind) assign(ctx context.Context, before []byte, q *repair.Request, r *
 	case k.untyped():
 		return nil, fmt.Errorf("%w: the game's Go types are needed to compute its phase, labels and deadline: run this command while the server is running, or from your own binary, with cli.KeepKind", ErrUnsupported)
 	case k.patched != nil:
-		t.Graph, t.Normalize, t.Go = true, k.patched.Normalize, k.patched.Type
+		t.Graph = true
+		t.Normalize = k.patched.Normalize
+		t.Go = k.patched.Type
 	}
 	game := fmt.Sprint(r.Game.Created, r.Game.Life)
 	if q.If != "" {

@@ -172,7 +172,9 @@ var errNewlyFinal = fmt.Errorf("%w: the machine's phase has only just become fin
 // confirm returns the head of the locked machine, or an error unless the machine is still as old as
 // the pass has found it, and is finished according to the current code.
 func (p *expiredPurge) confirm(ctx context.Context, m *machine) (engine.Head, error) {
-	db, k, c := p.db, p.kind, p.machine
+	db := p.db
+	k := p.kind
+	c := p.machine
 	head, err := db.logAt(m.key).Head(ctx)
 	keyless := c.Interrupted && errors.Is(err, keystore.ErrNoKey)
 	switch {
@@ -230,7 +232,9 @@ func (p *expiredPurge) currentPhase(st *any) (_ string, err error) {
 // finish implements retention.Purge.Finish. It does not call kind.removing: a new struct of package
 // keep that is about to take over the ID must still be saved.
 func (p *expiredPurge) finish(ctx context.Context) error {
-	db, k, id := p.db, p.kind, p.machine.ID
+	db := p.db
+	k := p.kind
+	id := p.machine.ID
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}

@@ -484,7 +484,10 @@ func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err e
 		}
 		if err == nil {
 			h.Seq, h.Updated = h.Seq+1, meta.Time
-			meta.Seq, meta.Name, meta.From, meta.To = h.Seq, t.name, h.Phase, h.Phase
+			meta.Seq = h.Seq
+			meta.Name = t.name
+			meta.From = h.Phase
+			meta.To = h.Phase
 			err = k.applyToCopy(h.ID, t, ev, k.value(st), &meta, new(walkMarks), false)
 		}
 		if err == nil {

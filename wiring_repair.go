@@ -153,7 +153,13 @@ func repairPoint(p repair.Point) Point {
 // clearRecord removes from rec what r specifies.
 func clearRecord(rec *AnyRecord, r *repair.Redaction) error {
 	if r.Actor {
-		rec.Actor, rec.Because, rec.Cause, rec.Correlation, rec.Key, rec.Tags, rec.Error = "", "", "", "", "", nil, ""
+		rec.Actor = ""
+		rec.Because = ""
+		rec.Cause = ""
+		rec.Correlation = ""
+		rec.Key = ""
+		rec.Tags = nil
+		rec.Error = ""
 	}
 	doc, err := codec.Normalize(rec.Event)
 	if err != nil {

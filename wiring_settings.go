@@ -160,7 +160,10 @@ func (c *configuration) apply(s *settings.Setting) (sets string, err error) {
 		if !ok {
 			return "", fmt.Errorf("use one of %q", presetNames())
 		}
-		c.o.Strategy, c.o.Snapshot, c.o.Retention, c.o.Cache = p.Strategy, p.Snapshot, p.Retention, p.Cache
+		c.o.Strategy = p.Strategy
+		c.o.Snapshot = p.Snapshot
+		c.o.Retention = p.Retention
+		c.o.Cache = p.Cache
 		return "", nil
 	case "recovery.strategies":
 		return "RecoverPartial", c.recoveryStrategies(s)

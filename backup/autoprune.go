@@ -43,7 +43,9 @@ func (c *copier) prune(ctx context.Context, f *finder) {
 // looks for them only when a full copy has expired, or when Options.maxCopyAge has passed since it
 // last looked.
 func (c *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err error) {
-	quiet, o, state := c.client.OnFailure(nil), &c.backup.opt, &c.pruning
+	quiet := c.client.OnFailure(nil)
+	o := &c.backup.opt
+	state := &c.pruning
 	if f == nil {
 		if f, err = newFinder(ctx, quiet); err != nil {
 			return Pruned{}, err

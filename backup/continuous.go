@@ -78,7 +78,9 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 		log = slog.New(slog.DiscardHandler)
 	}
 	c := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
-	c.client, c.flush, c.stop = continuous.NewClient(c.opt.Target).OnFailure(c.failed), make(chan struct{}, 1), func() {}
+	c.client = continuous.NewClient(c.opt.Target).OnFailure(c.failed)
+	c.flush = make(chan struct{}, 1)
+	c.stop = func() {}
 	c.client.OnLost, c.checkNow = c.failed, make(chan struct{}, 1)
 	c.writer.backup, c.writer.joins = c, newJoiner(&c.writer)
 	unexported.Set[continuous.RequestCopy](&c.requestSlot, c.requestCopy)

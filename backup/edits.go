@@ -30,7 +30,9 @@ type tailSwitch struct {
 // write was a record or an edit, so add records no switch for them.
 func (t *tails) add(c *engine.Change, repeated uint64) {
 	advanced := c.Pos > t.pos
-	t.last, t.pos, t.lsn = c.Number, c.Pos, c.LSN
+	t.last = c.Number
+	t.pos = c.Pos
+	t.lsn = c.LSN
 	if c.Number <= repeated+1 || (!advanced && !c.Edit) {
 		return
 	}

@@ -90,7 +90,9 @@ func (c *copier) make(ctx context.Context) error {
 	b.mu.Lock()
 	b.copied = max(b.copied, report.Change)
 	b.stats.Copies++
-	b.stats.Copy, b.stats.Checked, b.stats.CopyError = report.Time, report.Time, ""
+	b.stats.Copy = report.Time
+	b.stats.Checked = report.Time
+	b.stats.CopyError = ""
 	for _, stored := range requests {
 		close(stored)
 	}

@@ -22,12 +22,17 @@ func (p *packed) add(c *engine.Change) {
 	h, at := &p.header, continuous.StoredTime(c.Time)
 	if len(p.body) == 0 {
 		p.body = append(p.body, make([]byte, continuous.HeaderRoom)...)
-		h.First, h.From, p.began = c.Number, at, c.Time
+		h.First = c.Number
+		h.From = at
+		p.began = c.Time
 	}
 	if at.Before(h.From) {
 		h.From = at
 	}
-	h.Last, h.LSN, h.Pos, h.To = c.Number, c.LSN, c.Pos, at
+	h.Last = c.Number
+	h.LSN = c.LSN
+	h.Pos = c.Pos
+	h.To = at
 	p.body = continuous.AppendChange(p.body, c, at)
 }
 
@@ -51,7 +56,10 @@ func (p *packed) join(next *packed) {
 		return
 	}
 	h := &p.header
-	h.Last, h.LSN, h.Pos, h.To = next.header.Last, next.header.LSN, next.header.Pos, next.header.To
+	h.Last = next.header.Last
+	h.LSN = next.header.LSN
+	h.Pos = next.header.Pos
+	h.To = next.header.To
 	if next.header.From.Before(h.From) {
 		h.From = next.header.From
 	}

@@ -369,7 +369,10 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 	r.logErr, r.applied = nil, target{g: way.g, change: h.Change}
 	r.last = &Moment{Generation: way.g.Name, Pos: h.Pos, Time: h.Time}
 	r.before = r.last
-	r.report.Copy, r.report.Machines, r.report.Bytes, r.report.Changes = h.Time, h.Machines, h.Bytes, 0
+	r.report.Copy = h.Time
+	r.report.Machines = h.Machines
+	r.report.Bytes = h.Bytes
+	r.report.Changes = 0
 	if len(way.log) > 0 {
 		applied, err := bolt.Apply(ctx, to.Name(), &r.opt, r.changes(ctx, log), way.until)
 		if r.logErr != nil && ctx.Err() == nil {
@@ -385,7 +388,9 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 			r.last.Pos = applied.Pos
 			return &MomentError{Wanted: r.when, Why: errInside, Nearest: r.last}
 		}
-		r.report.Machines, r.report.Bytes, r.last.Pos = applied.Machines, applied.Bytes, applied.Pos
+		r.report.Machines = applied.Machines
+		r.report.Bytes = applied.Bytes
+		r.last.Pos = applied.Pos
 	}
 	r.report.Moment = *r.last
 	return nil

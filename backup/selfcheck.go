@@ -149,7 +149,9 @@ func (c *copier) checkCopy(ctx context.Context, way *route, there map[string]boo
 		if h.Object != continuous.CopyObject { // Format 1 does not record edits.
 			h.Edited = h.Time
 		}
-		b.name, b.header, b.chunks = way.g.Object(way.copy.Name()), h, chunks
+		b.name = way.g.Object(way.copy.Name())
+		b.header = h
+		b.chunks = chunks
 	}
 	if name := b.header.MissingChunk(b.chunks, there); name != "" {
 		return fmt.Errorf("%s: %w", name, fs.ErrNotExist)

@@ -107,7 +107,13 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 	// Clear the options that apply to opening the file, which is already open, or that cause
 	// writes. Reads return their errors, so there is no need to log them too.
 	o.Logger = slog.New(slog.DiscardHandler)
-	o.Engine, o.ReadOnly, o.Encryption, o.HideIDs, o.Backup, o.Mirrors, o.VacuumAtOpen = eng, true, nil, false, backup.Options{}, nil, 0
+	o.Engine = eng
+	o.ReadOnly = true
+	o.Encryption = nil
+	o.HideIDs = false
+	o.Backup = backup.Options{}
+	o.Mirrors = nil
+	o.VacuumAtOpen = 0
 	c.quiet(o, path)
 	if d.DB, err = savepoint.Open(path, o); err != nil {
 		return nil, errors.Join(err, eng.Close())
@@ -144,7 +150,11 @@ func (d *database) dial(ctx context.Context, path string) (engine.Engine, error)
 // quiet changes o to disable the database's background work, such as scrubs and retention, so that
 // a command does only what it was asked to do.
 func (c *call) quiet(o *savepoint.Options, path string) {
-	o.ScrubEvery, o.RetainEvery, o.NoVerify, o.NoRecoverAll, o.Hooks = -1, -1, true, true, c.hooks
+	o.ScrubEvery = -1
+	o.RetainEvery = -1
+	o.NoVerify = true
+	o.NoRecoverAll = true
+	o.Hooks = c.hooks
 	if o.Archive == nil {
 		o.Archive, _ = localArchive(path)
 	}

@@ -66,7 +66,10 @@ func (c *call) printExpiry(all []report.Expiring, skipped []string) {
 		c.printJSON(append([]report.Expiring{}, all...))
 		return
 	}
-	purged, segments, snapshots, later := 0, 0, 0, false
+	purged := 0
+	segments := 0
+	snapshots := 0
+	later := false
 	for _, m := range all {
 		what := term.Count(m.Snapshots, "snapshot")
 		if m.Purged {
@@ -77,7 +80,9 @@ func (c *call) printExpiry(all []report.Expiring, skipped []string) {
 		if m.Later {
 			what += " (later)"
 		}
-		segments, snapshots, later = segments+m.Segments, snapshots+m.Snapshots, later || m.Later
+		segments = segments + m.Segments
+		snapshots = snapshots + m.Snapshots
+		later = later || m.Later
 		fmt.Fprintf(c.out, "%s/%s: %s\n", term.Printable(m.Kind), term.Printable(m.ID), what)
 	}
 	fmt.Fprintf(c.out, "%s, %s and %s would be deleted\n", term.Count(purged, "machine"), term.Count(segments, "archived segment"), term.Count(snapshots, "snapshot"))

@@ -150,7 +150,9 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	}
 	// A machine must stay in memory while its records have a version that the application cannot
 	// load.
-	o.Cache.Off, o.Cache.Machines, o.Cache.TTL = false, 0, -1
+	o.Cache.Off = false
+	o.Cache.Machines = 0
+	o.Cache.TTL = -1
 	if o.Cache.Bytes > 0 {
 		o.Cache.Bytes = max(o.Cache.Bytes, 32<<20)
 	}
@@ -293,7 +295,10 @@ func (i *importer) advance() { i.line, i.lineErr, _ = i.next() }
 // identified, because a database does not store which records were written together. The only safe
 // place to stop is therefore the end of the export.
 func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savepoint.Options) error {
-	from, records, drawn, unchecked := i.line.Number, i.records, i.drawn, i.unchecked
+	from := i.line.Number
+	records := i.records
+	drawn := i.drawn
+	unchecked := i.unchecked
 	// An export of a kind under SnapshotOnly has records if the kind had another strategy before.
 	// They stay records until the machine's next write, as in the original.
 	i.snapshotOnly, i.strategy = map[string]bool{}, o.Strategy
@@ -305,7 +310,9 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 		return i.changed, err
 	})
 	if err != nil {
-		i.records, i.drawn, i.unchecked = records, drawn, unchecked
+		i.records = records
+		i.drawn = drawn
+		i.unchecked = unchecked
 		return fmt.Errorf("%w\nnothing from line %d on was imported", err, from)
 	}
 	return nil
@@ -315,7 +322,9 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 // line that comes from an export.
 func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) error {
 	i.db, i.kinds, i.seen = db, map[string]machines{}, map[machineName]*importedMachine{}
-	i.paged, i.changed, i.populated = nil, false, map[string]bool{}
+	i.paged = nil
+	i.changed = false
+	i.populated = map[string]bool{}
 	for ; i.line != nil && !(untilExport && i.line.History); i.advance() {
 		l, err := i.line, i.lineErr
 		if err == nil {
@@ -435,7 +444,9 @@ func (i *importer) machine(ctx context.Context, l *jsonl.Line) (*importedMachine
 	if err != nil {
 		return nil, err
 	}
-	m.had, m.latest, m.base = head.Seq, head.Seq, base
+	m.had = head.Seq
+	m.latest = head.Seq
+	m.base = base
 	m.confirmed = head.Seq
 	m.created, m.updated = head.Created.UnixMicro(), head.Updated.UnixMicro()
 	i.seen[name], i.names[name] = m, true
@@ -483,7 +494,9 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 		l.Time = time.Now().UnixMicro()
 	}
 	l.Mark = l.MarkAt(m.at)
-	l.After, l.Seq, l.Unknown = m.latest, m.at, m.unknown
+	l.After = m.latest
+	l.Seq = m.at
+	l.Unknown = m.unknown
 	l.Confirmed = m.confirmed
 	hasState := l.Payload != nil && (l.Name == record.Replaced || l.Name == jsonl.SnapshotName)
 	l.Prunable = i.snapshotOnly[m.named()]
@@ -495,7 +508,9 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 	if !drew && l.Seed != nil {
 		i.drawn++
 	}
-	m.latest, m.unknown, i.changed = m.at, l.Unknown, true
+	m.latest = m.at
+	m.unknown = l.Unknown
+	i.changed = true
 	m.exported = m.exported || l.History
 	m.unverified = l.History && (m.unverified || l.Differs || l.OtherRules)
 	if hasState {

@@ -38,7 +38,9 @@ func (i *importer) place(ctx context.Context, m *importedMachine, l *jsonl.Line)
 		at = m.at + l.Seq - m.line
 	}
 	if err == nil {
-		m.line, m.at, m.last = l.Seq, at, l.Number
+		m.line = l.Seq
+		m.at = at
+		m.last = l.Number
 	}
 	return err
 }

@@ -173,7 +173,9 @@ func checkRules(ctx context.Context, c *call, path string) error {
 func printViolations(ctx context.Context, c *call, d *database, rules *invariant.Rules) (failed error) {
 	const shown = 10
 	list, byRule := jsonList{c: c}, map[string]int{}
-	last, wrong, hidden := "", 0, 0
+	last := ""
+	wrong := 0
+	hidden := 0
 	for v, err := range rules.Check(ctx, d.DB, savepoint.ListOptions{}) {
 		if err != nil {
 			if failed != nil {

@@ -16,7 +16,9 @@ import (
 )
 
 func lsCommand() *command {
-	o, since, until := lsOptions{}, timeFlag{}, timeFlag{ahead: true}
+	o := lsOptions{}
+	since := timeFlag{}
+	until := timeFlag{ahead: true}
 	return &command{name: "ls", args: "<file.db> [kind]", group: groupInspect, summary: "list machines", opens: true,
 		text: `
 List the machines in a file, or those of one kind, sorted by name. Each line

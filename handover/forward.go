@@ -52,7 +52,9 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	proxy := httputil.ReverseProxy{
 		Transport: transport,
 		Rewrite: func(r *httputil.ProxyRequest) { // It undoes what is right only for a visible proxy.
-			r.Out.URL.Scheme, r.Out.URL.Host, r.Out.URL.RawQuery = "http", "successor", r.In.URL.RawQuery
+			r.Out.URL.Scheme = "http"
+			r.Out.URL.Host = "successor"
+			r.Out.URL.RawQuery = r.In.URL.RawQuery
 			r.Out.Header = r.In.Header.Clone()
 			r.Out.Trailer = r.In.Trailer // The server fills in this map at the end of the body.
 			if r.Out.Body != nil && r.In.ProtoMajor == 2 {
@@ -214,7 +216,9 @@ func (c *relayedConn) restore(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).EnableFullDuplex() // The server supports it.
 	}
 	if major, minor, ok := http.ParseHTTPVersion(proto); ok {
-		r.Proto, r.ProtoMajor, r.ProtoMinor = proto, major, minor
+		r.Proto = proto
+		r.ProtoMajor = major
+		r.ProtoMinor = minor
 	}
 }
 

@@ -51,7 +51,10 @@ func (p *process) rehearse(ctx context.Context, old *peer, found *rehearsal.Repo
 	// The Backup option stays set, because the location of the archive comes from the backup's URL.
 	// A read-only database does not write to the backup.
 	o := *p.DB
-	o.ReadOnly, o.AdoptCopy, o.ScrubEvery, o.VacuumAtOpen = true, false, -1, 0
+	o.ReadOnly = true
+	o.AdoptCopy = false
+	o.ScrubEvery = -1
+	o.VacuumAtOpen = 0
 	o.Hooks, o.Mirrors = nil, nil
 	db, err := savepoint.OpenContext(ctx, filepath.Join(dir.Path, extractName), &o)
 	if err != nil {

@@ -69,7 +69,9 @@ func (q *request) serve(h http.Handler, r *http.Request) (repeat bool) {
 	}()
 	h.ServeHTTP(q, inner)
 	q.gate.mu.Lock()
-	ended, responded, retiredStream := q.ended, q.responded, q.retired && q.stream && q.hijacked == nil
+	ended := q.ended
+	responded := q.responded
+	retiredStream := q.retired && q.stream && q.hijacked == nil
 	midway := q.midway && !q.stream
 	q.gate.mu.Unlock()
 	switch {

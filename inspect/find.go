@@ -98,7 +98,9 @@ func (h *handler) findRecords(ctx context.Context, f *finding) error {
 // findStates searches by replaying the game. If the replay fails, it resumes at the next stored
 // state.
 func (h *handler) findStates(ctx context.Context, f *finding, conditions where) error {
-	kind, id, base := f.head.Kind, f.head.ID, h.base(ctx, &f.head)
+	kind := f.head.Kind
+	id := f.head.ID
+	base := h.base(ctx, &f.head)
 	var start time.Time
 	texts := display.NewReader(h.db)
 	for from := f.To; from <= f.head.Seq && f.To < f.head.Seq; from = h.storedAfter(ctx, &f.head, max(from, f.To)) {

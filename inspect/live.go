@@ -86,7 +86,10 @@ func (h *handler) beat(ctx context.Context) (fresh, current []event, err error) 
 			current = append(current, old)
 		}
 	}
-	p.at, p.stats, p.fresh, p.current = now, stats, fresh, current
+	p.at = now
+	p.stats = stats
+	p.fresh = fresh
+	p.current = current
 	return fresh, current, nil
 }
 
@@ -126,7 +129,9 @@ func sampleOf(before, now *report.Stats, at time.Time, seconds float64) sample {
 // quantile, such as 0.99. all is the number of operations, and within[i] is the number that took at
 // most histogram.Bounds[i].
 func quantile(within []int64, all int64, part float64) float64 {
-	want, low, below := part*float64(all), 0.0, 0.0
+	want := part * float64(all)
+	low := 0.0
+	below := 0.0
 	if all <= 0 {
 		return 0
 	}

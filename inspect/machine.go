@@ -112,7 +112,9 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	b, given, drawing := []byte(`{"states":[`), 0, time.Duration(0)
+	b := []byte(`{"states":[`)
+	given := 0
+	drawing := time.Duration(0)
 	texts := display.NewReader(h.db)
 	for st, err := range h.statesFrom(r.Context(), texts, q, at.Point) {
 		switch {
@@ -161,7 +163,10 @@ func (h *handler) appendPoint(ctx context.Context, texts *display.Reader, b []by
 	head.Seq += head.Behind
 	rec, ok := h.record(ctx, texts, st.Kind, st.ID, head.Seq)
 	if ok && head.Behind > 0 {
-		head.Pos, head.Phase, head.Version, head.Updated = rec.Pos, rec.To, rec.Version, rec.Time
+		head.Pos = rec.Pos
+		head.Phase = rec.To
+		head.Version = rec.Version
+		head.Updated = rec.Time
 	}
 	if st.Seq == 0 && head.Behind > 0 { // the state is from before the first record
 		latest, _ := h.head(ctx, st.Kind, st.ID)

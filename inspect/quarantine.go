@@ -24,7 +24,9 @@ type diagnosis struct {
 // a dry run of Recover, because that would lock the machine, call the application's hooks, and
 // might restore an entire backup.
 func (h *handler) quarantine(w http.ResponseWriter, r *http.Request) error {
-	ctx, kind, id := r.Context(), r.URL.Query().Get("kind"), r.URL.Query().Get("id")
+	ctx := r.Context()
+	kind := r.URL.Query().Get("kind")
+	id := r.URL.Query().Get("id")
 	head, ok := h.head(ctx, kind, id)
 	if !ok {
 		return h.missing(ctx, kind, id)

@@ -124,7 +124,9 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	if q.Get("as") != "" {
 		return wrongf("a download contains data that players may not see: omit the parameter as, or use the machine endpoint")
 	}
-	b, damaged, texts := []byte("{"), []any{}, display.NewReader(h.db)
+	b := []byte("{")
+	damaged := []any{}
+	texts := display.NewReader(h.db)
 	if query.ID != "" {
 		at, err := parsePoint(q.Get("at"))
 		if err != nil {

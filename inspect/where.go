@@ -58,7 +58,9 @@ func parseWhere(text string) (w where, err error) {
 		path, rest, err := fieldpath.CutCondition(text)
 		m := term.FindStringSubmatch(rest)
 		if name := bareName.FindString(text); name != "" && (err != nil || m == nil) {
-			path, rest, err = fieldpath.Dotted(name), text[len(name):], nil
+			path = fieldpath.Dotted(name)
+			rest = text[len(name):]
+			err = nil
 			m = term.FindStringSubmatch(rest)
 		}
 		if err != nil || m == nil {
@@ -122,7 +124,9 @@ func (w where) unknown() []string {
 }
 
 func (c *condition) holds(state map[string]any) bool {
-	there, match, now := false, false, map[string]any{}
+	there := false
+	match := false
+	now := map[string]any{}
 	c.values(state, func(path []step, v any) {
 		there = true
 		if c.op == changed {

@@ -182,7 +182,9 @@ func (l *learner) read(ctx context.Context, i int, fn func(*state) error) error 
 // study is like read, but also passes fn a frame for each state. It adds the machine and its states
 // to the counts in l.rules, so it must be called only once per machine.
 func (l *learner) study(ctx context.Context, i int, fn func(*state, *frame) error) error {
-	frames, optional, states := framer{terms: l.terms}, make([]bool, len(l.terms.all)), 0
+	frames := framer{terms: l.terms}
+	optional := make([]bool, len(l.terms.all))
+	states := 0
 	err := l.read(ctx, i, func(s *state) error {
 		f := frames.frame(s)
 		for j, t := range l.terms.all {
@@ -348,7 +350,9 @@ func (t *trial) see(claims []*learned, s *state, f *frame) {
 		if r.empty() {
 			continue
 		}
-		e, miss, covered := &t.evidence[i], c.miss(r), c.when.covers(f.cell)
+		e := &t.evidence[i]
+		miss := c.miss(r)
+		covered := c.when.covers(f.cell)
 		near := example{miss, t.machine, "outside the condition"}
 		if covered {
 			e.states, near.text = e.states+1, "at the limit"

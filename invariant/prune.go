@@ -320,7 +320,9 @@ func ruleOf(group []*learned) Rule {
 	var parts []*claim
 	e := group[0].evidence
 	for _, c := range group {
-		parts, e.machines, e.states = append(parts, &c.claim), min(e.machines, c.machines), min(e.states, c.states)
+		parts = append(parts, &c.claim)
+		e.machines = min(e.machines, c.machines)
+		e.states = min(e.states, c.states)
 		if c.nearest.before(e.nearest) {
 			e.nearest = c.nearest
 		}

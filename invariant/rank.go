@@ -37,7 +37,9 @@ func rank(claims []*learned, tested support) []Rule {
 	groups := merge(claims)
 	strongest := slices.Clone(groups)
 	slices.SortStableFunc(strongest, func(a, b []*learned) int { return compareStrength(a[0], b[0]) })
-	rules, room, core := []Rule{}, corePerTopic, map[*learned]bool{}
+	rules := []Rule{}
+	room := corePerTopic
+	core := map[*learned]bool{}
 	for _, group := range strongest {
 		first := group[0]
 		if room[first.topic] > 0 && (first.topic != topicOneEvent || len(group) <= maxCoreFields) {

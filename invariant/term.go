@@ -144,7 +144,9 @@ func (f *frame) set(ts *terms, doc map[string]any, c cell) *frame {
 	for i := range f.columns {
 		f.columns[i].filled = false
 	}
-	f.doc, f.cell, f.before = doc, c, nil
+	f.doc = doc
+	f.cell = c
+	f.before = nil
 	return f
 }
 

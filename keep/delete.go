@@ -108,7 +108,10 @@ func (v *saving) storeLastMoves(m *savepoint.Machine[Document]) error {
 // storeLastMove adds *field to the history, if it is due and not stored yet. It then restores what
 // it found: the deletion, or the game that has taken the ID since.
 func (v *saving) storeLastMove(m *savepoint.Machine[Document], field **lastMove) (err error) {
-	s, r, b, doc := v.store, v.store.typ.rooms, v.binding, *v.buf
+	s := v.store
+	r := v.store.typ.rooms
+	b := v.binding
+	doc := *v.buf
 	late := field == &b.lateMove
 	var move *lastMove
 	var allowed, first bool

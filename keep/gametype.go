@@ -118,8 +118,13 @@ func (g *gameType) machines(repairs bool) savepoint.Kind[Document] {
 		Rooms: g.rooms, Removing: g.rooms.removing, Purged: g.rooms.purged, Changed: g.rooms.changed,
 		CheckRepair: g.rooms.checkRepair, Unsaved: g.rooms.unsavedGames, Corrected: g.rooms.correct, Closed: g.rooms.closed,
 	}, g.metaOf)
-	k.Version, k.FormerNames, k.Final, k.FinalAsStored = g.Version, g.FormerNames, g.Final, g.FinalAsStored
-	k.Snapshot, k.Retention, k.Erasable = g.Snapshot, g.Retention, g.Erasable
+	k.Version = g.Version
+	k.FormerNames = g.FormerNames
+	k.Final = g.Final
+	k.FinalAsStored = g.FinalAsStored
+	k.Snapshot = g.Snapshot
+	k.Retention = g.Retention
+	k.Erasable = g.Erasable
 	for _, m := range g.migrations {
 		k.Migrations = append(k.Migrations, m.Migration)
 	}

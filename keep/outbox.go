@@ -98,7 +98,9 @@ func (o *outbox) reset() {
 	if o.emptied != nil {
 		close(o.emptied)
 	}
-	o.waiting, o.overflow, o.emptied = nil, 0, nil
+	o.waiting = nil
+	o.overflow = 0
+	o.emptied = nil
 }
 
 // whenEmpty returns a channel that is closed once no send function is waiting.

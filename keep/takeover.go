@@ -33,7 +33,9 @@ func (v *saving) takeOver(m *savepoint.Machine[Document], doc []byte) error {
 // warnOfTakeover logs that the game in m is being replaced by doc, if that undoes a repair, or if
 // this process has neither played the game nor seen that it is finished.
 func (v *saving) warnOfTakeover(m *savepoint.Machine[Document], doc []byte) {
-	s, b, head := v.store, v.binding, m.Head()
+	s := v.store
+	b := v.binding
+	head := m.Head()
 	known, finished := !s.shared && head.Updated.After(s.typ.rooms.since), s.typ.finished(m.State().current())
 	var repaired bool
 	s.typ.rooms.locked(func() {

@@ -157,7 +157,9 @@ func (r *run) begin(ctx context.Context) error {
 	if err := r.source.Save(ctx, from); err != nil {
 		return err
 	}
-	r.saved, r.done, r.read = from, from, from
+	r.saved = from
+	r.done = from
+	r.read = from
 	r.unsaved = 0
 	r.nextSave = time.Time{}
 	r.saveFailed = false

@@ -31,7 +31,12 @@ func survives[S any](k savepoint.Kind[S], old *golden) (problems []string) {
 		return []string{err.Error()}
 	}
 	// The generated values are only read. Remove the kind's rules, which could reject them.
-	k.New, k.Phase, k.Legal, k.Validate, k.Final, k.SnapshotWhen = nil, nil, nil, nil, nil, nil
+	k.New = nil
+	k.Phase = nil
+	k.Legal = nil
+	k.Validate = nil
+	k.Final = nil
+	k.SnapshotWhen = nil
 	k.Strategy, k.Retention = savepoint.EventSourced, savepoint.RetentionPolicy{}
 	db, err := savepoint.OpenContext(bridge.WithScratch(context.Background()), "golden", &savepoint.Options{Engine: e})
 	if err != nil {

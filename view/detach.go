@@ -63,7 +63,9 @@ func detachEach(n int, part func(int) reflect.Value, depth int) error {
 
 func detachMap(v reflect.Value, depth int) error {
 	t := v.Type()
-	m, key, elem := reflect.MakeMapWithSize(t, v.Len()), reflect.New(t.Key()).Elem(), reflect.New(t.Elem()).Elem()
+	m := reflect.MakeMapWithSize(t, v.Len())
+	key := reflect.New(t.Key()).Elem()
+	elem := reflect.New(t.Elem()).Elem()
 	for entries := v.MapRange(); entries.Next(); {
 		key.SetIterKey(entries)
 		elem.SetIterValue(entries)

@@ -154,7 +154,9 @@ func (a *applier) flush() error {
 		return err
 	}
 	e.counters = b.ledger.counters
-	a.entries, a.values, a.bytes = nil, nil, 0
+	a.entries = nil
+	a.values = nil
+	a.bytes = 0
 	return nil
 }
 

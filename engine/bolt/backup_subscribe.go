@@ -62,7 +62,9 @@ func subscribe(o *opening) error {
 	if e.opt.subscriber == nil || e.opt.readOnly || e.report.ReadOnly != nil {
 		return nil
 	}
-	e.changes.to, e.changes.logged, e.changes.lsn = e.opt.subscriber, e.journal != nil, o.last.checkpointed
+	e.changes.to = e.opt.subscriber
+	e.changes.logged = e.journal != nil
+	e.changes.lsn = o.last.checkpointed
 	state := []byte{changeValues}
 	err := e.view(func(tx *txn) error {
 		for _, t := range []*tree{&tx.meta, &tx.history} {
@@ -214,7 +216,9 @@ func cutStoredValue(b []byte) (v storedValue, rest []byte, err error) {
 	if len(b) < 2 {
 		return v, nil, errValues
 	}
-	v.op, v.bucket, b = b[0], b[1], b[2:]
+	v.op = b[0]
+	v.bucket = b[1]
+	b = b[2:]
 	for _, part := range []*[]byte{&v.key, &v.value} {
 		n, k := binary.Uvarint(b)
 		if k <= 0 || n > uint64(len(b)-k) {

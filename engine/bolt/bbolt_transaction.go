@@ -53,7 +53,9 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		return err
 	}
 	e.copies.beforeWrite()
-	committing, id, checked := false, uint64(0), bucketSum{}
+	committing := false
+	id := uint64(0)
+	checked := bucketSum{}
 	noted := e.vacuums.changed.noted()
 	err := e.broken("write", guarded(func() error {
 		tx, err := e.handle.begin(true)
@@ -62,7 +64,9 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		}
 		tx.keys = e.opt.keys
 		e.opt.seams.write()
-		id, tx.check, tx.noted = tx.id(), e.checks.current, noted
+		id = tx.id()
+		tx.check = e.checks.current
+		tx.noted = noted
 		tx.proof = e.proof
 		if e.journal != nil {
 			err = e.journal.checkNotMoved(tx)

@@ -122,6 +122,8 @@ func (b bridged) checkpoint(all bool) error {
 // openReleased opens a file that another server has just handed over. To open quickly, it defers
 // the checks as it would for a large file.
 func openReleased(path string, c config) (*Engine, error) {
-	c.released, c.fullCheckBytes, c.maxHeadsAtOpen = true, 1, 1
+	c.released = true
+	c.fullCheckBytes = 1
+	c.maxHeadsAtOpen = 1
 	return openWith(path, c)
 }

@@ -88,7 +88,9 @@ func (e *Engine) measureSystem(tx *txn, u *engine.Usage) error {
 	if _, err := f.Measure(tx.listRoot(), nil, int(f.Pages), &root); err != nil {
 		return err
 	}
-	u.FileBytes, u.PageBytes, u.Pages = info.Size(), f.Page, int64(f.Pages)
+	u.FileBytes = info.Size()
+	u.PageBytes = f.Page
+	u.Pages = int64(f.Pages)
 	u.FreePages, u.SystemPages = free, int64(len(metas))+list+root.Pages
 	return nil
 }
@@ -152,7 +154,10 @@ func (e *Engine) measureBucket(ctx context.Context, b *engine.Bucket) error {
 			return pageError(err)
 		}
 	}
-	b.Entries, b.KeyBytes, b.ValueBytes, b.Pages = u.Entries, u.KeyBytes, u.ValueBytes, u.Pages
+	b.Entries = u.Entries
+	b.KeyBytes = u.KeyBytes
+	b.ValueBytes = u.ValueBytes
+	b.Pages = u.Pages
 	return nil
 }
 

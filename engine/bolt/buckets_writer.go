@@ -30,7 +30,9 @@ var maxKept = threshold.New("bolt.maxKept", 1<<20, 256)
 // end drops the transaction, and buffers that have become too large to keep.
 func (w *bucketWriter) end() {
 	clear(w.keys)
-	w.tx, w.keys, w.values = nil, w.keys[:0], w.values[:0]
+	w.tx = nil
+	w.keys = w.keys[:0]
+	w.values = w.values[:0]
 	for _, b := range []*[]byte{&w.values, &w.payload, &w.scratch} {
 		if cap(*b) > maxKept {
 			*b = nil

@@ -60,7 +60,9 @@ func (p *proof) around(t *tree, key []byte) {
 	prover := provers.Get().(*pagecheck.Prover)
 	defer provers.Put(prover)
 	prover.File, prover.Map = p.file.pages(t.tx), t.tx.mapped()
-	prover.Branches, prover.Leaves, prover.Intact = p.branches, p.leaves, intact
+	prover.Branches = p.branches
+	prover.Leaves = p.leaves
+	prover.Intact = intact
 	leaf, err := prover.Around(root, key)
 	if err != nil {
 		panic(&unproven{pageError(err)})

@@ -131,7 +131,9 @@ func (p *checkpointParts) next() error {
 		return putJournalStateAhead(tx, j.journal.Load().State().Checkpointed, j.place.salt, done)
 	})
 	if err == nil {
-		j.ahead, p.left, p.snapshots = done, p.left[machines:], p.snapshots[snapshots:]
+		j.ahead = done
+		p.left = p.left[machines:]
+		p.snapshots = p.snapshots[snapshots:]
 	}
 	return err
 }

@@ -31,7 +31,9 @@ type batch struct {
 
 // init connects the parts of a new batch.
 func (b *batch) init(e *Engine) {
-	b.opt, b.dictionaries, b.reserve = &e.opt, &e.dictionaries, &e.reserve
+	b.opt = &e.opt
+	b.dictionaries = &e.dictionaries
+	b.reserve = &e.reserve
 	b.ledger.opt, b.ledger.path = &e.opt, e.path
 	b.buckets.opt = &e.opt
 	b.blocks.buckets, b.index.buckets = &b.buckets, &b.buckets
@@ -140,7 +142,9 @@ func (b *batch) planTrim(m *machineState) error {
 	if m.trimTo == 0 || m.before.number == 0 || m.before.number != m.head.number {
 		return nil
 	}
-	number, to, tx := m.head.number, m.trimTo, b.buckets.tx
+	number := m.head.number
+	to := m.trimTo
+	tx := b.buckets.tx
 	cur := tx.events.cursor()
 	k, _ := cur.before(appendValueAfter(b.buckets.key[:0], number, to))
 	n, first, _, ok := splitValueKey(k)

@@ -64,7 +64,10 @@ type machineState struct {
 
 // begin starts a group, with c as the counters before it.
 func (l *ledger) begin(c fileCounters) {
-	l.counters, l.from, l.damaged, l.edit = c, c.pos, false, false
+	l.counters = c
+	l.from = c.pos
+	l.damaged = false
+	l.edit = false
 	if l.machines == nil {
 		l.machines, l.phases = map[string]*machineState{}, phaseNames{}
 	}
@@ -88,7 +91,9 @@ func (l *ledger) end() {
 	clear(l.touched)
 	clear(l.owners[:cap(l.owners)])
 	l.touched, l.owners = l.touched[:0], l.owners[:0]
-	l.tx, l.dirty, l.full = nil, false, nil
+	l.tx = nil
+	l.dirty = false
+	l.full = nil
 }
 
 // take accepts a step or rejects it with an error. A rejected step changes nothing.
@@ -268,7 +273,11 @@ func (l *ledger) purge(m *machineState) {
 	if m.exists {
 		l.counters.machines--
 	}
-	m.head, m.exists, m.changed, m.trimTo, m.lost = storedHead{}, false, true, 0, false
+	m.head = storedHead{}
+	m.exists = false
+	m.changed = true
+	m.trimTo = 0
+	m.lost = false
 }
 
 // apply updates the head of a machine for an accepted write.
@@ -289,7 +298,11 @@ func (l *ledger) apply(w *engine.Write, m *machineState) {
 		l.counters.pos++
 		h.pos = l.counters.pos
 	}
-	h.kind, h.schema, h.seq, h.token, h.bytes = w.Kind, w.Schema, w.Seq, w.Token, w.Head
+	h.kind = w.Kind
+	h.schema = w.Schema
+	h.seq = w.Seq
+	h.token = w.Token
+	h.bytes = w.Head
 	l.phases.set(h, w.Head)
 }
 
@@ -303,7 +316,9 @@ func (l *ledger) adoptHead(m *machineState, w *format.StepWrite) {
 	}
 	l.opt.logger.Warn("a machine's stored head is corrupt; replacing it with the newer one from the journal, so no write is lost", "file", l.path, "machine", m.key)
 	m.head = storedHead{number: w.Number, seq: w.Expect, pos: w.Pos - (w.Seq - w.Expect), trims: rand.Uint32(), edits: rand.Uint32()}
-	m.before, m.lost, m.rejection = m.head, false, nil
+	m.before = m.head
+	m.lost = false
+	m.rejection = nil
 }
 
 // countChanges returns how the accepted steps change the numbers of machines by kind, version and
@@ -491,7 +506,9 @@ func (c *changes) end() {
 	clear(c.events)
 	clear(c.snapshots)
 	c.events, c.snapshots = c.events[:0], c.snapshots[:0]
-	c.indexEntries, c.restored, c.groups = c.indexEntries[:0], c.restored[:0], nil
+	c.indexEntries = c.indexEntries[:0]
+	c.restored = c.restored[:0]
+	c.groups = nil
 }
 
 // keptChanges is the largest number of events, or of snapshots, for which changes.end keeps memory

@@ -159,7 +159,9 @@ func (w *indexWriter) takeMergeable(first, last uint64) (entries []format.IndexE
 // merged range reaches one of the pageSizes. The result is valid until the next call.
 func (w *indexWriter) mergeable(first, last uint64) []indexPageKey {
 	small := w.small[:0]
-	at, merged, size := first, 0, last-first+1
+	at := first
+	merged := 0
+	size := last - first + 1
 	cur := w.buckets.tx.positions.cursor()
 	k, _ := cur.last()
 	s, ok := parseIndexPageKey(k)

@@ -58,7 +58,9 @@ const (
 func (r *reserve) follow(end, free, page int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.end, r.free, r.page = end, free, page
+	r.end = end
+	r.free = free
+	r.page = page
 	r.lacks(unstored{})
 }
 

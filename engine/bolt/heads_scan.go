@@ -139,7 +139,10 @@ type storedKey struct{ key, value []byte }
 
 // copy copies up to limit heads, starting at the key from. It stops once it has copied maxBytes.
 func (f *fileHeads) copy(tx *txn, prefix string, from []byte, limit, maxBytes int) {
-	f.heads, f.at, f.buf, f.more = f.heads[:0], 0, f.buf[:0], false
+	f.heads = f.heads[:0]
+	f.at = 0
+	f.buf = f.buf[:0]
+	f.more = false
 	cur := tx.machines.cursor()
 	for k, v := cur.seek(from); k != nil && bytes.HasPrefix(k, []byte(prefix)); k, v = cur.next() {
 		if len(f.heads) == limit || len(f.buf) >= maxBytes {

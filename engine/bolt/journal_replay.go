@@ -114,8 +114,12 @@ func (r *stepReader) group(payload []byte) error {
 
 // step replays a step of n writes from the start of rest, and returns the remaining bytes.
 func (r *stepReader) step(n int, rest []byte) ([]byte, error) {
-	r.writes, r.numbers, r.pos = r.writes[:0], r.numbers[:0], r.pos[:0]
-	r.events, r.snaps, r.drops = r.events[:0], r.snaps[:0], r.drops[:0]
+	r.writes = r.writes[:0]
+	r.numbers = r.numbers[:0]
+	r.pos = r.pos[:0]
+	r.events = r.events[:0]
+	r.snaps = r.snaps[:0]
+	r.drops = r.drops[:0]
 	for range n {
 		var b []byte
 		var err error
@@ -150,7 +154,9 @@ func (r *stepReader) addWrite() {
 		m = l.machine(string(w.Machine))
 		l.adoptHead(m, w)
 	}
-	events, snaps, drops := len(r.events), len(r.snaps), len(r.drops)
+	events := len(r.events)
+	snaps := len(r.snaps)
+	drops := len(r.drops)
 	for _, ev := range w.Events {
 		r.events = append(r.events, engine.Event{Bytes: ev.Bytes, Terms: engine.Terms{Time: ev.Time}})
 	}

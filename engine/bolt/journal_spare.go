@@ -229,7 +229,9 @@ func (s *spareJournal) use(j *journalWriter) error {
 
 // useLocked is like use, for a caller that also holds checkpointing.
 func (s *spareJournal) useLocked(j *journalWriter) error {
-	e, next, opened := j.e, s.next, s.opened
+	e := j.e
+	next := s.next
+	opened := s.opened
 	if next == nil {
 		return nil
 	}
@@ -267,7 +269,9 @@ func (s *spareJournal) useLocked(j *journalWriter) error {
 // the checkpointed LSN, up to the latest one.
 func (s *spareJournal) taken(j *journalWriter) {
 	st := j.journal.Load().State()
-	s.next.checkpointed, s.next.salt.Older, s.next.salt.Until = st.Checkpointed, s.next.salt.Own, st.Last
+	s.next.checkpointed = st.Checkpointed
+	s.next.salt.Older = s.next.salt.Own
+	s.next.salt.Until = st.Last
 }
 
 func (s *spareJournal) drop() {

@@ -71,7 +71,11 @@ func (v *journalView) reset() journalView {
 // snapshot is wanted and one of those writes stores a snapshot, begin advances want.After to that
 // snapshot's seq.
 func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
-	v.newer, v.snaps, v.next, v.events, v.latestAt = nil, v.snaps[:0], 0, false, 0
+	v.newer = nil
+	v.snaps = v.snaps[:0]
+	v.next = 0
+	v.events = false
+	v.latestAt = 0
 	v.latest = want.Newest
 	if len(v.held) == 0 {
 		return nil

@@ -60,7 +60,9 @@ func (a *arena) copy(b []byte) []byte {
 		provide(a.left[a.ready:][:provideChunk])
 	}
 	n := copy(a.left, b)
-	b, a.left, a.ready = a.left[:n:n], a.left[n:], a.ready-n
+	b = a.left[:n:n]
+	a.left = a.left[n:]
+	a.ready = a.ready - n
 	return b
 }
 

@@ -500,7 +500,9 @@ func (s *salvage) findOlder() error {
 		live := s.isLive(&foundValue{lsn: binary.BigEndian.Uint64(rest[8:]), page: binary.BigEndian.Uint64(rest[16:])})
 		switch {
 		case key == nil || string(k) != string(key):
-			key, best, bestLive = k, number, live
+			key = k
+			best = number
+			bestLive = live
 		case number == best:
 			bestLive = bestLive || live
 		case live || !bestLive || s.behind: // numbers ascend

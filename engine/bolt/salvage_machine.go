@@ -72,7 +72,9 @@ type eventSpan struct {
 // put writes the machine to the new file, unless it was purged. values are all the values that were
 // found for its machine number.
 func (m *salvagedMachine) put(values []foundValue) error {
-	s, live, locked := m.s, false, false
+	s := m.s
+	live := false
+	locked := false
 	for i := range values {
 		f := &values[i]
 		counts, encrypted := s.isLive(f), f.flags&isEncrypted != 0
@@ -321,7 +323,9 @@ func (m *salvagedMachine) carry() error {
 		for _, v := range slices.Concat(m.blocks, m.snapshots) {
 			m.head.seq = max(m.head.seq, v.last)
 		}
-		m.lost, m.made, m.keep = []engine.LostRecords{{From: 1, To: m.head.seq}}, false, nil
+		m.lost = []engine.LostRecords{{From: 1, To: m.head.seq}}
+		m.made = false
+		m.keep = nil
 		m.report(false)
 		return nil
 	}
@@ -354,7 +358,9 @@ func (m *salvagedMachine) carry() error {
 	if err != nil {
 		return err
 	}
-	m.head.seq, m.made, m.keep = format.PeekHeader(b).Seq, !m.heads[0].live && !s.behind, kept[foundSnapshot]
+	m.head.seq = format.PeekHeader(b).Seq
+	m.made = !m.heads[0].live && !s.behind
+	m.keep = kept[foundSnapshot]
 	if h, err := parseHead(b, m.key, len(b)); err == nil { // The position is never encrypted.
 		m.head.pos = h.pos
 	}

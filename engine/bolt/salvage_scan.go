@@ -168,7 +168,9 @@ func (scan *salvageScan) take(page uint64, at int64, key, value []byte) {
 		f.flags |= isShared
 	}
 	if piece, count, sum, ok := format.PieceOf(payload); ok && h.Flags&format.FlagPiece != 0 {
-		f.piece, f.count, f.sum = piece, count, sum
+		f.piece = piece
+		f.count = count
+		f.sum = sum
 	}
 	switch h.Type {
 	case format.TypeHead:
@@ -313,7 +315,9 @@ func (scan *salvageScan) write(lsn uint64, w *format.StepWrite) {
 	h := headOfWrite(w)
 	value := h.append(nil, w.Machine, new([headPartLen]byte), scan.s.opt.keys.Sealer())
 	head := f
-	head.part, head.seq, head.key = foundHead, w.Seq, w.Machine
+	head.part = foundHead
+	head.seq = w.Seq
+	head.key = w.Machine
 	scan.store(&head, value)
 	for _, seq := range w.Drop {
 		scan.add(&foundValue{number: w.Number, part: foundDrop, seq: seq, lsn: lsn, at: scan.s.asideEnd})

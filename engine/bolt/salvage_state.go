@@ -70,7 +70,9 @@ func (m *salvagedMachine) finishHead() error {
 		switch {
 		case proven:
 		case m.s.behind: // nothing confirms the head
-			m.head, m.record, m.made = storedHead{}, record.Head{Base: m.record.Base}, true
+			m.head = storedHead{}
+			m.record = record.Head{Base: m.record.Base}
+			m.made = true
 		default: // the other pages contain a write that was never acknowledged
 			m.events = slices.DeleteFunc(m.events, func(sp eventSpan) bool { return !sp.block.live })
 		}
@@ -177,8 +179,13 @@ func (m *salvagedMachine) makeHead() error {
 			m.record.Created = env.Time
 		}
 		m.record.Follow(&env, len(e.Bytes))
-		m.record.Digest, m.record.State, m.record.StateSeq = chain.Next(e.Bytes), record.StateSum{}, 0
-		m.head.seq, m.head.pos, m.head.kind, m.head.schema = e.Seq, e.Pos, e.kind, e.schema
+		m.record.Digest = chain.Next(e.Bytes)
+		m.record.State = record.StateSum{}
+		m.record.StateSeq = 0
+		m.head.seq = e.Seq
+		m.head.pos = e.Pos
+		m.head.kind = e.kind
+		m.head.schema = e.schema
 		return nil
 	})
 	m.head.token = m.record.Digest

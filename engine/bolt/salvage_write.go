@@ -68,7 +68,9 @@ func (w *bulkWriter) commit() error {
 	if err == nil {
 		err = w.tx.commit()
 	}
-	w.tx, w.bytes, w.arena = nil, 0, nil
+	w.tx = nil
+	w.bytes = 0
+	w.arena = nil
 	return err
 }
 

@@ -67,7 +67,9 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 	t := newTxn(nil).summed()[i]
 	c, name := &bucketCheck{number: t.number, scrub: s, scrubbed: true}, string(t.name)
 	var want bucketSum
-	checks, began, compared := &s.e.checks, false, len(s.report.Differs)
+	checks := &s.e.checks
+	began := false
+	compared := len(s.report.Differs)
 	for err == nil && !c.all {
 		if err = ctx.Err(); err != nil {
 			break
@@ -101,7 +103,10 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 		checks.running.Unlock()
 		began = true
 		if errors.Is(err, engine.ErrCorrupt) { // the bucket's root page is corrupt
-			s.found, err, c.all, c.some = append(s.found, scrubbed{why: err, damage: engine.Damage{Part: name}}), nil, true, true
+			s.found = append(s.found, scrubbed{why: err, damage: engine.Damage{Part: name}})
+			err = nil
+			c.all = true
+			c.some = true
 		}
 		s.notify()
 		if c.all {

@@ -222,7 +222,9 @@ func (w *openWatch) run(changed func(opened, closed int), lost func()) {
 		if err != nil || n == 0 {
 			return
 		}
-		opened, closed, overflow := 0, 0, false
+		opened := 0
+		closed := 0
+		overflow := false
 		for e := b[:n]; len(e) >= syscall.SizeofInotifyEvent; e = e[min(len(e), syscall.SizeofInotifyEvent+int(binary.NativeEndian.Uint32(e[12:]))):] {
 			switch mask := binary.NativeEndian.Uint32(e[4:]); {
 			case mask&syscall.IN_Q_OVERFLOW != 0:

@@ -186,7 +186,9 @@ func (v *vacuum) look() (info os.FileInfo, err error) {
 func (v *vacuum) create(info os.FileInfo) error {
 	e, o := v.e, v.e.opt
 	o.logger = slog.New(slog.DiscardHandler)
-	o.mustExist, o.journalBytes, o.subscriber = true, 0, nil
+	o.mustExist = true
+	o.journalBytes = 0
+	o.subscriber = nil
 	if e.journal != nil {
 		o.journalBytes = v.journalSize()
 	}

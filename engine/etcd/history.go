@@ -59,7 +59,9 @@ func (s *shardEngine) checkedTxn(ctx context.Context, expected []clientv3.Cmp, t
 	if err := s.witness.Err(); err != nil {
 		return nil, false, err
 	}
-	before, revision, reads := s.witness.Point(), s.revision.Load(), &then
+	before := s.witness.Point()
+	revision := s.revision.Load()
+	reads := &then
 	if len(expected) > 0 {
 		reads = &otherwise
 	}

@@ -34,7 +34,9 @@ func (s *span) add(machine string, number, seq, pos uint64, time int64) {
 	s.oldest, s.latest = min(s.oldest, time), max(s.latest, time)
 	if n := len(s.runs); n > 0 {
 		if r := &s.runs[n-1]; r.number == number && r.seq+1 == seq && r.pos+1 == pos {
-			r.seq, r.pos, r.events = seq, pos, r.events+1
+			r.seq = seq
+			r.pos = pos
+			r.events = r.events + 1
 			return
 		}
 	}

@@ -250,7 +250,9 @@ func (t *txn) newHead(w *engine.Write, old *head) *head {
 		t.next.pos += w.Seq - w.Expect
 		h.Pos = t.next.pos
 	}
-	h.Seq, h.Token, h.Bytes = w.Seq, w.Token, w.Head
+	h.Seq = w.Seq
+	h.Token = w.Token
+	h.Bytes = w.Head
 	h.counted = t.count(engine.Count{Kind: w.Kind, Schema: w.Schema, Phase: w.Phase, Deleted: w.Deleted}, 1)
 	return h
 }
@@ -345,7 +347,9 @@ func (t *txn) build() []clientv3.Op {
 func (t *txn) stored(raw string, next state) {
 	k := &t.s.known
 	defer t.s.sweepIfDue()
-	k.raw, k.state, k.tallies = raw, next, t.tallies
+	k.raw = raw
+	k.state = next
+	k.tallies = t.tallies
 	for machine, c := range t.changes {
 		if c.head != nil {
 			c.head.Bytes = nil // The caller owns this memory.

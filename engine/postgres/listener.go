@@ -54,7 +54,10 @@ func (l *listener) subscribe(channel string) *subscription {
 	if len(l.byChannel) == 0 {
 		ctx, cancel := context.WithCancel(context.Background())
 		stopped := make(chan struct{})
-		l.byChannel, l.stop, l.stopped, l.interrupt = map[string][]*subscription{}, cancel, stopped, func() {}
+		l.byChannel = map[string][]*subscription{}
+		l.stop = cancel
+		l.stopped = stopped
+		l.interrupt = func() {}
 		go func() {
 			defer close(stopped)
 			l.run(ctx)
@@ -116,7 +119,9 @@ func (l *listener) publish(ctx context.Context, listening map[string]bool) (want
 		for _, s := range all {
 			// A new subscription waits for its LISTEN, unless there is no connection.
 			if is := listening[channel]; is != s.inbox.listening || (!s.known && listening == nil) {
-				s.known, s.inbox.listening, s.inbox.missed = true, is, true
+				s.known = true
+				s.inbox.listening = is
+				s.inbox.missed = true
 				s.wake()
 			}
 		}

@@ -131,7 +131,10 @@ func (l *loading) queueHead(b *pgx.Batch) {
 			return err
 		}
 		if !l.begun {
-			l.begun, l.row, l.cuts, l.drops = true, h, cuts, drops
+			l.begun = true
+			l.row = h
+			l.cuts = cuts
+			l.drops = drops
 			if h.check(l.machine) == nil {
 				l.ceiling = min(l.ceiling, h.seq)
 			}

@@ -202,7 +202,9 @@ func (p *plan) add(w *engine.Write) place {
 		p.bytes += len(w.Restore[i].Bytes)
 	}
 	p.bytes += len(w.Head)
-	e.seq, e.token, e.known = w.Seq, w.Token, true
+	e.seq = w.Seq
+	e.token = w.Token
+	e.known = true
 	return e.place
 }
 

@@ -279,7 +279,9 @@ func (w *writer) use(ctx context.Context, c *pgx.Conn, sent bool) (stored bool, 
 		return false, r, err
 	}
 	stored = sent && writes > w.writes
-	w.conn, w.epoch, w.writes = c, epoch, writes
+	w.conn = c
+	w.epoch = epoch
+	w.writes = writes
 	w.unsettled.Store(false)
 	return stored, receipt{pos: uint64(pos), heard: true}, nil
 }
@@ -366,7 +368,9 @@ func (w *writer) fence(b *pgx.Batch, positions, numbers uint64, r *receipt) {
 		int64(positions), int64(numbers), w.lease.microseconds(), w.node, w.epoch, w.owner).QueryRow(func(row pgx.Row) error {
 		var pos int64
 		err := row.Scan(&pos, &r.heard)
-		r.pos, r.wrote, r.renewed = uint64(pos), err == nil, err == nil
+		r.pos = uint64(pos)
+		r.wrote = err == nil
+		r.renewed = err == nil
 		return err
 	})
 }

@@ -228,7 +228,9 @@ func (c *copying) place(ctx context.Context) (err error) {
 	for _, p := range c.todo {
 		w := engine.Write{Machine: p.machine, Expect: p.from, Seq: p.to, Token: c.token()}
 		if p.machine == "" {
-			w.Machine, w.Expect, w.Seq = filler, filled, filled+p.to
+			w.Machine = filler
+			w.Expect = filled
+			w.Seq = filled + p.to
 			filled = w.Seq
 		} else if w.Kind, w.Schema, err = c.from.Written(ctx, p.machine); err != nil {
 			return err
@@ -377,7 +379,9 @@ func (c *copying) flush(ctx context.Context) error {
 			return fmt.Errorf("%w: the target stored a record at position %d, but the record has position %d in the source", errPlaces, r.Pos[0], place)
 		}
 	}
-	c.steps, c.places, c.bytes = nil, nil, 0
+	c.steps = nil
+	c.places = nil
+	c.bytes = 0
 	return nil
 }
 

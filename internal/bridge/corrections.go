@@ -40,7 +40,9 @@ func (c *Corrections) Between(id string, from, to Stamp) (paths []string, redact
 	defer c.mu.Unlock()
 	for _, x := range c.recent {
 		if x.id == id && from.Seq < to.Seq && from.sameRecords(x.from) {
-			paths, redacted, from = append(paths, x.paths...), redacted || from != x.from, x.to
+			paths = append(paths, x.paths...)
+			redacted = redacted || from != x.from
+			from = x.to
 		}
 	}
 	return paths, redacted || from != to, from.sameRecords(to)

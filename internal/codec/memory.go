@@ -163,7 +163,9 @@ func (p *memoryPlan) elements(x slot, n int) (size int64) {
 
 func (p *memoryPlan) mapping(x slot) int64 {
 	m := x.value(p.typ)
-	n, looked, size := m.Len(), 0, int64(0)
+	n := m.Len()
+	looked := 0
+	size := int64(0)
 	if n > 0 && (p.key != nil || p.elem != nil) {
 		pair := p.pairs.pair()
 		pair.iter.Reset(m)

@@ -133,7 +133,9 @@ func (s *shape) extendField(f shapeField, seen map[[2]*shape]bool) {
 	own := &s.fields[heir]
 	own.alias = cmp.Or(own.alias, f.alias)
 	if f.alias != "" && s.field(f.alias) == nil {
-		f.name, f.shape, f.gone = own.name, own.shape, own.gone
+		f.name = own.name
+		f.shape = own.shape
+		f.gone = own.gone
 		s.fields = append(s.fields, f)
 	}
 }

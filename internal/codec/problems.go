@@ -133,7 +133,9 @@ func (c *checker) report(path string, detail any, why cause) {
 // field where the program uses the type.
 func (c *checker) reportEdit(path string, detail any, why cause) {
 	if c.foreign != "" {
-		path, detail, why = c.foreign, nil, foreignType
+		path = c.foreign
+		detail = nil
+		why = foreignType
 	}
 	c.report(path, detail, why)
 }

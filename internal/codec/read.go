@@ -172,7 +172,10 @@ func (r *reader) document(p *plan, i int, x slot) (int, *ShapeError) {
 	in := parser{b: r.b[i:end]}
 	if c := r.b[i]; c&0xe0 == 0x80 || (c >= 0xdc && c <= 0xdf) { // a map or an array
 		in = newParser(in.b)
-		in.typed, in.object, in.armed, in.drop = r.typed, p.op == opObject, r.exts.armed, r.drop
+		in.typed = r.typed
+		in.object = p.op == opObject
+		in.armed = r.exts.armed
+		in.drop = r.drop
 	}
 	v, err := in.value()
 	if inVariant, ok := err.(*ShapeError); ok {

@@ -101,7 +101,9 @@ func (s *Settler) run(v any, keep, strict bool, m *Marks) (int64, error) {
 		s.plans.Store(plans)
 	}
 	w := settlings.Get().(*settling)
-	w.settlePlans, w.keep, w.strict = plans, keep, strict
+	w.settlePlans = plans
+	w.keep = keep
+	w.strict = strict
 	err := w.settle(s, reflect.ValueOf(v))
 	n := w.counted
 	if m != nil {
@@ -160,7 +162,10 @@ func (w *settling) settle(s *Settler, v reflect.Value) error {
 
 // from starts a walk at the root value v.
 func (w *settling) from(s *Settler, v reflect.Value) error {
-	w.depth, w.counted, w.field, w.marks = 0, 0, 0, Marks{}
+	w.depth = 0
+	w.counted = 0
+	w.field = 0
+	w.marks = Marks{}
 	if w.root {
 		size := s.typ.Size()
 		if _, err := w.meet(region{start: v.Pointer(), end: v.Pointer() + size, item: size, kind: reflect.Pointer}); err != nil {
@@ -172,7 +177,10 @@ func (w *settling) from(s *Settler, v reflect.Value) error {
 
 func (w *settling) reset() {
 	w.spans.reset()
-	w.collection, w.repair, w.depth, w.changed = nil, nil, 0, false
+	w.collection = nil
+	w.repair = nil
+	w.depth = 0
+	w.changed = false
 }
 
 // wouldChange is called for a value that Settle would change. It returns an error if w.strict is

@@ -353,5 +353,7 @@ func (s *spans) reset() {
 	for _, i := range s.used {
 		s.table[i] = block{}
 	}
-	s.few, s.used, s.last = s.few[:0], s.used[:0], 0
+	s.few = s.few[:0]
+	s.used = s.used[:0]
+	s.last = 0
 }

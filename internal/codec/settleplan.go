@@ -44,7 +44,10 @@ func (p *settlePlan) flatten() {
 	p.height = 1 + p.below
 	for i := range p.parts {
 		f := &p.parts[i]
-		inner, n, depth, height := f.plan, 1, 1, 0
+		inner := f.plan
+		n := 1
+		depth := 1
+		height := 0
 		if inner != nil && inner.op == settleArray && inner.elem != nil {
 			inner, n, depth, height = inner.elem, inner.typ.Len(), 2, 1+inner.below
 		}

@@ -68,7 +68,9 @@ func (p *producer) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
 			}
 			for _, s := range m.Samples {
 				point := pointOf(s.Duration)
-				point.Attributes, point.StartTime, point.Time = attributesOf(source.label, &m, &s), start, now
+				point.Attributes = attributesOf(source.label, &m, &s)
+				point.StartTime = start
+				point.Time = now
 				points[m.Name] = append(points[m.Name], point)
 			}
 		}

@@ -33,7 +33,9 @@ type splitter struct {
 func newSplitter(in *bufio.Reader, separator byte, line, limit int) *splitter {
 	s := &splitter{in: in, separator: separator, nextLine: line, limit: limit}
 	s.parser = csv.NewReader(&s.source)
-	s.parser.Comma, s.parser.FieldsPerRecord, s.parser.LazyQuotes = rune(separator), -1, true
+	s.parser.Comma = rune(separator)
+	s.parser.FieldsPerRecord = -1
+	s.parser.LazyQuotes = true
 	return s
 }
 
@@ -72,7 +74,9 @@ func (s *splitter) scan() error {
 		s.in.Discard(len("\uFEFF"))
 	}
 	s.row = s.row[:0]
-	state, start, column := atStart, 0, 1
+	state := atStart
+	start := 0
+	column := 1
 	for size := 0; ; size++ {
 		c, err := s.in.ReadByte()
 		switch {

@@ -34,7 +34,9 @@ func Syncs(ctx context.Context, dir string, took time.Duration) (rate float64, e
 	if err := f.Sync(); err != nil {
 		return 0, err
 	}
-	buf, n, began := make([]byte, page), 0, time.Now()
+	buf := make([]byte, page)
+	n := 0
+	began := time.Now()
 	for ; n == 0 || time.Since(began) < took; n++ {
 		if err := ctx.Err(); err != nil {
 			return 0, err

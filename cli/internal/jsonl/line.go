@@ -125,7 +125,11 @@ func (l *Line) check() error {
 			l.Snapshot = &record.Snapshot{Time: l.Time, Created: l.Time, Reason: BaseReason}
 		}
 		s := l.Snapshot
-		s.Seq, s.Version, s.Phase, s.Updated, s.Tags = l.Seq, l.Version, l.To, l.Time, l.Tags
+		s.Seq = l.Seq
+		s.Version = l.Version
+		s.Phase = l.To
+		s.Updated = l.Time
+		s.Tags = l.Tags
 	}
 	return nil
 }

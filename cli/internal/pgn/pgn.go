@@ -137,7 +137,9 @@ func (r *reader) take(t token) error {
 		if numbered {
 			return fmt.Errorf("move number %s follows move number %s without a move between them", t.text, r.number)
 		}
-		r.number, r.periods, r.numbered = t.text, 0, true
+		r.number = t.text
+		r.periods = 0
+		r.numbered = true
 		return nil
 	}
 	return r.word(t)
@@ -286,7 +288,9 @@ func (r *reader) word(t token) error {
 	if err := g.check(r.number, r.periods, t.text); err != nil {
 		return err
 	}
-	n, colour, player := g.ply, "white", "White"
+	n := g.ply
+	colour := "white"
+	player := "White"
 	if g.start.black {
 		n++
 	}

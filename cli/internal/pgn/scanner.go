@@ -88,7 +88,9 @@ func (s *scanner) peek(n int) byte {
 
 func (s *scanner) next() (token, error) {
 	for lines := 0; ; {
-		first, kept, t := s.first, len(s.kept), token{line: s.line}
+		first := s.first
+		kept := len(s.kept)
+		t := token{line: s.line}
 		b, err := s.byte()
 		if errors.Is(err, io.EOF) {
 			return t, nil

@@ -53,7 +53,9 @@ func (p *Progress) text(n int64) string {
 // Show prints the progress to w until stop is called.
 func (p *Progress) Show(w io.Writer) (stop func()) {
 	bar := IsTerminal(w)
-	every, form, end := lineEvery, "%s\n", ""
+	every := lineEvery
+	form := "%s\n"
+	end := ""
 	if bar {
 		every, form, end = drawEvery, fmt.Sprintf("\r%%-%ds", Width-1), fmt.Sprintf("\r%*s\r", Width-1, "")
 	}

@@ -29,7 +29,9 @@ func remains(stored, before, after any) bool {
 	if stored == nil || equal(before, after) || equal(stored, after) {
 		return false
 	}
-	have, was, now := entries(stored), entries(before), entries(after)
+	have := entries(stored)
+	was := entries(before)
+	now := entries(after)
 	if have == nil {
 		return !reflect.ValueOf(stored).IsZero()
 	}

@@ -45,7 +45,9 @@ func (m *merger) hasTrace(result, before, after any, removed []string) bool {
 	if equal(result, after) {
 		return false
 	}
-	have, was, now := entries(result), entries(before), entries(after)
+	have := entries(result)
+	was := entries(before)
+	now := entries(after)
 	_, isList := result.([]any)
 	if have != nil && (!isList || len(have) == len(now)) {
 		for key, v := range have {

@@ -158,7 +158,10 @@ func (s *survey) visit(now, was any, in *object, at position) (e effect) {
 			}
 		}
 		if name, ok := key.(string); !had {
-			before, at.fresh, e.changed, e.erased = all[key], true, true, true
+			before = all[key]
+			at.fresh = true
+			e.changed = true
+			e.erased = true
 		} else if ok {
 			at.key, e.keeps = keysOf(at.field), e.keeps || s.seen[name]
 		}

@@ -395,7 +395,9 @@ func (e *editor) checkNew() error {
 
 // check returns an error if storing v has had an effect that was probably not intended.
 func (e *editor) check(v []byte, after document) error {
-	old, given, stored := decode(e.Old), decode(v), decode(e.New)
+	old := decode(e.Old)
+	given := decode(v)
+	stored := decode(e.New)
 	switch {
 	case v == nil && e.New != nil:
 		return errors.New("it is part of the game's type and cannot be removed: give it a value")

@@ -131,7 +131,9 @@ func (d document) target(i int, id int64) (p place, w window, ok bool) {
 		w = window{partial: true, len: int(n)}
 		if last := len(steps) - 1; last >= 0 {
 			from, isIndex := steps[last].(int64)
-			w.from, steps, ok = int(from), steps[:last], ok && isIndex
+			w.from = int(from)
+			steps = steps[:last]
+			ok = ok && isIndex
 		}
 	}
 	for _, s := range steps {
@@ -192,7 +194,9 @@ func (d document) follow(steps fieldpath.Path, enter bool, visit func(place)) (p
 		if d.class(p.parent) == codec.Binary {
 			return p, fmt.Errorf("%s is an integer, which has no fields or elements", parentOf(steps[:n+1]))
 		}
-		outer, w, err := p, window{}, error(nil)
+		outer := p
+		w := window{}
+		err := error(nil)
 		if s.Name != patch.ValueKey || !d.has(p.start, s.Name) {
 			outer, w, err = d.content(p)
 		}

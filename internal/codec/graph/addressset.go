@@ -43,7 +43,9 @@ func (o *occupancy) mark(start, end uintptr) bool { return o.visit(start, end, ^
 func (o *occupancy) any(start, end uintptr) bool { return o.visit(start, end, 0) }
 
 func (o *occupancy) visit(start, end uintptr, set uint64) (overlaps bool) {
-	number, size, shift := start/pageSize, end-start, start%64
+	number := start / pageSize
+	size := end - start
+	shift := start % 64
 	r, i := &o.recent[number%uintptr(len(o.recent))], start%pageSize/64
 	if r.number != number+1 || shift+size > 128 || i+1 >= uintptr(len(pageBitmap{})) {
 		return o.visitWords(start, end, set)

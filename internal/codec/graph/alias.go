@@ -146,7 +146,9 @@ func locate(outer *node, inner nodeKey) (steps []step, ok bool) {
 	p, offset, following := outer.plan, inner.start-outer.start, 0 // following counts the array elements from the current one to the end
 	if outer.len != pointerNode {
 		i := int(offset / p.size)
-		steps, offset, following = append(steps, step{index: i}), offset%p.size, outer.len-i
+		steps = append(steps, step{index: i})
+		offset = offset % p.size
+		following = outer.len - i
 	}
 	for p != inner.plan || offset != 0 {
 		s, part, rest, ok := descend(p, offset)
@@ -157,7 +159,9 @@ func locate(outer *node, inner nodeKey) (steps []step, ok bool) {
 		if s.field == nil {
 			following = p.len - s.index
 		}
-		steps, p, offset = append(steps, s), part, rest
+		steps = append(steps, s)
+		p = part
+		offset = rest
 	}
 	return steps, inner.len <= following
 }

@@ -53,7 +53,9 @@ func (r rules) conversionOf(t reflect.Type) *Conversion {
 }
 
 func (c *Codec) planConversion(p *plan, conv *Conversion, where string) {
-	p.op, p.conv, c.converts = opConverted, conv, true
+	p.op = opConverted
+	p.conv = conv
+	c.converts = true
 	switch p.typ.Kind() {
 	case reflect.Pointer, reflect.Map, reflect.Chan, reflect.Func, reflect.Interface:
 		p.op = opPointer

@@ -120,7 +120,11 @@ func (d *decoder) decode(root any, ids *Identities) (err error) {
 	// If references come before their targets, the first pass allocates the targets, and the second
 	// fills the same memory again.
 	for d.again = true; d.again && d.pass < maxPasses; {
-		d.pass, d.again, d.reversals, d.lockers, d.finish = d.pass+1, false, nil, nil, nil
+		d.pass = d.pass + 1
+		d.again = false
+		d.reversals = nil
+		d.lockers = nil
+		d.finish = nil
 		clear(d.shared)
 		d.candidates, d.filled = nil, nil
 		d.objects[0].pass, d.place = d.pass, place{container: a.number()}
@@ -421,7 +425,9 @@ func (d *decoder) fillMap(p *plan, m reflect.Value, i int) int {
 
 // syncMap sets the sync.Map at a to the entries at d.b[i].
 func (d *decoder) syncMap(p *plan, a address, i int) int {
-	m, old, steady := at[sync.Map](a), d.formerEntries(a), d.isSteady(i)
+	m := at[sync.Map](a)
+	old := d.formerEntries(a)
+	steady := d.isSteady(i)
 	if !steady {
 		m.Clear()
 	}
@@ -473,7 +479,9 @@ func (d *decoder) entry(p *plan, key, value address, escaped bool, i int, old re
 		doc, path := d.b, d.path
 		d.b, d.path = codec.AppendString(nil, string(unescape(text))), nil // The path has offsets in doc.
 		d.value(p.key, key, 0)
-		d.b, d.path, i = doc, path, next
+		d.b = doc
+		d.path = path
+		i = next
 	} else {
 		i = d.part(s, p.key, key, i)
 	}

@@ -75,7 +75,9 @@ func (d *differ) differ(path string, a, b any) bool {
 	if reflect.DeepEqual(a, b) || (isNaN(a) && isNaN(b)) || d.closeInTime(a, b) {
 		return false
 	}
-	d.path, d.a, d.b = path, a, b
+	d.path = path
+	d.a = a
+	d.b = b
 	return true
 }
 

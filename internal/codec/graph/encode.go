@@ -84,7 +84,9 @@ func (c *Codec) encode(dst []byte, root any, meta []byte, ids *Identities, each 
 	}()
 	start := func() {
 		a := addressOf(reflect.ValueOf(root))
-		e.Codec, e.ids, e.limit = c, ids, len(dst)+min(c.maxBytes, math.MaxInt-len(dst))
+		e.Codec = c
+		e.ids = ids
+		e.limit = len(dst) + min(c.maxBytes, math.MaxInt-len(dst))
 		e.root = e.nodes.get(nodeKey{a.number(), c.root, pointerNode})
 		e.root.at = a
 		e.recall()

@@ -110,7 +110,10 @@ func (e *encoder) claim(c *claim) {
 		n.shared = true
 		return
 	}
-	n.visited, n.home, n.via, n.place = true, c.slot, c.via, c.place
+	n.visited = true
+	n.home = c.slot
+	n.via = c.via
+	n.place = c.place
 	// A linked list is stored in the table, where an insertion does not move the other elements.
 	n.detached = c.link || (n.known != nil && n.known.detached)
 	e.hosts[hostIndex(c.place, c.via)] = true

@@ -100,7 +100,9 @@ func (ids *Identities) remember(i identity, a address) {
 // garbage collected.
 func (e *encoder) recall() {
 	if e.ids.codec != e.Codec { // A migration switches to another Codec.
-		e.ids.codec, e.ids.hosts, e.ids.inner = e.Codec, nil, nil
+		e.ids.codec = e.Codec
+		e.ids.hosts = nil
+		e.ids.inner = nil
 		for j := range e.ids.known {
 			if i := &e.ids.known[j]; i.plan != nil {
 				i.plan, i.home = e.plans[i.plan.sliceType.Elem()], place{}

@@ -75,7 +75,9 @@ func (m *matcher) run(origins map[*object]*object) {
 		m.run(origins)
 	}
 	m.matches, m.taken = make(map[*object]*match, len(m.to.filled)), make(map[*object]bool, len(m.from.filled))
-	m.same, m.steady, m.ambiguous = map[int]bool{}, map[int]bool{}, nil
+	m.same = map[int]bool{}
+	m.steady = map[int]bool{}
+	m.ambiguous = nil
 	m.taken[m.from.objects[0]] = true
 	m.pairResources()
 	for _, o := range m.to.filled {
@@ -257,7 +259,9 @@ func (m *matcher) visit(o *object) {
 	mt.visited = true
 	m.depth++
 	defer func() { m.depth-- }()
-	i, j, v := mt.partner.offset, o.offset, verdict(0)
+	i := mt.partner.offset
+	j := o.offset
+	v := verdict(0)
 	if m.redacted && m.assigned[j] { // See value.
 		m.redacted = false
 		defer func() { m.redacted = true }()

@@ -116,7 +116,11 @@ func (e *encoder) rememberedReference(b []byte, p *plan, a address, n *node, tar
 		return e.appendRef(b, n.id)
 	}
 	e.occupy(n.nodeKey)
-	n.visited, n.at, n.home, n.via, n.place = true, target, a, p, e.place
+	n.visited = true
+	n.at = target
+	n.home = a
+	n.via = p
+	n.place = e.place
 	if n.known.detached {
 		e.detached = append(e.detached, n)
 		return e.appendRef(b, n.id)

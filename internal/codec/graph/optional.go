@@ -237,7 +237,9 @@ type mixedField struct {
 // in it that are not state return afterwards, where the document has left their places empty.
 // stored means that the document has a value for the field, which determines its length.
 func (d *decoder) keepOthers(p *plan, a address, stored bool) {
-	op, key, v := p.elem.op, mixedField{a, p}, a.value(p.typ)
+	op := p.elem.op
+	key := mixedField{a, p}
+	v := a.value(p.typ)
 	if d.update == nil || p.locks || (op != opSlice && op != opArray && op != opMap) {
 		return
 	}

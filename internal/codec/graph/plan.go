@@ -405,7 +405,9 @@ func (p *plan) deriveInline() {
 	}
 	for _, part := range parts {
 		part.deriveInline()
-		p.refs, p.resource, p.fallible = p.refs || part.refs, p.resource || part.resource, p.fallible || part.fallible
+		p.refs = p.refs || part.refs
+		p.resource = p.resource || part.resource
+		p.fallible = p.fallible || part.fallible
 		p.height = max(p.height, part.height+1)
 	}
 }

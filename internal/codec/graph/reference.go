@@ -396,7 +396,9 @@ func (d *decoder) fillPending() {
 			continue
 		}
 		next := d.pending[0]
-		d.pending, d.place, d.reversing = d.pending[1:], next.place, next.reversing
+		d.pending = d.pending[1:]
+		d.place = next.place
+		d.reversing = next.reversing
 		d.path = append(d.path[:0], pathStep{field: &field{goName: objectsKey}}, pathStep{index: int(next.id)})
 		d.fill(next.via, d.objects[next.id], d.stored[next.id])
 	}

@@ -226,7 +226,9 @@ func (u *update) choose(m *matcher, now *survey, l *layout) {
 			extents = append(extents, extent{r.nodeKey, nil})
 		}
 	}
-	u.placements, u.same, u.steady = make(map[spot]*placement, len(m.to.filled)), m.same, m.steady
+	u.placements = make(map[spot]*placement, len(m.to.filled))
+	u.same = m.same
+	u.steady = m.steady
 	for _, o := range m.to.filled {
 		mt := m.matches[o]
 		if mt == nil || !mt.visited || mt.byID || live[mt.partner].at.isNil() {

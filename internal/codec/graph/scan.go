@@ -19,7 +19,9 @@ type box struct {
 // scan finds the nodes of the graph and their homes.
 func (e *encoder) scan() {
 	for _, n := range e.nodes.list {
-		n.visited, n.shared, n.detached = false, false, n.via == nil && n.detached
+		n.visited = false
+		n.shared = false
+		n.detached = n.via == nil && n.detached
 	}
 	e.root.visited, e.values = true, 0
 	e.queue, e.hosts = append(e.queue[:0], e.root), make([]bool, 2*e.fieldCount)

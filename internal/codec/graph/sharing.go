@@ -50,7 +50,9 @@ func (s *Sharing) Find(c *Codec, name string, root any) (shared []SharedValue) {
 		encoders.Put(e)
 	}()
 	a := addressOf(reflect.ValueOf(root))
-	e.Codec, e.ids, e.unconverted = c, &Identities{Anonymous: true}, true
+	e.Codec = c
+	e.ids = &Identities{Anonymous: true}
+	e.unconverted = true
 	e.root = e.nodes.get(nodeKey{a.number(), c.root, pointerNode})
 	e.root.at = a
 	e.scan()

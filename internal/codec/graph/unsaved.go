@@ -43,7 +43,9 @@ func (s piece) parts(isTable bool) []piece {
 	if s.doc == nil {
 		return nil
 	}
-	i, size, read := s.start, 1, codec.ReadArray
+	i := s.start
+	size := 1
+	read := codec.ReadArray
 	if isTable {
 		size, read = 2, codec.ReadMap
 	} else if value, wrapped := codec.Lookup(s.doc, i, valueKey); wrapped {
@@ -144,7 +146,9 @@ func (c *Codec) combine(u *unsaved, repaired *image, past *Past) *combination {
 	x.doc = codec.AppendMap(nil, len(keys))
 	for _, key := range keys {
 		x.doc = codec.AppendString(x.doc, key)
-		base, mine, isTable := u.base[key], u.mine[key], key == objectsKey
+		base := u.base[key]
+		mine := u.mine[key]
+		isTable := key == objectsKey
 		switch {
 		case !slices.Contains(u.keys, key):
 			x.addRepaired(theirs[key])

@@ -244,7 +244,9 @@ func (a *applier) elements(i, p, end int) (int, *Error) {
 		case err != nil:
 		case isSplice:
 			a.out = append(a.out, s.body...)
-			i, done, count = codec.Skip(a.doc, i, s.remove), index+s.remove, count+s.insert-s.remove
+			i = codec.Skip(a.doc, i, s.remove)
+			done = index + s.remove
+			count = count + s.insert - s.remove
 		case index == n:
 			err = errorf("the stored array has %s, so the index is out of range", plural.Count(n, "element"))
 		default:

@@ -70,7 +70,9 @@ func editEntries[K comparable](doc any, edits map[K]any) (any, bool) {
 }
 
 func editElements[E any](old []E, edits map[int64]any) ([]E, bool) {
-	out, done, n := []E{}, int64(0), int64(len(old))
+	out := []E{}
+	done := int64(0)
+	n := int64(len(old))
 	for _, i := range slices.Sorted(maps.Keys(edits)) {
 		op, _ := edits[i].(map[string]any)
 		insert := op[opInsert]

@@ -194,12 +194,16 @@ func (d *differ) entries(i, j int) (endA, endB int, ok bool) {
 		case order < 0:
 			d.out = append(d.out, d.a[i:codec.Skip(d.a, i, 1)]...)
 			d.out = codec.AppendBool(appendOperator(d.out, opDelete), true)
-			i, na, m.count = codec.Skip(d.a, i, 2), na-1, m.count+1
+			i = codec.Skip(d.a, i, 2)
+			na = na - 1
+			m.count = m.count + 1
 		case order > 0:
 			value, next := codec.Skip(d.b, j, 1), codec.Skip(d.b, j, 2)
 			d.out = append(d.out, d.b[j:value]...)
 			d.set(d.b[value:next])
-			j, nb, m.count = next, nb-1, m.count+1
+			j = next
+			nb = nb - 1
+			m.count = m.count + 1
 		default:
 			value := codec.Skip(d.b, j, 1)
 			d.out = append(d.out, d.b[j:value]...)
@@ -224,7 +228,9 @@ func (d *differ) elements(i, j int) (endA, endB int) {
 			break
 		}
 		// The next p old elements become the next q new ones.
-		p, q, aligned := na, nb, true
+		p := na
+		q := nb
+		aligned := true
 		if na > 0 && nb > 0 {
 			p, q, aligned = d.align(i, j, na, nb)
 		}
@@ -242,7 +248,10 @@ func (d *differ) elements(i, j int) (endA, endB int) {
 		if p+q > 0 {
 			next := codec.Skip(d.b, j, q)
 			d.splice(&m, total-na, p, q, func(b []byte) []byte { return append(codec.AppendArray(b, q), d.b[j:next]...) })
-			i, j, na, nb = codec.Skip(d.a, i, p), next, na-p, nb-q
+			i = codec.Skip(d.a, i, p)
+			j = next
+			na = na - p
+			nb = nb - q
 		}
 	}
 	d.end(m)

@@ -214,7 +214,9 @@ func (q *Queue) call(method string, fn func(ctx context.Context) error) error {
 func (q *Queue) finish(it *item, err error) {
 	q.mu.Lock()
 	begins := err != nil && q.counts.Err == nil
-	q.counts.Err, q.current, q.since = err, nil, time.Time{}
+	q.counts.Err = err
+	q.current = nil
+	q.since = time.Time{}
 	close(q.changed)
 	q.changed = make(chan struct{})
 	newer := q.byName[it.name]
@@ -321,7 +323,9 @@ func (q *Queue) Await(ctx context.Context, name string) bool {
 func (q *Queue) Flush(ctx context.Context) (left int) {
 	for {
 		q.mu.Lock()
-		left, changed, failing := q.left(), q.changed, q.counts.Err != nil
+		left := q.left()
+		changed := q.changed
+		failing := q.counts.Err != nil
 		q.mu.Unlock()
 		if left == 0 || failing {
 			return left

@@ -59,7 +59,9 @@ func (a *admission) run(ctx context.Context) error {
 		} else {
 			a.machine.Done(now, resultOf(step, err))
 		}
-		next, reason, serving := a.machine.Step(), a.machine.Reason(), a.machine.Serving()
+		next := a.machine.Step()
+		reason := a.machine.Reason()
+		serving := a.machine.Serving()
 		a.deciding.Unlock()
 
 		switch {

@@ -60,7 +60,9 @@ const startTimeout = 3 * time.Second
 func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) error {
 	if s.gate != nil && !s.admitted && !s.holding() {
 		if id := s.readSeat(f.ID); id != "" {
-			s.gate.mine.Seat, s.seated, s.gate.handedOver = id, true, predecessor != nil
+			s.gate.mine.Seat = id
+			s.seated = true
+			s.gate.handedOver = predecessor != nil
 		}
 	}
 	optional := !s.opt.Strict && !s.created && (s.seated || s.lease == nil)

@@ -156,7 +156,9 @@ func (m *Machine) Read(now time.Duration, l Lease) {
 	}
 	held := !l.Free && (l.Holder == SameSeat || l.Holder == Stranger)
 	replaced := m.config.Leased && l.Holder == Stranger
-	m.lease, m.waiting, m.answered = l, held, true
+	m.lease = l
+	m.waiting = held
+	m.answered = true
 	m.doubted = m.doubted || held || replaced
 
 	expired := l.Challenged && now-m.seen > l.Lasts
@@ -214,7 +216,9 @@ func (m *Machine) Done(now time.Duration, r Result) {
 		m.probed, m.step = true, Read
 	case m.step == Verify:
 		// Take or another Read shows whether the lease has changed in the meantime.
-		m.verified, m.lagging, m.step = true, false, Read
+		m.verified = true
+		m.lagging = false
+		m.step = Read
 		if m.needsWrite() {
 			m.step = Take
 		}

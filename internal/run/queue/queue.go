@@ -257,7 +257,9 @@ func (q *Queue[T]) loop() {
 			q.gather(expected)
 		}
 		group, bytes := q.items, q.bytes
-		q.items, previous, round = spare, len(group), q.round
+		q.items = spare
+		previous = len(group)
+		round = q.round
 		q.mu.Unlock()
 		if 2*len(group) <= target { // The woken goroutines did not come back.
 			rest = restGroups

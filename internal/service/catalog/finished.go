@@ -107,7 +107,9 @@ func (k *Kind) checkFinished(ctx context.Context) error {
 			err = pace.Rest(ctx, recheckAfter)
 			continue
 		}
-		after, c.After, c.Done = p.last, p.bookmark, p.heads < listPage
+		after = p.last
+		c.After = p.bookmark
+		c.Done = p.heads < listPage
 		if (c.Done || time.Since(saved) >= saveCheckEvery) && older >= k.catalog.largeKind() && k.catalog.Writable() == nil {
 			_ = note.Write(ctx, k.catalog.Notes, c) // Without it, the next process repeats some work.
 			saved = time.Now()

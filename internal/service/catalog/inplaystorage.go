@@ -73,7 +73,9 @@ func (k *Kind) playNoteName(i int) string { return fmt.Sprintf("%d/%s", i, k.Sto
 func (s *playSet) setStored(note []byte, base []string, rebase bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.note, s.baseLen, s.rebase = note, len(base), rebase
+	s.note = note
+	s.baseLen = len(base)
+	s.rebase = rebase
 	for _, id := range base {
 		if m, ok := s.members[id]; ok {
 			m.based = true

@@ -151,7 +151,9 @@ func (k *Kind) WrittenBetween(ctx context.Context, after, upTo uint64) (w Writte
 	if !ok || after >= upTo {
 		return Written{Complete: ok && after == upTo}, nil
 	}
-	prefix, found, records := k.keyOf(""), map[string]bool{}, uint64(0)
+	prefix := k.keyOf("")
+	found := map[string]bool{}
+	records := uint64(0)
 	_, err = f.Feed(ctx, after, int(min(upTo-after, 1<<30)), func(r engine.Record) error {
 		if r.Pos > upTo {
 			return engine.Stop

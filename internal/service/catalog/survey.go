@@ -120,7 +120,10 @@ func (k *Kind) surveyPage(ctx context.Context, workers int, y *pace.Yielder) (do
 	defer v.stepping.Release()
 	set, again := k.play.set.Load(), v.distrust.Load()
 	if again != v.again || (set.isPartial() && (set != v.set || v.done)) {
-		v.set, v.again, v.after, v.done = set, again, "", false
+		v.set = set
+		v.again = again
+		v.after = ""
+		v.done = false
 	}
 	if v.done {
 		return true, nil

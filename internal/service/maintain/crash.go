@@ -24,7 +24,9 @@ var rebuildBatch = threshold.New("maintain.rebuildBatch", 64, 1) // machines tha
 func (k *Kind) checkAfterCrash(ctx context.Context) error {
 	env, start := &k.of.env, time.Now()
 	c := cursor{kind: k.Kind, sweep: catalog.CrashSweep}
-	machines, failed, paced := 0, 0, false
+	machines := 0
+	failed := 0
+	paced := false
 	p := k.pass(nil, func(ctx context.Context, ids []string) error {
 		for batch := range slices.Chunk(ids, rebuildBatch) {
 			began := time.Now()

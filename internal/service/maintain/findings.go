@@ -53,7 +53,9 @@ func (f *Findings) Diverged(kind, id string, d report.Divergence) {
 		if first {
 			s.Diverged++
 		}
-		s.Kind, s.ID, s.Seq = kind, id, d.Seq
+		s.Kind = kind
+		s.ID = id
+		s.Seq = d.Seq
 	})
 	if first {
 		f.log.Error("a replay of a machine differs from what is stored: an Apply or Phase was changed, is not deterministic, or depends on the processor; see Store.Verify",

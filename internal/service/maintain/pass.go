@@ -135,7 +135,9 @@ func (p *Pass) scan(ctx context.Context, from string, reached func(last string) 
 				if h.Missing() {
 					continue
 				}
-				read, last, after = read+1, h.ID, h.Key
+				read = read + 1
+				last = h.ID
+				after = h.Key
 				if selects(h) {
 					ids = append(ids, h.ID)
 				}

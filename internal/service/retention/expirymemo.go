@@ -76,7 +76,9 @@ func (x *expiryState) recall(m *Candidate, archives bool) (n memo) {
 			n.segments = 0
 		}
 	}
-	n.pos, n.base, n.visited = m.Pos, m.Base, true
+	n.pos = m.Pos
+	n.base = m.Base
+	n.visited = true
 	return n
 }
 
@@ -121,7 +123,9 @@ func (p *pass) beginExpiry(k *kind) (err error) {
 			x.memos[s.Number].sightings = append(x.memos[s.Number].sightings, s)
 		}
 	}
-	x.inherited, x.unfinished, x.owesVacuum = x.note.Purging, nil, x.note.Vacuum
+	x.inherited = x.note.Purging
+	x.unfinished = nil
+	x.owesVacuum = x.note.Vacuum
 	return nil
 }
 

@@ -70,7 +70,12 @@ func (s *Scrub) Stats() report.ScrubStats {
 	defer s.mu.Unlock()
 	st := s.progress.ScrubStats
 	if f := s.progress.Found; f.Damaged+f.Lost > st.Damaged+st.Lost {
-		st.Damaged, st.Lost, st.Kind, st.ID, st.Part, st.Seq = f.Damaged, f.Lost, f.Kind, f.ID, f.Part, f.Seq
+		st.Damaged = f.Damaged
+		st.Lost = f.Lost
+		st.Kind = f.Kind
+		st.ID = f.ID
+		st.Part = f.Part
+		st.Seq = f.Seq
 	}
 	return st
 }
@@ -143,7 +148,9 @@ func (s *Scrub) pass(ctx context.Context, db Store) error {
 	last := s.progress.ScrubStats
 	s.progress.ScrubStats = s.progress.Found
 	s.progress.Passes, s.progress.Ended, s.progress.Took = last.Passes+1, time.Now(), time.Since(began)
-	s.progress.Place, s.progress.Found, s.unsaved = "", report.ScrubStats{}, true
+	s.progress.Place = ""
+	s.progress.Found = report.ScrubStats{}
+	s.unsaved = true
 	s.mu.Unlock()
 	s.save(ctx, db, true)
 	return nil
@@ -163,7 +170,10 @@ func (s *Scrub) found(ctx context.Context, db Store, d *engine.Damage, stored []
 	s.mu.Lock()
 	f := &s.progress.Found
 	f.Damaged++
-	f.Kind, f.ID, f.Part, f.Seq = kind, id, d.Part, d.Seq
+	f.Kind = kind
+	f.ID = id
+	f.Part = d.Part
+	f.Seq = d.Seq
 	s.mu.Unlock()
 	known := func(o report.Damage) bool { return o.Kind == kind && o.ID == id && o.Part == d.Part && o.Seq == d.Seq }
 	size := len(stored)
@@ -199,7 +209,12 @@ func (s *Scrub) ForgetMachine(ctx context.Context, db Store, kind, id string) er
 func (s *Scrub) Forget(ctx context.Context, db Store) error {
 	s.mu.Lock()
 	for _, st := range []*report.ScrubStats{&s.progress.ScrubStats, &s.progress.Found} {
-		st.Damaged, st.Lost, st.Kind, st.ID, st.Part, st.Seq = 0, 0, "", "", "", 0
+		st.Damaged = 0
+		st.Lost = 0
+		st.Kind = ""
+		st.ID = ""
+		st.Part = ""
+		st.Seq = 0
 	}
 	s.unsaved = true
 	s.mu.Unlock()

@@ -150,7 +150,9 @@ func (k *Keeper) Flush(ctx context.Context) error { return k.flush(ctx, noRest) 
 
 func (k *Keeper) flush(ctx context.Context, rest restFunc) error {
 	k.mu.Lock()
-	ids, forgotten, found := slices.Sorted(maps.Keys(k.evicted)), k.forgotten, k.found
+	ids := slices.Sorted(maps.Keys(k.evicted))
+	forgotten := k.forgotten
+	found := k.found
 	k.mu.Unlock()
 	var t tally
 	defer t.logUnconfirmed(k)

@@ -51,7 +51,9 @@ func (u *Uptime) Watch(commit func([]engine.Step, []engine.Result) error) func([
 		}
 		watchdog := time.AfterFunc(slowCommit, u.Block)
 		err := commit(steps, results)
-		slow, failed, grew := !watchdog.Stop(), err != nil, false
+		slow := !watchdog.Stop()
+		failed := err != nil
+		grew := false
 		for i := range steps {
 			if why := results[i].Err; why != nil {
 				failed = failed || errors.Is(why, engine.ErrDiskFull) || errors.Is(why, engine.ErrUnavailable)

@@ -82,7 +82,9 @@ func (q *Queue) Rejected(c *Check, now time.Time, err error) {
 func (q *Queue) fail(c *Check, now time.Time) *trouble {
 	q.finish(c)
 	t := q.troubleOf(c.ID)
-	t.since, t.state, t.allowed = min(t.since, c.overdueSince(), Micros(now)), c.State, -1
+	t.since = min(t.since, c.overdueSince(), Micros(now))
+	t.state = c.State
+	t.allowed = -1
 	return t
 }
 

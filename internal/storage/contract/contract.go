@@ -179,9 +179,13 @@ func (o *items) next(it *engine.Item) error {
 	o.n++
 	o.last = engine.Item{Part: it.Part, Seq: it.Seq, Last: it.Last, Pos: it.Pos, Err: it.Err}
 	o.greatest, o.pos = max(o.greatest, it.Seq), max(o.pos, it.Pos)
-	what, from, to := "event", o.want.After+1, o.want.To
+	what := "event"
+	from := o.want.After + 1
+	to := o.want.To
 	if it.Part == engine.PartSnapshot {
-		what, from, to = "snapshot", 0, o.want.SnapshotTo
+		what = "snapshot"
+		from = 0
+		to = o.want.SnapshotTo
 	}
 	switch {
 	case it.Part != engine.PartEvent && it.Part != engine.PartSnapshot:
@@ -220,7 +224,9 @@ func (o *items) end(h *engine.Head) error {
 
 // Scan implements engine.Engine.
 func (c *Checked) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
-	last, n, ordered := after, 0, !c.Limits().Unordered
+	last := after
+	n := 0
+	ordered := !c.Limits().Unordered
 	var wrong error
 	err := c.Engine.Scan(ctx, prefix, after, limit, func(machine string, h engine.Head) error {
 		switch n++; {

@@ -88,7 +88,11 @@ type querier struct {
 // Query implements engine.Querier.
 func (f querier) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	if !f.e.readsTerms {
-		q.Name, q.From, q.To, q.Actor, q.Origin = "", "", "", "", 0
+		q.Name = ""
+		q.From = ""
+		q.To = ""
+		q.Actor = ""
+		q.Origin = 0
 	}
 	limit := q.Limit
 	for {

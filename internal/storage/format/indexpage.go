@@ -146,7 +146,9 @@ func ParsePage(b []byte, first uint64, dst []IndexEntry) ([]IndexEntry, error) {
 		width = 2
 	}
 	of, actors := r.Take(count*width), r.Take(count*2)
-	at, pos, time := len(dst), first, int64(0)
+	at := len(dst)
+	pos := first
+	time := int64(0)
 	for i := uint64(0); i < count && !r.Bad; i++ {
 		n := uint64(of[i*width])
 		if width == 2 {

@@ -46,7 +46,10 @@ func (w *WriteEvents) Begin(b []byte) {
 		_, at = uvarintAt(b, at)
 	}
 	w.left, w.at = uvarintAt(b, at)
-	w.b, w.Kind, w.Entry.Seq, w.Entry.Pos = b, uint32(kind), expect+added-w.left, pos-w.left
+	w.b = b
+	w.Kind = uint32(kind)
+	w.Entry.Seq = expect + added - w.left
+	w.Entry.Pos = pos - w.left
 }
 
 // Next reads the next event, and reports whether there was one.
@@ -62,7 +65,10 @@ func (w *WriteEvents) Next() bool {
 	}
 	e := &w.Entry
 	w.left, w.at = w.left-1, at+int(n)
-	e.Seq, e.Pos, e.Time, e.Bytes = e.Seq+1, e.Pos+1, int64(time>>1)^-int64(time&1), w.b[at:w.at]
+	e.Seq = e.Seq + 1
+	e.Pos = e.Pos + 1
+	e.Time = int64(time>>1) ^ -int64(time&1)
+	e.Bytes = w.b[at:w.at]
 	return true
 }
 

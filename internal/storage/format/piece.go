@@ -123,7 +123,10 @@ func (j *Joiner) Add(piece uint32, value []byte, limit int) error {
 		if piece != 0 {
 			return fmt.Errorf("piece %d of a split value is wrongly marked as a complete value", piece)
 		}
-		j.header, j.whole, j.added, j.count = h, payload, 1, 1
+		j.header = h
+		j.whole = payload
+		j.added = 1
+		j.count = 1
 		return nil
 	}
 	return j.addPiece(h, piece, payload, limit)
@@ -146,7 +149,10 @@ func (j *Joiner) addPiece(h Header, piece uint32, payload []byte, limit int) err
 		return fmt.Errorf("piece %d of a split value has an inconsistent header: it specifies %d pieces and a total length of %d bytes", piece, count, length)
 	}
 	if piece == 0 {
-		j.header, j.count, j.length, j.sum = h, count, length, sum
+		j.header = h
+		j.count = count
+		j.length = length
+		j.sum = sum
 		j.scratch = j.scratch[:0]
 	} else if h != j.header || count != j.count || length != j.length || sum != j.sum {
 		return fmt.Errorf("piece %d belongs to another value: its header differs from the header of the first piece", piece)

@@ -30,7 +30,9 @@ var longestPiece = threshold.New("heads.longestPiece", 512, 2)
 
 // summarize recomputes p.low, p.high and p.classes from the stamps.
 func (p *piece) summarize() {
-	p.low, p.high, p.classes = p.stamps[0].time, p.stamps[0].time, 0
+	p.low = p.stamps[0].time
+	p.high = p.stamps[0].time
+	p.classes = 0
 	for _, s := range p.stamps {
 		p.include(s)
 	}

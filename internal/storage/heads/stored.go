@@ -26,7 +26,9 @@ type Stored struct {
 
 // Set makes s describe the machine with the given key and head.
 func (s *Stored) Set(key string, raw engine.Head) {
-	s.Key, s.Raw, s.Err = key, raw, raw.Err
+	s.Key = key
+	s.Raw = raw
+	s.Err = raw.Err
 	_, s.ID, _ = record.SplitMachineKey(key)
 	if s.Err == nil {
 		s.Err = s.Head.Parse(raw.Bytes, key)

@@ -135,7 +135,10 @@ func (l Log) Head(ctx context.Context) (engine.Head, error) {
 // not call the engine, unless the log comes from [Log.Paged].
 func (l Log) Walk(ctx context.Context, r Range, fn func(*Entry) error) (engine.Head, error) {
 	w := walks.Get().(*walk)
-	w.Range, w.ctx, w.key, w.fn = r, ctx, l.Key, fn
+	w.Range = r
+	w.ctx = ctx
+	w.key = l.Key
+	w.fn = fn
 	w.low, w.high = r.load.After, r.load.To
 	head, err := l.Source.Load(ctx, l.Key, r.load, w.callback)
 	if r.despiteHead && errors.Is(err, engine.ErrDamaged) && (w.ended == nil || errors.Is(w.ended, engine.Stop)) {
@@ -208,7 +211,10 @@ func (w *walk) take(it *engine.Item) (err error) {
 	}
 	e := &w.entry
 	e.IsSnapshot, e.Seq, e.Last, e.Pos, e.GivenUp = isSnapshot, it.Seq, last, it.Pos, w.gaps.Has(it.Seq)
-	e.Bytes, e.Err, e.Snapshot, e.Record = it.Bytes, it.Err, nil, nil
+	e.Bytes = it.Bytes
+	e.Err = it.Err
+	e.Snapshot = nil
+	e.Record = nil
 	switch {
 	case e.Err != nil:
 		e.Bytes = nil

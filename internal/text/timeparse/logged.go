@@ -109,7 +109,11 @@ func shortForm(integer, fraction string) (string, bool) {
 // dateWithYearLast parses a date that ends with the year, such as 22/07/2025, given the submatches
 // of yearLast. format must be "dmy" or "mdy", to tell the day from the month.
 func dateWithYearLast(part []string, format string) (time.Time, error) {
-	text, day, month, year, clock := part[0], part[1], part[2], part[3], part[4]
+	text := part[0]
+	day := part[1]
+	month := part[2]
+	year := part[3]
+	clock := part[4]
 	if format == "mdy" {
 		day, month = month, day
 	} else if format != "dmy" {

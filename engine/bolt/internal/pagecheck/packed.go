@@ -55,7 +55,9 @@ func NewPacked(c *Check, least, most int64, write func(Part) error) *Shorter {
 	s := &Shorter{Size: int64(p.end) * c.page, List: Part{int64(at) * c.page, make([]byte, n*uint64(c.page))}}
 	putFreeList(s.List.Bytes, at, n-1, ids)
 	m := *c.meta
-	m.Root, m.FreeList, m.Pages = root, at, p.end
+	m.Root = root
+	m.FreeList = at
+	m.Pages = p.end
 	s.putMetas(m)
 	return s
 }

@@ -88,7 +88,9 @@ func (c *Check) push(id uint64) (*frame, error) {
 		c.stack = append(c.stack, frame{})
 	}
 	f := &c.stack[len(c.stack)-1]
-	f.kids, f.next, f.page = f.kids[:0], 0, f.page[:0]
+	f.kids = f.kids[:0]
+	f.next = 0
+	f.page = f.page[:0]
 	return f, nil
 }
 

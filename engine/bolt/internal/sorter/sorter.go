@@ -130,7 +130,9 @@ func (s *Sorter) Each(fn func(rec []byte) error) error {
 
 // Close releases the memory and removes the temporary file.
 func (s *Sorter) Close() error {
-	s.arena, s.spans, s.runs = nil, nil, nil
+	s.arena = nil
+	s.spans = nil
+	s.runs = nil
 	if s.file == nil {
 		return nil
 	}

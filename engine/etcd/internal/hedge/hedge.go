@@ -97,7 +97,9 @@ func Do[T any](ctx context.Context, h *Hedger, r Request[T]) (value T, doubt boo
 			c.cancel()
 		}
 	}()
-	copies, refusals, ceiling := 0, 0, h.ceiling()
+	copies := 0
+	refusals := 0
+	ceiling := h.ceiling()
 	send := func() {
 		if len(running) == mostRunning {
 			running[mostRunning-1].cancel()
