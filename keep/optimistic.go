@@ -56,7 +56,7 @@ type change[V any] struct {
 }
 
 func (o *optimistic[V]) add(value V, by *outcome) {
-	o.settle()
+	o.dropResolved()
 	o.pending = append(o.pending, change[V]{value, by})
 }
 
@@ -65,7 +65,7 @@ func (o *optimistic[V]) latest() V { return *o.last() }
 
 // last is like latest, but returns a pointer, which is valid until the next call of a method.
 func (o *optimistic[V]) last() *V {
-	o.settle()
+	o.dropResolved()
 	for i, c := range slices.Backward(o.pending) {
 		if c.by.get() != failed {
 			return &o.pending[i].value
@@ -86,9 +86,9 @@ func (o *optimistic[V]) earlier() (values []V) {
 	return append(values, o.durable)[1:]
 }
 
-// settle removes the oldest changes as far as their results are known. A change that is in doubt
-// stays until a later one is stored.
-func (o *optimistic[V]) settle() {
+// dropResolved removes the oldest changes as far as their results are known. A change that is in
+// doubt stays until a later one is stored.
+func (o *optimistic[V]) dropResolved() {
 	done := 0
 	for i := 0; i < len(o.pending); i++ {
 		c := o.pending[i]

@@ -44,7 +44,7 @@ func (s *store) restore(ctx context.Context, id string, game any, saved version,
 	})
 	t.attempt.Store(nil)
 	s.attach(id, game)
-	s.settle(id, &t.outbox)
+	s.emptyOutbox(id, &t.outbox)
 	return state.Head, nil
 }
 

@@ -73,10 +73,10 @@ func recovered(fn func()) (err error) {
 	return nil
 }
 
-// settle empties the outbox when a game is reloaded. It calls the send functions whose save has
-// succeeded, and discards the others, because the reload undoes their moves. The caller holds the
-// game's lock, and has waited for the game's pending writes.
-func (s *store) settle(id string, o *outbox) {
+// emptyOutbox calls the send functions whose save has succeeded, and discards the others, because
+// the reload that follows undoes their moves. The caller holds the game's lock, and has waited for
+// the game's pending writes.
+func (s *store) emptyOutbox(id string, o *outbox) {
 	o.mu.Lock()
 	ack, covered := o.ack, o.covered
 	o.mu.Unlock()

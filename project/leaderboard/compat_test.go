@@ -89,5 +89,5 @@ func openRelease(l *league, old bool) (settle func(id string) error, top func() 
 	var err error
 	l.Board, err = New(l.duels, duelWinner, nil)
 	require.NoError(l.t, err)
-	return func(id string) error { return l.settle(l.ctx, id) }, func() string { return show(l.Top(l.ctx, 10, "bob")) }
+	return func(id string) error { return l.score(l.ctx, id) }, func() string { return show(l.Top(l.ctx, 10, "bob")) }
 }

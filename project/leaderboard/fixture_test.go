@@ -123,7 +123,7 @@ func (l league) play(id, steps string) {
 		case "purge":
 			l.ok(nil, l.duels.Purge(l.ctx, id))
 		case "settle":
-			l.ok(nil, l.settle(l.ctx, id))
+			l.ok(nil, l.score(l.ctx, id))
 		case "sweep":
 			l.ok(nil, l.sweep(l.ctx))
 		case "erase":

@@ -31,22 +31,22 @@ func (b *Board) Run(ctx context.Context) error {
 			if r.ID == "" { // A purge, a restore or an import leaves the scores correct.
 				return nil
 			}
-			return b.settleOrSkip(ctx, r.ID) // The result may be readable without the record.
+			return b.scoreOrSkip(ctx, r.ID) // The result may be readable without the record.
 		},
 	})
 }
 
-// handle settles each game whose result the records may have changed.
+// handle scores each game whose result the records may have changed.
 func (b *Board) handle(ctx context.Context, records []savepoint.AnyRecord) error {
-	settled := map[string]bool{}
+	scored := map[string]bool{}
 	for _, r := range records {
-		if settled[r.ID] || !b.mayChangeResult(&r.Meta) {
+		if scored[r.ID] || !b.mayChangeResult(&r.Meta) {
 			continue
 		}
-		if err := b.settleOrSkip(ctx, r.ID); err != nil {
+		if err := b.scoreOrSkip(ctx, r.ID); err != nil {
 			return err
 		}
-		settled[r.ID] = true
+		scored[r.ID] = true
 	}
 	return nil
 }
@@ -57,9 +57,9 @@ func (b *Board) mayChangeResult(r *savepoint.Meta) bool {
 	return b.mayBeFinal(r.From, unsure) || b.mayBeFinal(r.To, unsure)
 }
 
-// settleOrSkip is like settle, but reports a game that cannot be counted instead of failing.
-func (b *Board) settleOrSkip(ctx context.Context, id string) error {
-	err := b.settle(ctx, id)
+// scoreOrSkip is like score, but reports a game that cannot be counted instead of failing.
+func (b *Board) scoreOrSkip(ctx context.Context, id string) error {
+	err := b.score(ctx, id)
 	if err != nil && isFaultOfGame(ctx, err) {
 		b.skip(id, err)
 		return nil
