@@ -94,6 +94,30 @@
 //  4. The history shows a new game, and undo stops there. Replacing a game that was just repaired,
 //     or that this process has not played, logs a warning; see [Store.LoadOrCreate].
 //
+// # Pointers and connections after a reload
+//
+// [Store.Reload] recognizes a player by their names, which are the values of fields such as ID,
+// Name, Token, UserID, AccountID or Email, in any case. Names that two structs of a type share
+// identify neither. A pointer to a struct with the same names stays valid, and so does a pointer
+// into a slice of such structs if each keeps its index and the slice has the capacity. A slice of
+// numbers or strings is replaced if it changes. What else remains depends on the change:
+//
+//   - If the command set has assigned numbers, strings or booleans, or [Store.Redact] has changed
+//     them, every other pointer, slice, map, connection and channel remains. A player whose name
+//     was corrected is still the same player.
+//   - An unsaved move is taken back in place. What it has removed or reallocated comes back as a
+//     new value. So does a slice of structs that it has reordered, a converted value that it has
+//     changed, and a struct that it has given to another player.
+//   - After any other change, such as a Revert, a value without names remains if it is unchanged
+//     and in the same place.
+//
+// A seat that the game holds by value, such as an element of a [2]Seat or a []Seat, keeps its
+// connections and channels if it is unchanged or has the same names. One in an array or a field
+// also keeps a connection that it was saved with, together with the restored contents, at most
+// 4,096 changes ago. Otherwise they are set to nil, because the seat may now have another player's
+// hand. Keep each connection in its player's struct: one in a field of the game itself stays where
+// it is, even if the players change places. So does a pointer to an element of an array.
+//
 // # Unsaved games
 //
 // If a Send or Go is refused or fails, and no save or Reload succeeds within a few seconds, an

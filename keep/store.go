@@ -116,39 +116,32 @@ func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint
 }
 
 // Send delays a message to your players until the game has been saved, so that no player sees a
-// move that a crash could lose. Call it wherever you would send a message. The last argument, send,
-// is a callback that does the actual sending. If the callback is nil, the game is only saved.
+// move that a crash could lose. Call it wherever you would send a message. The callback send does
+// the actual sending; if it is nil, the game is only saved.
 //
-// Send returns immediately. In the background, the Store saves the game as soon as the game's lock
-// is free, and runs the callback once the save is durable. Because the save waits for the lock, it
-// never stores half a move, even if your rules call Send in the middle of the move. One save may
-// cover several moves. The callbacks of one game run in order. Encode the message before you call
-// Send, and choose the connection, because both may have changed by the time the callback runs.
-// Close a connection in a callback too, or the close overtakes the waiting messages. A panic in a
-// callback is only logged.
+// Send returns immediately. The Store saves the game as soon as lock is free, so it never stores
+// half a move, and runs the callback once the save is durable. The callbacks of one game run in
+// order. Encode the message and choose the connection before you call Send, because both may
+// change. Close a connection in a callback too, or the close overtakes the waiting messages. A
+// panic in a callback is only logged.
 //
-// The lock argument is the lock that guards the game. You may call Send with or without holding it.
-// The Store takes the lock to read the game and to run the callback, so the callback must not take
-// it. The Store does not hold the lock while it waits for the disk.
+// lock guards the game. You may call Send with or without holding it. The Store holds it to read
+// the game and to run the callback, so the callback must not take it.
 //
-// The lock may be nil, for example if a single goroutine owns the game. The game is then not saved
-// in the background, and the callback waits for your next [Store.Save]. So call Save after the
-// game's last Send. With or without a lock, Save runs the waiting callbacks before it returns,
-// unless an earlier callback is still running. It does so under any ID, and logs an error if that
-// is not the ID for which they wait. So save a game before you give its struct another ID.
+// lock may be nil, for example if a single goroutine owns the game. The callback then waits for
+// your next [Store.Save]. With or without a lock, Save runs the waiting callbacks before it
+// returns, unless an earlier callback is still running. So call Save before the process exits, and
+// before you give the struct another ID.
 //
-// If a save fails, the callbacks keep waiting, and the save is retried. After a few seconds, the
-// game is reported in the log and in the database's health, until it is saved, reloaded or deleted.
-// Waiting callbacks are discarded by Reload and Revert, and when the database is closed or has
-// stopped accepting writes. At most 65,536 can wait for one game; any more are discarded. To
-// deliver them before the process exits, call Save.
+// If a save fails, it is retried while the callbacks wait; see "Unsaved games" in the package
+// comment. Waiting callbacks are discarded by Reload and Revert, when the database is closed or has
+// stopped accepting writes, and beyond 65,536 for one game.
 //
 // If the game was deleted, replaced or changed by someone else, Send saves nothing, but the
-// callback still runs; see the package's comment. So a late message from a finished game neither
-// recreates that game nor overwrites its successor.
+// callback still runs; see "Changes by others" in the package comment.
 //
 // On a nil Store, Send runs the callback immediately, so that the tests of your rules need no
-// database. For a test that reaches other methods, pass savepoint.Memory as the path to [Open].
+// database. For a test that reaches other methods, pass savepoint.Memory to [Open].
 func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 	if s == nil {
 		if send != nil {
@@ -216,32 +209,12 @@ func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.Sta
 // Reload writes only what differs, and then calls Kind.Attach. It resets whatever the game points
 // to, even if the rest of the server uses that too, unless Kind.External names it or it is skipped.
 // The skipped fields of *game (see [Store.Skipped]) keep their values, so the game's lock stays
-// locked. A pointer to a lock keeps its target, and a map of locks loses no entry. A pointer to a
-// struct with skipped fields, such as a player with a connection, stays valid in any case.
+// locked. A pointer to a lock keeps its target, and a map of locks loses no entry.
 //
-// A player is recognized by their names, which are the values of fields such as ID, Name, Token,
-// UserID, AccountID or Email, in any case. A pointer to a struct with the same names stays valid,
-// and so does a pointer into a slice of such structs if each keeps its index and the slice has the
-// capacity. Names that two structs of a type share identify neither, and the log warns if that
-// costs a pointer. A slice of numbers or strings is replaced if it changes, because games often
-// share their defaults. What else remains depends on the change:
-//
-//   - If the command set has assigned numbers, strings or booleans, or [Store.Redact] has changed
-//     them, every other pointer, slice, map, connection and channel remains. A player whose name
-//     was corrected is still the same player.
-//   - An unsaved move is taken back in place. What it has removed or reallocated comes back as a
-//     new value. So does a slice of structs that it has reordered, a converted value that it has
-//     changed, and a struct that it has given to another player.
-//   - After any other change, such as a Revert, the save of another copy or the assignment of an
-//     entire seat, a value without names remains if it is unchanged and in the same place. Any
-//     other is replaced. Look up your pointers to such values again in Kind.Attach.
-//
-// A seat that the game holds by value, such as an element of a [2]Seat or a []Seat, keeps its
-// connections and channels if it is unchanged or has the same names. One in an array or a field
-// also keeps a connection that it was saved with, together with the restored contents, at most
-// 4,096 changes ago. Otherwise they are set to nil, because the seat may now have another player's
-// hand. Keep each connection in its player's struct: one in a field of the game itself stays where
-// it is, even if the players change places. So does a pointer to an element of an array.
+// A pointer to a struct with skipped fields, such as a player with a connection, stays valid. So
+// does a pointer to a player whom Reload recognizes by a field such as ID or Name. Other values may
+// be replaced, so look up your pointers to them again in Kind.Attach. "Pointers and connections
+// after a reload" in the package comment has the exact rules.
 //
 // The errors are the same as for Load, and leave the game unchanged. After a failed sync
 // (savepoint.ErrInDoubt) the durable state is unknown until the database is opened again.

@@ -9,6 +9,10 @@
 //
 // # What a projection sees
 //
+// The handler receives each event as the Go type that its kind has registered. If a record's kind
+// is not registered yet, Run waits up to 30 seconds for it. If Options.Kinds is empty and no kind
+// at all is registered after 5 seconds, events arrive as generic values, such as maps and slices.
+//
 // In addition to your events, the handler receives [*savepoint.Replaced] records, which contain a
 // full state. Their Meta.Reason identifies the operation:
 //
@@ -41,6 +45,30 @@
 //
 // If you restore a backup from before a purge, rebuild the projections that lost records to that
 // purge, because they may already be past them.
+//
+// Purges from before a projection's first run are not reported. A restore or an import is reported
+// once per name. If Run restarts before it has passed all the records of a reported compaction, it
+// reports the remaining ones again.
+//
+// # Several processes
+//
+// With savepoint.Options.Shared, only one process at a time runs the projection with a given name.
+// Another takes over as soon as that Run returns, or 10 seconds after its process crashes; their
+// clocks need not agree. A process that loses the projection cancels the handler's context, and
+// cannot overwrite its successor's position. A handler that ignores its context may overlap with
+// the successor, which is harmless with exactly-once results. A process that meets the data of a
+// newer release leaves the projection to a process of that release.
+//
+// # Rollbacks
+//
+// After [savepoint.Store.Migrate] has rolled a kind back, Run does not return as soon as ctx is
+// done, because the older release cannot decode the last moves. It continues until the database
+// closes or, if that has not begun after half a second, until it has caught up. So a shutdown that
+// waits for Run, or closes what the handler needs, must stop accepting moves first.
+//
+// The older release passes any records that remain unread to [Options.Aside] as generic values,
+// with an error that matches ErrNewer. The "migrated" record after them contains the machine's full
+// state.
 package project
 
 import (
@@ -74,41 +102,29 @@ type Options struct {
 	// Default 10, which takes about a minute with the pauses between tries.
 	Tries int
 	// Aside is the dead-letter handler: Run calls it with each record that cannot be processed, and
-	// an error that gives the reason. If Aside returns nil, Run skips the record and continues. If
-	// Aside returns a transient error (see [Run]), it is called again. Any other error ends Run.
-	// Aside is called in these cases:
+	// the reason. If Aside returns nil, Run skips the record. After a transient error (see [Run]),
+	// Aside is called again. Any other error ends Run. Aside is called in these cases:
 	//
 	//   - The handler failed on a record Tries times. The error is the handler's last error.
 	//   - A record is corrupt, lacks its encryption key, cannot be decoded or migrated, or belongs
-	//     to a kind that is still not registered after 30 seconds. If the stored event is readable,
-	//     the record's Event field holds it as generic values, such as maps and slices.
-	//   - A machine's records were compacted or archived before the projection read them. Aside
-	//     receives one of those records, without its content. The error matches
-	//     [savepoint.ErrCompacted].
-	//   - A machine was purged (removed completely) before the projection read all its records.
-	//     Aside receives the machine's last record, with only Kind, Seq and Pos set. The error
-	//     matches both ErrCompacted and [savepoint.ErrNotFound].
-	//   - A kind stores no events ([savepoint.SnapshotOnly]), so the projection cannot see its
-	//     writes. Once per Run, Aside receives a record with only Kind set. The error matches
-	//     [savepoint.ErrUnsupported].
+	//     to a kind that is not registered. If the stored event is readable, Event holds it as
+	//     generic values, such as maps and slices.
+	//   - Unread records were compacted or archived. Aside receives one of them, without its
+	//     content, and [savepoint.ErrCompacted].
+	//   - A machine with unread records was purged. Aside receives its last record, with only Kind,
+	//     Seq and Pos set, and an error that matches both ErrCompacted and [savepoint.ErrNotFound].
+	//   - A kind stores no events ([savepoint.SnapshotOnly]). Once per Run, Aside receives a record
+	//     with only Kind set, and [savepoint.ErrUnsupported].
 	//   - The file was restored from a backup, or records were imported into it, and Resume is not
-	//     set. Aside receives an empty record. The error is a [*savepoint.HistoryError]. Its Common
-	//     field is the position after which Run continues.
+	//     set. Aside receives an empty record and a [*savepoint.HistoryError], whose Common field
+	//     is the position after which Run continues.
 	//
-	// Like the handler, Aside may see a record again after a crash. One call can stand for several
-	// lost records, so do not ignore a call because of its position.
+	// Aside may see a record again after a crash. One call can stand for several lost records, so
+	// do not ignore a call because of its position.
 	//
-	// If Run restarts before it has passed all the records of a reported compaction, it reports the
-	// remaining ones again. Purges from before a projection's first run are not reported, and older
-	// reports are merged once 1,000 are waiting. A restore or an import is reported once per name.
-	//
-	// If Aside is nil, Run skips nothing: it stops and returns the error. In four cases, however,
-	// Run only reports the problem in the log and in DB.Health, and continues:
-	//
-	//   - A machine was purged.
-	//   - A record was written by a newer version of its kind, which has since been rolled back.
-	//   - The file was restored, or records were imported.
-	//   - A kind stores no events, and Options.Kinds is empty.
+	// If Aside is nil, Run stops and returns the error. It only reports the problem in the log and
+	// in DB.Health, and continues, after a purge, a restore or an import, for a record of a newer
+	// version that has been rolled back, and for a kind without events if Options.Kinds is empty.
 	Aside func(savepoint.AnyRecord, error) error
 	// Resume is for a handler that stores its own position together with its results. Resume must
 	// return the last position stored, as a string from [savepoint.DB.PositionText], or "" to start
@@ -132,49 +148,29 @@ type Options struct {
 const maxBatch = 100_000
 
 // Run calls the handler fn with batches of records in the order in which they were stored, and then
-// with new records as they arrive. It always returns an error: context.Cause(ctx), ErrClosed, or
-// the reason why it cannot continue. Start it in a goroutine and check the result. The error
-// matches [savepoint.ErrBusy] if a projection with this name is already running on db. Run logs
-// any other reason why it cannot start or continue, such as an engine that has no feed.
+// with new records as they arrive. It blocks, so start it in a goroutine and check the result.
 //
-// Run saves its position in the database under name: after each batch on a quiet server, about ten
-// times a second on a busy one, and when it stops. A new name starts with the oldest record.
+// Run saves its position in the database under name. A new name starts with the oldest record.
 // Delivery is at least once: after a crash, up to [Options.Batch] records may come again. For
 // exactly-once results, store [savepoint.DB.PositionText] of the last record in the same
 // transaction as the results, skip records up to that position, and set [Options.Resume]. Do not
 // store a bare Pos: after a restore or an import, the same numbers belong to other records.
 //
-// fn may modify the records, and may call the database. If it returns an error or panics, the
-// records are read again and retried one at a time, with pauses that grow from 100 ms to a minute.
-// Transient errors are retried indefinitely and do not count toward [Options.Tries]. These errors
-// are transient: a full disk, a timeout, a network error, a deadlock or serialization failure from
-// a PostgreSQL driver, and any error that matches ErrUnavailable, ErrInDoubt, ErrBusy or
-// ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any other error as transient. ErrClosed,
-// ErrStopped and a HistoryError end Run without skipping the record.
+// fn may modify the records, and may call the database. It must use the context that it is given.
+// If it returns an error or panics, the records are retried one at a time, with pauses that grow
+// from 100 ms to a minute, up to [Options.Tries] times. Transient errors are retried indefinitely:
+// a full disk, a timeout, a network error, a deadlock or serialization failure from a PostgreSQL
+// driver, and any error that matches ErrUnavailable, ErrInDoubt, ErrBusy or ErrAborted. Wrap
+// [savepoint.ErrUnavailable] to mark any other error as transient. ErrClosed, ErrStopped and a
+// HistoryError end Run without skipping the record.
 //
-// fn receives each event as the Go type that its kind has registered. If a record's kind is not
-// registered yet, Run waits up to 30 seconds for it. As an exception, if Options.Kinds is empty and
-// no kind at all is registered after 5 seconds, Run stops waiting and passes events to fn as
-// generic values, such as maps and slices. An undo arrives as a [*savepoint.Replaced] event with
-// the restored state.
+// Run always returns an error: context.Cause(ctx), ErrClosed, or the reason why it cannot continue.
+// The error matches [savepoint.ErrBusy] if a projection with this name is already running on db.
+// Run logs any other reason. DB.Stats and DB.Health report a projection that lags, is stuck or has
+// stopped.
 //
-// If several processes share the database (savepoint.Options.Shared), only one at a time runs the
-// projection with a given name, and the others wait. A waiting process takes over as soon as the
-// active Run returns, or 10 seconds after the active process crashes; their clocks need not agree.
-// The context of fn is canceled if its process loses the right to run the projection, and that
-// process cannot overwrite its successor's position. A handler that ignores its context may overlap
-// with the successor, which is harmless with exactly-once results. A process that meets the data of
-// a newer release leaves the projection to a process of that release.
-//
-// After [savepoint.Store.Migrate] has rolled a kind back, Run does not return as soon as ctx is
-// done, because the older release cannot decode the last moves. It continues until the database
-// closes or, if that has not begun after half a second, until it has caught up. For that to
-// work, fn must use the context that it is given, and a shutdown that waits for Run or closes what
-// fn needs must stop accepting moves first. The older release passes any records that remain unread
-// to [Options.Aside] as generic values, with an error that matches ErrNewer. The "migrated" record
-// after them contains the machine's full state.
-//
-// DB.Stats and DB.Health report a projection that lags, is stuck or has stopped.
+// The package comment describes the records, and what happens with several processes and after a
+// rollback.
 func Run(ctx context.Context, db *savepoint.DB, name string, fn func(context.Context, []savepoint.AnyRecord) error, o *Options) error {
 	return fmt.Errorf("project %.60q: %w", name, start(ctx, db, name, fn, o))
 }
