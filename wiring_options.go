@@ -55,7 +55,8 @@ func (o *Options) validate() error {
 	if err := o.Backup.Validate(); err != nil {
 		return fmt.Errorf("savepoint: Options.Backup: %w", err)
 	}
-	if o.Engine != nil && (o.Backup.Target != nil || o.Backup.Directory != "" || o.Backup.URL != "") {
+	backsUp := o.Backup.Target != nil || o.Backup.Directory != "" || o.Backup.URL != ""
+	if o.Engine != nil && backsUp {
 		return fmt.Errorf("%w: Options.Backup and Options.Engine are both set, but continuous backup works only for a database file", ErrUnsupported)
 	}
 	if o.KeyStore == nil && offsite.Together(o.KeyStoreURL, o.Backup.URL) {

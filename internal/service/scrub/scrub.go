@@ -147,7 +147,9 @@ func (s *Scrub) pass(ctx context.Context, db Store) error {
 	s.progress.Found.Lost += int64(len(rep.Differs))
 	last := s.progress.ScrubStats
 	s.progress.ScrubStats = s.progress.Found
-	s.progress.Passes, s.progress.Ended, s.progress.Took = last.Passes+1, time.Now(), time.Since(began)
+	s.progress.Passes = last.Passes + 1
+	s.progress.Ended = time.Now()
+	s.progress.Took = time.Since(began)
 	s.progress.Place = ""
 	s.progress.Found = report.ScrubStats{}
 	s.unsaved = true

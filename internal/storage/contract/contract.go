@@ -229,7 +229,8 @@ func (c *Checked) Scan(ctx context.Context, prefix, after string, limit int, fn 
 	ordered := !c.Limits().Unordered
 	var wrong error
 	err := c.Engine.Scan(ctx, prefix, after, limit, func(machine string, h engine.Head) error {
-		switch n++; {
+		n++
+		switch {
 		case machine == last || (ordered && machine < last):
 			wrong = broken("machine %q comes after %q", machine, last)
 		case !strings.HasPrefix(machine, prefix):

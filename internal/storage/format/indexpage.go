@@ -161,7 +161,9 @@ func ParsePage(b []byte, first uint64, dst []IndexEntry) ([]IndexEntry, error) {
 		p := IndexEntry{Terms: parseTerms(hashes[n*termsLen:])}
 		p.Terms.Actor = binary.BigEndian.Uint16(actors[i*2:])
 		step := r.Uvarint()
-		p.Pos, p.Number, p.Seq = pos+step, r.Uvarint(), r.Uvarint()
+		p.Pos = pos + step
+		p.Number = r.Uvarint()
+		p.Seq = r.Uvarint()
 		p.Time = time + r.Varint()
 		if (i > 0 && step == 0) || p.Pos < pos {
 			r.Fail()

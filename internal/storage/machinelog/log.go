@@ -210,7 +210,11 @@ func (w *walk) take(it *engine.Item) (err error) {
 		return err
 	}
 	e := &w.entry
-	e.IsSnapshot, e.Seq, e.Last, e.Pos, e.GivenUp = isSnapshot, it.Seq, last, it.Pos, w.gaps.Has(it.Seq)
+	e.IsSnapshot = isSnapshot
+	e.Seq = it.Seq
+	e.Last = last
+	e.Pos = it.Pos
+	e.GivenUp = w.gaps.Has(it.Seq)
 	e.Bytes = it.Bytes
 	e.Err = it.Err
 	e.Snapshot = nil

@@ -33,6 +33,10 @@ func (e *Envelope) IsRepairedState() bool {
 	if e.Name != Replaced || e.Reason != Saved {
 		return false
 	}
-	return len(e.Assigned) > 0 || (OriginName(e.Origin) == "admin" && e.Key == "" && e.Cause == "" && e.Correlation == "" && len(e.Tags) == 0 &&
-		(e.Actor == "" || e.Actor == ActorAdmin || strings.HasPrefix(e.Actor, ActorAdmin+":")))
+	if len(e.Assigned) > 0 {
+		return true
+	}
+	noMetadata := e.Key == "" && e.Cause == "" && e.Correlation == "" && len(e.Tags) == 0
+	byAdmin := e.Actor == "" || e.Actor == ActorAdmin || strings.HasPrefix(e.Actor, ActorAdmin+":")
+	return OriginName(e.Origin) == "admin" && noMetadata && byAdmin
 }

@@ -43,7 +43,10 @@ type Head struct {
 // It does not change the digest, the snapshot fields or the gaps.
 func (h *Head) Follow(e *Envelope, size int) {
 	h.FollowTime(e)
-	h.Phase, h.Version, h.Derived, h.HandedBack = e.To, e.Version, nil, e.HandsBack()
+	h.Phase = e.To
+	h.Version = e.Version
+	h.Derived = nil
+	h.HandedBack = e.HandsBack()
 	h.Bytes += uint64(size)
 	h.FollowLife(e)
 	if e.Revision != 0 {
