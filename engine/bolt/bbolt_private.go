@@ -35,8 +35,10 @@ func warnOfBbolt(log *slog.Logger, path string, db any, readOnly bool) {
 
 // bboltLocks returns the locks that bbolt takes when it starts a read transaction.
 func bboltLocks(db any) (meta *sync.Mutex, mapped *sync.RWMutex, err error) {
-	m, metaErr := privateField(db, "metalock", func(t reflect.Type) bool { return t == reflect.TypeFor[sync.Mutex]() })
-	rw, mapErr := privateField(db, "mmaplock", func(t reflect.Type) bool { return t == reflect.TypeFor[sync.RWMutex]() })
+	isMutex := func(t reflect.Type) bool { return t == reflect.TypeFor[sync.Mutex]() }
+	isRWMutex := func(t reflect.Type) bool { return t == reflect.TypeFor[sync.RWMutex]() }
+	m, metaErr := privateField(db, "metalock", isMutex)
+	rw, mapErr := privateField(db, "mmaplock", isRWMutex)
 	if err := errors.Join(metaErr, mapErr); err != nil {
 		return nil, nil, err
 	}

@@ -28,9 +28,7 @@ func (e *Engine) view(fn func(tx *txn) error) error {
 			return err
 		}
 		defer func() { _ = tx.rollback() }() // also after a panic: a transaction that remaps the file waits for this one
-		// The engine may not have recorded its latest commit yet. Any other ID comes from another
-		// program.
-		if id := tx.id(); least > 0 && (id < least || id > e.latest.tx.Load()+1) {
+		if e.isForeignTxID(tx.id(), least) {
 			if err := e.latest.check(e.file); err != nil {
 				e.halt(err)
 				return fmt.Errorf("%w: %w", engine.ErrStopped, err)
@@ -43,6 +41,15 @@ func (e *Engine) view(fn func(tx *txn) error) error {
 	}))
 }
 
+// isForeignTxID reports whether id, the ID that a read transaction sees, comes from another
+// program. least is the ID that the engine had recorded before the transaction began, or 0.
+func (e *Engine) isForeignTxID(id, least uint64) bool {
+	if least == 0 {
+		return false
+	}
+	return id < least || id > e.latest.tx.Load()+1 // The latest commit may not be recorded yet.
+}
+
 // update runs fn in a write transaction and commits it. Its errors match ErrNothingStored or
 // ErrInDoubt; after ErrInDoubt, writing has stopped permanently. The caller holds Engine.writing
 // or, with a journal, journalWriter.checkpointing, unless the engine is not shared yet.
@@ -53,9 +60,9 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		return err
 	}
 	e.copies.beforeWrite()
-	committing := false
-	id := uint64(0)
-	checked := bucketSum{}
+	var committing bool
+	var id uint64
+	var checked bucketSum
 	noted := e.vacuums.changed.noted()
 	err := e.broken("write", guarded(func() error {
 		tx, err := e.handle.begin(true)
@@ -88,7 +95,8 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		if err != nil {
 			return errors.Join(err, tx.rollback())
 		}
-		committing, checked = true, tx.checked
+		committing = true
+		checked = tx.checked
 		before := tx.size()
 		err = e.opt.seams.commit(tx)
 		if err == nil && runtime.GOOS == "openbsd" { // bbolt syncs only its map there, not what it wrote.
@@ -295,10 +303,15 @@ func classifyCommitError(err error, untouched func() bool) error {
 // operation tells it from a failed sync. A failure to grow the file returns an error that contains
 // its cause only as text.
 func fullAtWrite(err error) bool {
-	if path := (*fs.PathError)(nil); errors.As(err, &path) {
-		return (path.Op == "write" || path.Op == "truncate") && fullDisk(path.Err)
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
+		writing := path.Op == "write" || path.Op == "truncate"
+		return writing && fullDisk(path.Err)
 	}
-	return fullAtMap(err) || (strings.HasPrefix(err.Error(), "file resize error: ") && atomicfile.EndsFull(err.Error()))
+	if fullAtMap(err) {
+		return true
+	}
+	growing := strings.HasPrefix(err.Error(), "file resize error: ")
+	return growing && atomicfile.EndsFull(err.Error())
 }
 
 // fullAtMap reports whether err means that the disk had no space for a file as long as its new map,

@@ -42,13 +42,14 @@ func (b bridged) Keys() (ids []uint32, err error) {
 
 func (b bridged) KeyChecks() (map[uint32][8]byte, error) {
 	checks := map[uint32][8]byte{}
-	return checks, b.e.view(func(tx *txn) error {
+	err := b.e.view(func(tx *txn) error {
 		file, err := parseFile(tx.meta.get(metaFile), func() bool { return true })
 		for _, k := range file.keys {
 			checks[k.id] = k.sum
 		}
 		return err
 	})
+	return checks, err
 }
 
 func (b bridged) Stopped() error { return b.e.needsReopen() }

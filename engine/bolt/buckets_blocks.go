@@ -49,7 +49,8 @@ func (w *blockWriter) end() {
 	clear(w.entries[:cap(w.entries)])
 	w.entries = w.entries[:0]
 	if cap(w.open) > maxKept {
-		w.open, w.opened = nil, nil
+		w.open = nil
+		w.opened = nil
 	}
 }
 
@@ -107,7 +108,8 @@ func (w *blockWriter) byMachine(events []pendingEvent) {
 	slices.SortFunc(w.busy, func(a, b *machineState) int { return cmp.Compare(a.head.number, b.head.number) })
 	all := 0
 	for _, m := range w.busy {
-		m.next, all = all, all+m.events
+		m.next = all
+		all += m.events
 	}
 	w.order = slices.Grow(w.order[:0], all)[:all]
 	for i := range events {
@@ -122,8 +124,8 @@ func (w *blockWriter) byMachine(events []pendingEvent) {
 // must have the same machine, kind and schema version, consecutive seqs, and ascending positions.
 // The positions may not be ascending if before is a restored event.
 func (e *pendingEvent) follows(before *pendingEvent) bool {
-	return e.number == before.number && e.entry.Seq == before.entry.Seq+1 && e.entry.Pos > before.entry.Pos &&
-		e.kind == before.kind && e.schema == before.schema
+	sameHeader := e.number == before.number && e.kind == before.kind && e.schema == before.schema
+	return sameHeader && e.entry.Seq == before.entry.Seq+1 && e.entry.Pos > before.entry.Pos
 }
 
 // storeRun stores consecutive events of one machine, extending its latest block if possible.
@@ -142,7 +144,8 @@ func (w *blockWriter) storeRun(run []pendingEvent) error {
 			}
 			w.entries = slices.Delete(w.entries, 0, n)
 		}
-		w.entries, size = append(w.entries, run[i].entry), size+more
+		w.entries = append(w.entries, run[i].entry)
+		size += more
 	}
 	for len(w.entries) > 0 {
 		n, err := w.putBlock(&run[0], w.entries)
@@ -168,18 +171,21 @@ func (w *blockWriter) aim() int {
 // the argument like.
 func (w *blockWriter) putBlock(like *pendingEvent, entries []format.Entry) (n int, err error) {
 	b := w.buckets
-	for n = len(entries); ; {
+	n = len(entries)
+	for {
 		b.payload = format.AppendBlock(b.payload[:0], entries[:n])
 		h := format.Header{Type: format.TypeBlock, Kind: like.kind, Number: like.number, Seq: entries[0].Seq, Schema: like.schema}
 		payload := b.encode(&h, b.payload, nil)
 		size := b.storedLen(payload)
 		if n > 1 && size > blockFill/4 { // a shorter block says little about the compression ratio
-			w.full = min(max(len(b.payload)*blockFill/size, shortestBlock), longestBlock)
+			fillsValue := len(b.payload) * blockFill / size
+			w.full = min(max(fillsValue, shortestBlock), longestBlock)
 		}
 		if n == 1 || format.Pieces(size) == 1 {
 			return n, b.putEncoded(&b.tx.events, h, payload)
 		}
-		n = min(max(n*blockFill/size, 1), n-1)
+		mayFit := max(n*blockFill/size, 1)
+		n = min(mayFit, n-1)
 	}
 }
 
@@ -187,7 +193,8 @@ func (w *blockWriter) putBlock(like *pendingEvent, entries []format.Entry) (n in
 // loads the block's entries into w.entries and returns their size. The extended block is later
 // stored under the same key.
 func (w *blockWriter) reopen(first *pendingEvent) (size int) {
-	m, seq := first.m, first.entry.Seq
+	m := first.m
+	seq := first.entry.Seq
 	if first.number != m.before.number || m.trimBlocks || seq != m.before.seq+1 {
 		return 0
 	}
@@ -202,8 +209,12 @@ func (w *blockWriter) reopen(first *pendingEvent) (size int) {
 	if err == nil && h.Flags == format.FlagEncrypted {
 		payload, w.opened, err = b.tx.keys.Open(w.opened, &h, payload)
 	}
-	if err != nil || h.Type != format.TypeBlock || h.Number != number || h.Seq != begin || h.Flags != 0 ||
-		h.Kind != first.kind || h.Schema != first.schema {
+	if err != nil || h.Flags != 0 {
+		return 0
+	}
+	matchesKey := h.Type == format.TypeBlock && h.Number == number && h.Seq == begin
+	sameVersion := h.Kind == first.kind && h.Schema == first.schema
+	if !matchesKey || !sameVersion {
 		return 0
 	}
 	payload, w.open, err = format.Decode(w.open, h.Codec, payload, h.Raw)

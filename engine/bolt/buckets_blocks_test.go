@@ -60,7 +60,8 @@ func TestBlocks_AreExtended(t *testing.T) {
 				require.NoError(t, e.Close())
 			}
 			blocks := blocksIn(t, path)
-			events, next := 0, uint64(1)
+			events := 0
+			next := uint64(1)
 			for _, b := range blocks {
 				assert.LessOrEqual(t, b.size, format.LongestValue)
 				assert.LessOrEqual(t, b.raw, longestBlock+64)

@@ -41,8 +41,10 @@ func usageOf(t *testing.T, e *Engine) (u engine.Usage, values, pages int64) {
 	require.NoError(t, err)
 	all := u.Reserved() + (u.FreePages+u.SystemPages)*u.PageBytes
 	for _, b := range u.Buckets {
-		if all += b.Pages * u.PageBytes; b.Name != "journal" && b.Pages > 0 {
-			values, pages = values+b.KeyBytes+b.ValueBytes, pages+b.Pages*u.PageBytes
+		all += b.Pages * u.PageBytes
+		if b.Name != "journal" && b.Pages > 0 {
+			values += b.KeyBytes + b.ValueBytes
+			pages += b.Pages * u.PageBytes
 		}
 	}
 	require.Zero(t, u.Moved())

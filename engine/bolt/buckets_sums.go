@@ -15,13 +15,19 @@ import (
 // whose values are individually intact.
 type bucketSum struct{ entries, sum uint64 }
 
-func (s *bucketSum) add(hash uint64) { s.entries, s.sum = s.entries+1, s.sum+hash }
+func (s *bucketSum) add(hash uint64) {
+	s.entries++
+	s.sum += hash
+}
 
 func (s bucketSum) plus(change bucketSum) bucketSum {
 	return bucketSum{s.entries + change.entries, s.sum + change.sum}
 }
 
-func (s *bucketSum) remove(hash uint64) { s.entries, s.sum = s.entries-1, s.sum-hash }
+func (s *bucketSum) remove(hash uint64) {
+	s.entries--
+	s.sum -= hash
+}
 
 // These numbers identify the buckets that have a checksum: all buckets except counters and journal.
 // The numbers are part of the file format, and are never reused for another bucket.
@@ -102,7 +108,8 @@ func (s *sums) put(counters *tree, transaction uint64) error {
 		b = binary.BigEndian.AppendUint64(append(b, byte(number)), s.of[number].entries)
 		b = binary.BigEndian.AppendUint64(b, s.of[number].sum)
 	}
-	return counters.put(countersSums, format.AppendValue(nil, &format.Header{Type: format.TypeSums, Number: transaction, Seq: before + 1, Raw: uint32(len(b))}, b, nil))
+	h := format.Header{Type: format.TypeSums, Number: transaction, Seq: before + 1, Raw: uint32(len(b))}
+	return counters.put(countersSums, format.AppendValue(nil, &h, b, nil))
 }
 
 // count computes the checksum of a bucket.

@@ -42,7 +42,8 @@ func (e *Engine) measureFile(ctx context.Context, u *engine.Usage) (names []stri
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		entries, checkpointed := e.memtable.all(), uint64(0)
+		entries := e.memtable.all()
+		var checkpointed uint64
 		err = e.view(func(tx *txn) (err error) {
 			if names, err = tx.names(); err != nil {
 				return err
@@ -91,7 +92,8 @@ func (e *Engine) measureSystem(tx *txn, u *engine.Usage) error {
 	u.FileBytes = info.Size()
 	u.PageBytes = f.Page
 	u.Pages = int64(f.Pages)
-	u.FreePages, u.SystemPages = free, int64(len(metas))+list+root.Pages
+	u.FreePages = free
+	u.SystemPages = int64(len(metas)) + list + root.Pages
 	return nil
 }
 
@@ -138,7 +140,8 @@ func (mt *memtable) all() (entries []journalEntry) {
 // readBytes bytes of the bucket's pages. A bucket that was removed in the meantime counts as empty.
 func (e *Engine) measureBucket(ctx context.Context, b *engine.Bucket) error {
 	var u pagecheck.Usage
-	for next, more := []byte(nil), true; more; {
+	var next []byte // the key at which the next transaction continues
+	for more := true; more; {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

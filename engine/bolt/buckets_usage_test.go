@@ -130,7 +130,8 @@ func TestBuckets_AsBboltFinds(t *testing.T) {
 			assert.Equal(t, size.FileBytes, got.FileBytes)
 			got.FileBytes = 0
 			assert.Equal(t, want, got, "a file opened for reading")
-			events, machines := bucketNamed(t, got, "events"), bucketNamed(t, got, "machines")
+			events := bucketNamed(t, got, "events")
+			machines := bucketNamed(t, got, "machines")
 			assert.Equal(t, size.Machines, machines.Entries)
 			assert.Greater(t, events.Pages, int64(100), "several levels of pages")
 			for _, b := range live.Buckets { // closing wrote the mark only
@@ -252,7 +253,8 @@ func TestBuckets_Ends(t *testing.T) {
 	rounds := 0
 	ctx, cancel := context.WithCancel(t.Context())
 	e := openAt(t, path, config{readBytes: 1, seams: seams{read: func() {
-		if rounds++; rounds == 10 {
+		rounds++
+		if rounds == 10 {
 			cancel()
 		}
 	}}})

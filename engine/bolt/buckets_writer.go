@@ -49,7 +49,8 @@ func (w *bucketWriter) put(t *tree, h format.Header, payload []byte) error {
 // encode compresses a payload, with dictionary d unless d is nil, if that makes it
 // shorter. It sets the header's length and codec. The result may be in w.scratch.
 func (w *bucketWriter) encode(h *format.Header, payload []byte, d *format.Dictionary) []byte {
-	h.Raw, h.Codec = uint32(len(payload)), format.Raw
+	h.Raw = uint32(len(payload))
+	h.Codec = format.Raw
 	switch {
 	case w.opt.noCompression:
 	case d != nil:
@@ -91,7 +92,8 @@ func (w *bucketWriter) putEncoded(t *tree, h format.Header, payload []byte) erro
 func (w *bucketWriter) putHead(machine string, h *storedHead) error {
 	w.key = append(w.key[:0], machine...)
 	w.reserve(format.HeaderLen + headPartLen + len(h.bytes) + format.SealedLen)
-	return w.tx.machines.put(w.key, w.keep(h.append(w.values[len(w.values):], w.key, &w.part, w.tx.cipher())))
+	value := h.append(w.values[len(w.values):], w.key, &w.part, w.tx.cipher())
+	return w.tx.machines.put(w.key, w.keep(value))
 }
 
 // removeHead removes the head of a machine.
@@ -112,7 +114,8 @@ func (w *bucketWriter) putNumber(number uint64, machine string) error {
 // putCounters stores the counters of the file.
 func (w *bucketWriter) putCounters(c *fileCounters) error {
 	w.reserve(format.HeaderLen + countersLen + 1)
-	return w.tx.counters.put(countersLast, w.keep(c.append(w.values[len(w.values):])))
+	value := c.append(w.values[len(w.values):])
+	return w.tx.counters.put(countersLast, w.keep(value))
 }
 
 // removeBatch is the number of keys that remove collects before deleting them.
@@ -127,7 +130,10 @@ func (w *bucketWriter) remove(t *tree, number, from, to uint64) (removed int, er
 		w.keys = w.keys[:0]
 		cur := t.cursor()
 		w.key = appendValueKey(w.key[:0], number, from)
-		for k, _ := cur.seek(w.key); k != nil && bytes.Compare(k, end) < 0 && len(w.keys) < removeBatch; k, _ = cur.next() {
+		for k, _ := cur.seek(w.key); k != nil; k, _ = cur.next() {
+			if bytes.Compare(k, end) >= 0 || len(w.keys) >= removeBatch {
+				break
+			}
 			w.keys = append(w.keys, bytes.Clone(k))
 		}
 		if len(w.keys) > 0 && bytes.Compare(w.keys[0], last) <= 0 { // bbolt did not find it to delete it
@@ -167,7 +173,8 @@ func (w *bucketWriter) reserve(n int) {
 		runtime.Gosched()
 	}
 	if cap(w.values)-len(w.values) < n {
-		w.values = make([]byte, 0, max(n, 64<<10, min(2*cap(w.values), maxKept)))
+		doubled := min(2*cap(w.values), maxKept)
+		w.values = make([]byte, 0, max(n, 64<<10, doubled))
 	}
 }
 

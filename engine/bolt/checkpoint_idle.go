@@ -17,13 +17,15 @@ const idleAfter = 15 * time.Second
 // idle is called each time the checkpointer has been idle for idleAfter. The first call after a
 // write releases resources. Later calls start an automatic vacuum, if enabled.
 func (c *checkpointer) idle(j *journalWriter) {
-	switch next := j.journal.Load().Next(); {
-	case next == c.seen:
-		if s := j.e.vacuums.atRest.Load(); s != nil {
-			s.start(j.e, next)
+	next := j.journal.Load().Next()
+	if next != c.seen {
+		if released := rest(j); released {
+			c.seen = next
 		}
-	case rest(j):
-		c.seen = next
+		return
+	}
+	if s := j.e.vacuums.atRest.Load(); s != nil {
+		s.start(j.e, next)
 	}
 }
 
@@ -32,7 +34,10 @@ func (c *checkpointer) idle(j *journalWriter) {
 // is being committed, or after an error. It leaves reporting the error to the next checkpoint.
 func rest(j *journalWriter) bool {
 	e := j.e
-	if e.writableErr() != nil || j.checkpointInParts() != nil {
+	if e.writableErr() != nil {
+		return false
+	}
+	if err := j.checkpointInParts(); err != nil {
 		return false
 	}
 	if !e.writing.TryLock() { // the holder may be waiting for the checkpointer to stop
@@ -89,7 +94,8 @@ func (s *shortener) shorten(e *Engine, next uint64) error {
 	if err := e.checks.heads.await(ctx); err != nil {
 		return err
 	}
-	if due, err := s.due(ctx, e); !due || e.journal.journal.Load().Next() != next { // begin may have waited for a long backup
+	due, err := s.due(ctx, e)
+	if !due || e.journal.journal.Load().Next() != next { // begin may have waited for a long backup
 		return err
 	}
 	if hasAttributes(e.file) {
@@ -113,8 +119,13 @@ func (s *shortener) due(ctx context.Context, e *Engine) (bool, error) {
 	}
 	pages := float64(max(1, e.reserve.content()))
 	// A vacuum gains little if pages are underfilled only because their entries are small.
-	long := func() bool { return float64(info.Size()) > max(2*s.fill, 1.25)*pages+restSlack }
-	if free, _ := diskSpace(e.file); !long() || free < 2*info.Size() || e.copies.held.Load() > 0 {
+	tooLarge := func() bool {
+		allowed := max(2*s.fill, 1.25)*pages + restSlack
+		return float64(info.Size()) > allowed
+	}
+	free, _ := diskSpace(e.file)
+	lowOnSpace := free < 2*info.Size()
+	if !tooLarge() || lowOnSpace || e.copies.held.Load() > 0 {
 		return false, nil
 	}
 	u, err := e.Buckets(ctx)
@@ -122,7 +133,7 @@ func (s *shortener) due(ctx context.Context, e *Engine) (bool, error) {
 		return false, err
 	}
 	s.fill = float64(storedBytes(&u)) / pages
-	return long(), nil
+	return tooLarge(), nil
 }
 
 // storedBytes returns the total size of all keys and values, excluding the journal.

@@ -59,7 +59,8 @@ func TestRest_Shortens(t *testing.T) {
 func TestRest_KeepsTheFile(t *testing.T) {
 	e := roomy(t)
 	require.True(t, rest(e.journal))
-	s, next := shortener{done: t.Fail}, e.journal.journal.Load().Next()
+	s := shortener{done: t.Fail}
+	next := e.journal.journal.Load().Next()
 	require.NoError(t, s.shorten(e, next-1), "a group has come meanwhile")
 
 	copier, err := os.Open(e.path)
@@ -76,7 +77,8 @@ func TestRest_KeepsTheFile(t *testing.T) {
 
 	require.NoError(t, withoutWrites(e, func() error {
 		return e.handle.db.Update(func(tx *bbolt.Tx) error {
-			b, key := tx.Bucket(bucketMachines), []byte("machine 1")
+			b := tx.Bucket(bucketMachines)
+			key := []byte("machine 1")
 			v := bytes.Clone(b.Get(key))
 			v[format.HeaderLen] ^= 1
 			return b.Put(key, v)

@@ -51,20 +51,33 @@ func (p *checkpointParts) takeLatest(tx *txn, firstGroup []byte) bool {
 	if err != nil || stored != (fileCounters{head.Number, head.Pos, head.Machines}) {
 		return false
 	}
-	b, w := &p.j.e.batch, &p.write
+	b := &p.j.e.batch
+	w := &p.write
 	b.begin(tx, stored)
 	for _, gen := range p.frozen {
 		for i, key := range gen.keys {
 			if i%(16*yieldEvery) == 0 { // A machine is less work than a group.
 				runtime.Gosched()
 			}
-			m, last := b.ledger.machine(key), gen.latest[i].last
+			m := b.ledger.machine(key)
+			last := gen.latest[i].last
 			first := gen.writes.oldest(last, func(*writeRef) bool { return true })
-			if m.lost || m.rejection != nil || w.Parse(gen.ref(first).write) != nil || stored.follows(w, &m.head) != nil {
+			if m.lost || m.rejection != nil {
 				return false
 			}
-			if !p.takeSnapshots(m, gen, last) || (last != first && w.Parse(gen.ref(last).write) != nil) {
+			if err := w.Parse(gen.ref(first).write); err != nil {
 				return false
+			}
+			if err := stored.follows(w, &m.head); err != nil {
+				return false
+			}
+			if !p.takeSnapshots(m, gen, last) {
+				return false
+			}
+			if last != first {
+				if err := w.Parse(gen.ref(last).write); err != nil {
+					return false
+				}
 			}
 			b.ledger.skipTo(w, m)
 		}
@@ -76,10 +89,13 @@ func (p *checkpointParts) takeLatest(tx *txn, firstGroup []byte) bool {
 // last. It reports whether it could parse them.
 func (p *checkpointParts) takeSnapshots(m *machineState, gen *generation, last int32) bool {
 	p.refs = p.refs[:0]
-	for at := gen.writes.withSnaps(last); at != noWrite; at = gen.writes.withSnaps(gen.writes.at(at).before) {
+	at := gen.writes.withSnaps(last)
+	for at != noWrite {
 		p.refs = append(p.refs, gen.ref(at))
+		at = gen.writes.withSnaps(gen.writes.at(at).before)
 	}
-	c, w := &p.j.e.batch.changes, &p.write
+	c := &p.j.e.batch.changes
+	w := &p.write
 	for _, ref := range slices.Backward(p.refs) {
 		if w.Parse(ref.write) != nil {
 			return false
@@ -99,13 +115,20 @@ func (l *ledger) skipTo(w *format.StepWrite, m *machineState) {
 	if !m.exists {
 		l.counters.machines++
 	}
-	m.exists, m.changed = true, true
+	m.exists = true
+	m.changed = true
 	h := &m.head
 	l.counters.pos += w.Seq - h.seq
 	if h.number == 0 {
 		l.counters.number++
 	}
-	h.kind, h.schema, h.number, h.seq, h.pos, h.token, h.bytes = w.Kind, w.Schema, w.Number, w.Seq, w.Pos, [16]byte(w.Token), w.Head
+	h.kind = w.Kind
+	h.schema = w.Schema
+	h.number = w.Number
+	h.seq = w.Seq
+	h.pos = w.Pos
+	h.token = [16]byte(w.Token)
+	h.bytes = w.Head
 	l.phases.set(h, w.Head)
 }
 

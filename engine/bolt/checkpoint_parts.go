@@ -54,7 +54,8 @@ type checkpointParts struct {
 
 // begin adds the groups to the engine's batch.
 func (p *checkpointParts) begin(entries []journalEntry) error {
-	e, b := p.j.e, &p.j.e.batch
+	e := p.j.e
+	b := &e.batch
 	p.last = entries[len(entries)-1].lsn
 	if err := e.view(func(tx *txn) error { return p.take(tx, entries) }); err != nil {
 		if errors.Is(err, engine.ErrCorrupt) { // a page is corrupt, so later checkpoints would fail too
@@ -66,7 +67,8 @@ func (p *checkpointParts) begin(entries []journalEntry) error {
 		m.before.bytes = nil // only valid during the transaction
 	}
 	b.ledger.tx, b.buckets.tx = nil, nil
-	p.left = slices.SortedFunc(slices.Values(b.ledger.touched), func(a, b *machineState) int { return cmp.Compare(a.head.number, b.head.number) })
+	byNumber := func(a, b *machineState) int { return cmp.Compare(a.head.number, b.head.number) }
+	p.left = slices.SortedFunc(slices.Values(b.ledger.touched), byNumber)
 	for _, s := range b.changes.snapshots {
 		if s.unread() {
 			p.snapshots = append(p.snapshots, s)
@@ -90,20 +92,23 @@ func (p *checkpointParts) store(doublings int) error {
 		return nil
 	}
 	defer p.j.throttle.setLeft(0)
-	for all := float64(len(p.left)); len(p.left) > 0; {
+	all := float64(len(p.left))
+	for len(p.left) > 0 {
 		before := p.j.journal.Load().State().Last
 		if err := p.next(); err != nil {
 			return err
 		}
 		p.j.throttle.setLeft(float64(len(p.left)) / all)
 		p.pause()
-		if p.j.journal.Load().State().Last == before {
-			p.doublings = min(p.doublings+1, max(doublings, 0))
-			if doublings != 0 && p.j.awaited.Load() > 0 {
-				p.doublings = mostDoublings
-			}
-		} else {
+		metCommit := p.j.journal.Load().State().Last != before
+		switch {
+		case metCommit:
 			p.doublings = 0
+		case doublings != 0 && p.j.awaited.Load() > 0:
+			p.doublings = mostDoublings
+		default:
+			allowed := max(doublings, 0) // 0 for onlyIfAwaited
+			p.doublings = min(p.doublings+1, allowed)
 		}
 	}
 	return nil
@@ -114,12 +119,15 @@ func (p *checkpointParts) store(doublings int) error {
 // stays a small share of what is written. The list grows while copyHold preserves pages.
 func (p *checkpointParts) machines() int {
 	e := p.j.e
-	return max(e.opt.partMachines<<p.doublings, 4*e.handle.db.Stats().FreelistInuse/int(e.handle.pageSize()))
+	forFreeList := 4 * e.handle.db.Stats().FreelistInuse / int(e.handle.pageSize())
+	return max(e.opt.partMachines<<p.doublings, forFreeList)
 }
 
 // next stores the next part.
 func (p *checkpointParts) next() error {
-	j, e, b := p.j, p.j.e, &p.j.e.batch
+	j := p.j
+	e := j.e
+	b := &e.batch
 	defer b.buckets.end()
 	var machines, snapshots int
 	var done ahead
@@ -149,8 +157,9 @@ func (p *checkpointParts) storeLast(tx *txn) error {
 func (p *checkpointParts) storeSome(tx *txn, most, bytes int) (machines, snapshots int, err error) {
 	b := &p.j.e.batch
 	b.buckets.tx = tx
-	fillPages(tx, p.left[:min(most, len(p.left))], math.MaxUint64)
-	for ; machines < min(most, len(p.left)) && bytes > 0; machines++ {
+	most = min(most, len(p.left))
+	fillPages(tx, p.left[:most], math.MaxUint64)
+	for ; machines < most && bytes > 0; machines++ {
 		m := p.left[machines]
 		if err := p.find(m); err != nil {
 			return 0, 0, err
@@ -161,8 +170,9 @@ func (p *checkpointParts) storeSome(tx *txn, most, bytes int) (machines, snapsho
 		if err := b.blocks.storeMachine(p.pending); err != nil {
 			return 0, 0, err
 		}
-		for ; snapshots < len(p.snapshots) && p.snapshots[snapshots].m == m; snapshots++ {
+		for snapshots < len(p.snapshots) && p.snapshots[snapshots].m == m {
 			bytes -= len(p.snapshots[snapshots].bytes)
+			snapshots++
 		}
 	}
 	return machines, snapshots, b.storeSnapshots(p.snapshots[:snapshots])
@@ -170,7 +180,8 @@ func (p *checkpointParts) storeSome(tx *txn, most, bytes int) (machines, snapsho
 
 // find collects the events of machine m from the checkpoint's groups into p.pending, oldest first.
 func (p *checkpointParts) find(m *machineState) error {
-	p.refs, p.pending = p.refs[:0], p.pending[:0]
+	p.refs = p.refs[:0]
+	p.pending = p.pending[:0]
 	for _, gen := range slices.Backward(p.frozen) {
 		for at := gen.last(m.key); at != noWrite; at = gen.writes.at(at).before {
 			p.refs = append(p.refs, gen.ref(at))

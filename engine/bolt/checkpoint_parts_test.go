@@ -20,9 +20,11 @@ import (
 //   - The file is rejected if it has lost a journal record whose events a part has stored.
 func TestCheckpointParts(t *testing.T) {
 	const machines = 5
-	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
+	path := filepath.Join(t.TempDir(), "test.db")
+	seen := &commits{n: -1}
 	o := journalConfigs["Small"]
-	o.partMachines, o.seams.commit = 1, seen.of(t, path)
+	o.partMachines = 1
+	o.seams.commit = seen.of(t, path)
 	e := openAt(t, path, o)
 	for i := range machines {
 		commitBolt(t, e, writeOf(fmt.Sprint("m", i), 0, 2, 1, 2))
@@ -61,9 +63,11 @@ func TestCheckpointParts_Snapshots(t *testing.T) {
 	const machines = 4
 	rng := rand.New(rand.NewPCG(1, 2))
 	for full := 1; full <= machines+1; full++ {
-		path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
+		path := filepath.Join(t.TempDir(), "test.db")
+		seen := &commits{n: -1}
 		o := journalConfigs["Usual"]
-		o.partMachines, o.seams.commit = 1, seen.of(t, path)
+		o.partMachines = 1
+		o.seams.commit = seen.of(t, path)
 		e := openAt(t, path, o)
 		for i := range machines / 2 {
 			commitBolt(t, e, writeOf(fmt.Sprint("m", i), 0, 1, 1))
@@ -79,7 +83,8 @@ func TestCheckpointParts_Snapshots(t *testing.T) {
 		seen.reset(-1, 0)
 		for i := range machines {
 			w := writeOf(fmt.Sprint("m", i), uint64(max(0, 1-i/2))+2, 1)
-			w.Snapshots, w.Drop = []engine.Snapshot{{Seq: w.Seq - 2, Bytes: []byte("short")}}, []uint64{w.Seq - 1}
+			w.Snapshots = []engine.Snapshot{{Seq: w.Seq - 2, Bytes: []byte("short")}}
+			w.Drop = []uint64{w.Seq - 1}
 			commitBolt(t, e, w)
 		}
 		want := holds(t, e)

@@ -36,7 +36,9 @@ func (t *throttle) lag(j *journalWriter) float64 {
 	_, all := j.filled()
 	due := float64(j.place.size()) * 3 / 8 // free space when a checkpoint starts
 	space := min(1, float64(s.Room)/due, 2-all)
-	return 1 - space/(throttleLast+(1-throttleSlack-throttleLast)*math.Float64frombits(t.left.Load()))
+	partsLeft := math.Float64frombits(t.left.Load())
+	needed := throttleLast + (1-throttleSlack-throttleLast)*partsLeft
+	return 1 - space/needed
 }
 
 // delay makes the next group wait while the running checkpoint is behind. The greater the lag, the
@@ -44,7 +46,8 @@ func (t *throttle) lag(j *journalWriter) float64 {
 func (t *throttle) delay(j *journalWriter) {
 	for waited := time.Duration(0); t.running.Load(); waited += delayStep {
 		lag := min(t.lag(j), 1)
-		rest := time.Duration(lag*lag/(1.05-lag)*float64(mediumDelay)) - waited
+		longest := time.Duration(lag * lag / (1.05 - lag) * float64(mediumDelay))
+		rest := longest - waited
 		if lag <= 0 || rest < shortestDelay {
 			return
 		}

@@ -22,12 +22,15 @@ func BenchmarkAppend(b *testing.B) {
 	for i := range names {
 		names[i] = fmt.Sprintf("game/%06d", i)
 	}
-	event, head := make([]byte, 150), make([]byte, 100)
+	event := make([]byte, 150)
+	head := make([]byte, 100)
 	for i := range event {
 		event[i] = "abcdefghijklmnop"[(i*7+i*i)%16]
 	}
-	steps, out := make([]engine.Step, group), make([]engine.Result, group)
-	writes, events := make([]engine.Write, group), make([]engine.Event, group)
+	steps := make([]engine.Step, group)
+	out := make([]engine.Result, group)
+	writes := make([]engine.Write, group)
+	events := make([]engine.Event, group)
 	n := uint64(0)
 	commit := func() {
 		for i := range steps {

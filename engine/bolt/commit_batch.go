@@ -34,9 +34,11 @@ func (b *batch) init(e *Engine) {
 	b.opt = &e.opt
 	b.dictionaries = &e.dictionaries
 	b.reserve = &e.reserve
-	b.ledger.opt, b.ledger.path = &e.opt, e.path
+	b.ledger.opt = &e.opt
+	b.ledger.path = e.path
 	b.buckets.opt = &e.opt
-	b.blocks.buckets, b.index.buckets = &b.buckets, &b.buckets
+	b.blocks.buckets = &b.buckets
+	b.index.buckets = &b.buckets
 	b.trimmed.limit = e.opt.maxValue()
 	if e.opt.subscriber != nil {
 		b.record = new(journalRecord)
@@ -58,7 +60,8 @@ func (b *batch) end() {
 	b.index.end()
 	b.record.end()
 	b.trimmed = blockReader{limit: b.trimmed.limit}
-	b.counts, b.ahead = nil, ahead{}
+	b.counts = nil
+	b.ahead = ahead{}
 }
 
 // take accepts a step, or rejects it with an error. A rejected step changes nothing.
@@ -151,11 +154,14 @@ func (b *batch) planTrim(m *machineState) error {
 	if !ok || n != number {
 		return nil
 	}
-	m.trimBlocks, m.trimThrough = true, first
+	m.trimBlocks = true
+	m.trimThrough = first
 	m.head.trims++
 	k, v := cur.seek(appendValueAfter(b.buckets.key[:0], number, first))
 	next, nextSeq, _, _ := splitValueKey(k)
-	if m.before.seq <= to || (next == number && nextSeq == to+1 && confirmed(k, v)) {
+	trimsAll := m.before.seq <= to
+	nextBlockFollows := next == number && nextSeq == to+1
+	if trimsAll || (nextBlockFollows && confirmed(k, v)) {
 		return nil // the block ends at to
 	}
 	block, err := b.trimmed.readOwned(tx, number, first)
@@ -205,7 +211,8 @@ const (
 // fillPages sets the fill factor for the pages that the transaction splits or merges. touched lists
 // the machines that the transaction changes, and all is the total number of machines afterward.
 func fillPages(tx *txn, touched []*machineState, all uint64) {
-	born, removed := uint64(0), 0
+	var born uint64
+	var removed int
 	for _, m := range touched {
 		switch {
 		case !m.stored:

@@ -202,7 +202,8 @@ func BenchmarkBoltOpen(b *testing.B) {
 					o = full
 				}
 				var opens, checks []time.Duration
-				at, raw := filepath.Join(b.TempDir(), "copy.db"), []byte(nil)
+				at := filepath.Join(b.TempDir(), "copy.db")
+				var raw []byte
 				for range b.N {
 					b.StopTimer()
 					if raw == nil || name == "crashed" {
@@ -219,7 +220,8 @@ func BenchmarkBoltOpen(b *testing.B) {
 					b.StopTimer()
 					require.NoError(b, err)
 					require.Equal(b, name == "clean", e.report.Clean)
-					opens, checks = append(opens, e.report.Time-e.report.Check.Time), append(checks, e.report.Check.Time)
+					opens = append(opens, e.report.Time-e.report.Check.Time)
+					checks = append(checks, e.report.Check.Time)
 					b.ReportMetric(float64(e.report.Replay.Bytes)/(1<<20), "MiB-replayed")
 					require.NoError(b, e.Close())
 					b.StartTimer()

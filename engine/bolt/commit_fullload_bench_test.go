@@ -27,12 +27,18 @@ func fullLoad(b *testing.B, machines int) {
 	e, err := Open(filepath.Join(b.TempDir(), "test.db"), nil)
 	require.NoError(b, err)
 	defer func() { require.NoError(b, e.Close()) }()
-	keys, memos, seqs := make([]string, machines), make([]engine.Memo, machines), make([]uint64, machines)
+	keys := make([]string, machines)
+	memos := make([]engine.Memo, machines)
+	seqs := make([]uint64, machines)
 	for i := range keys {
 		keys[i] = fmt.Sprintf("game/g-%06d", i)
 	}
-	steps, out, took := make([]engine.Step, size), make([]engine.Result, size), make([]time.Duration, 0, b.N+2)
-	rng, head, base := rand.New(rand.NewPCG(1, 2)), make([]byte, 60), make([]byte, 300)
+	steps := make([]engine.Step, size)
+	out := make([]engine.Result, size)
+	took := make([]time.Duration, 0, b.N+2)
+	rng := rand.New(rand.NewPCG(1, 2))
+	head := make([]byte, 60)
+	base := make([]byte, 300)
 	b.ResetTimer()
 	for range b.N {
 		for i := range steps {
@@ -43,7 +49,8 @@ func fullLoad(b *testing.B, machines int) {
 			if seqs[m] == 1 {
 				w.Snapshots = []engine.Snapshot{{Bytes: base}}
 			}
-			steps[i], out[i] = stepOf(w), engine.Result{}
+			steps[i] = stepOf(w)
+			out[i] = engine.Result{}
 		}
 		began := time.Now()
 		require.NoError(b, e.Commit(context.Background(), steps, out))

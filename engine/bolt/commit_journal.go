@@ -58,7 +58,8 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 		place, err = j.journal.Load().Append(&j.record.group)
 	}
 	if errors.Is(err, journal.ErrFull) || errors.Is(err, journal.ErrTooLarge) {
-		return j.commitDirect(steps, out, errors.Is(err, journal.ErrTooLarge) || j.blocked())
+		larger := errors.Is(err, journal.ErrTooLarge) || j.blocked()
+		return j.commitDirect(steps, out, larger)
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: %w", engine.ErrInDoubt, err)
@@ -73,7 +74,8 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 		return err
 	}
 	j.expose(place.LSN)
-	if j.fillsFast(journal.Span(place.Length)) || j.checkpointDue() {
+	shouldGrow := j.fillsFast(journal.Span(place.Length))
+	if shouldGrow || j.checkpointDue() {
 		j.checkpointer.wake()
 	}
 	return nil
@@ -81,7 +83,8 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 
 // expose passes the current group, which is durable, to readers, checkpoints and the subscriber.
 func (j *journalWriter) expose(lsn uint64) {
-	e, l := j.e, &j.ledger
+	e := j.e
+	l := &j.ledger
 	e.changes.publishing.Lock()
 	defer e.changes.publishing.Unlock()
 	e.counts.willReach(l.counters.pos)
@@ -137,7 +140,8 @@ func (j *journalWriter) prepare(steps []engine.Step) (damaged bool, err error) {
 		for _, m := range missing {
 			l.read(m)
 			proveEnds(tx, m.head.number)
-			m.head.bytes, m.before.bytes = nil, nil
+			m.head.bytes = nil
+			m.before.bytes = nil
 			damaged = damaged || m.lost
 		}
 		l.tx = nil
@@ -153,11 +157,15 @@ func (j *journalWriter) prepare(steps []engine.Step) (damaged bool, err error) {
 // to. It returns nil if the machine key is invalid. If found is false, the head is not in memory,
 // and the caller must read it from the file.
 func (j *journalWriter) machineOf(w *engine.Write) (m *machineState, found bool, err error) {
-	l, key := &j.ledger, w.Machine
+	l := &j.ledger
+	key := w.Machine
 	mem := j.heads.known(w.Memo)
 	if mem == nil {
-		if m := l.machines[key]; m != nil || key == "" || len(key) > maxKey {
+		if m := l.machines[key]; m != nil {
 			return m, true, nil
+		}
+		if key == "" || len(key) > maxKey {
+			return nil, true, nil
 		}
 		mem = j.heads.get(key)
 	}
@@ -173,12 +181,17 @@ func (j *journalWriter) machineOf(w *engine.Write) (m *machineState, found bool,
 			return nil, false, err
 		}
 	}
-	mem.group, mem.state, m.mem = j.heads.group, m, mem
+	mem.group = j.heads.group
+	mem.state = m
+	m.mem = mem
 	if w.Memo != nil {
 		w.Memo.Known = mem
 	}
 	if found {
-		m.head, m.before, m.exists, m.stored = mem.head, mem.head, true, true
+		m.head = mem.head
+		m.before = mem.head
+		m.exists = true
+		m.stored = true
 	}
 	return m, found, nil
 }
@@ -226,7 +239,8 @@ func (j *journalWriter) publish(l *ledger) {
 // If larger is set, the group did not fit, and the journal is then replaced if that would help. On
 // a full disk it stays as it is.
 func (j *journalWriter) commitDirect(steps []engine.Step, out []engine.Result, larger bool) error {
-	replace, size := larger && (j.grows() || j.shortSegments() || j.blocked()), j.nextSize()
+	replace := larger && j.replacementHelps()
+	size := j.nextSize()
 	if err := j.storeDirect(steps, out); err != nil || !replace {
 		return err
 	}
@@ -238,6 +252,12 @@ func (j *journalWriter) commitDirect(steps []engine.Step, out []engine.Result, l
 	j.targetSize.Store(size)
 	j.awaitLarger() // The steps are durable, whether or not this succeeds.
 	return nil
+}
+
+// replacementHelps reports whether a new journal may have space for a group that does not fit into
+// the current one.
+func (j *journalWriter) replacementHelps() bool {
+	return j.grows() || j.shortSegments() || j.blocked()
 }
 
 // storeDirect stores the journal's groups and then the steps in the buckets.
@@ -263,7 +283,9 @@ func (j *journalWriter) storeDirect(steps []engine.Step, out []engine.Result) er
 // trim would encounter events that the heads do not cover yet.
 func (j *journalWriter) checkpointBeforeDirect() error {
 	u := j.e.memtable.unstored()
-	if j.ahead.lsn == 0 && u.bytes <= partBytes && u.machines <= int64(j.e.opt.partMachines)<<mostDoublings {
+	unfinished := j.ahead.lsn != 0
+	fitsOnePart := u.bytes <= partBytes && u.machines <= int64(j.e.opt.partMachines)<<mostDoublings
+	if !unfinished && fitsOnePart {
 		return nil
 	}
 	j.lastCheckpoint = time.Time{} // Frequent purges are no reason to grow the journal.
@@ -276,7 +298,8 @@ func (j *journalWriter) checkpointBeforeDirect() error {
 
 // transactDirect runs the transaction for commitDirect.
 func (j *journalWriter) transactDirect(steps []engine.Step, out []engine.Result) error {
-	e, b := j.e, &j.e.batch
+	e := j.e
+	b := &e.batch
 	defer b.end()
 	clear(out)
 	entries, _ := e.memtable.freeze()
@@ -389,7 +412,15 @@ func (r *journalRecord) add(l *ledger, s *engine.Step) {
 		}
 		from := len(b)
 		b = sw.Append(b)
-		r.spans = append(r.spans, writeSpan{w.Machine, m.mem, from + 4, len(b), len(w.Machine) + len(w.Head), w.Expect == 0, len(w.Snapshots)+len(w.Drop) > 0})
+		r.spans = append(r.spans, writeSpan{
+			machine: w.Machine,
+			mem:     m.mem,
+			from:    from + 4, // after the write's length
+			to:      len(b),
+			head:    len(w.Machine) + len(w.Head),
+			first:   w.Expect == 0,
+			snaps:   len(w.Snapshots)+len(w.Drop) > 0,
+		})
 	}
 	r.payload = b
 }
@@ -414,7 +445,9 @@ func (r *journalRecord) pack(o *config, segment int64) {
 	}
 	r.group.Reset()
 	cipher := o.keys.Sealer()
-	if n := len(r.payload); !o.noCompression && journal.Span(n) > journal.Align && int64(n) <= segment {
+	n := len(r.payload)
+	maySaveBlock := !o.noCompression && journal.Span(n) > journal.Align
+	if maySaveBlock && int64(n) <= segment {
 		packed := func(dst []byte) []byte { return format.PackGroup(dst, r.payload) }
 		r.group.Build(func(dst []byte) []byte { return cipher.AppendGroup(dst, packed) })
 		if journal.Span(r.group.Len()) < journal.Span(n) {

@@ -69,7 +69,8 @@ func (l *ledger) begin(c fileCounters) {
 	l.damaged = false
 	l.edit = false
 	if l.machines == nil {
-		l.machines, l.phases = map[string]*machineState{}, phaseNames{}
+		l.machines = map[string]*machineState{}
+		l.phases = phaseNames{}
 	}
 }
 
@@ -80,7 +81,8 @@ func (l *ledger) end() {
 		clear(l.machines)
 	}
 	clear(l.prepared)
-	l.prepared, l.taken = l.prepared[:0], 0
+	l.prepared = l.prepared[:0]
+	l.taken = 0
 	for _, m := range l.touched {
 		*m = machineState{}
 	}
@@ -90,7 +92,8 @@ func (l *ledger) end() {
 	}
 	clear(l.touched)
 	clear(l.owners[:cap(l.owners)])
-	l.touched, l.owners = l.touched[:0], l.owners[:0]
+	l.touched = l.touched[:0]
+	l.owners = l.owners[:0]
 	l.tx = nil
 	l.dirty = false
 	l.full = nil
@@ -113,7 +116,7 @@ func (l *ledger) take(s *engine.Step) error {
 	for i := range s.Writes {
 		w := &s.Writes[i]
 		m := l.owners[i]
-		l.edit = l.edit || w.Purge || w.TrimTo > 0 || len(w.Restore) > 0 || (len(w.Drop) > 0 && len(w.Snapshots) == 0)
+		l.edit = l.edit || editsStoredData(w)
 		if w.Purge {
 			l.purge(m)
 		} else {
@@ -124,6 +127,15 @@ func (l *ledger) take(s *engine.Step) error {
 	}
 	l.edit = l.edit && l.counters.pos == before
 	return nil
+}
+
+// editsStoredData reports whether w purges its machine, trims or restores events, or drops
+// snapshots without storing any.
+func editsStoredData(w *engine.Write) bool {
+	if w.Purge || w.TrimTo > 0 || len(w.Restore) > 0 {
+		return true
+	}
+	return len(w.Drop) > 0 && len(w.Snapshots) == 0
 }
 
 // positions returns, for each write of s, the position of its machine's head after the write. s
@@ -209,7 +221,8 @@ func (l *ledger) machine(key string) *machineState {
 func (l *ledger) newMachine(key string) *machineState {
 	var m *machineState
 	if n := len(l.spare); n > 0 {
-		m, l.spare = l.spare[n-1], l.spare[:n-1]
+		m = l.spare[n-1]
+		l.spare = l.spare[:n-1]
 	} else {
 		m = new(machineState)
 	}
@@ -225,7 +238,8 @@ func (l *ledger) read(m *machineState) {
 	if b == nil {
 		return
 	}
-	m.stored, m.exists = true, true
+	m.stored = true
+	m.exists = true
 	h, err := openHead(b, l.key, l.opt.maxValue(), l.opt.keys)
 	switch {
 	case errors.Is(err, format.ErrNewer) || errors.Is(err, format.ErrTooLong) || errors.Is(err, format.ErrKey):
@@ -243,7 +257,8 @@ func (l *ledger) read(m *machineState) {
 // substitute has the seq of the latest event or snapshot stored under the machine number. number is
 // 0 if it could not be read from the corrupt head, and the substitute is then empty.
 func (l *ledger) lost(m *machineState, number uint64) {
-	m.lost, l.damaged = true, true
+	m.lost = true
+	l.damaged = true
 	if number == 0 || number > l.counters.number {
 		return
 	}
@@ -252,7 +267,8 @@ func (l *ledger) lost(m *machineState, number uint64) {
 		cur := t.cursor()
 		l.key = appendValueAfter(l.key[:0], number, engine.All)
 		k, v := cur.before(l.key)
-		for ; k != nil && !confirmed(k, v) && bytes.HasPrefix(k, l.key[:8]); k, v = cur.prev() {
+		for k != nil && !confirmed(k, v) && bytes.HasPrefix(k, l.key[:8]) { // skip the machine's corrupt keys
+			k, v = cur.prev()
 		}
 		n, seq, _, ok := splitValueKey(k)
 		if !ok || n != number {
@@ -290,7 +306,8 @@ func (l *ledger) apply(w *engine.Write, m *machineState) {
 		l.counters.number++
 		*h = storedHead{number: l.counters.number}
 	}
-	m.exists, m.changed = true, true
+	m.exists = true
+	m.changed = true
 	l.counters.pos += w.Seq - w.Expect
 	if w.Seq > w.Expect {
 		h.pos = l.counters.pos
@@ -310,7 +327,10 @@ func (l *ledger) apply(w *engine.Write, m *machineState) {
 // substitutes the head that the journaled write w expects to find. This is safe because the head
 // was valid when w was accepted, and w replaces it anyway.
 func (l *ledger) adoptHead(m *machineState, w *format.StepWrite) {
-	damaged := (m.rejection == nil && m.lost) || (m.rejection != nil && !errors.Is(m.rejection, format.ErrNewer))
+	damaged := m.lost
+	if m.rejection != nil {
+		damaged = !errors.Is(m.rejection, format.ErrNewer)
+	}
 	if !damaged || w.Expect == 0 {
 		return
 	}
@@ -332,7 +352,11 @@ func (l *ledger) countChanges() headCounts {
 		l.change[h.group()] += by
 	}
 	for _, m := range l.touched {
-		if !m.changed || (m.stored && m.exists && m.before.group() == m.head.group()) {
+		if !m.changed {
+			continue
+		}
+		countedAsBefore := m.stored && m.exists && m.before.group() == m.head.group()
+		if countedAsBefore {
 			continue
 		}
 		if m.stored {
@@ -378,13 +402,20 @@ func (c *changes) newEntries() iter.Seq2[format.IndexEntry, error] {
 			err := eachEncodedWrite(c.groups[i].payload, func(b []byte) error {
 				for w.Begin(b); w.Next(); {
 					e := &w.Entry
-					if !yield(format.IndexEntry{Pos: e.Pos, Number: w.Number, Seq: e.Seq, Time: e.Time, Terms: hashesOf(w.Kind, e.Bytes)}, nil) {
+					entry := format.IndexEntry{Pos: e.Pos, Number: w.Number, Seq: e.Seq, Time: e.Time, Terms: hashesOf(w.Kind, e.Bytes)}
+					if !yield(entry, nil) {
 						return errWritesEnd
 					}
 				}
 				return w.Err()
 			})
-			if errors.Is(err, errWritesEnd) || (err != nil && !yield(format.IndexEntry{}, err)) {
+			if err == nil {
+				continue
+			}
+			if errors.Is(err, errWritesEnd) {
+				return
+			}
+			if !yield(format.IndexEntry{}, err) {
 				return
 			}
 		}
@@ -398,11 +429,13 @@ var errWritesEnd = errors.New("the callback stopped the iteration over the group
 func eachWrite(payload []byte, fn func(w *format.StepWrite) bool) error {
 	var w format.StepWrite
 	return eachEncodedWrite(payload, func(b []byte) error {
-		err := w.Parse(b)
-		if err == nil && !fn(&w) {
+		if err := w.Parse(b); err != nil {
+			return err
+		}
+		if !fn(&w) {
 			return errWritesEnd
 		}
-		return err
+		return nil
 	})
 }
 
@@ -410,16 +443,25 @@ func eachWrite(payload []byte, fn func(w *format.StepWrite) bool) error {
 func eachEncodedWrite(payload []byte, fn func(write []byte) error) error {
 	var head format.GroupHeader
 	rest, err := head.Cut(payload)
-	for err == nil && len(rest) > 0 {
+	if err != nil {
+		return err
+	}
+	for len(rest) > 0 {
 		var writes int
-		for writes, rest, err = format.CutStepLen(rest); err == nil && writes > 0; writes-- {
+		if writes, rest, err = format.CutStepLen(rest); err != nil {
+			return err
+		}
+		for range writes {
 			var b []byte
-			if b, rest, err = format.CutWrite(rest); err == nil {
-				err = fn(b)
+			if b, rest, err = format.CutWrite(rest); err != nil {
+				return err
+			}
+			if err := fn(b); err != nil {
+				return err
 			}
 		}
 	}
-	return err
+	return nil
 }
 
 // pendingEvent is an event that is waiting to be stored under the machine number in its number
@@ -505,7 +547,8 @@ func (c *changes) end() {
 	}
 	clear(c.events)
 	clear(c.snapshots)
-	c.events, c.snapshots = c.events[:0], c.snapshots[:0]
+	c.events = c.events[:0]
+	c.snapshots = c.snapshots[:0]
 	c.indexEntries = c.indexEntries[:0]
 	c.restored = c.restored[:0]
 	c.groups = nil

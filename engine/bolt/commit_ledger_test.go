@@ -49,7 +49,9 @@ func TestLedger_RefusedStepChangesNothing(t *testing.T) {
 	for _, key := range []string{"a", "b"} {
 		m := l.newMachine(key)
 		l.machines[key] = m
-		m.exists, m.stored, m.head = true, true, storedHead{number: 5, seq: 3, pos: 9}
+		m.exists = true
+		m.stored = true
+		m.head = storedHead{number: 5, seq: 3, pos: 9}
 		m.before = m.head
 	}
 	var conflict *engine.Conflict

@@ -36,12 +36,14 @@ func factsOf(e *Engine, notes ...string) (f facts, reported []error) {
 	}))
 	for _, m := range machines {
 		h, err := e.Load(ctx, m, everything, func(it engine.Item) error {
-			if told(it.Err); it.Err == nil {
+			told(it.Err)
+			if it.Err == nil {
 				f[fmt.Sprintf("%s: %d %d", m, it.Part, it.Seq)] = fmt.Sprintf("%d %s", it.Pos, it.Bytes)
 			}
 			return nil
 		})
-		if told(err); err == nil {
+		told(err)
+		if err == nil {
 			f[m] = fmt.Sprintf("%d %d %s", h.Seq, h.Pos, h.Bytes)
 		}
 	}
@@ -50,7 +52,8 @@ func factsOf(e *Engine, notes ...string) (f facts, reported []error) {
 			if errors.Is(r.Err, engine.ErrTrimmed) {
 				return nil
 			}
-			if told(r.Err); r.Err == nil {
+			told(r.Err)
+			if r.Err == nil {
 				f[fmt.Sprint(way, r.Pos)] = fmt.Sprintf("%s %d %s", r.Machine, r.Seq, r.Bytes)
 			}
 			return nil
@@ -62,7 +65,8 @@ func factsOf(e *Engine, notes ...string) (f facts, reported []error) {
 	told(e.Query(ctx, engine.Query{Newest: true}, record("newest ")))
 	for _, name := range notes {
 		b, err := e.Note(ctx, name)
-		if told(err); err == nil {
+		told(err)
+		if err == nil {
 			f["note "+name] = fmt.Sprintf("%t %s", b != nil, b)
 		}
 	}
@@ -158,7 +162,8 @@ func useDamaged(t testing.TB, path string, o config, want facts) (silent []strin
 	if len(reported) > 0 {
 		return nil
 	}
-	if silent = want.lacks(have); len(silent) > 0 || o.readOnly {
+	silent = want.lacks(have)
+	if len(silent) > 0 || o.readOnly {
 		return silent
 	}
 	want = maps.Clone(want)
@@ -172,7 +177,8 @@ func useDamaged(t testing.TB, path string, o config, want facts) (silent []strin
 		if err := e.Commit(t.Context(), []engine.Step{stepOf(w)}, out); err != nil || out[0].Err != nil {
 			return []string{fmt.Sprintf("%s: %v %v", what, err, out[0].Err)}
 		}
-		event, pos := w.Events[0].Bytes, out[0].Pos[0]
+		event := w.Events[0].Bytes
+		pos := out[0].Pos[0]
 		want[what] = fmt.Sprintf("%d %d %s", seq+1, pos, w.Head)
 		want[fmt.Sprintf("%s: %d %d", what, engine.PartEvent, seq+1)] = fmt.Sprintf("%d %s", pos, event)
 		for _, way := range []string{"feed ", "query ", "newest "} {

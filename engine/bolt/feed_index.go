@@ -65,7 +65,8 @@ func (w *indexWriter) store(c *changes, from, last uint64) error {
 			if err := w.putPages(first, entries[n-1].Pos, entries); err != nil {
 				return err
 			}
-			first, entries = entries[n-1].Pos+1, entries[:0]
+			first = entries[n-1].Pos + 1
+			entries = entries[:0]
 		}
 		entries = append(entries, e)
 	}
@@ -90,15 +91,17 @@ func (w *indexWriter) storeRestored(c *changes, from uint64) error {
 			continue
 		}
 		page, there := w.buckets.tx.indexPageAt(c.restored[i].Pos, from)
-		entries, err := []format.IndexEntry(nil), error(nil)
+		var entries []format.IndexEntry
+		var err error
 		if there {
 			entries, err = w.buckets.tx.readIndexPage(page, &w.joiner, nil)
 		}
 		dirty := false
-		for ; i < len(c.restored) && c.restored[i].Pos <= min(page.last, from); i++ {
-			var new bool
-			entries, new = insertEntry(entries, c.restored[i])
-			dirty = dirty || new
+		last := min(page.last, from)
+		for ; i < len(c.restored) && c.restored[i].Pos <= last; i++ {
+			var inserted bool
+			entries, inserted = insertEntry(entries, c.restored[i])
+			dirty = dirty || inserted
 		}
 		if there && err == nil && dirty { // a missing or corrupt page is rebuilt from the events
 			changed = append(changed, changedPage{page, entries})
@@ -115,9 +118,9 @@ func (w *indexWriter) storeRestored(c *changes, from uint64) error {
 	return nil
 }
 
-// insertEntry inserts e, or replaces the entry at its position. new reports whether the entries
+// insertEntry inserts e, or replaces the entry at its position. It reports whether the entries
 // changed.
-func insertEntry(entries []format.IndexEntry, e format.IndexEntry) (out []format.IndexEntry, new bool) {
+func insertEntry(entries []format.IndexEntry, e format.IndexEntry) (out []format.IndexEntry, changed bool) {
 	i, found := slices.BinarySearchFunc(entries, e.Pos, func(q format.IndexEntry, pos uint64) int { return cmp.Compare(q.Pos, pos) })
 	switch {
 	case !found:
@@ -170,7 +173,8 @@ func (w *indexWriter) mergeable(first, last uint64) []indexPageKey {
 			small = append(small, s)
 			at = s.first
 			size += s.size()
-			for done := s; ok && s == done; { // skip all pieces of the page
+			done := s
+			for ok && s == done { // skip all pieces of the page
 				k, _ = cur.prev()
 				s, ok = parseIndexPageKey(k)
 			}
@@ -195,7 +199,8 @@ func (w *indexWriter) removePage(s indexPageKey) error {
 
 // removePages removes each page, with its summary, that has a key in t and starts within a range.
 func (w *indexWriter) removePages(t *tree, within indexPageKey) error {
-	for removed := []byte(nil); ; {
+	var removed []byte // the previous key
+	for {
 		k, _ := t.cursor().seek(appendValueKey(nil, within.first, 0))
 		s, ok := parseIndexPageKey(k)
 		if !ok || s.first > within.last {
@@ -215,7 +220,8 @@ func (w *indexWriter) removePages(t *tree, within indexPageKey) error {
 func (w *indexWriter) putPages(first, last uint64, entries []format.IndexEntry) error {
 	b := w.buckets
 	for {
-		part, end := entries, last
+		part := entries
+		end := last
 		if len(part) > format.MaxPageEntries {
 			part = part[:format.MaxPageEntries]
 			end = part[len(part)-1].Pos

@@ -38,9 +38,11 @@ func newBenchHistory(tb testing.TB, e *Engine) *benchHistory {
 func (h *benchHistory) group(n int, name string) {
 	phases := [...]string{"waiting", "preparation", "declaration", "turn", "scoring", "over"}
 	names := [...]string{"dealt", "declared", "played", "passed", "turned", "scored"}
-	h.steps, h.scratch = h.steps[:0], h.scratch[:0]
+	h.steps = h.steps[:0]
+	h.scratch = h.scratch[:0]
 	h.out = append(h.out[:0], make([]engine.Result, n)...)
-	writes, events := make([]engine.Write, n), make([]engine.Event, n)
+	writes := make([]engine.Write, n)
+	events := make([]engine.Event, n)
 	for i := range n {
 		m := h.r.IntN(benchMachines)
 		k := h.r.IntN(6)
@@ -69,7 +71,8 @@ func BenchmarkBoltSustained(b *testing.B) {
 		for range benchMachines / 500 {
 			h.group(500, "")
 		}
-		begin, used := time.Now(), processorTime(b)
+		begin := time.Now()
+		used := processorTime(b)
 		for range 400_000 / 64 {
 			h.group(64, "")
 		}
@@ -86,7 +89,8 @@ func BenchmarkBoltQuery(b *testing.B) {
 	e := openAt(b, path, config{journalBytes: 32 << 20})
 	h := newBenchHistory(b, e)
 	for i := range 2000 {
-		if h.group(500, ""); i == 700 {
+		h.group(500, "")
+		if i == 700 {
 			h.group(1, "rare")
 		}
 	}
@@ -108,7 +112,8 @@ func BenchmarkBoltQuery(b *testing.B) {
 				for b.Loop() {
 					found = 0
 					require.NoError(b, e.Query(context.Background(), q, func(engine.Record) error {
-						if found++; found == 100 {
+						found++
+						if found == 100 {
 							return engine.Stop
 						}
 						return nil

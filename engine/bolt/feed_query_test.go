@@ -166,7 +166,9 @@ func TestQuery_SkipsIndexPages(t *testing.T) {
 			for _, latest := range []bool{false, true} {
 				cursor := positionCursor{e: e, end: engine.All, page: feedPage{limit: firstQueryPage}, filter: newFilter(q)}
 				if latest {
-					cursor.latest, cursor.at, cursor.end = true, engine.All, 1
+					cursor.latest = true
+					cursor.at = engine.All
+					cursor.end = 1
 				}
 				var found []uint64
 				for !cursor.done {

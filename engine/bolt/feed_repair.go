@@ -28,7 +28,10 @@ func (o *opening) repairIndex() error {
 	}
 	if !r.e.report.Check.Whole && !o.last.repaired {
 		there := false
-		err := r.e.view(func(tx *txn) error { _, there = tx.indexPageAt(last, last); return nil })
+		err := r.e.view(func(tx *txn) error {
+			_, there = tx.indexPageAt(last, last)
+			return nil
+		})
 		if err != nil || there {
 			return err
 		}
@@ -122,11 +125,13 @@ func (r *indexRepair) storeSummary(s indexPageKey) error {
 // heads.
 func (r *indexRepair) storeNumbers() error {
 	const scanLimit = 10_000
-	for after := ""; ; {
+	after := ""
+	for {
 		var keys []string
 		var numbers []uint64
 		err := r.e.Scan(context.Background(), "", after, scanLimit, func(machine string, h engine.Head) error {
-			keys, numbers = append(keys, machine), append(numbers, h.Number)
+			keys = append(keys, machine)
+			numbers = append(numbers, h.Number)
 			return nil
 		})
 		if err != nil || len(keys) == 0 {
@@ -184,13 +189,21 @@ func collectPositions(ctx context.Context, e *Engine, within indexPageKey, lates
 		r.machines[h.Number] = machine // a corrupt head has number 0, which no block uses
 		return nil
 	})
-	for from := []byte{0}; err == nil && from != nil; {
-		if err = ctx.Err(); err == nil {
-			err = e.view(func(tx *txn) error { from = r.round(tx, from); return nil })
-		}
-	}
 	if err != nil {
 		return nil, err
+	}
+	from := []byte{0}
+	for from != nil {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		err := e.view(func(tx *txn) error {
+			from = r.round(tx, from)
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
 	r.keep()
 	return r, nil
@@ -252,25 +265,26 @@ func (r *positionRebuild) keep() {
 // afterwards.
 func repairKeys(tx *txn) (repairedKeys int, err error) {
 	for _, t := range []*tree{&tx.machines, &tx.events, &tx.snapshots} {
-		var moves [][2][]byte // from, to
+		type move struct{ from, to []byte }
+		var moves []move
 		cur := t.cursor()
 		for k, v := cur.first(); k != nil; k, v = cur.next() {
 			if !intact(v) {
 				continue
 			}
 			if to := namedKey(t.number, k, v); !bytes.Equal(k, to) {
-				moves = append(moves, [2][]byte{bytes.Clone(k), to})
+				moves = append(moves, move{bytes.Clone(k), to})
 			}
 		}
 		for _, m := range moves {
-			if t.get(m[1]) != nil {
+			if t.get(m.to) != nil {
 				continue
 			}
-			v := bytes.Clone(t.get(m[0]))
-			if err := t.bucket().Delete(m[0]); err != nil {
+			v := bytes.Clone(t.get(m.from))
+			if err := t.bucket().Delete(m.from); err != nil {
 				return repairedKeys, err
 			}
-			if err := t.bucket().Put(m[1], v); err != nil {
+			if err := t.bucket().Put(m.to, v); err != nil {
 				return repairedKeys, err
 			}
 			repairedKeys++

@@ -69,15 +69,19 @@ func parseHead(b, key []byte, limit int) (h storedHead, err error) {
 	if err != nil {
 		if len(b) >= format.HeaderLen+headPartLen {
 			header, payload = format.PeekHeader(b), b[format.HeaderLen:]
-			if binary.BigEndian.Uint32(payload) == keySum(key) && binary.BigEndian.Uint64(payload[4:]) == header.Number {
+			keyMatches := binary.BigEndian.Uint32(payload) == keySum(key)
+			numbersAgree := binary.BigEndian.Uint64(payload[4:]) == header.Number
+			if keyMatches && numbersAgree {
 				h.number = header.Number
 			}
 		}
 		return h, err
 	}
-	open, length := headPartLen, int64(header.Raw)
+	open := headPartLen
+	length := int64(header.Raw)
 	if header.Flags == format.FlagEncrypted {
-		open, length = format.OpenHeadLen, length-headPartLen+format.OpenHeadLen+format.SealedLen+int64(len(h.token))
+		open = format.OpenHeadLen
+		length = length - headPartLen + format.OpenHeadLen + format.SealedLen + int64(len(h.token))
 	} else if header.Flags != 0 {
 		length = -1
 	}
@@ -116,7 +120,8 @@ func openHead(b, key []byte, limit int, keys *format.Keyring) (storedHead, error
 	if err != nil {
 		return storedHead{number: h.number}, err
 	}
-	h.bytes = opened[copy(h.token[:], opened):]
+	n := copy(h.token[:], opened)
+	h.bytes = opened[n:]
 	return h, nil
 }
 
@@ -157,7 +162,8 @@ func (tx *txn) machineOf(number uint64) (string, error) {
 		return "", nil
 	}
 	h, payload, err := format.ParseValue(b, maxKey)
-	if err == nil && (h.Type != format.TypeNumber || h.Number != number) {
+	matchesKey := h.Type == format.TypeNumber && h.Number == number
+	if err == nil && !matchesKey {
 		err = fmt.Errorf("the entry that maps the number to a machine ID has the wrong header: type %s, machine number %d", h.Type, h.Number)
 	}
 	if err != nil {

@@ -38,7 +38,10 @@ func (c *headCache) known(memo *engine.Memo) *memtableMachine {
 		return nil
 	}
 	m, _ := memo.Known.(*memtableMachine)
-	if m == nil || m.cache != c || (m.group != c.group && !c.has(m)) {
+	if m == nil || m.cache != c {
+		return nil
+	}
+	if m.group != c.group && !c.has(m) { // evicted
 		return nil
 	}
 	return m
@@ -61,7 +64,8 @@ func (c *headCache) put(machine string, m *memtableMachine) {
 		return
 	}
 	if c.active == nil || len(c.active) >= headsKept {
-		c.active, c.frozen = make(map[string]*memtableMachine, headsKept/4), c.active
+		c.frozen = c.active
+		c.active = make(map[string]*memtableMachine, headsKept/4)
 		c.epoch++
 	}
 	m.epoch = c.epoch
@@ -70,6 +74,7 @@ func (c *headCache) put(machine string, m *memtableMachine) {
 
 // clear drops all machines.
 func (c *headCache) clear() {
-	c.active, c.frozen = nil, nil
+	c.active = nil
+	c.frozen = nil
 	c.epoch += 2
 }

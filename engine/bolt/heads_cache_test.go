@@ -64,6 +64,7 @@ func TestMemo_OutOfDate(t *testing.T) {
 	write(&one, 1)
 
 	other := openAt(t, t.TempDir()+"/other.db", config{journalBytes: 1 << 20})
-	seq, e = 0, other
+	seq = 0
+	e = other
 	write(&one, 1) // the memo of another engine
 }

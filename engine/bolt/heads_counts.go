@@ -75,8 +75,12 @@ func (c headCounts) addGroup(g engine.Count, n int64) {
 	others := othersOf(g)
 	_, crowded := c[others]
 	have, counted := c[g]
+	shared := g == others || len(g.Phase) > longestPhase
+	if !shared && !counted { // a new phase
+		shared = crowded || c.full(g)
+	}
 	switch {
-	case g == others || len(g.Phase) > longestPhase || (!counted && (crowded || c.full(g))):
+	case shared:
 		c[others] += n
 		if c[others] == 0 {
 			delete(c, others)
@@ -179,7 +183,9 @@ func foundCounts(tx *txn, change headCounts, machines uint64) headCounts {
 	if err == nil {
 		c.add(change)
 	}
-	if n, ok := c.total(); err != nil || !ok || uint64(n) != machines {
+	n, ok := c.total()
+	addsUp := ok && uint64(n) == machines
+	if err != nil || !addsUp {
 		return recountHeads(tx)
 	}
 	return c
@@ -187,7 +193,8 @@ func foundCounts(tx *txn, change headCounts, machines uint64) headCounts {
 
 // recountHeads counts all heads.
 func recountHeads(tx *txn) headCounts {
-	c, names := headCounts{}, phaseNames{}
+	c := headCounts{}
+	names := phaseNames{}
 	cur := tx.machines.cursor()
 	for k, v := cur.first(); k != nil; k, v = cur.next() {
 		h, err := openHead(v, k, maxStep+valueSlack, tx.keys)
@@ -254,7 +261,8 @@ func (l *liveCounts) all() []engine.Count {
 // new memtable with a single generation. If follows is not nil, it is called with the oldest write
 // of each machine.
 func (mt *memtable) countChanges(e *Engine, follows followCheck) (headCounts, error) {
-	change, names := headCounts{}, phaseNames{}
+	change := headCounts{}
+	names := phaseNames{}
 	var w format.StepWrite
 	err := e.view(func(tx *txn) error {
 		gen := mt.active()

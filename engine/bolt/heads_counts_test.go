@@ -26,7 +26,8 @@ func countedSample(t *testing.T, o config) (path string, want map[uint64]int64) 
 	require.NoError(t, err)
 	for i := range 30 {
 		w := writeOf(fmt.Sprint("m", i%7), uint64(i/7), 1)
-		w.Kind, w.Schema = 5, uint64(1+i/10)
+		w.Kind = 5
+		w.Schema = uint64(1 + i/10)
 		require.NoError(t, commitSteps(e, stepOf(w)))
 		if i == 12 {
 			require.NoError(t, makeCheckpoint(e, func(*txn) error { return nil }))
@@ -34,7 +35,8 @@ func countedSample(t *testing.T, o config) (path string, want map[uint64]int64) 
 	}
 	require.NoError(t, commitSteps(e, stepOf(engine.Write{Machine: "m6", Expect: 4, Purge: true})))
 	w := writeOf("m0", 5, 1)
-	w.Kind, w.Schema = 5, 2
+	w.Kind = 5
+	w.Schema = 2
 	require.NoError(t, commitSteps(e, stepOf(w)))
 	want = map[uint64]int64{2: 1, 3: 5}
 	got, err := engine.Versions(t.Context(), e, 5, math.MaxUint64)
@@ -114,7 +116,8 @@ func TestCounts_DamagedHead(t *testing.T) {
 			})
 			e := openAt(t, path, o)
 			w := writeOf("m1", 5, 1)
-			w.Kind, w.Schema = 5, 4
+			w.Kind = 5
+			w.Schema = 4
 			require.NoError(t, commitSteps(e, stepOf(w)))
 			got, err := engine.Versions(t.Context(), e, 5, math.MaxUint64)
 			require.NoError(t, err)
@@ -129,14 +132,18 @@ func TestCounts_DamagedHead(t *testing.T) {
 func TestCounts_Phases(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	counts, truth, heads := headCounts{}, map[engine.Count]int64{}, []engine.Count{}
+	counts := headCounts{}
+	truth := map[engine.Count]int64{}
+	heads := []engine.Count{}
 	for i := range 60_000 {
 		change := headCounts{}
-		if n := len(heads); n > 0 && (i/15_000%2 == 1 || rng.IntN(4) == 0) { // grows and shrinks in turn
+		shrinking := i/15_000%2 == 1 // grows and shrinks in turn
+		if n := len(heads); n > 0 && (shrinking || rng.IntN(4) == 0) {
 			at := rng.IntN(n)
 			change[heads[at]]--
 			truth[heads[at]]--
-			heads[at], heads = heads[n-1], heads[:n-1]
+			heads[at] = heads[n-1]
+			heads = heads[:n-1]
 		} else {
 			g := engine.Count{Kind: 1, Schema: uint64(rng.IntN(2)), Phase: fmt.Sprint("p", rng.IntN(3000))}
 			if rng.IntN(100) == 0 {

@@ -59,7 +59,7 @@ func (s *headScan) run(ctx context.Context, limit int, fn func(machine string, h
 			return err
 		}
 		given += n
-		if s.file.end() && s.mem.end() {
+		if s.ended() {
 			return nil
 		}
 	}
@@ -106,25 +106,35 @@ func (s *headScan) round(ctx context.Context, limit int, fn func(machine string,
 // next returns the machine with the lowest key in either source. ok is false at the end of the
 // round.
 func (s *headScan) next() (machine string, h engine.Head, ok bool, err error) {
-	if s.file.cutOff() || s.mem.cutOff() || (s.file.end() && s.mem.end()) {
+	if s.file.cutOff() || s.mem.cutOff() || s.ended() {
 		return "", engine.Head{}, false, nil
 	}
-	inFile := !s.mem.has() || (s.file.has() && string(s.file.key()) <= s.mem.key())
-	inMem := !s.file.has() || (s.mem.has() && s.mem.key() <= string(s.file.key()))
+	// At least one source has a key. The lowest key is in one of them, or in both.
+	inFile := s.file.has()
+	inMem := s.mem.has()
+	if inFile && inMem {
+		inFile = string(s.file.key()) <= s.mem.key()
+		inMem = s.mem.key() <= string(s.file.key())
+	}
 	if inFile {
 		machine, h = s.file.take(&s.e.opt)
 	} else {
 		machine = s.mem.key()
 	}
 	if inMem {
-		if newer, ok, err := s.mem.take(); err != nil {
+		memHead, newer, err := s.mem.take()
+		if err != nil {
 			return "", engine.Head{}, false, err
-		} else if ok {
-			h = newer
+		}
+		if newer {
+			h = memHead
 		}
 	}
 	return machine, h, true, nil
 }
+
+// ended reports whether neither source has any more heads.
+func (s *headScan) ended() bool { return s.file.end() && s.mem.end() }
 
 // fileHeads are heads that were copied from the file in one transaction.
 type fileHeads struct {
@@ -188,7 +198,8 @@ type memtableHeads struct {
 // start copies the latest writes of up to limit machines, beginning at the key from.
 func (m *memtableHeads) start(t *memtable, from []byte, limit int) {
 	m.machines = m.keys.first(string(from), limit+1)
-	m.refs, m.at = t.latestOf(m.machines[:min(limit, len(m.machines))], m.refs[:0]), 0
+	m.refs = t.latestOf(m.machines[:min(limit, len(m.machines))], m.refs[:0])
+	m.at = 0
 }
 
 // has reports whether any machine of the current round is left. When none is left, cutOff returns

@@ -35,13 +35,16 @@ func TestScan_Merges(t *testing.T) {
 			var file, mem []engine.Step
 			var want []string
 			for n := range machines {
-				key, seq := fmt.Sprintf("m/%05d", n), uint64(0)
+				key := fmt.Sprintf("m/%05d", n)
+				seq := uint64(0)
 				inFile, inMem := only(n)
 				if inFile {
-					file, seq = append(file, stepOf(writeOf(key, seq, 1))), seq+1
+					file = append(file, stepOf(writeOf(key, seq, 1)))
+					seq++
 				}
 				if inMem {
-					mem, seq = append(mem, stepOf(writeOf(key, seq, 1))), seq+1
+					mem = append(mem, stepOf(writeOf(key, seq, 1)))
+					seq++
 				}
 				if seq > 0 {
 					want = append(want, fmt.Sprint(key, " ", seq))

@@ -15,7 +15,8 @@ func TestJournal_BurstStaysSmall(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: smallJournal})
 	var steps []engine.Step
 	for m := range smallContent / bytesOfMachine {
-		if steps = append(steps, stepOf(writeOf(machineName(m), 0, 1))); len(steps) == 100 {
+		steps = append(steps, stepOf(writeOf(machineName(m), 0, 1)))
+		if len(steps) == 100 {
 			require.NoError(t, commitSteps(e, steps...))
 			steps = nil
 		}

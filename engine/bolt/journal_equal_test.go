@@ -52,7 +52,9 @@ func dump(t testing.TB, e engine.Engine, wants []engine.LoadRange, numbers bool)
 	}))
 	for _, k := range keys {
 		for i, want := range wants {
-			h, err, before := engine.Head{}, engine.ErrChanged, b.Len()
+			h := engine.Head{}
+			err := engine.ErrChanged
+			before := b.Len()
 			for errors.Is(err, engine.ErrChanged) { // a checkpoint came in between: load it again
 				b.Truncate(before)
 				h, err = e.Load(ctx, k, want, func(it engine.Item) error {
@@ -104,7 +106,9 @@ func (c *commits) reset(n, full int) (copies []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	copies = c.copies
-	c.n, c.full, c.copies = n, full, nil
+	c.n = n
+	c.full = full
+	c.copies = nil
 	return copies
 }
 
@@ -116,7 +120,8 @@ func (c *commits) of(t testing.TB, path string) func(tx *txn) error {
 		if c.n < 0 {
 			return tx.commit()
 		}
-		if c.n++; c.n == c.full {
+		c.n++
+		if c.n == c.full {
 			return diskFull(tx)
 		}
 		if err := tx.commit(); err != nil || c.full > 0 {
@@ -158,7 +163,10 @@ func equalHistories(t *testing.T, seed uint64, rounds int) {
 	seen := &commits{n: -1}
 	open := func(path string) *Engine {
 		o := sizes[rng.IntN(len(sizes))]
-		o.dictionaryDue, o.noCompression, o.partMachines, o.resumeBytes = 1+rng.IntN(50), rng.IntN(5) == 0, 1+rng.IntN(3), 1+rng.Int64N(2)*resumeBytes
+		o.dictionaryDue = 1 + rng.IntN(50)
+		o.noCompression = rng.IntN(5) == 0
+		o.partMachines = 1 + rng.IntN(3)
+		o.resumeBytes = 1 + rng.Int64N(2)*resumeBytes
 		o.seams.commit = seen.of(t, path)
 		e, err := openWith(path, o)
 		require.NoError(t, err)
@@ -171,7 +179,8 @@ func equalHistories(t *testing.T, seed uint64, rounds int) {
 		return e
 	}
 	e := open(path)
-	seqs, parts := map[string]uint64{}, 0
+	seqs := map[string]uint64{}
+	parts := 0
 	for range rounds {
 		for range 1 + rng.IntN(6) {
 			steps := randomSteps(rng, seqs)
@@ -187,7 +196,8 @@ func equalHistories(t *testing.T, seed uint64, rounds int) {
 					continue
 				}
 				for _, w := range steps[i].Writes {
-					if seqs[w.Machine] = w.Seq; w.Purge {
+					seqs[w.Machine] = w.Seq
+					if w.Purge {
 						delete(seqs, w.Machine)
 					}
 				}

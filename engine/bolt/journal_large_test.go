@@ -56,7 +56,9 @@ func TestLargeGroup_LeftoverPieces(t *testing.T) {
 	o.seams.commit = func(tx *txn) error {
 		root, there := tx.journalRoot()
 		s := tx.tx.Bucket(bucketSpare)
-		if (s != nil && s.Bucket(bucketJournal).Bucket([]byte("04")) != nil) || (there && root == 0 && tx.tx.Size() > 4<<20) {
+		addsFifthPiece := s != nil && s.Bucket(bucketJournal).Bucket([]byte("04")) != nil
+		addsLargeJournal := there && root == 0 && tx.tx.Size() > 4<<20
+		if addsFifthPiece || addsLargeJournal {
 			return diskFull(tx)
 		}
 		return tx.commit()

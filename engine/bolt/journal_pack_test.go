@@ -116,7 +116,8 @@ func TestJournal_PackedDamage(t *testing.T) {
 // fill the journal, and a group waits while twice as much is in memory.
 func TestJournal_CheckpointsByMemory(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), journalConfigs["Small"])
-	seq, done := uint64(0), make(chan error)
+	seq := uint64(0)
+	done := make(chan error)
 	held := func(fn func()) { // no checkpoint meanwhile
 		e.journal.checkpointing.Lock()
 		defer e.journal.checkpointing.Unlock()

@@ -38,7 +38,8 @@ func TestPieces(t *testing.T) {
 	p := pieces{values: []int64{400, 100, 900, 600}, start: 10, length: 50}
 	file := bytesFile(make([]byte, 1000))
 	f := piecesFile{file, &p}
-	all, rng := make([]byte, 4*50), rand.New(rand.NewPCG(long.Seed(t), 0))
+	all := make([]byte, 4*50)
+	rng := rand.New(rand.NewPCG(long.Seed(t), 0))
 	for range 1000 {
 		at := rng.IntN(len(all))
 		b := make([]byte, rng.IntN(len(all)-at+1))
@@ -79,7 +80,9 @@ func TestPieces(t *testing.T) {
 // journal that was in use.
 func TestJournal_GrowsInPieces(t *testing.T) {
 	o := journalConfigs["Pieces"]
-	want, path, killed := "", filepath.Join(t.TempDir(), "test.db"), map[string]string{}
+	want := ""
+	path := filepath.Join(t.TempDir(), "test.db")
+	killed := map[string]string{}
 	most := 0
 	o.seams.commit = func(tx *txn) error {
 		n := 0
@@ -135,7 +138,8 @@ func TestJournal_GrowsInPieces(t *testing.T) {
 // stays.
 func TestJournal_PiecesAtOpening(t *testing.T) {
 	long.Sweep(t)
-	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
+	path := filepath.Join(t.TempDir(), "test.db")
+	seen := &commits{n: -1}
 	small, large := config{journalBytes: 64 << 10}, config{journalBytes: 2 * maxSinglePieceJournal}
 	large.seams.commit = seen.of(t, path)
 	e := openAt(t, path, small)

@@ -20,10 +20,12 @@ func (b *batch) replay(entries []journalEntry) error {
 	r := stepReader{b: b}
 	if b.changes.groups == nil {
 		n := recordsIn(entries)
-		b.changes.events, b.changes.indexEntries = slices.Grow(b.changes.events, n), slices.Grow(b.changes.indexEntries, n)
+		b.changes.events = slices.Grow(b.changes.events, n)
+		b.changes.indexEntries = slices.Grow(b.changes.indexEntries, n)
 	}
 	for i, entry := range entries {
-		if entry.lsn > b.ahead.lsn && (i == 0 || entries[i-1].lsn <= b.ahead.lsn) {
+		earlierAreStored := i == 0 || entries[i-1].lsn <= b.ahead.lsn
+		if earlierAreStored && entry.lsn > b.ahead.lsn {
 			b.leaveOutStored()
 		}
 		if i%yieldEvery == 0 {
@@ -55,8 +57,9 @@ func recordsIn(entries []journalEntry) int {
 		return 0
 	}
 	var first, last format.GroupHeader
-	_, err := first.Cut(entries[0].payload)
-	if _, err2 := last.Cut(entries[len(entries)-1].payload); err != nil || err2 != nil || last.Pos < first.Pos {
+	_, firstErr := first.Cut(entries[0].payload)
+	_, lastErr := last.Cut(entries[len(entries)-1].payload)
+	if firstErr != nil || lastErr != nil || last.Pos < first.Pos {
 		return 0
 	}
 	bytes := 0
@@ -70,8 +73,12 @@ func recordsIn(entries []journalEntry) int {
 // already stored in the buckets (see ahead). It is called after the entries up to b.ahead.lsn have
 // been replayed, and before any later one.
 func (b *batch) leaveOutStored() {
-	b.changes.snapshots = slices.DeleteFunc(b.changes.snapshots, func(s pendingSnapshot) bool { return s.number <= b.ahead.number && s.unread() })
-	b.changes.events = slices.DeleteFunc(b.changes.events, func(ev pendingEvent) bool { return ev.number <= b.ahead.number })
+	b.changes.snapshots = slices.DeleteFunc(b.changes.snapshots, func(s pendingSnapshot) bool {
+		return s.number <= b.ahead.number && s.unread()
+	})
+	b.changes.events = slices.DeleteFunc(b.changes.events, func(ev pendingEvent) bool {
+		return ev.number <= b.ahead.number
+	})
 }
 
 // errUntil ends a replay at the position batch.until.
@@ -97,7 +104,9 @@ func (r *stepReader) group(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if have, want := r.b.ledger.counters, (fileCounters{head.Number, head.Pos, head.Machines}); have != want {
+	have := r.b.ledger.counters
+	want := fileCounters{head.Number, head.Pos, head.Machines}
+	if have != want {
 		return fmt.Errorf("the journal record does not follow from the data before it: it expects the file's counters to be %+v, but they are %+v", want, have)
 	}
 	for len(rest) > 0 {
@@ -131,7 +140,7 @@ func (r *stepReader) step(n int, rest []byte) ([]byte, error) {
 		}
 		r.addWrite()
 	}
-	if until := r.b.until; until > 0 && (r.b.ledger.counters.pos >= until || slices.Max(append(r.pos, 0)) > until) {
+	if r.passesUntil() {
 		return nil, errUntil
 	}
 	s := engine.Step{Writes: r.writes}
@@ -146,9 +155,23 @@ func (r *stepReader) step(n int, rest []byte) ([]byte, error) {
 	return rest, nil
 }
 
+// passesUntil reports whether the replay must stop before the current step, because it has reached
+// the position batch.until or the step would exceed it.
+func (r *stepReader) passesUntil() bool {
+	until := r.b.until
+	if until == 0 {
+		return false
+	}
+	if r.b.ledger.counters.pos >= until {
+		return true
+	}
+	return len(r.pos) > 0 && slices.Max(r.pos) > until
+}
+
 // addWrite adds the last parsed write to the step. Its byte slices point into the payload.
 func (r *stepReader) addWrite() {
-	w, l := &r.w, &r.b.ledger
+	w := &r.w
+	l := &r.b.ledger
 	m := l.machines[string(w.Machine)]
 	if m == nil {
 		m = l.machine(string(w.Machine))
@@ -171,7 +194,8 @@ func (r *stepReader) addWrite() {
 	}
 	copy(ew.Token[:], w.Token)
 	r.writes = append(r.writes, ew)
-	r.numbers, r.pos = append(r.numbers, w.Number), append(r.pos, w.Pos)
+	r.numbers = append(r.numbers, w.Number)
+	r.pos = append(r.pos, w.Pos)
 }
 
 // recountedFrom recovers the counters of a file whose stored counters are lost. It returns the
@@ -205,13 +229,23 @@ var resumeBytes = threshold.New[int64]("bolt.resumeBytes", 64<<10, 1)
 // them, instead of checkpointing them first. That requires that nothing in the file needs repair,
 // that the journal's size suits the options, and that the groups total at least config.resumeBytes.
 func canResume(o *opening) bool {
-	e, r := o.e, &o.e.report
-	if o.scanned == nil || !o.scanned.CanResume() || e.opt.copied || e.opt.adoptCopy || !e.opt.keepsJournal(&o.found.journal) {
+	e := o.e
+	r := &e.report
+	if o.scanned == nil || !o.scanned.CanResume() {
 		return false
 	}
-	deferred := !r.Check.Whole && r.Content.Entries == 0
-	intact := (r.Content.OK() || deferred) && !r.MetaDamaged && r.DamagedHeads == 0 && o.found.lostCounters == nil
-	if !intact || o.found.identity.format != fileFormat || e.unjournaled || e.handle.pageSize() < journal.Align {
+	isCopy := e.opt.copied || e.opt.adoptCopy
+	if isCopy || !e.opt.keepsJournal(&o.found.journal) {
+		return false
+	}
+	checkDeferred := !r.Check.Whole && r.Content.Entries == 0
+	contentOK := r.Content.OK() || checkDeferred
+	damaged := r.MetaDamaged || r.DamagedHeads != 0 || o.found.lostCounters != nil
+	needsUpgrade := o.found.identity.format != fileFormat
+	if !contentOK || damaged || needsUpgrade {
+		return false
+	}
+	if e.unjournaled || e.handle.pageSize() < journal.Align {
 		return false
 	}
 	bytes := int64(0)
@@ -246,11 +280,16 @@ func readBacklog(o *opening, continued bool) (_ *backlog, err error) {
 		}
 	}()
 	for i, entry := range o.entries {
-		p, c := &parts[i], b.counters
+		p := &parts[i]
+		c := b.counters
 		if continued && p.before != c {
 			return nil, fmt.Errorf("%w: journal record %d expects the file's counters to be %+v, but they are %+v", errJournalDiffers, entry.lsn, p.before, c)
 		}
-		b.counters = fileCounters{max(c.number, p.number), max(c.pos, p.last), c.machines + p.number - p.before.number} // each new number is a new machine
+		b.counters = fileCounters{
+			number:   max(c.number, p.number),
+			pos:      max(c.pos, p.last),
+			machines: c.machines + p.number - p.before.number, // each new number is a new machine
+		}
 		b.events += int64(p.records)
 		b.memtable.put(entry, p.spans)
 	}
@@ -269,7 +308,9 @@ func readBacklog(o *opening, continued bool) (_ *backlog, err error) {
 // continues from that head. If w creates the machine, its machine number must be higher than the
 // last one that c records.
 func (c fileCounters) follows(w *format.StepWrite, before *storedHead) error {
-	if (before.number == w.Number && before.seq == w.Expect) || (before.number == 0 && w.Expect == 0 && w.Number > c.number) {
+	continuesHead := before.number == w.Number && before.seq == w.Expect
+	createsMachine := before.number == 0 && w.Expect == 0 && w.Number > c.number
+	if continuesHead || createsMachine {
 		return nil
 	}
 	return fmt.Errorf("%w: machine %q has number %d and is at seq %d, but the journal expects number %d and seq %d", errJournalDiffers, w.Machine, before.number, before.seq, w.Number, w.Expect)
@@ -283,7 +324,8 @@ func (c fileCounters) follows(w *format.StepWrite, before *storedHead) error {
 // latest was synced before the next one was written. journal.Resume rewrites the latest one before
 // any group can be read or any new step is accepted.
 func (b *backlog) resume(o *opening, file journalFile) error {
-	e, s := o.e, &o.found.journal
+	e := o.e
+	s := &o.found.journal
 	e.memtable = b.memtable
 	opened, err := journal.Resume(s.file(file), s.place, o.scanned, s.salt)
 	if err != nil {
@@ -306,7 +348,10 @@ func onAllProcessors(n int, fn func(from, to int) error) error {
 	errs := make([]error, parts)
 	var all sync.WaitGroup
 	for i := range parts {
-		all.Go(func() { errs[i] = guarded(func() error { return fn(n*i/parts, n*(i+1)/parts) }) })
+		all.Go(func() {
+			from, to := n*i/parts, n*(i+1)/parts
+			errs[i] = guarded(func() error { return fn(from, to) })
+		})
 	}
 	all.Wait()
 	return errors.Join(errs...)

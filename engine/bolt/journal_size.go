@@ -99,7 +99,9 @@ func (c *config) keepsJournal(s *journalState) bool {
 	if !s.aligned() {
 		return false
 	}
-	if size := s.size(); c.journalMaxBytes > 0 && size >= c.journalBytes && size <= c.journalMaxBytes {
+	mayGrow := c.journalMaxBytes > 0
+	withinLimits := c.journalBytes <= s.size() && s.size() <= c.journalMaxBytes
+	if mayGrow && withinLimits {
 		return true
 	}
 	segment, segments := c.segmentSize(c.journalBytes)
@@ -116,14 +118,19 @@ type fillRate struct {
 // it should grow. Growth starts while the current journal still has space, so that no group waits
 // for it and the small journal needs no checkpoint. The caller holds Engine.writing.
 func (j *journalWriter) fillsFast(n int64) bool {
-	f, size := &j.fill, j.place.size()
+	f := &j.fill
+	size := j.place.size()
 	f.bytes += n
 	j.written.Add(n)
-	if f.bytes < max(size/8, min(size/2, fillSample)) || !j.grows() || j.targetSize.Load() != 0 {
+	sample := min(size/2, fillSample)
+	tooEarly := f.bytes < max(size/8, sample)
+	if tooEarly || !j.grows() || j.targetSize.Load() != 0 {
 		return false
 	}
 	now := time.Now()
-	full := max(now.Sub(f.since), time.Millisecond) * time.Duration(max(1, size/f.bytes)) // a vacuum may have made the journal smaller than bytes
+	elapsed := max(now.Sub(f.since), time.Millisecond)
+	samples := max(1, size/f.bytes) // a vacuum may have made the journal smaller than bytes
+	full := elapsed * time.Duration(samples)
 	*f = fillRate{since: now}
 	if full >= checkpointsApart {
 		return false
@@ -151,9 +158,11 @@ func (j *journalWriter) measure() int64 {
 func (j *journalWriter) sizeFor(full time.Duration) int64 {
 	used, _ := j.e.reserve.pages()
 	u := j.e.memtable.unstored()
-	content := max(0, used-j.place.place.Length) + 2*(u.bytes+u.born*bytesOfMachine)
+	inBuckets := max(0, used-j.place.place.Length)
+	content := inBuckets + 2*(u.bytes+u.born*bytesOfMachine)
 	size := j.place.size() * max(journalGrowth, int64(checkpointsApart/full))
-	if burst := j.written.Load() < burstBlocks && u.bytes < burstData; burst || content < smallContent {
+	burst := j.written.Load() < burstBlocks && u.bytes < burstData
+	if burst || content < smallContent {
 		size = min(size, smallJournal)
 	}
 	if size < 2*j.place.size() {
@@ -163,7 +172,9 @@ func (j *journalWriter) sizeFor(full time.Duration) int64 {
 }
 
 // grows reports whether the journal may become larger, which takes at least one more segment.
-func (j *journalWriter) grows() bool { return j.place.size()+j.place.head.Segment <= j.maxSize.Load() }
+func (j *journalWriter) grows() bool {
+	return j.place.size()+j.place.head.Segment <= j.maxSize.Load()
+}
 
 // blocked reports whether the journal is short of free segments because segments are being retained
 // for another program that is copying the file (see copyHold). A blocked journal is replaced by a

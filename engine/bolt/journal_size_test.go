@@ -73,7 +73,8 @@ func TestJournal_Grows(t *testing.T) {
 	}
 	busy(t, e, seq, 5)
 	require.NotEmpty(t, e.memtable.keys("", ""), "the larger journal is used")
-	path, want := copyFile(t, e), holds(t, e)
+	path := copyFile(t, e)
+	want := holds(t, e)
 	killBolt(e)
 
 	size := o.journalMaxBytes
@@ -205,7 +206,10 @@ func TestJournal_GrowthFails(t *testing.T) {
 			var g growth
 			o := journalConfigs["Growing"]
 			o.seams.commit = func(tx *txn) error {
-				if puts, uses := g.step(tx); (at == "put" && puts) || (at == "use" && uses) {
+				puts, uses := g.step(tx)
+				failsPut := at == "put" && puts
+				failsUse := at == "use" && uses
+				if failsPut || failsUse {
 					return failing(errJournalDisk, after)(tx)
 				}
 				return tx.commit()
@@ -226,7 +230,9 @@ func TestJournal_GrowthFails(t *testing.T) {
 			e = openAt(t, path, journalConfigs["Growing"])
 			items, err := readAll(e, "a")
 			require.NoError(t, err)
-			require.True(t, len(items) == int(acked)+1 || (doubt && len(items) == int(acked)+2), "%s after=%t: %d of %d", at, after, len(items), acked)
+			onlyAcked := len(items) == int(acked)+1
+			alsoInDoubt := doubt && len(items) == int(acked)+2
+			require.True(t, onlyAcked || alsoInDoubt, "%s after=%t: %d of %d", at, after, len(items), acked)
 			busy(t, e, uint64(len(items))-1, 30)
 		}
 	}
@@ -334,7 +340,8 @@ type chased struct {
 }
 
 func (c *chased) WriteAt(b []byte, at int64) (int, error) {
-	if c.writes++; c.writes%5 == 1 && c.commit != nil {
+	c.writes++
+	if c.writes%5 == 1 && c.commit != nil {
 		c.commit()
 	}
 	return c.journalFile.WriteAt(b, at)

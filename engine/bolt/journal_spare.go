@@ -80,11 +80,15 @@ func (s *spareJournal) put(j *journalWriter) error {
 	defer next.free()
 	value := next.blank(j.journal.Load().State().Last) // a copy of the file must not mistake the new blocks for unused blocks of the current journal
 	for i := range next.pieces.values {
-		if i > 0 && !s.awaited.Load() && !j.pause(j.journal.Load().State().Segments/2) {
-			return nil
+		if i > 0 && !s.awaited.Load() {
+			proceed := j.pause(j.journal.Load().State().Segments / 2)
+			if !proceed {
+				return nil
+			}
 		}
 		err := s.change(j, salt, func() error {
-			if err := j.e.reserve.fullWith(j.e.memtable.unstored(), next.place.Length-int64(i*len(value))); err != nil {
+			unwritten := next.place.Length - int64(i*len(value))
+			if err := j.e.reserve.fullWith(j.e.memtable.unstored(), unwritten); err != nil {
 				return err
 			}
 			err := j.e.update(func(tx *txn) error { return tx.addToSpare(i, len(next.pieces.values), value) })
@@ -97,22 +101,27 @@ func (s *spareJournal) put(j *journalWriter) error {
 		case errors.Is(err, errOtherJournal):
 			return nil
 		case errors.Is(err, engine.ErrDiskFull):
-			_ = s.change(j, salt, func() error { s.abandon(j, i > 0); return nil })
+			_ = s.change(j, salt, func() error {
+				s.abandon(j, i > 0)
+				return nil
+			})
 			return nil
 		case err != nil:
 			return err
 		}
 	}
-	if err := s.change(j, salt, func() error { return s.open(j, next) }); !errors.Is(err, errOtherJournal) {
-		return err
+	err = s.change(j, salt, func() error { return s.open(j, next) })
+	if errors.Is(err, errOtherJournal) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // abandon ends all growth of the journal, because the disk is full. inFile says whether the
 // file has pieces of the spare journal. The caller holds checkpointing.
 func (s *spareJournal) abandon(j *journalWriter, inFile bool) {
-	if j.maxSize.Swap(0) > 0 {
+	couldGrow := j.maxSize.Swap(0) > 0
+	if couldGrow {
 		j.e.opt.logger.Warn("the disk has no space for a new journal, so writes may be slower until the file is opened again; check the free disk space", "file", j.e.path)
 	}
 	j.targetSize.Store(0)
@@ -147,8 +156,10 @@ func (s *spareJournal) lay(j *journalWriter) (next *journalState, salt journal.S
 		return nil, salt, nil
 	}
 	at := j.place
-	size, least := j.nextSize(), at.head.Segment
-	if full, _ := j.e.opt.segmentSize(size); s.awaited.Load() {
+	size := j.nextSize()
+	least := at.head.Segment
+	if s.awaited.Load() {
+		full, _ := j.e.opt.segmentSize(size)
 		least = max(least, full)
 	}
 	segment, segments, n := j.e.opt.pieceSizes(size, least)
@@ -161,7 +172,11 @@ func (s *spareJournal) lay(j *journalWriter) (next *journalState, salt journal.S
 // open opens the spare journal before the switch, so that no commit has to wait for it. Its blocks
 // need not be read, because they are blank and its salt is new.
 func (s *spareJournal) open(j *journalWriter, next *journalState) error {
-	if err := j.e.view(func(tx *txn) error { next.root = tx.spareRoot(); return nil }); err != nil {
+	err := j.e.view(func(tx *txn) error {
+		next.root = tx.spareRoot()
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	if err := next.locate(j.e); err != nil {
@@ -171,7 +186,8 @@ func (s *spareJournal) open(j *journalWriter, next *journalState) error {
 	if err != nil {
 		return journalError(j.e.path, err)
 	}
-	s.next, s.opened = next, opened
+	s.next = next
+	s.opened = opened
 	return nil
 }
 
@@ -275,6 +291,7 @@ func (s *spareJournal) taken(j *journalWriter) {
 }
 
 func (s *spareJournal) drop() {
-	s.next, s.opened = nil, nil
+	s.next = nil
+	s.opened = nil
 	s.ready.Store(false)
 }

@@ -78,7 +78,8 @@ func parseJournalState(tx *txn) (checkpointed uint64, salt journal.Salt, err err
 	salt.Own = [8]byte(payload[8:journalStateLen])
 	if len(fields) == aheadLen+olderSaltLen {
 		older := fields[aheadLen:]
-		salt.Older, salt.Until = [8]byte(older), binary.BigEndian.Uint64(older[8:])
+		salt.Older = [8]byte(older)
+		salt.Until = binary.BigEndian.Uint64(older[8:])
 	}
 	return binary.BigEndian.Uint64(payload), salt, nil
 }
@@ -97,7 +98,8 @@ func putJournalStateAhead(tx *txn, checkpointed uint64, salt journal.Salt, a ahe
 	} else {
 		b = a.append(b)
 	}
-	return tx.counters.put(countersJournal, format.AppendValue(nil, &format.Header{Type: format.TypeJournal, Raw: uint32(len(b))}, b, nil))
+	h := format.Header{Type: format.TypeJournal, Raw: uint32(len(b))}
+	return tx.counters.put(countersJournal, format.AppendValue(nil, &h, b, nil))
 }
 
 // checkpointedAfter returns what the checkpointed LSN will be after entries have been stored in the
@@ -153,7 +155,11 @@ func (s *journalState) file(f journal.File) journal.File {
 // find looks up the root page of the journal's bucket as of the last transaction, and then calls
 // locate.
 func (s *journalState) find(e *Engine) error {
-	if err := e.view(func(tx *txn) error { s.root, s.there = tx.journalRoot(); return nil }); err != nil {
+	err := e.view(func(tx *txn) error {
+		s.root, s.there = tx.journalRoot()
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	return s.locate(e)
@@ -171,9 +177,12 @@ func (s *journalState) lay(e *Engine, size int64) error {
 func (s *journalState) layPieces(e *Engine, segment, segments, n int64) (err error) {
 	page := max(e.handle.pageSize(), journal.Align)
 	r := journal.Range{Offset: pagecheck.SingleAt(string(journalValue)), Page: page}
-	piece := (r.Offset+journal.HeadSize+page-1)/page*page - r.Offset + segment*segments // up to the end of a page
+	headLen := (r.Offset+journal.HeadSize+page-1)/page*page - r.Offset // up to the end of a page
+	piece := headLen + segment*segments
 	r.Length = n * piece
-	s.place, s.pieces, s.salt = r, pieces{values: make([]int64, n)}, journal.NewSalt()
+	s.place = r
+	s.pieces = pieces{values: make([]int64, n)}
+	s.salt = journal.NewSalt()
 	if s.head, err = journal.NewHead(r, segment, s.id); err != nil {
 		return err
 	}
@@ -238,8 +247,11 @@ func (s *journalState) putPieces(e *Engine, checkpointed uint64) error {
 // aligned reports whether the file has a journal that can be written: each of its pieces starts on
 // a page boundary (R2), and its format supports writing.
 func (s *journalState) aligned() bool {
-	return s.there && s.head.Writable() &&
-		!slices.ContainsFunc(s.pieces.values, func(at int64) bool { return (at+s.head.Start)%s.place.Page != 0 })
+	if !s.there || !s.head.Writable() {
+		return false
+	}
+	misaligned := func(at int64) bool { return (at+s.head.Start)%s.place.Page != 0 }
+	return !slices.ContainsFunc(s.pieces.values, misaligned)
 }
 
 // size returns the journal's capacity for records, in bytes.
@@ -281,17 +293,21 @@ type pieces struct {
 // each splits b at piece boundaries, and calls fn with each part and its file offset.
 func (p *pieces) each(b []byte, off int64, fn func(b []byte, off int64) (int, error)) (done int, err error) {
 	for len(b) > 0 {
-		at, n := off, len(b)
-		if records := off - p.values[0] - p.start; records >= 0 && records/p.length < int64(len(p.values)) {
-			at = p.values[records/p.length] + p.start + records%p.length
-			n = int(min(int64(n), p.length-records%p.length))
+		at := off
+		n := len(b)
+		inRecords := off - p.values[0] - p.start // offset from the first record
+		if inRecords >= 0 && inRecords/p.length < int64(len(p.values)) {
+			piece, inPiece := inRecords/p.length, inRecords%p.length
+			at = p.values[piece] + p.start + inPiece
+			n = int(min(int64(n), p.length-inPiece))
 		}
 		wrote, err := fn(b[:n], at)
 		done += wrote
 		if err != nil || wrote < n {
 			return done, err
 		}
-		b, off = b[n:], off+int64(n)
+		b = b[n:]
+		off += int64(n)
 	}
 	return done, nil
 }
@@ -342,7 +358,9 @@ func findJournal(f io.ReaderAt, size int64, root uint64, page int64) (place jour
 		if err != nil {
 			return journal.Range{}, nil, err
 		}
-		values, place.Length = append(values, at), length
+		values = append(values, at)
+		place.Length = length
 	}
-	return journal.Range{Offset: values[0], Length: place.Length * int64(len(values)), Page: max(page, journal.Align)}, values, nil
+	place = journal.Range{Offset: values[0], Length: place.Length * int64(len(values)), Page: max(page, journal.Align)}
+	return place, values, nil
 }

@@ -35,7 +35,8 @@ func TestCommit_EmptiesEvents(t *testing.T) {
 	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), config{noCompression: true})
 	require.NoError(t, err)
 	commit := func(writes ...engine.Write) {
-		out, done := make([]engine.Result, 1), make(chan error, 1)
+		out := make([]engine.Result, 1)
+		done := make(chan error, 1)
 		go func() { done <- e.Commit(t.Context(), []engine.Step{{Writes: writes}}, out) }()
 		select {
 		case err := <-done:

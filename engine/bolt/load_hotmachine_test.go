@@ -109,7 +109,9 @@ func (m *hotMachine) change() {
 	switch m.rng.IntN(3) {
 	case 0:
 		w.Purge = true
-		m.seq, m.events, m.snaps = 0, nil, nil
+		m.seq = 0
+		m.events = nil
+		m.snaps = nil
 	case 1:
 		w.TrimTo = m.seq - uint64(m.rng.IntN(int(min(m.seq, 400))))
 		m.events = slices.DeleteFunc(m.events, func(it engine.Item) bool { return it.Seq <= w.TrimTo })
@@ -130,12 +132,14 @@ func (m *hotMachine) compare() {
 	r := engine.LoadRange{Events: true, After: near(), To: near(), Newest: m.rng.IntN(2) == 0, Limit: m.rng.IntN(5) * m.rng.IntN(200),
 		Snapshot: engine.SnapshotSelection(m.rng.IntN(3)), SnapshotTo: near()}
 	if m.rng.IntN(3) == 0 {
-		r.To, r.SnapshotTo = engine.All, engine.All
+		r.To = engine.All
+		r.SnapshotTo = engine.All
 	}
 	if m.rng.IntN(4) == 0 {
 		r.After = 0
 	}
-	want, got := m.wanted(r), []engine.Item(nil)
+	want := m.wanted(r)
+	var got []engine.Item
 	stop := -1 // by the caller
 	if len(want) > 0 && m.rng.IntN(3) == 0 {
 		stop = 1 + m.rng.IntN(len(want))
@@ -143,7 +147,8 @@ func (m *hotMachine) compare() {
 	}
 	h, err := m.e.Load(m.t.Context(), "hot", r, func(it engine.Item) error {
 		it.Bytes = slices.Clone(it.Bytes)
-		if got = append(got, it); len(got) == stop {
+		got = append(got, it)
+		if len(got) == stop {
 			return engine.Stop
 		}
 		return nil
@@ -170,7 +175,8 @@ func (m *hotMachine) wanted(r engine.LoadRange) (items []engine.Item) {
 	if r.Newest {
 		slices.Reverse(events)
 	}
-	if items = append(items, events...); r.Limit > 0 && len(items) > r.Limit {
+	items = append(items, events...)
+	if r.Limit > 0 && len(items) > r.Limit {
 		items = items[:r.Limit]
 	}
 	return items
@@ -191,7 +197,8 @@ func TestLoad_CheckpointMeanwhile(t *testing.T) {
 		write(machine)
 		n := uint64(0)
 		_, err := e.Load(t.Context(), machine, engine.LoadRange{Events: true, To: engine.All}, func(it engine.Item) error {
-			if n++; n == 1 {
+			n++
+			if n == 1 {
 				require.NoError(t, makeCheckpoint(e, nil))
 				if machine == "returned" {
 					e.memtable.kept.drop()
@@ -214,7 +221,8 @@ func TestLoad_CheckpointMeanwhile(t *testing.T) {
 func TestWriteList_Steps(t *testing.T) {
 	const writes = 100_000
 	var l writeList
-	m, other := machineWrites{last: noWrite}, machineWrites{last: noWrite}
+	m := machineWrites{last: noWrite}
+	other := machineWrites{last: noWrite}
 	for i := range uint32(writes) {
 		w := writeRef{from: i}
 		if i%777 == 5 {
@@ -247,7 +255,8 @@ func BenchmarkHotMachine(b *testing.B) {
 	for seq := uint64(0); seq < writes; {
 		for i := range steps {
 			w := writeOf("hot", seq, 1)
-			if seq++; seq%100 == 0 {
+			seq++
+			if seq%100 == 0 {
 				w.Snapshots = []engine.Snapshot{{Seq: seq, Bytes: benchEvent(rand.New(rand.NewPCG(seq, 1)))}}
 			}
 			steps[i] = stepOf(w)

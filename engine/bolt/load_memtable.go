@@ -85,7 +85,8 @@ func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 		return err
 	}
 	for i := range v.held {
-		if v.held[i].after(checkpointed) && v.newer == nil {
+		hasNewer := v.held[i].after(checkpointed)
+		if hasNewer && v.newer == nil {
 			v.newer = v.held[i:]
 		}
 	}
@@ -111,7 +112,8 @@ func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 // already found.
 func (v *journalView) collectSnapshots(want *engine.LoadRange) error {
 	only := want.Snapshot == engine.NewestSnapshot
-	found, latest := false, uint64(0)
+	var found bool
+	var latest uint64
 	w := &v.write
 search:
 	for g := range v.newer {
@@ -123,8 +125,10 @@ search:
 			for k := range w.Snaps {
 				s := &w.Snaps[len(w.Snaps)-1-k]
 				skip := s.Seq > want.SnapshotTo
-				if v.mention(memtableSnapshot{seq: s.Seq, b: s.Bytes, skip: skip}) && !skip {
-					found, latest = true, max(latest, s.Seq)
+				added := v.mention(memtableSnapshot{seq: s.Seq, b: s.Bytes, skip: skip})
+				if added && !skip {
+					found = true
+					latest = max(latest, s.Seq)
 				}
 			}
 			for _, seq := range w.Drop {
@@ -137,9 +141,12 @@ search:
 	}
 	if only && found {
 		for i := range v.snaps {
-			v.snaps[i].skip = v.snaps[i].skip || v.snaps[i].seq != latest
+			if v.snaps[i].seq != latest {
+				v.snaps[i].skip = true
+			}
 		}
-		want.After, v.latestAt = max(want.After, latest), latest+1
+		want.After = max(want.After, latest)
+		v.latestAt = latest + 1
 	}
 	if !v.latest {
 		slices.Reverse(v.snaps)
@@ -231,7 +238,8 @@ func (v *journalView) emitEvents(want *engine.LoadRange, emit emitFunc) error {
 	for i := range v.newer {
 		deliver := v.emitUp
 		if v.latest {
-			i, deliver = len(v.newer)-1-i, v.emitDown
+			i = len(v.newer) - 1 - i
+			deliver = v.emitDown
 		}
 		if err := deliver(&v.newer[i], want, emit); err != nil {
 			return err
@@ -262,9 +270,11 @@ var seqsPerRound = threshold.New[uint64]("bolt.seqsPerRound", 256, 1)
 func (v *journalView) emitUp(h *heldWrites, want *engine.LoadRange, emit emitFunc) error {
 	after, _ := format.PeekSeqs(h.bytes(h.first))
 	_, last := format.PeekSeqs(h.bytes(h.latest))
-	for after = max(after, want.After); after < min(last, want.To); {
+	after = max(after, want.After)
+	for after < min(last, want.To) {
 		v.page = v.page[:0]
-		for i := h.upTo(min(want.To, after+seqsPerRound)); i >= h.first; i = h.writes.at(i).before {
+		to := min(want.To, after+seqsPerRound)
+		for i := h.upTo(to); i >= h.first; i = h.writes.at(i).before {
 			if _, seq := format.PeekSeqs(h.bytes(i)); seq <= after {
 				break
 			}

@@ -54,7 +54,8 @@ func (a *arena) copy(b []byte) []byte {
 		if a.left == nil {
 			return bytes.Clone(b)
 		}
-		a.pieces, a.ready = append(a.pieces, a.left), 0
+		a.pieces = append(a.pieces, a.left)
+		a.ready = 0
 	}
 	for ; a.ready < len(b); a.ready += provideChunk {
 		provide(a.left[a.ready:][:provideChunk])
@@ -62,7 +63,7 @@ func (a *arena) copy(b []byte) []byte {
 	n := copy(a.left, b)
 	b = a.left[:n:n]
 	a.left = a.left[n:]
-	a.ready = a.ready - n
+	a.ready -= n
 	return b
 }
 

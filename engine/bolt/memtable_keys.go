@@ -28,7 +28,8 @@ func (mt *memtable) keys(prefix, from string) (runs keyRuns) {
 		}
 		for _, run := range gen.order.update(keys) {
 			run = run[sort.SearchStrings(run, max(prefix, from)):]
-			if n := sort.Search(len(run), func(i int) bool { return !strings.HasPrefix(run[i], prefix) }); n > 0 {
+			n := sort.Search(len(run), func(i int) bool { return !strings.HasPrefix(run[i], prefix) })
+			if n > 0 {
 				runs = append(runs, run[:n])
 			}
 		}
@@ -59,11 +60,13 @@ func (o *keyOrder) update(keys []string) keyRuns {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.sorted < len(keys) {
-		run, n := slices.Sorted(slices.Values(keys[o.sorted:])), len(o.runs)
+		run := slices.Sorted(slices.Values(keys[o.sorted:]))
+		n := len(o.runs)
 		for ; n > 0 && len(o.runs[n-1]) <= 2*len(run); n-- {
 			run = mergeKeys(o.runs[n-1], run)
 		}
-		o.runs, o.sorted = append(o.runs[:n:n], run), len(keys)
+		o.runs = append(o.runs[:n:n], run)
+		o.sorted = len(keys)
 	}
 	return o.runs
 }
@@ -77,9 +80,11 @@ func mergeKeys(a, b []string) []string {
 	for len(a) > 0 && len(b) > 0 {
 		switch c := strings.Compare(a[0], b[0]); {
 		case c < 0:
-			out, a = append(out, a[0]), a[1:]
+			out = append(out, a[0])
+			a = a[1:]
 		case c > 0:
-			out, b = append(out, b[0]), b[1:]
+			out = append(out, b[0])
+			b = b[1:]
 		default:
 			a = a[1:]
 		}

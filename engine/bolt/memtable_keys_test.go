@@ -21,7 +21,8 @@ func addKey(t *memtable, key string) { t.add(journalEntry{}, []writeSpan{{machin
 func TestMemtableKeys_Model(t *testing.T) {
 	r := rand.New(rand.NewPCG(long.Seed(t), 0))
 	key := func() string { return fmt.Sprintf("%c/%03d", 'a'+r.IntN(3), r.IntN(200)) }
-	m, model := newMemtable(), map[string]bool{}
+	m := newMemtable()
+	model := map[string]bool{}
 	defer m.reset()
 	for i := range 300 {
 		for range r.IntN(6) {
@@ -32,7 +33,9 @@ func TestMemtableKeys_Model(t *testing.T) {
 		if i%70 == 69 {
 			m.freezeAll()
 		}
-		prefix, from, limit := key()[:r.IntN(4)], key()[:r.IntN(6)], 1+r.IntN(40)
+		prefix := key()[:r.IntN(4)]
+		from := key()[:r.IntN(6)]
+		limit := 1 + r.IntN(40)
 		want := slices.DeleteFunc(slices.Sorted(maps.Keys(model)), func(k string) bool { return k < from || !strings.HasPrefix(k, prefix) })
 		got := m.keys(prefix, from).first(from, limit)
 		require.Equal(t, strings.Join(want[:min(limit, len(want))], " "), strings.Join(got, " "), "prefix %q from %q", prefix, from)
@@ -45,7 +48,8 @@ func TestMemtableKeys_PageCost(t *testing.T) {
 	m := newMemtable()
 	defer m.reset()
 	for i := range machines {
-		if addKey(m, fmt.Sprint("m", i)); i == machines/2 {
+		addKey(m, fmt.Sprint("m", i))
+		if i == machines/2 {
 			m.freezeAll()
 		}
 	}

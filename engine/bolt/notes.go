@@ -3,6 +3,7 @@ package bolt
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -44,11 +45,11 @@ func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (
 	errOther := errors.New("the note's current value is not the expected one")
 	err := e.storeNote(ctx, name, value, func(tx *txn) error {
 		b := tx.meta.get(noteKey(name))
-		if b == nil || old == nil {
-			if b != nil || old != nil {
-				return errOther
-			}
+		if b == nil && old == nil { // The note is not set, as expected.
 			return nil
+		}
+		if b == nil || old == nil {
+			return errOther
 		}
 		have, err := parseNote(tx, b, name, e.opt.maxValue())
 		if err == nil && !bytes.Equal(have, old) {
@@ -96,8 +97,7 @@ func (e *Engine) storeNote(ctx context.Context, name string, value []byte, allow
 // putNote stores a note. The payload has two parts: the big-endian CRC-32C of the name, and then
 // the value.
 func putNote(tx *txn, name string, value []byte) error {
-	sum := keySum([]byte(name))
-	part := []byte{byte(sum >> 24), byte(sum >> 16), byte(sum >> 8), byte(sum)}
+	part := binary.BigEndian.AppendUint32(make([]byte, 0, 4), keySum([]byte(name)))
 	h := format.Header{Type: format.TypeNote, Raw: uint32(len(part) + len(value))}
 	return tx.meta.put(noteKey(name), tx.cipher().AppendValue(nil, h, part, value))
 }
@@ -108,14 +108,14 @@ func parseNote(tx *txn, b []byte, name string, limit int) ([]byte, error) {
 	if err == nil {
 		payload, _, err = tx.keys.Open(nil, &h, payload)
 	}
-	switch sum := keySum([]byte(name)); {
+	switch {
 	case errors.Is(err, format.ErrNewer):
 		return nil, fmt.Errorf("%w: note %q: %w", engine.ErrNewer, name, err)
 	case err != nil:
 		return nil, fmt.Errorf("%w: note %q: %w", engine.ErrCorrupt, name, err)
 	case h.Type != format.TypeNote || len(payload) < 4:
 		return nil, fmt.Errorf("%w: the value stored for note %q is not a valid note: it is a %s of %d bytes", engine.ErrCorrupt, name, h.Type, len(payload))
-	case payload[0] != byte(sum>>24) || payload[1] != byte(sum>>16) || payload[2] != byte(sum>>8) || payload[3] != byte(sum):
+	case binary.BigEndian.Uint32(payload) != keySum([]byte(name)):
 		return nil, fmt.Errorf("%w: the value stored for note %q belongs to a note with another name", engine.ErrCorrupt, name)
 	}
 	return payload[4:], nil

@@ -82,8 +82,14 @@ func crashedFile(b *testing.B, checkpointing bool) (path string, raw []byte) {
 	require.NoError(b, makeCheckpoint(e, nil))
 	held.Store(true)
 	for {
-		if due.Load() && (!checkpointing || e.journal.journal.Load().State().Free == 0 || e.journal.overBudget()) { // the next group could wait for the checkpoint
-			break
+		if due.Load() {
+			if !checkpointing {
+				break
+			}
+			nextGroupMayWait := e.journal.journal.Load().State().Free == 0 || e.journal.overBudget()
+			if nextGroupMayWait {
+				break
+			}
 		}
 		bb.gameEvent()
 		bb.commit(64)

@@ -34,7 +34,9 @@ func (b *batch) storeSnapshots(all []pendingSnapshot) error {
 // has the same seq. all is sorted by machine number and seq.
 func superseded(all []pendingSnapshot, i int) bool {
 	s := &all[i]
-	return s.number != s.m.head.number || (i+1 < len(all) && all[i+1].number == s.number && all[i+1].seq == s.seq)
+	purged := s.number != s.m.head.number
+	replaced := i+1 < len(all) && all[i+1].number == s.number && all[i+1].seq == s.seq
+	return purged || replaced
 }
 
 // storeSnapshot stores or removes one snapshot, replacing any snapshot at the same seq. d is the
@@ -46,10 +48,12 @@ func (b *batch) storeSnapshot(s *pendingSnapshot, d *format.Dictionary) error {
 		if err != nil {
 			return err
 		}
-		if removed > 0 || (!s.drop && s.seq <= s.m.before.seq) {
+		seqWasReached := s.seq <= s.m.before.seq
+		storedLate := !s.drop && seqWasReached
+		if removed > 0 || storedLate {
 			s.m.head.edits++
 		}
-		if removed > 0 || s.drop || s.seq <= s.m.before.seq {
+		if removed > 0 || s.drop || seqWasReached {
 			if _, err := b.buckets.remove(&b.buckets.tx.bases, s.number, s.seq, s.seq); err != nil {
 				return err
 			}

@@ -76,7 +76,8 @@ func (l *loader) copyOfBase(seq uint64) (text []byte, err error) {
 	e := l.e
 	err = e.view(func(tx *txn) error {
 		h, err := parseHead(tx.machines.get([]byte(l.key)), []byte(l.key), e.opt.maxValue())
-		if l.headErr == nil && (err != nil || h.number != l.number || h.edits != l.fileHead.edits) {
+		unchanged := err == nil && h.number == l.number && h.edits == l.fileHead.edits
+		if l.headErr == nil && !unchanged {
 			return engine.ErrChanged
 		}
 		_, text, err = e.dictionaries.readBase(tx, l.number, seq, e.opt.maxValue())
@@ -91,7 +92,7 @@ func (l *loader) copyOfBase(seq uint64) (text []byte, err error) {
 // noteCopy records that a base snapshot had to be read from its spare copy, so that the machine's
 // next write repairs it. It logs a warning the first time.
 func (l *loader) noteCopy(seq uint64) {
-	if l.e.checks.bases.add(l.number, seq) {
+	if first := l.e.checks.bases.add(l.number, seq); first {
 		l.e.opt.logger.Warn("a machine's base snapshot is corrupt or missing; using its copy, so nothing is lost; the machine's next write will store the snapshot again", "file", l.e.path, "machine", l.key, "seq", seq)
 	}
 }
@@ -131,7 +132,10 @@ func copyBases(b *batch, tx *txn) error {
 	cur := tx.snapshots.cursor()
 	for k, v := cur.first(); k != nil && size < copiedBases; k, v = cur.next() {
 		number, seq, piece, ok := splitValueKey(k)
-		if !ok || piece > 0 || len(v) < format.HeaderLen || format.PeekHeader(v).Codec == format.Shared { // a base has no dictionary
+		if !ok || piece > 0 || len(v) < format.HeaderLen {
+			continue
+		}
+		if format.PeekHeader(v).Codec == format.Shared { // a base has no dictionary
 			continue
 		}
 		pinned = append(pinned, key{number, seq})
@@ -140,7 +144,8 @@ func copyBases(b *batch, tx *txn) error {
 	var j format.Joiner
 	for _, k := range pinned {
 		h, payload, err := joinPieces(&tx.snapshots, &j, k.number, k.seq, b.opt.maxValue())
-		if err != nil || h.Type != format.TypeSnapshot || h.Number != k.number || h.Seq != k.seq {
+		matchesKey := h.Type == format.TypeSnapshot && h.Number == k.number && h.Seq == k.seq
+		if err != nil || !matchesKey {
 			continue // reading the machine reports it
 		}
 		text, _, err := format.Decode(nil, h.Codec, payload, h.Raw)

@@ -57,10 +57,12 @@ func (d *dictionaries) choose(w *bucketWriter, snapshots []pendingSnapshot) (map
 		dict, generations := d.latest(w.tx, kind)
 		if s.ready() && generations < maxDictionaries {
 			d.readAll(w.tx) // a new dictionary must not reuse an ID
-			if better := s.better(dict); better != nil && d.learn(better) {
-				dict = better
-				if err := d.put(w, kind, generations+1, dict); err != nil {
-					return nil, err
+			if better := s.better(dict); better != nil {
+				if unique := d.learn(better); unique {
+					dict = better
+					if err := d.put(w, kind, generations+1, dict); err != nil {
+						return nil, err
+					}
 				}
 			}
 		}
@@ -90,7 +92,8 @@ func (d *dictionaries) samplesOf(kind uint32, due int) *samples {
 func (d *dictionaries) latest(tx *txn, kind uint32) (dict *format.Dictionary, generations uint32) {
 	for _, t := range []*tree{&tx.dictionaries, &tx.copies} {
 		cur := t.cursor()
-		for k, v := cur.before(dictionaryKey(kind, ^uint32(0))); len(k) == dictionaryKeyLen && binary.BigEndian.Uint32(k) == kind; k, v = cur.prev() {
+		end := dictionaryKey(kind, ^uint32(0))
+		for k, v := cur.before(end); isDictionaryKeyOf(k, kind); k, v = cur.prev() {
 			n := binary.BigEndian.Uint32(k[4:])
 			if len(v) >= format.HeaderLen && format.PeekHeader(v).Seq == uint64(n) { // otherwise the key is corrupt
 				generations = max(generations, n)
@@ -110,7 +113,7 @@ func (d *dictionaries) latest(tx *txn, kind uint32) (dict *format.Dictionary, ge
 func (d *dictionaries) get(tx *txn, k []byte) (*format.Dictionary, error) {
 	dict, err := d.parse(k, tx.dictionaries.get(k))
 	if err != nil && tx.copies.there() {
-		if dict, err2 := d.parse(k, tx.copies.get(k)); err2 == nil {
+		if dict, copyErr := d.parse(k, tx.copies.get(k)); copyErr == nil {
 			return dict, nil
 		}
 	}
@@ -127,11 +130,11 @@ func (d *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
 	if err == nil {
 		payload, _, err = d.keys.Open(nil, &h, payload)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, fmt.Errorf("dictionary %x: %w", k, err)
-	case h.Type != format.TypeDictionary || h.Flags != 0 || len(k) != dictionaryKeyLen ||
-		h.Kind != binary.BigEndian.Uint32(k) || h.Seq != uint64(binary.BigEndian.Uint32(k[4:])):
+	}
+	matchesKey := isDictionaryKeyOf(k, h.Kind) && h.Seq == uint64(binary.BigEndian.Uint32(k[4:]))
+	if h.Type != format.TypeDictionary || h.Flags != 0 || !matchesKey {
 		return nil, fmt.Errorf("dictionary %x: the stored value has an unexpected header: type %s, seq %d, kind %d", k, h.Type, h.Seq, h.Kind)
 	}
 	text, _, err := format.Decode(nil, h.Codec, payload, h.Raw)
@@ -142,11 +145,11 @@ func (d *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
 		return cached.(*format.Dictionary), nil
 	}
 	dict, err := format.NewDictionary(bytes.Clone(text))
-	if err == nil && !d.learn(dict) {
-		err = fmt.Errorf("duplicate compression dictionary ID %08x", dict.ID())
-	}
 	if err != nil {
 		return nil, fmt.Errorf("dictionary %x: %w", k, err)
+	}
+	if unique := d.learn(dict); !unique {
+		return nil, fmt.Errorf("dictionary %x: duplicate compression dictionary ID %08x", k, dict.ID())
 	}
 	return dict, nil
 }
@@ -178,6 +181,11 @@ func dictionaryKey(kind, generation uint32) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, kind), generation)
 }
 
+// isDictionaryKeyOf reports whether k is the key of one of a kind's dictionaries.
+func isDictionaryKeyOf(k []byte, kind uint32) bool {
+	return len(k) == dictionaryKeyLen && binary.BigEndian.Uint32(k) == kind
+}
+
 // forget discards the sampled snapshot of a purged machine, so that its data cannot end up in a
 // dictionary.
 func (d *dictionaries) forget(number uint64) {
@@ -193,7 +201,8 @@ func (d *dictionaries) replaceRemoved(all []pendingSnapshot) {
 		kept := s.of[:0]
 		for _, have := range s.of {
 			i, _ := slices.BinarySearchFunc(all, have.number, func(p pendingSnapshot, number uint64) int { return cmp.Compare(p.number, number) })
-			removed, latest := false, -1
+			removed := false
+			latest := -1
 			for ; i < len(all) && all[i].number == have.number; i++ {
 				removed = removed || all[i].seq == have.seq
 				if all[i].representative() && !superseded(all, i) {
@@ -222,7 +231,11 @@ func (d *dictionaries) decode(scratch, payload []byte, raw uint32) (decoded, new
 	}
 	cached, ok := d.known.Load(id)
 	if !ok {
-		if err := d.e.view(func(tx *txn) error { d.readAll(tx); return nil }); err != nil {
+		err := d.e.view(func(tx *txn) error {
+			d.readAll(tx)
+			return nil
+		})
+		if err != nil {
 			return nil, scratch, err
 		}
 		if cached, ok = d.known.Load(id); !ok {

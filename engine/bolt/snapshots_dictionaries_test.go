@@ -58,7 +58,9 @@ func playGames(t testing.TB, e *Engine, kind uint32, machines int, from, to uint
 func readGames(t testing.TB, e *Engine, kind uint32, machines int, to uint64) (damaged int) {
 	t.Helper()
 	for m := range machines {
-		machine, snapshots, events := fmt.Sprintf("%d-%d", kind, m), uint64(0), uint64(0)
+		machine := fmt.Sprintf("%d-%d", kind, m)
+		snapshots := uint64(0)
+		events := uint64(0)
 		_, err := e.Load(context.Background(), machine, everything, func(it engine.Item) error {
 			switch {
 			case it.Part == engine.PartEvent:

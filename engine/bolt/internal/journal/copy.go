@@ -36,7 +36,8 @@ const blankPlace = ^uint64(0)
 // The new ring may replace an older one while another program is copying the file. The stamps then
 // let ScanCopy detect that the copy may lack records of the older ring.
 func (h *Head) Blank(value []byte, last uint64) {
-	for at := h.Start; at+Align <= min(h.Start+h.Segment*h.Segments, int64(len(value))); at += Align {
+	end := min(h.Start+h.Segment*h.Segments, int64(len(value)))
+	for at := h.Start; at+Align <= end; at += Align {
 		binary.BigEndian.PutUint64(value[at:], last)
 		binary.BigEndian.PutUint64(value[at+8:], blankPlace)
 	}
@@ -70,7 +71,8 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 			return false
 		}
 		if p.LSN > latest && rg.Format == formatRing {
-			latest, end.Pin = p.LSN, binary.BigEndian.Uint64(block[32:])
+			latest = p.LSN
+			end.Pin = binary.BigEndian.Uint64(block[32:])
 		}
 		if p.LSN > checkpointed {
 			s.intact = append(s.intact, Record{p, rg.gather(make([]byte, p.Length), block, p)})
@@ -90,7 +92,8 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 		}
 		run++
 	}
-	s.intact, end.Beyond = s.intact[:run], s.intact[run:]
+	end.Beyond = s.intact[run:]
+	s.intact = s.intact[:run]
 	if run > 0 {
 		before = s.intact[run-1].Place
 	}
@@ -114,7 +117,8 @@ func endsAfter(r *ring, f io.ReaderAt, before Place, last uint64) (bool, error) 
 		return false, nil
 	}
 	b := make([]byte, r.Segment)
-	blocks, segment := uint64(r.Segments*r.Segment/Align), uint64(r.Segment/Align)
+	blocks := uint64(r.Segments * r.Segment / Align)
+	segment := uint64(r.Segment / Align)
 	next := []uint64{0}
 	if before.LSN > 0 {
 		if err := readFull(f, b[:stampSize], before.Offset); err != nil {
@@ -130,7 +134,9 @@ func endsAfter(r *ring, f io.ReaderAt, before Place, last uint64) (bool, error) 
 		for i := int64(0); i < r.Segment; i += Align {
 			at := uint64((seg*r.Segment + i) / Align)
 			lsn, place := binary.BigEndian.Uint64(b[i:]), binary.BigEndian.Uint64(b[i+8:])
-			if place != blankPlace && place%blocks != at && (lsn != 0 || place != 0) {
+			stamped := place == blankPlace || place%blocks == at
+			zeroed := lsn == 0 && place == 0
+			if !stamped && !zeroed {
 				return false, nil
 			}
 			for _, n := range next {
@@ -162,11 +168,14 @@ func stillFree(r *ring, b []byte, place, before, last uint64) bool {
 		return false
 	}
 	if lsn != last+1 || !ok {
-		return (ok && p.LSN > last) || lsn == last+1 // record last+1 has bypassed the ring, or was still being written
+		bypassed := ok && p.LSN > last // A later record is here, so record last+1 has bypassed the ring.
+		beingWritten := lsn == last+1
+		return bypassed || beingWritten
 	}
 	for at := Align; at < int(Span(p.Length)); at += Align { // check whether a later write has overwritten part of the record
-		later, own := binary.BigEndian.Uint64(b[at:]), binary.BigEndian.Uint64(b[at+8:]) == place+uint64(at/Align)
-		if later > lsn || (later == lsn && !own) {
+		blockLSN, blockPlace := binary.BigEndian.Uint64(b[at:]), binary.BigEndian.Uint64(b[at+8:])
+		misplaced := blockLSN == lsn && blockPlace != place+uint64(at/Align)
+		if blockLSN > lsn || misplaced {
 			return false
 		}
 	}

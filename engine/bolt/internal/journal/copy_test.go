@@ -61,7 +61,8 @@ func ringHistory(t *testing.T, seed uint64) (w *world, all []moment) {
 // state or a later one. Unless inOrder is set, each block comes from any state since the first.
 func copyOf(rng *rand.Rand, all []moment, inOrder bool) (file []byte, first, meta int) {
 	first = rng.IntN(len(all))
-	at, pause := first, 1+rng.IntN(12)
+	at := first
+	pause := 1 + rng.IntN(12)
 	next := func() {
 		if !inOrder {
 			at = first + rng.IntN(len(all)-first)
@@ -82,8 +83,13 @@ func copyOf(rng *rand.Rand, all []moment, inOrder bool) (file []byte, first, met
 // without gaps. It is reported as complete only if it has all records that existed when copying
 // began. Scan, which does not know that the file is a copy, rejects nearly all incomplete ones.
 func TestScanCopy(t *testing.T) {
-	complete, holes, unsure := map[bool]int{}, 0, 0
-	taken, refused, silent, rounds := 0, 0, 0, long.N(t, 25, 3000)
+	complete := map[bool]int{}
+	holes := 0
+	unsure := 0
+	taken := 0
+	refused := 0
+	silent := 0
+	rounds := long.N(t, 25, 3000)
 	for seed := range uint64(rounds) {
 		w, all := ringHistory(t, seed)
 		for n := range 40 {

@@ -69,13 +69,17 @@ func (w *world) tears(c change, fn func(img []byte)) {
 //
 // Some images are recovered and written to until the next power failure.
 func TestCrash_Pictures(t *testing.T) {
-	pictures, intact, torn, second := 0, 0, 0, 0
+	pictures := 0
+	intact := 0
+	torn := 0
+	second := 0
 	rounds := long.N(t, long.Pick(2, 4), 600)
 	for seed := range long.Seeds(t, rounds) {
 		w := newWorld(t, seed, seed%2 == 0)
 		var next []byte
 		during := func(c change) {
-			acked, skip := w.acked, w.rng.IntN(200)
+			acked := w.acked
+			skip := w.rng.IntN(200)
 			w.tears(c, func(img []byte) {
 				s, _, err := w.check(bytes.NewReader(img), acked)
 				require.NoError(t, err, "write of record %d at %d", acked+1, c.off)
@@ -87,7 +91,8 @@ func TestCrash_Pictures(t *testing.T) {
 					require.Equal(t, acked+1, s.Torn.LSN)
 					torn++
 				}
-				if skip--; skip == 0 {
+				skip--
+				if skip == 0 {
 					next = slices.Clone(img)
 				}
 			})

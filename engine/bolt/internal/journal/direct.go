@@ -86,18 +86,21 @@ func (r *DirectReader) ReadAt(p []byte, off int64) (n int, err error) {
 			r.at = at / Align * Align
 			size := r.most
 			if r.lent { // no read-ahead
-				size = min(size, (int(at-r.at)+len(p)-n+Align-1)/Align*Align)
+				needed := int(at-r.at) + len(p) - n
+				size = min(size, (needed+Align-1)/Align*Align)
 			}
 			r.n, err = r.direct.ReadAt(r.window[:size], r.at)
 			if r.lent && unreadable(err) { // the error may be from another block
-				if r.n, err = r.direct.ReadAt(r.window[:Align], r.at); unreadable(err) {
+				r.n, err = r.direct.ReadAt(r.window[:Align], r.at)
+				if unreadable(err) {
 					r.n = 0
 					return n, fmt.Errorf("%w: %w", syscall.EIO, err)
 				}
 			}
 			if err != nil && err != io.EOF {
 				r.Close()
-				r.direct, r.n = nil, 0
+				r.direct = nil
+				r.n = 0
 				break
 			}
 			if at >= r.at+int64(r.n) {

@@ -37,7 +37,8 @@ func TestScatteredReader_BadBlock(t *testing.T) {
 	defer f.Close()
 	for _, why := range append([]error{syscall.EIO}, badBlock...) {
 		r := NewScatteredReader(f, nil)
-		r.direct, r.window = badPlate{5 * Align, why}, make([]byte, 64<<10)
+		r.direct = badPlate{5 * Align, why}
+		r.window = make([]byte, 64<<10)
 		for block := range int64(16) {
 			b := make([]byte, 100)
 			_, err := r.ReadAt(b, block*Align+7)

@@ -128,7 +128,16 @@ func (d *disk) picture(rng *rand.Rand) []byte {
 	for _, c := range slices.Concat(d.unsure, d.dirty) {
 		how := rng.IntN(4)
 		for i := 0; i < len(c.b); i += sector {
-			if how == 0 || (how == 1 && rng.IntN(2) == 0) || (how == 2 && i < len(c.b)/2) {
+			written := false
+			switch how {
+			case 0: // all sectors
+				written = true
+			case 1: // some sectors
+				written = rng.IntN(2) == 0
+			case 2: // the first half
+				written = i < len(c.b)/2
+			}
+			if written {
 				copy(img[c.off+int64(i):], c.b[i:i+sector])
 			}
 		}
@@ -202,7 +211,8 @@ func (w *world) newSalt() (s Salt) {
 func (w *world) open() {
 	j, err := Open(w.disk, w.r, w.id, w.salt, w.checkpointed)
 	require.NoError(w.t, err)
-	w.j, w.live = j, nil
+	w.j = j
+	w.live = nil
 	require.Equal(w.t, w.checkpointed+1, j.Next())
 }
 
@@ -267,7 +277,8 @@ func (w *world) bypass(s string) {
 	w.checkpoint(w.acked)
 	lsn := w.j.Next()
 	w.groups[lsn], w.stored[lsn] = s, s
-	w.checkpointed, w.acked = lsn, lsn
+	w.checkpointed = lsn
+	w.acked = lsn
 	require.NoError(w.t, w.j.Bypass(lsn))
 }
 
@@ -327,7 +338,9 @@ func (w *world) recover(d *disk) {
 	for lsn, b := range have {
 		w.stored[lsn] = b
 	}
-	w.checkpointed, w.acked, w.salt = s.Last(), s.Last(), w.newSalt()
+	w.checkpointed = s.Last()
+	w.acked = s.Last()
+	w.salt = w.newSalt()
 	w.disk = d
 	w.open()
 }
@@ -335,7 +348,9 @@ func (w *world) recover(d *disk) {
 // resume continues the ring. A power failure during that preserves what was acknowledged, with or
 // without the latest record.
 func (w *world) resume(d *disk, s *Scanned) {
-	w.salt, w.disk, w.live = s.NextSalt(), d, nil
+	w.salt = s.NextSalt()
+	w.disk = d
+	w.live = nil
 	d.during = func(change) {
 		for range 5 {
 			_, _, err := w.check(bytes.NewReader(d.picture(w.rng)), w.acked)
@@ -348,7 +363,8 @@ func (w *world) resume(d *disk, s *Scanned) {
 	for _, r := range s.Records() {
 		w.live = append(w.live, r.Place)
 	}
-	w.j, w.acked = j, s.Last()
+	w.j = j
+	w.acked = s.Last()
 	at := j.slots[w.acked%uint64(len(j.slots))]
 	w.live = append(w.live, Place{LSN: w.acked, Offset: j.ring.base + int64(at.block)*Align, Length: int(at.length)})
 	require.Equal(w.t, w.acked+1, j.Next())
@@ -367,7 +383,8 @@ func (w *world) finish() {
 		require.True(w.t, ok, "lsn %d", lsn)
 		require.Equal(w.t, w.groups[lsn], b, "lsn %d", lsn)
 	}
-	c, end := w.disk.cache, w.r.Offset+w.r.Length
+	c := w.disk.cache
+	end := w.r.Offset + w.r.Length
 	require.Equal(w.t, int(w.r.Offset)+len(c)-int(end), bytes.Count(c[:w.r.Offset], []byte{0xaa})+bytes.Count(c[end:], []byte{0xaa}), "bytes outside the range")
 	gap := c[w.r.Offset+HeadSize : w.disk.area[0]]
 	require.Equal(w.t, len(gap), bytes.Count(gap, []byte{0}), "bytes before the record area")

@@ -34,7 +34,8 @@ func TestFault_EachWriteAndSync(t *testing.T) {
 				require.ErrorIs(t, err, ErrStopped)
 				require.ErrorIs(t, err, errDisk)
 				require.Equal(t, err, w.j.Err())
-				writes, ops := w.disk.writes, w.disk.ops
+				writes := w.disk.writes
+				ops := w.disk.ops
 				for range 3 {
 					require.Equal(t, err, w.append("later"), "sticky")
 				}

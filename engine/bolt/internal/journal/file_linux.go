@@ -32,7 +32,8 @@ func openHandle(path string) (*Handle, error) {
 		return nil, err
 	}
 	var fs syscall.Statfs_t
-	if syscall.Fstatfs(int(f.Fd()), &fs) != nil || !dsyncKept[int64(fs.Type)] {
+	err = syscall.Fstatfs(int(f.Fd()), &fs)
+	if err != nil || !dsyncKept[int64(fs.Type)] {
 		return &Handle{File: f}, nil
 	}
 	f.Close()

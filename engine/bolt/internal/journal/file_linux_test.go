@@ -17,9 +17,11 @@ func TestHandle_DSync(t *testing.T) {
 	var fs syscall.Statfs_t
 	require.NoError(t, syscall.Statfs(dir, &fs))
 	// Treat the directory like ext4, even if it is in memory or in a container.
-	kept, taken := maps.Clone(dsyncKept), maps.Clone(directTaken)
+	kept := maps.Clone(dsyncKept)
+	taken := maps.Clone(directTaken)
 	t.Cleanup(func() { dsyncKept, directTaken = kept, taken })
-	dsyncKept[int64(fs.Type)], directTaken[int64(fs.Type)] = true, true
+	dsyncKept[int64(fs.Type)] = true
+	directTaken[int64(fs.Type)] = true
 
 	_, h := ringFile(t, dir, 1<<20, 1<<16)
 	require.True(t, h.DSync())

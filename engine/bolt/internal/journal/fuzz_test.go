@@ -67,7 +67,8 @@ func repairChecksums(data []byte, id ID, salt Salt) {
 // twice the ring's size in memory. The input is used as is, as a sparse image, or as a sparse image
 // with corrected checksums.
 func FuzzScan(f *testing.F) {
-	id, salt := ID{1, 2, 3}, Salt{Own: [8]byte{1, 2, 3}}
+	id := ID{1, 2, 3}
+	salt := Salt{Own: [8]byte{1, 2, 3}}
 	r := Range{Offset: 0, Length: 9 * Align}
 	h, err := NewHead(r, 2*Align, id)
 	if err != nil {

@@ -20,7 +20,8 @@ type Group struct {
 // Reset empties g and keeps its memory.
 func (g *Group) Reset() {
 	g.init()
-	g.b, g.n = g.b[:headerSize], 0
+	g.b = g.b[:headerSize]
+	g.n = 0
 }
 
 // Len returns the length of the payload.
@@ -41,7 +42,8 @@ func (g *Group) Write(p []byte) (int, error) {
 			g.b = append(g.b, make([]byte, stampSize)...)
 		}
 		n := min(len(rest), Align-len(g.b)%Align)
-		g.b, rest = append(g.b, rest[:n]...), rest[n:]
+		g.b = append(g.b, rest[:n]...)
+		rest = rest[n:]
 	}
 	return len(p), nil
 }
@@ -55,7 +57,8 @@ func (g *Group) Build(fill func(dst []byte) []byte) {
 		panic("journal: the function passed to Build shortened the buffer, but may only append to it")
 	}
 	// The new bytes are contiguous. Spread them out to leave room for stamps, last ones first.
-	from, n := len(g.b), g.n+len(b)-len(g.b)
+	from := len(g.b)
+	n := g.n + len(b) - len(g.b)
 	b = slices.Grow(b, laid(n)-len(b))[:laid(n)]
 	for end := n; end > g.n; {
 		start := 0
@@ -66,7 +69,8 @@ func (g *Group) Build(fill func(dst []byte) []byte) {
 		copy(b[laid(start+1)-1:laid(end)], b[from+start-g.n:from+end-g.n])
 		end = start
 	}
-	g.b, g.n = b, n
+	g.b = b
+	g.n = n
 }
 
 func (g *Group) init() {
@@ -78,7 +82,8 @@ func (g *Group) init() {
 // padded returns the record followed by zeros up to a multiple of Align.
 func (g *Group) padded() []byte {
 	g.init()
-	n, want := len(g.b), int(Span(g.n))
+	n := len(g.b)
+	want := int(Span(g.n))
 	if cap(g.b) < want {
 		g.b = slices.Grow(g.b, want-n)
 	}

@@ -25,7 +25,8 @@ func Lone(bytes func(n int64) []byte, before []byte) (rec Record, span int64, ok
 	if binary.BigEndian.Uint32(b) == recordMagic {
 		return lonePlain(bytes)
 	}
-	lsn, length := binary.BigEndian.Uint64(b), int64(binary.BigEndian.Uint32(b[20:]))
+	lsn := binary.BigEndian.Uint64(b)
+	length := int64(binary.BigEndian.Uint32(b[20:]))
 	if binary.BigEndian.Uint32(b[16:]) != recordMagic || lsn == 0 || length > MaxSegment {
 		return rec, 0, false
 	}
@@ -38,7 +39,9 @@ func Lone(bytes func(n int64) []byte, before []byte) (rec Record, span int64, ok
 	if b == nil {
 		return rec, 0, false
 	}
-	if crc32.Update(crc32.Update(seed, castagnoli, b[:40]), castagnoli, b[headerSize:]) != binary.BigEndian.Uint32(b[40:]) {
+	sum := crc32.Update(seed, castagnoli, b[:40])
+	sum = crc32.Update(sum, castagnoli, b[headerSize:])
+	if sum != binary.BigEndian.Uint32(b[40:]) {
 		return rec, 0, false
 	}
 	for at := int64(Align); at < end; at += Align {
@@ -62,26 +65,34 @@ func lonePlain(bytes func(n int64) []byte) (rec Record, span int64, ok bool) {
 	if b == nil {
 		return rec, 0, false
 	}
-	if crc32.Update(crc32.Update(seed, castagnoli, b[:16]), castagnoli, b[plainHeaderSize:]) != binary.BigEndian.Uint32(b[16:]) {
+	sum := crc32.Update(seed, castagnoli, b[:16])
+	sum = crc32.Update(sum, castagnoli, b[plainHeaderSize:])
+	if sum != binary.BigEndian.Uint32(b[16:]) {
 		return rec, 0, false
 	}
 	payload := append([]byte(nil), b[plainHeaderSize:]...)
-	return Record{Place{LSN: binary.BigEndian.Uint64(b[8:]), Length: int(length)}, payload}, roundUp(plainHeaderSize+length, Align), true
+	rec = Record{Place{LSN: binary.BigEndian.Uint64(b[8:]), Length: int(length)}, payload}
+	return rec, roundUp(plainHeaderSize+length, Align), true
 }
 
 // IsBlock reports whether b looks like the start of a block of a ring: either the first block of a
 // record, or a later block of the same record as the preceding block. before holds the first bytes
 // of the preceding block.
 func IsBlock(b, before []byte) bool {
-	return (len(b) >= headerSize && binary.BigEndian.Uint32(b[16:]) == recordMagic) || continues(b, before)
+	startsRecord := len(b) >= headerSize && binary.BigEndian.Uint32(b[16:]) == recordMagic
+	return startsRecord || continues(b, before)
 }
 
 // continues reports whether two blocks are consecutive blocks of one record, judging by their
 // stamps. before holds the first bytes of the earlier block, and b holds the first bytes of the
 // later one.
 func continues(b, before []byte) bool {
-	return len(b) >= stampSize && len(before) >= stampSize && binary.BigEndian.Uint64(b) != 0 &&
-		binary.BigEndian.Uint64(before) == binary.BigEndian.Uint64(b) && binary.BigEndian.Uint64(before[8:])+1 == binary.BigEndian.Uint64(b[8:])
+	if len(b) < stampSize || len(before) < stampSize {
+		return false
+	}
+	lsn, place := binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])
+	lsnBefore, placeBefore := binary.BigEndian.Uint64(before), binary.BigEndian.Uint64(before[8:])
+	return lsn != 0 && lsn == lsnBefore && place == placeBefore+1
 }
 
 // RecordMagic returns the magic number that every record header contains at offset 16.

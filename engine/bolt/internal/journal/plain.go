@@ -12,8 +12,10 @@ import (
 const plainHeaderSize = 24
 
 func (r *ring) plainHeader(b []byte, at int64) (p Place, ok bool) {
-	if len(b) < plainHeaderSize || binary.BigEndian.Uint32(b) != recordMagic ||
-		crc32.Update(r.seedAt(at), castagnoli, b[:20]) != binary.BigEndian.Uint32(b[20:]) {
+	if len(b) < plainHeaderSize || binary.BigEndian.Uint32(b) != recordMagic {
+		return Place{}, false
+	}
+	if crc32.Update(r.seedAt(at), castagnoli, b[:20]) != binary.BigEndian.Uint32(b[20:]) {
 		return Place{}, false
 	}
 	return r.fits(binary.BigEndian.Uint64(b[8:]), int64(binary.BigEndian.Uint32(b[4:])), at)

@@ -22,7 +22,8 @@ func sealPlain(r *ring, b []byte, lsn uint64, at int64) {
 // TestPlain checks that a ring in the older format can be read, that its end and any corruption are
 // detected, and that it is never written to.
 func TestPlain(t *testing.T) {
-	id, salt := ID{7}, NewSalt()
+	id := ID{7}
+	salt := NewSalt()
 	r := Range{Length: 20 * Align}
 	h, err := NewHead(r, 8*Align, id)
 	require.NoError(t, err)

@@ -15,7 +15,8 @@ import "slices"
 // do not stop the journal.
 func (j *Journal) Read(lsn uint64, buf []byte) ([]byte, error) {
 	j.mu.Lock()
-	last, s := j.last, j.slots[lsn%uint64(len(j.slots))]
+	last := j.last
+	s := j.slots[lsn%uint64(len(j.slots))]
 	j.mu.Unlock()
 	if lsn == 0 || lsn > last {
 		return nil, ErrNoRecord

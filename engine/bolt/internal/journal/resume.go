@@ -21,7 +21,9 @@ func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 		return nil, fmt.Errorf("%w: the journal cannot be resumed with this salt", ErrSaltUsed)
 	}
 	rg := s.ring
-	rg.seed, rg.older, rg.until = seed(salt.Own), s.ring.seed, salt.Until
+	rg.seed = seed(salt.Own)
+	rg.older = s.ring.seed
+	rg.until = salt.Until
 	if !rg.aligned(r) {
 		return nil, fmt.Errorf("%w: the journal's records start at offset %d, and the page size is %d", ErrMisaligned, rg.base, r.page())
 	}
@@ -33,7 +35,8 @@ func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 	rg.lap = binary.BigEndian.Uint64(stamp[8:]) / uint64(rg.Segments*rg.Segment/Align)
 	j := newJournal(f, rg, s.checkpointed)
 	at := latest.Offset - rg.base
-	j.segment, j.fill = at/rg.Segment, at%rg.Segment+rg.span(latest.Length)
+	j.segment = at / rg.Segment
+	j.fill = at%rg.Segment + rg.span(latest.Length)
 	for i := range s.intact {
 		j.note(s.intact[i].Place)
 		if (s.intact[i].Offset-rg.base)/rg.Segment != j.segment {
@@ -53,19 +56,23 @@ func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 // the records in s remain valid.
 func (s *Scanned) NextSalt() Salt {
 	next := NewSalt()
-	next.Older, next.Until = s.salt.Own, s.Last()
+	next.Older = s.salt.Own
+	next.Until = s.Last()
 	return next
 }
 
 // CanResume reports whether Resume can continue the ring. The ring must have records that are not
 // checkpointed, all with the same salt, and space to append the latest one again.
 func (s *Scanned) CanResume() bool {
-	r, n := &s.ring, len(s.intact)
-	if n == 0 || !r.Writable() || (r.until > s.checkpointed && r.older != r.seed) {
+	r := &s.ring
+	n := len(s.intact)
+	twoSalts := r.until > s.checkpointed && r.older != r.seed
+	if n == 0 || !r.Writable() || twoSalts {
 		return false
 	}
 	latest := s.intact[n-1]
-	at, need := latest.Offset-r.base, r.span(latest.Length)
+	at := latest.Offset - r.base
+	need := r.span(latest.Length)
 	if at%r.Segment+2*need <= r.Segment {
 		return true
 	}

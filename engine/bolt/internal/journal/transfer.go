@@ -18,7 +18,8 @@ type transfer struct {
 }
 
 func (t *transfer) add(g *Group) error {
-	j, need := t.j, Span(g.Len())
+	j := t.j
+	need := Span(g.Len())
 	if need > j.ring.Segment {
 		return ErrTooLarge
 	}
@@ -28,7 +29,9 @@ func (t *transfer) add(g *Group) error {
 	}
 	at := j.segment*j.ring.Segment + j.fill
 	p := Place{LSN: lsn, Offset: j.ring.base + at, Length: g.Len()}
-	if p.Offset != t.first.Offset+int64(len(t.b)) || int64(len(t.b))+need > int64(cap(t.b)) {
+	contiguous := p.Offset == t.first.Offset+int64(len(t.b))
+	fits := int64(len(t.b))+need <= int64(cap(t.b))
+	if !contiguous || !fits {
 		if err := t.flush(); err != nil {
 			return err
 		}

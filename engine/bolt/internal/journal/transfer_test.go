@@ -18,7 +18,8 @@ func TestTransfer(t *testing.T) {
 		for range 5 + one.rng.IntN(30) {
 			payloads = append(payloads, one.payload())
 		}
-		n, err := 0, error(nil)
+		n := 0
+		var err error
 		for ; n < len(payloads) && err == nil; n++ {
 			if err = one.append(payloads[n]); err != nil {
 				break
@@ -54,7 +55,8 @@ func TestTransfer(t *testing.T) {
 // TestTransfer_Fails: an error of the disk stops the journal.
 func TestTransfer_Fails(t *testing.T) {
 	for _, at := range []string{"write", "sync"} {
-		w, once := newWorld(t, 1, false), true
+		w := newWorld(t, 1, false)
+		once := true
 		w.disk.fault = func(_ int, name string) bool { return name == at }
 		err := w.j.Transfer(func() *Group {
 			if !once {
