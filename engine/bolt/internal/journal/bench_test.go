@@ -77,22 +77,3 @@ func BenchmarkScan(b *testing.B) {
 		})
 	}
 }
-
-func BenchmarkRead(b *testing.B) {
-	r, f := ringFile(b, b.TempDir(), 4<<20, 1<<20)
-	j, err := Open(f, r, ID{}, NewSalt(), 0)
-	require.NoError(b, err)
-	var g Group
-	g.Write(make([]byte, 2000))
-	for range 100 {
-		_, err := j.Append(&g)
-		require.NoError(b, err)
-	}
-	var buf []byte
-	b.ReportAllocs()
-	for i := 0; b.Loop(); i++ {
-		if buf, err = j.Read(uint64(i%100+1), buf); err != nil {
-			b.Fatal(err)
-		}
-	}
-}

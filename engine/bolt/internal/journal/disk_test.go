@@ -261,15 +261,24 @@ func (w *world) append(s string) error {
 	return err
 }
 
-// checkpoint stores what Read returns up to lsn to, then calls Checkpointed.
+// scan returns the groups that Scan finds on the disk, by LSN. They must be exactly those that are
+// acknowledged and not checkpointed.
+func (w *world) scan() map[uint64]string {
+	s, have, err := w.check(w.disk, w.acked)
+	require.NoError(w.t, err)
+	require.Equal(w.t, w.acked, s.Last())
+	return have
+}
+
+// checkpoint stores what Scan finds up to the LSN to, then calls Checkpointed.
 func (w *world) checkpoint(to uint64) {
-	for lsn := w.checkpointed + 1; lsn <= to; lsn++ {
-		b, err := w.j.Read(lsn, nil)
-		require.NoError(w.t, err, "lsn %d", lsn)
-		require.Equal(w.t, w.groups[lsn], string(b), "lsn %d", lsn)
-		w.stored[lsn] = string(b)
+	if to > w.checkpointed {
+		have := w.scan()
+		for lsn := w.checkpointed + 1; lsn <= to; lsn++ {
+			w.stored[lsn] = have[lsn]
+		}
+		w.checkpointed = to
 	}
-	w.checkpointed = max(w.checkpointed, to)
 	require.NoError(w.t, w.j.Checkpointed(to))
 }
 
@@ -365,8 +374,7 @@ func (w *world) resume(d *disk, s *Scanned) {
 	}
 	w.j = j
 	w.acked = s.Last()
-	at := j.slots[w.acked%uint64(len(j.slots))]
-	w.live = append(w.live, Place{LSN: w.acked, Offset: j.ring.base + int64(at.block)*Align, Length: int(at.length)})
+	w.live = append(w.live, j.latest)
 	require.Equal(w.t, w.acked+1, j.Next())
 	w.resumed++
 }

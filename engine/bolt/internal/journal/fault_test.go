@@ -41,8 +41,7 @@ func TestFault_EachWriteAndSync(t *testing.T) {
 				}
 				require.Equal(t, err, w.j.Bypass(w.j.Next()))
 				require.Equal(t, [2]int{writes, ops}, [2]int{w.disk.writes, w.disk.ops}, "nothing is written after an error")
-				_, rerr := w.j.Read(w.acked+1, nil)
-				require.ErrorIs(t, rerr, ErrNoRecord, "what is in doubt is not shown")
+				require.Equal(t, w.acked, w.j.State().Last, "what is in doubt is not shown")
 				w.j.Close()
 				require.Equal(t, err, w.append("later"), "closing does not hide it")
 
@@ -100,19 +99,17 @@ func TestFault_StopDuringSync(t *testing.T) {
 	require.NoError(t, w.append("before"))
 	why := errors.New("checkpoint went wrong")
 	w.disk.during = func(change) {
-		_, err := w.j.Read(2, nil)
-		assert.ErrorIs(t, err, ErrNoRecord, "not readable before it is durable")
-		assert.Error(t, w.j.Checkpointed(2), "nor may it be checkpointed")
+		assert.Equal(t, uint64(1), w.j.State().Last, "not shown before it is durable")
+		assert.ErrorIs(t, w.j.Checkpointed(2), ErrNoRecord, "nor may it be checkpointed")
 		w.j.Stop(why)
 	}
 	err := w.append("in doubt")
 	require.ErrorIs(t, err, ErrStopped)
 	require.ErrorIs(t, err, why)
-	_, rerr := w.j.Read(2, nil)
-	require.ErrorIs(t, rerr, ErrNoRecord)
-	b, rerr := w.j.Read(1, nil)
-	require.NoError(t, rerr, "reads still work")
-	require.Equal(t, "before", string(b))
+	require.Equal(t, uint64(1), w.j.State().Last)
+	_, have, scanErr := w.check(w.disk, w.acked)
+	require.NoError(t, scanErr)
+	require.Equal(t, "before", have[1])
 	require.Equal(t, err, w.j.Stop(errors.New("another")), "the first cause stays")
 }
 
@@ -141,7 +138,5 @@ func TestJournal_Close(t *testing.T) {
 	w.j.Close()
 	require.ErrorIs(t, w.append("y"), ErrClosed)
 	require.ErrorIs(t, w.j.Bypass(2), ErrClosed)
-	b, err := w.j.Read(1, nil)
-	require.NoError(t, err)
-	require.Equal(t, "x", string(b))
+	require.Equal(t, map[uint64]string{1: "x"}, w.scan())
 }

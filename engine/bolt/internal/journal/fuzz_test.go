@@ -112,8 +112,10 @@ func FuzzScan(f *testing.F) {
 		next := checkpointed + 1
 		if s != nil {
 			for _, rec := range s.Records() {
-				again := make([]byte, s.ring.laid(rec.Length))
-				if s.ring.read(bytes.NewReader(data), again, rec.Place) != nil || !bytes.Equal(s.ring.gather(again, again, rec.Place), rec.Payload) {
+				b := data[rec.Offset:]
+				p, ok := s.ring.header(b, rec.Offset-s.ring.base)
+				intact := ok && p == rec.Place && s.ring.body(b, p)
+				if !intact || !bytes.Equal(s.ring.gather(make([]byte, p.Length), b, p), rec.Payload) {
 					t.Fatalf("what Scan took for record %d is not one", rec.LSN)
 				}
 				if err == nil && rec.LSN != next {

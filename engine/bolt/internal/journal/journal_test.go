@@ -3,14 +3,11 @@ package journal
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"unsafe"
 
@@ -51,11 +48,13 @@ func TestAppend_Full(t *testing.T) {
 	w.checkpoint(4)
 	require.Equal(t, 1, w.j.State().Free)
 	require.NoError(t, w.append("x"))
-	_, err := w.j.Read(1, nil)
-	require.ErrorIs(t, err, ErrCheckpointed)
-	b, err := w.j.Read(2, nil)
-	require.NoError(t, err, "checkpointed, but still there")
-	require.Equal(t, "block", string(b))
+	_, err := Scan(w.disk, w.r, w.id, w.salt, 0)
+	var corrupt *CorruptError
+	require.ErrorAs(t, err, &corrupt)
+	require.Equal(t, uint64(1), corrupt.Lost, "overwritten")
+	s, err := Scan(w.disk, w.r, w.id, w.salt, 1)
+	require.NoError(t, err, "record 2 is checkpointed, but still there")
+	require.Equal(t, "block", string(s.Records()[0].Payload))
 	w.finish()
 }
 
@@ -67,25 +66,6 @@ func TestCheckpointed_Refused(t *testing.T) {
 	for _, lsn := range []uint64{0, 3, 5} {
 		require.Error(t, w.j.Bypass(lsn))
 	}
-}
-
-// TestRead_Damage: a record that does not pass the checks is not returned, and later
-// records are still read.
-func TestRead_Damage(t *testing.T) {
-	w := written(t, 5, 1)
-	buf := make([]byte, 0, 10000)
-	for at := w.at(3); at < w.at(3)+headerSize+int64(w.live[2].Length); at += 7 {
-		w.disk.cache[at] ^= 4
-		_, err := w.j.Read(3, buf)
-		require.ErrorIs(t, err, ErrCorrupt, "byte %d", at-w.at(3))
-		w.disk.cache[at] ^= 4
-	}
-	b, err := w.j.Read(4, buf)
-	require.NoError(t, err)
-	require.Equal(t, w.groups[4], string(b))
-	require.Same(t, &buf[:1][0], &b[:1][0], "the caller's buffer")
-	require.Equal(t, cap(buf), cap(b), "intact, for the next call")
-	require.NoError(t, w.append("damage does not stop the writer"))
 }
 
 // payload returns the payload of a group in one piece.
@@ -154,8 +134,7 @@ func TestGroup(t *testing.T) {
 	assert.Equal(t, Align-headerSize-1, bytes.Count(b[headerSize+1:], []byte{0}), "nothing of the group before")
 }
 
-// TestAllocs: an append allocates nothing, nor a read into a buffer that is large
-// enough.
+// TestAllocs checks that an append allocates nothing.
 func TestAllocs(t *testing.T) {
 	h, f := ringFile(t, t.TempDir(), 1<<20, 1<<16)
 	j, err := Open(f, h, ID{}, NewSalt(), 0)
@@ -173,13 +152,6 @@ func TestAllocs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}), "append")
-	buf := make([]byte, 0, 4096)
-	last := j.State().Last
-	assert.Zero(t, testing.AllocsPerRun(200, func() {
-		if _, err := j.Read(last, buf); err != nil {
-			t.Fatal(err)
-		}
-	}), "read")
 }
 
 // ringFile returns a file on the disk with an empty ring in it, open for writing.
@@ -302,71 +274,4 @@ func TestHandle_Sync(t *testing.T) {
 	require.NoError(t, f.Close())
 	require.ErrorIs(t, (&Handle{File: f}).Sync(), os.ErrClosed)
 	require.NoError(t, (&Handle{File: f, dsync: true}).Sync())
-}
-
-// TestConcurrent: one writer, one checkpointer, many readers.
-//  1. A reader gets the record's own bytes, or ErrCheckpointed for one that is checkpointed.
-//  2. The writer waits for the checkpointer only after ErrFull.
-func TestConcurrent(t *testing.T) {
-	w := newWorld(t, 1, true)
-	payload := func(lsn uint64) []byte {
-		b := make([]byte, 8+lsn*631%9000)
-		for i := range b {
-			b[i] = byte(lsn + uint64(i))
-		}
-		binary.BigEndian.PutUint64(b, lsn)
-		return b
-	}
-	const last = 3000
-	var wg sync.WaitGroup
-	var done atomic.Bool
-	checkpoint := make(chan uint64)
-	wg.Go(func() {
-		for lsn := range checkpoint {
-			assert.NoError(t, w.j.Checkpointed(lsn))
-		}
-	})
-	var read, gone atomic.Int64
-	for r := range 3 {
-		wg.Go(func() {
-			var buf []byte
-			for lsn := uint64(1); !done.Load(); lsn++ {
-				st := w.j.State()
-				if lsn > st.Last || lsn+20 < st.Checkpointed {
-					lsn = max(st.Checkpointed, 1+uint64(r)) - uint64(r)
-				}
-				b, err := w.j.Read(lsn, buf)
-				switch {
-				case err == nil:
-					read.Add(1)
-					if !assert.Equal(t, payload(lsn), b) {
-						return
-					}
-					buf = b
-				case errors.Is(err, ErrCheckpointed):
-					gone.Add(1)
-					assert.LessOrEqual(t, lsn, w.j.State().Checkpointed)
-				default:
-					assert.ErrorIs(t, err, ErrNoRecord)
-					assert.Greater(t, lsn, st.Last)
-				}
-			}
-		})
-	}
-	for lsn := uint64(1); lsn <= last; {
-		w.g.Reset()
-		w.g.Write(payload(lsn))
-		_, err := w.j.Append(&w.g)
-		if errors.Is(err, ErrFull) {
-			checkpoint <- w.j.State().Sealed
-			continue
-		}
-		require.NoError(t, err)
-		lsn++
-	}
-	done.Store(true)
-	close(checkpoint)
-	wg.Wait()
-	t.Logf("%d read, %d checkpointed meanwhile", read.Load(), gone.Load())
-	assert.Positive(t, read.Load())
 }

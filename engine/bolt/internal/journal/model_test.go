@@ -11,7 +11,7 @@ import (
 )
 
 // TestModel_Histories: random appends, checkpoints, groups that bypass the ring,
-// reads and reopenings have the results of a map; ErrFull is returned if and only
+// scans and reopenings have the results of a map; ErrFull is returned if and only
 // if the next segment holds a record that is not checkpointed.
 func TestModel_Histories(t *testing.T) {
 	full, wraps := 0, 0
@@ -45,17 +45,7 @@ func TestModel_Histories(t *testing.T) {
 			case 6:
 				w.checkpoint(w.j.State().Sealed)
 			case 7:
-				lsn := uint64(w.rng.IntN(int(w.acked) + 2))
-				b, err := w.j.Read(lsn, nil)
-				switch {
-				case lsn == 0 || lsn > w.acked:
-					require.ErrorIs(t, err, ErrNoRecord)
-				case lsn > w.checkpointed || err == nil:
-					require.NoError(t, err)
-					require.Equal(t, w.groups[lsn], string(b))
-				default:
-					require.ErrorIs(t, err, ErrCheckpointed)
-				}
+				w.scan()
 			case 8:
 				if w.rng.IntN(4) == 0 {
 					s := strings.Repeat("x", testSegment)
