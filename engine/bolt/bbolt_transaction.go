@@ -56,7 +56,7 @@ func (e *Engine) isForeignTxID(id, least uint64) bool {
 func (e *Engine) update(fn func(tx *txn) error) error {
 	e.open.RLock()
 	defer e.open.RUnlock()
-	if err := e.overwritten(); err != nil {
+	if err := e.checkBeforeWrite(); err != nil {
 		return err
 	}
 	e.copies.beforeWrite()
@@ -116,7 +116,7 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		e.checks.current.committed(checked)
 		e.vacuums.changed.committed(noted)
 		e.vacuums.written.follow()
-		return e.confirm()
+		return e.confirmFindable()
 	case !committing:
 		if fullDisk(err) || fullAtWrite(err) {
 			e.copies.abandonAll("the disk is full")
@@ -144,10 +144,10 @@ func exclusively(e *Engine, fn func() error) error {
 	return fn()
 }
 
-// confirm checks that the next Open will see a write that has just become durable; see
+// confirmFindable checks that the next Open will see a write that has just become durable; see
 // [Engine.findable]. It is called before the write is acknowledged. Its error matches ErrInDoubt,
 // because the write is lost unless the file is put back at its path.
-func (e *Engine) confirm() error {
+func (e *Engine) confirmFindable() error {
 	if err := e.findable(); err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrInDoubt, err)
 	}
@@ -169,10 +169,10 @@ func (e *Engine) findable() error {
 	return fmt.Errorf("%w: %w", engine.ErrStopped, err)
 }
 
-// overwritten is like writable, but also checks whether another program has overwritten the file,
-// for example with a backup. It is called before each write, so that such content is left
+// checkBeforeWrite is like writable, but also checks whether another program has overwritten the
+// file, for example with a backup. It is called before each write, so that such content is left
 // untouched. Its error matches ErrNothingStored. The caller holds Engine.open.
-func (e *Engine) overwritten() error {
+func (e *Engine) checkBeforeWrite() error {
 	if err := e.writable(); err != nil {
 		return err
 	}
@@ -217,12 +217,12 @@ func (e *Engine) writable() error {
 	return nil
 }
 
-// writableErr calls overwritten with Engine.open locked for reading. It returns nil if the file can
-// be written.
+// writableErr calls checkBeforeWrite with Engine.open locked for reading. It returns nil if the
+// file can be written.
 func (e *Engine) writableErr() error {
 	e.open.RLock()
 	defer e.open.RUnlock()
-	return e.overwritten()
+	return e.checkBeforeWrite()
 }
 
 // opaqueError has the message of an earlier error but does not wrap it. The earlier error may match

@@ -56,7 +56,7 @@ func (w *blockWriter) end() {
 
 // store puts events into blocks, machine by machine.
 func (w *blockWriter) store(events []pendingEvent) error {
-	w.byMachine(events)
+	w.groupByMachine(events)
 	at := 0
 	for _, m := range w.busy {
 		w.run = w.run[:0]
@@ -90,10 +90,10 @@ func (w *blockWriter) storeMachine(run []pendingEvent) error {
 	return nil
 }
 
-// byMachine sets w.busy to the machines that have events, sorted by number. It sets w.order to the
-// indexes of their events, grouped by machine and in the order in which they were added. It skips
-// the events of machines that have since been purged.
-func (w *blockWriter) byMachine(events []pendingEvent) {
+// groupByMachine sets w.busy to the machines that have events, sorted by number. It sets w.order to
+// the indexes of their events, grouped by machine and in the order in which they were added. It
+// skips the events of machines that have since been purged.
+func (w *blockWriter) groupByMachine(events []pendingEvent) {
 	w.busy = w.busy[:0]
 	for i := range events {
 		ev := &events[i]
@@ -131,10 +131,10 @@ func (e *pendingEvent) follows(before *pendingEvent) bool {
 // storeRun stores consecutive events of one machine, extending its latest block if possible.
 func (w *blockWriter) storeRun(run []pendingEvent) error {
 	w.entries = w.entries[:0]
-	size := w.reopen(&run[0])
+	size := w.loadExtendableBlock(&run[0])
 	for i := range run {
 		more := format.BlockSize(run[i].entry.Bytes)
-		for len(w.entries) > 0 && size+more > w.aim() {
+		for len(w.entries) > 0 && size+more > w.targetBlockSize() {
 			n, err := w.putBlock(&run[0], w.entries)
 			if err != nil {
 				return err
@@ -157,9 +157,9 @@ func (w *blockWriter) storeRun(run []pendingEvent) error {
 	return nil
 }
 
-// aim returns the target size of a block before compression. It is an estimate, from recent blocks,
-// of how many bytes compress to one full value.
-func (w *blockWriter) aim() int {
+// targetBlockSize returns the target size of a block before compression. It is an estimate, from
+// recent blocks, of how many bytes compress to one full value.
+func (w *blockWriter) targetBlockSize() int {
 	if w.full == 0 {
 		return longestBlock / 2
 	}
@@ -189,10 +189,10 @@ func (w *blockWriter) putBlock(like *pendingEvent, entries []format.Entry) (n in
 	}
 }
 
-// reopen looks for a stored block to which the given event can be appended. If there is one, it
-// loads the block's entries into w.entries and returns their size. The extended block is later
-// stored under the same key.
-func (w *blockWriter) reopen(first *pendingEvent) (size int) {
+// loadExtendableBlock looks for a stored block to which the given event can be appended. If there
+// is one, it loads the block's entries into w.entries and returns their size. The extended block is
+// later stored under the same key.
+func (w *blockWriter) loadExtendableBlock(first *pendingEvent) (size int) {
 	m := first.m
 	seq := first.entry.Seq
 	if first.number != m.before.number || m.trimBlocks || seq != m.before.seq+1 {

@@ -70,11 +70,11 @@ func (p *checkpointParts) begin(entries []journalEntry) error {
 	byNumber := func(a, b *machineState) int { return cmp.Compare(a.head.number, b.head.number) }
 	p.left = slices.SortedFunc(slices.Values(b.ledger.touched), byNumber)
 	for _, s := range b.changes.snapshots {
-		if s.unread() {
+		if s.hiddenUntilHead() {
 			p.snapshots = append(p.snapshots, s)
 		}
 	}
-	b.changes.snapshots = slices.DeleteFunc(b.changes.snapshots, func(s pendingSnapshot) bool { return s.unread() })
+	b.changes.snapshots = slices.DeleteFunc(b.changes.snapshots, func(s pendingSnapshot) bool { return s.hiddenUntilHead() })
 	slices.SortStableFunc(p.snapshots, func(a, b pendingSnapshot) int { return cmp.Compare(a.number, b.number) })
 	return nil
 }
@@ -88,14 +88,14 @@ func (p *checkpointParts) store(doublings int) error {
 	for _, gen := range p.frozen {
 		bytes += gen.bytes
 	}
-	if len(p.left) <= p.machines() && bytes <= partBytes {
+	if len(p.left) <= p.machinesPerPart() && bytes <= partBytes {
 		return nil
 	}
 	defer p.j.throttle.setLeft(0)
 	all := float64(len(p.left))
 	for len(p.left) > 0 {
 		before := p.j.journal.Load().State().Last
-		if err := p.next(); err != nil {
+		if err := p.storeNextPart(); err != nil {
 			return err
 		}
 		p.j.throttle.setLeft(float64(len(p.left)) / all)
@@ -114,17 +114,17 @@ func (p *checkpointParts) store(doublings int) error {
 	return nil
 }
 
-// machines returns the number of machines to store in the next part. bbolt writes its entire free
-// list in every transaction. If the list is long, parts are therefore made larger, so that the list
-// stays a small share of what is written. The list grows while copyHold preserves pages.
-func (p *checkpointParts) machines() int {
+// machinesPerPart returns the number of machines to store in the next part. bbolt writes its entire
+// free list in every transaction. If the list is long, parts are therefore made larger, so that the
+// list stays a small share of what is written. The list grows while copyHold preserves pages.
+func (p *checkpointParts) machinesPerPart() int {
 	e := p.j.e
 	forFreeList := 4 * e.handle.db.Stats().FreelistInuse / int(e.handle.pageSize())
 	return max(e.opt.partMachines<<p.doublings, forFreeList)
 }
 
-// next stores the next part.
-func (p *checkpointParts) next() error {
+// storeNextPart stores the next part.
+func (p *checkpointParts) storeNextPart() error {
 	j := p.j
 	e := j.e
 	b := &e.batch
@@ -132,7 +132,7 @@ func (p *checkpointParts) next() error {
 	var machines, snapshots int
 	var done ahead
 	err := e.update(func(tx *txn) (err error) {
-		if machines, snapshots, err = p.storeSome(tx, p.machines(), int(partBytes)); err != nil {
+		if machines, snapshots, err = p.storeSome(tx, p.machinesPerPart(), int(partBytes)); err != nil {
 			return err
 		}
 		done = ahead{p.last, p.left[machines-1].head.number}
@@ -158,10 +158,10 @@ func (p *checkpointParts) storeSome(tx *txn, most, bytes int) (machines, snapsho
 	b := &p.j.e.batch
 	b.buckets.tx = tx
 	most = min(most, len(p.left))
-	fillPages(tx, p.left[:most], math.MaxUint64)
+	setFillFactors(tx, p.left[:most], math.MaxUint64)
 	for ; machines < most && bytes > 0; machines++ {
 		m := p.left[machines]
-		if err := p.find(m); err != nil {
+		if err := p.collectEvents(m); err != nil {
 			return 0, 0, err
 		}
 		for i := range p.pending {
@@ -178,8 +178,9 @@ func (p *checkpointParts) storeSome(tx *txn, most, bytes int) (machines, snapsho
 	return machines, snapshots, b.storeSnapshots(p.snapshots[:snapshots])
 }
 
-// find collects the events of machine m from the checkpoint's groups into p.pending, oldest first.
-func (p *checkpointParts) find(m *machineState) error {
+// collectEvents collects the events of machine m from the checkpoint's groups into p.pending,
+// oldest first.
+func (p *checkpointParts) collectEvents(m *machineState) error {
 	p.refs = p.refs[:0]
 	p.pending = p.pending[:0]
 	for _, gen := range slices.Backward(p.frozen) {

@@ -33,7 +33,7 @@ func (t *throttle) setLeft(share float64) { t.left.Store(math.Float64bits(share)
 // It returns 0 or less if the checkpoint is keeping up, and rises to 1 as the space runs out.
 func (t *throttle) lag(j *journalWriter) float64 {
 	s := j.journal.Load().State()
-	_, all := j.filled()
+	_, all := j.memtableFill()
 	due := float64(j.place.size()) * 3 / 8 // free space when a checkpoint starts
 	space := min(1, float64(s.Room)/due, 2-all)
 	partsLeft := math.Float64frombits(t.left.Load())

@@ -108,7 +108,7 @@ func (b *batch) store() error {
 			return err
 		}
 	}
-	fillPages(b.buckets.tx, b.ledger.touched, b.ledger.counters.machines)
+	setFillFactors(b.buckets.tx, b.ledger.touched, b.ledger.counters.machines)
 	if err := b.blocks.store(b.changes.events); err != nil {
 		return err
 	}
@@ -208,9 +208,10 @@ const (
 	fullerPages = 0.9  // most keys are new, so each page is split into several
 )
 
-// fillPages sets the fill factor for the pages that the transaction splits or merges. touched lists
-// the machines that the transaction changes, and all is the total number of machines afterward.
-func fillPages(tx *txn, touched []*machineState, all uint64) {
+// setFillFactors sets the fill factor for the pages that the transaction splits or merges. touched
+// lists the machines that the transaction changes, and all is the total number of machines
+// afterward.
+func setFillFactors(tx *txn, touched []*machineState, all uint64) {
 	var born uint64
 	var removed int
 	for _, m := range touched {

@@ -65,7 +65,7 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 		err = fmt.Errorf("%w: %w", engine.ErrInDoubt, err)
 		e.halt(err)
 	} else {
-		err = e.confirm()
+		err = e.confirmFindable()
 	}
 	if err != nil {
 		for i := range out {
@@ -74,7 +74,7 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 		return err
 	}
 	j.expose(place.LSN)
-	shouldGrow := j.fillsFast(journal.Span(place.Length))
+	shouldGrow := j.trackFillRate(journal.Span(place.Length))
 	if shouldGrow || j.checkpointDue() {
 		j.checkpointer.wake()
 	}
@@ -89,7 +89,7 @@ func (j *journalWriter) expose(lsn uint64) {
 	defer e.changes.publishing.Unlock()
 	e.counts.willReach(l.counters.pos)
 	e.memtable.add(journalEntry{lsn, j.record.payload}, j.record.spans)
-	j.publish(l)
+	j.cacheHeadsAndCounters(l)
 	e.counts.add(l.countChanges())
 	e.changes.group(&j.record, lsn, l.counters.pos, l.edit)
 }
@@ -213,9 +213,9 @@ func (j *journalWriter) memtableHead(key string) (h storedHead, ok bool, err err
 	return h, true, nil
 }
 
-// publish is called once a group is durable. It copies the group's heads and counters from the
-// ledger to the head cache and the engine, where the next group finds them.
-func (j *journalWriter) publish(l *ledger) {
+// cacheHeadsAndCounters is called once a group is durable. It copies the group's heads and counters
+// from the ledger to the head cache and the engine, where the next group finds them.
+func (j *journalWriter) cacheHeadsAndCounters(l *ledger) {
 	for _, m := range l.touched {
 		if m.changed && m.exists {
 			if m.mem == nil {
@@ -339,7 +339,7 @@ func (j *journalWriter) transactDirect(steps []engine.Step, out []engine.Result)
 	}
 	e.memtable.reset()
 	j.heads.clear()
-	j.publish(&b.ledger)
+	j.cacheHeadsAndCounters(&b.ledger)
 	e.counts.set(counts)
 	e.changes.direct(b, lsn)
 	if err := j.journal.Load().Bypass(lsn); err != nil { // the journal is no longer writable, but these steps are durable

@@ -245,7 +245,7 @@ func (l *ledger) read(m *machineState) {
 	case errors.Is(err, format.ErrNewer) || errors.Is(err, format.ErrTooLong) || errors.Is(err, format.ErrKey):
 		m.rejection = &engine.Damage{Machine: m.key, Part: "head", Why: err}
 	case err != nil:
-		l.lost(m, h.number)
+		l.substituteHead(m, h.number)
 	default:
 		m.head = h
 		l.phases.set(&m.head, h.bytes)
@@ -253,10 +253,11 @@ func (l *ledger) read(m *machineState) {
 	m.before = m.head
 }
 
-// lost gives m a substitute for its corrupt head, so that a recovery can write to the machine. The
-// substitute has the seq of the latest event or snapshot stored under the machine number. number is
-// 0 if it could not be read from the corrupt head, and the substitute is then empty.
-func (l *ledger) lost(m *machineState, number uint64) {
+// substituteHead gives m a substitute for its corrupt head, so that a recovery can write to the
+// machine. The substitute has the seq of the latest event or snapshot stored under the machine
+// number. number is 0 if it could not be read from the corrupt head, and the substitute is then
+// empty.
+func (l *ledger) substituteHead(m *machineState, number uint64) {
 	m.lost = true
 	l.damaged = true
 	if number == 0 || number > l.counters.number {
@@ -486,10 +487,10 @@ type pendingSnapshot struct {
 	drop   bool
 }
 
-// unread reports whether the snapshot can be stored before its machine's new head without becoming
-// visible to readers. That is so if the head in the file is missing, has another machine number, or
-// has a lower seq than the snapshot.
-func (s *pendingSnapshot) unread() bool {
+// hiddenUntilHead reports whether the snapshot can be stored before its machine's new head without
+// becoming visible to readers. That is so if the head in the file is missing, has another machine
+// number, or has a lower seq than the snapshot.
+func (s *pendingSnapshot) hiddenUntilHead() bool {
 	return s.number != s.m.before.number || s.seq > s.m.before.seq
 }
 

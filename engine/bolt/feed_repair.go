@@ -198,20 +198,20 @@ func collectPositions(ctx context.Context, e *Engine, within indexPageKey, lates
 			return nil, err
 		}
 		err := e.view(func(tx *txn) error {
-			from = r.round(tx, from)
+			from = r.readRound(tx, from)
 			return nil
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	r.keep()
+	r.sortAndLimit()
 	return r, nil
 }
 
-// round reads up to config.readBytes of blocks, and returns the key at which to continue, or nil at
-// the end. It skips corrupt blocks, which Load reports.
-func (r *positionRebuild) round(tx *txn, from []byte) []byte {
+// readRound reads up to config.readBytes of blocks, and returns the key at which to continue, or
+// nil at the end. It skips corrupt blocks, which Load reports.
+func (r *positionRebuild) readRound(tx *txn, from []byte) []byte {
 	read := 0
 	cur := tx.events.cursor()
 	for k, v := cur.seek(from); k != nil; k, v = cur.next() {
@@ -223,12 +223,13 @@ func (r *positionRebuild) round(tx *txn, from []byte) []byte {
 			return append([]byte(nil), k...)
 		}
 		read += len(v)
-		r.block(tx, number, seq)
+		r.addBlock(tx, number, seq)
 	}
 	return nil
 }
 
-func (r *positionRebuild) block(tx *txn, number, seq uint64) {
+// addBlock adds the entries for those events of a block whose positions are in r.within.
+func (r *positionRebuild) addBlock(tx *txn, number, seq uint64) {
 	b, err := r.blocks.read(tx, number, seq)
 	if err != nil || b.LastPos < r.within.first || b.FirstPos > r.within.last {
 		return
@@ -239,12 +240,12 @@ func (r *positionRebuild) block(tx *txn, number, seq uint64) {
 		}
 	}
 	if len(r.entries) > 2*r.e.opt.gathered {
-		r.keep()
+		r.sortAndLimit()
 	}
 }
 
-// keep sorts the entries, and drops those that exceed the limit config.gathered.
-func (r *positionRebuild) keep() {
+// sortAndLimit sorts the entries, and drops those that exceed the limit config.gathered.
+func (r *positionRebuild) sortAndLimit() {
 	slices.SortFunc(r.entries, func(a, b format.IndexEntry) int { return cmp.Compare(a.Pos, b.Pos) })
 	limit := r.e.opt.gathered
 	over := len(r.entries) - limit

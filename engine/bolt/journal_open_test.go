@@ -335,10 +335,10 @@ func TestLoad_CheckpointBetween(t *testing.T) {
 		want, err := readAll(e, "a")
 		require.NoError(t, err)
 		l := &loader{e: e, key: "a", want: everything}
-		l.journal.take(e.memtable, "a")
+		l.journal.pin(e.memtable, "a")
 		require.NoError(t, makeCheckpoint(e, nil))
-		require.NoError(t, e.view(l.first))
-		require.False(t, l.journal.any(), "R10: records that the transaction contains are skipped")
+		require.NoError(t, e.view(l.readFirst))
+		require.False(t, l.journal.hasWrites(), "R10: records that the transaction contains are skipped")
 		require.Equal(t, seq, l.head.seq)
 		have, err := readAll(e, "a")
 		require.NoError(t, err)

@@ -210,11 +210,11 @@ func TestJournal_OtherThanGrown(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), journalConfigs["Pieces"])
 	busy(t, e, 0, 2)
 	salt := e.journal.place.salt
-	require.NoError(t, e.journal.spare.change(e.journal, salt, func() error { return nil }))
+	require.NoError(t, e.journal.spare.ifJournalCurrent(e.journal, salt, func() error { return nil }))
 	w := writeOf("b", 0, 1)
 	w.Events[0].Bytes = make([]byte, 10<<10)
 	require.NoError(t, commitSteps(e, stepOf(w)))
-	require.ErrorIs(t, e.journal.spare.change(e.journal, salt, func() error { panic("it was replaced") }), errOtherJournal)
+	require.ErrorIs(t, e.journal.spare.ifJournalCurrent(e.journal, salt, func() error { panic("it was replaced") }), errOtherJournal)
 	seq := busy(t, e, 2, 100)
 	items, err := readAll(e, "a")
 	require.NoError(t, err)

@@ -31,7 +31,7 @@ func (b *batch) replay(entries []journalEntry) error {
 		if i%yieldEvery == 0 {
 			runtime.Gosched()
 		}
-		if err := r.group(entry.payload); err != nil {
+		if err := r.replayGroup(entry.payload); err != nil {
 			if errors.Is(err, errUntil) {
 				return err
 			}
@@ -74,7 +74,7 @@ func recordsIn(entries []journalEntry) int {
 // been replayed, and before any later one.
 func (b *batch) leaveOutStored() {
 	b.changes.snapshots = slices.DeleteFunc(b.changes.snapshots, func(s pendingSnapshot) bool {
-		return s.number <= b.ahead.number && s.unread()
+		return s.number <= b.ahead.number && s.hiddenUntilHead()
 	})
 	b.changes.events = slices.DeleteFunc(b.changes.events, func(ev pendingEvent) bool {
 		return ev.number <= b.ahead.number
@@ -97,8 +97,8 @@ type stepReader struct {
 	drops   []uint64
 }
 
-// group replays all steps of one entry.
-func (r *stepReader) group(payload []byte) error {
+// replayGroup replays all steps of one entry.
+func (r *stepReader) replayGroup(payload []byte) error {
 	var head format.GroupHeader
 	rest, err := head.Cut(payload)
 	if err != nil {
@@ -114,15 +114,15 @@ func (r *stepReader) group(payload []byte) error {
 		if err != nil {
 			return err
 		}
-		if rest, err = r.step(n, tail); err != nil {
+		if rest, err = r.replayStep(n, tail); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// step replays a step of n writes from the start of rest, and returns the remaining bytes.
-func (r *stepReader) step(n int, rest []byte) ([]byte, error) {
+// replayStep replays a step of n writes from the start of rest, and returns the remaining bytes.
+func (r *stepReader) replayStep(n int, rest []byte) ([]byte, error) {
 	r.writes = r.writes[:0]
 	r.numbers = r.numbers[:0]
 	r.pos = r.pos[:0]
@@ -198,10 +198,10 @@ func (r *stepReader) addWrite() {
 	r.pos = append(r.pos, w.Pos)
 }
 
-// recountedFrom recovers the counters of a file whose stored counters are lost. It returns the
-// counters as they were before the first journal entry, which that entry records. If there are no
-// entries, it returns c.
-func recountedFrom(entries []journalEntry, c fileCounters) (fileCounters, error) {
+// countersBeforeEntries recovers the counters of a file whose stored counters are lost. It returns
+// the counters as they were before the first journal entry, which that entry records. If there are
+// no entries, it returns c.
+func countersBeforeEntries(entries []journalEntry, c fileCounters) (fileCounters, error) {
 	if len(entries) == 0 {
 		return c, nil
 	}

@@ -114,10 +114,10 @@ type fillRate struct {
 	since time.Time
 }
 
-// fillsFast records that n bytes were appended, and reports whether the journal fills so fast that
-// it should grow. Growth starts while the current journal still has space, so that no group waits
-// for it and the small journal needs no checkpoint. The caller holds Engine.writing.
-func (j *journalWriter) fillsFast(n int64) bool {
+// trackFillRate records that n bytes were appended, and reports whether the journal fills so fast
+// that it should grow. Growth starts while the current journal still has space, so that no group
+// waits for it and the small journal needs no checkpoint. The caller holds Engine.writing.
+func (j *journalWriter) trackFillRate(n int64) bool {
 	f := &j.fill
 	size := j.place.size()
 	f.bytes += n
@@ -140,9 +140,9 @@ func (j *journalWriter) fillsFast(n int64) bool {
 	return target > 0
 }
 
-// measure is called when a checkpoint starts. It returns a larger size for the journal if
+// timeCheckpoint is called when a checkpoint starts. It returns a larger size for the journal if
 // checkpoints are too frequent, and 0 otherwise.
-func (j *journalWriter) measure() int64 {
+func (j *journalWriter) timeCheckpoint() int64 {
 	now := time.Now()
 	apart := max(now.Sub(j.lastCheckpoint), time.Millisecond)
 	j.lastCheckpoint = now

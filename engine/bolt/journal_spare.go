@@ -73,7 +73,7 @@ func (s *spareJournal) prepare(j *journalWriter) error {
 // put adds the spare journal to the file. If the disk has no space for it, the current journal
 // stays in use permanently.
 func (s *spareJournal) put(j *journalWriter) error {
-	next, salt, err := s.lay(j)
+	next, salt, err := s.planLayout(j)
 	if err != nil || next == nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (s *spareJournal) put(j *journalWriter) error {
 				return nil
 			}
 		}
-		err := s.change(j, salt, func() error {
+		err := s.ifJournalCurrent(j, salt, func() error {
 			unwritten := next.place.Length - int64(i*len(value))
 			if err := j.e.reserve.fullWith(j.e.memtable.unstored(), unwritten); err != nil {
 				return err
@@ -101,7 +101,7 @@ func (s *spareJournal) put(j *journalWriter) error {
 		case errors.Is(err, errOtherJournal):
 			return nil
 		case errors.Is(err, engine.ErrDiskFull):
-			_ = s.change(j, salt, func() error {
+			_ = s.ifJournalCurrent(j, salt, func() error {
 				s.abandon(j, i > 0)
 				return nil
 			})
@@ -110,7 +110,7 @@ func (s *spareJournal) put(j *journalWriter) error {
 			return err
 		}
 	}
-	err = s.change(j, salt, func() error { return s.open(j, next) })
+	err = s.ifJournalCurrent(j, salt, func() error { return s.open(j, next) })
 	if errors.Is(err, errOtherJournal) {
 		return nil
 	}
@@ -134,10 +134,10 @@ func (s *spareJournal) abandon(j *journalWriter, inFile bool) {
 // errOtherJournal means that the journal that the spare was meant to replace is no longer in use.
 var errOtherJournal = errors.New("the journal that was to be grown has already been replaced by another one")
 
-// change calls fn with checkpointing held, so that no other write transaction runs. salt identifies
-// the journal that the spare journal is meant to replace. If that journal is no longer in use,
-// change returns errOtherJournal without calling fn.
-func (s *spareJournal) change(j *journalWriter, salt journal.Salt, fn func() error) error {
+// ifJournalCurrent calls fn with checkpointing held, so that no other write transaction runs. salt
+// identifies the journal that the spare journal is meant to replace. If that journal is no longer
+// in use, it returns errOtherJournal without calling fn.
+func (s *spareJournal) ifJournalCurrent(j *journalWriter, salt journal.Salt, fn func() error) error {
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
 	if j.place.salt != salt {
@@ -146,10 +146,10 @@ func (s *spareJournal) change(j *journalWriter, salt journal.Salt, fn func() err
 	return fn()
 }
 
-// lay computes the layout of the spare journal, without writing it. It also returns the salt of the
-// current journal, which the caller passes to [spareJournal.change]. next is nil if no new journal
-// is needed.
-func (s *spareJournal) lay(j *journalWriter) (next *journalState, salt journal.Salt, err error) {
+// planLayout computes the layout of the spare journal, without writing it. It also returns the salt
+// of the current journal, which the caller passes to [spareJournal.ifJournalCurrent]. next is nil
+// if no new journal is needed.
+func (s *spareJournal) planLayout(j *journalWriter) (next *journalState, salt journal.Salt, err error) {
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
 	if s.next != nil || j.targetSize.Load() == 0 {
@@ -163,7 +163,7 @@ func (s *spareJournal) lay(j *journalWriter) (next *journalState, salt journal.S
 		least = max(least, full)
 	}
 	segment, segments, n := j.e.opt.pieceSizes(size, least)
-	if err := at.layPieces(j.e, segment, segments, n); err != nil {
+	if err := at.planPieces(j.e, segment, segments, n); err != nil {
 		return nil, salt, fmt.Errorf("grow the journal: %w", err)
 	}
 	return &at, j.place.salt, nil
@@ -255,7 +255,7 @@ func (s *spareJournal) useLocked(j *journalWriter) error {
 		s.ready.Store(false) // prepare continues after a checkpoint
 		return e.writableErr()
 	}
-	s.taken(j)
+	s.recordCopiedRange(j)
 	err := e.update(func(tx *txn) error {
 		if err := tx.useSpare(); err != nil {
 			return err
@@ -281,9 +281,9 @@ func (s *spareJournal) useLocked(j *journalWriter) error {
 	return nil
 }
 
-// taken records in s.next the range of LSNs that were copied from the current journal: those after
-// the checkpointed LSN, up to the latest one.
-func (s *spareJournal) taken(j *journalWriter) {
+// recordCopiedRange records in s.next the range of LSNs that were copied from the current journal:
+// those after the checkpointed LSN, up to the latest one.
+func (s *spareJournal) recordCopiedRange(j *journalWriter) {
 	st := j.journal.Load().State()
 	s.next.checkpointed = st.Checkpointed
 	s.next.salt.Older = s.next.salt.Own

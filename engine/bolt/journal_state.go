@@ -169,12 +169,12 @@ func (s *journalState) find(e *Engine) error {
 // it. It does not write to the file. The caller must call free.
 func (s *journalState) lay(e *Engine, size int64) error {
 	segment, segments := e.opt.segmentSize(size)
-	return s.layPieces(e, segment, segments, 1)
+	return s.planPieces(e, segment, segments, 1)
 }
 
-// layPieces is like lay for a journal of n pieces. segment is the size of a segment, and segments
+// planPieces is like lay for a journal of n pieces. segment is the size of a segment, and segments
 // is the number of segments in each piece. The caller must call free.
-func (s *journalState) layPieces(e *Engine, segment, segments, n int64) (err error) {
+func (s *journalState) planPieces(e *Engine, segment, segments, n int64) (err error) {
 	page := max(e.handle.pageSize(), journal.Align)
 	r := journal.Range{Offset: pagecheck.SingleAt(string(journalValue)), Page: page}
 	headLen := (r.Offset+journal.HeadSize+page-1)/page*page - r.Offset // up to the end of a page

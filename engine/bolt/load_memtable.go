@@ -46,9 +46,9 @@ type memtableSnapshot struct {
 	skip bool   // it is dropped, or not wanted
 }
 
-// take pins the machine's writes in the memtable, so that a checkpoint cannot free their memory. A
-// load calls take before its first transaction, and calls reset when it ends.
-func (v *journalView) take(t *memtable, machine string) { v.held = t.hold(machine, v.held[:0]) }
+// pin holds the machine's writes in the memtable, so that a checkpoint cannot free their memory. A
+// load calls pin before its first transaction, and calls reset when it ends.
+func (v *journalView) pin(t *memtable, machine string) { v.held = t.hold(machine, v.held[:0]) }
 
 // reset releases the writes, and returns an empty view that reuses the buffers of v.
 func (v *journalView) reset() journalView {
@@ -85,7 +85,7 @@ func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 		return err
 	}
 	for i := range v.held {
-		hasNewer := v.held[i].after(checkpointed)
+		hasNewer := v.held[i].restrictToAfter(checkpointed)
 		if hasNewer && v.newer == nil {
 			v.newer = v.held[i:]
 		}
@@ -125,14 +125,14 @@ search:
 			for k := range w.Snaps {
 				s := &w.Snaps[len(w.Snaps)-1-k]
 				skip := s.Seq > want.SnapshotTo
-				added := v.mention(memtableSnapshot{seq: s.Seq, b: s.Bytes, skip: skip})
+				added := v.addSnapshotOnce(memtableSnapshot{seq: s.Seq, b: s.Bytes, skip: skip})
 				if added && !skip {
 					found = true
 					latest = max(latest, s.Seq)
 				}
 			}
 			for _, seq := range w.Drop {
-				v.mention(memtableSnapshot{seq: seq, skip: true})
+				v.addSnapshotOnce(memtableSnapshot{seq: seq, skip: true})
 			}
 			if only && found && latest >= w.Expect {
 				break search
@@ -154,9 +154,10 @@ search:
 	return nil
 }
 
-// mention adds s to v.snaps, and reports whether it did so. It does not add s if a newer write has
-// already stored or dropped the snapshot at that seq. v.snaps must be sorted latest first.
-func (v *journalView) mention(s memtableSnapshot) bool {
+// addSnapshotOnce adds s to v.snaps, and reports whether it did so. It does not add s if a newer
+// write has already stored or dropped the snapshot at that seq. v.snaps must be sorted latest
+// first.
+func (v *journalView) addSnapshotOnce(s memtableSnapshot) bool {
 	at, known := slices.BinarySearchFunc(v.snaps, s.seq, func(s memtableSnapshot, seq uint64) int { return cmp.Compare(seq, s.seq) })
 	if !known {
 		v.snaps = slices.Insert(v.snaps, at, s)
@@ -186,8 +187,8 @@ func (v *journalView) snapshotsFrom() uint64 { return v.latestAt }
 // latest snapshot is wanted and the file has a newer one.
 func (v *journalView) skipSnapshots() { v.next = len(v.snaps) }
 
-// snapshotsBefore emits the memtable's snapshots that come before seq in the order of delivery.
-func (v *journalView) snapshotsBefore(seq uint64, emit emitFunc) error {
+// emitSnapshotsBefore emits the memtable's snapshots that come before seq in the order of delivery.
+func (v *journalView) emitSnapshotsBefore(seq uint64, emit emitFunc) error {
 	for ; v.next < len(v.snaps) && v.order(v.snaps[v.next].seq, seq) < 0; v.next++ {
 		if err := v.emitSnapshot(emit); err != nil {
 			return err
@@ -206,9 +207,9 @@ func (v *journalView) emitSnapshot(emit emitFunc) error {
 	return emit(engine.Item{Part: engine.PartSnapshot, Seq: s.seq, Last: s.seq, Bytes: v.item})
 }
 
-// beforeEvents emits the memtable's items that must precede the events from the file. These are the
-// remaining snapshots and, if the order is latest first, the memtable's events.
-func (v *journalView) beforeEvents(want *engine.LoadRange, emit emitFunc) error {
+// emitBeforeEvents emits the memtable's items that must precede the events from the file. These are
+// the remaining snapshots and, if the order is latest first, the memtable's events.
+func (v *journalView) emitBeforeEvents(want *engine.LoadRange, emit emitFunc) error {
 	for ; v.next < len(v.snaps); v.next++ {
 		if err := v.emitSnapshot(emit); err != nil {
 			return err
@@ -220,10 +221,10 @@ func (v *journalView) beforeEvents(want *engine.LoadRange, emit emitFunc) error 
 	return v.emitEvents(want, emit)
 }
 
-// rest emits the memtable's items that have not been emitted yet. It is called after all items from
-// the file have been delivered.
-func (v *journalView) rest(want *engine.LoadRange, emit emitFunc) error {
-	if err := v.beforeEvents(want, emit); err != nil || v.events {
+// emitRest emits the memtable's items that have not been emitted yet. It is called after all items
+// from the file have been delivered.
+func (v *journalView) emitRest(want *engine.LoadRange, emit emitFunc) error {
+	if err := v.emitBeforeEvents(want, emit); err != nil || v.events {
 		return err
 	}
 	return v.emitEvents(want, emit)
@@ -281,7 +282,7 @@ func (v *journalView) emitUp(h *heldWrites, want *engine.LoadRange, emit emitFun
 			v.page = append(v.page, i)
 		}
 		if len(v.page) == 0 {
-			return errWrites
+			return errWritesNotConsecutive
 		}
 		for _, i := range slices.Backward(v.page) {
 			if err := v.emitWrite(h.bytes(i), want, emit); err != nil {
@@ -293,7 +294,7 @@ func (v *journalView) emitUp(h *heldWrites, want *engine.LoadRange, emit emitFun
 	return nil
 }
 
-var errWrites = errors.New("a machine's writes in the journal are not consecutive")
+var errWritesNotConsecutive = errors.New("a machine's writes in the journal are not consecutive")
 
 // emitWrite reads a write and emits its wanted events.
 func (v *journalView) emitWrite(b []byte, want *engine.LoadRange, emit emitFunc) error {
@@ -318,5 +319,5 @@ func (v *journalView) emitWrite(b []byte, want *engine.LoadRange, emit emitFunc)
 	return nil
 }
 
-// any reports whether the memtable has writes to the machine that are not yet in the buckets.
-func (v *journalView) any() bool { return len(v.newer) > 0 }
+// hasWrites reports whether the memtable has writes to the machine that are not yet in the buckets.
+func (v *journalView) hasWrites() bool { return len(v.newer) > 0 }

@@ -57,8 +57,8 @@ func (d *dictionaries) choose(w *bucketWriter, snapshots []pendingSnapshot) (map
 		dict, generations := d.latest(w.tx, kind)
 		if s.ready() && generations < maxDictionaries {
 			d.readAll(w.tx) // a new dictionary must not reuse an ID
-			if better := s.better(dict); better != nil {
-				if unique := d.learn(better); unique {
+			if better := s.buildIfBetter(dict); better != nil {
+				if unique := d.addToCache(better); unique {
 					dict = better
 					if err := d.put(w, kind, generations+1, dict); err != nil {
 						return nil, err
@@ -148,15 +148,15 @@ func (d *dictionaries) parse(k, v []byte) (*format.Dictionary, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dictionary %x: %w", k, err)
 	}
-	if unique := d.learn(dict); !unique {
+	if unique := d.addToCache(dict); !unique {
 		return nil, fmt.Errorf("dictionary %x: duplicate compression dictionary ID %08x", k, dict.ID())
 	}
 	return dict, nil
 }
 
-// learn adds a dictionary to the cache d.known. It returns false if the cache has a different
+// addToCache adds a dictionary to the cache d.known. It returns false if the cache has a different
 // dictionary with the same ID.
-func (d *dictionaries) learn(dict *format.Dictionary) (ok bool) {
+func (d *dictionaries) addToCache(dict *format.Dictionary) (ok bool) {
 	have, _ := d.known.LoadOrStore(dict.ID(), dict)
 	return bytes.Equal(have.(*format.Dictionary).Bytes(), dict.Bytes())
 }
@@ -352,10 +352,10 @@ func (s *samples) sample(all []pendingSnapshot, kind uint32, each int) {
 
 func (s *samples) ready() bool { return s.seen >= s.due && len(s.of) >= fewestMachines }
 
-// better builds a dictionary from the samples. It returns the dictionary only if the samples
+// buildIfBetter builds a dictionary from the samples. It returns the dictionary only if the samples
 // compress at least 10% smaller with it than with the current dictionary, and otherwise nil. The
 // argument than is the current dictionary, or nil if there is none.
-func (s *samples) better(than *format.Dictionary) *format.Dictionary {
+func (s *samples) buildIfBetter(than *format.Dictionary) *format.Dictionary {
 	s.due = s.seen * laterDue
 	var payloads [][]byte
 	for i := range s.of {

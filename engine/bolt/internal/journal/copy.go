@@ -14,8 +14,8 @@ import (
 // the header of each new record.
 type Kept struct{ After, UpTo, Pin uint64 }
 
-// has reports whether k forbids overwriting a segment whose last record has the LSN end.
-func (k *Kept) has(end uint64) bool { return k.Pin > 0 && end > k.After }
+// retains reports whether k forbids overwriting a segment whose last record has the LSN end.
+func (k *Kept) retains(end uint64) bool { return k.Pin > 0 && end > k.After }
 
 // Keep sets which records must not be overwritten because the file is being copied. Append returns
 // ErrKept when it reaches a segment with such a record.
@@ -67,7 +67,7 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 	var before Place // the latest checkpointed record
 	latest := uint64(0)
 	err = rg.walk(f, func(p Place, block []byte) bool {
-		if !rg.body(block, p) {
+		if !rg.bodyIntact(block, p) {
 			return false
 		}
 		if p.LSN > latest && rg.Format == formatRing {
@@ -84,10 +84,10 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 	if err != nil {
 		return nil, end, err
 	}
-	s.settle(nil)
+	s.sortAndDeduplicate(nil)
 	run := 0
 	for run < len(s.intact) && s.intact[run].LSN == checkpointed+uint64(run)+1 {
-		if run > 0 && !rg.continues(s.intact[run-1].Place, s.intact[run].Place) {
+		if run > 0 && !rg.mayFollow(s.intact[run-1].Place, s.intact[run].Place) {
 			return nil, end, corruptf("record %d at offset %d does not follow record %d", s.intact[run].LSN, s.intact[run].Offset, s.intact[run-1].LSN)
 		}
 		run++
@@ -158,7 +158,7 @@ func endsAfter(r *ring, f io.ReaderAt, before Place, last uint64) (bool, error) 
 // in the argument before. That argument is 0 if there is no such record.
 func stillFree(r *ring, b []byte, place, before, last uint64) bool {
 	lsn := binary.BigEndian.Uint64(b)
-	p, ok := r.header(b, int64(place%uint64(r.Segments*r.Segment/Align))*Align)
+	p, ok := r.parseHeader(b, int64(place%uint64(r.Segments*r.Segment/Align))*Align)
 	switch {
 	case lsn <= before: // from an earlier lap or an earlier Open, or never written
 		return true

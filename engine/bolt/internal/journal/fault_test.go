@@ -69,7 +69,7 @@ func lastTried(w *world) string {
 	}
 	b := w.disk.unsure[len(w.disk.unsure)-1].b
 	rg := ring{Head: w.head, base: w.disk.area[0], seed: seed(w.salt.Own)}
-	p, ok := rg.header(b, w.disk.unsure[len(w.disk.unsure)-1].off-rg.base)
+	p, ok := rg.parseHeader(b, w.disk.unsure[len(w.disk.unsure)-1].off-rg.base)
 	require.True(w.t, ok)
 	return string(gather(make([]byte, p.Length), b, p.Length))
 }

@@ -56,8 +56,8 @@ func repairChecksums(data []byte, id ID, salt Salt) {
 		if binary.BigEndian.Uint32(b[16:]) != recordMagic {
 			continue
 		}
-		if n := int(binary.BigEndian.Uint32(b[20:])); n <= len(b) && laid(n) <= len(b) {
-			rg.seal(b[:laid(n)], binary.BigEndian.Uint64(b), at)
+		if n := int(binary.BigEndian.Uint32(b[20:])); n <= len(b) && unpaddedLen(n) <= len(b) {
+			rg.seal(b[:unpaddedLen(n)], binary.BigEndian.Uint64(b), at)
 		}
 		binary.BigEndian.PutUint32(b[44:], crc32.Update(rg.seedAt(at), castagnoli, b[:44]))
 	}
@@ -113,8 +113,8 @@ func FuzzScan(f *testing.F) {
 		if s != nil {
 			for _, rec := range s.Records() {
 				b := data[rec.Offset:]
-				p, ok := s.ring.header(b, rec.Offset-s.ring.base)
-				intact := ok && p == rec.Place && s.ring.body(b, p)
+				p, ok := s.ring.parseHeader(b, rec.Offset-s.ring.base)
+				intact := ok && p == rec.Place && s.ring.bodyIntact(b, p)
 				if !intact || !bytes.Equal(s.ring.gather(make([]byte, p.Length), b, p), rec.Payload) {
 					t.Fatalf("what Scan took for record %d is not one", rec.LSN)
 				}

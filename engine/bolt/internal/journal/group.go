@@ -59,14 +59,14 @@ func (g *Group) Build(fill func(dst []byte) []byte) {
 	// The new bytes are contiguous. Spread them out to leave room for stamps, last ones first.
 	from := len(g.b)
 	n := g.n + len(b) - len(g.b)
-	b = slices.Grow(b, laid(n)-len(b))[:laid(n)]
+	b = slices.Grow(b, unpaddedLen(n)-len(b))[:unpaddedLen(n)]
 	for end := n; end > g.n; {
 		start := 0
 		if end > firstPayload {
 			start = firstPayload + (end-firstPayload-1)/laterPayload*laterPayload
 		}
 		start = max(start, g.n)
-		copy(b[laid(start+1)-1:laid(end)], b[from+start-g.n:from+end-g.n])
+		copy(b[unpaddedLen(start+1)-1:unpaddedLen(end)], b[from+start-g.n:from+end-g.n])
 		end = start
 	}
 	g.b = b

@@ -99,7 +99,7 @@ func TestGroup_Pieces(t *testing.T) {
 		intact.Write(want)
 		require.Equal(t, len(want), g.Len())
 		require.True(t, bytes.Equal(want, payload(&g)))
-		require.Equal(t, laid(len(want)), len(g.b))
+		require.Equal(t, unpaddedLen(len(want)), len(g.b))
 		require.Equal(t, len(want), payloadOf(len(g.b)))
 		ring := ring{Head: Head{Format: formatRing, Segment: 1 << 20, Segments: 2}}
 		ring.seal(g.b, 7, Align)
@@ -125,7 +125,7 @@ func TestGroup(t *testing.T) {
 		b := g.padded()
 		assert.Len(t, b, int(Span(size)))
 		assert.Zero(t, uintptr(unsafe.Pointer(&b[0]))%Align, "buffers begin at a page")
-		assert.Equal(t, len(b)-laid(size), bytes.Count(b[laid(size):], []byte{0}), "the padding is zeros")
+		assert.Equal(t, len(b)-unpaddedLen(size), bytes.Count(b[unpaddedLen(size):], []byte{0}), "the padding is zeros")
 		assert.Equal(t, size, g.Len())
 	}
 	g.Reset()

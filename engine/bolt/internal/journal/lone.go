@@ -30,11 +30,11 @@ func Lone(bytes func(n int64) []byte, before []byte) (rec Record, span int64, ok
 	if binary.BigEndian.Uint32(b[16:]) != recordMagic || lsn == 0 || length > MaxSegment {
 		return rec, 0, false
 	}
-	if continues(b, before) {
+	if continuesRecord(b, before) {
 		return rec, 0, false
 	}
 	seed := seedBefore(binary.BigEndian.Uint32(b[44:]), b[:44])
-	end := int64(laid(int(length)))
+	end := int64(unpaddedLen(int(length)))
 	b = bytes(end)
 	if b == nil {
 		return rec, 0, false
@@ -80,13 +80,13 @@ func lonePlain(bytes func(n int64) []byte) (rec Record, span int64, ok bool) {
 // of the preceding block.
 func IsBlock(b, before []byte) bool {
 	startsRecord := len(b) >= headerSize && binary.BigEndian.Uint32(b[16:]) == recordMagic
-	return startsRecord || continues(b, before)
+	return startsRecord || continuesRecord(b, before)
 }
 
-// continues reports whether two blocks are consecutive blocks of one record, judging by their
+// continuesRecord reports whether two blocks are consecutive blocks of one record, judging by their
 // stamps. before holds the first bytes of the earlier block, and b holds the first bytes of the
 // later one.
-func continues(b, before []byte) bool {
+func continuesRecord(b, before []byte) bool {
 	if len(b) < stampSize || len(before) < stampSize {
 		return false
 	}

@@ -25,7 +25,7 @@ func TestLone(t *testing.T) {
 		var g Group
 		g.Write(payload)
 		b := g.padded()
-		r.seal(b[:laid(n)], 17, 8*Align)
+		r.seal(b[:unpaddedLen(n)], 17, 8*Align)
 		bytes := func(n int64) []byte {
 			if n > int64(len(b)) {
 				return nil

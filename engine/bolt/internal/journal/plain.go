@@ -11,17 +11,17 @@ import (
 // stamps.
 const plainHeaderSize = 24
 
-func (r *ring) plainHeader(b []byte, at int64) (p Place, ok bool) {
+func (r *ring) parsePlainHeader(b []byte, at int64) (p Place, ok bool) {
 	if len(b) < plainHeaderSize || binary.BigEndian.Uint32(b) != recordMagic {
 		return Place{}, false
 	}
 	if crc32.Update(r.seedAt(at), castagnoli, b[:20]) != binary.BigEndian.Uint32(b[20:]) {
 		return Place{}, false
 	}
-	return r.fits(binary.BigEndian.Uint64(b[8:]), int64(binary.BigEndian.Uint32(b[4:])), at)
+	return r.placeIfFits(binary.BigEndian.Uint64(b[8:]), int64(binary.BigEndian.Uint32(b[4:])), at)
 }
 
-func (r *ring) plainBody(b []byte, p Place) bool {
+func (r *ring) plainBodyIntact(b []byte, p Place) bool {
 	if len(b) < plainHeaderSize+p.Length {
 		return false
 	}

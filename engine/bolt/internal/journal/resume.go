@@ -38,7 +38,7 @@ func Resume(f File, r Range, s *Scanned, salt Salt) (*Journal, error) {
 	j.segment = at / rg.Segment
 	j.fill = at%rg.Segment + rg.span(latest.Length)
 	for i := range s.intact {
-		j.note(s.intact[i].Place)
+		j.trackRecord(s.intact[i].Place)
 		if (s.intact[i].Offset-rg.base)/rg.Segment != j.segment {
 			j.sealed = s.intact[i].LSN
 		}

@@ -53,7 +53,7 @@ func BenchmarkSectors(b *testing.B) {
 				for i, w := range ways {
 					rec := padded
 					if w.packed {
-						rec = padded[:laid(payload)]
+						rec = padded[:unpaddedLen(payload)]
 					}
 					fd := int(files[i].Fd())
 					for range 4 {

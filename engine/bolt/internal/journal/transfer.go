@@ -39,10 +39,10 @@ func (t *transfer) add(g *Group) error {
 	}
 	from := len(t.b)
 	t.b = append(t.b, g.padded()...)
-	j.ring.seal(t.b[from:from+laid(p.Length)], lsn, at)
+	j.ring.seal(t.b[from:from+unpaddedLen(p.Length)], lsn, at)
 	j.fill += need
 	j.mu.Lock()
-	j.note(p)
+	j.trackRecord(p)
 	j.mu.Unlock()
 	return nil
 }
@@ -52,7 +52,7 @@ func (t *transfer) flush() error {
 	if len(t.b) == 0 {
 		return nil
 	}
-	err := t.j.store(t.b, t.first)
+	err := t.j.writeAndSync(t.b, t.first)
 	t.b = t.b[:0]
 	return err
 }
