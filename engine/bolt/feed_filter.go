@@ -1,0 +1,106 @@
+package bolt
+
+import (
+	"math"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// queryFilter decides which records may match a query. The index stores only hashes of event names,
+// phases and actors, so the filter holds the hashes of the values that the query asks for.
+type queryFilter struct {
+	q      engine.Query
+	hashes format.TermHashes
+	low    int64 // lowest time
+	high   int64 // highest time
+}
+
+func newFilter(q engine.Query) *queryFilter {
+	f := &queryFilter{q: q, low: q.MinTime, high: q.MaxTime}
+	if f.low == 0 && f.high == 0 {
+		f.low, f.high = math.MinInt64, math.MaxInt64
+	}
+	f.hashes = format.TermHashes{Name: format.HashTerm([]byte(q.Name)), From: format.HashTerm([]byte(q.From)),
+		To: format.HashTerm([]byte(q.To)), Actor: format.HashActor([]byte(q.Actor))}
+	return f
+}
+
+// matchesSummary reports whether an index page may have a record that matches.
+func (f *queryFilter) matchesSummary(c *format.PageSummary) bool {
+	if c.MaxTime < f.low || c.MinTime > f.high {
+		return false
+	}
+	matched := false
+	allKnown := true
+	for i := range c.Terms {
+		if f.matchesTerms(&c.Terms[i]) {
+			matched = true
+			allKnown = allKnown && c.Terms[i].Known
+		}
+	}
+	if !matched {
+		return false
+	}
+	if f.q.Actor == "" || !allKnown {
+		return true
+	}
+	_, found := slices.BinarySearch(c.Actors, f.hashes.Actor)
+	return found
+}
+
+// matchesEntry reports whether the record of an index entry may match.
+func (f *queryFilter) matchesEntry(p *format.IndexEntry) bool {
+	if !f.matchesTime(p.Time) || !f.matchesTerms(&p.Terms) {
+		return false
+	}
+	return f.q.Actor == "" || !p.Terms.Known || p.Terms.Actor == f.hashes.Actor
+}
+
+func (f *queryFilter) matchesTime(time int64) bool { return f.low <= time && time <= f.high }
+
+func (f *queryFilter) matchesKind(kind uint32) bool { return f.q.Kind == 0 || f.q.Kind == kind }
+
+// matchesTerms reports whether a record with the hashes s may match the query's kind, event name,
+// phases and origin. It does not compare the actor or the time.
+func (f *queryFilter) matchesTerms(s *format.TermHashes) bool {
+	q := &f.q
+	if !f.matchesKind(s.Kind) {
+		return false
+	}
+	if !s.Known {
+		return true
+	}
+	switch {
+	case q.Name != "" && s.Name != f.hashes.Name,
+		q.From != "" && s.From != f.hashes.From,
+		q.To != "" && s.To != f.hashes.To,
+		q.Origin != 0 && s.Origin != q.Origin:
+		return false
+	}
+	return true
+}
+
+// matchesEvent reports whether the encoded event b matches the query. If b cannot be parsed, only
+// the kind and the time are compared.
+func (f *queryFilter) matchesEvent(kind uint32, time int64, b []byte) bool {
+	q := &f.q
+	if !f.matchesTime(time) || !f.matchesKind(kind) {
+		return false
+	}
+	t, ok := record.PeekTerms(b)
+	if !ok {
+		return true
+	}
+	switch {
+	case q.Name != "" && string(t.Name) != q.Name,
+		q.From != "" && string(t.From) != q.From,
+		q.To != "" && string(t.To) != q.To,
+		q.Actor != "" && string(t.Actor) != q.Actor,
+		q.Origin != 0 && t.Origin != q.Origin:
+		return false
+	}
+	return true
+}
