@@ -54,11 +54,8 @@ func (b *backup) make(ctx context.Context) (engine.BackupReport, error) {
 	if b.opt.Stream == nil {
 		b.report.Path = b.path
 	}
-	if err != nil && (fullDisk(err) || fullAtWrite(err)) {
-		err = fmt.Errorf("%w: %w", engine.ErrDiskFull, err)
-	}
 	if err != nil {
-		return b.report, fmt.Errorf("backup to %s: %w", b.path, err)
+		return b.report, fmt.Errorf("backup to %s: %w", b.path, withErrDiskFull(err))
 	}
 	b.e.opt.logger.Info("backup created", "file", b.e.path, "to", b.path, "bytes", b.report.Bytes, "took", b.report.Took, "paused", b.report.Paused)
 	return b.report, nil
@@ -213,10 +210,13 @@ const skipPages = 16
 // returns the page to continue from. Free pages and pages with journal records are written as
 // zeros.
 func (b *backup) copyChunk(at uint64, pages pagecheck.Pages, wanted func(id uint64) bool) (next uint64, err error) {
-	for ; at < pages.End && !wanted(at); at++ {
+	for at < pages.End && !wanted(at) {
+		at++
 	}
+	bufferPages := uint64(int64(len(b.buf)) / b.size)
+	limit := min(pages.End, at+bufferPages)
 	end := at // one past the last wanted page
-	for id := at; id < pages.End && id < end+skipPages && int64(id-at) < int64(len(b.buf))/b.size; id++ {
+	for id := at; id < limit && id < end+skipPages; id++ {
 		if wanted(id) {
 			end = id + 1
 		}
@@ -224,7 +224,8 @@ func (b *backup) copyChunk(at uint64, pages pagecheck.Pages, wanted func(id uint
 	if at == end {
 		return end, nil
 	}
-	chunk, from := b.buf[:int64(end-at)*b.size], int64(at)*b.size
+	chunk := b.buf[:int64(end-at)*b.size]
+	from := int64(at) * b.size
 	if _, err := b.e.file.ReadAt(chunk, from); err != nil {
 		return at, fmt.Errorf("read %s at offset %d: %w", b.e.path, from, err)
 	}
@@ -262,8 +263,12 @@ func (b *backup) copyConsistent(ctx context.Context, w *writtenPages, before pag
 			return err
 		}
 		release()
+		changed := func(id uint64) bool {
+			freed := pages.Free(id) && !before.Free(id)
+			return freed || w.has(id)
+		}
 		for at := uint64(0); at < pages.End; {
-			at, err = b.copyChunk(at, pages, func(id uint64) bool { return w.has(id) || (pages.Free(id) && !before.Free(id)) })
+			at, err = b.copyChunk(at, pages, changed)
 			if err := errors.Join(ctx.Err(), err); err != nil {
 				return err
 			}
@@ -281,7 +286,8 @@ func (b *backup) describe(tx *txn) (*pagecheck.Meta, error) {
 		return nil, fmt.Errorf("%w: the meta page of transaction %d is not in the file, although that transaction is the latest one committed", engine.ErrCorrupt, tx.id())
 	}
 	c, err := parseCounters(tx.counters.get(countersLast))
-	b.report.Pos, b.report.Machines = c.pos, int64(c.machines)
+	b.report.Pos = c.pos
+	b.report.Machines = int64(c.machines)
 	return meta, err
 }
 
@@ -294,7 +300,8 @@ func (b *backup) storeAll(ctx context.Context) (resume func(), err error) {
 		if err := lockWithin(ctx, &e.writing); err != nil {
 			return nil, err
 		}
-		b.report.Time, b.report.Change = time.Now(), e.changes.upTo(0)
+		b.report.Time = time.Now()
+		b.report.Change = e.changes.upTo(0)
 		return func() {
 			e.writing.Unlock()
 			b.report.Paused = time.Since(b.report.Time)
@@ -391,7 +398,8 @@ func followPages(e *Engine, also func()) (w *writtenPages, err error) {
 		if err := w.begin(); err != nil {
 			return err
 		}
-		w.first, e.vacuums.written = w.pages.Now(), w
+		w.first = w.pages.Now()
+		e.vacuums.written = w
 		return nil
 	})
 	return w, err

@@ -86,7 +86,8 @@ func (a *applier) all(ctx context.Context, changes iter.Seq2[engine.Change, erro
 		}
 	}
 	err := a.flush()
-	a.report.Pos, a.report.Machines = a.e.counters.pos, int64(a.e.counters.machines)
+	a.report.Pos = a.e.counters.pos
+	a.report.Machines = int64(a.e.counters.machines)
 	return err
 }
 
@@ -95,7 +96,8 @@ var applyBatchBytes = threshold.New("bolt.applyBatchBytes", 32<<20, 256)
 
 // add queues a change for the next transaction.
 func (a *applier) add(c *engine.Change) error {
-	a.report.Change, a.report.Time = c.Number, c.Time
+	a.report.Change = c.Number
+	a.report.Time = c.Time
 	if len(c.Bytes) == 0 {
 		return fmt.Errorf("%w: the change has no data because the engine could not encode it, so it cannot be applied to a copy", engine.ErrUnsupported)
 	}
@@ -115,7 +117,8 @@ func (a *applier) add(c *engine.Change) error {
 			if err != nil {
 				return err
 			}
-			a.values, rest = append(a.values, v), after
+			a.values = append(a.values, v)
+			rest = after
 		}
 		return nil
 	}
@@ -124,7 +127,8 @@ func (a *applier) add(c *engine.Change) error {
 
 // flush applies the queued changes.
 func (a *applier) flush() error {
-	e, b := a.e, &a.e.batch
+	e := a.e
+	b := &e.batch
 	if len(a.entries)+len(a.values) == 0 {
 		return nil
 	}
@@ -169,17 +173,23 @@ func (a *applier) check() error {
 	defer f.Close()
 	b := backup{e: a.e, file: f}
 	err = b.check()
-	a.report.Bytes, a.report.Damaged = b.report.Bytes, b.report.Damaged
+	a.report.Bytes = b.report.Bytes
+	a.report.Damaged = b.report.Damaged
 	return err
 }
 
 // apply performs the update that v describes, on a note or on the history bucket, in tx.
 func (v *storedValue) apply(tx *txn) error {
-	t, prefix := &tx.meta, []byte(metaNote)
+	var t *tree
+	var prefix []byte // of the keys that opClear removes
+	concernsNotes := v.op == opClear || bytes.HasPrefix(v.key, []byte(metaNote))
 	switch {
 	case v.bucket == sumHistory:
-		t, prefix = &tx.history, nil
-	case v.bucket != sumMeta || (v.op != opClear && !bytes.HasPrefix(v.key, prefix)):
+		t = &tx.history
+	case v.bucket == sumMeta && concernsNotes:
+		t = &tx.meta
+		prefix = []byte(metaNote)
+	default:
 		return fmt.Errorf("%w: cannot apply an unknown change to bucket %d, key %q", engine.ErrNewer, v.bucket, v.key)
 	}
 	switch v.op {

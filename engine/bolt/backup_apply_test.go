@@ -40,7 +40,8 @@ func (f *follower) Opened(o engine.Origin) {
 	if f.lost {
 		f.skip = 0
 	}
-	f.origin, f.before = o, len(f.changes)
+	f.origin = o
+	f.before = len(f.changes)
 }
 
 func (f *follower) Committed(c engine.Change) {
@@ -94,7 +95,9 @@ func applyHistory(t *testing.T, rng *rand.Rand, rounds int) {
 	sizes := []config{journalConfigs["TwoTiny"], journalConfigs["Small"], journalConfigs["Growing"], journalConfigs["Pieces"], journalConfigs["Pieces"], {}}
 	open := func(path string) *Engine {
 		o := sizes[rng.IntN(len(sizes))]
-		o.dictionaryDue, o.noCompression, o.subscriber = 1+rng.IntN(50), rng.IntN(5) == 0, f
+		o.dictionaryDue = 1 + rng.IntN(50)
+		o.noCompression = rng.IntN(5) == 0
+		o.subscriber = f
 		e, err := openWith(path, o)
 		require.NoError(t, err)
 		return e
@@ -105,11 +108,15 @@ func applyHistory(t *testing.T, rng *rand.Rand, rounds int) {
 		rep, err := e.Backup(t.Context(), copied, engine.BackupOptions{})
 		require.NoError(t, err)
 		assert.Equal(t, e.changes.number, rep.Change)
-		f.changes, f.lost, f.before = nil, false, 0
+		f.changes = nil
+		f.lost = false
+		f.before = 0
 	}
 	backup()
-	seqs, ctx := map[string]uint64{}, context.Background()
-	linked, applies := 0, 0
+	seqs := map[string]uint64{}
+	ctx := context.Background()
+	linked := 0
+	applies := 0
 	for range rounds {
 		steps := randomSteps(rng, seqs)
 		out := make([]engine.Result, len(steps))
@@ -119,7 +126,8 @@ func applyHistory(t *testing.T, rng *rand.Rand, rounds int) {
 				if out[i].Err != nil {
 					continue
 				}
-				if seqs[w.Machine] = w.Seq; w.Purge {
+				seqs[w.Machine] = w.Seq
+				if w.Purge {
 					delete(seqs, w.Machine)
 				}
 			}
@@ -181,7 +189,9 @@ func restoreTrimmed(t *testing.T, rng *rand.Rand, e *Engine, seqs map[string]uin
 		}
 		w := engine.Write{Machine: machine, Expect: seq, Seq: seq, Head: h.Bytes, TrimTo: events[len(events)-1].Seq, Token: [16]byte{1}}
 		commitBolt(t, e, w)
-		w.TrimTo, w.Restore, w.Token = 0, events, [16]byte{2}
+		w.TrimTo = 0
+		w.Restore = events
+		w.Token = [16]byte{2}
 		commitBolt(t, e, w)
 	}
 }

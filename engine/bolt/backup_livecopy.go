@@ -166,7 +166,8 @@ func (h *copyHold) keepLatest() error {
 	if j := h.e().journal; j != nil {
 		t.journal = j.journal.Load()
 		s := t.journal.State()
-		t.after, last = s.Checkpointed, s.Last
+		t.after = s.Checkpointed
+		last = s.Last
 		if time.Since(time.Unix(0, h.committed.Load())) < settleTime {
 			t.after = s.Before // the meta page may have been copied before the last transaction
 		}
@@ -175,7 +176,8 @@ func (h *copyHold) keepLatest() error {
 	if err != nil {
 		return err
 	}
-	t.tx, t.id = tx, tx.id()
+	t.tx = tx
+	t.id = tx.id()
 	h.keep(t, last)
 	return nil
 }
@@ -190,14 +192,17 @@ func (h *copyHold) keep(t heldTree, last uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.findJournal(&t)
-	if n := len(h.trees); h.watch == nil || (n > 0 && h.trees[n-1].id == t.id) {
+	n := len(h.trees)
+	alreadyHeld := n > 0 && h.trees[n-1].id == t.id
+	switch {
+	case h.watch == nil || alreadyHeld:
 		if n > 0 {
 			h.trees[n-1].wanted = t.wanted
 		}
 		t.guard.end()
-	} else if t.guard.remapped.Load() { // h.remapped may have run already.
+	case t.guard.remapped.Load(): // h.remapped may have run already.
 		h.giveUp(1, mustRemap)
-	} else {
+	default:
 		h.trees = append(h.trees, t)
 	}
 	h.held.Store(int32(len(h.trees)))
@@ -214,7 +219,8 @@ func (h *copyHold) keep(t heldTree, last uint64) {
 // hold mu.
 func (h *copyHold) findJournal(t *heldTree) {
 	if h.latest.journal != nil && t.journal != h.latest.journal && t.root == h.latest.root {
-		t.journal, t.after = h.latest.journal, h.latest.after
+		t.journal = h.latest.journal
+		t.after = h.latest.after
 	}
 }
 
@@ -308,7 +314,8 @@ func (h *copyHold) beforeWrite() {
 func (h *copyHold) remapped(g *treeGuard) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.abandon(1+slices.IndexFunc(h.trees, func(t heldTree) bool { return t.guard == g }), mustRemap)
+	i := slices.IndexFunc(h.trees, func(t heldTree) bool { return t.guard == g }) // -1 if it is not held
+	h.abandon(i+1, mustRemap)
 }
 
 func (h *copyHold) abandonAll(why string) {
@@ -387,7 +394,8 @@ func (h *copyHold) moveTo(e *Engine, before *copyHold) {
 	h.owner.Store(e)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.counts.Begun, h.counts.GivenUp = h.counts.Begun+counts.Begun, h.counts.GivenUp+counts.GivenUp
+	h.counts.Begun += counts.Begun
+	h.counts.GivenUp += counts.GivenUp
 }
 
 // end releases everything. It is called before the handle is closed.
@@ -420,7 +428,8 @@ const adoptAdvice = "if the file was copied while the original was being written
 func (o copyOpening) scan(f io.ReaderAt, r journal.Range, id journal.ID, salt journal.Salt, checkpointed uint64) (*journal.Scanned, error) {
 	s, end, err := journal.ScanCopy(f, r, id, salt, checkpointed)
 	o.copyEnd = end
-	if err == nil && !o.e.opt.adoptCopy && (len(end.Beyond) > 0 || !end.Complete) {
+	mayLackRecords := len(end.Beyond) > 0 || !end.Complete
+	if err == nil && mayLackRecords && !o.e.opt.adoptCopy {
 		return nil, &journal.CorruptError{Reason: "it may lack records that were acknowledged when the file was copied", Checkpointed: checkpointed, Lost: s.Last() + 1}
 	}
 	return s, err
@@ -439,7 +448,8 @@ func (o copyOpening) check() error {
 	case len(what) > 0:
 		return fmt.Errorf("%w: the copy's content differs from what was written to the original: %v", engine.ErrCorrupt, what)
 	case r.Content.Damaged > 0 || r.DamagedHeads > 0 || r.CountersRebuilt:
-		return fmt.Errorf("%w: %s in the copy %s corrupt", engine.ErrCorrupt, plural.Count(max(1, r.Content.Damaged), "value"), plural.Pick(max(1, r.Content.Damaged), "is", "are"))
+		n := max(1, r.Content.Damaged)
+		return fmt.Errorf("%w: %s in the copy %s corrupt", engine.ErrCorrupt, plural.Count(n, "value"), plural.Pick(n, "is", "are"))
 	}
 	return nil
 }
@@ -447,7 +457,12 @@ func (o copyOpening) check() error {
 // describe fills in the report on the copy that was opened.
 func (o copyOpening) describe() error {
 	e := o.e
-	r := engine.CopyReport{Complete: o.copyEnd.Complete && !e.report.MetaDamaged, Pos: e.counts.last.Load(), Machines: e.counts.machines.Load(), Replayed: e.report.Replay.Records}
+	r := engine.CopyReport{
+		Complete: o.copyEnd.Complete && !e.report.MetaDamaged,
+		Pos:      e.counts.last.Load(),
+		Machines: e.counts.machines.Load(),
+		Replayed: e.report.Replay.Records,
+	}
 	if beyond := o.copyEnd.Beyond; len(beyond) > 0 {
 		var head format.GroupHeader
 		group, err := e.opt.keys.UnpackGroup(slices.Clone(beyond[len(beyond)-1].Payload), o.found.journal.head.Segment)
@@ -457,7 +472,8 @@ func (o copyOpening) describe() error {
 		if err != nil {
 			return fmt.Errorf("%w: %s: journal record: %w", engine.ErrCorrupt, e.path, err)
 		}
-		r.Beyond, r.BeyondPos = int64(len(beyond)), head.Pos
+		r.Beyond = int64(len(beyond))
+		r.BeyondPos = head.Pos
 	}
 	err := e.Query(context.Background(), engine.Query{Newest: true, Limit: 1}, func(rec engine.Record) error {
 		if t, ok := record.PeekTerms(rec.Bytes); ok {
@@ -475,7 +491,8 @@ func (o copyOpening) describe() error {
 // explain adds advice to an error from opening a corrupt copy.
 func (o copyOpening) explain(err error) error {
 	_, ofJournal := errors.AsType[*journal.CorruptError](err)
-	if (!o.e.opt.adoptCopy && (!o.found.copied || ofJournal)) || !errors.Is(err, engine.ErrCorrupt) {
+	blameCopying := o.e.opt.adoptCopy || (o.found.copied && !ofJournal)
+	if !blameCopying || !errors.Is(err, engine.ErrCorrupt) {
 		return err
 	}
 	return fmt.Errorf("%w (the file is a copy, and is inconsistent because the original changed while it was being copied; copy the original again, with `savepoint backup` if it is in use)", err)

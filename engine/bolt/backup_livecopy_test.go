@@ -46,7 +46,8 @@ func recordFile(t *testing.T, rng *rand.Rand) *writtenFile {
 			seqs[pair]++
 			require.NoError(t, withoutWrites(e, func() error {
 				b, err := os.ReadFile(path)
-				r.files, r.acked = append(r.files, b), append(r.acked, seqs)
+				r.files = append(r.files, b)
+				r.acked = append(r.acked, seqs)
 				return err
 			}))
 		}
@@ -59,17 +60,21 @@ func recordFile(t *testing.T, rng *rand.Rand) *writtenFile {
 // come from the same or a later state; otherwise from any later state. Between two states only some
 // of the pages are new, and the meta pages come last, as bbolt writes them.
 func (w *writtenFile) copied(rng *rand.Rand, first int, inOrder bool) (file []byte) {
-	at, upTo, pause := first, 0, 1+rng.IntN(100)
+	at := first
+	upTo := 0
+	pause := 1 + rng.IntN(100)
 	last := min(len(w.files)-1, first+rng.IntN(30))
 	for id := 0; ; id++ {
 		switch {
 		case !inOrder:
-			at, upTo = first+rng.IntN(last-first+1), 0
+			at = first + rng.IntN(last-first+1)
+			upTo = 0
 		case rng.IntN(pause) > 0:
 		case upTo == 0 && at < last:
 			upTo = 2 + rng.IntN(len(w.files[at])/recordedPage)
 		case upTo > 0:
-			at, upTo = at+1, 0
+			at = at + 1
+			upTo = 0
 		}
 		from := w.files[at]
 		if id >= 2 && id < upTo {
@@ -97,7 +102,9 @@ func TestAdoptCopy_Rebuilt(t *testing.T) {
 		if n%500 == 0 {
 			r = recordFile(t, rng)
 		}
-		first, inOrder, adopt := rng.IntN(len(r.files)), n%4 > 0, n%3 > 0
+		first := rng.IntN(len(r.files))
+		inOrder := n%4 > 0
+		adopt := n%3 > 0
 		require.NoError(t, os.WriteFile(path, r.copied(rng, first, inOrder), 0o600))
 		results[judgeRebuilt(t, r, path, first, adopt)]++
 		require.False(t, t.Failed(), "seed %d, copy %d, from commit %d on, in order: %v, adopted: %v", seed, n, first, inOrder, adopt)
@@ -126,7 +133,8 @@ func TestOpen_CopyForOriginal(t *testing.T) {
 			seq = busy(t, e, seq, 1+rng.IntN(6))
 			b, err := os.ReadFile(path)
 			require.NoError(t, err)
-			files, acked = append(files, b), append(acked, seq)
+			files = append(files, b)
+			acked = append(acked, seq)
 		}
 		killBolt(e)
 	}
@@ -134,7 +142,8 @@ func TestOpen_CopyForOriginal(t *testing.T) {
 	results := map[string]int{}
 	for n := range long.N(t, 120, 20_000) {
 		first := rng.IntN(len(files))
-		file, whole := files[first], n%4 == 0
+		file := files[first]
+		whole := n%4 == 0
 		if !whole {
 			cut := recordedPage * (2 + rng.IntN(len(file)/recordedPage-2))
 			file = slices.Concat(file[:cut], files[first+rng.IntN(len(files)-first)][cut:])

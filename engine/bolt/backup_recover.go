@@ -41,7 +41,8 @@ func (b *backup) recover(ctx context.Context) error {
 	} else {
 		err = b.fillJournal(ctx, c, c.file, zeros{})
 	}
-	b.report.Pos, b.report.Machines = c.counters.pos, int64(c.counters.machines)
+	b.report.Pos = c.counters.pos
+	b.report.Machines = int64(c.counters.machines)
 	return errors.Join(err, c.Close())
 }
 

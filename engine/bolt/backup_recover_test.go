@@ -69,9 +69,11 @@ func TestBackup_NotClosed(t *testing.T) {
 // checkpoint.
 func TestBackup_KilledInCheckpoint(t *testing.T) {
 	const machines = 3
-	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
+	path := filepath.Join(t.TempDir(), "test.db")
+	seen := &commits{n: -1}
 	o := journalConfigs["Small"]
-	o.partMachines, o.seams.commit = 1, seen.of(t, path)
+	o.partMachines = 1
+	o.seams.commit = seen.of(t, path)
 	e := openAt(t, path, o)
 	for i := range machines {
 		commitBolt(t, e, writeOf(fmt.Sprint("m", i), 0, 2, 1, 2))

@@ -44,7 +44,8 @@ func readBackup(f *os.File) (old madeBackup, err error) {
 	if err != nil || parseFileMark(top.mark) != markBackup {
 		return old, errNoBackup
 	}
-	old.id, old.made = id.id, id.made
+	old.id = id.id
+	old.made = id.made
 	old.timeline.Last = engine.MaxSeq // assumed if the last position cannot be read
 	pages, err := pagecheck.New(f, info.Size(), &metas)
 	if err == nil {
@@ -166,7 +167,8 @@ func (b *backup) mayKeep(old *madeBackup) error {
 	}
 	defer f.Close()
 	before, err := readBackup(f)
-	if err == nil && before.id == old.id && before.made == old.made && hasAll(&old.timeline, &before.timeline) {
+	sameDatabase := err == nil && before.id == old.id && before.made == old.made
+	if sameDatabase && hasAll(&old.timeline, &before.timeline) {
 		return nil
 	}
 	return fmt.Errorf("the existing backup contains records that the database lacks, so it must be kept under another name, but an earlier backup is already kept at %s: move one of the two backups, or choose another path", b.kept)
@@ -253,8 +255,11 @@ func removeOldBackups(dir, base string) {
 		if err != nil {
 			continue
 		}
-		if info, err := f.Stat(); err == nil && time.Since(info.ModTime()) > time.Hour && lockFile(f, true) == nil {
-			os.Remove(name)
+		info, err := f.Stat()
+		if err == nil && time.Since(info.ModTime()) > time.Hour {
+			if err := lockFile(f, true); err == nil {
+				os.Remove(name)
+			}
 		}
 		f.Close()
 	}

@@ -44,9 +44,12 @@ func begins(all, with []uint64) bool {
 // in the one that was kept. A backup with no unique records is simply replaced, as in a nightly
 // job.
 func TestBackup_LosesNothing(t *testing.T) {
-	rng, dir := rand.New(rand.NewPCG(long.Seed(t), 0)), t.TempDir()
-	path, target := filepath.Join(dir, "game.db"), filepath.Join(dir, "backup.db")
-	kept, record := target+keptSuffix, uint64(0)
+	rng := rand.New(rand.NewPCG(long.Seed(t), 0))
+	dir := t.TempDir()
+	path := filepath.Join(dir, "game.db")
+	target := filepath.Join(dir, "backup.db")
+	kept := target + keptSuffix
+	record := uint64(0)
 	play := func(records int) {
 		e, err := openWith(path, config{readOnly: records < 0})
 		require.NoError(t, err)
@@ -65,7 +68,9 @@ func TestBackup_LosesNothing(t *testing.T) {
 		}
 		rep, err := e.Backup(t.Context(), target, engine.BackupOptions{})
 		require.NoError(t, e.Close())
-		mine, now, keptNow := numbersIn(t, path), numbersIn(t, target), numbersIn(t, kept)
+		mine := numbersIn(t, path)
+		now := numbersIn(t, target)
+		keptNow := numbersIn(t, kept)
 		switch {
 		case full && errors.Is(err, syscall.ENOSPC):
 			require.Equal(t, before, now)

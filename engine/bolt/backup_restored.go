@@ -62,7 +62,8 @@ func markRestored(path string, opening, change uint64, taken time.Time) error {
 		// Retry, because a child process that is being started holds the previous Open's lock until
 		// it calls exec.
 		err := lockFile(f, true)
-		for deadline := time.Now().Add(restoredLockWait); errors.Is(err, engine.ErrLocked) && time.Now().Before(deadline); {
+		deadline := time.Now().Add(restoredLockWait)
+		for errors.Is(err, engine.ErrLocked) && time.Now().Before(deadline) {
 			time.Sleep(lockPause)
 			err = lockFile(f, true)
 		}

@@ -14,7 +14,8 @@ import (
 func TestMarkRestored(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	original, path := filepath.Join(dir, "game.db"), filepath.Join(dir, "copy.db")
+	original := filepath.Join(dir, "game.db")
+	path := filepath.Join(dir, "copy.db")
 	e, err := openWith(original, config{})
 	require.NoError(t, err)
 	_, err = e.Backup(t.Context(), path, engine.BackupOptions{})

@@ -69,7 +69,8 @@ func (b *backup) stream(ctx context.Context) error {
 // order to mark the image as a backup. It also arranges for w to save the pages that later
 // transactions free.
 func (img *image) begin(ctx context.Context, w *writtenPages) error {
-	b, e := img.b, img.b.e
+	b := img.b
+	e := b.e
 	resume, err := b.storeAll(ctx)
 	if err != nil {
 		return err
@@ -91,10 +92,12 @@ func (img *image) begin(ctx context.Context, w *writtenPages) error {
 		}
 		b.size = e.handle.pageSize()
 		b.buf = make([]byte, max(backupChunk, b.size))
-		img.pages, img.read = w.pages.Now(), e.file.ReadAt
+		img.pages = w.pages.Now()
+		img.read = e.file.ReadAt
 		img.saved = make([]atomic.Uint64, img.pages.End/64+1)
 		img.saved[0].Store(0b11) // the meta pages
-		w.after, e.vacuums.written = func() { img.saveFreed(w) }, w
+		w.after = func() { img.saveFreed(w) }
+		e.vacuums.written = w
 		return errors.Join(img.overlay.Truncate(tx.size()), b.putMetas(meta), img.save(top.Reached()))
 	})
 }
@@ -123,7 +126,8 @@ func (img *image) save(ids iter.Seq[uint64]) error {
 		if first == end {
 			return nil
 		}
-		run, at := b.buf[:int64(end-first)*b.size], int64(first)*b.size
+		run := b.buf[:int64(end-first)*b.size]
+		at := int64(first) * b.size
 		if _, err := b.e.file.ReadAt(run, at); err != nil {
 			return fmt.Errorf("read %s at offset %d: %w", b.e.path, at, err)
 		}
@@ -139,7 +143,8 @@ func (img *image) save(ids iter.Seq[uint64]) error {
 		if img.inOverlay(id) {
 			continue
 		}
-		if id != end || int64(end-first+1)*b.size > int64(len(b.buf)) {
+		bufferFull := int64(end-first+1)*b.size > int64(len(b.buf))
+		if id != end || bufferFull {
 			if err := flush(); err != nil {
 				return err
 			}
@@ -152,8 +157,11 @@ func (img *image) save(ids iter.Seq[uint64]) error {
 
 // inOverlay reports whether a page has to be read from the overlay.
 func (img *image) inOverlay(id uint64) bool {
-	return img.pages.Free(id) || img.saved[id/64].Load()&(1<<(id%64)) != 0 || img.b.inRing(id)
+	return img.pages.Free(id) || img.isSaved(id) || img.b.inRing(id)
 }
+
+// isSaved reports whether a page, which must be before img.pages.End, was copied to the overlay.
+func (img *image) isSaved(id uint64) bool { return img.saved[id/64].Load()&(1<<(id%64)) != 0 }
 
 // run reports whether the byte at offset at must be read from the overlay rather than from the
 // database file. length is the number of consecutive bytes, up to n, that come from the same file.
@@ -209,8 +217,10 @@ func (img *image) readFile(p []byte, at int64) error {
 
 // writeTo writes the image to w, no faster than the backup's rate.
 func (img *image) writeTo(ctx context.Context, w io.Writer) error {
-	buf, began := make([]byte, backupChunk), time.Now()
-	for at, size := int64(0), img.b.report.Bytes; at < size; {
+	buf := make([]byte, backupChunk)
+	began := time.Now()
+	size := img.b.report.Bytes
+	for at := int64(0); at < size; {
 		chunk := buf[:min(backupChunk, size-at)]
 		if _, err := img.ReadAt(chunk, at); err != nil {
 			return err
@@ -269,10 +279,13 @@ func (img *image) checkPages(ctx context.Context, metas *pagecheck.Metas) (*cont
 		return nil, err
 	}
 	for longest := backupChunk; ; longest *= 8 {
-		content, complete := newContentPass(), true
+		content := newContentPass()
+		complete := true
 		pages.ReadUpTo(longest)
 		err := pages.Whole(func(bucket string, key, value []byte) {
-			complete = complete && (value != nil || content.checks[bucket] == nil)
+			if value == nil && content.checks[bucket] != nil { // too long, and covered by a checksum
+				complete = false
+			}
 			content.see(bucket, key, value)
 		})
 		if err != nil || complete {

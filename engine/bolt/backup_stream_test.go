@@ -209,7 +209,8 @@ func TestBackupStream_OverwrittenDuringRead(t *testing.T) {
 	overlay, err := os.Create(filepath.Join(t.TempDir(), "overlay"))
 	require.NoError(t, err)
 	defer overlay.Close()
-	m, w := &image{b: &backup{e: e, file: overlay}, overlay: overlay}, &writtenPages{e: e}
+	m := &image{b: &backup{e: e, file: overlay}, overlay: overlay}
+	w := &writtenPages{e: e}
 	require.NoError(t, m.begin(t.Context(), w))
 	defer w.end()
 	want := make([]byte, int64(m.pages.End)*m.b.size)
@@ -218,7 +219,8 @@ func TestBackupStream_OverwrittenDuringRead(t *testing.T) {
 	overwritten := false
 	m.read = func(p []byte, at int64) (int, error) {
 		if len(p) > len(want)/4 {
-			m.read, overwritten = e.file.ReadAt, true
+			m.read = e.file.ReadAt
+			overwritten = true
 			replaceStreamed(t, e)
 		}
 		return e.file.ReadAt(p, at)
@@ -318,7 +320,8 @@ func TestBackupStream_Corrupt(t *testing.T) {
 // TestBackupStream_LongValue backs up values that are longer than the buffers.
 func TestBackupStream_LongValue(t *testing.T) {
 	t.Parallel()
-	path, value := sampleFile(t), bytes.Repeat([]byte("long"), backupChunk/2)
+	path := sampleFile(t)
+	value := bytes.Repeat([]byte("long"), backupChunk/2)
 	change(t, path, func(tx *bbolt.Tx) error {
 		return errors.Join(tx.Bucket(bucketMeta).Put([]byte("long"), value), tx.Bucket(bucketSnapshots).Put([]byte("long"), value))
 	})

@@ -84,19 +84,31 @@ func subscribe(o *opening) error {
 	if err != nil {
 		return err
 	}
-	origin := engine.Origin{Store: o.found.identity.id, Before: o.last.id, LSN: o.last.checkpointed, Repeated: uint64(len(o.entries)), Pos: o.found.counters.pos,
-		History: &engine.History{Eras: slices.Clone(e.counts.eras), Last: e.counters.pos}, Made: o.found.identity.public(nil).Made, Logged: e.changes.logged}
+	origin := engine.Origin{
+		Store:    o.found.identity.id,
+		Before:   o.last.id,
+		LSN:      o.last.checkpointed,
+		Repeated: uint64(len(o.entries)),
+		Pos:      o.found.counters.pos,
+		History:  &engine.History{Eras: slices.Clone(e.counts.eras), Last: e.counters.pos},
+		Made:     o.found.identity.public(nil).Made,
+		Logged:   e.changes.logged,
+	}
 	if n := len(e.counts.eras); n > 0 {
 		origin.Opening = e.counts.eras[n-1].ID
 	}
-	if o.last.copied && !(o.last.journal && e.changes.logged) { // No LSN shows what the copy lacks.
+	bothJournaled := o.last.journal && e.changes.logged
+	if o.last.copied && !bothJournaled { // No LSN shows what the copy lacks.
 		origin.Before = 0
 	}
 	if from := o.last.restored; from.change > 0 {
-		origin.Before, origin.Restored = from.opening, from.change
+		origin.Before = from.opening
+		origin.Restored = from.change
 	}
-	if o.last.repaired || e.opt.adoptCopy || e.report.MetaDamaged || len(state) > maxChange {
-		origin.Before, origin.Restored = 0, 0
+	mayHaveDiverged := o.last.repaired || e.opt.adoptCopy || e.report.MetaDamaged
+	if mayHaveDiverged || len(state) > maxChange {
+		origin.Before = 0
+		origin.Restored = 0
 	}
 	e.changes.to.Opened(origin)
 	var r journalRecord
@@ -167,7 +179,8 @@ func (s *changeStream) note(pos uint64, name string, stored []byte) {
 func (s *changeStream) pass(lsn uint64, c engine.Change) {
 	s.mu.Lock()
 	s.number++
-	s.lsn, c.Number = lsn, s.number
+	s.lsn = lsn
+	c.Number = s.number
 	s.mu.Unlock()
 	c.Time = time.Now()
 	if s.logged {
@@ -224,7 +237,9 @@ func cutStoredValue(b []byte) (v storedValue, rest []byte, err error) {
 		if k <= 0 || n > uint64(len(b)-k) {
 			return v, nil, errValues
 		}
-		*part, b = b[k:k+int(n)], b[k+int(n):]
+		end := k + int(n)
+		*part = b[k:end]
+		b = b[end:]
 	}
 	return v, b, nil
 }

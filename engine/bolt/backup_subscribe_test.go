@@ -32,7 +32,8 @@ func (s *stalledSubscriber) Committed(c engine.Change) {
 // the time that Backup returns.
 func TestBackup_AwaitsSubscriber(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, s := t.TempDir(), &stalledSubscriber{}
+		dir := t.TempDir()
+		s := &stalledSubscriber{}
 		e := openAt(t, filepath.Join(dir, "game.db"), config{journalBytes: 64 << 10, subscriber: s})
 		require.NotNil(t, e.journal)
 		stalled := s.received.Load() + 1

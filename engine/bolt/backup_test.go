@@ -190,11 +190,18 @@ func TestBackup_Faults(t *testing.T) {
 	for _, forever := range []bool{false, true} {
 		dir := t.TempDir()
 		var mu sync.Mutex
-		fails, calls := -1, 0
+		fails := -1
+		calls := 0
 		fault := func() error {
 			mu.Lock()
 			defer mu.Unlock()
-			if calls++; fails >= 0 && (calls-1 == fails || (forever && calls > fails)) {
+			call := calls
+			calls++
+			if fails < 0 {
+				return nil
+			}
+			keepsFailing := forever && call > fails
+			if call == fails || keepsFailing {
 				return syscall.ENOSPC
 			}
 			return nil
@@ -229,7 +236,8 @@ func TestBackup_Faults(t *testing.T) {
 		}
 		for n := uint64(0); ; n++ {
 			commitBolt(t, e, engine.Write{Machine: "a", Expect: n, Seq: n + 1, Events: []engine.Event{{Bytes: []byte("one")}}})
-			fails, calls = int(n), 0
+			fails = int(n)
+			calls = 0
 			_, err = e.Backup(t.Context(), target, engine.BackupOptions{})
 			fails = -1
 			if err == nil {

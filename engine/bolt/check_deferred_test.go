@@ -22,7 +22,9 @@ var deferredModes = map[string]config{"direct": deferred(0), "journal": deferred
 
 func deferred(journalBytes int64) config {
 	c := asLarge
-	c.journalBytes, c.resumeBytes, c.changeSlack = journalBytes, 1, time.Hour
+	c.journalBytes = journalBytes
+	c.resumeBytes = 1
+	c.changeSlack = time.Hour
 	c.seams.bootID = func() uint64 { return 7 }
 	return c
 }
@@ -89,7 +91,8 @@ func pagesProven(e *Engine) (n int) {
 // rollBackHead makes the head of a machine one event older, as a lost write of its page would.
 func rollBackHead(machine string) func(tx *bbolt.Tx) error {
 	return func(tx *bbolt.Tx) error {
-		b, key := tx.Bucket(bucketMachines), []byte(machine)
+		b := tx.Bucket(bucketMachines)
+		key := []byte(machine)
 		h, err := parseHead(b.Get(key), key, 1<<20)
 		h.seq--
 		return errors.Join(err, b.Put(key, h.append(nil, key, new([headPartLen]byte), nil)))
@@ -282,20 +285,26 @@ func TestScrub_ComparesAcrossRestarts(t *testing.T) {
 				enough := errors.New("enough")
 				var total engine.CheckReport
 				from := ""
-				for run := 0; len(total.Differs) == 0 && (run == 0 || from != ""); run++ {
+				for run := 0; len(total.Differs) == 0; run++ {
+					if finished := run > 0 && from == ""; finished {
+						break
+					}
 					require.Less(t, run, 100, "the scrub makes no progress")
 					e := openCorrupt(t, path, c)
 					write := func(i int) { require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(i), 3, 1, 4)))) }
 					write(20 + run)
 					rounds := 0
 					rep, err := e.Scrub(t.Context(), engine.Pass{From: from, Found: func(d *engine.Damage, _ []byte) { t.Error(d) }, Rest: func(place string, _ int64) error {
-						if from, rounds = place, rounds+1; rounds == 5 {
+						from = place
+						rounds++
+						if rounds == 5 {
 							return enough
 						}
 						return nil
 					}})
 					require.True(t, err == nil || errors.Is(err, enough), err)
-					total.Entries, total.Differs = total.Entries+rep.Entries, append(total.Differs, rep.Differs...)
+					total.Entries += rep.Entries
+					total.Differs = append(total.Differs, rep.Differs...)
 					require.NoError(t, e.SetNote(t.Context(), "place", []byte(from)))
 					write(machines - 1 - run)
 					if run%2 == 0 || !defersAfterKill() {
@@ -338,9 +347,11 @@ func TestScrub_ProgressAfterOlderWriter(t *testing.T) {
 	c := deferred(0)
 	path := crowdedFile(t, 1500, c)
 	e := openAt(t, path, c)
-	from, enough := "", errors.New("enough")
+	from := ""
+	enough := errors.New("enough")
 	_, err := e.Scrub(t.Context(), engine.Pass{Rest: func(place string, _ int64) error {
-		if from = place; len(place) > len("machines/") {
+		from = place
+		if len(place) > len("machines/") {
 			return enough
 		}
 		return nil
@@ -356,12 +367,15 @@ func TestScrub_ReadsEachPageOnce(t *testing.T) {
 	const block = 4096 // the unit of reading; the unused end of a larger page is skipped
 	c := deferred(0)
 	path := crowdedFile(t, 20_000, c)
-	size, read := pageSizeAt(t, path), 0
-	blocks, pages := map[int64]bool{}, map[int64]bool{}
+	size := pageSizeAt(t, path)
+	read := 0
+	blocks := map[int64]bool{}
+	pages := map[int64]bool{}
 	c.seams.readPage = func(r io.ReaderAt, b []byte, at int64) (int, error) {
 		read += len(b)
 		for i := at / block * block; i < at+int64(len(b)); i += block {
-			blocks[i], pages[i/size] = true, true
+			blocks[i] = true
+			pages[i/size] = true
 		}
 		return r.ReadAt(b, at)
 	}

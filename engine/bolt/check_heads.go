@@ -228,5 +228,6 @@ func hasItemsAfter(tx *txn, h *storedHead, limit int) bool {
 	}
 	r := blockReader{limit: limit}
 	block, err := r.read(tx, h.number, first)
-	return first > h.seq || (err == nil && block.Last > h.seq)
+	endsAfterHead := err == nil && block.Last > h.seq
+	return first > h.seq || endsAfterHead
 }

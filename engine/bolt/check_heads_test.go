@@ -19,10 +19,12 @@ import (
 // called. It must run in a synctest bubble.
 func openComparing(t *testing.T, path string, c config) (e *Engine, proceed func()) {
 	t.Helper()
-	held, rounds := make(chan struct{}), 0
+	held := make(chan struct{})
+	rounds := 0
 	c.readBytes = 8 << 10
 	c.seams.compareHeads = func(ctx context.Context) {
-		if rounds++; rounds == 2 {
+		rounds++
+		if rounds == 2 {
 			select {
 			case <-held:
 			case <-ctx.Done():
@@ -103,7 +105,8 @@ func TestHeadComparison_DuringCheckpoint(t *testing.T) {
 		c := deferredModes["journal"]
 		path := crowdedFile(t, 500, c)
 		between := func() {}
-		c.partMachines, c.seams.commit = 1, func(tx *txn) error { defer between(); return tx.commit() }
+		c.partMachines = 1
+		c.seams.commit = func(tx *txn) error { defer between(); return tx.commit() }
 		e, _ := openComparing(t, path, c)
 		for i := range 3 {
 			require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(i), 3, 1))))
@@ -193,9 +196,11 @@ func TestHeadComparison_AcceptedLoss(t *testing.T) {
 // A machine whose key has a flipped bit is not created again, and the next Open repairs the key.
 func TestHeadComparison_CorruptKey(t *testing.T) {
 	eachDeferredMode(t, "create", func(t *testing.T, c config) {
-		path, machine := crowdedFile(t, 500, c), machineName(499)
+		path := crowdedFile(t, 500, c)
+		machine := machineName(499)
 		changeSummed(t, path, func(tx *bbolt.Tx) error {
-			b, flipped := tx.Bucket(bucketMachines), []byte(machine)
+			b := tx.Bucket(bucketMachines)
+			flipped := []byte(machine)
 			flipped[len(flipped)-1] |= 0x40
 			return errors.Join(b.Put(flipped, bytes.Clone(b.Get([]byte(machine)))), b.Delete([]byte(machine)))
 		})

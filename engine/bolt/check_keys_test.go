@@ -28,7 +28,8 @@ func keyBits(t testing.TB, path string) (bits []storedBit) {
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
 	add := func(bucket string, key, rest []byte) {
-		whole, found := append(bytes.Clone(key), rest...), 0
+		whole := append(bytes.Clone(key), rest...)
+		found := 0
 		for at := 0; ; at++ {
 			i := bytes.Index(raw[at:], whole)
 			if i < 0 {
@@ -93,7 +94,8 @@ func TestKeys_Mended(t *testing.T) {
 	})
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	bad, repairedKeys := t.TempDir()+"/bad.db", 0
+	bad := t.TempDir() + "/bad.db"
+	repairedKeys := 0
 	for i := 0; i < long.N(t, 30, 3000) || (repairedKeys == 0 && i < 3000); i++ { // the file differs between runs, and few of its bits can be repaired
 		b := bits[rng.IntN(len(bits))]
 		changed := bytes.Clone(raw)

@@ -58,7 +58,8 @@ func recordRun(t *testing.T, seed uint64, commits int) *recordedRun {
 				if out[i].Err != nil {
 					continue
 				}
-				if seqs[w.Machine] = w.Seq; w.Purge {
+				seqs[w.Machine] = w.Seq
+				if w.Purge {
 					delete(seqs, w.Machine)
 				}
 			}
@@ -115,7 +116,9 @@ func (r *recordedRun) add(t *testing.T, e *Engine) {
 			}
 		}
 	}
-	r.files, r.facts, r.writes = append(r.files, file), append(r.facts, f), append(r.writes, wrote)
+	r.files = append(r.files, file)
+	r.facts = append(r.facts, f)
+	r.writes = append(r.writes, wrote)
 }
 
 // pageOf returns a page of a file, empty if the file was shorter.
@@ -159,20 +162,24 @@ var misplaced = map[string]func(r *recordedRun, rng *rand.Rand, n int) (file []b
 	},
 	"misdirected write": func(r *recordedRun, rng *rand.Rand, n int) ([]byte, int) {
 		file := bytes.Clone(r.files[n])
-		id, other := pick(rng, r.writes[n]), 2+rng.IntN(len(file)/recordedPage-2)
+		id := pick(rng, r.writes[n])
+		other := 2 + rng.IntN(len(file)/recordedPage-2)
 		put(file, other, pageOf(file, id), rng.IntN(4) > 0)
 		put(file, id, pageOf(r.files[n-1], id), false)
 		return file, n
 	},
 	"swapped pages": func(r *recordedRun, rng *rand.Rand, n int) ([]byte, int) {
-		file, numbered := bytes.Clone(r.files[n]), rng.IntN(4) > 0
-		a, b := 2+rng.IntN(len(file)/recordedPage-2), 2+rng.IntN(len(file)/recordedPage-2)
+		file := bytes.Clone(r.files[n])
+		numbered := rng.IntN(4) > 0
+		a := 2 + rng.IntN(len(file)/recordedPage-2)
+		b := 2 + rng.IntN(len(file)/recordedPage-2)
 		put(file, a, pageOf(r.files[n], b), numbered)
 		put(file, b, pageOf(r.files[n], a), numbered)
 		return file, n
 	},
 	"copied page": func(r *recordedRun, rng *rand.Rand, n int) ([]byte, int) {
-		file, source := bytes.Clone(r.files[n]), r.files[rng.IntN(n+1)]
+		file := bytes.Clone(r.files[n])
+		source := r.files[rng.IntN(n+1)]
 		put(file, 2+rng.IntN(len(file)/recordedPage-2), pageOf(source, 2+rng.IntN(len(source)/recordedPage-2)), true)
 		return file, n
 	},
@@ -255,7 +262,8 @@ func TestMisplaced_Copies(t *testing.T) {
 	const inOrder, inAnyOrder = "copy under load, front to back", "copy under load, in any order"
 	told, right := map[string]int{}, map[string]int{}
 	for seed := range long.Seeds(t, long.N(t, 1, 100)) {
-		rng, run := rand.New(rand.NewPCG(seed, 3)), recordMoves(t, seed, int64(seed%2)*128<<10)
+		rng := rand.New(rand.NewPCG(seed, 3))
+		run := recordMoves(t, seed, int64(seed%2)*128<<10)
 		for i := range long.N(t, 80, 200) {
 			kind := inAnyOrder
 			if i%4 == 0 {
@@ -290,7 +298,9 @@ func says(t *testing.T, path string, o config, run *recordedRun, from, to int) b
 	}
 	defer e.Close()
 	have, reported := factsOf(e, featureNotes...)
-	if len(append(reported, openReported(e.report)...)) > 0 || (e.report.Copy != nil && !e.report.Copy.Complete) {
+	reported = append(reported, openReported(e.report)...)
+	incompleteCopy := e.report.Copy != nil && !e.report.Copy.Complete
+	if len(reported) > 0 || incompleteCopy {
 		return false
 	}
 	if !run.had(have, from, to) {
@@ -314,7 +324,8 @@ func (r *recordedRun) had(f facts, from, to int) bool {
 				ofNotes++
 			}
 		}
-		records, notes = records || ofNotes == len(differ), notes || ofNotes == 0
+		records = records || ofNotes == len(differ)
+		notes = notes || ofNotes == 0
 	}
 	return r.journal && records && notes
 }
@@ -325,7 +336,8 @@ func (r *recordedRun) had(f facts, from, to int) bool {
 func TestMisplaced_EndedBeforeTheMetaPage(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
-	path, every := t.TempDir()+"/ended.db", 1
+	path := t.TempDir() + "/ended.db"
+	every := 1
 	if long.Quick() {
 		every = 3
 	}

@@ -50,8 +50,10 @@ func (v *validPages) Add(id uint64) { v.bits[id/64].Or(1 << (id % 64)) }
 // key's leaf, and that leaf's neighbors. It does nothing if key is in the leaf that it checked
 // last. It panics with an *unproven if a page is corrupt.
 func (p *proof) around(t *tree, key []byte) {
-	if l := t.proven; l != nil && bytes.Compare(key, l.Lo) >= 0 && (l.Hi == nil || bytes.Compare(key, l.Hi) < 0) {
-		return
+	if l := t.proven; l != nil && bytes.Compare(key, l.Lo) >= 0 {
+		if l.Hi == nil || bytes.Compare(key, l.Hi) < 0 { // key is in the leaf that was checked last
+			return
+		}
 	}
 	root := t.root()
 	if root == 0 { // The bucket is inline, in a page that Open has checked.
@@ -59,7 +61,8 @@ func (p *proof) around(t *tree, key []byte) {
 	}
 	prover := provers.Get().(*pagecheck.Prover)
 	defer provers.Put(prover)
-	prover.File, prover.Map = p.file.pages(t.tx), t.tx.mapped()
+	prover.File = p.file.pages(t.tx)
+	prover.Map = t.tx.mapped()
 	prover.Branches = p.branches
 	prover.Leaves = p.leaves
 	prover.Intact = intact
@@ -96,7 +99,8 @@ func proved(tx *txn, fn func(tx *txn) error) (err error) {
 			if !ok {
 				panic(v)
 			}
-			tx.unsound, err = true, u.err
+			tx.unsound = true
+			err = u.err
 		}
 	}()
 	return fn(tx)

@@ -113,7 +113,8 @@ func TestProof_Overflow(t *testing.T) {
 	long := payloadsOf(100, 10)
 	long[1] = bytes.Repeat([]byte{'x'}, 1500)
 	t.Run("start of a longer leaf", func(t *testing.T) {
-		f, other := newLeafFile(t, payloadsOf(100, 10)), newLeafFile(t, long)
+		f := newLeafFile(t, payloadsOf(100, 10))
+		other := newLeafFile(t, long)
 		require.Equal(t, 1, other.overflow(other.children[0]))
 		require.Equal(t, f.children[0]+1, f.children[1])
 		copy(f.page(f.children[0])[8:], other.page(other.children[0])[8:])
@@ -151,7 +152,9 @@ func TestCursor_MisplacedLeaf(t *testing.T) {
 	down := func(b *tree) error {
 		l := &loader{e: &Engine{opt: config{readBytes: 64 << 10}}, number: 1, to: 100}
 		for range 101 {
-			if l.buf, l.values = nil, nil; !l.readDown(b) {
+			l.buf = nil
+			l.values = nil
+			if !l.readDown(b) {
 				return nil
 			}
 		}
@@ -160,7 +163,8 @@ func TestCursor_MisplacedLeaf(t *testing.T) {
 	resumed := func(b *tree) error {
 		var c bucketCheck
 		for range 101 {
-			if c.round(b, 1); c.all {
+			c.round(b, 1)
+			if c.all {
 				return nil
 			}
 		}

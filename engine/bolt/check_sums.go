@@ -67,7 +67,9 @@ func (cc *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine
 					return fmt.Errorf("%w: %w: open the file for writing", engine.ErrUnsupported, err)
 				}
 				t := tx.summed()[i]
-				c.number, name, want = t.number, string(t.name), tx.sums.of[t.number]
+				c.number = t.number
+				name = string(t.name)
+				want = tx.sums.of[t.number]
 				err := c.part(e, tx, t)
 				cc.current = &c
 				if c.all {
@@ -228,11 +230,16 @@ func (c *bucketCheck) differs(want bucketSum) bool {
 	if c.found == want {
 		return false
 	}
-	lacking, together := want.sum-c.found.sum, uint64(0)
+	if c.found.entries != want.entries {
+		return true
+	}
+	lacking := want.sum - c.found.sum
+	var together uint64
 	for _, by := range c.repairedKeys {
 		together += by
 	}
-	return c.found.entries != want.entries || (together != lacking && !slices.Contains(c.repairedKeys, lacking))
+	dueToCorruptEntries := together == lacking || slices.Contains(c.repairedKeys, lacking)
+	return !dueToCorruptEntries
 }
 
 // addTo adds the results for the named bucket to r.
@@ -265,7 +272,8 @@ func newContentPass() *contentPass {
 // see is a [pagecheck.Visit] that adds an entry to the check of its bucket.
 func (p *contentPass) see(bucket string, key, value []byte) {
 	if bucket != p.bucket {
-		p.bucket, p.current = bucket, p.checks[bucket]
+		p.bucket = bucket
+		p.current = p.checks[bucket]
 	}
 	switch {
 	case p.current == nil:

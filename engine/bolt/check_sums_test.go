@@ -60,7 +60,8 @@ func TestContent_StalePages(t *testing.T) {
 	page := pageSizeIn(after)
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	told, harmless := 0, 0
+	told := 0
+	harmless := 0
 	path := filepath.Join(t.TempDir(), "bad.db")
 	try := func(what string, b []byte) {
 		require.NoError(t, os.WriteFile(path, b, 0o600))
@@ -163,7 +164,8 @@ func TestContent_CheckWhileWriting(t *testing.T) {
 					w := writeOf(m, seqs[m], 3, seqs[m]+3)
 					seqs[m] += 3
 					if i%40 == 39 {
-						w, seqs[m] = engine.Write{Machine: m, Expect: seqs[m] - 3, Purge: true}, 0
+						w = engine.Write{Machine: m, Expect: seqs[m] - 3, Purge: true}
+						seqs[m] = 0
 					}
 					if err := commitSteps(e, stepOf(w)); err != nil {
 						t.Error(err)

@@ -79,7 +79,8 @@ func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
 // Commit implements [engine.Engine]. It stores the steps as [Engine.Commit] does, with the machine
 // IDs encrypted. The errors in out contain the plaintext IDs.
 func (h *HiddenIDs) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
-	h.steps, h.writes = h.steps[:0], h.writes[:0]
+	h.steps = h.steps[:0]
+	h.writes = h.writes[:0]
 	for i := range steps {
 		h.writes = append(h.writes, steps[i].Writes...)
 	}
@@ -87,7 +88,8 @@ func (h *HiddenIDs) Commit(ctx context.Context, steps []engine.Step, out []engin
 	for i := range steps {
 		n := len(steps[i].Writes)
 		h.steps = append(h.steps, steps[i])
-		h.steps[i].Writes, rest = rest[:n:n], rest[n:]
+		h.steps[i].Writes = rest[:n:n]
+		rest = rest[n:]
 	}
 	for i := range h.writes {
 		if w := &h.writes[i]; w.Machine != "" {
@@ -118,7 +120,9 @@ func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRa
 // must be empty, or be the part of a key that encodes the kind; it cannot include any part of an
 // ID.
 func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
-	if kind, id := split(prefix); prefix != "" && (kind != prefix || id != "") {
+	prefixKind, prefixID := split(prefix)
+	onlyKind := prefixKind == prefix && prefixID == ""
+	if prefix != "" && !onlyKind {
 		return fmt.Errorf("%w: listing by prefix does not work with HideIDs, which encrypts the IDs: list without a prefix", engine.ErrUnsupported)
 	}
 	switch kind, id := split(after); {
@@ -198,9 +202,11 @@ func (h *HiddenIDs) shown(fn func(engine.Record) error) func(engine.Record) erro
 	var stored, machine string
 	return func(r engine.Record) error {
 		if r.Machine != stored {
-			stored, machine = r.Machine, h.show(r.Machine)
+			stored = r.Machine
+			machine = h.show(stored)
 		}
-		r.Machine, r.Err = machine, h.showError(r.Err)
+		r.Machine = machine
+		r.Err = h.showError(r.Err)
 		return fn(r)
 	}
 }

@@ -136,7 +136,8 @@ type rekeying struct {
 
 // run implements [Engine.Rekey].
 func (r *rekeying) run(ctx context.Context) ([]engine.KeyUse, error) {
-	e, keys := r.e, r.e.opt.keys
+	e := r.e
+	keys := e.opt.keys
 	if err := e.writableErr(); err != nil {
 		return nil, err
 	}
@@ -226,7 +227,8 @@ func (r *rekeying) store(bucket []byte) error {
 	defer func() { r.due = r.due[:0]; r.buckets.end() }()
 	return withoutWrites(r.e, func() error {
 		return r.e.update(func(tx *txn) error {
-			r.buckets.opt, r.buckets.tx = &r.e.opt, tx
+			r.buckets.opt = &r.e.opt
+			r.buckets.tx = tx
 			for _, k := range r.due {
 				if err := r.storeAgain(bucket, k); err != nil {
 					return err
@@ -240,7 +242,8 @@ func (r *rekeying) store(bucket []byte) error {
 // storeAgain re-encrypts one value. It skips a value that is corrupt or has been removed since it
 // was found.
 func (r *rekeying) storeAgain(bucket, k []byte) error {
-	tx, limit := r.buckets.tx, r.e.opt.maxValue()
+	tx := r.buckets.tx
+	limit := r.e.opt.maxValue()
 	switch string(bucket) {
 	case string(bucketMeta), string(bucketCounters):
 		t := &tx.meta
@@ -284,7 +287,8 @@ func encryptedAgain(tx *txn, v []byte) ([]byte, error) {
 // Like storeAgain, it skips a corrupt or missing value.
 func (r *rekeying) storePieces(bucket, k []byte) error {
 	tx := r.buckets.tx
-	t := tx.summed()[slices.IndexFunc(tx.summed(), func(t *tree) bool { return bytes.Equal(t.name, bucket) })]
+	trees := tx.summed()
+	t := trees[slices.IndexFunc(trees, func(t *tree) bool { return bytes.Equal(t.name, bucket) })]
 	number, seq, _, ok := splitValueKey(k)
 	if !ok {
 		return nil
@@ -352,7 +356,8 @@ var roundBytes = threshold.New("bolt.roundBytes", 1<<20, 1)
 // rounds of one short read transaction each. If the callback named then is not nil, it is called
 // after each round, outside the transaction.
 func eachValue(ctx context.Context, e *Engine, bucket []byte, see func(k, v []byte), then func() error) error {
-	for from, more := []byte(nil), true; more; {
+	var from []byte
+	for more := true; more; {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

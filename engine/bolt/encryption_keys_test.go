@@ -67,7 +67,8 @@ func TestKeys_NothingReadable(t *testing.T) {
 	secret := []string{"Marguerite", "ace-of-spades", "card-played", "phase-bidding", "reader-at-7"}
 	for name, o := range map[string]config{"plain": {}, "keys": {keys: testKeys(t, 1)}} {
 		t.Run(name, func(t *testing.T) {
-			o.noCompression, o.journalBytes = true, 256<<10 // so that the bytes are in the file as they are
+			o.noCompression = true
+			o.journalBytes = 256 << 10 // so that the bytes are in the file as they are
 			e := openAt(t, filepath.Join(t.TempDir(), "test.db"), o)
 			found := map[string]bool{}
 			search := func(path string) {
@@ -149,7 +150,8 @@ func TestKeys_Rotation(t *testing.T) {
 		require.Equal(t, id, use[0].Key, "what was there is as it was")
 		source = append(source, 2)[:id+1] // while the file is open
 		machine := fmt.Sprint("busy", id)
-		stop, written := make(chan struct{}), make(chan uint64)
+		stop := make(chan struct{})
+		written := make(chan uint64)
 		go func() {
 			for n := uint64(0); ; n++ {
 				select {

@@ -24,7 +24,8 @@ func TestRename_NoDescriptors(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			exhaust, o := false, journalConfigs["Small"]
+			exhaust := false
+			o := journalConfigs["Small"]
 			o.seams.rename = func(from, to string) error {
 				if exhaust {
 					require.NoError(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: limit.Max}))

@@ -99,7 +99,8 @@ func TestReserve_FullDisk(t *testing.T) {
 				t.Skip("root only: mounting a small disk: ", err)
 			}
 			defer func() { assert.NoError(t, syscall.Unmount(dir, 0)) }()
-			path, rng := filepath.Join(dir, "test.db"), rand.New(rand.NewPCG(1, 1))
+			path := filepath.Join(dir, "test.db")
+			rng := rand.New(rand.NewPCG(1, 1))
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "large"), make([]byte, 4<<20), 0o600))
 			e, err := openWith(path, o)
 			require.NoError(t, err)
@@ -162,7 +163,8 @@ func TestReserve_LargeGroup(t *testing.T) {
 				t.Skip("root only: mounting a small disk: ", err)
 			}
 			defer func() { assert.NoError(t, syscall.Unmount(dir, 0)) }()
-			path, rng := filepath.Join(dir, "test.db"), rand.New(rand.NewPCG(1, 1))
+			path := filepath.Join(dir, "test.db")
+			rng := rand.New(rand.NewPCG(1, 1))
 			e, err := openWith(path, o)
 			require.NoError(t, err)
 			seqs := map[string]uint64{}
@@ -232,7 +234,8 @@ func TestJournal_PiecesOnSmallDisk(t *testing.T) {
 				t.Skip("root only: mounting a small disk: ", err)
 			}
 			defer func() { assert.NoError(t, syscall.Unmount(dir, 0)) }()
-			path, rng := filepath.Join(dir, "test.db"), rand.New(rand.NewPCG(1, 1))
+			path := filepath.Join(dir, "test.db")
+			rng := rand.New(rand.NewPCG(1, 1))
 			e, err := openWith(path, config{journalBytes: 64 << 10})
 			require.NoError(t, err)
 			seq := busy(t, e, 0, 20)

@@ -36,7 +36,8 @@ func fillHoles(f *os.File, s *seams, ranges ...[2]int64) error {
 // holeBytes returns the size of the holes of f in the range [from, to).
 func holeBytes(f *os.File, from, to int64) (n int64) {
 	for from = nextHole(f, from); from < to; from = nextHole(f, from) {
-		end := min(max(nextData(f, from), from+1), to)
+		end := max(nextData(f, from), from+1) // so that the loop always advances
+		end = min(end, to)
 		n += end - from
 		from = end
 	}
@@ -65,7 +66,11 @@ func (o *opening) fillHoles() {
 		return
 	}
 	e.opt.logger.Warn("no disk space to allocate the holes of a copied or restored file, so deletes may fail once the disk is full; vacuum the file, or free space on the disk and open it again", "file", e.path, "error", err)
-	if !e.unjournaled && fullDisk(fillHoles(e.file, &e.opt.seams, o.found.journal.records()...)) {
+	if e.unjournaled {
+		return
+	}
+	err = fillHoles(e.file, &e.opt.seams, o.found.journal.records()...)
+	if fullDisk(err) {
 		e.opt.logger.Warn(noSpaceForJournal, "file", e.path)
 		e.unjournaled = true
 	}

@@ -73,7 +73,8 @@ func parseFile(b []byte, hasMagic func() bool) (id fileIdentity, err error) {
 	case h.Type != format.TypeFile || len(payload) < 1 || len(payload) < 1+int(payload[0])+28:
 		return id, fmt.Errorf("%w: the file's metadata has the wrong type or is too short: it is a %s of %d bytes", engine.ErrCorrupt, h.Type, len(payload))
 	}
-	app, rest := payload[1:1+payload[0]], payload[1+payload[0]:]
+	appEnd := 1 + payload[0]
+	app, rest := payload[1:appEnd], payload[appEnd:]
 	if string(app) != fileApp {
 		return id, fmt.Errorf("%w: the file belongs to the application %q", engine.ErrForeign, app)
 	}
@@ -191,7 +192,11 @@ func beginEraWith(tx *txn, last uint64, fields []byte) ([]engine.Era, error) {
 		}
 		old = append(old, slices.Clone(k))
 	}
-	for k, _ := cur.first(); k != nil && (len(k) != 8 || binary.BigEndian.Uint64(k)+maxEras <= number); k, _ = cur.next() {
+	for k, _ := cur.first(); k != nil; k, _ = cur.next() {
+		recent := len(k) == 8 && binary.BigEndian.Uint64(k)+maxEras > number
+		if recent {
+			break
+		}
 		old = append(old, slices.Clone(k))
 	}
 	for _, k := range old {
@@ -226,13 +231,15 @@ func readEras(tx *txn) (eras []engine.Era) {
 
 func parseEra(k, v []byte) (era engine.Era, err error) {
 	h, payload, err := format.ParseValue(v, longestMeta)
-	if err == nil && (h.Type != format.TypeEra || len(payload) < eraLen || len(k) != 8 || h.Number != binary.BigEndian.Uint64(k)) {
-		err = fmt.Errorf("value is a %s of %d bytes under key %x, not an era (an entry in the file's timeline)", h.Type, len(payload), k)
-	}
-	if err == nil {
-		err = format.SkipFields(payload[eraLen:])
-	}
 	if err != nil {
+		return era, err
+	}
+	isEra := h.Type == format.TypeEra && len(payload) >= eraLen
+	matchesKey := len(k) == 8 && h.Number == binary.BigEndian.Uint64(k)
+	if !isEra || !matchesKey {
+		return era, fmt.Errorf("value is a %s of %d bytes under key %x, not an era (an entry in the file's timeline)", h.Type, len(payload), k)
+	}
+	if err := format.SkipFields(payload[eraLen:]); err != nil {
 		return era, err
 	}
 	return engine.Era{ID: binary.BigEndian.Uint64(payload), After: binary.BigEndian.Uint64(payload[8:])}, nil
@@ -289,7 +296,8 @@ func lastNumber(tx *txn) uint64 {
 	for _, t := range []*tree{&tx.events, &tx.snapshots} {
 		cur := t.cursor()
 		k, v := cur.last()
-		for ; k != nil && !confirmed(k, v); k, v = cur.prev() {
+		for k != nil && !confirmed(k, v) {
+			k, v = cur.prev()
 		}
 		if n, _, _, ok := splitValueKey(k); ok {
 			last = max(last, n)
@@ -305,7 +313,8 @@ func recount(tx *txn) fileCounters {
 	for k, v := cur.first(); k != nil; k, v = cur.next() {
 		c.machines++
 		if h, err := parseHead(v, k, maxStep+valueSlack); err == nil {
-			c.number, c.pos = max(c.number, h.number), max(c.pos, h.pos)
+			c.number = max(c.number, h.number)
+			c.pos = max(c.pos, h.pos)
 		}
 	}
 	c.number += counterSlack

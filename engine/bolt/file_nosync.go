@@ -17,7 +17,8 @@ func openBbolt(path string, mode os.FileMode, o *bbolt.Options) (*bbolt.DB, erro
 		return bbolt.Open(path, mode, o)
 	}
 	unsynced := *o
-	unsynced.NoSync, unsynced.NoGrowSync = true, true
+	unsynced.NoSync = true
+	unsynced.NoGrowSync = true
 	// Whatever its options, bbolt syncs a file that it finds empty.
 	unsynced.OpenFile = func(path string, flag int, mode os.FileMode) (*os.File, error) {
 		f, err := o.OpenFile(path, flag, mode)

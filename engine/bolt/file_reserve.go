@@ -116,7 +116,8 @@ func (r *reserve) lacks(u unstored) bool {
 	if r.have >= want {
 		return false
 	}
-	from, to := max(r.end, r.have), want+size // allocate extra, to avoid a call for every group
+	from := max(r.end, r.have)
+	to := want + size // allocate extra, to avoid a call for every group
 	err := r.allocate(r.file, from, to)
 	if fullDisk(err) {
 		to = want
@@ -159,7 +160,9 @@ func (r *reserve) wants(u unstored) (end, size int64) {
 	size = min(max((r.end-r.ring)/8, minReserve), maxReserve)
 	copied := min(u.machines*pagesCopied*r.page, r.end-r.free-r.ring)
 	list := r.free / r.page * 8
-	return r.end + tailReserve + list + max(0, max(size, copied)+2*u.bytes+u.born*bytesOfMachine-r.free), size
+	needed := max(size, copied) + 2*u.bytes + u.born*bytesOfMachine
+	beyondFreePages := max(0, needed-r.free)
+	return r.end + tailReserve + list + beyondFreePages, size
 }
 
 // releaseSpace truncates the file to give back preallocated space beyond what the reserve needs. u
@@ -172,9 +175,26 @@ func (r *reserve) releaseSpace(u unstored) {
 		return
 	}
 	want, _ := r.wants(u)
-	if info, err := r.file.Stat(); err == nil && r.have >= want && info.Size() > want+minReserve && r.file.Truncate(want) == nil {
+	info, err := r.file.Stat()
+	if err != nil {
+		return
+	}
+	hasSurplus := r.have >= want && info.Size() > want+minReserve
+	if !hasSurplus {
+		return
+	}
+	if err := r.file.Truncate(want); err == nil {
 		r.have = want
 	}
+}
+
+// withErrDiskFull makes err, which must not be nil, match engine.ErrDiskFull if it was caused by a
+// full disk. It returns other errors unchanged.
+func withErrDiskFull(err error) error {
+	if fullDisk(err) || fullAtWrite(err) {
+		return fmt.Errorf("%w: %w", engine.ErrDiskFull, err)
+	}
+	return err
 }
 
 // unstored measures the data that is still to be stored in the buckets.
@@ -208,7 +228,10 @@ func (u *unstored) add(steps []engine.Step) {
 // deletes or trims a machine, or adds no events and no snapshots.
 func freesSpace(s *engine.Step) bool {
 	for i := range s.Writes {
-		if w := &s.Writes[i]; !w.Purge && !w.Deleted && w.TrimTo == 0 && (len(w.Events) > 0 || len(w.Snapshots) > 0) {
+		w := &s.Writes[i]
+		removesData := w.Purge || w.Deleted || w.TrimTo != 0
+		addsData := len(w.Events) > 0 || len(w.Snapshots) > 0
+		if addsData && !removesData {
 			return false
 		}
 	}
@@ -228,7 +251,9 @@ func shrinkJournal(e *Engine) {
 	}
 	used, _ := e.reserve.pages()
 	size := j.place.size()
-	if size <= e.opt.journalBytes || (used-size)/4 > size {
+	hasGrown := size > e.opt.journalBytes
+	underAFifth := (used-size)/4 > size
+	if !hasGrown || underAFifth {
 		return
 	}
 	j.checkpointing.Lock()
@@ -282,6 +307,8 @@ func (f *packedFile) ReadAt(b []byte, at int64) (int, error) {
 	return f.File.ReadAt(b, at)
 }
 
+// cutOff implements releaseSpace. It does nothing on Windows, or if the disk's free space is unknown
+// or below leastDiskFree.
 func cutOff(e *Engine) error {
 	if runtime.GOOS == "windows" { // A mapped file cannot be truncated.
 		return nil
@@ -299,7 +326,8 @@ func cutOff(e *Engine) error {
 	if err != nil {
 		return err
 	}
-	end := int64(pages.Report().Pages) * e.handle.pageSize()
+	oldEnd := int64(pages.Report().Pages) * e.handle.pageSize()
+	end := oldEnd
 	s := pagecheck.NewShorter(pages, minReserve)
 	if s != nil {
 		end = s.Size
@@ -309,8 +337,12 @@ func cutOff(e *Engine) error {
 		_, err := e.file.WriteAt(p.Bytes, p.At)
 		return err
 	}
-	if packed := pagecheck.NewPacked(pages, int64(pages.Report().Pages)*e.handle.pageSize()-end+max(minReserve, end/16), packedAtMost, write); packed != nil {
-		s, end = packed, packed.Size
+	// Moving pages must save clearly more than dropping the free pages at the end does.
+	leastSaving := oldEnd - end + max(minReserve, end/16)
+	packed := pagecheck.NewPacked(pages, leastSaving, packedAtMost, write)
+	if packed != nil {
+		s = packed
+		end = packed.Size
 	}
 	if s != nil {
 		for _, part := range []pagecheck.Part{s.List, s.Metas[0], s.Metas[1]} {

@@ -17,7 +17,8 @@ func TestPurge_FullDiskDuringACopy(t *testing.T) {
 	for _, machines := range []int{100, 500} {
 		t.Run(fmt.Sprint(machines), func(t *testing.T) {
 			var e *Engine
-			full, c := false, config{journalBytes: 16 << 20, partMachines: 32}
+			full := false
+			c := config{journalBytes: 16 << 20, partMachines: 32}
 			c.seams.commit = func(tx *txn) error {
 				if full && e.copies.held.Load() > 0 {
 					return diskFull(tx)

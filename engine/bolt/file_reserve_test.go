@@ -130,7 +130,8 @@ func (d *smallDisk) fill(t *testing.T, machines, size int) (added int) {
 	t.Helper()
 	for {
 		var steps []engine.Step
-		before, bytes := maps.Clone(d.seqs), 0
+		before := maps.Clone(d.seqs)
+		bytes := 0
 		for range 1 + 20_000/size {
 			m := fmt.Sprint("m", d.rng.IntN(machines))
 			w := writeOf(m, d.seqs[m], 1)
@@ -207,7 +208,8 @@ func TestReserve_GiveBack(t *testing.T) {
 		}
 		return f.Truncate(to)
 	}}}
-	e, rng := openAt(t, filepath.Join(t.TempDir(), "test.db"), o), rand.New(rand.NewPCG(1, 2))
+	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), o)
+	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range 400 {
 		w := writeOf(fmt.Sprint("m", i), 0, 1)
 		w.Events[0].Bytes = noise(rng, 10_000)

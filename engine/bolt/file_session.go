@@ -71,8 +71,19 @@ func parseSession(counters []byte) session {
 	}
 	unjournaled, _ := format.Field(payload[countersLen:], fieldUnjournaled)
 	at := func(i int) uint64 { return binary.BigEndian.Uint64(b[i:]) }
-	return session{unjournaled: len(unjournaled) > 0, transaction: at(0), boot: at(8), time: int64(at(16)), recheck: b[24] != 0, scrub: scrubProgress{
-		bucket: int(b[25]), total: bucketSum{at(26), at(34)}, found: bucketSum{at(42), at(50)}, upTo: bytes.Clone(b[sessionLen:])}}
+	return session{
+		transaction: at(0),
+		boot:        at(8),
+		time:        int64(at(16)),
+		recheck:     b[24] != 0,
+		scrub: scrubProgress{
+			bucket: int(b[25]),
+			total:  bucketSum{at(26), at(34)},
+			found:  bucketSum{at(42), at(50)},
+			upTo:   bytes.Clone(b[sessionLen:]),
+		},
+		unjournaled: len(unjournaled) > 0,
+	}
 }
 
 // putSession stores the session at the end of a write transaction. It leaves missing or corrupt
@@ -145,10 +156,12 @@ func (s *session) changedLast(changed time.Time, entries []journalEntry, slack t
 		return true
 	}
 	for _, entry := range slices.Backward(entries) {
-		events, found := 0, false
+		events := 0
+		found := false
 		err := eachWrite(entry.payload, func(w *format.StepWrite) bool {
 			for i := range w.Events {
-				events, found = events+1, found || near(w.Events[i].Time)
+				events++
+				found = found || near(w.Events[i].Time)
 			}
 			return true
 		})

@@ -40,7 +40,8 @@ func (n *fileName) keep(path string, f *os.File) error {
 	if n.path, err = filepath.Abs(path); err != nil {
 		return err
 	}
-	n.file, n.id = f, idOf(info)
+	n.file = f
+	n.id = idOf(info)
 	return nil
 }
 
@@ -64,12 +65,14 @@ func (n *fileName) lost() error {
 		return fmt.Errorf("%s cannot be found: %w", n.path, err)
 	}
 	at, err := os.Stat(n.path)
-	switch linked := idOf(open).linked(&n.id); {
-	case err == nil && os.SameFile(at, open) && open.Size() < least:
+	stillAtPath := err == nil && os.SameFile(at, open)
+	linked := idOf(open).linked(&n.id)
+	switch {
+	case stillAtPath && open.Size() < least:
 		return fmt.Errorf("%s was truncated to %d of %d bytes", n.path, open.Size(), least)
-	case err == nil && os.SameFile(at, open) && linked: // the file system has changed its inode number
+	case stillAtPath && linked: // the file system has changed its inode number
 		return nil
-	case err == nil && os.SameFile(at, open): // through a bind mount or a descriptor
+	case stillAtPath: // through a bind mount or a descriptor
 		return fmt.Errorf("%s was removed", n.path)
 	case err == nil && linked:
 		return fmt.Errorf("%s is now a different file; the database file that is in use was moved to %s", n.path, n.now())

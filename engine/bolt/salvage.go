@@ -58,11 +58,8 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*engine.Sa
 		err = s.run(ctx)
 	}
 	s.report.Took = time.Since(s.started)
-	if err != nil && (fullDisk(err) || fullAtWrite(err)) {
-		err = fmt.Errorf("%w: %w", engine.ErrDiskFull, err)
-	}
 	if err != nil {
-		return &s.report, fmt.Errorf("salvage %s: %w", from, err)
+		return &s.report, fmt.Errorf("salvage %s: %w", from, withErrDiskFull(err))
 	}
 	s.opt.logger.Info("salvaged the readable data into a new file; the report counts the records that are known to be lost", "file", from, "to", to, "report", s.report)
 	return &s.report, nil
@@ -272,7 +269,8 @@ func (s *salvage) eachMachine(ctx context.Context) error {
 func (s *salvage) finish(temp string) error {
 	c := config{mustExist: true, fullCheckBytes: math.MaxInt64, keys: s.opt.keys}
 	if c.keys == nil && s.encrypted { // without keys it can be checked, but not written
-		c.readOnly, c.withoutKeys = true, true
+		c.readOnly = true
+		c.withoutKeys = true
 	}
 	e, err := openWith(temp, c)
 	if err != nil {
@@ -362,15 +360,18 @@ func (s *salvage) rootAt(page uint64) *foundRoot {
 func (s *salvage) findRoot() error {
 	s.root = &foundRoot{}
 	latest := s.metas.Newest()
-	page, behind := uint64(0), latest == nil || s.metas.Damaged()
+	page := uint64(0)
+	behind := latest == nil || s.metas.Damaged()
 	if latest != nil {
 		page = latest.Root
 	}
 	if behind {
 		best := uint64(0)
 		for at, r := range s.roots {
-			if r.transaction > best && (latest == nil || r.transaction == latest.Tx+1) {
-				best, page = r.transaction, at
+			mayBeLatest := latest == nil || r.transaction == latest.Tx+1
+			if mayBeLatest && r.transaction > best {
+				best = r.transaction
+				page = at
 			}
 		}
 	}
@@ -383,7 +384,8 @@ func (s *salvage) findRoot() error {
 		best := uint64(0)
 		for at, r := range s.roots {
 			if r.transaction > best && len(r.buckets) > 0 {
-				best, page = r.transaction, at
+				best = r.transaction
+				page = at
 			}
 		}
 		if best > 0 {
@@ -392,7 +394,8 @@ func (s *salvage) findRoot() error {
 	}
 	s.report.Tree = !s.behind
 	if s.root.transaction > 0 && !s.behind {
-		s.counters, s.checkpointed = s.root.counters, s.root.lsn
+		s.counters = s.root.counters
+		s.checkpointed = s.root.lsn
 	} else {
 		s.lostNumbers = append(s.lostNumbers, numberRange{s.root.counters.number + 1, math.MaxUint64})
 		s.lostHeads = append(s.lostHeads, [2][]byte{})
@@ -414,7 +417,8 @@ func (s *salvage) reach(page uint64) {
 		if !s.survey.Live(at) {
 			continue
 		}
-		found.transaction, found.lsn = max(found.transaction, r.transaction), max(found.lsn, r.lsn)
+		found.transaction = max(found.transaction, r.transaction)
+		found.lsn = max(found.lsn, r.lsn)
 		if r.ahead.lsn > 0 {
 			found.ahead = r.ahead
 		}
@@ -469,8 +473,14 @@ func rangeOf(lo, hi []byte) numberRange {
 // journal record that is not in the buckets yet.
 func (s *salvage) isLive(f *foundValue) bool {
 	if f.lsn > 0 {
-		stored := s.root != nil && f.part == foundBlock && f.lsn <= s.root.ahead.lsn && f.number <= s.root.ahead.number
-		return f.lsn > s.checkpointed && !stored
+		if f.lsn <= s.checkpointed {
+			return false
+		}
+		if s.root == nil || f.part != foundBlock {
+			return true
+		}
+		storedAhead := f.lsn <= s.root.ahead.lsn && f.number <= s.root.ahead.number
+		return !storedAhead
 	}
 	return s.survey.Live(f.page)
 }
@@ -479,11 +489,16 @@ func (s *salvage) isLive(f *foundValue) bool {
 // having been purged. That is so if the pages that would hold its head and its entry in the numbers
 // bucket are both lost.
 func (s *salvage) mayExist(number uint64, key []byte) bool {
-	return number > s.purged &&
-		slices.ContainsFunc(s.lostNumbers, func(r numberRange) bool { return number >= r.from && number <= r.to }) &&
-		slices.ContainsFunc(s.lostHeads, func(r [2][]byte) bool {
-			return bytes.Compare(key, r[0]) >= 0 && (r[1] == nil || bytes.Compare(key, r[1]) < 0)
-		})
+	if number <= s.purged {
+		return false
+	}
+	hasNumber := func(r numberRange) bool { return number >= r.from && number <= r.to }
+	hasKey := func(r [2][]byte) bool {
+		lo, hi := r[0], r[1]
+		belowEnd := hi == nil || bytes.Compare(key, hi) < 0
+		return belowEnd && bytes.Compare(key, lo) >= 0
+	}
+	return slices.ContainsFunc(s.lostNumbers, hasNumber) && slices.ContainsFunc(s.lostHeads, hasKey)
 }
 
 // findOlder fills s.older with obsolete machine numbers. A machine that was purged and then
@@ -507,7 +522,8 @@ func (s *salvage) findOlder() error {
 			bestLive = bestLive || live
 		case live || !bestLive || s.behind: // numbers ascend
 			s.older[best] = true
-			best, bestLive = number, live
+			best = number
+			bestLive = live
 		default:
 			s.older[number] = true
 		}

@@ -20,9 +20,12 @@ import (
 // betweenParts returns the file as a crash before the last transaction of a checkpoint leaves it.
 // Each write is a group.
 func betweenParts(t *testing.T, keys *format.Keyring, stored, later []engine.Write) string {
-	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
+	path := filepath.Join(t.TempDir(), "test.db")
+	seen := &commits{n: -1}
 	o := journalConfigs["Small"]
-	o.keys, o.partMachines, o.seams.commit = keys, 1, seen.of(t, path)
+	o.keys = keys
+	o.partMachines = 1
+	o.seams.commit = seen.of(t, path)
 	e := openAt(t, path, o)
 	for _, w := range stored {
 		commitBolt(t, e, w)
@@ -89,7 +92,8 @@ func positionsAfter(t *testing.T, e *Engine) map[uint64]string {
 func TestSalvage_BetweenParts_StatesOnly(t *testing.T) {
 	write := func(id string, seq uint64) engine.Write {
 		w := libraryWrite(id, seq)
-		w.Events, w.Head = nil, (&record.Head{Base: seq}).Append(nil, w.Machine)
+		w.Events = nil
+		w.Head = (&record.Head{Base: seq}).Append(nil, w.Machine)
 		return w
 	}
 	path := betweenParts(t, nil, []engine.Write{write("a", 1), write("b", 1)}, []engine.Write{write("a", 2), write("b", 2)})
@@ -125,9 +129,11 @@ func TestSalvage_BetweenParts_Encrypted(t *testing.T) {
 // after Rekey, even though free pages still contain values encrypted with it.
 func TestSalvage_BetweenParts_OlderKey(t *testing.T) {
 	const machines = 300
-	path, seen := filepath.Join(t.TempDir(), "test.db"), &commits{n: -1}
+	path := filepath.Join(t.TempDir(), "test.db")
+	seen := &commits{n: -1}
 	o := journalConfigs["Small"]
-	o.partMachines, o.seams.commit = 1, seen.of(t, path)
+	o.partMachines = 1
+	o.seams.commit = seen.of(t, path)
 	o.keys = testKeys(t, 1)
 	e := openAt(t, path, o)
 	for i := range machines {
@@ -166,7 +172,8 @@ func TestCheckpointParts_NewMachines(t *testing.T) {
 			t.Error(err)
 			continue
 		}
-		if e.report.CountersRebuilt || e.counts.last.Load() != 2 || (!o.readOnly && !e.report.Replay.Resumed) {
+		notResumed := !o.readOnly && !e.report.Replay.Resumed
+		if e.report.CountersRebuilt || e.counts.last.Load() != 2 || notResumed {
 			t.Errorf("rebuilt %v, last position %d, resumed %v", e.report.CountersRebuilt, e.counts.last.Load(), e.report.Replay.Resumed)
 		}
 		require.NoError(t, e.Close())

@@ -22,13 +22,17 @@ type foundVersion struct {
 	live     bool
 }
 
-// versionsOf groups values, which must be sorted, into versions. Pieces belong to the same version
-// if they have the same type, seq and checksum.
+// sameVersion reports whether f and g are pieces of the same version of a value.
+func (f *foundValue) sameVersion(g *foundValue) bool {
+	return f.part == g.part && f.seq == g.seq && f.sum == g.sum
+}
+
+// versionsOf groups values, which must be sorted, into versions.
 func versionsOf(values []foundValue, live func(*foundValue) bool) (all []foundVersion) {
 	for i := 0; i < len(values); {
 		v := foundVersion{foundValue: values[i]}
 		n := i
-		for ; n < len(values) && values[n].part == v.part && values[n].seq == v.seq && values[n].sum == v.sum; n++ {
+		for ; n < len(values) && values[n].sameVersion(&v.foundValue); n++ {
 			v.live = v.live || live(&values[n])
 			v.lsn = max(v.lsn, values[n].lsn)
 		}
@@ -73,16 +77,18 @@ type eventSpan struct {
 // found for its machine number.
 func (m *salvagedMachine) put(values []foundValue) error {
 	s := m.s
-	live := false
-	locked := false
+	var liveIntact, liveEncrypted bool // whether any value is so
 	for i := range values {
 		f := &values[i]
-		counts, encrypted := s.isLive(f), f.flags&isEncrypted != 0
-		live = live || (counts && f.flags&isCorrupt == 0)
-		locked = locked || (counts && encrypted)
+		encrypted := f.flags&isEncrypted != 0
 		m.opaque = m.opaque || encrypted
+		if s.isLive(f) {
+			liveIntact = liveIntact || f.flags&isCorrupt == 0
+			liveEncrypted = liveEncrypted || encrypted
+		}
 	}
-	if m.opaque && live && !locked && s.opt.keys != nil { // values encrypted with retired keys remain only in free pages
+	liveReadable := liveIntact && !liveEncrypted
+	if m.opaque && liveReadable && s.opt.keys != nil { // values encrypted with retired keys remain only in free pages
 		m.opaque = false
 		values = slices.DeleteFunc(values, func(f foundValue) bool { return f.flags&isEncrypted != 0 })
 	}
@@ -112,7 +118,8 @@ func (m *salvagedMachine) put(values []foundValue) error {
 	if err := m.findKey(); err != nil {
 		return err
 	}
-	if s.older[m.number] || (!live && !s.mayExist(m.number, m.key)) {
+	mayExist := liveIntact || s.mayExist(m.number, m.key)
+	if s.older[m.number] || !mayExist {
 		s.report.Purged++
 		return nil
 	}
@@ -191,7 +198,12 @@ func (m *salvagedMachine) sortHeads() {
 		return 0
 	}
 	slices.SortStableFunc(m.heads, func(a, b foundVersion) int {
-		return cmp.Or(cmp.Compare(rank(&b), rank(&a)), cmp.Compare(b.seq, a.seq), b.compareWritten(&a.foundValue), cmp.Compare(b.last, a.last))
+		return cmp.Or(
+			cmp.Compare(rank(&b), rank(&a)), // live first
+			cmp.Compare(b.seq, a.seq),       // highest seq first
+			b.compareWritten(&a.foundValue), // last written first
+			cmp.Compare(b.last, a.last),     // most trims and edits first
+		)
 	})
 }
 
@@ -217,7 +229,8 @@ func (m *salvagedMachine) chooseHead() error {
 		if err := r.Parse(text, m.owner); err != nil {
 			return errLocked // the head is intact, so another program or a newer version wrote it
 		}
-		m.head, m.record = h, r
+		m.head = h
+		m.record = r
 		m.made = !m.heads[i].live && !m.s.behind
 		return nil
 	}
@@ -247,8 +260,14 @@ func (m *salvagedMachine) chooseEvents() error {
 // cover returns spans, which must be sorted, with the gaps before, between and after them filled
 // from blocks. It fills only the seqs in the range [from, to].
 func cover(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []eventSpan) {
-	slices.SortStableFunc(blocks, func(a, b foundVersion) int { return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(b.last, a.last)) })
-	next, i := from, 0
+	slices.SortStableFunc(blocks, func(a, b foundVersion) int {
+		return cmp.Or(
+			cmp.Compare(a.seq, b.seq),
+			cmp.Compare(b.last, a.last), // longest first
+		)
+	})
+	next := from
+	i := 0
 	var best *foundVersion
 	fill := func(end uint64) {
 		for next <= end {
@@ -259,7 +278,8 @@ func cover(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []eve
 			}
 			if best != nil && best.last >= next {
 				span := eventSpan{next, min(best.last, end), best}
-				out, next = append(out, span), span.to+1
+				out = append(out, span)
+				next = span.to + 1
 				continue
 			}
 			if i == len(blocks) || blocks[i].seq > end {
@@ -272,7 +292,8 @@ func cover(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []eve
 		if sp.from > 0 {
 			fill(min(sp.from-1, to))
 		}
-		out, next = append(out, sp), max(next, sp.to+1)
+		out = append(out, sp)
+		next = max(next, sp.to+1)
 	}
 	fill(to)
 	return out
@@ -332,8 +353,12 @@ func (m *salvagedMachine) carry() error {
 	s.report.Encrypted++
 	m.dropSnapshots()
 	latest := func(a, b foundVersion) int {
-		rank := map[bool]int{true: 1}
-		return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(rank[b.live], rank[a.live]), b.compareWritten(&a.foundValue), cmp.Compare(b.size, a.size))
+		return cmp.Or(
+			cmp.Compare(a.seq, b.seq),
+			cmp.Compare(rankOf(&b), rankOf(&a)), // live first
+			b.compareWritten(&a.foundValue),     // last written first
+			cmp.Compare(b.size, a.size),         // longest first
+		)
 	}
 	kept := map[foundPart][]*foundVersion{}
 	for _, part := range []struct {
@@ -341,10 +366,12 @@ func (m *salvagedMachine) carry() error {
 		all []foundVersion
 	}{{inEvents, m.blocks}, {inSnapshots, m.snapshots}} {
 		slices.SortStableFunc(part.all, latest)
-		live := slices.ContainsFunc(part.all, func(v foundVersion) bool { return v.live })
+		anyLive := slices.ContainsFunc(part.all, func(v foundVersion) bool { return v.live })
 		for i := range part.all {
 			v := &part.all[i]
-			if (i > 0 && part.all[i-1].seq == v.seq) || (live && !v.live) {
+			superseded := i > 0 && part.all[i-1].seq == v.seq
+			eligible := v.live || !anyLive
+			if superseded || !eligible {
 				continue
 			}
 			if err := s.putVersion(part.of, v, m.number, v.seq); err != nil {
@@ -370,11 +397,10 @@ func (m *salvagedMachine) carry() error {
 			s.report.Records += int64(v.last - v.seq + 1)
 		}
 	}
-	after := uint64(0)
-	for _, l := range m.lost {
-		after = l.To
-	}
-	m.report((after == 0 && len(kept[foundBlock])+len(m.keep) > 0) || slices.ContainsFunc(m.keep, func(v *foundVersion) bool { return v.seq >= after }))
+	lastLost := m.lastLost()
+	keptAny := len(kept[foundBlock])+len(m.keep) > 0
+	complete := lastLost == 0 && keptAny
+	m.report(complete || m.keepsSnapshotFrom(lastLost))
 	return m.storeHead(b)
 }
 
@@ -384,7 +410,8 @@ func (m *salvagedMachine) storeHead(value []byte) error {
 	s := m.s
 	s.report.Machines++
 	h := format.Header{Type: format.TypeNumber, Number: m.number, Raw: uint32(len(m.key))}
-	s.counters.number, s.counters.pos = max(s.counters.number, m.number), max(s.counters.pos, m.head.pos)
+	s.counters.number = max(s.counters.number, m.number)
+	s.counters.pos = max(s.counters.pos, m.head.pos)
 	return errors.Join(s.out.put(inNumbers, appendNumberKey(nil, m.number), format.AppendValue(nil, &h, m.key, nil)),
 		s.heads.Add(append(appendSorted(nil, m.key), value...)))
 }

@@ -34,14 +34,17 @@ func (scan *salvageScan) bucket(page uint64, name []byte, root uint64) {
 // entry records an entry of a leaf page, and reports whether its value is intact. at is the value's
 // offset in the file.
 func (scan *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
-	if !bytes.HasPrefix(value, format.Magic()) && (len(value) < format.HeaderLen || (len(key) != valueKeyLen && len(key) != pieceKeyLen)) {
+	hasHeader := len(value) >= format.HeaderLen
+	hasValueKey := len(key) == valueKeyLen || len(key) == pieceKeyLen
+	shapedLikeValue := hasHeader && hasValueKey
+	if !shapedLikeValue && !bytes.HasPrefix(value, format.Magic()) {
 		return false
 	}
-	if len(value) < format.HeaderLen || format.Checksum(value) != binary.BigEndian.Uint32(value[format.HeaderLen-4:]) {
+	if !hasHeader || format.Checksum(value) != binary.BigEndian.Uint32(value[format.HeaderLen-4:]) {
 		scan.neighbour.page = 0
 		number, seq, piece, ok := splitValueKey(key)
-		if h := (format.Header{}); ok && len(value) >= format.HeaderLen {
-			h = format.PeekHeader(value)
+		if ok && hasHeader {
+			h := format.PeekHeader(value)
 			if h.Type == format.TypeBlock || h.Number != number {
 				scan.add(&foundValue{number: number, part: foundBlock, seq: seq, piece: piece, page: page, at: at, flags: isCorrupt})
 			}
@@ -64,14 +67,16 @@ func (scan *salvageScan) loose(from, to int64) int64 {
 	values := !journal.IsBlock(scan.page, before) // the application may have stored bytes that look like a value
 	used := from
 	for at := from; at < to; {
-		value, record := -1, bytes.Index(scan.page[at-from:], journal.RecordMagic())
+		value := -1
+		record := bytes.Index(scan.page[at-from:], journal.RecordMagic())
 		if values {
 			value = bytes.Index(scan.page[at-from:], format.Magic())
 		}
 		if value < 0 && record < 0 {
 			break
 		}
-		if value >= 0 && (record < 0 || value < record) {
+		recordIsFirst := record >= 0 && record <= value
+		if value >= 0 && !recordIsFirst {
 			at += int64(value)
 			if at >= to {
 				break
@@ -99,7 +104,8 @@ func (scan *salvageScan) loose(from, to int64) int64 {
 			}
 		}
 	}
-	scan.before, scan.end = append(scan.before[:0], scan.page[:min(16, len(scan.page))]...), to
+	scan.before = append(scan.before[:0], scan.page[:min(16, len(scan.page))]...)
+	scan.end = to
 	return used
 }
 
@@ -136,7 +142,8 @@ func (scan *salvageScan) looseValue(at int64) int64 {
 // headers determine their keys.
 func keyBefore(value, before []byte) []byte {
 	h := format.PeekHeader(value)
-	if (h.Type != format.TypeHead && h.Type != format.TypeNote) || len(value) < format.HeaderLen+4 {
+	storesKeySum := h.Type == format.TypeHead || h.Type == format.TypeNote
+	if !storesKeySum || len(value) < format.HeaderLen+4 {
 		return nil
 	}
 	sum := binary.BigEndian.Uint32(value[format.HeaderLen:])
@@ -181,7 +188,8 @@ func (scan *salvageScan) take(page uint64, at int64, key, value []byte) {
 		if scan.neighbour.page == page && scan.neighbour.number+1 < h.Number && key != nil {
 			scan.add(&foundValue{number: scan.neighbour.number + 1, part: foundPurged, last: h.Number - 1})
 		}
-		scan.neighbour.page, scan.neighbour.number = page, h.Number
+		scan.neighbour.page = page
+		scan.neighbour.number = h.Number
 		scan.add(&f)
 	case format.TypeSnapshot:
 		f.part = foundSnapshot
@@ -237,7 +245,12 @@ func (scan *salvageScan) other(f *foundValue, h *format.Header, key, payload, va
 	switch h.Type {
 	case format.TypeNote:
 		name, ok := bytes.CutPrefix(key, []byte(metaNote))
-		if ok && (h.Flags&format.FlagEncrypted != 0 || (len(payload) >= 4 && keySum(name) == binary.BigEndian.Uint32(payload))) {
+		if !ok {
+			return
+		}
+		encrypted := h.Flags&format.FlagEncrypted != 0
+		nameMatches := len(payload) >= 4 && keySum(name) == binary.BigEndian.Uint32(payload)
+		if encrypted || nameMatches {
 			scan.named(key, f)
 		}
 	case format.TypeFile:
@@ -251,7 +264,8 @@ func (scan *salvageScan) other(f *foundValue, h *format.Header, key, payload, va
 	case format.TypeCounters:
 		if n, err := parseCounters(value); err == nil {
 			s.rootAt(f.page).counters = n
-			s.counters.number, s.counters.pos = max(s.counters.number, n.number), max(s.counters.pos, n.pos)
+			s.counters.number = max(s.counters.number, n.number)
+			s.counters.pos = max(s.counters.pos, n.pos)
 		}
 	case format.TypeSums:
 		s.rootAt(f.page).transaction = h.Number
@@ -326,15 +340,19 @@ func (scan *salvageScan) write(lsn uint64, w *format.StepWrite) {
 		scan.aside(f, foundSnapshot, &format.Header{Type: format.TypeSnapshot, Seq: s.Seq, Kind: w.Kind, Schema: w.Schema}, s.Bytes)
 	}
 	var entries []format.Entry
-	size, first := 0, w.Seq-uint64(len(w.Events))+1
+	size := 0
+	first := w.Seq - uint64(len(w.Events)) + 1
 	for i := range w.Events {
 		seq := first + uint64(i)
 		e := format.Entry{Seq: seq, Pos: w.Pos - (w.Seq - seq), Time: w.Events[i].Time, Bytes: w.Events[i].Bytes}
-		if more := format.BlockSize(e.Bytes); len(entries) > 0 && size+more > blockFill {
+		more := format.BlockSize(e.Bytes)
+		if len(entries) > 0 && size+more > blockFill {
 			scan.block(f, w, entries)
-			entries, size = entries[:0], 0
+			entries = entries[:0]
+			size = 0
 		}
-		entries, size = append(entries, e), size+format.BlockSize(e.Bytes)
+		entries = append(entries, e)
+		size += more
 	}
 	if len(entries) > 0 {
 		scan.block(f, w, entries)
@@ -349,8 +367,10 @@ func (scan *salvageScan) block(f foundValue, w *format.StepWrite, entries []form
 // aside encodes a payload from the journal as a stored value, in several pieces if it is long, and
 // writes it to salvage.aside.
 func (scan *salvageScan) aside(f foundValue, part foundPart, h *format.Header, payload []byte) {
-	f.part, f.seq = part, h.Seq
-	h.Number, h.Raw = f.number, uint32(len(payload))
+	f.part = part
+	f.seq = h.Seq
+	h.Number = f.number
+	h.Raw = uint32(len(payload))
 	if part != foundNumber {
 		payload, h.Codec, _ = format.Encode(nil, payload)
 		if sealer := scan.s.opt.keys.Sealer(); sealer != nil {
@@ -375,7 +395,8 @@ func (scan *salvageScan) store(f *foundValue, value []byte) {
 	if _, _, sum, ok := format.PieceOf(value[format.HeaderLen:]); ok && f.count > 1 {
 		f.sum = sum
 	}
-	f.at, f.size = scan.s.asideEnd, uint32(len(value))
+	f.at = scan.s.asideEnd
+	f.size = uint32(len(value))
 	n, err := scan.s.asideWriter.Write(value)
 	scan.s.asideEnd += int64(n)
 	scan.note(err)
@@ -475,8 +496,20 @@ func (f *foundValue) append(b []byte) []byte {
 
 func (f *foundValue) parse(b []byte) {
 	n := binary.BigEndian
-	*f = foundValue{number: n.Uint64(b), part: foundPart(b[8]), seq: n.Uint64(b[9:]), sum: n.Uint32(b[17:]), piece: n.Uint32(b[21:]), count: n.Uint32(b[25:]),
-		last: n.Uint64(b[29:]), lsn: n.Uint64(b[37:]), page: n.Uint64(b[45:]), at: int64(n.Uint64(b[53:])), size: n.Uint32(b[61:]), flags: b[65]}
+	*f = foundValue{
+		number: n.Uint64(b),
+		part:   foundPart(b[8]),
+		seq:    n.Uint64(b[9:]),
+		sum:    n.Uint32(b[17:]),
+		piece:  n.Uint32(b[21:]),
+		count:  n.Uint32(b[25:]),
+		last:   n.Uint64(b[29:]),
+		lsn:    n.Uint64(b[37:]),
+		page:   n.Uint64(b[45:]),
+		at:     int64(n.Uint64(b[53:])),
+		size:   n.Uint32(b[61:]),
+		flags:  b[65],
+	}
 	if len(b) > 66 {
 		f.key = bytes.Clone(b[66:])
 	}
@@ -497,7 +530,9 @@ func eachNumber(from *sorter.Sorter, live func(*foundValue) bool, fn func([]foun
 			}
 			all = all[:0]
 		} else if len(all) > 0 && bytes.Equal(before, rec[:sameValue]) {
-			if have := &all[len(all)-1]; live(&f) && (!live(have) || f.compareWritten(have) > 0) {
+			have := &all[len(all)-1]
+			outdated := !live(have) || f.compareWritten(have) > 0
+			if outdated && live(&f) {
 				*have = f
 			}
 			return nil

@@ -40,7 +40,8 @@ func (s *salvage) learnIDs() error {
 // setKey sets the key under which the machine is stored, and sets m.owner to the same key with its
 // ID decrypted.
 func (m *salvagedMachine) setKey(key []byte) {
-	m.key, m.owner = key, string(key)
+	m.key = key
+	m.owner = string(key)
 	if m.s.ids != nil {
 		m.owner = m.s.ids.show(m.owner)
 	}
@@ -186,7 +187,7 @@ func eventsOf(lo, hi []byte) eventRange {
 		r.first = eventPlace{number, seq}
 	}
 	if number, seq, piece, ok := splitValueKey(hi); ok {
-		r.last = (eventPlace{number, seq})
+		r.last = eventPlace{number, seq}
 		if piece == 0 {
 			r.last.seq = max(seq, 1) - 1
 		}

@@ -62,7 +62,9 @@ func (m *salvagedMachine) finishHead() error {
 	m.sortSnapshots()
 	m.findLost()
 	filled := slices.ContainsFunc(m.events, func(sp eventSpan) bool { return !sp.block.live })
-	if filled && m.head.number != 0 && len(m.lost) == 0 && len(m.record.Gaps) == 0 {
+	hasHead := m.head.number != 0
+	contiguous := len(m.lost) == 0 && len(m.record.Gaps) == 0
+	if filled && hasHead && contiguous {
 		proven, err := m.chained()
 		if err != nil {
 			return err
@@ -77,7 +79,10 @@ func (m *salvagedMachine) finishHead() error {
 			m.events = slices.DeleteFunc(m.events, func(sp eventSpan) bool { return !sp.block.live })
 		}
 	}
-	if n := len(m.events); (n > 0 && m.events[n-1].to > m.head.seq) || slices.ContainsFunc(m.snapshots, func(v foundVersion) bool { return v.live && v.seq > m.head.seq }) {
+	n := len(m.events)
+	eventAfterHead := n > 0 && m.events[n-1].to > m.head.seq
+	snapshotAfterHead := slices.ContainsFunc(m.snapshots, func(v foundVersion) bool { return v.live && v.seq > m.head.seq })
+	if eventAfterHead || snapshotAfterHead {
 		m.made = true // a checkpoint had stored later events or snapshots, but not yet their head
 	}
 	if m.made {
@@ -144,16 +149,33 @@ func (m *salvagedMachine) makeHead() error {
 	if err != nil {
 		return err
 	}
-	if s != nil && (last > m.head.seq || m.head.number == 0) {
-		base, gaps := m.record.Base, m.record.Gaps
-		m.record = record.Head{Base: base, Gaps: gaps, Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated, Snapshot: s.Seq,
-			SnapshotTime: s.Time, Bytes: s.Bytes, Digest: s.Digest, Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Life: s.Life, Timing: s.Timing}
+	headOlderOrMissing := m.head.seq < last || m.head.number == 0
+	if s != nil && headOlderOrMissing {
+		m.record = record.Head{
+			Base:         m.record.Base,
+			Gaps:         m.record.Gaps,
+			Deleted:      s.Deleted,
+			Version:      s.Version,
+			Phase:        s.Phase,
+			Created:      s.Created,
+			Updated:      s.Updated,
+			Snapshot:     s.Seq,
+			SnapshotTime: s.Time,
+			Bytes:        s.Bytes,
+			Digest:       s.Digest,
+			Revision:     s.Revision,
+			RevisionName: s.RevisionName,
+			Mark:         s.Mark,
+			Life:         s.Life,
+			Timing:       s.Timing,
+		}
 		m.head.seq = last
 		first, err := m.s.read(&m.snapshots[0].pieces[0])
 		if err != nil {
 			return err
 		}
-		m.head.kind, m.head.schema = format.PeekHeader(first).Kind, s.Version
+		m.head.kind = format.PeekHeader(first).Kind
+		m.head.schema = s.Version
 		if len(m.events) == 0 { // the strategy keeps no events
 			m.record.Base = last
 		}
@@ -199,8 +221,9 @@ func (m *salvagedMachine) chooseSnapshots() error {
 	var others []*foundVersion
 	for i := range m.snapshots {
 		v := &m.snapshots[i]
+		superseded := i > 0 && m.snapshots[i-1].seq == v.seq
 		switch {
-		case v.seq > m.head.seq, i > 0 && m.snapshots[i-1].seq == v.seq:
+		case v.seq > m.head.seq || superseded:
 		case v.live:
 			m.keep = append(m.keep, v)
 		default:
@@ -208,17 +231,13 @@ func (m *salvagedMachine) chooseSnapshots() error {
 		}
 	}
 	const enough = 3 // snapshots to keep for a machine that has no live one
-	spared := len(m.keep) == 0
-	has := func(from, to uint64) bool {
-		return slices.ContainsFunc(m.keep, func(v *foundVersion) bool { return v.seq >= from && v.seq <= to })
-	}
-	after := uint64(0) // the latest lost record
-	for _, l := range m.lost {
-		after = l.To
-	}
+	noneLive := len(m.keep) == 0
+	lastLost := m.lastLost()
 	for i, v := range slices.Backward(others) {
-		wanted := v.seq == m.record.Base || (spared && i+enough >= len(others)) || (after > 0 && v.seq >= after && !has(after, m.head.seq))
-		if wanted {
+		isBase := v.seq == m.record.Base
+		replacesLive := noneLive && i+enough >= len(others)
+		neededAfterLoss := lastLost > 0 && v.seq >= lastLost && !m.keepsSnapshotFrom(lastLost)
+		if isBase || replacesLive || neededAfterLoss {
 			m.keep = append(m.keep, v)
 		}
 	}
@@ -226,14 +245,33 @@ func (m *salvagedMachine) chooseSnapshots() error {
 	return nil
 }
 
+// lastLost returns the seq of the machine's latest lost record, or 0 if none is lost.
+func (m *salvagedMachine) lastLost() uint64 {
+	if len(m.lost) == 0 {
+		return 0
+	}
+	return m.lost[len(m.lost)-1].To
+}
+
+// keepsSnapshotFrom reports whether a snapshot at seq or later was chosen for the new file.
+func (m *salvagedMachine) keepsSnapshotFrom(seq uint64) bool {
+	return slices.ContainsFunc(m.keep, func(v *foundVersion) bool { return v.seq >= seq })
+}
+
 // sortSnapshots sorts the snapshots by seq, with the preferred version of each first.
 func (m *salvagedMachine) sortSnapshots() {
 	m.dropSnapshots()
 	slices.SortStableFunc(m.snapshots, func(a, b foundVersion) int {
-		return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(rankOf(&b), rankOf(&a)), b.compareWritten(&a.foundValue), cmp.Compare(a.flags&isShared, b.flags&isShared))
+		return cmp.Or(
+			cmp.Compare(a.seq, b.seq),
+			cmp.Compare(rankOf(&b), rankOf(&a)),             // live first
+			b.compareWritten(&a.foundValue),                 // last written first
+			cmp.Compare(a.flags&isShared, b.flags&isShared), // those that need no dictionary first
+		)
 	})
 }
 
+// rankOf returns 1 for a live version and 0 for any other, for sorting.
 func rankOf(v *foundVersion) int {
 	if v.live {
 		return 1
@@ -255,16 +293,14 @@ func (m *salvagedMachine) dropSnapshots() {
 // after which no record is lost: a snapshot, a record with a full state, or the beginning of the
 // log.
 func (m *salvagedMachine) latest() (bool, error) {
-	after := uint64(0)
-	for _, l := range m.lost {
-		after = l.To
-	}
-	if slices.ContainsFunc(m.keep, func(v *foundVersion) bool { return v.seq >= after }) || (after == 0 && m.record.Base == 0) {
+	lastLost := m.lastLost()
+	hasEntireLog := lastLost == 0 && m.record.Base == 0
+	if hasEntireLog || m.keepsSnapshotFrom(lastLost) {
 		return true, nil
 	}
 	found := errors.New("found")
 	var env record.Envelope
-	err := m.eachEvent(after, func(e *foundEvent) error {
+	err := m.eachEvent(lastLost, func(e *foundEvent) error {
 		if env.Parse(e.Bytes, nil) == nil && env.Name == record.Replaced {
 			return found
 		}
@@ -281,7 +317,8 @@ func (m *salvagedMachine) latest() (bool, error) {
 func (m *salvagedMachine) store() error {
 	s := m.s
 	if m.head.seq == 0 { // No record, head or later snapshot is left, so there is no machine to store.
-		m.made, m.keep = false, nil
+		m.made = false
+		m.keep = nil
 		m.report(false)
 		return nil
 	}
@@ -319,7 +356,8 @@ func (m *salvagedMachine) store() error {
 // putEvents writes the events of a span to the new file. If the span covers only part of its block,
 // it writes a new block with just those events.
 func (m *salvagedMachine) putEvents(sp *eventSpan) error {
-	s, v := m.s, sp.block
+	s := m.s
+	v := sp.block
 	s.report.Records += int64(sp.to - sp.from + 1)
 	if sp.from == v.seq && sp.to == v.last {
 		return s.putVersion(inEvents, v, m.number, v.seq)

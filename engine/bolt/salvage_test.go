@@ -42,7 +42,8 @@ func valuesOf(t *testing.T, path string, number uint64) map[string]string {
 // TestSalvage_Encrypted: values that cannot be read, because they are encrypted or of a newer
 // format, are carried over as they are.
 func TestSalvage_Encrypted(t *testing.T) {
-	path, to := sampleFile(t), filepath.Join(t.TempDir(), "new.db")
+	path := sampleFile(t)
+	to := filepath.Join(t.TempDir(), "new.db")
 	change(t, path, func(tx *bbolt.Tx) error {
 		for _, name := range [][]byte{bucketMachines, bucketEvents, bucketSnapshots} {
 			b := tx.Bucket(name)
@@ -73,7 +74,8 @@ func TestSalvage_Encrypted(t *testing.T) {
 
 // TestSalvage_Refuses checks that nothing is changed if the salvage cannot be performed.
 func TestSalvage_Refuses(t *testing.T) {
-	path, dir := sampleFile(t), t.TempDir()
+	path := sampleFile(t)
+	dir := t.TempDir()
 	there := filepath.Join(dir, "there.db")
 	require.NoError(t, os.WriteFile(there, []byte("mine"), 0o600))
 	_, err := Salvage(t.Context(), path, there, SalvageOptions{})
@@ -116,7 +118,9 @@ func TestSalvage_Progress(t *testing.T) {
 // TestSalvage_Killed copies the temporary files at each step, as a killed process would leave them.
 // The next salvage into the directory must remove them, whatever the name of its destination.
 func TestSalvage_Killed(t *testing.T) {
-	path, dir, steps := sampleFile(t), t.TempDir(), 0
+	path := sampleFile(t)
+	dir := t.TempDir()
+	steps := 0
 	killed := filepath.Join(t.TempDir(), "killed")
 	_, err := Salvage(t.Context(), path, filepath.Join(dir, "new.db"), SalvageOptions{Progress: func(int64, int64) {
 		steps++

@@ -24,7 +24,8 @@ type bulkWriter struct {
 var bulkBytes = threshold.New("bolt.bulkBytes", 16<<20, 256)
 
 func (w *bulkWriter) begin(h *handle, keys *format.Keyring) {
-	w.h, w.keys = h, keys
+	w.h = h
+	w.keys = keys
 	h.db.NoSync = true
 }
 
@@ -111,7 +112,10 @@ func (s *salvage) putPages() error {
 		for i := range all {
 			page := &all[i]
 			last := ^page.seq
-			if page.part != partPage || !page.complete || page.number < next || last > s.counters.pos || last < page.number {
+			intactPage := page.part == partPage && page.complete
+			validRange := page.number <= last && last <= s.counters.pos
+			overlaps := page.number < next
+			if !intactPage || !validRange || overlaps {
 				continue
 			}
 			next = last + 1
@@ -187,13 +191,17 @@ func (s *salvage) putNamed() error {
 		var f foundValue
 		f.parse(rest)
 		if bytes.Equal(key, name) {
-			if !s.isLive(&best) && (s.isLive(&f) || f.size > best.size) {
+			if s.isLive(&best) {
+				return nil
+			}
+			if s.isLive(&f) || f.size > best.size {
 				best = f
 			}
 			return nil
 		}
 		err := put()
-		name, best = key, f
+		name = key
+		best = f
 		return err
 	})
 	return errors.Join(err, put())
@@ -225,12 +233,15 @@ func (s *salvage) putCounters() error {
 func (s *salvage) nextIdentity() fileIdentity {
 	id := newIdentity(s.opt.version)
 	if old := s.identity; old != nil {
-		id.id, id.keys, id.made = old.id, old.keys, max(id.made, old.made+1)
+		id.id = old.id
+		id.keys = old.keys
+		id.made = max(id.made, old.made+1)
 		return id
 	}
 	const window = 256 << 10
 	for at := int64(0); at < s.report.Bytes; at += window {
-		if found, ok := journal.FindID(s.survey.Bytes(at, min(window+journal.HeadSize, s.report.Bytes-at))); ok {
+		length := min(window+journal.HeadSize, s.report.Bytes-at)
+		if found, ok := journal.FindID(s.survey.Bytes(at, length)); ok {
 			id.id = found
 			return id
 		}
@@ -242,7 +253,8 @@ func (s *salvage) nextIdentity() fileIdentity {
 // putPayload compresses a payload, encrypts it if there is a key, and writes it to the new file as
 // a value with the header h.
 func (s *salvage) putPayload(of func(tx *txn) *tree, h format.Header, payload []byte) error {
-	h.Raw, h.Flags = uint32(len(payload)), 0
+	h.Raw = uint32(len(payload))
+	h.Flags = 0
 	payload, h.Codec, _ = format.Encode(nil, payload)
 	if sealer := s.opt.keys.Sealer(); sealer != nil {
 		payload = sealer.Seal(&h, payload, nil)

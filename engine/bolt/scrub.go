@@ -65,7 +65,8 @@ func (s *scrub) run(ctx context.Context) (engine.CheckReport, error) {
 // an earlier scrub stopped, and this scrub resumes there.
 func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 	t := newTxn(nil).summed()[i]
-	c, name := &bucketCheck{number: t.number, scrub: s, scrubbed: true}, string(t.name)
+	c := &bucketCheck{number: t.number, scrub: s, scrubbed: true}
+	name := string(t.name)
 	var want bucketSum
 	checks := &s.e.checks
 	began := false
@@ -130,9 +131,11 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 // cannot be compared with its checksum.
 func (s *scrub) resume(c *bucketCheck, from []byte) {
 	if left := s.e.checks.current; left.resumable() && left.number == c.number {
-		c.upTo, c.found = bytes.Clone(left.upTo), left.found
+		c.upTo = bytes.Clone(left.upTo)
+		c.found = left.found
 	} else {
-		c.upTo, c.some = from, true
+		c.upTo = from
+		c.some = true
 	}
 }
 
@@ -156,7 +159,8 @@ func (s *scrub) eachEntry(tx *txn, t *tree, from []byte, see func(k, v []byte)) 
 		return eachEntry(s.e, tx, t, from, see)
 	}
 	if s.of != s.e.file { // on the first call, and after a vacuum
-		s.reader, s.of = newScrubReader(s.e), s.e.file
+		s.reader = newScrubReader(s.e)
+		s.of = s.e.file
 	}
 	s.reader.begin(tx.id())
 	f := s.e.pages(tx)
@@ -185,7 +189,8 @@ func (s *scrub) name(tx *txn) {
 		number, seq, _, ok := splitValueKey(f.key)
 		switch f.bucket {
 		case sumMachines:
-			f.damage.Part, f.damage.Machine = "head", string(f.key)
+			f.damage.Part = "head"
+			f.damage.Machine = string(f.key)
 			continue
 		case sumEvents:
 			f.damage.Part = "event"
@@ -193,14 +198,17 @@ func (s *scrub) name(tx *txn) {
 			f.damage.Part = "snapshot"
 		default:
 			if f.bucket > 0 {
-				f.damage.Part = string(tx.summed()[slices.IndexFunc(tx.summed(), func(t *tree) bool { return t.number == f.bucket })].name)
+				trees := tx.summed()
+				at := slices.IndexFunc(trees, func(t *tree) bool { return t.number == f.bucket })
+				f.damage.Part = string(trees[at].name)
 			} else {
 				f.damage.Part = "page"
 			}
 			continue
 		}
 		if machine, err := tx.machineOf(number); ok && err == nil {
-			f.damage.Machine, f.damage.Seq = machine, seq
+			f.damage.Machine = machine
+			f.damage.Seq = seq
 		}
 	}
 }

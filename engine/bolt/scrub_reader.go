@@ -77,7 +77,8 @@ func (r *scrubReader) block(at int64) ([]byte, error) {
 	delete(r.previous, at)
 	if !ok {
 		if n := len(r.spare); n > 0 {
-			b, r.spare = r.spare[n-1][:journal.Align], r.spare[:n-1]
+			b = r.spare[n-1][:journal.Align]
+			r.spare = r.spare[:n-1]
 		} else {
 			b = make([]byte, journal.Align)
 		}

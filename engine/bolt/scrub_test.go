@@ -72,7 +72,8 @@ func TestScrub_Finds(t *testing.T) {
 		rounds := 0
 		pass := engine.Pass{
 			Rest: func(string, int64) error {
-				if rounds++; rounds%7 == 0 { // values come, change and go in between
+				rounds++
+				if rounds%7 == 0 { // values come, change and go in between
 					m := fmt.Sprintf("machine %02d", rounds%40)
 					h, err := e.Load(t.Context(), m, engine.LoadRange{}, nil)
 					require.NoError(t, err)
@@ -115,19 +116,22 @@ func TestScrub_GoesOn(t *testing.T) {
 	want, err := e.Check(t.Context())
 	require.NoError(t, err)
 	enough := errors.New("enough")
-	entries, from := int64(0), ""
+	entries := int64(0)
+	from := ""
 	for more := true; more; {
 		n := 0
 		rep, err := e.Scrub(t.Context(), engine.Pass{From: from, Found: func(d *engine.Damage, _ []byte) { t.Error(d) }, Rest: func(place string, _ int64) error {
 			from = place
-			if n++; n == 3 {
+			n++
+			if n == 3 {
 				return enough
 			}
 			return nil
 		}})
 		entries += rep.Entries
 		assert.Empty(t, rep.Differs)
-		if more = errors.Is(err, enough); !more {
+		more = errors.Is(err, enough)
+		if !more {
 			require.NoError(t, err)
 		}
 	}

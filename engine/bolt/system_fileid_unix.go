@@ -43,7 +43,11 @@ func keepOwner(f *os.File, other os.FileInfo) error {
 // isAt reports whether path refers to the file and the file has at least size bytes.
 func (id *fileID) isAt(path string, size int64) bool {
 	at, has, err := lookUp(path)
-	return err == nil && at.dev == id.dev && at.ino == id.ino && (at.links > 0 || id.links == 0) && has >= size
+	if err != nil {
+		return false
+	}
+	sameInode := at.dev == id.dev && at.ino == id.ino
+	return sameInode && at.linked(id) && has >= size
 }
 
 // linked reports whether the file still has a name in some directory. before is the fileID from

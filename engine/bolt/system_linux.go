@@ -125,13 +125,17 @@ func unallocated(f *os.File) int64 {
 	return 0
 }
 
-// nextHole returns the offset of the first hole in f at or after from. Space that is allocated but
-// has never been written may count as a hole too. The result is math.MaxInt64 if it is unknown.
+// nextHole returns the first offset at or after from that is in a hole of f. Space that is allocated
+// but has never been written may count as a hole too, and so does the end of the file. The result
+// is math.MaxInt64 if from is at or beyond that end, or after an error. It moves the offset of f.
 func nextHole(f *os.File, from int64) int64 { return seek(f, from, unix.SEEK_HOLE) }
 
-// nextData is like nextHole, but returns the end of the hole at from.
+// nextData returns the end of the hole that contains the offset from, or from itself if there is
+// data at that offset. The result is math.MaxInt64 if no data follows, or after an error. It moves
+// the offset of f.
 func nextData(f *os.File, from int64) int64 { return seek(f, from, unix.SEEK_DATA) }
 
+// seek is like f.Seek, but returns math.MaxInt64 in place of an error.
 func seek(f *os.File, from int64, whence int) int64 {
 	at, err := f.Seek(from, whence)
 	if err != nil {
@@ -173,7 +177,8 @@ func flockOwner(path string) (pid int, err error) {
 		return 0, err
 	}
 	defer f.Close()
-	major, minor := st.Dev>>8&0xfff|st.Dev>>32&^0xfff, st.Dev&0xff|st.Dev>>12&^0xff
+	major := st.Dev>>8&0xfff | st.Dev>>32&^0xfff
+	minor := st.Dev&0xff | st.Dev>>12&^0xff
 	file := fmt.Sprintf("%02x:%02x:%d", major, minor, st.Ino)
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		fields := strings.Fields(lines.Text())
@@ -222,10 +227,9 @@ func (w *openWatch) run(changed func(opened, closed int), lost func()) {
 		if err != nil || n == 0 {
 			return
 		}
-		opened := 0
-		closed := 0
+		var opened, closed int
 		overflow := false
-		for e := b[:n]; len(e) >= syscall.SizeofInotifyEvent; e = e[min(len(e), syscall.SizeofInotifyEvent+int(binary.NativeEndian.Uint32(e[12:]))):] {
+		for e := b[:n]; len(e) >= syscall.SizeofInotifyEvent; {
 			switch mask := binary.NativeEndian.Uint32(e[4:]); {
 			case mask&syscall.IN_Q_OVERFLOW != 0:
 				overflow = true
@@ -234,6 +238,8 @@ func (w *openWatch) run(changed func(opened, closed int), lost func()) {
 			case mask&syscall.IN_CLOSE != 0:
 				closed++
 			}
+			nameLen := int(binary.NativeEndian.Uint32(e[12:]))
+			e = e[min(len(e), syscall.SizeofInotifyEvent+nameLen):]
 		}
 		changed(opened, closed)
 		if overflow {
@@ -252,7 +258,8 @@ func (w *openWatch) openElsewhere(path string) bool {
 	if err != nil {
 		return false
 	}
-	name, self := filepath.Base(path), strconv.Itoa(os.Getpid())
+	name := filepath.Base(path)
+	self := strconv.Itoa(os.Getpid())
 	processes, _ := filepath.Glob("/proc/[0-9]*")
 	for _, p := range processes {
 		if filepath.Base(p) == self {

@@ -101,9 +101,7 @@ func (v *vacuum) make(ctx context.Context) (engine.VacuumReport, error) {
 		}
 		return v.report, nil
 	}
-	if fullDisk(err) || fullAtWrite(err) {
-		err = fmt.Errorf("%w: %w", engine.ErrDiskFull, err)
-	}
+	err = withErrDiskFull(err)
 	if ended := context.Cause(ctx); ended != nil && !errors.Is(err, ended) {
 		err = fmt.Errorf("%w: %w", ended, err)
 	}
@@ -122,8 +120,9 @@ func (v *vacuum) run(ctx context.Context) (err error) {
 		if v.next != nil {
 			err = errors.Join(err, v.next.letGo())
 		}
-		if removed := os.Remove(vacuumName(v.path)); err != nil && !errors.Is(removed, os.ErrNotExist) {
-			err = errors.Join(err, removed)
+		removeErr := os.Remove(vacuumName(v.path))
+		if err != nil && !errors.Is(removeErr, os.ErrNotExist) {
+			err = errors.Join(err, removeErr)
 		}
 	}()
 	if err := v.create(info); err != nil {
@@ -184,7 +183,8 @@ func (v *vacuum) look() (info os.FileInfo, err error) {
 
 // create creates the new file, with the identity, the owner and the permissions of the old one.
 func (v *vacuum) create(info os.FileInfo) error {
-	e, o := v.e, v.e.opt
+	e := v.e
+	o := e.opt
 	o.logger = slog.New(slog.DiscardHandler)
 	o.mustExist = true
 	o.journalBytes = 0
@@ -201,7 +201,9 @@ func (v *vacuum) create(info os.FileInfo) error {
 	if err := os.Remove(temp); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	err = writeEmpty(temp, &o, func(tx *txn, o *config) error { return errors.Join(fillEmpty(tx, o), tx.meta.put(metaFile, identity)) })
+	err = writeEmpty(temp, &o, func(tx *txn, o *config) error {
+		return errors.Join(fillEmpty(tx, o), tx.meta.put(metaFile, identity))
+	})
 	if err != nil {
 		return err
 	}
@@ -250,13 +252,15 @@ func (v *vacuum) note(changed *changedKeys) error {
 // machines bucket, so that bucket is copied near the end, followed only by bucket meta. That way,
 // fewer keys have to be copied again.
 func (v *vacuum) copyAll(ctx context.Context) error {
-	began, copied := time.Now(), int64(0)
+	began := time.Now()
+	copied := int64(0)
 	for number := sumLen - 1; number > 0; number-- {
 		v.changed.begin(number)
 		if holdsDictionaries(number) {
 			continue
 		}
-		for from, more := []byte(nil), true; more; more = from != nil {
+		var from []byte
+		for more := true; more; more = from != nil {
 			v.entries.reset()
 			err := v.e.view(func(tx *txn) (err error) {
 				t := tx.numbered()[number]
@@ -323,7 +327,12 @@ func (v *vacuum) spaceLeft() error {
 func (v *vacuum) copyChanged(ctx context.Context, also func(tx *txn) error) error {
 	keys, err := v.changed.take()
 	keys = slices.DeleteFunc(keys, func(key string) bool { return holdsDictionaries(int(key[0])) })
-	for first := true; err == nil && (len(keys) > 0 || (first && also != nil)); first = false {
+	mustRun := also != nil // a transaction is needed for the callback, even without keys
+	for err == nil {
+		if len(keys) == 0 && !mustRun {
+			break
+		}
+		mustRun = false
 		if err = ctx.Err(); err != nil {
 			break
 		}
@@ -332,7 +341,8 @@ func (v *vacuum) copyChanged(ctx context.Context, also func(tx *txn) error) erro
 		err = v.e.view(func(tx *txn) error {
 			trees := tx.numbered()
 			for ; n < len(keys) && len(v.entries.buf) < v.e.opt.readBytes; n++ {
-				t, key := trees[keys[n][0]], []byte(keys[n][1:])
+				t := trees[keys[n][0]]
+				key := []byte(keys[n][1:])
 				value := t.get(key)
 				v.entries.add(key, value)
 				v.used.see(t, key, value, v.e.opt.maxValue())
@@ -347,7 +357,8 @@ func (v *vacuum) copyChanged(ctx context.Context, also func(tx *txn) error) erro
 			trees := tx.numbered()
 			for i := range some {
 				key, value := v.entries.at(i)
-				t, err := trees[some[i][0]], error(nil)
+				t := trees[some[i][0]]
+				var err error
 				if len(value) > 0 {
 					err = t.put(key, value)
 				} else {
@@ -443,11 +454,16 @@ func (v *vacuum) brake(on time.Duration) (release func()) {
 	quit, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		for ended := false; !ended; {
+		for {
 			v.e.writing.Lock()
-			ended = closedWithin(quit, on)
+			ended := closedWithin(quit, on)
 			v.e.writing.Unlock()
-			ended = ended || closedWithin(quit, brakeOff)
+			if ended {
+				return
+			}
+			if closedWithin(quit, brakeOff) {
+				return
+			}
 		}
 	}()
 	return func() { close(quit); <-done }
@@ -561,7 +577,8 @@ func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 	}
 	// A running check continues in the new file. It counts the writes below, but not the copied
 	// ones, which it has already counted in the old file.
-	tx.check, v.last = v.e.checks.current, tx
+	tx.check = v.e.checks.current
+	v.last = tx
 	v.used.uncheck(tx)
 	if err := putFileMark(tx, markOpen, v.e.opt.version, v.next.file); err != nil { // records the identity of the new file
 		return err
@@ -597,10 +614,13 @@ func (v *vacuum) explain(ctx context.Context) error {
 // exchange swaps the open files of the two engines: v.e gets the new file, and v.next gets the old
 // one. The caller holds Engine.writing and journalWriter.checkpointing.
 func (v *vacuum) exchange() {
-	e, next := v.e, v.next
+	e := v.e
+	next := v.next
 	e.open.Lock()
 	defer e.open.Unlock()
-	next.name.path, next.name.log, next.latest.path = e.name.path, e.name.log, e.latest.path
+	next.name.path = e.name.path
+	next.name.log = e.name.log
+	next.latest.path = e.latest.path
 	e.openedFile, next.openedFile = next.openedFile, e.openedFile
 	e.copies.moveTo(e, &next.copies)
 	next.copies.owner.Store(next)
@@ -748,7 +768,10 @@ type entryBuffer struct {
 	ends []int // end offset in buf of each key and each value
 }
 
-func (b *entryBuffer) reset() { b.buf, b.ends = b.buf[:0], b.ends[:0] }
+func (b *entryBuffer) reset() {
+	b.buf = b.buf[:0]
+	b.ends = b.ends[:0]
+}
 
 func (b *entryBuffer) len() int { return len(b.ends) / 2 }
 
@@ -765,6 +788,7 @@ func (b *entryBuffer) at(i int) (key, value []byte) {
 	if i > 0 {
 		from = b.ends[2*i-1]
 	}
-	key, value = b.buf[from:b.ends[2*i]], b.buf[b.ends[2*i]:b.ends[2*i+1]]
+	key = b.buf[from:b.ends[2*i]]
+	value = b.buf[b.ends[2*i]:b.ends[2*i+1]]
 	return key[:len(key):len(key)], value[:len(value):len(value)]
 }

@@ -35,7 +35,8 @@ func holdsDictionaries(bucket int) bool { return bucket == sumDictionaries || bu
 
 // see notes the dictionary that an entry of t needs. v is empty if the entry has been removed.
 func (u *usedDictionaries) see(t *tree, k, v []byte, limit int) {
-	if (t.number != sumSnapshots && t.number != sumBases) || len(v) == 0 {
+	isSnapshot := t.number == sumSnapshots || t.number == sumBases
+	if !isSnapshot || len(v) == 0 {
 		return
 	}
 	number, seq, piece, ok := splitValueKey(k)
@@ -90,7 +91,12 @@ func (u *usedDictionaries) copyTo(tx *txn, e *Engine) error {
 	for _, d := range all {
 		t := tx.numbered()[d.bucket]
 		have := t.get(d.key)
-		needed := (d.dict != nil && u.ids[d.dict.ID()]) || (d.dict == nil && len(found) < len(u.ids))
+		var needed bool
+		if d.dict != nil {
+			needed = u.ids[d.dict.ID()]
+		} else { // It is corrupt, and may be one of those that are in use but were not found.
+			needed = len(found) < len(u.ids)
+		}
 		switch {
 		case !needed && !u.unknown && have == nil:
 			u.omitted = append(u.omitted, omittedValue{d.bucket, d.key, entryHash(d.bucket, d.key, d.value)})

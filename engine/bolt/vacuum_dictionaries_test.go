@@ -109,7 +109,8 @@ func TestVacuum_DictionaryComesIntoUse(t *testing.T) {
 	needsReplace(t)
 	for name, o := range map[string]config{"direct": {}, "journal": {journalBytes: 1 << 20}} {
 		t.Run(name, func(t *testing.T) {
-			path, ctx := filepath.Join(t.TempDir(), "test.db"), t.Context()
+			path := filepath.Join(t.TempDir(), "test.db")
+			ctx := t.Context()
 			o.dictionaryDue = 4
 			e, err := openWith(path, o)
 			require.NoError(t, err)
@@ -145,7 +146,8 @@ func TestVacuum_KeepsTheDictionaryOfASpareBase(t *testing.T) {
 
 func TestVacuum_CorruptSnapshotKeepsDictionaries(t *testing.T) {
 	needsReplace(t)
-	path, o := filepath.Join(t.TempDir(), "test.db"), config{dictionaryDue: 4}
+	path := filepath.Join(t.TempDir(), "test.db")
+	o := config{dictionaryDue: 4}
 	e, err := openWith(path, o)
 	require.NoError(t, err)
 	playBoth(t, e)
@@ -179,7 +181,9 @@ func TestDictionary_OmitsErasedText(t *testing.T) {
 				w := gameWrite(1, machine, 1)
 				w.Snapshots[0].Bytes = append(w.Snapshots[0].Bytes, text...)
 				require.NoError(t, commitSteps(e, stepOf(w)))
-				erase.Machine, erase.Kind, erase.Head = machine, 1, w.Head
+				erase.Machine = machine
+				erase.Kind = 1
+				erase.Head = w.Head
 				require.NoError(t, commitSteps(e, stepOf(erase)), name)
 			}
 			playGames(t, e, 1, 8, 1, 1)
@@ -198,7 +202,8 @@ func TestVacuum_DropsTheDictionaryOfRemovedSnapshots(t *testing.T) {
 	playBoth(t, e)
 	for m := range 6 { // These writes stay in the journal.
 		w := writeOf(fmt.Sprint("1-", m), 2, 1)
-		w.Kind, w.Drop = 1, []uint64{1, 2}
+		w.Kind = 1
+		w.Drop = []uint64{1, 2}
 		require.NoError(t, commitSteps(e, stepOf(w)))
 	}
 	mustVacuum(t, e)

@@ -64,7 +64,9 @@ func TestVacuum_UnderLoad(t *testing.T) {
 				many.Events[i].Bytes = noise(rand.New(rand.NewPCG(2, uint64(i))), 1000)
 			}
 			commitBolt(t, e, many)
-			reading, vacuumed, read := make(chan struct{}), make(chan struct{}), make(chan uint64)
+			reading := make(chan struct{})
+			vacuumed := make(chan struct{})
+			read := make(chan uint64)
 			go func() {
 				next := uint64(1)
 				_, err := e.Load(context.Background(), "many", engine.LoadRange{Events: true, To: engine.All}, func(it engine.Item) error {
@@ -142,7 +144,8 @@ func TestVacuum_Faults(t *testing.T) {
 				}
 				return nil
 			}
-			s, real := &e.opt.seams, e.opt.seams
+			s := &e.opt.seams
+			real := e.opt.seams
 			s.syncFile = func(f *os.File) error { return errors.Join(fault(), real.syncFile(f)) }
 			s.rename = func(from, to string) error {
 				if err := fault(); err != nil {
@@ -203,7 +206,8 @@ func TestVacuum_Faults(t *testing.T) {
 // replaced.
 func TestVacuum_Path(t *testing.T) {
 	needsReplace(t)
-	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link.db")
+	dir := t.TempDir()
+	link := filepath.Join(t.TempDir(), "link.db")
 	path := filepath.Join(dir, "game.db")
 	require.NoError(t, os.Symlink(path, link))
 	made, err := openWith(path, config{})
@@ -347,7 +351,8 @@ func TestClose_GivesBack(t *testing.T) {
 			before, err := os.Stat(path)
 			require.NoError(t, err)
 			e.opt.seams.syncFile = func(f *os.File) error {
-				if fails--; fails == 0 {
+				fails--
+				if fails == 0 {
 					return errJournalDisk
 				}
 				return f.Sync()
@@ -405,9 +410,11 @@ func (l *changeLog) Committed(c engine.Change) { l.lsns = append(l.lsns, c.LSN) 
 // vacuum is invisible to a subscriber: the LSNs continue without a gap, even after a crash.
 func TestVacuum_EncryptedAndSubscribed(t *testing.T) {
 	needsReplace(t)
-	path, log := filepath.Join(t.TempDir(), "game.db"), &changeLog{}
+	path := filepath.Join(t.TempDir(), "game.db")
+	log := &changeLog{}
 	o := keyed(t, 0, 1)
-	o.journalBytes, o.subscriber = 64<<10, log
+	o.journalBytes = 64 << 10
+	o.subscriber = log
 	e := grown(t, path, o)
 	for seq := range uint64(6) {
 		commitBolt(t, e, writeOf("a", seq, 1))

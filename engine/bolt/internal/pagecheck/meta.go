@@ -57,8 +57,10 @@ func readMeta(r io.ReaderAt, at int64) Meta {
 	m.Tx = ne.Uint64(b[48:])
 	sum := fnv.New64a()
 	sum.Write(m.Raw[metaStart:metaChecksum])
-	m.Sound = m.Magic && sum.Sum64() == ne.Uint64(m.Raw[metaChecksum:]) &&
-		m.PageSize >= smallestPage && m.PageSize <= largestPage && m.PageSize&(m.PageSize-1) == 0
+	checksumMatches := sum.Sum64() == ne.Uint64(m.Raw[metaChecksum:])
+	powerOfTwo := m.PageSize&(m.PageSize-1) == 0
+	validPageSize := powerOfTwo && m.PageSize >= smallestPage && m.PageSize <= largestPage
+	m.Sound = m.Magic && checksumMatches && validPageSize
 	return m
 }
 
@@ -112,7 +114,10 @@ func ReadMetas(r io.ReaderAt) (m Metas) {
 func (m *Metas) Newest() *Meta {
 	var best *Meta
 	for i := range m {
-		if m[i].Sound && (best == nil || m[i].Tx > best.Tx) {
+		if !m[i].Sound {
+			continue
+		}
+		if best == nil || m[i].Tx > best.Tx {
 			best = &m[i]
 		}
 	}

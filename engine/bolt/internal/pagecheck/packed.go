@@ -29,7 +29,12 @@ func NewPacked(c *Check, least, most int64, write func(Part) error) *Shorter {
 	used := c.pages - c.rep.Free
 	p := packing{c: c, next: firstPage, least: least, left: most, write: write}
 	p.stay = used + used/32 + packedSlack
-	if int64(c.pages-min(p.stay, c.pages))*c.page < least || int64(c.usedFrom(p.stay))*c.page > most {
+	saved := int64(c.pages-min(p.stay, c.pages)) * c.page
+	if saved < least {
+		return nil
+	}
+	copied := int64(c.usedFrom(p.stay)) * c.page
+	if copied > most {
 		return nil
 	}
 	p.taken.grow(c.pages)
@@ -84,7 +89,8 @@ func (p *packing) keep(id, n uint64) {
 	for i := id; i < id+n; i++ {
 		p.taken.add(i)
 	}
-	p.end, p.used = max(p.end, id+n), p.used+n
+	p.end = max(p.end, id+n)
+	p.used += n
 }
 
 // place allocates the first run of n free pages with IDs below end, and returns the ID of its first
@@ -140,14 +146,17 @@ func (p *packing) move(id uint64) (at uint64, ok bool) {
 	if h.id != id || h.overflow >= c.pages-id {
 		return 0, false
 	}
-	n, stays := 1+h.overflow, id+h.overflow < p.stay
-	if h.overflow > 0 && (!stays || headerSize+h.count*elementSize > len(b)) {
+	n := 1 + h.overflow
+	stays := id+h.overflow < p.stay
+	elementsEnd := headerSize + h.count*elementSize
+	needsOverflow := !stays || elementsEnd > len(b)
+	if h.overflow > 0 && needsOverflow {
 		b = p.buffer(int64(n) * c.page)
 		if c.read(b, int64(id)*c.page, id) != nil {
 			return 0, false
 		}
 	}
-	if headerSize+h.count*elementSize > len(b) {
+	if elementsEnd > len(b) {
 		return 0, false
 	}
 	children, ok := p.children(b, h)
@@ -162,7 +171,8 @@ func (p *packing) move(id uint64) (at uint64, ok bool) {
 			return 0, false
 		}
 		if page != from {
-			stays, moved = false, true
+			stays = false
+			moved = true
 			ne.PutUint64(child, page)
 		}
 	}
@@ -170,7 +180,8 @@ func (p *packing) move(id uint64) (at uint64, ok bool) {
 		p.keep(id, n)
 		return id, true
 	}
-	if at, ok = p.place(n, id); !ok && !moved { // a large value with no free run before it stays, so earlier pages need not move either
+	at, ok = p.place(n, id)
+	if !ok && !moved { // a large value with no free run before it stays, so earlier pages need not move either
 		p.keep(id, n)
 		p.stay = id + n
 		return id, p.shortens()
@@ -201,18 +212,25 @@ func (p *packing) children(b []byte, h header) (all [][]byte, ok bool) {
 		child := b[headerSize+i*elementSize+8:] // of a branch
 		if h.flags == flagLeaf {
 			e := readElement(b, i)
-			if from := e.pos + e.key; e.flags != flagBucket {
+			if e.flags != flagBucket {
 				continue
-			} else if from+bucketSize > int64(len(b)) {
+			}
+			from := e.pos + e.key
+			if from+bucketSize > int64(len(b)) {
 				return nil, false
-			} else if child = b[from:]; ne.Uint64(child) == 0 { // the bucket is inline
+			}
+			child = b[from:]
+			if ne.Uint64(child) == 0 { // the bucket is inline
 				continue
 			}
 		}
 		all = append(all, child)
 		var below [headerSize]byte
 		id := ne.Uint64(child)
-		if id < firstPage || id >= p.c.pages || p.c.read(below[:], int64(id)*p.c.page, id) != nil {
+		if id < firstPage || id >= p.c.pages {
+			return nil, false
+		}
+		if err := p.c.read(below[:], int64(id)*p.c.page, id); err != nil {
 			return nil, false
 		}
 		if readHeader(below[:]).overflow > 0 {

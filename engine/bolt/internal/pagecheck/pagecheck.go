@@ -147,7 +147,8 @@ func (c *Check) Top(visit Visit, buckets ...string) error {
 // twice. For each branch page whose children are leaves, it reads only the header of the first
 // leaf.
 func (c *Check) Branches() error {
-	c.only, c.shallow = nil, true
+	c.only = nil
+	c.shallow = true
 	defer func() { c.shallow = false }()
 	return c.walk(nil)
 }
@@ -200,7 +201,8 @@ func (c *Check) take(id uint64) (h header, err error) {
 		return h, err
 	}
 	h = readHeader(b)
-	h.at, h.length = int64(id)*c.page, int64(1+h.overflow)*c.page
+	h.at = int64(id) * c.page
+	h.length = int64(1+h.overflow) * c.page
 	switch {
 	case h.id != id:
 		return h, damaged(id, "the header belongs to page %d", h.id)
@@ -253,9 +255,11 @@ func (c *Check) freeList() error {
 	if h.flags != flagFree {
 		return damaged(h.id, "invalid flags %#x for a free list", h.flags)
 	}
-	n, at := uint64(h.count), int64(headerSize)
+	n := uint64(h.count)
+	at := int64(headerSize)
 	if h.count == 0xffff {
-		n, at = ne.Uint64(c.buf[headerSize:]), headerSize+8
+		n = ne.Uint64(c.buf[headerSize:])
+		at = headerSize + 8
 	}
 	if n > uint64(h.length-at)/8 {
 		return damaged(h.id, "%d free pages do not fit into %d bytes", n, h.length)

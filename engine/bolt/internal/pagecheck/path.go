@@ -69,7 +69,9 @@ func (p *Prover) Around(root uint64, key []byte) (Leaf, error) {
 func (p *Prover) neighbor(level, by int) error {
 	for above := level - 1; above >= 0; above-- {
 		step := &p.steps[above]
-		if h, i := readHeader(step.page), step.i+by; i >= 0 && i < h.count {
+		h := readHeader(step.page)
+		i := step.i + by
+		if i >= 0 && i < h.count {
 			l := childOf(step.page, h, step.at, i)
 			if above == level-1 && l.ID < p.Pages && p.Leaves.Has(l.ID) { // saves a cache miss
 				return nil
@@ -100,7 +102,8 @@ func (p *Prover) edge(l Leaf, by int) error {
 // page checks page l unless it is already known to be valid. It returns the page's header, and the
 // part of p.Map that starts with the page.
 func (p *Prover) page(l Leaf) (h header, b []byte, err error) {
-	if l.ID >= p.Pages || (!p.Leaves.Has(l.ID) && !p.Branches.Has(l.ID)) {
+	knownValid := l.ID < p.Pages && (p.Leaves.Has(l.ID) || p.Branches.Has(l.ID))
+	if !knownValid {
 		if int64(len(p.first)) != p.Page {
 			p.first = make([]byte, p.Page)
 		}
@@ -109,7 +112,8 @@ func (p *Prover) page(l Leaf) (h header, b []byte, err error) {
 		}
 		valid := p.Leaves
 		if h.flags == flagBranch {
-			valid, err = p.Branches, p.checkBranch(h, l.Lo, l.Hi)
+			valid = p.Branches
+			err = p.checkBranch(h, l.Lo, l.Hi)
 		} else {
 			err = p.checkLeaf(h, l)
 		}
@@ -183,7 +187,8 @@ func (f File) checkLength(h header, end int64) error {
 func (p *Prover) checkLeaf(h header, l Leaf) error {
 	f := p.File
 	array := int64(headerSize + h.count*elementSize)
-	if h.flags != flagLeaf || (h.count == 0 && l.Lo != nil) || array > h.length {
+	wronglyEmpty := h.count == 0 && l.Lo != nil
+	if h.flags != flagLeaf || wronglyEmpty || array > h.length {
 		return damaged(l.ID, "invalid leaf: flags %#x and %s in a page of %d bytes", h.flags, plural.Count(h.count, "key"), h.length)
 	}
 	b := p.first
@@ -193,7 +198,8 @@ func (p *Prover) checkLeaf(h header, l Leaf) error {
 			return err
 		}
 	}
-	at, last := array, []byte(nil)
+	at := array
+	var last []byte
 	for i := range h.count {
 		e := readElement(b, i)
 		if err := e.check(at, h.length); err != nil || e.flags != 0 {

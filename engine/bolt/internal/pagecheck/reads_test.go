@@ -27,7 +27,8 @@ func builtFile(t *testing.T, fill func(*bbolt.Bucket)) (f File, root uint64, sta
 	}))
 	require.NoError(t, db.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket([]byte("b"))
-		root, stats = uint64(b.Root()), b.Stats()
+		root = uint64(b.Root())
+		stats = b.Stats()
 		f = File{Page: 1024, Pages: uint64(tx.Size() / 1024)}
 		return nil
 	}))

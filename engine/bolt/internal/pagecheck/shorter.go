@@ -24,9 +24,10 @@ type Part struct {
 // number of bytes to save, and NewShorter returns nil if it would save fewer. c must come straight
 // from New, and the file must not have changed since.
 func NewShorter(c *Check, least int64) *Shorter {
-	list := func(id uint64) bool { return c.used.has(id) && !c.free.has(id) } // so far only the pages of the list are marked as used
+	// So far only the pages of the current free list are marked as used, and it will be replaced.
+	unneeded := func(id uint64) bool { return c.free.has(id) || c.used.has(id) }
 	end := c.pages
-	for end > firstPage+1 && (c.free.has(end-1) || list(end-1)) {
+	for end > firstPage+1 && unneeded(end-1) {
 		end--
 	}
 	length := headerSize + 8 + 8*(c.rep.Free+c.rep.Used) // upper bound: a large count, and the IDs, including the current list's own pages
@@ -46,13 +47,15 @@ func NewShorter(c *Check, least int64) *Shorter {
 	s.List = Part{int64(at) * c.page, make([]byte, n*uint64(c.page))}
 	var ids []uint64
 	for id := uint64(firstPage); id < end; id++ {
-		if (id < at || id >= at+n) && (c.free.has(id) || list(id)) {
+		inNewList := id >= at && id < at+n
+		if !inNewList && unneeded(id) {
 			ids = append(ids, id)
 		}
 	}
 	putFreeList(s.List.Bytes, at, n-1, ids)
 	m := *c.meta
-	m.FreeList, m.Pages = at, end
+	m.FreeList = at
+	m.Pages = end
 	s.putMetas(m)
 	return s
 }

@@ -71,7 +71,8 @@ func packs(t *testing.T, b []byte) {
 	metas := pagecheck.ReadMetas(bytes.NewReader(b))
 	c, err := pagecheck.New(bytes.NewReader(b), int64(len(b)), &metas)
 	require.NoError(t, err)
-	free, used := int64(c.Report().Free), int64(c.Report().Pages-c.Report().Free)
+	free := int64(c.Report().Free)
+	used := int64(c.Report().Pages - c.Report().Free)
 	page := int64(metas.Newest().PageSize)
 	var parts []pagecheck.Part
 	bytesMoved := int64(0)
@@ -85,7 +86,8 @@ func packs(t *testing.T, b []byte) {
 	}
 	require.NotNil(t, s)
 	require.Less(t, s.Size, (used+used/10+64)*page)
-	if s.Tree = parts; len(parts) > 0 {
+	s.Tree = parts
+	if len(parts) > 0 {
 		writes := 0
 		count := func(pagecheck.Part) error { writes++; return nil }
 		require.Nil(t, pagecheck.NewPacked(c, 3*page, bytesMoved-1, count), "too much to move")
@@ -138,7 +140,8 @@ func TestPacked_LongValue(t *testing.T) {
 
 // cuts applies the writes of s, and then uses the file.
 func cuts(t *testing.T, b []byte, s *pagecheck.Shorter) {
-	before, now := content(t, b), bytes.Clone(b)
+	before := content(t, b)
+	now := bytes.Clone(b)
 	for i, part := range slices.Concat(s.Tree, []pagecheck.Part{s.List, s.Metas[0], s.Metas[1]}) {
 		if i < len(s.Tree) && i%50 > 0 {
 			copy(now[part.At:], part.Bytes)

@@ -20,7 +20,8 @@ func Single(r io.ReaderAt, size, page int64, id uint64, key string) (at, length 
 	if _, err := readPage(r, b, at, id); err != nil {
 		return 0, 0, err
 	}
-	h, e := readHeader(b), readElement(b, 0)
+	h := readHeader(b)
+	e := readElement(b, 0)
 	end := int64(1+h.overflow) * page
 	switch {
 	case h.id != id:
@@ -59,10 +60,13 @@ func Buckets(r io.ReaderAt, size, page int64, id uint64) (roots []uint64, err er
 		return nil, err
 	}
 	for i := range h.count {
-		switch e := readElement(b, i); {
+		e := readElement(b, i)
+		hasOwnPages := e.flags == flagBucket && e.value == bucketSize
+		inPage := e.pos >= array && e.key >= 0 && e.pos+e.key+e.value <= page
+		switch {
 		case i == 0 && e.flags == 0:
 			return nil, nil
-		case e.flags != flagBucket || e.pos < array || e.key < 0 || e.value != bucketSize || e.pos+e.key+e.value > page:
+		case !hasOwnPages || !inPage:
 			return nil, damaged(id, "key %d is not a bucket with pages of its own", i)
 		default:
 			roots = append(roots, ne.Uint64(b[e.pos+e.key:]))

@@ -83,13 +83,15 @@ func (s *Survey) likelyPage() (best int64) {
 		for at := 2 * size; at < min(s.size, sample); at += size {
 			if b := s.Bytes(at, headerSize); b != nil {
 				h := readHeader(b)
-				if h.id == uint64(at/size) && (h.flags == flagLeaf || h.flags == flagBranch || h.flags == flagFree) {
+				validFlags := h.flags == flagLeaf || h.flags == flagBranch || h.flags == flagFree
+				if validFlags && h.id == uint64(at/size) {
 					n++
 				}
 			}
 		}
 		if n > most {
-			most, best = n, size
+			most = n
+			best = size
 		}
 	}
 	if best == 0 {
@@ -149,8 +151,13 @@ func (s *Survey) Run(ctx context.Context) error {
 			return ctx.Err()
 		}
 		end := min(at+s.page, s.size)
-		if end <= s.used || (at >= s.used && s.tree(at)) {
+		if end <= s.used {
 			continue
+		}
+		if at >= s.used {
+			if valid := s.tree(at); valid {
+				continue
+			}
 		}
 		s.used = max(s.used, s.see.Loose(max(at, s.used), end))
 	}
@@ -165,8 +172,10 @@ func (s *Survey) tree(at int64) bool {
 	if len(b) < headerSize {
 		return false
 	}
-	h, place := readHeader(b), uint64(at/s.page)
-	h.at, h.length = at, int64(1+h.overflow)*s.page
+	h := readHeader(b)
+	place := uint64(at / s.page)
+	h.at = at
+	h.length = int64(1+h.overflow) * s.page
 	if h.id < firstPage || h.id > largestFile/smallestPage || h.count == 0 || h.length > s.size-at {
 		return false
 	}
@@ -279,7 +288,8 @@ func (s *Survey) children(at int64, h header) (kids []kid, err error) {
 	for i := range h.count {
 		from := headerSize + i*elementSize
 		e := table[from:]
-		pos, length := int64(from)+int64(ne.Uint32(e)), int64(ne.Uint32(e[4:]))
+		pos := int64(from) + int64(ne.Uint32(e))
+		length := int64(ne.Uint32(e[4:]))
 		if pos != last || length == 0 || length > longestKey || pos+length > h.length {
 			return nil, damaged(h.id, "invalid key for child %d", i)
 		}
@@ -293,7 +303,8 @@ func (s *Survey) children(at int64, h header) (kids []kid, err error) {
 	keys = bytes.Clone(keys)
 	for i := range kids {
 		length := int64(ne.Uint32(s.Bytes(at+headerSize+int64(i*elementSize)+4, 4)))
-		kids[i].lo, keys = keys[:length], keys[length:]
+		kids[i].lo = keys[:length]
+		keys = keys[length:]
 	}
 	return kids, nil
 }

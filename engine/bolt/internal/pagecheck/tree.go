@@ -100,7 +100,8 @@ func (c *Check) pop() {
 	f := &c.stack[len(c.stack)-1]
 	c.held -= f.bytes()
 	if f.bytes() > keptBytes {
-		f.kids, f.page = nil, nil
+		f.kids = nil
+		f.page = nil
 	}
 	c.stack = c.stack[:len(c.stack)-1]
 }
@@ -132,7 +133,8 @@ func (c *Check) branch(k kid, h header) error {
 	at := array
 	for i := range h.count {
 		e := elements[headerSize+i*elementSize:]
-		pos, length := int64(headerSize+i*elementSize)+int64(ne.Uint32(e)), int64(ne.Uint32(e[4:]))
+		pos := int64(headerSize+i*elementSize) + int64(ne.Uint32(e))
+		length := int64(ne.Uint32(e[4:]))
 		if pos != at || length == 0 || length > longestKey || at+length > h.length {
 			return damaged(h.id, "the key of child %d, %d bytes at %d, should be at %d", i, length, pos, at)
 		}
@@ -210,7 +212,9 @@ func (c *Check) skipLeaves(f *frame) error {
 // inOrder returns an error if key, which is key i of page id, is outside the page's key range [lo,
 // hi). Only the first key is compared with lo.
 func inOrder(id uint64, i int, key, lo, hi []byte) error {
-	if (i == 0 && lo != nil && bytes.Compare(key, lo) < 0) || (hi != nil && bytes.Compare(key, hi) >= 0) {
+	tooLow := i == 0 && lo != nil && bytes.Compare(key, lo) < 0
+	tooHigh := hi != nil && bytes.Compare(key, hi) >= 0
+	if tooLow || tooHigh {
 		return damaged(id, "key %d belongs in another page", i)
 	}
 	return nil
@@ -238,10 +242,11 @@ func (c *Check) have(h header) int64 {
 // stack.
 func (c *Check) leafPage(k kid, h header) error {
 	array := int64(headerSize + h.count*elementSize)
+	mayBeEmpty := k.level == 0 && k.lo == nil // bbolt removes any other empty page, or makes it inline
 	switch {
 	case array > h.length:
 		return damaged(h.id, "%s %s not fit into a page of %d bytes", plural.Count(h.count, "key"), plural.Pick(h.count, "does", "do"), h.length)
-	case h.count == 0 && (k.level > 0 || k.lo != nil): // bbolt removes such a page, or makes it inline
+	case h.count == 0 && !mayBeEmpty:
 		return damaged(h.id, "the page has no keys")
 	}
 	elements, err := c.part(h, 0, array)

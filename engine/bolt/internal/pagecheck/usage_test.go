@@ -35,9 +35,12 @@ func usageFile(t *testing.T) (f File, root uint64, keys [][]byte, values []int) 
 	}))
 	require.NoError(t, db.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket([]byte("b"))
-		root, f.Page, f.Pages = uint64(b.Root()), 1024, uint64(tx.Size()/1024)
+		root = uint64(b.Root())
+		f.Page = 1024
+		f.Pages = uint64(tx.Size() / 1024)
 		return b.ForEach(func(k, v []byte) error {
-			keys, values = append(keys, append([]byte(nil), k...)), append(values, len(v))
+			keys = append(keys, append([]byte(nil), k...))
+			values = append(values, len(v))
 			return nil
 		})
 	}))
@@ -58,7 +61,8 @@ func TestMeasure_FromAnyKey(t *testing.T) {
 	want := Usage{Pages: whole.Pages}
 	for i := len(keys) - 1; i >= 0; i-- { // the entries from each key on, and from just before and just after it
 		for from, n := range map[string]int64{string(keys[i][:len(keys[i])-1]) + "\x00": -1, string(keys[i]): 1, string(keys[i]) + "\x00": 0} {
-			if i%29 != 0 || (n < 0 && i > 0 && string(keys[i-1]) >= from) {
+			includesPreviousKey := n < 0 && i > 0 && string(keys[i-1]) >= from
+			if i%29 != 0 || includesPreviousKey {
 				continue
 			}
 			var got Usage

@@ -45,7 +45,9 @@ func New(key []byte) (*Cipher, error) {
 func double(b block) block {
 	carry := byte(0)
 	for i := len(b) - 1; i >= 0; i-- {
-		b[i], carry = b[i]<<1|carry, b[i]>>7
+		top := b[i] >> 7
+		b[i] = b[i]<<1 | carry
+		carry = top
 	}
 	b[len(b)-1] ^= carry * 0x87
 	return b
@@ -62,9 +64,12 @@ func (c *Cipher) cmac(b []byte) (sum block) {
 		subtle.XORBytes(sum[:], sum[:], b)
 		c.mac.Encrypt(sum[:], sum[:])
 	}
-	last, key := block{}, c.whole
-	if copy(last[:], b) < len(last) {
-		last[len(b)], key = 0x80, c.part
+	var last block
+	copy(last[:], b)
+	key := c.whole
+	if len(b) < len(last) {
+		last[len(b)] = 0x80
+		key = c.part
 	}
 	sum = xor(xor(sum, last), key)
 	c.mac.Encrypt(sum[:], sum[:])

@@ -18,7 +18,8 @@ func TestCipher_Vector(t *testing.T) {
 	}
 	c, err := New(text("fffefdfcfbfaf9f8f7f6f5f4f3f2f1f0f0f1f2f3f4f5f6f7f8f9fafbfcfdfeff"))
 	require.NoError(t, err)
-	additional, plain := text("101112131415161718191a1b1c1d1e1f2021222324252627"), text("112233445566778899aabbccddee")
+	additional := text("101112131415161718191a1b1c1d1e1f2021222324252627")
+	plain := text("112233445566778899aabbccddee")
 	sealed := c.Seal(nil, plain, additional)
 	assert.Equal(t, "85632d07c6e8f37f950acd320a2ecc9340c02b9690c4dc04daef7f6afe5c", hex.EncodeToString(sealed))
 	got, err := c.Open(nil, sealed, additional)

@@ -42,7 +42,8 @@ const spanBytes = 8
 
 // Add adds a copy of a record.
 func (s *Sorter) Add(rec []byte) error {
-	if len(s.arena)+len(rec)+(len(s.spans)+1)*spanBytes > cmp.Or(s.Memory, defaultMemory) && len(s.spans) > 0 {
+	needed := len(s.arena) + len(rec) + (len(s.spans)+1)*spanBytes
+	if needed > cmp.Or(s.Memory, defaultMemory) && len(s.spans) > 0 {
 		if err := s.flush(); err != nil {
 			return err
 		}
@@ -80,7 +81,8 @@ func (s *Sorter) flush() (err error) {
 		s.end += int64(length) + int64(sp.to-sp.from)
 	}
 	s.runs = append(s.runs, run{from, s.end})
-	s.arena, s.spans = s.arena[:0], s.spans[:0]
+	s.arena = s.arena[:0]
+	s.spans = s.spans[:0]
 	return w.Flush()
 }
 
