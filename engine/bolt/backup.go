@@ -61,12 +61,14 @@ func (b *backup) make(ctx context.Context) (engine.BackupReport, error) {
 	return b.report, nil
 }
 
+// run writes the backup in a temporary directory, and then moves it to b.path or streams it. It
+// fails if b.path holds anything but a backup of this database.
 func (b *backup) run(ctx context.Context) error {
 	e := b.e
 	if err := errInMemory(e); err != nil && b.opt.Stream != nil { // A stream cannot be recovered.
 		return err
 	}
-	if err := b.mayReplace(); err != nil {
+	if err := b.checkDestination(); err != nil {
 		return err
 	}
 	dir, base := filepath.Split(b.path)
@@ -90,8 +92,8 @@ func (b *backup) run(ctx context.Context) error {
 		err = ctx.Err()
 	}
 	if err == nil {
-		defer keepReplaced(b.path)()
-		b.belong(temp)
+		defer holdReplacedOpen(b.path)()
+		b.setOwner(temp)
 		err = atomicfile.InDirWith(dir, b.sync, func() error { return b.install(temp) })
 	}
 	if err != nil {
@@ -109,9 +111,9 @@ func (b *backup) sync(f *os.File) error {
 	return b.e.opt.seams.syncFile(f)
 }
 
-// belong sets the owner of the new backup at temp. It uses the owner of the file that the backup
+// setOwner sets the owner of the new backup at temp. It uses the owner of the file that the backup
 // replaces or, if there is no such file, the owner of the database file.
-func (b *backup) belong(temp string) {
+func (b *backup) setOwner(temp string) {
 	if _, err := os.Stat(b.path); err == nil {
 		atomicfile.Belong(temp, b.path)
 	} else {
@@ -138,7 +140,7 @@ func (b *backup) fill(ctx context.Context, temp string) error {
 	if errInMemory(b.e) != nil {
 		err = b.recover(ctx)
 	} else {
-		err = b.mark()
+		err = b.markAsBackup()
 	}
 	if err != nil {
 		return err
@@ -156,7 +158,7 @@ func (b *backup) copy(ctx context.Context) error {
 		return err
 	}
 	b.buf = make([]byte, max(backupChunk, b.size))
-	w, err := followPages(e, b.findRing)
+	w, err := trackWrittenPages(e, b.findRing)
 	if err != nil {
 		return err
 	}
@@ -196,6 +198,7 @@ func (b *backup) findRing() {
 	}
 }
 
+// inRing reports whether a page holds journal records; see findRing.
 func (b *backup) inRing(id uint64) bool {
 	at := int64(id) * b.size
 	return slices.ContainsFunc(b.rings, func(part [2]int64) bool { return at >= part[0] && at < part[1] })
@@ -332,8 +335,8 @@ func (b *backup) putMetas(latest *pagecheck.Meta) error {
 	return nil
 }
 
-// mark marks the copy as a cleanly closed backup, and closes it. It does not sync.
-func (b *backup) mark() error {
+// markAsBackup marks the copy as a cleanly closed backup, and closes it. It does not sync.
+func (b *backup) markAsBackup() error {
 	o := &b.e.opt
 	return guarded(func() error {
 		h, err := openHandle(b.file.Name(), false, o, 0, func(string, int, os.FileMode) (*os.File, error) { return b.file, nil })
@@ -366,12 +369,12 @@ func (b *backup) check() error {
 	if err := c.Close(); err != nil {
 		return err
 	}
-	return b.accept(found.Check.Whole, found.Content)
+	return b.judgeCheck(found.Check.Whole, found.Content)
 }
 
-// accept returns an error unless all pages of the copy were checked and its buckets match their
+// judgeCheck returns an error unless all pages of the copy were checked and its buckets match their
 // checksums. Single corrupt values are only counted in the report.
-func (b *backup) accept(allPages bool, content engine.CheckReport) error {
+func (b *backup) judgeCheck(allPages bool, content engine.CheckReport) error {
 	b.report.Damaged = content.Damaged
 	if !allPages || len(content.Differs) > 0 {
 		return fmt.Errorf("%w: the file's content differs from what was written to it: %v", engine.ErrCorrupt, content.Differs)
@@ -388,10 +391,10 @@ type writtenPages struct {
 	after   func()          // called after each transaction; may be nil
 }
 
-// followPages starts tracking the pages that transactions write. Just before the tracking starts,
-// it calls also(), while no write transaction can run. The caller must call end or finish on the
-// result.
-func followPages(e *Engine, also func()) (w *writtenPages, err error) {
+// trackWrittenPages starts tracking the pages that transactions write. Just before the tracking
+// starts, it calls also(), while no write transaction can run. The caller must call end or finish
+// on the result.
+func trackWrittenPages(e *Engine, also func()) (w *writtenPages, err error) {
 	err = withoutWrites(e, func() error {
 		also()
 		w = &writtenPages{e: e}
@@ -445,6 +448,7 @@ func (w *writtenPages) finish() (pagecheck.Pages, error) {
 // called.
 func (w *writtenPages) has(id uint64) bool { return w.unknown || w.pages.Has(id) }
 
+// end stops tracking. Unlike finish, it waits until no write transaction is running.
 func (w *writtenPages) end() {
 	_ = withoutWrites(w.e, func() error { w.e.vacuums.written = nil; return nil })
 }

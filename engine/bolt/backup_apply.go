@@ -47,7 +47,7 @@ func Apply(ctx context.Context, path string, opts *Options, changes iter.Seq2[en
 		return a.report, err
 	}
 	a.e.batch.until = until
-	if err = errors.Join(a.all(ctx, changes), a.e.Close()); err == nil {
+	if err = errors.Join(a.applyAll(ctx, changes), a.e.Close()); err == nil {
 		err = a.check()
 	}
 	a.report.Took = time.Since(began)
@@ -67,7 +67,9 @@ type applier struct {
 	report  engine.BackupReport
 }
 
-func (a *applier) all(ctx context.Context, changes iter.Seq2[engine.Change, error]) error {
+// applyAll applies the changes until they end, one of them fails, or the requested position is
+// reached.
+func (a *applier) applyAll(ctx context.Context, changes iter.Seq2[engine.Change, error]) error {
 	for c, err := range changes {
 		if err == nil {
 			err = ctx.Err()
@@ -195,7 +197,7 @@ func (v *storedValue) apply(tx *txn) error {
 	switch v.op {
 	case opPut:
 		if id, _ := format.KeyID(v.value); id > 0 { // the copy's list of keys may not include this one
-			value, err := encryptedAgain(tx, v.value)
+			value, err := reencrypted(tx, v.value)
 			if err != nil {
 				return err
 			}

@@ -69,11 +69,11 @@ type heldTree struct {
 
 const (
 	// A program that opens the file may not read the meta pages immediately, and may then copy a
-	// later tree. So for settleTime after the program opens the file, the tree of each new
-	// transaction is held too, up to settleTrees trees. That limit is the same with and without a
-	// journal.
-	settleTime  = time.Second
-	settleTrees = 8
+	// later tree. So for copyStartTime after the program opens the file, the tree of each new
+	// transaction is held too, up to copyStartTrees trees. That limit is the same with and without
+	// a journal.
+	copyStartTime  = time.Second
+	copyStartTrees = 8
 	// recountAfter is the interval at which recount checks whether another program still has the
 	// file open. Each check reads the file descriptors of all processes.
 	recountAfter = 10 * time.Second
@@ -118,7 +118,7 @@ func (h *copyHold) changed(opened, closed int) {
 		e.open.RLock()
 		defer e.open.RUnlock()
 		if h.e() == e && e.usable() == nil { // moveTo may have been called in the meantime
-			_ = e.broken("read", guarded(h.keepLatest)) // after an error, the copy may not be intact
+			_ = e.broken("read", guarded(h.holdLatest)) // after an error, the copy may not be intact
 		}
 		return
 	}
@@ -146,9 +146,9 @@ func (h *copyHold) recount() {
 	h.endIfClosed()
 }
 
-// keepLatest begins a read transaction that preserves the latest tree. It must be called from a
+// holdLatest begins a read transaction that preserves the latest tree. It must be called from a
 // function that guarded runs, with Engine.open held.
-func (h *copyHold) keepLatest() error {
+func (h *copyHold) holdLatest() error {
 	e := h.e()
 	if err := e.latest.check(e.file); err != nil { // the other program is overwriting the file, so bbolt would panic
 		return err
@@ -157,7 +157,7 @@ func (h *copyHold) keepLatest() error {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if len(h.trees) == 0 && h.open > 0 { // Otherwise beforeWrite reports it.
-			h.giveUp(1, mustRemap)
+			h.reportNotPreserved(1, mustRemap)
 		}
 		return nil
 	}
@@ -168,7 +168,7 @@ func (h *copyHold) keepLatest() error {
 		s := t.journal.State()
 		t.after = s.Checkpointed
 		last = s.Last
-		if time.Since(time.Unix(0, h.committed.Load())) < settleTime {
+		if time.Since(time.Unix(0, h.committed.Load())) < copyStartTime {
 			t.after = s.Before // the meta page may have been copied before the last transaction
 		}
 	}
@@ -178,13 +178,13 @@ func (h *copyHold) keepLatest() error {
 	}
 	t.tx = tx
 	t.id = tx.id()
-	h.keep(t, last)
+	h.addTree(t, last)
 	return nil
 }
 
-// keep adds t to the held trees, or ends its transaction if that tree is already held. last is the
-// LSN of the latest record in the tree's journal.
-func (h *copyHold) keep(t heldTree, last uint64) {
+// addTree adds t to the held trees, or ends its transaction if that tree is already held. last is
+// the LSN of the latest record in the tree's journal.
+func (h *copyHold) addTree(t heldTree, last uint64) {
 	_ = guarded(func() error { t.root, _ = t.tx.journalRoot(); return nil }) // an error will fail the next read
 
 	// Start the guard before waiting for mu, whose holder may be waiting for a remap.
@@ -201,20 +201,20 @@ func (h *copyHold) keep(t heldTree, last uint64) {
 		}
 		t.guard.end()
 	case t.guard.remapped.Load(): // h.remapped may have run already.
-		h.giveUp(1, mustRemap)
+		h.reportNotPreserved(1, mustRemap)
 	default:
 		h.trees = append(h.trees, t)
 	}
 	h.held.Store(int32(len(h.trees)))
 	h.upTo = last
-	h.reserve()
+	h.protectJournalRecords()
 	if h.expiry == nil && len(h.trees) > 0 {
 		h.expiry = time.AfterFunc(h.e().opt.hold.time, h.expire)
 	}
 }
 
 // findJournal corrects t.journal and t.after if the journal has just been replaced. The correction
-// is needed because keepLatest looks up the journal before it begins its transaction. It can
+// is needed because holdLatest looks up the journal before it begins its transaction. It can
 // therefore pair the old journal with a tree that already contains the new one. The caller must
 // hold mu.
 func (h *copyHold) findJournal(t *heldTree) {
@@ -224,9 +224,9 @@ func (h *copyHold) findJournal(t *heldTree) {
 	}
 }
 
-// reserve tells the journal not to overwrite the records that a copy of any held tree needs. The
-// caller must hold mu.
-func (h *copyHold) reserve() {
+// protectJournalRecords tells the journal not to overwrite the records that a copy of any held tree
+// needs. The caller must hold mu.
+func (h *copyHold) protectJournalRecords() {
 	if h.e().journal == nil {
 		return
 	}
@@ -258,15 +258,15 @@ func (h *copyHold) endIfClosed() {
 	switch {
 	case h.open > 0:
 	case elsewhere:
-		time.AfterFunc(settleTime, h.endIfClosed)
+		time.AfterFunc(copyStartTime, h.endIfClosed)
 	default:
 		h.release(len(h.trees))
 	}
 }
 
 // follow updates the hold after each transaction. It gives up the oldest tree if the held pages use
-// too much space, and holds the new tree if the file was opened recently (see settleTime). It must
-// be called from a function that guarded runs.
+// too much space, and holds the new tree if the file was opened recently (see copyStartTime). It
+// must be called from a function that guarded runs.
 func (h *copyHold) follow() {
 	now := time.Now()
 	h.committed.Store(now.UnixNano())
@@ -280,14 +280,14 @@ func (h *copyHold) follow() {
 			young++
 		}
 	}
-	settles := now.Sub(h.opened) < settleTime && young < settleTrees
+	holdNewTree := now.Sub(h.opened) < copyStartTime && young < copyStartTrees
 	h.counts.Bytes = int64(h.e().handle.db.Stats().PendingPageN) * h.e().handle.pageSize()
 	if h.counts.Bytes > h.e().opt.hold.bytes {
 		h.abandon(1, "the retained pages use too much space")
 	}
 	h.mu.Unlock()
-	if settles {
-		_ = h.keepLatest() // as in changed
+	if holdNewTree {
+		_ = h.holdLatest() // as in changed
 	}
 }
 
@@ -300,7 +300,7 @@ func (h *copyHold) journalReplaced(j *journal.Journal, s *journalState) {
 	if n := len(h.trees); n > 0 {
 		h.findJournal(&h.trees[n-1])
 	}
-	h.reserve()
+	h.protectJournalRecords()
 }
 
 // beforeWrite releases everything if the next transaction might have to remap the file.
@@ -349,12 +349,12 @@ func (h *copyHold) abandon(n int, why string) {
 	if n == 0 {
 		return
 	}
-	h.giveUp(n, why)
+	h.reportNotPreserved(n, why)
 	h.release(n)
 }
 
-// giveUp counts and logs that n trees are not preserved. The caller must hold mu.
-func (h *copyHold) giveUp(n int, why string) {
+// reportNotPreserved counts and logs that n trees are not preserved. The caller must hold mu.
+func (h *copyHold) reportNotPreserved(n int, why string) {
 	h.counts.GivenUp += int64(n)
 	h.e().opt.logger.Warn("another program may be copying the file, and the pages that it needs can no longer be preserved, so its copy may be unusable: use DB.BackupFile or DB.Pause instead",
 		"file", h.e().path, "reason", why, "bytes", h.counts.Bytes)
@@ -370,7 +370,7 @@ func (h *copyHold) release(n int) {
 	if len(h.trees) == 0 {
 		h.counts.Bytes = 0
 	}
-	h.reserve()
+	h.protectJournalRecords()
 }
 
 // state returns what is currently held, and the totals since Open.

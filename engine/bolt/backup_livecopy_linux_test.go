@@ -161,7 +161,7 @@ func TestCopyHold_JournalReplaced(t *testing.T) {
 		tree.tx, err = e.handle.begin(false)
 		require.NoError(t, err)
 		tree.id = tree.tx.id()
-		h.keep(tree, now.State().Last)
+		h.addTree(tree, now.State().Last)
 		if treeFirst {
 			h.journalReplaced(now, &journalState{root: replaced.root, checkpointed: replaced.after})
 		}

@@ -20,7 +20,7 @@ func TestCopyHold_RemapWhileBeginning(t *testing.T) {
 	func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		go func() { begun <- guarded(h.keepLatest) }()
+		go func() { begun <- guarded(h.holdLatest) }()
 		waitFor(t, func() bool { return e.handle.db.Stats().OpenTxN == 1 })
 		go func() {
 			w := writeOf("a", 0, 1)

@@ -37,7 +37,7 @@ func quiesce(ctx context.Context, e *Engine) (since time.Time, resume func(), er
 	if err := lockWithin(ctx, &e.vacuums.still); err != nil {
 		return since, nil, err
 	}
-	if since, err = settle(ctx, e); err != nil {
+	if since, err = checkpointAndBlockWrites(ctx, e); err != nil {
 		e.vacuums.still.Unlock()
 		return since, nil, err
 	}
@@ -60,10 +60,10 @@ func errInMemory(e *Engine) error {
 	return nil
 }
 
-// settle checkpoints the entire journal and blocks further writes. On success it returns with
-// Engine.writing held and, if there is a journal, journalWriter.checkpointing too. since is the
-// time at which it acquired Engine.writing.
-func settle(ctx context.Context, e *Engine) (since time.Time, err error) {
+// checkpointAndBlockWrites checkpoints the entire journal and blocks further writes. On success it
+// returns with Engine.writing held and, if there is a journal, journalWriter.checkpointing too.
+// since is the time at which it acquired Engine.writing.
+func checkpointAndBlockWrites(ctx context.Context, e *Engine) (since time.Time, err error) {
 	for range 3 { // each round leaves less in the journal, which shortens the wait for writers
 		if e.journal == nil {
 			break

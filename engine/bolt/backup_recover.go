@@ -13,10 +13,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
-// recover replaces [backup.mark] for an engine that serves the journal's groups from memory,
-// because its file was not closed and cannot be written. It opens the copy for writing, which
-// stores those groups in the copy's buckets as after any crash, and then empties the copy's journal.
-// The original is not changed. Like mark, recover closes b.file.
+// recover replaces [backup.markAsBackup] for an engine that serves the journal's groups from
+// memory, because its file was not closed and cannot be written. It opens the copy for writing,
+// which stores those groups in the copy's buckets as after any crash, and then empties the copy's
+// journal. The original is not changed. Like markAsBackup, recover closes b.file.
 func (b *backup) recover(ctx context.Context) error {
 	e := b.e
 	// The page cache may have stale pages of the journal, so copy it again without the cache.

@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
-// madeBackup is the metadata of an existing backup file.
-type madeBackup struct {
+// existingBackup is the metadata of an existing backup file.
+type existingBackup struct {
 	id       journal.ID
 	made     uint64 // the creation time, which a salvage changes
 	timeline engine.History
@@ -23,7 +23,7 @@ type madeBackup struct {
 
 // readBackup reads the metadata of a file that may be a backup. It returns errNoBackup if the file
 // is not a backup, or has been written to since it was created.
-func readBackup(f *os.File) (old madeBackup, err error) {
+func readBackup(f *os.File) (old existingBackup, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return old, err
@@ -61,7 +61,7 @@ var errNoBackup = errors.New("the destination exists and is not a backup of this
 
 // see is called for each entry of the backup's history and counters buckets. It collects the eras
 // and the last position in m.timeline.
-func (m *madeBackup) see(bucket string, key, value []byte) {
+func (m *existingBackup) see(bucket string, key, value []byte) {
 	switch bucket {
 	case string(bucketHistory):
 		if era, err := parseEra(key, value); err == nil {
@@ -74,9 +74,9 @@ func (m *madeBackup) see(bucket string, key, value []byte) {
 	}
 }
 
-// hasAll reports whether one copy of a database contains every record of a second copy. first is
-// the timeline of the first copy, and other is the timeline of the second.
-func hasAll(first, other *engine.History) bool {
+// containsAllRecords reports whether one copy of a database contains every record of a second copy.
+// first is the timeline of the first copy, and other is the timeline of the second.
+func containsAllRecords(first, other *engine.History) bool {
 	end := func(h *engine.History, i int) uint64 {
 		if i+1 < len(h.Eras) {
 			return h.Eras[i+1].After
@@ -96,9 +96,10 @@ func hasAll(first, other *engine.History) bool {
 	return other.Last <= first.Eras[0].After // earlier eras are no longer kept
 }
 
-// mayReplace returns an error if the file at b.path is not a backup of this database. If it is a
-// backup with records that the database lacks, it must be kept, and mayReplace sets b.kept.
-func (b *backup) mayReplace() error {
+// checkDestination returns an error if the file at b.path is not a backup of this database. If it
+// is a backup with records that the database lacks, it must be kept, and checkDestination sets
+// b.kept.
+func (b *backup) checkDestination() error {
 	b.kept = ""
 	f, err := os.Open(b.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -129,11 +130,11 @@ func (b *backup) mayReplace() error {
 	if old.made < mine.made {
 		return b.keepUnsalvaged()
 	}
-	if old.made == mine.made && hasAll(&engine.History{Eras: b.e.counts.eras, Last: b.e.counts.last.Load()}, &old.timeline) {
+	if old.made == mine.made && containsAllRecords(&engine.History{Eras: b.e.counts.eras, Last: b.e.counts.last.Load()}, &old.timeline) {
 		return nil
 	}
 	b.kept = b.path + keptSuffix
-	return b.mayKeep(&old)
+	return b.checkKeptName(&old)
 }
 
 // keptSuffix is appended to the name of a backup that is kept because it has records that the
@@ -155,9 +156,9 @@ func (b *backup) keepUnsalvaged() error {
 	}
 }
 
-// mayKeep checks whether the backup old may be renamed to b.kept. It returns an error if a file
-// with that name exists, unless that file is a backup whose records are all in old too.
-func (b *backup) mayKeep(old *madeBackup) error {
+// checkKeptName checks whether the backup old may be renamed to b.kept. It returns an error if a
+// file with that name exists, unless that file is a backup whose records are all in old too.
+func (b *backup) checkKeptName(old *existingBackup) error {
 	f, err := os.Open(b.kept)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -168,7 +169,7 @@ func (b *backup) mayKeep(old *madeBackup) error {
 	defer f.Close()
 	before, err := readBackup(f)
 	sameDatabase := err == nil && before.id == old.id && before.made == old.made
-	if sameDatabase && hasAll(&old.timeline, &before.timeline) {
+	if sameDatabase && containsAllRecords(&old.timeline, &before.timeline) {
 		return nil
 	}
 	return fmt.Errorf("the existing backup contains records that the database lacks, so it must be kept under another name, but an earlier backup is already kept at %s: move one of the two backups, or choose another path", b.kept)
@@ -185,12 +186,12 @@ func (b *backup) install(temp string) error {
 	if runtime.GOOS != "windows" { // an open file cannot be replaced on Windows
 		if old, err := os.Open(b.path); err == nil {
 			defer old.Close()
-			if lockFile(old, false) == nil { // otherwise mayReplace reports that it is in use
+			if lockFile(old, false) == nil { // otherwise checkDestination reports that it is in use
 				defer unlockFile(old)
 			}
 		}
 	}
-	if err := b.mayReplace(); err != nil {
+	if err := b.checkDestination(); err != nil {
 		return err
 	}
 	return b.rename(temp)
@@ -231,10 +232,10 @@ func (b *backup) identity() (id fileIdentity, err error) {
 	return id, err
 }
 
-// keepReplaced holds the file at path open while it is being replaced, until release is called. The
-// system frees a replaced file's space when the file is last closed, which is slow for a large
+// holdReplacedOpen holds the file at path open while it is being replaced, until release is called.
+// The system frees a replaced file's space when the file is last closed, which is slow for a large
 // file. release therefore closes it in the background.
-func keepReplaced(path string) (release func()) {
+func holdReplacedOpen(path string) (release func()) {
 	if runtime.GOOS == "windows" { // an open file cannot be replaced on Windows
 		return func() {}
 	}

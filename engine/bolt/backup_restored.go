@@ -95,6 +95,8 @@ func markRestored(path string, opening, change uint64, taken time.Time) error {
 	return nil
 }
 
+// put begins a new era, and stores r in it unless r.change is 0. It fails if the file is not marked
+// as a backup.
 func (r restoredFrom) put(tx *txn) error {
 	id, err := parseFile(tx.meta.get(metaFile), func() bool { return false })
 	if err != nil {

@@ -36,7 +36,7 @@ type image struct {
 // stream writes the backup to b.opt.Stream and then checks it. b.file becomes the overlay, and is
 // closed on return.
 func (b *backup) stream(ctx context.Context) error {
-	overlay, err := os.OpenFile(b.file.Name(), os.O_RDWR, 0) // mark closes b.file.
+	overlay, err := os.OpenFile(b.file.Name(), os.O_RDWR, 0) // markAsBackup closes b.file.
 	if err != nil {
 		return errors.Join(err, b.file.Close())
 	}
@@ -50,7 +50,7 @@ func (b *backup) stream(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, b.file.Close())
 	}
-	if err := b.mark(); err != nil {
+	if err := b.markAsBackup(); err != nil {
 		return err
 	}
 	metas := pagecheck.ReadMetas(overlay)
@@ -163,9 +163,9 @@ func (img *image) inOverlay(id uint64) bool {
 // isSaved reports whether a page, which must be before img.pages.End, was copied to the overlay.
 func (img *image) isSaved(id uint64) bool { return img.saved[id/64].Load()&(1<<(id%64)) != 0 }
 
-// run reports whether the byte at offset at must be read from the overlay rather than from the
+// sourceAt reports whether the byte at offset at must be read from the overlay rather than from the
 // database file. length is the number of consecutive bytes, up to n, that come from the same file.
-func (img *image) run(at int64, n int) (length int, inOverlay bool) {
+func (img *image) sourceAt(at int64, n int) (length int, inOverlay bool) {
 	size := img.b.size
 	inOverlay = img.inOverlay(uint64(at / size))
 	end := at - at%size + size
@@ -179,13 +179,13 @@ func (img *image) run(at int64, n int) (length int, inOverlay bool) {
 func (img *image) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		at := off + int64(n)
-		length, inOverlay := img.run(at, len(p)-n)
+		length, inOverlay := img.sourceAt(at, len(p)-n)
 		if inOverlay {
 			_, err = img.overlay.ReadAt(p[n:n+length], at)
 		} else if err = img.readFile(p[n:n+length], at); err == nil {
 			// If a page was saved to the overlay during the read, the file's page may have been
 			// overwritten, so read it again from the overlay.
-			length, inOverlay = img.run(at, length)
+			length, inOverlay = img.sourceAt(at, length)
 			if inOverlay {
 				length = 0
 			}
@@ -266,7 +266,7 @@ func (img *image) check(ctx context.Context, metas *pagecheck.Metas) error {
 		if name := tx.missing(); name != "" {
 			return fmt.Errorf("%w: bucket %s is missing", engine.ErrCorrupt, name)
 		}
-		return b.accept(true, content.end(tx))
+		return b.judgeCheck(true, content.end(tx))
 	})
 }
 

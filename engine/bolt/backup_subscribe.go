@@ -128,7 +128,7 @@ func subscribe(o *opening) error {
 	if len(state) > maxChange {
 		state = nil
 	}
-	e.changes.pass(e.changes.lsn, engine.Change{Pos: e.counters.pos, Bytes: state})
+	e.changes.publish(e.changes.lsn, engine.Change{Pos: e.counters.pos, Bytes: state})
 	return nil
 }
 
@@ -138,7 +138,7 @@ func (s *changeStream) group(r *journalRecord, lsn, pos uint64, edit bool) {
 		return
 	}
 	s.bytes = r.group.AppendTo(append(s.bytes[:0], changeGroup))
-	s.pass(lsn, engine.Change{Pos: pos, Bytes: s.bytes, Edit: edit})
+	s.publish(lsn, engine.Change{Pos: pos, Bytes: s.bytes, Edit: edit})
 	if cap(s.bytes) > mostScratch {
 		s.bytes = nil
 	}
@@ -156,7 +156,7 @@ func (s *changeStream) direct(b *batch, lsn uint64) {
 	}
 	pos := b.ledger.counters.pos
 	if b.ledger.damaged || len(b.record.payload) > maxChange {
-		s.pass(lsn, engine.Change{Pos: pos, Edit: b.ledger.edit})
+		s.publish(lsn, engine.Change{Pos: pos, Edit: b.ledger.edit})
 		return
 	}
 	b.record.pack(b.opt, math.MaxInt64)
@@ -172,11 +172,11 @@ func (s *changeStream) note(pos uint64, name string, stored []byte) {
 	if stored == nil {
 		v.op = opRemove
 	}
-	s.pass(s.lsn, engine.Change{Pos: pos, Bytes: v.append([]byte{changeValues})})
+	s.publish(s.lsn, engine.Change{Pos: pos, Bytes: v.append([]byte{changeValues})})
 }
 
-// pass publishes the next change. lsn is the LSN of the latest group at that point.
-func (s *changeStream) pass(lsn uint64, c engine.Change) {
+// publish publishes the next change. lsn is the LSN of the latest group at that point.
+func (s *changeStream) publish(lsn uint64, c engine.Change) {
 	s.mu.Lock()
 	s.number++
 	s.lsn = lsn

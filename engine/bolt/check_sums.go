@@ -70,7 +70,7 @@ func (cc *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine
 				c.number = t.number
 				name = string(t.name)
 				want = tx.sums.of[t.number]
-				err := c.part(e, tx, t)
+				err := c.liveRound(e, tx, t)
 				cc.current = &c
 				if c.all {
 					cc.current = nil
@@ -116,13 +116,13 @@ type bucketCheck struct {
 	bytes        int64
 	damaged      int64
 
-	scrub    *scrub // the scrub that is running the check, or nil
-	scrubbed bool   // a scrub began the check, and has found no corruption so far
-	some     bool   // found lacks some entries, so it cannot be compared
+	scrub      *scrub // the scrub that is running the check, or nil
+	scrubbed   bool   // a scrub began the check, and has found no corruption so far
+	incomplete bool   // found lacks some entries, so it cannot be compared
 }
 
 // resumable reports whether a later scrub can continue the check. c may be nil.
-func (c *bucketCheck) resumable() bool { return c != nil && c.scrubbed && !c.some }
+func (c *bucketCheck) resumable() bool { return c != nil && c.scrubbed && !c.incomplete }
 
 // has reports whether c is checking the given bucket and has already read past key. c may be nil.
 func (c *bucketCheck) has(bucket int, key []byte) bool {
@@ -156,9 +156,9 @@ func (c *bucketCheck) round(t *tree, limit int) {
 	c.all = true
 }
 
-// part runs one round of the check while the file is in use. Unlike round, it reads the pages
+// liveRound runs one round of the check while the file is in use. Unlike round, it reads the pages
 // without bbolt; see eachEntry.
-func (c *bucketCheck) part(e *Engine, tx *txn, t *tree) (err error) {
+func (c *bucketCheck) liveRound(e *Engine, tx *txn, t *tree) (err error) {
 	if c.scrub != nil {
 		c.upTo, err = c.scrub.eachEntry(tx, t, c.upTo, c.see)
 	} else {
@@ -198,7 +198,7 @@ func (c *bucketCheck) see(k, v []byte) {
 	}
 	c.damaged++
 	if c.scrub != nil {
-		c.scrub.value(c.number, k, v)
+		c.scrub.addCorruptValue(c.number, k, v)
 	}
 	if len(c.repairedKeys) < maxRepairedKeys {
 		c.repairedKeys = append(c.repairedKeys, written-hash)
@@ -247,7 +247,7 @@ func (c *bucketCheck) addTo(r *engine.CheckReport, name string, want bucketSum) 
 	r.Entries += c.entries
 	r.Bytes += c.bytes
 	r.Damaged += c.damaged
-	if c.all && !c.some && c.differs(want) {
+	if c.all && !c.incomplete && c.differs(want) {
 		r.Differs = append(r.Differs, engine.Difference{Bucket: name, Entries: int64(c.found.entries), Written: int64(want.entries)})
 	}
 }
@@ -278,8 +278,8 @@ func (p *contentPass) see(bucket string, key, value []byte) {
 	switch {
 	case p.current == nil:
 	case value == nil: // the value is large, so end reads the bucket again
-		p.current.some = true
-	case !p.current.some:
+		p.current.incomplete = true
+	case !p.current.incomplete:
 		p.current.see(key, value)
 	}
 }
@@ -291,7 +291,7 @@ func (p *contentPass) end(tx *txn) (r engine.CheckReport) {
 	}
 	for _, t := range tx.summed() {
 		c := p.checks[string(t.name)]
-		if c.some {
+		if c.incomplete {
 			*c = bucketCheck{number: t.number}
 			c.round(t, 0)
 		}
@@ -323,11 +323,11 @@ func judgeContent(e *Engine, r *engine.CheckReport) (remakeIndex bool, err error
 	if len(lost) == 0 || e.opt.readOnly || e.opt.acceptLostPages {
 		return remakeIndex, nil
 	}
-	return false, lostPages(e, strings.Join(lost, "; "))
+	return false, lostPagesError(e, strings.Join(lost, "; "))
 }
 
-// lostPages returns the error for a file that has lost writes.
-func lostPages(e *Engine, what string) error {
+// lostPagesError returns the error for a file that has lost writes.
+func lostPagesError(e *Engine, what string) error {
 	return fmt.Errorf("%w: the content of %s differs from what was written to it: %s: keep the file and restore a backup, "+
 		"or set AcceptLostPages to continue with the data that remains", engine.ErrCorrupt, e.path, what)
 }

@@ -38,7 +38,7 @@ func TestKnownMeta_FailedRead(t *testing.T) {
 	clear(firstCorrupt[:page])
 	for _, f := range []unreadableAt{{bytes.NewReader(content), 0}, {bytes.NewReader(content), page}, {bytes.NewReader(firstCorrupt), page}} {
 		metas := pagecheck.ReadMetas(f)
-		err := knownMeta(f, int64(len(content)), &metas)
+		err := checkMetaPages(f, int64(len(content)), &metas)
 		assert.ErrorIs(t, err, syscall.EIO)
 		assert.NotErrorIs(t, err, engine.ErrCorrupt)
 	}

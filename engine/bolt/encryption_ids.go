@@ -93,7 +93,7 @@ func (h *HiddenIDs) Commit(ctx context.Context, steps []engine.Step, out []engin
 	}
 	for i := range h.writes {
 		if w := &h.writes[i]; w.Machine != "" {
-			w.Machine = h.known(w.Machine)
+			w.Machine = h.hideCached(w.Machine)
 		}
 	}
 	err := h.Engine.Commit(ctx, h.steps, out)
@@ -120,12 +120,12 @@ func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRa
 // must be empty, or be the part of a key that encodes the kind; it cannot include any part of an
 // ID.
 func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
-	prefixKind, prefixID := split(prefix)
+	prefixKind, prefixID := splitKindAndID(prefix)
 	onlyKind := prefixKind == prefix && prefixID == ""
 	if prefix != "" && !onlyKind {
 		return fmt.Errorf("%w: listing by prefix does not work with HideIDs, which encrypts the IDs: list without a prefix", engine.ErrUnsupported)
 	}
-	switch kind, id := split(after); {
+	switch kind, id := splitKindAndID(after); {
 	case after == "" || id == "":
 	case id == strings.Repeat("\xff", len(id)): // after all IDs of the kind
 		after = kind + strings.Repeat("\xff", len(id)+siv.Overhead)
@@ -142,13 +142,13 @@ func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, f
 // position order and with the machine IDs decrypted. It returns the position from which a later
 // call can continue.
 func (h *HiddenIDs) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
-	return h.Engine.Feed(ctx, after, limit, h.shown(fn))
+	return h.Engine.Feed(ctx, after, limit, h.showRecords(fn))
 }
 
 // Query implements [engine.Querier]. It calls fn for the records that q selects, with the machine
 // IDs decrypted.
 func (h *HiddenIDs) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
-	return h.Engine.Query(ctx, q, h.shown(fn))
+	return h.Engine.Query(ctx, q, h.showRecords(fn))
 }
 
 // Scrub implements [engine.Scrubber]. It checks the file for corruption as [Engine.Scrub] does, and
@@ -164,9 +164,9 @@ func (h *HiddenIDs) Scrub(ctx context.Context, p engine.Pass) (engine.CheckRepor
 	return h.Engine.Scrub(ctx, p)
 }
 
-// known is like hide, but caches its results. It is used for writes, because most machines that are
-// written to are soon written to again.
-func (h *HiddenIDs) known(key string) string {
+// hideCached is like hide, but caches its results. It is used for writes, because most machines
+// that are written to are soon written to again.
+func (h *HiddenIDs) hideCached(key string) string {
 	stored, ok := h.stored[key]
 	if !ok {
 		if len(h.stored) >= maxStoredKeys {
@@ -183,22 +183,22 @@ var maxStoredKeys = threshold.New("bolt.maxStoredKeys", 1<<15, 1)
 
 // hide encrypts the ID in a machine key, and returns the key under which the machine is stored.
 func (h *HiddenIDs) hide(key string) string {
-	kind, id := split(key)
+	kind, id := splitKindAndID(key)
 	return string(h.cipher.Seal([]byte(kind), []byte(id), []byte(kind)))
 }
 
-// split splits a machine key into its encoded kind and its ID. If the key has no kind, the entire
-// key is the ID, and kind is the encoding of an empty name.
-func split(key string) (kind, id string) {
+// splitKindAndID splits a machine key into its encoded kind and its ID. If the key has no kind, the
+// entire key is the ID, and kind is the encoding of an empty name.
+func splitKindAndID(key string) (kind, id string) {
 	if name, id, ok := record.SplitMachineKey(key); ok && name != "" {
 		return key[:len(key)-len(id)], id
 	}
 	return "\x00", key
 }
 
-// shown wraps fn so that it receives records with decrypted keys. It remembers the last key,
+// showRecords wraps fn so that it receives records with decrypted keys. It remembers the last key,
 // because consecutive records often belong to the same machine.
-func (h *HiddenIDs) shown(fn func(engine.Record) error) func(engine.Record) error {
+func (h *HiddenIDs) showRecords(fn func(engine.Record) error) func(engine.Record) error {
 	var stored, machine string
 	return func(r engine.Record) error {
 		if r.Machine != stored {

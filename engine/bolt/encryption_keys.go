@@ -160,7 +160,7 @@ func (r *rekeying) run(ctx context.Context) ([]engine.KeyUse, error) {
 				r.due = append(r.due, bytes.Clone(k))
 			}
 		}
-		if err := eachValue(ctx, e, bucket, see, func() error { return r.store(bucket) }); err != nil {
+		if err := eachValue(ctx, e, bucket, see, func() error { return r.reencryptDue(bucket) }); err != nil {
 			return nil, err
 		}
 	}
@@ -183,7 +183,7 @@ func announceRewrite(e *Engine) {
 		return
 	}
 	_ = exclusively(e, func() error {
-		e.changes.pass(e.changes.lsn, engine.Change{Pos: e.counters.pos, Bytes: []byte{changeValues}})
+		e.changes.publish(e.changes.lsn, engine.Change{Pos: e.counters.pos, Bytes: []byte{changeValues}})
 		return nil
 	})
 }
@@ -219,8 +219,8 @@ func changeIdentity(e *Engine, change func(*fileIdentity) (bool, error)) error {
 	})
 }
 
-// store re-encrypts the values in r.due, which belong to bucket, in one transaction.
-func (r *rekeying) store(bucket []byte) error {
+// reencryptDue re-encrypts the values in r.due, which belong to bucket, in one transaction.
+func (r *rekeying) reencryptDue(bucket []byte) error {
 	if len(r.due) == 0 {
 		return nil
 	}
@@ -230,7 +230,7 @@ func (r *rekeying) store(bucket []byte) error {
 			r.buckets.opt = &r.e.opt
 			r.buckets.tx = tx
 			for _, k := range r.due {
-				if err := r.storeAgain(bucket, k); err != nil {
+				if err := r.reencryptValue(bucket, k); err != nil {
 					return err
 				}
 			}
@@ -239,9 +239,9 @@ func (r *rekeying) store(bucket []byte) error {
 	})
 }
 
-// storeAgain re-encrypts one value. It skips a value that is corrupt or has been removed since it
-// was found.
-func (r *rekeying) storeAgain(bucket, k []byte) error {
+// reencryptValue re-encrypts one value. It skips a value that is corrupt or has been removed since
+// it was found.
+func (r *rekeying) reencryptValue(bucket, k []byte) error {
 	tx := r.buckets.tx
 	limit := r.e.opt.maxValue()
 	switch string(bucket) {
@@ -250,7 +250,7 @@ func (r *rekeying) storeAgain(bucket, k []byte) error {
 		if string(bucket) == string(bucketCounters) {
 			t = &tx.counters
 		}
-		v, err := encryptedAgain(tx, t.get(k))
+		v, err := reencrypted(tx, t.get(k))
 		if err != nil {
 			return nil
 		}
@@ -268,11 +268,11 @@ func (r *rekeying) storeAgain(bucket, k []byte) error {
 		}
 		return r.e.dictionaries.put(&r.buckets, binary.BigEndian.Uint32(k), binary.BigEndian.Uint32(k[4:]), d)
 	}
-	return r.storePieces(bucket, k)
+	return r.reencryptPieces(bucket, k)
 }
 
-// encryptedAgain re-encrypts a stored note, or the machine counts, with the transaction's cipher.
-func encryptedAgain(tx *txn, v []byte) ([]byte, error) {
+// reencrypted re-encrypts a stored note, or the machine counts, with the transaction's cipher.
+func reencrypted(tx *txn, v []byte) ([]byte, error) {
 	h, payload, err := format.ParseSealed(v, maxStep+valueSlack)
 	if err == nil {
 		payload, _, err = tx.keys.Open(nil, &h, payload)
@@ -283,9 +283,9 @@ func encryptedAgain(tx *txn, v []byte) ([]byte, error) {
 	return tx.cipher().AppendValue(nil, h, payload, nil), nil
 }
 
-// storePieces re-encrypts a value that may be split into pieces, such as a block or a snapshot.
-// Like storeAgain, it skips a corrupt or missing value.
-func (r *rekeying) storePieces(bucket, k []byte) error {
+// reencryptPieces re-encrypts a value that may be split into pieces, such as a block or a snapshot.
+// Like reencryptValue, it skips a corrupt or missing value.
+func (r *rekeying) reencryptPieces(bucket, k []byte) error {
 	tx := r.buckets.tx
 	trees := tx.summed()
 	t := trees[slices.IndexFunc(trees, func(t *tree) bool { return bytes.Equal(t.name, bucket) })]

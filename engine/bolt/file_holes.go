@@ -35,8 +35,8 @@ func fillHoles(f *os.File, s *seams, ranges ...[2]int64) error {
 
 // holeBytes returns the size of the holes of f in the range [from, to).
 func holeBytes(f *os.File, from, to int64) (n int64) {
-	for from = nextHole(f, from); from < to; from = nextHole(f, from) {
-		end := max(nextData(f, from), from+1) // so that the loop always advances
+	for from = nextHoleStart(f, from); from < to; from = nextHoleStart(f, from) {
+		end := max(holeEnd(f, from), from+1) // so that the loop always advances
 		end = min(end, to)
 		n += end - from
 		from = end
@@ -47,7 +47,7 @@ func holeBytes(f *os.File, from, to int64) (n int64) {
 // fillRange allocates the holes of f in the range [from, to). It takes one piece at a time, because
 // xfs needs as much free space as a piece is long, even if most of it is already allocated.
 func fillRange(f *os.File, from, to int64, s *seams) error {
-	for from = nextHole(f, from); from < to; from = nextHole(f, from) {
+	for from = nextHoleStart(f, from); from < to; from = nextHoleStart(f, from) {
 		next := min(from+maxReserve, to)
 		if err := s.allocate(f, from, next); err != nil {
 			return err

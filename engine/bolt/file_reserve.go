@@ -61,7 +61,7 @@ func (r *reserve) follow(end, free, page int64) {
 	r.end = end
 	r.free = free
 	r.page = page
-	r.lacks(unstored{})
+	r.replenish(unstored{})
 }
 
 // holds records how many bytes of the file the journal occupies, including any spare journal.
@@ -92,7 +92,8 @@ func (r *reserve) content() int64 {
 func (r *reserve) full(u unstored) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.lacks(u) {
+	diskFull := r.replenish(u)
+	if !diskFull {
 		return nil
 	}
 	return fmt.Errorf("%w: %w: the remaining space is reserved for deletes: delete data, or free space on the disk", engine.ErrDiskFull, engine.ErrNothingStored)
@@ -106,12 +107,12 @@ func (r *reserve) fullWith(u unstored, journal int64) error {
 	return r.full(u)
 }
 
-// lacks preallocates the missing part of the reserve, and reports whether that failed because the
-// disk is full. The caller holds mu.
-func (r *reserve) lacks(u unstored) bool {
-	want, size := r.wants(u)
+// replenish preallocates the missing part of the reserve, and reports whether that failed because
+// the disk is full. The caller holds mu.
+func (r *reserve) replenish(u unstored) (diskFull bool) {
+	want, size := r.target(u)
 	if r.none {
-		return r.lacksFree(want)
+		return r.lacksFreeSpace(want)
 	}
 	if r.have >= want {
 		return false
@@ -128,14 +129,14 @@ func (r *reserve) lacks(u unstored) bool {
 	}
 	r.none = err != nil && !fullDisk(err)
 	if r.none {
-		return r.lacksFree(want)
+		return r.lacksFreeSpace(want)
 	}
 	return fullDisk(err)
 }
 
-// lacksFree reports whether the disk has too little free space for the pages to grow up to the
+// lacksFreeSpace reports whether the disk has too little free space for the pages to grow up to the
 // offset want. The caller holds mu.
-func (r *reserve) lacksFree(want int64) bool {
+func (r *reserve) lacksFreeSpace(want int64) bool {
 	if r.space == nil {
 		return false
 	}
@@ -152,11 +153,11 @@ func (r *reserve) lacksFree(want int64) bool {
 	return size > 0 && free < want-r.end+min(leastDiskFree, size/64)
 }
 
-// wants returns end, the file offset up to which disk space should be allocated in order to store
+// target returns end, the file offset up to which disk space should be allocated in order to store
 // u, and size, the part of that space that is meant for deletes. The estimate allows for two habits
 // of bbolt. It leaves pages half full, so data can take twice its size. It also copies each page
 // that a transaction changes, and frees the old page only afterwards. The caller holds mu.
-func (r *reserve) wants(u unstored) (end, size int64) {
+func (r *reserve) target(u unstored) (end, size int64) {
 	size = min(max((r.end-r.ring)/8, minReserve), maxReserve)
 	copied := min(u.machines*pagesCopied*r.page, r.end-r.free-r.ring)
 	list := r.free / r.page * 8
@@ -174,7 +175,7 @@ func (r *reserve) releaseSpace(u unstored) {
 	if r.none {
 		return
 	}
-	want, _ := r.wants(u)
+	want, _ := r.target(u)
 	info, err := r.file.Stat()
 	if err != nil {
 		return
@@ -277,7 +278,7 @@ func shrinkJournal(e *Engine) {
 // in use, and those pages are already durable, so an error leaves the file intact, only longer. The
 // caller holds Engine.open for writing, and afterwards uses bbolt only to close it.
 func releaseSpace(e *Engine) {
-	if err := cutOff(e); err != nil {
+	if err := truncateFreeSpace(e); err != nil {
 		e.opt.logger.Warn("cannot release the free space at the end of the file; nothing is lost, but the file stays larger than necessary", "file", e.path, "error", err)
 	}
 }
@@ -294,22 +295,23 @@ const (
 	packTime     = 2 * time.Second
 )
 
-// packedFile is a file whose reads fail after a deadline, which limits the time spent moving pages.
-type packedFile struct {
+// deadlineFile is a file whose reads fail after a deadline, which limits the time spent moving
+// pages.
+type deadlineFile struct {
 	*os.File
 	until time.Time // zero means no deadline
 }
 
-func (f *packedFile) ReadAt(b []byte, at int64) (int, error) {
+func (f *deadlineFile) ReadAt(b []byte, at int64) (int, error) {
 	if !f.until.IsZero() && time.Now().After(f.until) {
 		return 0, os.ErrDeadlineExceeded
 	}
 	return f.File.ReadAt(b, at)
 }
 
-// cutOff implements releaseSpace. It does nothing on Windows, or if the disk's free space is unknown
-// or below leastDiskFree.
-func cutOff(e *Engine) error {
+// truncateFreeSpace implements releaseSpace. It does nothing on Windows, or if the disk's free
+// space is unknown or below leastDiskFree.
+func truncateFreeSpace(e *Engine) error {
 	if runtime.GOOS == "windows" { // A mapped file cannot be truncated.
 		return nil
 	}
@@ -321,7 +323,7 @@ func cutOff(e *Engine) error {
 		return err
 	}
 	metas := pagecheck.ReadMetas(e.file)
-	file := &packedFile{File: e.file}
+	file := &deadlineFile{File: e.file}
 	pages, err := pagecheck.New(file, info.Size(), &metas)
 	if err != nil {
 		return err

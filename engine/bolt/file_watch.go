@@ -51,14 +51,14 @@ func (n *fileName) check() error {
 	if n.id.isAt(n.path, n.size.Load()) { // load the size first, because it only grows
 		return nil
 	}
-	return n.lost()
+	return n.diagnose()
 }
 
-// lost is the slow path of check. It works out what happened to the file, and returns an error that
-// describes it. Sometimes the path cannot be examined, for example because a directory's
+// diagnose is the slow path of check. It works out what happened to the file, and returns an error
+// that describes it. Sometimes the path cannot be examined, for example because a directory's
 // permissions have changed or a network is down. That does not show that the file is gone, so lost
 // returns nil as long as the file still has a hard link.
-func (n *fileName) lost() error {
+func (n *fileName) diagnose() error {
 	least := n.size.Load()
 	open, err := n.file.Stat()
 	if err != nil {
@@ -75,13 +75,13 @@ func (n *fileName) lost() error {
 	case stillAtPath: // through a bind mount or a descriptor
 		return fmt.Errorf("%s was removed", n.path)
 	case err == nil && linked:
-		return fmt.Errorf("%s is now a different file; the database file that is in use was moved to %s", n.path, n.now())
+		return fmt.Errorf("%s is now a different file; the database file that is in use was moved to %s", n.path, n.currentPath())
 	case err == nil:
 		return fmt.Errorf("%s was replaced by another file", n.path)
 	case !linked:
 		return fmt.Errorf("%s was removed", n.path)
-	case leadsNowhere(err):
-		return fmt.Errorf("%s was renamed to %s", n.path, n.now())
+	case isMissingPath(err):
+		return fmt.Errorf("%s was renamed to %s", n.path, n.currentPath())
 	}
 	if !n.unseen.Swap(true) {
 		n.log.Warn("cannot stat the file's path; writing continues, but the next Open may not find the file; check the path and its permissions", "file", n.path, "error", err)
@@ -89,9 +89,9 @@ func (n *fileName) lost() error {
 	return nil
 }
 
-// now returns the current path of the open file for an error message, or "another path" if the
-// system does not report it.
-func (n *fileName) now() string {
+// currentPath returns the current path of the open file for an error message, or "another path" if
+// the system does not report it.
+func (n *fileName) currentPath() string {
 	at, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", n.file.Fd()))
 	if err == nil && !strings.HasSuffix(at, " (deleted)") {
 		return at

@@ -64,7 +64,7 @@ func TestSpaceOf(t *testing.T) {
 
 // TestAddresses checks that mappings are small when address space is limited; see initialMmap.
 func TestAddresses(t *testing.T) {
-	require.True(t, addresses(1<<30))
-	require.False(t, addresses(math.MaxInt/2))
+	require.True(t, hasAddressSpace(1<<30))
+	require.False(t, hasAddressSpace(math.MaxInt/2))
 	require.GreaterOrEqual(t, initialMmap(), smallMmap)
 }

@@ -88,13 +88,13 @@ type salvage struct {
 	progress func(done, total int64) // the caller's callback; may be nil
 	done     int64                   // the value last passed to progress
 
-	file   *os.File
-	survey *pagecheck.Survey
-	metas  pagecheck.Metas
-	roots  map[uint64]*foundRoot // by their page
-	root   *foundRoot            // the chosen root; empty if none is found
-	behind bool                  // a transaction later than root's may exist, with intact values
-	purged uint64                // end of the last seen range of purged machine numbers; see foundPurged
+	file           *os.File
+	survey         *pagecheck.Survey
+	metas          pagecheck.Metas
+	roots          map[uint64]*foundRoot // by their page
+	root           *foundRoot            // the chosen root; empty if none is found
+	rootMayBeStale bool                  // a transaction later than root's may exist, with intact values
+	purged         uint64                // end of the last seen range of purged machine numbers; see foundPurged
 
 	aside       *os.File
 	asideWriter *bufio.Writer
@@ -106,26 +106,28 @@ type salvage struct {
 	named  sorter.Sorter // notes, dictionaries and eras
 	heads  sorter.Sorter // the heads for the new file
 
-	older        map[uint64]bool // numbers of machines that were purged and created again
-	lastNumber   uint64          // the highest number of a machine
-	lostNumbers  []numberRange   // machine numbers whose entries in the numbers bucket are lost
-	lostHeads    [][2][]byte     // key ranges [from, to) in which heads are lost; nil means unbounded
-	lostEvents   []eventRange
-	checkpointed uint64 // LSN up to which the journal's records are in the buckets
-	counters     fileCounters
-	dictionaries dictionaries
-	learnt       bool          // all dictionaries that were found are loaded
-	identity     *fileIdentity // of the corrupt file; nil if it is lost
-	encrypted    bool          // the corrupt file lists encryption keys
-	ids          *HiddenIDs    // only to convert IDs; nil if they are not hidden
-	secret       func(machine string, id record.SecretID) (*record.Secret, error)
-	out          bulkWriter
+	obsolete           map[uint64]bool // numbers of machines that were purged and created again
+	lastNumber         uint64          // the highest number of a machine
+	lostNumbers        []numberRange   // machine numbers whose entries in the numbers bucket are lost
+	lostHeads          [][2][]byte     // key ranges [from, to) in which heads are lost; nil means unbounded
+	lostEvents         []eventRange
+	checkpointed       uint64 // LSN up to which the journal's records are in the buckets
+	counters           fileCounters
+	dictionaries       dictionaries
+	dictionariesLoaded bool          // all dictionaries that were found are loaded
+	identity           *fileIdentity // of the corrupt file; nil if it is lost
+	encrypted          bool          // the corrupt file lists encryption keys
+	ids                *HiddenIDs    // only to convert IDs; nil if they are not hidden
+	secret             func(machine string, id record.SecretID) (*record.Secret, error)
+	out                bulkWriter
 }
 
 // salvageInfix is part of the names of the temporary files that a salvage created in release 0.1.
 // It is used to remove such leftovers.
 const salvageInfix = ".savepoint-salvage-"
 
+// run performs the steps that the comment on salvage lists. It fails if s.to exists, or if a
+// process has s.from open for writing.
 func (s *salvage) run(ctx context.Context) (err error) {
 	if _, err := os.Lstat(s.to); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, fmt.Errorf("%s already exists: choose another path", s.to))
@@ -168,7 +170,7 @@ func (s *salvage) run(ctx context.Context) (err error) {
 	if s.lastNumber == 0 && !s.report.Tree {
 		return fmt.Errorf("%w: no machines were found in the file", engine.ErrForeign)
 	}
-	if err := s.learnIDs(); err != nil {
+	if err := s.loadIDCipher(); err != nil {
 		return err
 	}
 	if err := s.write(ctx, temp); err != nil {
@@ -190,15 +192,15 @@ func (s *salvage) scan(ctx context.Context) error {
 	s.metas = pagecheck.ReadMetas(s.file)
 	s.roots = map[uint64]*foundRoot{}
 	scan := &salvageScan{s: s}
-	s.survey = pagecheck.NewSurvey(watchedFile{s.file, s.reached}, info.Size(), &s.metas, pagecheck.Seen{Prefix: format.Magic(), Entry: scan.entry, Bucket: scan.bucket, Loose: scan.loose})
+	s.survey = pagecheck.NewSurvey(watchedFile{s.file, s.reportProgress}, info.Size(), &s.metas, pagecheck.Seen{Prefix: format.Magic(), Entry: scan.entry, Bucket: scan.bucket, Loose: scan.loose})
 	err = s.survey.Run(ctx)
 	s.report.Unreadable = s.survey.Unreadable()
 	return errors.Join(err, scan.err, s.asideWriter.Flush())
 }
 
-// reached reports progress to the caller of Salvage. The total is twice the size of the corrupt
-// file: one half for reading it, and the other for writing the new file.
-func (s *salvage) reached(done int64) {
+// reportProgress reports progress to the caller of Salvage. The total is twice the size of the
+// corrupt file: one half for reading it, and the other for writing the new file.
+func (s *salvage) reportProgress(done int64) {
 	if s.progress != nil && done > s.done {
 		s.done = done
 		s.progress(done, 2*s.report.Bytes)
@@ -229,7 +231,7 @@ func (s *salvage) write(ctx context.Context, temp string) error {
 			return err
 		}
 		s.out.begin(h, s.opt.keys)
-		err = s.eachMachine(ctx)
+		err = s.putMachines(ctx)
 		if err == nil {
 			err = s.putHeads(ctx)
 		}
@@ -246,8 +248,8 @@ func (s *salvage) write(ctx context.Context, temp string) error {
 	})
 }
 
-// eachMachine writes what remains of each machine to the new file.
-func (s *salvage) eachMachine(ctx context.Context) error {
+// putMachines writes what remains of each machine to the new file.
+func (s *salvage) putMachines(ctx context.Context) error {
 	return eachNumber(&s.values, s.isLive, func(values []foundValue) error {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -258,7 +260,7 @@ func (s *salvage) eachMachine(ctx context.Context) error {
 		if len(values) == 0 || values[0].number == 0 {
 			return nil
 		}
-		s.reached(s.report.Bytes + int64(float64(s.report.Bytes)*float64(values[0].number)/float64(s.lastNumber)))
+		s.reportProgress(s.report.Bytes + int64(float64(s.report.Bytes)*float64(values[0].number)/float64(s.lastNumber)))
 		m := salvagedMachine{s: s, number: values[0].number}
 		return m.put(values)
 	})
@@ -361,11 +363,11 @@ func (s *salvage) findRoot() error {
 	s.root = &foundRoot{}
 	latest := s.metas.Newest()
 	page := uint64(0)
-	behind := latest == nil || s.metas.Damaged()
+	metaLost := latest == nil || s.metas.Damaged()
 	if latest != nil {
 		page = latest.Root
 	}
-	if behind {
+	if metaLost {
 		best := uint64(0)
 		for at, r := range s.roots {
 			mayBeLatest := latest == nil || r.transaction == latest.Tx+1
@@ -375,12 +377,12 @@ func (s *salvage) findRoot() error {
 			}
 		}
 	}
-	s.behind = behind
+	s.rootMayBeStale = metaLost
 	if page != 0 {
-		s.reach(page)
+		s.markLive(page)
 	}
 	if s.root.lost() { // the root's page is corrupt, but an older root reaches most of the pages
-		s.behind = true
+		s.rootMayBeStale = true
 		best := uint64(0)
 		for at, r := range s.roots {
 			if r.transaction > best && len(r.buckets) > 0 {
@@ -389,11 +391,11 @@ func (s *salvage) findRoot() error {
 			}
 		}
 		if best > 0 {
-			s.reach(page)
+			s.markLive(page)
 		}
 	}
-	s.report.Tree = !s.behind
-	if s.root.transaction > 0 && !s.behind {
+	s.report.Tree = !s.rootMayBeStale
+	if s.root.transaction > 0 && !s.rootMayBeStale {
 		s.counters = s.root.counters
 		s.checkpointed = s.root.lsn
 	} else {
@@ -404,12 +406,12 @@ func (s *salvage) findRoot() error {
 		s.lostEvents = append(s.lostEvents, eventsOf(nil, nil))
 	}
 	s.counters.machines = 0
-	return s.findOlder()
+	return s.findObsoleteNumbers()
 }
 
-// reach marks as live the pages that are reachable from the given root page, and sets s.root. For
-// each lost page, it records the range of keys that the page held.
-func (s *salvage) reach(page uint64) {
+// markLive marks as live the pages that are reachable from the given root page, and sets s.root.
+// For each lost page, it records the range of keys that the page held.
+func (s *salvage) markLive(page uint64) {
 	found := &foundRoot{buckets: map[string]uint64{}}
 	missing := false
 	s.survey.Reach(page, func(_, _ []byte) { missing = true })
@@ -501,11 +503,11 @@ func (s *salvage) mayExist(number uint64, key []byte) bool {
 	return slices.ContainsFunc(s.lostNumbers, hasNumber) && slices.ContainsFunc(s.lostHeads, hasKey)
 }
 
-// findOlder fills s.older with obsolete machine numbers. A machine that was purged and then
-// recreated has several numbers for one key. Its current number is the one with a live value, or
-// else the highest, and the others are obsolete.
-func (s *salvage) findOlder() error {
-	s.older = map[uint64]bool{}
+// findObsoleteNumbers fills s.obsolete with obsolete machine numbers. A machine that was purged and
+// then recreated has several numbers for one key. Its current number is the one with a live value,
+// or else the highest, and the others are obsolete.
+func (s *salvage) findObsoleteNumbers() error {
+	s.obsolete = map[uint64]bool{}
 	var key []byte
 	var best uint64
 	var bestLive bool
@@ -520,12 +522,12 @@ func (s *salvage) findOlder() error {
 			bestLive = live
 		case number == best:
 			bestLive = bestLive || live
-		case live || !bestLive || s.behind: // numbers ascend
-			s.older[best] = true
+		case live || !bestLive || s.rootMayBeStale: // numbers ascend
+			s.obsolete[best] = true
 			best = number
 			bestLive = live
 		default:
-			s.older[number] = true
+			s.obsolete[number] = true
 		}
 		return nil
 	})

@@ -56,11 +56,11 @@ type salvagedMachine struct {
 	drops                    []foundValue
 	damaged                  []foundValue
 
-	head   storedHead
-	record record.Head
-	made   bool // the latest head was lost, and must be rebuilt
-	change bool // the head differs from the stored one
-	opaque bool // the values cannot be read, and are copied unchanged
+	head        storedHead
+	record      record.Head
+	headLost    bool // the latest head was lost, and must be rebuilt
+	headChanged bool // the head differs from the stored one
+	opaque      bool // the values cannot be read, and are copied unchanged
 
 	events []eventSpan
 	keep   []*foundVersion // snapshots, by seq
@@ -119,7 +119,7 @@ func (m *salvagedMachine) put(values []foundValue) error {
 		return err
 	}
 	mayExist := liveIntact || s.mayExist(m.number, m.key)
-	if s.older[m.number] || !mayExist {
+	if s.obsolete[m.number] || !mayExist {
 		s.report.Purged++
 		return nil
 	}
@@ -130,11 +130,11 @@ func (m *salvagedMachine) put(values []foundValue) error {
 		return nil
 	}
 	if m.opaque {
-		return m.carry()
+		return m.copyUnchanged()
 	}
 	for _, step := range []func() error{m.chooseHead, m.chooseEvents, m.finishHead, m.chooseSnapshots, m.store} {
 		if err := step(); errors.Is(err, errLocked) { // nothing is stored yet
-			return m.carry()
+			return m.copyUnchanged()
 		} else if err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func (m *salvagedMachine) findKey() error {
 		if m.key != nil {
 			return nil
 		}
-		if b, err := m.text(&m.snapshots[i]); err == nil {
+		if b, err := m.payload(&m.snapshots[i]); err == nil {
 			if key, ok := record.OwnerOf(b); ok {
 				if m.s.ids != nil {
 					key = m.s.ids.hide(key)
@@ -166,8 +166,8 @@ func (m *salvagedMachine) findKey() error {
 	return nil
 }
 
-// text returns the payload of a value, decoded.
-func (m *salvagedMachine) text(v *foundVersion) ([]byte, error) {
+// payload returns the payload of a value, decoded.
+func (m *salvagedMachine) payload(v *foundVersion) ([]byte, error) {
 	j := format.Joiner{Keys: m.s.opt.keys}
 	for i := range v.pieces {
 		b, err := m.s.read(&v.pieces[i])
@@ -192,7 +192,7 @@ func (m *salvagedMachine) text(v *foundVersion) ([]byte, error) {
 // sortHeads sorts the heads so that the preferred one is first.
 func (m *salvagedMachine) sortHeads() {
 	rank := func(v *foundVersion) int {
-		if v.live && !m.s.behind {
+		if v.live && !m.s.rootMayBeStale {
 			return 1
 		}
 		return 0
@@ -208,10 +208,11 @@ func (m *salvagedMachine) sortHeads() {
 }
 
 // chooseHead selects the machine's latest intact head. It uses a head that is not live only if no
-// live head is intact, or if the salvage may have missed the latest transaction (salvage.behind).
+// live head is intact, or if the salvage may have missed the latest transaction
+// (salvage.rootMayBeStale).
 func (m *salvagedMachine) chooseHead() error {
 	m.sortHeads()
-	m.made = true
+	m.headLost = true
 	for i := range m.heads {
 		b, err := m.s.read(&m.heads[i].foundValue)
 		if err != nil {
@@ -231,7 +232,7 @@ func (m *salvagedMachine) chooseHead() error {
 		}
 		m.head = h
 		m.record = r
-		m.made = !m.heads[i].live && !m.s.behind
+		m.headLost = !m.heads[i].live && !m.s.rootMayBeStale
 		return nil
 	}
 	return nil
@@ -248,18 +249,18 @@ func (m *salvagedMachine) chooseEvents() error {
 			others = append(others, v)
 		}
 	}
-	m.events = cover(nil, live, 0, engine.MaxSeq)
+	m.events = fillGaps(nil, live, 0, engine.MaxSeq)
 	last := m.head.seq
-	if m.made || m.s.behind {
+	if m.headLost || m.s.rootMayBeStale {
 		last = engine.MaxSeq
 	}
-	m.events = cover(m.events, others, m.record.Base+1, last)
+	m.events = fillGaps(m.events, others, m.record.Base+1, last)
 	return nil
 }
 
-// cover returns spans, which must be sorted, with the gaps before, between and after them filled
+// fillGaps returns spans, which must be sorted, with the gaps before, between and after them filled
 // from blocks. It fills only the seqs in the range [from, to].
-func cover(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []eventSpan) {
+func fillGaps(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []eventSpan) {
 	slices.SortStableFunc(blocks, func(a, b foundVersion) int {
 		return cmp.Or(
 			cmp.Compare(a.seq, b.seq),
@@ -334,10 +335,10 @@ func (m *salvagedMachine) findLost() {
 	add(m.head.seq)
 }
 
-// carry handles a machine whose data cannot be decrypted or parsed, by copying its values to the
-// new file unchanged. It copies the live values. If the machine has no live blocks, or no live
-// snapshots, it copies the latest versions of those instead.
-func (m *salvagedMachine) carry() error {
+// copyUnchanged handles a machine whose data cannot be decrypted or parsed, by copying its values
+// to the new file unchanged. It copies the live values. If the machine has no live blocks, or no
+// live snapshots, it copies the latest versions of those instead.
+func (m *salvagedMachine) copyUnchanged() error {
 	s := m.s
 	if len(m.heads) == 0 { // a head cannot be rebuilt
 		s.report.Nameless++
@@ -345,9 +346,9 @@ func (m *salvagedMachine) carry() error {
 			m.head.seq = max(m.head.seq, v.last)
 		}
 		m.lost = []engine.LostRecords{{From: 1, To: m.head.seq}}
-		m.made = false
+		m.headLost = false
 		m.keep = nil
-		m.report(false)
+		m.addToReport(false)
 		return nil
 	}
 	s.report.Encrypted++
@@ -386,12 +387,12 @@ func (m *salvagedMachine) carry() error {
 		return err
 	}
 	m.head.seq = format.PeekHeader(b).Seq
-	m.made = !m.heads[0].live && !s.behind
+	m.headLost = !m.heads[0].live && !s.rootMayBeStale
 	m.keep = kept[foundSnapshot]
 	if h, err := parseHead(b, m.key, len(b)); err == nil { // The position is never encrypted.
 		m.head.pos = h.pos
 	}
-	m.lost = m.lostLocked(kept[foundBlock], m.head.seq)
+	m.lost = m.lostRecordsOfLocked(kept[foundBlock], m.head.seq)
 	for _, v := range kept[foundBlock] {
 		if v.flags&isEncrypted == 0 { // the end of an encrypted block is unknown
 			s.report.Records += int64(v.last - v.seq + 1)
@@ -400,7 +401,7 @@ func (m *salvagedMachine) carry() error {
 	lastLost := m.lastLost()
 	keptAny := len(kept[foundBlock])+len(m.keep) > 0
 	complete := lastLost == 0 && keptAny
-	m.report(complete || m.keepsSnapshotFrom(lastLost))
+	m.addToReport(complete || m.keepsSnapshotFrom(lastLost))
 	return m.storeHead(b)
 }
 
@@ -419,20 +420,20 @@ func (m *salvagedMachine) storeHead(value []byte) error {
 // maxDamaged is the maximum number of machines that a report lists.
 const maxDamaged = 10_000
 
-// report adds the machine's losses to the salvage report. latest tells whether the machine's latest
-// state can still be rebuilt.
-func (m *salvagedMachine) report(latest bool) {
+// addToReport adds the machine's losses to the salvage report. latest tells whether the machine's
+// latest state can still be rebuilt.
+func (m *salvagedMachine) addToReport(latest bool) {
 	r := &m.s.report
 	r.Snapshots += int64(len(m.keep))
 	for _, l := range m.lost {
 		r.Lost += int64(l.To - l.From + 1)
 	}
-	if len(m.lost) == 0 && !m.made && latest {
+	if len(m.lost) == 0 && !m.headLost && latest {
 		return
 	}
 	r.DamagedMachines++
 	if len(r.Damaged) < maxDamaged {
 		kind, id, _ := record.SplitMachineKey(m.owner)
-		r.Damaged = append(r.Damaged, engine.SalvagedMachine{Kind: strings.Clone(kind), ID: strings.Clone(id), Seq: m.head.seq, Lost: m.lost, Head: m.made, Newest: latest})
+		r.Damaged = append(r.Damaged, engine.SalvagedMachine{Kind: strings.Clone(kind), ID: strings.Clone(id), Seq: m.head.seq, Lost: m.lost, Head: m.headLost, Newest: latest})
 	}
 }

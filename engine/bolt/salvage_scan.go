@@ -51,7 +51,7 @@ func (scan *salvageScan) entry(page uint64, at int64, key, value []byte) bool {
 		}
 		return false
 	}
-	scan.take(page, at, key, value)
+	scan.addIntact(page, at, key, value)
 	return true
 }
 
@@ -97,7 +97,7 @@ func (scan *salvageScan) loose(from, to int64) int64 {
 			}
 			bytes := func(n int64) []byte { return scan.s.survey.Bytes(start, n) }
 			if rec, span, ok := journal.Lone(bytes, before); ok {
-				scan.group(&rec)
+				scan.addGroup(&rec)
 				at = start + span
 				used = at
 				break
@@ -131,7 +131,7 @@ func (scan *salvageScan) looseValue(at int64) int64 {
 	value := bytes.Clone(b)
 	before := min(at, maxKey+16)
 	key := keyBefore(value, bytes.Clone(survey.Bytes(at-before, before)))
-	scan.take(uint64(at/survey.Page()), at, key, value)
+	scan.addIntact(uint64(at/survey.Page()), at, key, value)
 	return n
 }
 
@@ -159,8 +159,8 @@ func keyBefore(value, before []byte) []byte {
 	return nil
 }
 
-// take records an intact value.
-func (scan *salvageScan) take(page uint64, at int64, key, value []byte) {
+// addIntact records an intact value.
+func (scan *salvageScan) addIntact(page uint64, at int64, key, value []byte) {
 	s := scan.s
 	h, payload, err := format.ParseSealed(value, maxStep+valueSlack)
 	f := foundValue{number: h.Number, seq: h.Seq, last: h.Seq, sum: binary.BigEndian.Uint32(value[format.HeaderLen-4:]), count: 1, page: page, at: at, size: uint32(len(value))}
@@ -181,10 +181,10 @@ func (scan *salvageScan) take(page uint64, at int64, key, value []byte) {
 	}
 	switch h.Type {
 	case format.TypeHead:
-		scan.head(&f, key, payload, h.Flags&format.FlagEncrypted != 0)
+		scan.addHead(&f, key, payload, h.Flags&format.FlagEncrypted != 0)
 	case format.TypeNumber:
 		f.part = foundNumber
-		scan.key(payload, &f)
+		scan.addKey(payload, &f)
 		if scan.neighbour.page == page && scan.neighbour.number+1 < h.Number && key != nil {
 			scan.add(&foundValue{number: scan.neighbour.number + 1, part: foundPurged, last: h.Number - 1})
 		}
@@ -213,15 +213,15 @@ func (scan *salvageScan) take(page uint64, at int64, key, value []byte) {
 			f.part = partSummary
 		}
 		f.seq = ^f.seq
-		scan.note(s.pages.Add(f.append(nil)))
+		scan.saveError(s.pages.Add(f.append(nil)))
 	default:
-		scan.other(&f, &h, key, payload, value)
+		scan.addOther(&f, &h, key, payload, value)
 	}
 }
 
-// head records a found head. It does so even if the head's key is lost, because the numbers bucket
-// may still supply the key.
-func (scan *salvageScan) head(f *foundValue, key, payload []byte, encrypted bool) {
+// addHead records a found head. It does so even if the head's key is lost, because the numbers
+// bucket may still supply the key.
+func (scan *salvageScan) addHead(f *foundValue, key, payload []byte, encrypted bool) {
 	f.part = foundHead
 	if len(payload) < headPartLen {
 		return
@@ -234,13 +234,13 @@ func (scan *salvageScan) head(f *foundValue, key, payload []byte, encrypted bool
 	key = keyWithSum(key, binary.BigEndian.Uint32(payload))
 	if len(key) > 0 && keySum(key) == binary.BigEndian.Uint32(payload) {
 		f.key = key
-		scan.key(key, f)
+		scan.addKey(key, f)
 	}
 	scan.add(f)
 }
 
-// other records a value that belongs to no machine.
-func (scan *salvageScan) other(f *foundValue, h *format.Header, key, payload, value []byte) {
+// addOther records a value that belongs to no machine.
+func (scan *salvageScan) addOther(f *foundValue, h *format.Header, key, payload, value []byte) {
 	s := scan.s
 	switch h.Type {
 	case format.TypeNote:
@@ -251,16 +251,16 @@ func (scan *salvageScan) other(f *foundValue, h *format.Header, key, payload, va
 		encrypted := h.Flags&format.FlagEncrypted != 0
 		nameMatches := len(payload) >= 4 && keySum(name) == binary.BigEndian.Uint32(payload)
 		if encrypted || nameMatches {
-			scan.named(key, f)
+			scan.addNamed(key, f)
 		}
 	case format.TypeFile:
-		scan.named(metaFile, f)
+		scan.addNamed(metaFile, f)
 	case format.TypeMark:
-		scan.named(metaMark, f)
+		scan.addNamed(metaMark, f)
 	case format.TypeDictionary:
-		scan.named(append([]byte(nameDictionary), dictionaryKey(h.Kind, uint32(h.Seq))...), f)
+		scan.addNamed(append([]byte(nameDictionary), dictionaryKey(h.Kind, uint32(h.Seq))...), f)
 	case format.TypeEra:
-		scan.named(binary.BigEndian.AppendUint64([]byte(nameEra), h.Number), f)
+		scan.addNamed(binary.BigEndian.AppendUint64([]byte(nameEra), h.Number), f)
 	case format.TypeCounters:
 		if n, err := parseCounters(value); err == nil {
 			s.rootAt(f.page).counters = n
@@ -280,9 +280,10 @@ func (scan *salvageScan) other(f *foundValue, h *format.Header, key, payload, va
 	}
 }
 
-// named adds a value that belongs to no machine to the sorter salvage.named, under the given name.
-func (scan *salvageScan) named(name []byte, f *foundValue) {
-	scan.note(scan.s.named.Add(f.append(appendSorted(nil, name))))
+// addNamed adds a value that belongs to no machine to the sorter salvage.named, under the given
+// name.
+func (scan *salvageScan) addNamed(name []byte, f *foundValue) {
+	scan.saveError(scan.s.named.Add(f.append(appendSorted(nil, name))))
 }
 
 // Prefixes in salvage.named for values whose buckets have numeric keys.
@@ -291,10 +292,10 @@ const (
 	nameEra        = "era/"
 )
 
-// group converts a journal record to the values that a checkpoint would store, and writes them to
-// the temporary file salvage.aside. It converts checkpointed records too, because the pages that
+// addGroup converts a journal record to the values that a checkpoint would store, and writes them
+// to the temporary file salvage.aside. It converts checkpointed records too, because the pages that
 // their data was stored in may be corrupt.
-func (scan *salvageScan) group(rec *journal.Record) {
+func (scan *salvageScan) addGroup(rec *journal.Record) {
 	payload, err := scan.s.opt.keys.UnpackGroup(rec.Payload, journal.MaxSegment)
 	if err != nil {
 		return // the record has a newer format, or its encryption key is missing
@@ -315,29 +316,29 @@ func (scan *salvageScan) group(rec *journal.Record) {
 			if err != nil {
 				return
 			}
-			scan.write(rec.LSN, &w)
+			scan.addWrite(rec.LSN, &w)
 		}
 	}
 }
 
-// write converts one write from the journal record lsn to values: the machine's number, its head,
-// its snapshots and its blocks of events.
-func (scan *salvageScan) write(lsn uint64, w *format.StepWrite) {
+// addWrite converts one write from the journal record lsn to values: the machine's number, its
+// head, its snapshots and its blocks of events.
+func (scan *salvageScan) addWrite(lsn uint64, w *format.StepWrite) {
 	f := foundValue{number: w.Number, lsn: lsn, count: 1}
-	scan.aside(f, foundNumber, &format.Header{Type: format.TypeNumber}, w.Machine)
-	scan.key(w.Machine, &f)
+	scan.encodeAside(f, foundNumber, &format.Header{Type: format.TypeNumber}, w.Machine)
+	scan.addKey(w.Machine, &f)
 	h := headOfWrite(w)
 	value := h.append(nil, w.Machine, new([headPartLen]byte), scan.s.opt.keys.Sealer())
 	head := f
 	head.part = foundHead
 	head.seq = w.Seq
 	head.key = w.Machine
-	scan.store(&head, value)
+	scan.writeAside(&head, value)
 	for _, seq := range w.Drop {
 		scan.add(&foundValue{number: w.Number, part: foundDrop, seq: seq, lsn: lsn, at: scan.s.asideEnd})
 	}
 	for _, s := range w.Snaps {
-		scan.aside(f, foundSnapshot, &format.Header{Type: format.TypeSnapshot, Seq: s.Seq, Kind: w.Kind, Schema: w.Schema}, s.Bytes)
+		scan.encodeAside(f, foundSnapshot, &format.Header{Type: format.TypeSnapshot, Seq: s.Seq, Kind: w.Kind, Schema: w.Schema}, s.Bytes)
 	}
 	var entries []format.Entry
 	size := 0
@@ -347,7 +348,7 @@ func (scan *salvageScan) write(lsn uint64, w *format.StepWrite) {
 		e := format.Entry{Seq: seq, Pos: w.Pos - (w.Seq - seq), Time: w.Events[i].Time, Bytes: w.Events[i].Bytes}
 		more := format.BlockSize(e.Bytes)
 		if len(entries) > 0 && size+more > blockFill {
-			scan.block(f, w, entries)
+			scan.addBlock(f, w, entries)
 			entries = entries[:0]
 			size = 0
 		}
@@ -355,18 +356,18 @@ func (scan *salvageScan) write(lsn uint64, w *format.StepWrite) {
 		size += more
 	}
 	if len(entries) > 0 {
-		scan.block(f, w, entries)
+		scan.addBlock(f, w, entries)
 	}
 }
 
-func (scan *salvageScan) block(f foundValue, w *format.StepWrite, entries []format.Entry) {
+func (scan *salvageScan) addBlock(f foundValue, w *format.StepWrite, entries []format.Entry) {
 	f.last = entries[len(entries)-1].Seq
-	scan.aside(f, foundBlock, &format.Header{Type: format.TypeBlock, Seq: entries[0].Seq, Kind: w.Kind, Schema: w.Schema}, format.AppendBlock(nil, entries))
+	scan.encodeAside(f, foundBlock, &format.Header{Type: format.TypeBlock, Seq: entries[0].Seq, Kind: w.Kind, Schema: w.Schema}, format.AppendBlock(nil, entries))
 }
 
-// aside encodes a payload from the journal as a stored value, in several pieces if it is long, and
-// writes it to salvage.aside.
-func (scan *salvageScan) aside(f foundValue, part foundPart, h *format.Header, payload []byte) {
+// encodeAside encodes a payload from the journal as a stored value, in several pieces if it is
+// long, and writes it to salvage.aside.
+func (scan *salvageScan) encodeAside(f foundValue, part foundPart, h *format.Header, payload []byte) {
 	f.part = part
 	f.seq = h.Seq
 	h.Number = f.number
@@ -385,12 +386,12 @@ func (scan *salvageScan) aside(f foundValue, part foundPart, h *format.Header, p
 			return
 		}
 		f.piece = piece
-		scan.store(&f, value)
+		scan.writeAside(&f, value)
 	}
 }
 
-// store appends a value to the temporary file salvage.aside, and records its location.
-func (scan *salvageScan) store(f *foundValue, value []byte) {
+// writeAside appends a value to the temporary file salvage.aside, and records its location.
+func (scan *salvageScan) writeAside(f *foundValue, value []byte) {
 	f.sum = binary.BigEndian.Uint32(value[format.HeaderLen-4:])
 	if _, _, sum, ok := format.PieceOf(value[format.HeaderLen:]); ok && f.count > 1 {
 		f.sum = sum
@@ -399,28 +400,28 @@ func (scan *salvageScan) store(f *foundValue, value []byte) {
 	f.size = uint32(len(value))
 	n, err := scan.s.asideWriter.Write(value)
 	scan.s.asideEnd += int64(n)
-	scan.note(err)
+	scan.saveError(err)
 	scan.add(f)
 }
 
-// key records that the machine key was found with the machine number of f, and where it was found.
-// salvage.findOlder uses these records.
-func (scan *salvageScan) key(key []byte, f *foundValue) {
+// addKey records that the machine key was found with the machine number of f, and where it was
+// found. salvage.findObsoleteNumbers uses these records.
+func (scan *salvageScan) addKey(key []byte, f *foundValue) {
 	scan.rec = appendSorted(scan.rec[:0], key)
 	scan.rec = binary.BigEndian.AppendUint64(scan.rec, f.number)
 	scan.rec = binary.BigEndian.AppendUint64(scan.rec, f.lsn)
 	scan.rec = binary.BigEndian.AppendUint64(scan.rec, f.page)
-	scan.note(scan.s.keys.Add(scan.rec))
+	scan.saveError(scan.s.keys.Add(scan.rec))
 }
 
 func (scan *salvageScan) add(f *foundValue) {
 	scan.s.lastNumber = max(scan.s.lastNumber, f.number)
 	scan.rec = f.append(scan.rec[:0])
-	scan.note(scan.s.values.Add(scan.rec))
+	scan.saveError(scan.s.values.Add(scan.rec))
 }
 
-// note saves err in scan.err, unless an earlier error is already saved.
-func (scan *salvageScan) note(err error) {
+// saveError saves err in scan.err, unless an earlier error is already saved.
+func (scan *salvageScan) saveError(err error) {
 	if scan.err == nil {
 		scan.err = err
 	}

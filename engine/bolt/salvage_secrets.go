@@ -14,9 +14,9 @@ import (
 // version wrote it.
 var errLocked = errors.New("the machine cannot be read: its encryption key is missing, or a newer version wrote its data")
 
-// learnIDs looks for the note with the secret that encrypts machine IDs (see [HiddenIDs]), and sets
-// s.ids if it finds one.
-func (s *salvage) learnIDs() error {
+// loadIDCipher looks for the note with the secret that encrypts machine IDs (see [HiddenIDs]), and
+// sets s.ids if it finds one.
+func (s *salvage) loadIDCipher() error {
 	return s.named.Each(func(rec []byte) error {
 		name, rest := cutSorted(rec)
 		if s.ids != nil || string(name) != string(noteKey(noteIDs)) {
@@ -47,10 +47,10 @@ func (m *salvagedMachine) setKey(key []byte) {
 	}
 }
 
-// opened looks up the machine's own encryption key with the given ID in the key store, and calls
+// decrypt looks up the machine's own encryption key with the given ID in the key store, and calls
 // open to decrypt data with it. The error matches errLocked if the key is missing or decryption
 // fails.
-func (m *salvagedMachine) opened(id record.SecretID, open func(*record.Secret) ([]byte, error)) ([]byte, error) {
+func (m *salvagedMachine) decrypt(id record.SecretID, open func(*record.Secret) ([]byte, error)) ([]byte, error) {
 	if m.secret == nil || m.secret.ID() != id {
 		if m.s.secret == nil {
 			return nil, errLocked
@@ -76,7 +76,7 @@ func (m *salvagedMachine) openHead(b []byte) ([]byte, error) {
 	if !encrypted {
 		return b, nil
 	}
-	return m.opened(id, func(s *record.Secret) ([]byte, error) { return s.OpenHead(m.owner, b) })
+	return m.decrypt(id, func(s *record.Secret) ([]byte, error) { return s.OpenHead(m.owner, b) })
 }
 
 func (m *salvagedMachine) openSnapshot(b []byte) ([]byte, error) {
@@ -84,7 +84,7 @@ func (m *salvagedMachine) openSnapshot(b []byte) ([]byte, error) {
 	if !encrypted {
 		return b, nil
 	}
-	return m.opened(id, func(s *record.Secret) ([]byte, error) { return s.OpenSnapshot(m.owner, b) })
+	return m.decrypt(id, func(s *record.Secret) ([]byte, error) { return s.OpenSnapshot(m.owner, b) })
 }
 
 func (m *salvagedMachine) openEvent(seq uint64, b []byte) ([]byte, error) {
@@ -92,14 +92,15 @@ func (m *salvagedMachine) openEvent(seq uint64, b []byte) ([]byte, error) {
 	if !encrypted {
 		return b, nil
 	}
-	return m.opened(id, func(s *record.Secret) ([]byte, error) { return s.OpenEvent(m.owner, seq, b) })
+	return m.decrypt(id, func(s *record.Secret) ([]byte, error) { return s.OpenEvent(m.owner, seq, b) })
 }
 
-// lostLocked returns the lost records of a machine whose data cannot be decrypted or parsed. Its
-// head would normally tell where the log begins and what earlier recoveries discarded. Without
-// that, lostLocked relies on bbolt's tree, which shows the key ranges of the lost pages. kept lists
-// the blocks that go into the new file, sorted by seq, and last is the machine's latest seq.
-func (m *salvagedMachine) lostLocked(kept []*foundVersion, last uint64) (lost []engine.LostRecords) {
+// lostRecordsOfLocked returns the lost records of a machine whose data cannot be decrypted or
+// parsed. Its head would normally tell where the log begins and what earlier recoveries discarded.
+// Without that, lostRecordsOfLocked relies on bbolt's tree, which shows the key ranges of the lost
+// pages. kept lists the blocks that go into the new file, sorted by seq, and last is the machine's
+// latest seq.
+func (m *salvagedMachine) lostRecordsOfLocked(kept []*foundVersion, last uint64) (lost []engine.LostRecords) {
 	begin := m.lockedBase(kept, last) + 1
 	missing := slices.Clone(m.s.lostEvents)
 	for i := range m.damaged {
@@ -160,7 +161,7 @@ func joinLost(lost []engine.LostRecords) (joined []engine.LostRecords) {
 func (m *salvagedMachine) lockedBase(kept []*foundVersion, last uint64) (base uint64) {
 	for i := range m.snapshots {
 		v := &m.snapshots[i]
-		if text, err := m.text(v); err == nil && record.Pinned(text) {
+		if text, err := m.payload(v); err == nil && record.Pinned(text) {
 			base = max(base, v.seq)
 		}
 		if v.seq == last && len(kept) == 0 { // the strategy keeps no events, or the log was compacted

@@ -24,7 +24,7 @@ func (m *salvagedMachine) eachEvent(after uint64, fn func(e *foundEvent) error) 
 		if sp.to <= after {
 			continue
 		}
-		h, block, err := m.block(sp.block)
+		h, block, err := m.readBlock(sp.block)
 		if err != nil {
 			return err
 		}
@@ -43,9 +43,9 @@ func (m *salvagedMachine) eachEvent(after uint64, fn func(e *foundEvent) error) 
 	return nil
 }
 
-// block reads and parses the block of events v, and also returns its header.
-func (m *salvagedMachine) block(v *foundVersion) (h format.Header, b format.Block, err error) {
-	text, err := m.text(v)
+// readBlock reads and parses the block of events v, and also returns its header.
+func (m *salvagedMachine) readBlock(v *foundVersion) (h format.Header, b format.Block, err error) {
+	text, err := m.payload(v)
 	if err == nil {
 		b, err = format.ParseBlock(text, v.seq)
 	}
@@ -65,16 +65,16 @@ func (m *salvagedMachine) finishHead() error {
 	hasHead := m.head.number != 0
 	contiguous := len(m.lost) == 0 && len(m.record.Gaps) == 0
 	if filled && hasHead && contiguous {
-		proven, err := m.chained()
+		proven, err := m.digestMatches()
 		if err != nil {
 			return err
 		}
 		switch {
 		case proven:
-		case m.s.behind: // nothing confirms the head
+		case m.s.rootMayBeStale: // nothing confirms the head
 			m.head = storedHead{}
 			m.record = record.Head{Base: m.record.Base}
-			m.made = true
+			m.headLost = true
 		default: // the other pages contain a write that was never acknowledged
 			m.events = slices.DeleteFunc(m.events, func(sp eventSpan) bool { return !sp.block.live })
 		}
@@ -83,10 +83,10 @@ func (m *salvagedMachine) finishHead() error {
 	eventAfterHead := n > 0 && m.events[n-1].to > m.head.seq
 	snapshotAfterHead := slices.ContainsFunc(m.snapshots, func(v foundVersion) bool { return v.live && v.seq > m.head.seq })
 	if eventAfterHead || snapshotAfterHead {
-		m.made = true // a checkpoint had stored later events or snapshots, but not yet their head
+		m.headLost = true // a checkpoint had stored later events or snapshots, but not yet their head
 	}
-	if m.made {
-		if err := m.makeHead(); err != nil {
+	if m.headLost {
+		if err := m.rebuildHead(); err != nil {
 			return err
 		}
 	}
@@ -95,10 +95,10 @@ func (m *salvagedMachine) finishHead() error {
 	return nil
 }
 
-// chained recomputes the digest of the chosen events up to the head's seq, and reports whether it
-// equals the digest in the head. It also returns true if the base snapshot, from which the digest
-// starts, is lost.
-func (m *salvagedMachine) chained() (bool, error) {
+// digestMatches recomputes the digest of the chosen events up to the head's seq, and reports
+// whether it equals the digest in the head. It also returns true if the base snapshot, from which
+// the digest starts, is lost.
+func (m *salvagedMachine) digestMatches() (bool, error) {
 	var chain record.Chain
 	if base := m.record.Base; base > 0 {
 		s, err := m.snapshotAt(base)
@@ -123,7 +123,7 @@ func (m *salvagedMachine) snapshotAt(seq uint64) (*record.Snapshot, error) {
 			continue
 		}
 		var s record.Snapshot
-		text, err := m.text(&m.snapshots[i])
+		text, err := m.payload(&m.snapshots[i])
 		if err != nil {
 			continue
 		}
@@ -137,10 +137,10 @@ func (m *salvagedMachine) snapshotAt(seq uint64) (*record.Snapshot, error) {
 	return nil, nil
 }
 
-// makeHead rebuilds the head. It starts from the latest head that was found, or from a later
+// rebuildHead rebuilds the head. It starts from the latest head that was found, or from a later
 // snapshot, and applies the records after it.
-func (m *salvagedMachine) makeHead() error {
-	m.change = true
+func (m *salvagedMachine) rebuildHead() error {
+	m.headChanged = true
 	last := uint64(0)
 	for i := range m.snapshots {
 		last = max(last, m.snapshots[i].seq)
@@ -289,10 +289,10 @@ func (m *salvagedMachine) dropSnapshots() {
 	}
 }
 
-// latest reports whether the machine's latest state can be rebuilt. That requires a starting point
-// after which no record is lost: a snapshot, a record with a full state, or the beginning of the
-// log.
-func (m *salvagedMachine) latest() (bool, error) {
+// canRebuildLatest reports whether the machine's latest state can be rebuilt. That requires a
+// starting point after which no record is lost: a snapshot, a record with a full state, or the
+// beginning of the log.
+func (m *salvagedMachine) canRebuildLatest() (bool, error) {
 	lastLost := m.lastLost()
 	hasEntireLog := lastLost == 0 && m.record.Base == 0
 	if hasEntireLog || m.keepsSnapshotFrom(lastLost) {
@@ -317,12 +317,12 @@ func (m *salvagedMachine) latest() (bool, error) {
 func (m *salvagedMachine) store() error {
 	s := m.s
 	if m.head.seq == 0 { // No record, head or later snapshot is left, so there is no machine to store.
-		m.made = false
+		m.headLost = false
 		m.keep = nil
-		m.report(false)
+		m.addToReport(false)
 		return nil
 	}
-	latest, err := m.latest()
+	latest, err := m.canRebuildLatest()
 	if err != nil {
 		return err
 	}
@@ -331,7 +331,7 @@ func (m *salvagedMachine) store() error {
 			m.record.Gaps = append(m.record.Gaps, record.Gap{From: l.From, To: l.To})
 		}
 		slices.SortFunc(m.record.Gaps, func(a, b record.Gap) int { return cmp.Compare(a.From, b.From) })
-		m.change = true
+		m.headChanged = true
 	}
 	for i := range m.events {
 		if err := m.putEvents(&m.events[i]); err != nil {
@@ -343,13 +343,13 @@ func (m *salvagedMachine) store() error {
 			return err
 		}
 	}
-	if m.change {
+	if m.headChanged {
 		m.head.bytes = m.record.Append(nil, m.owner)
 		if m.secret != nil {
 			m.head.bytes = m.secret.SealHead(m.owner, m.head.bytes)
 		}
 	}
-	m.report(latest)
+	m.addToReport(latest)
 	return m.storeHead(m.head.append(nil, m.key, new([headPartLen]byte), s.opt.keys.Sealer()))
 }
 
@@ -362,7 +362,7 @@ func (m *salvagedMachine) putEvents(sp *eventSpan) error {
 	if sp.from == v.seq && sp.to == v.last {
 		return s.putVersion(inEvents, v, m.number, v.seq)
 	}
-	h, block, err := m.block(v)
+	h, block, err := m.readBlock(v)
 	if err != nil {
 		return err
 	}
@@ -393,7 +393,7 @@ func (m *salvagedMachine) putSnapshot(v *foundVersion) error {
 		if len(v.pieces) == 1 && h.Flags&format.FlagEncrypted == 0 {
 			start, err = format.Start(h.Codec, start, h.Raw, 2)
 		} else {
-			start, err = m.text(v)
+			start, err = m.payload(v)
 		}
 		if err != nil {
 			return err
@@ -406,7 +406,7 @@ func (m *salvagedMachine) putSnapshot(v *foundVersion) error {
 	if v.seq != m.record.Base {
 		return s.putVersion(inSnapshots, v, m.number, v.seq)
 	}
-	text, err := m.text(v) // a base must not need a dictionary
+	text, err := m.payload(v) // a base must not need a dictionary
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func (w *bulkWriter) put(of func(tx *txn) *tree, key, value []byte) (err error) 
 			return err
 		}
 	}
-	if err := w.need(); err != nil {
+	if err := w.ensureTransaction(); err != nil {
 		return err
 	}
 	if len(w.arena)+len(value) > cap(w.arena) {
@@ -49,8 +49,8 @@ func (w *bulkWriter) put(of func(tx *txn) *tree, key, value []byte) (err error) 
 	return of(w.tx).put(key, w.arena[from:len(w.arena):len(w.arena)])
 }
 
-// need begins a transaction if there is none.
-func (w *bulkWriter) need() (err error) {
+// ensureTransaction begins a transaction if there is none.
+func (w *bulkWriter) ensureTransaction() (err error) {
 	if w.tx != nil {
 		return nil
 	}
@@ -166,7 +166,7 @@ func (s *salvage) putNamed() error {
 			return err
 		}
 		if bytes.Equal(name, metaMark) {
-			s.report.Closed = s.isLive(&best) && !s.behind && parseFileMark(b) != markOpen
+			s.report.Closed = s.isLive(&best) && !s.rootMayBeStale && parseFileMark(b) != markOpen
 			return nil
 		}
 		if bytes.Equal(name, metaFile) {
@@ -213,11 +213,11 @@ func inCopies(tx *txn) *tree       { return &tx.copies }
 
 // putCounters writes the file's identity, mark, counters and machine counts.
 func (s *salvage) putCounters() error {
-	if s.root.transaction == 0 || s.behind { // purged machines may have used higher numbers and positions
+	if s.root.transaction == 0 || s.rootMayBeStale { // purged machines may have used higher numbers and positions
 		s.counters.number += counterSlack
 		s.counters.pos += counterSlack
 	}
-	if err := s.out.need(); err != nil {
+	if err := s.out.ensureTransaction(); err != nil {
 		return err
 	}
 	tx := s.out.tx
@@ -273,8 +273,8 @@ func (s *salvage) putPayload(of func(tx *txn) *tree, h format.Header, payload []
 
 // decodeShared decodes a snapshot that was compressed with a dictionary.
 func (s *salvage) decodeShared(payload []byte, raw uint32) ([]byte, error) {
-	if !s.learnt {
-		s.learnt = true
+	if !s.dictionariesLoaded {
+		s.dictionariesLoaded = true
 		err := s.named.Each(func(rec []byte) error {
 			name, rest := cutSorted(rec)
 			key, ok := bytes.CutPrefix(name, []byte(nameDictionary))

@@ -79,24 +79,24 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 		checks.running.Lock()
 		err = withoutWrites(s.e, func() error {
 			if began && checks.current != c { // Another check has run since the last round.
-				c.some = true
+				c.incomplete = true
 			} else if !began && len(from) > 0 {
 				s.resume(c, from)
 			}
 			err := s.e.view(func(tx *txn) error {
 				if tx.sums.read(&tx.counters) != nil {
-					c.some = true // the file has no checksums yet
+					c.incomplete = true // the file has no checksums yet
 				}
 				want = tx.sums.of[c.number]
-				err := c.part(s.e, tx, tx.summed()[i])
-				s.name(tx)
+				err := c.liveRound(s.e, tx, tx.summed()[i])
+				s.describeDamage(tx)
 				return err
 			})
 			c.scrubbed = c.scrubbed && err == nil && len(s.found) == 0
 			if checks.current == c {
 				checks.current = nil
 			}
-			if err == nil && !c.some && !c.all { // Writes keep c up to date, even after the scrub ends.
+			if err == nil && !c.incomplete && !c.all { // Writes keep c up to date, even after the scrub ends.
 				checks.current = c
 			}
 			return err
@@ -107,7 +107,7 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 			s.found = append(s.found, scrubbed{why: err, damage: engine.Damage{Part: name}})
 			err = nil
 			c.all = true
-			c.some = true
+			c.incomplete = true
 		}
 		s.notify()
 		if c.all {
@@ -135,7 +135,7 @@ func (s *scrub) resume(c *bucketCheck, from []byte) {
 		c.found = left.found
 	} else {
 		c.upTo = from
-		c.some = true
+		c.incomplete = true
 	}
 }
 
@@ -165,24 +165,24 @@ func (s *scrub) eachEntry(tx *txn, t *tree, from []byte, see func(k, v []byte)) 
 	s.reader.begin(tx.id())
 	f := s.e.pages(tx)
 	f.R = s.reader
-	next, err = f.EachSound(t.root(), from, max(1, scrubBytes/int(f.Page)), see, s.page)
+	next, err = f.EachSound(t.root(), from, max(1, scrubBytes/int(f.Page)), see, s.addCorruptPage)
 	return next, pageError(err)
 }
 
-// value records a corrupt value.
-func (s *scrub) value(bucket int, k, v []byte) {
+// addCorruptValue records a corrupt value.
+func (s *scrub) addCorruptValue(bucket int, k, v []byte) {
 	s.found = append(s.found, scrubbed{bucket: bucket, key: bytes.Clone(k), value: bytes.Clone(v), why: errors.New("checksum mismatch")})
 }
 
-// page records a corrupt page whose first key is lo.
-func (s *scrub) page(lo []byte, err error) {
+// addCorruptPage records a corrupt page whose first key is lo.
+func (s *scrub) addCorruptPage(lo []byte, err error) {
 	s.report.Damaged++
 	s.found = append(s.found, scrubbed{key: bytes.Clone(lo), why: pageError(err)})
 }
 
-// name fills in the engine.Damage for each item in s.found: what type of data is corrupt and, if
-// known, its machine and seq.
-func (s *scrub) name(tx *txn) {
+// describeDamage fills in the engine.Damage for each item in s.found: what type of data is corrupt
+// and, if known, its machine and seq.
+func (s *scrub) describeDamage(tx *txn) {
 	for i := range s.found {
 		f := &s.found[i]
 		f.damage.Why = f.why

@@ -15,16 +15,16 @@ import (
 // about 1,800 files, further files get small maps.
 func initialMmap() int {
 	const large, left = 64 << 30, 16 << 40
-	if addresses(left) {
+	if hasAddressSpace(left) {
 		return large * (strconv.IntSize / 64)
 	}
-	return fittingMmap(addresses)
+	return fittingMmap(hasAddressSpace)
 }
 
-// addresses reports whether the process has n bytes of address space left. It does not try to map
-// them: an emulator allocates memory for every page of a map, and under a limit the attempt could
-// make an allocation in another goroutine fail.
-func addresses(n int64) bool {
+// hasAddressSpace reports whether the process has n bytes of address space left. It does not try to
+// map them: an emulator allocates memory for every page of a map, and under a limit the attempt
+// could make an allocation in another goroutine fail.
+func hasAddressSpace(n int64) bool {
 	all := addressSpace()
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_AS, &limit) == nil {

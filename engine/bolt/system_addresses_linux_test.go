@@ -52,7 +52,7 @@ func TestAddresses_CountsMaps(t *testing.T) {
 	const size = 256 << 20
 	left := int64(0)
 	for step := int64(1) << 56; step >= size/4; step /= 2 {
-		if addresses(left + step) {
+		if hasAddressSpace(left + step) {
 			left += step
 		}
 	}
@@ -60,7 +60,7 @@ func TestAddresses_CountsMaps(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, syscall.Munmap(b)) }()
 	assert.Positive(t, left)
-	assert.False(t, addresses(left))
+	assert.False(t, hasAddressSpace(left))
 }
 
 // lockedLog collects the log of several goroutines.
@@ -109,7 +109,7 @@ func TestCopyHold_UnforeseenRemap(t *testing.T) {
 	defer f.Close()
 	waitFor(t, func() bool { return e.copies.state().Now == 1 })
 	commitBolt(t, e, writeOf("a", 0, 1))
-	require.NoError(t, guarded(e.copies.keepLatest))
+	require.NoError(t, guarded(e.copies.holdLatest))
 	require.EqualValues(t, 2, e.copies.held.Load())
 
 	written := make(chan error, 1)

@@ -34,5 +34,5 @@ func (id fileID) linked(*fileID) bool { return true }
 // on systems where an open file can be replaced.
 func (id fileID) names() uint64 { return 0 }
 
-// leadsNowhere reports whether err, from a stat of a path, means that no file can be opened there.
-func leadsNowhere(err error) bool { return errors.Is(err, fs.ErrNotExist) }
+// isMissingPath reports whether err, from a stat of a path, means that no file can be opened there.
+func isMissingPath(err error) bool { return errors.Is(err, fs.ErrNotExist) }

@@ -58,7 +58,7 @@ func (id fileID) linked(before *fileID) bool { return id.links > 0 || before.lin
 // names returns the file's number of hard links, or 0 if the file system does not count them.
 func (id fileID) names() uint64 { return id.links }
 
-// leadsNowhere reports whether err, from a stat of a path, means that no file can be opened there.
-func leadsNowhere(err error) bool {
+// isMissingPath reports whether err, from a stat of a path, means that no file can be opened there.
+func isMissingPath(err error) bool {
 	return errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP)
 }

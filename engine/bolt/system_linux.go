@@ -125,15 +125,16 @@ func unallocated(f *os.File) int64 {
 	return 0
 }
 
-// nextHole returns the first offset at or after from that is in a hole of f. Space that is allocated
-// but has never been written may count as a hole too, and so does the end of the file. The result
-// is math.MaxInt64 if from is at or beyond that end, or after an error. It moves the offset of f.
-func nextHole(f *os.File, from int64) int64 { return seek(f, from, unix.SEEK_HOLE) }
+// nextHoleStart returns the first offset at or after from that is in a hole of f. Space that is
+// allocated but has never been written may count as a hole too, and so does the end of the file.
+// The result is math.MaxInt64 if from is at or beyond that end, or after an error. It moves the
+// offset of f.
+func nextHoleStart(f *os.File, from int64) int64 { return seek(f, from, unix.SEEK_HOLE) }
 
-// nextData returns the end of the hole that contains the offset from, or from itself if there is
+// holeEnd returns the end of the hole that contains the offset from, or from itself if there is
 // data at that offset. The result is math.MaxInt64 if no data follows, or after an error. It moves
 // the offset of f.
-func nextData(f *os.File, from int64) int64 { return seek(f, from, unix.SEEK_DATA) }
+func holeEnd(f *os.File, from int64) int64 { return seek(f, from, unix.SEEK_DATA) }
 
 // seek is like f.Seek, but returns math.MaxInt64 in place of an error.
 func seek(f *os.File, from int64, whence int) int64 {

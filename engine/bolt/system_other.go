@@ -29,14 +29,15 @@ func startWriting(*os.File, int64, int64) {}
 // allocate is not implemented on this system.
 func allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
-// unallocated returns 0. No holes are reported on this system, because allocate could not fill them.
+// unallocated returns 0. No holes are reported on this system, because allocate could not fill
+// them.
 func unallocated(*os.File) int64 { return 0 }
 
-// nextHole returns math.MaxInt64, which means that no hole follows; see unallocated.
-func nextHole(*os.File, int64) int64 { return math.MaxInt64 }
+// nextHoleStart returns math.MaxInt64, which means that no hole follows; see unallocated.
+func nextHoleStart(*os.File, int64) int64 { return math.MaxInt64 }
 
-// nextData returns from, which means that there is no hole at that offset; see unallocated.
-func nextData(_ *os.File, from int64) int64 { return from }
+// holeEnd returns from, which means that there is no hole at that offset; see unallocated.
+func holeEnd(_ *os.File, from int64) int64 { return from }
 
 // keepAccessTime is not implemented on this system.
 func keepAccessTime(*os.File) {}

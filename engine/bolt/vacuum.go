@@ -108,11 +108,12 @@ func (v *vacuum) make(ctx context.Context) (engine.VacuumReport, error) {
 	return v.report, fmt.Errorf("vacuum of %s: %w", v.e.path, err)
 }
 
+// run performs the steps that the comment on vacuum lists, and removes the new file if they fail.
 func (v *vacuum) run(ctx context.Context) (err error) {
 	if err := v.e.writableErr(); err != nil {
 		return err
 	}
-	info, err := v.look()
+	info, err := v.checkPreconditions()
 	if err != nil {
 		return err
 	}
@@ -133,31 +134,31 @@ func (v *vacuum) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := v.note(newChangedKeys()); err != nil {
+	if err := v.trackChanges(newChangedKeys()); err != nil {
 		return err
 	}
-	defer v.note(nil)
+	defer v.trackChanges(nil)
 	if err := v.copyAll(ctx); err != nil {
 		return err
 	}
 	if err := v.check(ctx); err != nil {
 		return err
 	}
-	if err := v.settle(ctx); err != nil {
+	if err := v.catchUp(ctx); err != nil {
 		return err
 	}
 	err = v.swap(ctx)
 	if errors.Is(err, errSumsDiffer) && !v.unasked {
-		if err = v.explain(ctx); err == nil {
+		if err = v.excuseMismatch(ctx); err == nil {
 			err = v.swap(ctx)
 		}
 	}
 	return err
 }
 
-// look resolves the file's path, and checks that the file can be replaced and that the disk has
-// space for a second one.
-func (v *vacuum) look() (info os.FileInfo, err error) {
+// checkPreconditions resolves the file's path, and checks that the file can be replaced and that
+// the disk has space for a second one.
+func (v *vacuum) checkPreconditions() (info os.FileInfo, err error) {
 	e := v.e
 	if !replaceable {
 		return nil, fmt.Errorf("%w: an open file cannot be replaced on this system", engine.ErrUnsupported)
@@ -241,9 +242,9 @@ func (v *vacuum) journalSize() (size int64) {
 	return min(size, max(e.opt.journalBytes, e.reserve.content()))
 }
 
-// note makes the engine's transactions add the keys that they change to the given set, so that the
-// vacuum can copy those keys again. A nil argument stops the tracking.
-func (v *vacuum) note(changed *changedKeys) error {
+// trackChanges makes the engine's transactions add the keys that they change to the given set, so
+// that the vacuum can copy those keys again. A nil argument stops the tracking.
+func (v *vacuum) trackChanges(changed *changedKeys) error {
 	v.changed = changed
 	return withoutWrites(v.e, func() error { v.e.vacuums.changed = changed; return nil })
 }
@@ -281,7 +282,7 @@ func (v *vacuum) copyAll(ctx context.Context) error {
 			if err := pace.Rest(ctx, pace.Due(v.rate, copied, began)); err != nil {
 				return err
 			}
-			if err := v.spaceLeft(); err != nil {
+			if err := v.checkSpaceLeft(); err != nil {
 				return err
 			}
 			if v.changed.len() >= changesPerRound {
@@ -312,9 +313,9 @@ func (v *vacuum) putAll(number int) error {
 	})
 }
 
-// spaceLeft returns ErrDiskFull if the disk is nearly full. The vacuum then stops before it uses up
-// the space that writes to the old file need.
-func (v *vacuum) spaceLeft() error {
+// checkSpaceLeft returns ErrDiskFull if the disk is nearly full. The vacuum then stops before it
+// uses up the space that writes to the old file need.
+func (v *vacuum) checkSpaceLeft() error {
 	if free, size := diskSpace(v.e.file); size > 0 && free < maxReserve {
 		return fmt.Errorf("%w: the disk has %d MB left", engine.ErrDiskFull, free>>20)
 	}
@@ -421,13 +422,13 @@ func (r endingReaderAt) ReadAt(b []byte, at int64) (int, error) {
 	return r.ReaderAt.ReadAt(b, at)
 }
 
-// settle copies the changed keys in repeated rounds, until a round takes less than shortRound or
+// catchUp copies the changed keys in repeated rounds, until a round takes less than shortRound or
 // mostRounds rounds have run.
-func (v *vacuum) settle(ctx context.Context) error {
+func (v *vacuum) catchUp(ctx context.Context) error {
 	for n := range mostRounds {
 		began := time.Now()
 		release := v.brake(time.Duration(n-1) * brakeStep)
-		err := v.round(ctx)
+		err := v.catchUpOnce(ctx)
 		release()
 		if err != nil || time.Since(began) < shortRound {
 			return err
@@ -436,7 +437,8 @@ func (v *vacuum) settle(ctx context.Context) error {
 	return nil
 }
 
-func (v *vacuum) round(ctx context.Context) error {
+// catchUpOnce checkpoints the journal, and copies the keys that have changed.
+func (v *vacuum) catchUpOnce(ctx context.Context) error {
 	if j := v.e.journal; j != nil {
 		if err := j.checkpoint(nil); err != nil {
 			return err
@@ -595,16 +597,16 @@ func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
 	return putJournalState(tx, j.journal.Load().State().Last, v.next.journal.place.salt)
 }
 
-// explain checks the old file after errSumsDiffer. It returns nil if the mismatch is entirely due
-// to values that were already corrupt in the old file and were copied unchanged. The swap can then
-// be retried.
-func (v *vacuum) explain(ctx context.Context) error {
+// excuseMismatch checks the old file after errSumsDiffer. It returns nil if the mismatch is
+// entirely due to values that were already corrupt in the old file and were copied unchanged. The
+// swap can then be retried.
+func (v *vacuum) excuseMismatch(ctx context.Context) error {
 	found, err := v.e.Check(ctx)
 	switch {
 	case err != nil:
 		return err
 	case len(found.Differs) > 0:
-		return lostPages(v.e, found.Differs[0].String())
+		return lostPagesError(v.e, found.Differs[0].String())
 	case found.Damaged == 0:
 		return errSumsDiffer
 	}

@@ -119,12 +119,12 @@ func TestVacuum_DictionaryComesIntoUse(t *testing.T) {
 			dictionariesOf(t, e)
 
 			v := vacuum{e: e}
-			info, err := v.look()
+			info, err := v.checkPreconditions()
 			require.NoError(t, err)
-			require.NoError(t, errors.Join(v.create(info), v.note(newChangedKeys()), v.copyAll(ctx)))
+			require.NoError(t, errors.Join(v.create(info), v.trackChanges(newChangedKeys()), v.copyAll(ctx)))
 			require.Len(t, v.used.omitted, 2)
 			playGames(t, e, 1, 1, 1, 1)
-			require.NoError(t, errors.Join(v.swap(ctx), v.note(nil), v.next.letGo(), e.Close()))
+			require.NoError(t, errors.Join(v.swap(ctx), v.trackChanges(nil), v.next.letGo(), e.Close()))
 
 			e = openAt(t, path, o)
 			require.Zero(t, readGames(t, e, 1, 1, 1))

@@ -190,9 +190,9 @@ func readHeader(b []byte) header {
 	return header{id: ne.Uint64(b), flags: ne.Uint16(b[8:]), count: int(ne.Uint16(b[10:])), overflow: uint64(ne.Uint32(b[12:]))}
 }
 
-// take reads page id into c.buf, with its overflow pages if they fit, checks the
+// loadAndMark reads page id into c.buf, with its overflow pages if they fit, checks the
 // header, and marks the pages as used.
-func (c *Check) take(id uint64) (h header, err error) {
+func (c *Check) loadAndMark(id uint64) (h header, err error) {
 	if id < firstPage || id >= c.pages {
 		return h, damaged(id, "page ID is outside the range %d to %d", firstPage, c.pages-1)
 	}
@@ -248,7 +248,7 @@ func readPage(r io.ReaderAt, b []byte, at int64, id uint64) (n int, err error) {
 // freeList reads and checks the free list. It consists of the number of free pages (in the page
 // header or, from 65,535 on, in the first 8 bytes after it), followed by ascending IDs.
 func (c *Check) freeList() error {
-	h, err := c.take(c.meta.FreeList)
+	h, err := c.loadAndMark(c.meta.FreeList)
 	if err != nil {
 		return err
 	}

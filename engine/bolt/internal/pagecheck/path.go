@@ -162,7 +162,7 @@ func (f File) checkBranch(h header, lo, hi []byte) error {
 		if end > h.length {
 			return damaged(h.id, "the key of child %d is outside the page", i)
 		}
-		if err := inOrder(h.id, i, branchKey(b, i), lo, hi); err != nil {
+		if err := checkKeyRange(h.id, i, branchKey(b, i), lo, hi); err != nil {
 			return err
 		}
 		if i > 1 && bytes.Compare(branchKey(b, i-1), branchKey(b, i)) >= 0 {
@@ -215,7 +215,7 @@ func (p *Prover) checkLeaf(h header, l Leaf) error {
 			}
 		}
 		at += e.key + e.value
-		if err := leafOrder(l, i, last, key); err != nil {
+		if err := checkLeafOrder(l, i, last, key); err != nil {
 			return err
 		}
 		last = key
@@ -252,10 +252,10 @@ func (p *Prover) checkOverlap(h header) error {
 	return nil
 }
 
-// leafOrder checks key i of a leaf against the bounds of the leaf and the previous key.
-func leafOrder(l Leaf, i int, previous, key []byte) error {
+// checkLeafOrder checks key i of a leaf against the bounds of the leaf and the previous key.
+func checkLeafOrder(l Leaf, i int, previous, key []byte) error {
 	if i > 0 && bytes.Compare(previous, key) >= 0 {
 		return damaged(l.ID, "key %d is not greater than the key before it", i)
 	}
-	return inOrder(l.ID, i, key, l.Lo, l.Hi)
+	return checkKeyRange(l.ID, i, key, l.Lo, l.Hi)
 }

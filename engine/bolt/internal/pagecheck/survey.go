@@ -155,7 +155,7 @@ func (s *Survey) Run(ctx context.Context) error {
 			continue
 		}
 		if at >= s.used {
-			if valid := s.tree(at); valid {
+			if valid := s.scanPage(at); valid {
 				continue
 			}
 		}
@@ -165,9 +165,9 @@ func (s *Survey) Run(ctx context.Context) error {
 	return nil
 }
 
-// tree reports whether a valid branch or leaf page starts at offset at. If so, it remembers the
+// scanPage reports whether a valid branch or leaf page starts at offset at. If so, it remembers the
 // page for Reach, and passes the entries of a leaf to the callbacks.
-func (s *Survey) tree(at int64) bool {
+func (s *Survey) scanPage(at int64) bool {
 	b := s.Bytes(at, min(s.page, s.size-at))
 	if len(b) < headerSize {
 		return false
@@ -184,13 +184,13 @@ func (s *Survey) tree(at int64) bool {
 		if _, err := s.children(at, h); err != nil {
 			return false
 		}
-		s.note(&s.branches, h.id, place)
+		s.remember(&s.branches, h.id, place)
 		return true
 	case flagLeaf:
 		if !s.soundLeaf(h) {
 			return false
 		}
-		s.note(&s.leaves, h.id, place)
+		s.remember(&s.leaves, h.id, place)
 		s.entries(h)
 		return true
 	}
@@ -200,7 +200,7 @@ func (s *Survey) tree(at int64) bool {
 // maxMoved is the maximum number of entries in Survey.moved.
 const maxMoved = 1 << 16
 
-func (s *Survey) note(pages *bitmap, id, place uint64) {
+func (s *Survey) remember(pages *bitmap, id, place uint64) {
 	pages.add(place)
 	if id == place {
 		s.own.add(place)

@@ -34,7 +34,7 @@ func (c *Check) walk(visit Visit) error {
 	c.stack = c.stack[:0]
 	var err error
 	if c.meta.FreeList != NoFreeList {
-		_, err = c.take(c.meta.FreeList) // marks its pages as used; New has checked it
+		_, err = c.loadAndMark(c.meta.FreeList) // marks its pages as used; New has checked it
 	}
 	if err == nil {
 		err = c.enter(kid{id: c.meta.Root})
@@ -54,9 +54,9 @@ func (c *Check) walk(visit Visit) error {
 
 // enter checks one page, and pushes its children onto the walk's stack.
 func (c *Check) enter(k kid) error {
-	h, err := c.take(k.id)
+	h, err := c.loadAndMark(k.id)
 	if err != nil {
-		return where(k, err)
+		return withBucketName(k, err)
 	}
 	switch h.flags {
 	case flagBranch:
@@ -66,10 +66,10 @@ func (c *Check) enter(k kid) error {
 	default:
 		err = damaged(h.id, "invalid flags %#x for a branch or leaf page", h.flags)
 	}
-	return where(k, err)
+	return withBucketName(k, err)
 }
 
-func where(k kid, err error) error {
+func withBucketName(k kid, err error) error {
 	if err == nil || k.level == 0 {
 		return err
 	}
@@ -158,7 +158,7 @@ func (c *Check) branch(k kid, h header) error {
 		length := int64(ne.Uint32(e[4:]))
 		key := f.page[pos : pos+length]
 		pos += length
-		if err := inOrder(h.id, i, key, k.lo, k.hi); err != nil {
+		if err := checkKeyRange(h.id, i, key, k.lo, k.hi); err != nil {
 			return err
 		}
 		if i > 0 {
@@ -209,9 +209,9 @@ func (c *Check) skipLeaves(f *frame) error {
 	return nil
 }
 
-// inOrder returns an error if key, which is key i of page id, is outside the page's key range [lo,
-// hi). Only the first key is compared with lo.
-func inOrder(id uint64, i int, key, lo, hi []byte) error {
+// checkKeyRange returns an error if key, which is key i of page id, is outside the page's key range
+// [lo, hi). Only the first key is compared with lo.
+func checkKeyRange(id uint64, i int, key, lo, hi []byte) error {
 	tooLow := i == 0 && lo != nil && bytes.Compare(key, lo) < 0
 	tooHigh := hi != nil && bytes.Compare(key, hi) >= 0
 	if tooLow || tooHigh {
@@ -223,15 +223,15 @@ func inOrder(id uint64, i int, key, lo, hi []byte) error {
 // part returns the range [from, to) of the page in c.buf. It reads from the file if the range
 // extends beyond what c.buf holds.
 func (c *Check) part(h header, from, to int64) ([]byte, error) {
-	if have := c.have(h); to <= have {
+	if have := c.loadedBytes(h); to <= have {
 		return c.buf[from:to], nil
 	}
 	b := make([]byte, to-from)
 	return b, c.read(b, h.at+from, h.id)
 }
 
-// have returns the number of bytes of the page that are in c.buf.
-func (c *Check) have(h header) int64 {
+// loadedBytes returns the number of bytes of the page that are in c.buf.
+func (c *Check) loadedBytes(h header) int64 {
 	if h.length <= int64(len(c.buf)) {
 		return h.length
 	}
@@ -265,7 +265,7 @@ func (c *Check) leafPage(k kid, h header) error {
 		if err != nil {
 			return err
 		}
-		if err := inOrder(h.id, i, key, k.lo, k.hi); err != nil {
+		if err := checkKeyRange(h.id, i, key, k.lo, k.hi); err != nil {
 			return err
 		}
 		if i > 0 && bytes.Compare(last, key) >= 0 {
@@ -286,7 +286,7 @@ func (c *Check) leafPage(k kid, h header) error {
 		}
 		if k.level == 1 && c.visit != nil {
 			var value []byte
-			if to <= c.have(h) {
+			if to <= c.loadedBytes(h) {
 				value = c.buf[from:to:to]
 			}
 			c.visit(k.bucket, key, value)
