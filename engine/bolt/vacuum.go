@@ -7,12 +7,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -631,137 +628,6 @@ func (v *vacuum) exchange() {
 	if e.journal != nil {
 		e.journal.exchange(next.journal)
 	}
-}
-
-// vacuums ensures that only one vacuum of a file runs at a time, and never during a backup.
-type vacuums struct {
-	turn    chan struct{}   // holds a value while a vacuum or backup runs
-	ending  context.Context // canceled by Close
-	end     context.CancelFunc
-	still   pace.Mutex                // held from quiesce until resume
-	changed *changedKeys              // nil if no vacuum is under way; guarded like Engine.batch
-	written *writtenPages             // nil if no backup is under way; guarded like Engine.batch
-	atRest  atomic.Pointer[shortener] // nil without VacuumAtRest
-
-	mu      sync.Mutex // guards the start of vacuums against stop
-	running sync.WaitGroup
-}
-
-func (v *vacuums) init() {
-	v.turn = make(chan struct{}, 1)
-	v.ending, v.end = context.WithCancel(context.Background())
-}
-
-// wait waits until no vacuum or backup is running, and blocks new ones until free is called.
-func (v *vacuums) wait(ctx context.Context) (free func(), err error) {
-	select {
-	case v.turn <- struct{}{}:
-		return func() { <-v.turn }, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-}
-
-// begin starts a vacuum. The returned context is also canceled by Close. The caller must call end.
-func (v *vacuums) begin(ctx context.Context) (_ context.Context, end func(), err error) {
-	v.mu.Lock()
-	if v.ending.Err() != nil {
-		v.mu.Unlock()
-		return nil, nil, engine.ErrClosed
-	}
-	v.running.Add(1)
-	v.mu.Unlock()
-	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(v.ending, func() { cancel(engine.ErrClosed) })
-	free, err := v.wait(ctx)
-	end = func() {
-		if free != nil {
-			free()
-		}
-		stop()
-		cancel(nil)
-		v.running.Done()
-	}
-	if err != nil {
-		end()
-		return nil, nil, err
-	}
-	return ctx, end, nil
-}
-
-// stop cancels the running vacuum, waits until it has cleaned up, and prevents new ones.
-func (v *vacuums) stop() {
-	v.mu.Lock()
-	v.end()
-	v.mu.Unlock()
-	v.running.Wait()
-}
-
-// changedKeys is the set of keys that transactions have changed since a vacuum copied them. Each
-// key is prefixed with its one-byte bucket number.
-type changedKeys struct {
-	mu     sync.Mutex
-	bucket int // buckets with lower numbers are not copied yet, so their changes are ignored
-	keys   map[string]struct{}
-	full   bool
-}
-
-// mostChanged limits the number of tracked keys.
-const mostChanged = 1 << 21
-
-var errChangesTooFast = errors.New("the file changes faster than it can be copied: retry under less load")
-
-func newChangedKeys() *changedKeys { return &changedKeys{bucket: sumLen, keys: map[string]struct{}{}} }
-
-// noted returns an empty list in which a transaction records the keys that it changes, to pass to
-// committed later. It returns nil if c is nil, that is, if no vacuum is running.
-func (c *changedKeys) noted() *[]string {
-	if c == nil {
-		return nil
-	}
-	return new([]string)
-}
-
-// committed adds to the set the keys that a committed transaction has changed. It does nothing if c
-// is nil.
-func (c *changedKeys) committed(noted *[]string) {
-	if c == nil {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, key := range *noted {
-		if int(key[0]) >= c.bucket && !c.full {
-			c.keys[key] = struct{}{}
-			c.full = len(c.keys) >= mostChanged
-		}
-	}
-}
-
-// begin records that the vacuum starts to copy the given bucket, so that changes to the bucket are
-// tracked from now on. Buckets are copied in descending order of their numbers.
-func (c *changedKeys) begin(bucket int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.bucket = bucket
-}
-
-func (c *changedKeys) len() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.keys)
-}
-
-// take returns the tracked keys in order, and clears the set.
-func (c *changedKeys) take() ([]string, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.full {
-		return nil, errChangesTooFast
-	}
-	keys := slices.Sorted(maps.Keys(c.keys))
-	c.keys = map[string]struct{}{}
-	return keys, nil
 }
 
 // entryBuffer holds copies of keys and values.

@@ -1,0 +1,95 @@
+package bolt
+
+import (
+	"crypto/rand"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/format"
+)
+
+// The history bucket holds the eras (see [engine.Era]), keyed by ascending numbers. Each value
+// contains the era's ID and the last position assigned before the era.
+const (
+	maxEras = 1000 // the number of eras that are kept
+	eraLen  = 16
+)
+
+// beginEra stores a new era that starts after position last, and returns all eras. It keeps only
+// the latest maxEras.
+//
+// The new era replaces any eras at the end of the list in which no position was assigned.
+// Otherwise, opening a file many times without writing would evict the eras that feed readers need
+// to validate their saved positions.
+func beginEra(tx *txn, last uint64) ([]engine.Era, error) {
+	return beginEraWith(tx, last, format.AppendNoFields(nil))
+}
+
+// beginEraWith is like beginEra, and stores a list of fields in the new era.
+func beginEraWith(tx *txn, last uint64, fields []byte) ([]engine.Era, error) {
+	number := uint64(1)
+	var old [][]byte
+	cur := tx.history.cursor()
+	for k, v := cur.last(); k != nil; k, v = cur.prev() {
+		if era, err := parseEra(k, v); err != nil || era.After < last {
+			if len(k) == 8 {
+				number = binary.BigEndian.Uint64(k) + 1
+			}
+			break
+		}
+		old = append(old, slices.Clone(k))
+	}
+	for k, _ := cur.first(); k != nil; k, _ = cur.next() {
+		recent := len(k) == 8 && binary.BigEndian.Uint64(k)+maxEras > number
+		if recent {
+			break
+		}
+		old = append(old, slices.Clone(k))
+	}
+	for _, k := range old {
+		if err := tx.history.remove(k); err != nil {
+			return nil, err
+		}
+	}
+	b := make([]byte, 8) // the ID
+	rand.Read(b)         // never fails
+	b = append(binary.BigEndian.AppendUint64(b, last), fields...)
+	h := format.Header{Type: format.TypeEra, Number: number, Raw: uint32(len(b))}
+	if err := tx.history.put(binary.BigEndian.AppendUint64(nil, number), format.AppendValue(nil, &h, b, nil)); err != nil {
+		return nil, err
+	}
+	return readEras(tx), nil
+}
+
+// readEras reads the eras, oldest first. It skips corrupt eras, whose positions are then treated
+// as belonging to another file.
+func readEras(tx *txn) (eras []engine.Era) {
+	if !tx.history.there() {
+		return nil
+	}
+	cur := tx.history.cursor()
+	for k, v := cur.first(); k != nil; k, v = cur.next() {
+		if era, err := parseEra(k, v); err == nil {
+			eras = append(eras, era)
+		}
+	}
+	return eras
+}
+
+func parseEra(k, v []byte) (era engine.Era, err error) {
+	h, payload, err := format.ParseValue(v, longestMeta)
+	if err != nil {
+		return era, err
+	}
+	isEra := h.Type == format.TypeEra && len(payload) >= eraLen
+	matchesKey := len(k) == 8 && h.Number == binary.BigEndian.Uint64(k)
+	if !isEra || !matchesKey {
+		return era, fmt.Errorf("value is a %s of %d bytes under key %x, not an era (an entry in the file's timeline)", h.Type, len(payload), k)
+	}
+	if err := format.SkipFields(payload[eraLen:]); err != nil {
+		return era, err
+	}
+	return engine.Era{ID: binary.BigEndian.Uint64(payload), After: binary.BigEndian.Uint64(payload[8:])}, nil
+}
