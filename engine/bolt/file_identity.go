@@ -73,7 +73,7 @@ func parseFile(b []byte, hasMagic func() bool) (id fileIdentity, err error) {
 	case h.Type != format.TypeFile || len(payload) < 1 || len(payload) < 1+int(payload[0])+28:
 		return id, fmt.Errorf("%w: the file's metadata has the wrong type or is too short: it is a %s of %d bytes", engine.ErrCorrupt, h.Type, len(payload))
 	}
-	appEnd := 1 + payload[0]
+	appEnd := 1 + int(payload[0])
 	app, rest := payload[1:appEnd], payload[appEnd:]
 	if string(app) != fileApp {
 		return id, fmt.Errorf("%w: the file belongs to the application %q", engine.ErrForeign, app)
@@ -87,8 +87,9 @@ func parseFile(b []byte, hasMagic func() bool) (id fileIdentity, err error) {
 		if len(rest) == 0 || len(rest) < 1+int(rest[0]) {
 			return id, fmt.Errorf("%w: the file's metadata is truncated", engine.ErrCorrupt)
 		}
-		id.version = string(rest[1 : 1+rest[0]])
-		if id.keys, err = parseKeys(rest[1+rest[0]:]); err != nil {
+		versionEnd := 1 + int(rest[0])
+		id.version = string(rest[1:versionEnd])
+		if id.keys, err = parseKeys(rest[versionEnd:]); err != nil {
 			return id, fmt.Errorf("the file's metadata: %w", err)
 		}
 	}

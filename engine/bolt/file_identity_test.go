@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/liap-tui/savepoint/internal/test/long"
@@ -117,4 +118,18 @@ func TestMark_Original(t *testing.T) {
 		return tx.Bucket(bucketMeta).Put(metaMark, format.AppendValue(nil, &h, slices.Clone(payload), nil))
 	})
 	require.True(t, whole(), "an older mark")
+}
+
+// TestIdentity_LongestStrings checks the two strings in a file's identity at 255 bytes, the most
+// that their length byte can hold.
+func TestIdentity_LongestStrings(t *testing.T) {
+	longest := strings.Repeat("x", 255)
+	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{version: longest + "cut off"})
+	require.Equal(t, longest, e.report.Identity.Library)
+
+	payload := append([]byte{255}, longest...) // another application's ID
+	payload = append(payload, make([]byte, 28)...)
+	value := format.AppendValue(nil, &format.Header{Type: format.TypeFile, Raw: uint32(len(payload))}, payload, nil)
+	_, err := parseFile(value, func() bool { return true })
+	require.ErrorIs(t, err, engine.ErrForeign)
 }
