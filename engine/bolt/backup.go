@@ -249,7 +249,7 @@ func (b *backup) copyChunk(at uint64, pages pagecheck.Pages, wanted func(id uint
 // copied those, so this round copies only the pages that have been written or freed since.
 func (b *backup) copyConsistent(ctx context.Context, w *writtenPages, before pagecheck.Pages) error {
 	e := b.e
-	resume, err := b.storeAll(ctx)
+	resume, err := b.checkpointAndBlockTransactions(ctx)
 	if err != nil {
 		return err
 	}
@@ -294,10 +294,10 @@ func (b *backup) describe(tx *txn) (*pagecheck.Meta, error) {
 	return meta, err
 }
 
-// storeAll checkpoints the journal, so that all committed data is in the buckets. It then blocks
+// checkpointAndBlockTransactions checkpoints the journal, so that all committed data is in the buckets. It then blocks
 // bbolt write transactions until resume is called. If the file has a journal, commits can continue
 // in the meantime. Otherwise they wait.
-func (b *backup) storeAll(ctx context.Context) (resume func(), err error) {
+func (b *backup) checkpointAndBlockTransactions(ctx context.Context) (resume func(), err error) {
 	e := b.e
 	if e.journal == nil {
 		if err := lockWithin(ctx, &e.writing); err != nil {

@@ -111,7 +111,7 @@ func (h *copyHold) changed(opened, closed int) {
 		e.open.RLock()
 		defer e.open.RUnlock()
 		if h.e() == e && e.usable() == nil { // moveTo may have been called in the meantime
-			_ = e.broken("read", guarded(h.holdLatest)) // after an error, the copy may not be intact
+			_ = e.translateBboltError("read", guarded(h.holdLatest)) // after an error, the copy may not be intact
 		}
 		return
 	}

@@ -20,7 +20,7 @@ func pause(ctx context.Context, e *Engine, fn func() error) error {
 	err = e.usable()
 	e.open.RUnlock()
 	if err == nil {
-		err = e.findable()
+		err = e.checkFindable()
 	}
 	if err != nil {
 		return err

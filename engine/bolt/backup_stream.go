@@ -71,7 +71,7 @@ func (b *backup) stream(ctx context.Context) error {
 func (img *image) begin(ctx context.Context, w *writtenPages) error {
 	b := img.b
 	e := b.e
-	resume, err := b.storeAll(ctx)
+	resume, err := b.checkpointAndBlockTransactions(ctx)
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ func (e *Engine) view(fn func(tx *txn) error) error {
 		return err
 	}
 	least := e.latest.tx.Load()
-	return e.broken("read", guarded(func() error {
+	return e.translateBboltError("read", guarded(func() error {
 		tx, err := e.handle.begin(false)
 		if err != nil {
 			return err
@@ -64,7 +64,7 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 	var id uint64
 	var checked bucketSum
 	noted := e.vacuums.changed.noted()
-	err := e.broken("write", guarded(func() error {
+	err := e.translateBboltError("write", guarded(func() error {
 		tx, err := e.handle.begin(true)
 		if err != nil {
 			return err
@@ -145,18 +145,18 @@ func exclusively(e *Engine, fn func() error) error {
 }
 
 // confirmFindable checks that the next Open will see a write that has just become durable; see
-// [Engine.findable]. It is called before the write is acknowledged. Its error matches ErrInDoubt,
+// [Engine.checkFindable]. It is called before the write is acknowledged. Its error matches ErrInDoubt,
 // because the write is lost unless the file is put back at its path.
 func (e *Engine) confirmFindable() error {
-	if err := e.findable(); err != nil {
+	if err := e.checkFindable(); err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrInDoubt, err)
 	}
 	return nil
 }
 
-// findable checks that the file is still at its path, and that no other program has overwritten it.
+// checkFindable checks that the file is still at its path, and that no other program has overwritten it.
 // Otherwise it stops all writing, and returns an error that matches ErrStopped.
-func (e *Engine) findable() error {
+func (e *Engine) checkFindable() error {
 	err := e.name.check()
 	if err == nil {
 		err = e.latest.check(e.file)
@@ -245,9 +245,9 @@ func (e *Engine) die(doing string, cause error) error {
 	return *e.dead.Load()
 }
 
-// broken translates an error from guarded. If bbolt panicked, it marks the engine as unusable (see
+// translateBboltError translates an error from guarded. If bbolt panicked, it marks the engine as unusable (see
 // die). doing names the operation for the error message.
-func (e *Engine) broken(doing string, err error) error {
+func (e *Engine) translateBboltError(doing string, err error) error {
 	if err == nil {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // repairKeys repairs corrupt bucket keys of heads, blocks and snapshots. If an intact value shows
-// that it belongs under a different key (see namedKey), repairKeys moves it there, unless that key
+// that it belongs under a different key (see keyFromValue), repairKeys moves it there, unless that key
 // is in use. It returns the number of values moved. The bucket checksums must be recomputed
 // afterwards.
 func repairKeys(tx *txn) (repairedKeys int, err error) {
@@ -20,7 +20,7 @@ func repairKeys(tx *txn) (repairedKeys int, err error) {
 			if !intact(v) {
 				continue
 			}
-			if to := namedKey(t.number, k, v); !bytes.Equal(k, to) {
+			if to := keyFromValue(t.number, k, v); !bytes.Equal(k, to) {
 				moves = append(moves, move{bytes.Clone(k), to})
 			}
 		}
@@ -41,10 +41,10 @@ func repairKeys(tx *txn) (repairedKeys int, err error) {
 	return repairedKeys, nil
 }
 
-// namedKey returns the key that an intact value belongs under according to its own content, or k if
+// keyFromValue returns the key that an intact value belongs under according to its own content, or k if
 // the content indicates no other key. A head contains only the checksum of its key, which is enough
 // to correct a single flipped bit.
-func namedKey(bucket int, k, v []byte) []byte {
+func keyFromValue(bucket int, k, v []byte) []byte {
 	h := format.PeekHeader(v)
 	switch bucket {
 	case sumMachines:

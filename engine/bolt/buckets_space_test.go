@@ -64,7 +64,7 @@ func TestSpace_SmallMachines(t *testing.T) {
 	e, path := small(t, machines)
 	u, _, _ := usageOf(t, e)
 	require.Less(t, u.Reserved(), int64(machines*2000), "rule 1")
-	rest(e.journal)
+	releaseIdleResources(e.journal)
 	u, values, pages := usageOf(t, e)
 	require.Less(t, pages, values*3/2, "rule 2")
 	require.Less(t, u.Reserved(), int64(2*maxReserve), "rule 3")

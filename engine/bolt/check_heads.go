@@ -95,7 +95,7 @@ func (c *headComparison) compare(ctx context.Context, tx *txn) (err error) {
 		damaged := check.damaged
 		check.see(k, v)
 		if check.damaged > damaged && intact(v) {
-			trueKeys = append(trueKeys, bytes.Clone(namedKey(sumMachines, k, v)))
+			trueKeys = append(trueKeys, bytes.Clone(keyFromValue(sumMachines, k, v)))
 		}
 	}
 	for !check.all {
@@ -217,7 +217,7 @@ func hasItemsAfter(tx *txn, h *storedHead, limit int) bool {
 	latest := func(t *tree) (seq uint64, ok bool) {
 		k, v := t.cursor().before(end)
 		number, seq, _, _ := splitValueKey(k)
-		return seq, number == h.number && confirmed(k, v)
+		return seq, number == h.number && headerMatchesKey(k, v)
 	}
 	if seq, ok := latest(&tx.snapshots); ok && seq > h.seq {
 		return true

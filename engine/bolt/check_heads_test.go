@@ -66,7 +66,7 @@ var usesOfAbsent = map[string]func(t *testing.T, e *Engine) error{
 	"scan":   func(t *testing.T, e *Engine) error { return scanFirst(t.Context(), e) },
 	"vacuum": func(t *testing.T, e *Engine) error { _, err := e.Vacuum(t.Context(), 0); return err },
 
-	"automatic vacuum": func(_ *testing.T, e *Engine) error { return new(shortener).shorten(e, 0) },
+	"automatic vacuum": func(_ *testing.T, e *Engine) error { return new(idleVacuum).vacuumIfDue(e, 0) },
 }
 
 // Existing machines are read, written and checkpointed during the comparison, on both sides of the

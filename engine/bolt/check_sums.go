@@ -218,7 +218,7 @@ func writtenHash(bucket int, k, v []byte) (hash uint64, sound bool) {
 	sum := format.Checksum(v)
 	sound = sum == binary.BigEndian.Uint32(v[format.HeaderLen-4:])
 	if sound {
-		key := namedKey(bucket, k, v)
+		key := keyFromValue(bucket, k, v)
 		return keyHash(bucket, key, sum), slices.Equal(k, key)
 	}
 	return keyHash(bucket, k, sum), false

@@ -10,8 +10,8 @@ import (
 )
 
 // idleAfter is how long the checkpointer must be idle before it releases the memory and disk space
-// that recent groups have used (see rest). After a second idle period of this length, the file is
-// vacuumed if it is too large (see shortener).
+// that recent groups have used (see releaseIdleResources). After a second idle period of this length, the file is
+// vacuumed if it is too large (see idleVacuum).
 const idleAfter = 15 * time.Second
 
 // idle is called each time the checkpointer has been idle for idleAfter. The first call after a
@@ -19,7 +19,7 @@ const idleAfter = 15 * time.Second
 func (c *checkpointer) idle(j *journalWriter) {
 	next := j.journal.Load().Next()
 	if next != c.seen {
-		if released := rest(j); released {
+		if released := releaseIdleResources(j); released {
 			c.seen = next
 		}
 		return
@@ -29,10 +29,10 @@ func (c *checkpointer) idle(j *journalWriter) {
 	}
 }
 
-// rest checkpoints the journal to free the memtable's memory, and releases the disk space that was
-// reserved for that checkpoint. The next group allocates both again. rest returns false if a group
+// releaseIdleResources checkpoints the journal to free the memtable's memory, and releases the disk space that was
+// reserved for that checkpoint. The next group allocates both again. It returns false if a group
 // is being committed, or after an error. It leaves reporting the error to the next checkpoint.
-func rest(j *journalWriter) bool {
+func releaseIdleResources(j *journalWriter) bool {
 	e := j.e
 	if e.writableErr() != nil {
 		return false
@@ -50,14 +50,14 @@ func rest(j *journalWriter) bool {
 	return true
 }
 
-// shortener runs the automatic vacuums of [Engine.VacuumAtRest]. It vacuums an idle file whose size
+// idleVacuum runs the automatic vacuums of [Engine.VacuumAtRest]. It vacuums an idle file whose size
 // exceeds restSlack plus twice the size of its keys and values, as happens when the journal has
 // grown or deletes have freed pages. Such a vacuum never copies more than it reclaims.
 //
 // Because nobody asked for the vacuum, it is skipped if anything would be lost. For example, it
 // must not discard the file's extended attributes, nor free pages that may help to recover corrupt
 // values.
-type shortener struct {
+type idleVacuum struct {
 	rate int64
 	done func()
 	busy atomic.Bool // set while start's goroutine runs, and after it has failed; guards fill
@@ -72,12 +72,12 @@ var errKeepFreePages = errors.New("the file has corrupt values, and a vacuum wou
 // start vacuums the file if it is too large. It does so in a new goroutine, because its caller is
 // the checkpointer, which a vacuum depends on. next is the LSN that the next group will get; the
 // vacuum is skipped if that group arrives before it begins.
-func (s *shortener) start(e *Engine, next uint64) {
+func (s *idleVacuum) start(e *Engine, next uint64) {
 	if !s.busy.CompareAndSwap(false, true) {
 		return
 	}
 	go func() {
-		if err := s.shorten(e, next); err == nil {
+		if err := s.vacuumIfDue(e, next); err == nil {
 			s.busy.Store(false)
 		} else if e.vacuums.ending.Err() == nil {
 			e.opt.logger.Info("skipping automatic vacuum; unused space in the file is not returned to the disk until the file is closed", "file", e.path, "reason", err)
@@ -85,7 +85,7 @@ func (s *shortener) start(e *Engine, next uint64) {
 	}()
 }
 
-func (s *shortener) shorten(e *Engine, next uint64) error {
+func (s *idleVacuum) vacuumIfDue(e *Engine, next uint64) error {
 	ctx, end, err := e.vacuums.begin(context.Background())
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (s *shortener) shorten(e *Engine, next uint64) error {
 	if hasAttributes(e.file) {
 		return errors.New("the file has extended attributes or an access control list, which a vacuum would not copy to the new file")
 	}
-	v := vacuum{e: e, rate: s.rate, unasked: true}
+	v := vacuum{e: e, rate: s.rate, automatic: true}
 	if _, err = v.make(ctx); err == nil && s.done != nil {
 		s.done()
 	}
@@ -112,7 +112,7 @@ func (s *shortener) shorten(e *Engine, next uint64) error {
 // due reports whether the file should be vacuumed now: it is too large, the disk has enough free
 // space, and no other program is copying it. Measuring the keys and values reads the pages, so due
 // does that only if an estimate suggests that the file is too large.
-func (s *shortener) due(ctx context.Context, e *Engine) (bool, error) {
+func (s *idleVacuum) due(ctx context.Context, e *Engine) (bool, error) {
 	info, err := e.file.Stat()
 	if err != nil {
 		return false, err

@@ -58,10 +58,10 @@ func TestRest_Shortens(t *testing.T) {
 // has.
 func TestRest_KeepsTheFile(t *testing.T) {
 	e := roomy(t)
-	require.True(t, rest(e.journal))
-	s := shortener{done: t.Fail}
+	require.True(t, releaseIdleResources(e.journal))
+	s := idleVacuum{done: t.Fail}
 	next := e.journal.journal.Load().Next()
-	require.NoError(t, s.shorten(e, next-1), "a group has come meanwhile")
+	require.NoError(t, s.vacuumIfDue(e, next-1), "a group has come meanwhile")
 
 	copier, err := os.Open(e.path)
 	require.NoError(t, err)
@@ -71,7 +71,7 @@ func TestRest_KeepsTheFile(t *testing.T) {
 	waitFor(t, func() bool { return e.copies.held.Load() == 0 })
 
 	if unix.Setxattr(e.path, "user.note", []byte("x"), 0) == nil {
-		require.ErrorContains(t, s.shorten(e, next), "extended attributes")
+		require.ErrorContains(t, s.vacuumIfDue(e, next), "extended attributes")
 		require.NoError(t, unix.Removexattr(e.path, "user.note"))
 	}
 
@@ -85,5 +85,5 @@ func TestRest_KeepsTheFile(t *testing.T) {
 		})
 	}))
 	e.latest.meta = nil
-	require.ErrorIs(t, s.shorten(e, next), errKeepFreePages)
+	require.ErrorIs(t, s.vacuumIfDue(e, next), errKeepFreePages)
 }

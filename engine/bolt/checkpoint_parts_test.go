@@ -157,7 +157,7 @@ func TestCheckpointParts_BoundMemory(t *testing.T) {
 		},
 		"large group": func(e *Engine) error { return commitSteps(e, large("large", 300<<10)) },
 		"backup": func(e *Engine) error {
-			resume, err := (&backup{e: e}).storeAll(t.Context())
+			resume, err := (&backup{e: e}).checkpointAndBlockTransactions(t.Context())
 			if err == nil {
 				resume()
 			}

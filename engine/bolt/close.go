@@ -38,7 +38,7 @@ func (e *Engine) Close() error {
 		releaseSpace(e)
 	}
 	e.closed = true
-	return errors.Join(err, e.letGo())
+	return errors.Join(err, e.releaseResources())
 }
 
 // markClosed checkpoints the journal and marks the file as closed. It does nothing if the file
@@ -47,7 +47,7 @@ func (e *Engine) markClosed() (err error) {
 	if e.opt.readOnly {
 		return nil
 	}
-	if err := e.findable(); err != nil {
+	if err := e.checkFindable(); err != nil {
 		return err
 	}
 	if e.writableErr() != nil {
@@ -70,9 +70,9 @@ func (e *Engine) markClosed() (err error) {
 	return nil
 }
 
-// letGo releases the resources that Open acquired. If bbolt is no longer usable (see Engine.dead),
+// releaseResources releases the resources that Open acquired. If bbolt is no longer usable (see Engine.dead),
 // it unlocks and closes the file without calling bbolt.
-func (e *Engine) letGo() error {
+func (e *Engine) releaseResources() error {
 	e.copies.end()
 	if e.disk != nil {
 		e.disk.Close()

@@ -161,7 +161,7 @@ func (b *batch) planTrim(m *machineState) error {
 	next, nextSeq, _, _ := splitValueKey(k)
 	trimsAll := m.before.seq <= to
 	nextBlockFollows := next == number && nextSeq == to+1
-	if trimsAll || (nextBlockFollows && confirmed(k, v)) {
+	if trimsAll || (nextBlockFollows && headerMatchesKey(k, v)) {
 		return nil // the block ends at to
 	}
 	block, err := b.trimmed.readOwned(tx, number, first)
@@ -285,6 +285,6 @@ func (b *batch) storeCounts() error {
 	if len(change) == 0 {
 		return nil
 	}
-	b.counts = foundCounts(b.buckets.tx, change, b.ledger.counters.machines)
+	b.counts = loadOrRecountHeads(b.buckets.tx, change, b.ledger.counters.machines)
 	return putCounts(b.buckets.tx, b.counts)
 }

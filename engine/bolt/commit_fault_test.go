@@ -242,8 +242,8 @@ func TestFault_CreatedByManyAtOnce(t *testing.T) {
 // used up, is not called corrupt.
 func TestEngine_OpenSystemError(t *testing.T) {
 	e := &Engine{path: "game.db", openedFile: &openedFile{}}
-	err := e.broken("open", fmt.Errorf("mmap allocate: %w", syscall.ENOMEM))
+	err := e.translateBboltError("open", fmt.Errorf("mmap allocate: %w", syscall.ENOMEM))
 	require.NotErrorIs(t, err, engine.ErrCorrupt)
 	require.ErrorContains(t, err, "open game.db: mmap allocate: cannot allocate memory")
-	require.ErrorIs(t, e.broken("open", errors.New("invalid database")), engine.ErrCorrupt)
+	require.ErrorIs(t, e.translateBboltError("open", errors.New("invalid database")), engine.ErrCorrupt)
 }

@@ -265,7 +265,7 @@ func (l *ledger) substituteHead(m *machineState, number uint64) {
 		cur := t.cursor()
 		l.key = appendValueAfter(l.key[:0], number, engine.All)
 		k, v := cur.before(l.key)
-		for k != nil && !confirmed(k, v) && bytes.HasPrefix(k, l.key[:8]) { // skip the machine's corrupt keys
+		for k != nil && !headerMatchesKey(k, v) && bytes.HasPrefix(k, l.key[:8]) { // skip the machine's corrupt keys
 			k, v = cur.prev()
 		}
 		n, seq, _, ok := splitValueKey(k)

@@ -300,7 +300,7 @@ func (tx *txn) indexPageAt(pos, last uint64) (s indexPageKey, there bool) {
 // bucket entry k, v. ok is false if the header of v does not match the key.
 func confirmedPage(k, v []byte) (s indexPageKey, ok bool) {
 	s, ok = parseIndexPageKey(k)
-	return s, ok && confirmed(k, v)
+	return s, ok && headerMatchesKey(k, v)
 }
 
 // readIndexPage appends the entries of a page to dst.

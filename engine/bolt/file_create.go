@@ -154,7 +154,7 @@ func fillEmpty(tx *txn, o *config) error {
 	}
 	tx.recount()
 	id := newIdentity(o.version)
-	_, err := id.nameKey(o.keys)
+	_, err := id.addCurrentKey(o.keys)
 	return errors.Join(err, id.put(tx), markEmpty(tx, o), tx.counters.put(countersLast, new(fileCounters).append(nil)))
 }
 

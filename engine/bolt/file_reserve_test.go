@@ -220,13 +220,13 @@ func TestReserve_GiveBack(t *testing.T) {
 	have := e.reserve.have
 	require.NoError(t, makeCheckpoint(e, nil))
 	require.LessOrEqual(t, e.name.size.Load(), have, "the checkpoint did not fit")
-	require.True(t, rest(e.journal))
+	require.True(t, releaseIdleResources(e.journal))
 	info, err := e.file.Stat()
 	require.NoError(t, err)
 	require.Less(t, info.Size(), have, "it is given back when nothing is left to store")
 	e.writing.Lock() // a group is committed, or Close waits for the checkpointer
 	defer e.writing.Unlock()
-	require.False(t, rest(e.journal))
+	require.False(t, releaseIdleResources(e.journal))
 }
 
 // noise returns bytes that do not compress.

@@ -29,7 +29,7 @@ func shrinkJournal(e *Engine) {
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
 	next := j.place
-	err := next.lay(e, e.opt.journalBytes)
+	err := next.planSinglePiece(e, e.opt.journalBytes)
 	defer next.free()
 	if err == nil {
 		err = e.update(func(tx *txn) error { return next.put(tx, j.journal.Load().State().Last) })

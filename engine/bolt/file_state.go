@@ -50,7 +50,7 @@ func (found *fileState) read(tx *txn) error {
 		found.counters = recount(tx)
 	}
 	found.eras = readEras(tx)
-	found.counts = foundCounts(tx, nil, found.counters.machines)
+	found.counts = loadOrRecountHeads(tx, nil, found.counters.machines)
 	return found.journal.read(tx, found.clean)
 }
 
@@ -60,7 +60,7 @@ func lastNumber(tx *txn) uint64 {
 	for _, t := range []*tree{&tx.events, &tx.snapshots} {
 		cur := t.cursor()
 		k, v := cur.last()
-		for k != nil && !confirmed(k, v) {
+		for k != nil && !headerMatchesKey(k, v) {
 			k, v = cur.prev()
 		}
 		if n, _, _, ok := splitValueKey(k); ok {

@@ -176,9 +176,9 @@ func readCounts(tx *txn) (headCounts, error) {
 	return c, nil
 }
 
-// foundCounts reads the stored counts and returns them with change added. If the stored counts are
+// loadOrRecountHeads reads the stored counts and returns them with change added. If the stored counts are
 // corrupt, or the result does not add up to machines, it counts all heads again instead.
-func foundCounts(tx *txn, change headCounts, machines uint64) headCounts {
+func loadOrRecountHeads(tx *txn, change headCounts, machines uint64) headCounts {
 	c, err := readCounts(tx)
 	if err == nil {
 		c.add(change)

@@ -93,7 +93,7 @@ func (s *spareJournal) put(j *journalWriter) error {
 			}
 			err := j.e.update(func(tx *txn) error { return tx.addToSpare(i, len(next.pieces.values), value) })
 			if err == nil {
-				j.e.reserve.holds(j.place.place.Length + int64(i+1)*int64(len(value)))
+				j.e.reserve.setJournalBytes(j.place.place.Length + int64(i+1)*int64(len(value)))
 			}
 			return err
 		})
@@ -126,7 +126,7 @@ func (s *spareJournal) abandon(j *journalWriter, inFile bool) {
 	}
 	j.targetSize.Store(0)
 	if inFile {
-		j.e.reserve.holds(j.place.place.Length)
+		j.e.reserve.setJournalBytes(j.place.place.Length)
 		_ = j.e.update((*txn).removeSpare) // If this fails, Close or Open removes the pieces.
 	}
 }

@@ -165,14 +165,14 @@ func (s *journalState) find(e *Engine) error {
 	return s.locate(e)
 }
 
-// lay sets s to describe a new journal of the given size, in one piece, and allocates a buffer for
+// planSinglePiece sets s to describe a new journal of the given size, in one piece, and allocates a buffer for
 // it. It does not write to the file. The caller must call free.
-func (s *journalState) lay(e *Engine, size int64) error {
+func (s *journalState) planSinglePiece(e *Engine, size int64) error {
 	segment, segments := e.opt.segmentSize(size)
 	return s.planPieces(e, segment, segments, 1)
 }
 
-// planPieces is like lay for a journal of n pieces. segment is the size of a segment, and segments
+// planPieces is like planSinglePiece for a journal of n pieces. segment is the size of a segment, and segments
 // is the number of segments in each piece. The caller must call free.
 func (s *journalState) planPieces(e *Engine, segment, segments, n int64) (err error) {
 	page := max(e.handle.pageSize(), journal.Align)
@@ -188,11 +188,11 @@ func (s *journalState) planPieces(e *Engine, segment, segments, n int64) (err er
 	}
 	s.head.Segments = n * segments
 	s.value, err = mapZeros(int(piece))
-	provide(s.value)
+	prefaultZeros(s.value)
 	return err
 }
 
-// free releases the memory that lay allocated. No transaction may still be using it.
+// free releases the memory that planSinglePiece allocated. No transaction may still be using it.
 func (s *journalState) free() {
 	unmapZeros(s.value)
 	s.value = nil
@@ -206,7 +206,7 @@ func (s *journalState) blank(last uint64) []byte {
 	return s.value
 }
 
-// put stores the journal that lay prepared, replacing any existing one. The value is stored once,
+// put stores the journal that planSinglePiece prepared, replacing any existing one. The value is stored once,
 // in full, and bbolt never rewrites it.
 func (s *journalState) put(tx *txn, checkpointed uint64) error {
 	if s.there {

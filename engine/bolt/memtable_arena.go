@@ -45,7 +45,7 @@ func (a *arena) copy(b []byte) []byte {
 			return bytes.Clone(b)
 		}
 		a.long = append(a.long, own)
-		provide(own)
+		prefaultZeros(own)
 		copy(own, b)
 		return own
 	}
@@ -58,7 +58,7 @@ func (a *arena) copy(b []byte) []byte {
 		a.ready = 0
 	}
 	for ; a.ready < len(b); a.ready += provideChunk {
-		provide(a.left[a.ready:][:provideChunk])
+		prefaultZeros(a.left[a.ready:][:provideChunk])
 	}
 	n := copy(a.left, b)
 	b = a.left[:n:n]

@@ -59,7 +59,7 @@ func (w *bulkWriter) ensureTransaction() (err error) {
 	}
 	w.tx.keys = w.keys
 	for _, t := range w.tx.summed() {
-		t.ascends()
+		t.expectAscendingKeys()
 	}
 	return nil
 }
@@ -223,7 +223,7 @@ func (s *salvage) putCounters() error {
 	tx := s.out.tx
 	id := s.nextIdentity()
 	s.encrypted = len(id.keys) > 0
-	_, err := id.nameKey(s.opt.keys)
+	_, err := id.addCurrentKey(s.opt.keys)
 	return errors.Join(err, id.put(tx), markEmpty(tx, &s.opt), tx.counters.put(countersLast, s.counters.append(nil)), putCounts(tx, recountHeads(tx)))
 }
 

@@ -64,7 +64,7 @@ func mapZeros(n int) ([]byte, error) { return make([]byte, n), nil }
 
 func unmapZeros([]byte) {}
 
-func provide([]byte) {}
+func prefaultZeros([]byte) {}
 
 // hasAttributes always returns true. The check for extended attributes is not implemented on this
 // system, so every file is assumed to have some.

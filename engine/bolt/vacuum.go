@@ -37,17 +37,17 @@ import (
 // that was acknowledged. A crash thus leaves one of them intact, possibly next to the unfinished
 // file, which the next Open removes.
 type vacuum struct {
-	e       *Engine
-	rate    int64
-	unasked bool    // started automatically; see shortener
-	path    string  // the engine's path, with symbolic links resolved
-	next    *Engine // the new file; after the swap, the old file
-	changed *changedKeys
-	entries entryBuffer
-	used    usedDictionaries
-	unequal [sumLen]bucketSum // allowed difference between the checksums, due to values that were already corrupt
-	last    *txn              // the new file's last transaction before the swap
-	report  engine.VacuumReport
+	e         *Engine
+	rate      int64
+	automatic bool    // started automatically; see idleVacuum
+	path      string  // the engine's path, with symbolic links resolved
+	next      *Engine // the new file; after the swap, the old file
+	changed   *changedKeys
+	entries   entryBuffer
+	used      usedDictionaries
+	unequal   [sumLen]bucketSum // allowed difference between the checksums, due to values that were already corrupt
+	last      *txn              // the new file's last transaction before the swap
+	report    engine.VacuumReport
 }
 
 const (
@@ -116,7 +116,7 @@ func (v *vacuum) run(ctx context.Context) (err error) {
 	}
 	defer func() {
 		if v.next != nil {
-			err = errors.Join(err, v.next.letGo())
+			err = errors.Join(err, v.next.releaseResources())
 		}
 		removeErr := os.Remove(vacuumName(v.path))
 		if err != nil && !errors.Is(removeErr, os.ErrNotExist) {
@@ -145,7 +145,7 @@ func (v *vacuum) run(ctx context.Context) (err error) {
 		return err
 	}
 	err = v.swap(ctx)
-	if errors.Is(err, errSumsDiffer) && !v.unasked {
+	if errors.Is(err, errSumsDiffer) && !v.automatic {
 		if err = v.excuseMismatch(ctx); err == nil {
 			err = v.swap(ctx)
 		}
@@ -233,7 +233,7 @@ func (v *vacuum) journalSize() (size int64) {
 	if e.opt.journalMaxBytes == 0 {
 		return size
 	}
-	if v.unasked {
+	if v.automatic {
 		size = min(size, restSlack/2)
 	}
 	return min(size, max(e.opt.journalBytes, e.reserve.content()))
@@ -300,7 +300,7 @@ func (v *vacuum) putAll(number int) error {
 	}
 	return v.next.update(func(tx *txn) error {
 		t := tx.numbered()[number]
-		t.ascends()
+		t.expectAscendingKeys()
 		for i := range v.entries.len() {
 			if err := t.put(v.entries.at(i)); err != nil {
 				return err
@@ -400,7 +400,7 @@ func (v *vacuum) check(ctx context.Context) error {
 	if err == nil && len(found.Differs) > 0 {
 		err = fmt.Errorf("%w: the new file's content differs from what was written to it: %s", engine.ErrCorrupt, found.Differs[0])
 	}
-	if err == nil && v.unasked && found.Damaged > 0 {
+	if err == nil && v.automatic && found.Damaged > 0 {
 		err = errKeepFreePages
 	}
 	return err
@@ -508,7 +508,7 @@ func (v *vacuum) swap(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := e.findable(); err != nil { // do not replace a file that another program has put there
+	if err := e.checkFindable(); err != nil { // do not replace a file that another program has put there
 		return err
 	}
 	replaced := false

@@ -124,7 +124,7 @@ func TestVacuum_DictionaryComesIntoUse(t *testing.T) {
 			require.NoError(t, errors.Join(v.create(info), v.trackChanges(newChangedKeys()), v.copyAll(ctx)))
 			require.Len(t, v.used.omitted, 2)
 			playGames(t, e, 1, 1, 1, 1)
-			require.NoError(t, errors.Join(v.swap(ctx), v.trackChanges(nil), v.next.letGo(), e.Close()))
+			require.NoError(t, errors.Join(v.swap(ctx), v.trackChanges(nil), v.next.releaseResources(), e.Close()))
 
 			e = openAt(t, path, o)
 			require.Zero(t, readGames(t, e, 1, 1, 1))

@@ -14,10 +14,10 @@ type vacuums struct {
 	turn    chan struct{}   // holds a value while a vacuum or backup runs
 	ending  context.Context // canceled by Close
 	end     context.CancelFunc
-	still   pace.Mutex                // held from quiesce until resume
-	changed *changedKeys              // nil if no vacuum is under way; guarded like Engine.batch
-	written *writtenPages             // nil if no backup is under way; guarded like Engine.batch
-	atRest  atomic.Pointer[shortener] // nil without VacuumAtRest
+	still   pace.Mutex                 // held from quiesce until resume
+	changed *changedKeys               // nil if no vacuum is under way; guarded like Engine.batch
+	written *writtenPages              // nil if no backup is under way; guarded like Engine.batch
+	atRest  atomic.Pointer[idleVacuum] // nil without VacuumAtRest
 
 	mu      sync.Mutex // guards the start of vacuums against stop
 	running sync.WaitGroup
