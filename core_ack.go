@@ -26,7 +26,8 @@ func (a *Ack) wait(ctx context.Context) (Head, error) {
 		}
 	}
 	if a.unsaved != nil {
-		if err := a.unsaved.Await(ctx, a.await); err != nil && errors.Is(err, ErrNested) {
+		err := a.unsaved.Await(ctx, a.await)
+		if err != nil && errors.Is(err, ErrNested) {
 			return Head{}, outward(err)
 		}
 	}
@@ -41,7 +42,12 @@ func (a *Ack) wait(ctx context.Context) (Head, error) {
 		w.group.Wait(ctx.Done())
 	}
 	if !w.resolved() {
-		return Head{}, &InDoubtError{Token: token(w.kind.keyOf(w.head.ID), w.head.Seq, w.digest), Cause: fmt.Errorf("the caller stopped waiting: %w", context.Cause(ctx)), open: true, ack: a}
+		return Head{}, &InDoubtError{
+			Token: token(w.kind.keyOf(w.head.ID), w.head.Seq, w.digest),
+			Cause: fmt.Errorf("the caller stopped waiting: %w", context.Cause(ctx)),
+			open:  true,
+			ack:   a,
+		}
 	}
 	return a.result()
 }
@@ -63,7 +69,11 @@ func refused(err error) *Ack {
 }
 
 // resolvedDone is the closed channel that all resolved Acks share.
-var resolvedDone = func() *chan struct{} { c := make(chan struct{}); close(c); return &c }()
+var resolvedDone = func() *chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return &c
+}()
 
 // await waits until the result is known or ctx is done.
 func (a *Ack) await(ctx context.Context) error {
@@ -78,8 +88,9 @@ func (a *Ack) await(ctx context.Context) error {
 // resolve sets the result. It must be called once.
 func (a *Ack) resolve(err error) {
 	a.err = outward(err)
-	if asked := a.done.Swap(resolvedDone); asked != nil {
-		close(*asked)
+	awaited := a.done.Swap(resolvedDone)
+	if awaited != nil { // Done has been called.
+		close(*awaited)
 	}
 }
 
@@ -154,16 +165,23 @@ func purgeDigest(number uint64) (digest record.Digest) {
 	return digest
 }
 
+// parseToken reverses the function token.
 func parseToken(token string) (key string, seq uint64, digest [16]byte, err error) {
 	bad := errors.New("invalid token: pass the Token of an InDoubtError")
 	part := strings.Split(token, ".")
 	if len(part) != 3 {
 		return "", 0, digest, bad
 	}
-	k, err1 := hex.DecodeString(part[0])
-	seq, err2 := strconv.ParseUint(part[1], 10, 64)
-	d, err3 := hex.DecodeString(part[2])
-	if _, _, ok := splitKey(string(k)); err1 != nil || err2 != nil || err3 != nil || len(d) != len(digest) || !ok {
+	k, err := hex.DecodeString(part[0])
+	if _, _, isKey := splitKey(string(k)); err != nil || !isKey {
+		return "", 0, digest, bad
+	}
+	seq, err = strconv.ParseUint(part[1], 10, 64)
+	if err != nil {
+		return "", 0, digest, bad
+	}
+	d, err := hex.DecodeString(part[2])
+	if err != nil || len(d) != len(digest) {
 		return "", 0, digest, bad
 	}
 	return string(k), seq, [16]byte(d), nil

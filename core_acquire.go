@@ -14,6 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
+// warm loads machines into the cache, concurrently. It continues after an error until ctx is done,
+// and returns all errors joined.
 func (db *DB) warm(ctx context.Context, k *kind, ids []string) error {
 	if db.closed.Load() {
 		return ErrClosed
@@ -71,7 +73,9 @@ func (db *DB) acquireLive(a address, now time.Time) *machine {
 		return nil
 	}
 	used := db.cache.at(now)
-	if m.gone || m.live == nil || m.failed.Load() || m.epoch != a.kind.mutations.epoch.Load() || db.cache.outlived(m, used) {
+	loaded := !m.gone && m.live != nil && !m.failed.Load()
+	trusted := loaded && m.epoch == a.kind.mutations.epoch.Load()
+	if !trusted || db.cache.outlived(m, used) {
 		m.release()
 		return nil
 	}
@@ -101,7 +105,8 @@ func (db *DB) acquireExisting(ctx context.Context, a address, now time.Time) (*m
 		}
 	}
 	if !m.exists() {
-		notFound, premises := notFoundError(m), db.premisesOf(m)
+		notFound := notFoundError(m)
+		premises := db.premisesOf(m)
 		db.release(m)
 		if err := db.awaitPremises(ctx, premises); err != nil {
 			return nil, err
@@ -114,7 +119,8 @@ func (db *DB) acquireExisting(ctx context.Context, a address, now time.Time) (*m
 // acquire returns the machine with its lock held and its live state loaded. The caller must call
 // release.
 func (db *DB) acquire(ctx context.Context, a address, who *callback.Waiter) (*machine, error) {
-	k, start := a.kind, db.timeout.now()
+	k := a.kind
+	start := db.timeout.now()
 	m, err := db.lockedAndHeld(ctx, a, who, start)
 	if err != nil {
 		return nil, err
@@ -129,7 +135,9 @@ func (db *DB) acquire(ctx context.Context, a address, who *callback.Waiter) (*ma
 	if db.cache.opt.Off && m.idle() && !m.failed.Load() {
 		m.forget()
 	}
-	m.compared = !db.opt.Shared || m.idle() || !m.known || m.failed.Load()
+	// compareHead skips a machine with queued writes, so it may lack those of another process.
+	mayBeStale := db.opt.Shared && !m.idle() && m.known && !m.failed.Load()
+	m.compared = !mayBeStale
 	if err := db.compareHead(ctx, m); err != nil {
 		db.release(m)
 		return nil, err
@@ -314,7 +322,9 @@ func (db *DB) load(ctx context.Context, m *machine) error {
 		r, _, tried, err = db.rebuild(ctx, m.kind, m.id, engine.All, 0)
 		db.timeout.readEnded(ctx, start, err)
 	}
-	if (err == nil && r.stored.Number != 0) || (err != nil && !errors.Is(err, ErrNotFound)) {
+	found := err == nil && r.stored.Number != 0
+	unreadable := err != nil && !errors.Is(err, ErrNotFound)
+	if found || unreadable {
 		db.metrics.misses.Add(1)
 	}
 	if errors.Is(err, ErrStopped) {
@@ -382,15 +392,18 @@ func (m *machine) awaitQueued(ctx context.Context) error {
 // release unlocks m and reports its size to the cache. A machine that does not exist or is not
 // loaded is removed from the cache.
 func (db *DB) release(m *machine) {
-	drop := m.idle() && !m.doubt.Load() && (!m.known || m.seq == 0)
+	empty := !m.known || m.seq == 0
+	drop := m.idle() && !m.doubt.Load() && empty
 	size := m.size()
 	resized := size != m.reported
 	m.reported = size
 	if drop {
 		m.gone = true
 	}
-	justEnded, foundEnded := m.justEnded, m.foundEnded
-	m.justEnded, m.foundEnded = false, false
+	justEnded := m.justEnded
+	foundEnded := m.foundEnded
+	m.justEnded = false
+	m.foundEnded = false
 	m.release()
 	switch {
 	case drop:
@@ -416,7 +429,8 @@ func (db *DB) dropUnused(ctx context.Context, m *machine) error {
 // included are durable.
 func (db *DB) releaseWhenDurable(ctx context.Context, m *machine) error {
 	unsaved := m.unsaved != nil
-	if !unsaved && m.durable.Load() == m.seq && m.pending.Load() == 0 {
+	durable := !unsaved && m.durable.Load() == m.seq && m.pending.Load() == 0
+	if durable {
 		db.release(m)
 		return nil
 	}
@@ -465,7 +479,10 @@ func readAgain(ctx context.Context, n int, err error) bool {
 		return false
 	}
 	_, raced := errors.AsType[racedError](err)
-	return raced && n < maxConflicts && waitAfterConflict(ctx, n)
+	if !raced || n >= maxConflicts {
+		return false
+	}
+	return waitAfterConflict(ctx, n)
 }
 
 // awaitDurable waits until the machine's in-memory writes are durable, so that the caller can read
@@ -498,7 +515,8 @@ func (db *DB) awaitDurable(ctx context.Context, k *kind, id string) (*machine, e
 			m.release()
 			return nil, err
 		}
-		if err = db.releaseWhenDurable(ctx, m); !readAgain(ctx, n, err) {
+		err = db.releaseWhenDurable(ctx, m)
+		if !readAgain(ctx, n, err) {
 			return m, err
 		}
 	}

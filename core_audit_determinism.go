@@ -81,7 +81,10 @@ func (d *draft) storeOutcome(before []byte) {
 		return
 	}
 	d.setEncoded(enc)
-	if !k.strategy.keepsEvents() || !d.makeRoomForOutcome(len(enc)) { // SnapshotOnly stores it anyway.
+	if !k.strategy.keepsEvents() { // SnapshotOnly stores it anyway.
+		return
+	}
+	if !d.makeRoomForOutcome(len(enc)) {
 		return
 	}
 	d.ensureBase()
@@ -130,18 +133,24 @@ func (d *draft) outcome(tags []string) record.Outcome {
 // previous snapshot from the write. Each snapshot then replaces the one before it, so that at least
 // the final state is stored.
 func (d *draft) makeRoomForOutcome(size int) bool {
-	limits, most := d.db.eng.Limits(), int64(maxOutcomeBytes)
+	limits := d.db.eng.Limits()
+	most := int64(maxOutcomeBytes)
 	if limits.MaxStep > 0 {
 		most = min(most, int64(limits.MaxStep)/2)
 	}
 	fits := func(bytes int64) bool {
 		items := len(d.made.events) + len(d.snaps.made)
-		return d.made.size+int64(size) <= bytes && (limits.MaxItems == 0 || items+2 < limits.MaxItems)
+		itemsFit := limits.MaxItems == 0 || items+2 < limits.MaxItems
+		bytesFit := d.made.size+int64(size) <= bytes
+		return itemsFit && bytesFit
 	}
-	if n := len(d.snaps.made); n > 0 && d.snaps.made[n-1].Seq > d.m.seq &&
-		(!fits(most) || (limits.MaxItems > 0 && n > limits.MaxItems/8)) {
+	n := len(d.snaps.made)
+	hasPrevious := n > 0 && d.snaps.made[n-1].Seq > d.m.seq // after one of the draft's own records
+	tooMany := limits.MaxItems > 0 && n > limits.MaxItems/8
+	if hasPrevious && (tooMany || !fits(most)) {
 		last := d.snaps.made[n-1]
-		d.snaps.made, d.made.size = d.snaps.made[:n-1], d.made.size-int64(len(last.Bytes))
+		d.snaps.made = d.snaps.made[:n-1]
+		d.made.size -= int64(len(last.Bytes))
 		d.h.Snapshot = d.m.h.Snapshot
 		if d.m.snaps != nil {
 			d.m.snaps = d.m.snaps.Without(last.Seq)
@@ -242,12 +251,16 @@ func findNondeterministic(db *DB, m *machine, d *draft, next *record.Envelope) {
 		var r replay
 		for i := range after {
 			r = replay{kind: k, id: m.id}
-			if r.begin(seq, state) != nil || r.applyTail(1, func(int) []byte { return b }) != nil {
+			if err := r.begin(seq, state); err != nil {
+				return
+			}
+			if err := r.applyTail(1, func(int) []byte { return b }); err != nil {
 				return
 			}
 			after[i] = encodeOrNil(k, r.st)
 		}
-		state, seq = after[0], seq+1
+		state = after[0]
+		seq++
 		if r.typ != nil && changed(k, after[0], after[1]) {
 			db.nondeterministic(k, &appliedEvent{typ: r.typ, id: m.id, seq: seq, after: after[0]}, after[1], nil)
 			return
@@ -322,14 +335,27 @@ func (d *draft) stateBefore(t *eventType) []byte {
 		if !k.strategy.keepsEvents() {
 			return nil
 		}
-	} else if t.again.made.Load() >= sampling.SecondRuns || (!k.strategy.keepsEvents() && !d.state.unsaved) ||
-		len(d.m.encoded.state) > sampling.MaxSecondRun || !sampling.SecondRunAttempts.First(&t.again.tried) {
+	} else if !d.sampleSecondRun(t) {
 		return nil
 	}
 	if !k.roundTrips(d.value()) { // A second run would start from a different state.
 		return nil
 	}
 	return encodeOrNil(k, d.m.live)
+}
+
+// sampleSecondRun reports whether the next event of type t is to get a second run, and if so counts
+// the attempt.
+func (d *draft) sampleSecondRun(t *eventType) bool {
+	if t.again.made.Load() >= sampling.SecondRuns {
+		return false
+	}
+	mayBeReplayed := d.m.kind.strategy.keepsEvents() || d.state.unsaved
+	tooLarge := len(d.m.encoded.state) > sampling.MaxSecondRun
+	if !mayBeReplayed || tooLarge {
+		return false
+	}
+	return sampling.SecondRunAttempts.First(&t.again.tried)
 }
 
 // runAgain tests that Apply is deterministic, by applying the draft's latest event a second time.
@@ -339,16 +365,29 @@ func (d *draft) stateBefore(t *eventType) []byte {
 // first tested event of each type, unless it takes more than maxKept bytes. A later call applies
 // that event once more, when laterRun has passed.
 func (d *draft) runAgain(t *eventType, before []byte) {
-	k, r := d.m.kind, &t.again
-	if a := r.kept.Load(); a != nil && time.Since(a.at) >= laterRun && r.kept.CompareAndSwap(a, nil) {
-		applyAgain(d.db, k, a)
+	k := d.m.kind
+	r := &t.again
+	if kept := r.kept.Load(); kept != nil && time.Since(kept.at) >= laterRun {
+		if r.kept.CompareAndSwap(kept, nil) { // Only one write runs it.
+			applyAgain(d.db, k, kept)
+		}
 	}
 	if before == nil || r.unsteady.Load() {
 		return
 	}
-	a := &appliedEvent{typ: t, id: d.m.id, seq: d.seq, record: bytes.Clone(d.made.records[len(d.made.records)-1]),
-		before: before, after: encodeOrNil(k, d.m.live), at: time.Now()}
-	if first := r.made.Add(1) == 1; applyAgain(d.db, k, a) && first && len(a.before)+len(a.after)+len(a.record) <= maxKept {
+	a := &appliedEvent{
+		typ:    t,
+		id:     d.m.id,
+		seq:    d.seq,
+		record: bytes.Clone(d.made.records[len(d.made.records)-1]),
+		before: before,
+		after:  encodeOrNil(k, d.m.live),
+		at:     time.Now(),
+	}
+	first := r.made.Add(1) == 1
+	same := applyAgain(d.db, k, a)
+	small := len(a.before)+len(a.after)+len(a.record) <= maxKept
+	if first && same && small {
 		r.kept.Store(a)
 	}
 }
@@ -382,7 +421,11 @@ func applyAgain(db *DB, k *kind, a *appliedEvent) (same bool) {
 		a.typ.again.end()
 		return false
 	}
-	if fails == nil && (a.after == nil || !changed(k, a.after, again)) {
+	differs := fails != nil
+	if !differs && a.after != nil { // a.after is nil if the first result could not be encoded.
+		differs = changed(k, a.after, again)
+	}
+	if !differs {
 		return true
 	}
 	db.nondeterministic(k, a, again, fails)
@@ -406,10 +449,12 @@ func unsteady(db *DB, k *kind) bool {
 // fails is its error. Otherwise the argument again is the encoded state that it produced, which
 // differs from a.after.
 func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails error) {
-	if !k.markNondeterministic(a.typ) || !k.strategy.keepsEvents() { // SnapshotOnly does not ask for determinism.
+	first := k.markNondeterministic(a.typ)
+	if !first || !k.strategy.keepsEvents() { // SnapshotOnly does not ask for determinism.
 		return
 	}
-	l, field := &db.metrics.mutations, ""
+	l := &db.metrics.mutations
+	var field string
 	if fails == nil {
 		field = changedField(k, a.after, again)
 	}

@@ -126,7 +126,8 @@ func (d *draft) auditEvent(t *eventType, ev any) (after codec.Scope, err error) 
 	}
 	if (scope|after)&codec.Interfaces != 0 {
 		sampled := codec.Methods | codec.Omissions | sampleInterfaces(&a.writes)
-		scope, after = scope&sampled, after&sampled
+		scope &= sampled
+		after &= sampled
 	}
 	if scope == 0 && a.sharing == nil {
 		return after, nil
@@ -195,7 +196,8 @@ func (e badState) Unwrap() []error { return []error{ErrBadEvent, e.error} }
 // library allowed that, and such a machine may need several events to reach a decodable state
 // again.
 func (d *draft) auditResult() error {
-	m, k := d.m, d.m.kind
+	m := d.m
+	k := m.kind
 	if !d.state.appended || !k.selfCoded() {
 		return nil
 	}
@@ -204,7 +206,8 @@ func (d *draft) auditResult() error {
 		return nil
 	}
 	if m.exists() {
-		if before, failed := m.replayed(); failed != nil || k.undecodable(k.value(before.st)) != nil {
+		before, replayErr := m.replayed()
+		if replayErr != nil || k.undecodable(k.value(before.st)) != nil {
 			return nil
 		}
 	}
@@ -314,7 +317,8 @@ func (db *DB) reportLosses(k *kind, id string, t *eventType, found []codec.Findi
 		if _, seen := l.seen.Load(key); seen || f.Fault == codec.Undecodable {
 			continue
 		}
-		if _, seen := l.seen.LoadOrStore(key, true); seen {
+		_, seen := l.seen.LoadOrStore(key, true)
+		if seen { // by a concurrent write
 			continue
 		}
 		text := describeLoss(k, t, f)

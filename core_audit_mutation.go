@@ -60,7 +60,8 @@ func (db *DB) mutated(k *kind, id string, by borrower, field string) {
 	if !k.mutations.found.Swap(true) {
 		k.mutations.epoch.Add(1)
 	}
-	if db.metrics.mutations.add(k, id, by, field) {
+	first := db.metrics.mutations.add(k, id, by, field)
+	if first {
 		db.log.Error(fmt.Sprintf("%s changes %s of a %s, but only events may change the state: the change was undone; make the change in the Apply of an event instead", by, cmp.Or(field, "the state"), k.name),
 			"kind", k.name, "id", id)
 	}
@@ -78,7 +79,11 @@ type mutationLog struct {
 func (l *mutationLog) add(k *kind, id string, by borrower, field string) (first bool) {
 	l.mu.Lock()
 	l.stats.Count++
-	l.stats.Kind, l.stats.ID, l.stats.Function, l.stats.Source, l.stats.Field = k.name, strings.Clone(id), by.name(), by.source(), field
+	l.stats.Kind = k.name
+	l.stats.ID = strings.Clone(id)
+	l.stats.Function = by.name()
+	l.stats.Source = by.source()
+	l.stats.Field = field
 	l.mu.Unlock()
 	return l.logged.First(k.name + "/" + by.String())
 }
@@ -100,7 +105,8 @@ func (d *draft) comparesRejected() bool {
 	sampled := k.mutations.due(sampling.Rejections.For(size), &k.mutations.rejected)
 	newCheck := s.checked != nil && sampling.NewFunctions.First(&s.checked.rejected)
 	newCallback := s.asked && sampling.NewFunctions.FirstOf(&k.mutations.rejecting, s.callback)
-	return sampling.Weight(size) == 1 || sampled || newCheck || newCallback
+	small := sampling.Weight(size) == 1
+	return small || sampled || newCheck || newCallback
 }
 
 // revertMutations undoes any change that the functions of a rejected write have made to the live
@@ -145,15 +151,23 @@ func (d *draft) revertMutations() {
 // The replay covers the records of m, then the records of the draft d, and then next, the record
 // that d is adding. d and next may be nil.
 func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, error) {
-	k, rate := m.kind, sampling.StoredStates
+	k := m.kind
+	rate := sampling.StoredStates
 	if d != nil { // a long draft is compared less often, because each time all of its records are replayed
 		rate = rate.AtMostOneIn(len(d.made.records) / 4)
 	}
 	normalized := m.checkSkipped()
 	enc, err := m.encodeLive()
 	// Package keep compares the result of each patch itself, and its states are immutable.
-	if err != nil || k.patched != nil || (normalized && !m.unproven && !k.mutations.due(rate, &k.mutations.states)) {
+	if err != nil || k.patched != nil {
 		return enc, err
+	}
+	suspect := !normalized || m.unproven
+	if !suspect {
+		sampled := k.mutations.due(rate, &k.mutations.states)
+		if !sampled {
+			return enc, nil
+		}
 	}
 	m.unproven = false
 	replayed := replayedState(db, m, d, next, enc)
@@ -342,16 +356,20 @@ func (d *draft) checkEvent(t *eventType, ev any) (err error) {
 // callback keeps running while the library appends its events, so there is no call to wrap:
 // reclaimFromCallback ends the loan.
 func (d *draft) lendToCallback() {
-	s, k := &d.state, d.m.kind
+	s := &d.state
+	k := d.m.kind
 	if d.h.Deleted || s.loan != nil {
 		return
 	}
 	if !s.asked {
 		s.asked = true
-		s.watched = k.mutations.due(sampling.Updates.For(d.stateSize()), &k.mutations.updates) ||
-			sampling.NewFunctions.FirstOf(&k.mutations.callbacks, s.callback)
+		s.watched = k.mutations.due(sampling.Updates.For(d.stateSize()), &k.mutations.updates)
+		if !s.watched {
+			s.watched = sampling.NewFunctions.FirstOf(&k.mutations.callbacks, s.callback)
+		}
 	}
-	s.lent, s.loan = true, d.db.lend(k, d.m.id, &d.m.live, s.watched)
+	s.loan = d.db.lend(k, d.m.id, &d.m.live, s.watched)
+	s.lent = true
 }
 
 // reclaimFromCallback ends the loan that lendToCallback began, if there is one.
@@ -366,7 +384,11 @@ func (d *draft) reclaimFromCallback() {
 // sampling.TimedViews.
 func (db *DB) lendToView(m *machine, timed bool) *loan {
 	s := &m.kind.mutations
-	compare := sampling.Views.First(&s.views) || s.found.Load() || (timed && sampling.Views.For(len(m.encoded.state)).Draw())
+	amongFirst := sampling.Views.First(&s.views)
+	compare := amongFirst || s.found.Load()
+	if !compare && timed {
+		compare = sampling.Views.For(len(m.encoded.state)).Draw()
+	}
 	return db.lend(m.kind, m.id, &m.live, compare)
 }
 
@@ -392,7 +414,8 @@ func (db *DB) lendToDerive(k *kind, id string, st *any, calls *derivedCalls) *lo
 // phaseOfRebuilt calls Kind.Phase on a replayed state.
 func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (phase string, err error) {
 	if k.phases {
-		db.lendToDerive(k, id, st, &k.mutations.phases).to(borrower{function: "Phase"}, func() { phase, err = k.phaseOf(k.value(*st)) })
+		state := db.lendToDerive(k, id, st, &k.mutations.phases)
+		state.to(borrower{function: "Phase"}, func() { phase, err = k.phaseOf(k.value(*st)) })
 	}
 	return phase, err
 }
@@ -401,7 +424,8 @@ func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (phase string, err err
 // may be stored next.
 func (db *DB) validRebuilt(k *kind, id string, st *any) (err error) {
 	if k.validates {
-		db.lend(k, id, st, true).to(borrower{function: "Validate"}, func() { err = k.valid(k.value(*st)) })
+		state := db.lend(k, id, st, true)
+		state.to(borrower{function: "Validate"}, func() { err = k.valid(k.value(*st)) })
 	}
 	return err
 }

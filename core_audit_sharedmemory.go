@@ -84,13 +84,16 @@ func (r *replacements) due(changes []int64) (replaced, due codec.MarkSet) {
 func (r *replacements) advance(last, now *codec.Marks) (replaced, due codec.MarkSet) {
 	for i, mark := range now {
 		if mark != last[i] {
-			now[i], last[i] = mark-last[i], mark
+			now[i] = mark - last[i]
+			last[i] = mark
 			r.classify(i, now[i], &replaced, &due)
 		}
 	}
 	return replaced, due
 }
 
+// classify adds a memory mark to replaced if its change means that the memory was replaced, and also
+// to due if that sort of replacement has not had all of its probes.
 func (r *replacements) classify(mark int, change int64, replaced, due *codec.MarkSet) {
 	if class, ok := codec.Growth(change); ok {
 		*replaced |= 1 << mark
@@ -103,7 +106,9 @@ func (r *replacements) classify(mark int, change int64, replaced, due *codec.Mar
 // count records a probe of the given memory marks, and returns the change of eventSharing.open.
 func (r *replacements) count(marks codec.MarkSet, changes *codec.Marks) (opened int) {
 	for i := range marks.All {
-		switch class, _ := codec.Growth(changes[i]); r[i][class].Add(1) {
+		class, _ := codec.Growth(changes[i])
+		made := r[i][class].Add(1)
+		switch made {
 		case 1:
 			opened++
 		case probes:
@@ -180,20 +185,32 @@ func (p *probe) end(k *kind, id string, t *eventType, value any, last *walkMarks
 	if unprobed := replaced &^ (shared | p.outerDue); unprobed != 0 && p.own == nil {
 		p.sighted = s.sighted(k, id, value, unprobed)
 	}
-	due := p.outerDue|p.nestedDue|p.sighted != 0 || p.own != nil || p.sharesNested(s)
-	// If Kind.Normalized is wrong, a copy would separate what other replays leave together.
-	if due && (!unwalked || k.isNormalized(value)) {
+	due := p.wanted() || p.sharesNested(s)
+	if due && k.mayDetach(value, unwalked) {
 		p.detach(k, id, t, value)
 	}
-	others := !unwalked && replaced&^shared|p.nestedReplaced != 0 && s.suspect.Load()
-	if others && len(codec.Detach(value, nil, nil).Originals) > cheapCopy {
-		s.suspect.Store(false)
+	otherFields := (replaced &^ shared) | p.nestedReplaced
+	copiesOthers := !unwalked && otherFields != 0 && s.suspect.Load()
+	if copiesOthers {
+		copied := codec.Detach(value, nil, nil)
+		if len(copied.Originals) > cheapCopy {
+			s.suspect.Store(false)
+		}
 	}
-	if (due || others || shared != 0) && last != nil {
+	marksOutdated := due || copiesOthers || shared != 0
+	if marksOutdated && last != nil {
 		last.state = 0
 	}
 	return elements
 }
+
+// wanted reports whether the event is to be probed for sharing that is not known yet.
+func (p *probe) wanted() bool { return p.outerDue|p.nestedDue|p.sighted != 0 || p.own != nil }
+
+// mayDetach reports whether a probe may copy the memory of value, a *S. unwalked is set if its
+// normalization was skipped. If Kind.Normalized is wrong, a copy would separate what other replays
+// leave together.
+func (k *kind) mayDetach(value any, unwalked bool) bool { return !unwalked || k.isNormalized(value) }
 
 // sharesNested reports whether Apply has replaced a nested field that has shared memory before.
 func (p *probe) sharesNested(s *eventSharing) bool {
@@ -213,7 +230,7 @@ func (p *probe) detach(k *kind, id string, t *eventType, value any) {
 		return s.surface.DetachParts(value, p.outerDue|p.sighted, wanted)
 	}
 	s.mu.Lock()
-	if s.always || (p.outerDue|p.nestedDue|p.sighted == 0 && p.own == nil) { // There is nothing to learn.
+	if s.always || !p.wanted() { // There is nothing to learn.
 		s.mu.Unlock()
 		detach(nil)
 		return
@@ -221,11 +238,13 @@ func (p *probe) detach(k *kind, id string, t *eventType, value any) {
 	defer s.mu.Unlock() // Concurrent probes must see each other's originals.
 	if found := s.surface.Referring(value, s.originals); found != 0 {
 		s.sharedOuter.Or(uint32(found))
-		s.warn(k, t, id, s.surface.DetachParts(value, found, s.originals).Path)
+		parts := s.surface.DetachParts(value, found, s.originals)
+		s.warn(k, t, id, parts.Path)
 	}
 	d := detach(s.originals)
 	if d.Found {
-		switch s.warn(k, t, id, d.Path); {
+		s.warn(k, t, id, d.Path)
+		switch {
 		case p.nestedReplaced != 0:
 			s.sharedNested.Or(uint32(p.nestedReplaced))
 		case !p.deep && k.settler != nil:
@@ -240,9 +259,12 @@ func (p *probe) detach(k *kind, id string, t *eventType, value any) {
 	if s.events == probes {
 		s.trusted.Store(true)
 	}
-	s.open += s.outer.count(p.outerDue, &p.outer) + s.nested.count(p.nestedDue, &p.nested)
-	if s.events >= probes && s.open == 0 && p.sighted == 0 {
-		s.originals, s.bytes = nil, 0
+	s.open += s.outer.count(p.outerDue, &p.outer)
+	s.open += s.nested.count(p.nestedDue, &p.nested)
+	allProbed := s.events >= probes && s.open == 0
+	if allProbed && p.sighted == 0 {
+		s.originals = nil
+		s.bytes = 0
 	}
 }
 
@@ -251,7 +273,8 @@ func (s *eventSharing) keep(d codec.Detached) {
 	if len(d.Originals) > 0 {
 		s.bytes += d.Bytes
 		if s.bytes > maxOriginals {
-			s.originals, s.bytes = nil, d.Bytes
+			s.originals = nil
+			s.bytes = d.Bytes
 		}
 		s.originals = append(s.originals, d.Originals)
 	}
@@ -277,7 +300,8 @@ const (
 
 // probeAlways makes every later event of the type get a full probe. The caller holds s.mu.
 func (s *eventSharing) probeAlways() {
-	s.always, s.originals = true, nil
+	s.always = true
+	s.originals = nil
 	s.trusted.Store(false)
 }
 
@@ -341,11 +365,13 @@ func (s *sightings) swap(end uintptr, id string) (other string) {
 	if s.recent == nil {
 		s.recent = new([1 << sightingBits]sighting)
 	}
-	e := &s.recent[uint64(end)*0x9e3779b97f4a7c15>>(64-sightingBits)]
+	hash := uint64(end) * 0x9e3779b97f4a7c15
+	e := &s.recent[hash>>(64-sightingBits)]
 	if e.end == end && string(e.id) != id {
 		other = string(e.id)
 	}
-	e.end, e.id = end, append(e.id[:0], id...)
+	e.end = end
+	e.id = append(e.id[:0], id...)
 	return other
 }
 
@@ -353,7 +379,12 @@ func (s *sightings) swap(end uintptr, id string) (other string) {
 // and returns those that need a probe because of their addresses.
 func (s *eventSharing) sighted(k *kind, id string, value any, marks codec.MarkSet) (due codec.MarkSet) {
 	s.surface.Ends(value, marks, func(mark codec.MarkSet, end uintptr) {
-		if other := s.seen.swap(end, id); other != "" && (s.probeOther(k, other, end) || s.refersToOriginal(value)) {
+		other := s.seen.swap(end, id)
+		if other == "" {
+			return
+		}
+		otherMayHaveIt := s.probeOther(k, other, end)
+		if otherMayHaveIt || s.refersToOriginal(value) {
 			due |= mark
 		}
 	})
@@ -364,20 +395,24 @@ func (s *eventSharing) sighted(k *kind, id string, value any, marks codec.MarkSe
 // caller's probe meets their originals. It returns false if the machine is known to have none.
 func (s *eventSharing) probeOther(k *kind, id string, end uintptr) bool {
 	m := k.machines.find(id)
-	if m == nil || !m.tryAcquire() {
+	if m == nil {
+		return true
+	}
+	if !m.tryAcquire() {
 		return true
 	}
 	defer m.release()
 	if m.live == nil {
 		return true
 	}
-	value, marks := k.value(m.live), codec.MarkSet(0)
+	value := k.value(m.live)
+	var marks codec.MarkSet
 	s.surface.Ends(value, codec.AllMarks, func(mark codec.MarkSet, own uintptr) {
 		if own == end {
 			marks |= mark
 		}
 	})
-	if marks != 0 && (!m.unwalked || k.isNormalized(value)) {
+	if marks != 0 && k.mayDetach(value, m.unwalked) {
 		d := s.surface.DetachParts(value, marks, nil)
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -76,7 +76,7 @@ func (c *cache) trimEnded() {
 	for busy := 0; busy < maxBusy && c.ended.recent.Len()-busy > keptEnded; {
 		m := next.Value.(*machine)
 		next = next.Next()
-		if !c.removeEnded(m, false) {
+		if !c.displaceEnded(m) {
 			busy++
 		}
 	}
@@ -101,25 +101,45 @@ func (c *cache) sweepEnded() {
 	old := c.at(time.Now().Add(-endedTTL))
 	for m := range c.ended.all {
 		if m.slot.used.Load() < old {
-			c.removeEnded(m, true)
+			c.expireEnded(m)
 		}
 	}
 	c.sweepEndedLater()
 }
 
-// removeEnded removes m from c.ended, and evicts it unless it has a reason to stay. The cache's other
-// limits then apply. unused is set if m has outlived endedTTL. Otherwise others have displaced it,
-// and bounding their memory matters more than its snapshot at Close.
-// If m is busy, removeEnded does nothing and returns false. c.mu is held.
-func (c *cache) removeEnded(m *machine, unused bool) bool {
+// displaceEnded calls removeEnded for a machine that others have displaced from c.ended.recent.
+// Bounding their memory matters more than its snapshot at Close. If m is busy, displaceEnded does
+// nothing and returns false. c.mu is held.
+func (c *cache) displaceEnded(m *machine) bool {
 	if !m.tryAcquire() {
 		return false
 	}
 	defer m.release()
+	return c.removeEnded(m)
+}
+
+// expireEnded removes a machine that has outlived endedTTL from c.ended, and evicts it unless it has
+// a reason to stay. If m is busy, it does nothing. c.mu is held.
+func (c *cache) expireEnded(m *machine) {
+	if !m.tryAcquire() {
+		return
+	}
+	defer m.release()
+	needsClose := m.kind.tails == nil && m.exists() && m.snapshotAtClose()
+	if needsClose { // Close would not find it again.
+		c.ended.remove(m)
+		return
+	}
+	c.removeEnded(m)
+}
+
+// removeEnded removes a locked machine from c.ended, and evicts it unless it has a reason to stay.
+// The cache's other limits then apply. If the eviction has to wait for writes to become durable,
+// removeEnded does nothing and returns false. c.mu is held.
+func (c *cache) removeEnded(m *machine) bool {
 	inPlay := m.known && !m.kind.ended(&m.h)
-	unstored := m.failed.Load() || m.doubt.Load()                          // Flush and Close have to report that.
-	needsClose := m.kind.tails == nil && m.exists() && m.snapshotAtClose() // Close would not find it again.
-	if inPlay || unstored || (unused && needsClose) {
+	unstored := m.failed.Load() || m.doubt.Load() // Flush and Close have to report that.
+	if inPlay || unstored {
 		c.ended.remove(m)
 		return true
 	}

@@ -22,11 +22,17 @@ func TestLevel_LeastRecentlyUsed(t *testing.T) {
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var l level
-		now, n := int64(0), 0
+		var now int64
+		var n int
 		for range 6000 {
 			now += rng.Int64N(3)
+			growing := seed%2 == 0 && len(l.all) < 900
+			adds := 2 // in ten operations
+			if growing {
+				adds = 4
+			}
 			switch op := rng.IntN(10); {
-			case op < 2 || len(l.all) == 0 || (op < 4 && seed%2 == 0 && len(l.all) < 900):
+			case op < adds || len(l.all) == 0:
 				m := &machine{id: fmt.Sprint(n)}
 				m.use(now - rng.Int64N(100)) // like a machine moved from the other level
 				l.add(m)

@@ -130,7 +130,7 @@ func (c *committer) commitGroup(group []*step, release func()) {
 	results := c.results
 	for _, s := range group {
 		if s.skipped != nil {
-			c.fail(s, s.skipped, s.skipped != errEarlierFailed && s.skipped != errNotSent && !errors.Is(s.skipped, engine.ErrLost))
+			c.fail(s, s.skipped, s.skippedInDoubt())
 			continue
 		}
 		c.finish(s, s.result(results), err)
@@ -146,6 +146,13 @@ func (c *committer) commitGroup(group []*step, release func()) {
 	for _, s := range group {
 		s.free()
 	}
+}
+
+// skippedInDoubt reports whether a skipped step is in doubt. It is if the committer had stopped, for
+// any reason but ErrLost; see rule 5 of committer.
+func (s *step) skippedInDoubt() bool {
+	committerStopped := s.skipped != errEarlierFailed && s.skipped != errNotSent
+	return committerStopped && !errors.Is(s.skipped, engine.ErrLost)
 }
 
 // admit adds a step to the group for the engine, or records why the step is skipped.
@@ -184,6 +191,17 @@ func (s *step) followsFailed() bool {
 	return false
 }
 
+// followsRaced reports whether an earlier write to one of the step's machines lost to another
+// process.
+func (s *step) followsRaced() bool {
+	for _, p := range s.parts {
+		if p.machine.raced.Load() {
+			return true
+		}
+	}
+	return false
+}
+
 // markFailed records on each of the step's machines that a write was not stored.
 func (s *step) markFailed() {
 	for _, p := range s.parts {
@@ -205,8 +223,11 @@ func (c *committer) commit() error {
 	err := c.env.commit(c.steps, c.results)
 	c.env.timeout.commitEnded(start, c.results, err)
 	c.env.committed(len(c.live), time.Since(start))
-	if err != nil && (!errors.Is(err, engine.ErrNothingStored) || errors.Is(err, engine.ErrStopped)) {
-		c.stop(err)
+	if err != nil {
+		outcomeUnknown := !errors.Is(err, engine.ErrNothingStored)
+		if outcomeUnknown || errors.Is(err, engine.ErrStopped) {
+			c.stop(err)
+		}
 	}
 	c.since.Store(0) // only after stop; see DB.stopWithFile
 	return err
@@ -223,7 +244,8 @@ func (c *committer) stop(cause error) {
 // finish resolves a step that was sent to the engine. result is what the engine
 // returned for the step, groupErr what it returned for the group.
 func (c *committer) finish(s *step, result *engine.Result, groupErr error) {
-	if groupErr != nil || errors.Is(result.Err, ErrDiskFull) {
+	affectsAll := groupErr != nil || errors.Is(result.Err, ErrDiskFull)
+	if affectsAll {
 		c.failedAt.Store(new(c.now))
 	} else if result.Err == nil && c.failedAt.Load() != nil {
 		c.failedAt.Store(nil)
@@ -279,14 +301,19 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 		err = stoppedIfLost(err)
 	}
 	if doubt && len(s.writes) > 0 {
-		err = &InDoubtError{Token: token(s.writes[0].Machine, s.writes[0].Seq, s.ack.digest), Cause: err, open: c.stopped.Load() == nil}
+		err = &InDoubtError{
+			Token: token(s.writes[0].Machine, s.writes[0].Seq, s.ack.digest),
+			Cause: err,
+			open:  c.stopped.Load() == nil,
+		}
 	}
-	conflict, raced := errors.AsType[*engine.Conflict](err)
-	if doubt {
-		conflict, raced = nil, false
+	var conflict *engine.Conflict
+	var raced bool // The step lost to another process, or follows one that did.
+	if !doubt {
+		conflict, raced = errors.AsType[*engine.Conflict](err)
 	}
-	for _, p := range s.parts {
-		raced = raced || (err == errEarlierFailed && p.machine.raced.Load())
+	if err == errEarlierFailed && s.followsRaced() {
+		raced = true
 	}
 	s.ack.again = raced
 	for _, p := range s.parts {
@@ -346,8 +373,10 @@ var maxScratch = threshold.New("savepoint.maxScratch", 64<<10, 256)
 // setWrite sets up s as a step with a single write to m. The caller must already have put that
 // write in s.oneWrite.
 func (s *step) setWrite(ack *Ack, m *machine) {
-	s.ack, s.onePart[0] = ack, part{&m.commitState, s.oneWrite[0].Seq}
-	s.writes, s.parts = s.oneWrite[:], s.onePart[:]
+	s.ack = ack
+	s.onePart[0] = part{&m.commitState, s.oneWrite[0].Seq}
+	s.writes = s.oneWrite[:]
+	s.parts = s.onePart[:]
 }
 
 // free returns s to the pool. There must be no remaining references to its memory.
@@ -355,11 +384,13 @@ func (s *step) free() {
 	clear(s.events)
 	*s = step{bytes: s.bytes[:0], events: s.events[:0]}
 	if cap(s.bytes) > maxScratch || cap(s.events) > maxScratch/256 {
-		s.bytes, s.events = nil, nil
+		s.bytes = nil
+		s.events = nil
 	}
 	stepPool.Put(s)
 }
 
+// flush waits until the earlier writes to all machines are durable.
 func (db *DB) flush(ctx context.Context) error { return db.flushMachines(ctx, db.cache.machines()) }
 
 // flushMachines waits until the earlier writes to some machines are durable.
@@ -368,13 +399,17 @@ func (db *DB) flushMachines(ctx context.Context, machines []*machine) error {
 		if err := m.acquire(ctx, callback.Library); err != nil {
 			return nil, err
 		}
-		ack, unsaved := m.awaited(), m.unsaved != nil
-		settled := ack.resolved() && (ack.err == nil || db.reported(m, ack))
+		ack := m.awaited()
+		unsaved := m.unsaved != nil
+		var flushed bool // There is nothing to wait for or to report.
+		if ack.resolved() {
+			flushed = ack.err == nil || db.reported(m, ack)
+		}
 		m.release()
 		switch {
 		case unsaved:
 			return db.goSave(ctx, m.kind, m.id), nil
-		case settled:
+		case flushed:
 			return nil, nil
 		}
 		return ack, nil
@@ -386,11 +421,20 @@ func (db *DB) flushMachines(ctx context.Context, machines []*machine) error {
 // did not wait for the disk, since its caller may rely on that. Shutdown returns it only if it is
 // news. Under package keep it always is, because keep itself reads the Acks of background saves.
 func (db *DB) reported(m *machine, latest *Ack) bool {
-	if m.doubt.Load() || db.committer.stopped.Load() != nil || (!latest.told.Load() && latest.op != opFlush) {
+	if m.doubt.Load() || db.committer.stopped.Load() != nil {
 		return false
 	}
-	dropped := m.dropped.Load()
-	return dropped == nil || (dropped.told.Load() && db.closed.Load() && m.kind.patched == nil)
+	callerKnows := latest.told.Load() || latest.op == opFlush
+	if !callerKnows {
+		return false
+	}
+	dropped := m.dropped.Load() // the latest failed write that did not wait for the disk
+	if dropped == nil {
+		return true
+	}
+	isNews := !dropped.told.Load() || m.kind.patched != nil
+	shuttingDown := db.closed.Load()
+	return shuttingDown && !isNews
 }
 
 // writeAll calls write for each machine, concurrently, and waits for the Acks that it returns. It
@@ -450,13 +494,14 @@ func (db *DB) saveLater(m *machine) {
 			return
 		}
 		db.log.Warn("an interval snapshot failed: the machine's latest writes are only in memory, and are lost if the process ends before a retry succeeds", "kind", m.kind.name, "id", m.id, "error", err)
-		if m.acquire(ctx, callback.Library) == nil {
-			if m.unsaved != nil {
-				m.unsaved.saver = nil
-				db.saveLater(m)
-			}
-			m.release()
+		if err := m.acquire(ctx, callback.Library); err != nil {
+			return
 		}
+		if m.unsaved != nil {
+			m.unsaved.saver = nil
+			db.saveLater(m)
+		}
+		m.release()
 	})
 }
 
@@ -487,10 +532,14 @@ func (db *DB) goSave(ctx context.Context, k *kind, id string) *Ack {
 // is reloaded on its next use.
 func (db *DB) abandon(ctx context.Context, k *kind, id string, why error) {
 	m := k.machines.find(id)
-	if m == nil || m.acquire(ctx, callback.Library) != nil {
+	if m == nil {
 		return
 	}
-	if db.failUnsaved(m, why) {
+	if err := m.acquire(ctx, callback.Library); err != nil {
+		return
+	}
+	hadUnsaved := db.failUnsaved(m, why)
+	if hadUnsaved {
 		m.failed.Store(true)
 	}
 	m.release()
@@ -528,7 +577,8 @@ func (db *DB) commitEnv() commitEnv {
 		return err
 	}
 	site := db.backup.Site()
-	if local := commit; site != nil && db.opt.Backup.Strict {
+	if site != nil && db.opt.Backup.Strict {
+		local := commit
 		commit = func(steps []engine.Step, results []engine.Result) error {
 			return site.CommitStrictly(db.committing, func() error { return local(steps, results) })
 		}
@@ -569,14 +619,20 @@ func (db *DB) fileStopped() error {
 	return nil
 }
 
+// stopAndWakeReaders ends all writing from outside the committer's goroutine. It also wakes the
+// readers that are waiting for records, which the committer does only after a group.
+func (db *DB) stopAndWakeReaders(cause error) {
+	db.committer.stop(cause)
+	db.notifier.Committed(nil, true)
+}
+
 // stopWithFile ends all writing if the file must be opened again. Waiting for a commit to fail is not
 // enough: after a failed read, moves already fail while their machine is loaded.
 func (db *DB) stopWithFile() {
 	err := db.fileStopped()
 	committing := db.committer.since.Load() > 0 // If that commit has failed, its error is more exact.
 	if err != nil && !committing && db.committer.stopped.Load() == nil {
-		db.committer.stop(err)
-		db.notifier.Committed(nil, true)
+		db.stopAndWakeReaders(err)
 	}
 }
 
@@ -584,8 +640,7 @@ func (db *DB) stopWithFile() {
 func (db *DB) stopWhenLost(ctx context.Context, o engine.Owner) {
 	select {
 	case <-o.Lost():
-		db.committer.stop(o.Held()) // Held returns the reason.
-		db.notifier.Committed(nil, true)
+		db.stopAndWakeReaders(o.Held()) // Held returns the reason.
 	case <-ctx.Done():
 	}
 }

@@ -254,18 +254,25 @@ func (r *kindRegister) stored(ctx context.Context) (names []string, err error) {
 	for _, c := range counts {
 		counted[c.Kind] = true
 	}
-	for after, more := "", true; more && (counted[0] || len(names) < len(counted)); { // Kind 0 counts corrupt heads, whose kind is unknown.
-		more = false
-		if err := r.eng.Scan(ctx, "", after, 1, func(key string, _ engine.Head) error {
+	hasCorruptHeads := counted[0] // Their kind is unknown, so the counts may lack a kind.
+	var after string
+	for hasCorruptHeads || len(names) < len(counted) {
+		found := false
+		err := r.eng.Scan(ctx, "", after, 1, func(key string, _ engine.Head) error {
 			kind, _, ok := splitKey(key)
-			more, after = true, key
+			found = true
+			after = key
 			if ok {
 				names = append(names, kind)
 				after = keyOf(kind, strings.Repeat("\xff", maxID)) // No ID is greater.
 			}
 			return nil
-		}); err != nil {
+		})
+		if err != nil {
 			return nil, err
+		}
+		if !found {
+			break
 		}
 	}
 	return names, nil

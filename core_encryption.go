@@ -87,7 +87,8 @@ func (db *DB) sealSegment(ctx context.Context, s *archive.Segment) (*archive.Seg
 
 // sealRecords encrypts the records of an erasable machine.
 func sealRecords(s *archive.Segment, secret *record.Secret) *archive.Segment {
-	sealed, key := *s, keyOf(s.Kind, s.ID)
+	sealed := *s
+	key := keyOf(s.Kind, s.ID)
 	sealed.Base = secret.SealSnapshot(key, s.Base)
 	sealed.Records = make([]archive.Record, len(s.Records))
 	for i, r := range s.Records {
@@ -99,17 +100,25 @@ func sealRecords(s *archive.Segment, secret *record.Secret) *archive.Segment {
 
 // openSegment decrypts a segment from the archive.
 func (db *DB) openSegment(ctx context.Context, s *archive.Segment) (err error) {
-	if err := db.outside.OpenSegment(s); err != nil || db.erasure == nil {
+	if err := db.outside.OpenSegment(s); err != nil {
 		return err
+	}
+	if db.erasure == nil {
+		return nil
 	}
 	key := keyOf(s.Kind, s.ID)
 	s.Base, err = db.erasure.OpenSnapshot(ctx, key, s.Base)
+	if err != nil {
+		return err
+	}
 	for i := range s.Records {
-		if r := &s.Records[i]; err == nil {
-			r.Bytes, err = db.erasure.OpenEvent(ctx, key, r.Seq, r.Bytes)
+		r := &s.Records[i]
+		r.Bytes, err = db.erasure.OpenEvent(ctx, key, r.Seq, r.Bytes)
+		if err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // keyMissing reports whether the key store has no key for a machine.

@@ -36,7 +36,10 @@ func refusal(kind, id, event string, why, err error) error {
 //     returned;
 //   - the cause of ctx, once ctx is done.
 func refusalOfCallback(ctx context.Context, kind, id string, err, failed error) error {
-	if (failed != nil && errors.Is(err, failed)) || (ctx.Err() != nil && errors.Is(err, context.Cause(ctx))) {
+	if failed != nil && errors.Is(err, failed) {
+		return err
+	}
+	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		return err
 	}
 	return refusal(kind, id, "", err, err)
@@ -95,11 +98,10 @@ func withoutRefusal(err error) error {
 // shapeError reports whether err is a mismatch between a value and a type, and if so, returns the
 // path of the field.
 func shapeError(err error) (path string, ok bool) {
-	var s *codec.ShapeError
-	if ok = errors.As(err, &s); ok {
-		path = s.Path
+	if s, ok := errors.AsType[*codec.ShapeError](err); ok {
+		return s.Path, true
 	}
-	return path, ok
+	return "", false
 }
 
 // programFault marks an error that an application function returned for stored data.

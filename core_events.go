@@ -139,7 +139,8 @@ func ignoredCheck(event, state reflect.Type) string {
 	}
 	args := slices.Collect(m.Type.Ins())
 	found := reflect.FuncOf(args[1:], slices.Collect(m.Type.Outs()), m.Type.IsVariadic())
-	if args[0] == event && found == reflect.FuncOf([]reflect.Type{reflect.PointerTo(state), metaType}, []reflect.Type{errorType}, false) {
+	checker := reflect.FuncOf([]reflect.Type{reflect.PointerTo(state), metaType}, []reflect.Type{errorType}, false)
+	if receiver := args[0]; receiver == event && found == checker {
 		return ""
 	}
 	return fmt.Sprintf("its func (%s) Check%s would never be called: %s", args[0], strings.TrimPrefix(found.String(), "func"), want)
@@ -179,7 +180,10 @@ func flat(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Bool, reflect.String, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
 		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Float64: // Decoding a float32 changes a signaling NaN.
-		return t.PkgPath() == "" || (t.NumMethod() == 0 && reflect.PointerTo(t).NumMethod() == 0)
+		if predeclared := t.PkgPath() == ""; predeclared {
+			return true
+		}
+		return t.NumMethod() == 0 && reflect.PointerTo(t).NumMethod() == 0
 	case reflect.Array:
 		return !customCoding(t) && flat(t.Elem())
 	case reflect.Struct:
@@ -188,7 +192,8 @@ func flat(t reflect.Type) bool {
 		}
 		for i := range t.NumField() {
 			f := t.Field(i)
-			if !f.IsExported() || f.Anonymous || f.Tag.Get("msgpack") != "" || !flat(f.Type) {
+			ordinary := f.IsExported() && !f.Anonymous && f.Tag.Get("msgpack") == ""
+			if !ordinary || !flat(f.Type) {
 				return false
 			}
 		}
@@ -245,7 +250,9 @@ func (m *Meta) set(kind, id string, seq uint64, e *record.Envelope) {
 	if m.Tags != nil || e.Tags != nil {
 		m.Tags = e.Tags
 	}
-	m.Seq, m.Time, m.Version = seq, stored(e.Time), unpackVersion(e.Version)
+	m.Seq = seq
+	m.Time = stored(e.Time)
+	m.Version = unpackVersion(e.Version)
 	m.Origin = Origin(e.Origin)
 	m.Revision = e.Revision
 	m.Marked = e.Mark
@@ -276,7 +283,8 @@ const seedLen = 16
 // again prepares d for replaying a record, so that Apply gets the same random numbers again. seed
 // is the record's stored seed, and is empty if it has none.
 func (d *draws) again(seed []byte) {
-	d.seed, d.generator = seed, nil
+	d.seed = seed
+	d.generator = nil
 	if len(seed) == 0 {
 		d.seed = nil
 		d.state.Store(drawsNone)

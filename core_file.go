@@ -38,11 +38,25 @@ func openReleased(path string, o *bolt.Options) (*bolt.Engine, error) {
 	return e.(*bolt.Engine), nil
 }
 
+// openFileBy is like openFile, but calls open in place of bolt.Open.
 func openFileBy(open boltOpener, path string, o *Options, s engine.Subscriber) (engine.Engine, error) {
-	e, err := open(path, &bolt.Options{Subscriber: s, ReadOnly: o.ReadOnly, MustExist: o.MustExist, AcceptLostPages: o.AcceptLostPages, AdoptCopy: o.AdoptCopy, LockTimeout: o.LockTimeout, NoCompression: o.NoCompression,
-		Keys: o.Encryption, Logger: o.Logger, Version: libraryVersion, Journal: o.Journal})
+	e, err := open(path, &bolt.Options{
+		Subscriber:      s,
+		ReadOnly:        o.ReadOnly,
+		MustExist:       o.MustExist,
+		AcceptLostPages: o.AcceptLostPages,
+		AdoptCopy:       o.AdoptCopy,
+		LockTimeout:     o.LockTimeout,
+		NoCompression:   o.NoCompression,
+		Keys:            o.Encryption,
+		Logger:          o.Logger,
+		Version:         libraryVersion,
+		Journal:         o.Journal,
+	})
 	if err != nil {
-		if text := " " + err.Error(); !strings.Contains(text, " "+path+":") && !strings.Contains(text, " "+path+" ") { // Most engine errors already name the file.
+		text := " " + err.Error()
+		namesFile := strings.Contains(text, " "+path+":") || strings.Contains(text, " "+path+" ")
+		if !namesFile { // Most engine errors do.
 			err = fmt.Errorf("open %s: %w", path, err)
 		}
 		return nil, err
@@ -66,12 +80,15 @@ func openFileWithin(ctx context.Context, path string, o Options, s engine.Subscr
 	if succession.Arriving(ctx) != nil {
 		open = openReleased
 	}
-	for deadline := time.Now().Add(o.LockTimeout); ; {
-		if ctx.Done() != nil {
-			o.LockTimeout = max(min(time.Until(deadline), lockSlice), time.Millisecond)
+	deadline := time.Now().Add(o.LockTimeout)
+	cancelable := ctx.Done() != nil
+	for {
+		if cancelable {
+			wait := min(time.Until(deadline), lockSlice)
+			o.LockTimeout = max(wait, time.Millisecond)
 		}
 		e, err := openFileBy(open, path, &o, s)
-		if !errors.Is(err, ErrLocked) || ctx.Done() == nil || time.Until(deadline) <= 0 {
+		if !errors.Is(err, ErrLocked) || !cancelable || time.Until(deadline) <= 0 {
 			return e, err
 		}
 		if ctx.Err() != nil {
@@ -99,6 +116,7 @@ func (db *DB) claimNewFile() {
 	}
 }
 
+// backuper returns the engine's Backuper. It fails if the database is closed or has no file.
 func (db *DB) backuper() (engine.Backuper, error) {
 	if db.closed.Load() {
 		return nil, ErrClosed
@@ -110,6 +128,7 @@ func (db *DB) backuper() (engine.Backuper, error) {
 	return b, nil
 }
 
+// copyFile copies the file at path to w. It stops with an error when ctx is done.
 func copyFile(ctx context.Context, w io.Writer, path string) error {
 	f, err := os.Open(path)
 	if err != nil {

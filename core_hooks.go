@@ -28,11 +28,12 @@ func newHooks(o *Options, log *slog.Logger, machineOf func(string) (string, stri
 	if len(o.Hooks) == 0 {
 		return nil
 	}
-	return &hooks{all: slices.Clone(o.Hooks), log: log, machineOf: machineOf, queue: async.NewQueue(maxHookCalls, func(dropped, failed int64) {
+	queue := async.NewQueue(maxHookCalls, func(dropped, failed int64) {
 		if dropped > 0 {
 			log.Warn("hook calls were dropped because the hooks are too slow: stored data is not affected; make the functions in Options.Hooks return sooner", "dropped", dropped)
 		}
-	})}
+	})
+	return &hooks{all: slices.Clone(o.Hooks), log: log, machineOf: machineOf, queue: queue}
 }
 
 // writeOf adds a report.Write for machine m to a.hookArgs. The hook Committed or Refused receives
@@ -68,11 +69,15 @@ func withFirst(migration *engine.Write, events []engine.Event) []engine.Event {
 // resolved queues the calls of the Committed or Refused hooks for a write that has finished with
 // err.
 func (x *hooks) resolved(a *Ack, err error, now time.Time) {
-	if x == nil || a.hookArgs == nil || (err != nil && a.decidedAgain()) {
+	if x == nil || a.hookArgs == nil {
+		return
+	}
+	if err != nil && a.decidedAgain() { // The retry reports the write.
 		return
 	}
 	for _, w := range *a.hookArgs {
-		w.Took, w.Ended = now.Sub(a.start), now
+		w.Took = now.Sub(a.start)
+		w.Ended = now
 		if err == nil {
 			committedHook.call(x, w)
 			continue
@@ -194,7 +199,8 @@ func copyOfReport[T any](arg T) T {
 	case *report.Write:
 		r.Events = slices.Clone(r.Events)
 	case *report.Recover:
-		r.Tried, r.Violations = slices.Clone(r.Tried), slices.Clone(r.Violations)
+		r.Tried = slices.Clone(r.Tried)
+		r.Violations = slices.Clone(r.Violations)
 	}
 	return arg
 }

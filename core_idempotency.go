@@ -120,7 +120,8 @@ func shareAcks(keys []knownKey) {
 func (k *knownKey) share(previous *Ack) {
 	own := k.ack
 	if own.op == opAcross {
-		k.ack, k.shared = durableAcross, true
+		k.ack = durableAcross
+		k.shared = true
 		return
 	}
 	k.pos = own.head.Pos
@@ -140,9 +141,15 @@ var durableAcross = func() *Ack {
 // rememberedKey returns the key with the given name that applies to a new write with the content
 // hash sum, or nil. name must not be empty.
 func (m *machine) rememberedKey(name string, sum uint64) *knownKey {
-	keys, end := m.keys, len(name)-1
-	for i := len(keys) - 1; i >= 0; i-- { // Most keys differ in their last byte, which is cheap to compare.
-		if k := &keys[i]; len(k.Name) == len(name) && k.Name[end] == name[end] && k.Name == name && k.counts(sum, m.h.Life) {
+	keys := m.keys
+	end := len(name) - 1
+	for i := len(keys) - 1; i >= 0; i-- {
+		k := &keys[i]
+		// Most keys differ in their last byte, which is cheap to compare.
+		if len(k.Name) != len(name) || k.Name[end] != name[end] {
+			continue
+		}
+		if k.Name == name && k.counts(sum, m.h.Life) {
 			return k
 		}
 	}
@@ -168,7 +175,8 @@ func (k *draftKey) stamp(env *record.Envelope) {
 		env.KeyActor = record.ActorSum(env.Key, k.actor)
 	}
 	if k.actorSum == 0 && env.Actor != "" {
-		k.actorSum, k.player = env.ActorOfKey(), record.PlayerSum(cmp.Or(k.actor, env.Actor))
+		k.actorSum = env.ActorOfKey()
+		k.player = record.PlayerSum(cmp.Or(k.actor, env.Actor))
 	}
 }
 
@@ -176,7 +184,8 @@ func (k *draftKey) stamp(env *record.Envelope) {
 // sum. life is the number of times that the machine has been deleted. A deletion makes all earlier
 // keys obsolete, except that a repeated Delete still matches the key of an earlier Delete.
 func (k *knownKey) counts(sum, life uint64) bool {
-	return k.Life == life || (sum == deletionSum && k.Sum == deletionSum)
+	repeatsDelete := sum == deletionSum && k.Sum == deletionSum
+	return k.Life == life || repeatsDelete
 }
 
 // keySum hashes a write's event name and content, independently of the order in which maps were
@@ -205,8 +214,17 @@ func (d *draft) newKey(ack *Ack) knownKey {
 	if d.key.sum == deletionSum {
 		life = d.m.h.Life
 	}
-	return knownKey{Key: record.Key{Name: d.opt.key, Sum: d.key.sum, Actor: d.key.actorSum, Player: d.key.player, Seq: d.seq,
-		Version: d.h.Version, Phase: d.h.Phase, Time: d.h.Active(), Life: life}, ack: ack}
+	return knownKey{ack: ack, Key: record.Key{
+		Name:    d.opt.key,
+		Sum:     d.key.sum,
+		Actor:   d.key.actorSum,
+		Player:  d.key.player,
+		Seq:     d.seq,
+		Version: d.h.Version,
+		Phase:   d.h.Phase,
+		Time:    d.h.Active(),
+		Life:    life,
+	}}
 }
 
 // A machine remembers its last maxKeys idempotency keys. Before those, it remembers the latest key
@@ -222,14 +240,18 @@ func appendKey(keys []knownKey, k knownKey) []knownKey {
 	if n := len(keys); n > 0 {
 		last := &keys[n-1]
 		k.unsorted = last.unsorted
-		if last.Sum == k.Sum && k.Name != "" && last.Name == k.Name {
+		sameKey := last.Sum == k.Sum && k.Name != "" && last.Name == k.Name
+		if sameKey {
 			if last.Seq+1 == k.Seq && last.Actor != 0 { // the first actor that the write's records name
-				k.Actor, k.Player = last.Actor, last.Player
+				k.Actor = last.Actor
+				k.Player = last.Player
 			}
 			keys = keys[:n-1] // each record of a write carries the write's key
 		}
 	}
-	k.unsorted = k.unsorted || (k.Actor != 0 && k.Player == 0)
+	if k.lacksPlayer() {
+		k.unsorted = true
+	}
 	if n := len(keys); n == cap(keys) { // append would double the array, and most games have few keys.
 		keys = append(slices.Grow([]knownKey(nil), n+n/4+4), keys...)
 	}
@@ -248,19 +270,27 @@ func extendKey(keys []knownKey, seq uint64) {
 	}
 }
 
-// trimKeys drops the keys that the last one has displaced.
+// trimKeys drops the keys that the last one has displaced. The last maxKeys keys always stay. An
+// older one stays only as the latest key of an idle player, up to maxIdlePlayers of them.
 func trimKeys(keys []knownKey) []knownKey {
-	older, latest := len(keys)-maxKeys, &keys[len(keys)-1]
-	start := older // of the keys that stay
+	older := len(keys) - maxKeys // how many keys precede the last maxKeys
+	latest := &keys[len(keys)-1]
+	start := older // The keys that stay are collected in keys[start:].
 	for i := older - 1; i >= 0 && older-start < maxIdlePlayers; i-- {
 		k := &keys[i]
-		stays := k.Actor != 0 && (k.Player == 0 || k.Player != latest.Player) && (k.Life >= latest.Life || k.Sum == deletionSum)
-		if i == older-1 && k.Player != 0 { // The others were compared when they were in this place.
-			for j := older; stays && j < len(keys); j++ {
-				stays = keys[j].Player != k.Player
-			}
+		if k.Actor == 0 { // It belongs to no player.
+			continue
 		}
-		if !stays {
+		playerKnown := k.Player != 0
+		if playerKnown && k.Player == latest.Player {
+			continue
+		}
+		obsolete := k.Life < latest.Life && k.Sum != deletionSum // See knownKey.counts.
+		if obsolete {
+			continue
+		}
+		justDisplaced := i == older-1 // The others were compared when they were in this place.
+		if justDisplaced && playerKnown && hasKeyOfPlayer(keys[older:], k.Player) {
 			continue
 		}
 		start--
@@ -271,15 +301,31 @@ func trimKeys(keys []knownKey) []knownKey {
 	return slices.Delete(keys, 0, start)
 }
 
+// hasKeyOfPlayer reports whether one of the keys belongs to a player.
+func hasKeyOfPlayer(keys []knownKey, player uint64) bool {
+	for i := range keys {
+		if keys[i].Player == player {
+			return true
+		}
+	}
+	return false
+}
+
+// lacksPlayer reports whether k has an actor whose Player is not known yet; see claimKeys.
+func (k *knownKey) lacksPlayer() bool { return k.Actor != 0 && k.Player == 0 }
+
 // claimKeys sets Player in those of an actor's keys that lack it, as do the keys of an import or an
 // earlier release. Until then, each of them counts as the latest key of a different player.
 func claimKeys(keys []knownKey, actor string) {
+	if actor == "" {
+		return
+	}
 	player := record.PlayerSum(actor)
-	for i := len(keys) - 1; i >= 0 && actor != ""; i-- {
+	for i := len(keys) - 1; i >= 0; i-- {
 		switch k := &keys[i]; {
 		case k.Player == player && k.ack != nil: // That write has claimed the rest.
 			return
-		case k.Player == 0 && k.Actor != 0 && k.Actor == record.ActorSum(k.Name, actor):
+		case k.lacksPlayer() && k.Actor == record.ActorSum(k.Name, actor):
 			k.Player = player
 		}
 	}
@@ -304,7 +350,17 @@ func (d *draft) keysAfter() []record.Key {
 // keyOfRecord returns the idempotency key in e, the envelope of record seq. life becomes the key's
 // Life; see newKey.
 func keyOfRecord(seq, life uint64, e *record.Envelope) knownKey {
-	return knownKey{Key: record.Key{Name: e.Key, Sum: e.KeySum, Actor: e.ActorOfKey(), Player: e.PlayerOfKey(), Seq: seq, Version: e.Version, Phase: e.To, Time: e.Time, Life: life}}
+	return knownKey{Key: record.Key{
+		Name:    e.Key,
+		Sum:     e.KeySum,
+		Actor:   e.ActorOfKey(),
+		Player:  e.PlayerOfKey(),
+		Seq:     seq,
+		Version: e.Version,
+		Phase:   e.To,
+		Time:    e.Time,
+		Life:    life,
+	}}
 }
 
 // sizeOfKeys estimates the memory that a machine's keys use, in bytes. It assumes that all names

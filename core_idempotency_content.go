@@ -30,7 +30,11 @@ func (d *draft) beginRecord(ctx context.Context, t *eventType, payload []byte) (
 		return false, err
 	}
 	k := d.m.rememberedKey(d.opt.key, sum)
-	if k == nil || k.Sum == sum || k.Sum <= deletionSum || k.ofOtherActor(d.opt.actor) {
+	if k == nil || k.Sum == sum {
+		return d.begin(sum)
+	}
+	hadContent := k.Sum > deletionSum // The earlier write was neither a callback nor a Delete.
+	if !hadContent || k.ofOtherActor(d.opt.actor) {
 		return d.begin(sum)
 	}
 	if c.repeatsHash(k) {
@@ -133,7 +137,11 @@ func (c *keyedContent) repeatsHash(k *knownKey) bool {
 		}
 		// If a migration changes the old content, it determines the values of the added fields.
 		up, ok := c.upcast(k, form.Event, old)
-		return ok && (bytes.Equal(up, old) || c.equals(up))
+		if !ok {
+			return false
+		}
+		unchanged := bytes.Equal(up, old)
+		return unchanged || c.equals(up)
 	}
 	return false
 }
@@ -233,9 +241,12 @@ func (c *keyedContent) reencode(b []byte) []byte {
 // empty if the record is no longer stored. If the caller is looking for a state, the machine's
 // latest state can stand in for the record.
 func (d *draft) storedContent(ctx context.Context, key *knownKey, state bool) (name string, payload []byte, err error) {
-	m, k, seq := d.m, d.m.kind, key.Seq
+	m := d.m
+	k := m.kind
+	seq := key.Seq
 	if !k.strategy.keepsEvents() {
-		if state && key.Version == k.packed && m.seq == seq && m.encoded.current(seq) {
+		wroteLatest := key.Version == k.packed && m.seq == seq
+		if state && wroteLatest && m.encoded.current(seq) {
 			return replacedName, m.encoded.state, nil
 		}
 		return "", nil, nil
@@ -243,7 +254,8 @@ func (d *draft) storedContent(ctx context.Context, key *knownKey, state bool) (n
 	if err := m.awaitQueued(ctx); err != nil {
 		return "", nil, err
 	}
-	_, err = d.db.logOf(k, m.id).Walk(ctx, machinelog.Records(max(seq, 2)-2, seq), func(e *machinelog.Entry) error {
+	lastTwo := machinelog.Records(max(seq, 2)-2, seq)
+	_, err = d.db.logOf(k, m.id).Walk(ctx, lastTwo, func(e *machinelog.Entry) error {
 		if e.Record == nil {
 			name = ""
 		} else if e.Record.Key == key.Name { // The last record has no key if it is a rollback's.

@@ -146,13 +146,15 @@ func foldPatches(t *record.StateTail) error {
 		return errors.New("the state was written by a kind with events, so the changes saved by package keep cannot be applied to it")
 	}
 	err := codec.Scan(t.State, codec.Limits{})
-	for ; err == nil && len(t.Records) > 0; t.Records = t.Records[1:] {
+	for err == nil && len(t.Records) > 0 {
 		var env record.Envelope
-		t.Seq++
-		if err = env.Parse(t.Records[0], nil); err == nil && env.Name == record.Changed {
+		err = env.Parse(t.Records[0], nil)
+		if err == nil && env.Name == record.Changed {
 			t.State, err = patch.Apply(t.State, env.Payload)
 			t.Version = env.Version
 		}
+		t.Seq++
+		t.Records = t.Records[1:]
 	}
 	return err
 }
@@ -276,7 +278,10 @@ func (k *kind) adopt(enc []byte) ([]byte, error) {
 // checkCurrent fails if the kind's version has not saved the encoded game.
 func (k *kind) checkCurrent(enc []byte) error {
 	enc, origin := patch.SplitOrigin(enc)
-	if version, _ := savedBy(enc); origin != nil || (version != k.version.String() && !bytes.Equal(enc, patch.Empty)) {
+	upcast := origin != nil
+	version, _ := savedBy(enc)
+	otherVersion := version != k.version.String() && !bytes.Equal(enc, patch.Empty)
+	if upcast || otherVersion {
 		return fmt.Errorf("%w: the state was not saved by version %s of kind %q, and converting it needs the game's types: run this command from your own binary, with cli.KeepKind", ErrUnsupported, k.version, k.name)
 	}
 	return nil
@@ -415,18 +420,31 @@ func stampOf(seq uint64, h *record.Head) bridge.Stamp {
 	return bridge.Stamp{Seq: seq, Digest: h.Digest, Life: h.Life, Created: h.Created, Active: h.Active(), Deleted: h.Deleted, Origins: h.Origins}
 }
 
+// isLaterInSameLife reports whether a machine has gained records between the stamps then and now,
+// without being deleted or created again.
+func isLaterInSameLife(now, then bridge.Stamp) bool {
+	return now.Seq > then.Seq && now.Life == then.Life && now.Created == then.Created
+}
+
 // assignedBetween returns the paths in the records between two stamps. ok is false unless the log
 // shows that only the command set and maintenance have written those records.
 func (db *DB) assignedBetween(ctx context.Context, k *kind, id string, from, to bridge.Stamp) (paths []string, ok bool) {
-	if to.Seq <= from.Seq || to.Life != from.Life || to.Created != from.Created || !k.strategy.keepsEvents() {
+	if !isLaterInSameLife(to, from) || !k.strategy.keepsEvents() {
 		return nil, false
 	}
 	digest := record.Digest(from.Digest)
 	_, err := db.logOf(k, id).Walk(ctx, machinelog.Records(from.Seq, to.Seq), func(e *machinelog.Entry) error {
-		if e.Err != nil || (len(e.Record.Assigned) == 0 && mayChangeGame(e.Record)) || slices.Contains(e.Record.Assigned, "") {
+		if e.Err != nil {
 			return engine.Stop
 		}
-		paths, digest = append(paths, e.Record.Assigned...), digest.Next(e.Bytes)
+		assigned := e.Record.Assigned
+		changedOtherwise := len(assigned) == 0 && mayChangeGame(e.Record)
+		placeUnknown := slices.Contains(assigned, "") // A redaction has emptied a path.
+		if changedOtherwise || placeUnknown {
+			return engine.Stop
+		}
+		paths = append(paths, assigned...)
+		digest = digest.Next(e.Bytes)
 		return nil
 	})
 	return paths, err == nil && digest == to.Digest
@@ -435,7 +453,8 @@ func (db *DB) assignedBetween(ctx context.Context, k *kind, id string, from, to 
 // mayChangeGame reports whether a record is a move, or returns to an earlier state.
 func mayChangeGame(r *record.Envelope) bool {
 	_, restores := restoredSeq(r)
-	return restores || (!r.IsMaintenance() && r.IsActivity())
+	isMove := !r.IsMaintenance() && r.IsActivity()
+	return isMove || restores
 }
 
 // keepWrite implements [bridge.KeepWrite].
@@ -460,7 +479,8 @@ func (w keepWrite) TagNewGame() {
 }
 
 func (w keepWrite) OriginsOf(id string) (record.Origins, error) {
-	db, k := w.draft.db, w.draft.m.kind
+	db := w.draft.db
+	k := w.draft.m.kind
 	stored, h, err := db.logOf(k, id).readHead(w.ctx)
 	if errors.Is(err, ErrNotFound) {
 		return 0, nil
@@ -480,11 +500,15 @@ func (w keepWrite) OnlyMaintainedSince(then bridge.Stamp) (bool, error) {
 func (d *draft) onlyMaintainedSince(ctx context.Context, then bridge.Stamp) (bool, error) {
 	m := d.m
 	now := stampOf(m.seq, &m.h)
-	if now.Seq <= then.Seq || now.Life != then.Life || now.Created != then.Created {
+	if !isLaterInSameLife(now, then) {
 		return now == then, nil
 	}
 	if !m.kind.strategy.keepsEvents() { // Only the time of the last activity tells, if the clock has moved.
-		return now.Active == then.Active && (m.h.Updated != now.Active || m.kind.upcasts(m.h.Version)), nil
+		if now.Active != then.Active {
+			return false, nil
+		}
+		lastWasMaintenance := m.h.Updated != now.Active
+		return lastWasMaintenance || m.kind.upcasts(m.h.Version), nil
 	}
 	if then.Seq < m.h.Base {
 		return false, ErrCompacted
