@@ -98,7 +98,7 @@ func (db *DB) acquireExisting(ctx context.Context, a address, now time.Time) (*m
 			m, err = db.acquire(ctx, a, callback.Call)
 		}
 		if err == nil && !m.compared {
-			err = db.latest(ctx, m)
+			err = db.refreshShared(ctx, m)
 		}
 		if err != nil {
 			return nil, err
@@ -121,7 +121,7 @@ func (db *DB) acquireExisting(ctx context.Context, a address, now time.Time) (*m
 func (db *DB) acquire(ctx context.Context, a address, who *callback.Waiter) (*machine, error) {
 	k := a.kind
 	start := db.timeout.now()
-	m, err := db.lockedAndHeld(ctx, a, who, start)
+	m, err := db.lockAsOwner(ctx, a, who, start)
 	if err != nil {
 		return nil, err
 	}
@@ -161,11 +161,11 @@ func (db *DB) acquire(ctx context.Context, a address, who *callback.Waiter) (*ma
 	return m, nil
 }
 
-// lockedAndHeld is like locked, but also makes sure that the cached state can be trusted. If the
+// lockAsOwner is like locked, but also makes sure that the cached state can be trusted. If the
 // engine allows only one writing process (see engine.Owner), this process must still own the
-// database. While the engine cannot tell whether that is so, lockedAndHeld waits. The call began at
+// database. While the engine cannot tell whether that is so, lockAsOwner waits. The call began at
 // start.
-func (db *DB) lockedAndHeld(ctx context.Context, a address, who *callback.Waiter, start time.Time) (*machine, error) {
+func (db *DB) lockAsOwner(ctx context.Context, a address, who *callback.Waiter, start time.Time) (*machine, error) {
 	for {
 		m, err := db.locked(ctx, a, who)
 		if err != nil || db.owner == nil || db.owner.Held() == nil {
@@ -197,7 +197,7 @@ func (db *DB) awaitHeld(ctx context.Context, start time.Time) error {
 			return stoppedIfLost(err)
 		}
 		select {
-		case <-time.After(heldAgain):
+		case <-time.After(ownershipCheckInterval):
 		case <-db.owner.Lost():
 		case <-db.background.Done():
 			return ErrClosed
@@ -207,8 +207,9 @@ func (db *DB) awaitHeld(ctx context.Context, start time.Time) error {
 	}
 }
 
-// heldAgain is the interval between checks of whether this process still owns the database.
-const heldAgain = 5 * time.Millisecond
+// ownershipCheckInterval is the interval between checks of whether this process still owns the
+// database.
+const ownershipCheckInterval = 5 * time.Millisecond
 
 // locked returns the machine with its lock held. It does not load the machine.
 func (db *DB) locked(ctx context.Context, a address, who *callback.Waiter) (*machine, error) {
@@ -261,10 +262,10 @@ func (db *DB) whileHeld(m *machine, fn func() error) (err error) {
 	return err
 }
 
-// latest brings a locked machine up to date with the writes of other processes. acquire skips that
-// step for a machine with queued writes, so latest first waits for those writes. It releases the
-// machine on error.
-func (db *DB) latest(ctx context.Context, m *machine) error {
+// refreshShared brings a locked machine up to date with the writes of other processes. acquire
+// skips that step for a machine with queued writes, so refreshShared first waits for those writes.
+// It releases the machine on error.
+func (db *DB) refreshShared(ctx context.Context, m *machine) error {
 	err := m.awaitQueued(ctx)
 	switch {
 	case err != nil, m.failed.Load():

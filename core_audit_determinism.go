@@ -262,7 +262,7 @@ func findNondeterministic(db *DB, m *machine, d *draft, next *record.Envelope) {
 		state = after[0]
 		seq++
 		if r.typ != nil && changed(k, after[0], after[1]) {
-			db.nondeterministic(k, &appliedEvent{typ: r.typ, id: m.id, seq: seq, after: after[0]}, after[1], nil)
+			db.reportNondeterministic(k, &appliedEvent{typ: r.typ, id: m.id, seq: seq, after: after[0]}, after[1], nil)
 			return
 		}
 	}
@@ -289,14 +289,14 @@ func findNondeterministic(db *DB, m *machine, d *draft, next *record.Envelope) {
 // weeks later, when games are already wrong. Those replays are compared too, by Verify and when a
 // machine is loaded (see DB.diverged).
 const (
-	laterRun      = 1100 * time.Millisecond // delay before one more run, which catches clocks that count seconds
-	secondRunWait = 100 * time.Millisecond
-	maxKept       = 32 << 10 // bytes that may be kept for the later run
+	laterRunDelay     = 1100 * time.Millisecond // delay before one more run, which catches clocks that count seconds
+	secondRunWait     = 100 * time.Millisecond
+	maxKeptEventBytes = 32 << 10 // bytes that may be kept for the later run
 )
 
-// repeats tracks the second runs of one event type. A second run applies an event again, to a copy
-// of the state, to test whether Apply is deterministic.
-type repeats struct {
+// secondRuns tracks the second runs of one event type. A second run applies an event again, to a
+// copy of the state, to test whether Apply is deterministic.
+type secondRuns struct {
 	tried sampling.Counter             // events for which a second run was prepared
 	made  atomic.Int32                 // runs
 	kept  atomic.Pointer[appliedEvent] // for the later run
@@ -305,12 +305,12 @@ type repeats struct {
 }
 
 // pending reports whether stateBefore or runAgain may have work for the next event.
-func (r *repeats) pending() bool {
+func (r *secondRuns) pending() bool {
 	return r.made.Load() < sampling.SecondRuns || r.kept.Load() != nil || r.unsteady.Load()
 }
 
 // end disables further second runs of the type.
-func (r *repeats) end() {
+func (r *secondRuns) end() {
 	r.made.Store(sampling.SecondRuns)
 	r.kept.Store(nil)
 }
@@ -362,12 +362,12 @@ func (d *draft) sampleSecondRun(t *eventType) bool {
 // before is the result of stateBefore; if it is nil, the event gets no second run.
 //
 // An immediate second run would miss an Apply that reads a clock in seconds. So runAgain keeps the
-// first tested event of each type, unless it takes more than maxKept bytes. A later call applies
-// that event once more, when laterRun has passed.
+// first tested event of each type, unless it takes more than maxKeptEventBytes bytes. A later call
+// applies that event once more, when laterRunDelay has passed.
 func (d *draft) runAgain(t *eventType, before []byte) {
 	k := d.m.kind
 	r := &t.again
-	if kept := r.kept.Load(); kept != nil && time.Since(kept.at) >= laterRun {
+	if kept := r.kept.Load(); kept != nil && time.Since(kept.at) >= laterRunDelay {
 		if r.kept.CompareAndSwap(kept, nil) { // Only one write runs it.
 			applyAgain(d.db, k, kept)
 		}
@@ -386,7 +386,7 @@ func (d *draft) runAgain(t *eventType, before []byte) {
 	}
 	first := r.made.Add(1) == 1
 	same := applyAgain(d.db, k, a)
-	small := len(a.before)+len(a.after)+len(a.record) <= maxKept
+	small := len(a.before)+len(a.after)+len(a.record) <= maxKeptEventBytes
 	if first && same && small {
 		r.kept.Store(a)
 	}
@@ -428,14 +428,14 @@ func applyAgain(db *DB, k *kind, a *appliedEvent) (same bool) {
 	if !differs {
 		return true
 	}
-	db.nondeterministic(k, a, again, fails)
+	db.reportNondeterministic(k, a, again, fails)
 	return false
 }
 
-// unsteady reports whether an Apply of the kind is known to be nondeterministic. Before it answers,
-// it tests the events that runAgain has kept for a delayed run, without waiting for laterRun to
-// pass.
-func unsteady(db *DB, k *kind) bool {
+// testKeptEvents runs the events again that runAgain has kept for a delayed run, without waiting
+// for laterRunDelay to pass. It then reports whether an Apply of the kind is known to be
+// nondeterministic.
+func testKeptEvents(db *DB, k *kind) (unsteady bool) {
 	for _, t := range k.types {
 		if a := t.again.kept.Load(); a != nil {
 			applyAgain(db, k, a)
@@ -444,11 +444,11 @@ func unsteady(db *DB, k *kind) bool {
 	return k.determinism.unsteady.Load()
 }
 
-// nondeterministic marks the type of the event in a as nondeterministic, and logs that once. It is
-// called after a second run of the event has disagreed with the first. If the second run failed,
-// fails is its error. Otherwise the argument again is the encoded state that it produced, which
-// differs from a.after.
-func (db *DB) nondeterministic(k *kind, a *appliedEvent, again []byte, fails error) {
+// reportNondeterministic marks the type of the event in a as nondeterministic, and logs that once.
+// It is called after a second run of the event has disagreed with the first. If the second run
+// failed, fails is its error. Otherwise the argument again is the encoded state that it produced,
+// which differs from a.after.
+func (db *DB) reportNondeterministic(k *kind, a *appliedEvent, again []byte, fails error) {
 	first := k.markNondeterministic(a.typ)
 	if !first || !k.strategy.keepsEvents() { // SnapshotOnly does not ask for determinism.
 		return

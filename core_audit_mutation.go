@@ -52,11 +52,11 @@ func (m *kindMutations) due(rate sampling.Rate, calls *sampling.Counter) bool {
 	return rate.Due(calls) || m.found.Load()
 }
 
-// mutated logs and counts a mutation that has been undone. The argument by is the application
-// function that changed a machine's state, and field names what it changed. After the kind's first
-// mutation, its other cached machines may be affected too, so they are rebuilt from their records
-// at their next use.
-func (db *DB) mutated(k *kind, id string, by borrower, field string) {
+// reportMutation logs and counts a mutation that has been undone. The argument by is the
+// application function that changed a machine's state, and field names what it changed. After the
+// kind's first mutation, its other cached machines may be affected too, so they are rebuilt from
+// their records at their next use.
+func (db *DB) reportMutation(k *kind, id string, by borrower, field string) {
 	if !k.mutations.found.Swap(true) {
 		k.mutations.epoch.Add(1)
 	}
@@ -94,11 +94,11 @@ func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {
 	return l.stats, l.again
 }
 
-// comparesRejected reports whether to check the live state for mutations now that the draft's write
+// sampleRejected reports whether to check the live state for mutations now that the draft's write
 // has been rejected. A small state is always checked. A large state is checked in a sample of the
 // rejections, and in the first rejections that involve a given Check method or Update callback.
 // Rejections with small states count toward those too.
-func (d *draft) comparesRejected() bool {
+func (d *draft) sampleRejected() bool {
 	k := d.m.kind
 	s := &d.state
 	size := len(d.m.encoded.state)
@@ -110,7 +110,7 @@ func (d *draft) comparesRejected() bool {
 }
 
 // revertMutations undoes any change that the functions of a rejected write have made to the live
-// state. If comparesRejected returns false, it only marks the machine as unproven, and encodeProven
+// state. If sampleRejected returns false, it only marks the machine as unproven, and encodeProven
 // checks the state before it is next stored.
 //
 // A change is found by comparing the live state with a replay. The encoded result of the replay is
@@ -120,7 +120,7 @@ func (d *draft) revertMutations() {
 	if m.live == nil || !m.known {
 		return
 	}
-	m.unproven = !d.comparesRejected()
+	m.unproven = !d.sampleRejected()
 	if m.unproven {
 		return
 	}
@@ -140,7 +140,7 @@ func (d *draft) revertMutations() {
 	}
 	if changed(m.kind, m.encoded.state, live) {
 		m.live = nil
-		d.db.mutated(m.kind, m.id, borrower{function: "a function that saw the state of a refused write"}, changedField(m.kind, m.encoded.state, live))
+		d.db.reportMutation(m.kind, m.id, borrower{function: "a function that saw the state of a refused write"}, changedField(m.kind, m.encoded.state, live))
 	}
 }
 
@@ -178,7 +178,7 @@ func encodeProven(db *DB, m *machine, d *draft, next *record.Envelope) ([]byte, 
 		return nil, err
 	}
 	if normalized { // Otherwise the cause is a wrong Kind.Normalized, which is reported separately.
-		db.mutated(m.kind, m.id, borrower{function: "a function that saw the state in an earlier call"}, changedField(k, replayed, enc))
+		db.reportMutation(m.kind, m.id, borrower{function: "a function that saw the state in an earlier call"}, changedField(k, replayed, enc))
 	}
 	return replayed, nil
 }
@@ -198,7 +198,8 @@ func replayedState(db *DB, m *machine, d *draft, next *record.Envelope, live []b
 	if m.separateFromReplay(db, value, live) {
 		return nil
 	}
-	if unsteady(db, m.kind) { // Repeated replays would agree if Apply reads a clock that counts only seconds.
+	unsteady := testKeptEvents(db, m.kind)
+	if unsteady { // Repeated replays would agree if Apply reads a clock that counts only seconds.
 		return nil
 	}
 	for range confirmations {
@@ -288,7 +289,7 @@ func (l *loan) reclaim(b borrower) {
 		return
 	}
 	if undone, err := k.decode(l.before); err == nil {
-		l.db.mutated(k, l.id, b, field)
+		l.db.reportMutation(k, l.id, b, field)
 		*l.state = undone
 	}
 }

@@ -92,8 +92,8 @@ func (r *replacements) advance(last, now *codec.Marks) (replaced, due codec.Mark
 	return replaced, due
 }
 
-// classify adds a memory mark to replaced if its change means that the memory was replaced, and also
-// to due if that sort of replacement has not had all of its probes.
+// classify adds a memory mark to replaced if its change means that the memory was replaced, and
+// also to due if that sort of replacement has not had all of its probes.
 func (r *replacements) classify(mark int, change int64, replaced, due *codec.MarkSet) {
 	if class, ok := codec.Growth(change); ok {
 		*replaced |= 1 << mark
@@ -103,8 +103,9 @@ func (r *replacements) classify(mark int, change int64, replaced, due *codec.Mar
 	}
 }
 
-// count records a probe of the given memory marks, and returns the change of eventSharing.open.
-func (r *replacements) count(marks codec.MarkSet, changes *codec.Marks) (opened int) {
+// recordProbe counts a probe of the given memory marks, and returns the change of
+// eventSharing.open.
+func (r *replacements) recordProbe(marks codec.MarkSet, changes *codec.Marks) (opened int) {
 	for i := range marks.All {
 		class, _ := codec.Growth(changes[i])
 		made := r[i][class].Add(1)
@@ -183,7 +184,7 @@ func (p *probe) end(k *kind, id string, t *eventType, value any, last *walkMarks
 		p.outerDue &^= shared
 	}
 	if unprobed := replaced &^ (shared | p.outerDue); unprobed != 0 && p.own == nil {
-		p.sighted = s.sighted(k, id, value, unprobed)
+		p.sighted = s.sightedMarks(k, id, value, unprobed)
 	}
 	due := p.wanted() || p.sharesNested(s)
 	if due && k.mayDetach(value, unwalked) {
@@ -254,13 +255,13 @@ func (p *probe) detach(k *kind, id string, t *eventType, value any) {
 			return
 		}
 	}
-	s.keep(d)
+	s.keepOriginals(d)
 	s.events++
 	if s.events == probes {
 		s.trusted.Store(true)
 	}
-	s.open += s.outer.count(p.outerDue, &p.outer)
-	s.open += s.nested.count(p.nestedDue, &p.nested)
+	s.open += s.outer.recordProbe(p.outerDue, &p.outer)
+	s.open += s.nested.recordProbe(p.nestedDue, &p.nested)
 	allProbed := s.events >= probes && s.open == 0
 	if allProbed && p.sighted == 0 {
 		s.originals = nil
@@ -268,8 +269,8 @@ func (p *probe) detach(k *kind, id string, t *eventType, value any) {
 	}
 }
 
-// keep adds to the originals. The caller holds s.mu.
-func (s *eventSharing) keep(d codec.Detached) {
+// keepOriginals adds those of d to s.originals. The caller holds s.mu.
+func (s *eventSharing) keepOriginals(d codec.Detached) {
 	if len(d.Originals) > 0 {
 		s.bytes += d.Bytes
 		if s.bytes > maxOriginals {
@@ -375,9 +376,9 @@ func (s *sightings) swap(end uintptr, id string) (other string) {
 	return other
 }
 
-// sighted takes the memory marks whose memory an event has replaced in value, the *S of a machine,
-// and returns those that need a probe because of their addresses.
-func (s *eventSharing) sighted(k *kind, id string, value any, marks codec.MarkSet) (due codec.MarkSet) {
+// sightedMarks takes the memory marks whose memory an event has replaced in value, the *S of a
+// machine, and returns those that need a probe because of their addresses.
+func (s *eventSharing) sightedMarks(k *kind, id string, value any, marks codec.MarkSet) (due codec.MarkSet) {
 	s.surface.Ends(value, marks, func(mark codec.MarkSet, end uintptr) {
 		other := s.seen.swap(end, id)
 		if other == "" {
@@ -416,7 +417,7 @@ func (s *eventSharing) probeOther(k *kind, id string, end uintptr) bool {
 		d := s.surface.DetachParts(value, marks, nil)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.keep(d)
+		s.keepOriginals(d)
 	}
 	return marks != 0
 }

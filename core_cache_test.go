@@ -44,7 +44,7 @@ func TestLevel_LeastRecentlyUsed(t *testing.T) {
 				first := slices.MinFunc(l.all, func(a, b *machine) int { return int(a.slot.used.Load() - b.slot.used.Load()) })
 				m := l.oldest()
 				require.Equal(t, first.slot.used.Load(), m.slot.used.Load(), "seed %d", seed)
-				require.LessOrEqual(t, l.since(), m.slot.used.Load())
+				require.LessOrEqual(t, l.earliestUse(), m.slot.used.Load())
 				if op == 9 {
 					l.remove(m)
 				}

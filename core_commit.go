@@ -148,8 +148,8 @@ func (c *committer) commitGroup(group []*step, release func()) {
 	}
 }
 
-// skippedInDoubt reports whether a skipped step is in doubt. It is if the committer had stopped, for
-// any reason but ErrLost; see rule 5 of committer.
+// skippedInDoubt reports whether a skipped step is in doubt. It is if the committer had stopped,
+// for any reason but ErrLost; see rule 5 of committer.
 func (s *step) skippedInDoubt() bool {
 	committerStopped := s.skipped != errEarlierFailed && s.skipped != errNotSent
 	return committerStopped && !errors.Is(s.skipped, engine.ErrLost)
@@ -403,7 +403,7 @@ func (db *DB) flushMachines(ctx context.Context, machines []*machine) error {
 		unsaved := m.unsaved != nil
 		var flushed bool // There is nothing to wait for or to report.
 		if ack.resolved() {
-			flushed = ack.err == nil || db.reported(m, ack)
+			flushed = ack.err == nil || db.failureReported(m, ack)
 		}
 		m.release()
 		switch {
@@ -416,11 +416,11 @@ func (db *DB) flushMachines(ctx context.Context, machines []*machine) error {
 	})
 }
 
-// reported reports whether a flush can ignore the failure of latest, the last write to a locked
-// machine, because the application knows of it. Flush always returns the failure of a write that
-// did not wait for the disk, since its caller may rely on that. Shutdown returns it only if it is
-// news. Under package keep it always is, because keep itself reads the Acks of background saves.
-func (db *DB) reported(m *machine, latest *Ack) bool {
+// failureReported reports whether a flush can ignore the failure of latest, the last write to a
+// locked machine, because the application knows of it. Flush always returns the failure of a write
+// that did not wait for the disk, since its caller may rely on that. Shutdown returns it only if it
+// is news. Under package keep it always is, because keep itself reads the Acks of background saves.
+func (db *DB) failureReported(m *machine, latest *Ack) bool {
 	if m.doubt.Load() || db.committer.stopped.Load() != nil {
 		return false
 	}

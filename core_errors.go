@@ -17,9 +17,9 @@ import (
 // refusal returns the error for a write that a rule of the game has refused. why is the rule's own
 // error, and err is the library's description, which wraps why. The result is normally a
 // *RefusedError. It is err itself if why already contains a *RefusedError, or if the rule failed
-// instead of refusing (see hasFailed).
+// instead of refusing (see isRuleFailure).
 func refusal(kind, id, event string, why, err error) error {
-	if _, done := errors.AsType[*RefusedError](why); done || hasFailed(why) {
+	if _, done := errors.AsType[*RefusedError](why); done || isRuleFailure(why) {
 		return err
 	}
 	if _, hidden := errors.AsType[errs.Concealed](why); hidden {
@@ -45,16 +45,16 @@ func refusalOfCallback(ctx context.Context, kind, id string, err, failed error) 
 	return refusal(kind, id, "", err, err)
 }
 
-// hasFailed reports whether the error of a rule comes from a panic, this library or a context.
-func hasFailed(why error) bool {
+// isRuleFailure reports whether the error of a rule comes from a panic, this library or a context.
+func isRuleFailure(why error) bool {
 	_, own := errors.AsType[prefixed](why)
 	_, panicked := errors.AsType[*PanicError](why)
 	return own || panicked || slices.ContainsFunc(failures, func(err error) bool { return errors.Is(why, err) })
 }
 
 // failures lists the errors that never count as refusals. Most library errors are wrapped in the
-// type [prefixed], by which hasFailed recognizes them. This list covers the errors that reach the
-// application without that wrapper, or that the application wraps itself.
+// type [prefixed], by which isRuleFailure recognizes them. This list covers the errors that reach
+// the application without that wrapper, or that the application wraps itself.
 var failures = []error{
 	context.Canceled, context.DeadlineExceeded,
 	ErrLocked, ErrForeign, ErrNewer, ErrNoMigration, ErrCorrupt, ErrKey, ErrReadOnly,

@@ -36,7 +36,7 @@ type eventType struct {
 	// The checks of the application's code.
 	writes   sampling.Counter
 	rejected sampling.Counter // counts rejected writes in which this type's Check ran last
-	again    repeats
+	again    secondRuns
 	audit    eventAudit
 	sharing  eventSharing
 }

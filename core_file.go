@@ -134,17 +134,17 @@ func copyFile(ctx context.Context, w io.Writer, path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(w, endingReader{ctx, f})
+	_, err = io.Copy(w, cancelableReader{ctx, f})
 	return errors.Join(err, f.Close())
 }
 
-// endingReader is a reader that fails once its ctx is done.
-type endingReader struct {
+// cancelableReader is a reader that fails once its ctx is done.
+type cancelableReader struct {
 	ctx context.Context
 	io.Reader
 }
 
-func (r endingReader) Read(b []byte) (int, error) {
+func (r cancelableReader) Read(b []byte) (int, error) {
 	if err := r.ctx.Err(); err != nil {
 		return 0, context.Cause(r.ctx)
 	}

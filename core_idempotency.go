@@ -23,7 +23,7 @@ type knownKey struct {
 	acks   uint32 // in the last key: about how many Acks all keys hold
 	shared bool   // the write is durable, and resultWith(ack) is its result
 
-	unsorted bool // this key or an earlier one may have an Actor but no Player; see claimKeys
+	unclaimed bool // this key or an earlier one may have an Actor but no Player; see claimKeys
 }
 
 // draftKey is what a draft knows about the write's idempotency key.
@@ -55,14 +55,14 @@ func (m *machine) findKey(name, actor string, sum uint64) (ack *Ack, found bool,
 	k := m.rememberedKey(name, sum)
 	switch {
 	case k == nil:
-		if n := len(m.keys); n > 0 && m.keys[n-1].unsorted {
+		if n := len(m.keys); n > 0 && m.keys[n-1].unclaimed {
 			claimKeys(m.keys, actor)
 		}
 		return nil, false, nil
 	case k.ofOtherActor(actor):
 		return nil, true, fmt.Errorf("%w: %.60q was already used by a different actor, for record %d of %s %q: all players of a game share its keys, so include the player in the key", ErrKeyReused, k.Name, k.Seq, m.kind.name, m.id)
 	case k.Sum != sum:
-		return nil, true, m.keyReused(k)
+		return nil, true, m.keyReusedError(k)
 	case k.shared && k.ack.op != opAcross:
 		h := k.resultWith(k.ack)
 		h.Repeated = true
@@ -149,15 +149,15 @@ func (m *machine) rememberedKey(name string, sum uint64) *knownKey {
 		if len(k.Name) != len(name) || k.Name[end] != name[end] {
 			continue
 		}
-		if k.Name == name && k.counts(sum, m.h.Life) {
+		if k.Name == name && k.appliesTo(sum, m.h.Life) {
 			return k
 		}
 	}
 	return nil
 }
 
-// keyReused returns the error for a write that has the key k, but different content.
-func (m *machine) keyReused(k *knownKey) error {
+// keyReusedError returns the error for a write that has the key k, but different content.
+func (m *machine) keyReusedError(k *knownKey) error {
 	return fmt.Errorf("%w: %.60q was already used for a different write, record %d of %s %q", ErrKeyReused, k.Name, k.Seq, m.kind.name, m.id)
 }
 
@@ -180,10 +180,10 @@ func (k *draftKey) stamp(env *record.Envelope) {
 	}
 }
 
-// counts reports whether the remembered key k still applies to a new write with the content hash
+// appliesTo reports whether the remembered key k still applies to a new write with the content hash
 // sum. life is the number of times that the machine has been deleted. A deletion makes all earlier
 // keys obsolete, except that a repeated Delete still matches the key of an earlier Delete.
-func (k *knownKey) counts(sum, life uint64) bool {
+func (k *knownKey) appliesTo(sum, life uint64) bool {
 	repeatsDelete := sum == deletionSum && k.Sum == deletionSum
 	return k.Life == life || repeatsDelete
 }
@@ -203,9 +203,9 @@ func keySum(name string, payload []byte) (uint64, error) {
 }
 
 // newKey returns the draft's idempotency key as the machine will remember it. The key's Life is the
-// number of times that the machine has been deleted; see knownKey.counts. For a Delete, that is the
-// number before the write. For any other write it is the number after the write, which differs if
-// an Update also deletes the machine.
+// number of times that the machine has been deleted; see knownKey.appliesTo. For a Delete, that is
+// the number before the write. For any other write it is the number after the write, which differs
+// if an Update also deletes the machine.
 func (d *draft) newKey(ack *Ack) knownKey {
 	if d.key.final != nil {
 		return knownKey{Key: *d.key.final, ack: ack}
@@ -239,7 +239,7 @@ const (
 func appendKey(keys []knownKey, k knownKey) []knownKey {
 	if n := len(keys); n > 0 {
 		last := &keys[n-1]
-		k.unsorted = last.unsorted
+		k.unclaimed = last.unclaimed
 		sameKey := last.Sum == k.Sum && k.Name != "" && last.Name == k.Name
 		if sameKey {
 			if last.Seq+1 == k.Seq && last.Actor != 0 { // the first actor that the write's records name
@@ -250,7 +250,7 @@ func appendKey(keys []knownKey, k knownKey) []knownKey {
 		}
 	}
 	if k.lacksPlayer() {
-		k.unsorted = true
+		k.unclaimed = true
 	}
 	if n := len(keys); n == cap(keys) { // append would double the array, and most games have few keys.
 		keys = append(slices.Grow([]knownKey(nil), n+n/4+4), keys...)
@@ -285,7 +285,7 @@ func trimKeys(keys []knownKey) []knownKey {
 		if playerKnown && k.Player == latest.Player {
 			continue
 		}
-		obsolete := k.Life < latest.Life && k.Sum != deletionSum // See knownKey.counts.
+		obsolete := k.Life < latest.Life && k.Sum != deletionSum // See knownKey.appliesTo.
 		if obsolete {
 			continue
 		}

@@ -51,7 +51,7 @@ func (d *draft) beginRecord(ctx context.Context, t *eventType, payload []byte) (
 	case c.rolledBack(k) && name == c.name() && c.narrowsTo(sum, k, stored):
 		return d.begin(k.Sum)
 	case c.rolledBack(k) || name == "":
-		return true, fmt.Errorf("%w%s", d.m.keyReused(k), caveat)
+		return true, fmt.Errorf("%w%s", d.m.keyReusedError(k), caveat)
 	}
 	if up, ok := c.upcast(k, name, stored); ok && c.equals(up) {
 		return d.begin(k.Sum)
@@ -123,7 +123,7 @@ func (c *keyedContent) isEarlier(form kindnote.Shape) bool {
 func (c *keyedContent) repeatsHash(k *knownKey) bool {
 	forms := c.forms(k.Version)
 	for _, form := range forms {
-		old := c.matching(k, form, c.payload)
+		old := c.narrowMatching(k, form, c.payload)
 		if old == nil {
 			continue
 		}
@@ -131,7 +131,7 @@ func (c *keyedContent) repeatsHash(k *knownKey) bool {
 		// unknown which form k has, so the content must match in both.
 		first := c.reencode(old)
 		for _, other := range forms {
-			if c.matching(k, other, first) != nil && c.matching(k, other, c.payload) == nil {
+			if c.narrowMatching(k, other, first) != nil && c.narrowMatching(k, other, c.payload) == nil {
 				return false
 			}
 		}
@@ -146,9 +146,9 @@ func (c *keyedContent) repeatsHash(k *knownKey) bool {
 	return false
 }
 
-// matching converts b, an encoded value of the content's type, to the given form. It returns nil
-// unless the result has the hash of k.
-func (c *keyedContent) matching(k *knownKey, form kindnote.Shape, b []byte) []byte {
+// narrowMatching converts b, an encoded value of the content's type, to the given form. It returns
+// nil unless the result has the hash of k.
+func (c *keyedContent) narrowMatching(k *knownKey, form kindnote.Shape, b []byte) []byte {
 	b, err := codec.Narrow(b, c.form().Text, form.Text)
 	if err != nil {
 		return nil
