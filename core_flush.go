@@ -1,0 +1,180 @@
+package savepoint
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// flush waits until the earlier writes to all machines are durable.
+func (db *DB) flush(ctx context.Context) error { return db.flushMachines(ctx, db.cache.machines()) }
+
+// flushMachines waits until the earlier writes to some machines are durable.
+func (db *DB) flushMachines(ctx context.Context, machines []*machine) error {
+	return db.writeAll(ctx, machines, false, func(m *machine) (*Ack, error) {
+		if err := m.acquire(ctx, callback.Library); err != nil {
+			return nil, err
+		}
+		ack := m.awaited()
+		unsaved := m.unsaved != nil
+		var flushed bool // There is nothing to wait for or to report.
+		if ack.resolved() {
+			flushed = ack.err == nil || db.failureReported(m, ack)
+		}
+		m.release()
+		switch {
+		case unsaved:
+			return db.goSave(ctx, m.kind, m.id), nil
+		case flushed:
+			return nil, nil
+		}
+		return ack, nil
+	})
+}
+
+// failureReported reports whether a flush can ignore the failure of latest, the last write to a
+// locked machine, because the application knows of it. Flush always returns the failure of a write
+// that did not wait for the disk, since its caller may rely on that. Shutdown returns it only if it
+// is news. Under package keep it always is, because keep itself reads the Acks of background saves.
+func (db *DB) failureReported(m *machine, latest *Ack) bool {
+	if m.doubt.Load() || db.committer.stopped.Load() != nil {
+		return false
+	}
+	callerKnows := latest.told.Load() || latest.op == opFlush
+	if !callerKnows {
+		return false
+	}
+	dropped := m.dropped.Load() // the latest failed write that did not wait for the disk
+	if dropped == nil {
+		return true
+	}
+	isNews := !dropped.told.Load() || m.kind.patched != nil
+	shuttingDown := db.closed.Load()
+	return shuttingDown && !isNews
+}
+
+// writeAll calls write for each machine, concurrently, and waits for the Acks that it returns. It
+// continues after an error and returns the first one, but stops when ctx is done. A callback that
+// calls runtime.Goexit fails only its own write. If optional is set, a conflict with another
+// process is not an error.
+func (db *DB) writeAll(ctx context.Context, machines []*machine, optional bool, write func(*machine) (*Ack, error)) error {
+	type queued struct {
+		machine *machine
+		ack     *Ack
+	}
+	var writes []queued
+	var first error
+	ended := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(machines), func(i int) (*Ack, error) {
+		return write(machines[i])
+	}, func(i int, ack *Ack, err error) error {
+		if err != nil && first == nil {
+			first = err
+		}
+		if ack != nil {
+			writes = append(writes, queued{machines[i], ack})
+		}
+		return context.Cause(ctx)
+	})
+	if ended != nil {
+		return ended
+	}
+	for _, w := range writes {
+		_, err := w.ack.wait(ctx)
+		if optional && w.ack.resolved() && w.ack.retry() {
+			continue
+		}
+		if errors.Is(err, ErrStopped) { // No later save can store them either.
+			db.abandon(ctx, w.machine.kind, w.machine.id, err)
+		}
+		if err != nil && first == nil {
+			first = err
+		}
+	}
+	return first
+}
+
+// Under SnapshotOnly, Go applies a write immediately but stores nothing. The write is "unsaved"
+// until a stored state makes it durable, along with all other unsaved writes.
+
+// saveLater starts a timer that stores the unsaved writes of a locked machine at the end of the
+// snapshot interval. A failed save is retried after another interval.
+func (db *DB) saveLater(m *machine) {
+	every := m.kind.policy.Every
+	if m.unsaved.saver != nil || every <= 0 {
+		return
+	}
+	m.unsaved.saver = time.AfterFunc(every, func() {
+		ctx := db.background
+		err := parallel.Contain(func() error { return db.save(ctx, m.kind, m.id, nil) })
+		if err == nil || db.closed.Load() { // Close stores the writes itself, and reports a failure.
+			return
+		}
+		db.log.Warn("an interval snapshot failed: the machine's latest writes are only in memory, and are lost if the process ends before a retry succeeds", "kind", m.kind.name, "id", m.id, "error", err)
+		if err := m.acquire(ctx, callback.Library); err != nil {
+			return
+		}
+		if m.unsaved != nil {
+			m.unsaved.saver = nil
+			db.saveLater(m)
+		}
+		m.release()
+	})
+}
+
+// save stores the unsaved writes of a machine and waits until they are durable. If last is not nil,
+// it is the Ack of one of those writes, and save also returns that write's error.
+func (db *DB) save(ctx context.Context, k *kind, id string, last *Ack) error {
+	_, err := db.goSave(ctx, k, id).Wait(ctx)
+	if errors.Is(err, ErrStopped) { // No later save can store them either.
+		db.abandon(ctx, k, id, err)
+	}
+	if err == nil && last != nil {
+		_, err = last.Wait(ctx)
+	}
+	return err
+}
+
+// goSave queues a step that stores the unsaved writes of a machine.
+func (db *DB) goSave(ctx context.Context, k *kind, id string) *Ack {
+	return db.write(ctx, request{k.at(id), opFlush, defaultWriteOptions}, func(d *draft) error {
+		if d.m.unsaved == nil {
+			return nil
+		}
+		return d.snapshot(record.SnapshotInterval, nil)
+	})
+}
+
+// abandon fails the unsaved writes of a machine with the error why. If there were any, the machine
+// is reloaded on its next use.
+func (db *DB) abandon(ctx context.Context, k *kind, id string, why error) {
+	m := k.machines.find(id)
+	if m == nil {
+		return
+	}
+	if err := m.acquire(ctx, callback.Library); err != nil {
+		return
+	}
+	hadUnsaved := db.failUnsaved(m, why)
+	if hadUnsaved {
+		m.failed.Store(true)
+	}
+	m.release()
+}
+
+// failUnsaved resolves the acks of a locked machine's unsaved writes with why,
+// and reports whether there were any.
+func (db *DB) failUnsaved(m *machine, why error) bool {
+	acks := m.takeUnsaved()
+	for _, a := range acks {
+		now := time.Now()
+		db.metrics.wrote(a, why, now)
+		db.hooks.resolved(a, why, now)
+		a.resolve(why)
+	}
+	return len(acks) > 0
+}
