@@ -36,10 +36,15 @@ func (c closing) MayStore(h *heads.Stored) bool {
 	return c.mayStore(&h.Raw, &h.Head)
 }
 
+// mayStore reports whether a machine's head allows a snapshot at Close. A finished machine gets one
+// only if its state can be confirmed.
 func (c closing) mayStore(stored *engine.Head, h *record.Head) bool {
 	k := c.kind
+	if !tails.Has(h, stored.Seq) || !k.canSnapshot(h) || k.dropsFieldsOf(h) {
+		return false
+	}
 	confirmable := h.StateSeq == stored.Seq || c.ownMove(stored)
-	return tails.Has(h, stored.Seq) && k.canSnapshot(h) && !k.dropsFieldsOf(h) && (confirmable || !k.ended(h))
+	return confirmable || !k.ended(h)
 }
 
 // ownMove reports whether this process has played or imported a machine's latest record.
@@ -51,7 +56,8 @@ func (c closing) Judge(ctx context.Context, ids []string) (verdicts []tails.Verd
 	verdicts = make([]tails.Verdict, len(ids))
 	for i := 0; i < len(ids) && ctx.Err() == nil; i++ {
 		v, err := c.judgeTail(ctx, ids[i])
-		verdicts[i], first = v, cmp.Or(first, err)
+		verdicts[i] = v
+		first = cmp.Or(first, err)
 	}
 	return verdicts, cmp.Or(first, context.Cause(ctx))
 }
@@ -89,7 +95,8 @@ func (c closing) judgeReplay(ctx context.Context, id string, seq uint64) (tails.
 	if err != nil || r.seq != seq || k.undecodable(k.value(r.st)) != nil {
 		return tails.Exempt, err // A later move has made the machine this run's own.
 	}
-	h, match := &r.latest, sumUnknown
+	h := &r.latest
+	match := sumUnknown
 	if h.StateSeq == seq {
 		match = c.db.logOf(k, id).matchSum(ctx, seq, r.st, h.Version, h.State)
 	}
@@ -106,7 +113,8 @@ func (c closing) judgeReplay(ctx context.Context, id string, seq uint64) (tails.
 
 // Store leaves no machine in the cache that was not there before.
 func (c closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, error) {
-	db, k := c.db, c.kind
+	db := c.db
+	k := c.kind
 	verdicts, unjudged := c.Judge(ctx, ids)
 	var due []*machine
 	var uncached []string

@@ -26,8 +26,12 @@ func (db *DB) purgeCompletely(ctx context.Context, k *kind, id string, game repa
 	start := time.Now()
 	before := db.historyOf(ctx, k, id)
 	left, err := db.purge(ctx, k, id, game, start)
-	for n := 1; errors.Is(err, ErrConflict) && n < maxConflicts && waitAfterConflict(ctx, n); n++ {
-		left, err = db.purge(ctx, k, id, game, start) // Another process wrote to the machine concurrently.
+	// A conflict means that another process wrote to the machine concurrently.
+	for n := 1; errors.Is(err, ErrConflict) && n < maxConflicts; n++ {
+		if !waitAfterConflict(ctx, n) {
+			break
+		}
+		left, err = db.purge(ctx, k, id, game, start)
 	}
 	if err == nil && errors.Is(left, errNoArchive) {
 		db.log.Warn(left.Error(), "kind", k.name, "id", id)
@@ -139,15 +143,14 @@ func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHi
 	}
 	left := 0
 	for i := range all {
-		switch s := &all[i]; db.claim.Owns(s.Owner, h.has(s.To, s.Digest)) {
-		case true:
+		s := &all[i]
+		switch {
+		case db.claim.Owns(s.Owner, h.has(s.To, s.Digest)):
 			if err := deleteSegment(ctx, l, s); err != nil {
 				return again(err)
 			}
-		default:
-			if db.claim.MayOwn(s.Owner) {
-				left++
-			}
+		case db.claim.MayOwn(s.Owner):
+			left++
 		}
 	}
 	if left > 0 {
@@ -212,7 +215,10 @@ func (db *DB) historyOf(ctx context.Context, k *kind, id string) *outsideHistory
 	for base != nil && base.Seq > 0 && db.opt.Archive != nil {
 		s, err := u.get(ctx, base)
 		base = new(record.Snapshot)
-		if err != nil || base.Parse(s.Base, k.keyOf(id)) != nil {
+		if err == nil {
+			err = base.Parse(s.Base, k.keyOf(id))
+		}
+		if err != nil {
 			break
 		}
 		note(base.Seq, base.Digest)
@@ -297,7 +303,9 @@ func (db *DB) checkReach(ctx context.Context, k *kind, id string) (left, err err
 		return nil, err
 	}
 	defer func() {
-		if errors.Is(err, ErrNotFound) || (unreadable(err) && !(moved && errors.Is(err, ErrNewer))) {
+		needsNewerRelease := moved && errors.Is(err, ErrNewer)
+		purgeableUnread := unreadable(err) && !needsNewerRelease
+		if errors.Is(err, ErrNotFound) || purgeableUnread {
 			err = nil
 		}
 	}()
@@ -319,7 +327,9 @@ func (db *DB) checkReach(ctx context.Context, k *kind, id string) (left, err err
 		}
 		return left, nil
 	}
-	archived = archived || (moved && base.Removed == record.Unmarked)
+	if moved && base.Removed == record.Unmarked { // The base does not say where the records went.
+		archived = true
+	}
 	if !archived && versionOf(&stored, &h).rewrites > 0 {
 		archived, err = ownership.MayBeArchived(ctx, db.notes, h.Created)
 	}

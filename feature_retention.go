@@ -62,7 +62,8 @@ func (r retained) Plan(ctx context.Context, req retention.Request, rep *report.C
 	if c == nil || err != nil {
 		return nil, err
 	}
-	c.byPolicy, c.expired = true, req.Expired
+	c.byPolicy = true
+	c.expired = req.Expired
 	return &retention.Compaction{To: c.to, Bytes: c.bytes, Wait: c.wait, Push: func(ctx context.Context) (bool, error) {
 		err := c.push(ctx)
 		return c.ack != nil, err
@@ -72,7 +73,10 @@ func (r retained) Plan(ctx context.Context, req retention.Request, rep *report.C
 // MayMigrate reports false if the application's types are unknown, or lack some of the stored
 // fields, and during a rollback.
 func (r retained) MayMigrate() bool {
-	return len(r.kind.migrations.starts) > 0 && !r.kind.untyped() && !r.kind.fields.Lossy && r.kind.rollback.Load() == nil
+	k := r.kind
+	hasMigrations := len(k.migrations.starts) > 0
+	knowsAllFields := !k.untyped() && !k.fields.Lossy
+	return hasMigrations && knowsAllFields && k.rollback.Load() == nil
 }
 
 func (r retained) Migrate(ctx context.Context, id string) error {
@@ -96,8 +100,11 @@ func (db *DB) previewExpiry(ctx context.Context, purgeAfter time.Duration, rep *
 		if err != nil {
 			return err
 		}
-		switch limit := cmp.Or(purgeAfter, k.retention.PurgeAfter); {
-		case db.kinds.storeOf(k.name) == nil, k.untyped(), db.opt.ReadOnly && len(k.final) == 0 && len(final) > 0:
+		limit := cmp.Or(purgeAfter, k.retention.PurgeAfter)
+		lacksTypes := db.kinds.storeOf(k.name) == nil || k.untyped()
+		lacksFinalPhases := db.opt.ReadOnly && len(k.final) == 0 && len(final) > 0
+		switch {
+		case lacksTypes, lacksFinalPhases:
 			rep.Skipped = append(rep.Skipped, k.name)
 		case limit > 0 && k.retention.PurgeAfter >= 0:
 			limited = true
@@ -117,7 +124,8 @@ func (r retained) MayExpire() bool { return !r.kind.untyped() && r.kind.rollback
 // BeginPurge empties the archive before the file, unlike Purge, whose caller can retry. After a
 // crash or an outage, the machine thus still exists, and leads the next pass to what is left.
 func (r retained) BeginPurge(ctx context.Context, c *retention.Candidate, dryRun bool) (*retention.Purge, error) {
-	db, k := r.db, r.kind
+	db := r.db
+	k := r.kind
 	p := &expiredPurge{retained: r, machine: c, dryRun: dryRun}
 	if c.Interrupted {
 		return &retention.Purge{Finish: p.finish}, nil
@@ -146,7 +154,8 @@ func (r retained) BeginPurge(ctx context.Context, c *retention.Candidate, dryRun
 		err = errors.Join(db.forgetMirroredBefore(ctx, k.keyOf(c.ID), proof), db.forgetDamagesOf(ctx, k, c.ID))
 	}
 	if err == nil && !dryRun && len(segments) > 0 {
-		p.emptied, err = true, r.deleteListed(ctx, segments)
+		p.emptied = true
+		err = r.deleteListed(ctx, segments)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the machine has expired, but was not purged: %w", err)
@@ -177,12 +186,15 @@ func (p *expiredPurge) confirm(ctx context.Context, m *machine) (engine.Head, er
 	c := p.machine
 	head, err := db.logAt(m.key).Head(ctx)
 	keyless := c.Interrupted && errors.Is(err, keystore.ErrNoKey)
+	confirmedBefore := head.Token == p.confirmed && head.Token != [16]byte{}
 	switch {
 	case err != nil && !keyless:
 		return head, err
-	case head.Number != c.Number, head.Seq != c.Seq, !p.dryRun && (db.retainer.IsSpared(m.key) || !p.MayExpire()):
+	case head.Number != c.Number, head.Seq != c.Seq:
 		return head, errRewritten
-	case keyless, head.Token == p.confirmed && head.Token != [16]byte{}:
+	case !p.dryRun && p.isExempt(m):
+		return head, errRewritten
+	case keyless, confirmedBefore:
 		return head, nil
 	}
 	var h record.Head
@@ -212,6 +224,11 @@ func (p *expiredPurge) confirm(ctx context.Context, m *machine) (engine.Head, er
 	}
 	p.confirmed = head.Token
 	return head, nil
+}
+
+// isExempt reports whether m, or all of its kind, may not expire at the moment.
+func (p *expiredPurge) isExempt(m *machine) bool {
+	return p.db.retainer.IsSpared(m.key) || !p.MayExpire()
 }
 
 // currentPhase returns what the application's Phase function says of a replayed state. A document
@@ -389,14 +406,18 @@ func (r retained) deleteUnlisted(ctx context.Context, id string) (deleted bool, 
 }
 
 func (r retained) ArchivedActivity(ctx context.Context, c *retention.Candidate) (uint64, error) {
-	u, pos := unarchiver{db: r.db, kind: r.kind, id: c.ID, rep: &report.Compact{}}, uint64(engine.All)
+	u := unarchiver{db: r.db, kind: r.kind, id: c.ID, rep: &report.Compact{}}
+	pos := uint64(engine.All)
 	_, base, err := u.base(ctx)
 	if err == nil && u.rep.Base != c.Base { // The last activity may have been unarchived.
 		err = errRewritten
 	}
-	for err == nil && r.db.opt.Archive != nil && base != nil && base.Seq > 0 && base.Removed != record.Discarded {
-		var s *archive.Segment
-		switch s, err = u.get(ctx, base); {
+	if err != nil || r.db.opt.Archive == nil || base == nil {
+		return pos, err
+	}
+	for base.Seq > 0 && base.Removed != record.Discarded {
+		s, err := u.get(ctx, base)
+		switch {
 		case errors.Is(err, archive.ErrNotFound), errors.Is(err, engine.ErrCorrupt):
 			return pos, nil
 		case err != nil:
@@ -412,17 +433,19 @@ func (r retained) ArchivedActivity(ctx context.Context, c *retention.Candidate) 
 				return pos, nil
 			}
 		}
-		if end := base.Seq; base.Parse(s.Base, r.kind.keyOf(c.ID)) != nil || base.Seq >= end {
+		end := base.Seq
+		if err := base.Parse(s.Base, r.kind.keyOf(c.ID)); err != nil || base.Seq >= end {
 			break
 		}
 	}
-	return pos, err
+	return pos, nil
 }
 
 // ExpireSegments first marks the snapshot at which the remaining history starts, so that nothing
 // takes the expired segments for lost. After a crash, the next pass still finds them in the list.
 func (r retained) ExpireSegments(ctx context.Context, id string, old retention.Cutoff, dryRun bool) (retention.Segments, error) {
-	res, log := retention.Segments{Next: engine.All}, r.db.logOf(r.kind, id)
+	res := retention.Segments{Next: engine.All}
+	log := r.db.logOf(r.kind, id)
 	if _, lists := r.db.opt.Archive.(archive.Lister); !lists {
 		return res, nil
 	}
@@ -439,21 +462,27 @@ func (r retained) ExpireSegments(ctx context.Context, id string, old retention.C
 	all = slices.DeleteFunc(all, func(s listedSegment) bool { return s.To > h.Base })
 
 	var expired, starts []listedSegment
-	cut, overlap := uint64(0), false // Segments overlap if their records were unarchived in between.
+	var cut uint64   // the last record of the expired segments
+	overlap := false // Segments overlap if their records were unarchived in between.
 	res.Floor = h.Base
 	for _, listed := range all {
 		s, err := r.readListed(ctx, &listed.Segment)
 		if err != nil {
 			return res, log.explain(ctx, seen, err)
 		}
-		overlap = overlap || (cut > 0 && s.After != cut)
+		if cut > 0 && s.After != cut {
+			overlap = true
+		}
 		pos, time := lastRecordIn(s)
-		if res.Next == engine.All && old.Covers(pos, min(time, h.Updated)) {
-			expired, cut = append(expired, listed), s.To
+		earlierExpired := res.Next == engine.All
+		if earlierExpired && old.Covers(pos, min(time, h.Updated)) {
+			expired = append(expired, listed)
+			cut = s.To
 			continue
 		}
-		res.Next, res.Floor = min(res.Next, pos), min(res.Floor, s.After)
-		if s.After > 0 && s.After <= cut {
+		res.Next = min(res.Next, pos)
+		res.Floor = min(res.Floor, s.After)
+		if s.After > 0 && s.After <= cut { // The remaining history starts with it.
 			starts = append(starts, listed)
 		}
 		if !overlap {
@@ -464,20 +493,23 @@ func (r retained) ExpireSegments(ctx context.Context, id string, old retention.C
 		return res, err
 	}
 	if !dryRun {
-		for i := 0; err == nil && i < len(starts); i++ {
-			err = log.explain(ctx, seen, r.markFirstSegment(ctx, seen, &starts[i].Segment))
+		for i := range starts {
+			err := r.markFirstSegment(ctx, seen, &starts[i].Segment)
+			if err := log.explain(ctx, seen, err); err != nil {
+				return res, err
+			}
 		}
-		if err == nil && len(expired) == len(all) && cut == h.Base {
-			err = r.markDiscarded(ctx, id, head.Number, cut)
+		if len(expired) == len(all) && cut == h.Base { // The remaining history starts in the file.
+			if err := r.markDiscarded(ctx, id, head.Number, cut); err != nil {
+				return res, err
+			}
 		}
-		if err == nil {
-			err = r.deleteListed(ctx, expired)
+		if err := r.deleteListed(ctx, expired); err != nil {
+			return res, err
 		}
 	}
-	if err == nil {
-		res.Deleted = len(expired)
-	}
-	return res, err
+	res.Deleted = len(expired)
+	return res, nil
 }
 
 // lastRecordIn returns the position and the time of a segment's last record, or the highest values
@@ -570,12 +602,14 @@ func (db *DB) warnOfExpiry(k *kind) {
 // warnOfArchive logs a warning if the settings suggest that the application expects an archive
 // where there is none, or expects deletion where there is one.
 func (db *DB) warnOfArchive(k *kind) {
-	o, r := &db.opt, &k.retention
+	o := &db.opt
+	r := &k.retention
+	onlyMaxAge := r.MaxAge > 0 && r.ArchiveAfter <= 0 && r.PurgeAfter <= 0
 	switch {
 	case !k.strategy.keepsEvents():
 	case o.Engine != nil && !o.archives() && o.Retention.ArchiveAfter > 0:
 		db.log.Warn("Retention.ArchiveAfter is set, but a database without a file has no default archive, so retention and Compact delete the records that they remove: set Options.Archive, or remove ArchiveAfter", "kind", k.name)
-	case db.backup.HoldsArchive() && r.MaxAge > 0 && r.ArchiveAfter <= 0 && r.PurgeAfter <= 0:
+	case db.backup.HoldsArchive() && onlyMaxAge:
 		db.log.Warn("Retention.MaxAge does not delete old records, but moves them to the archive at Backup.URL: set Retention.PurgeAfter (PURGE_AFTER_DAYS) to delete them and finished games, or Retention.ArchiveAfter to keep them", "kind", k.name)
 	}
 }

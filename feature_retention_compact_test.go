@@ -29,7 +29,9 @@ func TestCompact_OlderRecordsInSegments(t *testing.T) {
 		play := func(k Kind[purse], moves int) (*DB, *Store[purse]) {
 			db, err := Open("", &Options{Engine: eng})
 			require.NoError(t, err)
-			k.Name, k.Events, k.Strategy = "purse", Events[purse]{"earn": earn{}}, EventSourced
+			k.Name = "purse"
+			k.Events = Events[purse]{"earn": earn{}}
+			k.Strategy = EventSourced
 			s, err := Register(db, k)
 			require.NoError(t, err)
 			for range moves {

@@ -102,7 +102,8 @@ func (t timed) InPlay(ctx context.Context, fn func(ids []string) error) error {
 }
 
 func (t timed) Look(ctx context.Context, id string) (none timers.Timer, err error) {
-	db, k := t.db, t.kind
+	db := t.db
+	k := t.kind
 	db.preload(ctx, k, id)
 	if !db.opt.Shared && k.machines.find(id) != nil { // Its latest writes may not be durable yet.
 		return none, errInMemory
@@ -150,7 +151,10 @@ func (k *kind) hasTimer(h *Head) bool { return h.Seq > 0 && !h.Deleted && !k.fin
 // extended it since. It does not apply to a deadline that a later move has set.
 func (db *DB) postponed(k *kind, st *any, h Head, t record.Timing, due time.Time) time.Time {
 	at := timers.Micros(due)
-	if due.IsZero() || t.Postponed == 0 || (at > t.Resumed && !db.extended(k, st, h, at, t.Resumed)) {
+	if due.IsZero() || t.Postponed == 0 {
+		return due
+	}
+	if at > t.Resumed && !db.extended(k, st, h, at, t.Resumed) { // A later move has set it.
 		return due
 	}
 	return stored(at + t.Postponed)
@@ -166,9 +170,11 @@ func (db *DB) extended(k *kind, st *any, h Head, at, resumed int64) bool {
 	if at > resumed+db.uptime.Credit(resumed, never) {
 		return false
 	}
-	written, due := micros(h.Updated), time.Time{}
+	written := micros(h.Updated)
+	var due time.Time
 	asked := timers.AsOf(written, func() { due, _, _ = db.callTimer(k, st, h) })
-	return (asked || k.patched != nil) && timers.Micros(due) <= resumed+db.uptime.Credit(resumed, written)
+	mayUseDowntime := asked || k.patched != nil
+	return mayUseDowntime && timers.Micros(due) <= resumed+db.uptime.Credit(resumed, written)
 }
 
 func (db *DB) timerOfRebuilt(k *kind, id string, s *rebuiltState) (time.Time, error) {
@@ -332,7 +338,8 @@ func (f *firing) write(ctx context.Context) error {
 // machine's lock.
 func (f *firing) callExpire(ctx context.Context) (err error) {
 	defer guard("the RunTimers callback", &err)
-	deadline, called := f.overdue, f.db.opt.Now()
+	deadline := f.overdue
+	called := f.db.opt.Now()
 	allowed := f.queue.Allowed(f.ID, maxExpires)
 	if allowed == 0 {
 		return fmt.Errorf("each of the last %d calls of the RunTimers callback left a deadline that had already passed: set a later deadline, or none", maxExpires)
@@ -344,8 +351,10 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 		return err
 	}
 	f.events = 1
-	switch next := f.overdue; {
-	case next.IsZero(), next.After(deadline) && next.Before(called): // No deadline is overdue, or the game is working through missed ones.
+	next := f.overdue
+	catchingUp := next.After(deadline) && next.Before(called) // The game is working through missed deadlines.
+	switch {
+	case next.IsZero(), catchingUp:
 		allowed = 0
 	case next.Equal(deadline) && !f.replaced.Load():
 		return fmt.Errorf("the deadline %s is still stored after the RunTimers callback returned: before the callback returns, it must save the game with a later deadline, or none", deadline)
@@ -361,15 +370,18 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 // Kind.Timer on the new state, and keeps adding events until the timer's time is later than the
 // time of the first event. For package keep it adds no event, and sets f.overdue instead.
 func (f *firing) append(ctx context.Context, d *draft) error {
-	f.events, f.overdue = 0, time.Time{}
+	f.events = 0
+	f.overdue = time.Time{}
 	d.noteLent()
 	allowed := f.queue.Allowed(f.ID, timerBatch)
-	for latestDue := int64(math.MinInt64); ; f.events, allowed = f.events+1, allowed-1 {
+	latestDue := int64(math.MinInt64)
+	for {
 		at, ev, err := d.timerOf()
 		if err != nil {
 			return err
 		}
-		due, first := timers.Micros(at), f.events == 0
+		due := timers.Micros(at)
+		first := f.events == 0
 		switch {
 		case at.IsZero():
 			f.queue.Allow(f.ID, -1)
@@ -385,7 +397,8 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 				f.queue.Update(f.Check, t)
 			}
 		case due > latestDue:
-			if due <= d.now-immediately || due >= d.now+immediately {
+			dueImmediately := due > d.now-immediately && due < d.now+immediately
+			if !dueImmediately { // The series has ended.
 				allowed = -1
 			}
 			f.queue.Allow(f.ID, allowed)
@@ -418,6 +431,8 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 		if err := d.appendTimed(ev); err != nil {
 			return err
 		}
+		f.events++
+		allowed--
 	}
 }
 
@@ -459,7 +474,8 @@ func (d *draft) probe(ctx context.Context) error {
 // than maxImmediate. An event that fails also ends the count; its error is reported later, when the
 // event is really appended.
 func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err error) {
-	k, h := d.m.kind, d.head()
+	k := d.m.kind
+	h := d.head()
 	enc, err := k.encode(d.value())
 	if err != nil {
 		return 0, err
@@ -475,7 +491,11 @@ func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err e
 		}
 		k.setHead(st, &h)
 		at, ev, err := k.timer(st)
-		if err != nil || at.IsZero() || ev == nil || !k.hasTimer(&h) || timers.Micros(d.db.postponed(k, &st, h, d.h.Timing, at)) > horizon {
+		hasEvent := err == nil && !at.IsZero() && ev != nil
+		if !hasEvent || !k.hasTimer(&h) {
+			return max(1, events), nil
+		}
+		if due := d.db.postponed(k, &st, h, d.h.Timing, at); timers.Micros(due) > horizon {
 			return max(1, events), nil
 		}
 		t, err := k.typeOf(ev)
@@ -483,7 +503,8 @@ func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err e
 			meta.Actor, err = k.actor(k.value(st))
 		}
 		if err == nil {
-			h.Seq, h.Updated = h.Seq+1, meta.Time
+			h.Seq++
+			h.Updated = meta.Time
 			meta.Seq = h.Seq
 			meta.Name = t.name
 			meta.From = h.Phase
@@ -531,7 +552,8 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 			return r, err
 		}
 		if then := d.dueAsOf(resumed, ended); since < ended && ended < then {
-			since, due = ended, then
+			since = ended
+			due = then
 		}
 		r.paused = microsBetween(since, d.now)
 		if r.paused > 0 {
@@ -558,14 +580,18 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 //
 // The result is 0 if no amount would help, as for a deadline on a fixed date.
 func (d *draft) lostExtension(s *rebuiltState, r resumption, since, due int64) time.Duration {
-	k, limit := d.m.kind, d.db.uptime.Credit(0, never)
+	k := d.m.kind
+	limit := d.db.uptime.Credit(0, never)
 	if limit == 0 || due == never || s.head.Timing.Postponed != 0 {
 		return 0
 	}
 	want := d.now + due - since
 	for extra := int64(0); ; {
 		st, err := k.decode(r.enc)
-		if err != nil || k.resume(k.value(st), r.paused+microsBetween(0, extra)) != nil {
+		if err == nil {
+			err = k.resume(k.value(st), r.paused+microsBetween(0, extra))
+		}
+		if err != nil {
 			return 0 // The caller reports it.
 		}
 		got := d.dueFromNow(&rebuiltState{seq: s.seq, head: s.head, st: st})
@@ -575,7 +601,9 @@ func (d *draft) lostExtension(s *rebuiltState, r resumption, since, due int64) t
 		case extra == limit:
 			return 0
 		}
-		extra = min(limit, extra+max(extra, want-got)) // Moving within an outage gains nothing.
+		// Moving within an outage gains nothing, so each round at least doubles the amount.
+		increase := max(extra, want-got)
+		extra = min(limit, extra+increase)
 	}
 }
 
@@ -583,10 +611,15 @@ func (d *draft) lostExtension(s *rebuiltState, r resumption, since, due int64) t
 // the next record that counts as activity (see Head.Updated), or the draft's time if there is no
 // such record. If the log cannot tell, endOf returns the time at which s became current.
 func (d *draft) endOf(ctx context.Context, id string, s *rebuiltState) (int64, error) {
-	if s.stored.Number == 0 || (s.seq >= s.stored.Seq && (id != d.m.id || s.seq >= d.m.seq)) {
+	neverStored := s.stored.Number == 0
+	laterInLog := s.seq < s.stored.Seq
+	laterInMemory := id == d.m.id && s.seq < d.m.seq
+	superseded := laterInLog || laterInMemory
+	if neverStored || !superseded {
 		return d.now, nil
 	}
-	ended, next := s.head.Active(), s.seq+1
+	ended := s.head.Active()
+	next := s.seq + 1
 	if !d.m.kind.strategy.keepsEvents() || s.seq < s.latest.Base {
 		return ended, nil
 	}
@@ -633,7 +666,8 @@ func (d *draft) dueAsOf(s *rebuiltState, t int64) int64 {
 // dueFromNow is like dueOf, for a state that becomes current now.
 func (d *draft) dueFromNow(s *rebuiltState) int64 {
 	current := &rebuiltState{seq: s.seq, head: s.head, st: s.st}
-	current.head.Updated, current.head.Timing = d.now, record.Timing{}
+	current.head.Updated = d.now
+	current.head.Timing = record.Timing{}
 	return d.dueOf(current)
 }
 
@@ -654,7 +688,9 @@ func (d *draft) postponement(s *rebuiltState, since, due int64) int64 {
 // record must count as activity (see Head.Updated), so that the timer's clock restarts with it. A
 // maintenance record counts only if its postponement is nonzero, so the result is at least 1.
 func (d *draft) restartClock(s *rebuiltState) int64 {
-	return max(1, d.postponement(s, s.head.Active(), d.dueAsOf(s, s.head.Active())))
+	since := s.head.Active()
+	due := d.dueAsOf(s, since)
+	return max(1, d.postponement(s, since, due))
 }
 
 // addResumed adds a record that replaces the machine's state with the state in r.
@@ -666,7 +702,8 @@ func (d *draft) addResumed(env *record.Envelope, r resumption) error {
 	if err != nil {
 		return err
 	}
-	env.Payload, env.Postponed = r.enc, r.postponed
+	env.Payload = r.enc
+	env.Postponed = r.postponed
 	return d.addState(env, st, r.enc, false)
 }
 

@@ -88,7 +88,8 @@ func (c *Clock) Load(ctx context.Context, env clockEnv) error {
 		c.catchUp(n)
 		c.thin(limits)
 	case !c.loaded:
-		c.before, c.marks = max(0, n.Open), n.Marks
+		c.before = max(0, n.Open)
+		c.marks = n.Marks
 	}
 	c.loaded = true
 	return nil
@@ -104,7 +105,8 @@ func (c *Clock) catchUp(n note) {
 		return
 	}
 	ahead = max(0, ahead)
-	c.before, c.marks = c.before+ahead, appendLater(n.Marks, c.marks, ahead)
+	c.before += ahead
+	c.marks = appendLater(n.Marks, c.marks, ahead)
 }
 
 // appendLater appends the age marks of a clock that is behind by lag, if they have later positions.
@@ -182,9 +184,11 @@ func (c *Clock) thin(limits []time.Duration) {
 // are more than two. Beyond the longest limit a few marks remain, in case a limit is raised.
 func (c *Clock) leastUseful(limits []time.Duration) (least int) {
 	const beyond = 32 // An age mark beyond all limits is treated as if there were one at this many times its age.
-	now, lowest := c.now(), math.Inf(1)
+	now := c.now()
+	lowest := math.Inf(1)
 	for i := 1; i < len(c.marks)-1; i++ {
-		age, next := now-c.marks[i+1].Open, math.Inf(1)
+		age := now - c.marks[i+1].Open
+		next := math.Inf(1)
 		for _, limit := range limits {
 			if limit > age {
 				next = min(next, float64(limit))
@@ -194,7 +198,8 @@ func (c *Clock) leastUseful(limits []time.Duration) (least int) {
 			next = beyond * float64(max(1, age))
 		}
 		if cost := float64(c.marks[i+1].Open-c.marks[i-1].Open) / next; cost < lowest {
-			least, lowest = i, cost
+			least = i
+			lowest = cost
 		}
 	}
 	return least
@@ -217,7 +222,9 @@ func (c *Clock) Older(d time.Duration) uint64 {
 func (c *Clock) UntilSave() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	interval := max(5*time.Second, min(c.saved, max(time.Minute, c.saved/16), time.Hour))
+	longest := min(max(time.Minute, c.saved/16), time.Hour)
+	doubling := min(c.saved, longest)
+	interval := max(5*time.Second, doubling)
 	return c.saved + interval - time.Since(c.start)
 }
 

@@ -35,10 +35,12 @@ var finalNotes = notes.Declare[finalNote](notes.Spec{Name: record.NoteFinal, Wha
 // count adds the time that this process has run since n.Counted to the phases in final.
 func (n *finalNote) count(c *Clock, final map[string]bool) {
 	now := c.Now()
-	elapsed := max(0, min(now-n.Counted, time.Since(c.start)))
+	uncounted := min(now-n.Counted, time.Since(c.start))
+	elapsed := max(0, uncounted)
 	for i := range n.Phases {
 		if p := &n.Phases[i]; final[p.Name] && p.For < rollbackGrace {
-			p.For, n.Counted = min(p.For+elapsed, rollbackGrace), now
+			p.For = min(p.For+elapsed, rollbackGrace)
+			n.Counted = now
 		}
 	}
 }
@@ -50,7 +52,8 @@ func (n *finalNote) adopt(c *Clock, final map[string]bool) {
 		if i := slices.IndexFunc(n.Phases, func(p finalPhase) bool { return p.Name == name }); i >= 0 {
 			phases = append(phases, n.Phases[i])
 		} else {
-			phases, n.Counted = append(phases, finalPhase{Name: name}), c.Now()
+			phases = append(phases, finalPhase{Name: name})
+			n.Counted = c.Now()
 		}
 	}
 	n.Phases = phases
@@ -91,7 +94,12 @@ func (p *pass) newlyFinal(k *kind) map[string]bool {
 // ArchiveAfter has to wait too, because its records would expire in the archive even if the release
 // were rolled back.
 func (p *pass) awaitsGrace(k *kind, h *record.Head, eh *engine.Head) bool {
-	return k.policy.PurgeAfter > 0 && !h.Deleted && p.fresh[h.Phase] && k.machines.MayExpire() && eh.Pos <= p.ages.Older(k.policy.grace())
+	newlyFinished := !h.Deleted && p.fresh[h.Phase]
+	if !newlyFinished {
+		return false
+	}
+	expires := k.policy.PurgeAfter > 0 && k.machines.MayExpire()
+	return expires && eh.Pos <= p.ages.Older(k.policy.grace())
 }
 
 // countFinal stores the time since the last pass, which a restart would otherwise lose. Only a pass

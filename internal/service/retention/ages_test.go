@@ -50,7 +50,9 @@ func TestOlder_IsNeverEarlyAndAtMostOnePercentLate(t *testing.T) {
 					for _, limit := range c.limits {
 						got := clock.Older(limit)
 						age := time.Duration(pass-got) * c.every
-						if limit > 0 && ((got > 0 && age < limit) || age > limit+limit/100+c.every) {
+						tooYoung := got > 0 && age < limit
+						tooOld := age > limit+limit/100+c.every
+						if limit > 0 && (tooYoung || tooOld) {
 							t.Fatalf("pass %d: the last record older than %v is %v old", pass, limit, age)
 						}
 					}

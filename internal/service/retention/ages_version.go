@@ -21,7 +21,8 @@ var versionNotes = notes.Declare[versionNote](notes.Spec{Name: record.NoteVersio
 // call for the version, in any process, and starts again after a call for another version, or
 // if the kind's note is corrupt. The Clock must be loaded.
 func (c *Clock) InUse(ctx context.Context, s notes.Store, kind string, version uint64) (time.Duration, error) {
-	now, since := c.Now(), time.Duration(0)
+	now := c.Now()
+	since := time.Duration(0)
 	if err := versionNotes.Of(kind).Update(ctx, s, func(n *versionNote) error {
 		if n.Version != version || n.Open > now {
 			*n = versionNote{version, now}

@@ -94,9 +94,12 @@ func (p *pass) candidate(k *kind, s *heads.Stored) Candidate {
 	if m.Interrupted {
 		return m
 	}
-	m.Base, m.maintained, m.active = h.Base, h.Timing.Idle != 0, h.Active()
-	final := h.Deleted || k.Final[h.Phase]
-	m.ended = final || (p.settled && h.Version != k.Version && len(k.Final) > 0)
+	m.Base = h.Base
+	m.maintained = h.Timing.Idle != 0
+	m.active = h.Active()
+	final := k.finished(h)
+	mayBeFinalNow := p.settled && h.Version != k.Version && len(k.Final) > 0
+	m.ended = final || mayBeFinalNow
 	age := p.catalog.Now().UnixMicro() - h.Created
 	m.recent = final && age >= 0 && age < k.policy.PurgeAfter.Microseconds()
 	return m
@@ -104,7 +107,10 @@ func (p *pass) candidate(k *kind, s *heads.Stored) Candidate {
 
 // selectExpiring adds a machine to p.expiring if something of it may have expired.
 func (p *pass) selectExpiring(k *kind, s *heads.Stored) bool {
-	if k.policy.PurgeAfter <= 0 || (s.Err != nil && !k.expiry.wasPurging(s.Raw)) {
+	if k.policy.PurgeAfter <= 0 {
+		return false
+	}
+	if s.Err != nil && !k.expiry.wasPurging(s.Raw) {
 		return false
 	}
 	m := p.candidate(k, s)
@@ -115,9 +121,11 @@ func (p *pass) selectExpiring(k *kind, s *heads.Stored) bool {
 	if !m.Interrupted && !s.Head.Deleted && p.fresh[s.Head.Phase] {
 		return false
 	}
-	due := m.Interrupted || (m.ended && n.activity <= p.old.pos && p.old.pos > 0) ||
-		(m.Base > 0 && !m.recent && min(max(1, n.segments), n.snapshots) <= p.old.pos)
-	due = due && !p.IsSpared(s.Key)
+	machineDue := m.ended && n.activity <= p.old.pos && p.old.pos > 0
+	nextSegment := max(1, n.segments)
+	historyDue := m.Base > 0 && !m.recent && min(nextSegment, n.snapshots) <= p.old.pos
+	somethingDue := m.Interrupted || machineDue || historyDue
+	due := somethingDue && !p.IsSpared(s.Key)
 	if due {
 		p.expiring = append(p.expiring, m)
 	}
@@ -149,6 +157,7 @@ func (p *pass) expire(k *kind, page map[string]overdue) error {
 	return p.finishPurges(k, batch)
 }
 
+// failedExpiry is like p.failed, but also counts the archive's errors in a row.
 func (p *pass) failedExpiry(k *kind, id string, err error) error {
 	if errors.Is(err, ErrArchive) {
 		p.archiveErrors++
@@ -171,12 +180,14 @@ func (p *pass) expireOne(k *kind, m *Candidate, n *memo, old Cutoff) (e expired,
 			return e, err
 		}
 	}
-	if m.Interrupted || (m.ended && old.Covers(n.activity, m.active)) {
+	machineDue := m.ended && old.Covers(n.activity, m.active)
+	if m.Interrupted || machineDue {
 		if m.maintained && !p.dryRun && m.Pos > p.ages.Older(k.policy.grace()) {
 			return e, nil // A faulty migration or rebuild may have ended it.
 		}
-		if h := &p.hold; k.KeepsEvents && m.Pos > h.ReadUpTo && !m.Interrupted {
-			h.Withheld = max(h.Withheld, m.Pos)
+		unreadByProjection := k.KeepsEvents && m.Pos > p.hold.ReadUpTo
+		if unreadByProjection && !m.Interrupted {
+			p.hold.Withheld = max(p.hold.Withheld, m.Pos)
 			p.rep.Waiting++
 			return e, nil
 		}
@@ -187,7 +198,8 @@ func (p *pass) expireOne(k *kind, m *Candidate, n *memo, old Cutoff) (e expired,
 			return expired{}, err
 		}
 		if e.purge != nil {
-			e.purge.machine, e.segments = m, e.purge.Segments
+			e.purge.machine = m
+			e.segments = e.purge.Segments
 			return e, nil
 		}
 		n.activity = engine.All
@@ -201,7 +213,8 @@ func (p *pass) expireOne(k *kind, m *Candidate, n *memo, old Cutoff) (e expired,
 		if err != nil {
 			return e, err
 		}
-		n.segments, n.floor = s.Next, s.Floor
+		n.segments = s.Next
+		n.floor = s.Floor
 	}
 	e.snapshots, err = p.expireSnapshots(k, m, n, old)
 	return e, err
@@ -213,7 +226,8 @@ func (p *pass) activityBound(k *kind, m *Candidate) (uint64, error) {
 	if !k.KeepsEvents {
 		return m.Pos, nil
 	}
-	bound, found := m.Pos, false
+	bound := m.Pos
+	found := false
 	_, err := p.logOf(k, m.ID).Walk(p.ctx, machinelog.Records(m.Base, m.Seq).Backward(true), func(e *machinelog.Entry) error {
 		if e.Err == nil {
 			bound = e.Pos
@@ -237,7 +251,8 @@ func (p *pass) activityBound(k *kind, m *Candidate) (uint64, error) {
 // expireSnapshots removes the snapshots before the base of a log that were superseded long ago, and
 // returns their number. Later snapshots hold nothing that the log does not.
 func (p *pass) expireSnapshots(k *kind, m *Candidate, n *memo, old Cutoff) (int, error) {
-	log, later := p.logOf(k, m.ID), m.Pos // later is the position of a record after all those snapshots
+	log := p.logOf(k, m.ID)
+	later := m.Pos // the position of a record after all those snapshots
 	if _, err := log.Walk(p.ctx, machinelog.Records(m.Base, m.Seq).Raw(), func(e *machinelog.Entry) error {
 		if e.Pos > 0 {
 			later = e.Pos
@@ -248,15 +263,18 @@ func (p *pass) expireSnapshots(k *kind, m *Candidate, n *memo, old Cutoff) (int,
 	}
 	var drop []uint64
 	var kept []sighting
-	next, successor := uint64(engine.All), int64(math.MaxInt64)
+	next := uint64(engine.All)
+	successor := int64(math.MaxInt64)
 	if _, err := log.Walk(p.ctx, machinelog.Snapshots(m.Base).Backward(true), func(e *machinelog.Entry) error {
 		if e.Err != nil {
 			return nil
 		}
-		s, superseded := e.Snapshot, successor
+		s := e.Snapshot
+		superseded := successor
 		successor = s.Updated
 		outcome := len(s.Tags) == 1 && s.Tags[0] == record.TagNondeterministic
-		if e.Seq == m.Base || (len(s.Tags) > 0 && !outcome) {
+		keptByTag := len(s.Tags) > 0 && !outcome
+		if e.Seq == m.Base || keptByTag {
 			return nil
 		}
 		seen := n.earliest(sighting{m.Number, e.Seq, s.Time, later})
@@ -272,7 +290,8 @@ func (p *pass) expireSnapshots(k *kind, m *Candidate, n *memo, old Cutoff) (int,
 	}); err != nil {
 		return 0, err
 	}
-	n.snapshots, n.sightings = next, kept
+	n.snapshots = next
+	n.sightings = kept
 	if len(drop) == 0 || p.dryRun {
 		return len(drop), nil
 	}
@@ -317,7 +336,8 @@ func (p *pass) vacuum() error {
 		if !k.expiry.note.Vacuum || p.env.Vacuum == nil {
 			continue
 		}
-		if !done && (k.expiry.owesVacuum || p.rep.Purged+p.rep.Expired > 0) {
+		removedData := k.expiry.owesVacuum || p.rep.Purged+p.rep.Expired > 0
+		if !done && removedData {
 			if err := p.env.Vacuum(p.ctx); err != nil {
 				return fmt.Errorf("vacuum after deleting expired data: %w", err)
 			}

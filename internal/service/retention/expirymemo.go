@@ -82,8 +82,12 @@ func (x *expiryState) recall(m *Candidate, archives bool) (n memo) {
 	return n
 }
 
+// remember keeps n as the memo of a machine, unless there are too many memos.
 func (x *expiryState) remember(m *Candidate, n memo) {
-	if size := len(x.memos); x.memos[m.Number] != nil || size < maxMemos || (len(n.sightings) > 0 && size < maxSighted) {
+	known := x.memos[m.Number] != nil
+	hasRoom := len(x.memos) < maxMemos
+	hasRoomForSightings := len(n.sightings) > 0 && len(x.memos) < maxSighted
+	if known || hasRoom || hasRoomForSightings {
 		x.memos[m.Number] = &n
 	}
 }
@@ -132,7 +136,8 @@ func (p *pass) beginExpiry(k *kind) (err error) {
 // announce stores what a later pass has to finish if the process dies during the next deletions.
 func (p *pass) announce(k *kind, batch []*Purge) {
 	x := &k.expiry
-	vacuum, keys := p.env.Vacuum != nil && !x.note.Vacuum, p.env.DeletesKeys && len(batch) > 0
+	vacuum := p.env.Vacuum != nil && !x.note.Vacuum
+	keys := p.env.DeletesKeys && len(batch) > 0
 	if keys {
 		x.note.Purging = slices.Concat(x.inherited, x.unfinished)
 		for _, b := range batch {
@@ -160,7 +165,9 @@ func (p *pass) endExpiry(k *kind, complete bool) {
 	for _, number := range slices.Sorted(maps.Keys(x.memos)) {
 		n := x.memos[number]
 		n.visited = false
-		x.note.Sightings = append(x.note.Sightings, n.sightings[:min(len(n.sightings), maxNoted-len(x.note.Sightings))]...)
+		room := maxNoted - len(x.note.Sightings)
+		noted := n.sightings[:min(len(n.sightings), room)]
+		x.note.Sightings = append(x.note.Sightings, noted...)
 	}
 	p.storeExpiry(k)
 }

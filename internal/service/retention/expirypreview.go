@@ -45,7 +45,9 @@ func (r *Retainer) Preview(ctx context.Context, c *catalog.Kind, limit time.Dura
 				if p.old.pos > 0 {
 					now, err = p.preview(k, m, p.old)
 				}
-				e.Kind, e.ID, e.Later = k.Name, m.ID, e != now
+				e.Later = e != now // Compare before Kind and ID are set, which now lacks.
+				e.Kind = k.Name
+				e.ID = m.ID
 				rep.Machines = append(rep.Machines, e)
 			}
 			switch {

@@ -40,7 +40,8 @@ func (f *failures) add(err error) {
 	_, lasting := errors.AsType[lastingError](err)
 	f.count++
 	if f.example == nil || (lasting && !f.lasting) {
-		f.example, f.lasting = err, lasting
+		f.example = err
+		f.lasting = lasting
 	}
 }
 
@@ -62,16 +63,19 @@ func (p *pass) judge(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.failing = ""
-	if what != "" && (again || p.failures.lasting) {
+	persists := again || p.failures.lasting
+	if what != "" && persists {
 		p.failing = "retention keeps failing, so old data is not removed: " + what + "; fix the cause, and wait for the next pass or call DB.Retain"
 	}
 }
 
 // storeOutcome records whether a pass has failed, and reports whether the one before it had.
 func (r *Retainer) storeOutcome(ctx context.Context, failed bool) (before bool) {
-	before, r.lastFailed = r.lastFailed, failed
+	before = r.lastFailed
+	r.lastFailed = failed
 	_ = failedNote.Update(ctx, r.catalog.Notes, func(stored *bool) error { // On a full disk, memory has to do.
-		before, *stored = before || *stored, failed
+		before = before || *stored
+		*stored = failed
 		return nil
 	})
 	return before

@@ -104,7 +104,9 @@ func (f *fake) change(id string, fn func(*engine.Write, *record.Head)) error {
 	}
 	w := engine.Write{Machine: record.MachineKey("game", id), Kind: 1, Expect: seq, Seq: seq}
 	fn(&w, &h)
-	w.Schema, w.Phase, w.Head = h.Version, h.Phase, h.Append(nil, w.Machine)
+	w.Schema = h.Version
+	w.Phase = h.Phase
+	w.Head = h.Append(nil, w.Machine)
 	out := make([]engine.Result, 1)
 	return errors.Join(f.engine.Commit(context.Background(), []engine.Step{{Writes: []engine.Write{w}}}, out), out[0].Err)
 }

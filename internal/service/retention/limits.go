@@ -26,7 +26,8 @@ type overdue struct {
 // examine compares a machine's head with the retention limits, and returns which of its records may
 // have to be removed.
 func (p *pass) examine(k *kind, id string, h *record.Head, eh engine.Head) overdue {
-	r, d := &k.policy, overdue{id: id, number: eh.Number, base: h.Base}
+	r := &k.policy
+	d := overdue{id: id, number: eh.Number, base: h.Base}
 	if eh.Seq == h.Base {
 		return d
 	}
@@ -34,19 +35,22 @@ func (p *pass) examine(k *kind, id string, h *record.Head, eh engine.Head) overd
 	if d.unmigrated {
 		return d
 	}
-	if r.ArchiveAfter > 0 && (h.Deleted || k.Final[h.Phase]) && !p.awaitsGrace(k, h, &eh) {
+	if r.ArchiveAfter > 0 && k.finished(h) && !p.awaitsGrace(k, h, &eh) {
 		switch old := p.ages.Older(r.ArchiveAfter); {
 		case eh.Pos <= old:
-			d.to, d.final = eh.Seq, true
+			d.to = eh.Seq
+			d.final = true
 			return d
 		case old > 0 && h.Timing.Idle != 0:
 			d.maintained = eh.Seq
 		}
 	}
-	if most := uint64(max(0, r.MaxRecords)); most > 0 && eh.Seq-h.Base >= most+r.batch() {
-		d.to = eh.Seq - most
+	if r.overMaxRecords(eh.Seq - h.Base) {
+		d.to = eh.Seq - uint64(r.MaxRecords)
 	}
-	if (r.MaxBytes > 0 && h.Bytes > uint64(r.MaxBytes)/4*5) || (r.MaxAge > 0 && p.ages.Older(r.MaxAge) > 0) {
+	if r.overMaxBytes(h.Bytes) {
+		d.to = engine.All
+	} else if r.MaxAge > 0 && p.ages.Older(r.MaxAge) > 0 { // Some records of the database are that old.
 		d.to = engine.All
 	}
 	return d
@@ -67,7 +71,8 @@ func (p *pass) readByAll(k *kind, d overdue) (to uint64, err error) {
 		case e.Pos <= h.ReadUpTo:
 			return engine.Stop
 		}
-		to, h.Withheld = e.Seq-1, max(h.Withheld, e.Pos)
+		to = e.Seq - 1
+		h.Withheld = max(h.Withheld, e.Pos)
 		if d.final { // a finished machine is archived in one piece
 			to = 0
 			return engine.Stop
@@ -101,7 +106,8 @@ func (p *pass) lastActivity(k *kind, id string) (pos uint64, err error) {
 func (p *pass) lastAged(k *kind, log machinelog.Log, base uint64) (to uint64, head engine.Head, err error) {
 	var old, graced, pos uint64
 	if limit := k.policy.MaxAge; limit > 0 {
-		old, graced = p.ages.Older(limit), p.pastGrace(limit)
+		old = p.ages.Older(limit)
+		graced = p.pastGrace(limit)
 	}
 	older := false // whether the record at pos is of an older version
 	head, err = log.Walk(p.ctx, machinelog.Records(base, engine.All).Raw(), func(it *machinelog.Entry) error {
@@ -114,7 +120,9 @@ func (p *pass) lastAged(k *kind, log machinelog.Log, base uint64) (to uint64, he
 			}
 			to = it.Seq
 		case it.Pos <= old:
-			to, pos, older = it.Seq, it.Pos, k.isOlder(it.Bytes)
+			to = it.Seq
+			pos = it.Pos
+			older = k.isOlder(it.Bytes)
 		default:
 			return engine.Stop
 		}
@@ -137,10 +145,10 @@ func (p *pass) lastOver(k *kind, id string) (to uint64, expired bool, err error)
 		return 0, false, err
 	}
 	to = byAge
-	if most := uint64(max(0, r.MaxRecords)); most > 0 && head.Seq-h.Base >= most+r.batch() {
-		to = max(to, head.Seq-most)
+	if r.overMaxRecords(head.Seq - h.Base) {
+		to = max(to, head.Seq-uint64(r.MaxRecords))
 	}
-	if r.MaxBytes > 0 && h.Bytes > uint64(r.MaxBytes)/4*5 {
+	if r.overMaxBytes(h.Bytes) {
 		kept := int64(0)
 		_, err = log.Walk(p.ctx, machinelog.Records(max(to, h.Base), engine.All).Backward(true).Raw(), func(it *machinelog.Entry) error {
 			kept += int64(len(it.Bytes))

@@ -58,13 +58,17 @@ func (p *pass) needsMigration(k *kind, h *record.Head, eh *engine.Head) bool {
 	overdue := func(limit time.Duration) bool {
 		return limit > 0 && eh.Pos <= p.pastGrace(limit)
 	}
-	return overdue(k.policy.MaxAge) || ((h.Deleted || k.Final[h.Phase]) && overdue(k.policy.ArchiveAfter))
+	if overdue(k.policy.MaxAge) {
+		return true
+	}
+	return k.finished(h) && overdue(k.policy.ArchiveAfter)
 }
 
 // migrate migrates a machine. Its records are left to the next pass, by which time the projections
 // have read the new one.
 func (p *pass) migrate(k *kind, id string) error {
-	return p.failed(k, id, parallel.Contain(func() error { return k.machines.Migrate(p.ctx, id) })) // It runs application functions.
+	err := parallel.Contain(func() error { return k.machines.Migrate(p.ctx, id) }) // It runs application functions.
+	return p.failed(k, id, err)
 }
 
 // isOlder reports whether an encoded record belongs to a version that needs a migration.
@@ -76,5 +80,8 @@ func (k *kind) isOlder(encoded []byte) bool {
 // isMigration reports whether a migration wrote an encoded record.
 func isMigration(encoded []byte) bool {
 	var e record.Envelope
-	return e.Parse(encoded, &e) == nil && !e.IsActivity() && (e.Reason == record.Migrated || e.Name == record.Deleted)
+	if e.Parse(encoded, &e) != nil || e.IsActivity() {
+		return false
+	}
+	return e.Reason == record.Migrated || e.Name == record.Deleted
 }

@@ -87,7 +87,10 @@ func (p *pass) run() (err error) {
 		p.kind = nil
 	}
 	p.mark(ctx)
-	return errors.Join(err, p.storePlace(ctx), p.ages.Save(ctx, p.agesEnv()), p.env.Projections.EndHold(ctx, p.hold, p.ages.Now()))
+	placeErr := p.storePlace(ctx)
+	agesErr := p.ages.Save(ctx, p.agesEnv())
+	holdErr := p.env.Projections.EndHold(ctx, p.hold, p.ages.Now())
+	return errors.Join(err, placeErr, agesErr, holdErr)
 }
 
 // mark makes all stored records start to age.
@@ -100,13 +103,15 @@ func (p *pass) mark(ctx context.Context) {
 
 // examineKinds examines all machines or, in a gentle pass, those that an interrupted one has left.
 func (p *pass) examineKinds() (err error) {
-	left, from := p.kinds, ""
+	left := p.kinds
+	from := ""
 	if p.gentle {
 		if left, from, err = unfinishedPass(p.ctx, p.kinds); err != nil {
 			return err
 		}
 	}
-	p.worked, p.resumed = time.Now(), from != ""
+	p.worked = time.Now()
+	p.resumed = from != ""
 	for _, k := range left {
 		if err := p.examineKind(k, from); err != nil {
 			return err
@@ -119,7 +124,11 @@ func (p *pass) examineKinds() (err error) {
 // examineKind examines the machines of one kind, page by page. It starts at the ID from, or at the
 // first machine if from is empty.
 func (p *pass) examineKind(k *kind, from string) error {
-	p.kind, p.from, p.seen, p.done, p.settled = k, from, "", "", p.isSettled(k)
+	p.kind = k
+	p.from = from
+	p.seen = ""
+	p.done = ""
+	p.settled = p.isSettled(k)
 	p.fresh = p.newlyFinal(k)
 	if err := p.beginExpiry(k); err != nil {
 		return err
@@ -185,7 +194,9 @@ func (p *pass) compact(k *kind, d overdue) error {
 		case err != nil:
 			return p.failed(k, d.id, err)
 		case active <= p.ages.Older(limit):
-			d.to, d.final, d.expired = d.maintained, true, active > 0 && active <= p.pastGrace(limit)
+			d.to = d.maintained
+			d.final = true
+			d.expired = active > 0 && active <= p.pastGrace(limit)
 		case d.to <= d.base:
 			return nil
 		}
@@ -220,7 +231,8 @@ func (p *pass) compact(k *kind, d overdue) error {
 		p.group = append(p.group, planned{Compaction: c, rep: rep, final: d.final && n == 0})
 		p.bytes += c.Bytes
 		complete := c.To >= d.to
-		if !complete || len(p.group) >= groupMachines || p.bytes >= groupBytes {
+		groupFull := len(p.group) >= groupMachines || p.bytes >= groupBytes
+		if !complete || groupFull {
 			if err := p.flush(); err != nil {
 				return err
 			}
@@ -280,14 +292,16 @@ func (p *pass) waitGroup() error {
 			first = err
 		}
 	}
-	p.group, p.bytes = nil, 0
+	p.group = nil
+	p.bytes = 0
 	return first
 }
 
 // count adds a compaction to the pass's report and the statistics. before is a copy of c.rep from
 // before the compaction finished, so that only the difference is added.
 func (p *pass) count(c planned, before *report.Compact, done bool) {
-	records, bytes := c.rep.Records-before.Records, c.rep.Bytes-before.Bytes
+	records := c.rep.Records - before.Records
+	bytes := c.rep.Bytes - before.Bytes
 	p.rep.Records += records
 	p.rep.Bytes += bytes
 	r := p.Retainer

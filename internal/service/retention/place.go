@@ -15,7 +15,8 @@ func unfinishedPass(ctx context.Context, kinds []*kind) (left []*kind, from stri
 	for i, k := range kinds {
 		p, err := k.Progress(ctx)
 		// A sweep with laps is one of release 0.3.0, which is independent of its passes.
-		if err != nil || (p.Retain.Next != "" && p.Retain.Laps == 0) {
+		interrupted := p.Retain.Next != "" && p.Retain.Laps == 0
+		if err != nil || interrupted {
 			return kinds[i:], p.Retain.Next, err
 		}
 	}
@@ -30,13 +31,17 @@ func (p *pass) storePlace(ctx context.Context) error {
 	}
 	rest := p.kinds
 	if i := slices.Index(p.kinds, p.kind); i >= 0 {
-		for after := p.done; i < len(p.kinds); i, after = i+1, "" {
-			if stored, err := p.kinds[i].setPlaceAfter(ctx, after); err != nil {
+		after := p.done
+		for ; i < len(p.kinds); i++ {
+			stored, err := p.kinds[i].setPlaceAfter(ctx, after)
+			if err != nil {
 				return err
-			} else if stored {
+			}
+			if stored {
 				rest = slices.Concat(p.kinds[:i], p.kinds[i+1:])
 				break
 			}
+			after = ""
 		}
 	}
 	var errs []error
@@ -61,5 +66,8 @@ func (k *kind) setPlaceAfter(ctx context.Context, after string) (stored bool, er
 
 // setPlace stores the ID at which the pass continues, or "" if none is under way in this kind.
 func (k *kind) setPlace(ctx context.Context, next string) error {
-	return k.UpdateProgress(ctx, func(p *catalog.Progress) { p.Retain, p.Retained = catalog.Sweep{Next: next}, catalog.RetainedUpTo{} })
+	return k.UpdateProgress(ctx, func(p *catalog.Progress) {
+		p.Retain = catalog.Sweep{Next: next}
+		p.Retained = catalog.RetainedUpTo{}
+	})
 }

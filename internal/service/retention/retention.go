@@ -52,6 +52,16 @@ func (p *Policy) batch() uint64 {
 	return uint64(min(1000, max(1, p.MaxRecords/10)))
 }
 
+// overMaxRecords reports whether a log with that many records exceeds MaxRecords by a full batch.
+func (p *Policy) overMaxRecords(records uint64) bool {
+	return p.MaxRecords > 0 && records >= uint64(p.MaxRecords)+p.batch()
+}
+
+// overMaxBytes reports whether a log of that size exceeds MaxBytes by more than a quarter.
+func (p *Policy) overMaxBytes(size uint64) bool {
+	return p.MaxBytes > 0 && size > uint64(p.MaxBytes)/4*5
+}
+
 // Env is what a Retainer needs from its database.
 type Env struct {
 	Catalog     *catalog.Catalog // also provides the engine, the notes, the tasks and the log
@@ -122,6 +132,9 @@ type kind struct {
 
 	firstPass time.Time // of this process; only the running pass uses it
 }
+
+// finished reports whether a machine is deleted, or its stored phase is final.
+func (k *kind) finished(h *record.Head) bool { return h.Deleted || k.Final[h.Phase] }
 
 // New returns a Retainer without kinds.
 func New(env Env) *Retainer {

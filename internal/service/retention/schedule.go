@@ -62,8 +62,9 @@ func (r *Retainer) awaitFirstPass(ctx context.Context) bool {
 	if _, from, _ := unfinishedPass(ctx, kinds); from != "" { // The pass reports an error.
 		return true
 	}
-	late := r.ages.SinceMark() - r.env.Every
-	return r.ageFor(ctx, min(wait-overdueRetain, firstRetain-max(0, late)))
+	late := max(0, r.ages.SinceMark()-r.env.Every)
+	remaining := wait - overdueRetain
+	return r.ageFor(ctx, min(remaining, firstRetain-late))
 }
 
 // ageInBackground lets records age between calls of Retain, until ctx is done. It stores nothing
@@ -71,8 +72,13 @@ func (r *Retainer) awaitFirstPass(ctx context.Context) bool {
 func (r *Retainer) ageInBackground(ctx context.Context) {
 	ages := r.ages
 	started := func(ctx context.Context) bool { return ages.Load(ctx, r.agesEnv()) == nil && ages.Started() }
-	for wait := overdueRetain; pace.Rest(ctx, wait) == nil && !started(ctx); {
-		wait = min(2*wait, longestIdle)
+	for wait := overdueRetain; ; wait = min(2*wait, longestIdle) {
+		if err := pace.Rest(ctx, wait); err != nil {
+			break
+		}
+		if started(ctx) {
+			break
+		}
 	}
 	for r.ageFor(ctx, longestIdle) {
 	}

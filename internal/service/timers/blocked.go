@@ -38,7 +38,10 @@ func (u *Uptime) Release() {
 
 // unblock ends the outage in progress, if there is one, and stores it in the background.
 func (u *Uptime) unblock() {
-	if u.outages.Blocked() && u.holds.Load() == 0 && u.outages.Unblock(u.env.Now) {
+	if !u.outages.Blocked() || u.holds.Load() != 0 {
+		return
+	}
+	if ended := u.outages.Unblock(u.env.Now); ended {
 		u.storeSoon()
 	}
 }

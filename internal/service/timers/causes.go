@@ -46,7 +46,9 @@ func (u *Uptime) readCauses(ctx context.Context, note *serverNote) error {
 // storeCauses stores the causes of note, which has just been stored. The caller holds u.storing.
 func (u *Uptime) storeCauses(ctx context.Context, note *serverNote, closing bool) {
 	used := u.used.Load()
-	if closing && used == u.notedUse && u.notedUp != 0 && u.notedUp != note.Up && !u.outages.BlockedSince(u.notedUp) {
+	// A stored Running that differs from Up means that the server has shut down.
+	showsShutdown := closing && u.notedUp != 0 && u.notedUp != note.Up
+	if showsShutdown && used == u.notedUse && !u.outages.BlockedSince(u.notedUp) {
 		return // The new Up already shows the shutdown, which need not wait for another write.
 	}
 	stored := causeNote{Causes: map[int64]Cause{}, Used: used}
@@ -57,6 +59,7 @@ func (u *Uptime) storeCauses(ctx context.Context, note *serverNote, closing bool
 		stored.Causes[o.From] = o.Cause
 	}
 	if outageCauses.Write(ctx, u.env.Notes, stored) == nil {
-		u.notedUp, u.notedUse = stored.Running, used
+		u.notedUp = stored.Running
+		u.notedUse = used
 	}
 }

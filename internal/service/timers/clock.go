@@ -34,10 +34,12 @@ const jump = time.Minute
 // Held reports whether the wall clock has jumped forward within the last minute. now is the current
 // reading of that clock.
 func (j *Jumps) Held(now time.Time) bool {
-	now, real := now.Round(0), time.Now()
+	now = now.Round(0) // without its monotonic reading
+	real := time.Now()
 	if !j.clock.IsZero() && now.Sub(j.clock)-real.Sub(j.real) > jump {
 		j.until = real.Add(jump)
 	}
-	j.clock, j.real = now, real
+	j.clock = now
+	j.real = real
 	return real.Before(j.until)
 }

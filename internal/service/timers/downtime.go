@@ -68,7 +68,8 @@ func (d *Downtime) Unblock(now func() time.Time) bool {
 func (d *Downtime) Paused(length time.Duration, now func() time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	v, to := *d.view(), now().UnixMicro()
+	v := *d.view()
+	to := now().UnixMicro()
 	from := to - length.Microseconds()
 	if v.blocked {
 		to = v.from // A commit that the pause has interrupted looks slow.
@@ -103,7 +104,8 @@ func (d *Downtime) All(now func() time.Time) Outages {
 // outage is in progress. Inside AsOf, it omits what comes after the time passed to AsOf.
 func (d *Downtime) Between(from, to int64, now func() time.Time) time.Duration {
 	if r := rewound.Load(); r != nil && insideAsOf() {
-		to, r.asked = min(to, r.to), true
+		to = min(to, r.to)
+		r.asked = true
 	}
 	v := d.view()
 	sum := v.ended.Between(from, to)

@@ -21,13 +21,15 @@ func (l *Lines) Pass() (pass bool, dropped int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.since.IsZero() || time.Since(l.since) >= time.Minute {
-		l.since, l.n = time.Now(), 0
+		l.since = time.Now()
+		l.n = 0
 	}
 	l.n++
 	if l.n > linesAMinute {
 		l.dropped++
 		return false, 0
 	}
-	dropped, l.dropped = l.dropped, 0
+	dropped = l.dropped
+	l.dropped = 0
 	return true, dropped
 }

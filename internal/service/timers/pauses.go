@@ -64,7 +64,8 @@ func (u *Uptime) beat() {
 	h := &u.heart
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	last, now := time.Duration(h.last.Load()), time.Since(processStart)
+	last := time.Duration(h.last.Load())
+	now := time.Since(processStart)
 	if last == 0 {
 		return
 	}

@@ -74,8 +74,11 @@ func (q *Queue) Start(exclusive bool) bool {
 	if q.running.Load() {
 		return false
 	}
-	q.checks, q.active, q.trouble = map[string]*Check{}, map[*Check]bool{}, map[string]*trouble{}
-	q.wake, q.latest = make(chan struct{}, 1), math.MinInt64
+	q.checks = map[string]*Check{}
+	q.active = map[*Check]bool{}
+	q.trouble = map[string]*trouble{}
+	q.wake = make(chan struct{}, 1)
+	q.latest = math.MinInt64
 	q.held = nil
 	if exclusive {
 		q.held = map[string]bool{}
@@ -91,7 +94,12 @@ func (q *Queue) Stop() {
 	defer q.mu.Unlock()
 	q.running.Store(false)
 	q.cleared = nil
-	q.checks, q.future, q.backlog, q.active, q.trouble, q.stopped = nil, nil, nil, nil, nil, time.Now()
+	q.checks = nil
+	q.future = nil
+	q.backlog = nil
+	q.active = nil
+	q.trouble = nil
+	q.stopped = time.Now()
 }
 
 // Running reports whether the queue accepts machines.
@@ -129,8 +137,8 @@ func (q *Queue) Set(id string, t Timer) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if tr := q.trouble[id]; tr != nil && tr.failed() && tr.allowed < 0 && t.State != 0 && tr.state != t.State && t.At > t.Written {
-		delete(q.trouble, id) // A write has replaced the timer that failed.
+	if tr := q.trouble[id]; tr != nil && tr.endsWith(t) {
+		delete(q.trouble, id)
 	}
 	q.set(id, t)
 }
@@ -223,12 +231,17 @@ func (q *Queue) Next(now time.Time) *Check {
 		q.backlog = append(q.backlog, heap.Pop(&q.future).(*Check))
 	}
 	var c *Check
-	switch onTime := len(q.future) > 0 && q.future[0].At <= us; {
-	case len(q.backlog) > 0 && (q.backlogTurn || !onTime):
-		c, q.backlog[0] = q.backlog[0], nil
-		q.backlog, q.backlogTurn = q.backlog[1:], false
+	onTime := len(q.future) > 0 && q.future[0].At <= us
+	prefersBacklog := q.backlogTurn || !onTime
+	switch {
+	case len(q.backlog) > 0 && prefersBacklog:
+		c = q.backlog[0]
+		q.backlog[0] = nil
+		q.backlog = q.backlog[1:]
+		q.backlogTurn = false
 	case onTime:
-		c, q.backlogTurn = heap.Pop(&q.future).(*Check), true
+		c = heap.Pop(&q.future).(*Check)
+		q.backlogTurn = true
 	default:
 		return nil
 	}
@@ -286,7 +299,8 @@ func (h *checkHeap) Push(x any) {
 func (h *checkHeap) Pop() any {
 	last := len(*h) - 1
 	c := (*h)[last]
-	(*h)[last], c.index = nil, -1
+	(*h)[last] = nil
+	c.index = -1
 	*h = (*h)[:last]
 	return c
 }

@@ -170,7 +170,8 @@ func (r *Run) next() (c *Check, pause time.Duration) {
 
 // fire checks one machine, and finishes the check according to the result.
 func (r *Run) fire(ctx context.Context, c *Check) {
-	events, err := 0, parallel.ErrEnded // unless Fire returns
+	var events int
+	err := parallel.ErrEnded // unless Fire returns
 	defer func() {
 		now := r.env.Now()
 		switch {
@@ -197,7 +198,11 @@ func (r *Run) fire(ctx context.Context, c *Check) {
 // Env.Callback may first call Downtime when a deadline passes.
 func (r *Run) NeedsProbe() bool {
 	u := r.env.Uptime
-	return u.outages.Blocked() && (u.used.Load() || r.env.Callback) && !r.env.Committing()
+	if !u.outages.Blocked() {
+		return false
+	}
+	mayUseDowntime := u.used.Load() || r.env.Callback
+	return mayUseDowntime && !r.env.Committing()
 }
 
 // NotDue schedules the next check after c has found t, a timer that is not due. It logs an error if

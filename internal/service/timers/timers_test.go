@@ -73,7 +73,8 @@ func TestQueue_TakesTurns(t *testing.T) {
 		}
 		c := q.Next(now)
 		q.Accepted(c, 1)
-		if order = append(order, c.ID); c.At < Micros(now.Add(-time.Second)) {
+		order = append(order, c.ID)
+		if c.At < Micros(now.Add(-time.Second)) {
 			q.Set(c.ID, Timer{At: c.At + 1e6, State: 1})
 		}
 	}

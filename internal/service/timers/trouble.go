@@ -22,6 +22,18 @@ type trouble struct {
 
 func (t *trouble) failed() bool { return t.since != math.MaxInt64 }
 
+// endsWith reports whether a write has replaced the timer that failed, now that the machine's timer
+// is next.
+func (t *trouble) endsWith(next Timer) bool {
+	inSeries := t.allowed >= 0
+	if !t.failed() || inSeries {
+		return false
+	}
+	otherState := next.State != 0 && next.State != t.state
+	dueLater := next.At > next.Written
+	return otherState && dueLater
+}
+
 // The shortest and the longest pause before a timer whose event was rejected is tried again.
 const (
 	firstRetry = time.Minute
@@ -45,7 +57,9 @@ func (q *Queue) Accepted(c *Check, events int) {
 	q.finish(c)
 	q.fired += int64(events)
 	if t := q.trouble[c.ID]; t != nil && t.allowed >= 0 {
-		t.since, t.err = math.MaxInt64, nil // The pause stays, since the series may be rejected again.
+		// The pause stays, since the series may be rejected again.
+		t.since = math.MaxInt64
+		t.err = nil
 	} else {
 		delete(q.trouble, c.ID)
 	}
@@ -74,7 +88,8 @@ func (q *Queue) Rejected(c *Check, now time.Time, err error) {
 	if t.pauses.Last == 0 || Micros(now) >= t.until { // A check during the pause, as at the start, is no retry.
 		t.pauses.Next()
 	}
-	t.err, t.until = err, Micros(now.Add(t.pauses.Last))
+	t.err = err
+	t.until = Micros(now.Add(t.pauses.Last))
 	q.rejected++
 	q.retry(c, t.until)
 }
@@ -136,7 +151,8 @@ func (q *Queue) Stats(now, opened time.Time) report.TimerStats {
 		}
 		return s
 	}
-	oldest, oldestStuck := now.UnixMicro(), int64(math.MaxInt64)
+	oldest := now.UnixMicro()
+	oldestStuck := int64(math.MaxInt64)
 	if len(q.future) > 0 {
 		oldest = min(oldest, q.future[0].overdueSince())
 	}
@@ -153,10 +169,13 @@ func (q *Queue) Stats(now, opened time.Time) report.TimerStats {
 		}
 		s.Stuck++
 		if t.since < oldestStuck || (t.since == oldestStuck && id < s.ID) {
-			oldestStuck, s.ID, s.Error = t.since, id, t.err.Error()
+			oldestStuck = t.since
+			s.ID = id
+			s.Error = t.err.Error()
 		}
 	}
-	s.Overdue, s.Ahead = now.Sub(time.UnixMicro(oldest)).Truncate(time.Microsecond), q.ahead(now)
+	s.Overdue = now.Sub(time.UnixMicro(oldest)).Truncate(time.Microsecond)
+	s.Ahead = q.ahead(now)
 	return s
 }
 

@@ -55,7 +55,7 @@ func NewUptime(env UptimeEnv) *Uptime { return &Uptime{env: env} }
 
 // Downtime returns the total length of the outages since the given time.
 func (u *Uptime) Downtime(since time.Time) time.Duration {
-	if !u.used.Load() && !u.used.Swap(true) {
+	if u.markUsed() {
 		if u.serving.Load() {
 			u.storeSoon() // The result may be saved in a deadline, which the next server has to recognize.
 		} else if u.env.Shared && !u.env.ReadOnly {
@@ -64,6 +64,14 @@ func (u *Uptime) Downtime(since time.Time) time.Duration {
 	}
 	u.noticePause()
 	return u.outages.Between(Micros(since), math.MaxInt64, u.env.Now)
+}
+
+// markUsed records that Downtime has been called, and reports whether this call is the first.
+func (u *Uptime) markUsed() bool {
+	if u.used.Load() { // This is cheaper than a Swap.
+		return false
+	}
+	return !u.used.Swap(true)
 }
 
 // Credit returns the most that Downtime can have added to a deadline for the outages between two
@@ -119,7 +127,8 @@ func (u *Uptime) Load(ctx context.Context) error {
 // server stopped and that ends now.
 func (u *Uptime) endOutage() {
 	outages := u.stored.Outages
-	if !u.env.ReadOnly && (u.stored.Up != 0 || u.stored.lastRecord != 0) {
+	ranBefore := u.stored.Up != 0 || u.stored.lastRecord != 0
+	if !u.env.ReadOnly && ranBefore {
 		cause := Stopped
 		if u.env.Crashed || u.stored.running { // A tool may have closed the file since the crash.
 			cause = Crashed
@@ -156,7 +165,8 @@ func (u *Uptime) readNote(ctx context.Context) (serverNote, error) {
 // that stored note. Later records were written by programs that run no timers, such as the
 // command-line tool. If no note was stored, the range covers all positions before Open.
 func (u *Uptime) positionsOfServer(note *serverNote) (after, last uint64) {
-	eras, last := u.env.Opened.Eras, u.env.Opened.Last
+	eras := u.env.Opened.Eras
+	last = u.env.Opened.Last
 	i := slices.IndexFunc(eras, func(e engine.Era) bool { return e.ID == note.Era })
 	switch {
 	case note.Up == 0:

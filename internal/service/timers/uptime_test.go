@@ -174,7 +174,9 @@ func TestUptime_Load_FailsOnlyInAnOutage(t *testing.T) {
 
 func TestUptime_NoteShutdown_GivesUpOnAHungStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e, hung, began := memory.New(), make(chan struct{}), time.Now()
+		e := memory.New()
+		hung := make(chan struct{})
+		began := time.Now()
 		defer close(hung)
 		u := serving(t, openUptime(t, e))
 		u.env.Notes.Engine = troubled{Engine: e, hung: hung}

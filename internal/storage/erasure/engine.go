@@ -112,7 +112,9 @@ func (e *Engine) endPurges(steps []engine.Step) {
 func (e *Engine) purged(ctx context.Context, machine string, id record.SecretID) bool {
 	head, err := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil)
 	now, _ := record.SecretOfHead(head.Bytes)
-	return err == nil && (head.Number == 0 || now != id)
+	gone := head.Number == 0
+	recreated := now != id
+	return err == nil && (gone || recreated)
 }
 
 // secretInLog returns the ID of the secret that a machine's records and snapshots are encrypted
@@ -184,7 +186,7 @@ func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 			}
 			refused[i] = err
 		} else if writes != nil {
-			if &encrypted[0] == &steps[0] {
+			if &encrypted[0] == &steps[0] { // The caller's steps must not be modified.
 				encrypted = slices.Clone(steps)
 			}
 			encrypted[i].Writes = writes
@@ -223,7 +225,8 @@ func (e *Engine) commitOthers(ctx context.Context, steps []engine.Step, out []en
 		if why := refused[i]; why != nil {
 			out[i] = engine.Result{Err: why}
 		} else {
-			out[i], results = results[0], results[1:]
+			out[i] = results[0]
+			results = results[1:]
 		}
 	}
 	return err
@@ -244,7 +247,8 @@ func (e *Engine) sealAll(ctx context.Context, writes []engine.Write) (sealed []e
 			}
 		}
 		// An unencrypted machine stays unencrypted until its next record.
-		if plain := s == nil && w.Seq == w.Expect; !plain && s == nil && e.erases(w.Machine) {
+		addsRecord := w.Seq != w.Expect
+		if s == nil && addsRecord && e.erases(w.Machine) {
 			return nil, noKey(w.Machine, errors.New("the machine has no encryption key yet: retry the write"))
 		}
 		if s == nil {
@@ -387,7 +391,10 @@ func (e *Engine) secretToRead(ctx context.Context, machine string) (*record.Secr
 // with the head, whose Bytes are nil.
 func (e *Engine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	passed := false
-	pass := func(it engine.Item) error { passed = true; return fn(it) }
+	pass := func(it engine.Item) error {
+		passed = true
+		return fn(it)
+	}
 	head, err := e.load(ctx, machine, want, pass)
 	if errors.Is(err, errOtherKey) && !passed { // the cached key may predate another process's write
 		head, err = e.load(ctx, machine, want, pass)
@@ -444,9 +451,11 @@ func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange
 // openItem decrypts a snapshot or an event. It returns an error if the item was encrypted with a
 // secret other than s.
 func openItem(machine string, it engine.Item, s *record.Secret) (engine.Item, error) {
-	part, encrypted := "event", record.EncryptedEvent(it.Bytes)
+	part := "event"
+	encrypted := record.EncryptedEvent(it.Bytes)
 	if it.Part == engine.PartSnapshot {
-		part, encrypted = "snapshot", record.Encrypted(it.Bytes)
+		part = "snapshot"
+		encrypted = record.Encrypted(it.Bytes)
 	}
 	if !encrypted {
 		return it, nil
@@ -464,7 +473,8 @@ func openItem(machine string, it engine.Item, s *record.Secret) (engine.Item, er
 		return it, otherKey(machine)
 	}
 	if err != nil {
-		it.Bytes, it.Err = nil, &engine.Damage{Machine: machine, Part: part, Seq: it.Seq, Why: err}
+		it.Bytes = nil
+		it.Err = &engine.Damage{Machine: machine, Part: part, Seq: it.Seq, Why: err}
 	}
 	return it, nil
 }
@@ -500,13 +510,19 @@ func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn f
 			return err
 		}
 		passed := 0
-		err := e.passHeads(ctx, heads, func(machine string, h engine.Head) error { passed++; return fn(machine, h) })
+		err := e.passHeads(ctx, heads, func(machine string, h engine.Head) error {
+			passed++
+			return fn(machine, h)
+		})
 		if errors.Is(err, engine.Stop) {
 			return nil
 		}
-		if err != nil || len(heads) < most || (limit > 0 && passed == limit) {
+		lastPage := len(heads) < most
+		limitReached := limit > 0 && passed == limit
+		if err != nil || lastPage || limitReached {
 			return err
 		}
-		after, limit = heads[len(heads)-1].machine, max(limit-passed, 0)
+		after = heads[len(heads)-1].machine
+		limit = max(limit-passed, 0)
 	}
 }

@@ -40,7 +40,8 @@ func (e *Engine) passHeads(ctx context.Context, heads []heading, fn func(machine
 			if err != nil && e.purged(ctx, f.machine, id) {
 				continue
 			}
-			f.head.Bytes, f.head.Err = b, err
+			f.head.Bytes = b
+			f.head.Err = err
 		}
 		if err := fn(f.machine, f.head); err != nil {
 			return err

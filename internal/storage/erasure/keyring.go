@@ -106,7 +106,8 @@ func (k *Keyring) cached(machine string) (s *record.Secret, ok bool) {
 // keep adds a secret to the cache. k.mu must be held.
 func (k *Keyring) keep(machine string, s *record.Secret) {
 	if len(k.young) >= mostKeys {
-		k.young, k.old = map[string]*record.Secret{}, k.young
+		k.old = k.young
+		k.young = map[string]*record.Secret{}
 	}
 	k.young[machine] = s
 }

@@ -35,8 +35,11 @@ func (a *readAhead) get(ctx context.Context, machine string, id record.SecretID)
 	if _, tried := a.tried[ref]; !tried {
 		a.read(ctx, ref)
 	}
-	if err := a.tried[ref]; err != nil && (!a.works || aboutKey(err)) {
-		return nil, err
+	if err := a.tried[ref]; err != nil {
+		worthRepeating := a.works && !aboutKey(err)
+		if !worthRepeating {
+			return nil, err
+		}
 	}
 	if s := a.keys.matching(machine, id); s != nil {
 		return s, nil
@@ -55,16 +58,26 @@ func (a *readAhead) read(ctx context.Context, first keyRef) {
 	var due []keyRef
 	listed := map[keyRef]bool{}
 	for _, ref := range a.refs {
+		if listed[ref] {
+			continue
+		}
 		_, tried := a.tried[ref]
-		if !listed[ref] && (ref == first || (len(due) > 0 && !tried && a.keys.matching(ref.machine, ref.id) == nil)) {
-			due, listed[ref] = append(due, ref), true
+		followsFirst := len(due) > 0
+		wanted := ref == first
+		if !wanted && followsFirst && !tried {
+			wanted = a.keys.matching(ref.machine, ref.id) == nil
+		}
+		if wanted {
+			due = append(due, ref)
+			listed[ref] = true
 		}
 	}
 	results := make([]error, len(due))
 	started := make([]bool, len(due))
 	_ = parallel.Do(ctx, keyReaders, len(due), func(i int) (_ struct{}, err error) {
 		_, err = a.keys.get(ctx, due[i].machine, due[i].id)
-		started[i], results[i] = true, err
+		started[i] = true
+		results[i] = err
 		return struct{}{}, err
 	}, func(_ int, _ struct{}, err error) error {
 		if aboutKey(err) {

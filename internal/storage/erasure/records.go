@@ -38,7 +38,8 @@ func (e *Engine) pass(ctx context.Context, ahead *readAhead, r engine.Record, pa
 		if id, _ := record.SecretOfEvent(r.Bytes); err != nil && e.purged(ctx, r.Machine, id) {
 			return nil
 		}
-		r.Bytes, r.Err = b, err
+		r.Bytes = b
+		r.Err = err
 	}
 	*passed++
 	return fn(r)
@@ -59,7 +60,8 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 		}
 		var records []engine.Record
 		read, err := f.Feeder.Feed(ctx, after, most, collect(&records))
-		passed, ahead := 0, f.e.aheadOf(records)
+		passed := 0
+		ahead := f.e.aheadOf(records)
 		for _, r := range records {
 			if err := f.e.pass(ctx, ahead, r, &passed, fn); errors.Is(err, engine.Stop) {
 				return r.Pos, nil
@@ -72,7 +74,9 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 			return after, err
 		}
 		after = read
-		if len(records) < most || (limit > 0 && passed == limit) {
+		lastPage := len(records) < most
+		limitReached := limit > 0 && passed == limit
+		if lastPage || limitReached {
 			return after, nil
 		}
 		limit = max(limit-passed, 0)
@@ -102,7 +106,8 @@ func (f querier) Query(ctx context.Context, q engine.Query, fn func(engine.Recor
 		}
 		var records []engine.Record
 		err := f.Querier.Query(ctx, q, collect(&records))
-		passed, ahead := 0, f.e.aheadOf(records)
+		passed := 0
+		ahead := f.e.aheadOf(records)
 		for _, r := range records {
 			if err := f.e.pass(ctx, ahead, r, &passed, fn); errors.Is(err, engine.Stop) {
 				return nil
@@ -115,7 +120,9 @@ func (f querier) Query(ctx context.Context, q engine.Query, fn func(engine.Recor
 				q.After = r.Pos
 			}
 		}
-		if err != nil || len(records) < q.Limit || (limit > 0 && passed == limit) {
+		lastPage := len(records) < q.Limit
+		limitReached := limit > 0 && passed == limit
+		if err != nil || lastPage || limitReached {
 			return err
 		}
 		limit = max(limit-passed, 0)

@@ -18,7 +18,8 @@ import (
 // it for a new machine with the same ID (see MakeKey).
 func (e *Engine) WithdrawKey(ctx context.Context, machine string, seen *engine.Head) (putBack func() error, err error) {
 	head, err := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil)
-	if err == nil && (head.Number != seen.Number || head.Token != seen.Token) {
+	changed := head.Number != seen.Number || head.Token != seen.Token
+	if err == nil && changed {
 		err = engine.ErrChanged
 	}
 	id, encrypted := record.SecretOfHead(head.Bytes)
